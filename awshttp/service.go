@@ -15,6 +15,7 @@ type Config struct {
 	StrictRegion bool         // refuse signatures for other regions
 	DisableV2    bool         // refuse Version 2 signatures
 	RemoteAdmin  bool         // the root of the server may act as the operator
+	Delegation   bool         // with RemoteAdmin, that root may also call IAM as the root of any account
 	Observer     Observer     // nil means none
 	Logger       *slog.Logger // nil discards the log
 }

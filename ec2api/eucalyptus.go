@@ -136,7 +136,7 @@ func (s *Server) typesBySize(names []string) []instancetype.Type {
 
 // hostsForOperator returns the hosts, or nil for a tenant, who must not learn what the other tenants use.
 func (s *Server) hostsForOperator(ctx context.Context, c *Call) ([]schedule.Host, error) {
-	if _, root := s.iam.Root(); root.Principal.AccountID != c.Account() {
+	if !s.inOperatorAccount(c) {
 		return nil, nil
 	}
 	return s.cfg.Hosting.Capacity(ctx)

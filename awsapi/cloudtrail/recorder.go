@@ -172,7 +172,7 @@ func (c *Recorder) record(t *translator, e *awshttp.Event, name string, data boo
 	case *net.TCPAddr:
 		r.SourceIP = from.IP.String()
 	case *iam.VPCClient:
-		if r.SourceIP = from.IP.String(); e.Service == "s3" {
+		if r.SourceIP = from.IP.String(); e.Service == "s3" && from.Endpoint != "" {
 			r.SourceIP, r.VPCEndpoint = from.Private.String(), from.Endpoint
 		}
 	}

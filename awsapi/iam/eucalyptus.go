@@ -58,6 +58,9 @@ func (c *call) requireServerRoot(what string) error {
 	if _, root := c.iam.Root(); !c.Who.Root || c.Who.Temporary() || c.Account() != root.Principal.AccountID {
 		return errs.New(errs.Denied, iam.AccessDenied, "Only the root of the server may use %s.", what)
 	}
+	if c.Origin.Guest {
+		return errs.New(errs.Denied, iam.AccessDenied, "The endpoint in a VPC does not serve %s.", what)
+	}
 	if !c.remoteAdmin {
 		return errs.New(errs.Denied, iam.AccessDenied, "%s is turned off by --remote-admin=false.", what)
 	}
@@ -73,6 +76,9 @@ func (c *call) delegate(ctx context.Context) error {
 	}
 	if err := c.requireServerRoot("DelegateAccount"); err != nil {
 		return err
+	}
+	if !c.delegation {
+		return errs.New(errs.Denied, iam.AccessDenied, "DelegateAccount needs a server with --delegate-accounts.")
 	}
 	var root iam.Principal
 	a, err := c.iam.FindAccount(ctx, name)

@@ -41,7 +41,7 @@ func New(cfg awshttp.Config) (*queryserver.Server, error) {
 			return nil, errs.New(errs.Denied, "InvalidClientTokenId",
 				"The security token included in the request is invalid")
 		}
-		return a(ctx, &call{Request: r, iam: s.iam, remoteAdmin: cfg.RemoteAdmin})
+		return a(ctx, &call{Request: r, iam: s.iam, remoteAdmin: cfg.RemoteAdmin, delegation: cfg.Delegation})
 	}
 	return queryserver.New(cfg, queryserver.Service{
 		Name: "IAM", Version: "2010-05-08", Actions: names, HideValues: true, Run: run,
@@ -60,6 +60,7 @@ type call struct {
 	unread error       // see note
 
 	remoteAdmin bool // see awshttp.Config
+	delegation  bool // see awshttp.Config
 }
 
 type action = func(context.Context, *call) (queryserver.Result, error)

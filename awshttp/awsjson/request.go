@@ -63,6 +63,9 @@ func (r *Request) Conditions() map[string][]string {
 // Source returns the address of the client.
 func (r *Request) Source() netip.Addr { return httpd.OriginOf(r.fctx).IP() }
 
+// FromGuest reports whether the request came through the listener inside a VPC.
+func (r *Request) FromGuest() bool { return httpd.OriginOf(r.fctx).Guest }
+
 // Host returns the host and the port by which the client has reached the server.
 func (r *Request) Host() string { return string(r.fctx.Host()) }
 

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/aureole-cloud/aureole/core/iam"
 )
 
 // At most maxRefused connections beyond the limit stay open, for at most refusedWait, until their requests begin.
@@ -70,7 +68,8 @@ func (l *listener) Accept() (net.Conn, error) {
 		if passed, ok := nc.(interface{ ClientTLS() *tls.ConnectionState }); ok {
 			c.passedTLS = passed.ClientTLS()
 		}
-		_, hasEndpoint := nc.RemoteAddr().(*iam.VPCClient) // a header must not get a guest past its endpoint's policy
+		// A header must not get a guest past its endpoint's policy.
+		hasEndpoint := Origin{Addr: nc.RemoteAddr()}.VPCClient() != nil
 		c.proxy = !hasEndpoint && within(l.clients.proxies, peer)
 		if l.clients.conns.Take(c.client, 1) {
 			l.remember(c)

@@ -18,6 +18,7 @@ import (
 type Origin struct {
 	Addr   net.Addr // of the client; the port is 0 if a proxy has not told it
 	Secure bool     // the client used TLS
+	Guest  bool     // the connection came through the listener inside a VPC
 
 	session tlsSession // nil unless the client's own TLS session ends at a node
 }
@@ -34,6 +35,7 @@ func OriginOf(ctx *fasthttp.RequestCtx) Origin {
 
 func socketOrigin(ctx *fasthttp.RequestCtx) Origin {
 	o := Origin{Addr: ctx.RemoteAddr()}
+	_, o.Guest = o.Addr.(*iam.VPCClient)
 	switch c := ctx.Conn().(type) {
 	case *tls.Conn:
 		o.Secure, o.session = true, c
@@ -63,8 +65,10 @@ func ipOf(a net.Addr) netip.Addr {
 
 // VPCClient returns the client if it is a guest that has a gateway endpoint, and otherwise nil.
 func (o Origin) VPCClient() *iam.VPCClient {
-	guest, _ := o.Addr.(*iam.VPCClient)
-	return guest
+	if guest, ok := o.Addr.(*iam.VPCClient); ok && guest.Endpoint != "" {
+		return guest
+	}
+	return nil
 }
 
 // Scheme returns "https" or "http".

@@ -199,6 +199,7 @@ test('a scrub runs in the background and names the objects that are lost @long',
 });
 
 test.describe('in a cluster', () => {
+  test.use({ flags: ['--remote-join-tokens'] });
   const others: Server[] = [];
   test.afterEach(() => Promise.all(others.splice(0).map((other) => other.remove())));
 

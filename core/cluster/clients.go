@@ -48,7 +48,7 @@ type Clients struct {
 	// Additional says that another call of ServeClients has the same Name, and takes the clients of other nodes.
 	Additional bool
 	// RunsGuest reports whether a node has the guest that it passes to this node. If nil, no node may pass an
-	// iam.VPCClient.
+	// iam.VPCClient that has a gateway endpoint.
 	RunsGuest func(ctx context.Context, node string, guest *iam.VPCClient) bool
 
 	// A restricted node limits the connections that it passes with Limit, and sends Refusal if no node takes one.
@@ -240,7 +240,8 @@ func (n *Node) serveClient(ctx context.Context, c *peer.Conn, request []byte) ([
 	if !ok || found.(*passedListener).life.Err() != nil {
 		return nil, errors.New("this node does not serve that endpoint now")
 	}
-	if runs := found.(*passedListener).runsGuest; guest != nil && (runs == nil || !runs(ctx, c.NodeID(), guest)) {
+	if runs := found.(*passedListener).runsGuest; guest != nil && guest.Endpoint != "" &&
+		(runs == nil || !runs(ctx, c.NodeID(), guest)) {
 		return nil, errors.New("the calling node does not run that guest")
 	}
 	if err := c.Send(nil); err != nil {

@@ -318,7 +318,7 @@ func (d *directory) putPolicy(rest string, value []byte) error {
 // blanket returns a policy that allows or denies everything.
 func blanket(name string, effect policy.Effect) *policy.Document {
 	return &policy.Document{Name: name, Version: policy.Version2012, Statements: []policy.Statement{
-		{Effect: effect, Actions: []string{"*"}, Resources: []string{"*"}},
+		{Effect: effect, Actions: []string{"*", "aureole:*"}, Resources: []string{"*"}},
 	}}
 }
 

@@ -8,8 +8,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam/policy"
 )
 
-// VPCClient is the remote address of a guest whose subnet has a route to a gateway endpoint for S3. Only the listener
-// inside the guest's VPC makes such an address, so nothing that a client sends can stand for one.
+// VPCClient is the remote address of a guest. Only the listener inside the guest's VPC makes such an address, so
+// nothing that a client sends can stand for one. Endpoint is empty unless the guest's subnet has a route to a gateway
+// endpoint for S3.
 type VPCClient struct {
 	*net.TCPAddr // tells clients apart; it is the guest's public address if HasPublic is set
 

@@ -191,6 +191,25 @@ func fleetOnDemandTakesSpotOptions(f *fixture) {
 		"allocationStrategy=lowest-price")
 }
 
+func TestPublishingAnImageNeedsItsOwnRight(t *testing.T) {
+	f := newLaunchFixture(t)
+	const copied = "CopyImage&SourceRegion=us-east-1&SourceImageId={image}"
+	for _, call := range []string{
+		"CreateTags&ResourceId.1={image}&Tag.1.Key=/aws/service/linux",
+		"ModifyImageAttribute&ImageId={image}&LaunchPermission.Add.1.Group=all",
+		copied + "&Name=inherits&CopyImageTags=true",
+		copied + "&Name=tagged&TagSpecification.1.ResourceType=image&TagSpecification.1.Tag.1.Key=/aws/service/a",
+		"DisableImage&ImageId={image}", "EnableImage&ImageId={image}", "DeleteTags&ResourceId.1={image}",
+	} {
+		f.policy(t, allow("*", "*"))
+		f.failsWith(f.nobody, call, "UnauthorizedOperation")
+		f.policy(t, allow("*", "*"), allow("aureole:PublishImage", "*"))
+		f.returns(f.nobody, call)
+	}
+	f.policy(t, allow("*", "*"))
+	f.returns(f.nobody, "CreateTags&ResourceId.1={image}&Tag.1.Key=Name")
+}
+
 func templateShowsTheImageOfItsParameter(f *fixture) {
 	f.copyOfImage("published")
 	f.returns(f.owner, "ModifyImageAttribute&ImageId={published}&LaunchPermission.Add.1.Group=all")

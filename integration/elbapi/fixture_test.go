@@ -29,6 +29,7 @@ type client struct {
 func start(t *testing.T) client {
 	s := harness.Start(t, harness.Options{
 		Args: []string{"--hypervisor", "test", "--zones", "3", "--public-addresses", "198.51.100.0/24"},
+		Env:  []string{"AUREOLE_DELEGATE_ACCOUNTS=true"},
 	})
 	c := client{s, t, wire.Signer{Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region}, map[string]string{}}
 	for _, suffix := range []string{"", "2"} {

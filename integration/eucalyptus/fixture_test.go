@@ -28,6 +28,7 @@ type client struct {
 func start(t *testing.T, args ...string) client {
 	s := harness.Start(t, harness.Options{
 		Args: append([]string{"--hypervisor", "test", "--public-addresses", "198.51.100.0/24"}, args...),
+		Env:  []string{"AUREOLE_DELEGATE_ACCOUNTS=true"},
 	})
 	return client{s, t, wire.Signer{Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region}}
 }

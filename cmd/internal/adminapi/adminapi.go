@@ -51,6 +51,8 @@ type Services struct {
 	Identity Identity
 	// SocketOnly says that the endpoint serves only the routes for any account.
 	SocketOnly bool
+	// RemoteJoinTokens says that the endpoint makes join tokens too.
+	RemoteJoinTokens bool
 
 	IAM     *iam.Service
 	Keys    *kms.Service

@@ -86,6 +86,10 @@ func (h *handler) authorize(ctx context.Context, rt *Route, r *awsjson.Request) 
 		return refuse(socketOnly)
 	case h.SocketOnly:
 		return refuse("the server runs with --remote-admin=false")
+	case r.FromGuest():
+		return refuse("the endpoint in a VPC does not serve the operator's actions")
+	case rt.Action == createJoinToken && !h.RemoteJoinTokens:
+		return refuse(`the server runs without --remote-join-tokens; run "aureole cluster token" on its machine`)
 	}
 	return r.Authorize(ctx, iam.Request{})
 }

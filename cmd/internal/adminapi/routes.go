@@ -53,7 +53,7 @@ func Routes() []Route {
 		route("GetCompute", "GET compute", Operator, h.compute),
 		route("GetCluster", "GET cluster", Operator, h.clusterStatus),
 		route("ChangeNode", "POST cluster/changes", Operator, h.changeNode),
-		route("CreateJoinToken", "POST cluster/tokens", Operator, h.invite),
+		route(createJoinToken, "POST cluster/tokens", Operator, h.invite),
 		route("ListJoinTokens", "GET cluster/tokens", Operator, h.listTokens),
 		route("RevokeJoinToken", "DELETE cluster/tokens/{id}", Operator, h.revokeToken),
 		route("MoveIndex", "POST index/move", Operator, h.moveIndex),
@@ -103,6 +103,9 @@ func Routes() []Route {
 		stream("ImportVersions", "import/versions", h.importVersions),
 	}
 }
+
+// createJoinToken is the action that gives away all data and secrets.
+const createJoinToken = "CreateJoinToken"
 
 // callIAM is the action whose calls IAM's front end records itself.
 const callIAM = "CallIAM"

@@ -35,7 +35,7 @@ func flagGroups() []flagGroup {
 		{"Choose how S3 behaves", "s3-dialect default-encryption default-object-ownership block-public-access " +
 			"default-transition-size"},
 		{"Restrict and limit accounts", "sigv4-only strict-region sse-c-tls-only oidc-addresses oidc-plain-http " +
-			"remote-admin quota quota-instances quota-vcpus quota-volumes"},
+			"remote-admin remote-join-tokens delegate-accounts quota quota-instances quota-vcpus quota-volumes"},
 		{"Watch the server", "admin-listen admin-host log-level log-format access-log audit audit-size audit-bucket " +
 			"audit-interval pprof"},
 		{"Tune", "memory-limit cache-size inline-limit shutdown-timeout delete-grace orphan-grace"},

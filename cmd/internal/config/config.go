@@ -68,6 +68,9 @@ type Config struct {
 	// HypervisorGiven says that Hypervisor is the operator's choice and not the default.
 	HypervisorGiven bool
 
+	RemoteJoinTokens bool // with RemoteAdmin, also make join tokens on the endpoint
+	DelegateAccounts bool // with RemoteAdmin, also accept IAM's parameter DelegateAccount
+
 	DefaultEncryption string // default encryption of buckets: none or AES256
 	CustomerKeysTLS   bool   // refuse SSE-C over plain HTTP
 

@@ -15,7 +15,7 @@ import (
 // that an endpoint never comes back without its protection. Whoever gives the address gets none of them from memory.
 func endpointSettings() []string {
 	return strings.Fields("listen website-listen domain website-domain tls-cert tls-key tls-self-signed tls-name " +
-		"sigv4-only sse-c-tls-only strict-region trusted-proxy remote-admin " +
+		"sigv4-only sse-c-tls-only strict-region trusted-proxy remote-admin remote-join-tokens delegate-accounts " +
 		"console-listen console-url console-endpoint")
 }
 

@@ -117,6 +117,10 @@ func Settings() []Setting {
 			field: func(c *Config) any { return &c.SigV4Only }},
 		{Name: "remote-admin", Usage: "serve the operator's actions of the admin API on the endpoint, if IAM allows them",
 			field: func(c *Config) any { return &c.RemoteAdmin }},
+		{Name: "remote-join-tokens", Usage: "also make join tokens on the endpoint; a token gives all data and secrets",
+			field: func(c *Config) any { return &c.RemoteJoinTokens }},
+		{Name: "delegate-accounts", Usage: "let the server's root call IAM as any account, as euca2ools do",
+			field: func(c *Config) any { return &c.DelegateAccounts }},
 		{Name: "s3-dialect", Usage: "whose `responses` S3 gives where servers differ: " +
 			"aws (Amazon S3) or ceph (Ceph's RADOS Gateway)",
 			field: func(c *Config) any { return &c.S3Dialect }},

@@ -62,7 +62,7 @@ func (s *Server) adminServices() adminapi.Services {
 			Endpoint: s.info.Endpoint, Admin: s.info.Admin, Region: s.info.Region, Data: s.dir.Path(),
 			Version: buildinfo.Read().Version,
 		},
-		SocketOnly: !s.cfg.RemoteAdmin, HasShare: s.hasShare(),
+		SocketOnly: !s.cfg.RemoteAdmin, RemoteJoinTokens: s.cfg.RemoteJoinTokens, HasShare: s.hasShare(),
 		IAM: s.iam, Keys: s.keys, Objects: s.objects, Targets: s.targets, MasterKey: s.masterKey,
 		Compute: s.compute.Instances, Images: s.compute.Images, Quotas: s.quotas,
 		Node: s.node, Cluster: s.cluster, Store: s.store, Devices: s.devices, Repairer: s.repairer, Tasks: s.tasks,

@@ -15,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
+	"github.com/aureole-cloud/aureole/netfw"
 )
 
 // operator returns the root of the operator's account.
@@ -63,7 +64,9 @@ func harmlessCall(rt adminapi.Route) tenant.Call {
 }
 
 func TestEveryAdminRouteIsDecidedByItsReachAndItsAction(t *testing.T) {
-	s := startCloud(t, settings(t.TempDir()))
+	c := settings(t.TempDir())
+	c.RemoteJoinTokens = true
+	s := startCloud(t, c)
 	operator, other := s.operator(), s.newResident("tenant", 1)
 	user, power, admin := s.newUser(operator, "user"), s.newUser(operator, "power"), s.newUser(other, "admin")
 	operator.must(tenant.Query("iam", "AttachUserPolicy",
@@ -106,6 +109,8 @@ func TestEveryAdminRouteIsDecidedByItsReachAndItsAction(t *testing.T) {
 		check("the operator's user with all other rights", user, call, false)
 		operator.setPolicy("user", allow("Action", "s3:*"))
 		check("the operator's user without a right", user, call, false)
+		operator.setPolicy("user", allow("Action", "*"))
+		check("the operator's administrator", user, call, own)
 		operator.setPolicy("user", allow("Action", action))
 		check("the operator's user with the right", user, call, reachable)
 
@@ -164,8 +169,49 @@ func TestRemoteAdminCanBeTurnedOff(t *testing.T) {
 	}
 }
 
+func TestTokensAndDelegationNeedTheirSettings(t *testing.T) {
+	operator := startCloud(t, settings(t.TempDir())).operator()
+	for setting, call := range map[string]tenant.Call{
+		"--remote-join-tokens": adminCall("POST", "cluster/tokens", `{"valid":60000000000,"address":"127.0.0.1:0"}`),
+		"--delegate-accounts":  tenant.Query("iam", "ListUsers", "DelegateAccount=%s", operator.Account),
+	} {
+		if reply := operator.send(call); reply.Status != 403 || !strings.Contains(string(reply.Body), setting) {
+			t.Errorf("%s: got %d %s, want a refusal that names %s", call.Name, reply.Status, reply.Body, setting)
+		}
+	}
+}
+
+func TestGuestsGetNoActionOfTheOperator(t *testing.T) {
+	first, second := nodeSettings(t, "first", "127.0.7.5"), nodeSettings(t, "second", "127.0.7.6")
+	first.RemoteJoinTokens, first.DelegateAccounts = true, true
+	s := startCloud(t, first)
+	second.Join, second.ComputeOnly = token(t, first), true
+	account := s.operator().Account
+	for _, node := range []*cloud{s, startCloud(t, second)} {
+		guest := &resident{Client: node.connect(""), t: t}
+		guest.Target = fromGuest(t, node.running, s.operator().Target, netfw.Origin{})
+		guest.must(adminCall("GET", "usage", ""))
+		calls := []tenant.Call{
+			tenant.Query("iam", "ListAccounts", ""), tenant.Query("iam", "ListUsers", "DelegateAccount=%s", account),
+			tenant.Query("ec2", "CreateTags", "ResourceId.1=ami-12345678&Tag.1.Key=/aws/service/linux"),
+		}
+		for _, rt := range adminapi.Routes() {
+			if rt.Reach == adminapi.Operator {
+				calls = append(calls, harmlessCall(rt))
+			}
+		}
+		for _, call := range calls {
+			if reply := guest.send(call); reply.Status != 403 || !strings.Contains(string(reply.Body), "in a VPC") {
+				t.Errorf("%s by a guest: got %d %.200s, want a refusal", call.Name, reply.Status, reply.Body)
+			}
+		}
+	}
+}
+
 func TestAdminCallsOnTheEndpointAreAuditedAndThrottled(t *testing.T) {
-	s := startCloud(t, settings(t.TempDir()))
+	c := settings(t.TempDir())
+	c.RemoteJoinTokens = true
+	s := startCloud(t, c)
 	operator := s.operator()
 	user := s.newUser(operator, "olga")
 	operator.setPolicy("olga", allow("Action", "aureole:Create*"), allow("Action", "aureole:PutTarget"),

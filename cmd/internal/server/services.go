@@ -44,6 +44,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 	c := awshttp.Config{
 		IAM: s.iam, Region: s.cfg.Region, StrictRegion: s.cfg.StrictRegion, DisableV2: s.cfg.SigV4Only,
 		Observer: s.observers(requests, log), Logger: log, RemoteAdmin: s.cfg.RemoteAdmin,
+		Delegation: s.cfg.DelegateAccounts,
 	}
 	r, err := awshttp.NewRouter(c, s.s3, s.store.CatchUp)
 	if err != nil {

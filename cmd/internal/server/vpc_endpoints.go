@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
-// vpcListener gives the connections of guests that have a gateway endpoint an iam.VPCClient as their remote address,
-// which TLS and the limits of connections pass on.
+// vpcListener gives the connections of guests an iam.VPCClient as their remote address, which TLS and the limits of
+// connections pass on.
 type vpcListener struct{ net.Listener }
 
 type vpcConn struct {
@@ -29,9 +29,6 @@ func (l vpcListener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	from := c.(interface{ Origin() netfw.Origin }).Origin()
-	if from.Endpoint == "" {
-		return c, nil
-	}
 	return vpcConn{c, &iam.VPCClient{
 		TCPAddr: c.RemoteAddr().(*net.TCPAddr), HasPublic: from.Public.IsValid(), VPC: from.Network,
 		Endpoint: from.Endpoint, Interface: from.Interface, Private: from.Private,

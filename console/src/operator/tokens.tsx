@@ -22,6 +22,7 @@ export const addNode = (alone: boolean) =>
     fields: (form) => (
       <>
         <div>A token lets one more server join. Whoever uses the token first gets all data and secrets.</div>
+        <div>Unless the server runs with --remote-join-tokens, run the command on the machine of the server.</div>
         <SelectField label="Valid for" choices={lifetimes} {...form.bind('minutes')} />
         {alone && (
           <TextField

@@ -20,6 +20,9 @@ func AmazonLinuxParameters(arch string) (names []string) {
 	return names
 }
 
+// IsParameter reports whether a tag publishes an image of the root account.
+func IsParameter(t tags.Tag) bool { return strings.HasPrefix(t.Key, "/aws/service/") }
+
 // ImageParameters returns the images that public parameters name, by the names of those. The operator publishes a
 // public image of the root account by giving it a tag whose key is such a name, /aws/service/…. Of several the newest
 // counts.
@@ -32,8 +35,7 @@ func (s *Service) ImageParameters(ctx context.Context) (map[string]*records.Imag
 			return true
 		}
 		for _, t := range tagged {
-			if old := named[t.Key]; strings.HasPrefix(t.Key, "/aws/service/") &&
-				(old == nil || old.Created < img.Created) {
+			if old := named[t.Key]; IsParameter(t) && (old == nil || old.Created < img.Created) {
 				named[t.Key] = img
 			}
 		}

@@ -206,16 +206,22 @@ func (s *Statement) matches(r *Request, variables bool) bool {
 		s.failedCondition(r, variables) == nil
 }
 
-// isForOperators reports whether an action of the admin API is about more than the caller's own account.
+// ownPrefix begins the actions that AWS does not have.
+const ownPrefix = "aureole:"
+
+// isForOperators reports whether an action is about more than the caller's own account.
 func isForOperators(action string) bool {
-	return matchesAction("aureole:*", action) && !matchesAction("aureole:GetAccountUsage", action) &&
+	return matchesAction(ownPrefix+"*", action) && !matchesAction("aureole:GetAccountUsage", action) &&
 		!matchesAction("aureole:GetDenial", action)
 }
 
 func (s *Statement) hasAction(action string) bool {
-	// A policy such as PowerUserAccess allows all but IAM. The operator's actions would give it IAM as well.
-	if s.NotAction && s.Effect == Allow && isForOperators(action) {
-		return false
+	// Policies that were written for AWS allow "*", or all but IAM, and mean one account.
+	if s.Effect == Allow && isForOperators(action) {
+		return !s.NotAction && matchAny(s.Actions, func(p string) bool {
+			return len(p) > len(ownPrefix) && strings.EqualFold(p[:len(ownPrefix)], ownPrefix) &&
+				matchesAction(p, action)
+		})
 	}
 	return matchAny(s.Actions, func(p string) bool { return matchesAction(p, action) }) != s.NotAction
 }

@@ -1,0 +1,45 @@
+package ec2api
+
+import (
+	"context"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/compute/image"
+	"github.com/aureole-cloud/aureole/core/ec2policy"
+	"github.com/aureole-cloud/aureole/core/iam"
+)
+
+// publishImage is the right to choose the images that all tenants launch by public parameters.
+const publishImage = "aureole:PublishImage"
+
+func (s *Server) inOperatorAccount(c *Call) bool {
+	_, root := s.iam.Root()
+	return root.Principal.AccountID == c.Account()
+}
+
+// decidePublishing returns an error if the call may change the value of a public parameter through one of its
+// resources, and the caller may not publish.
+func (s *Server) decidePublishing(ctx context.Context, c *Call, r ec2policy.Resource) error {
+	if r.Type != "image" || !s.inOperatorAccount(c) {
+		return nil
+	}
+	affected := r.RequestTags
+	switch c.Action {
+	case "CreateTags", "DeleteTags", "ModifyImageAttribute", "ResetImageAttribute", "EnableImage", "DisableImage",
+		"DeregisterImage", "RestoreImageFromRecycleBin":
+		affected = slices.Concat(affected, r.Tags)
+	}
+	if !slices.ContainsFunc(affected, image.IsParameter) {
+		return nil
+	}
+	if c.Origin.Guest {
+		return queryerr.New(queryerr.UnauthorizedOperation, "The endpoint in a VPC does not serve %s.", publishImage)
+	}
+	keys := c.ConditionKeys(s.cfg.Region)
+	err := s.iam.Authorize(ctx, iam.Request{Principal: c.Who, Action: publishImage, Resource: "*", Context: keys})
+	if err != nil {
+		return &ec2policy.Denial{Action: publishImage, ARN: "*", Keys: keys, Err: err}
+	}
+	return nil
+}
