@@ -76,12 +76,18 @@ func (e *engine) copyIdentities(ctx context.Context, source IdentitySource) erro
 	for _, u := range want.Users {
 		put("user", "users", u.Name, func(have *entity) error { return c.putUser(ctx, u, have) })
 	}
-	// A user that the source has deleted loses its keys. Without keys, what is left grants nothing.
+	// A user that is skipped, or that the source has deleted, loses its keys. What is left then grants nothing.
 	for id, have := range c.have {
-		if err == nil && have.UserName != "" && have.Path == c.path && !wanted[id] && !want.Partial && !e.KeepDeleted {
-			e.run.Note("user", have.UserName, "is no longer in the source, and has no active key")
-			err = e.report(ctx, "user", have.UserName, c.putKey(ctx, User{Name: have.UserName, Disabled: true}))
+		if err != nil || have.UserName == "" || have.Path != c.path || wanted[id] {
+			continue
 		}
+		if !slices.Contains(want.Skipped, have.UserName) {
+			if want.Partial || e.KeepDeleted {
+				continue
+			}
+			e.run.Note("user", have.UserName, "is no longer in the source, and has no active key")
+		}
+		err = e.report(ctx, "user", have.UserName, c.putKey(ctx, User{Name: have.UserName, Disabled: true}))
 	}
 	return err
 }

@@ -117,6 +117,7 @@ type Identities struct {
 	Policies map[string]string   // documents of managed policies by name
 	Groups   map[string][]string // names of policies by group
 	Users    []User
+	Skipped  []string // names of users whose rights cannot be translated
 	// Partial says that something could not be read, so that nothing counts as deleted.
 	Partial bool
 }

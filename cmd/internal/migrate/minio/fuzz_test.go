@@ -20,7 +20,7 @@ func FuzzPolicyAllowsOnlyS3(f *testing.F) {
 		f.Add([]byte(`{"Statement":[{"Effect":"Allow","Resource":"*",` + members + `}]}`))
 	}
 	f.Fuzz(func(t *testing.T, original []byte) {
-		document, _, _ := translatePolicy(original)
+		document, _, _ := translatePolicy(original, false)
 		if document == "" {
 			return
 		}

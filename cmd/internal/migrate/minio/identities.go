@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -19,8 +20,12 @@ const (
 	maxIdentities = 50_000   // in one file
 	maxInherited  = 32 << 20 // bytes of the policies that all service accounts copy from their parents
 	userName      = "${aws:username}"
+	userID        = "${aws:userid}" // the same as userName in MinIO
 	allOfS3       = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"}]}`
 )
+
+// callerCondition matches the conditions on keys that differ between a service account and the user that it becomes.
+var callerCondition = regexp.MustCompile(`(?i)"aws:username"|aws:principaltype`)
 
 // record has the members of the entries in all files of export-iam but that of the policies.
 type record struct {
@@ -98,6 +103,7 @@ func Identities(run *migrate.Run, files map[string][]byte, rootUser, rootPasswor
 	for _, key := range slices.Sorted(maps.Keys(accounts)) {
 		if err := t.addServiceAccount(key, accounts[key]); err != nil {
 			run.Skip("service account", key, err.Error())
+			t.Skipped = append(t.Skipped, key)
 		}
 	}
 	slices.SortFunc(t.Users, func(a, b migrate.User) int { return cmp.Compare(a.Name, b.Name) })
@@ -120,7 +126,7 @@ func (t *translation) usePolicy(name string) {
 		return
 	}
 	t.used[name] = true
-	document, notes, err := translatePolicy(t.originals[name])
+	document, notes, err := translatePolicy(t.originals[name], false)
 	if t.originals[name] == nil {
 		err = errors.New("is attached, but the source does not have it")
 	}
@@ -150,11 +156,12 @@ func (t *translation) addGroups(groups, mappings map[string]record) {
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		if t.Groups[name] = t.mapped(mappings[name]); groups[name].disabled() {
 			t.Groups[name] = nil
-			t.run.Note("group", name, "has no policies, because it is disabled")
+			t.run.Note("group", name, "is disabled, so it has no policies, and its members have no active keys")
 		}
 		for _, member := range groups[name].Members {
 			if u, ok := t.users[member]; ok {
 				u.Groups = append(u.Groups, name)
+				u.Disabled = u.Disabled || groups[name].disabled() // MinIO then ignores their own policies too
 				t.users[member] = u
 			}
 		}
@@ -187,8 +194,12 @@ func (t *translation) addServiceAccount(key string, a record) error {
 	for _, group := range parent.Groups {
 		all = append(all, t.Groups[group]...)
 	}
+	if callerCondition.Match(a.SessionPolicy) ||
+		slices.ContainsFunc(all, func(name string) bool { return callerCondition.MatchString(t.Policies[name]) }) {
+		return errors.New("a policy has a condition on the name or the type of the caller, which change in the target")
+	}
 	// In MinIO, the variable is the name of the parent.
-	asParent := strings.NewReplacer(userName, a.Parent)
+	asParent := strings.NewReplacer(userName, a.Parent, userID, a.Parent)
 	if slices.ContainsFunc(all, func(name string) bool { return strings.Contains(t.Policies[name], userName) }) {
 		u.Groups, u.Policies = nil, nil
 		size := 0
@@ -202,8 +213,12 @@ func (t *translation) addServiceAccount(key string, a record) error {
 			return errors.New("the policies of all service accounts together are too large")
 		}
 	}
-	var own struct{ Statement []struct{} }
-	if len(a.SessionPolicy) > 0 && (json.Unmarshal(a.SessionPolicy, &own) != nil || len(own.Statement) > 0) {
+	var own struct {
+		Version   string // with a version, a policy without statements allows nothing
+		Statement []struct{}
+	}
+	if len(a.SessionPolicy) > 0 &&
+		(json.Unmarshal(a.SessionPolicy, &own) != nil || own.Version != "" || len(own.Statement) > 0) {
 		if u.Boundary = "service-account-" + key; t.used[u.Boundary] {
 			return fmt.Errorf("the name of its policy, %s, is taken", u.Boundary)
 		}

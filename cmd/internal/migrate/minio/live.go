@@ -148,7 +148,7 @@ func Settings(run *migrate.Run, bucket string, files map[string][]byte) migrate.
 		s3source.AddSetting(run, &s, bucket, name, files[file])
 	}
 	if original := files["policy.json"]; len(original) > 0 {
-		document, notes, err := translatePolicy(original)
+		document, notes, err := translatePolicy(original, true)
 		if s.Documents["policy"] = []byte(document); err != nil {
 			s.Documents["policy"] = nil
 			run.Skip("setting", bucket+"?policy", err.Error())

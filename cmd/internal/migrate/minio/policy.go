@@ -1,6 +1,7 @@
 package minio
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,10 +13,18 @@ import (
 const maxPolicy = 256 << 10
 
 // noRights is a policy that neither allows nor denies anything: no bucket can have the name.
-const noRights = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"s3:*","Resource":"arn:aws:s3:::-"}]}`
+const noRights = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"s3:*","Resource":"` + noBucket + `"}]}`
 
-// foreignKey matches the condition keys and variables that only MinIO has.
-var foreignKey = regexp.MustCompile(`(?i)("|\$\{)(jwt:|ldap:|svc:|aws:groups)`)
+// foreignKey matches the condition keys and variables whose values only MinIO has.
+var foreignKey = regexp.MustCompile(`(?i)("|\$\{)(jwt:|ldap:|svc:|aws:groups|aws:userid)`)
+
+// signedKey matches the keys of signed requests, to which MinIO applies no policy of a bucket.
+var signedKey = regexp.MustCompile(`(?i)("|\$\{)(aws:username|s3:signature|s3:authtype)`)
+
+const (
+	deny     = "Deny"
+	noBucket = "arn:aws:s3:::-"
+)
 
 // list is a member of a policy with one value or several. MinIO writes the values in a random order.
 type list []string
@@ -44,9 +53,10 @@ type statement struct {
 	Condition                                map[string]map[string]list `json:",omitempty"`
 }
 
-// translatePolicy returns the part of a policy that is about S3, or "" if there is no such part. notes says what is
-// left out.
-func translatePolicy(original []byte) (document string, notes []string, err error) {
+// translatePolicy returns the part of a policy that is about S3, or "" if there is no such part. The same words mean
+// other things in MinIO, so the result has other actions and resources: it allows no more and denies no less. notes
+// says what is left out.
+func translatePolicy(original []byte, ofBucket bool) (document string, notes []string, err error) {
 	var p struct {
 		Version   string
 		Statement []statement
@@ -54,35 +64,34 @@ func translatePolicy(original []byte) (document string, notes []string, err erro
 	if len(original) > maxPolicy {
 		return "", nil, fmt.Errorf("the policy has more than %d bytes", maxPolicy)
 	}
+	original = bytes.ReplaceAll(original, []byte(userID), []byte(userName))
 	if err := json.Unmarshal(original, &p); err != nil {
 		return "", nil, fmt.Errorf("the policy is malformed: %w", err)
 	}
 	var kept []statement
 	var dropped []string
+	all := actions()
 	for i, s := range p.Statement {
-		text, _ := json.Marshal(s) // s was decoded from JSON
-		switch foreign := foreignKey.Match(text); {
+		switch foreign := s.foreign(ofBucket); {
+		case len(s.Action)+len(s.NotAction) == 0:
+			continue
 		case foreign && s.Effect != "Allow":
-			return "", nil, errors.New("a Deny depends on a condition key or a variable that only MinIO has")
+			return "", nil, errors.New("a Deny depends on a condition key or a variable whose value only MinIO has")
 		case foreign:
 			notes = append(notes,
-				fmt.Sprintf("without statement %d, whose condition key or variable only MinIO has", i+1))
+				fmt.Sprintf("without statement %d, whose condition key or variable has another value here", i+1))
 			continue
-		case len(s.NotAction) > 0 && s.Effect != "Deny":
+		case len(s.NotAction) > 0 && s.Effect != deny:
 			notes = append(notes, fmt.Sprintf("without statement %d, whose NotAction would allow other services", i+1))
 			continue
 		}
-		if i := slices.Index(s.Action, "*"); i >= 0 {
-			s.Action[i] = "s3:*"
+		gone, onBuckets := s.translateActions(all)
+		dropped = append(dropped, gone...)
+		if slash := onBuckets && !ofBucket; s.Effect == deny {
+			s.Resource, s.NotResource = widen(s.Resource, slash), narrow(s.NotResource, slash)
+		} else {
+			s.Resource, s.NotResource = narrow(s.Resource, slash), widen(s.NotResource, slash)
 		}
-		s.Action = slices.DeleteFunc(s.Action, func(action string) bool {
-			other := !strings.HasPrefix(action, "s3:") || strings.HasPrefix(action, "s3:Listen")
-			if other {
-				dropped = append(dropped, action)
-			}
-			return other
-		})
-		s.Action = withVersionActions(s.Action)
 		if len(s.Action)+len(s.NotAction) > 0 {
 			kept = append(kept, s)
 		}
@@ -110,14 +119,48 @@ func builtInPolicies() map[string]json.RawMessage {
 	}
 }
 
-// withVersionActions adds the actions that S3 asks for when a request is about versions. MinIO accepts the plain
-// action.
-func withVersionActions(actions list) list {
-	for _, pair := range [][2]string{{"s3:GetObject", "s3:GetObjectVersion"},
-		{"s3:ListBucket", "s3:ListBucketVersions"}} {
-		if slices.Contains(actions, pair[0]) && !slices.Contains(actions, pair[1]) {
-			actions = append(actions, pair[1])
+// widen returns resources that match all that MinIO matches. MinIO ignores a key's last slash when it compares with a
+// literal resource, and with bucketSlash it matches the bucket b as "b/".
+func widen(resources list, bucketSlash bool) list {
+	for _, r := range resources {
+		stem := strings.TrimRight(r, "*")
+		if bucket := stem[:max(0, len(stem)-1)]; bucketSlash && !strings.Contains(bucket, "/") &&
+			(strings.HasSuffix(stem, "/") || strings.HasSuffix(stem, "?")) {
+			resources = append(resources, bucket)
+		}
+		if strings.Contains(r, "/") && !strings.ContainsAny(r, "*?") && !strings.HasSuffix(r, "/") {
+			resources = append(resources, r+"/")
 		}
 	}
-	return actions
+	slices.Sort(resources)
+	return slices.Compact(resources)
+}
+
+// narrow returns resources that match nothing that MinIO does not match: "*-logs" matches keys, but not "a-logs/".
+func narrow(resources list, bucketSlash bool) (out list) {
+	for _, r := range resources {
+		if !bucketSlash || strings.Contains(r, "/") || !strings.ContainsAny(r, "*?") || strings.HasSuffix(r, "*") {
+			out = append(out, r)
+		} else if strings.Contains(r, "*") {
+			out = append(out, strings.Replace(r, "*", "*/*", 1))
+		} else {
+			out = append(out, noBucket)
+		}
+	}
+	return out
+}
+
+// foreign reports whether the statement depends on a condition key or a variable that has another value in the target.
+func (s *statement) foreign(ofBucket bool) bool {
+	for operator, keys := range s.Condition {
+		for key, values := range keys {
+			// For MinIO, these keys are empty where they are absent for S3.
+			if (key == "aws:Referer" || key == "aws:UserAgent" || key == "s3:versionid") && (operator == "Null" ||
+				slices.ContainsFunc(values, func(v string) bool { return strings.Trim(v, "*") == "" })) {
+				return true
+			}
+		}
+	}
+	text, _ := json.Marshal(s) // s was decoded from JSON
+	return foreignKey.Match(text) || ofBucket && s.Effect != deny && signedKey.Match(text)
 }
