@@ -29,13 +29,14 @@ func policyFile(t *testing.T, statements, principal string) string {
 	return file
 }
 
+// comparedPolicies has no NotAction: this release of MinIO accepts such a policy, and then cannot export any.
 func comparedPolicies() (all []string) {
 	const everything = "Allow Action * Resource *;"
 	for name := range strings.FieldsSeq(`DeleteObject DeleteObjectVersion GetObject GetObjectVersion PutObject
 		PutObjectTagging PutObjectVersionTagging GetObjectTagging DeleteObjectTagging ListBucket ListBucketVersions
 		PutBucketPolicy GetBucketPolicy PutBucketTagging *Object *Version* Get* Put* Delete*`) {
 		all = append(all, "Allow Action "+name+" Resource *", everything+"Deny Action "+name+" Resource data/*",
-			everything+"Deny NotAction "+name+" Resource data/*")
+			everything+"Deny Action "+name+" NotResource data")
 	}
 	for resource := range strings.FieldsSeq("data data/ data/* d*/* */* data/k* data/key *ta dat? data?*") {
 		all = append(all, "Allow Action * Resource "+resource, everything+"Deny Action * Resource "+resource,
@@ -109,10 +110,10 @@ func TestNoKeyMayDoMoreThanInMinIO(t *testing.T) {
 	for n, statements := range comparedPolicies() {
 		key, file := fmt.Sprint("key", n), policyFile(t, statements, "")
 		user, create := "admin user add old "+key+" "+key+"-secret", "admin policy create old "+key+" "+file
-		switch policies[key] = statements; {
-		case n%7 == 0:
+		switch policies[key] = statements; n % 7 {
+		case 0:
 			m.mc(t, user, create, "admin group add old g"+key+" "+key, "admin policy attach old "+key+" --group g"+key)
-		case n%7 == 1, strings.Contains(statements, "NotAction"): // MinIO fails at a service account with NotAction
+		case 1:
 			m.mc(t, user, create, "admin policy attach old "+key+" --user "+key)
 		default:
 			m.mc(t, "admin user svcacct add old parent --access-key "+key+" --secret-key "+key+"-secret --policy "+file)
