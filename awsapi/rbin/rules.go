@@ -51,13 +51,14 @@ func selectResources(rule *records.Rule, include, exclude []model.ResourceTag) {
 
 // encodeRule returns the response of GetRule, which has all members of the responses of the actions that change a rule.
 func (s *service) encodeRule(r *awsjson.Request, rule *records.Rule) *model.GetRuleResponse {
+	now := s.recycleBin.Time()
 	out := &model.GetRuleResponse{
 		Identifier: &rule.ID, RuleArn: new(s.arn(r, rule.ID)), Description: &rule.Description,
 		RetentionPeriod: &model.RetentionPeriod{RetentionPeriodValue: &rule.Days, RetentionPeriodUnit: "DAYS"},
 		ResourceTags:    encodeResourceTags(rule.Include), ExcludeResourceTags: encodeResourceTags(rule.Exclude),
-		ResourceType: new(typeOf(rule)), Status: new("available"), LockState: awsjson.Optional(rule.LockState()),
+		ResourceType: new(typeOf(rule)), Status: new("available"), LockState: awsjson.Optional(rule.LockState(now)),
 	}
-	if rule.CheckUnlocked() != nil {
+	if rule.CheckUnlocked(now) != nil {
 		out.LockConfiguration = &model.LockConfiguration{
 			UnlockDelay: &model.UnlockDelay{UnlockDelayValue: &rule.UnlockDays, UnlockDelayUnit: "DAYS"},
 		}
@@ -131,7 +132,7 @@ func (s *service) updateRule(
 		}
 		rule.Description = awsjson.Or(in.Description, rule.Description)
 		selectResources(rule, in.ResourceTags, in.ExcludeResourceTags)
-		return rule.CheckUnlocked()
+		return rule.CheckUnlocked(s.recycleBin.Time())
 	})
 }
 
@@ -139,14 +140,14 @@ func (s *service) lockRule(
 	ctx context.Context, r *awsjson.Request, in *model.LockRuleRequest,
 ) (*model.GetRuleResponse, error) {
 	return s.change(ctx, r, in.Identifier, func(rule *records.Rule) error {
-		return rule.Lock(*in.LockConfiguration.UnlockDelay.UnlockDelayValue)
+		return rule.Lock(*in.LockConfiguration.UnlockDelay.UnlockDelayValue, s.recycleBin.Time())
 	})
 }
 
 func (s *service) unlockRule(
 	ctx context.Context, r *awsjson.Request, in *model.UnlockRuleRequest,
 ) (*model.GetRuleResponse, error) {
-	return s.change(ctx, r, in.Identifier, (*records.Rule).Unlock)
+	return s.change(ctx, r, in.Identifier, func(rule *records.Rule) error { return rule.Unlock(s.recycleBin.Time()) })
 }
 
 func (s *service) deleteRule(
@@ -175,9 +176,9 @@ func (s *service) listRules(
 		return len(asked) == 0 ||
 			slices.ContainsFunc(decodeResourceTags(asked), func(t records.Tag) bool { return slices.Contains(have, t) })
 	}
-	found := []model.RuleSummary{}
+	found, now := []model.RuleSummary{}, s.recycleBin.Time()
 	for _, rule := range all {
-		if typeOf(rule) == in.ResourceType && (in.LockState == "" || in.LockState == rule.LockState()) &&
+		if typeOf(rule) == in.ResourceType && (in.LockState == "" || in.LockState == rule.LockState(now)) &&
 			has(rule.Include, in.ResourceTags) && has(rule.Exclude, in.ExcludeResourceTags) {
 			e := s.encodeRule(r, rule)
 			found = append(found, model.RuleSummary{

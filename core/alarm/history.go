@@ -118,10 +118,11 @@ func (s *Service) trimHistory(ctx context.Context, account id) (result controlle
 	const step = 5000
 	for more := true; more && err == nil; {
 		err = controlstore.UpdateView(ctx, s.cfg.Store, "alarm.TrimHistory", func(v kv.View, b *kv.Batch) error {
-			oldest := historyAt(string(account), time.Now().Add(-historyRetention))
+			now := kv.TimeOf(s.cfg.Store)
+			oldest := historyAt(string(account), now.Earliest.Add(-historyRetention))
 			it := v.Scan(below(historyPrefix + string(account)))
 			for n, ok := 0, it.Last(); ok && len(b.Ops) < step; n, ok = n+1, it.Prev() {
-				if n >= maxEvents || bytes.Compare(it.Key(), oldest) < 0 {
+				if n >= maxEvents || now.Doubt == nil && bytes.Compare(it.Key(), oldest) < 0 {
 					b.Delete(bytes.Clone(it.Key()))
 				} else {
 					result.AgainAfter = 24 * time.Hour

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/robfig/cron/v3"
 
+	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/launch"
 )
@@ -109,6 +110,10 @@ func (s *Service) DeleteSchedule(ctx context.Context, ref Ref, name string) erro
 
 // runSchedules runs the actions that are due. After an outage each runs once, in the order of their latest occurrences.
 func (r *review) runSchedules() {
+	if r.tx.Clock.Doubt != nil && len(r.Schedules) > 0 { // an action may terminate instances
+		r.due(r.now.Add(controller.DoubtPause))
+		return
+	}
 	var due []Schedule
 	for n := range r.Schedules {
 		a := &r.Schedules[n]

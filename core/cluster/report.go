@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/cluster/health"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
@@ -37,6 +38,9 @@ func (s *Service) report() report {
 	}
 	r.Full, r.DamagedFiles, r.MayFoundAgain = s.store.Full(), len(s.store.Damaged()), s.node.mayFoundAgain()
 	r.DifferingShards, r.LostBodies, r.Unrepairable = s.differingShards.Load(), s.lostBodies.Load(), c.Lost.Load()
+	if r.Clock.Wall = time.Now().UTC(); s.store.Clock() != nil {
+		r.Clock = s.store.Clock().Status()
+	}
 	r.HeldOrphans = c.OrphansHeld.Load()
 	r.Copies = health.Copies(s.node.store.Copies())
 	if s.cfg.Index != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/chunk"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/compute/snapshot"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // The Recycle Bin keeps the data of a deleted resource for the longest retention period among its rules, and no longer.
@@ -43,6 +44,35 @@ func TestRecycleBinKeepsDataForTheLongestRetention(t *testing.T) {
 			c.objects.len() != want.objects {
 			t.Errorf("after %d days there are %d volumes and %d objects, want %+v: %v", days, len(volumes),
 				c.objects.len(), want, err)
+		}
+	}
+}
+
+func TestNoProtectionEndsByAClockInDoubt(t *testing.T) {
+	c, ctx := open(t, 1000, 1<<20, nil), t.Context()
+	s, account := c.services, c.who.AccountID
+	p := testutil.MustGet(s.Snapshots.StartSnapshot(ctx, c.who, &snapshot.StartInput{SizeGiB: 1, Timeout: 10}))(t)
+	testutil.Must(t, s.Snapshots.CompleteSnapshot(ctx, account, p.ID, 0, nil))
+	lock := records.Lock{Mode: records.ComplianceMode, Days: 2, CoolOff: 1}
+	testutil.MustGet(s.Snapshots.LockSnapshot(ctx, account, p.ID, lock))(t)
+	testutil.MustGet(s.Images.SetProtection(ctx, account, c.image, records.ProtectedWithCooldown))(t)
+	testutil.MustGet(s.Images.SetProtection(ctx, account, c.image, ""))(t)
+	rule := &records.Rule{Kind: "vol", Days: 1, UnlockDays: 7}
+	testutil.Must(t, rule.Unlock(c.clock.Time()))
+	testutil.Must(t, s.RecycleBin.CreateRule(ctx, account, rule))
+
+	c.clock.Ahead.Store(int64(400 * 24 * time.Hour))
+	for _, doubt := range []bool{true, false} {
+		c.clock.InDoubt.Store(doubt)
+		for what, err := range map[string]error{
+			"UnlockSnapshot": s.Snapshots.UnlockSnapshot(ctx, account, p.ID),
+			"DeleteSnapshot": s.Snapshots.DeleteSnapshot(ctx, account, p.ID),
+			"Deregister":     s.Images.Deregister(ctx, account, c.image),
+			"DeleteRule":     s.RecycleBin.DeleteRule(ctx, account, rule.ID),
+		} {
+			if (err != nil) != doubt {
+				t.Errorf("%s returned %v with doubt = %v, want a refusal only in doubt", what, err, doubt)
+			}
 		}
 	}
 }

@@ -103,6 +103,7 @@ func (o *objects) len() int {
 }
 
 type cloud struct {
+	clock kvtest.Clocked
 	*compute.Service
 	reads    *kvtest.Counting
 	services *controlplane.Services
@@ -150,10 +151,11 @@ func open(t testing.TB, vcpus, mib int64, defaults quota.Limits) *cloud {
 	t.Cleanup(nets.Close)
 	c := &cloud{store: store, nets: nets, held: held, objects: &objects{all: map[string]string{}}}
 	c.reads = &kvtest.Counting{Store: store}
+	c.clock.Store = c.reads
 	c.quotas = testutil.MustGet(quota.Open(ctx, quota.Config{Store: store, Defaults: defaults}))(t)
 	t.Cleanup(func() { c.quotas.Close() })
 	c.services, err = controlplane.Open(ctx, controlplane.Config{
-		Store: c.reads, Network: nets, IAM: people, Objects: c.objects, Scratch: diskspace.Disk{Dir: t.TempDir()},
+		Store: &c.clock, Network: nets, IAM: people, Objects: c.objects, Scratch: diskspace.Disk{Dir: t.TempDir()},
 		Quotas: c.quotas, Inspector: rawDisks{}, Upload: c.objects,
 		Types: func(name string) (compute.InstanceType, bool) {
 			return compute.InstanceType{Name: name, VCPUs: 2, MemoryMiB: 512, Architectures: []string{"x86_64"}},

@@ -19,13 +19,17 @@ const (
 
 // ForgetTerminated removes the rows of the instances that were terminated longer ago than Config.Visible.
 func (s *Service) ForgetTerminated(ctx context.Context) error {
+	now := s.store.Time()
+	if now.Doubt != nil {
+		return nil
+	}
 	for {
 		n := 0
 		var gone [][]byte
 		err := s.store.Update(ctx, "compute.ForgetTerminated", func(v kv.View, b *kv.Batch) error {
 			n, gone = 0, nil
 			until := keys.AppendUint64([]byte(records.TerminatedPrefix),
-				uint64(records.Millis(time.Now().Add(-s.cfg.Visible))))
+				uint64(records.Millis(now.Earliest.Add(-s.cfg.Visible))))
 			it := v.Scan(kv.ScanOptions{Lower: []byte(records.TerminatedPrefix), Upper: until})
 			for ok := it.First(); ok && n < forgetBatch; ok = it.Next() {
 				n++

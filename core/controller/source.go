@@ -85,3 +85,20 @@ func OnPut(store kv.Store, prefixes ...string) Source[Singleton] {
 		}
 	})
 }
+
+// TimedJob is [Job] for work that deletes something, or ends a protection, by the time of day. run gets a time that has
+// certainly come, and is not called while the clock is in doubt.
+func TimedJob(
+	store kv.Store, run func(context.Context, time.Time) error,
+) func(context.Context, Singleton) (Result, error) {
+	return func(ctx context.Context, _ Singleton) (Result, error) {
+		now := kv.TimeOf(store)
+		if now.Doubt != nil {
+			return Result{AgainAfter: DoubtPause}, nil
+		}
+		return Result{}, run(ctx, now.Earliest)
+	}
+}
+
+// DoubtPause is the time after which work that waits for a trusted clock looks again.
+const DoubtPause = 10 * time.Second

@@ -75,8 +75,9 @@ func changedKeys(commit kv.Event, add func(string)) {
 func (s *Service) reconcile(ctx context.Context, key string) (controller.Result, error) {
 	account, id := key[:records.AccountIDLength], key[records.AccountIDLength:]
 	var f *Fleet
+	var doubtful bool
 	err := s.change(ctx, account, []string{id}, func(tx *records.Tx, read *Fleet) error {
-		f = read
+		f, doubtful = read, !tx.Clock.Passed(tx.Now)
 		return s.review(ctx, tx, f)
 	})
 	if errs.KindOf(err) == errs.NotFound {
@@ -87,7 +88,13 @@ func (s *Service) reconcile(ctx context.Context, key string) (controller.Result,
 	if f.mayAct() && (f.Missing(false) > 0 || f.Missing(true) > 0) {
 		return controller.Result{}, s.grow(ctx, f)
 	}
-	return controller.Result{AgainAfter: f.nextReview()}, nil
+	wait := f.nextReview()
+	// The end of the fleet or of its record may be overdue, because the clock is not trusted that far.
+	ends := f.End != "" && len(f.Members) == 0 || f.End == "" && !f.ValidUntil.IsZero()
+	if ends && doubtful && (wait == 0 || wait > controller.DoubtPause) {
+		wait = controller.DoubtPause
+	}
+	return controller.Result{AgainAfter: wait}, nil
 }
 
 // mayAct reports whether the fleet could launch and terminate instances at the time of its review.
@@ -119,14 +126,14 @@ func (s *Service) review(ctx context.Context, tx *records.Tx, f *Fleet) error {
 	}
 	switch {
 	case f.End != "":
-		if len(f.Members) == 0 && !f.dirty && tx.Now.Sub(f.Changed) >= retention {
+		if len(f.Members) == 0 && !f.dirty && tx.Clock.Passed(f.Changed.Add(retention)) {
 			remove(tx, f)
 		}
 	case f.kind() == ids.SpotRequest && !f.Maintain && len(f.Members)+len(f.Former) > 0: // it does not expire any more
 		if f.Fulfilled(true) == 0 {
 			f.end(Closed)
 		}
-	case !f.ValidUntil.IsZero() && !tx.Now.Before(f.ValidUntil):
+	case !f.ValidUntil.IsZero() && tx.Clock.Passed(f.ValidUntil):
 		f.end(Expired)
 		if f.TerminateOnExpiry {
 			err := s.shrink(ctx, tx, f, func(*Member) string { return "The fleet has expired." })

@@ -17,7 +17,11 @@ func RunSweeper(ctx context.Context, store kv.Store, log *slog.Logger, metrics *
 		Name: "client-tokens", Logger: log, Metrics: metrics,
 		Sources: []controller.Source[controller.Singleton]{controller.Every(time.Hour)},
 		Reconcile: func(ctx context.Context, _ controller.Singleton) (next controller.Result, err error) {
-			if _, err = Sweep(ctx, store, time.Now().Add(-Retention), &position); position != nil {
+			now := kv.TimeOf(store)
+			if now.Doubt != nil {
+				return next, nil
+			}
+			if _, err = Sweep(ctx, store, now.Earliest.Add(-Retention), &position); position != nil {
 				next.AgainAfter = 10 * time.Second // or one account's tokens would hold up the others' for days
 			}
 			return next, err

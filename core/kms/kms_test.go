@@ -264,3 +264,21 @@ func TestMaintenanceReadsNoKeyThatIsNotDue(t *testing.T) {
 		}
 	})
 }
+
+func TestNoKeyIsDeletedByAClockInDoubt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clock := &kvtest.Clocked{Store: localtest.Open(t, vfs.NewMem())}
+		s := service(t, clock, 1)
+		defer s.Close()
+		k := testutil.MustGet(s.CreateKey(ctx, kms.NewKey{Account: account}))(t)
+		testutil.MustGet(s.ScheduleDeletion(ctx, k, 7))(t)
+		clock.Ahead.Store(int64(400 * 24 * time.Hour))
+		for _, doubt := range []bool{true, false} {
+			clock.InDoubt.Store(doubt)
+			time.Sleep(61 * time.Minute)
+			if _, err := s.Resolve(ctx, account, k.ID); (err == nil) != doubt {
+				t.Errorf("Resolve returned %v with doubt = %v, want the key only in doubt", err, doubt)
+			}
+		}
+	})
+}

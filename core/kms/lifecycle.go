@@ -94,7 +94,7 @@ func (s *Service) SetRotation(ctx context.Context, of Key, days int) error {
 func (s *Service) ScheduleDeletion(ctx context.Context, of Key, days int) (Key, error) {
 	return s.change(ctx, of.Account, of.ID, func(k *key) error {
 		err := s.checkNotPending(k)
-		k.Disabled, k.Deletion = true, time.Now().Unix()+int64(days)*day
+		k.Disabled, k.Deletion = true, kv.TimeOf(s.store).Latest.Unix()+int64(days)*day
 		return err
 	})
 }
@@ -120,7 +120,7 @@ func (s *Service) maintainHourly(ctx context.Context, metrics *controller.Metric
 	}
 	controller.New(controller.Config[controller.Singleton]{
 		Name:       "kms-maintenance",
-		Reconcile:  controller.Job(func(ctx context.Context) error { return s.Maintain(ctx, time.Now()) }),
+		Reconcile:  controller.TimedJob(s.store, s.Maintain),
 		Sources:    []controller.Source[controller.Singleton]{controller.Every(time.Hour)},
 		MinBackoff: time.Minute, MaxBackoff: time.Hour, Logger: s.log, Metrics: metrics,
 	}).Run(ctx)

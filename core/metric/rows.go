@@ -37,11 +37,13 @@ func (f family) span() int64 {
 }
 
 // oldest returns the earliest time that can be read, in seconds since 1970.
-func (f family) oldest() int64 {
+func (f family) oldest() int64 { return f.oldestAt(time.Now()) }
+
+func (f family) oldestAt(now time.Time) int64 {
 	if f == secondRows {
-		return time.Now().Add(-SecondRetention).Unix()
+		return now.Add(-SecondRetention).Unix()
 	}
-	return time.Now().Add(-Retention).Unix()
+	return now.Add(-Retention).Unix()
 }
 
 // prefix returns what the keys of a series or a lane have in common during the span that includes a time.

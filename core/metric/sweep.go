@@ -19,21 +19,22 @@ const sweepRows = 2000
 func (s *Store) RunSweeper(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
 	controller.Sleep(ctx, 10*time.Minute) // a server that starts has more urgent work
 	kv.Coordinate(ctx, s.cfg.Store, controller.New(controller.Config[controller.Singleton]{
-		Name: "metric-retention", Logger: log, Metrics: metrics, Reconcile: controller.Job(s.sweep),
+		Name: "metric-retention", Logger: log, Metrics: metrics, Reconcile: controller.TimedJob(s.cfg.Store, s.sweep),
 		Sources:    []controller.Source[controller.Singleton]{controller.Every(time.Hour)},
 		MinBackoff: time.Minute, MaxBackoff: time.Hour,
 	}).Run)
 }
 
-func (s *Store) sweep(ctx context.Context) (err error) {
+func (s *Store) sweep(ctx context.Context, now time.Time) (err error) {
 	for shard := kv.Control + 1; int(shard) < s.cfg.Shards; shard++ {
 		for _, f := range []family{secondRows, minuteRows, blockRows} {
-			expired := kv.ScanOptions{Lower: []byte(f), Upper: f.prefix(nil, f.oldest())}
+			expired := kv.ScanOptions{Lower: []byte(f), Upper: f.prefix(nil, f.oldestAt(now))}
 			err = cmp.Or(err, s.sweepRange(ctx, shard, expired, planDeletion))
 		}
 		// Listings are not sorted by time, so the shards take turns.
-		if time.Now().Unix()/3600%int64(s.cfg.Shards-1) == int64(shard-1) {
-			err = cmp.Or(err, s.sweepRange(ctx, shard, below([]byte(listingPrefix)), planExpiry))
+		if now.Unix()/3600%int64(s.cfg.Shards-1) == int64(shard-1) {
+			plan := func(it kv.Iterator, b *kv.Batch) error { return planExpiry(it, b, now) }
+			err = cmp.Or(err, s.sweepRange(ctx, shard, below([]byte(listingPrefix)), plan))
 		}
 	}
 	return err
@@ -54,8 +55,8 @@ func planDeletion(it kv.Iterator, b *kv.Batch) error {
 }
 
 // planExpiry deletes a listing that has no data any more.
-func planExpiry(it kv.Iterator, b *kv.Batch) error {
-	if listedUntil(it.Value()) > minuteRows.oldest() {
+func planExpiry(it kv.Iterator, b *kv.Batch, now time.Time) error {
+	if listedUntil(it.Value()) > minuteRows.oldestAt(now) {
 		return nil
 	}
 	key := bytes.Clone(it.Key())

@@ -68,6 +68,6 @@ func (s *Service) RunSweeper(ctx context.Context, metrics *controller.Metrics) {
 	kv.Coordinate(ctx, s.store, controller.New(controller.Config[controller.Singleton]{
 		Name: "network-records", Logger: s.log, Metrics: metrics,
 		Sources:   []controller.Source[controller.Singleton]{controller.Every(time.Minute)},
-		Reconcile: controller.Job(func(ctx context.Context) error { return s.Sweep(ctx, time.Now()) }),
+		Reconcile: controller.TimedJob(s.store, s.Sweep),
 	}).Run)
 }

@@ -163,7 +163,7 @@ func (wr *writer) annotate(ctx context.Context, b *bucket, f found, w *annotatio
 			return errs.New(errs.Invalid, TooManyAnnotations,
 				"The object annotation count (%d) exceeds the limit (%d).", n, MaxAnnotations)
 		}
-		a.Modified = max(tx.now.UnixMilli(), g.Modified)
+		a.Modified = max(tx.now.Latest.UnixMilli(), g.Modified)
 		if w.replica {
 			a.Detail.Replication = uint8(ReplicationReplica)
 		} else {

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/aureole-cloud/aureole/core/checksum"
 	"github.com/aureole-cloud/aureole/core/compat"
@@ -19,6 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // CompleteUpload creates an object from uploaded parts. It writes only metadata: the blobs of the parts become those of
@@ -46,7 +46,7 @@ func (s *UploadService) completeUpload(ctx context.Context, who *iam.Principal, 
 	if err := in.validate(); err != nil {
 		return nil, err
 	}
-	id := rows.NewVersionID(time.Now(), rows.VersionID{})
+	id := rows.NewVersionID(kv.TimeOf(s.kv).Latest, rows.VersionID{})
 	var rec *record
 	var state Versioning
 	var again *PutResult
@@ -173,7 +173,7 @@ func (tx *keyTx) complete(
 	tx.assignVersionID(rec, id)
 	tx.released = bytes
 	tx.writer.endUpload(&tx.batch, tx.b, tx.key, u, bytes)
-	enqueueGC(&tx.batch, tx.writer.grace, left)
+	enqueueGC(&tx.batch, tx.writer.kv, tx.writer.grace, left)
 	tx.putBody(rec, nil, rows.EncodeManifest(chosen))
 	tx.batch.Put(rows.DoneKey(tx.b.ID, tx.key, u.id),
 		rows.Encode(&rows.CompletedUpload{ID: rec.ID[:], Parts: in.digest(), Conditions: u.Conditions}))

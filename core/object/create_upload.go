@@ -3,7 +3,6 @@ package object
 import (
 	"context"
 	"strings"
-	"time"
 
 	"github.com/aureole-cloud/aureole/core/checksum"
 	"github.com/aureole-cloud/aureole/core/compat"
@@ -64,7 +63,7 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 	if err != nil {
 		return nil, err
 	}
-	u := &upload{id: rows.NewVersionID(time.Now(), rows.VersionID{})}
+	u := &upload{id: rows.NewVersionID(kv.TimeOf(s.kv).Latest, rows.VersionID{})}
 	u.Class, u.Conditions = class, s.keptConditions(who)
 	u.Initiator, u.InitiatorID, u.InitiatorName = who.AccountID, who.CanonicalID, who.DisplayName
 	setMetadata(&u.Detail, in.Headers, in.Metadata, in.Tags)
@@ -87,7 +86,7 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 	}
 	u.KeyExisted = tx.cur != nil && !tx.cur.Is(rows.FlagMarker)
 	if tx.cur != nil { // the version may be from a node whose clock is ahead, and must not look like a later change
-		u.id = rows.NewVersionID(time.Now(), tx.cur.ID)
+		u.id = rows.NewVersionID(kv.TimeOf(s.kv).Latest, tx.cur.ID)
 	}
 	done, err := s.quotas.accounts.Reserve(ctx, b.Owner.AccountID, quota.Uploads, 1)
 	if err != nil {

@@ -84,7 +84,7 @@ func (tx *keyTx) deleteCurrent(res *DeleteResult, cond WriteConditions) error {
 		return tx.remove()
 	}
 	marker := &record{Version: rows.Version{Flags: rows.FlagMarker}, cause: tx.markerCause}
-	tx.assignVersionID(marker, rows.NewVersionID(tx.now, rows.VersionID{}))
+	tx.assignVersionID(marker, rows.NewVersionID(tx.now.Latest, rows.VersionID{}))
 	if err := tx.write(marker); err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ func (tx *keyTx) emit(c eventCause, r *record) {
 func (tx *keyTx) outboxRow(c eventCause, r *record) *rows.Outbox {
 	order := tx.writer.outbox.NextID(r.ID)
 	row := &rows.Outbox{
-		Event: uint8(c.event), Key: tx.key, ID: order[:], Size: r.Size, ETag: r.ETag(), Time: tx.now.UnixMilli(),
+		Event: uint8(c.event), Key: tx.key, ID: order[:], Size: r.Size, ETag: r.ETag(), Time: tx.now.Latest.UnixMilli(),
 		Class: r.Class, Until: r.Detail.RestoreUntil,
 	}
 	// Events have a version ID, except for null versions.

@@ -221,7 +221,7 @@ func (s *BucketService) purgePage(
 	if err != nil || len(b.Ops) == 0 {
 		return false, err
 	}
-	enqueueGC(&b, s.grace, refs)
+	enqueueGC(&b, s.kv, s.grace, refs)
 	_, err = s.kv.Commit(ctx, shard, &b)
 	return true, err
 }

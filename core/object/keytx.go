@@ -3,7 +3,6 @@ package object
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object/rows"
@@ -45,7 +44,7 @@ type keyTx struct {
 		conds [4]kv.Cond
 		ops   [6]kv.Op
 	}
-	now time.Time
+	now kv.Time
 
 	bypass *iam.Principal // principal that asked to bypass governance retention, or nil
 

@@ -37,7 +37,7 @@ func (s *Service) OnLifecycle(f func(LifecycleAction)) { s.lifecycleStore.observ
 // recordLifecycle records the change of r in the transaction, if its cause is a lifecycle rule.
 func (tx *keyTx) recordLifecycle(e bucketconfig.Event, r *record) {
 	a := LifecycleAction{
-		At: tx.now, Bucket: tx.b.Name, Key: tx.key, VersionID: r.versionID(tx.b.Versioning), Size: r.Size,
+		At: tx.now.Latest, Bucket: tx.b.Name, Key: tx.key, VersionID: r.versionID(tx.b.Versioning), Size: r.Size,
 	}
 	switch e {
 	case bucketconfig.EventExpired:

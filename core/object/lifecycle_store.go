@@ -101,7 +101,7 @@ func (s *lifecycleStore) applyTogether(
 	var reading errgroup.Group
 	for i, item := range items {
 		txs[i] = keyTx{
-			writer: s.writer, ctx: ctx, b: b, key: item.Key, row: rows.ObjectKey(b.ID, item.Key), now: time.Now(),
+			writer: s.writer, ctx: ctx, b: b, key: item.Key, row: rows.ObjectKey(b.ID, item.Key), now: kv.TimeOf(s.kv),
 		}
 		reading.Go(txs[i].readCurrent) // a database serves concurrent reads in one transaction
 	}

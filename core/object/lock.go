@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/object/rows"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // Object Lock: a version with an active retention or a legal hold cannot be deleted. Every deletion of a version, for
@@ -46,8 +47,8 @@ type Retention struct {
 	Until time.Time
 }
 
-// active reports whether the retention protects its version at a time.
-func (r Retention) active(now time.Time) bool { return r.Mode != LockNone && now.Before(r.Until) }
+// active reports whether the retention protects its version at a time. No retention ends by a clock in doubt.
+func (r Retention) active(now kv.Time) bool { return r.Mode != LockNone && !now.Passed(r.Until) }
 
 // LegalHold protects a version until it is removed.
 type LegalHold uint8
@@ -118,7 +119,7 @@ func (wr *writer) checkRetention(r Retention) error {
 	switch {
 	case r.Mode != LockGovernance && r.Mode != LockCompliance:
 		return invalidArgument("Unknown wormMode directive.")
-	case !r.active(time.Now()):
+	case !time.Now().Before(r.Until):
 		return bucketconfig.Argument("RetainUntilDate", r.Until.UTC().Format("Mon Jan 02 15:04:05 MST 2006"),
 			"The retain until date must be in the future!")
 	}
@@ -142,7 +143,7 @@ func (tx *keyTx) lock(r *record) error {
 		return nil
 	}
 	if requested.Retention.Mode == LockNone {
-		requested.Retention = tx.b.Lock.retention(tx.now)
+		requested.Retention = tx.b.Lock.retention(tx.now.Latest)
 	}
 	setLock(&r.Detail, requested)
 	return nil
@@ -164,6 +165,10 @@ func (tx *keyTx) unlocked(r *record) error {
 // retention.
 func (tx *keyTx) checkBypassRetention(r Retention) error {
 	if r.Mode != LockGovernance || tx.bypass == nil {
+		if tx.now.Doubt != nil && r.Until.Before(tx.now.Latest) {
+			return errs.New(errs.Denied, AccessDenied, "Access Denied because object protected by object lock. "+
+				"No retention ends while the clock of the server is in doubt.")
+		}
 		return protected()
 	}
 	return tx.writer.access.allow(tx.ctx, tx.bypass, actBypassGovernance, tx.b, tx.key)

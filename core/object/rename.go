@@ -88,10 +88,10 @@ func (tx *keyTx) rename(who *iam.Principal, in *RenameInput) error {
 	if src.cur == nil {
 		return noSuchKey(in.Source)
 	}
-	if err := in.SrcConditions.checkSource(onRenameSource, src.cur, tx.now); err != nil {
+	if err := in.SrcConditions.checkSource(onRenameSource, src.cur, tx.now.Latest); err != nil {
 		return err
 	}
-	if err := in.checkDestination(tx.cur, tx.now); err != nil {
+	if err := in.checkDestination(tx.cur, tx.now.Latest); err != nil {
 		return err
 	}
 	src.now = tx.now

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"time"
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
@@ -132,7 +131,7 @@ func (s *replicaStore) WriteReplica(
 	}
 	if to.Lock.Enabled {
 		rec.requestedLock = lockOf(&f.Detail)
-		if r := rec.requestedLock.Retention; !r.active(time.Now()) {
+		if r := rec.requestedLock.Retention; !r.active(kv.TimeOf(s.kv)) {
 			rec.requestedLock.Retention = Retention{}
 		}
 	}

@@ -74,7 +74,9 @@ func (tx *keyTx) replicate(r *record) {
 		return
 	}
 	r.Detail.Replication, r.Detail.ReplicationLeft = uint8(ReplicationPending), uint32(len(to))
-	row := &rows.Outbox{Event: uint8(r.cause.event), Key: tx.key, ID: slices.Clone(r.ID[:]), Time: tx.now.UnixMilli()}
+	row := &rows.Outbox{
+		Event: uint8(r.cause.event), Key: tx.key, ID: slices.Clone(r.ID[:]), Time: tx.now.Latest.UnixMilli(),
+	}
 	for _, name := range to {
 		tx.enqueue(outbox.Replicate, name, row)
 	}
@@ -91,7 +93,7 @@ func (tx *keyTx) replicateAgain(r *record) {
 		if to := conf.Destinations(r.toVersion(tx.key)); len(to) > 0 {
 			row := &rows.Outbox{
 				Event: uint8(bucketconfig.EventTagged), Key: tx.key, ID: slices.Clone(r.ID[:]),
-				Time: tx.now.UnixMilli(),
+				Time: tx.now.Latest.UnixMilli(),
 			}
 			for _, name := range to {
 				tx.enqueue(outbox.Replicate, name, row)
@@ -121,8 +123,8 @@ func (tx *keyTx) replicateAnnotation(r *record, name string, a *annotation) {
 	}
 	a.Detail.Replication, a.Detail.ReplicationLeft = uint8(ReplicationPending), uint32(len(to))
 	row := &rows.Outbox{
-		Event: uint8(bucketconfig.EventAnnotated), Key: tx.key, ID: slices.Clone(r.ID[:]), Time: tx.now.UnixMilli(),
-		Annotation: name,
+		Event: uint8(bucketconfig.EventAnnotated), Key: tx.key, ID: slices.Clone(r.ID[:]),
+		Time: tx.now.Latest.UnixMilli(), Annotation: name,
 	}
 	for _, destination := range to {
 		tx.enqueue(outbox.Replicate, destination, row)

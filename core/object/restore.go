@@ -81,12 +81,12 @@ func (s *Service) restoreObject(ctx context.Context, who *iam.Principal, in *Res
 		if in.Expedited && storageclass.Name(f.Class) == "DEEP_ARCHIVE" {
 			return invalidArgument("Retrieval option is not supported by this storage class")
 		}
-		now := restoreOf(&f.Detail, tx.now)
+		now := restoreOf(&f.Detail, tx.now.Latest)
 		if now != nil && now.Ongoing {
 			return errs.New(errs.Conflict, RestoreInProgress, "Object restore is already in progress")
 		}
 		*res = RestoreResult{VersionID: f.versionID(tx.b.Versioning), Already: now != nil}
-		from := tx.now
+		from := tx.now.Latest
 		if now == nil {
 			from = from.Add(s.restoreDelay)
 			f.Detail.RestoreAt = from.UnixMilli()

@@ -134,7 +134,8 @@ func (s *Service) connectWorkers(cfg *Config, shards *rows.ShardMap) *replicatio
 		Store: s.kv, Shards: shards, Objects: s.lifecycleStore, Day: s.day,
 		Logger: cfg.Logger, Controllers: cfg.Controllers,
 	})
-	s.notifier = notify.New(&notifyStore{s.catalog}, cfg.Publisher, cfg.Logger)
+	now := func() kv.Time { return kv.TimeOf(s.kv) }
+	s.notifier = notify.New(&notifyStore{s.catalog}, cfg.Publisher, now, cfg.Logger)
 	replicas := &replicaStore{
 		kv: s.kv, catalog: s.catalog, index: s.index, access: s.access, keyring: s.keyring, bodies: s.bodies,
 		reader: s.reader, writer: s.writer,

@@ -30,10 +30,10 @@ func (tx *keyTx) assignVersionID(r *record, id rows.VersionID) {
 		after = tx.cur.ID
 	}
 	if !after.Before(id) {
-		id = rows.NewVersionID(tx.now, after)
+		id = rows.NewVersionID(tx.now.Latest, after)
 	}
 	r.ID, tx.newVersion = id, id
-	r.Modified = max(tx.now.UnixMilli(), after.Time().UnixMilli())
+	r.Modified = max(tx.now.Latest.UnixMilli(), after.Time().UnixMilli())
 	if r.replicaOf != nil && r.ID == r.replicaOf.ID {
 		r.Modified = r.replicaOf.Modified
 	}
@@ -216,5 +216,5 @@ func (tx *keyTx) releaseVersion(r *record) error {
 // enqueueGC enqueues blobs that no record refers to any more for the collector. owner is the version or part that they
 // were written for.
 func (tx *keyTx) enqueueGC(owner rows.VersionID, g rows.Garbage) {
-	tx.batch.Put(rows.GarbageKey(tx.now.Add(tx.writer.grace), owner), g.Encode())
+	tx.batch.Put(rows.GarbageKey(tx.now.Steady.Add(tx.writer.grace), owner), g.Encode())
 }

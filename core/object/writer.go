@@ -49,7 +49,7 @@ func (wr *writer) change(ctx context.Context, b *bucket, key string, fn func(tx 
 			mu.Lock()
 			defer mu.Unlock()
 		}
-		tx := keyTx{writer: wr, ctx: ctx, b: b, key: key, row: rows.ObjectKey(b.ID, key), now: time.Now()}
+		tx := keyTx{writer: wr, ctx: ctx, b: b, key: key, row: rows.ObjectKey(b.ID, key), now: kv.TimeOf(wr.kv)}
 		tx.batch.Conds, tx.batch.Ops = tx.buffers.conds[:0], tx.buffers.ops[:0]
 		if err := tx.readCurrent(); err != nil {
 			return err
@@ -105,7 +105,7 @@ func (wr *writer) changeNewKey(ctx context.Context, b *bucket, key string, fn fu
 		return wr.change(ctx, b, key, fn)
 	}
 	replacing := &wr.replacing[byte(b.ID)]
-	tx := keyTx{writer: wr, ctx: ctx, b: b, key: key, row: rows.ObjectKey(b.ID, key), now: time.Now()}
+	tx := keyTx{writer: wr, ctx: ctx, b: b, key: key, row: rows.ObjectKey(b.ID, key), now: kv.TimeOf(wr.kv)}
 	if !replacing.Load() && fn(&tx) == nil {
 		switch err := tx.commit(); {
 		case err == nil, errors.Is(err, kv.ErrUnknownOutcome) && ctx.Err() == nil && tx.committed():
@@ -130,7 +130,7 @@ func (wr *writer) store(
 		env.keep(&rec.Detail)
 		src.inline = min(src.inline, src.cipher.payload())
 	}
-	id := rows.NewVersionID(time.Now(), rows.VersionID{})
+	id := rows.NewVersionID(kv.TimeOf(wr.kv).Latest, rows.VersionID{})
 	pl := blobPlacer{bucket: b.ID, key: key, id: id}
 	if src.size < 0 || src.size > int64(src.inline) {
 		pl.owner = (&rows.BackRef{Bucket: b.ID, Key: key, WriteID: id}).Encode()
@@ -266,7 +266,7 @@ func (wr *writer) dropUpload(ctx context.Context, b *bucket, key, uploadID strin
 		}
 		batch.IfRevision(rows.EpochKey(b.ID, key, u.id), epoch)
 		wr.endUpload(batch, b, key, u, bytes)
-		enqueueGC(batch, wr.grace, refs)
+		enqueueGC(batch, wr.kv, wr.grace, refs)
 		return nil
 	})
 }
@@ -285,13 +285,13 @@ func (wr *writer) endUpload(batch *kv.Batch, b *bucket, key string, u *upload, b
 func (wr *writer) enqueuePartGC(batch *kv.Batch, p *rows.UploadedPart) {
 	if len(p.Pieces) > 0 {
 		g := rows.Garbage{Kind: rows.GarbageRefs, Refs: p.Pieces}
-		batch.Put(rows.GarbageKey(time.Now().Add(wr.grace), p.WriteID), g.Encode())
+		batch.Put(rows.GarbageKey(kv.TimeOf(wr.kv).Steady.Add(wr.grace), p.WriteID), g.Encode())
 	}
 }
 
 // enqueueGC enqueues blobs for the collector, in entries of limited size.
-func enqueueGC(b *kv.Batch, grace time.Duration, refs []blobref.Ref) {
-	now := time.Now()
+func enqueueGC(b *kv.Batch, store kv.Store, grace time.Duration, refs []blobref.Ref) {
+	now := kv.TimeOf(store).Steady
 	const perEntry = 4096
 	for len(refs) > 0 {
 		n := min(len(refs), perEntry)

@@ -21,6 +21,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
 	"github.com/aureole-cloud/aureole/core/quota"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // Buckets creates buckets, and decides on the use of a key in a bucket.
@@ -47,6 +48,8 @@ type Uploads interface {
 
 // Config holds what the package needs of the object service.
 type Config struct {
+	Now kv.Time // decides which uploads of other nodes are abandoned
+
 	Buckets Buckets
 	Objects Objects
 	Uploads Uploads
@@ -92,18 +95,18 @@ func Open(ctx context.Context, c Config) (*Bucket, error) {
 		// in a cluster, the first node has created the bucket
 		return nil, fmt.Errorf("bucket of machine images: %w", err)
 	}
-	return s, s.dropUploads(ctx, c.Alone)
+	return s, s.dropUploads(ctx, c.Alone, c.Now)
 }
 
 // dropUploads aborts the uploads that a crash has interrupted. They are started again from the beginning.
-func (s *Bucket) dropUploads(ctx context.Context, alone bool) error {
+func (s *Bucket) dropUploads(ctx context.Context, alone bool, now kv.Time) error {
 	for {
 		page, err := s.uploads.ListUploads(ctx, system(), &object.ListUploadsInput{Bucket: systemBucket, Max: 1000})
 		if err != nil {
 			return fmt.Errorf("uploads of machine images: %w", err)
 		}
 		for _, u := range page.Uploads {
-			if !alone && time.Since(u.Initiated) < 24*time.Hour {
+			if !alone && !now.Passed(u.Initiated.Add(24*time.Hour)) {
 				continue // another node may be writing it
 			}
 			if err := s.uploads.AbortUpload(ctx, system(), systemBucket, u.Key, u.UploadID); err != nil {

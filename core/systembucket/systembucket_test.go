@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/systembucket"
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // objects is an object service that records the sizes of parts and the uploads that were aborted.
@@ -66,7 +67,8 @@ func TestOpenAbortsOnlyUploadsThatNoOtherNodeMayBeWriting(t *testing.T) {
 		o := &objects{unfinished: []object.Upload{
 			{Key: "old", Initiated: time.Now().Add(-48 * time.Hour)}, {Key: "new", Initiated: time.Now()},
 		}}
-		testutil.MustGet(systembucket.Open(t.Context(), systembucket.Config{Buckets: o, Uploads: o, Alone: alone}))(t)
+		testutil.MustGet(systembucket.Open(t.Context(), systembucket.Config{Buckets: o, Uploads: o,
+			Now: kv.TrustedTime(time.Now()), Alone: alone}))(t)
 		if !slices.Equal(o.aborted, want) {
 			t.Errorf("Open with alone = %t aborted %q, want %q", alone, o.aborted, want)
 		}
@@ -77,7 +79,8 @@ func TestLargeImagesStayWithinTheLimitOfParts(t *testing.T) {
 	for _, size := range []int64{65 << 20, 1<<40 + 1} {
 		o := new(objects)
 		b := testutil.MustGet(systembucket.Open(t.Context(), systembucket.Config{
-			Buckets: o, Uploads: o, Alone: true,
+			Buckets: o, Uploads: o,
+			Now: kv.TrustedTime(time.Now()), Alone: true,
 		}))(t)
 		testutil.Must(t, b.Put(t.Context(), "image", nil, size))
 		var sum int64
@@ -92,7 +95,8 @@ func TestLargeImagesStayWithinTheLimitOfParts(t *testing.T) {
 
 func TestFailedUploadIsAborted(t *testing.T) {
 	o := &objects{failPart: 2}
-	b := testutil.MustGet(systembucket.Open(t.Context(), systembucket.Config{Buckets: o, Uploads: o, Alone: true}))(t)
+	b := testutil.MustGet(systembucket.Open(t.Context(), systembucket.Config{Buckets: o, Uploads: o,
+		Now: kv.TrustedTime(time.Now()), Alone: true}))(t)
 	err := b.Put(t.Context(), "image", nil, 1<<30)
 	if !errors.Is(err, io.ErrUnexpectedEOF) || o.completed || !slices.Equal(o.aborted, []string{"image"}) {
 		t.Errorf("Put returned %v, completed: %t, aborted %q; want the part's error and an abort", err, o.completed,

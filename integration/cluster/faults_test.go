@@ -238,7 +238,7 @@ func runHistory(t *testing.T, n *nemesis) {
 	clients.Wait()
 	all[0].settle()
 	if *more {
-		jumpClocks(all)
+		jumpClocks(all, 600)
 		completeAfter(t, all[0], all[1])
 	}
 	all[0].Kill() // so it is not enough that one node has everything

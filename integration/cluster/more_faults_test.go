@@ -37,17 +37,18 @@ func useShiftedClocks(t *testing.T) {
 	t.Setenv("AUREOLE_TEST_BINARY", dir+"/aureole")
 }
 
-// jumpClocks sets the clocks as far apart as signatures allow, and leaves them so.
-func jumpClocks(all []*node) {
+// jumpClocks sets the clocks some seconds ahead and back, and leaves them so. Nodes stay ready with 60, and signatures
+// valid with 600.
+func jumpClocks(all []*node, seconds int64) {
 	for i, m := range all {
-		m.clocks.Wall = []int64{600, -600, 0}[i%3] + rand.Int64N(100)
+		m.clocks.Wall = []int64{seconds, -seconds, 0}[i%3] + rand.Int64N(100)
 		m.setClocks()
 	}
 }
 
 func moreOverlapping() []fault {
 	return []fault{
-		{"clocks jump", func(_ *testing.T, all []*node, last func()) { jumpClocks(all); last() }},
+		{"clocks jump", func(_ *testing.T, all []*node, last func()) { jumpClocks(all, 60); last() }},
 		{"one link", func(_ *testing.T, all []*node, last func()) { split(all[:1], all[1:2]); last() }},
 		{"deaf", func(_ *testing.T, all []*node, last func()) { all[0].dropPacketsFrom(all[1:]...); last() }},
 	}

@@ -86,7 +86,7 @@ var layers = map[string][]string{
 		"storage/keys", "storage/kv"},
 	"core/object/outbox": {"core/controller", "core/object/rows", "storage/keys", "storage/kv"},
 	"core/object/notify": {"core/errs", "core/object/bucketconfig", "core/object/outbox", "core/object/rows",
-		"core/object/storageclass"},
+		"core/object/storageclass", "storage/kv"},
 	"core/object/replication": {"core/errs", "core/iam", "core/object/bucketconfig", "core/object/outbox",
 		"core/object/rows", "core/object/tagging"},
 
@@ -127,7 +127,7 @@ var layers = map[string][]string{
 		"core/connect", "core/errs", "core/flowlog", "core/metric",
 		"core/diskspace", "hypervisor", "hypervisor/fence", "netfw/imds", "storage/kv", "storage/peer"},
 	"core/cluster/health": {"storage/blobpool", "storage/blobref", "storage/cluster", "storage/kv",
-		"storage/index", "storage/kv/replicated", "storage/ring"},
+		"storage/clock", "storage/index", "storage/kv/replicated", "storage/ring"},
 	"core/cluster": {"core/agent", "core/cluster/health", "core/compute/...", "core/controller", "core/controlstore",
 		"core/errs", "core/host", "core/masterkey", "storage/blob", "storage/blobpool/...", "storage/blobref",
 		"core/delivery", "core/hostsecrets", "core/iam", "core/kms", "storage/cluster", "storage/datadir",
@@ -136,7 +136,7 @@ var layers = map[string][]string{
 	"core/diskimage": {"core/chunk", "core/compute/...", "hypervisor", "hypervisor/image"},
 	"core/host": {"core/compute/...", "core/errs", "hypervisor", "netfw/imds", "storage/datadir",
 		"storage/peer", "core/connect"},
-	"core/systembucket": {"core/compute/...", "core/errs", "core/iam", "core/object/...", "core/quota"},
+	"core/systembucket": {"core/compute/...", "core/errs", "core/iam", "core/object/...", "core/quota", "storage/kv"},
 	"core/agent/instance": {"core/agent/internal/...", "core/controller", "core/compute", "core/compute/records",
 		"core/errs", "core/agent/hostnet", "core/agent/imagecache", "core/agent/volume", "hypervisor",
 		"core/agent/inventory", "core/diskspace", "hypervisor/image", "storage/kv", "storage/peer",
@@ -179,6 +179,7 @@ var layers = map[string][]string{
 
 	"core/delivery": {"core/errs", "core/iam", "core/object/...", "storage/keys", "storage/kv"},
 
+	"storage/clock":    {"storage/keys", "storage/kv"},
 	"storage/blobref":  {},
 	"storage/keys":     {},
 	"storage/kv":       {},
@@ -197,7 +198,7 @@ var layers = map[string][]string{
 		"storage/peer"},
 	"storage/peer": {"storage/peer"},
 	"storage/cluster": {"storage/kv", "storage/kv/share", "storage/kv/local", "storage/kv/remote",
-		"storage/kv/replicated",
+		"storage/kv/replicated", "storage/clock",
 		"storage/peer"},
 	"storage/blobpool/remote":     {"storage/blob", "storage/blobpool", "storage/blobref", "storage/peer"},
 	"storage/index":               {"storage/cluster", "storage/kv", "storage/peer"},

@@ -96,6 +96,7 @@ func newNode(store *Store, cfg Config, p *peer.Node) *Node {
 	n.roster.Store(new(Roster))
 	n.life, n.cancel = context.WithCancel(context.Background())
 	n.Handle(methodVersion, n.serveVersion)
+	n.Handle(methodClock, n.serveClock)
 	n.Handle(methodWorks, n.serveWorks)
 	store.self.Store(&cfg.Self)
 	return n

@@ -28,6 +28,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/aureole-cloud/aureole/storage/clock"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 	"github.com/aureole-cloud/aureole/storage/kv/remote"
@@ -41,6 +42,7 @@ type Store struct {
 	*local.Store
 
 	guard atomic.Pointer[Guard]
+	clock atomic.Pointer[clock.Guard]
 
 	switching sync.RWMutex // commits to the local engine hold a read lock
 	engine    atomic.Pointer[replicated.Store]

@@ -11,6 +11,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/aureole-cloud/aureole/storage/clock"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
@@ -79,6 +80,9 @@ func (n *Node) serveWorks(ctx context.Context, _ *peer.Conn, _ []byte) ([]byte, 
 	job := n.store.lastJob.Load()
 	if job == nil || time.Since(job.at) > maxJobSilence {
 		return nil, errors.New("the background jobs are not running")
+	}
+	if doubt := n.store.Time().Doubt; errors.Is(doubt, clock.ErrOutvoted) { // no rule would run in its shards
+		return nil, doubt
 	}
 	ctx, cancel := context.WithTimeout(ctx, workersInterval)
 	defer cancel()

@@ -19,7 +19,7 @@ import (
 func (ps *pass) dropObsolete(ctx context.Context, h holders, counts *PassResult) (unused, keep bool) {
 	r, ref := ps.r, h.have[0].Ref.Blob()
 	// A blob that a device has kept through its absence is at least as old as that absence.
-	young := time.Since(h.created) < cmp.Or(r.cfg.FailAfter, r.cfg.OrphanGrace)
+	young := time.Since(h.created).Abs() < cmp.Or(r.cfg.FailAfter, r.cfg.OrphanGrace)
 	// A write that may still commit has a quorum. A blob with a quorum is left to the search for orphans, which waits
 	// much longer, and so it must not hold up a drain.
 	hasQuorum := hasQuorum(h.have, ps.ring.Quorum())

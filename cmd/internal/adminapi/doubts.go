@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/storage/clock"
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
@@ -17,6 +18,23 @@ type ReleasedOrphans struct {
 func (h *handler) releaseOrphans(r *http.Request) (any, error) {
 	n, err := h.Repairer.ReleaseOrphans(r.Context())
 	return ReleasedOrphans{n}, refusedInDoubt(err)
+}
+
+func (h *handler) confirmClock(r *http.Request) (any, error) {
+	if err := h.Node.RequireStore("confirm the clock"); err != nil {
+		return nil, err
+	}
+	if err := h.Store.Clock().Confirm(r.Context()); errors.Is(err, clock.ErrOutvoted) {
+		return nil, errs.New(errs.Conflict, "", "the clock of this node %v; set the clock that is wrong", err)
+	} else if err != nil {
+		return nil, errs.New(errs.Unavailable, "", "the clock is confirmed, but that is not recorded yet: %v", err)
+	}
+	return h.Store.Clock().Status(), nil
+}
+
+// ConfirmClock declares the clock of the node right, so that data and locks end by time again.
+func (c *Client) ConfirmClock(ctx context.Context) (s clock.Status, err error) {
+	return s, c.call(ctx, http.MethodPost, "clock/confirm", nil, &s)
 }
 
 // refusedInDoubt gives the operator the reason why nothing is deleted. It returns other errors as they are.

@@ -86,6 +86,7 @@ func Routes() []Route {
 		route("GetMigration", "GET migrations/{id}", Operator, h.getMigration),
 
 		route("RotateMasterKey", "POST master-key/versions", SocketOnly, h.rotateMasterKey),
+		route("ConfirmClock", "POST clock/confirm", SocketOnly, h.confirmClock),
 		route("ReleaseOrphans", "POST orphans/release", SocketOnly, h.releaseOrphans),
 		route("AcceptIndexLoss", "POST index/accept-loss", SocketOnly, h.acceptIndexLoss),
 		route("ReplaceDevice", "POST ring/replace", SocketOnly, h.replaceDevice),

@@ -98,6 +98,9 @@ func (h *handler) countTask(ctx context.Context, name string) (map[string]int64,
 			"orphansHeld": o.Held,
 		}, refusedInDoubt(err)
 	}
+	if doubt := h.Store.Time().Doubt; doubt != nil {
+		return nil, errs.New(errs.Conflict, "", "no rule is carried out: the clock %v; see aureole status", doubt)
+	}
 	r, err := h.Objects.Lifecycle.RunOnce(ctx)
 	return map[string]int64{
 		"buckets": r.Buckets, "versions": r.Versions, "expired": r.Expired, "noncurrent": r.Noncurrent,

@@ -20,6 +20,8 @@ func (p *program) admin() *cobra.Command {
 		p.adminPolicy(), p.adminTarget(), p.adminMasterKey(),
 		p.call("tasks", "Show which of scrub, compact, gc and lifecycle run now, and how their last runs have ended", 0,
 			"", func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ListTasks(ctx) }),
+		p.call("confirm-clock", "Declare the clock of this node right, so that data and locks end by time again", 0, "",
+			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ConfirmClock(ctx) }),
 		p.call("release-orphans", "Let this node remove the many bodies without a record that the status names", 0, "",
 			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ReleaseOrphans(ctx) }),
 		p.task("scrub", "Verify every stored replica now, repair what is damaged, and list objects without a body"),

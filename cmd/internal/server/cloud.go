@@ -78,7 +78,7 @@ func (s *Server) openCompute(ctx context.Context) error {
 	}
 	images, err := systembucket.Open(ctx, systembucket.Config{
 		Buckets: s.objects.Buckets, Objects: s.objects, Uploads: s.objects.Uploads, Alone: s.store.Alone(),
-		NoIndex: s.index.Status().Failure != "", ComputeOnly: s.node.ComputeOnly(),
+		NoIndex: s.index.Status().Failure != "", ComputeOnly: s.node.ComputeOnly(), Now: s.store.Time(),
 	})
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/object/rows"
+	"github.com/aureole-cloud/aureole/storage/clock"
 	"github.com/aureole-cloud/aureole/storage/kv/share"
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
@@ -48,7 +49,7 @@ func (s *Server) shares() share.Rules {
 		records.Shares(), iam.Shares(), hostaccess.Withheld(),
 		controlstore.SharedByAccount(balancer.BalancerRowPrefix, balancer.GroupRowPrefix, balancer.ObservedRowPrefix),
 		share.Withheld("tag.", "idem.", "chunk.", "keypair.", "launch.", "fleet.", "quota.", "alarm.", "scale.",
-			"elb.c", repair.HeldOrphansPrefix,
+			"elb.c", repair.HeldOrphansPrefix, clock.RowPrefix,
 			rows.CtlLeases))
 }
 
@@ -59,6 +60,18 @@ func (s *Server) resumeNode(ctx context.Context) error {
 	s.onClose("node", s.node.Disconnect)
 	s.health.WatchNode(s.node)
 	return s.node.Resume(ctx, s.storeFiles)
+}
+
+// guardClock runs before any part that ends something by time is opened.
+func (s *Server) guardClock(ctx context.Context) error {
+	if s.node.ComputeOnly() {
+		return nil
+	}
+	g, err := s.store.GuardClock(ctx, s.dir.ID(), s.node.Peer, s.log.With("part", "clock"))
+	if err == nil {
+		s.background("checks of the clock", g.Run)
+	}
+	return err
 }
 
 func (s *Server) openCluster(ctx context.Context) error {

@@ -180,7 +180,7 @@ func (s *Server) open(ctx context.Context) error {
 	}
 	defer s.refuseClients(ctx)() // not earlier: a new node gets its certificate authority from the cluster
 	if err := runSteps(ctx,
-		s.openGuestEndpoint, s.openStore, s.resumeNode, s.openIndex,
+		s.openGuestEndpoint, s.openStore, s.resumeNode, s.guardClock, s.openIndex,
 		s.openQuotas, s.openIAM, s.openKeys, s.openTargets, s.openDevices, s.openObjects, s.openRepair, s.openSeries,
 		s.openNetwork, s.openCompute, s.openCluster, s.startHost, s.openAudit, s.limitAccounts, s.openFront,
 		s.openDNS, s.followMachines, s.activateNode, s.addSimulatedImage,

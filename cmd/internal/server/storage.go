@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"slices"
@@ -146,6 +147,9 @@ func (s *Server) openRepair(ctx context.Context) (err error) {
 func (s *Server) doubt() error {
 	if failure := s.index.Status().Failure; failure != "" {
 		return errors.New(failure)
+	}
+	if doubt := s.store.Time().Doubt; doubt != nil {
+		return fmt.Errorf("the clock %w", doubt)
 	}
 	return nil
 }

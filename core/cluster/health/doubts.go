@@ -3,6 +3,9 @@ package health
 import (
 	"maps"
 	"slices"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/clock"
 )
 
 // doubts reports the nodes that have stopped deleting, because their evidence is doubtful.
@@ -12,10 +15,31 @@ func (a *assessment) doubts() {
 		if a.Roster != nil {
 			where = " on node " + a.name(id)
 		}
+		a.clock(id, where)
 		if r.HeldOrphans > 0 {
 			a.add(KindLoss, "if objects are missing, restore the index and run aureole admin gc; otherwise run "+
 				"aureole admin release-orphans"+where,
 				"%d bodies%s have no record, which is too many to remove unasked", r.HeldOrphans, where)
 		}
+	}
+}
+
+// clock reports a clock in doubt. Only a node that the others outvote is unready, so that the region goes on serving.
+func (a *assessment) clock(id, where string) {
+	c, own := a.Reports[id].Clock, a.Reports[a.Self].Clock
+	shows := "it shows " + c.Wall.Format(time.RFC3339)
+	if c.Wall.Sub(c.Expected).Abs() > clock.Tolerance && !c.Expected.IsZero() {
+		shows += " instead of " + c.Expected.Format(time.RFC3339)
+	}
+	switch {
+	case c.Outvoted:
+		a.add(KindClock, "set that clock", "the clock%s %s (%s), so the node ends no data and no lock by time",
+			where, c.Doubt, shows)
+		a.unready(id == a.Self)
+	case c.Doubt != "":
+		a.add(KindClock, "set the clock that is wrong; if this one is right, run aureole admin confirm-clock"+where,
+			"the clock%s %s (%s), so no data and no lock ends by time", where, c.Doubt, shows)
+	case c.Expected.IsZero() && !c.Wall.IsZero() && own.Doubt == "" && c.Wall.Sub(own.Wall).Abs() > clock.Tolerance:
+		a.add(KindClock, "set that clock", "the clock%s %v (%s)", where, clock.ErrOutvoted, shows)
 	}
 }

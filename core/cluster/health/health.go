@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/aureole-cloud/aureole/storage/blobpool"
+	"github.com/aureole-cloud/aureole/storage/clock"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/index"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
@@ -57,6 +58,7 @@ type Report struct {
 
 	Copies Copies       `json:"copies,omitzero"`
 	Index  index.Status `json:"index,omitzero"`
+	Clock  clock.Status `json:"clock,omitzero"` // of a compute-only node, only Wall
 
 	// MayFoundAgain says that its settings do not keep it from starting as a new region on an empty directory.
 	MayFoundAgain bool `json:"mayFoundAgain,omitempty"`
@@ -112,6 +114,7 @@ const (
 	KindLoss        Kind = "loss"         // objects have no body, or many bodies have no record
 	KindDraining    Kind = "draining"     // a node is giving up its share
 	KindAudit       Kind = "audit"        // the audit does not reach its bucket
+	KindClock       Kind = "clock"        // a clock is in doubt, so nothing ends by time
 	KindIndex       Kind = "index"        // a node cannot use the external index
 	KindOther       Kind = "other"        // see Process.Warnings
 )
@@ -120,7 +123,7 @@ const (
 func Kinds() []Kind {
 	return []Kind{
 		KindProcess, KindUnreachable, KindBehind, KindStore, KindFull, KindNearlyFull, KindMajority, KindLeader,
-		KindDevice, KindWriteQuorum, KindReplicas, KindLoss, KindDraining, KindAudit, KindIndex, KindOther,
+		KindDevice, KindWriteQuorum, KindReplicas, KindLoss, KindDraining, KindAudit, KindClock, KindIndex, KindOther,
 	}
 }
 

@@ -159,7 +159,7 @@ func (s *Service) forgetExports(ctx context.Context) error {
 			var t records.Export
 			rev, err := records.Get(v, row, &t)
 			if err != nil || t.Status == records.ImportActive ||
-				time.Since(records.Time(t.Created)) < records.ExportVisible {
+				!s.store.Time().Passed(records.Time(t.Created).Add(records.ExportVisible)) {
 				return true, records.IgnoreNotFound(err)
 			}
 			b.IfRevision(row, rev)

@@ -88,7 +88,7 @@ func (s *Service) DeregisterWithSnapshots(
 
 // dropImage frees the name of an image, and removes the image unless it goes to the Recycle Bin.
 func (s *Service) dropImage(v kv.View, b *kv.Batch, img *records.Image) (err error) {
-	if state := img.ProtectionState(time.Now()); state != records.Unprotected {
+	if state := img.ProtectionState(s.store.Time().Earliest); state != records.Unprotected {
 		return errs.New(errs.Conflict, records.OperationNotPermitted, "%s can't be deregistered because "+
 			"deregistration protection is %s. Please disable protection and try again.", img.ID, state).On(img.ID)
 	}
@@ -338,7 +338,7 @@ func (s *Service) deleteBlobs(
 	ctx context.Context, deregistered []*records.Image, needed map[need]bool,
 ) (stay int, _ error) {
 	for _, img := range deregistered {
-		kept := time.Since(records.Time(img.Deregistered)) < s.visible // the row, for Each
+		kept := !s.store.Time().Passed(records.Time(img.Deregistered).Add(s.visible)) // the row, for Each
 		freed := false
 		for _, blob := range img.OwnBlobs() {
 			neededBy := func(account string) bool {

@@ -98,7 +98,7 @@ func (s *Service) uploadDelay(ctx context.Context, t *records.Import) time.Durat
 	start := time.Now()
 	who, err := s.iam.LastingPrincipal(ctx, t.Principal)
 	age := start.Sub(records.Time(t.Created))
-	if err != nil || age > UploadTimeout {
+	if err != nil || s.store.Time().Passed(records.Time(t.Created).Add(UploadTimeout)) {
 		return 0
 	}
 	if _, err := s.uploadedParts(ctx, who, t); errs.KindOf(err) != errs.NotFound {

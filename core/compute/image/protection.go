@@ -27,7 +27,7 @@ func (s *Service) SetProtection(ctx context.Context, account, id, protection str
 			return errs.New(errs.Conflict, records.ImageUnavailable,
 				"The image ID '%s' is not available: it is %s.", id, img.State).On(id)
 		}
-		now := time.Now()
+		now := s.store.Time().Latest
 		if img.Protection == records.ProtectedWithCooldown && protection != img.Protection {
 			img.ProtectedUntil = records.Millis(now.Add(cooldown))
 		}

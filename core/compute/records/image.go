@@ -38,7 +38,7 @@ const (
 
 // ProtectionState returns the state of the image's deregistration protection, in the words of EC2.
 func (img *Image) ProtectionState(now time.Time) string {
-	if until := Time(img.ProtectedUntil); img.Protection == "" && now.Before(until) {
+	if until := Time(img.ProtectedUntil); img.Protection == "" && img.ProtectedUntil != 0 && now.Before(until) {
 		return "disabled-until " + until.Format(time.RFC3339)
 	}
 	return cmp.Or(img.Protection, Unprotected)

@@ -49,29 +49,29 @@ func RetentionDays(v kv.View, account, id string) (days int, err error) {
 }
 
 // LockState returns the state of the rule's lock.
-func (r *Rule) LockState() string {
+func (r *Rule) LockState(now kv.Time) string {
 	switch {
 	case r.UnlockDays == 0:
 		return ""
 	case r.Unlocks == 0:
 		return RuleLocked
-	case r.Unlocks > Millis(time.Now()):
+	case !now.Passed(Time(r.Unlocks)):
 		return RuleUnlocking
 	}
 	return RuleUnlocked
 }
 
 // CheckUnlocked returns an error if the rule can neither be changed nor deleted.
-func (r *Rule) CheckUnlocked() error {
-	if state := r.LockState(); state == RuleLocked || state == RuleUnlocking {
+func (r *Rule) CheckUnlocked(now kv.Time) error {
+	if state := r.LockState(now); state == RuleLocked || state == RuleUnlocking {
 		return errs.New(errs.Conflict, RuleConflict, "The rule %s is in the lock state %s.", r.ID, state)
 	}
 	return nil
 }
 
 // Lock locks a rule. Unlocking it will take some days, which cannot be changed while a lock lasts.
-func (r *Rule) Lock(days int) error {
-	if err := r.CheckUnlocked(); err != nil && days != r.UnlockDays {
+func (r *Rule) Lock(days int, now kv.Time) error {
+	if err := r.CheckUnlocked(now); err != nil && days != r.UnlockDays {
 		return err
 	}
 	r.UnlockDays, r.Unlocks = days, 0
@@ -79,11 +79,11 @@ func (r *Rule) Lock(days int) error {
 }
 
 // Unlock begins the delay after which a locked rule is unlocked.
-func (r *Rule) Unlock() error {
-	if r.LockState() != RuleLocked {
+func (r *Rule) Unlock(now kv.Time) error {
+	if r.LockState(now) != RuleLocked {
 		return errs.New(errs.Conflict, RuleConflict, "The rule %s is not locked.", r.ID)
 	}
-	r.Unlocks = Millis(time.Now().Add(time.Duration(r.UnlockDays) * day))
+	r.Unlocks = Millis(now.Latest.Add(time.Duration(r.UnlockDays) * day))
 	return nil
 }
 
@@ -91,8 +91,8 @@ func (r *Rule) Unlock() error {
 func (tx *Tx) Recycle(id string) (kept bool, err error) {
 	days, err := RetentionDays(tx.View, tx.Account, id)
 	if days > 0 {
-		stay := &Recycled{ID: id, Account: tx.Account, Entered: Millis(tx.Now),
-			Exits: Millis(tx.Now.Add(time.Duration(days) * day))}
+		stay := &Recycled{ID: id, Account: tx.Account, Entered: Millis(tx.Clock.Latest),
+			Exits: Millis(tx.Clock.Latest.Add(time.Duration(days) * day))}
 		tx.Batch.Put(RecycledRow(tx.Account, id), Schema.Encode(stay))
 	}
 	return days > 0, err

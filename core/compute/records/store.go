@@ -48,6 +48,9 @@ func NewStore(c Config) *Store {
 // Network returns the service whose interfaces and addresses change in the same commits as the instances.
 func (s *Store) Network() *network.Service { return s.cfg.Network }
 
+// Time returns the time for decisions that delete something or end a protection; see [kv.TimeOf].
+func (s *Store) Time() kv.Time { return kv.TimeOf(s.kv) }
+
 // Reached reports whether the cluster has reached a version; see [kv.Reached].
 func (s *Store) Reached(v kv.Version) bool { return kv.Reached(s.kv, v) }
 

@@ -20,6 +20,7 @@ type Tx struct {
 	View    kv.View
 	Batch   *kv.Batch
 	Now     time.Time
+	Clock   kv.Time // instead of Now, for periods at whose end something is deleted or no longer protected
 	Account string
 	// Hosts holds the hosts that have been loaded, with their free capacity less what the transaction has reserved.
 	Hosts []schedule.Host
@@ -42,7 +43,7 @@ type Tx struct {
 // Begin returns a transaction of an account that reads v and fills b. Call [Tx.Finish] before b is committed.
 func (s *Store) Begin(v kv.View, b *kv.Batch, account string) *Tx {
 	return &Tx{store: s, View: v, Batch: b, Now: time.Now(), Account: account, deltas: map[string]int64{},
-		limits: map[string]int64{}, uses: useSet{}}
+		limits: map[string]int64{}, uses: useSet{}, Clock: s.Time()}
 }
 
 // Network returns the part of the commit that changes the network.

@@ -20,7 +20,7 @@ const (
 	ruleIDLen                        = 11
 )
 
-func checkRule(r *records.Rule) error {
+func checkRule(r *records.Rule, now kv.Time) error {
 	switch {
 	case r.Days < 1 || r.Days > maxRetention || r.Days > maxVolumeRetention && r.Kind == string(ids.Volume):
 		return errs.New(errs.Invalid, records.RuleInvalid,
@@ -28,7 +28,7 @@ func checkRule(r *records.Rule) error {
 			maxRetention)
 	case len(r.Include) > 0 && len(r.Exclude) > 0:
 		return errs.New(errs.Invalid, records.RuleInvalid, "A rule cannot have both resource tags and exclusion tags.")
-	case len(r.Include)+len(r.Exclude) > 0 && r.CheckUnlocked() != nil:
+	case len(r.Include)+len(r.Exclude) > 0 && r.CheckUnlocked(now) != nil:
 		return errs.New(errs.Invalid, records.RuleInvalid,
 			"A rule with resource tags or exclusion tags cannot be locked.")
 	case len(r.Tags) > maxRuleTags:
@@ -36,6 +36,9 @@ func checkRule(r *records.Rule) error {
 	}
 	return nil
 }
+
+// Time returns the time by which the locks of rules end.
+func (s *Service) Time() kv.Time { return s.store.Time() }
 
 // CreateRule stores a rule and sets its ID.
 func (s *Service) CreateRule(ctx context.Context, account string, r *records.Rule) error {
@@ -47,7 +50,7 @@ func (s *Service) CreateRule(ctx context.Context, account string, r *records.Rul
 		}
 		b.IfAbsent(records.RuleRow(account, r.ID))
 		b.Put(records.RuleRow(account, r.ID), records.Schema.Encode(r))
-		return cmp.Or(err, checkRule(r))
+		return cmp.Or(err, checkRule(r, s.Time()))
 	})
 }
 
@@ -93,7 +96,7 @@ func (s *Service) ChangeRule(
 			return err
 		}
 		b.Put(records.RuleRow(account, id), records.Schema.Encode(r))
-		return checkRule(r)
+		return checkRule(r, s.Time())
 	})
 }
 
@@ -101,7 +104,7 @@ func (s *Service) ChangeRule(
 func (s *Service) DeleteRule(ctx context.Context, account, id string) error {
 	_, err := s.withRule(ctx, account, id, func(b *kv.Batch, r *records.Rule) error {
 		b.Delete(records.RuleRow(account, id))
-		return r.CheckUnlocked()
+		return r.CheckUnlocked(s.Time())
 	})
 	return err
 }

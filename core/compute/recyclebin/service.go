@@ -38,7 +38,12 @@ const sweepInterval = time.Minute
 
 // Controllers returns the background work of the package, which one node of a cluster runs for all.
 func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Context) {
-	deleteExpired := func(ctx context.Context) error { return s.DeleteExpired(ctx, time.Now()) }
+	deleteExpired := func(ctx context.Context) error {
+		if now := s.Time(); now.Doubt == nil {
+			return s.DeleteExpired(ctx, now.Earliest)
+		}
+		return nil
+	}
 	return []func(context.Context){
 		controller.New(controller.Config[controller.Singleton]{
 			Name: "recycle-bin", Reconcile: controller.Job(deleteExpired), Logger: s.log, Metrics: metrics,

@@ -100,19 +100,19 @@ func (s *Service) LockSnapshot(
 	}
 	return s.changeSnapshot(ctx, "compute.LockSnapshot", account, id, func(tx *records.Tx, p *records.Snapshot) error {
 		l := requested
-		l.Created, l.Start = records.Millis(tx.Now), records.Millis(tx.Now)
+		l.Created, l.Start = records.Millis(tx.Clock.Latest), records.Millis(tx.Clock.Latest)
 		if p.Lock.Active(tx.Now) {
 			l.Created = p.Lock.Created
 		}
 		if l.Days != 0 {
-			l.Expires = records.Millis(tx.Now.UTC().AddDate(0, 0, l.Days))
+			l.Expires = records.Millis(tx.Clock.Latest.UTC().AddDate(0, 0, l.Days))
 		}
 		switch left := records.Time(l.Expires).Sub(records.Time(l.Start)); {
 		case p.State == records.SnapshotError:
 			return p.CheckReadable(tx.Now)
 		case left < day || left > maxLockDays*day:
 			return records.InvalidValuef("A lock lasts from 1 to %d days.", maxLockDays)
-		case p.Lock.State(tx.Now) == records.ComplianceMode &&
+		case p.Lock.Binds(tx.Clock) &&
 			(l.Mode != records.ComplianceMode || l.CoolOff != 0 || l.Expires < p.Lock.Expires):
 			return snapshotLocked(p)
 		}
@@ -126,7 +126,7 @@ func (s *Service) UnlockSnapshot(ctx context.Context, account, id string) error 
 	_, err := s.changeSnapshot(ctx, "compute.UnlockSnapshot", account, id, func(
 		tx *records.Tx, p *records.Snapshot,
 	) error {
-		if p.Lock.State(tx.Now) == records.ComplianceMode {
+		if p.Lock.Binds(tx.Clock) {
 			return snapshotLocked(p)
 		}
 		p.Lock = records.Lock{}

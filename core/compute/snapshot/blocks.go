@@ -86,7 +86,7 @@ func (s *Service) StartSnapshot(
 	if err == nil {
 		err = s.UpdatePending(ctx, p.ID, func(tx *records.Tx, p *records.Snapshot) error {
 			tx.Batch.Add(records.BlockBytesRow(p.Account, p.ID), p.Bytes) // those of the parent
-			p.Written, p.From, p.Disk = records.Millis(tx.Now), records.Content{}, records.Blob{}
+			p.Written, p.From, p.Disk = records.Millis(tx.Clock.Latest), records.Content{}, records.Blob{}
 			return nil
 		})
 	}
@@ -222,8 +222,8 @@ func (s *Service) PutBlock(
 		b.IfRevision(records.SnapshotRow(id), rev)
 		b.Put(blockSumRow(id, block.Index), sum)
 		// Seldom, so that writers do not conflict.
-		if progress > p.Progress || time.Since(records.Time(p.Written)) > time.Minute {
-			p.Progress, p.Written = max(p.Progress, progress), records.Millis(time.Now())
+		if progress > p.Progress || time.Since(records.Time(p.Written)).Abs() > time.Minute {
+			p.Progress, p.Written = max(p.Progress, progress), records.Millis(s.store.Time().Latest)
 			b.Put(records.SnapshotRow(id), records.Schema.Encode(p))
 		}
 		return nil

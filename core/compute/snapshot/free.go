@@ -94,7 +94,7 @@ func (s *Service) FreeChunks(ctx context.Context) error {
 		return s.store.EachDue(v, records.SnapshotPrefix, time.Now(), func(row []byte) (bool, error) {
 			var p records.Snapshot
 			_, err := records.Get(v, row, &p)
-			if err == nil && p.TimedOut(time.Now()) {
+			if err == nil && p.TimedOut(s.store.Time().Earliest) {
 				late = append(late, p.ID)
 			}
 			return true, records.IgnoreNotFound(err)

@@ -69,7 +69,7 @@ func Drop(tx *records.Tx, id, image string) error {
 	if err != nil {
 		return err
 	}
-	if p.Lock.Active(tx.Now) {
+	if p.Lock.Protects(tx.Clock) {
 		return snapshotLocked(p)
 	}
 	if err := checkUnused(tx, id, func(img *records.Image) bool { return img.ID != image }); err != nil {

@@ -26,8 +26,8 @@
 // The grace period alone would be simpler, but it would have to be longer than the slowest download and upload, and
 // clients set that limit. A row for each lease would cost every large read two commits.
 //
-// It needs the control shard, and clocks that differ by much less than the grace period. It may not know records,
-// blobs or requests.
+// It needs the control shard, and steady times (see kv.Time) that differ by less than the grace period. It may not know
+// records, blobs or requests.
 package bloblease
 
 import (
@@ -186,7 +186,7 @@ func (t *Table) Renew(ctx context.Context) error {
 	if !t.Shared() {
 		return nil
 	}
-	row := binary.BigEndian.AppendUint64([]byte{rows.Schema}, uint64(time.Now().UnixMilli()))
+	row := binary.BigEndian.AppendUint64([]byte{rows.Schema}, uint64(kv.TimeOf(t.cfg.Store).Steady.UnixMilli()))
 	for _, l := range t.all() {
 		row = append(row, l[:]...)
 	}
@@ -200,7 +200,8 @@ func (t *Table) Renew(ctx context.Context) error {
 // Load reads the leases of the other nodes. The leases of readers expire a grace period after their renewal. The leases
 // of writers never expire.
 func (t *Table) Load(ctx context.Context) (Snapshot, error) {
-	snap := Snapshot{local: t, AsOf: time.Now()}
+	now, steady := time.Now(), kv.TimeOf(t.cfg.Store).Steady
+	snap := Snapshot{local: t, AsOf: now}
 	if !t.Shared() {
 		return snap, nil
 	}
@@ -220,7 +221,7 @@ func (t *Table) Load(ctx context.Context) (Snapshot, error) {
 			return snap, errors.Join(fmt.Errorf("bloblease: row %q: %w", it.Key(), cmp.Or(err, rows.ErrMalformed)),
 				it.Close())
 		}
-		renewed := time.UnixMilli(int64(binary.BigEndian.Uint64(row)))
+		renewed := now.Add(time.UnixMilli(int64(binary.BigEndian.Uint64(row))).Sub(steady)) // on the monotonic clock
 		if renewed.Before(snap.AsOf) {
 			snap.AsOf = renewed
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/object/rows"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // Objects is the part of the object store that the worker needs.
@@ -49,8 +50,8 @@ type Item struct {
 }
 
 // Action returns what the rules require for the item's version r. rules may be nil.
-func (i Item) Action(rules *bucketconfig.Lifecycle, now time.Time, r *rows.Version) bucketconfig.Action {
-	if rules == nil {
+func (i Item) Action(rules *bucketconfig.Lifecycle, now kv.Time, r *rows.Version) bucketconfig.Action {
+	if rules == nil || now.Doubt != nil {
 		return bucketconfig.Action{}
 	}
 	v := bucketconfig.Version{
@@ -58,9 +59,9 @@ func (i Item) Action(rules *bucketconfig.Lifecycle, now time.Time, r *rows.Versi
 		Tags: r.Detail.Tags,
 	}
 	if i.Noncurrent {
-		return rules.EvaluateNoncurrent(i.day, now, v, i.rank, i.since)
+		return rules.EvaluateNoncurrent(i.day, now.Earliest, v, i.rank, i.since)
 	}
-	return rules.Evaluate(i.day, now, v)
+	return rules.Evaluate(i.day, now.Earliest, v)
 }
 
 // Result counts what was done by lifecycle rules.

@@ -37,6 +37,7 @@ type pass struct {
 	rev   kv.Index // of the row that state was read from
 	saved time.Time
 	done  *Result
+	now   kv.Time // when the current chunk was begun
 
 	forced      bool // the pass runs even if the bucket is assigned to another node
 	chunkBegins bool // the row that is examined is the first of its chunk
@@ -47,7 +48,8 @@ type pass struct {
 	since time.Time // when the next one became noncurrent
 }
 
-// errSuperseded means that the bucket was deleted, got other rules or was assigned to another node during the pass.
+// errSuperseded means that the bucket was deleted, got other rules or was assigned to another node during the pass, or
+// that the clock is in doubt.
 var errSuperseded = errors.New("lifecycle: the rules changed")
 
 // run continues the pass from state to its end.
@@ -58,6 +60,9 @@ func (p *pass) run(ctx context.Context) error {
 		b, err := p.bucket(ctx)
 		if err != nil {
 			return err
+		}
+		if p.now = kv.TimeOf(p.w.cfg.Store); p.now.Doubt != nil {
+			return errSuperseded
 		}
 		items, next, err := p.scan(ctx, b)
 		if err == nil {
@@ -172,7 +177,7 @@ func (p *pass) current(_ kv.View, b *Bucket, it kv.Iterator) (Item, bool, error)
 	}
 	key := string(it.Key()[9:])
 	item := Item{Key: key, ID: r.ID, day: p.w.cfg.Day}
-	return item, item.Action(b.Rules, time.Now(), &r) != (bucketconfig.Action{}), nil
+	return item, item.Action(b.Rules, p.now, &r) != (bucketconfig.Action{}), nil
 }
 
 // decode decodes the part of a record that the rules need.
@@ -201,7 +206,7 @@ func (p *pass) noncurrent(view kv.View, b *Bucket, it kv.Iterator) (Item, bool, 
 	item := Item{Key: key, ID: r.ID, Noncurrent: true, day: p.w.cfg.Day, rank: p.rank, since: p.since}
 	p.rank++
 	p.since = r.ModifiedTime()
-	return item, item.Action(b.Rules, time.Now(), &r) != (bucketconfig.Action{}), nil
+	return item, item.Action(b.Rules, p.now, &r) != (bucketconfig.Action{}), nil
 }
 
 // beginKey prepares for the noncurrent versions of a key, beginning with version first. Newer ones may exist if the
@@ -236,7 +241,7 @@ func (p *pass) upload(_ kv.View, b *Bucket, it kv.Iterator) (Item, bool, error) 
 		return Item{}, false, err
 	}
 	e := b.Rules.Aborts(p.w.cfg.Day, key, id.Time())
-	return Item{Key: key, ID: id}, e != nil && !e.Date.After(time.Now()), nil
+	return Item{Key: key, ID: id}, e != nil && p.now.Passed(e.Date), nil
 }
 
 // apply changes the items that are due, a few at a time.

@@ -88,7 +88,7 @@ func (w *Worker) passOverBuckets(ctx context.Context, force bool) (res Result, _
 	if !force {
 		shards, err = kv.Assigned(ctx, w.cfg.Store)
 	}
-	if err != nil || len(shards) == 0 {
+	if err != nil || len(shards) == 0 || kv.TimeOf(w.cfg.Store).Doubt != nil {
 		return res, err
 	}
 	var failures error
@@ -124,11 +124,12 @@ func (w *Worker) passOverBucket(ctx context.Context, name string, force bool, re
 	if err := rows.Decode(v.Data, &p.state); err != nil {
 		return err
 	}
+	now := kv.TimeOf(w.cfg.Store).Earliest
 	if interrupted := p.state.Started != 0 && p.state.Ended == 0; !interrupted {
-		if !force && !w.due(time.UnixMilli(p.state.Started)) {
+		if !force && !w.due(time.UnixMilli(p.state.Started), now) {
 			return nil
 		}
-		p.state = rows.Lifecycle{Bucket: p.state.Bucket, Started: time.Now().UnixMilli(), Phase: phaseNoncurrent}
+		p.state = rows.Lifecycle{Bucket: p.state.Bucket, Started: now.UnixMilli(), Phase: phaseNoncurrent}
 	}
 	if _, err := p.bucket(ctx); err != nil {
 		return err
@@ -137,9 +138,10 @@ func (w *Worker) passOverBucket(ctx context.Context, name string, force bool, re
 	return p.run(ctx)
 }
 
-// due reports whether rules may have become due since the last pass began.
-func (w *Worker) due(lastPass time.Time) bool {
-	return w.cfg.Day < bucketconfig.CalendarDay || time.Now().UTC().Truncate(24*time.Hour).After(lastPass)
+// due reports whether rules may have become due since the last pass began, or the clock has gone back to an earlier
+// day.
+func (w *Worker) due(lastPass, now time.Time) bool {
+	return w.cfg.Day < bucketconfig.CalendarDay || !now.Truncate(24*time.Hour).Equal(lastPass.Truncate(24*time.Hour))
 }
 
 // bucketNames returns up to max names of buckets with rules in some shards, beginning at from.

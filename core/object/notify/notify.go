@@ -20,6 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/object/outbox"
 	"github.com/aureole-cloud/aureole/core/object/rows"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 const (
@@ -52,13 +53,14 @@ type Buckets interface {
 type Sender struct {
 	buckets   Buckets
 	publisher Publisher
+	now       func() kv.Time
 	log       *slog.Logger
 	expired   atomic.Int64
 }
 
 // New returns a Sender. If publisher is nil, no target exists.
-func New(buckets Buckets, publisher Publisher, log *slog.Logger) *Sender {
-	return &Sender{buckets: buckets, publisher: publisher, log: log}
+func New(buckets Buckets, publisher Publisher, now func() kv.Time, log *slog.Logger) *Sender {
+	return &Sender{buckets: buckets, publisher: publisher, now: now, log: log}
 }
 
 // Expired returns how many notifications were discarded since the start because they were too old.
@@ -77,7 +79,7 @@ func (s *Sender) Deliver(ctx context.Context, e *outbox.Entry) error {
 	if i < 0 {
 		return outbox.ErrDrop
 	}
-	if time.Since(time.UnixMilli(e.Time)) > maxAge {
+	if s.now().Passed(time.UnixMilli(e.Time).Add(maxAge)) {
 		s.expired.Add(1)
 		s.log.Warn("discarding a notification that is too old", "bucket", b.Name, "target", e.Receiver, "key", e.Key)
 		return outbox.ErrDrop

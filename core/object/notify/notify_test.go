@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/object/outbox"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // target implements notify.Buckets and notify.Publisher for bucket 1, which has the target "hook".
@@ -48,7 +49,7 @@ func entry(bucket rows.BucketID, receiver string, age time.Duration) *outbox.Ent
 func TestEventIsPublishedOnBehalfOfTheBucketOwner(t *testing.T) {
 	p := &target{}
 	testutil.Must(t,
-		notify.New(p, p, slog.New(slog.DiscardHandler)).Deliver(t.Context(), entry(1, "hook", 23*time.Hour)))
+		notify.New(p, p, now, slog.New(slog.DiscardHandler)).Deliver(t.Context(), entry(1, "hook", 23*time.Hour)))
 	for _, want := range []string{
 		"111111111111 arn:hook ", `"awsRegion":"eu-west-1"`, `"eventName":"ObjectCreated:Put"`, `"key":"a+b/c"`,
 	} {
@@ -60,7 +61,7 @@ func TestEventIsPublishedOnBehalfOfTheBucketOwner(t *testing.T) {
 
 func TestObsoleteEventsAreDropped(t *testing.T) {
 	p := &target{}
-	s := notify.New(p, p, slog.New(slog.DiscardHandler))
+	s := notify.New(p, p, now, slog.New(slog.DiscardHandler))
 	for name, e := range map[string]*outbox.Entry{
 		"of a deleted bucket":  entry(2, "hook", 0),
 		"for a deleted target": entry(1, "other", 0),
@@ -74,3 +75,5 @@ func TestObsoleteEventsAreDropped(t *testing.T) {
 		t.Errorf("published %q and counted %d as expired, want no message and 1", p.messages, s.Expired())
 	}
 }
+
+func now() kv.Time { return kv.TrustedTime(time.Now()) }

@@ -1,0 +1,65 @@
+package clock
+
+import (
+	"errors"
+	"slices"
+	"time"
+)
+
+// Sample is what a node says about its clock. The JSON names are on the wire between nodes.
+type Sample struct {
+	Wall      time.Time `json:"wall"`
+	Jumped    bool      `json:"jumped,omitempty"` // so the node is no witness
+	Confirmed bool      `json:"confirmed,omitempty"`
+}
+
+// Sample returns the state of the clock for another node.
+func (g *Guard) Sample() Sample {
+	g.mu.RLock()
+	defer g.mu.RUnlock()
+	return g.sample()
+}
+
+func (g *Guard) sample() Sample {
+	wall, _, ahead := g.read()
+	return Sample{wall, ahead.Abs() > Tolerance, g.confirmed}
+}
+
+func (s Sample) vouchesFor(wall time.Time) bool {
+	return !s.Jumped && s.Wall.Sub(wall).Abs() <= Tolerance
+}
+
+// support returns how many samples vouch for a time, and whether the operator has confirmed one of those.
+func support(samples []Sample, wall time.Time) (witnesses int, confirmed bool) {
+	for _, s := range samples {
+		if s.vouchesFor(wall) {
+			witnesses, confirmed = witnesses+1, confirmed || s.Confirmed
+		}
+	}
+	return witnesses, confirmed
+}
+
+// compare sets the verdict. The operator's word counts only where no majority exists. The caller has the lock mu.
+func (g *Guard) compare(samples []Sample, others int) {
+	own, majority := g.sample(), (others+1)/2+1
+	witnesses, confirmed := support(samples, own.Wall)
+	shared := 1+witnesses >= majority
+	g.confirmed = g.confirmed && !own.Jumped && !shared
+	confirmed = confirmed || g.confirmed
+	winner := slices.IndexFunc(samples, func(s Sample) bool {
+		n, _ := support(samples, s.Wall)
+		return !s.Jumped && (n >= majority || s.Confirmed && !confirmed)
+	})
+	switch {
+	case shared || confirmed && winner < 0:
+		if g.verdict = nil; own.Jumped && witnesses > 0 {
+			g.correct(own.Wall)
+		}
+	case winner >= 0:
+		g.verdict, g.confirmed = ErrOutvoted, false
+		g.correct(samples[winner].Wall)
+	case witnesses < len(samples) || errors.Is(g.verdict, ErrOutvoted):
+		g.verdict = ErrDisputed
+	}
+	// Otherwise too few nodes respond, and none disagrees. The last verdict holds until this clock jumps.
+}

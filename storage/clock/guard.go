@@ -1,0 +1,221 @@
+// Package clock decides whether a server may trust its clock.
+//
+// A [Guard] keeps a steady time, which advances with the monotonic clock and is recorded in the store. A wall clock
+// that differs from the steady time has jumped. Nodes also compare their clocks, and only those that have not jumped
+// count as witnesses, so a jump of all nodes together is noticed too.
+//
+// # Guarantees
+//
+//   - Every reading compares the two clocks, so no decision falls between a jump and its detection.
+//   - A node is in doubt from its start until a majority shares its clock.
+//   - Doubt outlasts a restart. It ends when the clock returns, when a majority vouches for the clock, or with Confirm.
+//
+// # Dependencies
+//
+// The package needs the control shard. It knows neither how nodes call each other nor what is decided by time.
+package clock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+const (
+	// Tolerance is the largest jump, and the largest difference between two nodes, that raises no doubt.
+	Tolerance = 5 * time.Minute
+	// MaxStop is the longest stop of a server that raises no doubt.
+	MaxStop = 7 * 24 * time.Hour
+
+	// The steady time follows a tolerated jump by one part in slew, so that many small jumps add up to a large one.
+	slew = 100
+	// noise is a difference between two clocks that means nothing.
+	noise = time.Second
+	// firstComparison is how long a node may take for its first comparison before Status reports that.
+	firstComparison = 30 * time.Second
+)
+
+// The reasons for doubt. Each completes "the clock".
+var (
+	ErrJumped      = errors.New("has jumped, or the server was stopped for more than a week")
+	ErrNotCompared = errors.New("has not been compared with those of a majority of the nodes")
+	ErrDisputed    = errors.New("is not shared by a majority of the nodes")
+	ErrOutvoted    = errors.New("differs from that of the majority")
+)
+
+// Config configures a Guard.
+type Config struct {
+	Store kv.Store
+	Node  string // id of this server
+	// Ask returns the results of Guard.Sample of the other nodes that respond, and the number of all other nodes.
+	Ask     func(context.Context) (samples []Sample, others int)
+	Machine Machine
+	Logger  *slog.Logger
+}
+
+// Guard watches the clock of one server. It is safe for concurrent use.
+type Guard struct {
+	cfg    Config
+	opened time.Duration // monotonic
+
+	checking sync.Mutex // serializes Check and Confirm, and guards the next fields
+	checked  uptime
+	saved    record
+	logged   bool // the doubt
+
+	mu        sync.RWMutex
+	origin    time.Time // the steady time when the monotonic clock was zero
+	corrected time.Time
+	verdict   error // of the last comparison
+	confirmed bool  // by the operator, and no majority has shared the clock since
+	lagging   bool  // the steady time lacks a stop of unknown length
+}
+
+// Open reads what earlier starts have recorded, and makes the first Check. The caller must call Run.
+func Open(ctx context.Context, cfg Config) (*Guard, error) {
+	g := &Guard{cfg: cfg, verdict: ErrNotCompared}
+	if err := g.load(ctx); err != nil {
+		return nil, fmt.Errorf("clock: read the time of the last start: %w", err)
+	}
+	g.Check(ctx)
+	return g, nil
+}
+
+// Run calls Check every few seconds until ctx is done.
+func (g *Guard) Run(ctx context.Context) {
+	for others := 0; ; others = g.Check(ctx) {
+		pause := 5 * time.Second
+		if g.Time().Doubt != nil {
+			pause = time.Second / 2
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause * time.Duration(1+others/16)):
+		}
+	}
+}
+
+// read returns the wall clock, and by how much it is ahead of the steady time. The caller has the lock mu.
+func (g *Guard) read() (wall, steady time.Time, ahead time.Duration) {
+	wall, monotonic := g.cfg.Machine.Clocks()
+	steady = g.origin.Add(monotonic)
+	return wall, steady, wall.Sub(steady)
+}
+
+// Time returns the time now.
+func (g *Guard) Time() kv.Time {
+	g.mu.RLock()
+	defer g.mu.RUnlock()
+	wall, steady, ahead := g.read()
+	t := kv.TrustedTime(wall)
+	switch t.Doubt, t.Corrected = g.verdict, g.corrected; {
+	case errors.Is(g.verdict, ErrOutvoted): // the steady time is that of the majority
+		t.Steady, t.Latest = steady, steady
+	case ahead > noise:
+		t.Steady, t.Earliest = steady, steady
+	case ahead < -noise:
+		t.Steady, t.Latest = steady, steady
+	}
+	if ahead.Abs() > Tolerance && !errors.Is(g.verdict, ErrOutvoted) {
+		t.Doubt = ErrJumped
+	}
+	if t.Doubt != nil {
+		t.Earliest = time.Time{}
+	}
+	return t
+}
+
+// Status describes a clock that is in doubt. The JSON names are on the wire between nodes.
+type Status struct {
+	Doubt    string    `json:"doubt,omitempty"` // completes "the clock"; empty if the clock is trusted
+	Outvoted bool      `json:"outvoted,omitempty"`
+	Wall     time.Time `json:"wall,omitzero"`
+	Expected time.Time `json:"expected,omitzero"`
+}
+
+// Status returns the state of the clock for the operator.
+func (g *Guard) Status() Status {
+	t := g.Time()
+	wall, monotonic := g.cfg.Machine.Clocks()
+	s := Status{Outvoted: errors.Is(t.Doubt, ErrOutvoted), Wall: wall.UTC(), Expected: t.Steady.UTC()}
+	if t.Doubt != nil && (!errors.Is(t.Doubt, ErrNotCompared) || monotonic-g.opened > firstComparison) {
+		s.Doubt = t.Doubt.Error()
+	}
+	return s
+}
+
+// Check compares the clock with those of the other nodes, and records the time if that is due. It returns the number of
+// the other nodes.
+func (g *Guard) Check(ctx context.Context) int {
+	g.checking.Lock()
+	defer g.checking.Unlock()
+	samples, others := g.cfg.Ask(ctx)
+	g.mu.Lock()
+	g.advance()
+	g.compare(samples, others)
+	g.mu.Unlock()
+	if s := g.Status(); s.Doubt != "" && !g.logged {
+		g.cfg.Logger.Error("the clock "+s.Doubt+"; nothing ends by time", "expected", s.Expected)
+		g.logged = true
+	} else if s.Doubt == "" && g.logged {
+		g.cfg.Logger.Info("the clock is trusted again")
+		g.logged = false
+	}
+	if err := g.save(ctx); err != nil {
+		g.cfg.Logger.Debug("the time cannot be recorded now", "err", err) // the status reports the store
+	}
+	return others
+}
+
+// advance adds to the steady time what the monotonic clock does not know: suspends, stops and tolerated jumps.
+func (g *Guard) advance() {
+	now := readUptime(g.cfg.Machine)
+	passed := now.monotonic - g.checked.monotonic
+	if asleep := now.sinceBoot - g.checked.sinceBoot - passed; noise < asleep && asleep <= MaxStop {
+		g.origin = g.origin.Add(asleep)
+	}
+	g.checked = now
+	switch wall, _, ahead := g.read(); {
+	case g.lagging && plausibleStop(ahead):
+		g.correct(wall)
+	case ahead.Abs() <= Tolerance:
+		g.origin = g.origin.Add(max(-passed/slew, min(ahead, passed/slew)))
+	}
+}
+
+func plausibleStop(d time.Duration) bool { return -Tolerance <= d && d <= MaxStop }
+
+// correct sets the steady time. The caller has the lock mu.
+func (g *Guard) correct(to time.Time) {
+	_, monotonic := g.cfg.Machine.Clocks()
+	origin := to.Add(-monotonic)
+	if origin.Sub(g.origin).Abs() > Tolerance {
+		g.corrected = time.Now()
+	}
+	g.origin, g.lagging = origin, false
+}
+
+// Confirm declares the clock of this server right, and with it the clocks of the nodes that agree. It changes nothing
+// if the clock is trusted. The error is ErrOutvoted, or one of the store; the next Check then tries to record again.
+func (g *Guard) Confirm(ctx context.Context) error {
+	wall, monotonic := g.cfg.Machine.Clocks() // the time that the operator means, even if the clock jumps again
+	g.Check(ctx)
+	g.checking.Lock()
+	defer g.checking.Unlock()
+	if doubt := g.Time().Doubt; doubt == nil || errors.Is(doubt, ErrOutvoted) {
+		return doubt
+	}
+	g.mu.Lock()
+	_, later := g.cfg.Machine.Clocks()
+	g.correct(wall.Add(later - monotonic))
+	g.verdict, g.confirmed = nil, true
+	g.mu.Unlock()
+	g.cfg.Logger.Warn("the operator has confirmed the clock")
+	return g.save(ctx)
+}

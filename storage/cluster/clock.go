@@ -1,0 +1,80 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/clock"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// methodClock asks a storing node for a clock.Sample.
+const methodClock peer.Method = 61
+
+const clockTimeout = 2 * time.Second
+
+// GuardClock makes Time follow a new guard, which the caller must run. node returns nil while the server is no node.
+// Only nodes that have the store have a guard.
+func (s *Store) GuardClock(ctx context.Context, id string, node func() *Node, log *slog.Logger) (*clock.Guard, error) {
+	g, err := clock.Open(ctx, clock.Config{
+		Store: s, Node: id, Machine: clock.System(), Logger: log,
+		Ask: func(ctx context.Context) ([]clock.Sample, int) {
+			if s.Alone() {
+				return nil, 0
+			}
+			return node().askClocks(ctx)
+		},
+	})
+	s.clock.Store(g)
+	return g, err
+}
+
+// Clock returns the result of GuardClock, or nil.
+func (s *Store) Clock() *clock.Guard { return s.clock.Load() }
+
+// Time implements kv.TimeOf. A node without a guard, such as a compute-only node, ends nothing by time.
+func (s *Store) Time() kv.Time {
+	if g := s.Clock(); g != nil {
+		return g.Time()
+	}
+	t := kv.TrustedTime(time.Now())
+	if !s.Alone() {
+		t.Doubt, t.Earliest = clock.ErrNotCompared, time.Time{}
+	}
+	return t
+}
+
+func (n *Node) serveClock(context.Context, *peer.Conn, []byte) ([]byte, error) {
+	if g := n.store.Clock(); g != nil {
+		return json.Marshal(g.Sample())
+	}
+	return nil, errors.New("the node is starting")
+}
+
+func (n *Node) askClocks(ctx context.Context) (samples []clock.Sample, others int) {
+	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for _, m := range n.Roster().Storing() {
+		if m.ID == n.ID() || m.State == Joining {
+			continue
+		}
+		others++
+		asking.Go(func() {
+			var s clock.Sample
+			if text, err := n.Call(ctx, m.ID, methodClock, nil); err == nil && json.Unmarshal(text, &s) == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				samples = append(samples, s)
+			}
+		})
+	}
+	asking.Wait()
+	return samples, others
+}

@@ -1,0 +1,25 @@
+package kvtest
+
+import (
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Clocked is a store whose kv.Time a test sets.
+type Clocked struct {
+	kv.Store
+	InDoubt atomic.Bool
+	Ahead   atomic.Int64 // of time.Now, in nanoseconds
+}
+
+// Time implements kv.TimeOf.
+func (c *Clocked) Time() kv.Time {
+	t := kv.TrustedTime(time.Now().Add(time.Duration(c.Ahead.Load())))
+	if c.InDoubt.Load() {
+		t.Doubt, t.Earliest = errors.New("has jumped"), time.Time{}
+	}
+	return t
+}
