@@ -352,3 +352,13 @@ func TestNewerFormatIsRefused(t *testing.T) {
 		t.Errorf("prune: %v", err)
 	}
 }
+
+func TestLastBackupIsTheNewestWhateverTheClockSays(t *testing.T) {
+	r := newRig(t, 1)
+	r.backup()
+	r.clock = r.clock.AddDate(-1, 0, 0)
+	want := r.backup().ID()
+	if got := testutil.MustGet(r.repo.Find(t.Context(), ""))(t).ID(); got != want {
+		t.Errorf("the newest backup is %s, want %s", got, want)
+	}
+}

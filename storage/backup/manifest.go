@@ -24,7 +24,9 @@ const timeFormat = "20060102T150405.000Z"
 type Manifest struct {
 	Format  int       `json:"format"`
 	Created time.Time `json:"created"` // when the snapshot was taken
-	Program string    `json:"program,omitempty"`
+	// Number orders the backups of a repository, whatever the clock has done. It is 0 in backups of older programs.
+	Number  int64  `json:"number,omitempty"`
+	Program string `json:"program,omitempty"`
 
 	Server json.RawMessage `json:"server"` // the server's identity, in a format that the caller chooses
 	// identifies the store; names of files are unique only within one store
@@ -92,13 +94,19 @@ func (r *Repository) List(ctx context.Context) ([]Listed, error) {
 		return nil, fmt.Errorf("backup: list %s: %w", r.target, err)
 	}
 	slices.SortFunc(all, func(a, b Listed) int { return cmp.Compare(a.name, b.name) })
+	numbers, last := make(map[string]int64), int64(0)
 	for i := range all {
 		l := &all[i]
 		l.Manifest, l.Err = r.manifest(ctx, l.name)
 		if l.Err != nil && !errors.Is(l.Err, ErrDamaged) && !errors.Is(l.Err, ErrNewerFormat) {
 			return nil, l.Err
 		}
+		if l.Err == nil { // a damaged backup stays behind the one before it in time
+			last = l.Manifest.Number
+		}
+		numbers[l.name] = last
 	}
+	slices.SortStableFunc(all, func(a, b Listed) int { return cmp.Compare(numbers[a.name], numbers[b.name]) })
 	return all, nil
 }
 

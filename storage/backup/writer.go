@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"strings"
 	"sync"
@@ -73,7 +74,11 @@ func (r *Repository) Begin(ctx context.Context, o Options) (_ *Writer, err error
 	if err != nil {
 		return nil, err
 	}
+	var last int64
 	for _, l := range all {
+		if l.Err == nil {
+			last = min(l.Manifest.Number, math.MaxInt64-1)
+		}
 		if errors.Is(l.Err, ErrNewerFormat) {
 			return nil, l.Err // otherwise this backup would be skipped, and everything written again
 		}
@@ -99,7 +104,7 @@ func (r *Repository) Begin(ctx context.Context, o Options) (_ *Writer, err error
 	w.buffers.New = func() any { b := make([]byte, 0, pieceSize); return &b }
 	w.m = Manifest{
 		Format: formatVersion, Created: o.Created.UTC().Truncate(time.Millisecond), Program: o.Program,
-		Server: o.Server, Source: o.Source,
+		Server: o.Server, Source: o.Source, Number: last + 1,
 	}
 	return w, nil
 }
