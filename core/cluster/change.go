@@ -63,7 +63,8 @@ func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) 
 			r.Nodes, *b = before.Nodes, kv.Batch{}
 			return nil
 		}
-		if err := s.checkRemaining(r, was, to); err != nil || to != membership.Removed {
+		refusal = RingError(p.Forecast.Err())
+		if err := cmp.Or(s.checkRemaining(r, was, to), refusal); err != nil || to != membership.Removed {
 			return err
 		}
 		return s.saveAudit(ctx, was, c.Force)
@@ -219,23 +220,17 @@ func (s *Service) planChange(
 	for shard := range kv.Shard(s.store.Shards()) {
 		p.Shards += min(1, health.Differences(before.Voters(shard), after.Voters(shard)))
 	}
-	next, plan, err := s.ring.Stage(ctx, b, change)
+	proposal, err := s.ring.Propose(ctx, b, change)
 	if err != nil {
 		return p, RingError(err)
 	}
-	now := s.ring.Ring()
+	now, next, plan := s.ring.Ring(), proposal.Ring, proposal.Plan
 	p.Replicas, p.Moves = next.Width(), len(plan.Moves)+len(plan.FragmentMoves)+plan.Pending
 	if len(next.All()) < len(now.All()) && next.Width() < next.Quorum() {
 		return p, errs.New(errs.Conflict, "", "a write needs %d devices, and %d would take data; "+
 			"promote a draining node, or add a node or a device first", next.Quorum(), next.Width())
 	}
-	share := float64(p.Moves) / float64(now.Partitions()*(now.Width()+now.Code().Width()))
-	if p.Converts = Conversion(now, next); p.Converts != "" {
-		share = max(share, 1)
-	}
-	for _, u := range s.ring.Pool().Usage() {
-		p.Bytes += int64(float64(u.Blob.Live) * share)
-	}
+	p.Converts, p.Forecast, p.Bytes = Conversion(now, next), proposal.Forecast, proposal.Forecast.Bytes
 	return p, nil
 }
 
@@ -284,7 +279,7 @@ func RingError(err error) error {
 		kind = errs.Invalid
 	case errors.Is(err, ring.ErrNoPlace), errors.Is(err, repair.ErrNotEmpty), errors.Is(err, blob.ErrLocked),
 		errors.Is(err, datadir.ErrDeviceMissing), errors.Is(err, datadir.ErrDeviceExists),
-		errors.Is(err, repair.ErrBelowQuorum):
+		errors.Is(err, repair.ErrBelowQuorum), errors.Is(err, repair.ErrRefused):
 		kind = errs.Conflict
 	case errors.Is(err, repair.ErrClosed), errors.Is(err, blobpool.ErrUnavailable):
 		kind = errs.Unavailable

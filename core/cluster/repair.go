@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"math/rand/v2"
@@ -125,6 +126,9 @@ func progressIn(reports map[string]report) (sum repair.Progress) {
 type Redundancy struct {
 	Code   string `json:"code,omitempty"` // erasure code of large bodies, such as "4+2"; missing if they have replicas
 	Coding string `json:"coding"`         // the operator's choice: auto, off, or a code
+	// Best is the code, or "replicas", to which setting Coding again would convert the bodies; missing if they have it.
+	Best   string `json:"best,omitempty"`
+	Paused bool   `json:"paused,omitempty"` // see ring.Ring.Paused
 	// Tolerates is the number of failure domains (nodes, or the disks of a single server) whose loss all data survives:
 	// the least of Store, Keys and Bodies. Bodies is -1 if some cannot be read. Both are missing until the bodies are
 	// counted after a change.
@@ -149,6 +153,9 @@ func (s *Service) Redundancy(ctx context.Context, rg *ring.Ring) (r Redundancy, 
 
 func (s *Service) redundancyIn(reports map[string]report, rg *ring.Ring) Redundancy {
 	r := Redundancy{Code: rg.Code().String(), Coding: rg.Coding().String(), Repair: progressIn(reports)}
+	if r.Paused = rg.Paused(); rg.BestCode() != rg.Code() {
+		r.Best = cmp.Or(rg.BestCode().String(), "replicas")
+	}
 	if b := blobsIn(reports, rg.Version()); b != nil {
 		works := make(map[blobref.DeviceID]bool)
 		for _, u := range s.ring.Pool().Usage() {

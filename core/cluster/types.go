@@ -5,6 +5,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/cluster/health"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
 // Invitation asks for a token, and returns it.
@@ -115,7 +116,8 @@ type Plan struct {
 	Voters   int   `json:"voters"` // of the control shard
 	Replicas int   `json:"copies"` // of each blob
 	// Converts is set if all large bodies are converted: to this erasure code, or to "replicas".
-	Converts string `json:"converts,omitempty"`
+	Converts string          `json:"converts,omitempty"`
+	Forecast repair.Forecast `json:"forecast,omitzero"`
 
 	Instances int `json:"instances"` // that the node has
 	Volumes   int `json:"volumes"`

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/blob"
@@ -78,7 +79,7 @@ func OpenDevices(ctx context.Context, dir *Dir, cfg DevicesConfig) (_ *Devices, 
 	})
 	c := repair.ManagerConfig{
 		Store: cfg.Store.KV, Pool: blobpool.DefaultConfig(), Ring: ring.DefaultConfig(), OpenDevice: ds.openDevice,
-		Remote: cfg.Remote, Logger: cfg.Logger.With("part", "ring"),
+		FreeBytes: ds.freeBytes, Remote: cfg.Remote, Logger: cfg.Logger.With("part", "ring"),
 	}
 	c.Ring.Replicas, c.Pool.Logger = cmp.Or(cfg.Replicas, DefaultReplicas), cfg.Logger.With("part", "blobs")
 	c.Pool.MaxFragments = cfg.MaxUploads
@@ -113,7 +114,7 @@ func (ds *Devices) ApplyConfig(ctx context.Context) error {
 		return err
 	}
 	if n := ds.cfg.Replicas; n > 0 && n != ds.Manager.Ring().Replicas() {
-		if _, err := ds.Manager.Change(ctx, func(b *ring.Builder) error { return b.SetReplicas(n) }); err != nil {
+		if _, err := ds.Manager.Request(ctx, func(b *ring.Builder) error { return b.SetReplicas(n) }); err != nil {
 			return fmt.Errorf("replicas: %w", err)
 		}
 	}
@@ -177,22 +178,25 @@ func (ds *Devices) checkEmpty(path string) error {
 	return nil
 }
 
-// Add makes a directory a device of the running server. The arguments and errors are those of Candidate.
-func (ds *Devices) Add(ctx context.Context, path, zone string, weight float64) (blobref.DeviceID, error) {
+// Add makes a directory a device of the running server. The arguments and errors are those of Candidate, and
+// repair.ErrRefused.
+func (ds *Devices) Add(
+	ctx context.Context, path, zone string, weight float64,
+) (id blobref.DeviceID, f repair.Forecast, err error) {
 	ds.changing.Lock()
 	defer ds.changing.Unlock()
 	path = filepath.Clean(path)
 	d, err := ds.Candidate(path, zone, weight)
 	if err != nil {
-		return 0, err
+		return 0, f, err
 	}
 	if err := PrepareDevice(path); err != nil {
-		return 0, fmt.Errorf("%w: %w", ErrUnusable, err)
+		return 0, f, fmt.Errorf("%w: %w", ErrUnusable, err)
 	}
-	id, _, err := ds.Manager.AddDevice(ctx, d)
+	id, f, err = ds.Manager.AddDevice(ctx, d)
 	ds.dir.CheckDisks() // Reconcile may have seen the directory before its label
 	ds.copyStore(ctx)
-	return id, err
+	return id, f, err
 }
 
 // prepareRing is for the first start of a node that has joined. From then on, replicas are kept on different nodes even
@@ -205,7 +209,7 @@ func (ds *Devices) prepareRing(ctx context.Context) error {
 	if rg.Overload() == ClusterOverload && ds.deviceAt(ds.cfg.DataDirs[0]) == nil {
 		return nil
 	}
-	_, err := ds.Manager.Change(ctx, func(b *ring.Builder) error {
+	_, err := ds.Manager.Request(ctx, func(b *ring.Builder) error {
 		err := b.SetOverload(ClusterOverload)
 		for _, d := range rg.All() {
 			if d.Node == ds.dir.ID() && d.Weight == 0 {
@@ -308,6 +312,7 @@ func (ds *Devices) followLabels(ctx context.Context) error {
 // matchDirs makes the new --data directories devices. Devices that were added to the running server need no --data,
 // because the ring knows their directories.
 func (ds *Devices) matchDirs(ctx context.Context) error {
+	var added []ring.Device
 	for _, path := range ds.cfg.DataDirs {
 		if ds.deviceAt(path) != nil {
 			continue
@@ -322,13 +327,31 @@ func (ds *Devices) matchDirs(ctx context.Context) error {
 		if err := PrepareDevice(path); err != nil {
 			return fmt.Errorf("data: %w", err)
 		}
-		id, _, err := ds.Manager.AddDevice(ctx, ds.describe(path, "", 0))
-		if err != nil {
-			return fmt.Errorf("data: %w", err)
-		}
-		ds.cfg.Logger.Info("new device", "device", id, "path", path)
+		added = append(added, ds.describe(path, "", 0))
+	}
+	if len(added) == 0 {
+		return nil
+	}
+	_, f, err := ds.Manager.AddDevice(ctx, added...)
+	if errors.Is(err, repair.ErrRefused) && ds.cfg.Joined && !ds.dir.Started() {
+		return fmt.Errorf("join: %w. This node stays admitted: start it again, or run aureole cluster remove --force "+
+			"for it", err)
+	} else if err != nil {
+		return fmt.Errorf("data: %w", err)
+	}
+	for _, d := range added {
+		ds.cfg.Logger.Info("new device", "path", d.Hint, "bytesToMove", f.Bytes)
 	}
 	return nil
+}
+
+// freeBytes implements repair.ManagerConfig.FreeBytes. The weight of a node that is only planned is its size.
+func (ds *Devices) freeBytes(d ring.Device) int64 {
+	var st syscall.Statfs_t
+	if d.Node != ds.dir.ID() || syscall.Statfs(d.Hint, &st) != nil {
+		return int64(d.Weight * (1 << 30))
+	}
+	return max(1, int64(st.Bavail)*int64(st.Bsize))
 }
 
 func (ds *Devices) deviceAt(path string) *ring.Device {

@@ -95,7 +95,7 @@ func TestOnlyAnEmptyDirectoryBecomesADevice(t *testing.T) {
 		"relative": datadir.ErrUnusable, filepath.Join(own, "absent"): datadir.ErrUnusable,
 		own: datadir.ErrDeviceExists, foreign: datadir.ErrDeviceExists, t.TempDir(): nil,
 	} {
-		if _, err := s.devices.Add(t.Context(), path, "", 0); !errors.Is(err, want) {
+		if _, _, err := s.devices.Add(t.Context(), path, "", 0); !errors.Is(err, want) {
 			t.Errorf("Add(%s) returned %v, want %v", path, err, want)
 		}
 	}

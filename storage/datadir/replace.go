@@ -10,6 +10,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
+	"github.com/aureole-cloud/aureole/storage/repair"
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
@@ -41,12 +42,12 @@ func (ds *Devices) copyStore(ctx context.Context) {
 }
 
 // Remove removes a device like repair.Manager.RemoveDevice, and then the store and the keys from its directory.
-func (ds *Devices) Remove(ctx context.Context, id blobref.DeviceID) error {
-	_, err := ds.Manager.RemoveDevice(ctx, id, false)
+func (ds *Devices) Remove(ctx context.Context, id blobref.DeviceID) (repair.Forecast, error) {
+	f, err := ds.Manager.RemoveDevice(ctx, id, false)
 	if err == nil {
 		ds.copyStore(ctx)
 	}
-	return err
+	return f, err
 }
 
 // Replace gives the number and the share of a lost device of this server to the empty directory at path, which is the

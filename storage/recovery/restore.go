@@ -154,7 +154,8 @@ func replaceDevices(
 	ctx context.Context, m *repair.Manager, node string, data []string,
 ) (ids []blobref.DeviceID, err error) {
 	_, err = m.Change(ctx, func(b *ring.Builder) error {
-		ids = nil // the function may be called several times
+		ids = nil      // the function may be called several times
+		b.ChooseCode() // all blobs are written again
 		old := b.Devices()
 		for i, path := range data {
 			d := ring.Device{Node: node, Name: filepath.Base(path), Hint: path, Weight: datadir.SizeGiB(path)}

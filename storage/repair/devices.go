@@ -15,19 +15,48 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// AddDevice adds a device of this node to the ring. It first adds the device with weight 0, opens it, and then sets its
-// weight. After a crash in between, the device has weight 0, and can be removed or given its weight.
-func (m *Manager) AddDevice(ctx context.Context, d ring.Device) (blobref.DeviceID, *ring.Plan, error) {
+// AddDevice adds devices of this node to the ring, and returns the number of the last. If the error is ErrRefused,
+// nothing was changed. It first adds the devices with weight 0, opens them, and then sets all weights at once. After a
+// crash in between, a device has weight 0, and can be removed or given its weight.
+func (m *Manager) AddDevice(ctx context.Context, devices ...ring.Device) (id blobref.DeviceID, _ Forecast, _ error) {
 	m.changing.Lock()
 	defer m.changing.Unlock()
-	weight := d.Weight
+	p, err := m.Propose(ctx, new(kv.Batch), func(b *ring.Builder) (err error) {
+		for i := 0; i < len(devices) && err == nil; i++ {
+			_, err = b.Add(devices[i])
+		}
+		return err
+	})
+	weights, failure := make(map[blobref.DeviceID]float64), cmp.Or(err, p.Forecast.Err())
+	for i := 0; i < len(devices) && failure == nil; i++ {
+		if id, failure = m.addWithoutWeight(ctx, devices[i]); failure == nil {
+			weights[id] = devices[i].Weight
+		}
+	}
+	if len(weights) == 0 {
+		return 0, p.Forecast, failure
+	}
+	_, err = m.commit(ctx, func(batch *kv.Batch) (*ring.Ring, *ring.Plan, error) {
+		p, err = m.Propose(ctx, batch, func(b *ring.Builder) (err error) {
+			for id, weight := range weights {
+				err = errors.Join(err, b.SetWeight(id, weight))
+			}
+			return err
+		})
+		p.Forecast.Refusal = "" // the first forecast has decided
+		return p.Ring, p.Plan, err
+	})
+	return id, p.Forecast, errors.Join(failure, err)
+}
+
+func (m *Manager) addWithoutWeight(ctx context.Context, d ring.Device) (blobref.DeviceID, error) {
 	d.Weight = 0
 	if _, err := m.Change(ctx, func(b *ring.Builder) error {
 		id, err := b.Add(d)
 		d.ID = id
 		return err
 	}); err != nil {
-		return 0, nil, err
+		return 0, err
 	}
 	dev, err := m.cfg.OpenDevice(ctx, d)
 	if err == nil && dev == nil {
@@ -38,24 +67,23 @@ func (m *Manager) AddDevice(ctx context.Context, d ring.Device) (blobref.DeviceI
 	}
 	if err != nil {
 		_, undo := m.Change(context.WithoutCancel(ctx), func(b *ring.Builder) error { return b.Remove(d.ID) })
-		return 0, nil, errors.Join(fmt.Errorf("repair: device %d at %q: %w", d.ID, d.Hint, err), undo)
+		return 0, errors.Join(fmt.Errorf("repair: device %d at %q: %w", d.ID, d.Hint, err), undo)
 	}
-	plan, err := m.Change(ctx, func(b *ring.Builder) error { return b.SetWeight(d.ID, weight) })
-	return d.ID, plan, err
+	return d.ID, nil
 }
 
 // RemoveDevice removes a device from the ring, detaches it and closes it. Its directory is kept. The device must be
 // draining or have weight 0, and must be empty; otherwise the error is ErrNotEmpty. These conditions do not apply if
 // force is set or the device has failed according to the ring. If ctx is done after the ring was changed, the device is
-// removed nevertheless.
-func (m *Manager) RemoveDevice(ctx context.Context, id blobref.DeviceID, force bool) (*ring.Plan, error) {
+// removed nevertheless. See also Request.
+func (m *Manager) RemoveDevice(ctx context.Context, id blobref.DeviceID, force bool) (Forecast, error) {
 	m.changing.Lock()
 	defer m.changing.Unlock()
 	d, ok := m.Ring().Device(id)
 	if !ok {
-		return nil, fmt.Errorf("repair: remove: %w: %d", ring.ErrNoDevice, id)
+		return Forecast{}, fmt.Errorf("repair: remove: %w: %d", ring.ErrNoDevice, id)
 	}
-	plan, err := m.Change(ctx, func(b *ring.Builder) error {
+	p, err := m.Request(ctx, func(b *ring.Builder) error {
 		if !force && d.State != ring.Failed {
 			if err := m.Removable(ctx, d); err != nil {
 				return err
@@ -64,7 +92,7 @@ func (m *Manager) RemoveDevice(ctx context.Context, id blobref.DeviceID, force b
 		return b.Remove(id)
 	})
 	if err != nil {
-		return nil, err
+		return p.Forecast, err
 	}
 	// Reads may use the device for a long time. It is closed after the last one, even if this function does not wait
 	// for that.
@@ -81,9 +109,9 @@ func (m *Manager) RemoveDevice(ctx context.Context, id blobref.DeviceID, force b
 		if errors.Is(err, blobpool.ErrNotFound) { // the device was down
 			err = nil
 		}
-		return plan, err
+		return p.Forecast, err
 	case <-ctx.Done():
-		return plan, ctx.Err()
+		return p.Forecast, ctx.Err()
 	}
 }
 

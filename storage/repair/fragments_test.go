@@ -183,8 +183,8 @@ func TestBlobsFollowTheCodeOfTheRing(t *testing.T) {
 	}{
 		{3, 2, func() {}},
 		{3.0 / 2, 1, func() { mc.setCoding("auto") }},
-		{5.0 / 3, 2, func() { add("d", "e") }},
-		{6.0 / 4, 2, func() { add("f", "g") }},
+		{5.0 / 3, 2, func() { add("d", "e"); mc.setCoding("auto") }},
+		{6.0 / 4, 2, func() { add("f", "g"); mc.setCoding("auto") }},
 		{6.0 / 4, 2, func() { mc.change(func(b *ring.Builder) error { return b.Drain(1) }) }},
 		{6.0 / 3, 3, func() { mc.setCoding("3+3") }},
 		{3, 2, func() { mc.setCoding("off") }},

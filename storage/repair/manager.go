@@ -49,6 +49,9 @@ type ManagerConfig struct {
 	// Remote returns the device of another node, and nil for a device of this node. The field may be nil.
 	Remote func(d ring.Device) blobpool.Remote
 
+	// FreeBytes returns the free space of the disk of a device that is not in the ring yet. The field may be nil.
+	FreeBytes func(d ring.Device) int64
+
 	Seed   func() uint64 // seed for the ring; nil uses crypto/rand
 	Logger *slog.Logger  // nil discards all messages
 }
@@ -238,11 +241,6 @@ func (m *Manager) create(ctx context.Context, rg *ring.Ring) error {
 	return nil
 }
 
-// Plan returns the ring that a change would result in, and the plan for it. It changes nothing.
-func (m *Manager) Plan(ctx context.Context, change func(*ring.Builder) error) (*ring.Ring, *ring.Plan, error) {
-	return m.Stage(ctx, new(kv.Batch), change)
-}
-
 // Stage adds a change of the ring to a batch of the control shard, with the condition that nobody else has changed the
 // ring. It returns the next ring and the plan. The caller commits the batch, and then calls Reload.
 func (m *Manager) Stage(
@@ -295,17 +293,27 @@ func (m *Manager) Change(ctx context.Context, change func(*ring.Builder) error) 
 func (m *Manager) changeIf(
 	ctx context.Context, change func(*ring.Builder) error, approve func(*ring.Plan) error,
 ) (*ring.Plan, error) {
+	return m.commit(ctx, func(batch *kv.Batch) (*ring.Ring, *ring.Plan, error) {
+		next, plan, err := m.Stage(ctx, batch, change)
+		if err == nil && len(batch.Ops) > 0 {
+			err = approve(plan)
+		}
+		return next, plan, err
+	})
+}
+
+// commit stages and commits a change until no other change has come between.
+func (m *Manager) commit(
+	ctx context.Context, stage func(*kv.Batch) (*ring.Ring, *ring.Plan, error),
+) (*ring.Plan, error) {
 	for {
 		if m.life.Err() != nil {
 			return nil, ErrClosed
 		}
 		batch := new(kv.Batch)
-		next, plan, err := m.Stage(ctx, batch, change)
+		next, plan, err := stage(batch)
 		if err != nil || len(batch.Ops) == 0 {
 			return plan, err
-		}
-		if err := approve(plan); err != nil {
-			return nil, err
 		}
 		if _, err = m.cfg.Store.Commit(ctx, kv.Control, batch); errors.Is(err, kv.ErrConditionFailed) {
 			continue

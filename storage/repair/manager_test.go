@@ -251,7 +251,7 @@ func TestConcurrentRingChangesAreAllKept(t *testing.T) {
 
 func TestPlanChangesNothing(t *testing.T) {
 	mc := newMachine(t, 3, 3)
-	next, plan, err := mc.m.Plan(mc.ctx, func(b *ring.Builder) error {
+	next, plan, err := mc.m.Stage(mc.ctx, new(kv.Batch), func(b *ring.Builder) error {
 		_, err := b.Add(ring.Device{Weight: 1})
 		return err
 	})

@@ -34,12 +34,14 @@ func newPlanner(pool *blobpool.Pool) planner {
 
 // crampedDevices returns the devices of which less than a tenth is free. That space is kept for clients and rebuilds.
 func crampedDevices(usage []blobpool.DeviceUsage) map[blobref.DeviceID]bool {
-	cramped := make(map[blobref.DeviceID]bool)
+	all := make(map[blobref.DeviceID]bool)
 	for _, u := range usage {
-		cramped[u.Device.ID] = u.Blob.Free < u.Blob.Total/10
+		all[u.Device.ID] = cramped(u)
 	}
-	return cramped
+	return all
 }
+
+func cramped(u blobpool.DeviceUsage) bool { return u.Blob.Free < u.Blob.Total/10 }
 
 // plan is the next step for a blob. There is a surplus only when there is nothing to write.
 type plan struct {
@@ -48,6 +50,7 @@ type plan struct {
 
 	tolerates  int  // without the surplus; see blobpool.Locations.Tolerates
 	short      bool // the blob has neither all replicas nor all fragments of a code
+	grows      bool // it is converted to a form that takes more space
 	needsSpace bool // its conversion waits for free space
 }
 
@@ -63,15 +66,21 @@ func (p plan) replacements(have blobpool.Locations) blobpool.Locations {
 	})
 }
 
-// lastPriority is that of moves and conversions.
-const lastPriority = math.MaxInt
+// Blobs that have their redundancy move to new space first, and only then are others converted to a larger form.
+const (
+	movePriority = math.MaxInt - 1
+	lastPriority = math.MaxInt
+)
 
 // priority orders the work: the fewer losses a blob tolerates, the sooner it is repaired.
 func (p plan) priority() int {
-	if !p.short || p.tolerates < 0 {
+	switch {
+	case p.short && p.tolerates >= 0:
+		return p.tolerates
+	case p.grows:
 		return lastPriority
 	}
-	return p.tolerates
+	return movePriority
 }
 
 func (pl planner) device(l blobpool.Location) *ring.Device {
@@ -87,9 +96,7 @@ func (pl planner) leaving(l blobpool.Location) bool { return pl.notFailed(l) && 
 // plan returns the next step for a blob, of which have is not empty.
 func (pl planner) plan(have blobpool.Locations) plan {
 	rg, ref := pl.ring, have[0].Ref.Blob()
-	p := plan{tolerates: have.Tolerates(rg), short: !slices.ContainsFunc(have.Codes(), func(c blobref.Code) bool {
-		return have.Count(c) >= cmp.Or(c.Width(), rg.Width())
-	})}
+	p := plan{tolerates: have.Tolerates(rg), short: !pl.complete(have)}
 	if p.tolerates < 0 {
 		return p
 	}
@@ -109,8 +116,14 @@ func (pl planner) plan(have blobpool.Locations) plan {
 			p.write, p.blocked = nil, p.blocked+len(p.write)
 		}
 	}
+	p.grows = len(p.write) > 0 && !slices.ContainsFunc(have.Codes(), func(c blobref.Code) bool {
+		return expansion(rg, c) >= expansion(rg, p.write[0].Ref.Fragment.Code)
+	})
+	held := rg.Paused() && pl.complete(have.Filter(pl.notFailed))
 	// The restart of a node makes all blobs short, and must not fill the disks.
-	if p.needsSpace = (!p.short || pl.outage) && pl.outgrows(have, p.write); p.needsSpace {
+	p.needsSpace = !held && p.grows && (!p.short || pl.outage) &&
+		slices.ContainsFunc(p.write, func(l blobpool.Location) bool { return pl.cramped[l.Device] })
+	if held || p.needsSpace {
 		p.write, p.blocked = nil, p.blocked+len(p.write)
 	}
 	if len(p.write)+p.blocked > 0 {
@@ -132,14 +145,16 @@ func (pl planner) plan(have blobpool.Locations) plan {
 	return p
 }
 
-// outgrows reports whether write begins a conversion to a form that takes more space, and includes a cramped device.
-func (pl planner) outgrows(have, write blobpool.Locations) bool {
-	space := func(l blobpool.Location) float64 {
-		c := l.Ref.Fragment.Code
-		return float64(cmp.Or(c.Width(), pl.ring.Width())) / float64(max(c.Data, 1))
-	}
-	return slices.ContainsFunc(write, func(l blobpool.Location) bool { return pl.cramped[l.Device] }) &&
-		!slices.ContainsFunc(have, func(l blobpool.Location) bool { return space(l) >= space(write[0]) })
+// complete reports whether have has all replicas, or all fragments of a code.
+func (pl planner) complete(have blobpool.Locations) bool {
+	return slices.ContainsFunc(have.Codes(), func(c blobref.Code) bool {
+		return have.Count(c) >= cmp.Or(c.Width(), pl.ring.Width())
+	})
+}
+
+// expansion returns how many times its size a blob takes with a code, or as replicas if the code is the zero value.
+func expansion(rg *ring.Ring, c blobref.Code) float64 {
+	return float64(cmp.Or(c.Width(), rg.Width())) / float64(max(c.Data, 1))
 }
 
 // missing returns the locations of want that can be written now, and the number of those that cannot.

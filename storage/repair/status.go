@@ -120,7 +120,7 @@ func (m *progressMeter) expect(blobs, bytes int64) {
 func (m *progressMeter) begin(next plan) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.now.Restoring, m.now.Tolerates = next.priority() != lastPriority, next.tolerates; m.started.IsZero() {
+	if m.now.Restoring, m.now.Tolerates = next.priority() < movePriority, next.tolerates; m.started.IsZero() {
 		m.started = time.Now()
 	}
 }

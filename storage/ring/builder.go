@@ -63,6 +63,9 @@ type Builder struct {
 	nextID  uint32
 	devices []Device
 	settled bool
+	paused  bool
+	finish  bool                        // see Finish
+	choose  bool                        // see ChooseCode
 	held    map[blobref.DeviceID][]Held // see Return
 }
 
@@ -79,7 +82,7 @@ func New(c Config) (*Builder, error) {
 func (r *Ring) Edit() *Builder {
 	return &Builder{
 		prev: r, power: r.power, salt: r.salt, version: r.version, nextID: r.nextID, devices: slices.Clone(r.devices),
-		cfg: r.config(),
+		cfg: r.config(), paused: r.paused,
 	}
 }
 
@@ -212,6 +215,15 @@ func (b *Builder) SetWindow(d time.Duration) error {
 // all partitions on their assigned devices.
 func (b *Builder) Settle() { b.settled = true }
 
+// Finish makes Build take all steps at once. Several replicas of a partition may then move.
+func (b *Builder) Finish() { b.finish = true }
+
+// SetPaused pauses or resumes the movement of blobs; see Ring.Paused. A ring that is paused takes all steps at once.
+func (b *Builder) SetPaused(paused bool) error {
+	b.paused = paused
+	return nil
+}
+
 func (b *Builder) configure(f func(*Config)) error {
 	c := b.cfg
 	f(&c)
@@ -251,6 +263,24 @@ func (b *Builder) Build(now time.Time, seed uint64) (*Ring, *Plan, error) {
 	if !slices.ContainsFunc(b.devices, func(d Device) bool { return d.Takes() }) {
 		return nil, nil, ErrNoPlace
 	}
+	next, plan := b.step(now, seed)
+	if b.prev == nil || !b.finish && !b.paused {
+		return next, plan, nil
+	}
+	const maxSteps = 64 // a step moves one replica and one fragment of each partition
+	for n := 0; plan.Pending > 0 && n < maxSteps; n++ {
+		again := next.Edit()
+		again.Settle()
+		if next, plan = again.step(now, seed); len(plan.Moves)+len(plan.FragmentMoves) == 0 {
+			break
+		}
+	}
+	whole := newPlan(b.prev, next)
+	next.version, whole.Pending = b.version+1, plan.Pending
+	return next, whole, nil
+}
+
+func (b *Builder) step(now time.Time, seed uint64) (*Ring, *Plan) {
 	l := newLayout(1<<b.power, b.cfg.Replicas, b.devices, b.cfg.Overload, rand.New(rand.NewPCG(seed, b.version)),
 		b.counts())
 	nowMin := uint32(max(now.Unix()/60, 1))
@@ -273,15 +303,16 @@ func (b *Builder) Build(now time.Time, seed uint64) (*Ring, *Plan, error) {
 	next := &Ring{
 		version: b.version + 1, power: b.power, replicas: b.cfg.Replicas, width: l.width, salt: b.salt,
 		overload: b.cfg.Overload, window: b.cfg.Window, nextID: b.nextID, devices: slices.Clone(b.devices),
-		table: l.ids(), moved: moved, coding: b.cfg.Coding, domains: newDomains(b.devices),
+		table: l.ids(), moved: moved, coding: b.cfg.Coding, code: b.Code(), paused: b.paused,
 	}
+	next.domains = newDomains(b.devices).holding(b.devices, next.code)
+	b.placeFragments(next, l.rng)
 	plan := newPlan(b.prev, next)
 	for _, m := range plan.Moves {
 		moved[m.Partition] = nowMin
 	}
-	b.placeFragments(next, plan, l.rng)
 	plan.Pending = l.pending() + next.pendingFragments()
-	return next, plan, nil
+	return next, plan
 }
 
 // counts returns the number of replicas of each device in the previous ring, so that rounding can favor the current

@@ -46,7 +46,41 @@ func (b *Builder) SetCoding(c Coding) error {
 			"ring has %d; if there are several zones, only %d count in each", ErrInvalid, c.Code, c.Code.Width(), n,
 			c.Code.Parity)
 	}
+	b.ChooseCode()
 	return b.configure(func(cfg *Config) { cfg.Coding = c })
+}
+
+// ChooseCode makes Build choose the best code for the devices, even if all large blobs must then be converted.
+func (b *Builder) ChooseCode() { b.choose = true }
+
+// Code returns the code that Build would give the ring. Without ChooseCode that is the code in use, unless the devices
+// cannot hold it, the code that the operator has named becomes possible, or the ring gets its third failure domain.
+func (b *Builder) Code() blobref.Code {
+	next := Ring{coding: b.cfg.Coding, replicas: b.cfg.Replicas, devices: b.devices, domains: newDomains(b.devices)}
+	if b.prev == nil {
+		return next.chooseCode(blobref.Code{})
+	}
+	inUse := b.prev.code
+	best := next.chooseCode(inUse)
+	before := b.prev.domains.capacity(b.prev.devices, MaxDevices, true)
+	grows := slices.ContainsFunc(b.devices, func(d Device) bool {
+		was, _ := b.prev.Device(d.ID)
+		return d.Takes() && !was.Takes()
+	})
+	switch {
+	case b.choose, min(next.replicas, b.prev.replicas) < 2, best.Valid() && best == next.coding.Code:
+	case inUse.IsZero() && before < 3 && grows: // the blobs lack a replica, and have to be written anyway
+	case next.domains.capacity(b.devices, MaxDevices, true) >= inUse.Width():
+		return inUse
+	}
+	return best
+}
+
+// BestCode returns the code that ChooseCode would give the ring.
+func (r *Ring) BestCode() blobref.Code {
+	b := r.Edit()
+	b.ChooseCode()
+	return b.Code()
 }
 
 // Coding returns the operator's choice.
@@ -151,6 +185,12 @@ func newDomains(devices []Device) domains {
 		}
 	}
 	ds.zoned = len(countedZones) > 1
+	return ds
+}
+
+// holding returns the domains for a code. If no placement survives the loss of a zone, the zones are disregarded.
+func (ds domains) holding(devices []Device, c blobref.Code) domains {
+	ds.zoned = ds.zoned && ds.capacity(devices, int(c.Parity), true) >= c.Width()
 	return ds
 }
 

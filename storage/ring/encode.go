@@ -26,12 +26,15 @@ import (
 // A ring whose Coding is on has format 2, which programs before kv.SixthVersion refuse. It has four more bytes after
 // the format: data and parity of the code that was asked for, and of the code in use.
 //
+// A ring that is paused has pausedBit set in its format.
+//
 // 2^16 partitions with 3 replicas take 98 KiB on 16 devices and 295 KiB on 4,096 devices, plus the names of the devices
 // and the times of moves.
 const (
 	magic       = "ARNG"
 	format      = 1
 	codedFormat = 2
+	pausedBit   = 0x80
 )
 
 // ErrCorrupt means that the bytes are not a ring in a format that this program knows.
@@ -47,6 +50,9 @@ func (r *Ring) Append(b []byte) []byte {
 		b = append(b, codedFormat, r.coding.Code.Data, r.coding.Code.Parity, r.code.Data, r.code.Parity)
 	} else {
 		b = append(b, format)
+	}
+	if r.paused {
+		b[start+len(magic)] |= pausedBit
 	}
 	b = binary.AppendUvarint(b, r.version)
 	b = binary.AppendUvarint(b, uint64(r.power))
@@ -128,7 +134,7 @@ func Decode(b []byte) (*Ring, error) {
 	if len(b) < len(magic)+1+4 || string(b[:len(magic)]) != magic {
 		return nil, fmt.Errorf("%w: not a ring", ErrCorrupt)
 	}
-	if f := b[len(magic)]; f != format && f != codedFormat {
+	if f := b[len(magic)] &^ pausedBit; f != format && f != codedFormat {
 		return nil, fmt.Errorf("%w: format %d: this program knows %d", ErrCorrupt, f, codedFormat)
 	}
 	body, sum := b[:len(b)-4], binary.LittleEndian.Uint32(b[len(b)-4:])
@@ -141,7 +147,8 @@ func Decode(b []byte) (*Ring, error) {
 func decodeBody(b []byte) (*Ring, error) {
 	d := decoder{b: b}
 	r := new(Ring)
-	if d.byte() == codedFormat {
+	f := d.byte()
+	if r.paused = f&pausedBit != 0; f&^pausedBit == codedFormat {
 		r.coding = Coding{On: true, Code: blobref.Code{Data: d.byte(), Parity: d.byte()}}
 		r.code = blobref.Code{Data: d.byte(), Parity: d.byte()}
 	}
@@ -199,7 +206,7 @@ func decodeBody(b []byte) (*Ring, error) {
 	if r.fragments, err = r.decodeTable(&br, r.code.Width()); err != nil {
 		return nil, err
 	}
-	r.domains = newDomains(r.devices)
+	r.domains = newDomains(r.devices).holding(r.devices, r.code)
 	return r, nil
 }
 

@@ -131,13 +131,13 @@ func (l *fragmentLayout) balance(onlyEmpty bool) (moves int) {
 	return moves
 }
 
-// placeFragments sets the code and the table of fragments of the next ring, and adds the moves to the plan.
-func (b *Builder) placeFragments(next *Ring, plan *Plan, rng *rand.Rand) {
+// placeFragments sets the table of fragments of the next ring.
+func (b *Builder) placeFragments(next *Ring, rng *rand.Rand) {
 	var before blobref.Code
 	if b.prev != nil {
 		before = b.prev.code
 	}
-	if next.code = next.chooseCode(before); next.code.IsZero() {
+	if next.code.IsZero() {
 		return
 	}
 	l, same := newFragmentLayout(b.prev, next), next.code == before
@@ -162,17 +162,13 @@ func (b *Builder) placeFragments(next *Ring, plan *Plan, rng *rand.Rand) {
 	}
 	l.balance(false)
 	for p := range blobref.Partition(next.Partitions()) {
-		var was []blobref.DeviceID
 		if same { // only then can slots be left for failed devices
-			was = b.prev.FragmentDevices(p)
+			was := b.prev.FragmentDevices(p)
 			l.fill(int(p), rng, func(slot int, d *Device) bool { return d.counts() && d.ID == was[slot] })
 			l.fill(int(p), rng, func(_ int, d *Device) bool { return d.counts() })
 		}
-		for slot, d := range l.row(int(p)) {
-			id := next.devices[d].ID
-			if next.fragments = append(next.fragments, id); same && was[slot] != id {
-				plan.FragmentMoves = append(plan.FragmentMoves, Move{p, was[slot], id})
-			}
+		for _, d := range l.row(int(p)) {
+			next.fragments = append(next.fragments, next.devices[d].ID)
 		}
 	}
 }

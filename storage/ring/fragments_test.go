@@ -73,6 +73,21 @@ func TestOnlyARemovalNarrowsTheCode(t *testing.T) {
 	}
 }
 
+func TestNewDeviceChangesTheCodeOnlyIfRedundancyIsMissing(t *testing.T) {
+	for _, c := range []struct{ devices, added, want string }{
+		{"a1 a2 a3", "b4", "2+1"}, {"a1 a2 a3 a4", "a5", "2+1"}, {"a1 a2 b3", "c4", ""},
+		{"a1 a1", "a1", "2+1"}, {"a1 a2", "a3", "2+1"}, {"a1 a1 a1", "a2", ""},
+	} {
+		r, _ := changeCoded(t, codedRing(t, 4, c.devices), func(b *ring.Builder) error {
+			_, err := b.Add(ring.Device{Zone: c.added[:1], Node: c.added[1:], Weight: 1})
+			return err
+		})
+		if r.Code().String() != c.want {
+			t.Errorf("%+v: the code is %q", c, r.Code())
+		}
+	}
+}
+
 func TestFailureConvertsNoReplicas(t *testing.T) {
 	r, _ := changeCoded(t, codedRing(t, 4, "a1 a2 a3 b4 c5"), func(b *ring.Builder) error { return b.Fail(2) })
 	if !r.Code().IsZero() {
@@ -125,11 +140,17 @@ func TestFragmentsAreBalancedWithFewMoves(t *testing.T) {
 }
 
 func TestRandomChangesKeepFragmentsApart(t *testing.T) {
-	for zones := 1; zones <= 4; zones++ {
-		rng := rand.New(rand.NewPCG(uint64(zones), 1))
+	for n := 1; n <= 8; n++ {
+		zones, keepCode := 1+(n-1)%4, n > 4
+		rng := rand.New(rand.NewPCG(uint64(n), 1))
 		r := codedRing(t, 5, "0first 0second") // these two always work
 		for range 150 {
 			r, _ = changeCoded(t, r, func(b *ring.Builder) error {
+				if keepCode {
+					b.Finish()
+				} else {
+					b.ChooseCode()
+				}
 				if id := r.All()[rng.IntN(len(r.All()))].ID; id > 2 && rng.IntN(5) > 0 {
 					changes := []func(blobref.DeviceID) error{b.Fail, b.Drain, b.Activate, b.Remove, b.Remove}
 					return changes[rng.IntN(5)](id)
@@ -139,6 +160,7 @@ func TestRandomChangesKeepFragmentsApart(t *testing.T) {
 				return err
 			})
 			zoned := slices.ContainsFunc(r.All(), func(d ring.Device) bool { return d.Takes() && d.Zone != "0" })
+			zoned = zoned && (!keepCode || r.Code() == r.BestCode())
 			for p := range blobref.Partition(r.Partitions()) {
 				ids, inZone := r.FragmentDevices(p), make(map[string]uint8)
 				for _, id := range ids {

@@ -28,6 +28,11 @@ func newPlan(prev, next *Ring) *Plan {
 	}
 	for p := range next.Partitions() {
 		p := blobref.Partition(p)
+		for slot, id := range next.FragmentDevices(p) {
+			if was := prev.FragmentDevices(p); prev.code == next.code && was[slot] != id {
+				plan.FragmentMoves = append(plan.FragmentMoves, Move{p, was[slot], id})
+			}
+		}
 		was, is := prev.Devices(p), next.Devices(p)
 		j := 0
 		added := func() blobref.DeviceID {

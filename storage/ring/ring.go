@@ -81,6 +81,8 @@ type Ring struct {
 	table    []blobref.DeviceID // partition p: table[p*width : (p+1)*width]
 	moved    []uint32           // minute (Unix time / 60) of the partition's last move, 0 = free to move
 
+	paused bool
+
 	coding    Coding
 	code      blobref.Code
 	fragments []blobref.DeviceID // like table, with code.Width() devices for each partition
@@ -89,6 +91,9 @@ type Ring struct {
 
 // Version returns the version of the ring. The versions of a cluster's rings start at 1 and have no gaps.
 func (r *Ring) Version() uint64 { return r.version }
+
+// Paused reports whether blobs that have their redundancy stay where they are. New blobs follow the ring.
+func (r *Ring) Paused() bool { return r.paused }
 
 // Power returns P: the ring has 2^P partitions. It never changes.
 func (r *Ring) Power() int { return int(r.power) }

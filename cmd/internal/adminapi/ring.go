@@ -11,6 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/repair"
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
@@ -30,6 +32,7 @@ type Ring struct {
 	Devices         []Device `json:"devices"`
 
 	Redundancy cluster.Redundancy `json:"redundancy"`
+	Forecast   repair.Forecast    `json:"forecast,omitzero"` // of the change that was just made
 	Capacity   blobpool.Capacity  `json:"capacity"`
 }
 
@@ -49,6 +52,8 @@ type Device struct {
 	Removable  bool    `json:"removable"`         // it is draining and empty, or failed
 	Warning    string  `json:"warning,omitempty"` // about a device that was just added
 
+	Forecast repair.Forecast `json:"forecast,omitzero"` // of the change that was just made
+
 	blobpool.Space
 	Verified time.Time `json:"verified,omitzero"` // end of its last complete scrub
 }
@@ -62,11 +67,14 @@ type NewDevice struct {
 
 // Change is a change of the ring.
 type Change struct {
-	Verb   string     `json:"verb"` // add, drain, fail, activate, weight, remove or code; "" plans the pending steps
+	// add, drain, fail, activate, weight, remove, code, replicas, pause or resume; "" plans the pending steps
+	Verb   string     `json:"verb"`
 	ID     uint16     `json:"id,omitempty"`
 	Weight float64    `json:"weight,omitempty"` // for the verb weight
 	Code   string     `json:"code,omitempty"`   // for the verb code: auto, off, or DATA+PARITY
 	Device *NewDevice `json:"device,omitempty"`
+
+	Replicas int `json:"replicas,omitempty"` // for the verb replicas, which can only be planned
 }
 
 // Plan is the effect that a change would have.
@@ -78,6 +86,8 @@ type Plan struct {
 	Dispersion float64 `json:"dispersion"`
 	Fragments  int     `json:"fragments"`          // fragments of partitions that the first step moves
 	Converts   string  `json:"converts,omitempty"` // see cluster.Conversion
+
+	Forecast repair.Forecast `json:"forecast"`
 }
 
 // Flow is the number of replicas that move from one device to another. Device 0 means none.
@@ -149,12 +159,12 @@ func (h *handler) addDevice(r *http.Request) (any, error) {
 	if err := h.Node.RequireStore("have a device"); err != nil {
 		return nil, err
 	}
-	id, err := h.Devices.Add(r.Context(), n.Path, n.Zone, n.Weight)
+	id, forecast, err := h.Devices.Add(r.Context(), n.Path, n.Zone, n.Weight)
 	if err != nil {
 		return nil, cluster.RingError(err)
 	}
 	d, err := h.deviceByID(r.Context(), id)
-	d.Warning = h.Devices.SharedDisk(n.Path)
+	d.Warning, d.Forecast = h.Devices.SharedDisk(n.Path), forecast
 	return d, err
 }
 
@@ -234,7 +244,8 @@ func (h *handler) applyChange(ctx context.Context, c Change) (Device, error) {
 		return was, err
 	}
 	if c.Verb == "remove" {
-		return was, cluster.RingError(h.Devices.Remove(ctx, id))
+		was.Forecast, err = h.Devices.Remove(ctx, id)
+		return was, cluster.RingError(err)
 	}
 	if c.Verb == "activate" && (was.Health == missing || was.Health == blobpool.Broken.String()) {
 		// The disk was repaired or mounted again.
@@ -242,10 +253,18 @@ func (h *handler) applyChange(ctx context.Context, c Change) (Device, error) {
 			return was, cluster.RingError(err)
 		}
 	}
-	if _, err := h.Devices.Manager.Change(ctx, change(c, ring.Device{})); err != nil {
+	var p repair.Proposal
+	if c.Verb == "fail" { // is never refused, and waits for no disk
+		_, err = h.Devices.Manager.Change(ctx, change(c, ring.Device{}))
+	} else {
+		p, err = h.Devices.Manager.Request(ctx, change(c, ring.Device{}))
+	}
+	if err != nil {
 		return was, cluster.RingError(err)
 	}
-	return h.deviceByID(ctx, id)
+	d, err := h.deviceByID(ctx, id)
+	d.Forecast = p.Forecast
+	return d, err
 }
 
 func (h *handler) setCode(r *http.Request) (any, error) {
@@ -254,10 +273,33 @@ func (h *handler) setCode(r *http.Request) (any, error) {
 		return nil, err
 	}
 	c.Verb = "code"
-	if _, err := h.Devices.Manager.Change(r.Context(), change(c, ring.Device{})); err != nil {
+	return h.changeRing(r.Context(), c)
+}
+
+// SetMovement pauses or resumes the movement of blobs. verb is "pause" or "resume".
+func (c *Client) SetMovement(ctx context.Context, verb string) (r Ring, err error) {
+	return r, c.call(ctx, http.MethodPut, "ring/movement", Change{Verb: verb}, &r)
+}
+
+func (h *handler) setMovement(r *http.Request) (any, error) {
+	var c Change
+	if err := readJSON(r, &c); err != nil {
+		return nil, err
+	}
+	if c.Verb != "pause" && c.Verb != "resume" {
+		return nil, errs.New(errs.Invalid, "", "the verb is pause or resume, not %q", errs.Clip(c.Verb))
+	}
+	return h.changeRing(r.Context(), c)
+}
+
+func (h *handler) changeRing(ctx context.Context, c Change) (any, error) {
+	p, err := h.Devices.Manager.Request(ctx, change(c, ring.Device{}))
+	if err != nil {
 		return nil, cluster.RingError(err)
 	}
-	return h.describeRing(r.Context()), nil
+	r := h.describeRing(ctx)
+	r.Forecast = p.Forecast
+	return r, nil
 }
 
 func (h *handler) plan(r *http.Request) (any, error) {
@@ -279,13 +321,14 @@ func (h *handler) plan(r *http.Request) (any, error) {
 			return nil, cluster.RingError(err)
 		}
 	}
-	next, plan, err := h.Devices.Manager.Plan(ctx, change(c, d))
+	proposal, err := h.Devices.Manager.Propose(ctx, new(kv.Batch), change(c, d))
 	if err != nil {
 		return nil, cluster.RingError(err)
 	}
-	rep := next.Report()
+	next, plan, rep := proposal.Ring, proposal.Plan, proposal.Ring.Report()
 	p := Plan{Moves: len(plan.Moves), Pending: plan.Pending, Balance: rep.Balance, Dispersion: rep.Dispersion}
 	p.Fragments, p.Converts = len(plan.FragmentMoves), cluster.Conversion(h.Devices.Manager.Ring(), next)
+	p.Forecast = proposal.Forecast
 	for _, f := range plan.Flows() {
 		p.Flows = append(p.Flows, Flow{From: uint16(f.From), To: uint16(f.To), Replicas: f.Replicas})
 	}
@@ -312,6 +355,10 @@ func change(c Change, d ring.Device) func(*ring.Builder) error {
 			return b.SetWeight(id, c.Weight)
 		case "remove":
 			return b.Remove(id)
+		case "replicas":
+			return b.SetReplicas(c.Replicas)
+		case "pause", "resume":
+			return b.SetPaused(c.Verb == "pause")
 		case "code":
 			coding, err := ring.ParseCoding(c.Code)
 			if err != nil {

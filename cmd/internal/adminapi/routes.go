@@ -60,6 +60,7 @@ func Routes() []Route {
 		route("GetRing", "GET ring", Operator, h.ring),
 		route("SimulateRingChange", "POST ring/plan", Operator, h.plan),
 		route("SetErasureCode", "PUT ring/code", Operator, h.setCode),
+		route("SetRingMovement", "PUT ring/movement", Operator, h.setMovement),
 		route("ChangeDevice", "POST ring/devices/{id}/{verb}", Operator, h.changeDevice),
 		route("RemoveDevice", "DELETE ring/devices/{id}", Operator, h.removeDevice),
 		route("ListTasks", "GET tasks", Operator, h.listTasks),

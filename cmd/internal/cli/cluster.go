@@ -198,6 +198,7 @@ func (p *program) changeNode(c *cobra.Command, change cluster.Change) error {
 			"about %d MiB.\nAfterwards: %d voters, and %d replicas of each blob.\n",
 			change.Verb, change.Node, plan.Shards, plan.Moves, plan.Bytes>>20, plan.Voters, plan.Replicas)
 		printConversion(p.out, plan.Converts)
+		printForecast(p.out, plan.Forecast)
 	}
 	if change.Plan {
 		fmt.Fprintln(p.out, "Nothing was changed.")

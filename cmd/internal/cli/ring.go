@@ -34,7 +34,8 @@ func (p *program) ring() *cobra.Command {
 		Long: `Show how objects are placed, and change the devices while the server serves.
 
 A drained device hands its blobs to the others and can then be removed; one marked failed is written off and its
-replicas are made again elsewhere. "ring plan" shows what a change would move before it is made.`,
+replicas are made again elsewhere. "ring plan" shows what a change would move and whether it fits.
+A change that does not fit is refused.`,
 		Args: args(0, ""),
 	}
 	addRemoteFlags(c)
@@ -48,6 +49,9 @@ replicas are made again elsewhere. "ring plan" shows what a change would move be
 			"is marked failed"),
 		p.ringChange(f, "activate", "Take a drained or failed device back", "is active"),
 		p.ringChange(f, "remove", "Remove a device that is drained or failed", "is removed"),
+		p.ringMovement(f, "pause", "Move no data for now, but go on repairing; then add several nodes or disks",
+			"the movement of data is paused until aureole ring resume"),
+		p.ringMovement(f, "resume", "Move data again", "data moves again; aureole ring shows the progress"),
 		p.ringWeight(f), p.ringCode(f), p.ringPlan(f))
 	return c
 }
@@ -155,7 +159,7 @@ func (p *program) changeDevice(c *cobra.Command, f *ringFlags, ch adminapi.Chang
 
 func (p *program) ringPlan(f *ringFlags) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "plan [add DIR | weight ID WEIGHT | drain ID | fail ID | activate ID | remove ID | code CODE]",
+		Use:   "plan [add DIR | weight ID WEIGHT | drain|fail|activate|remove ID | code CODE | replicas N]",
 		Short: "Show what a change would move, or what is under way",
 	}
 	f.defineDevice(c)
@@ -188,13 +192,17 @@ func change(a []string, device *adminapi.NewDevice) (ch adminapi.Change, err err
 	}
 	if len(a) != 2 {
 		return ch, fmt.Errorf("%w: aureole ring plan [add DIR | weight ID WEIGHT | drain ID | fail ID | "+
-			"activate ID | remove ID | code CODE]", errUsage)
+			"activate ID | remove ID | code CODE | replicas N]", errUsage)
 	}
 	ch.Verb = a[0]
 	switch a[0] {
 	case "add":
 		device.Path, err = absolute(a[1])
 		ch.Device = device
+	case "replicas":
+		if ch.Replicas, err = strconv.Atoi(a[1]); err != nil {
+			err = fmt.Errorf("%w: %q is not a number of replicas", errUsage, a[1])
+		}
 	case "code":
 		ch.Code = a[1]
 	case "drain", "fail", "activate", "remove":
@@ -241,6 +249,7 @@ func (p *program) printDevice(d adminapi.Device, asJSON bool, what string) error
 	if asJSON {
 		return printJSON(p.out, d)
 	}
+	printForecast(p.out, d.Forecast)
 	_, err := fmt.Fprintf(p.out, "device %d (%s) %s\n", d.ID, d.Path, what)
 	if d.Warning != "" {
 		fmt.Fprintf(p.err, "warning: %s\n", d.Warning)
@@ -284,6 +293,7 @@ func printPlan(w io.Writer, pl adminapi.Plan) error {
 		fmt.Fprintf(w, "%d fragments move in the first step\n", pl.Fragments)
 	}
 	printConversion(w, pl.Converts)
+	printForecast(w, pl.Forecast)
 	if len(pl.Flows) == 0 {
 		return nil
 	}

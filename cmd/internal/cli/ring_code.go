@@ -17,6 +17,7 @@ func (p *program) ringCode(f *ringFlags) *cobra.Command {
 	return &cobra.Command{
 		Use: "code auto|off|DATA+PARITY", Short: "Choose the erasure code of large bodies, and convert them",
 		Long: `Choose how bodies of 512 KiB or more are stored. The stored bodies are converted in the background.
+They keep their code when nodes or disks are added, until this command is run again.
 
   auto   2+1 on three or four failure domains, 3+2 on five, 4+2 on six or more, and replicas on fewer than three
   8+3    that many data and parity fragments, each in a failure domain of its own
@@ -34,6 +35,7 @@ code has parity fragments: 2+1 takes half the space of three replicas, but survi
 				if f.json {
 					return printJSON(p.out, r)
 				}
+				printForecast(p.out, r.Forecast)
 				_, err = fmt.Fprintf(p.out, "large bodies: %s; aureole ring shows the progress\n",
 					codeText(r.Redundancy))
 				return err
@@ -46,6 +48,12 @@ func codeText(r cluster.Redundancy) string {
 	switch {
 	case r.Coding == "off":
 		return "replicas"
+	case r.Best != "" && r.Code == "":
+		return fmt.Sprintf("replicas; aureole ring code auto would convert them to %s", r.Best)
+	case r.Best == "replicas":
+		return "erasure code " + r.Code + "; with these zones, only replicas (aureole ring code off) are safer"
+	case r.Best != "":
+		return fmt.Sprintf("erasure code %s; aureole ring code auto would convert them to %s", r.Code, r.Best)
 	case r.Code == "":
 		return "replicas, until nodes, disks and zones allow an erasure code"
 	case r.Coding != "auto" && r.Coding != r.Code:
@@ -89,6 +97,9 @@ func redundancyText(r cluster.Redundancy) (redundancy, repair string) {
 			repair += fmt.Sprintf(", about %v", time.Duration(p.SecondsLeft)*time.Second)
 		}
 	}
+	if r.Paused && repair == "" {
+		repair = "the movement of data is paused"
+	}
 	return redundancy, repair
 }
 
@@ -111,6 +122,6 @@ func printConversion(w io.Writer, to string) {
 		fmt.Fprintf(w, converted+"%s. They then take %.3g times their size, and %s.\n", to,
 			float64(c.Code.Width())/float64(c.Code.Data), survivalText(int(c.Code.Parity)))
 	} else if to != "" {
-		fmt.Fprintln(w, converted+"replicas, each of which takes their full size. Check the free space.")
+		fmt.Fprintln(w, converted+"replicas, each of which takes their full size.")
 	}
 }

@@ -7,23 +7,24 @@ import { Load, useCall } from '../parts/load';
 import { ResourceTable } from '../parts/table';
 import { type Cluster, command, type Device, nodeOf } from './api';
 import { count, Meter, some } from './gauges';
-import { conversion } from './redundancy';
+import { conversion, type Forecast, fit } from './redundancy';
 
 /** Says what a change of a device would move. */
 function Plan({ verb, id, weight }: { verb: string; id: number; weight?: number }) {
   const words = ['ring', 'plan', verb, id, weight ?? false];
   return (
     <Load
-      call={command<{ moves: number; pending: number; fragments?: number; converts?: string }>(
+      call={command<{ moves: number; pending: number; fragments?: number; converts?: string; forecast?: Forecast }>(
         words,
         'POST',
         '/ring/plan',
         { verb, id, weight },
       )}
     >
-      {({ moves, pending, fragments = 0, converts }) => (
+      {({ moves, pending, fragments = 0, converts, forecast }) => (
         <div>
           This moves {some(moves + pending + fragments, 'replica')} of partitions. {conversion(converts)}
+          <div>{fit(forecast)}</div>
         </div>
       )}
     </Load>

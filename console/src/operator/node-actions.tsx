@@ -3,7 +3,7 @@ import { bytes } from '../parts/format';
 import { Load } from '../parts/load';
 import { type ClusterNode, command, type Host, nodeURL } from './api';
 import { some } from './gauges';
-import { conversion } from './redundancy';
+import { conversion, type Forecast, fit } from './redundancy';
 
 interface Change {
   verb: string;
@@ -17,6 +17,7 @@ interface Effect {
   voters: number;
   copies: number;
   converts?: string;
+  forecast?: Forecast;
   instances: number;
   volumes: number;
 }
@@ -34,7 +35,7 @@ function Plan({ change }: { change: Change }) {
           {verb !== 'cordon' &&
             !instancesOnly &&
             `About ${bytes(plan.bytes)} of blobs move. Afterwards the cluster has ${some(plan.voters, 'voter')}, and ` +
-              `${some(plan.copies, 'replica')} of each blob. ${conversion(plan.converts)}`}
+              `${some(plan.copies, 'replica')} of each blob. ${conversion(plan.converts)} ${fit(plan.forecast)}`}
         </div>
       )}
     </Load>

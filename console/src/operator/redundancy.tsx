@@ -12,6 +12,19 @@ import { some } from './gauges';
 export const conversion = (to: string | undefined) =>
   to ? `All bodies of 512 KiB or more are converted to ${to}, which changes the space that they take.` : '';
 
+/** What a change writes, and whether the devices have the space. */
+export interface Forecast {
+  bytes: number;
+  fits: boolean;
+  refusal?: string;
+}
+
+export function fit(forecast: Forecast | undefined) {
+  if (!forecast) return '';
+  if (forecast.refusal) return `The change would be refused: ${forecast.refusal}.`;
+  return `About ${bytes(forecast.bytes)} are to be written. ${forecast.fits ? 'It fits.' : 'It does not fit.'}`;
+}
+
 function duration(seconds: number) {
   if (seconds < 120) return some(seconds, 'second');
   return seconds < 7200 ? some(Math.round(seconds / 60), 'minute') : some(Math.round(seconds / 3600), 'hour');
@@ -43,12 +56,18 @@ export function RedundancyPanel({ of }: { of: Redundancy | undefined }) {
         />
         {/^(auto|off|\d+\+\d)$/.test(values.code) && (
           <Load
-            call={command<{ converts?: string }>(['ring', 'plan', 'code', values.code], 'POST', '/ring/plan', {
-              verb: 'code',
-              ...values,
-            })}
+            call={command<{ converts?: string; forecast?: Forecast }>(
+              ['ring', 'plan', 'code', values.code],
+              'POST',
+              '/ring/plan',
+              { verb: 'code', ...values },
+            )}
           >
-            {({ converts }) => <div>{conversion(converts) || 'Nothing is converted now.'}</div>}
+            {({ converts, forecast }) => (
+              <div>
+                {conversion(converts) || 'Nothing is converted now.'} {fit(forecast)}
+              </div>
+            )}
           </Load>
         )}
       </>

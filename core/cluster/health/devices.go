@@ -165,8 +165,12 @@ func (a *assessment) reads() (spare int) {
 	return a.Blobs.Tolerates(min(fewest-1, a.Ring.Tolerates(usable)))
 }
 
-// conversion reports the blobs that keep their erasure code for lack of space.
+// conversion reports the blobs that keep their erasure code for lack of space, and a pause.
 func (a *assessment) conversion() {
+	if a.Ring != nil && a.Ring.Paused() {
+		a.add(KindOther, "when all nodes and disks are added, run aureole ring resume",
+			"the movement of data is paused; only missing redundancy is repaired")
+	}
 	var waiting int64
 	for _, r := range a.Reports {
 		waiting += r.NeedSpace

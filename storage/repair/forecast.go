@@ -1,0 +1,194 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/aureole-cloud/aureole/storage/blob"
+	"github.com/aureole-cloud/aureole/storage/blobpool"
+	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/ring"
+)
+
+// Forecast says what is written until the blobs that exist now are where a ring wants them. Its sizes are estimates, in
+// bytes on the disks. The JSON names are those of the admin API.
+type Forecast struct {
+	Bytes   int64            `json:"bytes"` // that are written, also because of earlier changes
+	Devices []DeviceForecast `json:"devices"`
+	Fits    bool             `json:"fits"`              // every device that grows has the space
+	Refusal string           `json:"refusal,omitempty"` // why the change is refused, and what to do
+}
+
+// DeviceForecast is the part of a Forecast for a device that responds or is new.
+type DeviceForecast struct {
+	ID     blobref.DeviceID `json:"id"`
+	Now    int64            `json:"nowBytes"`
+	After  int64            `json:"afterBytes"`
+	Usable int64            `json:"usableBytes"` // without the tenth that a conversion leaves free; 0 if unknown
+}
+
+// load returns the part of its usable space that a device fills afterwards, or 0 if the device does not grow.
+func (d DeviceForecast) load() float64 {
+	if d.Usable == 0 || d.After <= d.Now {
+		return 0
+	}
+	return float64(d.After) / float64(d.Usable)
+}
+
+// fullest returns the device with the highest load.
+func (f Forecast) fullest() (most DeviceForecast) {
+	for _, d := range f.Devices {
+		if d.load() > most.load() {
+			most = d
+		}
+	}
+	return most
+}
+
+const (
+	blobOverhead  = 2304 // header and trailer, and half a page
+	censusTimeout = 30 * time.Second
+)
+
+// census is what the devices hold.
+type census struct {
+	held  map[blobref.DeviceID]blob.Digests // by the devices that have responded
+	blobs blob.Digests                      // of each partition, small and large
+	codes map[blobref.Code]int64            // bytes of the large blobs in each form
+	usage []blobpool.DeviceUsage
+}
+
+func (m *Manager) takeCensus(ctx context.Context, rg *ring.Ring) census {
+	ctx, cancel := context.WithTimeout(ctx, censusTimeout)
+	defer cancel()
+	c := census{
+		held: make(map[blobref.DeviceID]blob.Digests), blobs: make(blob.Digests), codes: make(map[blobref.Code]int64),
+	}
+	var mu sync.Mutex
+	var asking errgroup.Group
+	asking.SetLimit(16)
+	for _, u := range m.pool.Usage() {
+		asking.Go(func() error {
+			dev, release, ok := m.pool.Acquire(u.Device.ID)
+			if !ok {
+				return nil
+			}
+			defer release()
+			if !u.Works && u.Blob.Total > 0 { // otherwise this node may only have begun to ask the device
+				return nil
+			}
+			digests, err := digestsOf(ctx, m.cfg.Store, dev, rg)
+			for i := 0; i < 40 && len(digests) > 0 && dev.Usage().Total+dev.Usage().Blobs == 0; i++ {
+				sleep(ctx, 50*time.Millisecond)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil {
+				c.held[u.Device.ID] = digests
+			}
+			return nil
+		})
+	}
+	_ = asking.Wait() // the calls return no errors
+	c.usage = m.pool.Usage()
+	c.count(rg)
+	return c
+}
+
+// count derives the blobs from their replicas and fragments, which may be spread over old and new places.
+func (c *census) count(rg *ring.Ring) {
+	larger := func(a, b blob.Digest) blob.Digest {
+		return blob.Digest{Blobs: max(a.Blobs, b.Blobs), Bytes: max(a.Bytes, b.Bytes)}
+	}
+	sum := func(a, b blob.Digest) blob.Digest {
+		return blob.Digest{Blobs: a.Blobs + b.Blobs, Bytes: a.Bytes + b.Bytes}
+	}
+	most, all := make(blob.Digests), make(blob.Digests)
+	for id, digests := range c.held {
+		device, _ := rg.Device(id)
+		for g, d := range digests {
+			g.Fragment.Index = 0
+			if most[g] = larger(most[g], d); device.State != ring.Failed {
+				all[g] = sum(all[g], d)
+			}
+		}
+	}
+	for g, d := range most {
+		width := int64(cmp.Or(g.Fragment.Code.Width(), rg.Replicas()))
+		if d = larger(d, blob.Digest{Blobs: all[g].Blobs / width, Bytes: all[g].Bytes / width}); g.Large {
+			c.codes[g.Fragment.Code] += d.Bytes
+		}
+		g.Fragment = blobref.Fragment{}
+		c.blobs[g] = sum(c.blobs[g], d)
+	}
+}
+
+// hasLarge reports whether there may be blobs to which an erasure code applies.
+func (c *census) hasLarge(rg *ring.Ring) bool {
+	return len(c.codes) > 0 || !slices.ContainsFunc(rg.All(), func(d ring.Device) bool {
+		_, responds := c.held[d.ID]
+		return responds && d.Takes()
+	})
+}
+
+// conversion reports whether large blobs have another form than a ring wants, and whether some grow by the conversion.
+func (c *census) conversion(rg *ring.Ring) (pending, grows bool) {
+	for code := range c.codes {
+		pending, grows = pending || code != rg.Code(), grows || expansion(rg, code) < expansion(rg, rg.Code())
+	}
+	return pending, grows
+}
+
+func storedSize(g blob.Group, d blob.Digest) int64 {
+	return d.Bytes/int64(max(g.Fragment.Code.Data, 1)) + d.Blobs*blobOverhead
+}
+
+// forecast returns the forecast for a ring that has taken all its steps. spaceOf is for devices that are new.
+func (c *census) forecast(rg *ring.Ring, spaceOf func(ring.Device) int64) (f Forecast) {
+	after := make(map[blobref.DeviceID]int64)
+	for g, d := range c.blobs {
+		ref := blobref.Ref{Partition: g.Partition}
+		if g.Large {
+			ref.Size = blobref.MinCoded
+		}
+		for _, l := range blobpool.Placement(rg, ref) {
+			g.Fragment = blobref.Fragment{Code: l.Ref.Fragment.Code, Index: l.Ref.Fragment.Index}
+			if device, _ := rg.Device(l.Device); device.Takes() {
+				after[l.Device] += storedSize(g, d)
+				f.Bytes += max(0, storedSize(g, d)-storedSize(g, c.held[l.Device][g]))
+			}
+		}
+	}
+	_, grows := c.conversion(rg)
+	for _, device := range rg.All() {
+		d := DeviceForecast{ID: device.ID, After: after[device.ID]}
+		held, responds := c.held[d.ID]
+		var total int64
+		switch i := slices.IndexFunc(c.usage, func(u blobpool.DeviceUsage) bool { return u.Device.ID == d.ID }); {
+		case i < 0:
+			total = spaceOf(device)
+			d.Usable = total - blob.DefaultReserve
+		case !responds:
+			continue
+		default:
+			total, d.Usable = c.usage[i].Blob.Total, c.usage[i].Space().Usable
+		}
+		if grows {
+			d.Usable -= total / 10
+		}
+		if d.Usable = max(d.Usable, 1); total == 0 {
+			d.Usable = 0
+		}
+		for g, digest := range held {
+			d.Now += storedSize(g, digest)
+		}
+		f.Devices = append(f.Devices, d)
+	}
+	f.Fits = f.fullest().load() <= 1
+	return f
+}
