@@ -229,7 +229,7 @@ bench-minio: build ## "make bench" with three nodes beside three of MinIO, in a 
 	test -x bin/minio/bin/minio || micromamba create -qy -p $(CURDIR)/bin/minio --override-channels -c conda-forge minio-server=2025.01.20.14.49.07
 	$(GO) build -o bin/bench ./integration/bench
 	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) unshare -rn sh -ec 'ip link set lo up; ip address add 192.0.2.1 dev lo; \
-		exec bin/bench -nodes 3 -minio bin/minio/bin/minio -minio-ip 192.0.2.1 -only put-4k,get-4k,put-1m,put-64m,get-64m $(ARGS)'
+		exec bin/bench -nodes 3 -minio bin/minio/bin/minio -minio-ip 192.0.2.1 -only put-4k,get-4k,put-1m,put-64m,get-64m,copy-64m,metadata-64m $(ARGS)'
 
 .PHONY: bench-moto
 bench-moto: build ## the start and 500 calls of an ephemeral server beside moto_server; needs Python with venv

@@ -176,6 +176,8 @@ func scenarios() []scenario {
 			func(e *env, c *client, bucket, key string) error {
 				return c.get(bucket, key, e.payloads(64*mib, 1).at(0))
 			}),
+		copyScenario("copy-64m", "copy 64 MiB within a bucket, 4 clients", false),
+		copyScenario("metadata-64m", "new metadata on 64 MiB, 4 clients", true),
 		{name: "multipart-256m", title: "multipart 256 MiB in 16 MiB parts, 4 at once", mb: true,
 			run: func(ctx context.Context, e *env) (sample, error) {
 				p := e.payloads(16*mib, 1).at(0)
