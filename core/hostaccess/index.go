@@ -70,7 +70,7 @@ func (w *write) indexRow(op kv.Op) bool {
 // blobs it cannot list.
 func isSmallObject(value []byte) bool {
 	var r rows.Version
-	if r.Decode(value) != nil || r.Is(rows.FlagManifest) || r.Detail.Annotations != nil {
+	if r.Decode(value) != nil || r.Is(rows.FlagManifest) || r.Detail.Annotations != nil || r.Shared != "" {
 		return false
 	}
 	_, err := rows.DecodeRefs(r.Detail.Blobs)

@@ -114,6 +114,11 @@ func (k *key) seal(data *DataKey, context []byte) []byte {
 	return k.materials[version-1].Seal(out, nil, data[:], context)
 }
 
+// SameVersion reports whether two data keys that one key has sealed were sealed by the same version of that key.
+func SameVersion(a, b []byte) bool {
+	return len(a) >= sealedHead && len(b) >= sealedHead && [sealedHead]byte(a) == [sealedHead]byte(b)
+}
+
 // Open decrypts a data key that Generate or Seal has sealed.
 func (s *Service) Open(ctx context.Context, id string, sealed, context []byte) (DataKey, error) {
 	if s.delegate != nil {

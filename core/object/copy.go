@@ -13,7 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/object/tagging"
 )
 
-// Copy copies an object. Copying an object onto itself replaces its metadata.
+// Copy copies an object. Copying an object onto itself replaces its metadata. A copy within a bucket shares the blobs
+// of its source if it keeps the encryption and the checksums.
 func (s *Service) Copy(ctx context.Context, who iam.Principal, in *CopyInput) (*CopyResult, error) {
 	res, err := s.copy(ctx, &who, in)
 	if err != nil {
@@ -52,7 +53,7 @@ func (s *Service) copy(ctx context.Context, who *iam.Principal, in *CopyInput) (
 	if err := s.writer.checkEarly(ctx, b, in.Key, in.Conditions); err != nil {
 		return nil, err
 	}
-	src, err := s.reader.openSource(ctx, who, in)
+	src, env, err := s.prepareCopy(ctx, who, b, in)
 	if err != nil {
 		return nil, err
 	}
@@ -67,10 +68,6 @@ func (s *Service) copy(ctx context.Context, who *iam.Principal, in *CopyInput) (
 		}
 	}
 
-	env, err := s.keyring.newEnvelope(ctx, who, b, in.Key, &in.Encryption)
-	if err != nil {
-		return nil, err
-	}
 	rec := &record{
 		Version: rows.Version{Class: class, Owner: ownership.owner}, defaultClass: in.StorageClass == "",
 		requestedLock: in.Lock, cause: eventCause{bucketconfig.EventCopy, who},
@@ -88,10 +85,15 @@ func (s *Service) copy(ctx context.Context, who *iam.Principal, in *CopyInput) (
 		return nil, err
 	}
 	defer annotations.end()
-	body := bodySource{
-		body: src.body, size: src.length, inline: s.bodies.inlineLimit, compute: src.algorithms(in.ChecksumAlgorithm),
+	var res *PutResult
+	if src.shared != "" {
+		res, err = s.writer.storeShared(ctx, b, in.Key, rec, src, env, in.Conditions)
+	} else {
+		res, err = s.writer.store(ctx, b, in.Key, rec, &bodySource{
+			body: src.body, size: src.length, inline: s.bodies.inlineLimit,
+			compute: src.algorithms(in.ChecksumAlgorithm),
+		}, env, in.Conditions)
 	}
-	res, err := s.writer.store(ctx, b, in.Key, rec, &body, env, in.Conditions)
 	if err != nil {
 		if outcomeKnown(err) {
 			annotations.drop(ctx)
@@ -118,6 +120,10 @@ type copySource struct {
 	body    Body
 	length  int64
 	version string
+	probed  bool // body has only the first byte
+
+	shared   rows.SharedBody // set if the copy is to share the body
+	manifest [][]byte        // the chunks of the manifest of a shared body, if it has one
 }
 
 // algorithms returns the checksum algorithms for the copy: the requested one, else those of the source, else the

@@ -50,6 +50,7 @@ func powerCuts(t *testing.T, method object.EncryptionMethod) {
 	for _, cw := range c.writers {
 		wg.Go(func() { cw.work(stop) })
 	}
+	wg.Go(func() { w.collectUntil(stop) })
 	r := rand.New(rand.NewPCG(1, 2))
 	for i := range *crashes {
 		time.Sleep(time.Duration(r.IntN(30)) * time.Millisecond)
@@ -123,7 +124,14 @@ func (cw *crashWriter) work(stop chan struct{}) {
 		key := fmt.Sprintf("w%d/%d", cw.id, cw.r.IntN(5))
 		data := body(cw.id<<16|n, []int{0, 10, inlineLimit + 1, blobSize, 3 * blobSize, 6*blobSize + 5}[cw.r.IntN(6)])
 		var err error
-		switch cw.r.IntN(5) {
+		switch cw.r.IntN(8) {
+		case 5, 6, 7:
+			from := fmt.Sprintf("w%d/%d", cw.id, cw.r.IntN(5))
+			if cw.acked[from] == nil {
+				continue
+			}
+			cw.begin(key, cw.acked[from])
+			_, err = cw.run.w.Copy(ctx, alice, copyOf(from, key))
 		case 0:
 			cw.begin(key, nil)
 			_, err = cw.run.w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: key})
@@ -187,6 +195,7 @@ func (c *crashRun) check(i int, fs *vfs.MemFS, states []writerState) {
 	t := c.t
 	w := openWorld(t, fs, c.config)
 	defer w.close()
+	ambiguous := false
 	present := map[string]*mversion{}
 	for id, s := range states {
 		for n := range 5 {
@@ -201,13 +210,17 @@ func (c *crashRun) check(i int, fs *vfs.MemFS, states []writerState) {
 				got = &mversion{data: data, etag: res.ETag}
 				present[key] = got
 			}
+			if p := s.pending; p != nil && p.key == key && got != nil && same(p.then, s.acked[key]) &&
+				p.then != s.acked[key] && p.then.blobs > 0 {
+				ambiguous = true // equal bodies in different blobs
+			}
 			if same(got, s.acked[key]) {
 				if got != nil {
-					got.blobs = s.acked[key].blobs
+					got.origin = s.acked[key]
 				}
 			} else if p := s.pending; p != nil && p.key == key && same(got, p.then) {
 				if got != nil {
-					got.blobs = p.then.blobs
+					got.origin = p.then
 				}
 			} else {
 				t.Errorf("cut %d: %s has neither the acknowledged nor the pending state", i, key)
@@ -219,7 +232,7 @@ func (c *crashRun) check(i int, fs *vfs.MemFS, states []writerState) {
 		t.Errorf("cut %d: %d keys listed, %d found", i, len(page.Entries), len(present))
 	}
 	var want object.Usage
-	wantBlobs := 0
+	wantBlobs, counted := 0, map[*mversion]bool{nil: true}
 	for _, e := range page.Entries {
 		v := present[e.Key]
 		if v == nil || v.etag != e.ETag || int64(len(v.data)) != e.Size {
@@ -229,7 +242,9 @@ func (c *crashRun) check(i int, fs *vfs.MemFS, states []writerState) {
 		want.Objects++
 		want.Versions++
 		want.Bytes += e.Size
-		wantBlobs += v.blobs
+		if !counted[v.origin] {
+			wantBlobs, counted[v.origin] = wantBlobs+v.origin.blobs, true
+		}
 	}
 	got, err := w.Quotas.UsageOf(ctx, alice, "bkt")
 	testutil.Must(t, err)
@@ -248,12 +263,16 @@ func (c *crashRun) check(i int, fs *vfs.MemFS, states []writerState) {
 	if got != want {
 		t.Errorf("cut %d: usage %+v, want %+v", i, got, want)
 	}
-	if left := w.collect(0); left != wantBlobs {
+	if left := w.collect(0); left != wantBlobs && !ambiguous {
 		t.Errorf("cut %d: %d blobs after collection, want %d", i, left, wantBlobs)
 	}
 	for key, v := range present {
 		w.wantBody("bkt", key, "", v.data)
 	}
+	for _, u := range ups.Uploads {
+		testutil.Must(t, w.Uploads.AbortUpload(ctx, alice, "bkt", u.Key, u.UploadID))
+	}
+	w.wantNothingLeft()
 }
 
 func same(a, b *mversion) bool {

@@ -2,6 +2,7 @@ package object_test
 
 import (
 	"bytes"
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -379,6 +380,9 @@ func (p *program) copy() {
 	c := &mversion{
 		id: res.VersionID, data: v.data, etag: etagOf(v.data), meta: v.meta, tags: v.tags,
 		blobs: blobsOf(len(v.data), p.sealed()),
+	}
+	if v.blobs > 0 {
+		c.etag, c.parts, c.blobs, c.origin = v.etag, v.parts, v.blobs, cmp.Or(v.origin, v)
 	}
 	if in.ReplaceMetadata {
 		c.meta = fmt.Sprint(p.step)

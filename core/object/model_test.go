@@ -1,6 +1,7 @@
 package object_test
 
 import (
+	"cmp"
 	"crypto/md5"
 	"encoding/hex"
 	"fmt"
@@ -31,6 +32,7 @@ type mversion struct {
 	meta   string
 	tags   string
 	blobs  int
+	origin *mversion // whose blobs a copy shares
 	parts  map[int][]byte
 
 	at             int  // number of the write that created it
@@ -239,9 +241,12 @@ func (m *model) usage() object.Usage {
 }
 
 func (m *model) blobs() (n int) {
+	counted := map[*mversion]bool{}
 	for _, vs := range m.keys {
 		for _, v := range vs {
-			n += v.blobs
+			if body := cmp.Or(v.origin, v); !counted[body] {
+				n, counted[body] = n+v.blobs, true
+			}
 		}
 	}
 	for _, up := range m.uploads {

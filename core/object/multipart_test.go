@@ -152,12 +152,13 @@ func TestMultipartUploadWithAmazonPartSizes(t *testing.T) {
 	if err != nil || len(at.Parts) != 1 || at.Truncated || at.Parts[0].Number != 10000 {
 		t.Errorf("second page of Attributes = %+v %v, want only part 10000", at, err)
 	}
-	// The copy has only one part, so its ETag is an MD5.
-	cp, err := w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "key", Bucket: "bkt", Key: "copy"})
+	// A copy in another bucket has only one part, so its ETag is an MD5.
+	w.bucket("other")
+	cp, err := w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "key", Bucket: "other", Key: "copy"})
 	if err != nil || cp.ETag != etagOf(whole) {
 		t.Errorf("Copy = %+v %v, want the MD5 of the whole object as ETag", cp, err)
 	}
-	if c, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "copy"}); err != nil ||
+	if c, err := w.Head(ctx, alice, &object.GetInput{Bucket: "other", Key: "copy"}); err != nil ||
 		c.StorageClass != "STANDARD" || c.Multipart || len(c.Tags) != 2 {
 		t.Errorf("Head of the copy = %+v %v, want a single-part STANDARD object with 2 tags", c, err)
 	}

@@ -92,6 +92,14 @@ func (rd *reader) absentPart(ctx context.Context, b *bucket, in *GetInput, f fou
 // openSource authorizes reading the source of a copy, checks its conditions and opens its body. The caller must close
 // the body.
 func (rd *reader) openSource(ctx context.Context, who *iam.Principal, in *CopyInput) (*copySource, error) {
+	return rd.openOrProbeSource(ctx, who, in, false)
+}
+
+// openOrProbeSource is openSource. With probe, it opens only the first byte of a body in blobs, which shows that the
+// principal can read the body, and keeps the blobs.
+func (rd *reader) openOrProbeSource(
+	ctx context.Context, who *iam.Principal, in *CopyInput, probe bool,
+) (*copySource, error) {
 	if in.ChecksumAlgorithm != checksum.None && !in.ChecksumAlgorithm.Valid() {
 		return nil, invalidRequest("Checksum algorithm provided is unsupported.")
 	}
@@ -122,6 +130,10 @@ func (rd *reader) openSource(ctx context.Context, who *iam.Principal, in *CopyIn
 			if err := in.checkSourceRange(rd.dialect, src.f.Size); err != nil {
 				return nil, err
 			}
+		}
+		src.probed = probe && f.Size > 0 && !f.Is(rows.FlagInRecord|rows.FlagInline)
+		if get.Range = in.SrcRange; src.probed {
+			get.Range = Range{Kind: RangeFromTo}
 		}
 		res := &GetResult{Length: src.f.Size}
 		err = rd.open(ctx, who, b, get, src.f, res, true)

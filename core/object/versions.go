@@ -199,6 +199,12 @@ func (tx *keyTx) releaseVersion(r *record) error {
 		tx.batch.Delete(rows.DoneKey(tx.b.ID, tx.key, r.Upload))
 	}
 	switch {
+	case r.Shared != "":
+		g := rows.Garbage{Kind: rows.GarbageShared, Bucket: tx.b.ID, ID: r.ID, Shared: r.Shared}
+		if r.Is(rows.FlagManifest) {
+			g.Key = tx.key
+		}
+		tx.enqueueGC(r.ID, g)
 	case r.Is(rows.FlagInline):
 		tx.batch.Delete(rows.BodyKey(tx.b.ID, tx.key, r.ID))
 	case r.Is(rows.FlagManifest):

@@ -145,8 +145,24 @@ func (wr *writer) store(
 	rec.Size, rec.MD5, rec.Sums = in.size, in.md5, in.sums
 	chunks := rec.keepBody(in)
 
+	res, err := wr.commitVersion(ctx, b, key, rec, id, env, cond, func(tx *keyTx) error {
+		tx.putBody(rec, in.inline, chunks)
+		return nil
+	})
+	if err != nil {
+		wr.bodies.dropUnlessCommitted(ctx, err, in.pieces)
+	}
+	return res, err
+}
+
+// commitVersion makes rec the current version of key, if possible with the given ID. putBody adds the rows of the body
+// to each attempt.
+func (wr *writer) commitVersion(
+	ctx context.Context, b *bucket, key string, rec *record, id rows.VersionID, env *envelope, cond WriteConditions,
+	putBody func(*keyTx) error,
+) (*PutResult, error) {
 	var state Versioning
-	err = wr.changeNewKey(ctx, b, key, func(tx *keyTx) error {
+	err := wr.changeNewKey(ctx, b, key, func(tx *keyTx) error {
 		if err := env.checkUnchanged(b.Encryption, tx.b.Encryption); err != nil {
 			return err
 		}
@@ -158,12 +174,13 @@ func (wr *writer) store(
 		} else {
 			tx.assignVersionID(rec, id)
 		}
-		tx.putBody(rec, in.inline, chunks)
+		if err := putBody(tx); err != nil {
+			return err
+		}
 		state = tx.b.Versioning
 		return tx.write(rec)
 	})
 	if err != nil {
-		wr.bodies.dropUnlessCommitted(ctx, err, in.pieces)
 		return nil, err
 	}
 	res := rec.result(state)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
 // load writes, replaces and deletes objects until it is stopped, and records which writes were acknowledged.
@@ -198,4 +199,35 @@ func makeBucket(t *testing.T, s *harness.Server, name string) {
 	t.Helper()
 	_, err := client(t, s).CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: &name})
 	testutil.Must(t, err)
+}
+
+func TestCopiesThatShareABodyAreRestored(t *testing.T) {
+	noGrace := []string{"--delete-grace", "1ms", "--orphan-grace", "1ms"}
+	s := harness.Start(t, harness.Options{Alone: true, Args: noGrace})
+	makeBucket(t, s, "data")
+	send := func(method, key string, body []byte, headers ...wire.Field) []byte {
+		t.Helper()
+		to := wire.Target{Endpoint: s.Endpoint, Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region}
+		r, err := to.Do(&wire.Request{Method: method, Path: "/data/" + key, Body: body, Headers: headers})
+		if testutil.Must(t, err); r.Status > 204 {
+			t.Fatalf("%s %s returned %d %s", method, key, r.Status, r.Body)
+		}
+		return r.Body
+	}
+	data, place, restored := content("source", 1<<20), t.TempDir(), directories(t, 1)[0]
+	send("PUT", "source", data)
+	for _, key := range []string{"first", "second"} {
+		send("PUT", key, nil, wire.Field{Name: "x-amz-copy-source", Value: "/data/source"})
+	}
+	send("DELETE", "source", nil)
+	testutil.MustGet(s.CLI("backup", place, "--keys", "clear"))(t)
+	testutil.MustGet(aureole(t, nil, "restore", place, "--unsigned", "--data", restored))(t)
+	restart(t, s, restored)
+	send("DELETE", "first", nil)
+	for range 3 {
+		testutil.MustGet(s.CLI("admin", "gc"))(t)
+	}
+	if got := send("GET", "second", nil); string(got) != string(data) {
+		t.Errorf("the last copy has %d other bytes than its source", len(got))
+	}
 }

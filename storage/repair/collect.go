@@ -27,6 +27,7 @@ type Source interface {
 	// returns only the entries that are assigned to this node.
 	Due(ctx context.Context, now time.Time, max int) ([]Entry, error)
 	// Done removes entries whose blobs were deleted. It must be idempotent, because it is called again after a crash.
+	// An entry without blobs may stay, and is then due again with blobs.
 	Done(ctx context.Context, entries []Entry) error
 	// Queued calls fn for the blobs of all entries, due or not, whichever node they are assigned to.
 	Queued(ctx context.Context, fn func(blobref.Ref)) error
@@ -78,7 +79,8 @@ func (r *Repairer) CollectOnce(ctx context.Context, now time.Time) (CollectResul
 			}
 			r.counters.CollectedEntries.Add(int64(len(done)))
 		}
-		if len(entries) < limit || limit >= most {
+		again := slices.ContainsFunc(done, func(e Entry) bool { return len(e.Refs) == 0 })
+		if len(entries) < limit && !again || limit >= most {
 			r.counters.CollectPostponed.Add(int64(res.Postponed))
 			return res, nil
 		}
@@ -148,8 +150,8 @@ type OrphanResult struct {
 	Held    int64 // bodies that look like orphans, and are too many to remove without the operator
 }
 
-// CollectOrphansOnce checks all blobs that are older than the grace period, and deletes those that nothing refers to. It
-// deletes nothing before it has checked all, because the number of orphans decides: see orphans.go. The error is
+// CollectOrphansOnce checks all blobs that are older than the grace period, and deletes those that nothing refers to.
+// It deletes nothing before it has checked all, because the number of orphans decides: see orphans.go. The error is
 // ErrDoubt while Config.Doubt returns one.
 func (r *Repairer) CollectOrphansOnce(ctx context.Context, now time.Time) (OrphanResult, error) {
 	r.passes.orphan.Lock()

@@ -78,7 +78,8 @@ func (s *orphanSearch) walk(ctx context.Context, dev blobpool.Local, p *blob.Pro
 		s.check(ctx, blobpool.Location{Device: dev.ID(), Ref: ref}, in.Owner, err)
 	}
 	return r.walk(ctx, dev, blob.OrphanSearch, p, func(in blob.Info) (int64, error) {
-		if err := r.doubt(); err != nil || now.Sub(in.Created).Abs() < r.cfg.OrphanGrace || !r.asks(ctx, in.Ref, dev.ID()) {
+		young := now.Sub(in.Created).Abs() < r.cfg.OrphanGrace
+		if err := r.doubt(); err != nil || young || !r.asks(ctx, in.Ref, dev.ID()) {
 			return 0, err
 		}
 		owner, err := dev.Inspect(ctx, in, false)

@@ -118,7 +118,9 @@ func readEntry(view kv.View, shard kv.Shard, row, value []byte) (repair.Entry, e
 	g, err := rows.DecodeGarbage(value)
 	key := append(binary.BigEndian.AppendUint16(nil, uint16(shard)), byte(g.Kind))
 	e := repair.Entry{Key: append(key, row...), Refs: g.Refs}
-	if err == nil && g.Kind != rows.GarbageRefs {
+	if err == nil && g.Kind == rows.GarbageShared {
+		e.Refs, err = unheldBlobs(view, g.Shared)
+	} else if err == nil && g.Kind == rows.GarbageManifest {
 		e.Refs, err = manifestBlobs(view, g)
 	}
 	return e, err
@@ -147,11 +149,16 @@ func manifestBlobs(view kv.View, g rows.Garbage) ([]blobref.Ref, error) {
 func (c *Collector) Done(ctx context.Context, entries []repair.Entry) error {
 	const perCommit = 512
 	batches := make(map[kv.Shard]*kv.Batch)
+	holders := make(map[kv.Shard][]repair.Entry)
 	for _, e := range entries {
 		if len(e.Key) < 3 {
 			return fmt.Errorf("collector: malformed key %x of an entry", e.Key)
 		}
 		shard, row := kv.Shard(binary.BigEndian.Uint16(e.Key)), e.Key[3:]
+		if e.Key[2] == rows.GarbageShared {
+			holders[shard] = append(holders[shard], e)
+			continue
+		}
 		b := batches[shard]
 		if b == nil {
 			b = &kv.Batch{}
@@ -175,6 +182,15 @@ func (c *Collector) Done(ctx context.Context, entries []repair.Entry) error {
 			return err
 		}
 	}
+	for shard, left := range holders {
+		for len(left) > 0 {
+			n, err := c.releaseHolders(ctx, shard, left)
+			if err != nil {
+				return err
+			}
+			left = left[n:]
+		}
+	}
 	return nil
 }
 
@@ -188,10 +204,14 @@ func (c *Collector) deleteManifest(ctx context.Context, shard kv.Shard, row []by
 	}
 	g, err := rows.DecodeGarbage(v.Data)
 	if err == nil {
-		first := rows.ChunkKey(g.Bucket, g.Key, g.ID, 0)
-		b.DeleteRange(first, append(bytes.Clone(first[:len(first)-4]), endOfChunks...))
+		deleteChunks(b, g)
 	}
 	return err
+}
+
+func deleteChunks(b *kv.Batch, g rows.Garbage) {
+	first := rows.ChunkKey(g.Bucket, g.Key, g.ID, 0)
+	b.DeleteRange(first, append(bytes.Clone(first[:len(first)-4]), endOfChunks...))
 }
 
 // endOfChunks sorts after every chunk number.

@@ -58,7 +58,9 @@ func (c *referenceSearch) anywhere() (bool, error) {
 	if c.Annotation {
 		return c.inAnnotation()
 	}
-	for _, look := range [...]func() (bool, error){c.inCurrent, c.inParts, c.inItsVersion, c.inVersions, c.inRenamed} {
+	for _, look := range [...]func() (bool, error){
+		c.inCurrent, c.inParts, c.inItsVersion, c.inItsSharedBody, c.inVersions, c.inRenamed, c.inSharedBodies,
+	} {
 		if live, err := look(); live || err != nil {
 			return live, err
 		}

@@ -10,6 +10,7 @@ import (
 const (
 	GarbageRefs     = 1 // a list of blobs
 	GarbageManifest = 2 // a manifest in a B row, which is kept until its blobs are deleted
+	GarbageShared   = 3 // a holder of a SharedBody; Key is empty unless the version had a manifest
 )
 
 // Garbage is a collector entry: blobs that no record refers to any more.
@@ -19,6 +20,7 @@ type Garbage struct {
 	Bucket BucketID
 	Key    string
 	ID     VersionID
+	Shared SharedBody
 }
 
 func (g *Garbage) Encode() []byte {
@@ -28,6 +30,9 @@ func (g *Garbage) Encode() []byte {
 	}
 	b = binary.BigEndian.AppendUint64(b, uint64(g.Bucket))
 	b = append(b, g.ID[:]...)
+	if g.Kind == GarbageShared {
+		b = append(binary.AppendUvarint(b, uint64(len(g.Shared))), g.Shared...)
+	}
 	return append(b, g.Key...)
 }
 
@@ -44,11 +49,13 @@ func DecodeGarbage(data []byte) (Garbage, error) {
 		if err != nil {
 			return Garbage{}, err
 		}
-	case GarbageManifest:
+	case GarbageManifest, GarbageShared:
 		if id := r.Bytes(8); id != nil {
 			g.Bucket = BucketID(binary.BigEndian.Uint64(id))
 		}
-		g.ID = r.id()
+		if g.ID = r.id(); g.Kind == GarbageShared {
+			g.Shared = r.sharedBody()
+		}
 		g.Key = string(r.Rest)
 	default:
 		r.Fail("unknown kind of collector entry")

@@ -23,6 +23,7 @@ const (
 	FamObject      = 'O' // (bucket, key) -> record of the current version
 	FamPart        = 'P' // (bucket, key, upload, number) -> part
 	FamMoved       = 'M' // (bucket, key, upload or ID of the write) -> current key of the renamed object
+	FamShared      = 'S' // (bucket, key, upload or version ID, kind) -> see SharedBody
 	FamUpload      = 'U' // (bucket, key, upload) -> upload
 	FamVersion     = 'V' // (bucket, key, version ID descending) -> record of a noncurrent version
 	FamBucketState = 'X' // (bucket) -> bucket state, which every write is conditioned on

@@ -45,6 +45,9 @@ func someRecord(r *rand.Rand) *Version {
 			Tags: []string{"k", ""}, Blobs: []byte{1, 2, 3},
 		}
 	}
+	if rec.Is(flagShared) {
+		rec.Shared = NewSharedBody(1, "key", rec.ID)
+	}
 	if rec.Is(flagImported) {
 		rec.Import = &Import{"an-id", "an-etag"[:r.IntN(8)], Stamp{r.Uint64(), r.Uint64(), r.Uint64(), r.IntN(2) == 0}}
 	}

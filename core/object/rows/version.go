@@ -23,6 +23,7 @@ const (
 	FlagInRecord              // the body is in the record, because it is tiny
 	FlagOverhead              // an annotation that counts for more than its payload; from cluster version 3
 	flagImported              // the record has an Import; from cluster version 6
+	flagShared                // the record has a SharedBody
 
 	flagsKnown = 1<<iota - 1
 )
@@ -30,10 +31,10 @@ const (
 // Version describes one version of an object. Its encoding begins with what listings show, so that listings need not
 // decode the rest:
 //
-//	schema | flags | ID | size | modified | class | MD5 | parts | owner | checksums | import | null below | upload | detail
+//	schema | flags | ID | size | modified | class | MD5 | parts | owner | checksums | import | null below | upload | shared | detail
 //
 // Numbers are varints. Parts and upload exist only with FlagMultipart, owner with flagOwner,
-// import with flagImported, null below with flagNullBelow, and MD5 only without FlagMarker.
+// import with flagImported, null below with flagNullBelow, shared with flagShared, and MD5 only without FlagMarker.
 type Version struct {
 	Flags     uint64
 	ID        VersionID
@@ -46,7 +47,8 @@ type Version struct {
 	Sums      []checksum.Value // stored without their number of parts
 	Import    *Import          // nil unless a migration has written the version
 	NullBelow VersionID
-	Upload    VersionID
+	Upload    VersionID  // zero in a copy
+	Shared    SharedBody // empty unless other versions may refer to the same blobs
 	Detail    Detail
 }
 
@@ -55,7 +57,10 @@ func (r *Version) Is(flag uint64) bool { return r.Flags&flag != 0 }
 // Encode returns the stored form of the record.
 func (r *Version) Encode() []byte {
 	b := make([]byte, 0, 128+r.Detail.Msgsize())
-	flags := r.Flags &^ (flagOwner | flagNullBelow | flagImported)
+	flags := r.Flags &^ (flagOwner | flagNullBelow | flagImported | flagShared)
+	if r.Shared != "" {
+		flags |= flagShared
+	}
 	if r.Import != nil {
 		flags |= flagImported
 	}
@@ -90,6 +95,9 @@ func (r *Version) Encode() []byte {
 	}
 	if flags&FlagMultipart != 0 {
 		b = append(b, r.Upload[:]...)
+	}
+	if r.Shared != "" {
+		b = append(binary.AppendUvarint(b, uint64(len(r.Shared))), r.Shared...)
 	}
 	b, err := r.Detail.MarshalMsg(b)
 	if err != nil {
@@ -170,6 +178,10 @@ func (r *Version) Decode(data []byte) error {
 	r.Upload = VersionID{}
 	if r.Is(FlagMultipart) {
 		r.Upload = w.id()
+	}
+	r.Shared = ""
+	if r.Is(flagShared) {
+		r.Shared = w.sharedBody()
 	}
 	if w.Err != nil {
 		return w.Err

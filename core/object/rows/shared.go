@@ -1,0 +1,34 @@
+package rows
+
+// SharedBody is the common prefix of the two rows of a body that several versions may refer to. Like the back
+// references of the body's blobs, it names the key and the upload or write that the blobs were written for.
+//
+// A holder of the body is a version, or the collector entry of a deleted version. So the blobs outlast the grace period
+// and the readers of every version, and deleting a version need not read or change these rows.
+type SharedBody string
+
+// NewSharedBody returns the name of a shared body. id is the upload, or else the version that was written.
+func NewSharedBody(b BucketID, key string, id VersionID) SharedBody {
+	return SharedBody(KeyWithID(FamShared, b, key, id))
+}
+
+// The last bytes of the keys of the rows.
+const (
+	SharedBlobs   = 'b'
+	sharedHolders = 'h'
+)
+
+// BlobsKey returns the key of the row with the references of all blobs of the body.
+func (s SharedBody) BlobsKey() []byte { return append([]byte(s), SharedBlobs) }
+
+// HoldersKey returns the key of a counter with the negated number of the body's holders. The number is negated because
+// the store has only a condition for an upper limit. Once the counter is 0, the body gets no holder again.
+func (s SharedBody) HoldersKey() []byte { return append([]byte(s), sharedHolders) }
+
+func (r *Decoder) sharedBody() SharedBody {
+	s := SharedBody(r.Bytes(r.Count(1)))
+	if s == "" || s[0] != FamShared {
+		r.Fail("odd shared body")
+	}
+	return s
+}
