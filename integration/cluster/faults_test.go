@@ -8,13 +8,17 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"reflect"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/testutil"
@@ -255,8 +259,8 @@ func runHistory(t *testing.T, n *nemesis) {
 	}
 }
 
-// TestUpgrade restarts one node after the other with this version, while clients use the other two. The first node goes
-// back once. So each mix of versions has to elect leaders and to commit.
+// TestUpgrade stops all nodes of an older program while clients write, and starts them with this one. The older program
+// must then refuse all that this one has written.
 func TestUpgrade(t *testing.T) {
 	const binary = "AUREOLE_TEST_BINARY"
 	this := os.Getenv(binary)
@@ -267,32 +271,51 @@ func TestUpgrade(t *testing.T) {
 	t.Setenv(binary, before)
 	a, b, c := three(t)
 	h, all := newHistory(t, a), []*node{a, b, c}
+	ctx, stop := context.WithCancel(t.Context())
 	var clients sync.WaitGroup
 	defer clients.Wait()
-	for round, version := range []string{this, before, this, this, this} {
-		ctx, stop := context.WithCancel(t.Context())
-		defer stop()
-		for _, m := range all[1:] {
-			c := h.client(m)
-			clients.Go(func() { c.run(ctx, round) })
-		}
-		if round == 4 && *previous == "" { // only all[0] still runs the first version
-			if got := all[1].settle().ClusterVersion; got != 1 {
-				t.Errorf("before the last node is upgraded the cluster version is %d, want 1", got)
-			}
-			all[1].refuses("upgrade all nodes", "ring", "code", "auto")
-		}
-		testutil.Must(t, all[0].Stop(t.Context()))
-		all[1].fill(7*round, 7*round+7)
-		t.Setenv(binary, version)
-		testutil.Must(t, all[0].serve())
-		all[0].check(7*round + 7)
-		stop()
-		clients.Wait()
-		if round >= 2 {
-			all = append(all[1:], all[0])
+	defer stop()
+	for _, m := range all {
+		c := h.client(m)
+		clients.Go(func() { c.run(ctx, 0) })
+	}
+	a.fill(0, 28)
+	oldBackup, newBackup := t.TempDir(), t.TempDir()
+	a.cli("backup", oldBackup, "--keys", "clear")
+	for _, m := range all {
+		m.Kill()
+	}
+	stop()
+	clients.Wait()
+	t.Setenv(binary, this)
+	var starting errgroup.Group // no node is ready without a majority
+	for _, m := range all {
+		starting.Go(func() error { return m.serve() })
+	}
+	testutil.Must(t, starting.Wait())
+	b.fill(28, 35)
+	a.cli("backup", newBackup, "--keys", "clear")
+
+	restored := newNode(t)
+	sh(t, `"$1" restore "$2" --unsigned --data "$3"`, this, oldBackup, restored.disk)
+	testutil.Must(t, restored.serve())
+	restored.check(28)
+	restored.Kill()
+	token := a.token()
+	c.Kill()
+	for _, refusal := range [][]string{
+		{"newer version", "serve", "--data", c.disk},
+		{"newer version", "serve", "--data", restored.disk},
+		{"has format", "restore", newBackup, "--data", t.TempDir()},
+		{"join:", "serve", "--data", t.TempDir(), "--join", token},
+	} {
+		limited, cancel := context.WithTimeout(t.Context(), waitTimeout)
+		out, err := exec.CommandContext(limited, before, refusal[1:]...).CombinedOutput()
+		if cancel(); err == nil || !strings.Contains(string(out), refusal[0]) {
+			t.Errorf("the older program printed %q for %v, want a failure with %q", out, refusal[1:4], refusal[0])
 		}
 	}
+	testutil.Must(t, c.Start())
 	if _, err := a.ClusterWhen(waitTimeout, func(c harness.Cluster) bool { return c.ClusterVersion > 1 }); err != nil {
 		t.Fatalf("after all nodes were upgraded the cluster version has not risen: %v", err)
 	}

@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"strings"
@@ -71,8 +72,8 @@ func TestUpgradedComputeOnlyNodeGivesUpItsSecrets(t *testing.T) {
 		testutil.Must(t, n.serve())
 		m.check(7)
 	}
-	restart(m)
-	restart(a)
+	testutil.Must(t, errors.Join(m.Stop(t.Context()), a.Stop(t.Context()), a.serve(), m.serve()))
+	m.check(7)
 	testutil.MustGet(a.ClusterWhen(waitTimeout, func(c harness.Cluster) bool { return c.ClusterVersion >= 3 }))(t)
 	a.rotateMasterKey()
 	m.check(7)

@@ -270,7 +270,7 @@ func (d *Dir) readManifest(l layout) error {
 	if err := json.Unmarshal(data, &m); err != nil || m.Schema < 1 {
 		return fmt.Errorf("%s: %w: aureole.json is damaged; restore it from a backup", d.path, ErrForeign)
 	}
-	if m.Schema > l.schema && (m.Schema != nodeSchema || m.Membership == nil) {
+	if m.Schema > l.schema {
 		return fmt.Errorf("%s: %w: its schema is %d, this program knows up to %d", d.path, ErrNewerSchema, m.Schema,
 			l.schema)
 	}

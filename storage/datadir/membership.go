@@ -8,10 +8,6 @@ import (
 	"path/filepath"
 )
 
-// nodeSchema is the schema of a node's directory. Versions that know no clusters refuse it: they would write to the
-// store without its log.
-const nodeSchema = 2
-
 // ErrInCluster means that a command does not work on the directory of a node.
 var ErrInCluster = errors.New("this server is a node of a cluster")
 
@@ -30,10 +26,7 @@ func (d *Dir) Membership() *Membership { return d.manifest.Membership }
 // SetMembership records that the server is a node of a cluster or, if m is nil, that it is a single server again.
 func (d *Dir) SetMembership(m *Membership) error {
 	d.saving.Lock()
-	d.manifest.Membership, d.manifest.Starts, d.manifest.Schema = m, 0, current().schema
-	if m != nil {
-		d.manifest.Schema = nodeSchema
-	}
+	d.manifest.Membership, d.manifest.Starts = m, 0
 	d.saving.Unlock()
 	return d.writeManifest()
 }

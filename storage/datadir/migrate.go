@@ -16,9 +16,15 @@ type step struct {
 	run  func(dir string) error
 }
 
-// current returns the layout of this version. To change the directory's layout, increase schema and add a step. Changes
-// in the store need no step, because its records have schema numbers of their own.
-func current() layout { return layout{schema: 1} }
+// current returns the layout of this version. To change the directory's layout, or to make older programs refuse what
+// it contains, increase schema and add a step.
+func current() layout {
+	nothing := func(string) error { return nil }
+	return layout{schema: 3, steps: []step{
+		{1, "may be that of a node", nothing},
+		{2, "may have shared bodies, holes in segments and copies on several disks", nothing},
+	}}
+}
 
 // migrate runs the necessary steps in order.
 func (d *Dir) migrate(l layout) error {

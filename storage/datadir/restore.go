@@ -100,13 +100,12 @@ func removeRest(path string) error {
 
 // Finish writes the manifest m to the first directory and ends the restore.
 func (r *Restore) Finish(m Manifest) error {
-	m.Started = true         // the devices exist and are required from now on
-	m.Starts = 0             // unknown, because the original server may have been started again since the backup
-	m.Disks = nil            // a restore writes one replica of the store
-	m.Served = nil           // the addresses and the hypervisor may be those of another machine
-	if m.Membership != nil { // the backup of a cluster becomes a single server
-		m.Membership, m.Schema = nil, current().schema
-	}
+	m.Started = true            // the devices exist and are required from now on
+	m.Starts = 0                // unknown, because the original server may have been started again since the backup
+	m.Disks = nil               // a restore writes one replica of the store
+	m.Served = nil              // the addresses and the hypervisor may be those of another machine
+	m.Membership = nil          // the backup of a cluster becomes a single server
+	m.Schema = current().schema // this program has written the directories
 	d := Dir{path: r.paths[0], manifest: m}
 	if err := d.writeManifest(); err != nil {
 		return err

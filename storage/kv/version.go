@@ -4,8 +4,8 @@ package kv
 // number of a release. The version of a cluster is the lowest that any of its nodes runs, and it only rises.
 type Version int
 
-// The versions. A change that an older node would drop, misread or refuse adds a version here, makes it the
-// ProgramVersion, and stays switched off until [Reached] reports that version.
+// The versions. What a version adds stays switched off until [Reached] reports that version. Until the first release no
+// version is added, because an upgrade stops all nodes: see CONTRIBUTING.md.
 const (
 	// FirstVersion stands for all programs that report no version.
 	FirstVersion Version = 1

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 )
 
@@ -18,9 +19,10 @@ func AwaitCaller(ctx context.Context, l net.Listener) (caller net.Addr) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = l.Close() })
+	ofNodes := func(p string) bool { return strings.HasPrefix(p, protocolFamily) }
 	var first sync.Once
 	config := &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		if slices.Contains(hello.SupportedProtos, protocol) {
+		if slices.ContainsFunc(hello.SupportedProtos, ofNodes) {
 			first.Do(func() { caller = hello.Conn.RemoteAddr() })
 			cancel()
 		}

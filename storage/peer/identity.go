@@ -13,7 +13,10 @@ import (
 )
 
 // protocol names the version of frames and messages. TLS refuses a connection whose ends have none in common.
-const protocol = "aureole/1"
+const (
+	protocolFamily = "aureole/"
+	protocol       = protocolFamily + "2"
+)
 
 // maxEndorsements is the number of endorsements that a node presents, and that another node examines.
 const maxEndorsements = 32
