@@ -82,8 +82,7 @@ func (w *writer) step() error {
 		if from == name || !src.acked.exists || len(src.pending) > 0 {
 			return nil
 		}
-		// A copy is a single upload whatever its source was.
-		fresh = content{exists: true, seed: src.acked.seed, size: src.acked.size}
+		fresh = src.acked // a copy within a bucket has the parts of its source
 		var reply *wire.Reply
 		reply, err = w.do(&wire.Request{
 			Method: "PUT", Path: path(name), Headers: []wire.Field{{Name: "X-Amz-Copy-Source", Value: path(from)}},
