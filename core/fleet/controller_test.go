@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -8,11 +9,15 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // sleepUntilReview waits as the controller would, reviews a fleet without members, and returns the time waited.
 func sleepUntilReview(t *testing.T, f *Fleet) time.Duration {
-	review := func() { testutil.Must(t, new(Service).review(t.Context(), &records.Tx{Now: time.Now()}, f)) }
+	review := func() {
+		tx := &records.Tx{Now: time.Now(), Clock: kv.TrustedTime(time.Now())}
+		testutil.Must(t, new(Service).review(t.Context(), tx, f))
+	}
 	review()
 	wait := f.nextReview()
 	time.Sleep(wait)
@@ -55,4 +60,13 @@ func TestFleetActsOnlyWhileItIsValid(t *testing.T) {
 			t.Errorf("the fleet acted and waited %s and is %q, want %s and expired", got, f.End, want)
 		}
 	})
+}
+
+func TestFleetDoesNotExpireByAClockInDoubt(t *testing.T) {
+	f := new(Fleet)
+	f.ValidUntil = time.Now().Add(-time.Hour)
+	tx := &records.Tx{Now: time.Now(), Clock: kv.Time{Doubt: errors.New("has jumped")}}
+	if err := new(Service).review(t.Context(), tx, f); err != nil || f.End != "" {
+		t.Errorf("the review returned %v and has left the fleet %q, want it active", err, f.End)
+	}
 }
