@@ -143,7 +143,8 @@ func (s *Store) ReplicateIdentity() { s.dir.replicate() }
 func (s *Store) logConfig(shards int, mustExist bool) local.Config {
 	c := local.Default(s.dir.Log())
 	c.Shards, c.MustExist, c.ReserveBytes, c.OpenFiles = shards, mustExist, 0, 100
-	c.CacheBytes, c.Logger = 8<<20, s.cfg.Logger.With("part", "log")
+	// A log is appended to and seldom read, so large memtables would save it nothing.
+	c.MemTableBytes, c.CacheBytes, c.Logger = 4<<20, 8<<20, s.cfg.Logger.With("part", "log")
 	return c
 }
 

@@ -7,22 +7,20 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 )
 
-// gcPercent lets the heap grow to three times its live size before the garbage collector runs. The live heap of a busy
-// server is 30 to 120 MiB, most of it cache and memtables. With the default of 100, the collector would run several
-// times per second under small requests, and 4 KiB GETs from 32 clients would need 5 to 10 % more CPU time. The memory
-// limit bounds the additional memory.
-const gcPercent = 200
+// The cost of a garbage collection depends on the memory that has pointers, and most of a busy server's heap has none:
+// caches, memtables and buffers. So between two collections the heap grows by garbageFactor times the memory with
+// pointers, and at least by minGarbage, but never by more than gcPercent of its size.
+const garbageFactor, minGarbage, gcPercent = 4, 32 << 20, 200
 
 // A large heap grows by only maxGarbage bytes between two collections, but by at least minGCPercent.
 const maxGarbage, minGCPercent = 1280 << 20, 40
 
-// limitMemory configures the garbage collector. Near the memory limit it runs more often, and below it less often than
-// by default. GOGC and GOMEMLIMIT take precedence if an operator sets them. The caller must call stop.
+// limitMemory configures the garbage collector. Near the memory limit it runs more often.
+// GOGC and GOMEMLIMIT take precedence if an operator sets them. The caller must call stop.
 func limitMemory(cfg config.Config, environ []string) (stop func()) {
 	set := func(name string) bool {
 		return slices.ContainsFunc(environ, func(kv string) bool {
@@ -51,25 +49,27 @@ func limitMemory(cfg config.Config, environ []string) (stop func()) {
 
 // followLiveHeap raises the memory limit while the server needs more, as with many devices, users or instances.
 // Otherwise the collector would run all the time, take half of the processors and free nothing. With setPercent, it
-// also applies maxGarbage.
+// also applies growthPercent. It acts after each collection, so that it keeps up with a heap that grows fast.
 func followLiveHeap(configured int64, setPercent bool, quit <-chan struct{}) {
 	samples := []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/total:bytes"},
 		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"},
-		{Name: "/memory/classes/heap/released:bytes"},
+		{Name: "/memory/classes/heap/released:bytes"}, {Name: "/gc/scan/total:bytes"},
 	}
 	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
+	collected := make(chan struct{}, 1)
 	for limit, percent := configured, int64(gcPercent); ; {
+		runtime.AddCleanup(new(*byte), func(c chan struct{}) { c <- struct{}{} }, collected)
 		select {
 		case <-quit:
 			return
-		case <-time.After(time.Second):
+		case <-collected:
 		}
 		metrics.Read(samples)
 		// The limit also counts stacks, fragmentation and the runtime's own tables. These must not reduce the headroom
 		// for garbage.
 		live, overhead := value(0), value(1)-value(2)-value(3)-value(4)
-		if next := max(minGCPercent, min(gcPercent, 100*maxGarbage/max(live, 1))); setPercent && next != percent {
+		if next := growthPercent(max(live, 1), value(5)); setPercent && next != percent {
 			percent = next
 			debug.SetGCPercent(int(percent))
 		}
@@ -78,4 +78,10 @@ func followLiveHeap(configured int64, setPercent bool, quit <-chan struct{}) {
 			debug.SetMemoryLimit(limit)
 		}
 	}
+}
+
+// growthPercent returns by how much a heap of live bytes may grow, of which a collection scans the given bytes.
+func growthPercent(live, scanned int64) int64 {
+	garbage := min(max(minGarbage, garbageFactor*scanned), max(maxGarbage, live*minGCPercent/100))
+	return max(10, min(gcPercent, 100*garbage/live)/5*5) // in steps, because each change stops the world
 }

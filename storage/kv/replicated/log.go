@@ -39,6 +39,16 @@ func appendEntry(m peer.Message, e *raft.Log) peer.Message {
 	return m.Uint(e.Term, uint64(e.Type)).Bytes(e.Data)
 }
 
+// encoding returns an empty buffer in which to encode entries. The caller passes the buffer to st.encodings.Put after the
+// entries were stored or sent. After an error the buffer may still be in use.
+func (st *Store) encoding() *peer.Message {
+	if m, ok := st.encodings.Get().(*peer.Message); ok && cap(*m) <= 2*messageLen {
+		*m = (*m)[:0]
+		return m
+	}
+	return new(peer.Message)
+}
+
 func decodeEntry(d *peer.Decoder, index uint64) *raft.Log {
 	return &raft.Log{Index: index, Term: d.Uint(), Type: raft.LogType(d.Uint()), Data: d.Bytes()}
 }
@@ -147,9 +157,14 @@ func (l *logStore) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{
 func (l *logStore) StoreLogs(entries []*raft.Log) error {
 	l.writing.start()
 	defer l.writing.stop()
-	b := new(kv.Batch)
+	b, buf := new(kv.Batch), l.st.encoding()
 	for _, e := range entries {
-		data := appendEntry(make(peer.Message, 0, len(e.Data)+16), e)
+		if len(*buf) > messageLen {
+			*buf = nil // growing it would copy much
+		}
+		start := len(*buf)
+		*buf = appendEntry(*buf, e)
+		data := (*buf)[start:]
 		// the first piece is written last, because it makes the entry exist
 		for n := len(data) / pieceLen; n >= 0; n-- {
 			if b.Len() >= pieceLen {
@@ -168,6 +183,7 @@ func (l *logStore) StoreLogs(entries []*raft.Log) error {
 	if err := l.commit(b); err != nil {
 		return err
 	}
+	l.st.encodings.Put(buf)
 	for _, e := range entries {
 		var kept *raft.Log
 		if len(e.Data) <= cachedLen {

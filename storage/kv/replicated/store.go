@@ -77,6 +77,8 @@ func Default() Config {
 
 // Store implements kv.Store on one node.
 type Store struct {
+	encodings sync.Pool // of *peer.Message; see encoding
+
 	cfg    Config
 	id     string
 	groups []*group

@@ -133,12 +133,17 @@ func (t transport) sendEntries(to string, req *raft.AppendEntriesRequest, resp *
 		for ; n < len(rest) && size < messageLen; n++ {
 			size += len(rest[n].Data) + 16
 		}
-		m := slices.Grow(t.request(opAppend).Uint(req.Term, index, term, req.LeaderCommitIndex, uint64(n)), size)
+		buf := t.st.encoding()
+		m := append(*buf, t.request(opAppend)...).Uint(req.Term, index, term, req.LeaderCommitIndex, uint64(n))
+		m = slices.Grow(m, size)
 		for _, e := range rest[:n] {
 			m = appendEntry(m, e)
 			index, term = e.Index, e.Term
 		}
 		d := t.call(t.st.life, to, m)
+		if *buf = m; d.Err == nil {
+			t.st.encodings.Put(buf)
+		}
 		resp.Term, resp.LastLog, resp.Success, resp.NoRetryBackoff = d.Uint(), d.Uint(), d.Bool(), d.Bool()
 		if rest = rest[n:]; d.Err != nil || !resp.Success || len(rest) == 0 {
 			return d.Err
