@@ -38,7 +38,8 @@ func flagGroups() []flagGroup {
 			"remote-admin remote-join-tokens delegate-accounts quota quota-instances quota-vcpus quota-volumes"},
 		{"Watch the server", "admin-listen admin-host log-level log-format access-log audit audit-size audit-bucket " +
 			"audit-interval pprof"},
-		{"Tune", "memory-limit cache-size inline-limit shutdown-timeout delete-grace orphan-grace"},
+		{"Tune", "memory-limit cache-size inline-limit shutdown-timeout delete-grace orphan-grace " +
+			"disk-timeout scrub-interval scrub-rate repair-rate"},
 	}
 }
 
