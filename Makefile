@@ -133,6 +133,13 @@ bench-balancer: setup-system ## load balancers against plain routing and HAProxy
 	command -v haproxy && command -v wrk || apt-get install -y --no-install-recommends haproxy wrk
 	$(GO) test -tags system -timeout 1h -run '^$$' -bench Balancer -benchtime 9x ./core/dataplane/truthtable
 
+.PHONY: test-year bench-years
+test-year: setup-system ## a year of backups under faults, on one server and on three nodes; as root, half an hour, 18 GB of memory
+	$(GO) test -tags system,long,year -count=1 -timeout 90m -v -run TestYear ./integration/years $(ARGS)
+
+bench-years: setup-system ## the seeks and the speed of a scrub, and uploads beside a frozen disk; as root
+	$(GO) test -tags system,long -count=1 -timeout 30m -v -run InOrder -bench . -benchtime 1x ./integration/years
+
 .PHONY: deaths
 deaths: setup ## 100 deaths of simulated hosts under guests that write; see docs/reference/hosts.md
 	$(GO) test -tags system,long -timeout 5h -v -run TestGuestRecoversFromHostFailures ./integration/hosts -hosts.disks -hosts.outages 4 -hosts.deaths 12 -hosts.lease 20s

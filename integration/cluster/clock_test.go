@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
@@ -56,7 +57,7 @@ func (m *node) wantKept(remove wire.Request) {
 }
 
 func TestWrongClocks(t *testing.T) {
-	useShiftedClocks(t)
+	harness.UseShiftedClocks(t)
 	t.Setenv("AUREOLE_LIFECYCLE_DAY", "2s")
 	t.Run("SingleServer", func(t *testing.T) {
 		m := alone(t)

@@ -185,7 +185,7 @@ func (n *nemesis) round(round int, all []*node) {
 // included, every acknowledged version must exist in the end, and the only error that a fault may cause is 503.
 func TestFaults(t *testing.T) {
 	if *more {
-		useShiftedClocks(t)
+		harness.UseShiftedClocks(t)
 		t.Setenv("AUREOLE_HYPERVISOR", "test")
 	}
 	first := testutil.Seed(t, *seed)

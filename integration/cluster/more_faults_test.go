@@ -16,26 +16,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
 var more = flag.Bool("faults.more", false,
 	"add instances, clocks, slow disks and older copies to TestFaults; needs amd64 and strace")
-
-// useShiftedClocks makes the test's servers run a binary that is built with testdata/clock.
-func useShiftedClocks(t *testing.T) {
-	root, err := harness.Root()
-	testutil.Must(t, err)
-	dir := t.TempDir()
-	testutil.Must(t, os.WriteFile(dir+"/clock.go", []byte(`package main
-		import ("os"; "github.com/aureole-cloud/aureole/integration/cluster/testdata/clock")
-		var _ = clock.Follow(os.Getenv("TEST_CLOCK"))`), 0o600))
-	sh(t, `cd "$1"; echo "{\"Replace\": {${TEST_MUTANT:+$TEST_MUTANT,} \"cmd/aureole/clock.go\": \"$2/clock.go\"}}" >"$2/overlay.json"
-		CGO_ENABLED=0 go build -trimpath -overlay "$2/overlay.json" -ldflags '-s -checklinkname=0' -o "$2/aureole" ./cmd/aureole`, root, dir)
-	t.Setenv("AUREOLE_TEST_BINARY", dir+"/aureole")
-}
 
 // jumpClocks sets the clocks some seconds ahead and back, and leaves them so. Nodes stay ready with 60, and signatures
 // valid with 600.

@@ -55,7 +55,7 @@ type node struct {
 	name, ip, disk string
 	opts           harness.Options
 	deaf           bool
-	clocks         struct{ Wall, Monotonic int64 } // offsets in seconds; see useShiftedClocks
+	clocks         struct{ Wall, Monotonic int64 } // offsets in seconds; see harness.UseShiftedClocks
 }
 
 func sh(t testing.TB, script string, args ...string) {

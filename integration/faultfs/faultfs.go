@@ -14,7 +14,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -120,11 +122,27 @@ func (d *Disk) Mount(t testing.TB, dir string) {
 		DisabledCapabilities: fuse.CAP_PASSTHROUGH, ExplicitDataCacheControl: true,
 	}, EntryTimeout: new(100 * time.Millisecond), AttrTimeout: new(100 * time.Millisecond)}
 	root := testutil.MustGet(fs.NewLoopbackRoot(d.Backing))(t)
-	server := testutil.MustGet(fuse.NewServer(faulty{fs.NewNodeFS(root, o), d}, dir, &o.MountOptions))(t)
+	server := testutil.MustGet(newServer(faulty{fs.NewNodeFS(root, o), d}, dir, &o.MountOptions))(t)
 	go server.Serve()
 	testutil.Must(t, server.WaitMount())
 	d.Dir = dir
 	t.Cleanup(func() { d.Set(None); d.Unmount() })
+}
+
+// newServer keeps the connection to the kernel from child processes. go-fuse 2.12 lets them inherit it, and then the
+// file system does not end with the test's process.
+func newServer(files fuse.RawFileSystem, dir string, o *fuse.MountOptions) (*fuse.Server, error) {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	server, err := fuse.NewServer(files, dir, o)
+	entries, unlisted := os.ReadDir("/proc/self/fd")
+	for _, e := range entries {
+		if target, _ := os.Readlink("/proc/self/fd/" + e.Name()); target == "/dev/fuse" {
+			fd, _ := strconv.Atoi(e.Name())
+			unix.CloseOnExec(fd)
+		}
+	}
+	return server, errors.Join(err, unlisted)
 }
 
 // Unmount removes the disk from its directory. Files that are open stay usable.

@@ -75,6 +75,7 @@ func All() []Tier {
 		{Target: "mirrors", Tag: "mirrors"},
 		{Target: "test-migration", Tag: "migration"},
 		{Target: "test-vitess", Tag: "vitess"},
+		{Target: "test-year", Tag: "year"},
 		{Target: "test-dist", Tag: "dist"},
 		{Target: "bench-disks", Tag: "diskspeed"},
 	}

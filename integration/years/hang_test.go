@@ -40,8 +40,8 @@ func upload(t testing.TB, nodes []*node, first, count int) []time.Duration {
 func freeze(t testing.TB, dir string) (thaw func()) {
 	testutil.Must(t, exec.Command("fsfreeze", "-f", dir).Run())
 	thaw = sync.OnceFunc(func() { testutil.Must(t, exec.Command("fsfreeze", "-u", dir).Run()) })
-	t.Cleanup(thaw)
-	time.AfterFunc(waitTimeout/2, func() { _ = exec.Command("fsfreeze", "-u", dir).Run() }) // ends what hangs
+	limit := time.AfterFunc(waitTimeout, thaw) // ends the uploads of a server without deadlines
+	t.Cleanup(func() { limit.Stop(); thaw() })
 	return thaw
 }
 

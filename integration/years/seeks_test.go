@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -75,9 +76,14 @@ func TestScrubAndRebuildReadInOrder(t *testing.T) {
 			}
 			testutil.Must(t, scrubs.Wait())
 		})
+		owner := all[3/perNode]
+		owner.Kill()
+		disks[3].Unmount()
+		testutil.Must(t, owner.Start())
+		disks = slices.Delete(disks, 3, 4)
 		measure("a rebuild", objects/3, func() { all[0].cli("ring", "fail", "4"); settle() })
 		for _, d := range testutil.MustGet(all[0].status())(t).Devices {
-			if d.Verified.IsZero() {
+			if d.ID != 4 && d.Verified.IsZero() {
 				t.Errorf("the status does not say when device %d was verified", d.ID)
 			}
 		}

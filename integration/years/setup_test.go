@@ -4,6 +4,7 @@ package years
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -11,6 +12,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -50,6 +52,7 @@ type node struct {
 	t    testing.TB
 	name string
 	dir  string
+	skew atomic.Int64 // seconds by which its clock is wrong; see harness.UseShiftedClocks
 }
 
 // region starts a single server or a cluster, with the bucket "data". mount makes each of the disks.
@@ -59,8 +62,9 @@ func region(t testing.TB, nodes, disks int, mount func(dir string), args ...stri
 		for d := range disks {
 			mount(fmt.Sprint(n.dir, "/data", d+1))
 		}
+		n.setClock(0)
 		o := harness.Options{
-			Dir: n.dir, Devices: disks, Alone: true, StartWait: waitTimeout,
+			Dir: n.dir, Devices: disks, Alone: true, StartWait: waitTimeout, Env: []string{"TEST_CLOCK=" + n.dir + "/clock"},
 			Args: append([]string{"--hypervisor", "off", "--member-name", n.name}, args...),
 		}
 		if nodes > 1 {
@@ -77,6 +81,13 @@ func region(t testing.TB, nodes, disks int, mount func(dir string), args ...stri
 	}
 	testutil.MustGet(all[0].do(&wire.Request{Method: "PUT", Path: "/data"}))(t)
 	return all
+}
+
+func (n *node) setClock(skew time.Duration) {
+	n.skew.Store(int64(skew.Seconds()))
+	f := testutil.MustGet(os.OpenFile(n.dir+"/clock", os.O_CREATE|os.O_WRONLY, 0o600))(n.t)
+	defer f.Close()
+	testutil.Must(n.t, binary.Write(f, binary.LittleEndian, [2]int64{n.skew.Load()}))
 }
 
 func (n *node) target() wire.Target {
@@ -127,9 +138,13 @@ type problem struct{ Kind, What, Fix string }
 
 // status is what "aureole status --json" prints.
 type status struct {
-	Attention []problem
-	Capacity  struct{ UsableBytes, UsedBytes, ReclaimableBytes, FreeBytes int64 }
-	Devices   []struct {
+	Attention  []problem
+	Redundancy struct {
+		Code      string
+		Tolerates *int
+	}
+	Capacity struct{ UsableBytes, UsedBytes, ReclaimableBytes, FreeBytes int64 }
+	Devices  []struct {
 		ID                          int
 		Path, State, Health         string
 		Bytes, DiskBytes, FreeBytes int64

@@ -1,5 +1,5 @@
 // Package clock lets a test shift the clocks of a server, which no namespace can do while it runs. It replaces the
-// function by which Go's runtime reads them. TestFaults links it into a binary of its own, on linux/amd64.
+// function by which Go's runtime reads them. The harness links it into a binary of its own, on linux/amd64.
 package clock
 
 import (
