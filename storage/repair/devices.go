@@ -306,20 +306,14 @@ func (m *Manager) returnAbsent(ctx context.Context, _ time.Time) {
 	if len(back) == 0 || !kv.Coordinates(ctx, m.cfg.Store) {
 		return
 	}
-	held := make(map[blobref.DeviceID][]ring.Held)
-	for _, u := range back {
-		if partitions, err := m.partitionsOn(ctx, u.Device.ID); err != nil {
-			m.log.Warn("device is back, but cannot be listed", "device", u.Device.ID, "err", err)
-		} else {
-			held[u.Device.ID] = partitions
-		}
-	}
+	c := m.takeCensus(ctx, m.Ring())
 	var returned []blobref.DeviceID
 	_, err := m.Change(ctx, func(b *ring.Builder) (err error) {
 		returned = nil
 		for _, d := range b.Devices() {
-			if partitions, ok := held[d.ID]; ok && d.Absent {
-				returned, err = append(returned, d.ID), errors.Join(err, b.Return(d.ID, partitions))
+			works := slices.ContainsFunc(back, func(u blobpool.DeviceUsage) bool { return u.Device.ID == d.ID })
+			if _, listed := c.held[d.ID]; works && listed && d.Absent {
+				returned, err = append(returned, d.ID), errors.Join(err, c.giveBack(b, d.ID))
 			}
 		}
 		if len(returned) == 0 {
@@ -334,17 +328,19 @@ func (m *Manager) returnAbsent(ctx context.Context, _ time.Time) {
 	}
 }
 
-// partitionsOn returns the partitions of which a device has blobs.
-func (m *Manager) partitionsOn(ctx context.Context, id blobref.DeviceID) (held []ring.Held, err error) {
-	dev, release, ok := m.pool.Acquire(id)
-	if !ok {
-		return nil, blobpool.ErrUnavailable
-	}
-	defer release()
-	digests, err := digestsOf(ctx, m.cfg.Store, dev, m.Ring())
-	for g := range digests {
+// giveBack activates a failed device with the partitions of which it has blobs.
+func (c *census) giveBack(b *ring.Builder, id blobref.DeviceID) error {
+	var held []ring.Held
+	for g := range c.held[id] {
 		held = append(held, ring.Held{Partition: g.Partition, Fragment: g.Fragment})
 	}
 	slices.SortFunc(held, func(a, b ring.Held) int { return cmp.Compare(a.Partition, b.Partition) })
-	return held, err
+	occupied := make(map[blobref.Partition]bool)
+	for g := range c.blobs {
+		if g.Large {
+			occupied[g.Partition] = true
+		}
+	}
+	b.SetOccupied(occupied)
+	return b.Return(id, held)
 }

@@ -55,6 +55,13 @@ func (m *Manager) Propose(
 		if c = m.takeCensus(ctx, old); !c.hasLarge(old) {
 			b.ChooseCode()
 		}
+		for _, d := range b.Devices() {
+			if was, _ := old.Device(d.ID); was.State == ring.Failed && d.State == ring.Active {
+				if err := c.giveBack(b, d.ID); err != nil {
+					return err
+				}
+			}
+		}
 		// A further step would wait for the conversion or for space, although it may be what gives space.
 		pending, _ := c.conversion(old)
 		if pending || len(c.codes) > 0 && b.Code() != old.Code() || slices.ContainsFunc(c.usage, cramped) {

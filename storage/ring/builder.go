@@ -67,6 +67,8 @@ type Builder struct {
 	finish  bool                        // see Finish
 	choose  bool                        // see ChooseCode
 	held    map[blobref.DeviceID][]Held // see Return
+
+	occupied map[blobref.Partition]bool
 }
 
 // New returns a builder for a ring that has no devices yet.
@@ -195,6 +197,10 @@ func (b *Builder) Return(id blobref.DeviceID, held []Held) error {
 	b.held[id] = held
 	return b.Activate(id)
 }
+
+// SetOccupied tells Return which partitions have fragments on any device. A small store has many empty partitions, so a
+// fair share of the partitions may be an unfair share of the data.
+func (b *Builder) SetOccupied(partitions map[blobref.Partition]bool) { b.occupied = partitions }
 
 // SetReplicas changes the number of replicas of all partitions.
 func (b *Builder) SetReplicas(n int) error {

@@ -131,6 +131,30 @@ func (l *fragmentLayout) balance(onlyEmpty bool) (moves int) {
 	return moves
 }
 
+// complete gives a device that has returned the rest of its share, from devices above theirs. Of the occupied partitions
+// it gets only as many as are its share of those.
+func (l *fragmentLayout) complete(d int, occupied map[blobref.Partition]bool) {
+	share, has := -l.over[d], 0.0
+	for i, holder := range l.table {
+		if holder == d {
+			if share++; occupied[blobref.Partition(i/l.width)] {
+				has++
+			}
+		}
+	}
+	lacks := share*float64(len(occupied))/float64(l.ring.Partitions()) - has
+	for _, withData := range []bool{true, false} {
+		for i, holder := range l.table {
+			p, slot := i/l.width, i%l.width
+			if occupied[blobref.Partition(p)] == withData && (lacks >= 1 || !withData) && l.over[d] <= -1 &&
+				holder != none && l.over[holder] >= 1 && l.fits(p, slot, d) {
+				l.set(p, slot, d)
+				lacks--
+			}
+		}
+	}
+}
+
 // placeFragments sets the table of fragments of the next ring.
 func (b *Builder) placeFragments(next *Ring, rng *rand.Rand) {
 	var before blobref.Code
@@ -147,6 +171,11 @@ func (b *Builder) placeFragments(next *Ring, rng *rand.Rand) {
 			if h.Fragment.Code == next.code && p < next.Partitions() && l.over[d] < 0 && l.fits(p, slot, d) {
 				l.set(p, slot, d)
 			}
+		}
+	}
+	for d := range next.devices {
+		if _, returns := b.held[next.devices[d].ID]; returns && same && b.occupied != nil {
+			l.complete(d, b.occupied)
 		}
 	}
 	for p := range next.Partitions() {

@@ -175,3 +175,39 @@ func TestRandomChangesKeepFragmentsApart(t *testing.T) {
 		}
 	}
 }
+
+// Only every tenth partition has data. A device that returns must end with its share of those, whatever it still holds.
+func TestReturnKeepsASparseRingBalanced(t *testing.T) {
+	build := func(b *ring.Builder) *ring.Ring {
+		b.Finish()
+		rg, _, err := b.Build(time.Now(), 1)
+		testutil.Must(t, err)
+		return rg
+	}
+	b := testutil.MustGet(ring.New(ring.Config{Power: 12, Replicas: 3, Coding: ring.Coding{On: true}}))(t)
+	for i := range 6 {
+		testutil.MustGet(b.Add(ring.Device{Node: fmt.Sprint(i / 2), Name: fmt.Sprint(i), Weight: 1}))(t)
+	}
+	occupied := make(map[blobref.Partition]bool)
+	heldIn := func(rg *ring.Ring) (held []ring.Held) {
+		for p := blobref.Partition(0); p < 4000; p += 10 {
+			occupied[p] = true
+			if i := slices.Index(rg.FragmentDevices(p), 1); i >= 0 {
+				held = append(held, ring.Held{Partition: p, Fragment: blobref.Fragment{Code: rg.Code(), Index: uint8(i)}})
+			}
+		}
+		return held
+	}
+	first := build(b)
+	b = first.Edit()
+	testutil.Must(t, b.MarkAbsent(1))
+	without := build(b)
+	for _, held := range [][]ring.Held{heldIn(first), nil} {
+		b = without.Edit()
+		b.SetOccupied(occupied)
+		testutil.Must(t, b.Return(1, held))
+		if n := len(heldIn(build(b))); n < 180 || n > 220 {
+			t.Errorf("a device that held %d of 400 partitions with data has %d, want half", len(held), n)
+		}
+	}
+}
