@@ -350,8 +350,8 @@ func (s *Server) Unreachable() []byte {
 // refusal returns a whole response with the status 503.
 func (s *Server) refusal(code s3err.Code, reason string) []byte {
 	body := s3err.New(code).AppendXML(nil, s.ids.next(), s.ids.hostID)
-	return fmt.Appendf(nil, "HTTP/1.1 %d %s\r\nServer: %s\r\nConnection: close\r\nRetry-After: 1\r\nContent-Type: "+
-		"%s\r\nContent-Length: %d\r\n\r\n%s",
+	return fmt.Appendf(nil, "HTTP/1.1 %d %s\r\nServer: %s\r\nConnection: close\r\nRetry-After: 1\r\n"+
+		"x-amz-retry-after: 1000\r\nContent-Type: %s\r\nContent-Length: %d\r\n\r\n%s",
 		http.StatusServiceUnavailable, reason, ServerName, xmlType, len(body), body)
 }
 

@@ -76,6 +76,7 @@ func New(cfg Config) (*Server, error) {
 		if s.admit(ctx) {
 			inner(ctx)
 		}
+		adviseRetry(ctx)
 		s.afterHandler(ctx)
 	}
 	fast.HeaderReceived = headerReceived
@@ -208,6 +209,7 @@ func (s *Server) expect(ctx *fasthttp.RequestCtx) int {
 	}
 	status := s.cfg.Expect(ctx)
 	if status != fasthttp.StatusContinue {
+		adviseRetry(ctx)
 		WillClose(ctx)
 	}
 	return status

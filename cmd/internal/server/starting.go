@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/s3api"
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 	"github.com/aureole-cloud/aureole/storage/peer"
@@ -19,6 +20,10 @@ import (
 // ordinaryStart is how long clients wait in the backlog for a server that starts, before they get 503.
 const ordinaryStart = 2 * time.Second
 
+// startingPause is how long a request then waits for its 503, and how long its client is asked to wait. The three
+// attempts of an SDK so outlast a start of 20 s.
+const startingPause = 5 * time.Second
+
 // refuseClients responds to all requests with 503 from ordinaryStart on, because a node may wait for a majority for any
 // time. After stop has returned, new connections wait in the backlog again.
 func (s *Server) refuseClients(ctx context.Context) (stop func()) {
@@ -26,6 +31,7 @@ func (s *Server) refuseClients(ctx context.Context) (stop func()) {
 	refuser := &http.Server{
 		Handler: http.HandlerFunc(respondStarting), ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second,
 		MaxHeaderBytes: 16 << 10, ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
+		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
 	refuser.SetKeepAlivesEnabled(false)
 	var serving sync.WaitGroup
@@ -48,6 +54,9 @@ func (s *Server) refuseClients(ctx context.Context) (stop func()) {
 	}
 	return func() {
 		cancel()
+		brief, end := context.WithTimeout(context.Background(), time.Second) // for the responses that were held
+		defer end()
+		_ = refuser.Shutdown(brief)
 		_ = refuser.Close()
 		serving.Wait()
 		for _, l := range listeners {
@@ -74,7 +83,12 @@ func respondStarting(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Server", s3api.ServerName)
 	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("Cache-Control", "no-store")
-	w.Header().Set("Retry-After", "1")
+	pause := startingPause
+	signed := r.Header.Get("Authorization") != "" // probes of health are not, and must not wait
+	if signed && !peer.Sleep(r.Context(), startingPause) {
+		pause = 100 * time.Millisecond // the start is over
+	}
+	httpd.AskToWait(pause, w.Header().Set)
 	w.WriteHeader(http.StatusServiceUnavailable)
 	_, _ = io.WriteString(w, body)
 }

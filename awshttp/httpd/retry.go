@@ -1,0 +1,24 @@
+package httpd
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/valyala/fasthttp"
+)
+
+// AskToWait calls set with the headers that tell a client how long to wait before its next attempt. Without
+// x-amz-retry-after, which is in milliseconds, AWS's SDKs use up their attempts within a second. boto3 waits at most
+// 5 s. Other clients read Retry-After, which is in seconds.
+func AskToWait(d time.Duration, set func(name, value string)) {
+	set("Retry-After", strconv.FormatInt(int64((d+time.Second-1)/time.Second), 10))
+	set("x-amz-retry-after", strconv.FormatInt(d.Milliseconds(), 10))
+}
+
+// adviseRetry completes the 503 of any front end. A second is enough, because a request has waited for a leader or for
+// its turn before it gets that status.
+func adviseRetry(ctx *fasthttp.RequestCtx) {
+	if ctx.Response.StatusCode() == fasthttp.StatusServiceUnavailable {
+		AskToWait(time.Second, ctx.Response.Header.Set)
+	}
+}
