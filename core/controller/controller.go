@@ -53,6 +53,7 @@ type Controller[Key comparable] struct {
 	grown   bool            // keys has had more than a few entries, and a map never shrinks
 	running context.Context // the context of Run; nil while Run is not running
 	timers  []*time.Timer   // of the periodic sources
+	listing *streak         // see NoteListing
 }
 
 // entry is a key that is waiting or being reconciled. While the controller runs, each entry has either a goroutine or a
@@ -65,7 +66,11 @@ type entry struct {
 	timer   *time.Timer   // ends the wait for the next call
 	backoff time.Duration // the wait after the last call, if that call has failed
 
-	account string // the result of Config.Account; only the entry's goroutine uses it
+	failing *streak
+	since   time.Time // when the key has begun to wait for a worker slot, or has got one; zero between calls
+	active  bool      // the key has got a slot
+
+	account string // the result of Config.Account; the entry's goroutine sets it while since is zero
 }
 
 // mayRun reports whether the key was added in a way that ends its wait.
@@ -99,9 +104,11 @@ func (c *Controller[Key]) Run(ctx context.Context) { c.Start(ctx)() }
 // Start is like Run, but returns at once, so that an idle controller needs no goroutine. The caller must call wait,
 // which returns when Run would.
 func (c *Controller[Key]) Start(ctx context.Context) (wait func()) {
+	m := c.cfg.Metrics
+	m.change(func() { m.running[c] = true })
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.running = ctx
+	c.running, c.listing = ctx, nil
 	for key, e := range c.keys {
 		c.goroutines.Go(func() { c.serve(ctx, key, e) })
 	}
@@ -110,6 +117,7 @@ func (c *Controller[Key]) Start(ctx context.Context) (wait func()) {
 	}
 	return func() {
 		<-ctx.Done()
+		m.change(func() { delete(m.running, c) })
 		c.stop()
 		c.goroutines.Wait()
 	}
@@ -197,6 +205,9 @@ func (c *Controller[Key]) serve(ctx context.Context, key Key, e *entry) {
 			backoff = min(max(2*e.backoff, c.cfg.MinBackoff), c.cfg.MaxBackoff)
 			c.log.Warn("reconciling failed; trying again", "key", key, "in", backoff, "err", err)
 		}
+		c.mu.Lock()
+		e.failing, e.since, e.active = e.failing.after(err), time.Time{}, false
+		c.mu.Unlock()
 		again = c.schedule(ctx, key, e, backoff, cmp.Or(backoff, result.AgainAfter))
 	}
 }
@@ -254,18 +265,22 @@ func (c *Controller[Key]) call(ctx context.Context, key Key, e *entry) (Result, 
 		}
 		ctx = ForAccount(ctx, e.account)
 	}
+	c.mu.Lock()
+	e.since = time.Now()
+	c.mu.Unlock()
 	w := &worker{account: e.account, added: e.added, slow: c.slow, stopped: ctx}
 	if _, err := w.acquire(c.quick); err != nil {
 		return Result{}, err
 	}
 	defer w.release()
+	began := time.Now()
 	c.mu.Lock()
+	e.since, e.active = began, true
 	e.due, e.urgent = false, false // this call sees every change that was announced so far
 	c.mu.Unlock()
 
 	c.counters.active.Add(1)
 	defer c.counters.active.Add(-1)
-	began := time.Now()
 	result, err := c.contain(context.WithValue(ctx, workerKey{}, w), key)
 	c.counters.record(time.Since(began), err != nil && ctx.Err() == nil)
 	return result, err

@@ -19,6 +19,11 @@ type Stats struct {
 type Metrics struct {
 	mu     sync.Mutex
 	byName map[string]*counters
+
+	// See Troubles.
+	running map[examiner]bool
+	loops   map[string]*streak
+	queues  map[queue]time.Time
 }
 
 // Stats returns the current figures by the name of the controller. Controllers of the same name are counted together.

@@ -18,7 +18,7 @@ type Lister[Key comparable] func(ctx context.Context, add func(Key)) error
 func Resync[Key comparable](period time.Duration, list Lister[Key]) Source[Key] {
 	return func(ctx context.Context, c *Controller[Key]) {
 		resync := func() {
-			if err := list(ctx, c.Add); err != nil && ctx.Err() == nil {
+			if err := c.NoteListing(list(ctx, c.Add)); err != nil && ctx.Err() == nil {
 				c.log.Warn("listing the keys failed; trying again", "in", period, "err", err)
 			}
 		}
@@ -34,7 +34,7 @@ func Watch[Key comparable](store kv.Store, list Lister[Key], changed func(commit
 		sub := kv.Subscription{
 			Store:  store,
 			Logger: c.log,
-			List:   func(ctx context.Context) error { return list(ctx, c.AddNow) },
+			List:   func(ctx context.Context) error { return c.NoteListing(list(ctx, c.AddNow)) },
 			Apply: func(_ context.Context, commit kv.Event) error {
 				changed(commit, c.AddNow)
 				return nil

@@ -35,6 +35,7 @@ type RecorderConfig struct {
 	Store   kv.Store // only for the version of the cluster; nothing is recorded before kv.EighthVersion
 	Deliver Deliver
 	Logger  *slog.Logger
+	Metrics *controller.Metrics // may be nil
 }
 
 // Recorder gathers the figures that a node observes, and delivers them once a minute. It is safe for concurrent use.
@@ -155,7 +156,9 @@ func (r *Recorder) Run(ctx context.Context) {
 func (r *Recorder) flushWithin(ctx context.Context, timeout time.Duration) {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if err := r.Flush(limited); err != nil && ctx.Err() == nil {
+	err := r.Flush(limited)
+	r.cfg.Metrics.NoteRound("metric-recorder", err)
+	if err != nil && ctx.Err() == nil {
 		r.cfg.Logger.Warn("metrics cannot be stored now", "err", err)
 	}
 }

@@ -64,6 +64,7 @@ func (r *Repairer) CollectOnce(ctx context.Context, now time.Time) (CollectResul
 		if err != nil {
 			return res, fmt.Errorf("repair: collector entries: %w", err)
 		}
+		r.noteEntries(len(entries) > 0)
 		done, err := r.collect(ctx, entries)
 		if err != nil {
 			return res, err
@@ -79,6 +80,7 @@ func (r *Repairer) CollectOnce(ctx context.Context, now time.Time) (CollectResul
 			}
 			r.counters.CollectedEntries.Add(int64(len(done)))
 		}
+		r.noteEntries(res.Postponed > 0)
 		again := slices.ContainsFunc(done, func(e Entry) bool { return len(e.Refs) == 0 })
 		if len(entries) < limit && !again || limit >= most {
 			r.counters.CollectPostponed.Add(int64(res.Postponed))
@@ -91,7 +93,7 @@ func (r *Repairer) CollectOnce(ctx context.Context, now time.Time) (CollectResul
 // collectWithBackoff returns the function for the collector's worker. If all entries were postponed, it skips a growing
 // number of runs.
 func (r *Repairer) collectWithBackoff() func(context.Context) error {
-	const most = 16
+	const most = 8
 	rest, pause := 0, 1
 	return func(ctx context.Context) error {
 		if rest > 0 {
@@ -102,7 +104,7 @@ func (r *Repairer) collectWithBackoff() func(context.Context) error {
 		if errors.Is(err, kv.ErrUnavailable) {
 			return nil // no fault of the repair; the status reports the lost majority or database
 		}
-		if err != nil || res.Entries == 0 && res.Postponed > 0 {
+		if err == nil && res.Entries == 0 && res.Postponed > 0 {
 			rest, pause = pause, min(2*pause, most)
 		} else {
 			pause = 1

@@ -35,7 +35,8 @@ type Config struct {
 	// operator
 	FailAfter time.Duration
 
-	Logger *slog.Logger // nil discards all messages
+	Logger   *slog.Logger // nil discards all messages
+	Observer Observer     // may be nil
 }
 
 // DefaultConfig returns a configuration that leaves most of a disk's bandwidth to requests.

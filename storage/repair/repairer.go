@@ -192,6 +192,7 @@ func (r *Repairer) loop(
 ) {
 	t := time.NewTimer(interval)
 	defer t.Stop()
+	worker := rounds{Repairer: r, name: name}
 	for {
 		select {
 		case <-ctx.Done():
@@ -199,11 +200,7 @@ func (r *Repairer) loop(
 		case <-wake:
 		case <-t.C:
 		}
-		if err := f(ctx); err != nil && ctx.Err() == nil {
-			r.counters.Errors.Add(1)
-			r.log.Error("repair round failed", "worker", name, "err", err)
-		}
-		t.Reset(interval)
+		t.Reset(worker.run(ctx, interval, f))
 	}
 }
 
@@ -215,6 +212,7 @@ func (r *Repairer) replicate(ctx context.Context) {
 	pause := soonest
 	again := time.NewTimer(r.cfg.ReplicateInterval)
 	defer again.Stop()
+	worker := rounds{Repairer: r, name: "replicate"}
 	for {
 		select {
 		case <-ctx.Done():
@@ -223,11 +221,12 @@ func (r *Repairer) replicate(ctx context.Context) {
 			pause = soonest
 		case <-again.C:
 		}
-		res, err := r.ReplicateOnce(ctx)
-		if err != nil && ctx.Err() == nil {
-			r.counters.Errors.Add(1)
-			r.log.Error("repair round failed", "worker", "replicate", "err", err)
-		}
+		var res PassResult
+		var err error
+		latest := worker.run(ctx, r.cfg.ReplicateInterval, func(ctx context.Context) error {
+			res, err = r.ReplicateOnce(ctx)
+			return err
+		})
 		if err == nil && res.Clean() && r.pool.Ring().Version() == res.Version {
 			if res.Obsolete == 0 {
 				pause = soonest
@@ -236,7 +235,7 @@ func (r *Repairer) replicate(ctx context.Context) {
 			}
 			pause = max(pause, min(r.cfg.FailAfter/10, time.Minute)) // only space is at stake
 		}
-		again.Reset(min(pause, r.cfg.ReplicateInterval))
+		again.Reset(min(pause, latest))
 		pause = min(2*pause, r.cfg.ReplicateInterval)
 	}
 }

@@ -21,7 +21,7 @@ func (s *Server) openSeries(context.Context) error {
 func (s *Server) openRecorder() {
 	s.figures = metric.NewRecorder(metric.RecorderConfig{
 		Node: s.dir.ID(), Store: s.store, Deliver: s.node.ShareFigures(s.series.Accept),
-		Logger: s.log.With("part", "metric"),
+		Logger: s.log.With("part", "metric"), Metrics: &s.controllers,
 	})
 }
 

@@ -123,7 +123,7 @@ func (s *Server) openRepair(ctx context.Context) (err error) {
 	c.OrphanGrace, c.FailAfter, c.BusyShare = s.cfg.OrphanGrace, s.cfg.DeviceTimeout, s.cfg.RepairShare
 	c.AuditRate, c.ReplicateRate = s.cfg.ScrubRate, s.cfg.RepairRate
 	c.AuditInterval, c.OrphanInterval = s.cfg.ScrubInterval, s.cfg.ScrubInterval/2
-	c.Logger = s.log.With("part", "repair")
+	c.Logger, c.Observer = s.log.With("part", "repair"), &s.controllers
 	c.Node, c.Doubt = s.dir.ID(), s.doubt
 	var owners repair.Liveness = s.objects.Collector
 	if s.dir.KeepOrphans() {

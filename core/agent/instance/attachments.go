@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/agent/volume"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
@@ -35,6 +36,8 @@ func (c *Controller) changeCard(ctx context.Context, i *records.Instance, runnin
 	case errors.Is(err, hypervisor.ErrNoCapacity) && !change.Remove:
 		c.log.Error("a network interface cannot be attached",
 			"interface", change.Interface, "instance", i.ID, "err", err)
+	case change.Remove && errors.Is(err, context.DeadlineExceeded):
+		return heldByGuest(err)
 	case err != nil:
 		return err
 	}
@@ -96,6 +99,13 @@ func (c *Controller) detach(ctx context.Context, i *records.Instance, d records.
 		return nil
 	case err == nil, errors.Is(err, context.DeadlineExceeded) && d.State != records.Busy:
 		return c.cfg.Hosting.ReportAttachment(ctx, i.Account, i.ID, d, err != nil)
+	case errors.Is(err, context.DeadlineExceeded):
+		return heldByGuest(err)
 	}
 	return err
+}
+
+// heldByGuest marks the timeout of a removal as no fault of the server.
+func heldByGuest(err error) error {
+	return &errs.E{Kind: errs.Conflict, Msg: "the guest does not release the device", Err: err}
 }

@@ -126,6 +126,7 @@ func (m *Monitor) watch(ctx context.Context) {
 			}
 			err = m.look(ctx, s)
 		}
+		m.cfg.Metrics.NoteRound("host-disk", err)
 		if err != nil && ctx.Err() == nil && err.Error() != lastProblem {
 			lastProblem = err.Error()
 			m.cfg.Logger.Warn("volumes cannot be kept from filling the disk", "err", err)

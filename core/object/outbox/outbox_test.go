@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object/outbox"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/integration/testutil"
@@ -56,10 +57,11 @@ func (r *receiver) GiveUp(_ context.Context, e *outbox.Entry, _ error) error {
 
 type fixture struct {
 	receiver
-	t      *testing.T
-	store  *kvtest.External
-	outbox *outbox.Outbox
-	worker *outbox.Worker
+	t       *testing.T
+	store   *kvtest.External
+	outbox  *outbox.Outbox
+	worker  *outbox.Worker
+	metrics controller.Metrics
 }
 
 // run runs a test on a fake clock, with a worker whose receiver fails for the keys in refuse.
@@ -69,8 +71,9 @@ func run(t *testing.T, refuse map[string]error, test func(*testing.T, *fixture))
 		f.store = &kvtest.External{Store: localtest.OpenShards(t, vfs.NewMem(), 2)}
 		f.outbox = outbox.New(f.store)
 		f.worker = outbox.NewWorker(f.outbox, outbox.WorkerConfig{
-			Handlers: map[outbox.Kind]outbox.Handler{outbox.Replicate: &f.receiver},
-			Logger:   slog.New(slog.DiscardHandler),
+			Controllers: &f.metrics,
+			Handlers:    map[outbox.Kind]outbox.Handler{outbox.Replicate: &f.receiver},
+			Logger:      slog.New(slog.DiscardHandler),
 		})
 		var running sync.WaitGroup
 		running.Go(func() { f.worker.Run(t.Context()) })
@@ -160,5 +163,23 @@ func TestDeliveryEndsWhenTheShardGoesToAnotherNode(t *testing.T) {
 		f.wantAfter(5*time.Minute, 2)
 		f.store.Unassigned.Store(false)
 		f.wantAfter(2*time.Minute, 0, "slow", "next")
+	})
+}
+
+func TestQueueThatAgesIsATroubleUnlessItsOwnerIsAtFault(t *testing.T) {
+	run(t, map[string]error{"a1": errDown, "b1": errs.New(errs.Limit, "", "quota")}, func(t *testing.T, f *fixture) {
+		f.enqueue("a", "a1")
+		f.enqueue("b", "b1")
+		f.wantAfter(time.Hour, 2)
+		if got := f.metrics.Troubles(); len(got) != 2 || got[0].Count+got[1].Count != 2 {
+			t.Errorf("the troubles are %v, want one queue that fails and ages", got)
+		}
+		f.mu.Lock()
+		delete(f.refuse, "a1")
+		f.mu.Unlock()
+		f.wantAfter(6*time.Minute, 1, "a1")
+		if got := f.metrics.Troubles(); len(got) != 0 {
+			t.Errorf("after the delivery the troubles are %v, want none", got)
+		}
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -123,7 +124,7 @@ func (w *Worker) findQueues(ctx context.Context, c *controller.Controller[shardQ
 	defer ticker.Stop()
 	for failing := false; ; {
 		started := time.Now()
-		err := w.addQueues(ctx, c.Add)
+		err := c.NoteListing(w.addQueues(ctx, c.Add))
 		if err != nil && ctx.Err() == nil && !failing {
 			w.cfg.Logger.Warn("listing the queues of the outbox failed", "err", err)
 		}
@@ -190,7 +191,12 @@ func eachQueue(view kv.View, shard kv.Shard, fn func(shardQueue)) error {
 }
 
 // reconcile processes a queue until the queue is empty, an entry fails, or the shard goes to another node.
-func (w *Worker) reconcile(_ context.Context, q shardQueue) (controller.Result, error) {
+func (w *Worker) reconcile(_ context.Context, q shardQueue) (result controller.Result, err error) {
+	defer func() {
+		if result.AgainAfter == 0 && !errs.OfServer(err) { // the queue is empty, another node's, or its owner's concern
+			w.cfg.Controllers.NoteQueue("outbox", q, time.Time{})
+		}
+	}()
 	w.mu.Lock()
 	attempts := w.attempts[q]
 	delete(w.attempts, q)
@@ -224,6 +230,9 @@ func (w *Worker) deliverBatch(ctx context.Context, q shardQueue, lastAttempt boo
 	entries, err := w.firstEntries(ctx, q)
 	if err != nil {
 		return 0, err
+	}
+	if len(entries) > 0 {
+		w.cfg.Controllers.NoteQueue("outbox", q, time.UnixMilli(entries[0].Time))
 	}
 	var done kv.Batch
 	for i := range entries {
