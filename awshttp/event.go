@@ -30,6 +30,7 @@ type Event struct {
 	Duration  time.Duration
 	Cut       bool  // the server failed after it had sent the status, so the response is incomplete
 	Err       error // the cause of a server error, or of a connection that the client closed during the response
+	PartErr   error // the cause of a server error for one item of a request that has succeeded
 
 	// The rest is for the audit. Input and Output may contain secrets.
 	Principal *iam.Principal // the caller; nil or zero if it is not known

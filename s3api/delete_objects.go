@@ -109,6 +109,7 @@ func (r *request) deleted(x *s3xml.Doc, o *s3xml.DeleteObject, d deletion, quiet
 		}
 		if e.Cause != nil && e.Status != http.StatusForbidden {
 			r.srv.log.Error("delete", "req", r.id, "bucket", r.bucket, "key", o.Key, "err", e.Cause)
+			r.partErr = e.Cause
 		}
 		x.Open("Error")
 		x.Text("Key", o.Key)

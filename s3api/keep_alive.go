@@ -5,6 +5,8 @@ import (
 	"io"
 	"time"
 
+	"github.com/aureole-cloud/aureole/awshttp/httpd"
+	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/s3api/s3xml"
 )
 
@@ -23,9 +25,12 @@ type outcome struct {
 // own response. It continues if the client disconnects.
 func (r *request) withKeepAlive(f func() (*response, error)) (*response, error) {
 	ended := make(chan outcome, 1)
+	progress, done := httpd.WatchWork(r.fctx)
+	r.ctx = object.WithProgress(r.ctx, progress)
 	r.srv.slow.Add(1)
 	go func() {
 		defer r.srv.slow.Done()
+		defer done()
 		var o outcome
 		func() {
 			defer r.srv.recovered(r, &o.err)

@@ -33,6 +33,7 @@ func (r *request) finish() {
 		Duration:  time.Since(r.start),
 		Cut:       r.cut,
 		Err:       r.left,
+		PartErr:   r.partErr,
 		Principal: &r.who,
 		Input:     auditInput{r},
 	}

@@ -54,6 +54,7 @@ type request struct {
 	failure  *s3err.Error
 	cut      bool  // the failure happened after the status was sent
 	left     error // error that shows that the client disconnected before the end of the response
+	partErr  error // see awshttp.Event
 	done     bool  // the observer was called
 	encrypts bool  // the request has encryption headers
 	charged  bool  // the requester pays

@@ -25,6 +25,7 @@ type Clients struct {
 	conns, memory *throttle.Share[netip.Addr]
 	shared        []netip.Prefix
 	proxies       []netip.Prefix
+	stopwatches   stopwatches
 }
 
 // NewClients returns a Clients with a total of conns connections and memory bytes. The addresses in shared belong to
@@ -32,7 +33,8 @@ type Clients struct {
 func NewClients(conns int, memory int64, shared []netip.Prefix) *Clients {
 	return &Clients{
 		conns: throttle.NewShare[netip.Addr](int64(conns)), memory: throttle.NewShare[netip.Addr](memory),
-		shared: shared,
+		shared:      shared,
+		stopwatches: stopwatches{epoch: time.Now().Add(-time.Second), all: map[*stopwatch]struct{}{}},
 	}
 }
 
@@ -104,6 +106,7 @@ func Admit(ctx *fasthttp.RequestCtx, account string, kind throttle.Kind) bool {
 	if c == nil || c.l.clients.Accounts == nil {
 		return true
 	}
+	defer c.busy.startIf(c.busy.stop())
 	c.admitted = true
 	admitted := c.call.Begin(c.l.clients.Accounts, account, kind)
 	if c.received > freeBytes {
@@ -116,9 +119,11 @@ func Admit(ctx *fasthttp.RequestCtx, account string, kind throttle.Kind) bool {
 }
 
 // GiveUpTurn lets another call of the request's account be worked on, while the request waits for background work.
+// From then on the request does not count for [Stalls], so a long poll must call GiveUpTurn.
 func GiveUpTurn(ctx *fasthttp.RequestCtx) {
 	if c := connOf(ctx); c != nil {
 		c.call.Pause()
+		c.busy.stop()
 	}
 }
 

@@ -34,8 +34,9 @@ type conn struct {
 	held    atomic.Int64 // bytes that Hold has reserved
 
 	call     throttle.Call // see Admit
-	admitted bool          // Admit was called for the current request
-	received int           // bytes of the current request before that
+	busy     stopwatch
+	admitted bool // Admit was called for the current request
+	received int  // bytes of the current request before that
 
 	readLimit, readArmed time.Time
 	writeArmed           time.Time
@@ -62,6 +63,7 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	c.unread.Store(false)
 	c.release()
 	c.call.End()
+	c.busy.stop()
 	c.admitted, c.received = false, 0
 	if c.forwarded.Addr != nil {
 		c.forwarded = Origin{}
@@ -158,6 +160,7 @@ func (c *conn) leave() {
 }
 
 func (c *conn) Read(p []byte) (int, error) {
+	defer c.busy.startIf(c.busy.stop())
 	c.call.Pause()
 	defer c.call.Resume()
 	for {
@@ -193,6 +196,7 @@ func (c *conn) Read(p []byte) (int, error) {
 }
 
 func (c *conn) write(p []byte) (int, error) {
+	defer c.busy.startIf(c.busy.stop())
 	c.call.Pause()
 	defer c.call.Resume()
 	if err := c.armWrite(); err != nil {
@@ -233,6 +237,7 @@ func (c *conn) Close() error {
 	defer c.l.forget(c)
 	c.release()
 	c.call.End()
+	c.busy.stop()
 	if c.unread.Load() {
 		if half, ok := c.Conn.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {
 			_ = c.Conn.SetReadDeadline(time.Now().Add(c.l.limits.LingerTime))

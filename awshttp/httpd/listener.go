@@ -72,6 +72,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		hasEndpoint := Origin{Addr: nc.RemoteAddr()}.VPCClient() != nil
 		c.proxy = !hasEndpoint && within(l.clients.proxies, peer)
 		if l.clients.conns.Take(c.client, 1) {
+			l.clients.stopwatches.add(&c.busy)
 			l.remember(c)
 			return c, nil
 		}
@@ -109,6 +110,7 @@ func (l *listener) remember(c *conn) {
 
 func (l *listener) forget(c *conn) {
 	c.leave()
+	c.busy.remove()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.mu.conns, c)

@@ -136,6 +136,9 @@ func parseHop(s string) (netip.AddrPort, bool) {
 // false.
 func (s *Server) admit(ctx *fasthttp.RequestCtx) bool {
 	c := connOf(ctx)
+	if c != nil {
+		c.busy.startIf(true)
+	}
 	if c == nil || !c.proxy {
 		return true
 	}

@@ -62,6 +62,7 @@ func (c *conn) ReadFrom(r io.Reader) (int64, error) {
 
 // splice moves n bytes from the pipe to the socket. As with Write, the client must accept some bytes within WriteIdle.
 func (c *conn) splice(fd, n int) (int, error) {
+	defer c.busy.startIf(c.busy.stop())
 	c.call.Pause()
 	defer c.call.Resume()
 	raw, err := c.Conn.(syscall.Conn).SyscallConn()

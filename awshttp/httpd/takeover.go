@@ -16,6 +16,7 @@ func TakeOver(ctx *fasthttp.RequestCtx) net.Conn {
 	if c := connOf(ctx); c != nil {
 		c.release()
 		c.call.End()
+		c.busy.stop()
 		c.inBody = false
 		_ = c.limitRead(time.Time{})
 	}

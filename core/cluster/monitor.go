@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/cluster/health"
 )
@@ -13,6 +14,13 @@ import (
 type Monitor struct {
 	// Process returns the state of the server. It must be set before the first call of a method.
 	Process func() health.Process
+	// Symptoms returns those of this server without any I/O. It may be nil.
+	Symptoms func() []health.Symptom
+	// Instances returns what is wrong with instances. It may be nil, and is called only while the server serves.
+	Instances func(context.Context) ([]string, error)
+
+	records recordsCache
+	overdue struct{ readiness, survey, reports, hosts Overdue }
 
 	node    atomic.Pointer[Node]
 	service atomic.Pointer[Service]
@@ -22,20 +30,82 @@ type Monitor struct {
 func (m *Monitor) WatchNode(n *Node) { m.node.Store(n) }
 
 // Readiness returns a verdict that asks no node for a report, and so promises nothing about further failures. It takes
-// less than a second.
+// less than a second, or ReadTimeout if a disk hangs.
 func (m *Monitor) Readiness(ctx context.Context) health.Verdict {
 	o, _ := m.observe(ctx, false)
 	return health.Assess(o)
 }
 
-// Survey returns the full verdict. It needs no majority, and takes up to four election timeouts.
+// Survey returns the full verdict. It needs no majority, and takes up to four election timeouts, and ReadTimeout
+// more if a disk hangs.
 func (m *Monitor) Survey(ctx context.Context) health.Verdict {
 	o, _ := m.observe(ctx, true)
 	return health.Assess(o)
 }
 
+// briefly is how long Explain waits for what does not decide the readiness. Probes often have a timeout of a second.
+const briefly = 150 * time.Millisecond
+
+// Explain returns the reasons of Readiness. limits has the other problems, with those that the other nodes report
+// within a moment.
+func (m *Monitor) Explain(ctx context.Context) (reasons, limits []string) {
+	o, _ := m.observe(ctx, false)
+	if reasons, limits = health.Assess(o).Messages(); len(reasons) > 0 || m.service.Load() == nil {
+		return reasons, limits
+	}
+	ctx, cancel := context.WithTimeout(ctx, briefly)
+	defer cancel()
+	var reading sync.WaitGroup
+	reading.Go(func() { o.Records = m.readRecords(ctx, o.Process) })
+	if o.Roster != nil {
+		reports, _ := Within(ctx, &m.overdue.reports, 2*briefly, func(ctx context.Context) (map[string]report, error) {
+			return m.service.Load().reports(ctx, askable(o.Roster), repairOrder{}), nil
+		})
+		for id, r := range reports {
+			o.Reports[id] = r.Report
+		}
+	}
+	reading.Wait()
+	grave, limits := health.Assess(o).Messages()
+	return nil, append(grave, limits...) // the readiness must not depend on which node responds in time
+}
+
+func (m *Monitor) readRecords(ctx context.Context, p health.Process) health.Records {
+	if m.Instances == nil || p.Starting || p.Stopping {
+		return health.Records{}
+	}
+	return m.records.get(ctx, m.Instances)
+}
+
+func (m *Monitor) symptoms() []health.Symptom {
+	if m == nil || m.Symptoms == nil {
+		return nil
+	}
+	return m.Symptoms()
+}
+
 // observe also returns the reports, which have more than package health needs.
-func (m *Monitor) observe(ctx context.Context, survey bool) (o health.Observation, reports map[string]report) {
+func (m *Monitor) observe(ctx context.Context, survey bool) (health.Observation, map[string]report) {
+	overdue, timeout := &m.overdue.readiness, ReadTimeout
+	if n := m.node.Load(); survey && n != nil {
+		overdue, timeout = &m.overdue.survey, timeout+4*n.cfg.ElectionTimeout
+	}
+	var reports map[string]report // may be read only if the call has ended
+	o, err := Within(ctx, overdue, timeout, func(ctx context.Context) (o health.Observation, _ error) {
+		o, reports = m.examine(ctx, survey)
+		return o, nil
+	})
+	if err != nil {
+		return health.Observation{Stuck: true, Reports: map[string]health.Report{"": {Symptoms: m.symptoms()}}}, nil
+	}
+	if survey && o.Unreadable == "" {
+		o.Records = m.readRecords(ctx, o.Process)
+	}
+	return o, reports
+}
+
+// examine is observe without a limit of time.
+func (m *Monitor) examine(ctx context.Context, survey bool) (o health.Observation, reports map[string]report) {
 	o.Process = m.Process()
 	n, s := m.node.Load(), m.service.Load()
 	if s != nil {

@@ -43,6 +43,7 @@ func (s *Service) report() report {
 	}
 	r.HeldOrphans = c.OrphansHeld.Load()
 	r.Copies = health.Copies(s.node.store.Copies())
+	r.Symptoms = s.cfg.Monitor.symptoms()
 	if s.cfg.Index != nil {
 		r.Index = s.cfg.Index.Status()
 	}

@@ -16,10 +16,21 @@ func (s *Service) Status(ctx context.Context) (c Status, err error) {
 		s.node.Peer().Refresh()
 	}
 	o, reports := s.cfg.Monitor.observe(ctx, true)
+	var hosts []HostStatus
+	if roster := o.Roster; roster != nil && !s.node.ComputeOnly() && o.Unreadable+o.Records.Unreadable == "" {
+		hosts, err = Within(ctx, &s.cfg.Monitor.overdue.hosts, ReadTimeout,
+			func(ctx context.Context) ([]HostStatus, error) { return s.hostStatuses(ctx, roster) })
+		if err != nil {
+			o.Records.Unreadable = err.Error()
+		}
+	}
 	v := health.Assess(o)
+	if o.Stuck {
+		return Status{Summary: v.Summary, Problems: v.Problems, Problem: v.Problems[0].String()}, nil
+	}
 	c = Status{
 		Version: s.store.Version(), Summary: v.Summary, Problems: v.Problems, Tolerates: v.Tolerates,
-		Exposed: v.Exposed, Redundancy: s.redundancyIn(reports, o.Ring),
+		Hosts: hosts, Exposed: v.Exposed, Redundancy: s.redundancyIn(reports, o.Ring),
 	}
 	if reasons, _ := v.Messages(); len(reasons) > 0 {
 		c.Problem = reasons[0]
@@ -33,22 +44,20 @@ func (s *Service) Status(ctx context.Context) (c Status, err error) {
 		c.Nodes = append(c.Nodes, describeNode(m, &o, v.Nodes[m.ID], reports[m.ID].Version))
 	}
 	if s.node.ComputeOnly() {
-		return s.forwardStatus(ctx, c), nil
-	}
-	if o.Unreadable == "" {
-		if c.Hosts, err = s.hostStatuses(ctx, o.Roster); err != nil {
-			c.Problem = cmp.Or(c.Problem, err.Error())
-		}
+		return s.forwardStatus(ctx, c, o.HostsUnasked), nil
 	}
 	return c, nil
 }
 
 // forwardStatus returns the status of a node that has the store, with what is wrong with this compute-only node. If no
-// such node responds, it returns own.
-func (s *Service) forwardStatus(ctx context.Context, own Status) Status {
+// such node responds, it returns own. unasked says that the other node has no report of this node.
+func (s *Service) forwardStatus(ctx context.Context, own Status, unasked bool) Status {
 	r, err := s.forward(ctx, command{})
 	if err != nil {
-		own.Problem = cmp.Or(own.Problem, err.Error())
+		if own.Problem == "" {
+			own.Problem = err.Error()
+			own.Problems = append(own.Problems, health.Problem{Kind: health.KindOther, What: own.Problem})
+		}
 		own.Summary = cmp.Or(own.Summary, "No node that has the store reports its status to this node.")
 		return own
 	}
@@ -56,7 +65,8 @@ func (s *Service) forwardStatus(ctx context.Context, own Status) Status {
 	c.Version = max(c.Version, own.Version)
 	for _, p := range own.Problems {
 		known := slices.ContainsFunc(c.Problems, func(o health.Problem) bool { return o.What == p.What })
-		if !known && (p.Unready || p.Kind == health.KindOther) {
+		if !known && (p.Unready || p.Kind == health.KindOther ||
+			unasked && (p.Kind == health.KindJob || p.Kind == health.KindQueue)) {
 			c.Problems = append(c.Problems, p)
 		}
 	}

@@ -190,6 +190,7 @@ func (bs *bodyStore) ingestBlobs(
 	defer h.Wait()
 	var previous asyncCommit
 	for left := src.size; left > 0; {
+		noteProgress(ctx)
 		size := min(left, bs.blobSize)
 		w, err := bs.writeBlob(ctx, src.body, size, pl, h, buf)
 		if berr := previous.wait(in); err == nil && berr != nil {

@@ -19,7 +19,7 @@ groups:
           description: /readyz and "aureole cluster status" name the reasons.
 
       - alert: AureoleProblem
-        expr: aureole_health_problems > 0
+        expr: aureole_health_problems{kind!~"requests|job|queue"} > 0
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -96,23 +96,22 @@ groups:
           summary: "The store of {{ $labels.instance }} has less than 1 GiB free."
           description: Free space on the disk of the first data directory. Writes stop at 128 MiB.
 
-      - alert: AureoleS3Errors
-        expr: |
-          sum by (job, instance) (rate(aureole_s3_requests_total{status="5xx"}[5m]))
-            / sum by (job, instance) (rate(aureole_s3_requests_total[5m])) > 0.05
-        for: 10m
-        labels: {severity: warning}
+      # Unlike the counters of 5xx and of failed jobs, these problems leave out what tenants cause themselves.
+      - alert: AureoleRequestsFail
+        expr: aureole_health_problems{kind="requests"} > 0
+        for: 3m
+        labels: {severity: critical}
         annotations:
-          summary: "More than 5% of the requests to S3 on {{ $labels.instance }} fail with 5xx."
-          description: The dashboard shows the error codes, and the log shows the requests.
+          summary: "Requests keep failing or hanging in the region of {{ $labels.instance }}."
+          description: '"aureole status" names the nodes, the operations and the cause.'
 
       - alert: AureoleBackgroundWorkFails
-        expr: increase(aureole_controller_failures_total[30m]) > 0
-        for: 1h
+        expr: aureole_health_problems{kind=~"job|queue"} > 0
+        for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The job {{ $labels.controller }} of {{ $labels.instance }} keeps failing."
-          description: The server's log has the error.
+          summary: "Background work keeps failing or waiting in the region of {{ $labels.instance }}."
+          description: '"aureole status" names the node, the job and the cause.'
 
       - alert: AureoleAuditLosesRecords
         expr: increase(aureole_audit_lost_records_total[1h]) > 0

@@ -50,6 +50,15 @@ type Instance struct {
 
 func (h *handler) compute(r *http.Request) (any, error) { return h.describeCompute(r.Context()) }
 
+// InstanceProblems returns Compute.Problems, for the verdict on the server's health.
+func (s Services) InstanceProblems(ctx context.Context) ([]string, error) {
+	if s.HasShare {
+		return nil, nil
+	}
+	c, err := (&handler{Services: s}).describeCompute(ctx)
+	return c.Problems, err
+}
+
 func (h *handler) describeCompute(ctx context.Context) (Compute, error) {
 	all, err := h.Hosting.Hosts(ctx)
 	if err != nil {
@@ -96,20 +105,19 @@ func (h *handler) describeCompute(ctx context.Context) (Compute, error) {
 	return c, err
 }
 
-// problemOf returns what is wrong with an instance, or "". host may be nil.
+// problemOf returns what is wrong with an instance, or "". host may be nil. A guest that does not respond, and a
+// start for which there was no capacity, are the tenant's concern.
 func problemOf(i *records.Instance, host *records.Host) string {
-	if strings.HasPrefix(i.Reason.Code, "Server.") {
+	if strings.HasPrefix(i.Reason.Code, "Server.") && i.Reason.Code != records.ReasonNoCapacity {
 		return fmt.Sprintf("%s is %s: %s", i.ID, i.State, i.Reason.Message)
 	}
 	if i.State != records.Running || host == nil {
 		return ""
 	}
-	system, guest, volumes := i.Status(host, time.Now())
+	system, _, volumes := i.Status(host, time.Now())
 	switch records.CheckFailed {
 	case system.Status:
 		return i.ID + " fails the status check of its host"
-	case guest.Status:
-		return i.ID + " fails the status check of its guest"
 	case volumes.Status:
 		return i.ID + " fails the status check of its volumes"
 	}

@@ -22,7 +22,7 @@ const serviceName = "admin"
 
 // NewService returns the admin API as a service of the endpoint.
 func NewService(c awshttp.Config, services Services) (awshttp.Service, error) {
-	h := &handler{services, c.WithDefaults().Logger}
+	h := &handler{Services: services, Logger: c.WithDefaults().Logger}
 	api := awsjson.API{
 		Model: awsjson.Model{SigningName: SigningName, Operations: map[string]awsjson.Operation{}},
 		Own:   serviceName, Actions: map[string]awsjson.Action{},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -19,7 +20,8 @@ const maxBody = 64 << 10
 // handler serves the admin API of a server that has started.
 type handler struct {
 	Services
-	Logger *slog.Logger
+	Logger  *slog.Logger
+	overdue cluster.Overdue // parts of the status
 }
 
 const requestIDHeader = "x-amzn-RequestId"

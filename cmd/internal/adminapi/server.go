@@ -63,7 +63,7 @@ func (s *Server) ServeAPI(l net.Listener) {
 
 // Enable marks the startup as complete. Until then, the server is not ready and the admin API refuses all requests.
 func (s *Server) Enable(services Services) {
-	s.api.Store(new((&handler{services, s.cfg.Logger}).routes()))
+	s.api.Store(new((&handler{Services: services, Logger: s.cfg.Logger}).routes()))
 }
 
 func (s *Server) serve(next http.Handler, l net.Listener) {

@@ -53,29 +53,20 @@ func (h *handler) status(r *http.Request) (any, error) {
 	if s.Nodes == 0 {
 		s.Nodes, s.NodesUp = 1, 1
 	}
-	add := func(what, fix string) {
-		s.Attention = append(s.Attention, health.Problem{Kind: health.KindOther, What: what, Fix: fix})
-	}
-	if !s.Ready && len(s.Attention) == 0 {
-		add(state.Problem, "")
-	}
-	if err := h.CatchUp(ctx); err != nil {
-		add("The devices and the instances cannot be read: "+message(err), "")
-		return s, nil
-	}
-	rg := h.describeRing(ctx)
+	// What cannot be read stays null. The verdict has the reason.
+	rg, err := cluster.Within(ctx, &h.overdue, cluster.ReadTimeout, func(ctx context.Context) (Ring, error) {
+		brief, cancel := context.WithTimeout(ctx, cluster.ReadTimeout/2)
+		defer cancel()
+		if err := h.CatchUp(brief); err != nil {
+			return Ring{}, err
+		}
+		return h.describeRing(brief), nil
+	})
 	s.Devices, s.Capacity = rg.Devices, rg.Capacity
-	if h.HasShare {
-		return s, nil
-	}
-	compute, err := h.describeCompute(ctx)
-	if err != nil {
-		add("The instances cannot be read: "+message(err), "")
-		return s, nil
-	}
-	s.Compute = &compute
-	for _, what := range compute.Problems {
-		add(what, `See the server's log, and "aws ec2 get-console-output".`)
+	if err == nil && !h.HasShare {
+		if compute, err := cluster.Within(ctx, &h.overdue, cluster.ReadTimeout, h.describeCompute); err == nil {
+			s.Compute = &compute
+		}
 	}
 	return s, nil
 }

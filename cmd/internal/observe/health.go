@@ -31,7 +31,7 @@ func (h Health) Collect(ch chan<- prometheus.Metric) {
 		counts[p.Kind]++
 	}
 	for _, kind := range health.Kinds() {
-		send("problems", "Problems that aureole cluster status lists.", counts[kind],
+		send("problems", "Problems that aureole status lists.", counts[kind],
 			prometheus.Labels{"kind": string(kind)})
 	}
 }

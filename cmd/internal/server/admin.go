@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
+	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/cluster/health"
 	"github.com/aureole-cloud/aureole/core/migration"
 	"github.com/aureole-cloud/aureole/core/object"
@@ -24,9 +25,11 @@ import (
 func (s *Server) openAdmin(ctx context.Context) error {
 	s.registry = prometheus.NewRegistry()
 	log := s.log.With("part", "admin")
-	s.health.Process = s.process
+	s.symptoms.Stalls, s.symptoms.Troubles = s.clients.Stalls, s.controllers.Troubles
+	s.health.Process, s.health.Symptoms = s.process, s.symptoms.List
+	s.health.Instances = func(ctx context.Context) ([]string, error) { return s.adminServices().InstanceProblems(ctx) }
 	c := adminapi.Config{
-		Readiness:  func(ctx context.Context) (_, _ []string) { return s.health.Readiness(ctx).Messages() },
+		Readiness:  s.health.Explain,
 		WaitingFor: func(ctx context.Context) []string { _, all := s.health.Survey(ctx).Messages(); return all },
 		Pprof:      s.cfg.Pprof, Hosts: s.cfg.AdminHosts, Logger: log,
 		Metrics: promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{
@@ -90,5 +93,10 @@ func (s *Server) process() health.Process {
 
 // warnings collects what does not work although requests can be served.
 func (s *Server) warnings() []string {
-	return slices.Concat(s.storeFiles.Warnings(), s.host.Warnings())
+	ofHost, err := cluster.Within(context.Background(), &s.overdue, cluster.ReadTimeout/2,
+		func(context.Context) ([]string, error) { return s.host.Warnings(), nil })
+	if err != nil {
+		ofHost = []string{"instances: the disk of --instance-dir does not respond; look whether it hangs"}
+	}
+	return slices.Concat(s.storeFiles.Warnings(), ofHost)
 }

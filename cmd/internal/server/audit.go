@@ -54,7 +54,7 @@ func (s *Server) saveAudit(ctx context.Context, node string, lost bool) error {
 func (s *Server) observers(requests awshttp.Observer, log *slog.Logger) observe.Tee {
 	return observe.Tee{
 		requests, observe.NewAccessLog(log, s.cfg.AccessLog), &s.denials, s.recorder(),
-		observe.Clients(s.repairer.CountRequest),
+		observe.Clients(s.repairer.CountRequest), &s.symptoms,
 	}
 }
 

@@ -126,6 +126,8 @@ type Server struct {
 	clients     *httpd.Clients
 	registry    *prometheus.Registry
 	controllers controller.Metrics
+	symptoms    observe.Symptoms
+	overdue     cluster.Overdue // see warnings
 	admin       *adminapi.Server
 	tasks       *adminapi.Tasks
 

@@ -1,5 +1,6 @@
 // Package health judges what a server and its cluster can do now. [Assess] is the only place where that is decided:
-// "aureole cluster status", /readyz, the readiness on the endpoint's port and the metrics all show its [Verdict].
+// "aureole status", "aureole cluster status", /readyz, the readiness on the endpoint's port and the metrics all show
+// its [Verdict]. The verdict has the faults that checks find, and each [Symptom] that a node has seen.
 //
 // It guarantees that a promise rests on observations: a node, a replica or a device that was not seen to work does not
 // count, whatever the configuration says. Every [Problem] says what is wrong and what to do.
@@ -26,6 +27,8 @@ type Observation struct {
 	Process
 	Unreadable string // why the server cannot read all shards; empty if it can
 	Removed    bool   // another node has said that the server was removed from the cluster
+	Stuck      bool   // the observation has not ended in time, and has only the symptoms of this server
+	Records    Records
 
 	Roster       *membership.Roster // nil on a single server
 	HostsUnasked bool               // compute-only nodes were not asked for reports
@@ -39,6 +42,12 @@ type Observation struct {
 	// but promises nothing.
 	Shards []replicated.ShardHealth
 	Blobs  *Blobs // nil unless the replicas of blobs were counted since the last change or failure
+}
+
+// Records is what the store says about the instances of all accounts.
+type Records struct {
+	Instances  []string // what is wrong with the first instances that have a problem
+	Unreadable string   // why that is not known
 }
 
 // Process is the state of the server that observes.
@@ -59,6 +68,8 @@ type Report struct {
 	Copies Copies       `json:"copies,omitzero"`
 	Index  index.Status `json:"index,omitzero"`
 	Clock  clock.Status `json:"clock,omitzero"` // of a compute-only node, only Wall
+
+	Symptoms []Symptom `json:"symptoms,omitempty"`
 
 	// MayFoundAgain says that its settings do not keep it from starting as a new region on an empty directory.
 	MayFoundAgain bool `json:"mayFoundAgain,omitempty"`
@@ -116,6 +127,10 @@ const (
 	KindAudit       Kind = "audit"        // the audit does not reach its bucket
 	KindClock       Kind = "clock"        // a clock is in doubt, so nothing ends by time
 	KindIndex       Kind = "index"        // a node cannot use the external index
+	KindRequests    Kind = "requests"     // requests fail or hang by the server's fault
+	KindJob         Kind = "job"          // background work keeps failing
+	KindQueue       Kind = "queue"        // the oldest entry of a queue ages
+	KindInstance    Kind = "instance"     // an instance is harmed by its host or its volumes
 	KindOther       Kind = "other"        // see Process.Warnings
 )
 
@@ -124,6 +139,7 @@ func Kinds() []Kind {
 	return []Kind{
 		KindProcess, KindUnreachable, KindBehind, KindStore, KindFull, KindNearlyFull, KindMajority, KindLeader,
 		KindDevice, KindWriteQuorum, KindReplicas, KindLoss, KindDraining, KindAudit, KindClock, KindIndex, KindOther,
+		KindRequests, KindJob, KindQueue, KindInstance,
 	}
 }
 
@@ -199,6 +215,7 @@ func Assess(o Observation) Verdict {
 		}
 		a.add(KindOther, "", "%s", text)
 	}
+	a.symptoms()
 	a.Summary = a.summary()
 	return a.Verdict
 }
@@ -246,6 +263,11 @@ func (a *assessment) process() {
 		a.unready(true)
 	case own.Full:
 		a.add(KindFull, "delete objects, or free space there", "the disk of the store is full, so writes are refused")
+	}
+	if a.Stuck {
+		a.add(KindStore, "look whether a disk hangs (dmesg), and at the load",
+			"this server cannot examine its store and its devices in time")
+		a.unready(true)
 	}
 	if a.Removed {
 		a.add(KindMajority, "stop it; it can join again with empty directories",

@@ -109,18 +109,16 @@ tests:
         exp_samples: [{labels: '{alertname="AureoleStoreAlmostFull",instance="bad"}', value: 1}]
   - interval: 1m
     input_series:
-      - {series: 'aureole_s3_requests_total{job="aureole",instance="good",status="2xx"}', values: 0+100x70}
-      - {series: 'aureole_s3_requests_total{job="aureole",instance="good",status="5xx"}', values: 0+4x70}
-      - {series: 'aureole_s3_requests_total{job="aureole",instance="bad",status="2xx"}', values: 0+100x70}
-      - {series: 'aureole_s3_requests_total{job="aureole",instance="bad",status="5xx"}', values: 0+6x70}
+      - {series: 'aureole_health_problems{job="aureole",instance="good",kind="requests"}', values: 0+0x70}
+      - {series: 'aureole_health_problems{job="aureole",instance="bad",kind="requests"}', values: 1+0x70}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 70m
-        exp_samples: [{labels: '{alertname="AureoleS3Errors",instance="bad"}', value: 1}]
+        exp_samples: [{labels: '{alertname="AureoleRequestsFail",instance="bad"}', value: 1}]
   - interval: 1m
     input_series:
-      - {series: 'aureole_controller_failures_total{job="aureole",instance="good"}', values: 3+0x70}
-      - {series: 'aureole_controller_failures_total{job="aureole",instance="bad"}', values: 3+1x70}
+      - {series: 'aureole_health_problems{job="aureole",instance="good",kind="job"}', values: 0+0x70}
+      - {series: 'aureole_health_problems{job="aureole",instance="bad",kind="job"}', values: 1+0x70}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 70m

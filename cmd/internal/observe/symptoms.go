@@ -1,0 +1,111 @@
+package observe
+
+import (
+	"cmp"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/awshttp/httpd"
+	"github.com/aureole-cloud/aureole/core/cluster/health"
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/errs"
+)
+
+const (
+	// remembered is how long a request that has failed or hung stays a symptom. Other requests that succeed prove
+	// nothing: the fault may concern only some objects or sizes.
+	remembered = 45 * time.Second
+	// maxOperations is how many operations a symptom names.
+	maxOperations = 5
+)
+
+// Symptoms gathers what goes wrong in this process, whatever the cause. It is an observer of requests, and is safe for
+// concurrent use.
+type Symptoms struct {
+	Stalls   func() httpd.Stalls
+	Troubles func() []controller.Trouble
+
+	mu     sync.Mutex
+	failed map[health.Cause]*failures
+}
+
+// failures is a series of failed requests with one cause.
+type failures struct {
+	first, last time.Time
+	count       int
+	operations  []string
+	request     string // the id of the last one
+}
+
+// failedByServer reports whether a request has failed for a reason that its client can do nothing about.
+func failedByServer(e *awshttp.Event) bool {
+	switch {
+	case e.Code == "":
+		return e.PartErr != nil && errs.OfServer(e.PartErr)
+	case e.Code == "InternalError", e.Code == "InternalFailure",
+		e.Code == "ServiceUnavailable", e.Code == "Unavailable":
+		return e.Err == nil || errs.OfServer(e.Err) // also after the status 200
+	}
+	return e.Status >= http.StatusInternalServerError && e.Status != http.StatusNotImplemented && errs.OfServer(e.Err)
+}
+
+// Observe implements awshttp.Observer.
+func (s *Symptoms) Observe(e *awshttp.Event) {
+	if !failedByServer(e) {
+		return
+	}
+	cause, now := health.CauseOf(cmp.Or(e.PartErr, e.Err)), time.Now()
+	operation := e.Service
+	if name := e.Operation[strings.IndexByte(e.Operation, ':')+1:]; name != "Unknown" {
+		operation += ":" + name
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.failed == nil {
+		s.failed = map[health.Cause]*failures{}
+	}
+	f := s.failed[cause]
+	if f == nil || now.Sub(f.last) > remembered {
+		f = &failures{first: now}
+		s.failed[cause] = f
+	}
+	f.last, f.count, f.request = now, f.count+1, strings.Clone(e.RequestID)
+	if len(f.operations) < maxOperations && !slices.Contains(f.operations, operation) {
+		f.operations = append(f.operations, operation)
+	}
+}
+
+// List returns the present symptoms. It does no I/O.
+func (s *Symptoms) List() []health.Symptom {
+	all := s.failures()
+	if st := s.Stalls(); st.Count > 0 || !st.Ended.IsZero() && time.Since(st.Ended) <= remembered {
+		all = append(all, health.Symptom{Sign: health.RequestsHang, Count: st.Count, Age: st.Longest})
+	}
+	for _, t := range s.Troubles() {
+		found := health.Symptom{Sign: health.QueueAges, Subject: t.Name, Count: t.Count, Age: t.Age}
+		if t.Err != nil {
+			found.Sign, found.Cause = health.JobFails, health.CauseOf(t.Err)
+		}
+		all = append(all, found)
+	}
+	return all
+}
+
+func (s *Symptoms) failures() (all []health.Symptom) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, cause := range slices.Sorted(maps.Keys(s.failed)) {
+		if f := s.failed[cause]; time.Since(f.last) <= remembered {
+			all = append(all, health.Symptom{
+				Sign: health.RequestsFail, Subject: strings.Join(f.operations, ", "), Count: f.count,
+				Age: time.Since(f.first), Cause: cause, Request: f.request,
+			})
+		}
+	}
+	return all
+}
