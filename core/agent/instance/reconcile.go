@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/volume"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -286,7 +287,11 @@ func (c *Controller) refuse(ctx context.Context, i *records.Instance, err error)
 	if err := c.cfg.Hypervisor.Destroy(ctx, i.ID); err != nil && !errors.Is(err, hypervisor.ErrNotFound) {
 		return err
 	}
-	return c.report(ctx, i, records.Observation{Kind: records.ObservedFailed, Text: UserMessage(err)})
+	why := errs.ReasonOf(err)
+	return c.report(ctx, i, records.Observation{
+		Kind: records.ObservedFailed, Text: UserMessage(err),
+		ByKey: why == records.KeyState || why == records.KeyNotFound || why == records.KeyDenied,
+	})
 }
 
 // UserMessage returns the message that the owner of the instance sees. It reveals nothing of the host.

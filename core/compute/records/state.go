@@ -42,6 +42,7 @@ const (
 	ReasonUserShutdown  = "Client.UserInitiatedShutdown"
 	ReasonHibernate     = "Client.UserInitiatedHibernate"
 	ReasonGuestShutdown = "Client.InstanceInitiatedShutdown"
+	ReasonUnusableKey   = "Client.InternalError"
 	ReasonInternal      = "Server.InternalError"
 	ReasonScheduledStop = "Server.ScheduledStop"
 	ReasonNoCapacity    = "Server.InsufficientInstanceCapacity"
@@ -189,6 +190,7 @@ type Observation struct {
 	Boot    uint32 // the start that it belongs to; late observations of an earlier start are ignored
 	Reboots uint32 // for ObservedRebooted
 	Text    string // for ObservedFailed and ObservedCrashed: the cause, as the owner may read it
+	ByKey   bool   // for ObservedFailed: the owner has disabled, deleted or withheld the key of a volume
 }
 
 // Observe is the transition that an observation causes.
@@ -264,6 +266,9 @@ func (i *Instance) observeStopped(now time.Time, s Observation) bool {
 		i.MarkStopped(now, NewReason(ReasonInternal, cmp.Or(s.Text, "The virtual machine was destroyed from outside")))
 	case ObservedFailed:
 		why := NewReason(ReasonInternal, cmp.Or(s.Text, "The virtual machine could not be started"))
+		if s.ByKey {
+			why = NewReason(ReasonUnusableKey, s.Text)
+		}
 		if !i.HasRun {
 			i.shutDown(now, why, why.Code)
 			return true

@@ -76,6 +76,8 @@ func TestObservationsChangeTheInstanceState(t *testing.T) {
 			Observation{Kind: ObservedCrashed}, Stopped, Stopped, ReasonInternal, true},
 		{"is destroyed", Instance{State: Running, Desired: Running}, Observation{Kind: ObservedDestroyed}, Stopped,
 			Stopped, ReasonInternal, true},
+		{"has a disabled key", Instance{State: Pending, Desired: Running, HasRun: true},
+			Observation{Kind: ObservedFailed, ByKey: true}, Stopped, Stopped, ReasonUnusableKey, true},
 		{"never came up", Instance{State: Pending, Desired: Running}, Observation{Kind: ObservedFailed}, ShuttingDown,
 			Terminated, ReasonInternal, true},
 		{"did not come up again", Instance{State: Pending, Desired: Running, HasRun: true},
