@@ -47,7 +47,7 @@ func pruneFullDisks(t *testing.T, n *node) {
 	}
 	n.await("free space", func(s status) bool { return !s.names("full") })
 	for i := range count / 2 {
-		testutil.EventuallySucceeds(t, "an upload after the deletions", func() error { return n.put(count+i, packSize) })
+		testutil.EventuallySucceeds(t, "an upload after the prune", func() error { return n.put(count+i, packSize) })
 	}
 	for i := 0; i < count; i += 4 {
 		n.check(i, packSize)

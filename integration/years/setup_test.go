@@ -64,11 +64,12 @@ func region(t testing.TB, nodes, disks int, mount func(dir string), args ...stri
 		}
 		n.setClock(0)
 		o := harness.Options{
-			Dir: n.dir, Devices: disks, Alone: true, StartWait: waitTimeout, Env: []string{"TEST_CLOCK=" + n.dir + "/clock"},
+			Dir: n.dir, Devices: disks, Alone: true, StartWait: waitTimeout,
+			Env:  []string{"TEST_CLOCK=" + n.dir + "/clock"},
 			Args: append([]string{"--hypervisor", "off", "--member-name", n.name}, args...),
 		}
 		if nodes > 1 {
-			o.Env = append(o.Env, fmt.Sprint("AUREOLE_CLUSTER_ADDRESS=127.0.0.1:", testutil.MustGet(testutil.FreePort())(t)))
+			o.Env = append(o.Env, "AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0")
 		}
 		if i > 0 {
 			o.Env = append(o.Env, "AUREOLE_JOIN="+testutil.MustGet(all[0].Token())(t))

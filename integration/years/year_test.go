@@ -49,7 +49,8 @@ type year struct {
 
 func (y *year) logf(format string, args ...any) {
 	y.t.Helper()
-	y.t.Logf("%s day %3d: %s", time.Now().Format(time.TimeOnly), time.Since(y.began) / *day, fmt.Sprintf(format, args...))
+	y.t.Logf("%s day %3d: %s", time.Now().Format(time.TimeOnly), time.Since(y.began) / *day,
+		fmt.Sprintf(format, args...))
 }
 
 // TestYear takes restic and a writer with locks, copies and lifecycle rules through a year of faults. An operator runs

@@ -52,7 +52,8 @@ func newWriter(y *year, rng *rand.Rand) *writer {
 	return w
 }
 
-// send signs with the time of the node, as a client with the same wrong time source would. headers has names and values.
+// send signs with the time of the node, as a client with the same wrong time source would. headers has names and
+// values.
 func (w *writer) send(n *node, method string, v version, body []byte, headers ...string) (*wire.Reply, error) {
 	to := n.target()
 	r := &wire.Request{
@@ -179,7 +180,8 @@ func (w *writer) attack(v version) {
 	if v.locked.IsZero() {
 		return
 	}
-	if _, err := w.send(w.nodes[w.rng.IntN(len(w.nodes))], "DELETE", v, nil); err == nil && time.Now().Before(v.locked) {
+	_, err := w.send(w.nodes[w.rng.IntN(len(w.nodes))], "DELETE", v, nil)
+	if err == nil && time.Now().Before(v.locked) {
 		w.t.Errorf("%s was deleted %v before the end of its lock", v.path, time.Until(v.locked))
 	}
 }

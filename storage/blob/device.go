@@ -29,8 +29,8 @@ const (
 
 // Device is a directory with segments of blobs and their index. All methods are safe for concurrent use.
 //
-// Lock order: fence, compactMu, life, reclaimMu, removals, lane.mu, index.mu, growing.mu. No other lock is acquired while one of
-// the remaining locks is held.
+// Lock order: fence, compactMu, life, reclaimMu, removals, lane.mu, index.mu, growing.mu. No other lock is acquired
+// while one of the remaining locks is held.
 type Device struct {
 	opts Options
 	fs   vfs.FS

@@ -25,8 +25,8 @@ func punchHole(f vfs.File, e extent) error {
 		return err
 	}
 	// A socket refers to the pages that were spliced to it until its client has taken them, which can be long after the
-	// reader was closed. The kernel leaves such pages as they are if their whole folio is in the hole. A folio at an edge
-	// of the hole is zeroed in place, and the client would get the zeros.
+	// reader was closed. The kernel leaves such pages as they are if their whole folio is in the hole. A folio at an
+	// edge of the hole is zeroed in place, and the client would get the zeros.
 	if e.end-e.off >= minSpliced && !hasSmallFolios(fd, &st) && !(evict(fd, e.off) && evict(fd, e.end-1)) {
 		return errInUse
 	}

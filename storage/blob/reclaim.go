@@ -21,8 +21,8 @@ func (p place) extent() extent { return extent{p.off, p.off + p.region()} }
 var errInUse = errors.New("blob: the pages of the region are in use")
 
 // Reclaim returns the space of dead regions to the file system by punching holes into the segments, and returns the
-// number of bytes. It copies nothing, so it works on a full disk. It leaves for a later call what a reader or a snapshot
-// still uses, and what follows a blob that is being written. On a file system without holes it does nothing.
+// number of bytes. It copies nothing, so it works on a full disk. It leaves for a later call what a reader or a
+// snapshot still uses, and what follows a blob that is being written. On a file system without holes it does nothing.
 func (d *Device) Reclaim(ctx context.Context) (int64, error) {
 	return await(d, changing, func() (int64, error) { return d.reclaim(ctx) }, nil)
 }
@@ -120,7 +120,8 @@ func (d *Device) punch(s *segment, dead []extent) (holes []extent, failed error)
 	return holes, failed
 }
 
-// extents returns the committed regions and the holes of a segment at one moment. All else before the watermark is dead.
+// extents returns the committed regions and the holes of a segment at one moment. All else before the watermark is
+// dead.
 func (x *index) extents(s *segment) (taken []extent, watermark int64, err error) {
 	x.mu.Lock()
 	if s.rec.state == stateOpen && s.grow != nil { // an aborted write has not moved the watermark

@@ -25,7 +25,8 @@ func (u DeviceUsage) Space() Space {
 // Capacity is the space of the working devices of a region.
 type Capacity struct {
 	Space
-	// Available is the size of the further large objects that fit, with their redundancy, until the first device is full.
+	// Available is the size of the further large objects that fit, with their redundancy, until the first device is
+	// full.
 	Available int64 `json:"availableBytes"`
 }
 

@@ -21,7 +21,8 @@ const (
 	dueInterval = 10 * time.Second
 )
 
-// walkLock lets one run of a task walk at a time. The operator's run interrupts that of the worker, which can take days.
+// walkLock lets one run of a task walk at a time. The operator's run interrupts that of the worker, which can take
+// days.
 type walkLock struct {
 	running sync.Mutex
 

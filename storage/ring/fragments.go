@@ -131,8 +131,8 @@ func (l *fragmentLayout) balance(onlyEmpty bool) (moves int) {
 	return moves
 }
 
-// complete gives a device that has returned the rest of its share, from devices above theirs. Of the occupied partitions
-// it gets only as many as are its share of those.
+// complete gives a device that has returned the rest of its share, from devices above theirs. Of the occupied
+// partitions it gets only as many as are its share of those.
 func (l *fragmentLayout) complete(d int, occupied map[blobref.Partition]bool) {
 	share, has := -l.over[d], 0.0
 	for i, holder := range l.table {

@@ -193,7 +193,8 @@ func TestReturnKeepsASparseRingBalanced(t *testing.T) {
 		for p := blobref.Partition(0); p < 4000; p += 10 {
 			occupied[p] = true
 			if i := slices.Index(rg.FragmentDevices(p), 1); i >= 0 {
-				held = append(held, ring.Held{Partition: p, Fragment: blobref.Fragment{Code: rg.Code(), Index: uint8(i)}})
+				f := blobref.Fragment{Code: rg.Code(), Index: uint8(i)}
+				held = append(held, ring.Held{Partition: p, Fragment: f})
 			}
 		}
 		return held

@@ -39,8 +39,8 @@ func appendEntry(m peer.Message, e *raft.Log) peer.Message {
 	return m.Uint(e.Term, uint64(e.Type)).Bytes(e.Data)
 }
 
-// encoding returns an empty buffer in which to encode entries. The caller passes the buffer to st.encodings.Put after the
-// entries were stored or sent. After an error the buffer may still be in use.
+// encoding returns an empty buffer in which to encode entries. The caller passes the buffer to st.encodings.Put after
+// the entries were stored or sent. After an error the buffer may still be in use.
 func (st *Store) encoding() *peer.Message {
 	if m, ok := st.encodings.Get().(*peer.Message); ok && cap(*m) <= 2*messageLen {
 		*m = (*m)[:0]
