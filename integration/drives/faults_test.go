@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/integration/faultfs"
+	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
@@ -26,7 +27,8 @@ func (s *server) audited() (n int) {
 
 func TestServerServesWhileItsFirstDiskIsBad(t *testing.T) {
 	for name, fault := range map[string]faultfs.Fault{
-		"reads hang": faultfs.HangReads, "writes hang": faultfs.HangWrites, "errors": faultfs.Fail, "full": faultfs.None,
+		"reads hang": faultfs.HangReads, "writes hang": faultfs.HangWrites, "errors": faultfs.Fail,
+		"full": faultfs.None,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -117,4 +119,46 @@ func TestNodeOutlivesEitherOfItsTwoDisks(t *testing.T) {
 	}
 	s.restart(func() {})
 	s.await(`"shardsDiffering": 0`, "admin", "scrub")
+}
+
+func TestServerStartsWithAnyOneDiskFull(t *testing.T) {
+	t.Parallel()
+	s := start(t, 4, faultfs.Tmpfs)
+	s.put(6)
+	for _, dir := range s.Data {
+		var release func()
+		s.restart(func() { release = faultfs.Fill(t, dir) })
+		s.put(6)
+		release()
+		s.settle()
+	}
+}
+
+func TestNodesWithTwoDisksReplaceDamagedCopiesAndRecover(t *testing.T) {
+	t.Parallel()
+	s := start(t, 2, faultfs.Tmpfs, asNode(t, "a", nil)...)
+	var others []*harness.Server
+	for _, name := range []string{"b", "c"} {
+		o := testutil.MustGet(harness.New(harness.Options{Dir: t.TempDir(), Devices: 2, Args: asNode(t, name, s)}))(t)
+		t.Cleanup(o.Kill)
+		others = append(others, o)
+	}
+	for _, pattern := range []string{"data1/store", "data?/store", "data?/store-log"} {
+		s.put(6)
+		s.settle()
+		s.restart(func() {
+			files := filepath.Join(filepath.Dir(s.Data[0]), pattern, "*MANIFEST*")
+			for _, name := range testutil.MustGet(filepath.Glob(files))(t) {
+				testutil.Must(t, os.Remove(name))
+			}
+		})
+	}
+	s.settle()
+	others[0].Kill()
+	others[1].Kill()
+	s.restart(func() {
+		s.cli("cluster", "recover", "--accept-loss", "--survivor", others[0].Data[1], "--survivor", others[0].Data[0])
+	})
+	s.settle()
+	s.restart(func() { unmount(t, s.Data[0]) })
 }

@@ -146,6 +146,11 @@ func (d *Device) open(ctx context.Context) error {
 	if d.dir, err = d.fs.OpenDir(d.segmentDir()); err != nil {
 		return fmt.Errorf("open directory: %w", err)
 	}
+	// Opening the index writes its log to a table, which Pebble repeats for as long as that fails.
+	const indexTable = 4 << 20
+	if err := d.checkSpace(indexTable, 0); errors.Is(err, ErrNoSpace) && d.fs.Remove(d.ballastPath()) != nil {
+		return err
+	}
 	return d.restore(ctx)
 }
 

@@ -258,6 +258,9 @@ func (ds *Devices) openDevice(ctx context.Context, d ring.Device) (_ blobpool.De
 		// The device could not be created. Leave the directory as it was, for another try.
 		err = errors.Join(err, os.RemoveAll(dir), UnclaimDevice(d.Hint))
 	}
+	if !mayCreate && (errors.Is(err, blob.ErrNoSpace) || errors.Is(err, syscall.ENOSPC)) {
+		ds.awaited.Store(d.ID, nil)
+	}
 	return dev, err
 }
 

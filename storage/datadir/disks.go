@@ -72,6 +72,9 @@ func (k *disk) close() {
 
 func closeDisks(disks []*disk) { onEach(disks, 0, func(k *disk) error { k.close(); return nil }) }
 
+// startBytes is the free space below which a start prefers other disks: opening the store writes its log to tables.
+const startBytes = 64 << 20
+
 // claim locks the directory, and checks that its disk takes a write or is merely full.
 func (k *disk) claim() error {
 	k.release()
@@ -83,6 +86,8 @@ func (k *disk) claim() error {
 	if k.full = errors.Is(err, syscall.ENOSPC); err != nil && !k.full {
 		return errors.Join(err, lock.Close())
 	}
+	var st syscall.Statfs_t
+	k.full = k.full || syscall.Statfs(k.path, &st) == nil && st.Bavail*uint64(st.Bsize) < startBytes
 	k.hold(lock)
 	return nil
 }

@@ -21,12 +21,13 @@ func (ds *Devices) own() []ring.Device {
 	})
 }
 
-// Reconcile opens the devices whose disks were missing and work now, and gives the store and the keys the copies that
-// they lack. A running server must call it every few seconds.
+// Reconcile opens the devices whose disks were missing or full and work now, and gives the store and the keys the
+// copies that they lack. A running server must call it every few seconds.
 func (ds *Devices) Reconcile(ctx context.Context) error {
 	for _, d := range ds.own() {
 		if _, waits := ds.awaited.Load(d.ID); waits && ds.dir.faultAt(d.Hint) == nil {
-			if err := ds.Manager.Reopen(ctx, d.ID); err != nil {
+			err := ds.Manager.Reopen(ctx, d.ID)
+			if _, waits = ds.awaited.Load(d.ID); err != nil && !waits {
 				ds.cfg.Logger.Error("the disk is back, but its device cannot be opened", "err", err)
 			}
 		}

@@ -174,7 +174,7 @@ func Open(paths ...string) (*Dir, error) {
 	}
 	d.disks = append(d.disks, slices.DeleteFunc(disks, func(k *disk) bool { return k.path == d.path })...)
 	d.storePath = slices.MinFunc(d.working(), func(a, b *disk) int {
-		return cmp.Or(cmp.Compare(b.epoch, a.epoch), prefer(a.hasStore, b.hasStore))
+		return cmp.Or(cmp.Compare(b.epoch, a.epoch), prefer(a.hasStore, b.hasStore), prefer(!a.full, !b.full))
 	}).path
 	d.replicate()
 	return d, nil
@@ -235,7 +235,7 @@ func openHome(own []*disk, newest contents) (*Dir, error) {
 			k.close()
 			d, err := open(k.path, current())
 			if err == nil {
-				d.disks[0].contents = k.contents
+				d.disks[0].contents, d.disks[0].full = k.contents, k.full
 			}
 			return d, err
 		}
