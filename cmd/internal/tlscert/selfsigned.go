@@ -39,7 +39,15 @@ func SelfSigned(dir string, names []string, log *slog.Logger) (*Source, error) {
 	}
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	certFile, keyFile := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	renew := func(now time.Time) error { return ensure(dir, certFile, keyFile, names, now) }
+	running := false
+	renew := func(now time.Time) error {
+		// On a disk that was just replaced the authority is about to be restored, and clients would refuse a new one.
+		if _, _, err := loadPair(CAFile(dir), filepath.Join(dir, "ca.key")); err != nil && running {
+			return fmt.Errorf("tls: authority: %w", err)
+		}
+		running = true
+		return ensure(dir, certFile, keyFile, names, now)
+	}
 	return newSource(certFile, keyFile, renew, log)
 }
 

@@ -12,23 +12,24 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 // checkEvery is the minimum time between two checks of the files.
 const checkEvery = 10 * time.Second
 
-// Source provides a certificate from a pair of files. It is safe for concurrent use and starts no goroutine: a
-// handshake checks whether the files have changed, if the last check is old enough.
+// Source provides a certificate from a pair of files. It is safe for concurrent use. A handshake checks
+// whether the files have changed, if the last check is old enough.
 type Source struct {
 	certFile, keyFile string
 	// replaces the files if necessary; nil for files that the operator provides
 	renew func(now time.Time) error
 	log   *slog.Logger
 
-	mu struct {
+	cert atomic.Pointer[tls.Certificate]
+	mu   struct { // held while the files are checked
 		sync.Mutex
-		cert    *tls.Certificate
 		stamp   stamp
 		checked time.Time
 	}
@@ -62,15 +63,28 @@ func (s *Source) Config() *tls.Config {
 	}
 }
 
+// current waits at most a second for the files, because their disk may hang.
 func (s *Source) current(now time.Time) *tls.Certificate {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if now.Sub(s.mu.checked) >= checkEvery {
+	if !s.mu.TryLock() {
+		return s.cert.Load()
+	}
+	if now.Sub(s.mu.checked) < checkEvery {
+		s.mu.Unlock()
+		return s.cert.Load()
+	}
+	checked := make(chan struct{})
+	go func() {
+		defer close(checked)
+		defer s.mu.Unlock()
 		if err := s.loadLocked(now); err != nil {
 			s.log.Error("certificate cannot be read, the old one stays in service", "err", err)
 		}
+	}()
+	select {
+	case <-checked:
+	case <-time.After(time.Second):
 	}
-	return s.mu.cert
+	return s.cert.Load()
 }
 
 func (s *Source) load(now time.Time) error {
@@ -90,14 +104,15 @@ func (s *Source) loadLocked(now time.Time) error {
 	if err != nil {
 		return fmt.Errorf("tls: certificate and key: %w", err)
 	}
-	if s.mu.cert != nil && st == s.mu.stamp {
+	if s.cert.Load() != nil && st == s.mu.stamp {
 		return nil
 	}
 	cert, err := tls.LoadX509KeyPair(s.certFile, s.keyFile)
 	if err != nil {
 		return fmt.Errorf("tls: %s, %s: %w", s.certFile, s.keyFile, err)
 	}
-	s.mu.cert, s.mu.stamp = &cert, st
+	s.cert.Store(&cert)
+	s.mu.stamp = st
 	return nil
 }
 

@@ -7,10 +7,19 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
+
+// reloaded is like current, but waits for the check of the files on a slow machine too.
+func reloaded(src *Source, now time.Time) *tls.Certificate {
+	src.current(now)
+	src.mu.Lock()
+	defer src.mu.Unlock()
+	return src.cert.Load()
+}
 
 // handshake connects to a server that uses src and returns the leaf the client accepted for name.
 func handshake(t *testing.T, src *Source, caFile, name string) (*x509.Certificate, error) {
@@ -37,6 +46,28 @@ func handshake(t *testing.T, src *Source, caFile, name string) (*x509.Certificat
 	}
 	defer c.Close()
 	return c.ConnectionState().PeerCertificates[0], nil
+}
+
+func TestCertificateOutlivesItsDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		src, err := SelfSigned(dir, []string{"a.test"}, quiet())
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := src.current(time.Now())
+		if err := os.Remove(CAFile(dir)); err != nil || src.current(time.Now().Add(time.Hour)) != want {
+			t.Errorf("without the file of the authority (%v) the certificate changes, want the old one", err)
+		}
+		hangs := make(chan error)
+		defer close(hangs)
+		src.renew = func(time.Time) error { return <-hangs }
+		for range 2 {
+			if src.current(time.Now().Add(2*time.Hour)) != want {
+				t.Error("while the disk hangs the certificate changes, want the old one")
+			}
+		}
+	})
 }
 
 func TestSelfSignedCoversItsNames(t *testing.T) {
@@ -88,7 +119,7 @@ func TestSelfSignedIsKeptRenewedAndReissued(t *testing.T) {
 	}
 	// A server that runs for a year renews without a restart.
 	due := time.Now().Add(certLife - renewBefore + time.Hour)
-	renewed := src.current(due).Leaf
+	renewed := reloaded(src, due).Leaf
 	if renewed.SerialNumber.String() == first || renewed.NotAfter.Before(due.Add(renewBefore)) {
 		t.Error("the certificate was not renewed before its end")
 	}
@@ -135,12 +166,12 @@ func TestFilesAreReadAgain(t *testing.T) {
 	}
 	// A half-replaced pair does not take the server down.
 	move(t, filepath.Join(two, "cert.pem"), cert)
-	src.current(time.Now().Add(time.Minute))
+	reloaded(src, time.Now().Add(time.Minute))
 	if _, err := handshake(t, src, CAFile(one), "a.test"); err != nil {
 		t.Errorf("with a broken pair on disk: %v", err)
 	}
 	move(t, filepath.Join(two, "key.pem"), key)
-	src.current(time.Now().Add(2 * time.Minute))
+	reloaded(src, time.Now().Add(2*time.Minute))
 	if _, err := handshake(t, src, CAFile(two), "a.test"); err != nil {
 		t.Errorf("after the replacement: %v", err)
 	}
