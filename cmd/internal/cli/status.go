@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
+	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
@@ -32,7 +34,13 @@ The exit status is 0 even if something needs attention, and 1 if the server is s
 	addRemoteFlags(c)
 	asJSON := c.Flags().Bool("json", false, "print JSON")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		r, err := p.readStatus(c)
+		// Even the search for the socket may wait for a disk.
+		r, err := cluster.Within(c.Context(), new(cluster.Overdue), statusTimeout,
+			func(ctx context.Context) (adminapi.Status, error) { return p.readStatus(ctx, c) })
+		if errors.Is(err, cluster.ErrOverdue) {
+			return fmt.Errorf("%w: the server or the disk of its data directory hangs; "+
+				"ask /readyz of the admin listener, or another node", err)
+		}
 		if err != nil {
 			return err
 		}
@@ -46,9 +54,7 @@ The exit status is 0 even if something needs attention, and 1 if the server is s
 
 // readStatus returns the status of the server. For the server of a data directory, it adds the guests of this machine
 // that no server looks after.
-func (p *program) readStatus(c *cobra.Command) (r adminapi.Status, err error) {
-	ctx, cancel := context.WithTimeout(c.Context(), statusTimeout)
-	defer cancel()
+func (p *program) readStatus(ctx context.Context, c *cobra.Command) (r adminapi.Status, err error) {
 	switch endpoint, err := p.endpoint(c); {
 	case err != nil:
 		return r, err
