@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -82,6 +83,8 @@ type Device struct {
 	probed        atomic.Pointer[error] // result of the last probe
 	released      chan struct{}         // closed when the device has let go of its directory
 	measured      measured
+	abandoned     atomic.Bool // Open or Close has returned ErrHung
+	home          os.FileInfo // of the directory when it was opened; nil in memory
 
 	syncs   atomic.Uint64
 	corrupt atomic.Uint64
@@ -117,7 +120,9 @@ func Open(ctx context.Context, o Options) (*Device, error) {
 		d.life.Unlock()
 	}
 	if err := d.run(changing, func() error { return d.open(ctx) }, discard); err != nil {
-		if !errors.Is(err, ErrHung) {
+		if errors.Is(err, ErrHung) {
+			d.abandoned.Store(true)
+		} else {
 			discard()
 		}
 		return nil, fmt.Errorf("blob: open device %d in %s: %w", o.Device, o.Dir, err)
@@ -133,6 +138,9 @@ func (d *Device) open(ctx context.Context) error {
 	if err := d.fs.MkdirAll(d.opts.Dir, 0o700); err != nil {
 		return fmt.Errorf("create directory: %w", err)
 	}
+	call := d.reads.begin()
+	d.home, _ = os.Stat(d.opts.Dir)
+	call.end()
 	var err error
 	if d.lock, err = lockDir(d.fs, d.fs.PathJoin(d.opts.Dir, "LOCK")); err != nil {
 		return err
@@ -253,7 +261,11 @@ func (d *Device) sync() error {
 // but open readers can be used until they are closed. After ErrHung, the device is closed when its disk responds.
 func (d *Device) Close() error {
 	d.SetOnlyDevice(false)
-	return d.run(changing, d.close, func() { _ = d.close() }) // nobody is left to tell
+	err := d.run(changing, d.close, func() { _ = d.close() }) // nobody is left to tell
+	if errors.Is(err, ErrHung) {
+		d.abandoned.Store(true)
+	}
+	return err
 }
 
 func (d *Device) close() error {

@@ -2,12 +2,16 @@ package blob_test
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"golang.org/x/sys/unix"
 
 	"github.com/aureole-cloud/aureole/integration/testutil"
@@ -130,4 +134,41 @@ func TestReclaimChangesNoBytesThatASocketHolds(t *testing.T) {
 		t.Errorf("the client got %d bytes that differ from the body; %d are zero", len(got), bytes.Count(got, []byte{0}))
 	}
 	r.reclaimAll()
+}
+
+func TestWorkOnAHungDiskLeavesItsReplacementAlone(t *testing.T) {
+	t.Parallel()
+	var syncs sync.RWMutex
+	o := options(errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData || op.Kind == errorfs.OpFileWrite {
+			syncs.RLock()
+			defer syncs.RUnlock()
+		}
+		return nil
+	})))
+	o.Dir, o.Timeout = filepath.Join(t.TempDir(), "dev"), time.Second
+	old, deleted, kept := open(t, o), ref(1, 30_000), ref(1, 30_000)
+	old.SetOnlyDevice(true) // a busy machine may exceed the timeout
+	old.put(deleted)
+	testutil.Must(t, old.Delete(t.Context(), deleted))
+	old.awaitRecovery()
+	old.SetOnlyDevice(false)
+	syncs.Lock()
+	thaw := sync.OnceFunc(syncs.Unlock)
+	defer thaw()
+	if _, err := old.Reclaim(t.Context()); !errors.Is(err, blob.ErrHung) || !errors.Is(old.Close(), blob.ErrHung) {
+		t.Fatalf("Reclaim: %v, want ErrHung from Reclaim and Close", err)
+	}
+
+	o.FS, o.Timeout = vfs.Default, time.Minute
+	if _, err := blob.Open(t.Context(), o); !errors.Is(err, blob.ErrLocked) {
+		t.Fatalf("opening the same directory again: %v, want ErrLocked", err)
+	}
+	testutil.Must(t, os.Rename(o.Dir, o.Dir+".unmounted"))
+	replacement := open(t, o)
+	replacement.put(kept)
+	thaw()
+	old.SetOnlyDevice(true) // so that Sync waits
+	testutil.Eventually(t, "the end of the old device", func() bool { return errors.Is(old.Sync(), blob.ErrClosed) })
+	replacement.check(kept)
 }

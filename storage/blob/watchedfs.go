@@ -1,6 +1,7 @@
 package blob
 
 import (
+	"errors"
 	"io"
 	"os"
 
@@ -20,6 +21,18 @@ type watchedFile struct {
 }
 
 func (f watchedFS) Unwrap() vfs.FS { return f.FS }
+
+var errReplaced = errors.New("blob: the directory of the device was replaced")
+
+// replaced reports whether the device was abandoned while its disk hung, and its path now leads elsewhere. Work that
+// continues then must change nothing by name, because the files of a new disk have the same names.
+func (f watchedFS) replaced() bool {
+	if !f.d.abandoned.Load() || f.d.home == nil {
+		return false
+	}
+	now, err := os.Stat(f.d.opts.Dir)
+	return err != nil || !os.SameFile(now, f.d.home)
+}
 
 func (f watchedFS) wrap(file vfs.File, err error) (vfs.File, error) {
 	if err != nil {
@@ -41,6 +54,9 @@ func (f watchedFile) Write(p []byte) (int, error) {
 
 func (f watchedFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	defer f.d.writes.begin().end()
+	if f.replaced() {
+		return nil, errReplaced
+	}
 	return f.wrap(f.FS.Create(name, c))
 }
 
@@ -51,6 +67,9 @@ func (f watchedFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 
 func (f watchedFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
 	defer f.d.writes.begin().end()
+	if f.replaced() {
+		return nil, errReplaced
+	}
 	return f.wrap(f.FS.OpenReadWrite(name, c, o...))
 }
 
@@ -61,37 +80,58 @@ func (f watchedFS) OpenDir(name string) (vfs.File, error) {
 
 func (f watchedFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	defer f.d.writes.begin().end()
+	if f.replaced() {
+		return nil, errReplaced
+	}
 	return f.wrap(f.FS.ReuseForWrite(from, to, c))
 }
 
 func (f watchedFS) Link(from, to string) error {
 	defer f.d.writes.begin().end()
+	if f.replaced() {
+		return errReplaced
+	}
 	return f.FS.Link(from, to)
 }
 
 func (f watchedFS) Rename(from, to string) error {
 	defer f.d.writes.begin().end()
+	if f.replaced() {
+		return errReplaced
+	}
 	return f.FS.Rename(from, to)
 }
 
 func (f watchedFS) Remove(name string) error {
 	defer f.d.writes.begin().end()
+	if f.replaced() {
+		return errReplaced
+	}
 	return f.FS.Remove(name)
 }
 
 func (f watchedFS) RemoveAll(name string) error {
 	defer f.d.writes.begin().end()
+	if f.replaced() {
+		return errReplaced
+	}
 	return f.FS.RemoveAll(name)
 }
 
 func (f watchedFS) MkdirAll(dir string, mode os.FileMode) error {
 	defer f.d.writes.begin().end()
+	if f.replaced() {
+		return errReplaced
+	}
 	return f.FS.MkdirAll(dir, mode)
 }
 
 func (f watchedFS) Lock(name string) (io.Closer, error) {
 	defer f.d.writes.begin().end()
-	return f.FS.Lock(name)
+	if f.replaced() {
+		return nil, errReplaced
+	}
+	return lockFile(f.FS, name)
 }
 
 func (f watchedFS) List(dir string) ([]string, error) {
