@@ -68,7 +68,7 @@ type candidate struct {
 
 // walk checks the suspects that an interrupted search has found on a device, and then the rest of the device.
 func (s *orphanSearch) walk(ctx context.Context, dev blobpool.Local, p *blob.Progress, now time.Time) error {
-	r := s.r
+	r, began := s.r, time.Now()
 	s.mu.Lock()
 	s.devices++
 	s.result.Checked += p.Walk.Checked
@@ -78,7 +78,8 @@ func (s *orphanSearch) walk(ctx context.Context, dev blobpool.Local, p *blob.Pro
 		s.check(ctx, blobpool.Location{Device: dev.ID(), Ref: ref}, in.Owner, err)
 	}
 	return r.walk(ctx, dev, blob.OrphanSearch, p, func(in blob.Info) (int64, error) {
-		young := now.Sub(in.Created).Abs() < r.cfg.OrphanGrace
+		// A walk can take days, so only a date far beyond the present is that of a wrong clock.
+		young := now.Sub(in.Created) < r.cfg.OrphanGrace && in.Created.Sub(now)-time.Since(began) < r.cfg.OrphanGrace
 		if err := r.doubt(); err != nil || young || !r.asks(ctx, in.Ref, dev.ID()) {
 			return 0, err
 		}
