@@ -44,13 +44,14 @@ func (r *Repairer) audit(ctx context.Context, all bool) (sum AuditResult, _ erro
 	var mu sync.Mutex
 	var completed, lost int64
 	r.counters.AuditPosition.Store(0)
+	interval := r.auditInterval()
 	_ = r.onEachDevice(func(dev blobpool.Local) error { // returns no errors
 		var res AuditResult
 		p := dev.Progress(blob.Scrub)
 		if all {
 			p.Walk = blob.Walk{}
 		}
-		complete := (all || r.due(p, r.cfg.AuditInterval)) && r.auditDevice(ctx, dev, &p, &res)
+		complete := (all || r.due(p, interval)) && r.auditDevice(ctx, dev, &p, &res)
 		mu.Lock()
 		defer mu.Unlock()
 		sum = AuditResult{
@@ -77,6 +78,22 @@ func (r *Repairer) audit(ctx context.Context, all bool) (sum AuditResult, _ erro
 	}
 	r.counters.Lost.Store(lost)
 	return sum, nil
+}
+
+// auditInterval returns the age at which a device is walked in this round. Devices end their walks at different times.
+// If one begins a walk, those that are half due join it: otherwise they would take turns for ever, and no round could
+// show that nothing is lost.
+func (r *Repairer) auditInterval() time.Duration {
+	var begins atomic.Bool
+	_ = r.onEachDevice(func(dev blobpool.Local) error { // returns no errors
+		p := dev.Progress(blob.Scrub)
+		begins.CompareAndSwap(false, !p.Walk.Begun() && r.due(p, r.cfg.AuditInterval))
+		return nil
+	})
+	if begins.Load() {
+		return r.cfg.AuditInterval / 2
+	}
+	return r.cfg.AuditInterval
 }
 
 // auditDevice continues the walk over a device, and reports whether the walk has reached the end.

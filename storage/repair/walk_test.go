@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/blob"
+	"github.com/aureole-cloud/aureole/storage/blobpool"
 )
 
 func TestScrubResumesAfterARestart(t *testing.T) {
@@ -66,5 +68,24 @@ func TestResumedSearchCountsTheOrphansBeforeTheRestart(t *testing.T) {
 	if c := mc.rep.Counters(); c.OrphansHeld.Load() != 20 || c.OrphansChecked.Load() != 20 {
 		t.Errorf("after the restart %d blobs were checked and %d are held, want the 20 without records",
 			c.OrphansChecked.Load(), c.OrphansHeld.Load())
+	}
+}
+
+func TestScrubEndsALossAlthoughDevicesAreDueAtDifferentTimes(t *testing.T) {
+	mc := newMachine(t, 2, 2)
+	mc.rcfg.AuditInterval = 24 * time.Hour
+	mc.stop()
+	mc.start()
+	mc.rep.SetStarted(time.Now().Add(-time.Hour))
+	for i, id := range mc.m.Pool().Local() {
+		dev, release, _ := mc.m.Pool().Acquire(id)
+		last := time.Now().Add(time.Duration(2*i-25) * time.Hour)
+		testutil.Must(t, dev.(blobpool.Local).SaveProgress(blob.Scrub, blob.Progress{Completed: last}))
+		release()
+	}
+	mc.rep.Counters().Lost.Store(1) // of an object that has been deleted since
+	testutil.Must(t, mc.rep.AuditDue(mc.ctx))
+	if lost := mc.rep.Counters().Lost.Load(); lost != 0 {
+		t.Errorf("%d blobs count as lost after a scrub without damage", lost)
 	}
 }
