@@ -46,11 +46,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/google/uuid"
 	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
 // Errors of this package. Returned errors wrap them.
@@ -85,6 +88,9 @@ type Manifest struct {
 	Hypervisor  string `json:"hypervisor,omitempty"`
 	InstanceDir string `json:"instanceDir,omitempty"`
 
+	// InstanceDevice has the directory of instances, unless it is 0; see Devices.PrepareInstances.
+	InstanceDevice blobref.DeviceID `json:"instanceDevice,omitempty"`
+
 	// Served is how the server was last started; see Remember.
 	Served *Served `json:"served,omitempty"`
 
@@ -108,6 +114,8 @@ type Dir struct {
 	lock      *os.File
 	manifest  Manifest
 	fresh     bool
+
+	instanceDisk atomic.Pointer[string] // the data directory that PrepareInstances has chosen
 
 	checking sync.Mutex // serializes CheckDisks
 	saving   sync.Mutex // serializes changes of the small files
@@ -206,9 +214,6 @@ func (d *Dir) Snapshots() string { return filepath.Join(d.storePath, "snapshots"
 func (d *Dir) RemoveSnapshots() error {
 	return d.save(func(path string) error { return os.RemoveAll(filepath.Join(path, "snapshots")) })
 }
-
-// Instances returns the directory for the disks, consoles and cached images of instances.
-func (d *Dir) Instances() string { return filepath.Join(d.path, "machines") }
 
 // TLS returns the directory of the self-signed certificate.
 func (d *Dir) TLS() string { return TLSDir(d.path) }

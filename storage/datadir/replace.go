@@ -44,6 +44,9 @@ func (ds *Devices) copyStore(ctx context.Context) {
 
 // Remove removes a device like repair.Manager.RemoveDevice, and then the store and the keys from its directory.
 func (ds *Devices) Remove(ctx context.Context, id blobref.DeviceID) (repair.Forecast, error) {
+	if err := ds.keepInstances(id); err != nil {
+		return repair.Forecast{}, err
+	}
 	f, err := ds.Manager.RemoveDevice(ctx, id, false)
 	if err == nil {
 		ds.copyStore(ctx)
@@ -52,8 +55,8 @@ func (ds *Devices) Remove(ctx context.Context, id blobref.DeviceID) (repair.Fore
 }
 
 // Replace gives the number and the share of a lost device of this server to the empty directory at path, which is the
-// device's own path if it is "". The bodies are rebuilt in the background. The errors are ring.ErrNoDevice, ErrUnusable
-// and ErrDeviceExists. After any other error, or a crash, Replace can be repeated.
+// device's own path if it is "". The bodies are rebuilt in the background. The errors are ring.ErrNoDevice,
+// ErrUnusable, ErrDeviceExists and repair.ErrRefused. After any other error, or a crash, Replace can be repeated.
 func (ds *Devices) Replace(ctx context.Context, id blobref.DeviceID, path string) error {
 	ds.changing.Lock()
 	defer ds.changing.Unlock()
@@ -85,6 +88,9 @@ func (ds *Devices) Replace(ctx context.Context, id blobref.DeviceID, path string
 	}); errors.Is(err, mirrorfs.ErrHangs) {
 		return fmt.Errorf("%w: %s: %w", ErrUnusable, path, err)
 	} else if err != nil {
+		return err
+	}
+	if err := ds.keepInstances(id); err != nil && path != d.Hint {
 		return err
 	}
 	ds.awaited.Delete(id)

@@ -103,6 +103,7 @@ func (r *Restore) Finish(m Manifest) error {
 	m.Started = true            // the devices exist and are required from now on
 	m.Starts = 0                // unknown, because the original server may have been started again since the backup
 	m.Disks = nil               // a restore writes one replica of the store
+	m.InstanceDevice = 0        // a backup has no volumes
 	m.Served = nil              // the addresses and the hypervisor may be those of another machine
 	m.Membership = nil          // the backup of a cluster becomes a single server
 	m.Schema = current().schema // this program has written the directories

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
@@ -70,10 +69,15 @@ func (s *Server) startHost(ctx context.Context) error {
 	if s.cfg.Hypervisor == "off" {
 		return nil
 	}
-	if err := os.MkdirAll(s.instanceDir(), 0o711); err != nil {
+	if err := s.devices.PrepareInstances(s.cfg.InstanceDir); err != nil && !errors.Is(err, datadir.ErrInstanceDisk) {
 		return fmt.Errorf("directory of instances: %w", err)
 	}
-	s.host.Start(ctx, s.openAgent, s.log)
+	s.host.Start(ctx, func(ctx context.Context) (host.Agent, host.Hypervisor, error) {
+		if err := s.devices.PrepareInstances(s.cfg.InstanceDir); err != nil {
+			return nil, nil, err
+		}
+		return s.openAgent(ctx)
+	}, s.log)
 	s.onClose("agent", s.host.Close)
 	return nil
 }
