@@ -206,7 +206,7 @@ func (c *cluster) startWith(refill func(replicated.Config) error, ids ...string)
 			if m.broken.Load() && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && op.Kind != errorfs.OpFileClose {
 				return syscall.EIO
 			}
-			if op.Kind == errorfs.OpCreate && c.slowImports.Load() && strings.Contains(op.Path, ".import-") {
+			if op.Kind == errorfs.OpCreate && c.slowImports.Load() && strings.Contains(op.Path, "/import-") {
 				time.Sleep(2 * time.Second)
 			}
 			return nil
