@@ -38,7 +38,8 @@ export function StatusPage() {
                   Version: server.version,
                   Index: describeIndex(server.index),
                   'Data directory': server.data,
-                  'Space of large objects': capacity && `${bytes(capacity.usedBytes)} of ${bytes(capacity.usableBytes)}`,
+                  'Space of large objects':
+                    capacity && `${bytes(capacity.usedBytes)} of ${bytes(capacity.usableBytes)}`,
                   'Reclaimable space': bytes(capacity?.reclaimableBytes),
                   'Further objects that fit': bytes(capacity?.availableBytes),
                 }}
