@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"os"
 	"regexp"
-	"slices"
 	"testing"
 	"time"
 
@@ -267,12 +266,11 @@ func TestReadersOutliveTheirObject(t *testing.T) {
 		remove(t, target, fmt.Sprint("neighbour/", i))
 	}
 	collected(t, s, 1)
-	before := segments(t, s.Data[0])
 	if _, err := s.CLI("admin", "compact"); err != nil {
 		t.Fatal(err)
 	}
-	if after := segments(t, s.Data[0]); slices.Equal(after, before) {
-		t.Errorf("no segment was removed: %s", after)
+	if used, err := harness.DiskUsage(s.Data[0] + "/blobs/segments"); err != nil || used > 32<<20 {
+		t.Errorf("the segments take %d bytes for an object of 24 MiB: %v", used, err)
 	}
 	finish("compacted meanwhile", conn, resp, head)
 
