@@ -99,7 +99,7 @@ func (c *handles) put(h *handle) {
 	switch {
 	case h.refs > 0:
 	case h.gone:
-		_ = h.file.Close()
+		go h.file.Close() // frees the space of a removed file, and so may wait for the disk
 	default:
 		h.elem = c.idle.PushBack(h)
 		if len(c.m) > c.max {

@@ -66,8 +66,9 @@ func (d *Device) adjustBallast() {
 		return
 	}
 	if f, err := d.fs.Create(d.ballastPath(), vfs.WriteCategoryUnspecified); err == nil {
-		_ = f.Preallocate(0, ballastSize)
-		_ = f.Close()
+		if isNoSpace(errors.Join(f.Preallocate(0, ballastSize), f.Close())) {
+			_ = d.fs.Remove(d.ballastPath())
+		}
 	}
 }
 

@@ -188,6 +188,8 @@ func (d *Device) Verify(ctx context.Context, ref blobref.Ref, limit func(ctx con
 // reclaimed, a deleted blob may exist again; it is then an orphan.
 func (d *Device) Delete(ctx context.Context, refs ...blobref.Ref) error {
 	refs = slices.Clone(refs) // delete may outlast the call
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // by the end of a hang, the replicas may be needed again
 	return d.run(changing, func() error { return d.delete(ctx, refs) }, nil)
 }
 
@@ -216,7 +218,7 @@ func (d *Device) remove(ctx context.Context, rs []removal) (n int, err error) {
 	}
 	defer d.leave()
 	for more := true; more; more = len(rs) > 0 { // an empty batch waits for the deletions of other callers
-		if err := d.failed(); err != nil {
+		if err := cmp.Or(d.failed(), ctx.Err()); err != nil {
 			return n, err
 		}
 		k := min(len(rs), removeBatch)
@@ -248,15 +250,20 @@ func (d *Device) Quarantine(ctx context.Context, ref blobref.Ref) error {
 func (d *Device) Quarantined(ctx context.Context) (infos []Info, err error) {
 	buf := make([]byte, pageSize)
 	err = d.eachRegion(ctx, []byte{keyQuarantined}, []byte{keyQuarantined + 1}, func(q region) error {
-		in := q.place.info(q.name)
-		if h, err := d.handles.acquire(in.Segment); err == nil {
-			if head, fl := readHeader(h.file, in.Offset, buf); fl == nil && head.ref() == in.Ref {
-				in.Owner = cloneOwner(head.owner)
+		in, err := await(d, reading, func() (Info, error) {
+			in := q.place.info(q.name)
+			if h, err := d.handles.acquire(in.Segment); err == nil {
+				if head, fl := readHeader(h.file, in.Offset, buf); fl == nil && head.ref() == in.Ref {
+					in.Owner = cloneOwner(head.owner)
+				}
+				d.handles.put(h)
 			}
-			d.handles.put(h)
+			return in, nil
+		}, nil)
+		if err == nil {
+			infos = append(infos, in)
 		}
-		infos = append(infos, in)
-		return nil
+		return err
 	})
 	return infos, err
 }
