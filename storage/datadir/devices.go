@@ -127,7 +127,7 @@ func (ds *Devices) ApplyConfig(ctx context.Context) error {
 		ds.cfg.Logger.Warn(full)
 	}
 	for _, d := range ds.own() {
-		if shared := ds.SharedDisk(d.Hint); shared != "" {
+		if shared := ds.sharedDisk(d.Hint); shared != "" {
 			ds.cfg.Logger.Warn(shared)
 		}
 	}
@@ -325,7 +325,8 @@ func (ds *Devices) matchDirs(ctx context.Context) error {
 			continue
 		}
 		if _, err := ReadDevice(path); err == nil {
-			return fmt.Errorf("data: %s: %w: it holds a device that this server does not have", path, ErrForeign)
+			return fmt.Errorf("data: %s: %w: it holds a device that this server does not have; "+
+				"if the device was removed, take it out of --data", path, ErrForeign)
 		}
 		if err := PrepareDevice(path); err != nil {
 			return fmt.Errorf("data: %w", err)
@@ -366,8 +367,8 @@ func (ds *Devices) deviceAt(path string) *ring.Device {
 	return nil
 }
 
-// SharedDisk returns a warning if the device at path is on the same file system as one with a lower number, or "".
-func (ds *Devices) SharedDisk(path string) string {
+// sharedDisk returns a warning if the device at path is on the same file system as one with a lower number, or "".
+func (ds *Devices) sharedDisk(path string) string {
 	for _, d := range ds.Manager.Ring().All() {
 		if d.Node != ds.dir.ID() || cmp.Or(ds.dir.faultAt(d.Hint), ds.dir.faultAt(path)) != nil {
 			continue

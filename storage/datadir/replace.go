@@ -134,3 +134,12 @@ func (ds *Devices) ReplaceAt(ctx context.Context, path string) (blobref.DeviceID
 	ds.dir.admit(path)
 	return 0, ds.cfg.Store.reconcile(ctx, ds.own)
 }
+
+// NewDiskWarning returns why the new device at path may not be on the disk that the operator has meant, or "".
+func (ds *Devices) NewDiskWarning(path string) string {
+	mounted := func(d ring.Device) bool { return ds.dir.faultAt(d.Hint) == nil && !SameFileSystem(d.Hint, "/") }
+	if SameFileSystem(path, "/") && slices.ContainsFunc(ds.own(), mounted) {
+		return path + " is on the root file system, unlike other devices: check that its disk is mounted"
+	}
+	return ds.sharedDisk(path)
+}

@@ -164,7 +164,7 @@ func (h *handler) addDevice(r *http.Request) (any, error) {
 		return nil, cluster.RingError(err)
 	}
 	d, err := h.deviceByID(r.Context(), id)
-	d.Warning, d.Forecast = h.Devices.SharedDisk(n.Path), forecast
+	d.Warning, d.Forecast = h.Devices.NewDiskWarning(n.Path), forecast
 	return d, err
 }
 
@@ -194,7 +194,7 @@ func (h *handler) replaceDevice(r *http.Request) (_ any, err error) {
 		return Device{Path: in.Path}, cluster.RingError(err)
 	}
 	d, err := h.deviceByID(r.Context(), id)
-	d.Warning = h.Devices.SharedDisk(d.Path)
+	d.Warning = h.Devices.NewDiskWarning(d.Path)
 	return d, err
 }
 
