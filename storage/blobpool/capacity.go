@@ -36,9 +36,11 @@ func CapacityOf(rg *ring.Ring, devices []DeviceUsage) (c Capacity) {
 	if rg.Code().IsZero() {
 		devicesOf = rg.Devices
 	}
+	var allSlots float64
 	for p := range blobref.Partition(rg.Partitions()) {
 		for _, id := range devicesOf(p) {
 			slots[id]++
+			allSlots++
 		}
 	}
 	available, dataSlots := math.Inf(1), float64(rg.Partitions())*float64(cmp.Or(rg.Code().Data, 1))
@@ -51,7 +53,8 @@ func CapacityOf(rg *ring.Ring, devices []DeviceUsage) (c Capacity) {
 		}
 	}
 	if !math.IsInf(available, 1) {
-		c.Available = int64(available)
+		// What a missing device lacks must be rebuilt somewhere.
+		c.Available = int64(min(available, float64(c.Free)*dataSlots/allSlots))
 	}
 	return c
 }
