@@ -94,7 +94,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The store of {{ $labels.instance }} has less than 1 GiB free."
-          description: Free space on the disk of the first data directory. Writes stop at 128 MiB.
+          description: Free space on the disks of the store. Writes stop at 128 MiB.
 
       # Unlike the counters of 5xx and of failed jobs, these problems leave out what tenants cause themselves.
       - alert: AureoleRequestsFail

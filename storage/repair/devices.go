@@ -128,7 +128,7 @@ func (m *Manager) Removable(ctx context.Context, d ring.Device) error {
 		return fmt.Errorf("%w: device %d is down: mark it failed first: %w", ErrNotEmpty, d.ID, err)
 	}
 	if !empty {
-		return fmt.Errorf("%w: device %d", ErrNotEmpty, d.ID)
+		return fmt.Errorf("%w: device %d; wait until aureole ring shows it as removable", ErrNotEmpty, d.ID)
 	}
 	dev, release, ok := m.pool.Acquire(d.ID)
 	if !ok {

@@ -22,7 +22,7 @@ func (p *program) repair() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "repair DIR",
 		Short: "Check and repair the store of a stopped server",
-		Long: `Check the store of a stopped server, whose first data directory is DIR.
+		Long: `Check the store of a stopped server, of which DIR is a data directory.
 
 What can be put right without a loss is. Where something is lost, the command lists it and stops; a backup that is
 restored by "aureole restore" has it still. With --accept-loss it goes on with what is left. Damaged files are kept.`,

@@ -103,6 +103,8 @@ func printReport(w io.Writer, r adminapi.Status) error {
 		verified := "not verified yet"
 		if !d.Verified.IsZero() {
 			verified = d.Verified.Format("verified 2006-01-02 15:04 MST")
+		} else if d.Space.Usable == 0 {
+			verified = "last verification unknown"
 		}
 		fmt.Fprintf(t, "device %d\t%s, %s, %s   (%s)\n", d.ID, spaceText(d.Space), d.Health, verified, d.Path)
 	}

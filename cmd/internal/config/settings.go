@@ -36,7 +36,7 @@ func (s Setting) names() []string {
 // Settings returns all settings, in the order of the documentation.
 func Settings() []Setting {
 	return []Setting{
-		{Name: "data", Usage: "data `directory`; repeat for more devices (the first also holds the store)",
+		{Name: "data", Usage: "data `directory`; repeat for more devices, in any order",
 			field: func(c *Config) any { return &c.Data }},
 		{Name: "remember", Usage: "start with the addresses, hypervisor and region of the last start, unless they " +
 			"are given; not with --config",
@@ -177,7 +177,7 @@ func Settings() []Setting {
 		{Name: "encrypt-overlay", Usage: "encrypt the packets of instances between hosts; on all nodes or none",
 			field: func(c *Config) any { return &c.EncryptOverlay }},
 		{Name: "instance-dir", OldName: "instance-folder",
-			Usage: "`directory` for disks of instances and cached images; in the first data directory if empty",
+			Usage: "`directory` for disks of instances and cached images; on one of the devices if empty",
 			field: func(c *Config) any { return &c.InstanceDir }},
 		{Name: "instance-types", Usage: "`file` (YAML or JSON) of instance types to add, change or hide",
 			field: func(c *Config) any { return &c.InstanceTypes }},

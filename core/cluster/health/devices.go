@@ -20,7 +20,7 @@ func spaceFix(u blobpool.DeviceUsage) string {
 	fix := "delete objects, whose space returns after --delete-grace, or other files on the disk; or add a device by " +
 		"aureole ring add"
 	if s := u.Space(); s.Reclaimable > s.Usable/20 {
-		return "wait for the end of a running backup, and run aureole admin compact on its node; or " + fix
+		return "run aureole admin compact on its node, once no backup runs; or " + fix
 	}
 	return fix
 }
@@ -111,7 +111,7 @@ func (a *assessment) writes() int {
 		a.unready(true)
 	} else if a.spareWriters(a.writers(func(string) bool { return true })) < 0 {
 		a.add(KindWriteQuorum, "delete objects, or add a device by aureole ring add",
-			"too many devices are full, so uploads are refused")
+			"too many devices are full, so large uploads are refused")
 	}
 	return a.spareWriters(a.writers(a.sound))
 }
