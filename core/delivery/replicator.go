@@ -14,7 +14,9 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/encrypt"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
 	"github.com/minio/minio-go/v7/pkg/tags"
+	"golang.org/x/net/http/httpguts"
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
@@ -66,6 +68,9 @@ func (r *Replicator) location(ctx context.Context, to replication.RemoteBucket, 
 	if key, err = t.keyOf(to.Account, key); err != nil {
 		return location{}, err
 	}
+	if err := s3utils.CheckValidObjectName(key); err != nil { // the prefix may have made the key too long
+		return location{}, fmt.Errorf("%w: %w", replication.ErrRefused, err)
+	}
 	u, err := url.Parse(t.URL)
 	if err != nil {
 		return location{}, err
@@ -107,7 +112,10 @@ func (r *Replicator) PutReplica(ctx context.Context, to replication.RemoteBucket
 	if t, err := http.ParseTime(o.Headers.Expires); err == nil {
 		options.Expires = t
 	}
-	switch {
+	switch h := o.Headers; {
+	case !httpguts.ValidHeaderFieldValue(h.ContentType + h.ContentEncoding + h.ContentDisposition + h.ContentLanguage +
+		h.CacheControl + h.WebsiteRedirect + o.Encryption.KeyID):
+		return fmt.Errorf("%w: a header of the object has a control character", replication.ErrRefused)
 	case o.Encryption.DualLayer:
 		return fmt.Errorf("%w: DSSE-KMS is not supported for other stores", replication.ErrRefused)
 	case o.Encryption.KMS:
