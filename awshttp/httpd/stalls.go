@@ -77,6 +77,13 @@ func (c *Clients) Stalls() Stalls {
 	return found
 }
 
+// NoteProgress says that a request with many items has finished an item. Any goroutine of the handler may call it.
+func NoteProgress(ctx *fasthttp.RequestCtx) {
+	if c := connOf(ctx); c != nil {
+		c.busy.startIf(c.busy.stop())
+	}
+}
+
 // WatchWork measures work whose progress the connection does not show, because the response is kept alive meanwhile.
 // Any goroutine may call progress. The caller must call done.
 func WatchWork(ctx *fasthttp.RequestCtx) (progress, done func()) {

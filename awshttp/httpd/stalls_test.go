@@ -45,6 +45,12 @@ func TestOnlyWaitingForTheServerIsAStall(t *testing.T) {
 		"a client that reads little": {0, func(ctx *fasthttp.RequestCtx) { _, _ = ctx.Conn().Write([]byte("x")) }},
 		"a long poll":                {0, func(ctx *fasthttp.RequestCtx) { GiveUpTurn(ctx); time.Sleep(long) }},
 		"a tunnel":                   {0, func(ctx *fasthttp.RequestCtx) { TakeOver(ctx); time.Sleep(long) }},
+		"a request with many items": {0, func(ctx *fasthttp.RequestCtx) {
+			for range 5 {
+				time.Sleep(long / 5)
+				NoteProgress(ctx)
+			}
+		}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := testutil.MustGet(New(Config{
