@@ -15,16 +15,36 @@ import (
 )
 
 // symptoms has, for each kind of request to each node, the time since which no such request has succeeded.
-type symptoms struct{ since sync.Map }
+type symptoms struct {
+	since  sync.Map
+	failed sync.Map // when the last request that has failed was begun
+}
 
 // observe makes a valid request.
 func (s *symptoms) observe(kind string, request func() error) error {
-	s.since.LoadOrStore(kind, time.Now())
+	began := time.Now()
+	s.since.LoadOrStore(kind, began)
 	err := request()
 	if err == nil {
 		s.since.Delete(kind)
+	} else {
+		s.failed.Store(kind, began)
 	}
 	return err
+}
+
+// persisting is like lasting, but waits for the next requests. A fault may have ended since the last request.
+func (s *symptoms) persisting(before time.Time) []string {
+	for now := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+		kinds := s.lasting(before)
+		again := slices.ContainsFunc(kinds, func(kind string) bool {
+			began, ok := s.failed.Load(kind)
+			return ok && began.(time.Time).After(now)
+		})
+		if again || len(kinds) == 0 || time.Since(now) > 5*time.Second {
+			return kinds
+		}
+	}
 }
 
 // lasting returns the kinds of requests that have failed or hung since before a time.
@@ -74,8 +94,10 @@ func (y *year) checkStatus(ctx context.Context) {
 				continue
 			}
 			s, err := n.status()
-			failing := y.symptoms.lasting(limit)
-			if compared++; len(failing) > 0 && len(s.faults()) == 0 && n.PID() == pid && n.Running() {
+			if compared++; len(s.faults()) > 0 {
+				continue
+			}
+			if failing := y.symptoms.persisting(limit); len(failing) > 0 && n.PID() == pid && n.Running() {
 				y.logf("%v have failed for 30 s, but the status of %s names no problem (%v)", failing, n.name, err)
 				y.t.Fail()
 			}
