@@ -105,8 +105,14 @@ func (y *year) heal() {
 	}
 }
 
+// end stops the nodes. The harness would do so only after the disks that faults have mounted are gone.
 func (y *year) end() {
+	ctx, cancel := context.WithTimeout(y.t.Context(), waitTimeout)
+	defer cancel()
 	for _, n := range y.nodes {
+		if err := n.Stop(ctx); err != nil {
+			y.t.Errorf("%s: %v", n.name, err)
+		}
 		if *keepLogs != "" {
 			name := filepath.Join(*keepLogs, filepath.Base(y.t.Name())+"-"+n.name+".log")
 			testutil.Must(y.t, exec.Command("cp", n.LogFile, name).Run())

@@ -223,9 +223,10 @@ func (w *writer) liveBytes(buckets ...string) (sum int64, _ error) {
 	for _, bucket := range buckets {
 		for query := "versions"; query != ""; {
 			var page struct {
-				IsTruncated                        bool
-				NextKeyMarker, NextVersionIdMarker string
-				Version                            []struct {
+				IsTruncated         bool
+				NextKeyMarker       string
+				NextVersionIDMarker string `xml:"NextVersionIdMarker"`
+				Version             []struct {
 					ETag string
 					Size int64
 				}
@@ -241,7 +242,7 @@ func (w *writer) liveBytes(buckets ...string) (sum int64, _ error) {
 			}
 			if query = ""; page.IsTruncated {
 				query = "key-marker=" + wire.Escape(page.NextKeyMarker, false) + "&version-id-marker=" +
-					page.NextVersionIdMarker + "&versions"
+					page.NextVersionIDMarker + "&versions"
 			}
 		}
 	}
