@@ -264,6 +264,20 @@ func TestFragmentOfAnInterruptedWriteHoldsUpNoDrain(t *testing.T) {
 	}
 }
 
+// The first pass sees what it would see between the commits of an upload's fragments.
+func TestUnreadableBlobIsSoonCountedAgain(t *testing.T) {
+	mc := newCodedMachine(t, 3, "auto")
+	mc.stop()
+	mc.rcfg.ReplicateInterval = time.Hour
+	mc.start()
+	all := blobpool.Placement(mc.m.Ring(), refsOf(mc.fillLarge(1))[0])
+	mc.lose(all[1:]...)
+	mc.rep.Start()
+	testutil.Eventually(t, "three passes", func() bool { return mc.rep.Counters().ReplicatePasses.Load() >= 3 })
+	mc.lose(all[0])
+	testutil.Eventually(t, "a new count", func() bool { return mc.rep.Status().Last.Short == 0 })
+}
+
 func TestUploadsBeyondTheLimitOfFragmentsAreEncodedLater(t *testing.T) {
 	mc := newCodedMachine(t, 6, "auto")
 	mc.stop()

@@ -227,7 +227,8 @@ func (r *Repairer) replicate(ctx context.Context) {
 			res, err = r.ReplicateOnce(ctx)
 			return err
 		})
-		if err == nil && res.Clean() && r.pool.Ring().Version() == res.Version {
+		// A blob that cannot be read may be an upload between the commits of its fragments.
+		if err == nil && res.Clean() && res.Tolerates >= 0 && r.pool.Ring().Version() == res.Version {
 			if res.Obsolete == 0 {
 				pause = soonest
 				again.Reset(r.cfg.ReplicateInterval)
