@@ -119,6 +119,10 @@ func (a *assessment) writes() int {
 // reads returns the number of further nodes without which every blob can be read.
 func (a *assessment) reads() (spare int) {
 	if a.Shards == nil {
+		if b := a.Blobs; len(a.Problems) == 0 && b != nil && b.Short > 0 && b.Fewest == 0 {
+			a.add(KindReplicas, "aureole admin scrub names their objects",
+				"some bodies have too few fragments to be read")
+		}
 		return 0
 	}
 	usable := make(map[blobref.DeviceID]bool)

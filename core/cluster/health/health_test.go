@@ -146,6 +146,8 @@ func TestVerdictSaysWhatCanBeDoneNow(t *testing.T) {
 			"still to move"},
 		{"bodies are lost", 3, func(s *scene) { s.Reports["n2"] = health.Report{LostBodies: 4} }, 1, false,
 			"4 objects have no body: aureole admin scrub on node n2"},
+		{"a body cannot be read", 3, func(s *scene) { s.Shards, s.Blobs = nil, &health.Blobs{Short: 1} }, 0, false,
+			"too few fragments"},
 		{"no survey", 3, func(s *scene) { s.Shards = nil }, 0, false, ""},
 		{"this node starts", 3, func(s *scene) {
 			s.stop(3)
