@@ -99,7 +99,9 @@ func (c *handles) put(h *handle) {
 	switch {
 	case h.refs > 0:
 	case h.gone:
-		go h.file.Close() // frees the space of a removed file, and so may wait for the disk
+		c.mu.Unlock() // closing a removed file frees its space, and so may wait for the disk
+		_ = h.file.Close()
+		c.mu.Lock()
 	default:
 		h.elem = c.idle.PushBack(h)
 		if len(c.m) > c.max {
