@@ -101,8 +101,8 @@ func (y *year) faults(rng *rand.Rand) map[string]func(victim) {
 				y.disks[a], y.disks[b] = y.disks[b], y.disks[a]
 				y.disks[a].Unmount()
 				y.disks[b].Unmount()
-				y.disks[a].Mount(y.t, a)
-				y.disks[b].Mount(y.t, b)
+				y.disks[a].Mount(&y.mounts, a)
+				y.disks[b].Mount(&y.mounts, b)
 			})
 		},
 		"a disk is replaced": func(v victim) {

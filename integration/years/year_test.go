@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -42,6 +43,7 @@ type year struct {
 	disks  map[string]*faultfs.Disk // by mount point
 	source string                   // the files that restic saves
 
+	mounts   mounts
 	symptoms symptoms
 	starting atomic.Pointer[node] // has no status yet
 	fits     atomic.Int64         // bytes of objects that would fill the disks
@@ -62,6 +64,8 @@ func TestYear(t *testing.T) {
 	eachShape(t, func(t *testing.T, nodes, perNode int) {
 		t.Parallel()
 		y := &year{t: t, disks: make(map[string]*faultfs.Disk), source: t.TempDir()}
+		y.mounts.TB = t
+		t.Cleanup(y.mounts.remove)
 		y.nodes = region(t, nodes, perNode, y.newDisk, "--delete-grace", "5s", "--orphan-grace", "1m",
 			"--device-timeout", "30s", "--scrub-interval", "4m", "--repair-share", "50")
 		defer y.end()
@@ -97,7 +101,21 @@ func TestYear(t *testing.T) {
 	})
 }
 
-func (y *year) newDisk(dir string) { y.disks[dir] = faultfs.New(y.t, dir, *diskMiB<<20) }
+// mounts delays the cleanup of disks, so that a disk that a fault has mounted outlasts the servers.
+type mounts struct {
+	testing.TB
+	cleanups []func()
+}
+
+func (m *mounts) Cleanup(f func()) { m.cleanups = append(m.cleanups, f) }
+
+func (m *mounts) remove() {
+	for _, f := range slices.Backward(m.cleanups) {
+		f()
+	}
+}
+
+func (y *year) newDisk(dir string) { y.disks[dir] = faultfs.New(&y.mounts, dir, *diskMiB<<20) }
 
 func (y *year) heal() {
 	for _, d := range y.disks {
@@ -105,14 +123,8 @@ func (y *year) heal() {
 	}
 }
 
-// end stops the nodes. The harness would do so only after the disks that faults have mounted are gone.
 func (y *year) end() {
-	ctx, cancel := context.WithTimeout(y.t.Context(), waitTimeout)
-	defer cancel()
 	for _, n := range y.nodes {
-		if err := n.Stop(ctx); err != nil {
-			y.t.Errorf("%s: %v", n.name, err)
-		}
 		if *keepLogs != "" {
 			name := filepath.Join(*keepLogs, filepath.Base(y.t.Name())+"-"+n.name+".log")
 			testutil.Must(y.t, exec.Command("cp", n.LogFile, name).Run())
