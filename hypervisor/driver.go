@@ -210,6 +210,9 @@ type VM struct {
 	UUID   string
 	State  State
 	Reason Reason
+	// ByHost says that a VM with ReasonGuest did not go off by the guest's own wish: a program of the host pressed its
+	// power button, or asked its emulator to end. Only Get sets it.
+	ByHost bool
 }
 
 // EventKind is the kind of an event.

@@ -233,6 +233,7 @@ func (d *Driver) giveMemory(x *libvirtxml.Domain, path string) error {
 }
 
 func (d *Driver) define(ctx context.Context, s *hypervisor.Spec, x *libvirtxml.Domain) error {
+	tracePower(x)
 	xml, err := x.Marshal()
 	if err != nil {
 		return fmt.Errorf("define %s: %w", s.Name, err)
@@ -302,6 +303,7 @@ func (d *Driver) Get(ctx context.Context, name string) (hypervisor.VM, error) {
 	if err != nil {
 		return hypervisor.VM{}, err
 	}
+	m.ByHost = m.State == hypervisor.StateOff && m.Reason == hypervisor.ReasonGuest && endedByHost(name)
 	return m, nil
 }
 

@@ -69,6 +69,20 @@ func TestGuestShutdownIsReportedWithItsReason(t *testing.T) {
 		t.Errorf("after poweroff the reasons are %s and %q, want Client.InstanceInitiatedShutdown", reasonOf(i),
 			aws.ToString(i.StateTransitionReason))
 	}
+	// libvirt reports a shutdown for these too, but they are not the guest's wish.
+	for _, command := range []string{"virsh shutdown $0", "kill -TERM $(cat /run/libvirt/qemu/$0.pid)"} {
+		if out, err := exec.Command("sh", "-c", command, ends).CombinedOutput(); err != nil {
+			t.Fatalf("%s failed: %v: %s", command, err, out)
+		}
+		if i := c.await(t, ends, types.InstanceStateNameStopped, boot); reasonOf(i) != "Server.InternalError" {
+			t.Errorf("after %q the reason is %s, want Server.InternalError", command, reasonOf(i))
+		}
+		if _, err := c.StartInstances(t.Context(), &ec2.StartInstancesInput{InstanceIds: []string{ends}}); err != nil {
+			t.Fatal(err)
+		}
+		i := c.await(t, ends, types.InstanceStateNameRunning, boot)
+		endsShell = c.ssh(t, aws.ToString(i.PublicIpAddress), key, boot)
+	}
 	powerOff(endsShell, ends)
 	if i := c.await(t, ends, types.InstanceStateNameTerminated,
 		seen); reasonOf(i) != "Client.InstanceInitiatedShutdown" {
