@@ -61,6 +61,8 @@ type Agent struct {
 	stop    context.CancelFunc
 	work    sync.WaitGroup
 	serving sync.RWMutex // held for reading during calls from other hosts
+
+	endStarts func() // ends the controllers that start VMs, and waits for them
 }
 
 // Open registers the host, puts the network of the running VMs in force, and starts the agent.
@@ -175,7 +177,8 @@ func (a *Agent) compose(ctx context.Context) error {
 		Host: cfg.Host, Hosting: cfg.Compute.Hosting, Hypervisor: cfg.Hypervisor, Network: a.network,
 		Volumes: a.volumes, Directories: dirs, Files: p.instances, Fence: p.fence, BootID: bootID(),
 		Rebooted: rebooted, Workers: cfg.Parallel, StopGrace: cfg.StopGrace, RebootGrace: cfg.RebootGrace,
-		TerminateGrace: cfg.TerminateGrace, MayGrow: a.space.Check, Logger: a.log, Metrics: cfg.Controllers,
+		TerminateGrace: cfg.TerminateGrace, MayGrow: a.space.Check, GoingDown: cfg.GoingDown, Logger: a.log,
+		Metrics: cfg.Controllers,
 	})
 	return nil
 }
@@ -264,10 +267,26 @@ func (a *Agent) start(ctx context.Context) error {
 	}
 	a.work.Go(func() {
 		defer a.newSweeper().Start(a.life)()
-		controller.RunAll(a.life,
-			a.instances.Run, a.volumes.Run, a.images.Run, a.network.Run, a.checks.Run, a.balancers.Run,
-			sub.Run, a.followVMs)
+		controller.RunAll(a.life, a.volumes.Run, a.network.Run, a.checks.Run, a.balancers.Run, sub.Run, a.followVMs)
 	})
+	starts, cancel := context.WithCancel(a.life)
+	ended := make(chan struct{})
+	a.work.Go(func() {
+		defer close(ended)
+		controller.RunAll(starts, a.instances.Run, a.images.Run)
+	})
+	a.endStarts = func() { cancel(); <-ended }
+	return nil
+}
+
+// ShutDownGuests shuts the guests down because the host goes down. Meanwhile the agent serves their volumes and their
+// network, and holds the lease. It starts no VM afterwards, and has to be closed. The next agent starts the instances
+// again.
+func (a *Agent) ShutDownGuests(ctx context.Context) error {
+	a.endStarts()
+	if err := a.instances.ShutDownGuests(ctx); err != nil {
+		return fmt.Errorf("agent: shut down the guests: %w", err)
+	}
 	return nil
 }
 

@@ -60,6 +60,8 @@ type Config struct {
 	// StopGrace is how long a guest may take to shut down, RebootGrace how long to reboot, and TerminateGrace how long
 	// to shut down before its instance is terminated.
 	StopGrace, RebootGrace, TerminateGrace time.Duration
+	// GoingDown reports whether the host is shutting down. Nil means never.
+	GoingDown func(context.Context) bool
 	// MeasureDisk replaces the measurement of the free space in Dir, for tests; see diskspace.Disk.
 	MeasureDisk func() (free, size int64, err error)
 	// SweepEvery is the interval at which unused files, VMs and network devices are looked for.
@@ -82,6 +84,9 @@ func (c *Config) setDefaults() {
 	}
 	if c.Address == nil {
 		c.Address = func() string { return "" }
+	}
+	if c.GoingDown == nil {
+		c.GoingDown = func(context.Context) bool { return false }
 	}
 	if c.Lease == 0 {
 		c.Lease = DefaultLease

@@ -20,6 +20,8 @@
 //     agent passes that on at once, with the reason.
 //   - VMs that run when the agent starts keep running. VMs, disks, interfaces and network namespaces of this host that
 //     no instance needs are removed at start and then periodically.
+//   - Guests that were shut down with their host run again after its boot. Only a guest's own wish counts as its
+//     shutdown.
 //   - Accounts take turns for workers and transfers, and neither the agent nor a guest fills the disk's reserve.
 //   - A guest that another host may take over stops when the host lease ends.
 //

@@ -40,6 +40,7 @@ type Agent interface {
 	ServeMigration(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error)
 	ServeDirectory(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error)
 	Warnings() []string
+	ShutDownGuests(ctx context.Context) error
 	Close() error
 }
 

@@ -110,30 +110,34 @@ func (p *program) runServer(
 }
 
 // signals returns a context that the first SIGINT, SIGTERM or SIGHUP cancels, and a channel that the second one closes.
-// A third one ends the process at once.
+// A third one ends the process at once. SIGPWR cancels the context with server.ErrHostGoesDown, and does not count.
 func signals(parent context.Context) (ctx context.Context, force <-chan struct{}, stop func()) {
-	ctx, cancel := context.WithCancel(parent)
+	ctx, cancel := context.WithCancelCause(parent)
 	forced := make(chan struct{})
-	caught := make(chan os.Signal, 2)
-	signal.Notify(caught, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	caught := make(chan os.Signal, 3)
+	signal.Notify(caught, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPWR)
 	done := make(chan struct{})
 	go func() {
-		for n := 0; ; n++ {
+		for stopping := false; ; {
 			select {
 			case <-done:
 				return
-			case <-caught:
+			case sig := <-caught:
+				switch {
+				case sig == syscall.SIGPWR:
+					cancel(server.ErrHostGoesDown)
+				case !stopping:
+					stopping = true
+					cancel(nil)
+				default:
+					close(forced)
+					signal.Stop(caught)
+					return
+				}
 			}
-			if n == 0 {
-				cancel()
-				continue
-			}
-			close(forced)
-			signal.Stop(caught)
-			return
 		}
 	}()
-	return ctx, forced, func() { signal.Stop(caught); close(done); cancel() }
+	return ctx, forced, func() { signal.Stop(caught); close(done); cancel(nil) }
 }
 
 func orOff(s string) string {

@@ -82,6 +82,24 @@ func (s *Server) startHost(ctx context.Context) error {
 	return nil
 }
 
+// shutDownGuests shuts the guests down if the server stops because its host goes down. cause is why the server stops.
+// It gives up when force is closed.
+func (s *Server) shutDownGuests(cause error, force <-chan struct{}) error {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go func() {
+		select {
+		case <-force:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	if errors.Is(cause, ErrHostGoesDown) || s.RunsVMs() && host.GoingDown(ctx) {
+		return s.host.ShutDownGuests(ctx)
+	}
+	return nil
+}
+
 // openHypervisor returns the driver that the settings name.
 func (s *Server) openHypervisor(ctx context.Context) (hypervisor.Driver, error) {
 	if s.cfg.Hypervisor == "test" {
@@ -120,7 +138,7 @@ func (s *Server) openAgent(ctx context.Context) (_ host.Agent, _ host.Hypervisor
 	}
 	switch s.cfg.Hypervisor {
 	case "libvirt":
-		c.Call = s.hostCalls.Open
+		c.Call, c.GoingDown = s.hostCalls.Open, host.GoingDown
 		c.Net = s.openHostNetwork(ctx)
 	case "test": // instances of the in-memory driver have no VMs, so they use no memory and no processors
 		c.NoGuests, c.VCPUs, c.MemoryMiB = true, 1<<20, 1<<30

@@ -67,6 +67,10 @@ import (
 // ErrForced means that a second signal ended the shutdown early, and connections with running requests were closed.
 var ErrForced = errors.New("shutdown was forced, requests in flight were cut")
 
+// ErrHostGoesDown, as the cause of the end of Run's context, makes the server shut its guests down before it stops. The
+// server does that by itself when systemd shuts the machine down.
+var ErrHostGoesDown = errors.New("the host goes down")
+
 // Server is a running server.
 type Server struct {
 	cfg config.Config
@@ -240,6 +244,7 @@ func (s *Server) Run(ctx context.Context, force <-chan struct{}) error {
 		}
 	}
 	s.draining.Store(true)
+	err = errors.Join(err, s.shutDownGuests(context.Cause(ctx), force)) // first: guests may still call the endpoint
 	s.log.Info("stopping", "timeout", s.cfg.ShutdownTimeout)
 	err = errors.Join(err, s.drain(force), s.dir.RemoveServer())
 	<-failed

@@ -72,6 +72,8 @@ type Config struct {
 	// BootID identifies this boot of the host. Rebooted says that the instances were last started in another boot.
 	BootID   string
 	Rebooted bool
+	// GoingDown reports whether the host is shutting down.
+	GoingDown func(context.Context) bool
 	// Workers is how many instances are started at a time, and also how many are processed otherwise at a time.
 	// Accounts take turns.
 	Workers int

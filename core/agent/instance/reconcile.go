@@ -29,9 +29,9 @@ import (
 //
 //  1. The record holds the desired state, and the hypervisor reports the actual state. The queue only names instances
 //     to check, so losing the queue loses nothing: an agent that starts enqueues every instance that is not as desired.
-//  2. Every step can be repeated. Two facts that neither the record nor the hypervisor can tell are kept as marker
-//     files: that a VM may have only part of its memory (restoringPath), and that a VM was an end of a migration
-//     (migratedPath).
+//  2. Every step can be repeated. Three facts that neither the record nor the hypervisor can tell are kept as marker
+//     files: that a VM may have only part of its memory (restoringPath), that a VM was an end of a migration
+//     (migratedPath), and that a guest was shut down with its host (shutdownMarker).
 //  3. One goroutine at a time reconciles an instance. A change during a call causes another call.
 //  4. A VM is created paused. It is resumed only after its taps are behind the firewall and, if another host could take
 //     the instance over, its emulator is behind the fence.
@@ -173,10 +173,15 @@ func (c *Controller) replug(ctx context.Context, i *records.Instance) error {
 // left of the VM is removed by a later call of reconcile, once the store says that the instance is to be stopped or
 // terminated.
 func (c *Controller) reportStopped(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
+	if c.cfg.GoingDown(ctx) { // the host's shutdown may have ended the VM, so the instance is to run after the boot
+		return nil
+	}
 	s := records.Observation{Kind: records.ObservedDestroyed}
 	reason := hypervisor.ReasonDestroyed
-	restart := c.rebooted.Load() && i.State == records.Running && !i.NoRecovery
-	if c.rebooted.Load() && i.NoRecovery {
+	withHost := hostfs.Exists(c.shutdownMarker(i.ID))
+	rebooted := withHost || c.rebooted.Load()
+	restart := rebooted && i.State == records.Running && !i.NoRecovery
+	if rebooted && i.NoRecovery {
 		s.Text = "The host was restarted, and automatic recovery is disabled"
 	}
 	if m != nil {
@@ -188,27 +193,38 @@ func (c *Controller) reportStopped(ctx context.Context, i *records.Instance, m *
 			}
 		}
 	}
+	if withHost {
+		m, reason = nil, hypervisor.ReasonDestroyed
+	}
 	switch reason {
 	case hypervisor.ReasonGuest:
-		s.Kind = records.ObservedShutdown
+		if m.ByHost {
+			s.Text = "The virtual machine was shut down from outside"
+		} else {
+			s.Kind = records.ObservedShutdown
+		}
 	case hypervisor.ReasonCrashed:
 		s.Kind = records.ObservedCrashed
 	case hypervisor.ReasonFailed:
 		s.Kind, s.Text = records.ObservedFailed, "The emulator did not come up"
 	case hypervisor.ReasonNone, hypervisor.ReasonLost:
 		if restart {
-			c.log.Info("starting an instance again after the host was restarted", "instance", i.ID)
-			return c.start(ctx, i, m)
+			return c.startAfterBoot(ctx, i, m)
 		}
 		if m != nil { // it ended while the agent did not watch, so nothing shows that it was destroyed on purpose
 			s.Kind, s.Text = records.ObservedCrashed, "The host lost the virtual machine"
 		}
 	}
 	if m == nil && restart {
-		return c.start(ctx, i, m)
+		return c.startAfterBoot(ctx, i, m)
 	}
 	c.log.Info("an instance ended by itself", "instance", i.ID, "reason", reason)
 	return c.report(ctx, i, s)
+}
+
+func (c *Controller) startAfterBoot(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
+	c.log.Info("starting an instance again after the host was restarted", "instance", i.ID)
+	return c.start(ctx, i, m)
 }
 
 // resume lets the guest of an instance run.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/agent/hostnet"
 	"github.com/aureole-cloud/aureole/core/agent/imagecache"
+	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
@@ -71,7 +72,7 @@ func (c *Controller) start(ctx context.Context, i *records.Instance, m *hypervis
 	default: // the guest has to run to get a new card
 		c.log.Warn("a paused instance has lost a tap", "instance", i.ID, "err", err)
 	}
-	if err := c.cfg.Files.dropMemory(i.ID); err != nil {
+	if err := errors.Join(c.cfg.Files.dropMemory(i.ID), hostfs.Remove(c.shutdownMarker(i.ID))); err != nil {
 		return err
 	}
 	took.done("plug")
