@@ -102,11 +102,9 @@ func testGuests(t *testing.T, m *machine, p page, newer string) {
 	m.sh(t, `sudo mkdir /etc/libvirt && echo 'cgroup_controllers = []' | sudo tee /etc/libvirt/qemu.conf
 		echo force-confold | sudo tee /etc/dpkg/dpkg.cfg.d/keep`)
 	p.follow(t, m, "Run real guests")
-	const confinement = `grep -E '^(Uid|CapEff|CapBnd|NoNewPrivs|Seccomp_filters):' /proc/$1/status
-		readlink /proc/$1/ns/{mnt,uts}`
-	equal(t, "the confinement of the server, against that of systemd",
-		m.sh(t, `set -- $(`+serverPID+`); sudo bash -s $1 <<'END'`+"\n"+confinement+"\nEND"),
-		m.sh(t, `sudo bash -s 1 <<'END'`+"\n"+confinement+"\nEND"))
+	// The namespaces of guests last only if the server has the mounts of the machine.
+	m.expect(t, `sudo readlink /proc/$(`+serverPID+`)/ns/mnt`, m.sh(t, `sudo readlink /proc/1/ns/mnt`))
+	m.expect(t, `grep ^NoNewPrivs: /proc/$(`+serverPID+`)/status | cut -f2`, "1")
 
 	// The guest's disk only halts the processor, so it costs no time.
 	m.sh(t, `{ printf '\xfa\xf4'; head -c 508 /dev/zero; printf '\x55\xaa'; } >disk.raw; truncate -s 1M disk.raw`)

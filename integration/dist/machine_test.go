@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/aureole-cloud/aureole/integration/testutil"
@@ -89,21 +88,7 @@ type page struct {
 }
 
 func readPage(t *testing.T) page {
-	p := page{map[string]string{}, map[string]bool{}}
-	var title, previous string
-	var inBlock bool
-	for line := range strings.Lines(read(t, repository(t, "docs/how-to/install.md"))) {
-		switch {
-		case strings.HasPrefix(line, "```"):
-			inBlock = line == "```sh\n" && !strings.HasPrefix(previous, "<!-- needs: ")
-		case inBlock:
-			p.commands[title] += line
-		case strings.HasPrefix(line, "## "):
-			title = strings.TrimSpace(line[3:])
-		}
-		previous = line
-	}
-	return p
+	return page{testutil.MustGet(testutil.ShellCommands(repository(t, "docs/how-to/install.md")))(t), map[string]bool{}}
 }
 
 // follow runs the commands of a section as they are written.

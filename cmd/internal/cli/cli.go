@@ -107,7 +107,7 @@ func (p *program) root() *cobra.Command {
 		}
 		root.AddCommand(commands...)
 	}
-	group("Start and use a server:", p.serve(), p.signIn(), p.env(), p.exec(), p.image())
+	group("Start and use a server:", p.serve(), p.signIn(), p.env(), p.exec(), p.image(), p.enableInstances())
 	group("Reach a guest:", p.ssh(), p.console(), p.tunnel())
 	group("Find and solve problems:", p.status(), p.doctor(), p.removeGuests())
 	group("Manage accounts, disks and nodes:", p.admin(), p.ring(), p.cluster(), p.index())

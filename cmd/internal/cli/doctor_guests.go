@@ -51,6 +51,9 @@ func checkGuests(ctx context.Context, dir string, cfg config.Config) []finding {
 func checkHypervisorSetting(cfg config.Config) finding {
 	self := shellWord(os.Args[0])
 	real := `For virtual machines: "make run" in the source tree, or as root "` + self + ` serve --hypervisor libvirt".`
+	if isPackaged() {
+		real = `For virtual machines: "sudo aureole enable-instances".`
+	}
 	switch {
 	case cfg.Hypervisor == "off":
 		return finding{"guests", warning, "the settings name no hypervisor, so no instances can be launched",

@@ -4,7 +4,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,13 +25,26 @@ func Commands() *cobra.Command { return new(program).root() }
 // copy of the program does so: a developer's commands must not reach the machine's own server by accident.
 func (p *program) environToFindServer(c *cobra.Command) []string {
 	exists := func(name string) bool { _, err := os.Stat(name); return err == nil }
-	self, _ := os.Executable()
-	if self != packagedProgram || c.Flags().Changed("data") || p.getenv("AUREOLE_DATA") != "" ||
+	if !isPackaged() || c.Flags().Changed("data") || p.getenv("AUREOLE_DATA") != "" ||
 		p.getenv("AUREOLE_CONFIG") != "" || !exists(packagedSettings) ||
 		exists(filepath.Join(config.Default().Data[0], "aureole.json")) {
 		return p.environ
 	}
-	return append(slices.Clip(p.environ), "AUREOLE_CONFIG="+packagedSettings)
+	return append(packagedEnviron(), p.environ...)
+}
+
+func isPackaged() bool {
+	self, _ := os.Executable()
+	return self == packagedProgram
+}
+
+// packagedEnviron returns the variables that give a command the settings of the packaged service.
+func packagedEnviron() []string {
+	environ := []string{"AUREOLE_CONFIG=" + packagedSettings}
+	if _, err := os.Stat(guestsLink); err == nil {
+		environ = append(environ, "AUREOLE_HYPERVISOR=libvirt") // as the drop-in does
+	}
+	return environ
 }
 
 // notifySystemd sends a message of sd_notify(3), if systemd has asked for them.
