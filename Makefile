@@ -224,6 +224,13 @@ test-dist: dist ## the packages under systemd in a fresh Debian, the image, the 
 	$(GO) -C packaging vet .
 	$(GO) test -tags system,long,dist -count=1 -timeout 1h -v ./integration/dist $(TESTFLAGS)
 
+.PHONY: test-server
+# STORY selects tests by name, such as STORY=Reboots. Without nested KVM, a story takes ten to forty minutes.
+test-server: ## the package on stock Debian servers with systemd, AppArmor and KVM, in virtual machines; as root
+	sh integration/setup.sh server
+	GO='$(GO)' sh packaging/build.sh amd64
+	$(GO) test -tags server -count=1 -timeout 8h -v -exec 'unshare --net' -run '$(STORY)' ./integration/server $(TESTFLAGS)
+
 fuzz: ## each fuzz target for FUZZTIME seconds
 	FUZZTIME=$(FUZZTIME) bash .ci/fuzz
 

@@ -6,6 +6,7 @@
 #   automation  Ansible with its collections, salt-cloud, and Packer's builder for EC2
 #
 # setup.sh dist includes none of them. It installs a Debian root file system and the tools that check the packages.
+# setup.sh server includes none either. It makes the disks of two Debian servers and of a Debian guest.
 # setup.sh console includes none either. It installs Node.js and Chromium.
 # setup.sh vitess installs only MySQL, etcd and Vitess. Vitess is built from its sources, which takes nine CPU minutes.
 #
@@ -251,14 +252,26 @@ dist_root() {
 		bookworm "$root"
 }
 
+# instance_packages prints the packages that "aureole enable-instances" installs.
+instance_packages() { sed -n 's/^const instancePackages = "\(.*\)"$/\1/p' "$here/../cmd/internal/cli/enable_instances.go"; }
+
 dist_tier() {
 	debian curl iproute2 mmdebstrap openssl procps rpm skopeo systemd-container umoci
 	set -- docker-compose=5.5.1 etcd=3.4.16 kubernetes-client=1.34.3 kubernetes-server=1.34.3
 	once dist-tools/bin/kubectl "$*" dist_tools "$@"
 	once prometheus/usr/bin/promtool 1 prometheus
 	set -- awscli,ca-certificates,curl,dbus,man-db,rpm,sudo,systemd-sysv \
-		"$(sed -n 's/^sudo apt-get install -y --no-install-recommends //p' "$here/../docs/how-to/install.md")"
+		"$(instance_packages)"
 	once dist-root/usr/bin/dpkg "$*" dist_root "$@"
+}
+
+server_tier() {
+	debian dosfstools e2fsprogs fdisk iproute2 mmdebstrap mtools openssh-client qemu-system-x86 qemu-utils
+	for suite in trixie bookworm; do
+		once "server/$suite/base.raw" "$(instance_packages | checksum - "$here/server/root.sh")" \
+			sh "$here/server/root.sh" $suite "$(instance_packages)" "$cache/server/$suite"
+	done
+	once server/guest/disk.qcow2 "$(checksum "$here/server/guest.sh")" sh "$here/server/guest.sh" "$cache/server/guest"
 }
 
 migration_programs() {
@@ -282,16 +295,18 @@ console_tier() {
 }
 
 case $tier in
-system | long | automation | dist | console | vitess | migration) ;;
-*) fail "usage: setup.sh system|long|automation|dist|console|vitess|migration" ;;
+system | long | automation | dist | console | vitess | migration | server) ;;
+*) fail "usage: setup.sh system|long|automation|dist|console|vitess|migration|server" ;;
 esac
 [ "$(id -u)" = 0 ] || fail "the $tier tests need root; \"make test\" does not"
 mkdir -p "$cache/bin" "$cache/stamps"
 
-if [ "$tier" = dist ] || [ "$tier" = console ] || [ "$tier" = vitess ] || [ "$tier" = migration ]; then
+case $tier in
+dist | console | vitess | migration | server)
 	"${tier}_tier"
 	exit
-fi
+	;;
+esac
 system_tier
 [ "$tier" = system ] || long_tier
 [ "$tier" != automation ] || automation_tier

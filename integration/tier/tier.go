@@ -77,6 +77,7 @@ func All() []Tier {
 		{Target: "test-vitess", Tag: "vitess"},
 		{Target: "test-year", Tag: "year"},
 		{Target: "test-dist", Tag: "dist"},
+		{Target: "test-server", Tag: "server"},
 		{Target: "bench-disks", Tag: "diskspeed"},
 	}
 }

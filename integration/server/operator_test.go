@@ -1,0 +1,117 @@
+//go:build server
+
+package server
+
+import (
+	"log/slog"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/aureole-cloud/aureole/hypervisor/tinyimage"
+	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
+)
+
+const installPage = "docs/how-to/install.md"
+
+// newServer returns a server that runs instances.
+func newServer(t *testing.T, suite string) *machine {
+	m := newMachine(t, suite, 0)
+	m.install(t)
+	m.sh(t, `systemctl enable --now aureole`)
+	m.enableInstances(t)
+	return m
+}
+
+// follow runs the commands of a section of the page on installation, as they are written.
+func (m *machine) follow(t *testing.T, title string) string {
+	t.Helper()
+	step(t, "%s: %s", m.address, title)
+	return m.sh(t, documented(t, installPage, title))
+}
+
+// install installs the package. At the end of the test, the logs of the server are checked.
+func (m *machine) install(t *testing.T) {
+	m.awaitBoot(t)
+	t.Cleanup(func() {
+		if m.off() {
+			return
+		}
+		if m.checkLogs(t); t.Failed() {
+			log, _ := m.try(`journalctl --no-pager -n 60 -u aureole -u libvirtd -u libvirt-guests | cut -c1-400`)
+			t.Logf("the journal of %s:\n%s", m.address, log)
+		}
+	})
+	m.expect(t, `cat /sys/module/apparmor/parameters/enabled; test -c /dev/kvm`, "Y")
+	m.put(t, repository(t, "."), ".", "dist/*_amd64.deb")
+	m.follow(t, "Install the Debian package")
+}
+
+func (m *machine) enableInstances(t *testing.T) {
+	m.follow(t, "Run real guests")
+	m.awaitHost(t)
+}
+
+// awaitHost waits until the present process of the server runs instances, and checks that it uses KVM.
+func (m *machine) awaitHost(t *testing.T) {
+	t.Helper()
+	equal(t, "how guests are executed", m.awaitScript(t, `id=$(systemctl show --value -p InvocationID aureole)
+		journalctl -o cat _SYSTEMD_INVOCATION_ID=$id | grep -o 'execution=[a-z]*' | tail -n 1`), "execution=kvm")
+	m.awaitScript(t, `curl -fsS localhost:9001/readyz`)
+}
+
+// awaitCalm waits until the status of the server names no problem.
+func (m *machine) awaitCalm(t *testing.T) {
+	t.Helper()
+	m.awaitScript(t, `aureole status >status.txt || true; cat status.txt; grep -q 'Nothing needs attention' status.txt`)
+}
+
+// tinyImage adds the tiny image, and returns its ID. The server has no way to Debian's mirror, so it finds the image in
+// its cache.
+func (m *machine) tinyImage(t *testing.T) string {
+	t.Helper()
+	m.cacheTinyImage(t)
+	return m.sh(t, `aureole image tiny --cmdline '`+harness.QuickBoot+`'`)
+}
+
+func (m *machine) cacheTinyImage(t *testing.T) {
+	built := testutil.MustGet(tinyimage.Build(t.Context(), tinyimage.Config{
+		Dir: cached(t, "tinyimage"), Log: slog.New(slog.DiscardHandler),
+	}))(t)
+	dir := filepath.Dir(built.Disk)
+	m.put(t, filepath.Dir(dir), ".cache/aureole/tinyimage", filepath.Base(dir))
+}
+
+// maxRepeats is how often a process of the server may log the same warning or error.
+const maxRepeats = 4
+
+// checkLogs fails the test for denials by AppArmor, and for steps that the server keeps repeating, in any boot.
+func (m *machine) checkLogs(t *testing.T) {
+	t.Helper()
+	out, err := m.try(`journalctl -o cat _TRANSPORT=kernel _TRANSPORT=audit | { grep 'apparmor="DENIED"' || true; }`)
+	if err != nil || out != "" {
+		t.Errorf("AppArmor on %s has denied (%v):\n%s", m.address, err, out)
+	}
+	out, err = m.try(`journalctl -u aureole | { grep -E 'level=(WARN|ERROR)' || true; }`)
+	if err != nil {
+		t.Errorf("read the journal of %s: %v", m.address, err)
+	}
+	message := regexp.MustCompile(`(aureole\[\d+\]):.*? msg=("[^"]*"|\S+)`)
+	counts := map[string]int{}
+	for line := range strings.Lines(out) {
+		found := message.FindStringSubmatch(line)
+		if found == nil {
+			t.Errorf("a line of the journal has an unknown form: %s", line)
+			continue
+		}
+		key := found[1] + found[2]
+		switch counts[key]++; counts[key] {
+		case 1:
+			t.Logf("%.400s", strings.TrimSpace(line))
+		case maxRepeats + 1:
+			t.Errorf("the log of %s keeps repeating: %s", m.address, line)
+		}
+	}
+}
