@@ -59,12 +59,12 @@ type Spec struct {
 	ConsoleLog string
 }
 
-// Identity is the system and chassis information of SMBIOS.
+// Identity is the system, board and chassis information of SMBIOS.
 type Identity struct {
 	Manufacturer string // "Amazon EC2"
 	Product      string // the instance type
 	Serial       string // empty means the UUID
-	Asset        string // the chassis asset tag, which is the instance id
+	Asset        string // the asset tag of the board and the chassis, which is the instance id
 }
 
 // Boot says what a VM boots.

@@ -132,6 +132,7 @@ func smbios(s *hypervisor.Spec) *lx.DomainSysInfoSMBIOS {
 	}
 	if c := entries("manufacturer", i.Manufacturer, "asset", i.Asset); c != nil {
 		sm.Chassis = &lx.DomainSysInfoChassis{Entry: c}
+		sm.BaseBoard = []lx.DomainSysInfoBaseBoard{{Entry: c}} // where EC2 Instance Connect reads the id
 	}
 	return sm
 }

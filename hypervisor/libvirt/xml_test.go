@@ -19,3 +19,10 @@ func TestDomainHasTheRequestedTopology(t *testing.T) {
 		}
 	}
 }
+
+func TestBoardHasTheAssetTag(t *testing.T) {
+	boards := smbios(&hypervisor.Spec{Identity: hypervisor.Identity{Asset: "i-1"}}).BaseBoard
+	if len(boards) != 1 || boards[0].Entry[0].Name != "asset" || boards[0].Entry[0].Value != "i-1" {
+		t.Errorf("the boards are %+v, want one with the asset tag i-1", boards)
+	}
+}
