@@ -232,19 +232,13 @@ func encodeDisks(i *records.Instance) []model.InstanceBlockDeviceMapping {
 	return out
 }
 
-// encodeCPU returns the CPU options of an instance. If its type is no longer in the catalogue, they are those that the
-// type had.
 func (s *Server) encodeCPU(i *records.Instance) *model.CpuOptions {
-	if !i.CPU.IsZero() {
-		return &model.CpuOptions{CoreCount: &i.CPU.Cores, ThreadsPerCore: &i.CPU.ThreadsPerCore}
+	cpu := s.cfg.Compute.CPUOf(i)
+	out := &model.CpuOptions{CoreCount: &cpu.Cores, ThreadsPerCore: &cpu.ThreadsPerCore}
+	if i.Nested {
+		out.NestedVirtualization = new(model.NestedVirtualizationSpecificationEnabled)
 	}
-	if t, ok := s.cfg.Types.Get(i.Type); ok && t.VCPUs == i.VCPUs {
-		return &model.CpuOptions{CoreCount: new(t.Cores()), ThreadsPerCore: new(t.ThreadsPerCore)}
-	}
-	if i.VCPUs < 2 || i.Architecture != "x86_64" {
-		return &model.CpuOptions{CoreCount: &i.VCPUs, ThreadsPerCore: new(1)}
-	}
-	return &model.CpuOptions{CoreCount: new(i.VCPUs / 2), ThreadsPerCore: new(2)}
+	return out
 }
 
 func encodeMetadataOptions(i *records.Instance) *model.InstanceMetadataOptionsResponse {

@@ -1,6 +1,7 @@
 package ec2api
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
@@ -45,26 +46,26 @@ func (s *Server) modifyInstanceMaintenanceOptions(
 	}, nil
 }
 
-// modifyInstanceCPUOptions chooses the cores and threads that a stopped instance gets at its next start.
+// modifyInstanceCPUOptions chooses the processors that a stopped instance gets at its next start.
 func (s *Server) modifyInstanceCPUOptions(
 	ctx context.Context, c *Call, in *model.ModifyInstanceCpuOptionsRequest,
 ) (*model.ModifyInstanceCpuOptionsResult, error) {
-	switch {
-	case model.Val(in.NestedVirtualization) == "enabled":
-		return nil, queryerr.Unsupported("Nested virtualization is not built.")
-	case (in.CoreCount == nil) != (in.ThreadsPerCore == nil), in.CoreCount == nil && in.NestedVirtualization == nil:
+	if (in.CoreCount == nil) != (in.ThreadsPerCore == nil) || in.CoreCount == nil && in.NestedVirtualization == nil {
 		return nil, queryerr.New(queryerr.MissingParameter,
 			"When specifying CpuOptions you must specify both CoreCount and ThreadsPerCore.")
 	}
-	i, err := s.modifyInstance(ctx, c, in.InstanceId,
-		compute.InstanceChange{CPU: compute.CPUChange{Cores: in.CoreCount, ThreadsPerCore: in.ThreadsPerCore}})
+	change := compute.CPUChange{Cores: in.CoreCount, ThreadsPerCore: in.ThreadsPerCore}
+	if in.NestedVirtualization != nil {
+		change.Nested = new(*in.NestedVirtualization == model.NestedVirtualizationSpecificationEnabled)
+	}
+	i, err := s.modifyInstance(ctx, c, in.InstanceId, compute.InstanceChange{CPU: change})
 	if err != nil {
 		return nil, err
 	}
 	cpu := s.encodeCPU(i)
 	return &model.ModifyInstanceCpuOptionsResult{
 		InstanceId: &i.ID, CoreCount: cpu.CoreCount, ThreadsPerCore: cpu.ThreadsPerCore,
-		NestedVirtualization: in.NestedVirtualization,
+		NestedVirtualization: cmp.Or(cpu.NestedVirtualization, in.NestedVirtualization),
 	}, nil
 }
 

@@ -369,9 +369,10 @@ func (s *Server) getLaunchTemplateData(
 	if own := slices.DeleteFunc(encodeTags(tagged), reserved); len(own) > 0 {
 		data.TagSpecifications = []model.LaunchTemplateTagSpecification{{ResourceType: new("instance"), Tags: own}}
 	}
-	if !i.CPU.IsZero() {
+	if cpu := s.encodeCPU(i); !i.CPU.IsZero() || i.Nested {
 		data.CpuOptions = &model.LaunchTemplateCpuOptions{
-			CoreCount: &i.CPU.Cores, ThreadsPerCore: &i.CPU.ThreadsPerCore,
+			CoreCount: cpu.CoreCount, ThreadsPerCore: cpu.ThreadsPerCore,
+			NestedVirtualization: cpu.NestedVirtualization,
 		}
 	}
 	if i.CPUCredits != "" {

@@ -3,6 +3,7 @@ package hypervisor
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"time"
 )
@@ -15,6 +16,8 @@ var (
 	ErrForeign = errors.New("hypervisor: VM of another owner")
 	// ErrInvalid means that no host can run a VM with this description.
 	ErrInvalid = errors.New("hypervisor: invalid description")
+	// ErrNoNesting is an ErrInvalid for a VM with Nested on a host that does not allow that.
+	ErrNoNesting = fmt.Errorf("%w: the host does not allow nested virtualization", ErrInvalid)
 	// ErrState means that the VM's state does not allow the call, such as Console for a VM that is off.
 	ErrState = errors.New("hypervisor: wrong state")
 	// ErrUnavailable means that the daemon refuses connections or does not respond. The call may have had its effect.
@@ -73,6 +76,7 @@ type Driver interface {
 	// replaces the saved first disk; the other disks must have the saved serials. All disks must have the same content
 	// as when the state was saved. Interfaces that were not saved are attached. Restore returns ErrInvalid if the state
 	// is damaged or does not match s. After an error, or if the call was interrupted, the caller must destroy the VM.
+	// The VM keeps its saved processors and board. With a MemoryFile, those must be what Define would give it.
 	Restore(ctx context.Context, s *Spec, r io.Reader) error
 	// Migrate is like Save, but the guest runs until nearly all of the state is written, and is slowed down if it
 	// changes its memory faster than the memory is written. If the emulator would lose some of those changes, the guest

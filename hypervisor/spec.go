@@ -34,6 +34,8 @@ type Spec struct {
 	VCPUs int
 	// ThreadsPerCore, if set, arranges the processors as the cores of one socket. It must divide VCPUs.
 	ThreadsPerCore int
+	// Nested gives the guest the processor's virtualization extensions (svm or vmx).
+	Nested bool
 	// Memory is the memory size in bytes, a multiple of 1 MiB.
 	Memory int64
 	// MemoryFile, if set, is the absolute path of a file of the size Memory that holds the memory. After Start the VM

@@ -13,6 +13,21 @@ func (t *InstanceType) defaultCPU() records.CPUOptions {
 	return records.CPUOptions{Cores: t.VCPUs / threads, ThreadsPerCore: threads}
 }
 
+// CPUOf returns the cores and threads that an instance gets. If its type is no longer in the catalogue, they are those
+// that the type had by default.
+func (s *Service) CPUOf(i *records.Instance) records.CPUOptions {
+	if !i.CPU.IsZero() {
+		return i.CPU
+	}
+	t, ok := s.cfg.Types(i.Type)
+	if !ok || t.VCPUs != i.VCPUs {
+		if t = (InstanceType{VCPUs: i.VCPUs}); i.VCPUs%2 == 0 && i.Architecture == "x86_64" {
+			t.ThreadsPerCore = 2
+		}
+	}
+	return t.defaultCPU()
+}
+
 // checkCPU returns an error if an instance of the type cannot have these processors.
 func (t *InstanceType) checkCPU(c records.CPUOptions) error {
 	const invalid = "Value (%d) for parameter %s is invalid. It must be between 1 and %d for the instance type %s."
@@ -26,11 +41,22 @@ func (t *InstanceType) checkCPU(c records.CPUOptions) error {
 }
 
 // CPUChange holds the CPU options of a request. A nil field means the value of the instance type.
-type CPUChange struct{ Cores, ThreadsPerCore *int }
+type CPUChange struct {
+	Cores, ThreadsPerCore *int
+	Nested                *bool // nil changes nothing
+}
 
 // setCPU gives an instance of a type the requested processors. It does nothing if the request names none.
 func (s *Service) setCPU(i *records.Instance, t InstanceType, c CPUChange) error {
-	if c == (CPUChange{}) {
+	switch set(&i.Nested, c.Nested); {
+	case c.Nested == nil || !i.Nested:
+	case !s.cfg.Nested:
+		return records.Unsupportedf("Nested virtualization is not allowed in this region. The operator can allow it " +
+			"with the setting nested-virtualization.")
+	case i.Architecture != "x86_64":
+		return records.Unsupportedf("The instance type %s does not support nested virtualization.", t.Name)
+	}
+	if c.Cores == nil && c.ThreadsPerCore == nil {
 		return nil
 	}
 	all := t.defaultCPU()

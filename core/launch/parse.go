@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/base64"
 	"math"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/records"
@@ -125,9 +126,16 @@ func refuseUnsupported(r *reader) {
 }
 
 func readCPUOptions(r *reader) compute.CPUChange {
-	r.allow("NestedVirtualization", "disabled")
 	r.allow("AmdSevSnp", "disabled")
-	return compute.CPUChange{Cores: r.optionalInt("CoreCount"), ThreadsPerCore: r.optionalInt("ThreadsPerCore")}
+	c := compute.CPUChange{Cores: r.optionalInt("CoreCount"), ThreadsPerCore: r.optionalInt("ThreadsPerCore")}
+	switch nested := strings.ToLower(r.text("NestedVirtualization")); nested {
+	case "":
+	case "enabled", "disabled":
+		c.Nested = new(nested == "enabled")
+	default:
+		r.fail(r.member("NestedVirtualization").invalid("Expected enabled or disabled."))
+	}
+	return c
 }
 
 // Placement returns the placement in a group that is named by its ID or by its name.

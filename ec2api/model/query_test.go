@@ -110,8 +110,6 @@ func TestEmptyParameterIsTreatedAsMissing(t *testing.T) {
 // For all others, the error contains the name of the parameter.
 func TestUnsupportedParametersAreRefused(t *testing.T) {
 	for form, want := range map[string]string{
-		"CpuOptions.NestedVirtualization=disabled":             "<nil>",
-		"CpuOptions.NestedVirtualization=enabled":              "UnsupportedOperation",
 		"NetworkPerformanceOptions.BandwidthWeighting=default": "<nil>",
 		"NetworkPerformanceOptions.BandwidthWeighting=vpc-1":   "UnsupportedOperation",
 		"SecondaryInterface.1.DeviceIndex=1":                   "UnsupportedOperation",

@@ -343,7 +343,7 @@ func (v *CpuOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.CoreCount = d.Int(n, "CoreCount")
 	v.ThreadsPerCore = d.Int(n, "ThreadsPerCore")
 	v.AmdSevSnp = d.Enum(n, "AmdSevSnp", isAmdSevSnpSpecification)
-	d.Unsupported(n, "NestedVirtualization", "disabled")
+	v.NestedVirtualization = d.Enum(n, "NestedVirtualization", isNestedVirtualizationSpecification)
 }
 
 // DecodeQuery reads the structure from a form.

@@ -281,9 +281,10 @@ type CopySnapshotRequest struct {
 
 // CpuOptionsRequest is the structure of that name in the API model.
 type CpuOptionsRequest struct {
-	CoreCount      *int
-	ThreadsPerCore *int
-	AmdSevSnp      *string
+	CoreCount            *int
+	ThreadsPerCore       *int
+	AmdSevSnp            *string
+	NestedVirtualization *string
 }
 
 // CreateDefaultSubnetRequest is the structure of that name in the API model.

@@ -29,6 +29,8 @@ type Config struct {
 	Owner string
 	// Accel selects how guests are executed. Empty means KVM if it works, and TCG otherwise.
 	Accel hypervisor.Accel
+	// Nested allows VMs with nested virtualization.
+	Nested bool
 	// Connections is the number of connections for calls. There is another one for events.
 	Connections int
 	// CallLimit is how long a libvirt call may take before its connection is closed.

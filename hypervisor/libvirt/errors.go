@@ -14,6 +14,9 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
+// ErrSetting means that the host cannot give guests the hardware that Config names.
+var ErrSetting = errors.New("this host cannot give guests the hardware of the settings")
+
 // classify wraps one of the errors of package hypervisor around an error of libvirt.
 func classify(err error) error {
 	for _, known := range []error{hypervisor.ErrNotFound, hypervisor.ErrForeign, hypervisor.ErrInvalid,

@@ -124,6 +124,9 @@ func (d *Driver) Restore(ctx context.Context, s *hypervisor.Spec, r io.Reader) e
 	}
 	state := bufio.NewReaderSize(r, maxSavedXML)
 	saved, err := readSaved(state)
+	if err == nil && s.MemoryFile != "" && !sameHardware(x, saved) {
+		err = errors.New("the shared state has other hardware than new VMs get")
+	}
 	if err == nil {
 		err = arrangeAsSaved(x, saved)
 	}
@@ -206,7 +209,7 @@ func arrangeAsSaved(x, saved *lx.Domain) error {
 	if saved.OS == nil || had == nil || len(have.Disks) != len(had.Disks) {
 		return errors.New("the VM had other disks")
 	}
-	x.OS.Type = saved.OS.Type // with the version of the board
+	x.OS.Type, x.CPU = saved.OS.Type, saved.CPU // with the version of the board
 	have.Controllers, have.RNGs, have.MemBalloon, have.Videos = had.Controllers, had.RNGs, had.MemBalloon, had.Videos
 	for i, old := range had.Disks {
 		disk := &have.Disks[0]

@@ -22,6 +22,8 @@ type host struct {
 	machine  string
 	virtType string // type of the domains
 	accel    hypervisor.Accel
+	nesting  string // the virtualization extension that guests can get: svm, vmx or none
+	topoext  bool   // the processor tells its threads in the way of AMD
 	version  string
 	qemu     uint64 // its version as libvirt numbers it; 0 if unknown
 	// uid and gid are the user and the group with which the daemon runs emulators by default; 0 if those are its own.
@@ -97,8 +99,12 @@ func (d *Driver) probe(ctx context.Context) (host, error) {
 			return h, fmt.Errorf("probe libvirt: %w", err)
 		}
 	}
-	err = h.chooseAccel(d.cfg.Accel, kvm && kvmWorks("/proc/cpuinfo"), tcg)
-	return h, err
+	if err := h.chooseAccel(d.cfg.Accel, kvm && kvmWorks("/proc/cpuinfo"), tcg); err != nil {
+		return h, err
+	}
+	h.nesting = h.findNesting()
+	h.topoext = h.accel == hypervisor.AccelKVM && slices.Contains(cpuFlags("/proc/cpuinfo"), "topoext")
+	return h, h.checkSettings(d.cfg)
 }
 
 // chooseAccel sets how guests are executed: as asked, or the fastest way that works.
@@ -124,12 +130,15 @@ func (h *host) tracksWrites() bool { return h.accel == hypervisor.AccelKVM || h.
 // libvirt offers KVM: in some nested environments both is the case, and guests still hang before their first
 // instruction.
 func kvmWorks(cpuinfo string) bool {
-	if runtime.GOARCH != "amd64" {
-		return true
-	}
+	flags := cpuFlags(cpuinfo)
+	return runtime.GOARCH != "amd64" || slices.Contains(flags, "vmx") || slices.Contains(flags, "svm")
+}
+
+// cpuFlags returns the features of the host's processor.
+func cpuFlags(cpuinfo string) []string {
 	f, err := os.Open(cpuinfo)
 	if err != nil {
-		return false
+		return nil
 	}
 	defer f.Close()
 	lines := bufio.NewScanner(f)
@@ -137,11 +146,10 @@ func kvmWorks(cpuinfo string) bool {
 	for lines.Scan() {
 		key, flags, _ := strings.Cut(lines.Text(), ":")
 		if strings.TrimSpace(key) == "flags" {
-			list := strings.Fields(flags)
-			return slices.Contains(list, "vmx") || slices.Contains(list, "svm")
+			return strings.Fields(flags)
 		}
 	}
-	return false
+	return nil
 }
 
 func version(n uint64) string { return fmt.Sprintf("%d.%d.%d", n/1000000, n/1000%1000, n%1000) }

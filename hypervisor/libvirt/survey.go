@@ -16,8 +16,9 @@ type Guest struct {
 }
 
 // surveyor returns a Driver that can make calls, but has not probed the host and watches nothing.
-func surveyor(socket string) (*Driver, error) {
-	cfg, err := Config{Socket: socket, Owner: "survey", Connections: 1}.withDefaults()
+func surveyor(cfg Config) (*Driver, error) {
+	cfg.Owner, cfg.Connections = "survey", 1
+	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
 	}
@@ -27,9 +28,9 @@ func surveyor(socket string) (*Driver, error) {
 }
 
 // Probe returns the versions of the daemon and the emulator, and how guests would be executed. Unlike Open, it changes
-// nothing on the host.
-func Probe(ctx context.Context, socket string) (version string, accel hypervisor.Accel, err error) {
-	d, err := surveyor(socket)
+// nothing on the host, and needs no owner.
+func Probe(ctx context.Context, cfg Config) (version string, accel hypervisor.Accel, err error) {
+	d, err := surveyor(cfg)
 	if err != nil {
 		return "", "", err
 	}
@@ -43,7 +44,7 @@ func HasVirtualization() bool { return kvmWorks("/proc/cpuinfo") }
 
 // Guests returns the VMs of all owners. It changes nothing on the host.
 func Guests(ctx context.Context, socket string) ([]Guest, error) {
-	d, err := surveyor(socket)
+	d, err := surveyor(Config{Socket: socket})
 	if err != nil {
 		return nil, err
 	}

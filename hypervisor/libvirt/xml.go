@@ -47,6 +47,9 @@ func macOfAlias(alias string) string {
 
 // domainXML returns the XML description of a VM.
 func (d *Driver) domainXML(s *hypervisor.Spec) (*lx.Domain, error) {
+	if s.Nested && !d.cfg.Nested {
+		return nil, hypervisor.ErrNoNesting
+	}
 	marked, err := xml.Marshal(mark{Owner: d.cfg.Owner})
 	if err != nil {
 		return nil, err
@@ -63,6 +66,7 @@ func (d *Driver) domainXML(s *hypervisor.Spec) (*lx.Domain, error) {
 		OS:            d.osXML(s),
 		SysInfo:       []lx.DomainSysInfo{{SMBIOS: smbios(s)}},
 		Features:      &lx.DomainFeatureList{ACPI: &lx.DomainFeature{}, APIC: &lx.DomainFeatureAPIC{}},
+		CPU:           d.cpuXML(s),
 		Clock:         &lx.DomainClock{Offset: "utc"},
 		OnPoweroff:    "destroy",
 		OnReboot:      "restart",
@@ -72,19 +76,14 @@ func (d *Driver) domainXML(s *hypervisor.Spec) (*lx.Domain, error) {
 	}
 	switch d.host.accel {
 	case hypervisor.AccelKVM:
-		x.CPU = &lx.DomainCPU{Mode: "host-passthrough", Check: "none"}
 		// After a delay of the host, the real-time clock catches up on missed ticks, and the PIT does not.
 		x.Clock.Timer = []lx.DomainTimer{
 			{Name: "rtc", TickPolicy: "catchup"}, {Name: "pit", TickPolicy: "delay"}, {Name: "hpet", Present: "no"},
 		}
 	case hypervisor.AccelTCG:
-		x.CPU = &lx.DomainCPU{Mode: "maximum", Check: "none"}
 		x.Features.TCG = &lx.DomainFeatureTCG{
 			TBCache: &lx.DomainFeatureTCGTBCache{Unit: "MiB", Size: uint(d.cfg.TranslationCache)},
 		}
-	}
-	if n := s.ThreadsPerCore; n > 0 && x.CPU != nil {
-		x.CPU.Topology = &lx.DomainCPUTopology{Sockets: 1, Cores: s.VCPUs / n, Threads: n}
 	}
 	return &x, nil
 }

@@ -76,7 +76,13 @@ func checkLibvirt(ctx context.Context, cfg config.Config) finding {
 	if os.Geteuid() != 0 {
 		return finding{"libvirt", unchecked, "only root can ask libvirt", "Run this check with sudo."}
 	}
-	version, accel, err := libvirt.Probe(ctx, cfg.LibvirtSocket)
+	version, accel, err := libvirt.Probe(ctx, libvirt.Config{
+		Socket: cfg.LibvirtSocket, Nested: cfg.NestedVirtualization,
+	})
+	if errors.Is(err, libvirt.ErrSetting) {
+		return finding{"libvirt", problem, err.Error(),
+			"Change the setting to what all hosts can give. Options of modules last in a file in /etc/modprobe.d."}
+	}
 	if err != nil {
 		return finding{"libvirt", problem, err.Error(), install}
 	}

@@ -111,6 +111,8 @@ type Config struct {
 	TerminatedFor  time.Duration // how long terminated instances stay visible
 	RoleRotation   time.Duration // interval after which an instance gets new credentials
 
+	NestedVirtualization bool // owners may ask for it
+
 	OIDCPlainHTTP bool     // identity providers on other hosts may be reached without TLS
 	OIDCAddresses []string // ranges that identity providers of all accounts may be in, besides public addresses
 

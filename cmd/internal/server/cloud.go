@@ -99,7 +99,7 @@ func (s *Server) openControlPlane(ctx context.Context) (err error) {
 		NoHypervisor: s.cfg.Hypervisor == "off" && !s.cfg.HypervisorGiven,
 		Console:      s.hostCalls.Console, Screenshot: s.hostCalls.Screenshot,
 		Visible: s.cfg.TerminatedFor, Logger: s.log.With("part", "compute"), Controllers: &s.controllers,
-		Quotas: s.quotas, Scratch: diskspace.Disk{Dir: s.scratchDir()},
+		Quotas: s.quotas, Scratch: diskspace.Disk{Dir: s.scratchDir()}, Nested: s.cfg.NestedVirtualization,
 	}
 	c.SealTemplates = launchtemplate.NewService(s.store, s.sealer).SealUserData
 	if s.compute, err = controlplane.Open(ctx, c); err != nil {

@@ -110,7 +110,10 @@ func (s *Server) openHypervisor(ctx context.Context) (hypervisor.Driver, error) 
 		return simulated.Driver(s.dir.ID()), nil
 	}
 	log := s.log.With("part", "hypervisor")
-	return libvirt.Open(ctx, libvirt.Config{Socket: s.cfg.LibvirtSocket, Owner: s.dir.ID(), Log: log})
+	return libvirt.Open(ctx, libvirt.Config{
+		Socket: s.cfg.LibvirtSocket, Owner: s.dir.ID(), Log: log,
+		Nested: s.cfg.NestedVirtualization,
+	})
 }
 
 // openAgent connects to the hypervisor and opens the agent.

@@ -139,7 +139,7 @@ func (s *Store) CopyWarmDisk(
 ) (string, error) {
 	img, root, err := s.cfg.Images.WarmImage(ctx, i.Image)
 	if err != nil || img == nil || img.FastLaunch.VCPUs != i.VCPUs || img.FastLaunch.MemoryMiB != i.MemoryMiB ||
-		!i.CPU.IsZero() {
+		!i.CPU.IsZero() || i.Nested {
 		return "", err
 	}
 	// Copies have the same layout of memory, so the owner of one would know the addresses in the kernels of all.

@@ -321,6 +321,8 @@ func UserMessage(err error) string {
 		return "A volume is on its way from another host"
 	case errors.Is(err, imagecache.ErrUnusable):
 		return "The image cannot be read"
+	case errors.Is(err, hypervisor.ErrNoNesting):
+		return "The host does not allow nested virtualization"
 	case errors.Is(err, hypervisor.ErrInvalid):
 		return "The virtual machine cannot be run on this host"
 	case errors.Is(err, hypervisor.ErrUnavailable):

@@ -44,6 +44,7 @@ type Config struct {
 	Keys       func(v kv.View, account, name string) (compute.KeyPair, error)
 	Console    func(ctx context.Context, host, instance string, most int) (compute.Console, error)
 	Screenshot func(ctx context.Context, host, instance string, wake bool) ([]byte, error)
+	Nested     bool
 	Visible    time.Duration // 0 means an hour
 
 	// See [records.Config].
@@ -107,7 +108,7 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 	}
 	s.Instances, err = compute.Open(ctx, compute.Config{
 		Records: s.Records, VolumeKeys: s.VolumeKeys, Types: c.Types, Keys: c.Keys, Console: c.Console,
-		Screenshot: c.Screenshot, Visible: visible, Logger: log, Sealer: c.IAM.Sealer(),
+		Screenshot: c.Screenshot, Visible: visible, Logger: log, Sealer: c.IAM.Sealer(), Nested: c.Nested,
 	})
 	if err != nil {
 		return nil, err

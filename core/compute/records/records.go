@@ -37,6 +37,8 @@ type Instance struct {
 	// From version 4 on. Quotas and hosts count VCPUs, which are those of the type, even if the guest gets fewer.
 	CPU CPUOptions `msg:"cp,omitzero"`
 
+	Nested bool `msg:"nv,omitempty"` // CpuOptions.NestedVirtualization is enabled
+
 	Profile *Profile `msg:"pf,omitempty"`
 
 	KeyName   string `msg:"kn,omitempty"`

@@ -25,7 +25,7 @@ func NewSpec(i *records.Instance) *hypervisor.Spec {
 	return &hypervisor.Spec{
 		Name: i.ID, UUID: hypervisor.UUIDFor("ec2", i.ID), Memory: int64(i.MemoryMiB) << 20,
 		VCPUs: cmp.Or(i.CPU.Cores*i.CPU.ThreadsPerCore, i.VCPUs), ThreadsPerCore: i.CPU.ThreadsPerCore,
-		AllPorts: i.HasAllPorts(),
+		Nested: i.Nested, AllPorts: i.HasAllPorts(),
 		Identity: hypervisor.Identity{Manufacturer: "Amazon EC2", Product: i.Type, Asset: i.ID},
 		Display:  i.Architecture == "x86_64",
 	}
