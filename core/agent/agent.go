@@ -176,6 +176,7 @@ func (a *Agent) compose(ctx context.Context) error {
 	a.instances = instance.New(instance.Config{
 		Host: cfg.Host, Hosting: cfg.Compute.Hosting, Hypervisor: cfg.Hypervisor, Network: a.network,
 		Volumes: a.volumes, Directories: dirs, Files: p.instances, Fence: p.fence, BootID: bootID(),
+		CPUOf:    cfg.Compute.Instances.CPUOf,
 		Rebooted: rebooted, Workers: cfg.Parallel, StopGrace: cfg.StopGrace, RebootGrace: cfg.RebootGrace,
 		TerminateGrace: cfg.TerminateGrace, MayGrow: a.space.Check, GoingDown: cfg.GoingDown, Logger: a.log,
 		Metrics: cfg.Controllers,
@@ -211,7 +212,7 @@ func (a *Agent) openFiles(ctx context.Context, dirs instance.Directories) (parts
 	images, err := imagecache.OpenStore(ctx, imagecache.StoreConfig{
 		Dir: dir, Objects: cfg.Objects, Images: cfg.Compute.Images, Volumes: cfg.Compute.Hosting,
 		Hypervisor: cfg.Hypervisor, Creator: creator, Disk: disk, ShareWarm: cfg.ShareWarm, Logger: a.log,
-		Discarded: func(id imagecache.ImageID) { a.images.Enqueue(id, false) },
+		Discarded: func(id imagecache.ImageID) { a.images.Enqueue(id, false) }, CPUOf: cfg.Compute.Instances.CPUOf,
 	})
 	if err != nil {
 		return parts{}, err
@@ -227,7 +228,7 @@ func (a *Agent) openFiles(ctx context.Context, dirs instance.Directories) (parts
 	a.instanceStore = instance.NewStore(a.life, instance.StoreConfig{
 		Host: cfg.Host, Dir: dir, Hosting: cfg.Compute.Hosting, Hypervisor: cfg.Hypervisor, Network: a.network,
 		Volumes: a.volumes, Directories: dirs, VolumeFiles: a.volumeStore, Images: images, Call: cfg.Call,
-		Disk: disk, Logger: a.log,
+		Disk: disk, Logger: a.log, CPUOf: cfg.Compute.Instances.CPUOf,
 	})
 	return parts{images, a.instanceStore, a.newFence(kernelFence{fence.New(dir.Fence(), cfg.Keeper...), cfg})}, nil
 }

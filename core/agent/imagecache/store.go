@@ -35,6 +35,7 @@ type StoreConfig struct {
 	Volumes    Volumes
 	Hypervisor hypervisor.Driver
 	Creator    *diskfile.Creator
+	CPUOf      vm.CPUOf
 	// ShareWarm lets the instances of all accounts start from a warm image, instead of only those of its owner.
 	ShareWarm bool
 	// Discarded is called when a warm image has turned out to be unusable, and has to be made again.

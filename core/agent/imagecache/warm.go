@@ -100,10 +100,16 @@ func (s *Store) bootAndSave(ctx context.Context, img *records.Image, root *recor
 	return hostfs.RenameDurably(path+hostfs.Partial, path)
 }
 
+// warmInstance returns the instance whose VM is booted to warm an image.
+func warmInstance(img *records.Image) *records.Instance {
+	f := img.FastLaunch
+	return &records.Instance{
+		ID: img.ID, Type: f.Type, VCPUs: f.VCPUs, MemoryMiB: f.MemoryMiB, Architecture: img.Architecture,
+	}
+}
+
 func (s *Store) makeWarmFiles(ctx context.Context, img *records.Image, root *records.Volume) (*hypervisor.Spec, error) {
-	f, dir := img.FastLaunch, s.warmDirOf(img)
-	spec := vm.NewSpec(&records.Instance{ID: img.ID, Type: f.Type, VCPUs: f.VCPUs, MemoryMiB: f.MemoryMiB,
-		Architecture: img.Architecture})
+	dir, spec := s.warmDirOf(img), vm.NewSpec(warmInstance(img), s.cfg.CPUOf)
 	spec.Identity.Asset, spec.MemoryFile, spec.ConsoleLog = warmAsset, filepath.Join(dir, warmMemory),
 		filepath.Join(dir, "console.log")
 	backing, err := s.Backing(ctx, root)
@@ -138,8 +144,8 @@ func (s *Store) CopyWarmDisk(
 	ctx context.Context, i *records.Instance, pathOf func(*records.Volume) string,
 ) (string, error) {
 	img, root, err := s.cfg.Images.WarmImage(ctx, i.Image)
-	if err != nil || img == nil || img.FastLaunch.VCPUs != i.VCPUs || img.FastLaunch.MemoryMiB != i.MemoryMiB ||
-		!i.CPU.IsZero() || i.Nested {
+	if err != nil || img == nil || img.FastLaunch.MemoryMiB != i.MemoryMiB || !i.CPU.IsZero() || i.Nested ||
+		s.cfg.CPUOf(i) != s.cfg.CPUOf(warmInstance(img)) {
 		return "", err
 	}
 	// Copies have the same layout of memory, so the owner of one would know the addresses in the kernels of all.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/agent/hostnet"
 	"github.com/aureole-cloud/aureole/core/agent/internal/diskfile"
+	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
 	"github.com/aureole-cloud/aureole/core/agent/volume"
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/records"
@@ -66,6 +67,7 @@ type Config struct {
 	Directories Directories
 	Files       Files
 	Fence       Fence
+	CPUOf       vm.CPUOf
 	// MayGrow returns an error for volumes whose guests have to stay paused, because the disk is short of space.
 	MayGrow func(volumes ...string) error
 

@@ -135,7 +135,7 @@ func (s *steps) done(what string) {
 
 // createVM makes the disks, the taps and the VM, and starts the VM paused.
 func (c *Controller) createVM(ctx context.Context, i *records.Instance, took *steps) error {
-	spec := vm.NewSpec(i)
+	spec := vm.NewSpec(i, c.cfg.CPUOf)
 	if err := c.cfg.Volumes.FreezeWhileOff(ctx, i); err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/imagecache"
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/internal/keylock"
+	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
 	"github.com/aureole-cloud/aureole/core/agent/volume"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/diskspace"
@@ -26,6 +27,7 @@ type StoreConfig struct {
 	Volumes     Volumes
 	VolumeFiles *volume.Store
 	Images      *imagecache.Store
+	CPUOf       vm.CPUOf
 	// Call begins a call on another host.
 	Call   func(ctx context.Context, host string, m peer.Method, request []byte) (*peer.Conn, error)
 	Logger *slog.Logger

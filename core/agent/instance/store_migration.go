@@ -199,7 +199,7 @@ func (st *Store) receiveVM(ctx context.Context, c *peer.Conn, i *records.Instanc
 }
 
 func (st *Store) prepareArrival(ctx context.Context, i *records.Instance) (*hypervisor.Spec, error) {
-	spec := vm.NewSpec(i)
+	spec := vm.NewSpec(i, st.cfg.CPUOf)
 	spec.ConsoleLog, spec.LateDisks = st.cfg.Dir.Console(i.ID), true
 	err := errors.Join(vm.Remove(ctx, st.cfg.Hypervisor, i.ID), st.cfg.Network.Unplug(ctx, i.ID),
 		st.cfg.Directories.create(i.ID), os.WriteFile(st.migratedPath(i.ID), nil, 0o600),

@@ -20,11 +20,15 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
+// CPUOf returns the cores and threads of an instance, which are those of its type unless the owner has chosen others.
+type CPUOf func(*records.Instance) records.CPUOptions
+
 // NewSpec returns the VM of an instance, without its files and interfaces.
-func NewSpec(i *records.Instance) *hypervisor.Spec {
+func NewSpec(i *records.Instance, cpuOf CPUOf) *hypervisor.Spec {
+	cpu := cpuOf(i)
 	return &hypervisor.Spec{
 		Name: i.ID, UUID: hypervisor.UUIDFor("ec2", i.ID), Memory: int64(i.MemoryMiB) << 20,
-		VCPUs: cmp.Or(i.CPU.Cores*i.CPU.ThreadsPerCore, i.VCPUs), ThreadsPerCore: i.CPU.ThreadsPerCore,
+		VCPUs: cpu.Cores * cpu.ThreadsPerCore, ThreadsPerCore: cpu.ThreadsPerCore,
 		Nested: i.Nested, AllPorts: i.HasAllPorts(),
 		Identity: hypervisor.Identity{Manufacturer: "Amazon EC2", Product: i.Type, Asset: i.ID},
 		Display:  i.Architecture == "x86_64",
