@@ -84,6 +84,11 @@ type Driver interface {
 	// the VM is resumed; the same holds for a VM that is restored with LateDisks.
 	Migrate(ctx context.Context, name string, w io.Writer) error
 
+	// Hardware returns the hardware with which a VM was started, whatever the driver's settings are now.
+	Hardware(ctx context.Context, name string) (Hardware, error)
+	// CheckHardware returns ErrInvalid if this host cannot restore a VM with that hardware. Empty fields are not checked.
+	CheckHardware(ctx context.Context, h Hardware) error
+
 	// AttachDisk attaches a disk, also for later starts. It does nothing if the VM has a disk with the same serial
 	// and source. It returns ErrInvalid if the disk with that serial has another source.
 	AttachDisk(ctx context.Context, name string, d *Disk) error
@@ -217,6 +222,13 @@ type VM struct {
 	// ByHost says that a VM with ReasonGuest did not go off by the guest's own wish: a program of the host pressed its
 	// power button, or asked its emulator to end. Only Get sets it.
 	ByHost bool
+}
+
+// Hardware is what a guest sees of its host, and has to find again when it is restored. It may be stored as JSON.
+type Hardware struct {
+	Accel       Accel
+	MachineType string
+	CPUModel    string // empty if the guest sees the host's own processor
 }
 
 // EventKind is the kind of an event.

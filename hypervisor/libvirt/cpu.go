@@ -1,10 +1,7 @@
 package libvirt
 
 import (
-	"cmp"
-	"fmt"
 	"os"
-	"slices"
 	"strings"
 
 	lx "libvirt.org/go/libvirtxml"
@@ -15,7 +12,10 @@ import (
 // cpuXML returns the processors of a VM that boots.
 func (d *Driver) cpuXML(s *hypervisor.Spec) *lx.DomainCPU {
 	cpu := &lx.DomainCPU{Mode: "host-passthrough", Check: "none"}
-	if d.host.accel == hypervisor.AccelTCG {
+	if d.cfg.CPUModel != "" {
+		// When the VM has started, the daemon notes the features that the guest has got. A restore is checked for these.
+		cpu.Mode, cpu.Match, cpu.Model = "custom", "exact", &lx.DomainCPUModel{Fallback: "forbid", Value: d.cfg.CPUModel}
+	} else if d.host.accel == hypervisor.AccelTCG {
 		cpu.Mode = "maximum"
 	}
 	if n := s.ThreadsPerCore; n > 0 {
@@ -31,25 +31,10 @@ func (d *Driver) cpuXML(s *hypervisor.Spec) *lx.DomainCPU {
 		}
 		cpu.Features = append(cpu.Features, lx.DomainCPUFeature{Policy: policy, Name: name})
 	}
-	if s.ThreadsPerCore > 1 && d.host.topoext { // without this feature, a guest on AMD takes threads for cores
+	if s.ThreadsPerCore > 1 && d.host.topoext && cpu.Model == nil { // or a guest on AMD takes threads for cores
 		cpu.Features = append(cpu.Features, lx.DomainCPUFeature{Policy: "require", Name: "topoext"})
 	}
 	return cpu
-}
-
-// sameHardware reports whether a saved VM has the processors and the board that x asks for.
-func sameHardware(x, saved *lx.Domain) bool {
-	describe := func(x *lx.Domain) string {
-		if x.CPU == nil {
-			return ""
-		}
-		topology := cmp.Or(x.CPU.Topology, &lx.DomainCPUTopology{})
-		hides := func(name string) bool {
-			return slices.Contains(x.CPU.Features, lx.DomainCPUFeature{Policy: "disable", Name: name})
-		}
-		return fmt.Sprintln(x.CPU.Mode, topology.Cores, topology.Threads, hides("svm"), hides("vmx"))
-	}
-	return describe(x) == describe(saved)
 }
 
 // findNesting returns the virtualization extension that the host can give to guests, or "".
@@ -67,13 +52,4 @@ func (h *host) findNesting() string {
 		}
 	}
 	return ""
-}
-
-// checkSettings returns an error if the host cannot give guests what the settings name.
-func (h *host) checkSettings(cfg Config) error {
-	if cfg.Nested && h.nesting == "" {
-		return fmt.Errorf("%w: nested virtualization needs the module kvm_intel or kvm_amd with nested=1",
-			ErrSetting)
-	}
-	return nil
 }

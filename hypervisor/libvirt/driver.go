@@ -29,6 +29,10 @@ type Config struct {
 	Owner string
 	// Accel selects how guests are executed. Empty means KVM if it works, and TCG otherwise.
 	Accel hypervisor.Accel
+	// CPUModel is libvirt's name of the processor that new VMs get. Empty means the host's own processor.
+	CPUModel string
+	// MachineType is the emulator's name of the board that new VMs get. Empty means the newest.
+	MachineType string
 	// Nested allows VMs with nested virtualization.
 	Nested bool
 	// Connections is the number of connections for calls. There is another one for events.

@@ -18,9 +18,11 @@ import (
 
 // host holds the properties of the host that Open has read.
 type host struct {
-	arch     string // libvirt's name of the architecture
-	machine  string
-	virtType string // type of the domains
+	arch     string            // libvirt's name of the architecture
+	machine  string            // the alias of the newest board
+	machines map[string]string // the versions of that board, by their names and aliases
+	models   []string          // the CPU models that guests can get
+	virtType string            // type of the domains
 	accel    hypervisor.Accel
 	nesting  string // the virtualization extension that guests can get: svm, vmx or none
 	topoext  bool   // the processor tells its threads in the way of AMD
@@ -65,16 +67,6 @@ func (d *Driver) probe(ctx context.Context) (host, error) {
 		return h, fmt.Errorf("probe libvirt: read its capabilities: %w", err)
 	}
 	h.arch = caps.Host.CPU.Arch
-	kvm, tcg := false, false
-	for _, g := range caps.Guests {
-		if g.Arch.Name != h.arch || g.OSType != "hvm" {
-			continue
-		}
-		for _, t := range g.Arch.Domains {
-			kvm = kvm || t.Type == "kvm"
-			tcg = tcg || t.Type == "qemu"
-		}
-	}
 	switch h.arch {
 	case "x86_64":
 		h.machine = "q35"
@@ -82,6 +74,18 @@ func (d *Driver) probe(ctx context.Context) (host, error) {
 		h.machine = "virt"
 	default:
 		return h, fmt.Errorf("%w: no VMs of architecture %s", hypervisor.ErrUnsupported, h.arch)
+	}
+	h.machines = map[string]string{}
+	kvm, tcg := false, false
+	for _, g := range caps.Guests {
+		if g.Arch.Name != h.arch || g.OSType != "hvm" {
+			continue
+		}
+		h.addMachines(g.Arch.Machines)
+		for _, t := range g.Arch.Domains {
+			kvm = kvm || t.Type == "kvm"
+			tcg = tcg || t.Type == "qemu"
+		}
 	}
 	user := ""
 	for _, s := range caps.Host.SecModel {
@@ -100,6 +104,9 @@ func (d *Driver) probe(ctx context.Context) (host, error) {
 		}
 	}
 	if err := h.chooseAccel(d.cfg.Accel, kvm && kvmWorks("/proc/cpuinfo"), tcg); err != nil {
+		return h, err
+	}
+	if h.models, err = d.probeModels(ctx, &h); err != nil {
 		return h, err
 	}
 	h.nesting = h.findNesting()

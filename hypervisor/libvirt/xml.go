@@ -1,6 +1,7 @@
 package libvirt
 
 import (
+	"cmp"
 	"encoding/xml"
 	"fmt"
 	"slices"
@@ -89,7 +90,8 @@ func (d *Driver) domainXML(s *hypervisor.Spec) (*lx.Domain, error) {
 }
 
 func (d *Driver) osXML(s *hypervisor.Spec) *lx.DomainOS {
-	os := &lx.DomainOS{Type: &lx.DomainOSType{Arch: d.host.arch, Machine: d.host.machine, Type: "hvm"}}
+	machine := cmp.Or(d.cfg.MachineType, d.host.machine)
+	os := &lx.DomainOS{Type: &lx.DomainOSType{Arch: d.host.arch, Machine: machine, Type: "hvm"}}
 	os.SMBios = &lx.DomainSMBios{Mode: "sysinfo"}
 	switch {
 	case s.Boot.Kernel != "":

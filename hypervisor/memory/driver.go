@@ -114,6 +114,18 @@ func (d *Driver) Capacity(ctx context.Context) (hypervisor.Capacity, error) {
 	}, ctx.Err()
 }
 
+// Hardware implements hypervisor.Driver.
+func (d *Driver) Hardware(ctx context.Context, name string) (h hypervisor.Hardware, err error) {
+	err = d.view(ctx, "read hardware of", name, func(v *vm) error {
+		h.Accel = hypervisor.AccelNone
+		return nil
+	})
+	return h, err
+}
+
+// CheckHardware implements hypervisor.Driver. VMs without guests see no hardware.
+func (d *Driver) CheckHardware(ctx context.Context, _ hypervisor.Hardware) error { return ctx.Err() }
+
 // Down implements hypervisor.Driver. There is no daemon that could be down.
 func (d *Driver) Down() error { return nil }
 

@@ -77,11 +77,13 @@ func checkLibvirt(ctx context.Context, cfg config.Config) finding {
 		return finding{"libvirt", unchecked, "only root can ask libvirt", "Run this check with sudo."}
 	}
 	version, accel, err := libvirt.Probe(ctx, libvirt.Config{
-		Socket: cfg.LibvirtSocket, Nested: cfg.NestedVirtualization,
+		Socket: cfg.LibvirtSocket, CPUModel: cfg.CPUModel, MachineType: cfg.MachineType,
+		Nested: cfg.NestedVirtualization,
 	})
 	if errors.Is(err, libvirt.ErrSetting) {
 		return finding{"libvirt", problem, err.Error(),
-			"Change the setting to what all hosts can give. Options of modules last in a file in /etc/modprobe.d."}
+			"Set cpu-model, machine-type and nested-virtualization in the configuration file to what all hosts " +
+				"can give. Options of modules belong in /etc/modprobe.d."}
 	}
 	if err != nil {
 		return finding{"libvirt", problem, err.Error(), install}

@@ -25,7 +25,7 @@ func flagGroups() []flagGroup {
 			"trusted-proxy shared-addresses max-connections"},
 		{"Serve the web console", "console-listen console-url console-endpoint console-dir"},
 		{"Run instances", "zones instance-dir instance-types host-memory vcpu-overcommit libvirt-socket " +
-			"nested-virtualization share-warm-images role-rotation terminated-for"},
+			"cpu-model machine-type nested-virtualization share-warm-images role-rotation terminated-for"},
 		{"Connect instances", "public-addresses ipv6-addresses " +
 			"public-routed relay-above host-service host-prefix host-connections " +
 			"encrypt-overlay guest-endpoint public-domain dns-listen"},

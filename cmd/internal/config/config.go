@@ -111,7 +111,9 @@ type Config struct {
 	TerminatedFor  time.Duration // how long terminated instances stay visible
 	RoleRotation   time.Duration // interval after which an instance gets new credentials
 
-	NestedVirtualization bool // owners may ask for it
+	CPUModel             string // that guests see; "" means the host's own processor
+	MachineType          string // the board of guests; "" means the emulator's newest
+	NestedVirtualization bool   // owners may ask for it
 
 	OIDCPlainHTTP bool     // identity providers on other hosts may be reached without TLS
 	OIDCAddresses []string // ranges that identity providers of all accounts may be in, besides public addresses

@@ -112,7 +112,7 @@ func (s *Server) openHypervisor(ctx context.Context) (hypervisor.Driver, error) 
 	log := s.log.With("part", "hypervisor")
 	return libvirt.Open(ctx, libvirt.Config{
 		Socket: s.cfg.LibvirtSocket, Owner: s.dir.ID(), Log: log,
-		Nested: s.cfg.NestedVirtualization,
+		CPUModel: s.cfg.CPUModel, MachineType: s.cfg.MachineType, Nested: s.cfg.NestedVirtualization,
 	})
 }
 

@@ -59,6 +59,13 @@ func (st *Store) saveMemory(ctx context.Context, i *records.Instance) error {
 		if err != nil {
 			return err
 		}
+		hardware, err := st.cfg.Hypervisor.Hardware(ctx, i.ID)
+		if err != nil {
+			return err
+		}
+		if err := st.saveHardware(i.ID, hardware); err != nil {
+			return err
+		}
 		file := &hypervisor.Disk{Path: path + hostfs.Partial, Format: hypervisor.QCOW2, Key: root.Key}
 		write := func(ctx context.Context) error { return st.writeMemory(ctx, i, file) }
 		if err := st.cfg.Disk.Guard(ctx, diskspace.Bulk, write); err != nil {

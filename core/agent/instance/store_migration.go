@@ -2,12 +2,12 @@ package instance
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
@@ -76,25 +76,6 @@ func (st *Store) sendVM(ctx context.Context, i *records.Instance, unmirrored []*
 	return err
 }
 
-// processor describes the processor that guests see. The emulator would not notice that another host lacks one of its
-// features.
-func (st *Store) processor(ctx context.Context) (string, error) {
-	have, err := st.cfg.Hypervisor.Capacity(ctx)
-	if err != nil || have.Accel != hypervisor.AccelKVM {
-		return have.Arch + " " + have.Version, err
-	}
-	info, err := os.ReadFile("/proc/cpuinfo")
-	first, _, _ := strings.Cut(string(info), "\n\n")
-	all := have.Arch
-	for line := range strings.Lines(first) {
-		switch name, value, _ := strings.Cut(line, ":"); strings.TrimSpace(name) {
-		case "vendor_id", "cpu family", "model", "flags", "address sizes", "Features", "CPU implementer", "CPU part":
-			all += value
-		}
-	}
-	return all, err
-}
-
 // migratedPath returns the path of a file that says that the VM of an instance is an end of a migration. The other
 // end may have written since. So its memory must not be used for a new start, when the instance is pending.
 func (st *Store) migratedPath(id string) string {
@@ -123,7 +104,15 @@ func (st *Store) callTarget(ctx context.Context, m peer.Method, i *records.Insta
 	if err != nil {
 		return nil, err
 	}
-	request := peer.Message{}.Bytes([]byte(i.ID)).Uint(uint64(i.MoveNumber)).Bytes([]byte(processor))
+	hardware, err := st.hardwareOf(ctx, i)
+	if err != nil {
+		return nil, err
+	}
+	text, err := json.Marshal(hardware)
+	if err != nil {
+		return nil, err
+	}
+	request := peer.Message{}.Bytes([]byte(i.ID)).Uint(uint64(i.MoveNumber)).Bytes([]byte(processor)).Bytes(text)
 	return st.cfg.Call(ctx, i.MoveTo, m, request)
 }
 
@@ -142,13 +131,14 @@ func (st *Store) ServeDirectory(ctx context.Context, cancel func(), c *peer.Conn
 }
 
 // receiver handles a call from the source of a migration.
-type receiver func(context.Context, *peer.Conn, *records.Instance) error
+type receiver func(context.Context, *peer.Conn, *records.Instance, hypervisor.Hardware) error
 
 // serveSource responds to callTarget with f, if the store says that the instance migrates here.
 func (st *Store) serveSource(ctx context.Context, cancel func(), c *peer.Conn, request []byte, f receiver) error {
 	d := peer.Decoder{Rest: request}
 	id, number, theirs := string(d.Bytes()), d.Uint(), string(d.Bytes())
-	if d.Err != nil || !hostfs.IsInstanceID(id) {
+	var hardware hypervisor.Hardware
+	if json.Unmarshal(d.Bytes(), &hardware) != nil || d.Err != nil || !hostfs.IsInstanceID(id) {
 		return peer.ErrMalformed
 	}
 	release, err := st.arrivals.Acquire(ctx, cancel, id)
@@ -157,20 +147,21 @@ func (st *Store) serveSource(ctx context.Context, cancel func(), c *peer.Conn, r
 	}
 	defer release()
 	i, err := st.cfg.Hosting.Incoming(ctx, st.cfg.Host, id)
-	mine, unknown := st.processor(ctx)
 	switch {
-	case err != nil, unknown != nil:
-		return errors.Join(err, unknown)
+	case err != nil:
+		return err
 	case i == nil || i.Host != c.NodeID() || uint64(i.MoveNumber) != number:
 		return fmt.Errorf("agent: %s is not expected from %s", id, c.NodeID())
-	case mine != theirs && (i.State == records.Running || i.Hibernated):
-		return errors.New("the processors of the two hosts differ")
+	case i.State == records.Running || i.Hibernated:
+		if err := st.checkHardware(ctx, hardware, theirs); err != nil {
+			return err
+		}
 	}
-	return f(ctx, c, i)
+	return f(ctx, c, i, hardware)
 }
 
 // receiveVM starts the VM of an instance, paused, from the state that its host sends.
-func (st *Store) receiveVM(ctx context.Context, c *peer.Conn, i *records.Instance) (err error) {
+func (st *Store) receiveVM(ctx context.Context, c *peer.Conn, i *records.Instance, h hypervisor.Hardware) (err error) {
 	defer func() {
 		if err != nil {
 			st.log.Warn("a migration to this host has failed", "instance", i.ID, "err", err)
@@ -252,7 +243,7 @@ func (st *Store) sendDirectory(ctx context.Context, i *records.Instance) error {
 	return set.Sync(ctx, c, nil, noRecord)
 }
 
-func (st *Store) receiveDirectory(_ context.Context, c *peer.Conn, i *records.Instance) error {
+func (st *Store) receiveDirectory(_ context.Context, c *peer.Conn, i *records.Instance, h hypervisor.Hardware) error {
 	if err := errors.Join(st.cfg.Directories.create(i.ID), c.Send(nil)); err != nil {
 		return err
 	}
@@ -263,7 +254,7 @@ func (st *Store) receiveDirectory(_ context.Context, c *peer.Conn, i *records.In
 	if err := hypervisor.SeedConsole(st.cfg.Dir.Console(i.ID), console); err != nil || !i.Hibernated {
 		return err
 	}
-	if err := hostfs.Sync(st.cfg.Dir.Instances()); err != nil {
+	if err := errors.Join(st.saveHardware(i.ID, h), hostfs.Sync(st.cfg.Dir.Instances())); err != nil {
 		return err
 	}
 	return st.memoryFiles(i.ID).Serve(c)

@@ -1,0 +1,127 @@
+package libvirt
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	lv "github.com/digitalocean/go-libvirt"
+	lx "libvirt.org/go/libvirtxml"
+
+	"github.com/aureole-cloud/aureole/hypervisor"
+)
+
+// Hardware returns the hardware of a VM; see hypervisor.Driver.
+func (d *Driver) Hardware(ctx context.Context, name string) (hypervisor.Hardware, error) {
+	var x *lx.Domain
+	err := d.on(ctx, "read hardware of", name, func(l *lv.Libvirt, dom lv.Domain) (err error) {
+		x, err = live(l, dom)
+		return err
+	})
+	if err != nil {
+		return hypervisor.Hardware{}, err
+	}
+	return hardwareOf(x), nil
+}
+
+func hardwareOf(x *lx.Domain) hypervisor.Hardware {
+	h := hypervisor.Hardware{Accel: hypervisor.AccelTCG, MachineType: x.OS.Type.Machine}
+	if x.Type == "kvm" {
+		h.Accel = hypervisor.AccelKVM
+	}
+	if x.CPU != nil && x.CPU.Model != nil {
+		h.CPUModel = x.CPU.Model.Value
+	}
+	return h
+}
+
+// CheckHardware checks whether the host can restore a VM; see hypervisor.Driver.
+func (d *Driver) CheckHardware(_ context.Context, h hypervisor.Hardware) error {
+	if h.Accel != "" && h.Accel != d.host.accel {
+		return fmt.Errorf("%w: the guest is executed by %s, and this host uses %s", hypervisor.ErrInvalid, h.Accel,
+			d.host.accel)
+	}
+	if lack := d.host.lacks(h.CPUModel, h.MachineType); lack != "" {
+		return fmt.Errorf("%w: %s", hypervisor.ErrInvalid, lack)
+	}
+	return nil
+}
+
+// sameHardware reports whether a saved VM has the processors and the board that x asks for.
+func (d *Driver) sameHardware(x, saved *lx.Domain) bool {
+	describe := func(x *lx.Domain) string {
+		if x.CPU == nil || x.OS == nil || x.OS.Type == nil {
+			return ""
+		}
+		h, topology := hardwareOf(x), cmp.Or(x.CPU.Topology, &lx.DomainCPUTopology{})
+		hides := func(name string) bool {
+			return slices.Contains(x.CPU.Features, lx.DomainCPUFeature{Policy: "disable", Name: name})
+		}
+		return fmt.Sprintln(d.host.machines[h.MachineType], h.CPUModel, topology.Cores, topology.Threads,
+			hides("svm"), hides("vmx"))
+	}
+	return describe(x) == describe(saved)
+}
+
+// addMachines notes those boards of a list that are versions of the default one. Only they have PCI Express.
+func (h *host) addMachines(list []lx.CapsGuestMachine) {
+	for _, m := range list {
+		if strings.HasPrefix(strings.TrimPrefix(m.Name, "pc-")+"-", h.machine+"-") {
+			h.machines[m.Name] = cmp.Or(m.Canonical, m.Name)
+		}
+	}
+}
+
+// probeModels returns the CPU models of which the host can give all features to guests.
+func (d *Driver) probeModels(ctx context.Context, h *host) (models []string, _ error) {
+	var text string
+	err := d.call(ctx, "probe the CPU models", "", func(l *lv.Libvirt) (err error) {
+		text, err = l.ConnectGetDomainCapabilities(nil, lv.OptString{h.arch}, lv.OptString{h.machine},
+			lv.OptString{h.virtType}, 0)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	var caps lx.DomainCaps
+	if err := caps.Unmarshal(text); err != nil {
+		return nil, fmt.Errorf("probe the CPU models: %w", err)
+	}
+	for _, mode := range cmp.Or(caps.CPU, &lx.DomainCapsCPU{}).Modes {
+		for _, m := range mode.Models {
+			if mode.Name == "custom" && m.Usable != "no" {
+				models = append(models, m.Name)
+			}
+		}
+	}
+	slices.Sort(models)
+	return models, nil
+}
+
+// lacks returns a message if the host cannot give a CPU model or a machine type. Either may be empty.
+func (h *host) lacks(model, machine string) string {
+	switch {
+	case model != "" && !slices.Contains(h.models, model):
+		return fmt.Sprintf("the CPU model %.64q is not among those that %s can give here: %s", model, h.accel,
+			strings.Join(h.models, ", "))
+	case machine != "" && h.machines[machine] == "":
+		return fmt.Sprintf("the machine type %.64q is not among those of the emulator: %s", machine,
+			strings.Join(slices.Sorted(maps.Keys(h.machines)), ", "))
+	}
+	return ""
+}
+
+// checkSettings returns an error if the host cannot give guests what the settings name.
+func (h *host) checkSettings(cfg Config) error {
+	if lack := h.lacks(cfg.CPUModel, cfg.MachineType); lack != "" {
+		return fmt.Errorf("%w: %s", ErrSetting, lack)
+	}
+	if cfg.Nested && h.nesting == "" {
+		return fmt.Errorf("%w: nested virtualization needs the module kvm_intel or kvm_amd with nested=1",
+			ErrSetting)
+	}
+	return nil
+}
