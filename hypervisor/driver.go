@@ -229,6 +229,7 @@ type Hardware struct {
 	Accel       Accel
 	MachineType string
 	CPUModel    string // empty if the guest sees the host's own processor
+	Queues      int    // of each network card; 0 means 1
 }
 
 // EventKind is the kind of an event.

@@ -162,7 +162,13 @@ type NIC struct {
 	MAC string
 	// MTU is the MTU that the guest is told. 0 means none.
 	MTU int
+	// Queues is the number of pairs of queues. 0 means 1. The tap must be a multiqueue tap if and only if it is more.
+	// A restored card must have as many as it had.
+	Queues int
 }
+
+// QueuesFor returns how many pairs of queues the cards of a new VM get: one for each processor, up to EC2's usual 8.
+func QueuesFor(vcpus int) int { return min(vcpus, 8) }
 
 var (
 	validName   = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
@@ -329,6 +335,9 @@ func (n *NIC) Validate() error {
 	}
 	if n.MTU != 0 && (n.MTU < 576 || n.MTU > 65535) {
 		return fmt.Errorf("MTU %d: 576 to 65535", n.MTU)
+	}
+	if n.Queues < 0 || n.Queues > QueuesFor(MaxVCPUs) {
+		return fmt.Errorf("%d queues: at most %d", n.Queues, QueuesFor(MaxVCPUs))
 	}
 	return nil
 }

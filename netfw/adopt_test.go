@@ -193,7 +193,7 @@ func TestSweepRemovesLeftovers(t *testing.T) {
 	waiting.Addresses = []netfw.Address{{IP: b.iface.Addresses[0].IP.Next()}}
 	n.Interfaces = append(n.Interfaces, waiting)
 	c.apply(n)
-	tap, err := c.host.PrepareTap(t.Context(), n.ID, waiting.ID)
+	tap, err := c.host.PrepareTap(t.Context(), n.ID, waiting.ID, 1)
 	testutil.Must(t, err)
 	other := c.network("vpc-e3", "10.0.0.0/16")
 	testutil.Must(t, c.host.Apply(t.Context(), *other))
@@ -301,7 +301,7 @@ func TestIncompleteDevicesAreCompletedOrRecreated(t *testing.T) {
 	attrs := rtnl.NewLinkAttrs()
 	attrs.Name = "auu000000e5e5e5"
 	testutil.Must(t, rtnl.LinkAdd(&rtnl.Veth{LinkAttrs: attrs, PeerName: "aside"}))
-	testutil.Must(t, link.CreateTap(netfw.TapName("au", eni), "", 1400))
+	testutil.Must(t, link.CreateTap(netfw.TapName("au", eni), "", 1400, false))
 	n := c.network(id, "10.0.0.0/16")
 	n.Groups = []netfw.Group{openGroup("sg-1")}
 	a := c.guest(n, "10.0.0.10", "sg-1").static()
@@ -309,7 +309,7 @@ func TestIncompleteDevicesAreCompletedOrRecreated(t *testing.T) {
 		netfw.Interface{ID: eni, MAC: net.HardwareAddr{2, 5, 5, 5, 5, 5}, Subnet: "subnet-1",
 			Addresses: []netfw.Address{{IP: netip.MustParseAddr("10.0.0.11")}}, Groups: []string{"sg-1"}})
 	c.apply(n)
-	tap, err := c.host.PrepareTap(t.Context(), id, eni)
+	tap, err := c.host.PrepareTap(t.Context(), id, eni, 1)
 	testutil.Must(t, err)
 	if l, err := link.Find(nil, tap); err != nil || l == nil || l.Attrs().Alias == "" {
 		t.Errorf("the tap is %v, %v", l, err)

@@ -52,7 +52,7 @@ func pairAmong(b *testing.B, c *cloud, id, cidr string, count int, all bool) *pa
 	if all {
 		c.apply(p.n)
 		for _, i := range p.n.Interfaces {
-			_, err := c.host.PrepareTap(b.Context(), id, i.ID)
+			_, err := c.host.PrepareTap(b.Context(), id, i.ID, 1)
 			testutil.Must(b, err)
 			testutil.Must(b, c.host.Plug(b.Context(), id, i.ID))
 		}
@@ -65,7 +65,7 @@ func pairAmong(b *testing.B, c *cloud, id, cidr string, count int, all bool) *pa
 				Groups: []string{"sg-1"}}}
 		p.n.Interfaces = append(p.n.Interfaces, g.iface)
 		c.apply(p.n)
-		name, err := c.host.PrepareTap(b.Context(), id, g.iface.ID)
+		name, err := c.host.PrepareTap(b.Context(), id, g.iface.ID, 1)
 		testutil.Must(b, err)
 		g.tap = openTap(b, name)
 		testutil.Must(b, c.host.Plug(b.Context(), id, g.iface.ID))

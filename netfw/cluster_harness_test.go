@@ -91,7 +91,7 @@ func (m *HostRPC) Apply(c Call, _ *Call) (err error) {
 }
 
 func (m *HostRPC) PrepareTap(c Call, _ *Call) error {
-	_, err := m.host.PrepareTap(context.Background(), c.Network, c.Interface)
+	_, err := m.host.PrepareTap(context.Background(), c.Network, c.Interface, 1)
 	return err
 }
 

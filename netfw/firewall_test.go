@@ -215,7 +215,7 @@ func TestInvalidPartsDoNotBlockValidOnes(t *testing.T) {
 		}
 	}
 	a.mustReach("10.0.0.11:80")
-	if _, err := c.host.PrepareTap(t.Context(), n.ID, "eni-fffe"); !errors.Is(err, netfw.ErrNotFound) {
+	if _, err := c.host.PrepareTap(t.Context(), n.ID, "eni-fffe", 1); !errors.Is(err, netfw.ErrNotFound) {
 		t.Errorf("the tap of an invalid interface: %v", err)
 	}
 	c.apply(n)

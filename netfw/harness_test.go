@@ -133,7 +133,7 @@ func (c *cloud) guest(n *netfw.Network, ip string, groups ...string) *guest {
 func (g *guest) start() {
 	g.t.Helper()
 	ctx := g.t.Context()
-	name, err := g.c.host.PrepareTap(ctx, g.netID, g.iface.ID)
+	name, err := g.c.host.PrepareTap(ctx, g.netID, g.iface.ID, 1)
 	if err != nil {
 		g.t.Fatal(err)
 	}

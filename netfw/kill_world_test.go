@@ -188,14 +188,14 @@ func plugAll(ctx context.Context, h *netfw.Host, w world) error {
 		}
 		for _, s := range all {
 			if !w.Plugged[s.ID] {
-				if _, err := h.PrepareTap(ctx, n.ID, s.ID); err != nil {
+				if _, err := h.PrepareTap(ctx, n.ID, s.ID, 1); err != nil {
 					return err
 				}
 				continue
 			}
 			err := h.Plug(ctx, n.ID, s.ID)
 			if errors.Is(err, netfw.ErrNoTap) {
-				if _, err = h.PrepareTap(ctx, n.ID, s.ID); err == nil {
+				if _, err = h.PrepareTap(ctx, n.ID, s.ID, 1); err == nil {
 					err = h.Plug(ctx, n.ID, s.ID)
 				}
 			}

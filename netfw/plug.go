@@ -29,7 +29,8 @@ func (h *Host) find(networkID, iface string) (*network, Interface, error) {
 // PrepareTap creates the tap of an applied interface in the host's namespace, unless it exists, and returns its name.
 // The tap is down. If an earlier run of the guest left a tap in the network's namespace, PrepareTap removes it. It
 // returns ErrInUse if a guest still has the old tap open.
-func (h *Host) PrepareTap(ctx context.Context, networkID, iface string) (string, error) {
+// queues is how many queues the guest's card has.
+func (h *Host) PrepareTap(ctx context.Context, networkID, iface string, queues int) (string, error) {
 	n, i, err := h.find(networkID, iface)
 	if err != nil {
 		return "", err
@@ -69,17 +70,17 @@ func (h *Host) PrepareTap(ctx context.Context, networkID, iface string) (string,
 	}
 	switch {
 	case outside == nil:
-	case outside.Attrs().Alias == mark:
+	case outside.Attrs().Alias == mark && link.IsMultiqueue(outside) == (queues > 1):
 		return name, link.SetMTU(nil, outside, n.mtu)
 	case h.ownsLink(name, outside.Attrs().Alias):
-		// The existing tap was created for another network, or is incomplete.
+		// The existing tap was created for another network or another kind of card, or is incomplete.
 		if err := link.DeleteLink(nil, name); err != nil {
 			return "", err
 		}
 	default:
 		return "", fmt.Errorf("%w: a link %s is there that is not ours", ErrInUse, name)
 	}
-	return name, link.CreateTap(name, mark, n.mtu)
+	return name, link.CreateTap(name, mark, n.mtu, queues > 1)
 }
 
 // Plug moves the tap of an applied interface into the network's namespace, behind its firewall, and brings it up. It

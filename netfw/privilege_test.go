@@ -42,7 +42,7 @@ func playPlain(ctx context.Context) error {
 	if err := h.Apply(ctx, n); err != nil {
 		return err
 	}
-	if _, err := h.PrepareTap(ctx, n.ID, "eni-b7"); err != nil {
+	if _, err := h.PrepareTap(ctx, n.ID, "eni-b7", 1); err != nil {
 		return err
 	}
 	if err := h.Plug(ctx, n.ID, "eni-b7"); err != nil {

@@ -175,7 +175,7 @@ func TestUnpluggedTapIsSilent(t *testing.T) {
 	a.listen(80)
 	b := c.guest(n, "10.0.0.11", "sg-1").static()
 	b.mustReach("10.0.0.10:80")
-	if _, err := c.host.PrepareTap(t.Context(), n.ID, a.iface.ID); err == nil {
+	if _, err := c.host.PrepareTap(t.Context(), n.ID, a.iface.ID, 1); err == nil {
 		t.Error("PrepareTap replaced a tap that a guest has open")
 	}
 	conn, err := b.dial("10.0.0.10:80")
@@ -192,7 +192,7 @@ func TestUnpluggedTapIsSilent(t *testing.T) {
 	if _, ok := ask(conn); ok {
 		t.Error("a flow outlives its interface")
 	}
-	if _, err := c.host.PrepareTap(t.Context(), n.ID, a.iface.ID); err == nil {
+	if _, err := c.host.PrepareTap(t.Context(), n.ID, a.iface.ID, 1); err == nil {
 		t.Error("there is a tap for an interface that is not wanted")
 	}
 	// The interface is added again, with the same address.

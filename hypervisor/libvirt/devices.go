@@ -105,6 +105,9 @@ func (d *Driver) AttachDisk(ctx context.Context, name string, disk *hypervisor.D
 			return err
 		}
 		x := diskXML(disk, target)
+		if v.next.IOThreads == 0 || v.now != nil && v.now.IOThreads == 0 { // an older version has defined the VM
+			x.Driver.IOThread = nil
+		}
 		text, err := x.Marshal()
 		if err != nil {
 			return err

@@ -35,6 +35,11 @@ func hardwareOf(x *lx.Domain) hypervisor.Hardware {
 	if x.CPU != nil && x.CPU.Model != nil {
 		h.CPUModel = x.CPU.Model.Value
 	}
+	if x.Devices != nil && len(x.Devices.Interfaces) > 0 {
+		h.Queues = int(cmp.Or(x.Devices.Interfaces[0].Driver, &lx.DomainInterfaceDriver{}).Queues)
+	} else if x.VCPU != nil {
+		h.Queues = hypervisor.QueuesFor(int(x.VCPU.Value))
+	}
 	return h
 }
 

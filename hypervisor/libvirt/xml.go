@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/sys/unix"
 	lx "libvirt.org/go/libvirtxml"
 
 	"github.com/aureole-cloud/aureole/hypervisor"
@@ -64,6 +65,7 @@ func (d *Driver) domainXML(s *hypervisor.Spec) (*lx.Domain, error) {
 		Memory:        &lx.DomainMemory{Value: mib, Unit: "MiB"},
 		CurrentMemory: &lx.DomainCurrentMemory{Value: mib, Unit: "MiB"},
 		VCPU:          &lx.DomainVCPU{Value: uint(s.VCPUs)},
+		IOThreads:     1,
 		OS:            d.osXML(s),
 		SysInfo:       []lx.DomainSysInfo{{SMBIOS: smbios(s)}},
 		Features:      &lx.DomainFeatureList{ACPI: &lx.DomainFeature{}, APIC: &lx.DomainFeatureAPIC{}},
@@ -202,7 +204,7 @@ func targetName(i int) string { return "vd" + string(rune('a'+i)) }
 func diskXML(d *hypervisor.Disk, target string) lx.DomainDisk {
 	x := lx.DomainDisk{
 		Device: "disk",
-		Driver: &lx.DomainDiskDriver{Name: "qemu", Type: string(d.Format), Discard: "unmap"},
+		Driver: &lx.DomainDiskDriver{Name: "qemu", Type: string(d.Format), Discard: "unmap", IOThread: new(uint(1))},
 		Target: &lx.DomainDiskTarget{Dev: target, Bus: "virtio"},
 		Serial: d.Serial,
 		Alias:  &lx.DomainAlias{Name: diskAlias + d.Serial},
@@ -234,6 +236,9 @@ func diskXML(d *hypervisor.Disk, target string) lx.DomainDisk {
 	}
 	// If the host's disk is full, the VM is paused, so that no data is lost. Other errors are reported to the guest.
 	x.Driver.ErrorPolicy = "enospace"
+	if x.Driver.Cache == "" && hasDirectIO(d) {
+		x.Driver.Cache = "none"
+	}
 	if d.Through != "" {
 		x.Driver.Cache, x.Driver.ErrorPolicy, x.Driver.RErrorPolicy = "writethrough", "stop", "stop"
 	}
@@ -258,6 +263,22 @@ func diskXML(d *hypervisor.Disk, target string) lx.DomainDisk {
 	return x
 }
 
+// hasDirectIO reports whether all files of a disk can be opened past the host's page cache.
+func hasDirectIO(d *hypervisor.Disk) bool {
+	files := append([]string{d.Path}, d.Layers...)
+	if b := d.Backing; b != nil && b.Export == "" {
+		files = append(files, b.Path)
+	}
+	for _, path := range files {
+		fd, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECT|unix.O_CLOEXEC, 0)
+		if err != nil {
+			return false
+		}
+		_ = unix.Close(fd)
+	}
+	return true
+}
+
 func exportXML(socket, name string) *lx.DomainDiskSource {
 	return &lx.DomainDiskSource{Network: &lx.DomainDiskSourceNetwork{
 		Protocol: "nbd", Name: name, Hosts: []lx.DomainDiskSourceHost{{Transport: "unix", Socket: socket}},
@@ -277,6 +298,9 @@ func nicXML(n *hypervisor.NIC) lx.DomainInterface {
 		Model:  &lx.DomainInterfaceModel{Type: "virtio"},
 		ROM:    &lx.DomainROM{Enabled: "no"},
 		Alias:  &lx.DomainAlias{Name: aliasOfNIC(n.MAC)},
+	}
+	if n.Queues > 1 { // without a name of a driver, the daemon uses vhost where the host has it
+		x.Driver = &lx.DomainInterfaceDriver{Queues: uint(n.Queues)}
 	}
 	if n.MTU > 0 {
 		x.MTU = &lx.DomainInterfaceMTU{Size: uint(n.MTU)}

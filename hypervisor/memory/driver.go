@@ -117,7 +117,11 @@ func (d *Driver) Capacity(ctx context.Context) (hypervisor.Capacity, error) {
 // Hardware implements hypervisor.Driver.
 func (d *Driver) Hardware(ctx context.Context, name string) (h hypervisor.Hardware, err error) {
 	err = d.view(ctx, "read hardware of", name, func(v *vm) error {
-		h.Accel = hypervisor.AccelNone
+		spec := cmp.Or(v.Live, v.Next)
+		h.Accel, h.Queues = hypervisor.AccelNone, hypervisor.QueuesFor(spec.VCPUs)
+		if len(spec.NICs) > 0 {
+			h.Queues = spec.NICs[0].Queues
+		}
 		return nil
 	})
 	return h, err

@@ -21,10 +21,14 @@ var RouterMAC = [6]byte{0x0a, 0xff, 0xff, 0xff, 0xff, 0x01}
 var linkLocalPeer = netip.MustParseAddr("fe80::2")
 
 // CreateTap creates a persistent tap in the namespace of the process. It is down. The alias identifies its owner.
-func CreateTap(name, alias string, mtu int) error {
+// A multiqueue tap can be opened only as such, and another tap only as a single queue.
+func CreateTap(name, alias string, mtu int, multiqueue bool) error {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = name
 	tap := &netlink.Tuntap{LinkAttrs: attrs, Mode: netlink.TUNTAP_MODE_TAP, Flags: unix.IFF_VNET_HDR | unix.IFF_NO_PI}
+	if multiqueue {
+		tap.Flags |= netlink.TUNTAP_MULTI_QUEUE
+	}
 	if err := netlink.LinkAdd(tap); err != nil {
 		return fmt.Errorf("make tap %s: %w", name, err)
 	}
@@ -40,6 +44,12 @@ func CreateTap(name, alias string, mtu int) error {
 		return errors.Join(fmt.Errorf("set up tap %s: %w", name, err), netlink.LinkDel(l))
 	}
 	return nil
+}
+
+// IsMultiqueue reports whether a link is a multiqueue tap.
+func IsMultiqueue(l netlink.Link) bool {
+	tap, ok := l.(*netlink.Tuntap)
+	return ok && tap.Flags&netlink.TUNTAP_MULTI_QUEUE != 0
 }
 
 // DeleteLink deletes a link. It is no error if there is none. A nil namespace means that of the process.

@@ -162,7 +162,7 @@ func (k *kernel) ApplyCluster(_ context.Context, c netfw.Cluster) error {
 	return k.locked(func() { k.public, k.cluster = c.Public, c })
 }
 
-func (k *kernel) PrepareTap(ctx context.Context, vpc, iface string) (string, error) {
+func (k *kernel) PrepareTap(ctx context.Context, vpc, iface string, _ int) (string, error) {
 	return "tap" + iface[len(iface)-10:], k.Plug(ctx, vpc, iface)
 }
 

@@ -17,6 +17,7 @@ const releaseTimeout = 20 * time.Second
 
 // Cards changes the network cards of VMs. Every hypervisor.Driver implements it.
 type Cards interface {
+	Hardware(ctx context.Context, name string) (hypervisor.Hardware, error)
 	AttachNIC(ctx context.Context, name string, n *hypervisor.NIC) error
 	DetachNIC(ctx context.Context, name, mac string) error
 	EjectNIC(ctx context.Context, name, mac string) error
@@ -81,11 +82,15 @@ func (h *Network) replaceCard(ctx context.Context, id string, e *network.Interfa
 	if err := removeCard(ctx, id, e.MAC, false, vms); err != nil {
 		return err
 	}
-	tap, err := h.driver.PrepareTap(ctx, e.VPC, e.ID)
+	hardware, err := vms.Hardware(ctx, id) // a restore expects that all cards of a VM are alike
 	if err != nil {
 		return err
 	}
-	if err := vms.AttachNIC(ctx, id, &hypervisor.NIC{Tap: tap, MAC: e.MAC}); err != nil {
+	tap, err := h.driver.PrepareTap(ctx, e.VPC, e.ID, hardware.Queues)
+	if err != nil {
+		return err
+	}
+	if err := vms.AttachNIC(ctx, id, &hypervisor.NIC{Tap: tap, MAC: e.MAC, Queues: hardware.Queues}); err != nil {
 		return err
 	}
 	return h.driver.Plug(ctx, e.VPC, e.ID) // until now the tap was down

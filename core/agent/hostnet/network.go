@@ -28,7 +28,7 @@ type Driver interface {
 	Apply(ctx context.Context, n netfw.Network) error
 	Update(ctx context.Context, network string, d netfw.Delta) error
 	Remove(ctx context.Context, network string) error
-	PrepareTap(ctx context.Context, network, iface string) (string, error)
+	PrepareTap(ctx context.Context, network, iface string, queues int) (string, error)
 	Plug(ctx context.Context, network, iface string) error
 	Probe(ctx context.Context, network string, ifaces []string, timeout time.Duration) (map[string]bool, error)
 	Dial(ctx context.Context, network, iface string, port uint16) (net.Conn, error)

@@ -331,7 +331,7 @@ func BenchmarkRuleOfMany(b *testing.B) {
 			testutil.Must(p, p.apply(b.Context(), flip))
 			for id := range flip {
 				e := p.nets.InterfacesOf(id)[0]
-				_, err := host.PrepareTap(b.Context(), e.VPC, e.ID)
+				_, err := host.PrepareTap(b.Context(), e.VPC, e.ID, 1)
 				testutil.Must(p, err)
 				testutil.Must(p, host.Plug(b.Context(), e.VPC, e.ID))
 			}

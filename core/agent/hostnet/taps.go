@@ -13,7 +13,7 @@ import (
 )
 
 // PrepareTaps adds the interfaces of an instance to the network and makes their tap devices, which the VM opens.
-func (h *Network) PrepareTaps(ctx context.Context, id string, spec *hypervisor.Spec) error {
+func (h *Network) PrepareTaps(ctx context.Context, id string, spec *hypervisor.Spec, queues int) error {
 	if h.driver == nil {
 		return nil
 	}
@@ -23,11 +23,11 @@ func (h *Network) PrepareTaps(ctx context.Context, id string, spec *hypervisor.S
 	// Errors of other VPCs do not matter here. If the network of this instance failed, PrepareTap fails.
 	applied := h.apply(ctx, map[string]bool{id: true})
 	for _, e := range h.attachedTo(id) {
-		tap, err := h.driver.PrepareTap(ctx, e.VPC, e.ID)
+		tap, err := h.driver.PrepareTap(ctx, e.VPC, e.ID, queues)
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrFailed, errors.Join(err, applied))
 		}
-		spec.NICs = append(spec.NICs, hypervisor.NIC{Tap: tap, MAC: e.MAC})
+		spec.NICs = append(spec.NICs, hypervisor.NIC{Tap: tap, MAC: e.MAC, Queues: queues})
 	}
 	return nil
 }

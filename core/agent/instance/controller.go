@@ -26,7 +26,7 @@ type ID string
 // Network connects instances to their VPCs. *hostnet.Network implements it and documents the methods.
 type Network interface {
 	Join(ctx context.Context, instances ...string) error
-	PrepareTaps(ctx context.Context, instance string, spec *hypervisor.Spec) error
+	PrepareTaps(ctx context.Context, instance string, spec *hypervisor.Spec, queues int) error
 	Plug(ctx context.Context, instance string) error
 	Unplug(ctx context.Context, instance string) error
 	NeedsReplug(instance string) bool

@@ -36,6 +36,8 @@ type Files interface {
 	// hasMemory reports whether a hibernating instance has all of its memory saved.
 	hasMemory(id string) bool
 	dropMemory(id string) error
+	// savedHardware returns the hardware with which the memory was saved.
+	savedHardware(id string) (hypervisor.Hardware, error)
 	// restore starts a VM, paused, from saved memory or from a warm image. It returns false if the guest has to boot.
 	restore(ctx context.Context, i *records.Instance, spec *hypervisor.Spec, warm string) (bool, error)
 	// partlyRestored reports whether a restore was interrupted.
@@ -75,6 +77,8 @@ func (n NoFiles) saveMemory(ctx context.Context, i *records.Instance) error {
 func (NoFiles) hasMemory(string) bool      { return true }
 func (NoFiles) dropMemory(string) error    { return nil }
 func (NoFiles) partlyRestored(string) bool { return false }
+
+func (NoFiles) savedHardware(string) (hypervisor.Hardware, error) { return hypervisor.Hardware{}, nil }
 
 func (NoFiles) restore(context.Context, *records.Instance, *hypervisor.Spec, string) (bool, error) {
 	return false, nil

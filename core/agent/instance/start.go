@@ -149,7 +149,15 @@ func (c *Controller) createVM(ctx context.Context, i *records.Instance, took *st
 		return err
 	}
 	took.done("disks")
-	if err := c.cfg.Network.PrepareTaps(ctx, i.ID, spec); err != nil {
+	queues := hypervisor.QueuesFor(spec.VCPUs)
+	if i.Hibernated && c.cfg.Files.hasMemory(i.ID) {
+		saved, err := c.cfg.Files.savedHardware(i.ID)
+		if err != nil {
+			return err
+		}
+		queues = saved.Queues
+	}
+	if err := c.cfg.Network.PrepareTaps(ctx, i.ID, spec, queues); err != nil {
 		return err
 	}
 	took.done("network")

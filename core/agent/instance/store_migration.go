@@ -168,7 +168,7 @@ func (st *Store) receiveVM(ctx context.Context, c *peer.Conn, i *records.Instanc
 		}
 		st.cfg.VolumeFiles.ForgetArriving(volumesOf(i)...)
 	}()
-	spec, err := st.prepareArrival(ctx, i)
+	spec, err := st.prepareArrival(ctx, i, h.Queues)
 	if err != nil {
 		return err
 	}
@@ -189,7 +189,7 @@ func (st *Store) receiveVM(ctx context.Context, c *peer.Conn, i *records.Instanc
 	return st.cfg.Network.ImportFlows(ctx, i.ID, flows)
 }
 
-func (st *Store) prepareArrival(ctx context.Context, i *records.Instance) (*hypervisor.Spec, error) {
+func (st *Store) prepareArrival(ctx context.Context, i *records.Instance, queues int) (*hypervisor.Spec, error) {
 	spec := vm.NewSpec(i, st.cfg.CPUOf)
 	spec.ConsoleLog, spec.LateDisks = st.cfg.Dir.Console(i.ID), true
 	err := errors.Join(vm.Remove(ctx, st.cfg.Hypervisor, i.ID), st.cfg.Network.Unplug(ctx, i.ID),
@@ -205,7 +205,7 @@ func (st *Store) prepareArrival(ctx context.Context, i *records.Instance) (*hype
 		}
 		spec.Disks = append(spec.Disks, *disk)
 	}
-	return spec, st.cfg.Network.PrepareTaps(ctx, i.ID, spec)
+	return spec, st.cfg.Network.PrepareTaps(ctx, i.ID, spec, queues)
 }
 
 func (st *Store) memoryFiles(id string) volumemirror.Files {

@@ -75,7 +75,7 @@ func startAgent(w *world) *agent {
 
 // plug gives an interface a tap, which nobody reads.
 func (a *agent) plug(n *nic) port {
-	tap := openTap(a.t, nil, testutil.MustGet(a.PrepareTap(a.t.Context(), n.subnet.vpc.id, n.id))(a.t))
+	tap := openTap(a.t, nil, testutil.MustGet(a.PrepareTap(a.t.Context(), n.subnet.vpc.id, n.id, 1))(a.t))
 	testutil.Must(a.t, a.Plug(a.t.Context(), n.subnet.vpc.id, n.id))
 	return port{tap, testutil.MustGet(net.ParseMAC(a.nets.Interface(n.id).MAC))(a.t)}
 }

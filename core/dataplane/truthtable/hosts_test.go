@@ -87,7 +87,7 @@ func (h *Host) Do(c Call, out *Call) (err error) {
 	case "Plug":
 		return h.host.Plug(ctx, c.VPC, c.Interface)
 	case "PrepareTap":
-		_, err = h.host.PrepareTap(ctx, c.VPC, c.Interface)
+		_, err = h.host.PrepareTap(ctx, c.VPC, c.Interface, 1)
 	case "Connections":
 		out.Connections, err = h.host.Connections(ctx, c.VPC, c.Interface)
 	case "Track":
