@@ -51,8 +51,8 @@ type Config struct {
 	ShareWarm bool
 	// Kind is the name of the hypervisor: libvirt or test.
 	Kind string
-	// VCPUs and MemoryMiB set the capacity that instances may use. 0 means what the host has; its vCPUs are multiplied
-	// by Overcommit.
+	// VCPUs and MemoryMiB set the capacity that instances may use. 0 means what the host has: its vCPUs multiplied by
+	// Overcommit, and its memory less a reserve.
 	VCPUs, MemoryMiB int64
 	Overcommit       float64
 	// Parallel is how many instances are started at a time, and also how many are processed otherwise at a time.

@@ -29,7 +29,7 @@ func registerHost(ctx context.Context, cfg *Config) (rebooted bool, err error) {
 		h.VCPUs = int64(float64(have.VCPUs) * cfg.Overcommit)
 	}
 	if h.MemoryMiB == 0 {
-		h.MemoryMiB = have.Memory >> 20
+		h.MemoryMiB = guestMemory(have.Memory) >> 20
 	}
 	before, err := cfg.Compute.Hosting.SetHost(ctx, h)
 	if err != nil {
@@ -39,6 +39,10 @@ func registerHost(ctx context.Context, cfg *Config) (rebooted bool, err error) {
 		"memory_mib", h.MemoryMiB)
 	return before.BootID != "" && before.BootID != h.BootID, nil
 }
+
+// guestMemory returns how much of a host's memory guests may have. The rest is for the kernel, the server and the
+// emulators themselves.
+func guestMemory(total int64) int64 { return total - min(1<<30+total/16, total/2) }
 
 // architecture returns EC2's name of an architecture.
 func architecture(name string) string {

@@ -103,7 +103,7 @@ type Config struct {
 	InstanceDir    string        // for disks and cached images; "" means a directory in the first data directory
 	InstanceTypes  string        // file with instance types in addition to the built-in ones
 	VCPUOvercommit float64       // vCPUs that instances may have, per processor of the host
-	HostMemory     int64         // memory for instances in bytes; 0 means all of the host's
+	HostMemory     int64         // memory for instances in bytes; 0 means the host's, less a reserve
 	QuotaInstances int           // per account
 	QuotaVCPUs     int           // vCPUs of running instances, per account
 	QuotaVolumes   int           // per account
