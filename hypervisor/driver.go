@@ -84,6 +84,9 @@ type Driver interface {
 	// the VM is resumed; the same holds for a VM that is restored with LateDisks.
 	Migrate(ctx context.Context, name string, w io.Writer) error
 
+	// Variables returns the store of a VM's UEFI variables, or nothing if there is none. The guest controls the bytes.
+	// Undefine removes the store.
+	Variables(ctx context.Context, name string) ([]byte, error)
 	// Hardware returns the hardware with which a VM was started, whatever the driver's settings are now.
 	Hardware(ctx context.Context, name string) (Hardware, error)
 	// CheckHardware returns ErrInvalid if this host cannot restore a VM with that hardware. Empty fields are not checked.

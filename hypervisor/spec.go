@@ -19,6 +19,8 @@ const (
 	MaxDisks   = 26
 	MaxNICs    = 15
 	MaxCmdline = 2048
+	// MaxVariables is the size of the largest store of UEFI variables, which is that of ARM.
+	MaxVariables = 64 << 20
 	// MaxSerial is the maximum length of a virtio disk's serial.
 	MaxSerial = 20
 )
@@ -78,6 +80,9 @@ type Boot struct {
 	Cmdline string
 	// UEFI selects UEFI firmware instead of BIOS. The host must have OVMF.
 	UEFI bool
+	// Variables is the firmware's store of variables, as Driver.Variables has returned it. A VM that has a store keeps
+	// its own until it is undefined. Empty means the firmware's defaults.
+	Variables []byte
 }
 
 // Format is the format of a disk file.
@@ -262,6 +267,8 @@ func (b *Boot) validate() error {
 		return errors.New("boot: a kernel is booted without UEFI")
 	case b.Kernel != "" && !cleanPath(b.Kernel), b.Initrd != "" && !cleanPath(b.Initrd):
 		return errors.New("boot: kernel and initrd need clean absolute paths")
+	case len(b.Variables) > 0 && !b.UEFI, len(b.Variables) > MaxVariables:
+		return fmt.Errorf("boot: variables need UEFI, and have at most %d bytes", MaxVariables)
 	case len(b.Cmdline) > MaxCmdline || !printable(b.Cmdline):
 		return fmt.Errorf("boot: the command line has at most %d printable ASCII characters", MaxCmdline)
 	}

@@ -110,9 +110,10 @@ func newHost(t *testing.T, parallel int) *host {
 	h.compute, err = controlplane.Open(ctx, controlplane.Config{
 		Store: store, Network: nets, IAM: people, Objects: noObjects{}, Scratch: diskspace.Disk{Dir: t.TempDir()},
 		Types: func(name string) (compute.InstanceType, bool) {
-			return compute.InstanceType{Name: name, VCPUs: 1, MemoryMiB: 512, Architectures: []string{"x86_64"}},
-				name == "t3.nano"
+			return compute.InstanceType{Name: name, VCPUs: 2, ThreadsPerCore: 2, MemoryMiB: 512,
+				Architectures: []string{"x86_64"}}, name == "t3.nano"
 		},
+		Nested: true,
 		Keys: func(kv.View, string, string) (compute.KeyPair, error) {
 			return compute.KeyPair{}, errors.New("there are no keys")
 		},

@@ -24,6 +24,12 @@ func TestHostCannotStoreRowsThatHarmTheirReaders(t *testing.T) {
 		Store: store, Replica: store.(hostaccess.Replica), Bucket: "images", Logger: slog.New(slog.DiscardHandler),
 	})
 	own, long := instanceOn("host"), strings.Repeat("x", 1<<20)
+	own.Source.UEFI = true
+	variables := func(size int) []byte {
+		i := *own
+		i.Source.Variables = []byte(long[:size])
+		return encode(&i)
+	}
 	instance := func(state records.State, problem string) []byte {
 		i := *own
 		i.State, i.MoveError = state, problem
@@ -73,6 +79,9 @@ func TestHostCannotStoreRowsThatHarmTheirReaders(t *testing.T) {
 			}
 		}
 	}
+	check(kv.Control, instanceRow, variables(records.MaxVariables), variables(records.MaxVariables+1))
+	check(kv.Control, records.ImageRow("ami-1"), nil,
+		encode(&records.Image{FastLaunch: &records.FastLaunch{}, Source: records.Source{Variables: []byte("x")}}))
 	check(kv.Control, records.LeaseRow("host"), lease(time.Hour, false),
 		lease(2*time.Hour, false), lease(-time.Hour, false), lease(time.Hour, true), padded(lease(time.Hour, false)))
 	check(kv.Control, records.HostRow("host"), host("10.0.0.1"), host(long[:4096]))

@@ -50,6 +50,9 @@ func (w *write) instance(op kv.Op, _ string) bool {
 	i.HasRun, i.Hibernated, i.Imaging, i.Fenced, i.Checks = to.HasRun, to.Hibernated, to.Imaging, to.Fenced, to.Checks
 	i.Host, i.MoveTo, i.MoveNumber, i.MoveError = to.Host, to.MoveTo, to.MoveNumber, to.MoveError
 	i.FailedDrain, i.Restart, i.Disks, i.CardChanges = to.FailedDrain, to.Restart, to.Disks, to.CardChanges
+	if i.Source.UEFI && len(to.Source.Variables) <= records.MaxVariables {
+		i.Source.Variables = to.Source.Variables
+	}
 	w.instances, w.accounts = append(w.instances, c), append(w.accounts, i.Account)
 	return len(op.Value) <= maxRecord && isState(i.State) && isState(i.Desired) && puts(op, &i)
 }
@@ -231,13 +234,19 @@ func (w *write) snapshotCopy(op kv.Op, id string) bool {
 	})
 }
 
-// image lets a host end an image with its snapshot. Every host warms images, and reports the result.
+// image lets a host give an image the UEFI variables of its instance, and end the image with its snapshot. Every host
+// warms images, and reports the result.
 func (w *write) image(op kv.Op, id string) bool {
 	c, ok := changeOf[records.Image](w, op)
 	if !ok || c.after == nil {
 		return false
 	}
 	img := c.before
+	for _, i := range w.instances {
+		if img.State == records.ImagePending && i.before.Imaging == id {
+			img.Source.Variables = i.after.Source.Variables
+		}
+	}
 	if img.State == records.ImagePending &&
 		slices.ContainsFunc(w.snapshots, func(p *records.Snapshot) bool { return p.Image == id }) {
 		img.State, img.Reason = c.after.State, c.after.Reason

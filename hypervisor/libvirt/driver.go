@@ -267,7 +267,7 @@ func (d *Driver) define(ctx context.Context, s *hypervisor.Spec, x *libvirtxml.D
 		d.mu.Lock()
 		d.mu.owned[dom.UUID], d.mu.mine[dom.Name] = d.cfg.Owner, dom
 		d.mu.Unlock()
-		return nil
+		return seedVariables(s) // after the definition, whose removal removes the store
 	})
 }
 

@@ -30,10 +30,15 @@ import (
 
 func open(t *testing.T, owner string) hypervisor.Driver {
 	t.Helper()
-	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
+	return openWith(t, libvirt.Config{Owner: owner})
+}
+
+func openWith(t *testing.T, cfg libvirt.Config) hypervisor.Driver {
+	t.Helper()
+	cfg.Log = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	d, err := libvirt.Open(ctx, libvirt.Config{Owner: owner, Log: log})
+	d, err := libvirt.Open(ctx, cfg)
 	if err != nil {
 		t.Fatalf("%v\nThe tests need libvirtd: run \"make setup-system\" as root.", err)
 	}

@@ -26,10 +26,14 @@ func (d *Driver) Start(ctx context.Context, name string) error {
 		if err != nil {
 			return err
 		}
-		return d.launch(x, "", func() error {
+		err = d.launch(x, "", func() error {
 			_, err := l.DomainCreateWithFlags(dom, uint32(lv.DomainStartPaused))
 			return startError(l, dom, err)
 		})
+		if err != nil || x.OS.NVRam == nil {
+			return err
+		}
+		return checkVariables(l, dom)
 	})
 }
 

@@ -104,6 +104,7 @@ func (d *Driver) osXML(s *hypervisor.Spec) *lx.DomainOS {
 	if s.Boot.UEFI {
 		// Secure Boot is off, as on EC2: few images are signed with a key that the firmware knows.
 		os.Firmware = "efi"
+		os.NVRam = &lx.DomainNVRam{NVRam: variablesPath(s.Name), Format: string(hypervisor.Raw)}
 		os.FirmwareInfo = &lx.DomainOSFirmwareInfo{Features: []lx.DomainOSFirmwareFeature{
 			{Name: "enrolled-keys", Enabled: "no"}, {Name: "secure-boot", Enabled: "no"},
 		}}

@@ -114,6 +114,15 @@ func (d *Driver) Capacity(ctx context.Context) (hypervisor.Capacity, error) {
 	}, ctx.Err()
 }
 
+// Variables implements hypervisor.Driver. No firmware changes them.
+func (d *Driver) Variables(ctx context.Context, name string) (store []byte, err error) {
+	err = d.view(ctx, "read variables of", name, func(v *vm) error {
+		store = slices.Clone(v.Next.Boot.Variables)
+		return nil
+	})
+	return store, err
+}
+
 // Hardware implements hypervisor.Driver.
 func (d *Driver) Hardware(ctx context.Context, name string) (h hypervisor.Hardware, err error) {
 	err = d.view(ctx, "read hardware of", name, func(v *vm) error {

@@ -146,6 +146,7 @@ var computeRefusals = map[string]refusals{
 		{"IamInstanceProfile.Name=a", "InvalidParameterValue", "Invalid IAM Instance Profile name"},
 		{"Ipv6AddressCount=1", "InvalidParameterValue", "IPv6"},
 		{"HibernationOptions.Configured=true", "UnsupportedHibernationConfiguration", "must be encrypted"},
+		{"CpuOptions.NestedVirtualization=enabled", "UnsupportedOperation", "nested-virtualization"},
 		{"CpuOptions.CoreCount=2&CpuOptions.ThreadsPerCore=1", "InvalidParameterValue", "CoreCount"},
 		{"CpuOptions.CoreCount=1&CpuOptions.ThreadsPerCore=0", "InvalidParameterValue", "ThreadsPerCore"},
 		{"CpuOptions.AmdSevSnp=enabled", "UnsupportedOperation", ""},

@@ -118,7 +118,8 @@ func (s *Store) SetBoot(ctx context.Context, src *records.Source, spec *hypervis
 		spec.Boot.Cmdline = src.Cmdline
 	}
 	spec.Boot.UEFI = src.UEFI
-	return nil
+	spec.Boot.Variables, err = vm.UnpackVariables(src.Variables)
+	return err
 }
 
 // copyTo copies a blob to a new file. An earlier emulator may have changed the file of that name.

@@ -182,7 +182,7 @@ func (c *Controller) Adopt(ctx context.Context) error {
 }
 
 // Sweep has the directories removed that belong to no instance, and removes the saved consoles of instances that are no
-// longer visible.
+// longer visible. It also saves the UEFI variables of running guests, in case the host is lost.
 func (c *Controller) Sweep(ctx context.Context) error {
 	// The files are listed before the records, so that the file of a new instance is not taken for an unused one.
 	directories, consoles, err := c.cfg.Directories.list()
@@ -201,6 +201,11 @@ func (c *Controller) Sweep(ctx context.Context) error {
 	isBound := map[string]bool{}
 	for _, i := range bound {
 		isBound[i.ID] = true
+		if i.State == records.Running && i.Host == c.cfg.Host && i.Imaging == "" {
+			if err := c.saveVariables(ctx, i, false); err != nil { // no reason to hold up the rest of the sweep
+				c.log.Warn("the UEFI variables of an instance cannot be saved", "instance", i.ID, "err", err)
+			}
+		}
 	}
 	for _, id := range directories {
 		if !isBound[id] {

@@ -147,7 +147,9 @@ func (c *Controller) tryMigration(ctx context.Context, i *records.Instance) erro
 		}
 	}
 	if i.State == records.Running {
-		err = c.cfg.Files.sendVM(ctx, i, unmirrored)
+		if err = c.saveVariables(ctx, i, false); err == nil {
+			err = c.cfg.Files.sendVM(ctx, i, unmirrored)
+		}
 	} else {
 		err = c.cfg.Volumes.SendFinal(ctx, unmirrored, nil)
 	}

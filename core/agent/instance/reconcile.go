@@ -80,6 +80,13 @@ func (c *Controller) reconcile(ctx context.Context, id string) error {
 			return err
 		}
 	}
+	// The VM of a pending instance may be what a failed migration has left.
+	if i != nil && i.Host == c.cfg.Host && i.State != records.Pending && i.Desired != records.Terminated &&
+		m != nil && !on(m) {
+		if err := c.saveVariables(ctx, i, true); err != nil {
+			return err
+		}
+	}
 	switch {
 	case i == nil:
 		return c.clear(ctx, id, m)

@@ -27,6 +27,9 @@ func (c *Controller) stop(ctx context.Context, i *records.Instance, m *hyperviso
 		if err != nil {
 			return err
 		}
+		if err := c.saveVariables(ctx, i, true); err != nil {
+			return err
+		}
 	}
 	if err := c.cfg.Network.Unplug(ctx, i.ID); err != nil {
 		return err

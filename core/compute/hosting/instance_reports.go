@@ -28,6 +28,32 @@ func (s *Service) Delay(ctx context.Context, account, id string, boot uint32, te
 	})
 }
 
+// ReportVariables stores the UEFI variables of an instance, also in the image for which its guest is shut down. It
+// changes nothing if the instance has been started, stopped or moved since it was seen.
+func (s *Service) ReportVariables(ctx context.Context, seen *records.Instance, variables []byte) error {
+	return s.store.Update(ctx, "compute.ReportVariables", func(v kv.View, b *kv.Batch) error {
+		i, rev, err := records.GetInstance(v, seen.Account, seen.ID)
+		if err != nil || i.Host != seen.Host || i.Boot != seen.Boot || i.State != seen.State {
+			return records.IgnoreNotFound(err)
+		}
+		i.Source.Variables = variables
+		row := records.InstanceRow(i.Account, i.ID) // without the assignment, as in Delay
+		b.IfRevision(row, rev)
+		b.Put(row, records.Schema.Encode(i))
+		if i.Imaging == "" {
+			return nil
+		}
+		img, rev, err := records.GetImage(v, i.Imaging)
+		if err != nil || img.State != records.ImagePending {
+			return records.IgnoreNotFound(err)
+		}
+		img.Source.Variables = variables
+		b.IfRevision(records.ImageRow(img.ID), rev)
+		b.Put(records.ImageRow(img.ID), records.Schema.Encode(img))
+		return nil
+	})
+}
+
 // Report applies what a host observed of an instance. The same commit makes the changes that follow from the new state,
 // such as releasing addresses and capacity. A report about an instance that no longer exists changes nothing.
 func (s *Service) Report(ctx context.Context, account, id string, observation records.Observation) error {

@@ -6,7 +6,7 @@ import (
 
 //go:generate go run github.com/tinylib/msgp@v1.6.5 -file records.go -o zz_generated_records.go -io=false -tests=false -unexported
 
-//msgp:limit arrays:4096 maps:64
+//msgp:limit arrays:65536 maps:64
 
 // The records below are MessagePack maps with short keys. Older programs skip fields that were added later. A change
 // that they must not skip needs a higher schema byte in front of the record.
@@ -268,7 +268,12 @@ type Source struct {
 	Initrd  Blob   `msg:"i"`
 	Cmdline string `msg:"c,omitempty"`
 	UEFI    bool   `msg:"u,omitempty"`
+	// Variables is the firmware's store of variables as a host has last reported it, compressed with zstd.
+	Variables []byte `msg:"v,omitempty"`
 }
+
+// MaxVariables is the limit of Source.Variables in bytes. A usual store takes a twentieth of it.
+const MaxVariables = 32 << 10
 
 // Blob is an object of the system's bucket.
 type Blob struct {
