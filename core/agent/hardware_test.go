@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"os"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/image"
@@ -140,6 +142,8 @@ func TestUEFIVariablesOutliveTheVM(t *testing.T) {
 func TestUEFIVariablesOfARunningGuestAreSaved(t *testing.T) {
 	h, d := newSmallHost(t, 20*time.Millisecond)
 	id := h.launchUEFI()
+	// Only an instance with a guest has a directory, and a host without directories has nothing to sweep.
+	testutil.Must(t, os.Mkdir(hostfs.Dir(h.config.Dir).Instance(id), 0o700))
 	d.variables.Store(storeWith("running"))
 	testutil.Eventually(t, "the record has the variables", func() bool { return bytes.Equal(h.variablesOf(id), storeWith("running")) })
 }

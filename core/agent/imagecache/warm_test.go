@@ -31,6 +31,7 @@ func TestOnlyTheOwnerStartsFromSavedMemoryUnlessItIsShared(t *testing.T) {
 	dir := t.TempDir()
 	plenty := diskspace.Disk{Dir: dir, Measure: func() (free, size int64, err error) { return 1 << 40, 1 << 40, nil }}
 	s := &Store{cfg: StoreConfig{Dir: hostfs.Dir(dir), Disk: plenty, Images: r, Volumes: r}}
+	s.cfg.CPUOf = func(i *records.Instance) records.CPUOptions { return i.CPU }
 	warm := s.warmDirOf(r.image)
 	testutil.Must(t, os.MkdirAll(warm, 0o700))
 	for _, name := range []string{warmState, warmMemory, warmDisk} {
