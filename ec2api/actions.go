@@ -65,7 +65,7 @@ func (s *Server) computeActions() []action {
 		handle("GetInstanceMetadataDefaults", s.getInstanceMetadataDefaults),
 		handle("ModifyInstanceMetadataDefaults", s.modifyInstanceMetadataDefaults),
 		handle("ModifyInstanceMaintenanceOptions", s.modifyInstanceMaintenanceOptions).partly("no RebootMigration"),
-		handle("ModifyInstanceCpuOptions", s.modifyInstanceCPUOptions).partly("no nested virtualization"),
+		handle("ModifyInstanceCpuOptions", s.modifyInstanceCPUOptions),
 		handle("ModifyPrivateDnsNameOptions", s.modifyPrivateDNSNameOptions),
 
 		handle("DescribeImages", s.describeImages),
