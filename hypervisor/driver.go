@@ -89,7 +89,7 @@ type Driver interface {
 	Variables(ctx context.Context, name string) ([]byte, error)
 	// Hardware returns the hardware with which a VM was started, whatever the driver's settings are now.
 	Hardware(ctx context.Context, name string) (Hardware, error)
-	// CheckHardware returns ErrInvalid if this host cannot restore a VM with that hardware. Empty fields are not checked.
+	// CheckHardware returns ErrInvalid if this host cannot restore a VM with that hardware. It ignores empty fields.
 	CheckHardware(ctx context.Context, h Hardware) error
 
 	// AttachDisk attaches a disk, also for later starts. It does nothing if the VM has a disk with the same serial

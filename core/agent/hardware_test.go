@@ -145,5 +145,7 @@ func TestUEFIVariablesOfARunningGuestAreSaved(t *testing.T) {
 	// Only an instance with a guest has a directory, and a host without directories has nothing to sweep.
 	testutil.Must(t, os.Mkdir(hostfs.Dir(h.config.Dir).Instance(id), 0o700))
 	d.variables.Store(storeWith("running"))
-	testutil.Eventually(t, "the record has the variables", func() bool { return bytes.Equal(h.variablesOf(id), storeWith("running")) })
+	testutil.Eventually(t, "the record has the variables", func() bool {
+		return bytes.Equal(h.variablesOf(id), storeWith("running"))
+	})
 }

@@ -13,8 +13,9 @@ import (
 func (d *Driver) cpuXML(s *hypervisor.Spec) *lx.DomainCPU {
 	cpu := &lx.DomainCPU{Mode: "host-passthrough", Check: "none"}
 	if d.cfg.CPUModel != "" {
-		// When the VM has started, the daemon notes the features that the guest has got. A restore is checked for these.
-		cpu.Mode, cpu.Match, cpu.Model = "custom", "exact", &lx.DomainCPUModel{Fallback: "forbid", Value: d.cfg.CPUModel}
+		// The daemon notes the features that the guest gets at its start, and checks a restore for these.
+		cpu.Mode, cpu.Match = "custom", "exact"
+		cpu.Model = &lx.DomainCPUModel{Fallback: "forbid", Value: d.cfg.CPUModel}
 	} else if d.host.accel == hypervisor.AccelTCG {
 		cpu.Mode = "maximum"
 	}

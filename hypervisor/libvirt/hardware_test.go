@@ -77,9 +77,9 @@ func (b *bench) seesNesting(d hypervisor.Driver, want bool) {
 	rw := testutil.MustGet(d.Console(b.ctx, b.spec.Name))(b)
 	defer rw.Close()
 	testutil.Must(b, d.Resume(b.ctx, b.spec.Name))
-	var said [1]byte
-	if _, err := io.ReadFull(rw, said[:]); err != nil || said[0] != map[bool]byte{false: '0', true: '1'}[want] {
-		b.Fatalf("asked for svm or vmx, the guest says %q, %v; want %v", said, err, want)
+	var answer [1]byte
+	if _, err := io.ReadFull(rw, answer[:]); err != nil || answer[0] != map[bool]byte{false: '0', true: '1'}[want] {
+		b.Fatalf("asked for svm or vmx, the guest prints %q, %v; want %v", answer, err, want)
 	}
 }
 
@@ -134,7 +134,8 @@ func TestMigratedGuestKeepsItsHardware(t *testing.T) {
 	b.seesNesting(to, false)
 	b.emulatorHas(to, "threads=2", `"mq":true`, `"iothread":"iothread1"`, `"direct":true`, "type=2,manufacturer=Amazon")
 	h := testutil.MustGet(to.Hardware(b.ctx, b.spec.Name))(t)
-	if want := (hypervisor.Hardware{Accel: h.Accel, MachineType: "pc-q35-6.2", CPUModel: "qemu64", Queues: 2}); h != want {
+	want := hypervisor.Hardware{Accel: h.Accel, MachineType: "pc-q35-6.2", CPUModel: "qemu64", Queues: 2}
+	if h != want {
 		t.Errorf("the restored VM has %+v, want %+v", h, want)
 	}
 	testutil.Must(t, to.CheckHardware(b.ctx, h))
@@ -145,7 +146,9 @@ func TestHardwareThatTheHostLacksIsRefused(t *testing.T) {
 	d := open(t, "test-lacks")
 	defer d.Close()
 	// No processor of today has the extensions of KnightsMill, and the emulator has not either.
-	for _, h := range []hypervisor.Hardware{{CPUModel: "KnightsMill"}, {MachineType: "pc-q35-99.0"}, {MachineType: "pc"}} {
+	for _, h := range []hypervisor.Hardware{
+		{CPUModel: "KnightsMill"}, {MachineType: "pc-q35-99.0"}, {MachineType: "pc"},
+	} {
 		_, _, err := libvirt.Probe(t.Context(), libvirt.Config{CPUModel: h.CPUModel, MachineType: h.MachineType})
 		if !errors.Is(err, libvirt.ErrSetting) {
 			t.Errorf("probing with the settings %+v returned %v", h, err)
@@ -161,7 +164,8 @@ func TestSharedStateNeedsTheHardwareOfNewVMs(t *testing.T) {
 	b := newBench(t)
 	d := b.driver(libvirt.Config{CPUModel: "qemu64"})
 	b.spec.MemoryFile = filepath.Join(b.dir, "memory")
-	testutil.Must(t, errors.Join(os.WriteFile(b.spec.MemoryFile, nil, 0o600), os.Truncate(b.spec.MemoryFile, b.spec.Memory)))
+	testutil.Must(t, os.WriteFile(b.spec.MemoryFile, nil, 0o600))
+	testutil.Must(t, os.Truncate(b.spec.MemoryFile, b.spec.Memory))
 	b.start(d)
 	var state bytes.Buffer
 	testutil.Must(t, d.Save(b.ctx, b.spec.Name, &state))
