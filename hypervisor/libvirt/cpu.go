@@ -32,6 +32,11 @@ func (d *Driver) cpuXML(s *hypervisor.Spec) *lx.DomainCPU {
 		}
 		cpu.Features = append(cpu.Features, lx.DomainCPUFeature{Policy: policy, Name: name})
 	}
+	if cpu.Mode == "maximum" {
+		// QEMU 7.2 ends the extended leaves of CPUID at the last one with a requested feature. Without svm, those with
+		// the sizes of the caches would be missing, and programs with glibc abort. This feature lies beyond them.
+		cpu.Features = append(cpu.Features, lx.DomainCPUFeature{Policy: "require", Name: "xsaveerptr"})
+	}
 	if s.ThreadsPerCore > 1 && d.host.topoext && cpu.Model == nil { // or a guest on AMD takes threads for cores
 		cpu.Features = append(cpu.Features, lx.DomainCPUFeature{Policy: "require", Name: "topoext"})
 	}
