@@ -13,7 +13,7 @@ import (
 func (d *Driver) cpuXML(s *hypervisor.Spec) *lx.DomainCPU {
 	cpu := &lx.DomainCPU{Mode: "host-passthrough", Check: "none"}
 	if d.cfg.CPUModel != "" {
-		// The daemon notes the features that the guest gets at its start, and checks a restore for these.
+		// The daemon notes the features that the guest gets at its start, and a restore asks for these.
 		cpu.Mode, cpu.Match = "custom", "exact"
 		cpu.Model = &lx.DomainCPUModel{Fallback: "forbid", Value: d.cfg.CPUModel}
 	} else if d.host.accel == hypervisor.AccelTCG {

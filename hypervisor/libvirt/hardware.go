@@ -55,6 +55,28 @@ func (d *Driver) CheckHardware(_ context.Context, h hypervisor.Hardware) error {
 	return nil
 }
 
+// checkFeatures returns ErrInvalid if a VM that is being restored has not got its CPU model with all further features
+// that x requires. The daemon's own check also refuses a feature that was missing from the start, if the emulator asks
+// for that feature by itself, as QEMU 10 does for cmp_legacy.
+func (d *Driver) checkFeatures(ctx context.Context, x *lx.Domain) error {
+	if x.CPU == nil || x.CPU.Model == nil {
+		return nil
+	}
+	return d.on(ctx, "restore", x.Name, func(l *lv.Libvirt, dom lv.Domain) error {
+		now, err := live(l, dom)
+		if err != nil {
+			return err
+		}
+		for _, f := range now.CPU.Features {
+			had := lx.DomainCPUFeature{Policy: "require", Name: f.Name}
+			if f.Policy == "disable" && slices.Contains(x.CPU.Features, had) {
+				return fmt.Errorf("%w: the processor of this host lacks %s", hypervisor.ErrInvalid, f.Name)
+			}
+		}
+		return d.CheckHardware(ctx, hardwareOf(x))
+	})
+}
+
 // sameHardware reports whether a saved VM has the processors and the board that x asks for.
 func (d *Driver) sameHardware(x, saved *lx.Domain) bool {
 	describe := func(x *lx.Domain) string {

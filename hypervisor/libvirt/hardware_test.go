@@ -141,6 +141,20 @@ func TestMigratedGuestKeepsItsHardware(t *testing.T) {
 	testutil.Must(t, to.CheckHardware(b.ctx, h))
 }
 
+func TestGuestIsNotRestoredWithoutAFeatureOfItsProcessor(t *testing.T) {
+	t.Parallel()
+	b := newBench(t)
+	d := b.driver(libvirt.Config{CPUModel: "qemu64"})
+	b.start(d)
+	var state bytes.Buffer
+	testutil.Must(t, d.Save(b.ctx, b.spec.Name, &state))
+	testutil.Must(t, d.Destroy(b.ctx, b.spec.Name))
+	other := strings.Replace(state.String(), "</cpu>", `<feature policy="require" name="avx512er"/></cpu>`, 1)
+	if err := d.Restore(b.ctx, b.spec, strings.NewReader(other)); !errors.Is(err, hypervisor.ErrInvalid) {
+		t.Errorf("restoring a guest that had avx512er returned %v", err)
+	}
+}
+
 func TestHardwareThatTheHostLacksIsRefused(t *testing.T) {
 	t.Parallel()
 	d := open(t, "test-lacks")

@@ -163,6 +163,9 @@ func (d *Driver) Restore(ctx context.Context, s *hypervisor.Spec, r io.Reader) e
 		})
 	})
 	if err == nil {
+		err = d.checkFeatures(ctx, x)
+	}
+	if err == nil {
 		err = d.migrateFrom(ctx, s.Name, s.LateDisks, state)
 	}
 	for i := 0; i < len(s.NICs) && err == nil; i++ {
@@ -210,6 +213,9 @@ func arrangeAsSaved(x, saved *lx.Domain) error {
 		return errors.New("the VM had other disks")
 	}
 	x.OS.Type, x.CPU = saved.OS.Type, saved.CPU // with the version of the board
+	if x.CPU != nil {
+		x.CPU.Check = "none" // see checkFeatures
+	}
 	have.Controllers, have.RNGs, have.MemBalloon, have.Videos = had.Controllers, had.RNGs, had.MemBalloon, had.Videos
 	for i, old := range had.Disks {
 		disk := &have.Disks[0]
