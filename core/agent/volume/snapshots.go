@@ -2,6 +2,7 @@ package volume
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
@@ -87,10 +88,20 @@ func (c *Controller) reconcileSnapshots(ctx context.Context, id string) error {
 	return c.uploads.Do(ctx, func() error { return c.mergeAndStore(ctx, v) })
 }
 
+// errNotMerged means that a layer could not be copied into the layer below. The files read as they did before.
+var errNotMerged = errors.New("a layer was not merged")
+
+// maxUnmerged is the number of layers from which snapshots wait for a merge that fails. libvirt opens at most 200.
+const maxUnmerged = 100
+
 func (c *Controller) mergeAndStore(ctx context.Context, v *records.Volume) error {
 	s, err := c.merge(ctx, v)
 	problem := records.Problem(err)
 	switch {
+	case errors.Is(err, errNotMerged) && problem == "" && !errors.Is(err, context.Canceled) &&
+		len(v.PendingSnapshots) > 0 && len(s.paths) < maxUnmerged:
+		// The merge is repeated when no snapshot waits, and its failures then show in the status.
+		c.log.Warn("a snapshot is stored without the merge of older layers", "volume", v.ID, "err", err)
 	case err != nil && problem == "":
 		return err
 	case v.LayerState() == records.LayersMerging: // after a problem the layers stay until the next snapshot

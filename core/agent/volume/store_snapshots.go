@@ -89,14 +89,16 @@ func (st *Store) mergeStep(ctx context.Context, s *stack) (done bool, err error)
 	used, err := st.inUse(ctx, s, 0)
 	switch {
 	case err != nil:
+		return false, fmt.Errorf("merge %s: %w", s.paths[at], err)
 	case used:
 		err = st.cfg.Hypervisor.MergeLayer(ctx, s.Instance, vm.DiskSerial(s.ID), s.paths[at])
 	default:
 		err = image.MergeLayer(ctx, s.disk(0))
 	}
-	if err == nil {
-		err = s.syncLayer(ctx, s.paths[at+1])
+	if err != nil {
+		return false, fmt.Errorf("%w: %s: %w", errNotMerged, s.paths[at], err)
 	}
+	err = s.syncLayer(ctx, s.paths[at+1])
 	if err == nil { // durably: a layer that came back after the next one was merged would hide newer blocks
 		err = errors.Join(s.removeLayer(ctx, s.paths[at]), hostfs.Sync(st.cfg.Dir.Volumes()))
 	}
