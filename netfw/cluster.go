@@ -38,6 +38,8 @@ type Cluster struct {
 	Self netip.Addr
 	// Hosts are the addresses of the other hosts with which this host exchanges packets.
 	Hosts []netip.Addr
+	// Keys has the public keys of Hosts. With Config.TunnelKey, no packet passes to or from a host without a key.
+	Keys map[netip.Addr]tunnel.PublicKey
 	// Closed has the first and the last address of ranges with further addresses of hosts, at most 1<<20 in all. Guests
 	// can reach only the same services there as on this host.
 	Closed [][2]netip.Addr
@@ -59,9 +61,9 @@ type cluster struct {
 	hosts        []netip.Addr
 	closed       [][2]netip.Addr
 	hasRelays    bool
-	public       *link.Overlay  // nil until the host has joined
-	tunnel       *tunnel.Tunnel // nil without encryption
-	rekeying     sync.WaitGroup
+	public       *link.Overlay                   // nil until the host has joined
+	tunnel       *tunnel.Tunnel                  // nil without encryption
+	keys         map[netip.Addr]tunnel.PublicKey // of the peers of the tunnel
 }
 
 // ApplyCluster connects the host with others, and changes only what differs. Call it before Apply for a network with a
@@ -83,11 +85,12 @@ func (h *Host) ApplyCluster(ctx context.Context, want Cluster) error {
 	}
 	c.mayHaveMoved.Store(&want.MayHaveMoved)
 	if c.public == nil || !slices.Equal(c.hosts, want.Hosts) || !slices.Equal(c.closed, want.Closed) ||
-		c.hasRelays != (len(want.Relays) > 0) {
+		c.hasRelays != (len(want.Relays) > 0) || !maps.Equal(c.keys, want.Keys) {
 		if err := h.admit(ctx, want); err != nil {
 			return err
 		}
 		c.hosts, c.closed, c.hasRelays = slices.Clone(want.Hosts), slices.Clone(want.Closed), len(want.Relays) > 0
+		c.keys = maps.Clone(want.Keys)
 	}
 	public, ipv6 := maps.Clone(withoutTaken(h, want.Public)), false
 	maps.DeleteFunc(public, func(a, _ netip.Addr) bool {
@@ -126,7 +129,7 @@ func (h *Host) admit(ctx context.Context, want Cluster) error {
 	}
 	slices.SortFunc(rules.Closed, netip.Addr.Compare)
 	rules.Closed = slices.Compact(rules.Closed)
-	if h.cfg.TunnelSecret != nil {
+	if h.cfg.TunnelKey != nil {
 		rules.Tunnel = tunnelName(h.cfg.Prefix)
 	}
 	h.mu.Lock()
@@ -136,37 +139,42 @@ func (h *Host) admit(ctx context.Context, want Cluster) error {
 		return err
 	}
 	if h.cluster.public == nil {
-		if err := h.join(ctx, want.Self); err != nil {
+		return h.join(ctx, want)
+	}
+	return h.ensureTunnel(*h.underlay.Load(), want.Keys)
+}
+
+// ensureTunnel opens the tunnel, if packets are to be encrypted, and gives the tunnel its peers.
+func (h *Host) ensureTunnel(u link.Underlay, keys map[netip.Addr]tunnel.PublicKey) (err error) {
+	c, name := &h.cluster, tunnelName(h.cfg.Prefix)
+	if h.cfg.TunnelKey == nil {
+		return nil
+	}
+	if c.tunnel == nil {
+		c.tunnel, err = tunnel.Open(tunnel.Config{
+			Name: name, MTU: u.MTU + link.VXLANOverhead, Port: TunnelPort, Key: h.cfg.TunnelKey,
+			InProcess: h.cfg.TunnelInProcess, Log: h.log,
+		}, func() error { return link.EnsureTunnel(name, alias(h.cfg.Prefix, "hosts"), OverlayPort) })
+		if err != nil {
 			return err
 		}
 	}
-	if h.cluster.tunnel == nil {
-		return nil
-	}
-	return h.cluster.tunnel.SetPeers(want.Hosts)
+	return c.tunnel.SetPeers(keys)
 }
 
 // join sets up the resources that the overlays of all networks share.
-func (h *Host) join(ctx context.Context, self netip.Addr) error {
-	nic, err := link.InterfaceWith(self)
+func (h *Host) join(ctx context.Context, want Cluster) error {
+	nic, err := link.InterfaceWith(want.Self)
 	if err != nil {
 		return err
 	}
 	c, mark := &h.cluster, alias(h.cfg.Prefix, "hosts")
-	u := link.Underlay{Self: self, Port: OverlayPort, MTU: min(nic.MTU, maxMTU) - link.VXLANOverhead}
-	if h.cfg.TunnelSecret != nil {
+	u := link.Underlay{Self: want.Self, Port: OverlayPort, MTU: min(nic.MTU, maxMTU) - link.VXLANOverhead}
+	if h.cfg.TunnelKey != nil {
 		u.MTU -= tunnel.Overhead
-		secret, changed := h.cfg.TunnelSecret()
-		cfg := tunnel.Config{
-			Name: tunnelName(h.cfg.Prefix), MTU: u.MTU + link.VXLANOverhead, Self: self, Port: TunnelPort,
-			Secret: secret, Log: h.log,
-		}
-		c.tunnel, err = tunnel.Open(cfg, func() error { return link.EnsureTunnel(cfg.Name, mark, OverlayPort) })
-		if err != nil {
-			return err
-		}
-		t := c.tunnel
-		c.rekeying.Go(func() { h.followSecret(t, changed) })
+	}
+	if err := h.ensureTunnel(u, want.Keys); err != nil {
+		return err
 	}
 	c.public, err = link.EnsureOverlay(nil, publicOverlayName(h.cfg.Prefix), mark, link.Segment{VNI: publicVNI}, u)
 	if err != nil {
@@ -187,9 +195,8 @@ func (c *cluster) closeTunnel() {
 	}
 }
 
-// closeCluster stops encrypting and announcing.
+// closeCluster stops announcing, and encrypting unless the kernel does that.
 func (h *Host) closeCluster() error {
-	defer h.cluster.rekeying.Wait()
 	h.cluster.Lock()
 	defer h.cluster.Unlock()
 	h.cluster.closeTunnel()

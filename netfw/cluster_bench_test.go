@@ -11,6 +11,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
+	"github.com/aureole-cloud/aureole/netfw/tunnel"
 )
 
 // barePair connects two taps on separate simulated hosts using only the kernel's VXLAN and routes, without firewall
@@ -61,10 +62,18 @@ func (p *pair) deliver(b *testing.B, size, packets int) float64 {
 // BenchmarkBetweenHosts measures the time of a packet from a tap on one host to a tap on another, alternating with
 // plain VXLAN as a baseline.
 func BenchmarkBetweenHosts(b *testing.B) {
-	for _, secret := range []string{"", "secret"} {
+	kinds := []string{"no", "process"}
+	if tunnel.InKernel() {
+		kinds = append(kinds, "kernel")
+	}
+	for _, kind := range kinds {
+		settings := Call{Masquerade: true, InProcess: kind == "process"}
+		if kind != "no" {
+			settings.Secret = []byte("secret")
+		}
 		for _, size := range []int{64, 1300} {
-			b.Run(fmt.Sprintf("encrypted=%t/bytes=%d", secret != "", size), func(b *testing.B) {
-				r := newRegion(b, Call{Masquerade: true, Secret: []byte(secret)})
+			b.Run(fmt.Sprintf("encrypted=%s/bytes=%d", kind, size), func(b *testing.B) {
+				r := newRegion(b, settings)
 				ours := &pair{
 					ends: [2]*guest{
 						&r.place(0, "vpc-1", "10.1.0.10", "", "sg-1").guest,

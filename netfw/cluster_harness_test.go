@@ -4,6 +4,8 @@ package netfw_test
 
 import (
 	"context"
+	"crypto/ecdh"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net"
@@ -28,19 +30,14 @@ const roleHost = "host" // serves HostRPC at descriptor 3
 
 // HostRPC exposes a Host that runs in its own process, in the namespace of a simulated host.
 type HostRPC struct {
-	host   *netfw.Host
-	secret atomic.Pointer[tunnelSecret]
-}
-
-type tunnelSecret struct {
-	value   []byte
-	changed chan struct{}
+	host *netfw.Host
 }
 
 // Call holds the arguments of all methods of HostRPC.
 type Call struct {
 	Prefix             string
-	Secret             []byte
+	Secret             []byte // if not empty, the key of a host follows from it and the prefix
+	InProcess          bool
 	Masquerade         bool
 	Pool               []netip.Prefix
 	Cluster            netfw.Cluster
@@ -59,20 +56,20 @@ func playHost() error {
 	return m.host.Close()
 }
 
-func (m *HostRPC) SetSecret(c Call, _ *Call) error {
-	if old := m.secret.Swap(&tunnelSecret{c.Secret, make(chan struct{})}); old != nil {
-		close(old.changed)
+// key returns the key of a host with these settings, or nil.
+func (c Call) key() *ecdh.PrivateKey {
+	if len(c.Secret) == 0 {
+		return nil
 	}
-	return nil
+	seed := sha256.Sum256(append([]byte(c.Prefix), c.Secret...))
+	key, _ := ecdh.X25519().NewPrivateKey(seed[:]) // fails only for another length
+	return key
 }
 
 func (m *HostRPC) Open(c Call, _ *Call) (err error) {
-	var secret func() ([]byte, <-chan struct{})
-	if _ = m.SetSecret(c, nil); c.Secret != nil {
-		secret = func() ([]byte, <-chan struct{}) { s := m.secret.Load(); return s.value, s.changed }
-	}
 	m.host, err = netfw.Open(context.Background(),
-		netfw.Config{Prefix: c.Prefix, TunnelSecret: secret, Masquerade: c.Masquerade, Pool: c.Pool,
+		netfw.Config{Prefix: c.Prefix, TunnelKey: c.key(), TunnelInProcess: c.InProcess,
+			Masquerade: c.Masquerade, Pool: c.Pool,
 			Services: []netfw.Service{{Protocol: netfw.TCP, Addr: c.Cluster.Self, Port: 9000}}})
 	return err
 }
@@ -143,6 +140,7 @@ type testHost struct {
 	further  []netip.Addr // its other addresses
 	ns       *link.Namespace
 	cut      bool // the host receives no updates
+	unknown  bool // the other hosts are not told its key
 	process  *exec.Cmd
 	client   *rpc.Client
 }
@@ -251,8 +249,12 @@ func (r *region) apply() {
 			Cluster:  netfw.Cluster{Self: m.addr, Public: map[netip.Addr]netip.Addr{}},
 			Networks: []netfw.Network{r.network(m, 1), r.network(m, 2)},
 		}
+		c.Cluster.Keys = map[netip.Addr][32]byte{}
 		for _, other := range r.hosts {
 			if other != m {
+				if key := other.settings.key(); key != nil && !other.unknown {
+					c.Cluster.Keys[other.addr] = [32]byte(key.PublicKey().Bytes())
+				}
 				c.Cluster.Hosts = append(c.Cluster.Hosts, other.addr)
 				for _, a := range other.further {
 					c.Cluster.Closed = append(c.Cluster.Closed, [2]netip.Addr{a, a})

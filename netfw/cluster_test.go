@@ -18,6 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/link"
+	"github.com/aureole-cloud/aureole/netfw/tunnel"
 )
 
 // connection returns both ends of a TCP connection, which is dialled at a host address of the namespace to.
@@ -281,7 +282,7 @@ func (r *region) overhears(from, to *clusterGuest) bool {
 	defer func() { _ = unix.Close(fd) }()
 	testutil.Must(r.t, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 8<<20))
 	from.send(udp(from.iface.MAC, routerMAC(), from.ip(), to.ip(), 8, 8, "top secret"))
-	if from.host.client != nil {
+	if from.host.client != nil || tunnel.InKernel() && !from.host.settings.InProcess {
 		seenAs(r.t, from.ns, to.ip()+":80", from.ip())
 	} else {
 		from.mustNotReach(to.ip() + ":80")
@@ -293,6 +294,21 @@ func (r *region) overhears(from, to *clusterGuest) bool {
 		}
 	}
 	return false
+}
+
+// outlastsBothServers checks that packets pass without the servers of two guests, and that the servers' return needs no
+// new session.
+func (r *region) outlastsBothServers(a, b *clusterGuest) {
+	a.host.kill()
+	b.host.kill()
+	seenAs(r.t, a.ns, b.ip()+":80", a.ip())
+	// The first byte of a message of WireGuard is 1 or 2 if the message begins a session.
+	shell(r.t, a.host.ns, `nft 'add table ip test; add chain ip test in { type filter hook input priority 0; };
+		add rule ip test in udp dport %d @th,64,8 { 1, 2 } drop'`, netfw.TunnelPort)
+	a.host.start()
+	b.host.start()
+	r.apply()
+	seenAs(r.t, a.ns, b.ip()+":80", a.ip())
 }
 
 func TestEncryptionBetweenHosts(t *testing.T) {
@@ -311,8 +327,7 @@ func TestEncryptionBetweenHosts(t *testing.T) {
 	if got := next(brief); got != "" {
 		t.Errorf("arrived: %s", got)
 	}
-	restart(b.host, "another")
-	b.mustNotReach("10.0.0.10:80")
+	b.host.settings.InProcess = true // on a kernel with WireGuard, the hosts are of different kinds
 	restart(b.host, "one")
 	if r.overhears(a, b) {
 		t.Error("packets can be read")
@@ -320,14 +335,12 @@ func TestEncryptionBetweenHosts(t *testing.T) {
 	ends := connection(t, a.ns, b.ns, b.ip(), 90)
 	testutil.Must(t, carry(ends[0], ends[1], make([]byte, 1<<20), 30*time.Second))
 
-	// The secret is replaced while the hosts run, and the connection outlasts that.
-	a.host.settings.Secret = []byte("two")
-	a.host.call("SetSecret", a.host.settings)
-	testutil.Eventually(t, "the tunnel takes the secret, in the background, and refuses the other host", func() bool {
-		_, reached := b.reaches("10.0.0.10:80")
-		return !reached
-	})
-	b.host.call("SetSecret", a.host.settings)
+	// A key stops working when it is withdrawn. The connection outlasts the change to another key.
+	b.host.unknown = true
+	r.apply()
+	b.mustNotReach("10.0.0.10:80")
+	b.host.unknown, b.host.settings.InProcess = false, false // the device of the process is replaced
+	restart(b.host, "two")
 	testutil.Must(t, carry(ends[0], ends[1], make([]byte, 1<<20), 30*time.Second))
 	a.host.kill()
 	if r.overhears(a, b) {
@@ -336,6 +349,9 @@ func TestEncryptionBetweenHosts(t *testing.T) {
 	a.host.start()
 	r.apply()
 	testutil.Must(t, carry(ends[1], ends[0], make([]byte, 1<<20), time.Minute))
+	if tunnel.InKernel() {
+		r.outlastsBothServers(a, b)
+	}
 	if output := a.dhcp(); !strings.Contains(output, "mtu=1390") {
 		t.Errorf("DHCP: %s", output)
 	}

@@ -38,7 +38,8 @@
 //
 // ApplyCluster names the other hosts, and Network.Remote their interfaces. To move a running guest, connect its
 // interface on the target as Standby, pause the guest, pass the source's Connections to the target's Track, and apply
-// the new location on all hosts. Encryption and the ARP replies for public addresses stop when the process ends.
+// the new location on all hosts. The ARP replies for public addresses stop when the process ends, and so does
+// encryption on a kernel without WireGuard.
 //
 // # What it needs
 //

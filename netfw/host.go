@@ -1,6 +1,7 @@
 package netfw
 
 import (
+	"crypto/ecdh"
 	"errors"
 	"log/slog"
 	"net/netip"
@@ -67,9 +68,11 @@ type Config struct {
 	Services []Service
 	// Isolated disconnects networks from the host and so from each other: they get no uplink.
 	Isolated bool
-	// TunnelSecret turns on the encryption of packets between hosts. It returns the secret, which all hosts must
-	// share, and a channel that is closed when there is a newer secret. nil means no encryption.
-	TunnelSecret func() ([]byte, <-chan struct{})
+	// TunnelKey turns on the encryption of packets between hosts. It is the X25519 key of this host alone; see
+	// Cluster.Keys. nil means no encryption.
+	TunnelKey *ecdh.PrivateKey
+	// TunnelInProcess encrypts as on a kernel without WireGuard.
+	TunnelInProcess bool
 	// Sockets is the maximum number of connections of all guests, including the sockets that are used to serve their
 	// requests. Zero means 4096.
 	Sockets int

@@ -89,7 +89,7 @@ func (h *Host) Leftovers(ctx context.Context) ([]Leftover, error) {
 	testHost := h.mu.cluster != nil
 	h.mu.Unlock()
 	owned := map[string]bool{
-		publicOverlayName(h.cfg.Prefix): testHost, tunnelName(h.cfg.Prefix): testHost && h.cfg.TunnelSecret != nil,
+		publicOverlayName(h.cfg.Prefix): testHost, tunnelName(h.cfg.Prefix): testHost && h.cfg.TunnelKey != nil,
 	}
 	for _, n := range networks {
 		n.mu.Lock()

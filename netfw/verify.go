@@ -93,12 +93,15 @@ func (h *Host) verifyCluster(f *Findings, outside *hostInventory) error {
 	}
 	var tunnelErr error
 	var tunnel []link.Object
-	if c.tunnel != nil {
+	if h.cfg.TunnelKey != nil {
 		tunnel = link.TunnelObjects(tunnelName(h.cfg.Prefix))
 	}
 	if o, lost := outside.Lacks(tunnel); lost {
 		f.Losses = append(f.Losses, Loss{What: o.String()})
-		tunnelErr = link.EnsureTunnel(tunnelName(h.cfg.Prefix), mark, OverlayPort)
+		c.closeTunnel() // the device may be gone
+	}
+	if c.tunnel == nil {
+		tunnelErr = h.ensureTunnel(*h.underlay.Load(), c.keys)
 	}
 	h.allocate.Lock()
 	public, relays := h.elsewhere, h.relays

@@ -133,4 +133,9 @@ func TestPathsToOtherHostsAreRestored(t *testing.T) {
 	r.apply()
 	seenAs(t, a.ns, "10.1.0.11:80", "10.1.0.10")
 	seenAs(t, a.ns, "203.0.113.6:80", "203.0.113.5")
+
+	shell(t, a.host.ns, "ip link del h0wire")
+	a.mustNotReach("10.1.0.11:80")
+	a.host.call("Verify", Call{})
+	seenAs(t, a.ns, "10.1.0.11:80", "10.1.0.10")
 }

@@ -36,6 +36,8 @@ type Config struct {
 	Compute    *controlplane.Services
 	Network    *network.Service
 	Hypervisor hypervisor.Driver
+	// TunnelKey is published as records.Host.TunnelKey.
+	TunnelKey string
 	// Net opens the host's network. It is nil if VMs have no network, as test instances. hasGuests says that a VM
 	// of this host is on.
 	Net func(metadata imds.Source, hasGuests bool) (hostnet.Driver, error)

@@ -23,6 +23,7 @@ func registerHost(ctx context.Context, cfg *Config) (rebooted bool, err error) {
 	h := records.Host{
 		ID: cfg.Host, Zones: cfg.Zones, Architecture: architecture(have.Arch), Hypervisor: cfg.Kind,
 		State: records.HostUp, VCPUs: cfg.VCPUs, MemoryMiB: cfg.MemoryMiB, BootID: bootID(),
+		TunnelKey: cfg.TunnelKey,
 	}
 	setAddresses(cfg, &h)
 	if h.VCPUs == 0 {

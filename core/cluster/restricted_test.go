@@ -61,8 +61,8 @@ func TestComputeOnlyNodeHasNoMasterKey(t *testing.T) {
 		status := testutil.MustGet((&masterkey.Rotator{Keyring: a.node.Keyring()}).Rotate(ctx, 0))(t)
 		<-changed
 		want, _ := a.node.Keyring().HostKeys()
-		if got, _ := c.node.Keyring().HostKeys(); !bytes.Equal(got.Tunnel, want.Tunnel) {
-			t.Error("the nodes have different keys for the tunnel")
+		if got, _ := c.node.Keyring().HostKeys(); !bytes.Equal(got.Tokens, want.Tokens) {
+			t.Error("the nodes have different keys for tokens")
 		}
 		if _, err := datadir.ReadMasterKeys(c.path); !errors.Is(err, fs.ErrNotExist) || len(status.Nodes) != 1 {
 			t.Errorf("reading its node.key returned %v, and the key is for %v; want no file, and only a", err,

@@ -63,6 +63,29 @@ func TestReplicaThatLagsDecidesLikeTheStore(t *testing.T) {
 	}
 }
 
+func TestHostSetsOnlyItsOwnTunnelKey(t *testing.T) {
+	store := localtest.Open(t, vfs.NewMem())
+	put := func(id, address, key string) *kv.Batch {
+		b := new(kv.Batch)
+		b.IfRevision(records.HostRow(id), 0)
+		b.Put(records.HostRow(id), records.Schema.Encode(&records.Host{ID: id, Address: address, TunnelKey: key}))
+		return b
+	}
+	commit(t, store, put("other", "10.0.0.1", "AAAA"))
+	guard := newGuard(store, store)
+	testutil.Must(t, guard.Commit(t.Context(), "host", kv.Control, put("host", "10.0.0.2", "BBBB")))
+	for what, b := range map[string]*kv.Batch{
+		"the record of another host":  put("third", "10.0.0.3", "BBBB"),
+		"the address of another host": put("host", "10.0.0.1", "BBBB"),
+		"the key of another host":     put("host", "10.0.0.2", "AAAA"),
+		"that key, spelled otherwise": put("host", "10.0.0.2", "AA\nAA"),
+	} {
+		if err := guard.Commit(t.Context(), "host", kv.Control, b); !errors.Is(err, hostaccess.ErrRefused) {
+			t.Errorf("a write with %s returned %v, want it refused", what, err)
+		}
+	}
+}
+
 func TestLeaseNeedsNoReplica(t *testing.T) {
 	var b kv.Batch
 	b.Put(records.LeaseRow("host"), records.Schema.Encode(&records.HostLease{Millis: 1}))

@@ -1,6 +1,9 @@
 package hostaccess
 
 import (
+	"encoding/base64"
+	"errors"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -31,7 +34,36 @@ func (w *write) hostRecord(op kv.Op, host string) bool {
 	}
 	h.ID, h.Cordoned, h.Draining, h.Removed = host, before.Cordoned, before.Draining, before.Removed
 	h.DrainedAt, h.LostAt = before.DrainedAt, before.LostAt
-	return len(op.Value) <= maxRecord && len(h.Address) <= maxName && puts(op, &h)
+	return len(op.Value) <= maxRecord && len(h.Address) <= maxName && len(h.TunnelKey) <= maxName && puts(op, &h) &&
+		(h.Address == before.Address && h.TunnelKey == before.TunnelKey || w.holds(w.hasOwnTunnel(&h)))
+}
+
+// hasOwnTunnel reports whether a host names no key for the address of another host, and not the key of another host.
+// It would otherwise get or disturb the packets for that host.
+func (w *write) hasOwnTunnel(h *records.Host) (own bool, err error) {
+	address, _ := netip.ParseAddr(h.Address)
+	if h.TunnelKey == "" || !address.IsValid() || address.IsLoopback() { // no tunnel leads there
+		return true, nil
+	}
+	key, err := base64.StdEncoding.DecodeString(h.TunnelKey)
+	if err != nil || base64.StdEncoding.EncodeToString(key) != h.TunnelKey { // a key has only one spelling
+		return false, nil
+	}
+	v := w.control
+	if v == nil {
+		if v, err = w.cfg.Replica.View(w.ctx, kv.Control); err != nil {
+			return false, err
+		}
+		defer v.Close()
+	}
+	it := v.Scan(records.PrefixRange(records.HostPrefix))
+	own = true
+	for ok := it.First(); ok && own && err == nil; ok = it.Next() {
+		var other records.Host
+		err = records.Schema.Decode(it.Value(), &other)
+		own = other.ID == h.ID || other.Address != h.Address && other.TunnelKey != h.TunnelKey
+	}
+	return own, errors.Join(err, it.Close())
 }
 
 func (w *write) instance(op kv.Op, _ string) bool {

@@ -20,7 +20,6 @@ package masterkey
 import (
 	"bytes"
 	"context"
-	"crypto/hkdf"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
@@ -278,20 +277,18 @@ func (k *Keyring) save() error {
 
 // HostKeys are the keys that all hosts share. They are derived from the master key, and do not reveal it.
 type HostKeys struct {
-	Tunnel []byte `json:"tunnel"` // encrypts the packets between hosts
 	Tokens []byte `json:"tokens"` // authenticates the tokens of the metadata service
 }
 
 func hostKeysOf(master []byte) HostKeys {
-	tunnel, _ := hkdf.Extract(sha256.New, master, nil) // fails only for short keys
 	mac := hmac.New(sha256.New, master)
 	mac.Write([]byte("tokens of the metadata service"))
-	return HostKeys{Tunnel: tunnel, Tokens: mac.Sum(nil)}
+	return HostKeys{Tokens: mac.Sum(nil)}
 }
 
 // setHostKeys is called with k.mu held.
 func (k *Keyring) setHostKeys(keys HostKeys) {
-	if !bytes.Equal(keys.Tunnel, k.hostKeys.Tunnel) {
+	if !bytes.Equal(keys.Tokens, k.hostKeys.Tokens) {
 		close(k.changed)
 		k.hostKeys, k.changed = keys, make(chan struct{})
 	}
@@ -302,12 +299,6 @@ func (k *Keyring) HostKeys() (HostKeys, <-chan struct{}) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.hostKeys, k.changed
-}
-
-// TunnelSecret is HostKeys for the tunnel only.
-func (k *Keyring) TunnelSecret() ([]byte, <-chan struct{}) {
-	keys, changed := k.HostKeys()
-	return keys.Tunnel, changed
 }
 
 // NewestHostKeys returns the keys of a version that is at least as new as every version that was committed before.

@@ -1,137 +1,125 @@
-// Package tunnel encrypts packets between hosts with the WireGuard protocol, by its authors' implementation in Go.
+// Package tunnel encrypts packets between hosts with the WireGuard protocol: in the kernel if that has WireGuard, and
+// otherwise in the process, by its authors' implementation in Go. Hosts of both kinds work together.
 //
 // A packet that is sent to the tunnel's device reaches the host with its destination address encrypted, or not at all.
-// A packet that comes out of the device was sent by somebody who knows the secret. The device outlives the process, and
-// drops all packets while no process serves it.
+// A packet that comes out of the device was sent by the holder of the key of its source address. The device outlives
+// the process. The kernel's device goes on working then; the other kind drops all packets.
 //
-// The package needs tun in the kernel and CAP_NET_ADMIN. It knows nothing of networks and guests.
+// The package needs CAP_NET_ADMIN, and wireguard or tun in the kernel. It knows nothing of networks and guests.
 package tunnel
 
 import (
 	"crypto/ecdh"
-	"crypto/hkdf"
-	"crypto/sha256"
-	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"net"
 	"net/netip"
 	"slices"
-	"strings"
+	"time"
 
-	"golang.org/x/sys/unix"
-	"golang.zx2c4.com/wireguard/conn"
-	"golang.zx2c4.com/wireguard/device"
-	"golang.zx2c4.com/wireguard/tun"
+	"github.com/vishvananda/netlink"
+	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
 // Overhead is what the tunnel adds to a packet, in bytes: the headers of WireGuard, UDP and IPv4.
 const Overhead = 60
 
+// PublicKey is the X25519 key by which other hosts know a host.
+type PublicKey = [wgtypes.KeyLen]byte
+
 // Config holds the settings of a Tunnel.
 type Config struct {
-	Name   string // of the device
-	MTU    int    // of the device
-	Self   netip.Addr
-	Port   uint16 // UDP; the same on all hosts
-	Secret []byte // random, and the same on all hosts; the key of each is derived from it and the host's address
-	Log    *slog.Logger
+	Name      string // of the device
+	MTU       int    // of the device
+	Port      uint16 // UDP; the same on all hosts
+	Key       *ecdh.PrivateKey
+	InProcess bool // even if the kernel has WireGuard
+	Log       *slog.Logger
+}
+
+// engine is an implementation of the protocol.
+type engine interface {
+	configure(changes []wgtypes.PeerConfig) error
+	// peers returns the peers that the device has, with their sorted addresses.
+	peers() (map[PublicKey][]netip.Addr, error)
+	close()
 }
 
 // Tunnel serves one device. It is not safe for concurrent use.
 type Tunnel struct {
-	cfg    Config
-	device *device.Device
-	peers  []netip.Addr
+	port   uint16
+	engine engine
 }
 
-// Open serves a device, which it makes if there is none. setUp is called to bring the device up.
+// Open serves a device, which it makes if there is none of the right kind. A device of the kernel keeps its peers and
+// their sessions. setUp is called to bring the device up.
 func Open(c Config, setUp func() error) (*Tunnel, error) {
-	t := &Tunnel{cfg: c}
-	key, err := t.key(c.Self)
+	kind, open := "tuntap", openInProcess
+	if !c.InProcess && InKernel() {
+		kind, open = "wireguard", openInKernel
+	}
+	if l, err := netlink.LinkByName(c.Name); err == nil && l.Type() != kind {
+		if err := netlink.LinkDel(l); err != nil {
+			return nil, fmt.Errorf("replace %s: %w", c.Name, err)
+		}
+	}
+	e, err := open(c, setUp)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("tunnel %s at UDP port %d: %w", c.Name, c.Port, err)
 	}
-	dev, err := tun.CreateTUN(c.Name, c.MTU)
-	if err != nil {
-		return nil, fmt.Errorf("make %s: %w", c.Name, err)
-	}
-	if err := errors.Join(setUp(), persist(dev)); err != nil {
-		return nil, fmt.Errorf("set up %s: %w", c.Name, errors.Join(err, dev.Close()))
-	}
-	t.device = device.NewDevice(dev, conn.NewDefaultBind(), &device.Logger{
-		Verbosef: device.DiscardLogf,
-		// This is logged for each packet to an unreachable host, so it is not a warning.
-		Errorf: func(format string, args ...any) { c.Log.Debug("tunnel", "err", fmt.Sprintf(format, args...)) },
-	})
-	if err := errors.Join(t.device.IpcSet(fmt.Sprintf("private_key=%x\nlisten_port=%d\n", key.Bytes(), c.Port)),
-		t.device.Up()); err != nil {
-		t.Close()
-		return nil, fmt.Errorf("tunnel at UDP port %d: %w", c.Port, err)
-	}
-	return t, nil
+	c.Log.Info("packets between hosts are encrypted", "device", c.Name, "in_kernel", kind == "wireguard")
+	return &Tunnel{c.Port, e}, nil
 }
 
-func persist(dev tun.Device) error {
-	raw, err := dev.File().SyscallConn()
+// SetPeers makes exactly the given hosts the peers. Sessions with unchanged peers continue.
+func (t *Tunnel) SetPeers(hosts map[netip.Addr]PublicKey) error {
+	have, err := t.engine.peers()
 	if err != nil {
-		return err
+		return fmt.Errorf("read the peers of the tunnel: %w", err)
 	}
-	var refused error
-	err = raw.Control(func(fd uintptr) { refused = unix.IoctlSetInt(int(fd), unix.TUNSETPERSIST, 1) })
-	return errors.Join(err, refused)
-}
-
-func (t *Tunnel) key(host netip.Addr) (*ecdh.PrivateKey, error) {
-	seed, err := hkdf.Expand(sha256.New, t.cfg.Secret, "tunnel of host "+host.String(), 32)
-	if err != nil {
-		return nil, fmt.Errorf("key of host %s: %w", host, err)
+	want := map[PublicKey][]netip.Addr{} // a host that names the key of another takes no address from that other host
+	for _, host := range slices.SortedFunc(maps.Keys(hosts), netip.Addr.Compare) {
+		want[hosts[host]] = append(want[hosts[host]], host)
 	}
-	return ecdh.X25519().NewPrivateKey(seed)
-}
-
-// SetPeers makes exactly the given hosts the peers. Sessions with the remaining peers continue.
-func (t *Tunnel) SetPeers(hosts []netip.Addr) error {
-	var changes strings.Builder
-	for _, host := range slices.Concat(t.peers, hosts) {
-		wanted := slices.Contains(hosts, host)
-		if wanted && slices.Contains(t.peers, host) {
-			continue
+	var changes []wgtypes.PeerConfig
+	for key := range have {
+		if want[key] == nil {
+			changes = append(changes, wgtypes.PeerConfig{PublicKey: key, Remove: true})
 		}
-		key, err := t.key(host)
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(&changes, "public_key=%x\n", key.PublicKey().Bytes())
-		if !wanted {
-			changes.WriteString("remove=true\n")
-			continue
-		}
-		// The first keepalive begins a session at once. After a restart the peer would otherwise use the old one for 15
-		// s.
-		fmt.Fprintf(&changes, "endpoint=%s\nallowed_ip=%s/32\npersistent_keepalive_interval=25\n",
-			netip.AddrPortFrom(host, t.cfg.Port), host)
 	}
-	if err := t.device.IpcSet(changes.String()); err != nil {
-		return fmt.Errorf("peers of the tunnel: %w", err)
+	for key, addresses := range want {
+		if !slices.Equal(have[key], addresses) {
+			changes = append(changes, t.peer(key, addresses))
+		}
 	}
-	t.peers = slices.Clone(hosts)
+	if err := t.engine.configure(changes); err != nil {
+		return fmt.Errorf("set the peers of the tunnel: %w", err)
+	}
 	return nil
 }
 
-// SetSecret replaces the secret. Packets between two hosts are lost while only one of them has the new secret.
-func (t *Tunnel) SetSecret(secret []byte) error {
-	t.cfg.Secret = secret
-	key, err := t.key(t.cfg.Self)
-	if err == nil {
-		err = t.device.IpcSet(fmt.Sprintf("private_key=%x\nreplace_peers=true\n", key.Bytes()))
+func (t *Tunnel) peer(key PublicKey, addresses []netip.Addr) wgtypes.PeerConfig {
+	p := wgtypes.PeerConfig{
+		PublicKey: key, Endpoint: net.UDPAddrFromAddrPort(netip.AddrPortFrom(addresses[0], t.port)),
+		ReplaceAllowedIPs: true,
+		// The first keepalive begins a session at once. The peer would otherwise use a lost session for 15 s.
+		PersistentKeepaliveInterval: new(25 * time.Second),
 	}
-	if err != nil {
-		return fmt.Errorf("key of the tunnel: %w", err)
+	for _, a := range addresses {
+		p.AllowedIPs = append(p.AllowedIPs, net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(32, 32)})
 	}
-	peers := t.peers
-	t.peers = nil
-	return t.SetPeers(peers)
+	return p
 }
 
 // Close stops serving the device, which stays.
-func (t *Tunnel) Close() { t.device.Close() }
+func (t *Tunnel) Close() { t.engine.close() }
+
+func addressesOf(allowed []net.IPNet) (all []netip.Addr) {
+	for _, n := range allowed {
+		a, _ := netip.AddrFromSlice(n.IP)
+		all = append(all, a.Unmap())
+	}
+	slices.SortFunc(all, netip.Addr.Compare)
+	return all
+}

@@ -36,6 +36,9 @@ func checkGuests(ctx context.Context, dir string, cfg config.Config) []finding {
 	if cfg.Hypervisor == "libvirt" {
 		all = append(all, checkAddresses(cfg)...)
 	}
+	if cfg.EncryptOverlay {
+		all = append(all, checkWireGuard())
+	}
 	for n := range all {
 		if all[n].Result == problem && cfg.Hypervisor != "libvirt" {
 			all[n].Result = warning

@@ -45,4 +45,7 @@ func TestHostKnowsOnlyTheHostOfItsMirrorAndClosesAll(t *testing.T) {
 	if got := awaitKnown("the mirror is placed again", 1).Hosts[0]; got != third.address {
 		t.Errorf("the mirror is on %v, want %v", got, third.address)
 	}
+	if keys := awaitKnown("the mirror stays", 1).Keys; len(keys) != 1 || keys[third.address] != third.tunnelKey() {
+		t.Errorf("the host has the keys %v, want only the key of %v", keys, third.address)
+	}
 }

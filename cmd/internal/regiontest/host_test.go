@@ -2,6 +2,8 @@ package regiontest
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/base64"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -59,6 +61,7 @@ func (k *Rack) newHost(n int, token string) *host {
 func (h *host) simulate(c *agent.Config) {
 	h.id, h.records, h.compute = c.Host, c.Network, c.Compute
 	c.Hypervisor, c.Fence, c.Address = h.vms, h.vms, h.address.String
+	c.TunnelKey = base64.StdEncoding.EncodeToString(new(h.tunnelKey())[:])
 	c.VCPUs, c.MemoryMiB = 2*hostCapacity, 512*hostCapacity // of t3.nano
 	if h.rack.cfg.Large {                                   // a million simulated guests share two cores
 		c.CheckEvery, h.vms.statsAt = time.Minute, rand.N(statsSpread)
@@ -70,6 +73,8 @@ func (h *host) simulate(c *agent.Config) {
 		})
 	}
 }
+
+func (h *host) tunnelKey() [32]byte { return sha256.Sum256(h.address.AsSlice()) }
 
 func (h *host) start(t testing.TB) { testutil.Must(t, h.open()) }
 

@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"crypto/ecdh"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"net"
@@ -142,7 +144,14 @@ func (s *Server) openAgent(ctx context.Context) (_ host.Agent, _ host.Hypervisor
 	switch s.cfg.Hypervisor {
 	case "libvirt":
 		c.Call, c.GoingDown = s.hostCalls.Open, host.GoingDown
-		c.Net = s.openHostNetwork(ctx)
+		var key *ecdh.PrivateKey
+		if s.cfg.EncryptOverlay {
+			if key, err = s.hostKeys.Tunnel(); err != nil {
+				return nil, nil, fmt.Errorf("the key that encrypts packets between hosts: %w", err)
+			}
+			c.TunnelKey = base64.StdEncoding.EncodeToString(key.PublicKey().Bytes())
+		}
+		c.Net = s.openHostNetwork(ctx, key)
 	case "test": // instances of the in-memory driver have no VMs, so they use no memory and no processors
 		c.NoGuests, c.VCPUs, c.MemoryMiB = true, 1<<20, 1<<30
 	}
@@ -154,23 +163,21 @@ func (s *Server) openAgent(ctx context.Context) (_ host.Agent, _ host.Hypervisor
 }
 
 // openHostNetwork returns a function that opens the host's network for the agent.
-func (s *Server) openHostNetwork(ctx context.Context) func(imds.Source, bool) (hostnet.Driver, error) {
+func (s *Server) openHostNetwork(
+	ctx context.Context, tunnelKey *ecdh.PrivateKey,
+) func(imds.Source, bool) (hostnet.Driver, error) {
 	return func(metadata imds.Source, hasGuests bool) (hostnet.Driver, error) {
 		keys, _ := s.node.Keyring().HostKeys()
 		signer, err := s.hostKeys.Identity()
 		if err != nil {
 			return nil, fmt.Errorf("the key that signs instance identity documents: %w", err)
 		}
-		var secret func() ([]byte, <-chan struct{})
-		if s.cfg.EncryptOverlay {
-			secret = s.node.Keyring().TunnelSecret
-		}
 		return netfw.Open(ctx, netfw.Config{
 			Owner: s.dir.ID(), HasGuests: hasGuests,
 			Prefix: s.cfg.HostPrefix, Metadata: s.withEndpoint(metadata), Identity: signer, TokenKey: keys.Tokens,
 			Endpoint: s.guests.listener, PublicNames: s.publicNames(),
 			Masquerade: !s.cfg.PublicRouted, Services: s.hostServices(), Sockets: s.limits.GuestSockets,
-			TunnelSecret: secret, Connections: s.cfg.HostConnections,
+			TunnelKey: tunnelKey, Connections: s.cfg.HostConnections,
 			Pool: s.addressPool(), Log: s.log.With("part", "netfw"),
 		})
 	}

@@ -72,6 +72,8 @@ func (h *Network) applyCluster(ctx context.Context, d *network.Desired, hosts *h
 	addresses := hosts.ByID
 	c := netfw.Cluster{Self: addresses[h.cfg.Host], Closed: hosts.Ranges}
 	c.Hosts = slices.DeleteFunc(slices.Clone(hosts.Sorted), func(addr netip.Addr) bool { return addr == c.Self })
+	c.Keys = maps.Clone(hosts.Keys)
+	delete(c.Keys, c.Self)
 	other := func(host string) netip.Addr {
 		if h.resolved[host] = addresses[host]; addresses[host] == c.Self {
 			return netip.Addr{}

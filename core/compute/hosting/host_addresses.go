@@ -2,6 +2,7 @@ package hosting
 
 import (
 	"bytes"
+	"encoding/base64"
 	"maps"
 	"net/netip"
 	"slices"
@@ -18,6 +19,9 @@ type HostAddresses struct {
 	ByID map[string]netip.Addr
 	// Sorted has the values of ByID.
 	Sorted []netip.Addr
+	// Keys has the public keys of the tunnels at those addresses. An address for which hosts name different keys has
+	// none.
+	Keys map[netip.Addr][32]byte
 	// Ranges has the first and the last address of ranges with all further addresses of all hosts.
 	Ranges [][2]netip.Addr
 	// Relays has the cluster address of the relay of each block that has one; see network.Pool.
@@ -36,6 +40,7 @@ type hostAddresses struct {
 type knownHost struct {
 	address netip.Addr
 	others  []netip.Addr
+	key     [32]byte // of its tunnel, or zero
 	// left says that the row has left the share. The host is kept until ranges closes its addresses to guests.
 	left bool
 }
@@ -46,6 +51,9 @@ func addressesOf(h *records.Host) (k knownHost) {
 	}
 	if a, err := netip.ParseAddr(h.Address); err == nil && a.Is4() && !a.IsLoopback() {
 		k.address = a
+	}
+	if key, err := base64.StdEncoding.DecodeString(h.TunnelKey); err == nil && len(key) == len(k.key) {
+		copy(k.key[:], key)
 	}
 	for _, text := range h.OtherAddresses {
 		if a, err := netip.ParseAddr(text); err == nil {
@@ -67,6 +75,7 @@ func (l *Locations) Addresses() *HostAddresses {
 				all.ByID[id] = h.address
 			}
 		}
+		all.Keys = l.tunnelKeys()
 		all.Sorted = slices.SortedFunc(maps.Values(all.ByID), netip.Addr.Compare)
 		all.Ranges = append(slices.Clip(l.hosts.ranges), mergeAddresses(others)...)
 		all.Relays = make(map[netip.Prefix]netip.Addr, len(l.hosts.relays))
@@ -78,6 +87,26 @@ func (l *Locations) Addresses() *HostAddresses {
 		l.hosts.snapshot = all
 	}
 	return l.hosts.snapshot
+}
+
+// tunnelKeys returns HostAddresses.Keys. The caller holds the lock.
+func (l *Locations) tunnelKeys() map[netip.Addr][32]byte {
+	keys, disputed := map[netip.Addr][32]byte{}, []netip.Addr(nil)
+	for _, h := range l.hosts.known {
+		if !h.address.IsValid() || h.key == [32]byte{} {
+			continue
+		}
+		if other, ok := keys[h.address]; ok && other != h.key {
+			disputed = append(disputed, h.address)
+		}
+		keys[h.address] = h.key
+	}
+	for _, a := range disputed {
+		l.log.Error("two hosts have the same address, so no encrypted packet reaches either; remove the former host",
+			"address", a)
+		delete(keys, a)
+	}
+	return keys
 }
 
 // addressesChanged records a change. The caller holds the lock.
@@ -105,7 +134,7 @@ func (l *Locations) putHosts(rows []kv.KV) (changed bool) {
 			now.others = was.others
 		}
 		l.hosts.known[string(id)] = now
-		changed = changed || now.address != was.address || !slices.Equal(now.others, was.others)
+		changed = changed || now.address != was.address || now.key != was.key || !slices.Equal(now.others, was.others)
 	}
 	return changed
 }

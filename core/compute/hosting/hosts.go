@@ -104,7 +104,7 @@ func (s *Service) DrainHost(ctx context.Context, id string, again bool) error {
 // RemoveHost records that a host is permanently off. Once its lease has ended, instances that cannot be recovered are
 // stopped.
 func (s *Service) RemoveHost(ctx context.Context, id string) error {
-	return s.changeHost(ctx, id, func(h *records.Host) { h.Removed, h.Address = true, "" })
+	return s.changeHost(ctx, id, func(h *records.Host) { h.Removed, h.Address, h.TunnelKey = true, "", "" })
 }
 
 // Host returns one host.

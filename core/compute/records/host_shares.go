@@ -71,8 +71,15 @@ func routeHost(key, value []byte, to *share.Routes) error {
 	if h.State != HostUp || h.Draining || h.Removed {
 		to.Link(hostTopic(id), placingTopic)
 	}
-	// a Host with only the field Address
-	to.Summary = msgp.AppendString(msgp.AppendString(msgp.AppendMapHeader([]byte{byte(Schema)}, 1), "ad"), h.Address)
+	// a Host with only the fields Address and TunnelKey
+	fields := []string{"ad", h.Address}
+	if h.TunnelKey != "" {
+		fields = append(fields, "tk", h.TunnelKey)
+	}
+	to.Summary = msgp.AppendMapHeader([]byte{byte(Schema)}, uint32(len(fields)/2))
+	for _, text := range fields {
+		to.Summary = msgp.AppendString(to.Summary, text)
+	}
 	to.AddSummary(key, network.AllHostsTopic)
 	return nil
 }

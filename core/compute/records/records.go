@@ -353,6 +353,8 @@ type Host struct {
 	// Its other IPv4 addresses, which the other hosts close to their guests.
 	OtherAddresses []string `msg:"fa,omitempty"`
 	Disk           HostDisk `msg:"dk,omitzero"` // from cluster version 3
+	// The public key with which it encrypts packets between hosts, in base64. Empty without encryption.
+	TunnelKey string `msg:"tk,omitempty"`
 
 	// For the choice of relays, from cluster version 9; see network.Pool.
 	CanRelay bool     `msg:"rl,omitempty"`

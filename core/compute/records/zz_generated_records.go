@@ -955,8 +955,8 @@ func (z GroupPlace) Msgsize() (s int) {
 func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(20)
-	var zb0001Mask uint32 /* 20 bits */
+	zb0001Len := uint32(21)
+	var zb0001Mask uint32 /* 21 bits */
 	_ = zb0001Mask
 	if z.Problem == "" {
 		zb0001Len--
@@ -978,37 +978,41 @@ func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.CanRelay == false {
+	if z.TunnelKey == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.NoIPv6 == false {
+	if z.CanRelay == false {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.LANs == nil {
+	if z.NoIPv6 == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Cordoned == false {
+	if z.LANs == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.Draining == false {
+	if z.Cordoned == false {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.Removed == false {
+	if z.Draining == false {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.DrainedAt == 0 {
+	if z.Removed == false {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.LostAt == 0 {
+	if z.DrainedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000
+	}
+	if z.LostAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1092,16 +1096,21 @@ func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "tk"
+			o = append(o, 0xa2, 0x74, 0x6b)
+			o = msgp.AppendString(o, z.TunnelKey)
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "rl"
 			o = append(o, 0xa2, 0x72, 0x6c)
 			o = msgp.AppendBool(o, z.CanRelay)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "n6"
 			o = append(o, 0xa2, 0x6e, 0x36)
 			o = msgp.AppendBool(o, z.NoIPv6)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "ln"
 			o = append(o, 0xa2, 0x6c, 0x6e)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.LANs)))
@@ -1109,27 +1118,27 @@ func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.LANs[za0003])
 			}
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "co"
 			o = append(o, 0xa2, 0x63, 0x6f)
 			o = msgp.AppendBool(o, z.Cordoned)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "dg"
 			o = append(o, 0xa2, 0x64, 0x67)
 			o = msgp.AppendBool(o, z.Draining)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "rm"
 			o = append(o, 0xa2, 0x72, 0x6d)
 			o = msgp.AppendBool(o, z.Removed)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "dt"
 			o = append(o, 0xa2, 0x64, 0x74)
 			o = msgp.AppendInt64(o, z.DrainedAt)
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "lt"
 			o = append(o, 0xa2, 0x6c, 0x74)
 			o = msgp.AppendInt64(o, z.LostAt)
@@ -1305,6 +1314,12 @@ func (z *Host) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 				}
 			}
+		case "tk":
+			z.TunnelKey, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "TunnelKey")
+				return
+			}
 		case "rl":
 			z.CanRelay, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -1392,7 +1407,7 @@ func (z *Host) Msgsize() (s int) {
 	for za0002 := range z.OtherAddresses {
 		s += msgp.StringPrefixSize + len(z.OtherAddresses[za0002])
 	}
-	s += 3 + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
+	s += 3 + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.TunnelKey) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
 	for za0003 := range z.LANs {
 		s += msgp.StringPrefixSize + len(z.LANs[za0003])
 	}

@@ -1,0 +1,60 @@
+package tunnel
+
+import (
+	"errors"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+	"golang.zx2c4.com/wireguard/wgctrl"
+	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
+)
+
+// InKernel reports whether the kernel has WireGuard. The question makes the kernel load the module, and needs no
+// privilege.
+func InKernel() bool {
+	_, err := netlink.GenlFamilyGet(unix.WG_GENL_NAME)
+	return err == nil
+}
+
+// kernel is the engine that the kernel has.
+type kernel struct {
+	name   string
+	client *wgctrl.Client
+}
+
+func openInKernel(c Config, setUp func() error) (engine, error) {
+	l := &netlink.Wireguard{LinkAttrs: netlink.NewLinkAttrs()}
+	l.Name = c.Name
+	if err := netlink.LinkAdd(l); err != nil && !errors.Is(err, unix.EEXIST) {
+		return nil, err
+	}
+	client, err := wgctrl.New()
+	if err != nil {
+		return nil, err
+	}
+	// The same key and port as before end no session.
+	settings := wgtypes.Config{PrivateKey: new(wgtypes.Key(c.Key.Bytes())), ListenPort: new(int(c.Port))}
+	if err := errors.Join(netlink.LinkSetMTU(l, c.MTU), client.ConfigureDevice(c.Name, settings), setUp()); err != nil {
+		return nil, errors.Join(err, client.Close())
+	}
+	return kernel{c.Name, client}, nil
+}
+
+func (k kernel) configure(changes []wgtypes.PeerConfig) error {
+	return k.client.ConfigureDevice(k.name, wgtypes.Config{Peers: changes})
+}
+
+func (k kernel) peers() (map[PublicKey][]netip.Addr, error) {
+	device, err := k.client.Device(k.name)
+	if err != nil {
+		return nil, err
+	}
+	all := map[PublicKey][]netip.Addr{}
+	for _, p := range device.Peers {
+		all[p.PublicKey] = addressesOf(p.AllowedIPs)
+	}
+	return all, nil
+}
+
+func (k kernel) close() { _ = k.client.Close() } // the socket has nothing to flush
