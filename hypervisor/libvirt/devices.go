@@ -101,7 +101,7 @@ func (d *Driver) AttachDisk(ctx context.Context, name string, disk *hypervisor.D
 				return err
 			}
 		}
-		if err := defineKey(l, disk); err != nil {
+		if err := errors.Join(defineKey(l, disk), d.extendProfile(l, dom, v.now != nil, disk)); err != nil {
 			return err
 		}
 		x := diskXML(disk, target)

@@ -86,6 +86,8 @@ type Driver struct {
 	pool *pool
 	hub  *hub
 
+	merging sync.Map // name of a VM -> channel that is closed at the end of its merge
+
 	mu struct {
 		sync.Mutex
 		owned    map[lv.UUID]string   // domain -> its owner; "" for domains without one
@@ -267,7 +269,7 @@ func (d *Driver) define(ctx context.Context, s *hypervisor.Spec, x *libvirtxml.D
 		d.mu.Lock()
 		d.mu.owned[dom.UUID], d.mu.mine[dom.Name] = d.cfg.Owner, dom
 		d.mu.Unlock()
-		return seedVariables(s) // after the definition, whose removal removes the store
+		return errors.Join(seedVariables(s), d.defineProfile(s)) // after the definition, whose removal removes both
 	})
 }
 
@@ -288,6 +290,9 @@ func (d *Driver) Undefine(ctx context.Context, name string) error {
 			return err
 		}
 		d.takeBackShareable(x, x.Devices.Disks...)
+		if err := d.removeProfile(dom); err != nil {
+			return err
+		}
 		return l.DomainUndefineFlags(dom, flags)
 	})
 	if err != nil && !errors.Is(err, hypervisor.ErrNotFound) {

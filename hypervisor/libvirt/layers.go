@@ -131,17 +131,30 @@ func (d *Driver) FreezeDisks(ctx context.Context, name string, disks []hyperviso
 
 // MergeLayer merges a frozen layer into the one below; see hypervisor.Driver.
 func (d *Driver) MergeLayer(ctx context.Context, name, serial, layer string) error {
-	return d.runJob(ctx, "merge layer of", name, serial, job{
+	end, err := d.awaitTurn(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer end()
+	err = d.runJob(ctx, "merge layer of", name, serial, job{
 		done: func(files []string) bool { return !slices.Contains(files, layer) },
 		start: func(l *lv.Libvirt, dom lv.Domain, target string, files []string) error {
 			at := slices.Index(files, layer)
 			if at == 0 || at == len(files)-1 {
 				return fmt.Errorf("%w: %s is not between two layers", hypervisor.ErrInvalid, layer)
 			}
+			// The header of the layer above gets the name of the layer below.
+			if err := d.unfreeze(dom, files[at-1], files[at+1]); err != nil {
+				return err
+			}
 			return l.DomainBlockCommit(dom, target, lv.OptString{files[at+1]}, lv.OptString{layer}, 0, 0)
 		},
 		progress: func(int) {},
 	})
+	if err != nil {
+		return err
+	}
+	return d.closeLayers(ctx, name, serial)
 }
 
 // PullDisk makes the top layer of a disk its only file; see hypervisor.Driver.

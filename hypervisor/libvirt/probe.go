@@ -31,6 +31,7 @@ type host struct {
 	// uid and gid are the user and the group with which the daemon runs emulators by default; 0 if those are its own.
 	uid, gid uint32
 	ownUsers bool // each emulator gets a user of its own instead
+	appArmor bool // confines the emulators
 	vcpus    int
 	memory   int64
 }
@@ -87,6 +88,7 @@ func (d *Driver) probe(ctx context.Context) (host, error) {
 			tcg = tcg || t.Type == "qemu"
 		}
 	}
+	h.appArmor = hasAppArmor(&caps)
 	user := ""
 	for _, s := range caps.Host.SecModel {
 		if s.Name != "dac" {
