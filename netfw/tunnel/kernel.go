@@ -33,8 +33,10 @@ func openInKernel(c Config, setUp func() error) (engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The same key and port as before end no session.
-	settings := wgtypes.Config{PrivateKey: new(wgtypes.Key(c.Key.Bytes())), ListenPort: new(int(c.Port))}
+	// The same key and port as before end no session. The kernel compares the key with its own copy, which is clamped.
+	key := wgtypes.Key(c.Key.Bytes())
+	key[0], key[31] = key[0]&248, key[31]&127|64
+	settings := wgtypes.Config{PrivateKey: &key, ListenPort: new(int(c.Port))}
 	if err := errors.Join(netlink.LinkSetMTU(l, c.MTU), client.ConfigureDevice(c.Name, settings), setUp()); err != nil {
 		return nil, errors.Join(err, client.Close())
 	}
