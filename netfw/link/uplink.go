@@ -41,7 +41,8 @@ func (n *Namespace) EnsureUplink(outer, inner, alias string, mtu int, ipv6 bool)
 	}
 	if out == nil {
 		attrs := netlink.NewLinkAttrs()
-		attrs.Name, attrs.MTU = outer, mtu
+		// udev replaces a MAC that the kernel has chosen, which would leave the other end a wrong neighbour entry.
+		attrs.Name, attrs.MTU, attrs.HardwareAddr = outer, mtu, net.HardwareAddr{0x0a, 0xff, 0xff, 0xff, 0xff, 0x02}
 		pair := &netlink.Veth{
 			LinkAttrs: attrs, PeerName: inner, PeerMTU: uint32(mtu), PeerNamespace: netlink.NsFd(n.FD()),
 		}
