@@ -190,7 +190,7 @@ vitess_tier() {
 }
 
 system_tier() {
-	debian busybox curl iproute2 isc-dhcp-client nftables nginx-light ntpsec-ntpdig openssh-client openssl \
+	debian busybox curl iproute2 iptables isc-dhcp-client nftables nginx-light ntpsec-ntpdig openssh-client openssl \
 		python3 python3-venv restic sqlite3
 	sh "$here/../hypervisor/setup.sh"
 	requirements=$here/clients/python/requirements.txt

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 
 	"github.com/aureole-cloud/aureole/netfw/dns"
+	"github.com/aureole-cloud/aureole/netfw/hostfw"
 	"github.com/aureole-cloud/aureole/netfw/imds"
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
@@ -66,6 +67,8 @@ type Config struct {
 	// Services lists the ports of the host that guests may reach, such as the API endpoint. All others are closed to
 	// them.
 	Services []Service
+	// Firewalls says what the Host does about the firewalls that other programs keep on the host. Empty means nothing.
+	Firewalls hostfw.Mode
 	// Isolated disconnects networks from the host and so from each other: they get no uplink.
 	Isolated bool
 	// TunnelKey turns on the encryption of packets between hosts. It is the X25519 key of this host alone; see
@@ -81,6 +84,8 @@ type Config struct {
 	Connections int
 	// Log receives errors that no method can return. Nil discards them.
 	Log *slog.Logger
+
+	tableFlags nft.Flags // replaces nft.Owned in tests
 }
 
 // Service is a port of the host, at one of its addresses or at all of them.

@@ -1,6 +1,7 @@
 package netfw
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/aureole-cloud/aureole/netfw/hostfw"
 	"github.com/aureole-cloud/aureole/netfw/imds"
 	"github.com/aureole-cloud/aureole/netfw/link"
 	"github.com/aureole-cloud/aureole/netfw/nft"
@@ -30,8 +32,10 @@ type Host struct {
 	cfg     Config
 	log     *slog.Logger
 	outside *nft.Table
-	guests  *guestLimits
-	lock    io.Closer // of the prefix
+	// firewalls keeps the way open through the firewalls of other programs.
+	firewalls *hostfw.Keeper
+	guests    *guestLimits
+	lock      io.Closer // of the prefix
 	// done is cancelled when the host is closed, which stops the services.
 	done context.Context
 	stop context.CancelFunc
@@ -40,11 +44,12 @@ type Host struct {
 	census   atomic.Pointer[census]
 	mu       struct {
 		sync.Mutex
-		closed   bool
-		prepared bool         // the host's own namespace is configured
-		ipv6     bool         // a network has needed the host to forward IPv6
-		cluster  *nft.Cluster // nil on a single host
-		networks map[string]*network
+		closed    bool
+		prepared  bool         // the host's own namespace is configured
+		ipv6      bool         // a network has needed the host to forward IPv6
+		lostRules bool         // the host's table was restored since the last Verify
+		cluster   *nft.Cluster // nil on a single host
+		networks  map[string]*network
 	}
 	// noLimiters is set once the kernel has shown that it cannot limit bandwidth.
 	noLimiters atomic.Bool
@@ -74,7 +79,7 @@ type Host struct {
 }
 
 // Open checks that the process has the necessary privileges and that no other server owns the prefix, and returns a
-// Host. It changes nothing.
+// Host. It changes nothing, but begins to do in the background what Config.Firewalls asks for.
 func Open(ctx context.Context, cfg Config) (*Host, error) {
 	if cfg.Prefix == "" {
 		cfg.Prefix = "au"
@@ -92,7 +97,9 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		return nil, err
 	}
 	h := &Host{
-		cfg: cfg, log: cfg.Log, guests: newGuestLimits(cfg.Sockets), outside: nft.New(tableName+"_"+cfg.Prefix, 0),
+		cfg: cfg, log: cfg.Log, guests: newGuestLimits(cfg.Sockets),
+		outside:   nft.NewOfHost(tableName+"_"+cfg.Prefix, cmp.Or(cfg.tableFlags, nft.Owned)),
+		firewalls: hostfw.NewKeeper(cfg.firewalls(), cfg.Firewalls, cfg.Log),
 	}
 	if _, err := h.outside.Exists(); err != nil {
 		if errors.Is(err, unix.EPERM) {
@@ -100,13 +107,17 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		}
 		return nil, fmt.Errorf("%w: nftables: %w", ErrUnsupported, err)
 	}
-	var err error
+	events, err := nft.Subscribe()
+	if err != nil {
+		h.outside.Close()
+		return nil, err
+	}
 	if h.inherited, err = link.Public(); err == nil {
 		err = h.claim()
 	}
 	if err != nil {
 		h.outside.Close()
-		return nil, err
+		return nil, errors.Join(err, events.Close())
 	}
 	h.done, h.stop = context.WithCancel(context.WithoutCancel(ctx))
 	h.mu.networks, h.routed = map[string]*network{}, map[netip.Addr]string{}
@@ -116,6 +127,8 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	h.strayFlows.Store(true)
 	h.watchers.Go(func() { h.watch(h.countAccounts) })
 	h.watchers.Go(func() { h.watch(h.countInstances) })
+	h.watchers.Go(func() { h.followRules(events) })
+	h.watchers.Go(func() { h.firewalls.Run(h.done) })
 	return h, nil
 }
 
@@ -184,7 +197,7 @@ func (h *Host) Close() error {
 		n.close()
 		n.mu.Unlock()
 	}
-	defer h.outside.Close()
+	h.outside.Close() // before the lock, so that the next server can adopt the table
 	return errors.Join(append(errs, h.closeCluster(), h.releasePool(), h.lock.Close())...)
 }
 

@@ -48,6 +48,7 @@ func (h *Host) ensureOutside() error {
 	o := nft.Outside{
 		Taps: h.cfg.Prefix + "t", Uplinks: h.cfg.Prefix + "u", Hosts: publicOverlayName(h.cfg.Prefix),
 		UplinkGroup: link.UplinkGroup, Masquerade: h.cfg.Masquerade, Services: h.cfg.Services, Cluster: h.mu.cluster,
+		Probes: h.cfg.Prefix + link.ProbeLinks,
 	}
 	for _, c := range cards {
 		o.Cards = append(o.Cards, nft.Card{Name: c.Name, Bridge: c.Bridge})
@@ -86,6 +87,7 @@ func (h *Host) ensureOutside() error {
 		}
 		h.log.Info("the host now forwards IPv6, only for guests")
 	}
+	h.firewalls.UseIPv6(h.mu.ipv6)
 	return beginCensus(&h.census, nil, "account")
 }
 

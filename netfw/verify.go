@@ -20,6 +20,8 @@ type Findings struct {
 	// Unplugged lists the ids of the interfaces for which Connected reports false. Their guests may be starting or
 	// stopping. A guest that runs needs a new tap.
 	Unplugged []string
+	// Blocked says which packets of guests a firewall of another program stops, and how to cure that. It may be empty.
+	Blocked string
 }
 
 // Loss is something that was in force and that another program has removed or changed.
@@ -34,7 +36,7 @@ type Loss struct {
 // neighbours. It also follows changes of the host's cards. After an error the findings are incomplete, but valid.
 // Changes wait only while their own network is compared. Sweep must not run at the same time.
 func (h *Host) Verify(ctx context.Context) (Findings, error) {
-	var f Findings
+	f := Findings{Blocked: h.firewalls.Problem()}
 	if h.done.Err() != nil {
 		return f, ErrClosed
 	}
@@ -77,7 +79,8 @@ func (h *Host) verifyOutside(f *Findings) error {
 		return nil
 	}
 	changed, err := h.outside.Verify()
-	if changed {
+	if changed || h.mu.lostRules {
+		h.mu.lostRules = false
 		f.Losses = append(f.Losses, Loss{What: "rules of the host"})
 	}
 	return errors.Join(err, h.ensureOutside())

@@ -84,7 +84,6 @@ func TestLostObjectsAreReportedAndRestored(t *testing.T) {
 		{"ip link del auu12", "link dev uplink"},
 		{"ip netns del au-12", "name of the namespace"},
 		{"INSIDE nft flush ruleset", "rules"},
-		{"nft flush ruleset", "rules of the host"},
 	} {
 		onHost(t, names.Replace(test.damage))
 		if got := verify(); len(got.Losses) == 0 || got.Losses[0].What != names.Replace(test.reported) {

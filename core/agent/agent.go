@@ -308,7 +308,7 @@ func (a *Agent) Warnings() []string {
 	if a.cfg.NoGuests {
 		return nil
 	}
-	return a.space.Warnings()
+	return append(a.space.Warnings(), a.network.Warnings()...)
 }
 
 // Console returns the last most bytes of an instance's serial console. It also works for terminated instances.

@@ -172,6 +172,7 @@ func (s *Server) Launch() error {
 	cmd.Env = append(os.Environ(),
 		"AUREOLE_ROOT_ACCESS_KEY_ID="+s.AccessKey,
 		"AUREOLE_ROOT_SECRET_ACCESS_KEY="+s.SecretKey,
+		"AUREOLE_HOST_FIREWALL=off", // a killed server would leave its rules in the firewalls of this machine
 		"GORACE=halt_on_error=0 exitcode=66 atexit_sleep_ms=0",
 	)
 	cmd.Env = append(cmd.Env, s.opts.Env...)

@@ -223,6 +223,7 @@ var layers = map[string][]string{
 	"netfw/nft":        {"netfw/constraint"},
 	"netfw/constraint": {},
 	"netfw/link":       {"netfw/constraint"},
+	"netfw/hostfw":     {"netfw/link", "netfw/nft"},
 	"netfw/dhcp":       {},
 	"netfw/tunnel":     {},
 	"netfw/dns":        {},

@@ -100,10 +100,17 @@ func Cards(blocks []netip.Prefix, lans []Subnet) ([]Card, error) {
 // BorrowForwarding makes a card forward. The caller has restricted where its packets may go.
 func BorrowForwarding(card string) error { return set([]Sysctl{{forwardingPath(card), borrowed}}) }
 
+// HasUplinks reports whether any server has a link to a network or to other hosts.
+func HasUplinks() (bool, error) {
+	links, err := Links(nil)
+	return slices.ContainsFunc(links, func(l netlink.Link) bool {
+		return l.Attrs().Group == UplinkGroup && !isProbe(l)
+	}), err
+}
+
 // ReturnForwarding switches borrowed forwarding off, unless the host still has an uplink.
 func ReturnForwarding() error {
-	links, err := Links(nil)
-	if err != nil || slices.ContainsFunc(links, func(l netlink.Link) bool { return l.Attrs().Group == UplinkGroup }) {
+	if used, err := HasUplinks(); err != nil || used {
 		return err
 	}
 	cards, err := Cards(nil, nil)

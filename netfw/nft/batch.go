@@ -119,13 +119,18 @@ func texts(rules []rule) []string {
 // send sends the transaction to the kernel. The order matters: an object is added before those that refer to it, and
 // deleted after them.
 func (b *batch) send(t *Table) error {
+	if err := t.claim(); err != nil {
+		return err
+	}
 	conn, err := t.dial()
 	if err != nil {
 		return err
 	}
 	tables := map[nftables.TableFamily]*nftables.Table{}
 	for _, fam := range []nftables.TableFamily{inet, arp} {
-		tables[fam] = conn.AddTable(&nftables.Table{Family: fam, Name: t.name})
+		if tables[fam] = (&nftables.Table{Family: fam, Name: t.name}); !t.mu.claimed {
+			conn.AddTable(tables[fam])
+		}
 	}
 	ref := func(o object) *nftables.Chain { return &nftables.Chain{Name: o.name, Table: tables[o.family]} }
 	ids := uint32(0)
@@ -329,7 +334,7 @@ func (t *Table) growBuffers(c *netlink.Conn) error {
 func (t *Table) closeConn() {
 	if t.mu.conn != nil {
 		_ = t.mu.conn.CloseLasting()
-		t.mu.conn, t.mu.socket = nil, nil
+		t.mu.conn, t.mu.socket, t.mu.claimed = nil, nil, false
 	}
 }
 

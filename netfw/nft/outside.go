@@ -13,6 +13,8 @@ import (
 type Outside struct {
 	// Taps and Uplinks are the prefixes of the names of taps and uplinks.
 	Taps, Uplinks string
+	// Probes is the prefix of the links by which packets of a probe leave. They have no address to masquerade with.
+	Probes string
 	// Hosts is the name of the uplink that leads to other hosts. Its packets may have any source.
 	Hosts string
 	// Cards are the interfaces that forward only for the sake of guests. Their packets may go only to interfaces of the
@@ -79,7 +81,7 @@ const masqueradeMark = 0x08000000
 func named(key expr.MetaKey, prefix string) match { return match{loadMeta(key), equal([]byte(prefix))} }
 
 // ApplyOutside gives the table the rules for the host's own namespace.
-func (t *Table) ApplyOutside(o Outside) error { return t.applyWhole(compileOutside(o)) }
+func (t *Table) ApplyOutside(o Outside) error { return t.applyOwned(compileOutside(o)) }
 
 func compileOutside(o Outside) desiredObjects {
 	// A tap that waits for its guest has no firewall yet, so its packets are dropped.
@@ -126,6 +128,9 @@ func compileOutside(o Outside) desiredObjects {
 		differs(make([]byte, 4)),
 	}
 	leave, text := []rule{o.toUplinks()}, "masquerade, with random ports"
+	if o.Probes != "" {
+		leave = append(leave, accepts("to probes "+o.Probes, named(expr.MetaKeyOIFNAME, o.Probes)))
+	}
 	for _, l := range o.LANs {
 		leave = append(leave, accepts("from "+l.Subnet.String()+" to "+l.Card, oif(l.Card), within(l.Subnet, true)))
 	}
@@ -217,16 +222,8 @@ func toThisHost() match {
 func (t *Table) Remove() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	conn, err := t.dial()
-	if err != nil {
-		return err
-	}
-	for _, fam := range []nftables.TableFamily{inet, arp} {
-		// Add the table before deleting it, so that deleting a missing table is no error.
-		conn.DelTable(conn.AddTable(&nftables.Table{Family: fam, Name: t.name}))
-	}
-	t.mu.kernel = nil
-	return conn.Flush()
+	t.mu.kernel, t.mu.claimed = nil, false
+	return t.exchange(true, t.deletion()...)
 }
 
 // Exists reports whether the table exists in the kernel.

@@ -34,6 +34,8 @@ type Table struct {
 		uses          refCounts                 // number of units that want an object
 		conn          *nftables.Conn
 		socket        *netlink.Conn // the socket of conn
+		flags         Flags         // that the table is to have
+		claimed       bool          // socket owns the table
 		lostResponses int           // number of transactions without a response
 		// generation is the number that the namespace's rules have unless another program has changed any since Verify
 		generation uint32
@@ -128,6 +130,11 @@ func (t *Table) run(p *plan) error {
 func (t *Table) applyWhole(u desiredObjects) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	return t.replaceContent(u)
+}
+
+// replaceContent is applyWhole for a caller that holds the lock.
+func (t *Table) replaceContent(u desiredObjects) error {
 	if err := t.ensureLoaded(); err != nil {
 		return err
 	}

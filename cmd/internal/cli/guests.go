@@ -92,6 +92,7 @@ func (p *program) removeGuests() *cobra.Command {
 		Use:   "remove-guests",
 		Short: "Power off the guests that a stopped server has left, and remove their network",
 		Long: `Power off the guests of a data directory at once, remove them from libvirt, and remove their network from this machine.
+That includes what the server has added to the firewalls of Docker, ufw and firewalld.
 Their disks stay, so a server on the directory can start the instances again. The directory need not exist any more.
 This needs root, and refuses while a server runs on the directory.`,
 		Args: args(0, ""),
@@ -168,13 +169,9 @@ func samePlace(a, b string) bool {
 
 // sweepNetwork removes the namespaces, devices and rules with the server's prefix, unless they are in use.
 func sweepNetwork(ctx context.Context, cfg config.Config) error {
-	h, err := netfw.Open(ctx, netfw.Config{Prefix: cfg.HostPrefix, Owner: "none"})
+	err := netfw.Purge(ctx, cfg.HostPrefix, "none")
 	if errors.Is(err, netfw.ErrForeign) || errors.Is(err, netfw.ErrPrivilege) || errors.Is(err, netfw.ErrUnsupported) {
 		return nil // another server has the prefix, or no server can have made a network here
 	}
-	if err != nil {
-		return err
-	}
-	_, err = h.Sweep(ctx)
-	return errors.Join(err, h.Close())
+	return err
 }

@@ -27,7 +27,7 @@ func flagGroups() []flagGroup {
 		{"Run instances", "zones instance-dir instance-types host-memory vcpu-overcommit libvirt-socket " +
 			"cpu-model machine-type nested-virtualization share-warm-images role-rotation terminated-for"},
 		{"Connect instances", "public-addresses ipv6-addresses " +
-			"public-routed relay-above host-service host-prefix host-connections " +
+			"public-routed relay-above host-service host-firewall host-prefix host-connections " +
 			"encrypt-overlay guest-endpoint public-domain dns-listen"},
 		{"Use several disks and machines", "replicas store-replicas store-dir " +
 			"join compute-only node-name node-zone host-zone " +

@@ -96,6 +96,7 @@ type Config struct {
 
 	LibvirtSocket  string        // path of libvirtd's socket
 	HostPrefix     string        // prefix for the names of taps, namespaces and nftables tables on the host
+	HostFirewall   string        // what to do about Docker, ufw and firewalld: open, check or off
 	HostServices   []string      // ports of this host that instances may reach besides the endpoint
 	RelayAbove     int           // hosts above which public addresses have relays; 0 means never
 	PublicRouted   bool          // public addresses are reached from outside, so they are not masqueraded
@@ -210,6 +211,7 @@ func Default() Config {
 
 		LibvirtSocket:  "/var/run/libvirt/libvirt-sock",
 		HostPrefix:     "au",
+		HostFirewall:   "open",
 		VCPUOvercommit: 16,
 		QuotaInstances: 10_000,
 		QuotaVCPUs:     20_000,
@@ -291,6 +293,7 @@ func (c *Config) Validate() error {
 		allowed     []string
 	}{
 		{"hypervisor", c.Hypervisor, []string{"off", "libvirt", "test"}},
+		{"host-firewall", c.HostFirewall, []string{"open", "check", "off"}},
 		{"default-encryption", c.DefaultEncryption, []string{"none", EncryptionS3}},
 		{"log-format", c.LogFormat, []string{"text", "json"}},
 		{"log-level", c.LogLevel, []string{"debug", "info", "warn", "error"}},

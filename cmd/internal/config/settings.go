@@ -156,6 +156,9 @@ func Settings() []Setting {
 		{Name: "host-prefix", Usage: "two or three `letters` that begin the names of taps and namespaces; " +
 			"differs between servers on one host",
 			field: func(c *Config) any { return &c.HostPrefix }},
+		{Name: "host-firewall", Usage: "`mode` for the firewalls of Docker, ufw and firewalld: open the way for " +
+			"instances, only check that packets pass, or off",
+			field: func(c *Config) any { return &c.HostFirewall }},
 		{Name: "host-service",
 			Usage: "`port` of this host that instances may reach beside the endpoint: 3142, 123/udp, " +
 				"192.0.2.1:3142; repeatable",

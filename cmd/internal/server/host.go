@@ -17,6 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/libvirt"
 	"github.com/aureole-cloud/aureole/hypervisor/memory"
 	"github.com/aureole-cloud/aureole/netfw"
+	"github.com/aureole-cloud/aureole/netfw/hostfw"
 	"github.com/aureole-cloud/aureole/netfw/imds"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
@@ -177,7 +178,7 @@ func (s *Server) openHostNetwork(
 			Prefix: s.cfg.HostPrefix, Metadata: s.withEndpoint(metadata), Identity: signer, TokenKey: keys.Tokens,
 			Endpoint: s.guests.listener, PublicNames: s.publicNames(),
 			Masquerade: !s.cfg.PublicRouted, Services: s.hostServices(), Sockets: s.limits.GuestSockets,
-			TunnelKey: tunnelKey, Connections: s.cfg.HostConnections,
+			TunnelKey: tunnelKey, Connections: s.cfg.HostConnections, Firewalls: hostfw.Mode(s.cfg.HostFirewall),
 			Pool: s.addressPool(), Log: s.log.With("part", "netfw"),
 		})
 	}

@@ -35,12 +35,8 @@ func (f Footprint) Purge(ctx context.Context) error {
 	for _, name := range names { // libvirt keeps these files for ever, and has no call that removes them
 		_ = os.Remove(filepath.Join("/var/log/libvirt/qemu", name+".log"))
 	}
-	network, err := netfw.Open(ctx, netfw.Config{Owner: f.Owner, Prefix: f.HostPrefix})
-	if errors.Is(err, netfw.ErrForeign) {
+	if err = netfw.Purge(ctx, f.HostPrefix, f.Owner); errors.Is(err, netfw.ErrForeign) {
 		return nil // the server that has the prefix now removes its leftovers
-	} else if err != nil {
-		return err
 	}
-	_, err = network.Sweep(ctx) // no network is applied, so everything is a leftover
-	return errors.Join(err, network.Close())
+	return err
 }

@@ -75,6 +75,7 @@ type Network struct {
 	flowLogs  *flowlog.Collector
 	batches   sync.WaitGroup
 	unplugged atomic.Pointer[map[string]bool] // the instances that lacked a tap at the last check
+	blocked   atomic.Pointer[string]          // netfw.Findings.Blocked of the last check
 
 	mu       sync.Mutex // held while changes are applied
 	on       map[string]bool

@@ -15,6 +15,7 @@ func (h *Network) repair(ctx context.Context) error {
 	h.sweeping.Lock()
 	found, err := h.driver.Verify(ctx)
 	h.sweeping.Unlock()
+	h.blocked.Store(&found.Blocked)
 	h.mu.Lock()
 	for _, l := range found.Losses {
 		h.log.Warn("a part of the network was lost and is being restored", "vpc", l.Network, "what", l.What)
@@ -35,6 +36,14 @@ func (h *Network) repair(ctx context.Context) error {
 		h.cfg.Unplugged(id)
 	}
 	return err
+}
+
+// Warnings returns a message for the operator while a firewall of the host cuts guests off.
+func (h *Network) Warnings() []string {
+	if text := h.blocked.Load(); text != nil && *text != "" {
+		return []string{"instances: " + *text}
+	}
+	return nil
 }
 
 // NeedsReplug reports whether an instance lacked a tap when the network was last checked.

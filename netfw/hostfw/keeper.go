@@ -1,0 +1,167 @@
+package hostfw
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// A program that starts or reloads changes rules many times. A round waits until no rule has changed for
+	// quietTime, but no longer than maxWait.
+	quietTime, maxWait = time.Second, 20 * time.Second
+	// After a failure, rounds are repeated with pauses that double from minRetry to maxRetry.
+	minRetry, maxRetry = 5 * time.Second, 10 * time.Minute
+	// legacyInterval is the time between rounds on a host with the legacy iptables.
+	legacyInterval = time.Minute
+)
+
+// Keeper keeps the way open, and knows whether packets pass. Its methods are safe for concurrent use.
+type Keeper struct {
+	firewalls Firewalls
+	mode      Mode
+	log       *slog.Logger
+	changed   chan struct{}
+	ipv6      atomic.Bool
+	problem   atomic.Pointer[string]
+
+	// Only Run uses the rest.
+	opened   map[Program]bool  // since the program became active
+	reopened bool              // since packets last passed
+	failures map[string]string // the last error of each step
+}
+
+// NewKeeper returns a Keeper, which does nothing before Run.
+func NewKeeper(f Firewalls, mode Mode, log *slog.Logger) *Keeper {
+	return &Keeper{firewalls: f, mode: mode, log: log, changed: make(chan struct{}, 1), opened: map[Program]bool{},
+		failures: map[string]string{}}
+}
+
+// Changed says that rules of the host have changed. It does not block.
+func (k *Keeper) Changed() {
+	select {
+	case k.changed <- struct{}{}:
+	default:
+	}
+}
+
+// UseIPv6 says whether guests have IPv6.
+func (k *Keeper) UseIPv6(on bool) {
+	if k.ipv6.Swap(on) != on {
+		k.Changed()
+	}
+}
+
+// Problem says which packets did not pass at the last probe, and how to cure that. It is empty if all passed.
+func (k *Keeper) Problem() string {
+	if p := k.problem.Load(); p != nil {
+		return *p
+	}
+	return ""
+}
+
+// Run makes a round at once and after each change of rules, until ctx is done.
+func (k *Keeper) Run(ctx context.Context) {
+	if k.mode != Open && k.mode != Check {
+		return
+	}
+	for retry := minRetry; ctx.Err() == nil; {
+		var again <-chan time.Time
+		if k.round(ctx) {
+			retry = minRetry
+		} else {
+			again, retry = time.After(retry), min(2*retry, maxRetry)
+		}
+		k.wait(ctx, again)
+	}
+}
+
+// wait returns when the next round is due.
+func (k *Keeper) wait(ctx context.Context, again <-chan time.Time) {
+	var quiet, limit <-chan time.Time
+	for legacy := time.Tick(legacyInterval); ; {
+		select {
+		case <-k.changed:
+			if quiet, again = time.After(quietTime), nil; limit == nil {
+				limit = time.After(maxWait)
+			}
+			continue
+		case <-legacy:
+			if tables, _ := os.ReadFile("/proc/net/ip_tables_names"); len(tables) == 0 {
+				continue
+			}
+		case <-quiet:
+		case <-limit:
+		case <-again:
+		case <-ctx.Done():
+		}
+		return
+	}
+}
+
+// round opens the way and sends a probe. It returns false if a step has failed.
+func (k *Keeper) round(ctx context.Context) bool {
+	active, err := Active(ctx)
+	ok := k.note(ctx, "list", "the firewalls of the host cannot be listed", err)
+	for p := range k.opened {
+		k.opened[p] = k.opened[p] && slices.Contains(active, p)
+	}
+	if k.mode == Open {
+		ok = k.openAll(ctx, active) && ok
+	}
+	blocked, err := k.firewalls.Probe(ctx, k.ipv6.Load())
+	if !k.note(ctx, "probe", "it is not known whether the host forwards the packets of guests", err) {
+		k.problem.Store(nil)
+		return false
+	}
+	if len(blocked) > 0 && k.mode == Open && len(active) > 0 && !k.reopened {
+		// Somebody may have deleted the stored rules. If another cause blocks the packets, one attempt is enough.
+		k.reopened = true
+		clear(k.opened)
+		return k.round(ctx)
+	}
+	problem := ""
+	if k.reopened = k.reopened && len(blocked) > 0; len(blocked) > 0 {
+		problem = Describe(blocked) + "; " + k.firewalls.Cure(k.mode, active)
+	}
+	if was := k.Problem(); problem != "" && problem != was {
+		k.log.Warn("guests are cut off from the network", "why", problem)
+	} else if problem != was {
+		k.log.Info("the host forwards the packets of guests again")
+	}
+	k.problem.Store(&problem)
+	return ok
+}
+
+// openAll opens the way through the active programs. ufw and firewalld are slow and store their rules, so they are
+// asked only once.
+func (k *Keeper) openAll(ctx context.Context, active []Program) bool {
+	ok := true
+	for _, p := range active {
+		if k.opened[p] && p != Docker {
+			continue
+		}
+		changed, err := k.firewalls.open(ctx, p)
+		if changed {
+			k.log.Info("a firewall of the host now lets the packets of guests pass", "firewall", p,
+				"interfaces", k.firewalls.uplinks(), "name", k.firewalls.label())
+		}
+		k.opened[p] = k.note(ctx, string(p), "a firewall of the host cannot be opened for guests", err)
+		ok = ok && k.opened[p]
+	}
+	return ok
+}
+
+// note logs the error of a step unless the step failed in the same way before, and reports whether err is nil.
+func (k *Keeper) note(ctx context.Context, step, message string, err error) bool {
+	if err == nil {
+		delete(k.failures, step)
+	} else if ctx.Err() == nil && k.failures[step] != err.Error() {
+		k.failures[step] = err.Error()
+		k.log.Warn(message, "err", err)
+	}
+	return err == nil
+}
