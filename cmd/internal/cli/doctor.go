@@ -42,7 +42,7 @@ func (p *program) doctor() *cobra.Command {
 		Use:   "doctor",
 		Short: "Check this machine, and say how to fix what is wrong",
 		Long: `Check the ports, disks and clock of this machine, and what virtual machines need: root, libvirt, KVM and nftables.
-It needs no server and changes nothing. It takes the settings that "aureole serve" would take.
+It needs no server and leaves no change behind. It takes the settings that "aureole serve" would take.
 
 The exit status is 1 if there is a problem. What virtual machines lack is only a warning, unless the hypervisor is libvirt.`,
 		Args: args(0, ""),

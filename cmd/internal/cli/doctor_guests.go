@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"regexp"
-	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
@@ -17,14 +15,14 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
-// checkTimeout is how long libvirt and nft may take. libvirt examines the emulator at its first call.
+// checkTimeout is how long libvirt and the firewalls may take. libvirt examines the emulator at its first call.
 const checkTimeout = time.Minute
 
 // checkGuests checks what virtual machines need.
 func checkGuests(ctx context.Context, dir string, cfg config.Config) []finding {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	all := []finding{checkHypervisorSetting(cfg), checkLibvirt(ctx, cfg), checkKVM(), checkNftables(ctx, cfg)}
+	all := []finding{checkHypervisorSetting(cfg), checkLibvirt(ctx, cfg), checkKVM(), checkNftables(cfg)}
 	if _, err := exec.LookPath("qemu-img"); err != nil {
 		all = append(all, finding{"qemu-img", problem, "qemu-img is not on the PATH; images and volumes need it",
 			"Install it (Debian: apt-get install qemu-utils)."})
@@ -35,6 +33,7 @@ func checkGuests(ctx context.Context, dir string, cfg config.Config) []finding {
 	}
 	if cfg.Hypervisor == "libvirt" {
 		all = append(all, checkAddresses(cfg)...)
+		all = append(all, checkFirewalls(ctx, dir, cfg)...)
 	}
 	if cfg.EncryptOverlay {
 		all = append(all, checkWireGuard())
@@ -111,7 +110,7 @@ func checkKVM() finding {
 	return finding{"KVM", passed, "the processor can virtualize, and /dev/kvm exists", ""}
 }
 
-func checkNftables(ctx context.Context, cfg config.Config) finding {
+func checkNftables(cfg config.Config) finding {
 	if os.Geteuid() != 0 {
 		return finding{"nftables", unchecked, "only root can read the firewall", "Run this check with sudo."}
 	}
@@ -121,27 +120,9 @@ func checkNftables(ctx context.Context, cfg config.Config) finding {
 		return finding{"nftables", problem, "the kernel does not list its tables: " + err.Error(),
 			`Run "modprobe nf_tables". Give a container the capability NET_ADMIN.`}
 	}
-	chains, err := exec.CommandContext(ctx, "nft", "list", "chains").Output()
-	if err != nil {
-		return finding{"nftables", unchecked, "the kernel has nftables, but other firewalls were not looked for: " +
-			err.Error(), "Install the program nft (Debian: apt-get install nftables)."}
+	if owns, err := nft.CanOwn(); err == nil && !owns {
+		return finding{"nftables", passed, "the kernel has nftables; before Linux 6.9, a flush of all rules opens " +
+			"the host to guests until the server has restored its table, which it does at once", ""}
 	}
-	return judgeFirewall(string(chains), cfg.HostPrefix)
-}
-
-// judgeFirewall looks in the output of "nft list chains" for a firewall that drops forwarded packets, as Docker's does.
-func judgeFirewall(chains, prefix string) finding {
-	table, drops := "", regexp.MustCompile(`hook forward .*policy drop`)
-	for line := range strings.Lines(chains) {
-		if name, ok := strings.CutPrefix(line, "table "); ok {
-			table = strings.TrimRight(name, " {\n")
-		}
-		if drops.MatchString(line) && !strings.Contains(table, " aureole") {
-			return finding{"nftables", warning,
-				fmt.Sprintf("the table %q drops forwarded packets by default, maybe those of guests too", table),
-				fmt.Sprintf("Let it accept packets from and to the interfaces %[1]su*, unless it does. With Docker: "+
-					"iptables -I DOCKER-USER -i %[1]su+ -j ACCEPT, and the same with -o.", prefix)}
-		}
-	}
-	return finding{"nftables", passed, "no other table of nftables drops forwarded packets by default", ""}
+	return finding{"nftables", passed, "the kernel has nftables", ""}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/core/diskspace"
+	"github.com/aureole-cloud/aureole/netfw/hostfw"
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
@@ -29,22 +30,25 @@ func TestDoctorJudgesDisks(t *testing.T) {
 	}
 }
 
-func TestDoctorFindsAFirewallThatDropsForwardedPackets(t *testing.T) {
-	const chains = `table ip filter {
-	chain INPUT {
-		type filter hook input priority filter; policy drop;
-	}
-	chain FORWARD {
-		type filter hook forward priority filter; policy POLICY;
-	}
-}
-`
-	if f := judgeFirewall(strings.Replace(chains, "POLICY", "accept", 1), "au"); f.Result != passed {
-		t.Errorf("with the policy accept: %+v, want it to pass", f)
-	}
-	f := judgeFirewall(strings.Replace(chains, "POLICY", "drop", 1), "xy")
-	if f.Result != warning || !strings.Contains(f.What, `"ip filter"`) || !strings.Contains(f.Fix, "xyu+") {
-		t.Errorf("with the policy drop: %+v, want a warning that names the table and the uplinks", f)
+func TestDoctorJudgesWhetherPacketsPass(t *testing.T) {
+	out, ufw := []link.Way{{}}, []hostfw.Program{hostfw.UFW}
+	for _, tc := range []struct {
+		mode         string
+		serving      bool
+		active       []hostfw.Program
+		blocked      []link.Way
+		result, says string
+	}{
+		{"open", true, ufw, nil, passed, "beside ufw"},
+		{"open", false, ufw, out, warning, "Start the server"},
+		{"open", true, ufw, out, problem, "see its log"},
+		{"check", false, ufw, out, problem, "--host-firewall open"},
+		{"open", false, nil, out, problem, `iifname "xyu*" accept`},
+	} {
+		f := judgeForwarding(config.Config{HostPrefix: "xy", HostFirewall: tc.mode}, tc.serving, tc.active, tc.blocked)
+		if f.Result != tc.result || !strings.Contains(f.What+f.Fix, tc.says) {
+			t.Errorf("%+v: %+v", tc, f)
+		}
 	}
 }
 
