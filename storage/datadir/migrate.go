@@ -20,9 +20,10 @@ type step struct {
 // it contains, increase schema and add a step.
 func current() layout {
 	nothing := func(string) error { return nil }
-	return layout{schema: 3, steps: []step{
+	return layout{schema: 4, steps: []step{
 		{1, "may be that of a node", nothing},
 		{2, "may have shared bodies, holes in segments and copies on several disks", nothing},
+		{3, "may have UEFI variables, nested virtualization and the tunnel keys of hosts", nothing},
 	}}
 }
 
