@@ -47,7 +47,8 @@ func (c *Controller) shutDown(ctx context.Context, name string) error {
 	if !hostfs.IsInstanceID(name) { // an image that is being warmed
 		return c.cfg.Hypervisor.Destroy(ctx, name)
 	}
-	// On a full disk there is no marker, and the guest shuts down all the same.
+	// On a full disk there is no marker, and the guest shuts down all the same. Its VM stays defined, with its UEFI
+	// variables.
 	return errors.Join(c.cfg.Directories.create(name), os.WriteFile(c.shutdownMarker(name), nil, 0o600),
 		c.cfg.Hypervisor.Stop(ctx, name, c.cfg.StopGrace))
 }
