@@ -226,7 +226,7 @@ test-dist: dist ## the packages under systemd in a fresh Debian, the image, the 
 
 .PHONY: test-server
 # STORY selects tests by name, such as STORY=Reboots. Without nested KVM, a story takes ten to forty minutes.
-test-server: ## the package on stock Debian servers with systemd, AppArmor and KVM, in virtual machines; as root
+test-server: build ## the package on stock Debian servers with systemd, AppArmor and KVM, in virtual machines; as root
 	sh integration/setup.sh server
 	GO='$(GO)' sh packaging/build.sh amd64
 	$(GO) test -tags server -count=1 -timeout 8h -v -exec 'unshare --net' -run '$(STORY)' ./integration/server $(TESTFLAGS)

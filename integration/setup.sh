@@ -265,13 +265,26 @@ dist_tier() {
 	once dist-root/usr/bin/dpkg "$*" dist_root "$@"
 }
 
+# Only a server can take the tiny image, which its command builds on the way.
+tiny_image() {
+	rm -rf "$cache/server/tinyimage"
+	aureole=$here/../bin/aureole work=$(mktemp -d)
+	"$aureole" serve --data "$work" --listen 127.0.0.1:0 --admin-listen 127.0.0.1:0 --console-listen off >/dev/null 2>&1 &
+	server=$! status=0
+	retry "$aureole" image tiny --data "$work" --force --dir "$cache/server/tinyimage" || status=$?
+	kill $server && wait $server
+	rm -rf "$work"
+	return $status
+}
+
 server_tier() {
-	debian dosfstools e2fsprogs fdisk iproute2 mmdebstrap mtools openssh-client qemu-system-x86 qemu-utils
+	debian binutils dosfstools e2fsprogs fdisk iproute2 mmdebstrap mtools openssh-client qemu-system-x86 qemu-utils
 	for suite in trixie bookworm; do
 		once "server/$suite/base.raw" "$(instance_packages | checksum - "$here/server/root.sh")" \
 			sh "$here/server/root.sh" $suite "$(instance_packages)" "$cache/server/$suite"
 	done
 	once server/guest/disk.qcow2 "$(checksum "$here/server/guest.sh")" sh "$here/server/guest.sh" "$cache/server/guest"
+	once server/tinyimage "$(checksum "$here"/../hypervisor/tinyimage/*.go "$here"/../hypervisor/tinyimage/guest/*)" tiny_image
 }
 
 migration_programs() {

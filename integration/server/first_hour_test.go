@@ -55,8 +55,9 @@ func TestFirstHour(t *testing.T) {
 	t.Run("upgrade", func(t *testing.T) {
 		boot := g.sh(t, bootID)
 		newer := t.TempDir()
-		local(t, `cd "$2"; mkdir dist; dpkg-deb -R "$1"/*_amd64.deb tree; sed -i '/^Version:/s/$/.1/' tree/DEBIAN/control
-			dpkg-deb -Znone -b tree dist`, repository(t, "dist"), newer)
+		local(t, `cd "$2"; mkdir dist; ar x "$1"/*_amd64.deb; dpkg-deb -e "$1"/*_amd64.deb control; rm control.tar*
+			sed -i '/^Version:/s/$/.1/' control/control; tar -C control -cf control.tar .
+			ar rc dist/aureole_next_amd64.deb debian-binary control.tar data.tar*`, repository(t, "dist"), newer)
 		m.sh(t, `rm dist/*`)
 		m.put(t, newer, ".", "dist")
 		const pid = `systemctl show --value -p MainPID aureole`

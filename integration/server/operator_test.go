@@ -3,15 +3,11 @@
 package server
 
 import (
-	"log/slog"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
-	"github.com/aureole-cloud/aureole/hypervisor/tinyimage"
 	"github.com/aureole-cloud/aureole/integration/harness"
-	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 const installPage = "docs/how-to/install.md"
@@ -45,6 +41,7 @@ func (m *machine) install(t *testing.T) {
 		}
 	})
 	m.expect(t, `cat /sys/module/apparmor/parameters/enabled; test -c /dev/kvm`, "Y")
+	m.sh(t, `rm -f /var/lib/apt/lists/*_*`) // apt would read them for minutes, and cannot reach their mirror
 	m.put(t, repository(t, "."), ".", "dist/*_amd64.deb")
 	m.follow(t, "Install the Debian package")
 }
@@ -77,11 +74,7 @@ func (m *machine) tinyImage(t *testing.T) string {
 }
 
 func (m *machine) cacheTinyImage(t *testing.T) {
-	built := testutil.MustGet(tinyimage.Build(t.Context(), tinyimage.Config{
-		Dir: cached(t, "tinyimage"), Log: slog.New(slog.DiscardHandler),
-	}))(t)
-	dir := filepath.Dir(built.Disk)
-	m.put(t, filepath.Dir(dir), ".cache/aureole/tinyimage", filepath.Base(dir))
+	m.put(t, cached(t, "server"), ".cache/aureole", "tinyimage/tiny-*")
 }
 
 // maxRepeats is how often a process of the server may log the same warning or error.
