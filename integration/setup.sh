@@ -271,6 +271,7 @@ tiny_image() {
 	aureole=$here/../bin/aureole work=$(mktemp -d)
 	"$aureole" serve --data "$work" --listen 127.0.0.1:0 --admin-listen 127.0.0.1:0 --console-listen off >/dev/null 2>&1 &
 	server=$! status=0
+	while [ ! -e "$work/server.json" ] && kill -0 $server; do sleep 1; done
 	retry "$aureole" image tiny --data "$work" --force --dir "$cache/server/tinyimage" || status=$?
 	kill $server && wait $server
 	rm -rf "$work"

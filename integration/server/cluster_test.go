@@ -20,7 +20,7 @@ func TestCluster(t *testing.T) {
 	for name, m := range map[string]*machine{"a": a, "b": b} {
 		m.install(t)
 		m.sh(t, `sed -i 's/^listen: .*/listen: 0.0.0.0:9000/' /etc/aureole/aureole.yaml
-			printf '%s\n' 'node-name: `+name+`' 'encrypt-overlay: true' 'cpu-model: kvm64' 'machine-type: pc-q35-7.2' \
+			printf '%s\n' 'node-name: `+name+`' 'encrypt-overlay: true' 'cpu-model: qemu64' 'machine-type: pc-q35-7.2' \
 				>>/etc/aureole/aureole.yaml`)
 	}
 	const model = `virsh capabilities | grep -m 1 '<model>'; grep -m 1 ^flags /proc/cpuinfo`

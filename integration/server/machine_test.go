@@ -184,10 +184,13 @@ func (m *machine) lastOutput() string {
 	return string(console[max(0, len(console)-2000):]) + string(emulator[max(0, len(emulator)-500):])
 }
 
+// pollEvery is long, because each try takes the processor from what the test waits for.
+const pollEvery = 10 * time.Second
+
 // await calls try until it succeeds.
 func (m *machine) await(t *testing.T, what string, try func() error) {
 	t.Helper()
-	for deadline := time.Now().Add(*patience); ; time.Sleep(3 * time.Second) {
+	for deadline := time.Now().Add(*patience); ; time.Sleep(pollEvery) {
 		err := try()
 		if err == nil {
 			return
