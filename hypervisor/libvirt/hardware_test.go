@@ -77,9 +77,9 @@ func (b *bench) seesNesting(d hypervisor.Driver, want bool) {
 	rw := testutil.MustGet(d.Console(b.ctx, b.spec.Name))(b)
 	defer rw.Close()
 	testutil.Must(b, d.Resume(b.ctx, b.spec.Name))
-	var answer [1]byte
-	if _, err := io.ReadFull(rw, answer[:]); err != nil || answer[0] != map[bool]byte{false: '0', true: '1'}[want] {
-		b.Fatalf("asked for svm or vmx, the guest prints %q, %v; want %v", answer, err, want)
+	var printed [1]byte
+	if _, err := io.ReadFull(rw, printed[:]); err != nil || printed[0] != map[bool]byte{false: '0', true: '1'}[want] {
+		b.Fatalf("asked for svm or vmx, the guest prints %q, %v; want %v", printed, err, want)
 	}
 }
 

@@ -145,7 +145,7 @@ func (m *machine) reboot(t *testing.T) {
 	m.sh(t, `systemd-run --quiet --on-active=1 systemctl reboot`)
 	select {
 	case <-m.ended:
-	case <-time.After(*patience):
+	case <-time.After(*stepTimeout):
 		t.Fatalf("the server does not shut down:\n%s", m.lastOutput())
 	}
 	if !m.emulator.ProcessState.Success() {
@@ -190,13 +190,13 @@ const pollEvery = 10 * time.Second
 // await calls try until it succeeds.
 func (m *machine) await(t *testing.T, what string, try func() error) {
 	t.Helper()
-	for deadline := time.Now().Add(*patience); ; time.Sleep(pollEvery) {
+	for deadline := time.Now().Add(*stepTimeout); ; time.Sleep(pollEvery) {
 		err := try()
 		if err == nil {
 			return
 		}
 		if m.mustRun(t); time.Now().After(deadline) {
-			t.Fatalf("waited %v until %s: %v", *patience, what, err)
+			t.Fatalf("waited %v until %s: %v", *stepTimeout, what, err)
 		}
 	}
 }
@@ -301,7 +301,7 @@ func signIn(conn net.Conn, user string, key ssh.Signer) (*ssh.Client, error) {
 
 // run returns the standard output of a command without the space around it. An error includes both outputs.
 func run(client *ssh.Client, command string) (string, error) {
-	defer time.AfterFunc(*patience, func() { _ = client.Close() }).Stop()
+	defer time.AfterFunc(*stepTimeout, func() { _ = client.Close() }).Stop()
 	session, err := client.NewSession()
 	if err != nil {
 		return "", err

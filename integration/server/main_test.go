@@ -17,8 +17,8 @@ import (
 )
 
 var (
-	patience = flag.Duration("server.wait", 20*time.Minute, "how long a step may take")
-	hold     = flag.Duration("server.hold", 0, "how long the servers of a failed story stay, for a look at them")
+	stepTimeout = flag.Duration("server.wait", 20*time.Minute, "how long a step may take")
+	hold        = flag.Duration("server.hold", 0, "how long the servers of a failed story stay, for a look at them")
 )
 
 // lanAddress is the address of the tests in the LAN of the servers. They are its router, which forwards nothing.

@@ -42,7 +42,8 @@ func TestAppArmor(t *testing.T) {
 		g.expect(t, bootID, before)
 	})
 	t.Run("screenshot", func(t *testing.T) {
-		out := testutil.MustGet(c.GetConsoleScreenshot(t.Context(), &ec2.GetConsoleScreenshotInput{InstanceId: &g.id}))(t)
+		out, err := c.GetConsoleScreenshot(t.Context(), &ec2.GetConsoleScreenshotInput{InstanceId: &g.id})
+		testutil.Must(t, err)
 		if !strings.HasPrefix(*out.ImageData, "/9j/") {
 			t.Errorf("the screenshot begins with %.20q, want a JPEG", *out.ImageData)
 		}
@@ -88,5 +89,5 @@ func checkSnapshots(t *testing.T, g *guest, v volume, count int, restart bool) {
 	}
 	g.expect(t, read(v), want)
 	// The layers are merged, or the volume would get slower with each snapshot.
-	g.server.awaitScript(t, `ls /var/lib/aureole/machines/volumes/`+v.id+`* | tee /dev/stderr | awk 'END { exit NR > 3 }'`)
+	g.server.awaitScript(t, `cd /var/lib/aureole/machines/volumes; set -- `+v.id+`*; echo "$@"; [ $# -le 3 ]`)
 }
