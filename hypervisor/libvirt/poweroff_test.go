@@ -3,6 +3,7 @@
 package libvirt_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -25,7 +26,7 @@ const (
 	awaitButton = "\xfa\xba\x02\x06\xb8\x00\x01\xef\xba\x00\x06\xed\xf6\xc4\x01\x74\xfa"
 )
 
-// libvirt reports the same reason for all three, and only the first may terminate an instance.
+// libvirt reports the same reason for all of these, and only the guest's own wish may terminate an instance.
 func TestGetTellsWhoHasEndedAGuest(t *testing.T) {
 	t.Parallel()
 	dir := testutil.MustGet(os.MkdirTemp("", "poweroff"))(t)
@@ -49,6 +50,11 @@ func TestGetTellsWhoHasEndedAGuest(t *testing.T) {
 		{"SIGTERM", halt, func() error {
 			return syscall.Kill(testutil.MustGet(d.Process(s.Name))(t), syscall.SIGTERM)
 		}, true},
+		{"the power button after a restore", awaitButton + powerOff, func() error {
+			var state bytes.Buffer
+			return errors.Join(d.Save(ctx, s.Name, &state), d.Destroy(ctx, s.Name), d.Restore(ctx, s, &state),
+				d.Resume(ctx, s.Name), d.Stop(ctx, s.Name, time.Minute))
+		}, true},
 	} {
 		disk := make([]byte, 1<<20)
 		copy(disk, c.code)
@@ -61,7 +67,7 @@ func TestGetTellsWhoHasEndedAGuest(t *testing.T) {
 			return !m.State.On()
 		})
 		if m.Reason != hypervisor.ReasonGuest || m.ByHost != c.byHost {
-			t.Errorf("after %s the reason is %s and ByHost is %t, want guest and %t", c.name, m.Reason, m.ByHost, c.byHost)
+			t.Errorf("after %s the VM is %+v, want the reason guest and ByHost %t", c.name, m, c.byHost)
 		}
 	}
 }
