@@ -119,6 +119,14 @@ func TestGuestsPassDockersRules(t *testing.T) {
 		"-j DROP\n-A DOCKER-USER -j aureole-au\n-A DOCKER-USER -j RETURN") {
 		t.Errorf("the server's rule does not follow those of the operator:\n%s", rules)
 	}
+
+	// Docker gets a network with a bridge of a chosen name, which is the card to the outside here.
+	card := strings.Fields(onHost(t, "ip -o route get "+outsideAddr+` | grep -o 'dev [^ ]*'`))[1]
+	onHost(t, "iptables -N DOCKER; iptables -A FORWARD -o "+card+" -j DOCKER")
+	testutil.Eventually(t, "the server has a rule for the bridge", func() bool {
+		return strings.Contains(onHost(t, "iptables -S aureole-au"), "-o "+card+" ")
+	})
+	a.mustNotReach(outsideAddr + ":8000")
 }
 
 func TestPurgeLeavesNothing(t *testing.T) {

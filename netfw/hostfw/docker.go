@@ -42,20 +42,35 @@ func rulesOf(listing, chain string) (rules []string) {
 	return rules
 }
 
-// dockerRules returns the rules of the server's chain, as iptables lists them. They keep guests from the ports that
-// containers do not publish, as Docker's own policy does.
-func (f Firewalls) dockerRules(links []net.Interface) []string {
-	from, ofDocker := "-i "+f.uplinks(), regexp.MustCompile(`^br-[0-9a-f]{12}$`)
-	rules := []string{"-o " + f.uplinks() + " -j ACCEPT"}
+// dockerRules returns the rules of the server's chain. They keep guests from the ports that containers do not publish,
+// as Docker's own policy does. listing shows Docker's bridges, which may have any name. Those with a usual name are
+// closed from their first moment.
+func (f Firewalls) dockerRules(listing string, links []net.Interface) []string {
+	usual := regexp.MustCompile(`^br-[0-9a-f]{12}$`)
+	var named []string
+	for _, m := range regexp.MustCompile(`(?m)^-A \S+ -o (\S+) -j DOCKER$`).FindAllStringSubmatch(listing, -1) {
+		if !usual.MatchString(m[1]) && !strings.HasPrefix(m[1], "docker") {
+			named = append(named, m[1])
+		}
+	}
+	from, rules := "-i "+f.uplinks(), []string{"-o " + f.uplinks() + " -j ACCEPT"}
 	for _, l := range links {
-		if ok, _ := regexp.MatchString(`^br-[\w.-]+$`, l.Name); ok && !ofDocker.MatchString(l.Name) {
+		ok, _ := regexp.MatchString(`^br-[\w.-]+$`, l.Name)
+		if ok && !usual.MatchString(l.Name) && !slices.Contains(named, l.Name) {
 			rules = append(rules, from+" -o "+l.Name+" -j ACCEPT")
 		}
 	}
-	for _, bridges := range []string{"docker+", "br-+"} {
+	for _, bridges := range append(named, "docker+", "br-+") {
 		rules = append(rules, from+" -o "+bridges+" -m conntrack ! --ctstate RELATED,ESTABLISHED,DNAT -j DROP")
 	}
 	return append(rules, from+" -j ACCEPT")
+}
+
+// sameRule compares rules by their interfaces and targets. Another iptables may list the rest differently, and each
+// change would then cause the next.
+func sameRule(a, b string) bool {
+	essence := regexp.MustCompile(`(?:^| )-[ioj] \S+`)
+	return slices.Equal(essence.FindAllString(a, -1), essence.FindAllString(b, -1))
 }
 
 // openDocker leads from DOCKER-USER to a chain of the server, after the operator's own rules.
@@ -64,16 +79,15 @@ func (f Firewalls) openDocker(ctx context.Context) (changed bool, _ error) {
 	if err != nil {
 		return false, err
 	}
-	want, jump := f.dockerRules(links), "-j "+f.label()
+	jump := "-j " + f.label()
 	for _, command := range iptablesCommands() {
 		listing, err := filterRules(ctx, command)
 		if err != nil {
 			return changed, err
 		}
-		users := rulesOf(listing, dockerUser)
-		// The rules are only counted. If another iptables listed them differently, each change would cause the next.
+		users, want := rulesOf(listing, dockerUser), f.dockerRules(listing, links)
 		if !strings.Contains(listing, "-N "+dockerUser+"\n") ||
-			slices.Contains(users, jump) && len(rulesOf(listing, f.label())) == len(want) {
+			slices.Contains(users, jump) && slices.EqualFunc(rulesOf(listing, f.label()), want, sameRule) {
 			continue
 		}
 		script := []string{":" + f.label() + " - [0:0]"}
