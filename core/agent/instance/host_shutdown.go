@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
 // destroyLimit is how long the hypervisor may take to turn off the guests that have not shut down in time.
@@ -47,10 +49,26 @@ func (c *Controller) shutDown(ctx context.Context, name string) error {
 	if !hostfs.IsInstanceID(name) { // an image that is being warmed
 		return c.cfg.Hypervisor.Destroy(ctx, name)
 	}
+	c.resumeIfHibernating(ctx, name)
 	// On a full disk there is no marker, and the guest shuts down all the same. Its VM stays defined, with its UEFI
 	// variables.
 	return errors.Join(c.cfg.Directories.create(name), os.WriteFile(c.shutdownMarker(name), nil, 0o600),
 		c.cfg.Hypervisor.Stop(ctx, name, c.cfg.StopGrace))
+}
+
+// resumeIfHibernating lets a guest run whose hibernation the shutdown has interrupted, so that the guest can shut down.
+// Any other paused guest is turned off: it has not begun to run, cannot reach its disk, or may run on another host.
+func (c *Controller) resumeIfHibernating(ctx context.Context, id string) {
+	if m, _ := c.vmOf(ctx, id); m == nil || m.State != hypervisor.StatePaused || c.cfg.Files.hasMemory(id) {
+		return
+	}
+	i, err := c.cfg.Hosting.InstanceOn(ctx, c.cfg.Host, id)
+	if err == nil && i != nil && i.State == records.Stopping && i.Hibernated && i.MoveTo == "" {
+		err = c.resume(ctx, i)
+	}
+	if err != nil {
+		c.log.Warn("a paused guest is turned off with the host", "instance", id, "err", err)
+	}
 }
 
 // shutdownMarker returns the path of a file that exists from when a guest is shut down with its host until it runs
