@@ -229,7 +229,7 @@ test-dist: dist ## the packages under systemd in a fresh Debian, the image, the 
 test-server: build ## the package on stock Debian servers with systemd, AppArmor and KVM, in virtual machines; as root
 	sh integration/setup.sh server
 	GO='$(GO)' sh packaging/build.sh amd64
-	$(GO) test -tags server -count=1 -timeout 8h -v -exec 'unshare --net' ./integration/server -run='$(STORY)' $(TESTFLAGS)
+	$(GO) test -tags system,long,server -count=1 -timeout 8h -v -exec 'unshare --net' ./integration/server -run='$(STORY)' $(TESTFLAGS)
 
 fuzz: ## each fuzz target for FUZZTIME seconds
 	FUZZTIME=$(FUZZTIME) bash .ci/fuzz
