@@ -142,7 +142,7 @@ func (m *machine) cutPower() {
 func (m *machine) reboot(t *testing.T) {
 	t.Helper()
 	step(t, "rebooting %s", m.address)
-	m.sh(t, `systemd-run --quiet --on-active=1 systemctl reboot`)
+	m.sh(t, `systemd-run --quiet --on-active=1 --timer-property=AccuracySec=1s systemctl reboot`)
 	select {
 	case <-m.ended:
 	case <-time.After(*stepTimeout):
