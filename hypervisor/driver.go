@@ -223,7 +223,7 @@ type VM struct {
 	State  State
 	Reason Reason
 	// ByHost says that a VM with ReasonGuest did not go off by the guest's own wish: a program of the host pressed its
-	// power button, or asked its emulator to end. Only Get sets it.
+	// power button, or asked its emulator to end.
 	ByHost bool
 }
 

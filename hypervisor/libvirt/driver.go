@@ -314,7 +314,7 @@ func (d *Driver) Get(ctx context.Context, name string) (hypervisor.VM, error) {
 	if err != nil {
 		return hypervisor.VM{}, err
 	}
-	m.ByHost = m.State == hypervisor.StateOff && m.Reason == hypervisor.ReasonGuest && endedByHost(name)
+	m.ByHost = endedByHost(m)
 	return m, nil
 }
 

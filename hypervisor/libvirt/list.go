@@ -38,6 +38,7 @@ func (d *Driver) List(ctx context.Context) ([]hypervisor.VM, error) {
 		if m.State, m.Reason, err = stateIn(r.Params); err != nil {
 			return nil, fmt.Errorf("list: %s: %w", r.Dom.Name, err)
 		}
+		m.ByHost = endedByHost(m)
 		all = append(all, m)
 	}
 	sortVMs(all)

@@ -36,8 +36,11 @@ func tracePower(x *lx.Domain) {
 
 // endedByHost reports whether the log of a VM that has shut down shows a cause outside the guest. Without a log, or if
 // the emulator has traced nothing, libvirt's reason stands.
-func endedByHost(name string) bool {
-	log, _ := hypervisor.TailConsole(filepath.Join(emulatorLogs, filepath.Base(name)+".log"), logTail)
+func endedByHost(m hypervisor.VM) bool {
+	if m.State != hypervisor.StateOff || m.Reason != hypervisor.ReasonGuest {
+		return false
+	}
+	log, _ := hypervisor.TailConsole(filepath.Join(emulatorLogs, filepath.Base(m.Name)+".log"), logTail)
 	return showsOutsideCause(log)
 }
 
