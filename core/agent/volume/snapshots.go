@@ -98,8 +98,11 @@ func (c *Controller) mergeAndStore(ctx context.Context, v *records.Volume) error
 	s, err := c.merge(ctx, v)
 	problem := records.Problem(err)
 	switch {
-	case errors.Is(err, errNotMerged) && problem == "" && !errors.Is(err, context.Canceled) &&
-		len(v.PendingSnapshots) > 0 && len(s.paths) < maxUnmerged:
+	case errors.Is(err, context.Canceled): // the merge has yielded, which is no failure
+		controller.Sleep(ctx, yieldPause)
+		c.snapshots.Add(ID(v.ID))
+		return nil
+	case errors.Is(err, errNotMerged) && problem == "" && len(v.PendingSnapshots) > 0 && len(s.paths) < maxUnmerged:
 		// The merge is repeated when no snapshot waits, and its failures then show in the status.
 		c.log.Warn("a snapshot is stored without the merge of older layers", "volume", v.ID, "err", err)
 	case err != nil && problem == "":
@@ -133,7 +136,7 @@ func (c *Controller) merge(ctx context.Context, v *records.Volume) (*stack, erro
 	}
 }
 
-// yieldPause is how long an interrupted fill leaves the lock of its volume to the caller that asked for it.
+// yieldPause is how long an interrupted merge or fill leaves the lock of its volume to the caller that asked for it.
 const yieldPause = 200 * time.Millisecond
 
 // fill copies the blocks that a volume lacks from its snapshot. It yields to any caller that needs the volume.
