@@ -69,10 +69,6 @@ func (s *Server) openNetwork(ctx context.Context) (err error) {
 
 // openCompute opens the service for instances and images.
 func (s *Server) openCompute(ctx context.Context) error {
-	var err error
-	if s.types, err = s.cfg.LoadInstanceTypes(); err != nil {
-		return err
-	}
 	if err := os.RemoveAll(s.scratchDir()); err != nil {
 		return fmt.Errorf("images that a crash cut off: %w", err)
 	}
@@ -92,6 +88,9 @@ func (s *Server) openCompute(ctx context.Context) error {
 }
 
 func (s *Server) openControlPlane(ctx context.Context) (err error) {
+	if s.types, err = s.cfg.LoadInstanceTypes(); err != nil {
+		return err
+	}
 	c := controlplane.Config{
 		Store: s.store, Network: s.networks, IAM: s.iam, KMS: s.keys, Types: typesOf(s.types), Keys: keyPair,
 		Objects: s.images, Upload: s.images, Inspector: diskimage.Inspector{},
