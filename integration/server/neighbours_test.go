@@ -80,7 +80,7 @@ func checkRemoval(t *testing.T, g *guest) {
 			nft list ruleset; iptables-save; ip6tables-save; ip -o link; ip netns list; ip route show table all
 			systemctl list-units --all --plain --no-legend --state=active,failed; systemctl list-unit-files
 			ls -R /etc/systemd/system /etc/firewalld; cat /etc/ufw/user*.rules
-		} 2>&1 | grep -E 'aureole|\bau[ut]|\bau-|100\.64\.' | grep -v auto || true
+		} 2>&1 | grep -E 'aureole|\bau(u|-|t[0-9a-f]{6})|100\.65\.' || true
 		virsh list --all --name; pidof aureole qemu-system-x86_64 || true
 		ls /etc/apparmor.d/libvirt | grep -v TEMPLATE || true`)
 	if left != "" {
