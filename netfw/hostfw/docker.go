@@ -46,7 +46,7 @@ func rulesOf(listing, chain string) (rules []string) {
 // as Docker's own policy does. listing shows Docker's bridges, which may have any name. Those with a usual name are
 // closed from their first moment.
 func (f Firewalls) dockerRules(listing string, links []net.Interface) []string {
-	usual := regexp.MustCompile(`^br-[0-9a-f]{12}$`)
+	usual, bridge := regexp.MustCompile(`^br-[0-9a-f]{12}$`), regexp.MustCompile(`^br-[\w.-]+$`)
 	var named []string
 	for _, m := range regexp.MustCompile(`(?m)^-A \S+ -o (\S+) -j DOCKER$`).FindAllStringSubmatch(listing, -1) {
 		if !usual.MatchString(m[1]) && !strings.HasPrefix(m[1], "docker") {
@@ -55,8 +55,7 @@ func (f Firewalls) dockerRules(listing string, links []net.Interface) []string {
 	}
 	from, rules := "-i "+f.uplinks(), []string{"-o " + f.uplinks() + " -j ACCEPT"}
 	for _, l := range links {
-		ok, _ := regexp.MatchString(`^br-[\w.-]+$`, l.Name)
-		if ok && !usual.MatchString(l.Name) && !slices.Contains(named, l.Name) {
+		if bridge.MatchString(l.Name) && !usual.MatchString(l.Name) && !slices.Contains(named, l.Name) {
 			rules = append(rules, from+" -o "+l.Name+" -j ACCEPT")
 		}
 	}
