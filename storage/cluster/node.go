@@ -137,7 +137,8 @@ func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) 
 	}
 	for told := time.Now(); ; {
 		n.announce(ctx)
-		err := n.check(ctx, shards)
+		// A timeout also ends the handshakes, so on a slow network or machine no later attempt would get further.
+		err := n.check(ctx, shards, max(checkTimeout, n.cfg.Election*3/2))
 		switch release(); { // the other nodes with the store may be among those that wait
 		case err == nil && n.cfg.Self.ComputeOnly:
 			if err := n.followShare(ctx); err != nil {
@@ -156,15 +157,17 @@ func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) 
 	}
 }
 
+const checkTimeout = 800 * time.Millisecond
+
 // Check returns nil if this node can read all shards now. It takes less than a second.
-func (n *Node) Check(ctx context.Context) error { return n.check(ctx, n.store.Shards()) }
+func (n *Node) Check(ctx context.Context) error { return n.check(ctx, n.store.Shards(), checkTimeout) }
 
 // check is Check for a number of shards, beginning with the control shard.
-func (n *Node) check(ctx context.Context, shards int) error {
+func (n *Node) check(ctx context.Context, shards int, timeout time.Duration) error {
 	if n.Removed() {
 		return peer.ErrRemoved
 	}
-	ctx, cancel := context.WithTimeout(ctx, 800*time.Millisecond)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	failures := make([]error, shards)
 	var all sync.WaitGroup

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,6 +25,9 @@ type testCluster struct {
 	net     peertest.Network
 	disk    vfs.FS
 	running map[string]*Node
+
+	election time.Duration // of the nodes that start from now on
+	delay    atomic.Int64  // of each write to the network
 }
 
 func (c *testCluster) check(what string, err error) {
@@ -67,10 +71,10 @@ func describe(id string) NodeInfo {
 
 // listen opens a node as a program of some version.
 func (c *testCluster) listen(id string, program kv.Version, single bool) (*Node, error) {
-	p, err := c.net.Node(id, 2*time.Second)
+	p, err := c.net.Node(id, 4*c.election)
 	c.check("connect "+id, err)
 	n := newNode(c.openStore(id, program), Config{
-		Self: describe(id), Election: 500 * time.Millisecond, Logger: slog.New(slog.DiscardHandler),
+		Self: describe(id), Election: c.election, Logger: slog.New(slog.DiscardHandler),
 		OpenLog: func(bool) (*local.Store, error) { return c.openLocal(id + "/log") },
 		Shares:  share.Rules{{Prefix: "narrowed", Since: kv.NinthVersion}},
 		Founded: func() error { return nil },
@@ -125,7 +129,8 @@ func (c *testCluster) wantVersion(when string, want kv.Version) {
 // withCluster runs a test on three storing nodes and a compute-only node, which all run the same version.
 func withCluster(t *testing.T, program kv.Version, test func(c *testCluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &testCluster{t: t, disk: vfs.NewMem(), running: make(map[string]*Node)}
+		c := &testCluster{t: t, disk: vfs.NewMem(), running: make(map[string]*Node), election: time.Second / 2}
+		c.net.Delay = func() time.Duration { return time.Duration(c.delay.Load()) }
 		t.Cleanup(func() {
 			for id := range c.running {
 				c.stop(id)

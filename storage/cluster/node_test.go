@@ -1,0 +1,26 @@
+package cluster
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+func TestNodeStartsOnASlowNetworkWithALongElectionTimeout(t *testing.T) {
+	withCluster(t, kv.ProgramVersion, func(c *testCluster) {
+		c.election = 5 * time.Second
+		c.upgrade(kv.ProgramVersion, "a", "b", "c", "host")
+		c.delay.Store(int64(400 * time.Millisecond))
+		defer c.delay.Store(0)
+		for _, id := range []string{"c", "host"} {
+			c.stop(id)
+			n, err := c.listen(id, kv.ProgramVersion, false)
+			c.check("open "+id, err)
+			ctx, cancel := context.WithTimeout(c.t.Context(), 2*time.Minute)
+			defer cancel()
+			c.check("start "+id, n.Resume(ctx, map[string]string{"a": "a"}))
+		}
+	})
+}
