@@ -20,10 +20,12 @@ import (
 func (m *testVM) connectThroughEndpoint(t *testing.T) *harness.Interactive {
 	data := make([]byte, 256<<10)
 	rand.Read(data)
-	cmd := m.SSH(t, harness.Nginx(t, m.Server, "127.0.0.2").AWSEnv(), m.id, "whoami; cat; exit 3")
+	cmd := m.SSH(t, harness.Nginx(t, m.Server, "127.0.0.2").AWSEnv(), m.id,
+		"whoami; imds meta-data/instance-id; cat; exit 3")
 	cmd.Stdin, cmd.Stderr = bytes.NewReader(data), t.Output()
-	if out, _ := cmd.Output(); string(out) != "ec2-user\n"+string(data) || cmd.ProcessState.ExitCode() != 3 {
-		t.Fatalf("aureole ssh: got %d bytes (%.40q) and %v, want ec2-user, the %d bytes of its input and status 3",
+	out, _ := cmd.Output()
+	if string(out) != "ec2-user\n"+m.id+string(data) || cmd.ProcessState.ExitCode() != 3 {
+		t.Fatalf("aureole ssh: got %d bytes (%.40q) and %v, want ec2-user, the ID, %d bytes of input and status 3",
 			len(out), out, cmd.ProcessState, len(data))
 	}
 	if keys := m.do(t, "cat /root/.ssh/authorized_keys"); strings.Count(keys, "ssh-") != 1 {
