@@ -22,6 +22,9 @@ func TestCluster(t *testing.T) {
 		m.sh(t, `sed -i 's/^listen: .*/listen: 0.0.0.0:9000/' /etc/aureole/aureole.yaml
 			printf '%s\n' 'node-name: `+name+`' 'encrypt-overlay: true' 'cpu-model: qemu64' 'machine-type: pc-q35-7.2' \
 				>>/etc/aureole/aureole.yaml`)
+		if emulated() { // a guest that boots takes most of the processor
+			m.sh(t, `printf '%s\n' 'election-timeout: 5s' 'host-lease: 5m' >>/etc/aureole/aureole.yaml`)
+		}
 	}
 	const model = `virsh capabilities | grep -m 1 '<model>'; grep -m 1 ^flags /proc/cpuinfo`
 	if a.sh(t, model) == b.sh(t, model) {

@@ -38,7 +38,8 @@ func TestFirstHour(t *testing.T) {
 		g.expect(t, `grep -cwE 'svm|vmx' /proc/cpuinfo || true`, "0")
 		g.expect(t, `cat /sys/class/dmi/id/board_asset_tag`, g.id)
 		g.expect(t, `cat /sys/devices/system/cpu/cpu*/topology/physical_package_id | uniq`, "0")
-		g.expect(t, `ls /sys/class/net/eth0/queues | grep -c rx`, "2")
+		// The tiny image starts with one processor, so it uses only the first of the queues that the card has.
+		g.expect(t, `grep -c 'virtio0-input' /proc/interrupts`, "2")
 		m.expect(t, `tr -d '\0 ' </proc/$(cat /run/libvirt/qemu/`+g.id+`.pid)/cmdline |
 			grep -oE 'cores=1,threads=2|"qom-type":"iothread"|"direct":true|"vhost":true' | sort -u`,
 			`"direct":true`+"\n"+`"qom-type":"iothread"`+"\n"+`"vhost":true`+"\ncores=1,threads=2")
@@ -50,7 +51,7 @@ func TestFirstHour(t *testing.T) {
 		m.sh(t, `eval "$(aureole env)"
 			aws elb create-load-balancer --load-balancer-name first --availability-zones `+zone+` \
 				--listeners Protocol=HTTP,LoadBalancerPort=80,InstancePort=80`)
-		m.awaitScript(t, `ps -C exe,aureole -o uid= | grep -v '^ *0$'`)
+		m.awaitScript(t, `ps -C aureole-proxy -o uid= | grep -v '^ *0$'`)
 	})
 	t.Run("upgrade", func(t *testing.T) {
 		boot := g.sh(t, bootID)

@@ -44,13 +44,21 @@ type machine struct {
 	client *ssh.Client // nil until it is needed
 }
 
-// processor returns qemu's arguments for the first or the second kind of processor. Both can run guests by KVM.
-func processor(kind int) []string {
+// emulated reports whether the servers have emulated processors, because this machine has no nested KVM.
+func emulated() bool {
 	for _, module := range []string{"kvm_intel", "kvm_amd"} {
 		nested, _ := os.ReadFile("/sys/module/" + module + "/parameters/nested")
 		if _, err := os.Stat("/dev/kvm"); err == nil && bytes.ContainsAny(nested, "1Y") {
-			return []string{"-accel", "kvm", "-smp", "2", "-cpu", []string{"host", "host,-avx2,-movbe"}[kind]}
+			return false
 		}
+	}
+	return true
+}
+
+// processor returns qemu's arguments for the first or the second kind of processor. Both can run guests by KVM.
+func processor(kind int) []string {
+	if !emulated() {
+		return []string{"-accel", "kvm", "-smp", "2", "-cpu", []string{"host", "host,-avx2,-movbe"}[kind]}
 	}
 	// Several emulated processors are no faster, and less stable.
 	return []string{"-accel", "tcg,tb-size=1024", "-cpu", []string{"EPYC", "EPYC-Rome"}[kind] + ",+svm,+npt"}

@@ -89,6 +89,16 @@ func checkRemoval(t *testing.T, g *guest) {
 	m.expect(t, `cat /proc/sys/net/ipv4/conf/eth0/forwarding`, m.sh(t, `cat /proc/sys/net/ipv4/ip_forward`))
 }
 
+// slowCompose gives three nodes on one emulated processor more time. There a TLS handshake takes seconds, and a health
+// check longer than the pause between two checks.
+const slowCompose = `services:
+  a: &node
+    environment: {AUREOLE_ELECTION_TIMEOUT: 10s}
+    healthcheck: {interval: 40s, timeout: 2m, start_period: 10m, start_interval: 30s}
+  b: *node
+  c: *node
+`
+
 // The three-node Compose file forms a cluster in Docker.
 func TestCompose(t *testing.T) {
 	m := newMachine(t, debian13, 0)
@@ -97,6 +107,9 @@ func TestCompose(t *testing.T) {
 	load, _, _ := strings.Cut(documented(t, installPage, "Run the container"), "\n")
 	m.sh(t, "systemctl start docker\n"+load)
 	const inDirectory = "cd deploy/compose-cluster\n"
+	if emulated() {
+		m.sh(t, inDirectory+"cat >compose.override.yaml <<END\n"+slowCompose+"END")
+	}
 	step(t, "founding the cluster")
 	m.sh(t, inDirectory+documented(t, installPage, "Run three nodes with Compose")+`
 		aws s3 mb s3://first; aws s3 cp /etc/os-release s3://first/`)
