@@ -3,6 +3,8 @@
 package netfw_test
 
 import (
+	"fmt"
+	"net"
 	"net/netip"
 	"os/exec"
 	"slices"
@@ -143,6 +145,13 @@ func TestPurgeLeavesNothing(t *testing.T) {
 	n := c.tenant("vpc-52", "10.0.0.0/16")
 	n.CIDRs = append(n.CIDRs, netip.MustParsePrefix("fd00::/56"))
 	c.publicGuest(n, "10.0.0.10", "198.51.100.70").stop()
+	for k, i := range []netfw.Interface{{Balancer: "app/web/0123456789abcdef"}, {NATGateway: true, AnySource: true}} {
+		i.ID, i.Subnet, i.Groups = fmt.Sprintf("eni-%017x", 0x5200+k), n.Interfaces[0].Subnet, n.Interfaces[0].Groups
+		i.MAC = net.HardwareAddr{2, 0, 0, 0x52, 0, byte(k)}
+		i.Addresses = []netfw.Address{{IP: netip.AddrFrom4([4]byte{10, 0, 0, byte(20 + k)})}}
+		n.Interfaces = append(n.Interfaces, i)
+	}
+	c.apply(n)
 	testutil.Eventually(t, "the way is open", func() bool { return strings.Contains(state(), "-j aureole-au") })
 	testutil.Must(t, c.host.Close())
 	// A flush removes the table, and the routing rule of a tunnel outlasts its link.

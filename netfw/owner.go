@@ -63,7 +63,8 @@ func (h *Host) otherOwner(name string) (string, error) {
 	defer ns.Close()
 	links, err := link.Links(ns)
 	if err != nil || !slices.ContainsFunc(links, func(l netlink.Link) bool {
-		return strings.HasPrefix(l.Attrs().Name, h.cfg.Prefix+"t") && carrier(l)
+		// The links of load balancers and NAT gateways have the names of taps too, and always a carrier.
+		return l.Type() == "tuntap" && strings.HasPrefix(l.Attrs().Name, h.cfg.Prefix+"t") && carrier(l)
 	}) {
 		return "", err
 	}

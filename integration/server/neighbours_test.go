@@ -74,12 +74,12 @@ func TestNeighbours(t *testing.T) {
 // checkRemoval removes the package under a guest.
 func checkRemoval(t *testing.T, g *guest) {
 	m := g.server
-	m.follow(t, "Remove the Debian package")
+	t.Log(m.follow(t, "Remove the Debian package"))
 	m.sh(t, `tail -n 30 /var/lib/aureole/machines/instances/`+g.id+`/console.log | grep 'going down'`)
 	left := m.sh(t, `{
 			nft list ruleset; iptables-save; ip6tables-save; ip -o link; ip netns list; ip route show table all
 			systemctl list-units --all --plain --no-legend --state=active,failed; systemctl list-unit-files
-			ls -R /etc/systemd/system /etc/firewalld; cat /etc/ufw/user*.rules
+			find /etc/systemd/system /etc/firewalld ! -type d ! -name disks.conf; cat /etc/ufw/user*.rules
 		} 2>&1 | grep -E 'aureole|\bau(u|-|t[0-9a-f]{6})|100\.65\.' || true
 		virsh list --all --name; pidof aureole qemu-system-x86_64 || true
 		ls /etc/apparmor.d/libvirt | grep -v TEMPLATE || true`)

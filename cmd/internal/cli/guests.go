@@ -121,7 +121,7 @@ This needs root, and refuses while a server runs on the directory.`,
 		if err := p.powerOff(ctx, cfg); err != nil {
 			return err
 		}
-		return sweepNetwork(ctx, cfg)
+		return p.sweepNetwork(ctx, cfg)
 	}
 	return c
 }
@@ -168,10 +168,13 @@ func samePlace(a, b string) bool {
 }
 
 // sweepNetwork removes the namespaces, devices and rules with the server's prefix, unless they are in use.
-func sweepNetwork(ctx context.Context, cfg config.Config) error {
+func (p *program) sweepNetwork(ctx context.Context, cfg config.Config) error {
 	err := netfw.Purge(ctx, cfg.HostPrefix, "none")
-	if errors.Is(err, netfw.ErrForeign) || errors.Is(err, netfw.ErrPrivilege) || errors.Is(err, netfw.ErrUnsupported) {
-		return nil // another server has the prefix, or no server can have made a network here
+	switch {
+	case errors.Is(err, netfw.ErrForeign):
+		_, err = fmt.Fprintln(p.err, "the network stays:", err)
+	case errors.Is(err, netfw.ErrPrivilege), errors.Is(err, netfw.ErrUnsupported):
+		return nil // no server can have made a network here
 	}
 	return err
 }
