@@ -26,6 +26,16 @@ func kernelThen(last func() error) func() (image.Part, error) {
 	}
 }
 
+func TestKernelWithUEFIIsRefused(t *testing.T) {
+	c := open(t, 2, 1024, nil)
+	before := len(c.objects.all)
+	_, err := c.services.Images.AddImage(t.Context(), c.who.AccountID, image.Spec{Name: "both", BootMode: "uefi"},
+		kernelThen(func() error { return io.EOF }))
+	if errs.ReasonOf(err) != "InvalidParameterCombination" || len(c.objects.all) != before {
+		t.Errorf("adding the image gave %v and left the objects %v, want a refusal and %d", err, c.objects.all, before)
+	}
+}
+
 func TestUploadWhoseClientHasGoneLeavesNoObject(t *testing.T) {
 	c := open(t, 2, 1024, nil)
 	before := len(c.objects.all)

@@ -253,6 +253,9 @@ func addImage(v kv.View, b *kv.Batch, img *records.Image) error {
 	if src := &img.Source; src.Kernel.Key == "" && (src.Initrd.Key != "" || src.Cmdline != "") {
 		return records.InvalidCombinationf("An initrd and a command line need a kernel.")
 	}
+	if img.Source.Kernel.Key != "" && img.Source.UEFI {
+		return records.InvalidCombinationf("A kernel is booted without UEFI.")
+	}
 	b.IfAbsent(records.ImageRow(img.ID))
 	b.Put(records.ImageRow(img.ID), records.Schema.Encode(img))
 	return ReserveName(v, b, img)
