@@ -135,20 +135,36 @@ func (h *host) lacks(model, machine string) string {
 		return fmt.Sprintf("the CPU model %.64q is not among those that %s can give here: %s", model, h.accel,
 			strings.Join(h.models, ", "))
 	case machine != "" && h.machines[machine] == "":
-		return fmt.Sprintf("the machine type %.64q is not among those of the emulator: %s", machine,
-			strings.Join(slices.Sorted(maps.Keys(h.machines)), ", "))
+		return fmt.Sprintf("the machine type %.64q is not among the emulator's versions of %s: %s", machine,
+			h.machine, strings.Join(slices.SortedFunc(maps.Keys(h.machines), compareMachines), ", "))
 	}
 	return ""
 }
 
+// compareMachines orders machine types such as pc-q35-7.2 by their versions.
+func compareMachines(a, b string) int {
+	version := func(name string) int {
+		var major, minor int
+		_, _ = fmt.Sscanf(name[strings.LastIndexByte(name, '-')+1:], "%d.%d", &major, &minor) // an alias has none
+		return 100*major + minor
+	}
+	return cmp.Or(cmp.Compare(version(a), version(b)), cmp.Compare(a, b))
+}
+
 // checkSettings returns an error if the host cannot give guests what the settings name.
 func (h *host) checkSettings(cfg Config) error {
-	if lack := h.lacks(cfg.CPUModel, cfg.MachineType); lack != "" {
-		return fmt.Errorf("%w: %s", ErrSetting, lack)
+	var lacks []string
+	if lack := h.lacks(cfg.CPUModel, ""); lack != "" {
+		lacks = append(lacks, "cpu-model: "+lack)
+	}
+	if lack := h.lacks("", cfg.MachineType); lack != "" {
+		lacks = append(lacks, "machine-type: "+lack)
 	}
 	if cfg.Nested && h.nesting == "" {
-		return fmt.Errorf("%w: nested virtualization needs the module kvm_intel or kvm_amd with nested=1",
-			ErrSetting)
+		lacks = append(lacks, "nested-virtualization: the module kvm_intel or kvm_amd needs nested=1 in /etc/modprobe.d")
+	}
+	if len(lacks) > 0 {
+		return fmt.Errorf("%w: %s", ErrSetting, strings.Join(lacks, "; "))
 	}
 	return nil
 }

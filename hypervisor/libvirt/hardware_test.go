@@ -162,10 +162,12 @@ func TestHardwareThatTheHostLacksIsRefused(t *testing.T) {
 	// No processor of today has the extensions of KnightsMill, and the emulator has not either.
 	for _, h := range []hypervisor.Hardware{
 		{CPUModel: "KnightsMill"}, {MachineType: "pc-q35-99.0"}, {MachineType: "pc"},
+		{CPUModel: "KnightsMill", MachineType: "pc"},
 	} {
 		_, _, err := libvirt.Probe(t.Context(), libvirt.Config{CPUModel: h.CPUModel, MachineType: h.MachineType})
-		if !errors.Is(err, libvirt.ErrSetting) {
-			t.Errorf("probing with the settings %+v returned %v", h, err)
+		if !errors.Is(err, libvirt.ErrSetting) || strings.Contains(err.Error(), "cpu-model") != (h.CPUModel != "") ||
+			strings.Contains(err.Error(), "machine-type") != (h.MachineType != "") {
+			t.Errorf("probing with the settings %+v returned %v, want an error that names them", h, err)
 		}
 		if err := d.CheckHardware(t.Context(), h); !errors.Is(err, hypervisor.ErrInvalid) {
 			t.Errorf("checking a guest with %+v returned %v", h, err)

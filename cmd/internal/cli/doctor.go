@@ -42,14 +42,15 @@ func (p *program) doctor() *cobra.Command {
 		Use:   "doctor",
 		Short: "Check this machine, and say how to fix what is wrong",
 		Long: `Check the ports, disks and clock of this machine, and what virtual machines need: root, libvirt, KVM and nftables.
-It needs no server and leaves no change behind. It takes the settings that "aureole serve" would take.
+It needs no server and leaves no change behind. It takes the settings that "aureole serve" would take,
+but does not know the flags with which a running server was started: repeat them, and see also "aureole status".
 
 The exit status is 1 if there is a problem. What virtual machines lack is only a warning, unless the hypervisor is libvirt.`,
 		Args: args(0, ""),
 	}
 	config.AddFlags(c.Flags(), "data", "listen", "admin-listen", "website-listen", "console-listen",
-		"hypervisor", "libvirt-socket",
-		"instance-dir")
+		"hypervisor", "libvirt-socket", "instance-dir", "host-prefix", "host-firewall", "cpu-model", "machine-type",
+		"nested-virtualization", "encrypt-overlay")
 	asJSON := c.Flags().Bool("json", false, "print JSON")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		dir, cfg, err := p.dataDir(c)

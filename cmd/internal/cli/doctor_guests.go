@@ -84,8 +84,7 @@ func checkLibvirt(ctx context.Context, cfg config.Config) finding {
 	})
 	if errors.Is(err, libvirt.ErrSetting) {
 		return finding{"libvirt", problem, err.Error(),
-			"Set cpu-model, machine-type and nested-virtualization in the configuration file to what all hosts " +
-				"can give. Options of modules belong in /etc/modprobe.d."}
+			"Change that setting to what all hosts can give, and restart the server."}
 	}
 	if err != nil {
 		return finding{"libvirt", problem, err.Error(), install}

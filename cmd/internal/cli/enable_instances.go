@@ -32,7 +32,8 @@ func (p *program) enableInstances() *cobra.Command {
 		Long: `Let the server of the .deb or .rpm package run virtual machines. This needs root, and can be repeated.
 
 It installs libvirt and qemu where there is apt, activates ` + guestsDropIn + `, gives the data
-directories to root, and restarts aureole.service if it runs. The server then runs as root, in a part of its sandbox.`,
+directories to root, and restarts aureole.service if it runs. The server then runs as root, in a part of its sandbox.
+It opens the way for guests through Docker, ufw and firewalld, unless the setting host-firewall is check or off.`,
 		Args: args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error {
 			if _, err := os.Stat(guestsDropIn); err != nil {
