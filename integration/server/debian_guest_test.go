@@ -14,12 +14,18 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// A Debian with systemd and cloud-init boots by UEFI from its own disk.
+// A Debian with systemd and cloud-init boots by UEFI from its own disk. The emulator of a server without nested KVM has
+// aborted under such a guest, so there the guest gets its kernel from the host, unless -server.uefi is set.
 func TestDebianGuest(t *testing.T) {
 	m := newServer(t, debian13)
 	m.put(t, cached(t, "server/guest"), ".", "disk.qcow2")
-	step(t, "importing the image")
-	c := newTenant(t, m, m.sh(t, `aureole image import disk.qcow2 --name debian --boot-mode uefi`))
+	boot := `--boot-mode uefi`
+	if !*uefi {
+		m.put(t, cached(t, "server/guest"), ".", "vmlinuz", "initrd", "cmdline")
+		boot = `--kernel vmlinuz --initrd initrd --cmdline "$(cat cmdline)"`
+	}
+	step(t, "importing the image with %s", boot)
+	c := newTenant(t, m, m.sh(t, `aureole image import disk.qcow2 --name debian `+boot))
 	g := c.launch(t, func(in *ec2.RunInstancesInput) {
 		in.InstanceType = types.InstanceTypeT2Micro
 		in.UserData = new(base64.StdEncoding.EncodeToString([]byte("#!/bin/sh\necho ran >>/user-data\n")))
@@ -37,10 +43,13 @@ func TestDebianGuest(t *testing.T) {
 	if size := testutil.MustGet(strconv.Atoi(g.sh(t, `df --output=size -m / | tail -n 1`)))(t); size < 11_000 {
 		t.Errorf("the root file system has %d MiB on a volume of 12 GiB", size)
 	}
-	// The first four bytes say that the variable is not volatile.
-	g.sh(t, `printf '\007\000\000\000kept' | sudo tee `+variable)
+	if *uefi { // the first four bytes say that the variable is not volatile
+		g.sh(t, `printf '\007\000\000\000kept' | sudo tee `+variable)
+	}
 	g.stopAndStart(t, false)
 	g.expect(t, finished, "ran\naws")
-	g.expect(t, `tail -c 4 `+variable, "kept")
+	if *uefi {
+		g.expect(t, `tail -c 4 `+variable, "kept")
+	}
 	m.awaitCalm(t)
 }

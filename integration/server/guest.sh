@@ -1,6 +1,7 @@
 #!/bin/sh
 # guest.sh DIRECTORY makes disk.qcow2: Debian 13 with systemd and cloud-init as its packages configure them. The disk
-# boots by UEFI, and its root partition is the last one, so that cloud-init can grow it. It needs root and apt's mirror.
+# boots by UEFI, and its root partition is the last one, so that cloud-init can grow it. vmlinuz, initrd and cmdline boot
+# that disk without UEFI. The script needs root and apt's mirror.
 set -eu
 
 out=$1
@@ -32,6 +33,8 @@ linux /vmlinuz
 initrd /initrd
 options root=LABEL=root ro console=ttyS0 quiet no_timer_check mitigations=off systemd.default_timeout_start_sec=900 systemd.default_device_timeout_sec=900
 END
+cp "$esp/vmlinuz" "$esp/initrd" "$out"
+sed -n 's/^options //p' "$esp/loader/entries/debian.conf" >"$out/cmdline"
 
 disk=$out/disk.raw
 truncate -s 900M "$disk"

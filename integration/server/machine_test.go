@@ -135,7 +135,11 @@ func (m *machine) powerOn(t *testing.T, args ...string) {
 	cmd.Stderr, cmd.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	m.monitor = testutil.MustGet(cmd.StdinPipe())(t)
 	testutil.Must(t, cmd.Start())
-	go func() { _ = cmd.Wait(); close(ended) }()
+	go func() {
+		_ = cmd.Wait()
+		m.hangUp() // or a call would wait for its response until the end of the step
+		close(ended)
+	}()
 	m.emulator, m.ended = cmd, ended
 }
 
@@ -143,7 +147,6 @@ func (m *machine) powerOn(t *testing.T, args ...string) {
 func (m *machine) cutPower() {
 	_ = m.emulator.Process.Kill()
 	<-m.ended
-	m.hangUp()
 }
 
 // reboot lets systemd shut the machine down, and powers it on again. It does not wait for the boot.
@@ -160,7 +163,6 @@ func (m *machine) reboot(t *testing.T) {
 		m.mustRun(t)
 	}
 	step(t, "%s is down", m.address)
-	m.hangUp()
 	m.powerOn(t)
 }
 
