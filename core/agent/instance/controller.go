@@ -209,7 +209,7 @@ func (c *Controller) Sweep(ctx context.Context) error {
 	}
 	for _, id := range directories {
 		if !isBound[id] {
-			c.log.Info("removing a directory that belongs to no instance", "instance", id)
+			c.log.Info("a directory is removed unless its instance is migrating to this host", "instance", id)
 			c.queue.Add(ID(id))
 		}
 	}
