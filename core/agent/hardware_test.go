@@ -87,7 +87,7 @@ func TestHostKeepsMemoryBack(t *testing.T) {
 func (h *host) launchUEFI() string {
 	img, _, err := records.GetImage(h.compute.Records.Latest(h.Context()), h.image)
 	testutil.Must(h, err)
-	img.Source.UEFI = true
+	img.Source = records.Source{Disk: img.Source.Disk, UEFI: true}
 	var b kv.Batch
 	b.Put(records.ImageRow(img.ID), records.Schema.Encode(img))
 	testutil.MustGet(h.config.Store.Commit(h.Context(), kv.Control, &b))(h)
