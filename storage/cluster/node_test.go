@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -9,11 +10,13 @@ import (
 )
 
 func TestNodeStartsOnASlowNetworkWithALongElectionTimeout(t *testing.T) {
-	withCluster(t, kv.ProgramVersion, func(c *testCluster) {
+	var delay atomic.Int64
+	delayOf := func() time.Duration { return time.Millisecond + time.Duration(delay.Load()) }
+	withDelayedCluster(t, kv.ProgramVersion, delayOf, func(c *testCluster) {
 		c.election = 5 * time.Second
 		c.upgrade(kv.ProgramVersion, "a", "b", "c", "host")
-		c.delay.Store(int64(400 * time.Millisecond))
-		defer c.delay.Store(0)
+		delay.Store(int64(400 * time.Millisecond))
+		defer delay.Store(0)
 		for _, id := range []string{"c", "host"} {
 			c.stop(id)
 			n, err := c.listen(id, kv.ProgramVersion, false)

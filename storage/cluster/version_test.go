@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,7 +26,6 @@ type testCluster struct {
 	running map[string]*Node
 
 	election time.Duration // of the nodes that start from now on
-	delay    atomic.Int64  // of each write to the network
 }
 
 func (c *testCluster) check(what string, err error) {
@@ -128,9 +126,14 @@ func (c *testCluster) wantVersion(when string, want kv.Version) {
 
 // withCluster runs a test on three storing nodes and a compute-only node, which all run the same version.
 func withCluster(t *testing.T, program kv.Version, test func(c *testCluster)) {
+	withDelayedCluster(t, program, nil, test)
+}
+
+// withDelayedCluster is like withCluster. delay is peertest.Network.Delay.
+func withDelayedCluster(t *testing.T, program kv.Version, delay func() time.Duration, test func(c *testCluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &testCluster{t: t, disk: vfs.NewMem(), running: make(map[string]*Node), election: time.Second / 2}
-		c.net.Delay = func() time.Duration { return time.Duration(c.delay.Load()) }
+		c.net.Delay = delay
 		t.Cleanup(func() {
 			for id := range c.running {
 				c.stop(id)
