@@ -15,12 +15,12 @@ import (
 )
 
 // A Debian with systemd and cloud-init boots by UEFI from its own disk. The emulator of a server without nested KVM has
-// aborted under such a guest, so there the guest gets its kernel from the host, unless -server.uefi is set.
+// aborted in this story, so there the guest gets its kernel from the host.
 func TestDebianGuest(t *testing.T) {
 	m := newServer(t, debian13)
 	m.put(t, cached(t, "server/guest"), ".", "disk.qcow2")
-	boot := `--boot-mode uefi`
-	if !*uefi {
+	uefi, boot := !emulated(), `--boot-mode uefi`
+	if !uefi {
 		m.put(t, cached(t, "server/guest"), ".", "vmlinuz", "initrd", "cmdline")
 		boot = `--kernel vmlinuz --initrd initrd --cmdline "$(cat cmdline)"`
 	}
@@ -43,12 +43,12 @@ func TestDebianGuest(t *testing.T) {
 	if size := testutil.MustGet(strconv.Atoi(g.sh(t, `df --output=size -m / | tail -n 1`)))(t); size < 11_000 {
 		t.Errorf("the root file system has %d MiB on a volume of 12 GiB", size)
 	}
-	if *uefi { // the first four bytes say that the variable is not volatile
+	if uefi { // the first four bytes say that the variable is not volatile
 		g.sh(t, `printf '\007\000\000\000kept' | sudo tee `+variable)
 	}
 	g.stopAndStart(t, false)
 	g.expect(t, finished, "ran\naws")
-	if *uefi {
+	if uefi {
 		g.expect(t, `tail -c 4 `+variable, "kept")
 	}
 	m.awaitCalm(t)

@@ -19,7 +19,6 @@ import (
 var (
 	stepTimeout = flag.Duration("server.wait", 20*time.Minute, "how long a step may take")
 	hold        = flag.Duration("server.hold", 0, "how long the servers of a failed story stay, for a look at them")
-	uefi        = flag.Bool("server.uefi", !emulated(), "boot the Debian guest by UEFI, and not from a given kernel")
 )
 
 // lanAddress is the address of the tests in the LAN of the servers. They are its router, which forwards nothing.
