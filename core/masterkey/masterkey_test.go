@@ -231,6 +231,7 @@ func TestSecretThatIsCommittedLateIsSealedAgain(t *testing.T) {
 		a := s.node("a")
 		go a.Run(t.Context(), quiet, nil)
 		testutil.MustGet(a.Rotate(t.Context(), 0))(t)
+		synctest.Wait() // the job's first round would seal rows again that the old key must still open
 		check := s.fill(testutil.MustGet(iam.NewSealer(firstKey))(t))
 		check(a.Keyring.Sealer())
 		time.Sleep(3 * time.Minute)
