@@ -93,7 +93,11 @@ func term(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: term DIR")
 	}
+	// The admin socket responds before the server writes its process id.
 	info, err := datadir.ReadServer(ts.MkAbs(args[0]))
+	for end := time.Now().Add(timeout); err != nil && time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		info, err = datadir.ReadServer(ts.MkAbs(args[0]))
+	}
 	ts.Check(err)
 	ts.Check(syscall.Kill(info.PID, syscall.SIGTERM))
 }
