@@ -182,14 +182,17 @@ func TestWorkOfACallDoesNotGrowWithWhatOtherAccountsHold(t *testing.T) {
 		tenant.JSON("kms", "TrentService.ListRetirableGrants", `{"RetiringPrincipal":"arn:aws:iam::%s:root"}`,
 			b.Account),
 		tenant.JSON("ssm", "AmazonSSM.GetParameter", `{"Name":"/aws/service/none"}`))
-	alone := make([]uint64, len(calls))
+	size := func(call tenant.Call) int { return len(testutil.MustGet(b.Send(call))(t).Body) }
+	alone, sizes := make([]uint64, len(calls)), make([]int, len(calls))
 	for i, call := range calls {
-		alone[i] = b.allocations(call, 2)
+		sizes[i], alone[i] = size(call), b.allocations(call, 2)
 	}
 	s.newResident("A", held)
 	for i, call := range calls {
 		if got := b.allocations(call, 1); got > alone[i]+tolerance {
-			if got = b.allocations(call, 20); got > alone[i]+tolerance {
+			got = b.allocations(call, 20)
+			// The metrics of the account's own instance appear at the next full minute, and make responses longer.
+			if own := uint64(max(size(call)-sizes[i], 0) / 8); got > alone[i]+own+tolerance {
 				t.Errorf("%s %s takes %d allocations beside %d resources of each kind of another account, want about "+
 					"the %d that it takes alone", call.Name, call.Request.Body, got, held, alone[i])
 			}
