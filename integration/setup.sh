@@ -29,7 +29,7 @@ ansible_version=12.3.0
 salt_version=3007.16
 kopia_version=v0.22.3
 # The commit that TestUpgrade upgrades from.
-previous_commit=865d02177b2b8af8fc51093b1cfcbacc2398b18f
+previous_commit=62f46e3a220903edb1139837d8befc5fedf62aa6
 
 say() { printf 'setup: %s\n' "$*"; }
 fail() { say "$*" >&2; exit 1; }

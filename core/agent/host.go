@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // registerHost stores the capacity of the host. It reports whether the instances were last started in an earlier boot.
@@ -78,7 +77,7 @@ func storeAddresses(ctx context.Context, cfg *Config, h records.Host) error {
 // setAddresses sets the fields of a host's record that follow from the addresses of this machine.
 func setAddresses(cfg *Config, h *records.Host) {
 	h.Address, h.OtherAddresses, h.LANs, h.NoIPv6 = cfg.Address(), nil, nil, false
-	h.CanRelay = h.Address != "" && cfg.Net != nil && kv.Reached(cfg.Store, kv.NinthVersion)
+	h.CanRelay = h.Address != "" && cfg.Net != nil
 	self, _ := netip.ParseAddr(h.Address)
 	if !self.IsGlobalUnicast() {
 		return

@@ -107,9 +107,6 @@ func (s *Service) PlanPut(v kv.View, b *kv.Batch, account string, d Definition) 
 }
 
 func (s *Service) planPut(v kv.View, b *kv.Batch, old, a *Alarm) error {
-	if err := metric.CheckVersion(s.cfg.Store); err != nil {
-		return err
-	}
 	if a.Configured = time.Now(); old != nil {
 		a.Tags, a.Status, a.Changed = old.Tags, old.Status, old.Changed
 		a.logConfiguration(b, "Update")

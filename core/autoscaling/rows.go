@@ -181,9 +181,6 @@ func (s *Service) change(ctx context.Context, ref Ref, f func(*edit) error) erro
 
 // charge counts a new record for a quota.
 func (s *Service) charge(tx *records.Tx, name quota.Name) error {
-	if err := s.cfg.Records.RequireVersion(kv.EighthVersion, "Auto Scaling"); err != nil {
-		return asInvalid("", err)
-	}
 	quotas := s.cfg.Records.Quotas()
 	counter, limit := counterRow(tx.Account, name), quotas.Limit(tx.Account, name)
 	used, err := controlstore.Counter(tx.View, []byte(counter))

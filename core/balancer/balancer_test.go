@@ -11,7 +11,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/aureole-cloud/aureole/core/balancer"
-	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/integration/testutil"
@@ -161,34 +160,5 @@ func TestPoliciesAndReimportsReachTheRecordThatHostsRead(t *testing.T) {
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("the record has %v, want %v", got, want)
-	}
-}
-
-// oldCluster is the store of a cluster that has not been upgraded.
-type oldCluster struct {
-	kv.Store
-	unusedMethods
-}
-
-type unusedMethods struct{ kv.Shared }
-
-func (oldCluster) Version() kv.Version { return kv.SeventhVersion }
-
-func TestNothingIsCreatedBeforeAllNodesAreUpgraded(t *testing.T) {
-	f := open(t)
-	f.Store = oldCluster{Store: f.Store}
-	for what, create := range map[string]func(*balancer.Tx) error{
-		"certificate": func(tx *balancer.Tx) error { return tx.Import(new(balancer.Certificate), f.body, "", f.key) },
-		"balancer": func(tx *balancer.Tx) error {
-			b := testutil.MustGet(tx.NewBalancer(balancer.Network, "b", true))(t)
-			testutil.Must(t, tx.SetSubnets(b, testutil.MustGet(tx.DefaultSubnets([]string{"ra"}))(t)))
-			_, err := tx.CreateBalancer(b)
-			return err
-		},
-	} {
-		err := balancer.NewService(f.Config).Update(t.Context(), f.account, create)
-		if errs.ReasonOf(err) != balancer.NotPermitted {
-			t.Errorf("creating a %s returned %v, want %s", what, err, balancer.NotPermitted)
-		}
 	}
 }

@@ -136,9 +136,6 @@ func (tx *Tx) Limit(name quota.Name) int64 { return tx.cfg.Quotas.Limit(tx.accou
 
 // admit counts a new record for a quota. A transaction may create only one record of each kind.
 func (tx *Tx) admit(name quota.Name) error {
-	if !kv.Reached(tx.cfg.Store, kv.EighthVersion) {
-		return Refuse(NotPermitted, "This action needs cluster version %d. Upgrade all nodes first.", kv.EighthVersion)
-	}
 	key := tx.counterRow(name)
 	used, err := controlstore.Counter(tx.view, key)
 	if used >= tx.Limit(name) {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
-	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
@@ -40,15 +39,15 @@ func (n *Node) serveAudit(m peer.Method, serve func(ctx context.Context, request
 func (n *Node) AskAudits(ctx context.Context, request []byte, accept func(response []byte) error) (missing int) {
 	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
-	return n.askAll(ctx, methodAudit, kv.ThirdVersion, request, accept)
+	return n.askAll(ctx, methodAudit, request, accept)
 }
 
-// askAll calls a method of all other askable nodes, if the cluster has reached the version that has the method.
+// askAll calls a method of all other askable nodes.
 func (n *Node) askAll(
-	ctx context.Context, method peer.Method, since kv.Version, request []byte, accept func(response []byte) error,
+	ctx context.Context, method peer.Method, request []byte, accept func(response []byte) error,
 ) (missing int) {
 	p := n.Peer()
-	if p == nil || !kv.Reached(n.store.KV, since) {
+	if p == nil {
 		return 0
 	}
 	var mu sync.Mutex
@@ -85,7 +84,7 @@ func (n *Node) CallAudit(ctx context.Context, node string, request []byte) ([]by
 // with its successor in the roster, so that the copies are spread.
 func (n *Node) AuditHolders() (ids []string) {
 	p := n.Peer()
-	if p == nil || !kv.Reached(n.store.KV, kv.ThirdVersion) {
+	if p == nil {
 		return nil
 	}
 	all := p.Roster().Storing()

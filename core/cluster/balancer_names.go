@@ -42,8 +42,8 @@ func (n *Node) ServeBalancerNames(resolve func(ctx context.Context, name string)
 }
 
 // ResolveBalancer returns the addresses of the load balancer with a DNS name, or none. Unless a response of the last
-// five seconds is known, it asks a node with the store, which needs kv.NinthVersion. For an unknown name, mayAsk must
-// allow that. If it cannot ask, it returns the last known addresses, or else an error.
+// five seconds is known, it asks a node with the store. For an unknown name, mayAsk must allow that. If it cannot ask,
+// it returns the last known addresses, or else an error.
 func (n *Node) ResolveBalancer(ctx context.Context, name string, mayAsk func() bool) ([]netip.Addr, error) {
 	return n.balancerNames.resolve(name, mayAsk, func() (addrs []netip.Addr, _ error) {
 		ctx, cancel := context.WithTimeout(ctx, nameTimeout)

@@ -59,7 +59,7 @@ type Clients struct {
 // ServeClients serves the clients of a listener, and those that restricted nodes pass to this node, until the endpoint
 // is shut down. A restricted node passes its clients on instead, and cuts their connections at the shutdown.
 func (n *Node) ServeClients(e Endpoint, c Clients) error {
-	if n.restricted {
+	if n.computeOnly {
 		l := &passingListener{Listener: c.Limit(c.Listener), node: n.Peer(), clients: c}
 		l.life, l.stop = context.WithCancel(context.Background())
 		defer l.passing.Wait()

@@ -3,8 +3,6 @@ package cluster
 import (
 	"context"
 	"time"
-
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // denialTimeout is for the responses of all nodes, which look only into their memory.
@@ -20,5 +18,5 @@ func (n *Node) ServeDenials(serve func(ctx context.Context, request []byte) ([]b
 func (n *Node) AskDenials(ctx context.Context, request []byte, accept func(response []byte) error) (missing int) {
 	ctx, cancel := context.WithTimeout(ctx, denialTimeout)
 	defer cancel()
-	return n.askAll(ctx, methodDenial, kv.FifthVersion, request, accept)
+	return n.askAll(ctx, methodDenial, request, accept)
 }

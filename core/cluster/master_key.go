@@ -3,14 +3,11 @@ package cluster
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"io/fs"
 
 	"github.com/aureole-cloud/aureole/core/hostsecrets"
 	"github.com/aureole-cloud/aureole/core/masterkey"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
-	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
@@ -30,8 +27,7 @@ func (n *Node) Resume(ctx context.Context, store *datadir.Store) (err error) {
 	return n.keyring.Start(ctx)
 }
 
-// openKeyring also decides whether this node is restricted. A compute-only node gives up its secrets as soon as it
-// starts with a cluster version that lets other nodes do their work.
+// openKeyring also removes the secrets that a compute-only node may have from an older program.
 func (n *Node) openKeyring(store *datadir.Store) (err error) {
 	c := masterkey.Config{
 		Store: store.KV, Local: store.KV.Store, Files: store, Node: n.ID(),
@@ -42,10 +38,7 @@ func (n *Node) openKeyring(store *datadir.Store) (err error) {
 		},
 	}
 	if n.computeOnly {
-		_, err := store.MasterKeys()
-		c.Local, n.restricted = store.KV, errors.Is(err, fs.ErrNotExist) || kv.Reached(store.KV, kv.ThirdVersion)
-	}
-	if n.restricted {
+		c.Local = store.KV
 		n.keyring = masterkey.NewKeyless(c, n.fetchHostKeys, n.Secrets().OpenSecret)
 		return n.cfg.Dir.RemoveSecrets()
 	}

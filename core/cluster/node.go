@@ -72,7 +72,6 @@ type Node struct {
 	joined      bool // another server founded the cluster
 	restarted   bool // the server was a node before this start
 	computeOnly bool
-	restricted  bool                // compute-only and without the master key; known after Resume
 	passed      sync.Map            // name of an endpoint -> *passedListener
 	identity    membership.Identity // read when the node begins to listen
 	store       *datadir.Store
@@ -163,7 +162,7 @@ func (n *Node) self() membership.NodeInfo {
 	return membership.NodeInfo{
 		ID: n.ID(), Name: cmp.Or(n.cfg.Name, host, "member"), Address: n.address, Zone: n.cfg.Zone,
 		Host: n.cfg.Host, State: membership.Active, ComputeOnly: n.computeOnly, Key: n.identity.PublicKey(),
-		Restricted: n.restricted,
+		Restricted: n.computeOnly,
 	}
 }
 
@@ -202,9 +201,6 @@ func (n *Node) requestAdmission(ctx context.Context) error {
 		return err
 	}
 	m := &datadir.Membership{Address: n.address, Seeds: a.Seeds, ComputeOnly: n.computeOnly}
-	if a.MasterKeys == nil && a.Secret != nil {
-		a.MasterKeys = [][]byte{a.Secret}
-	}
 	return n.cfg.Dir.Join(m, a.MasterKeys, a.Files)
 }
 
@@ -218,7 +214,7 @@ func (n *Node) resume(ctx context.Context, store *datadir.Store) error {
 	if err != nil {
 		return err
 	}
-	if t, err := membership.ParseToken(n.cfg.Token); err == nil && !n.restricted &&
+	if t, err := membership.ParseToken(n.cfg.Token); err == nil && !n.computeOnly &&
 		!bytes.Equal(t.Authority, p.Authority()) {
 		return fmt.Errorf("join: %s belongs to another cluster than the token", n.cfg.Dir.Path())
 	}
@@ -303,7 +299,7 @@ func (n *Node) RequireStore(action string) error {
 
 // Invite returns a token that admits one new node. A single server begins to listen for other nodes.
 func (n *Node) Invite(ctx context.Context, in Invitation) (_ Invitation, err error) {
-	if n.restricted {
+	if n.computeOnly {
 		return in, n.RequireStore("make tokens")
 	}
 	if in.Valid <= 0 || in.Valid > maxTokenLife {
@@ -367,7 +363,7 @@ func (n *Node) connect() (*membership.Node, error) {
 	}
 	var secret []byte
 	var err error
-	if !n.restricted {
+	if !n.computeOnly {
 		secret, err = dir.NodeKey()
 	}
 	files, ferr := dir.SharedFiles()
@@ -407,7 +403,7 @@ func (n *Node) RemoteDevice(d ring.Device) blobpool.Remote {
 	if p == nil || d.Node == n.ID() {
 		return nil
 	}
-	if n.restricted {
+	if n.computeOnly {
 		return remote.OpenOnDemand(p.Node, d.Node, d.ID)
 	}
 	p.Refresh()

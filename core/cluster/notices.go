@@ -4,7 +4,6 @@ import (
 	"context"
 
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
-	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
@@ -12,14 +11,14 @@ import (
 // true if the node has restarted, and false if it has failed to repair a replica.
 const methodRepairNotice peer.Method = 19
 
-// sendRepairNotices replaces the coordinator's polls of this node from kv.NinthVersion on. The node that gets a notice
-// adds it to its own report.
+// sendRepairNotices replaces the coordinator's polls of this node. The node that gets a notice adds it to its own
+// report.
 func (s *Service) sendRepairNotices(ctx context.Context) {
 	restarted, sent := s.node.restarted, int64(0)
 	for peer.Sleep(ctx, peer.UntilTick(computeOnlyRounds*pollInterval)) {
 		c := s.repairer.Counters()
 		failures := c.Deferred.Load() + c.Errors.Load()
-		if !restarted && failures == sent || !kv.Reached(s.store, kv.NinthVersion) {
+		if !restarted && failures == sent {
 			continue
 		}
 		if _, err := s.node.Peer().CallStoring(ctx, methodRepairNotice, peer.Message{}.Bool(restarted)); err == nil {

@@ -99,7 +99,7 @@ func (s *Service) Start(ctx context.Context) {
 			p.HandleRestricted(methodCommand, s.serveCommand)
 			p.HandleRestricted(methodRepairNotice, s.serveRepairNotice)
 		}
-		if s.node.restricted {
+		if s.node.computeOnly {
 			s.running.Go(func() { s.sendRepairNotices(ctx) })
 		} else {
 			s.running.Go(func() { s.store.Coordinate(ctx, s.coordinate) })

@@ -1,7 +1,6 @@
 package compute
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -32,7 +31,7 @@ type InstanceChange struct {
 // Modify changes attributes of an instance. Attributes of the virtual hardware can change only while the instance is
 // stopped.
 func (s *Service) Modify(ctx context.Context, account, id string, c InstanceChange) (*records.Instance, error) {
-	if err := cmp.Or(c.check(), s.checkMetadataVersion(c.Metadata)); err != nil {
+	if err := c.check(); err != nil {
 		return nil, err
 	}
 	var out *records.Instance
@@ -138,10 +137,6 @@ func (s *Service) modify(i *records.Instance, c *InstanceChange) error {
 		}
 	}
 	if c.NoRecovery != nil {
-		// An older coordinator would recover every fenced instance.
-		if err := s.store.RequireVersion(kv.FourthVersion, "A change of automatic recovery"); err != nil {
-			return err
-		}
 		i.NoRecovery = *c.NoRecovery
 	}
 	if c.CPUCredits != nil {
@@ -208,12 +203,4 @@ func checkMetadataOptions(m records.MetadataOptions) error {
 			"between 1 and 64.", m.HopLimit)
 	}
 	return nil
-}
-
-// checkMetadataVersion refuses metadata options that some hosts would ignore. m may be nil.
-func (s *Service) checkMetadataVersion(m *records.MetadataOptions) error {
-	if m == nil || m.IPv6 != "enabled" {
-		return nil
-	}
-	return s.store.RequireVersion(kv.SeventhVersion, "Metadata over IPv6")
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // defaultCPU returns the processors of the type, which are also the most that its instances can have.
@@ -63,9 +62,6 @@ func (s *Service) setCPU(i *records.Instance, t InstanceType, c CPUChange) error
 	chosen := records.CPUOptions{
 		Cores: *cmp.Or(c.Cores, &all.Cores), ThreadsPerCore: *cmp.Or(c.ThreadsPerCore, &all.ThreadsPerCore),
 	}
-	if chosen == all && !s.store.Reached(kv.FourthVersion) { // older nodes give a guest these processors anyway
-		return nil
-	}
 	i.CPU = chosen
-	return cmp.Or(t.checkCPU(chosen), s.store.RequireVersion(kv.FourthVersion, "A choice of CPU options"))
+	return t.checkCPU(chosen)
 }

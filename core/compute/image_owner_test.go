@@ -7,11 +7,9 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/core/compute/image"
-	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/integration/testutil"
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // kernelThen returns the parts of an image that has only a kernel. last is called after the kernel was stored.
@@ -59,20 +57,5 @@ func TestOwnerThatBecomesAnAccountDuringTheUploadIsRefused(t *testing.T) {
 	}))
 	if errs.KindOf(err) != errs.Conflict {
 		t.Errorf("adding the image gave %v, want a conflict", err)
-	}
-}
-
-// thirdVersionStore is the store of a cluster with a node that would drop the owner of an image.
-type thirdVersionStore struct{ kv.Shared }
-
-func (thirdVersionStore) Version() kv.Version { return kv.ThirdVersion }
-
-func TestOwnerOfAnImageWaitsForTheUpgrade(t *testing.T) {
-	c := open(t, 2, 1024, nil)
-	store := records.NewStore(records.Config{Store: thirdVersionStore{}, Quotas: c.quotas})
-	_, err := image.New(image.Config{Records: store, IAM: c.people}).Register(t.Context(), c.who,
-		image.Spec{Name: "early", Owner: "111122223333"}, "")
-	if err == nil || !strings.Contains(err.Error(), "upgraded") {
-		t.Errorf("an image with an owner in version 3 gave %v, want a refusal that names the upgrade", err)
 	}
 }

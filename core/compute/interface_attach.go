@@ -7,7 +7,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/network"
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // maxDeviceIndex is the highest device index that AttachInterface takes.
@@ -105,9 +104,6 @@ func (s *Service) DetachInterface(ctx context.Context, account, attachment strin
 func (s *Service) changeInterfaces(
 	ctx context.Context, account, instance string, change func(*records.Tx, *records.Instance) error,
 ) error {
-	if err := s.store.RequireVersion(kv.SeventhVersion, "Attaching and detaching network interfaces"); err != nil {
-		return err
-	}
 	return s.store.UpdateInterfaces(ctx, account, instance, func(tx *records.Tx, i *records.Instance) error {
 		if i.Hibernated {
 			return i.HibernatedError()

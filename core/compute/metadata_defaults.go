@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // The values that remove a default of the metadata options.
@@ -21,9 +20,6 @@ func (s *Service) ChangeMetadataDefaults(ctx context.Context, account string, c 
 		if err := checkMetadataOptions(records.MetadataOptions{HopLimit: c.HopLimit}); err != nil {
 			return err
 		}
-	}
-	if err := s.store.RequireVersion(kv.FourthVersion, "A default of the metadata options"); err != nil {
-		return err
 	}
 	return s.ChangeSettings(ctx, account, func(all *records.Settings) {
 		d := &all.Metadata

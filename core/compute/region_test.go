@@ -156,9 +156,8 @@ func TestIndexesCoverTheRecordsOfOlderVersions(t *testing.T) {
 	b.DeleteRange([]byte(records.UsePrefix), records.PrefixRange(records.UsePrefix).Upper)
 	b.Add(records.StateRow(records.Pending), 7)
 	testutil.Must(t, c.services.Records.Commit(ctx, &b))
-	check("before the upgrade")
-	testutil.Must(t, c.services.Records.BuildIndexes(ctx))
-	check("after the upgrade")
+	testutil.Must(t, c.services.Records.IndexOnce(ctx))
+	check("after the loss of the index")
 }
 
 // BenchmarkLaunchInLargeRegion launches 90 instances of a new account among 5,000 hosts.

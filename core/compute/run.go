@@ -104,7 +104,7 @@ func (s *Service) Run(ctx context.Context, who iam.Principal, in *RunInput) (*Re
 	if err := s.store.Network().Ensure(ctx, account); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(in.check(), s.checkMetadataVersion(&in.Metadata)); err != nil {
+	if err := in.check(); err != nil {
 		return nil, err
 	}
 	if err := s.store.AdmitStarts(ctx, account, in.Max); err != nil {

@@ -42,19 +42,14 @@ type Service struct {
 	keys  *volumekey.Service
 }
 
-// Open returns a Service, after it has converted the records of older stores.
+// Open returns a Service. The error is kv.ErrOlderVersion for records that this program cannot use.
 func Open(ctx context.Context, c Config) (*Service, error) {
-	s := &Service{cfg: c, store: c.Records, keys: c.VolumeKeys}
-	if s.store.HasShare() { // the nodes with the store have done so
-		return s, nil
+	if !c.Records.HasShare() { // a host relies on the nodes with the store
+		if err := c.Records.IndexOnce(ctx); err != nil {
+			return nil, err
+		}
 	}
-	if done, err := records.Indexed(s.store.Latest(ctx)); done || err != nil {
-		return s, err
-	}
-	if err := s.adoptDisks(ctx); err != nil {
-		return nil, err
-	}
-	return s, nil
+	return &Service{cfg: c, store: c.Records, keys: c.VolumeKeys}, nil
 }
 
 // Controllers returns the background work of the package, which one node of a cluster runs for all.
@@ -83,7 +78,7 @@ type InstanceType struct {
 
 // bandwidthOf returns the Mbit/s that an instance gets when it starts.
 func (s *Service) bandwidthOf(i *records.Instance) int {
-	if t, ok := s.cfg.Types(i.Type); ok && s.store.Reached(kv.SeventhVersion) {
+	if t, ok := s.cfg.Types(i.Type); ok {
 		return t.Mbps
 	}
 	return 0

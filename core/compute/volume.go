@@ -2,7 +2,6 @@ package compute
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
@@ -111,44 +110,6 @@ func (s *Service) DeleteVolume(ctx context.Context, account, id string) error {
 		return tx.DeleteVolume(d)
 	})
 	return err
-}
-
-// adoptBatch is the maximum number of disks that one commit of adoptDisks converts.
-const adoptBatch = 500
-
-// adoptDisks makes volumes of those disks of instances that have no row of their own yet, as older stores hold them.
-func (s *Service) adoptDisks(ctx context.Context) error {
-	for {
-		n := 0
-		err := s.store.Update(ctx, "compute.adoptDisks", func(v kv.View, b *kv.Batch) error {
-			n = 0
-			have := map[string]bool{}
-			err := records.Scan(v, records.VolumePrefix, func(_ []byte, d *records.Volume) error {
-				have[d.ID] = true
-				return nil
-			})
-			counts := map[string]int64{}
-			err = errors.Join(err, records.Scan(v, records.InstancePrefix, func(_ []byte, i *records.Instance) error {
-				for at := range i.Disks {
-					if d := &i.Disks[at]; i.State != records.Terminated && !have[d.Volume] && n < adoptBatch {
-						n++
-						counts[i.Account]++
-						row := records.VolumeRow(i.Account, d.Volume)
-						b.IfAbsent(row)
-						b.Put(row, records.Schema.Encode(volumeOf(i, d)))
-					}
-				}
-				return nil
-			}))
-			for account, more := range counts {
-				b.Add(records.VolumeCountRow(account), more)
-			}
-			return err
-		})
-		if err != nil || n < adoptBatch {
-			return err
-		}
-	}
 }
 
 // volumeOf returns the volume for a root disk.

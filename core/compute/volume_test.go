@@ -1,7 +1,7 @@
 package compute_test
 
 import (
-	"reflect"
+	"errors"
 	"testing"
 
 	"github.com/aureole-cloud/aureole/core/compute"
@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -130,32 +131,23 @@ func TestVolumesKeepTheirImage(t *testing.T) {
 	}
 }
 
-// Instances in a store that predates volumes get volumes when the store is opened.
-func TestDisksBecomeVolumes(t *testing.T) {
-	c := open(t, 1000, 1<<20, nil)
-	ctx := t.Context()
-	res, err := c.Run(ctx, c.who, c.input(1, 1))
-	if err != nil {
-		t.Fatal(err)
-	}
-	i := res.Instances[0]
-	before := c.volumes(t)[i.Disks[0].Volume]
-	var b kv.Batch
-	b.Delete(records.VolumeRow(i.Account, i.Disks[0].Volume))
-	if _, err := c.store.Commit(ctx, kv.Control, &b); err != nil {
-		t.Fatal(err)
-	}
-	for range 2 {
-		if err := c.AdoptDisks(ctx); err != nil {
-			t.Fatal(err)
-		}
-		after, there := c.volumes(t)[i.Disks[0].Volume]
-		if !there {
-			t.Fatal("there is no volume")
-		}
-		before.Snapshot = "" // instances do not know it
-		if !reflect.DeepEqual(after.Volume, before.Volume) {
-			t.Errorf("%+v, want %+v", after.Volume, before.Volume)
+func TestUnconvertedRecordsAreRefused(t *testing.T) {
+	for what, age := range map[string]func(*records.Instance, *kv.Batch){
+		"disks that are no volumes": func(i *records.Instance, b *kv.Batch) {
+			b.Delete(records.VolumeRow(i.Account, i.Disks[0].Volume))
+		},
+		"user data in the clear": func(i *records.Instance, b *kv.Batch) {
+			i.PlainUserData = []byte("text")
+			b.Put(records.InstanceRow(i.Account, i.ID), records.Schema.Encode(i))
+		},
+	} {
+		c, ctx := open(t, 1000, 1<<20, nil), t.Context()
+		var b kv.Batch
+		age(testutil.MustGet(c.Run(ctx, c.who, c.input(1, 1)))(t).Instances[0], &b)
+		b.Delete([]byte(records.UsePrefix))
+		testutil.MustGet(c.store.Commit(ctx, kv.Control, &b))(t)
+		if _, err := compute.Open(ctx, compute.Config{Records: c.services.Records}); !errors.Is(err, kv.ErrOlderVersion) {
+			t.Errorf("opening a store with %s returned %v, want ErrOlderVersion", what, err)
 		}
 	}
 }

@@ -96,9 +96,6 @@ func (s *Service) put(tx *records.Tx, f *Fleet, limit int) error {
 
 // insert writes one or more new fleets of one kind, and charges them to the account's quota.
 func (s *Service) insert(tx *records.Tx, all []*Fleet) error {
-	if err := s.cfg.Records.RequireVersion(kv.SeventhVersion, "A Spot request or a lasting fleet"); err != nil {
-		return err
-	}
 	name, quotas := all[0].quota(), s.cfg.Records.Quotas()
 	counter, limit := counterRow(tx.Account, name), quotas.Limit(tx.Account, name)
 	if used, err := controlstore.Counter(tx.View, []byte(counter)); err != nil {

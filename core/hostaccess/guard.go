@@ -1,4 +1,4 @@
-// Package hostaccess decides what a compute-only host may read and write in the store, from kv.NinthVersion on.
+// Package hostaccess decides what a compute-only host may read and write in the store.
 //
 // # Guarantees
 //
@@ -27,8 +27,6 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/aureole-cloud/aureole/core/compute/records"
-	"github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/share"
 )
@@ -63,20 +61,17 @@ type Guard struct {
 	writable []writeRule
 	bucket   atomic.Uint64 // the ID of Config.Bucket; 0 until first needed
 
-	refusals, exemptions rate.Sometimes // of the log
-	refused              atomic.Int64
+	refusals rate.Sometimes // of the log
+	refused  atomic.Int64
 }
 
 // New returns a Guard.
 func New(c Config) *Guard {
 	return &Guard{
 		cfg: c, readable: families(c.Bucket), writable: writeRules(),
-		refusals:   rate.Sometimes{First: 10, Interval: 10 * time.Second},
-		exemptions: rate.Sometimes{Interval: time.Hour},
+		refusals: rate.Sometimes{First: 10, Interval: 10 * time.Second},
 	}
 }
-
-func (g *Guard) enforced() bool { return kv.Reached(g.cfg.Store, kv.NinthVersion) }
 
 // call is one request of a host. As a records.Reader, it reads the control shard without any check.
 type call struct {
@@ -94,25 +89,8 @@ func (c *call) Get(key []byte) (kv.Value, error) {
 	return c.cfg.Replica.Get(c.ctx, kv.Control, key)
 }
 
-// exempt reports whether the host keeps all rows in memory until its next start; see cluster.UnsharedRow.
-func (c *call) exempt() (bool, error) {
-	_, err := c.Get(cluster.UnsharedRow(c.host))
-	if err == nil {
-		c.exemptions.Do(func() {
-			c.cfg.Logger.Warn("a compute-only node can read all records until it is restarted", "node", c.host)
-		})
-	}
-	return err == nil, records.IgnoreNotFound(err)
-}
-
-// verdict returns the error for the host, given that of a check.
+// verdict logs a refusal, and returns err.
 func (c *call) verdict(err error) error {
-	if err == nil {
-		return nil
-	}
-	if exempt, failed := c.exempt(); exempt || failed != nil {
-		return failed
-	}
 	if errors.Is(err, ErrRefused) {
 		total := c.refused.Add(1)
 		c.refusals.Do(func() {
@@ -125,9 +103,6 @@ func (c *call) verdict(err error) error {
 
 // Commit returns nil if a host may commit a batch, a *kv.ConditionError if the batch is out of date, or ErrRefused.
 func (g *Guard) Commit(ctx context.Context, host string, s kv.Shard, b *kv.Batch) error {
-	if !g.enforced() {
-		return nil
-	}
 	c := call{Guard: g, ctx: ctx, host: host, shard: s}
 	if err := b.Validate(); err != nil || c.checkBatch(b) == nil {
 		return err
@@ -141,28 +116,17 @@ func (g *Guard) Commit(ctx context.Context, host string, s kv.Shard, b *kv.Batch
 // Get reads a row for a host, or returns ErrRefused.
 func (g *Guard) Get(ctx context.Context, host string, s kv.Shard, key []byte) (kv.Value, error) {
 	v, err := g.cfg.Store.Get(ctx, s, key) // first, because the replica then has all that the host knows
-	if !g.enforced() {
-		return v, err
-	}
 	return (&call{Guard: g, ctx: ctx, host: host, shard: s}).filter(key, v, err)
 }
 
 // Events returns ErrRefused, because a host follows its share.
-func (g *Guard) Events(ctx context.Context, host string, s kv.Shard, events []kv.Event) ([]kv.Event, error) {
-	if g.enforced() {
-		c := call{Guard: g, ctx: ctx, host: host, shard: s}
-		if err := c.verdict(fmt.Errorf("%w watch all commits", ErrRefused)); err != nil {
-			return nil, err
-		}
-	}
-	return events, nil
+func (g *Guard) Events(ctx context.Context, host string, s kv.Shard, _ []kv.Event) ([]kv.Event, error) {
+	c := call{Guard: g, ctx: ctx, host: host, shard: s}
+	return nil, c.verdict(fmt.Errorf("%w watch all commits", ErrRefused))
 }
 
 // View returns a view whose reads fail with ErrRefused unless the host may make them. A scan is refused as a whole.
 func (g *Guard) View(ctx context.Context, host string, s kv.Shard, v kv.View) kv.View {
-	if !g.enforced() {
-		return v
-	}
 	guarded := &view{v, call{Guard: g, ctx: ctx, host: host, shard: s}}
 	if s == kv.Control {
 		guarded.call.control = v

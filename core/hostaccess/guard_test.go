@@ -11,7 +11,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/hostaccess"
 	"github.com/aureole-cloud/aureole/integration/testutil"
-	"github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
@@ -93,23 +92,11 @@ func TestLeaseNeedsNoReplica(t *testing.T) {
 	testutil.Must(t, newGuard(nil, nil).Commit(t.Context(), "host", kv.Control, &b))
 }
 
-type eighthVersion struct{ kv.Shared }
-
-func (eighthVersion) Version() kv.Version { return kv.EighthVersion }
-
-func TestHostWithoutAShareWatchesUntilItsNextStart(t *testing.T) {
-	store, ctx := localtest.Open(t, vfs.NewMem()), t.Context()
-	var unshared, shared kv.Batch
-	unshared.Put(cluster.UnsharedRow("host"), nil)
-	shared.Delete(cluster.UnsharedRow("host"))
-	testutil.Must(t, newGuard(eighthVersion{}, store).Commit(ctx, "host", kv.Control, &unshared))
-	commit(t, store, &unshared)
-	g := newGuard(store, store)
-	testutil.MustGet(g.Events(ctx, "host", kv.Control, nil))(t)
-	testutil.Must(t, g.Commit(ctx, "host", kv.Control, &shared))
-	commit(t, store, &shared)
-	if _, err := g.Events(ctx, "host", kv.Control, nil); !errors.Is(err, hostaccess.ErrRefused) {
-		t.Errorf("watching after a start with a share returned %v, want a refusal", err)
+func TestHostCannotWatchAllCommits(t *testing.T) {
+	store := localtest.Open(t, vfs.NewMem())
+	_, err := newGuard(store, store).Events(t.Context(), "host", kv.Control, nil)
+	if !errors.Is(err, hostaccess.ErrRefused) {
+		t.Errorf("watching returned %v, want a refusal", err)
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/core/quota"
-	"github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/share"
@@ -57,7 +56,7 @@ func families(bucket string) (all []family) {
 	}
 	add(byID, records.InstancePrefix, records.VolumePrefix) // see filter
 	add(byID, records.SnapshotPrefix, records.UsedPrefix, recountPrefix)
-	add(ownRow, records.LeasePrefix, cluster.UnsharedPrefix)
+	add(ownRow, records.LeasePrefix)
 	add(ownRows, records.AssignmentPrefix, records.VolumeWorkPrefix, records.ObsoleteVolumePrefix)
 	add(allRows, "cluster.", "ring.", records.HostPrefix, records.ImagePrefix, records.FastRestorePrefix, chunkPrefix,
 		records.HostDigestPrefix, limitsPrefix, string(rows.ConfigPrefix(bucket)))
@@ -164,9 +163,7 @@ func (c *call) filter(key []byte, v kv.Value, result error) (kv.Value, error) {
 		location, err = c.foreignVolume(v.Data)
 	}
 	if location != nil {
-		if ok, err = c.exempt(); !ok {
-			v.Data = records.Schema.Encode(location)
-		}
+		v.Data = records.Schema.Encode(location)
 	}
 	if err != nil {
 		return kv.Value{}, err
@@ -209,5 +206,5 @@ func (c *call) foreignVolume(data []byte) (controlstore.Record, error) {
 func Withheld() share.Rules {
 	return share.Withheld(rows.CtlName, bucketsPrefix, rows.CtlAccess, "s3.c", rows.CtlIntent, rows.CtlConfig,
 		rows.CtlConfigList, rows.CtlLifecycle, "kms.", "rm.", "reach.", "migration.", "elb.n", "elb.u",
-		records.SnapshotPrefix, cluster.UnsharedPrefix)
+		records.SnapshotPrefix)
 }

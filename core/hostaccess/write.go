@@ -14,7 +14,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/object/rows"
-	"github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -73,9 +72,6 @@ func writeRules() []writeRule {
 		{rows.CtlLeases, (*write).lease},
 		{tagPrefix, func(w *write, op kv.Op, rest string) bool {
 			return op.Kind == kv.OpDelete && slices.Contains(w.deleted, rest)
-		}},
-		{cluster.UnsharedPrefix, func(w *write, op kv.Op, host string) bool {
-			return op.Kind == kv.OpDelete && host == w.host
 		}},
 		{records.FreeChunksRow, func(_ *write, op kv.Op, rest string) bool { return rest == "" && isMark(op) }},
 		{chunkPrefix, func(_ *write, op kv.Op, _ string) bool { // snapshots share their chunks

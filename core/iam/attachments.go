@@ -16,14 +16,11 @@ const MaxAttachedPolicies = 10
 // isARN distinguishes the ARN of a policy from the name of an inline one.
 func isARN(name string) bool { return strings.Contains(name, ":") }
 
-// checkAttachable returns an error if an account does not have a policy at every node. The caller has locked the cache.
+// checkAttachable returns an error if an account does not have a policy. The caller has locked the cache.
 func (s *Service) checkAttachable(account, arn string) error {
-	p, ok := s.cache.dir.lookup(Holder{KindPolicy, account, arn}).(*managedRecord)
+	_, ok := s.cache.dir.lookup(Holder{KindPolicy, account, arn}).(*managedRecord)
 	if !ok || !isARN(arn) {
 		return notFound("Policy %s does not exist or is not attachable.", arn)
-	}
-	if p.builtIn != nil {
-		return needVersion(s.store, p.builtIn.since, "Using the policy "+p.Name)
 	}
 	return nil
 }

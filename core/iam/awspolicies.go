@@ -7,7 +7,6 @@ import (
 	_ "embed"
 	"encoding/base32"
 	"maps"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -32,7 +31,6 @@ var awsPoliciesText string
 type builtIn struct {
 	text   string
 	parsed func() *policy.Document // parses on first use, because few policies are used and the start must be quick
-	since  kv.Version              // older nodes do not have the policy
 }
 
 // awsPolicies returns the managed policies of AWS that are part of the program, by name.
@@ -44,12 +42,8 @@ var awsPolicies = sync.OnceValue(func() map[string]*managedRecord {
 			continue
 		}
 		columns := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
-		p, b := newAWSPolicy(columns[0]), &builtIn{text: columns[3], since: kv.FourthVersion}
-		if version, err := strconv.Atoi(columns[1]); err == nil {
-			b.since = kv.Version(version)
-		} else if columns[1] != "" {
-			p.ID, b.since = columns[1], kv.FirstVersion
-		}
+		p, b := newAWSPolicy(columns[0]), &builtIn{text: columns[3]}
+		p.ID = cmp.Or(columns[1], p.ID)
 		b.parsed = sync.OnceValue(func() *policy.Document {
 			doc, _ := parseStored(p.arn, []byte(b.text), policy.Identity) // a test parses them all
 			return doc
@@ -88,8 +82,7 @@ type AddedPolicies struct{ iam *Service }
 // it. The policy replaces one of the same name, also one that is part of the program, for all its holders.
 func (a *AddedPolicies) Put(ctx context.Context, name, description string, document []byte) error {
 	s := a.iam
-	if err := cmp.Or(needVersion(s.store, kv.FourthVersion, "Adding a policy"), checkDescription(description),
-		s.checkDocument(document, true)); err != nil {
+	if err := cmp.Or(checkDescription(description), s.checkDocument(document, true)); err != nil {
 		return err
 	}
 	return s.update(ctx, "", "iam.PutAWSPolicy", func(b *kv.Batch) error {
@@ -167,12 +160,4 @@ func (d *directory) removeAWSPolicy(name string) {
 	if original := awsPolicies()[name]; original != nil {
 		d.link(original)
 	}
-}
-
-// needVersion returns an error if a node of the cluster is older than a version.
-func needVersion(store kv.Store, v kv.Version, what string) error {
-	if kv.Reached(store, v) {
-		return nil
-	}
-	return invalidInput("%s is possible once all nodes run cluster version %d.", what, v)
 }

@@ -305,7 +305,7 @@ func (s *Service) planEntity(b *kv.Batch, h Holder, o Options, r record) error {
 		Tags: o.Tags, Boundary: o.Boundary,
 	}
 	setARN(r)
-	if err := cmp.Or(err, checkTags(o.Tags, tagsHaveCase(s.store, h.Kind)), d.checkName(r.common()),
+	if err := cmp.Or(err, checkTags(o.Tags, tagsHaveCase(h.Kind)), d.checkName(r.common()),
 		s.checkBoundary(r.common())); err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package iam
 
 import (
-	"cmp"
 	"context"
 	"encoding/hex"
 	"strings"
@@ -63,7 +62,7 @@ func (l *LinkedRoles) Create(ctx context.Context, account, service, suffix, desc
 	trust := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"Service":"` + service +
 		`"},"Action":"sts:AssumeRole"}]}`
 	r := &roleRecord{Description: description, Trust: []byte(trust), MaxSession: DefaultSession, Service: service}
-	if err := cmp.Or(r.check(), needVersion(s.store, kv.FourthVersion, "Creating a service-linked role")); err != nil {
+	if err := r.check(); err != nil {
 		return Role{}, err
 	}
 	path, name := LinkedRoleName(service, suffix)

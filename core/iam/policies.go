@@ -54,9 +54,9 @@ func (s *Service) checkDocument(document []byte, managed bool) error {
 	return err
 }
 
-// parsePolicy parses a new document. It refuses what an older node of the cluster could not load.
+// parsePolicy parses a new document.
 func (s *Service) parsePolicy(document []byte, kind policy.Kind) (*policy.Document, error) {
-	doc, err := policy.ParseLeniently(document, kind, policy.Lenience{IAM: kv.Reached(s.store, kv.FourthVersion)})
+	doc, err := policy.ParseLeniently(document, kind, policy.Lenience{IAM: true})
 	if err != nil {
 		return nil, malformedDocument(err)
 	}

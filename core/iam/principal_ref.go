@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // PrincipalRef refers to a principal in stored data, for work that the server does later on the principal's behalf.
@@ -67,12 +66,12 @@ type RequestKeys map[string][]string
 // Conditions implements Facts.
 func (k RequestKeys) Conditions() map[string][]string { return k }
 
-// Lasting returns a name for a principal that remains valid after its session, for LastingPrincipal. From version 3 on,
-// the name also has the condition keys of the principal's request. So work that is done later gets past no policy that
+// Lasting returns a name for a principal that remains valid after its session, for LastingPrincipal.
+// The name also has the condition keys of the principal's request. So work that is done later gets past no policy that
 // the request would not have got past.
 func (s *Service) Lasting(p *Principal) string {
 	name := cmp.Or(p.Ref().Session, p.AccessKeyID)
-	if p.Facts == nil || !kv.Reached(s.store, kv.ThirdVersion) {
+	if p.Facts == nil {
 		return name
 	}
 	keys, _ := json.Marshal(p.Facts.Conditions()) // strings can always be encoded

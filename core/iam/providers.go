@@ -9,7 +9,6 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/iam/oidc"
 	"github.com/aureole-cloud/aureole/core/iam/policy"
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // Limits of a provider.
@@ -34,7 +33,7 @@ func ProviderName(url string) string {
 // The server connects to a private address only for a provider of its own root, or if the operator allows the address.
 func (s *Service) CreateProvider(ctx context.Context, account string, p oidc.Provider, tags []Tag) (Provider, error) {
 	r := &providerRecord{URL: p.URL, ClientIDs: p.ClientIDs, Thumbprints: p.Thumbprints}
-	r.ByUser = !p.Local && kv.Reached(s.store, kv.ThirdVersion)
+	r.ByUser = !p.Local
 	err := cmp.Or(s.Sessions.verifier.CheckURL(p.URL), r.check())
 	if err == nil {
 		err = s.create(ctx, Holder{KindProvider, account, ProviderName(p.URL)}, Options{Tags: tags}, r)

@@ -53,10 +53,10 @@ type userRecord struct {
 	OldTags      []Tag        `msg:"l,omitempty"` // where schema 1 has the tags
 	Login        *loginRecord `msg:"p,omitempty"`
 	PublicKeys   []PublicKey  `msg:"s,omitempty"`
-	PasswordUsed int64        `msg:"w,omitempty"` // when the user last signed in with a password; from version 5 on
+	PasswordUsed int64        `msg:"w,omitempty"` // when the user last signed in with a password
 }
 
-// signInRecord is the row of a sign-in or of a grant; from version 5 on.
+// signInRecord is the row of a sign-in or of a grant.
 type signInRecord struct {
 	Holder  string `msg:"h"`           // whose limit the row counts for
 	Key     string `msg:"k,omitempty"` // the access key that the sign-in or the link began with
@@ -107,7 +107,7 @@ type providerRecord struct {
 	URL          string   `msg:"u"`
 	ClientIDs    []string `msg:"c"`
 	Thumbprints  []string `msg:"f"`
-	ByUser       bool     `msg:"b,omitempty"` // a root did not create it; from version 3 on
+	ByUser       bool     `msg:"b,omitempty"` // a root did not create it
 }
 
 // certificateRecord is the row of a server certificate.
@@ -144,7 +144,7 @@ type roleRecord struct {
 	// Named holds the ids of the users and roles that Trust names, by ARN. A later user or role of the same name has
 	// another id, so it is not trusted.
 	Named map[string]string `msg:"w"`
-	// Service is the service to which the role is linked, if any; from version 4 on.
+	// Service is the service to which the role is linked, if any.
 	Service string `msg:"s,omitempty"`
 }
 

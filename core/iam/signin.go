@@ -108,12 +108,12 @@ func tooManyAttempts(wait time.Duration) error {
 		(wait + time.Second - 1).Truncate(time.Second))
 }
 
-// ready returns an error if this node cannot sign anybody in. An older node would not see that a sign-in has ended.
+// ready returns an error if this node cannot sign anybody in.
 func (si *SignIns) ready() error {
 	if si.iam.sealer.Keyless() {
 		return errs.New(errs.Unavailable, "", "A compute-only node cannot sign anybody in.")
 	}
-	return needVersion(si.iam.store, kv.FifthVersion, "Signing in")
+	return nil
 }
 
 // begin stores a sign-in and returns its first session. ses.SignIn has its account, origin and proof. plan, if not nil,

@@ -2,7 +2,6 @@ package iam_test
 
 import (
 	"net/netip"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -208,21 +207,5 @@ func TestStoredWorkOutlastsSigningOut(t *testing.T) {
 	testutil.Must(t, c.SignIns.SignOut(ctx, who))
 	if later := testutil.MustGet(c.LastingPrincipal(ctx, name))(t); later.ARN != c.user.ARN {
 		t.Errorf("the work is done as %s, want %s", later.ARN, c.user.ARN)
-	}
-}
-
-func TestSigningInWaitsForTheUpgrade(t *testing.T) {
-	cloud := newCloud()
-	store := &upgradedStore{Store: cloud.store(t)}
-	store.upgraded.Store(true) // to version 4
-	c := newSignInCloud(t, open(t, cloud.config(t, store)))
-	for _, err := range []error{
-		second(c.SignIns.WithKey(t.Context(), c.who)), second(c.SignIns.CreateLink(t.Context(), c.who)),
-		second(c.withPassword(firstPassword, "")), second(c.SignIns.StartWithProvider(t.Context(), "", "")),
-		c.AttachPolicy(t.Context(), c.user.Holder(), "arn:aws:iam::aws:policy/SignInLocalDevelopmentAccess"),
-	} {
-		if err == nil || !strings.Contains(err.Error(), "cluster version 5") {
-			t.Errorf("with nodes of version 4: got %v, want an error that names version 5", err)
-		}
 	}
 }

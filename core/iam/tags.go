@@ -9,7 +9,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // Limits of tags.
@@ -25,10 +24,8 @@ const InvalidInput errs.Reason = "InvalidInput"
 var tagText = regexp.MustCompile(`^[\p{L}\p{Z}\p{N}_.:/=+\-@]*$`)
 
 // tagsHaveCase reports whether an entity can have tags whose keys differ only in case. Users, roles and sessions
-// cannot. Older nodes would show policies only one of such tags.
-func tagsHaveCase(store kv.Store, k Kind) bool {
-	return k != KindUser && k != KindRole && kv.Reached(store, kv.FourthVersion)
-}
+// cannot.
+func tagsHaveCase(k Kind) bool { return k != KindUser && k != KindRole }
 
 func checkTags(tags []Tag, exact bool) error {
 	if len(tags) > MaxTags {
@@ -86,7 +83,7 @@ func mergeTags(have, add []Tag, exact bool) []Tag {
 
 // Tag adds tags to an entity. They replace those with the same keys.
 func (s *Service) Tag(ctx context.Context, h Holder, tags []Tag) error {
-	exact := tagsHaveCase(s.store, h.Kind)
+	exact := tagsHaveCase(h.Kind)
 	if err := checkTags(tags, exact); err != nil {
 		return err
 	}
@@ -101,7 +98,7 @@ func (s *Service) Tag(ctx context.Context, h Holder, tags []Tag) error {
 
 // Untag removes tags from an entity. It is no error if it does not have them.
 func (s *Service) Untag(ctx context.Context, h Holder, keys []string) error {
-	exact := tagsHaveCase(s.store, h.Kind)
+	exact := tagsHaveCase(h.Kind)
 	return describe(ctx, s, h, func(r record) error {
 		r.common().Tags = slices.DeleteFunc(r.common().Tags, func(t Tag) bool {
 			return slices.ContainsFunc(keys, func(k string) bool { return t.hasKey(k, exact) })

@@ -161,10 +161,6 @@ func (s *Service) CreateKey(ctx context.Context, n NewKey) (Key, error) {
 		return Key{}, err
 	}
 	if !t.IsSymmetric() {
-		if !kv.Reached(s.store, kv.FourthVersion) {
-			return Key{}, unsupported("Keys of the spec %s can be created once the cluster has version %d.", t.Spec,
-				kv.FourthVersion)
-		}
 		rec.Spec, rec.Usage = t.Spec, t.Usage
 	}
 	material, err := s.generate(ctx, n.Account, of)

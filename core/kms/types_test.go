@@ -2,7 +2,6 @@ package kms_test
 
 import (
 	"bytes"
-	"context"
 	"crypto"
 	"crypto/ed25519"
 	"crypto/hmac"
@@ -73,29 +72,12 @@ func TestPrehashedEd25519TakesTheDigestAsItsMessage(t *testing.T) {
 	}
 }
 
-// cluster is a store that nodes of some version share.
-type cluster struct {
-	kv.Store
-	version kv.Version
-}
-
-func (c *cluster) Alone() bool                                             { return false }
-func (c *cluster) Coordinate(ctx context.Context, f func(context.Context)) { f(ctx) }
-func (c *cluster) Coordinates(context.Context) bool                        { return true }
-func (c *cluster) Version() kv.Version                                     { return c.version }
-func (c *cluster) Track(*kv.Subscription, bool)                            {}
-
-func TestOlderNodesMeetNoKeyThatTheyWouldMisread(t *testing.T) {
-	st := &cluster{Store: localtest.Open(t, vfs.NewMem()), version: kv.ThirdVersion}
+func TestRowsOfKeysKeepTheirSchemas(t *testing.T) {
+	st := localtest.Open(t, vfs.NewMem())
 	s := service(t, st, 1)
 	defer s.Close()
-	if _, err := s.CreateKey(ctx, newKey("HMAC_256", kms.ForMACs)); errs.ReasonOf(err) != kms.Unsupported {
-		t.Errorf("creating an HMAC key in a cluster of version 3 returned %v, want %s", err, kms.Unsupported)
-	}
 	symmetric := testutil.MustGet(s.CreateKey(ctx, newKey("", "")))(t)
-	st.version = kv.FourthVersion
 	mac := testutil.MustGet(s.CreateKey(ctx, newKey("HMAC_256", kms.ForMACs)))(t)
-	// A program of version 3 reads schema 2, and would take the 32 bytes of the HMAC key for a key of AES.
 	for schema, k := range map[byte]kms.Key{2: symmetric, 3: mac} {
 		testutil.Must(t, s.SetDescription(ctx, k, "changed"))
 		if _, value := row(t, st, k); value[0] != schema {

@@ -1,15 +1,10 @@
 package launchtemplate
 
 import (
-	"bytes"
-	"context"
-	"errors"
 	"fmt"
 	"maps"
 
-	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -19,14 +14,14 @@ const userData = "UserData"
 // storedVersion is the row of a Version.
 type storedVersion struct {
 	Version
-	// SealedUserData replaces the parameter UserData from version 3 on. Its context is the key of the row.
+	// SealedUserData replaces the parameter UserData. Its context is the key of the row.
 	SealedUserData []byte `json:",omitempty"`
 }
 
 // encodeVersion returns the value of a version's row.
 func (s *Service) encodeVersion(row []byte, v *Version) []byte {
 	stored := storedVersion{Version: *v}
-	if text := v.Parameters[userData]; text != "" && kv.Reached(s.store, kv.ThirdVersion) {
+	if text := v.Parameters[userData]; text != "" {
 		stored.Parameters = maps.Clone(v.Parameters)
 		delete(stored.Parameters, userData)
 		stored.SealedUserData = s.sealer.Seal(string(row), iam.NewSecret(text))
@@ -47,35 +42,6 @@ func (s *Service) readVersion(v kv.View, row []byte, version *Version) (kv.Index
 	}
 	version.Parameters[userData] = text.Reveal()
 	return revision, nil
-}
-
-// SealUserData seals the user data that was stored before version 3, which the cluster must have reached. It reads all
-// versions of all templates.
-func (s *Service) SealUserData(ctx context.Context) error {
-	var plain [][]byte
-	err := s.view(ctx, func(v kv.View) error {
-		it := v.Scan(kv.ScanOptions{Lower: []byte(versionPrefix), Upper: keys.PrefixEnd([]byte(versionPrefix))})
-		for ok := it.First(); ok; ok = it.Next() {
-			if bytes.Contains(it.Value(), []byte(`"`+userData+`":`)) {
-				plain = append(plain, bytes.Clone(it.Key()))
-			}
-		}
-		return it.Close()
-	})
-	for _, row := range plain {
-		err = errors.Join(err,
-			controlstore.UpdateView(ctx, s.store, "launchtemplate.seal", func(v kv.View, b *kv.Batch) error {
-				var version Version
-				revision, err := s.readVersion(v, row, &version)
-				if errors.Is(err, kv.ErrNotFound) {
-					return nil
-				}
-				b.IfRevision(row, revision)
-				b.Put(row, s.encodeVersion(row, &version))
-				return err
-			}))
-	}
-	return err
 }
 
 // Sealed describes the rows of this package that contain sealed secrets.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/idempotency"
 	"github.com/aureole-cloud/aureole/integration/testutil"
@@ -21,21 +20,11 @@ func TestUserDataIsSealedInTheStore(t *testing.T) {
 	version := Version{Number: 1, Parameters: map[string]string{userData: canary}}
 	id := testutil.MustGet(s.Create(ctx, account, "web", version, nil, idempotency.Token{}))(t).ID
 	row := versionRow(account, id, 1)
-	check := func(when string) {
-		t.Helper()
-		if bytes.Contains(testutil.MustGet(store.Get(ctx, kv.Control, row))(t).Data, []byte(canary)) {
-			t.Errorf("%s, the row has the user data in the clear", when)
-		}
-		_, got, err := s.Get(ctx, Ref{Account: account, ID: id}, "1")
-		if err != nil || got.Parameters[userData] != canary {
-			t.Errorf("%s, Get returned %v, %v, want the user data %s", when, got, err, canary)
-		}
+	if bytes.Contains(testutil.MustGet(store.Get(ctx, kv.Control, row))(t).Data, []byte(canary)) {
+		t.Error("the row has the user data in the clear")
 	}
-	check("after Create")
-	testutil.Must(t, controlstore.UpdateView(ctx, store, "test", func(_ kv.View, b *kv.Batch) error {
-		b.Put(row, encode(version)) // as an older program wrote it
-		return nil
-	}))
-	testutil.Must(t, s.SealUserData(ctx))
-	check("after the upgrade")
+	_, got, err := s.Get(ctx, Ref{Account: account, ID: id}, "1")
+	if err != nil || got.Parameters[userData] != canary {
+		t.Errorf("Get returned %v, %v, want the user data %s", got, err, canary)
+	}
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/aureole-cloud/aureole/core/delivery"
-	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/masterkey"
@@ -57,7 +56,6 @@ type shared struct {
 	kv.Store
 	t       *testing.T
 	alone   bool
-	version kv.Version
 	commits atomic.Int64 // that may still succeed
 	files   map[string]*files
 }
@@ -65,7 +63,7 @@ type shared struct {
 func (s *shared) Alone() bool                                             { return s.alone }
 func (s *shared) Coordinate(ctx context.Context, f func(context.Context)) { f(ctx) }
 func (s *shared) Coordinates(context.Context) bool                        { return true }
-func (s *shared) Version() kv.Version                                     { return s.version }
+func (s *shared) Version() kv.Version                                     { return kv.ProgramVersion }
 func (s *shared) Track(*kv.Subscription, bool)                            {}
 
 func (s *shared) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Result, error) {
@@ -77,12 +75,12 @@ func (s *shared) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Re
 
 func newStore(t *testing.T, alone bool) *shared {
 	s := &shared{
-		Store: localtest.Open(t, vfs.NewMem()), t: t, alone: alone, version: kv.ProgramVersion,
+		Store: localtest.Open(t, vfs.NewMem()), t: t, alone: alone,
 		files: map[string]*files{},
 	}
 	s.commits.Store(1e9)
 	testutil.Must(t, cluster.ChangeRoster(t.Context(), s, func(r *cluster.Roster) error {
-		r.Version = kv.ThirdVersion
+		r.Version = kv.ProgramVersion
 		for _, id := range []string{"a", "b", "c"} {
 			r.Nodes = append(r.Nodes, cluster.NodeInfo{ID: id, Name: id, Key: peertest.Key(id).Public()})
 			s.files[id] = &files{keys: [][]byte{firstKey}}
@@ -299,11 +297,7 @@ func TestSessionsOfOlderKeysEnd(t *testing.T) {
 func TestRefusedRotationChangesNothing(t *testing.T) {
 	s := newStore(t, true)
 	a := s.node("a")
-	s.version = kv.SecondVersion
-	if _, err := a.Rotate(t.Context(), 0); errs.KindOf(err) != errs.Conflict {
-		t.Errorf("a rotation in a cluster of version 2 returned %v, want a conflict", err)
-	}
-	s.version, s.files["a"].full = kv.ThirdVersion, true
+	s.files["a"].full = true
 	if _, err := a.Rotate(t.Context(), 0); err == nil {
 		t.Error("a single server has rotated its key without writing node.key")
 	}

@@ -95,10 +95,6 @@ func (t *Rotator) Rotate(ctx context.Context, keepSessions time.Duration) (Statu
 	if keepSessions < 0 || keepSessions > MaxKeepSessions {
 		return Status{}, errs.New(errs.Invalid, "", "sessions can be kept for at most %v", MaxKeepSessions)
 	}
-	if !kv.Reached(k.cfg.Store, kv.ThirdVersion) {
-		return Status{}, errs.New(errs.Conflict, "", "the master key can be rotated once the cluster has version %d; "+
-			"see aureole cluster status", kv.ThirdVersion)
-	}
 	key := make([]byte, iam.KeySize)
 	rand.Read(key) // never fails
 	err := controlstore.Update(ctx, k.cfg.Store, "masterkey.Rotate", func(b *kv.Batch) error {
@@ -205,7 +201,7 @@ func (t *Rotator) reseal(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	settled := time.Since(began.Rotated) > settleTime && kv.Reached(k.cfg.Store, kv.NinthVersion)
+	settled := time.Since(began.Rotated) > settleTime
 	for _, rows := range t.Rows {
 		err = errors.Join(err, t.resealRows(ctx, rows))
 	}

@@ -32,7 +32,7 @@ const (
 // RecorderConfig holds what a Recorder needs.
 type RecorderConfig struct {
 	Node    string
-	Store   kv.Store // only for the version of the cluster; nothing is recorded before kv.EighthVersion
+	Store   kv.Store // only to know whether the server is a node of a cluster
 	Deliver Deliver
 	Logger  *slog.Logger
 	Metrics *controller.Metrics // may be nil
@@ -77,7 +77,7 @@ func NewRecorder(cfg RecorderConfig) *Recorder {
 // be [Reserved]. Record does no I/O and retains no slice. Readers merge all records of a source and a minute, from all
 // nodes. Each call takes space in the store, so callers sum up events themselves, and record about once a minute.
 func (r *Recorder) Record(source Source, at time.Time, values ...Value) {
-	if r == nil || !kv.Reached(r.cfg.Store, kv.EighthVersion) {
+	if r == nil {
 		return
 	}
 	id := sourceNames{source: source.hash("")}

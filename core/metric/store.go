@@ -87,15 +87,6 @@ func (s *Store) meter(key func(account string) []byte) func(context.Context, str
 	}
 }
 
-// CheckVersion returns an error until all nodes of the cluster know metrics and alarms.
-func CheckVersion(store kv.Store) error {
-	if !kv.Reached(store, kv.EighthVersion) {
-		return errs.New(errs.Conflict, "UnsupportedOperation",
-			"Metrics and alarms can be used once all nodes run cluster version %d.", kv.EighthVersion)
-	}
-	return nil
-}
-
 // Datum is data for a custom metric.
 type Datum struct {
 	Value
@@ -131,9 +122,6 @@ func (d *Datum) check(at, namespace string) error {
 func (s *Store) Put(ctx context.Context, account, namespace string, data []Datum) error {
 	if Reserved(namespace) || strings.HasPrefix(namespace, ":") {
 		return invalid(InvalidValue, "The value %s for parameter Namespace is invalid.", errs.Clip(namespace))
-	}
-	if err := CheckVersion(s.cfg.Store); err != nil {
-		return err
 	}
 	listings, points := map[string]Listing{}, map[string]Distribution{}
 	for i, d := range data {

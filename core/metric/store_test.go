@@ -178,16 +178,3 @@ func FuzzBlock(f *testing.F) {
 		_ = searchBlock(data, hash{}, "m", func(_ string, d Distribution) { sum.Merge(d) })
 	})
 }
-
-// upgrading is the store of a cluster that still has a node without metrics.
-type upgrading struct{ kv.Shared }
-
-func (upgrading) Version() kv.Version { return kv.SeventhVersion }
-
-func TestNothingIsWrittenBeforeAllNodesKnowMetrics(t *testing.T) {
-	s := NewStore(Config{Store: upgrading{}, Shards: 2})
-	want(t, "Put", errs.ReasonOf(s.Put(t.Context(), account, "App", []Datum{datum("m", 1, 0)})), "UnsupportedOperation")
-	r := s.recorder("node", func(context.Context, string, *Report) error { return errors.ErrUnsupported })
-	r.Record(SourceOf(account, "AWS/EC2", "InstanceId", "i-1"), time.Now(), One("m", "None", 1))
-	testutil.Must(t, r.Flush(t.Context()))
-}

@@ -42,9 +42,6 @@ type Store struct {
 func NewStore(store kv.Store, imports *object.ImportService) *Store { return &Store{store, imports} }
 
 func (s *Store) check(id string) error {
-	if !kv.Reached(s.kv, kv.SixthVersion) {
-		return errs.New(errs.Precondition, "", "a migration needs cluster version 6; upgrade all nodes")
-	}
 	if len(id) != 16 {
 		return errs.New(errs.Invalid, "", "the id of a migration has 16 characters")
 	}

@@ -144,13 +144,6 @@ func (s *Service) DeleteDHCPOptions(ctx context.Context, account, id string) err
 	})
 }
 
-// basic reports whether hosts before kv.SeventhVersion support all options of the set.
-func (o *DHCPOptions) basic() bool {
-	return !slices.ContainsFunc(o.Options, func(o DHCPOption) bool {
-		return o.Key != optDomain && (o.Key != optServers || len(o.Values) != 1 || o.Values[0] != ProvidedDNS)
-	})
-}
-
 // AssociateDHCPOptions associates a VPC with a set of DHCP options. The id "default" removes the association.
 func (s *Service) AssociateDHCPOptions(ctx context.Context, account, id, vpc string) error {
 	return s.change(ctx, "network.AssociateDHCPOptions", account, func(tx *Tx) error {
@@ -162,11 +155,7 @@ func (s *Service) AssociateDHCPOptions(ctx context.Context, account, id, vpc str
 		c := *v
 		c.DHCPOptions = ""
 		if id != "default" {
-			o, err := getOwned(tx, st.dhcps, id, require[DHCPOptions])
-			if err != nil {
-				return err
-			}
-			if err := tx.requireUpgrade("This set of DHCP options"); err != nil && !o.basic() {
+			if _, err := getOwned(tx, st.dhcps, id, require[DHCPOptions]); err != nil {
 				return err
 			}
 			c.DHCPOptions = id

@@ -46,7 +46,7 @@ func (s FlowLogService) Create(ctx context.Context, account string, spec FlowLog
 				tx.tag(l.ID, spec.Tags)
 				made = append(made, l.ID)
 			}
-			return strings.Join(made, " "), tx.requireUpgrade("A flow log")
+			return strings.Join(made, " "), nil
 		})
 	return strings.Fields(list), err
 }

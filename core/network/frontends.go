@@ -44,8 +44,8 @@ func (n *Interface) OfNetworkBalancer() bool { return isNetworkType(n.Balancer) 
 
 func isNetworkType(id string) bool { return strings.HasPrefix(id, "net/") }
 
-// PutFrontend creates or changes a frontend, and returns its interfaces, the oldest first. The caller has checked that
-// the cluster has reached kv.EighthVersion. A public frontend needs an internet gateway (GatewayNotAttached).
+// PutFrontend creates or changes a frontend, and returns its interfaces, the oldest first. A public frontend needs
+// an internet gateway (GatewayNotAttached).
 func (tx *Tx) PutFrontend(spec FrontendSpec) (all []*Interface, err error) {
 	err = tx.locked(func() error {
 		st := tx.state()

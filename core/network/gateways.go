@@ -1,7 +1,6 @@
 package network
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -141,7 +140,7 @@ func (s IPv6Service) CreateGateway(
 	id, err := s.net.createIdempotent(ctx, op, account, tok, func(tx *Tx) (string, error) {
 		st := tx.state()
 		v, err := tx.ownVPC(vpc)
-		if err := cmp.Or(err, tx.requireUpgrade("An egress-only internet gateway")); err != nil {
+		if err != nil {
 			return "", err
 		}
 		if st.hasEgressOnlyGateway(v) {

@@ -125,7 +125,6 @@ func (tx *Tx) assignExtra(sub *Subnet, nic *Interface, x ExtraAddresses, avoid [
 		checkCount("ipv6PrefixCount", x.IPv6PrefixCount, len(x.IPv6Prefixes)),
 		tx.checkAddressQuota(nic, false, len(x.IPv4Prefixes)+x.IPv4PrefixCount),
 		tx.checkAddressQuota(nic, true, moreIPv6),
-		tx.requireUpgrade("An IPv6 address or a delegated prefix"),
 	); err != nil {
 		return err
 	}

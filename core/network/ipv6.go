@@ -91,9 +91,7 @@ func (s IPv6Service) AssociateVPC(ctx context.Context, account, id string) (adde
 // addIPv6Block returns the VPC with a further block, and writes both.
 func (tx *Tx) addIPv6Block(vpc *VPC) (*VPC, error) {
 	st, pool := tx.state(), tx.s.conf.IPv6Pool
-	switch err := tx.requireUpgrade("IPv6"); {
-	case err != nil:
-		return nil, err
+	switch {
 	case !pool.IsValid():
 		return nil, unsupported("This region has no pool of IPv6 addresses.")
 	case len(vpc.IPv6) >= tx.s.limit.CIDRsPerVPC:

@@ -102,7 +102,7 @@ func (s NATService) Create(
 	id, err := s.net.createIdempotent(ctx, "network.CreateNATGateway", account, tok, func(tx *Tx) (string, error) {
 		st := tx.state()
 		sub, err := getOwned(tx, st.subnets, spec.Subnet, require)
-		if err := cmp.Or(err, tx.requireUpgrade("A NAT gateway")); err != nil {
+		if err != nil {
 			return "", err
 		}
 		have := countFunc(st.nats.of(account), func(g *NATGateway) bool {

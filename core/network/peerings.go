@@ -170,7 +170,7 @@ func (s PeeringService) Create(ctx context.Context, account string, spec Peering
 	err = s.net.change(ctx, "network.CreatePeering", account, func(tx *Tx) error {
 		st := tx.state()
 		vpc, err := tx.ownVPC(spec.VPC)
-		if err := cmp.Or(err, checkID(ids.VPC, spec.PeerVPC), tx.requireUpgrade("VPC peering")); err != nil {
+		if err := cmp.Or(err, checkID(ids.VPC, spec.PeerVPC)); err != nil {
 			return err
 		}
 		misaddressed := peer == nil || peer.Account != peerAccount

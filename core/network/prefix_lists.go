@@ -82,7 +82,7 @@ func (s PrefixListService) ofS3() *PrefixList {
 // usableList returns a list that the account's rules and routes may refer to.
 func (tx *Tx) usableList(id string) (*PrefixList, error) {
 	if id == S3PrefixList {
-		return tx.s.PrefixLists.ofS3(), tx.requireUpgrade("A prefix list")
+		return tx.s.PrefixLists.ofS3(), nil
 	}
 	return tx.ownList(id)
 }
@@ -179,7 +179,7 @@ func (s PrefixListService) Create(
 		l.ID, l.Account, l.Created, l.Version, l.State = ids.New(ids.PrefixList), account, tx.now, 1, "create-complete"
 		create(tx, lists, l.ID, &l)
 		tx.tag(l.ID, tagged)
-		return l.ID, cmp.Or(l.check(), tx.requireUpgrade("A prefix list"),
+		return l.ID, cmp.Or(l.check(),
 			tx.quota(account, quotaLists, lists.byAccount.count(account), s.net.limit.PrefixLists,
 				"PrefixListLimitExceeded", "The maximum number of prefix lists has been reached."))
 	})

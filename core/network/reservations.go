@@ -1,7 +1,6 @@
 package network
 
 import (
-	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -76,7 +75,7 @@ func (s ReservationService) Create(
 	return &r, s.net.change(ctx, "network.CreateReservation", account, func(tx *Tx) error {
 		st := tx.state()
 		sub, err := getOwned(tx, st.subnets, r.Subnet, read)
-		if err := cmp.Or(err, tx.requireUpgrade("A CIDR reservation")); err != nil {
+		if err != nil {
 			return err
 		}
 		switch others := st.reservationsOf(sub.ID); {

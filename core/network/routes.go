@@ -37,9 +37,6 @@ func (tx *Tx) route(t *RouteTable, spec RouteSpec) (Route, error) {
 	if vpc != t.VPC {
 		return r, invalid("route table %s and network gateway %s belong to different networks", t.ID, r.Target())
 	}
-	if err := tx.requireUpgrade("This route"); err != nil && (r.Gateway == "" || r.Destination != anywhere4()) {
-		return r, err
-	}
 	ipv6 := r.Destination.Addr().Is6()
 	if r.PrefixList != "" {
 		l, err := tx.usableList(r.PrefixList)

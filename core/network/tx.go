@@ -154,14 +154,6 @@ func touch[T any, P record[T]](tx *Tx, t *table[T], id string) {
 	}
 }
 
-// requireUpgrade refuses a feature that nodes before kv.SeventhVersion would drop or ignore.
-func (tx *Tx) requireUpgrade(feature string) error {
-	if kv.Reached(tx.s.store, kv.SeventhVersion) {
-		return nil
-	}
-	return unsupported("%s needs cluster version %d. Upgrade all nodes first.", feature, kv.SeventhVersion)
-}
-
 // drop deletes a record. It adds no condition; read does that.
 func drop[T any](tx *Tx, t *table[T], id string) {
 	r := tx.row(t.tag, id)

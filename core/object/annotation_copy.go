@@ -70,7 +70,7 @@ func (s *Service) copyAnnotations(
 			if in.ChecksumAlgorithm != checksum.None {
 				take.compute = []checksum.Algorithm{in.ChecksumAlgorithm}
 			}
-			a := newAnnotation(s.writer.kv)
+			a := newAnnotation()
 			s.Leases.AcquireWrite(a.ID)
 			c.list = append(c.list, namedAnnotation{name, a})
 			if inlined > maxCopiedInline {

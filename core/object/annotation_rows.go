@@ -25,12 +25,9 @@ type annotation struct {
 	pieces []blobref.Ref // blobs of an ingested payload
 }
 
-func newAnnotation(store kv.Store) *annotation {
-	a := &annotation{record: record{Version: rows.Version{ID: rows.NewVersionID(time.Now(), rows.VersionID{})}}}
-	if kv.Reached(store, kv.ThirdVersion) {
-		a.Flags = rows.FlagOverhead
-	}
-	return a
+func newAnnotation() *annotation {
+	v := rows.Version{ID: rows.NewVersionID(time.Now(), rows.VersionID{}), Flags: rows.FlagOverhead}
+	return &annotation{record: record{Version: v}}
 }
 
 // usage returns the bytes that the annotation counts for. One of an older version keeps counting as it was charged.

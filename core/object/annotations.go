@@ -127,7 +127,7 @@ func (wr *writer) annotate(ctx context.Context, b *bucket, f found, w *annotatio
 	if err != nil {
 		return nil, err
 	}
-	a := newAnnotation(wr.kv)
+	a := newAnnotation()
 	wr.leases.AcquireWrite(a.ID)
 	defer wr.leases.ReleaseWrite(a.ID)
 	set := f.AnnotationSet()

@@ -64,7 +64,7 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 		return nil, err
 	}
 	u := &upload{id: rows.NewVersionID(kv.TimeOf(s.kv).Latest, rows.VersionID{})}
-	u.Class, u.Conditions = class, s.keptConditions(who)
+	u.Class, u.Conditions = class, keptConditions(who)
 	u.Initiator, u.InitiatorID, u.InitiatorName = who.AccountID, who.CanonicalID, who.DisplayName
 	setMetadata(&u.Detail, in.Headers, in.Metadata, in.Tags)
 	setLock(&u.Detail, in.Lock)

@@ -165,9 +165,6 @@ func (s *ImportService) Bucket(ctx context.Context, name string) (Bucket, error)
 // An error has the kind Exists for a version from elsewhere or another account's bucket, Denied for a legal hold or a
 // compliance retention, and Invalid for a body that does not match.
 func (s *ImportService) Import(ctx context.Context, bucket string, in *ImportInput, body io.Reader) (bool, error) {
-	if !kv.Reached(s.writer.kv, kv.SixthVersion) {
-		return false, errs.New(errs.Precondition, "", "an import needs cluster version 6; upgrade all nodes")
-	}
 	if err := in.Validate(); err != nil {
 		return false, err
 	}

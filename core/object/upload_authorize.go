@@ -24,8 +24,8 @@ var uploadKeys = [...]string{
 }
 
 // keptConditions returns the condition keys that a new upload keeps: key, value, key, value …
-func (s *UploadService) keptConditions(who *iam.Principal) (pairs []string) {
-	if who.Facts == nil || !kv.Reached(s.kv, kv.ThirdVersion) {
+func keptConditions(who *iam.Principal) (pairs []string) {
+	if who.Facts == nil {
 		return nil
 	}
 	all := who.Facts.Conditions()

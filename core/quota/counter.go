@@ -79,16 +79,11 @@ const maxCorrections = 4096
 // Recount makes the counters of some quotas agree with the rows, for all accounts. count calls add for all that the
 // view holds, with the amounts that were passed to [Service.Charge]. Requests go on meanwhile: the corrections are
 // additions, which commute with the charges of later commits.
-//
-// Recount does nothing and returns false until the cluster has reached kv.ThirdVersion.
 func (s *Service) Recount(
 	ctx context.Context, names []Name, count func(v kv.View, add func(account string, name Name, n int64)) error,
 ) (done bool, err error) {
 	if s == nil {
 		return true, nil
-	}
-	if !kv.Reached(s.store, kv.ThirdVersion) {
-		return false, nil
 	}
 	for !done && err == nil {
 		err = controlstore.UpdateView(ctx, s.store, "quota.Recount", func(v kv.View, b *kv.Batch) error {

@@ -26,18 +26,6 @@ func open(t *testing.T, store kv.Store, defaults quota.Limits) *quota.Service {
 	return s
 }
 
-// cluster is a store whose nodes run a given version.
-type cluster struct {
-	kv.Store
-	version kv.Version
-}
-
-func (c *cluster) Version() kv.Version                                     { return c.version }
-func (*cluster) Alone() bool                                               { return false }
-func (*cluster) Coordinate(ctx context.Context, run func(context.Context)) { run(ctx) }
-func (*cluster) Coordinates(context.Context) bool                          { return true }
-func (*cluster) Track(*kv.Subscription, bool)                              {}
-
 func TestOwnLimitsReplaceDefaultsAndSurviveARestart(t *testing.T) {
 	store, ctx := localtest.Open(t, vfs.NewMem()), t.Context()
 	defaults := quota.Limits{quota.VolumeBytes: 100}
@@ -70,7 +58,7 @@ func TestOwnLimitsReplaceDefaultsAndSurviveARestart(t *testing.T) {
 }
 
 func TestLimitsOfS3KeepTheRowOfTheFirstVersion(t *testing.T) {
-	store, ctx := &cluster{localtest.Open(t, vfs.NewMem()), kv.FirstVersion}, t.Context()
+	store, ctx := localtest.Open(t, vfs.NewMem()), t.Context()
 	const record = "\x01\x82\xa1b\x09\xa1o\x07" // 9 bytes, 7 objects
 	var b kv.Batch
 	b.Put([]byte("s3.q"+alice), []byte(record))
@@ -83,9 +71,6 @@ func TestLimitsOfS3KeepTheRowOfTheFirstVersion(t *testing.T) {
 	testutil.Must(t, s.Set(ctx, bob, quota.Limits{quota.Bytes: 9, quota.Objects: 7}))
 	if got := testutil.MustGet(store.Get(ctx, kv.Control, []byte("s3.q"+bob)))(t).Data; string(got) != record {
 		t.Errorf("the row is %q, want %q", got, record)
-	}
-	if err := s.Set(ctx, bob, quota.Limits{quota.Images: 1}); errs.KindOf(err) != errs.Conflict {
-		t.Errorf("setting a quota that older nodes would drop returned %v, want a conflict", err)
 	}
 }
 
@@ -136,16 +121,12 @@ func TestConcurrentChargesOfTwoNodesFillAQuotaExactly(t *testing.T) {
 	}
 }
 
-func TestRecountFindsTheRowsOfOlderNodesWhileOthersCommit(t *testing.T) {
-	store, ctx := &cluster{localtest.Open(t, vfs.NewMem()), kv.SecondVersion}, t.Context()
+func TestRecountFindsUncountedRowsWhileOthersCommit(t *testing.T) {
+	store, ctx := localtest.Open(t, vfs.NewMem()), t.Context()
 	rows, s := &images{store: store}, open(t, store, quota.Limits{quota.Images: 1})
 	for _, node := range []*quota.Service{nil, nil, s, s} { // a counter that may be wrong refuses nothing
 		testutil.Must(t, rows.add(ctx, node))
 	}
-	if testutil.MustGet(s.Recount(ctx, imagesOnly, rows.count))(t) {
-		t.Error("a recount completed while older nodes can still write")
-	}
-	store.version = kv.ThirdVersion
 	var once sync.Once
 	testutil.MustGet(s.Recount(ctx, imagesOnly, func(v kv.View, add func(string, quota.Name, int64)) error {
 		once.Do(func() { // after this recount has taken its snapshot: a request, and the recount of another node

@@ -116,7 +116,7 @@ func (s *Service) Exceeded(account string, name Name) error {
 }
 
 // Set gives an account limits of its own, and the defaults again for the quotas in reset. It is for operators and does
-// not authorize. Other quotas than Objects and Bytes can be set only once the cluster has reached kv.ThirdVersion.
+// not authorize.
 func (s *Service) Set(ctx context.Context, account string, limits Limits, reset ...Name) error {
 	row := []byte(limitsPrefix + account)
 	if _, ok := accountOf(row); !ok {
@@ -124,12 +124,6 @@ func (s *Service) Set(ctx context.Context, account string, limits Limits, reset 
 	}
 	if err := limits.Validate(); err != nil {
 		return err
-	}
-	for name := range limits {
-		if !name.isOfS3() && !kv.Reached(s.store, kv.ThirdVersion) {
-			return errs.New(errs.Conflict, "",
-				"the quota %s can be set once all nodes run cluster version %d: upgrade them", name, kv.ThirdVersion)
-		}
 	}
 	return controlstore.UpdateView(ctx, s.store, "quota.Set", func(v kv.View, b *kv.Batch) error {
 		fields, revision, err := getFields(v, row)
@@ -177,17 +171,13 @@ type Status struct {
 	Used  int64
 }
 
-// Status returns all quotas of an account, in the order of [Names]. Until the cluster has reached kv.ThirdVersion, it
-// returns only Objects and Bytes, because the other counters are not right before.
+// Status returns all quotas of an account, in the order of [Names].
 func (s *Service) Status(ctx context.Context, account string) (all []Status, err error) {
 	own, err := s.limitsOf(account)
 	if err != nil {
 		return nil, err
 	}
 	for name := range numNames {
-		if !name.isOfS3() && !kv.Reached(s.store, kv.ThirdVersion) {
-			continue
-		}
 		q := Status{Name: name, Limit: s.Limit(account, name)}
 		_, q.Own = own[name]
 		if q.Used, err = s.Used(ctx, account, name); err != nil {

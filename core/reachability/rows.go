@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
-	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/idempotency"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/quota"
@@ -88,10 +87,6 @@ func (t Table[T, P]) Walk(ctx context.Context, account, after string, yield func
 func (t Table[T, P]) create(
 	ctx context.Context, account string, tok idempotency.Token, build func(kv.View, *kv.Batch) (*T, error),
 ) (out *T, _ error) {
-	if !kv.Reached(t.cfg.Store, kv.SeventhVersion) {
-		return nil, errs.New(errs.NotImplemented, "UnsupportedOperation",
-			"Reachability Analyzer needs cluster version %d. Upgrade all nodes first.", kv.SeventhVersion)
-	}
 	counter, limit := counterRow(account, t.quota.String()), t.cfg.Quotas.Limit(account, t.quota)
 	err := controlstore.UpdateView(ctx, t.cfg.Store, "reachability.Create", func(v kv.View, b *kv.Batch) error {
 		made, repeated, err := tok.Lookup(v)

@@ -297,7 +297,7 @@ func TestUpgrade(t *testing.T) {
 	a.cli("backup", newBackup, "--keys", "clear")
 
 	restored := newNode(t)
-	sh(t, `"$1" restore "$2" --unsigned --data "$3"`, this, oldBackup, restored.disk)
+	sh(t, `"$1" restore "$2" --data "$3"`, this, oldBackup, restored.disk)
 	testutil.Must(t, restored.serve())
 	restored.check(28)
 	restored.Kill()
@@ -316,13 +316,6 @@ func TestUpgrade(t *testing.T) {
 		}
 	}
 	testutil.Must(t, c.Start())
-	if _, err := a.ClusterWhen(waitTimeout, func(c harness.Cluster) bool { return c.ClusterVersion > 1 }); err != nil {
-		t.Fatalf("after all nodes were upgraded the cluster version has not risen: %v", err)
-	}
-	if code := a.settle().Redundancy.Code; *previous == "" && code != "" {
-		t.Errorf("the upgrade has switched on the erasure code %s", code)
-	}
-	a.cli("ring", "code", "auto")
 	a.settleWith("2+1", 1)
 	b.rotateMasterKey()
 	c.add().check(35)

@@ -86,20 +86,12 @@ func (n *Node) serveServers(_ context.Context, _ *peer.Conn, request []byte) ([]
 	return nil, nil
 }
 
-// followShare lets a restricted node follow only its share of the control shard, if all servers can make one. Otherwise
-// the node gets every commit until its next start.
+// followShare lets a restricted node follow only its share of the control shard.
 func (n *Node) followShare(ctx context.Context) error {
 	if !n.cfg.Self.Restricted {
 		return nil
 	}
-	if shared, err := n.chooseShare(ctx); err != nil || !shared {
-		return err
-	}
-	version, err := n.clusterVersion(ctx)
-	if err != nil {
-		return err
-	}
-	n.store.remote.Load().FollowShare(rulesOfFollower(n.cfg.Shares, version))
+	n.store.remote.Load().FollowShare(n.cfg.Shares)
 	for {
 		if _, err := n.store.Share().Sync(ctx); !errors.Is(err, kv.ErrUnavailable) || n.Removed() {
 			return err

@@ -23,11 +23,11 @@ func (c *testCluster) admit(m NodeInfo) error {
 		func(r *Roster) error { return r.put(m) })
 }
 
-func (c *testCluster) addRestricted(program kv.Version, ids ...string) {
+func (c *testCluster) addRestricted(ids ...string) {
 	for _, id := range ids {
 		c.check("admit "+id, c.admit(describe(id)))
 		time.Sleep(time.Second)
-		c.upgrade(program, id)
+		c.upgrade(kv.ProgramVersion, id)
 	}
 }
 
@@ -69,16 +69,11 @@ func (c *testCluster) getsNarrowedRow(id string) bool {
 }
 
 func TestRestrictedNodesAreKnownOnDemand(t *testing.T) {
-	withCluster(t, kv.EighthVersion, func(c *testCluster) {
-		c.addRestricted(kv.EighthVersion, "r1")
-		c.upgrade(kv.NinthVersion, "r1", "a", "b", "c")
-		before := c.getsNarrowedRow("r1")
-		c.upgrade(kv.NinthVersion, "host")
-		if after := c.getsNarrowedRow("r1"); !before || after {
-			t.Errorf("a row that version 9 withholds arrives before that version: %t, and with it: %t", before, after)
+	withCluster(t, kv.ProgramVersion, func(c *testCluster) {
+		c.addRestricted("r1", "r2", "r3")
+		if c.getsNarrowedRow("r1") {
+			t.Error("a row that is withheld has reached a restricted node")
 		}
-		c.wantVersion("after the upgrade", kv.NinthVersion)
-		c.addRestricted(kv.NinthVersion, "r2", "r3")
 		c.wantUp("after the start", "r3", true)
 		dials := c.net.Dials("r1", "r2", "r3")
 		if c.wantUp("at rest", "r1", true); c.net.Dials("r1", "r2", "r3") != dials {
@@ -115,7 +110,7 @@ func TestRestrictedNodesAreKnownOnDemand(t *testing.T) {
 }
 
 func TestConcurrentAdmissionsLeaveTheCommonPartUnchanged(t *testing.T) {
-	withCluster(t, kv.NinthVersion, func(c *testCluster) {
+	withCluster(t, kv.ProgramVersion, func(c *testCluster) {
 		a, ctx := c.running["a"], c.t.Context()
 		_, before, err := readRoster(ctx, a.store, nil)
 		c.check("read the roster", err)

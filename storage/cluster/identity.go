@@ -17,7 +17,7 @@ var ErrOtherKey = errors.New("the key of this node is not the key that the roste
 type Identity struct {
 	Key peer.Key `json:"key"`
 
-	// A node that was admitted to a cluster of kv.ThirdVersion or later has these fields.
+	// A node that has joined a cluster has these fields.
 	Endorsements [][]byte   `json:"endorsements,omitempty"` // see peer.Trust
 	Nodes        []NodeInfo `json:"members,omitempty"`      // the roster at the admission
 }
@@ -42,7 +42,7 @@ func (m *NodeInfo) trusted() peer.Trusted {
 // Trust returns who belongs to the cluster according to the roster.
 func (r *Roster) Trust() peer.Trust {
 	t := peer.Trust{
-		Nodes: make(map[string]peer.Trusted, len(r.Nodes)), KeysOnly: r.Version >= kv.ThirdVersion, Partial: r.partial,
+		Nodes: make(map[string]peer.Trusted, len(r.Nodes)), KeysOnly: r.Version != 0, Partial: r.partial,
 	}
 	for _, m := range r.Nodes {
 		known := m.trusted()
@@ -53,15 +53,15 @@ func (r *Roster) Trust() peer.Trust {
 }
 
 // trust is like r.Trust. A new node replays the rosters from before its admission, and ignores them here.
-func (cfg *Config) trust(r *Roster, version kv.Version) peer.Trust {
+func (cfg *Config) trust(r *Roster) peer.Trust {
 	if len(cfg.Identity.Nodes) > 0 &&
 		!slices.ContainsFunc(r.Nodes, func(m NodeInfo) bool { return m.ID == cfg.Self.ID }) {
-		return (&Roster{Nodes: cfg.Identity.Nodes, Version: kv.ThirdVersion, partial: true}).Trust()
+		return (&Roster{Nodes: cfg.Identity.Nodes, Version: kv.OldestVersion, partial: true}).Trust()
 	}
-	return (&Roster{Nodes: r.Nodes, Version: max(version, r.Version), partial: r.partial}).Trust()
+	return r.Trust()
 }
 
-func (n *Node) updateTrust(r *Roster) { n.SetTrust(n.cfg.trust(r, n.store.Version())) }
+func (n *Node) updateTrust(r *Roster) { n.SetTrust(n.cfg.trust(r)) }
 
 // peerConfig reads the roster in this node's own state, so that no connection is accepted without it.
 func (cfg *Config) peerConfig(store *Store) (peer.Config, error) {
@@ -75,7 +75,7 @@ func (cfg *Config) peerConfig(store *Store) (peer.Config, error) {
 	}
 	return peer.Config{
 		ID: cfg.Self.ID, Key: cfg.Identity.Key, Endorsements: cfg.Identity.Endorsements, Secret: cfg.Secret,
-		Trust: cfg.trust(r, store.Version()), Listener: cfg.Listener, Timeout: 4 * cfg.Election, Logger: cfg.Logger,
+		Trust: cfg.trust(r), Listener: cfg.Listener, Timeout: 4 * cfg.Election, Logger: cfg.Logger,
 	}, nil
 }
 
@@ -95,17 +95,6 @@ func (r *Roster) update(self NodeInfo, alone bool) error {
 		r.Find(self.ID).Key = self.Key
 	}
 	return nil
-}
-
-// storedNodes returns a copy of the nodes, without the fields that the version of the cluster does not allow.
-func (r *Roster) storedNodes() []NodeInfo {
-	nodes := slices.Clone(r.Nodes)
-	for i := range nodes {
-		if r.Version < kv.ThirdVersion {
-			nodes[i].Key, nodes[i].Restricted = peer.PublicKey{}, false
-		}
-	}
-	return nodes
 }
 
 // DependOnRoster is like ReadCommonRoster, and adds the condition to b that the result does not change.

@@ -22,18 +22,8 @@ func (c *testCluster) callAs(id, keyOf string) error {
 	return err
 }
 
-func TestSecretAdmitsNoNodeAfterTheUpgrade(t *testing.T) {
-	withCluster(t, kv.SecondVersion, func(c *testCluster) {
-		c.upgrade(kv.ThirdVersion, "a", "b", "c")
-		for _, m := range c.running["a"].Roster().Nodes {
-			if !m.Key.IsZero() {
-				t.Errorf("the roster has a key of %s while a node runs version 2", m.ID)
-			}
-		}
-		c.stop("c")
-		c.check("call with the secret before the upgrade has ended", c.callAs("c", "thief"))
-		c.upgrade(kv.ThirdVersion, "c", "host")
-		c.wantVersion("after the upgrade", kv.ThirdVersion)
+func TestSecretAdmitsNoNode(t *testing.T) {
+	withCluster(t, kv.ProgramVersion, func(c *testCluster) {
 		c.stop("c")
 		c.check("call with the key of the node", c.callAs("c", "c"))
 		for id, keyOf := range map[string]string{"c": "thief", "unknown": "c"} {
@@ -45,32 +35,29 @@ func TestSecretAdmitsNoNodeAfterTheUpgrade(t *testing.T) {
 }
 
 func TestUnknownNodeDoesNotAddItself(t *testing.T) {
-	for version, want := range map[kv.Version]error{kv.SecondVersion: ErrRefused, kv.ThirdVersion: peer.ErrRemoved} {
-		withCluster(t, version, func(c *testCluster) {
-			n, err := c.listen("ghost", version, false)
-			c.check("open the node", err)
-			n.cfg.Self.ComputeOnly = true
-			if err = n.Resume(c.t.Context(), map[string]string{"a": "a"}); err == nil {
-				err = n.Activate(c.t.Context())
-			}
-			c.running["a"].Refresh()
-			if listed := c.running["a"].Roster().Find("ghost"); !errors.Is(err, want) || listed != nil {
-				t.Errorf("with version %d, the start returned %v and the roster has %v; want %v and nothing",
-					version, err, listed, want)
-			}
-		})
-	}
+	withCluster(t, kv.ProgramVersion, func(c *testCluster) {
+		n, err := c.listen("ghost", kv.ProgramVersion, false)
+		c.check("open the node", err)
+		n.cfg.Self.ComputeOnly = true
+		if err = n.Resume(c.t.Context(), map[string]string{"a": "a"}); err == nil {
+			err = n.Activate(c.t.Context())
+		}
+		c.running["a"].Refresh()
+		if listed := c.running["a"].Roster().Find("ghost"); !errors.Is(err, peer.ErrRemoved) || listed != nil {
+			t.Errorf("the start returned %v and the roster has %v; want ErrRemoved and nothing", err, listed)
+		}
+	})
 }
 
 func TestTokenAdmitsOneKeyUntilItIsRevoked(t *testing.T) {
 	token := Token{secret: []byte("secret")}
-	r := &Roster{Version: kv.ThirdVersion, Invitations: []invitation{
+	r := &Roster{Version: kv.ProgramVersion, Invitations: []invitation{
 		{Hash: hashOf(token.secret), Expires: time.Now().Add(time.Hour)}, {Hash: hashOf(nil)},
 	}}
 	admit := func(key peer.PublicKey) error {
 		m := describe("new")
 		m.Key, m.State = key, Joining
-		return new(Node).admit(r, &joinRequest{Secret: token.secret, Node: m, Version: kv.ThirdVersion})
+		return new(Node).admit(r, &joinRequest{Secret: token.secret, Node: m, Version: kv.ProgramVersion})
 	}
 	own := peertest.Key("new").Public()
 	for _, step := range []struct {

@@ -9,8 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// IndexRow is the row of the control shard with the IndexLocation as JSON. Package index writes the row, from
-// kv.SixthVersion on.
+// IndexRow is the row of the control shard with the IndexLocation as JSON. Package index writes the row.
 const IndexRow = "cluster.index"
 
 // IndexState says where the index shards of a cluster are.

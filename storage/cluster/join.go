@@ -16,7 +16,6 @@ import (
 
 const maxNameLen = 300
 
-// errBadName is recognized by its text when a node of an older version returns it, so the text must not change.
 var errBadName = fmt.Errorf("%w: the id or the name of the machine is empty or too long", ErrRefused)
 
 type joinRequest struct {
@@ -24,19 +23,12 @@ type joinRequest struct {
 	Node   NodeInfo `json:"member"`
 	Region string   `json:"region"`
 
-	Version kv.Version `json:"version,omitempty"` // of the program; missing in requests of kv.FirstVersion
-
-	// ComputeOnly is sent instead of Node, so that an older version, which would give the node a replica, refuses the
-	// request.
-	ComputeOnly *NodeInfo `json:"computeOnly,omitempty"`
+	Version kv.Version `json:"version,omitempty"` // of the program
 
 	Started bool `json:"started,omitempty"` // a restricted node asks for what Node.Activate does
 }
 
 func (a joinRequest) encode() []byte {
-	if a.Node.ComputeOnly {
-		a.Node, a.ComputeOnly = NodeInfo{}, new(a.Node)
-	}
 	request, _ := json.Marshal(a) // cannot fail
 	return request
 }
@@ -47,7 +39,7 @@ type Admission struct {
 	Files  map[string][]byte `json:"files"`
 	Seeds  map[string]string `json:"seeds"`
 
-	// From kv.ThirdVersion on; see Identity.
+	// See Identity.
 	Endorsements [][]byte   `json:"endorsements,omitempty"`
 	Nodes        []NodeInfo `json:"members,omitempty"`
 	MasterKeys   [][]byte   `json:"masterKeys,omitempty"` // all versions; the first is Secret
@@ -71,10 +63,7 @@ func Join(ctx context.Context, t Token, self NodeInfo, region string) (a Admissi
 			err = json.Unmarshal(response, &a)
 			return a, err
 		}
-		if self.ComputeOnly && errors.Is(err, peer.RemoteError(errBadName.Error())) {
-			err = fmt.Errorf(
-				"%w; a node that is too old for compute-only nodes returns the same error: upgrade that node", err)
-		} else if isRefusal(err) {
+		if isRefusal(err) {
 			return a, err
 		}
 		if !errors.Is(failure, err) {
@@ -111,9 +100,6 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 		return nil, err
 	}
 	m := &a.Node
-	if a.ComputeOnly != nil {
-		*m = *a.ComputeOnly
-	}
 	if m.State = Joining; m.ID == "" || m.Name == "" ||
 		max(len(m.ID), len(m.Name), len(m.Address), len(m.Zone)) > maxNameLen {
 		return nil, errBadName
@@ -157,16 +143,14 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 	for _, m := range r.Storing() {
 		response.Seeds[m.ID] = m.Address
 	}
-	if r.Version >= kv.ThirdVersion {
-		response.Nodes = r.Excerpt(func(id string) bool { return id == m.ID }).Nodes
-		if response.Endorsements, err = n.Endorse(m.ID, m.trusted()); err != nil {
-			return nil, err
-		}
-		if m.Restricted {
-			response.Secret = nil
-		} else if response.MasterKeys, err = n.cfg.MasterKeys(ctx); err != nil {
-			return nil, err
-		}
+	response.Nodes = r.Excerpt(func(id string) bool { return id == m.ID }).Nodes
+	if response.Endorsements, err = n.Endorse(m.ID, m.trusted()); err != nil {
+		return nil, err
+	}
+	if m.Restricted {
+		response.Secret = nil
+	} else if response.MasterKeys, err = n.cfg.MasterKeys(ctx); err != nil {
+		return nil, err
 	}
 	return json.Marshal(response)
 }
@@ -183,15 +167,15 @@ func (n *Node) admit(r *Roster, a *joinRequest) error {
 		return fmt.Errorf("%w: the token was used already; create one for each node", ErrRefused)
 	case a.Region != n.cfg.Region:
 		return fmt.Errorf("%w: the cluster is another region; start with --region %s", ErrRefused, n.cfg.Region)
-	case max(a.Version, kv.FirstVersion) < r.Version:
+	case a.Version < r.Version:
 		return fmt.Errorf("%w: the cluster has version %d, and this program only version %d; upgrade the program",
-			ErrRefused, r.Version, max(a.Version, kv.FirstVersion))
-	case r.Version >= kv.ThirdVersion && a.Node.Key.IsZero():
+			ErrRefused, r.Version, a.Version)
+	case a.Node.Key.IsZero():
 		return fmt.Errorf("%w: this node has no key of its own; is its disk full?", ErrRefused)
-	case r.Version >= kv.ThirdVersion && n.cfg.Self.ComputeOnly:
+	case n.cfg.Self.ComputeOnly:
 		return fmt.Errorf("%w: a compute-only node admits no nodes", ErrRefused)
 	}
 	r.Invitations[at].UsedBy = a.Node.ID
-	a.Node.Restricted = a.Node.ComputeOnly && r.Version >= kv.ThirdVersion
+	a.Node.Restricted = a.Node.ComputeOnly
 	return r.put(a.Node)
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// From kv.NinthVersion on, nobody pings a restricted node. Such a node calls the leader of the control shard every few
-// seconds. The leader probes the nodes that have stopped calling, and the other nodes with the store ask the leader.
-// They probe by themselves only while they cannot.
+// Nobody pings a restricted node. Such a node calls the leader of the control shard every few seconds. The leader
+// probes the nodes that have stopped calling, and the other nodes with the store ask the leader. They probe by
+// themselves only while they cannot.
 
 const (
 	// methodSilent asks the leader for the sorted ids of the restricted nodes that do not respond, separated by spaces.

@@ -3,16 +3,14 @@ package cluster
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"strconv"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// From kv.NinthVersion on, a compute-only node knows the common part of the roster, itself, and the nodes that it has
-// had calls with. It looks all of them up again whenever the common part is written.
+// A compute-only node knows the common part of the roster, itself, and the nodes that it has had calls with. It looks
+// all of them up again whenever the common part is written.
 
 const (
 	// methodLookup has ids of nodes as JSON. The response is an excerpt.
@@ -44,30 +42,8 @@ func (n *Node) serveLookup(ctx context.Context, _ *peer.Conn, request []byte) ([
 	return json.Marshal(excerpt{servers{revision, r.Nodes}, r.Version, r.unread})
 }
 
-// clusterVersion is like Store.Version, but reads the store unless that version is at least kv.NinthVersion.
-func (n *Node) clusterVersion(ctx context.Context) (kv.Version, error) {
-	if v := n.store.Version(); v >= kv.NinthVersion {
-		return v, nil
-	}
-	row, err := n.store.Get(ctx, kv.Control, []byte(versionRow))
-	if errors.Is(err, kv.ErrNotFound) {
-		return kv.FirstVersion, nil
-	} else if err != nil {
-		return 0, err
-	}
-	v, err := strconv.Atoi(string(row.Data))
-	return kv.Version(v), err
-}
-
 // fetchRoster returns the current roster of a compute-only node, with further nodes if they exist.
 func (n *Node) fetchRoster(ctx context.Context, ids ...string) (*Roster, kv.Index, error) {
-	if v, err := n.clusterVersion(ctx); err != nil {
-		return nil, 0, err
-	} else if v < kv.NinthVersion {
-		if r, revision, err := readRoster(ctx, n.store, nil); err != nil || !r.partial {
-			return r, revision, err
-		}
-	}
 	known, connected := n.Roster().Nodes, n.Connected()
 	for _, m := range known {
 		if m.ComputeOnly && (connected[m.ID] || m.State != Removed && len(known) < keptNodes) {
@@ -107,7 +83,7 @@ func (n *Node) lookUp(ctx context.Context, ids ...string) error {
 
 // resolve is called for a node that the roster does not list.
 func (n *Node) resolve(ctx context.Context, id string) {
-	if id == "" || len(id) > maxNameLen || n.store.Version() < kv.NinthVersion {
+	if id == "" || len(id) > maxNameLen {
 		return
 	}
 	if err := n.lookUp(ctx, id); err != nil {
@@ -117,7 +93,7 @@ func (n *Node) resolve(ctx context.Context, id string) {
 
 // Excerpt returns a roster with the common part of r and the nodes for which keep is true.
 func (r *Roster) Excerpt(keep func(id string) bool) *Roster {
-	part := &Roster{Version: r.Version, partial: r.Version >= kv.NinthVersion, index: r.index}
+	part := &Roster{Version: r.Version, partial: true, index: r.index}
 	for _, m := range r.Nodes {
 		if !r.HasOwnRow(m) || keep(m.ID) {
 			part.Nodes = append(part.Nodes, m)
@@ -135,8 +111,7 @@ func (cfg *Config) localRoster(store *Store) (r *Roster, err error) {
 		}
 	}
 	// A node with the store has no roster there if a damaged store was set aside.
-	if saved := cfg.savedRoster(); saved != nil &&
-		(len(r.Nodes) == 0 || cfg.Self.ComputeOnly && saved.Version >= kv.NinthVersion) {
+	if saved := cfg.savedRoster(); saved != nil && (len(r.Nodes) == 0 || cfg.Self.ComputeOnly) {
 		return saved, nil
 	}
 	return r, nil

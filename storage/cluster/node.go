@@ -231,7 +231,7 @@ func (n *Node) engineConfig() replicated.Config {
 	c := replicated.Default()
 	c.State, c.Log, c.Node, c.Logger = n.store.Store, n.log, n.Node, n.cfg.Logger
 	c.Election, c.Timeout, c.Copied = n.cfg.Election, n.timeout(), n.cfg.Copied
-	c.Compress = func() bool { return n.store.Version() >= kv.SecondVersion }
+	c.Compress = true
 	c.Refillable = n.canRefill
 	return c
 }
@@ -245,7 +245,7 @@ func (n *Node) start() error {
 	n.HandleRestricted(methodLookup, n.serveLookup)
 	n.Handle(methodSilent, n.serveSilent)
 	n.tasks.Go(n.followLiveness)
-	router := share.NewRouter(n.store.Store, rulesOfServer(n.cfg.Shares))
+	router := share.NewRouter(n.store.Store, n.cfg.Shares)
 	router.Busy = n.Crowded // the hosts need their leases before their shares
 	n.tasks.Go(func() { router.Run(n.life, n.cfg.Logger) })
 	var guard remote.Guard
@@ -326,7 +326,7 @@ func (n *Node) adopt(r *Roster) {
 	n.SetPings(r.pings(n.cfg.Self))
 	n.SetNodes(addresses, removed)
 	if e := n.store.Engine(); e != nil {
-		e.SetNodes(r.roles(), r.Version)
+		e.SetNodes(r.roles())
 	} else if store := n.store.remote.Load(); store != nil {
 		store.SetServers(r.storingIDs())
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
 )
 
@@ -23,7 +22,7 @@ func (r *Roster) CanRefill(id string) bool {
 	if r == nil || r.Find(id) != nil && r.Find(id).ComputeOnly {
 		return false
 	}
-	return r.Version >= kv.ThirdVersion && slices.ContainsFunc(r.Nodes, func(m NodeInfo) bool {
+	return slices.ContainsFunc(r.Nodes, func(m NodeInfo) bool {
 		return m.ID != id && m.State == Active && !m.ComputeOnly
 	})
 }

@@ -9,17 +9,22 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/remote"
+	"github.com/aureole-cloud/aureole/storage/kv/share"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
 // A restricted node is a compute-only node without the master key. It may call only the methods that are meant for it
 // (see peer.Node.HandleRestricted), and may not write the roster or Config.ProtectedRows.
 //
-// A compute-only node is restricted from its admission to a cluster of kv.ThirdVersion. A node that has joined before
-// becomes restricted at its first start with that version. The restriction is never lifted.
+// A compute-only node is restricted from its admission. A node that an older program has admitted becomes restricted at
+// its next start. The restriction is never lifted.
 
 // rosterPrefix begins the rows of the roster and of the master key.
 const rosterPrefix = "cluster."
+
+// NewGuard returns what limits the reads and writes of restricted nodes on a node that has the store.
+type NewGuard func(*Store, *share.Router) remote.Guard
 
 // Servers returns the nodes with the store that respond, in random order.
 func (n *Node) Servers() []NodeInfo {

@@ -11,7 +11,7 @@ import (
 )
 
 func TestRestrictedNodeChangesNeitherTheRosterNorTheLog(t *testing.T) {
-	withCluster(t, kv.ThirdVersion, func(c *testCluster) {
+	withCluster(t, kv.ProgramVersion, func(c *testCluster) {
 		ctx, host := c.t.Context(), c.running["host"]
 		self := describe("host")
 		for _, self.Restricted = range []bool{true, false} { // the restriction is not lifted

@@ -19,7 +19,7 @@ const (
 	MaxStoringNodesExternal = 128
 	// MaxComputeOnly is the maximum number of nodes without a replica.
 	MaxComputeOnly = 10_000
-	// FewComputeOnly is that maximum before kv.NinthVersion. Up to this number, a command may call every node.
+	// FewComputeOnly is the number of such nodes up to which a command may call every node.
 	FewComputeOnly = 200
 
 	// maxNamesakes is the number of nodes with one name that are numbered. Further nodes get their ids appended.
@@ -51,9 +51,9 @@ type NodeInfo struct {
 
 	ComputeOnly bool `json:"computeOnly,omitempty"` // it has no replica of the store and no device
 
-	// Key is the node's own key, by which the other nodes recognize it. It is stored from kv.ThirdVersion on.
+	// Key is the node's own key, by which the other nodes recognize it.
 	Key peer.PublicKey `json:"key,omitzero"`
-	// Restricted says that the node is compute-only and has no master key. It is stored from kv.ThirdVersion on.
+	// Restricted says that the node is compute-only and has no master key.
 	Restricted bool `json:"restricted,omitempty"`
 }
 
@@ -63,7 +63,7 @@ type Roster struct {
 	Nodes       []NodeInfo   `json:"members"`
 	Invitations []invitation `json:"invitations,omitempty"`
 
-	// Version is the version of the cluster. ChangeRoster ignores an attempt to lower it.
+	// Version is the version of the cluster; 0 if none is stored. ChangeRoster ignores an attempt to lower it.
 	Version kv.Version `json:"-"`
 
 	index IndexLocation
@@ -107,13 +107,9 @@ func (r *Roster) CheckCapacity(computeOnly bool) error {
 	if r.index.State == IndexExternal {
 		storing = MaxStoringNodesExternal
 	}
-	hosts := FewComputeOnly
-	if r.Version >= kv.NinthVersion {
-		hosts = MaxComputeOnly
-	}
-	if !computeOnly && len(r.Storing()) >= storing || computeOnly && r.Size()-len(r.Storing()) >= hosts {
+	if !computeOnly && len(r.Storing()) >= storing || computeOnly && r.Size()-len(r.Storing()) >= MaxComputeOnly {
 		return fmt.Errorf("%w: a cluster has at most %d nodes that store data (%d with an external index), "+
-			"and %d that are compute-only", ErrRefused, MaxStoringNodes, MaxStoringNodesExternal, hosts)
+			"and %d that are compute-only", ErrRefused, MaxStoringNodes, MaxStoringNodesExternal, MaxComputeOnly)
 	}
 	return nil
 }
@@ -155,7 +151,7 @@ func (r *Roster) Find(what string) *NodeInfo {
 }
 
 // Voters returns the ids of the nodes that are to vote for a shard.
-func (r *Roster) Voters(s kv.Shard) []string { return replicated.Voters(r.roles(), s, r.Version) }
+func (r *Roster) Voters(s kv.Shard) []string { return replicated.Voters(r.roles(), s) }
 
 func (r *Roster) roles() (all []replicated.NodeInfo) {
 	for _, m := range r.Nodes {

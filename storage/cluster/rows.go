@@ -18,14 +18,13 @@ import (
 // The common part of the roster is in three rows, which are written only together, and which all nodes follow.
 const (
 	rosterRow = "cluster.roster"
-	// computeRow has the compute-only nodes. An older version would give those nodes replicas if it saw them in
-	// rosterRow.
+	// computeRow has the compute-only nodes that are not restricted yet.
 	computeRow = "cluster.compute"
 	versionRow = "cluster.version"
 )
 
-// From kv.NinthVersion on, each restricted node and each new invitation has a row of its own, which no compute-only
-// node follows. A change that such a node must learn of, a removal or a new address, also rewrites the common part.
+// Each restricted node and each new invitation has a row of its own, which no compute-only node follows. A change that
+// such a node must learn of, a removal or a new address, also rewrites the common part.
 const (
 	hostRows    = "cluster.host."
 	hostPrefix  = hostRows + "i/" // <id>: hostRecord
@@ -67,7 +66,7 @@ type stored struct {
 func readStored(ctx context.Context, store kv.Store, more func(*stored)) (*stored, error) {
 	s := &stored{
 		revisions: map[string]kv.Index{}, hosts: map[string]hostRecord{}, aliases: map[string]string{},
-		invitations: map[string]invitation{}, common: Roster{Version: kv.FirstVersion},
+		invitations: map[string]invitation{},
 	}
 	if s.view, s.err = store.View(ctx, kv.Control); s.err == nil {
 		var compute []NodeInfo
@@ -76,7 +75,7 @@ func readStored(ctx context.Context, store kv.Store, more func(*stored)) (*store
 		s.decode(s.get(versionRow), &s.common.Version)
 		s.decode(s.get(IndexRow), &s.common.index)
 		s.common.Nodes = append(s.common.Nodes, compute...)
-		if s.whole = s.common.Version < kv.NinthVersion; !s.whole && more != nil {
+		if more != nil {
 			if count := s.get(hostCountRow); count != nil && s.err == nil {
 				s.hostCount, s.err = kv.DecodeCounter(count)
 			}
@@ -208,12 +207,12 @@ func (m *NodeInfo) count() int {
 
 // HasOwnRow reports whether a node is outside the common part of the roster. Nodes call such a node only when they have
 // work for it.
-func (r *Roster) HasOwnRow(m NodeInfo) bool { return r.Version >= kv.NinthVersion && m.Restricted }
+func (r *Roster) HasOwnRow(m NodeInfo) bool { return m.Restricted }
 
 // commonRows returns the values of rosterRow and computeRow.
 func (r *Roster) commonRows() (roster, compute []byte) {
 	only := func(computeOnly bool) []NodeInfo {
-		return slices.DeleteFunc(r.storedNodes(), func(m NodeInfo) bool {
+		return slices.DeleteFunc(slices.Clone(r.Nodes), func(m NodeInfo) bool {
 			return m.ComputeOnly != computeOnly || r.HasOwnRow(m)
 		})
 	}

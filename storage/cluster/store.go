@@ -8,11 +8,11 @@
 //   - The switch keeps all rows, revisions, views and watches. A crash during the switch leaves a single server or a
 //     cluster of one node.
 //   - A token admits one node, until the token expires or is revoked. Only its hash is stored.
-//   - Only an admission adds a node to the roster. From kv.ThirdVersion on, a node is recognized by its own key, which
-//     the roster lists: the secret of the cluster admits nobody, and the key of a removed node is of no use.
+//   - Only an admission adds a node to the roster. A node is recognized by its own key, which the roster lists:
+//     the secret of the cluster admits nobody, and the key of a removed node is of no use.
 //   - After [Store.CatchUp], the caches of this node include all that was acknowledged by any node.
 //   - [Store.Version] is never above the version of a node, and never falls. A program that does not know the version
-//     neither starts, joins nor commits. Programs of kv.FirstVersion do not check: they are only kept from joining.
+//     neither starts, joins nor commits.
 //
 // # Dependencies
 //

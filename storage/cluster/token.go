@@ -12,13 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
 const (
-	tokenPrefix    = "aureole1-"
-	maxInvitations = 64 // in rosterRow
+	tokenPrefix = "aureole1-"
 	// tokenAttempts is the number of secrets that Invite tries for a free row.
 	tokenAttempts = 8
 	tokenIDLen    = 12
@@ -31,9 +29,7 @@ type Token struct {
 	Addresses []string // of nodes
 	Authority []byte   // public key that identifies the cluster
 	secret    []byte
-	// keys are those of the nodes at Addresses, from kv.ThirdVersion on. Without them, the new node recognizes the
-	// cluster by Authority.
-	keys [][]byte
+	keys      [][]byte // of the nodes at Addresses
 }
 
 // invitation is what the cluster keeps of a token.
@@ -101,11 +97,7 @@ func (n *Node) Invite(ctx context.Context, valid time.Duration) (string, error) 
 		}
 		r.Invitations = slices.DeleteFunc(r.Invitations, invitation.expired)
 		i := invitation{Hash: hashOf(t.secret), Expires: time.Now().Add(valid).UTC()}
-		if r.Version >= kv.NinthVersion {
-			i.Created, i.ownRow = time.Now().UTC(), true
-		} else {
-			r.Invitations = r.Invitations[max(0, len(r.Invitations)+1-maxInvitations):]
-		}
+		i.Created, i.ownRow = time.Now().UTC(), true
 		r.Invitations = append(r.Invitations, i)
 		nodes := slices.DeleteFunc(r.Storing(), func(m NodeInfo) bool { return m.ID == n.ID() || m.State != Active })
 		if !n.cfg.Self.ComputeOnly || len(nodes) == 0 {
@@ -113,9 +105,8 @@ func (n *Node) Invite(ctx context.Context, valid time.Duration) (string, error) 
 		}
 		t.Addresses, t.keys = nil, nil
 		for _, m := range nodes[:min(len(nodes), maxTokenNodes)] {
-			if t.Addresses = append(t.Addresses, m.Address); r.Version >= kv.ThirdVersion {
-				t.keys = append(t.keys, m.Key.Signing())
-			}
+			t.Addresses = append(t.Addresses, m.Address)
+			t.keys = append(t.keys, m.Key.Signing())
 		}
 		return r.update(n.cfg.Self, n.store.Alone())
 	})

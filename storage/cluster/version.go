@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -21,11 +22,7 @@ import (
 // The new version is committed on the condition that the roster is the one whose nodes were asked. An admission has
 // the same condition and compares the version of the new node, so no older node can join in between.
 
-// The commit that raises the version to kv.ThirdVersion also lists the keys of all nodes, which they send with their
-// versions. From that commit on, the secret of the cluster admits no node.
-
-// methodVersion asks a node for the version of its program, and for its key. A program of kv.FirstVersion does not
-// serve it.
+// methodVersion asks a node for the version of its program.
 const methodVersion peer.Method = 15
 
 // versionInterval is how often the coordinator asks the nodes while the cluster has a lower version than it has itself.
@@ -35,10 +32,10 @@ const versionInterval = 2 * time.Second
 var ErrNewerVersion = errors.New("this program is too old")
 
 // Version implements kv.Shared.
-func (s *Store) Version() kv.Version { return max(kv.FirstVersion, kv.Version(s.version.Load())) }
+func (s *Store) Version() kv.Version { return max(kv.OldestVersion, kv.Version(s.version.Load())) }
 
-// LoadVersion reads the version from this node's own state, and returns ErrNewerVersion if this program does not know
-// that version. It must be called before the store is used.
+// LoadVersion reads the version from this node's own state, and returns ErrNewerVersion or kv.ErrOlderVersion if this
+// program does not know that version. It must be called before the store is used.
 func (s *Store) LoadVersion(ctx context.Context) error {
 	if s.Store == nil { // see Config.localRoster
 		return nil
@@ -47,8 +44,20 @@ func (s *Store) LoadVersion(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if r.retired() {
+		return fmt.Errorf("the store has cluster version %d: %w", max(r.Version, 1), kv.ErrOlderVersion)
+	}
 	s.observeVersion(r.Version)
 	return s.checkVersion()
+}
+
+// retired reports whether the roster has a version before kv.OldestVersion. The first version had no row, but neither
+// has a new store, or a repaired store that has lost the row. The nodes of the first version had no keys.
+func (r *Roster) retired() bool {
+	if r.Version != 0 {
+		return r.Version < kv.OldestVersion
+	}
+	return r.Size() > 1 && slices.ContainsFunc(r.Current(), func(m NodeInfo) bool { return m.Key.IsZero() })
 }
 
 // UseProgramVersion raises the version to that of this program. It is for a server that neither belongs to a cluster
@@ -78,7 +87,7 @@ func (s *Store) checkVersion() error {
 }
 
 func (n *Node) serveVersion(context.Context, *peer.Conn, []byte) ([]byte, error) {
-	return peer.Message{}.Uint(uint64(n.store.program)).Bytes(n.cfg.Self.Key[:]), nil
+	return peer.Message{}.Uint(uint64(n.store.program)), nil
 }
 
 // followVersions is the coordinator's part. It returns when the cluster has the version of this program.
@@ -94,7 +103,7 @@ func (n *Node) followVersions(ctx context.Context) {
 // that.
 func (n *Node) raiseVersion(ctx context.Context) error {
 	if m := n.Roster().Find(n.laggard); m != nil { // spares the calls to all other nodes
-		if v, _, err := n.askVersion(ctx, m.ID); err != nil || v <= n.store.Version() {
+		if v, err := n.askVersion(ctx, m.ID); err != nil || v <= n.store.Version() {
 			return errors.Join(fmt.Errorf("node %s reports no higher version", m.Name), err)
 		}
 	}
@@ -103,17 +112,12 @@ func (n *Node) raiseVersion(ctx context.Context) error {
 		lowest = n.store.program
 		for _, m := range r.Current() {
 			n.laggard = m.ID
-			v, key, err := n.askVersion(ctx, m.ID)
+			v, err := n.askVersion(ctx, m.ID)
 			if err != nil {
 				return fmt.Errorf("node %s reports no version: %w", m.Name, err)
 			}
-			if lowest = min(lowest, v); lowest <= r.Version {
+			if lowest = min(lowest, v); lowest <= max(r.Version, kv.OldestVersion) {
 				return fmt.Errorf("node %s runs version %d", m.Name, v)
-			}
-			if v >= kv.ThirdVersion && m.Key.IsZero() {
-				if r.Find(m.ID).Key = key; key.IsZero() {
-					return fmt.Errorf("node %s has no key; is its disk full?", m.Name)
-				}
 			}
 		}
 		r.Version = lowest
@@ -126,16 +130,14 @@ func (n *Node) raiseVersion(ctx context.Context) error {
 	return err
 }
 
-func (n *Node) askVersion(ctx context.Context, id string) (v kv.Version, key peer.PublicKey, err error) {
+func (n *Node) askVersion(ctx context.Context, id string) (kv.Version, error) {
 	if id == n.ID() {
-		return n.store.program, n.cfg.Self.Key, nil
+		return n.store.program, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.timeout())
 	defer cancel()
 	response, err := n.Call(ctx, id, methodVersion, nil)
 	d := peer.Decoder{Rest: response, Err: err}
-	if v = kv.Version(d.Uint()); v >= kv.ThirdVersion {
-		copy(key[:], d.Bytes())
-	}
-	return v, key, d.Err
+	v := kv.Version(d.Uint())
+	return v, d.Err
 }

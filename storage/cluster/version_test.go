@@ -1,8 +1,6 @@
 package cluster
 
 import (
-	"context"
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"testing"
@@ -14,7 +12,6 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 	"github.com/aureole-cloud/aureole/storage/kv/share"
-	"github.com/aureole-cloud/aureole/storage/peer"
 	"github.com/aureole-cloud/aureole/storage/peer/peertest"
 )
 
@@ -74,14 +71,9 @@ func (c *testCluster) listen(id string, program kv.Version, single bool) (*Node,
 	n := newNode(c.openStore(id, program), Config{
 		Self: describe(id), Election: c.election, Logger: slog.New(slog.DiscardHandler),
 		OpenLog: func(bool) (*local.Store, error) { return c.openLocal(id + "/log") },
-		Shares:  share.Rules{{Prefix: "narrowed", Since: kv.NinthVersion}},
+		Shares:  share.Withheld("narrowed"),
 		Founded: func() error { return nil },
 	}, p)
-	if program == kv.FirstVersion {
-		n.Handle(methodVersion, func(context.Context, *peer.Conn, []byte) ([]byte, error) {
-			return nil, errors.New("method 15 is not served")
-		})
-	}
 	c.running[id] = n
 	return n, c.load(n.store, single)
 }
@@ -155,60 +147,63 @@ func withDelayedCluster(t *testing.T, program kv.Version, delay func() time.Dura
 	})
 }
 
+// The versions of the programs in these tests.
+const v1, v2, v3 = kv.OldestVersion, kv.OldestVersion + 1, kv.OldestVersion + 2
+
 func TestVersionIsTheLowestOfAllNodes(t *testing.T) {
-	withCluster(t, kv.FirstVersion, func(c *testCluster) {
-		c.upgrade(3, "a", "b", "c")
-		c.wantVersion("while the compute-only node reports no version", kv.FirstVersion)
-		c.upgrade(2, "host")
-		c.wantVersion("after the last node was upgraded to version 2", 2)
-		c.upgrade(3, "host")
-		c.wantVersion("after all nodes were upgraded to version 3", 3)
+	withCluster(t, v1, func(c *testCluster) {
+		c.upgrade(v3, "a", "b", "c")
+		c.wantVersion("while the compute-only node runs the oldest version", v1)
+		c.upgrade(v2, "host")
+		c.wantVersion("after the last node was upgraded to the second version", v2)
+		c.upgrade(v3, "host")
+		c.wantVersion("after all nodes were upgraded to the third version", v3)
 	})
 }
 
 func TestUnreachableNodeHoldsTheVersionBackUntilItIsRemoved(t *testing.T) {
-	withCluster(t, kv.FirstVersion, func(c *testCluster) {
+	withCluster(t, v1, func(c *testCluster) {
 		c.stop("host")
-		c.upgrade(2, "a", "b", "c")
-		c.wantVersion("while a node is unreachable", kv.FirstVersion)
+		c.upgrade(v2, "a", "b", "c")
+		c.wantVersion("while a node is unreachable", v1)
 		c.check("remove the node", ChangeRoster(c.t.Context(), c.running["b"].store, func(r *Roster) error {
 			r.Find("host").State = Removed
 			return nil
 		}))
-		c.wantVersion("after the unreachable node was removed", 2)
+		c.wantVersion("after the unreachable node was removed", v2)
 	})
 }
 
 func TestNodeThatWentBackHoldsTheVersionBack(t *testing.T) {
-	withCluster(t, kv.FirstVersion, func(c *testCluster) {
-		c.upgrade(2, "c")
-		c.upgrade(kv.FirstVersion, "c")
-		c.upgrade(2, "a", "b", "host")
-		c.wantVersion("after a node went back to the first version", kv.FirstVersion)
+	withCluster(t, v1, func(c *testCluster) {
+		c.upgrade(v2, "c")
+		c.upgrade(v1, "c")
+		c.upgrade(v2, "a", "b", "host")
+		c.wantVersion("after a node went back to the first version", v1)
 	})
 }
 
 func TestOlderProgramDoesNotStartInANewerCluster(t *testing.T) {
-	withCluster(t, 3, func(c *testCluster) {
+	withCluster(t, v3, func(c *testCluster) {
 		for _, id := range []string{"c", "host"} {
-			if err := c.restart(id, 2); !errors.Is(err, ErrNewerVersion) {
-				c.t.Errorf("starting %s with version 2 in a cluster of version 3 returned %v, want ErrNewerVersion",
+			if err := c.restart(id, v2); !errors.Is(err, ErrNewerVersion) {
+				c.t.Errorf("starting %s with an older version than the cluster has returned %v, want ErrNewerVersion",
 					id, err)
 			}
-			c.upgrade(3, id)
+			c.upgrade(v3, id)
 		}
 	})
 }
 
 // A node may be restarted with its older program between its response and the commit of the new version.
 func TestNodeStopsWorkingWhenItLearnsOfANewerVersion(t *testing.T) {
-	withCluster(t, 2, func(c *testCluster) {
-		c.upgrade(3, "a", "b")
+	withCluster(t, v2, func(c *testCluster) {
+		c.upgrade(v3, "a", "b")
 		c.stop("c")
 		ctx := c.t.Context()
-		raise := func(r *Roster) error { r.Version = 3; return nil }
+		raise := func(r *Roster) error { r.Version = v3; return nil }
 		c.check("raise the version", ChangeRoster(ctx, c.running["a"].store, raise))
-		if err := c.restart("c", 2); !errors.Is(err, ErrNewerVersion) {
+		if err := c.restart("c", v2); !errors.Is(err, ErrNewerVersion) {
 			c.t.Errorf("starting a node that was stopped when the version rose returned %v, want ErrNewerVersion", err)
 		}
 		store, b := c.running["host"].store, new(kv.Batch)
@@ -223,25 +218,34 @@ func TestNodeStopsWorkingWhenItLearnsOfANewerVersion(t *testing.T) {
 }
 
 func TestOlderProgramIsNotAdmitted(t *testing.T) {
+	for program, want := range map[kv.Version]error{0: ErrRefused, v1: ErrRefused, v2: nil, v3: nil} {
+		r := &Roster{Version: v2, Invitations: []invitation{{Hash: hashOf(nil), Expires: time.Now().Add(time.Hour)}}}
+		if err := new(Node).admit(r, &joinRequest{Node: describe("new"), Version: program}); !errors.Is(err, want) {
+			t.Errorf("admitting version %d to a cluster of version %d returned %v, want %v", program, v2, err, want)
+		}
+	}
+}
+
+func TestRetiredVersionsAreRefusedAndLeftUnchanged(t *testing.T) {
+	keyless := []NodeInfo{{ID: "a"}, {ID: "b"}}
 	for _, tc := range []struct {
-		cluster kv.Version
-		field   string // of the request
-		want    error
+		what   string
+		roster Roster
+		want   error
 	}{
-		{1, ``, nil}, {1, `"version":2,`, nil}, {2, `"version":2,`, nil}, {2, `"version":3,`, nil},
-		{2, ``, ErrRefused}, {3, `"version":2,`, ErrRefused},
+		{"version 8", Roster{Version: 8}, kv.ErrOlderVersion},
+		{"a cluster of version 1", Roster{Nodes: keyless}, kv.ErrOlderVersion},
+		{"version 9", Roster{Version: 9}, nil},
+		{"a cluster that has lost its version", Roster{Nodes: []NodeInfo{describe("a"), describe("b")}}, nil},
 	} {
-		var a joinRequest
-		request := `{` + tc.field + `"member":{"id":"new","name":"new","address":"new:1"}}`
-		if err := json.Unmarshal([]byte(request), &a); err != nil {
-			t.Fatal(err)
+		c := &testCluster{t: t, disk: vfs.NewMem()}
+		s := c.openStore("a", kv.ProgramVersion)
+		c.check("write the roster", ChangeRoster(t.Context(), s, func(r *Roster) error { *r = tc.roster; return nil }))
+		before := s.Index(kv.Control)
+		if err := c.load(s, true); !errors.Is(err, tc.want) || err != nil && s.Index(kv.Control) != before {
+			t.Errorf("loading %s returned %v, want %v, and no commit before a refusal", tc.what, err, tc.want)
 		}
-		invited := []invitation{{Hash: hashOf(nil), Expires: time.Now().Add(time.Hour)}}
-		r := &Roster{Version: tc.cluster, Invitations: invited}
-		if err := new(Node).admit(r, &a); !errors.Is(err, tc.want) {
-			t.Errorf("admitting {%s} to a cluster of version %d returned %v, want %v",
-				tc.field, tc.cluster, err, tc.want)
-		}
+		c.check("close the store", s.Close())
 	}
 }
 
@@ -250,7 +254,7 @@ func TestSingleNodeHasTheVersionOfItsProgram(t *testing.T) {
 	for _, step := range []struct {
 		program, want kv.Version
 		err           error
-	}{{2, 2, nil}, {2, 2, nil}, {3, 3, nil}, {2, 3, ErrNewerVersion}, {3, 3, nil}} {
+	}{{v2, v2, nil}, {v2, v2, nil}, {v3, v3, nil}, {v2, v3, ErrNewerVersion}, {v3, v3, nil}} {
 		s := c.openStore("a", step.program)
 		if err := c.load(s, true); !errors.Is(err, step.err) || s.Version() != step.want {
 			t.Errorf("a program of version %d loaded version %d, %v; want %d, %v",
@@ -262,14 +266,14 @@ func TestSingleNodeHasTheVersionOfItsProgram(t *testing.T) {
 
 func TestVersionSurvivesRewritesOfTheRoster(t *testing.T) {
 	c := &testCluster{t: t, disk: vfs.NewMem()}
-	s := c.openStore("a", 2)
+	s := c.openStore("a", v2)
 	defer s.Close()
 	c.check("load the version", c.load(s, true))
 	c.check("replace the roster", ChangeRoster(t.Context(), s, func(r *Roster) error {
 		*r = Roster{Nodes: []NodeInfo{describe("a")}}
 		return nil
 	}))
-	if r, err := ReadRoster(t.Context(), s); err != nil || r.Version != 2 {
-		t.Errorf("after a change that sets no version, the roster is %+v, %v; want version 2", r, err)
+	if r, err := ReadRoster(t.Context(), s); err != nil || r.Version != v2 {
+		t.Errorf("after a change that sets no version, the roster is %+v, %v; want version %d", r, err, v2)
 	}
 }

@@ -19,7 +19,7 @@ import (
 // The background work of the index shards is divided among the workers: the active storing nodes that run their jobs
 // and can read the store. The coordinator lists the workers in a row, so that all nodes agree on them even while some
 // cannot reach each other. Rendezvous hashing gives each shard a worker, so a worker that comes or goes moves only its
-// own shards. The row is written from kv.SixthVersion on. Without the row, the coordinator has all shards.
+// own shards. Without the row, the coordinator has all shards.
 
 const (
 	workersRow = "cluster.workers" // the ids of the workers, separated by spaces
@@ -95,9 +95,6 @@ func (n *Node) serveWorks(ctx context.Context, _ *peer.Conn, _ []byte) ([]byte, 
 func (n *Node) followWorkers(ctx context.Context) {
 	missed := make(map[string]int)
 	for peer.Sleep(ctx, workersInterval) {
-		if !kv.Reached(n.store, kv.SixthVersion) {
-			continue
-		}
 		if err := n.updateWorkers(ctx, missed); err != nil && ctx.Err() == nil {
 			n.cfg.Logger.Debug("the list of workers cannot be updated now", "err", err)
 		}

@@ -51,12 +51,7 @@ func (c *testCluster) assignment(cutOff string) map[string][]kv.Shard {
 }
 
 func TestShardsAreSpreadOverTheNodesThatCanWork(t *testing.T) {
-	withCluster(t, kv.FifthVersion, func(c *testCluster) {
-		c.upgrade(kv.SixthVersion, "a", "b", "c")
-		if got := c.assignment(""); len(got) != 1 {
-			c.t.Errorf("during the upgrade %d nodes have shards, want only the coordinator", len(got))
-		}
-		c.upgrade(kv.SixthVersion, "host")
+	withCluster(t, kv.ProgramVersion, func(c *testCluster) {
 		before := c.assignment("")
 		for _, id := range []string{"a", "b", "c"} {
 			if n := len(before[id]); n < 64 || len(before) != 3 {
@@ -68,7 +63,7 @@ func TestShardsAreSpreadOverTheNodesThatCanWork(t *testing.T) {
 					c.t.Errorf("node %s has lost shards when %s stopped, want it to keep them", other, id)
 				}
 			}
-			c.upgrade(kv.SixthVersion, id)
+			c.upgrade(kv.ProgramVersion, id)
 		}
 		if got := c.assignment("b"); len(got["b"]) > 0 {
 			c.t.Errorf("a node without the database has the shards %v, want none", got["b"])

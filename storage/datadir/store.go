@@ -61,8 +61,8 @@ type Store struct {
 }
 
 // OpenStore opens the store of dir. It returns ErrOtherStore if the store is older than the one that was served last,
-// or belongs to another server, and cluster.ErrNewerVersion if it needs a newer program. After ErrSetAside it can be
-// called again. The caller must call Close.
+// or belongs to another server, and cluster.ErrNewerVersion or kv.ErrOlderVersion if it needs another program. After
+// ErrSetAside it can be called again. The caller must call Close.
 func OpenStore(ctx context.Context, dir *Dir, cfg StoreConfig) (*Store, error) {
 	s := &Store{dir: dir, cfg: cfg, retryAt: make(map[string]time.Time)}
 	c := cfg.Engine
@@ -124,7 +124,7 @@ func (s *Store) Warnings() []string {
 	for _, d := range s.KV.Damaged() {
 		if !s.KV.Alone() {
 			found = append(found, fmt.Sprintf("the store's file %v: some records cannot be read here; "+
-				"a node fetches its store again by itself once the cluster has version 3 and another active node", d))
+				"a node fetches its store again by itself once the cluster has another active node", d))
 			continue
 		}
 		found = append(found, fmt.Sprintf("the store's file %v: some records cannot be read; "+

@@ -100,10 +100,6 @@ var _ kv.Shared = (*Store)(nil)
 
 // Open returns a Store. It needs a majority of the nodes, but not the database. The caller must call Run and Close.
 func Open(ctx context.Context, cfg Config) (*Store, error) {
-	if cfg.Connect != nil && !kv.Reached(cfg.Embedded, kv.SixthVersion) {
-		return nil, fmt.Errorf("index-store: the cluster has version %d and needs version %d; "+
-			"first upgrade all nodes without this setting", cfg.Embedded.Version(), kv.SixthVersion)
-	}
 	s := &Store{Store: cfg.Embedded, cfg: cfg}
 	moved, err := s.countMoved(ctx) // before the location, because a move may begin in between
 	if err != nil {

@@ -291,7 +291,7 @@ func (m *Manager) markAbsent(b *ring.Builder, id blobref.DeviceID) error {
 	for _, d := range b.Devices() {
 		switch {
 		case d.ID != id || d.State == ring.Failed:
-		case d.State == ring.Active && kv.Reached(m.cfg.Store, kv.ThirdVersion):
+		case d.State == ring.Active:
 			return b.MarkAbsent(id)
 		default:
 			return b.Fail(id)

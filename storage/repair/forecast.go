@@ -82,7 +82,7 @@ func (m *Manager) takeCensus(ctx context.Context, rg *ring.Ring) census {
 			if !u.Works && u.Blob.Total > 0 { // otherwise this node may only have begun to ask the device
 				return nil
 			}
-			digests, err := digestsOf(ctx, m.cfg.Store, dev, rg)
+			digests, err := dev.Digests(ctx, rg.Version())
 			for i := 0; i < 40 && len(digests) > 0 && dev.Usage().Total+dev.Usage().Blobs == 0; i++ {
 				sleep(ctx, 50*time.Millisecond)
 			}

@@ -267,10 +267,6 @@ func (m *Manager) Stage(
 			"add a node or a device first, or keep fewer replicas by --replicas", ErrBelowQuorum, next.Quorum(),
 			next.Width())
 	}
-	if next.Coding().On && !rg.Coding().On && !kv.Reached(m.cfg.Store, kv.SixthVersion) {
-		return nil, nil, fmt.Errorf("%w: erasure coding needs cluster version %d; upgrade all nodes first",
-			ring.ErrInvalid, kv.SixthVersion)
-	}
 	batch.Put([]byte(ringKey), next.Append(nil))
 	return next, plan, nil
 }

@@ -49,16 +49,15 @@ func (r *Repairer) NoteBusyNode() { r.load.elsewhere.Store(time.Now().UnixNano()
 // watch measures the load, and starts the replicator again when the partitions of this node or their priorities may
 // have changed.
 func (r *Repairer) watch(ctx context.Context) {
-	working, spread, bytes := r.workingDevices(), kv.Reached(r.store, kv.SixthVersion), r.pool.ClientBytes()
+	working, bytes := r.workingDevices(), r.pool.ClientBytes()
 	deferred, woken := r.counters.Deferred.Load(), time.Now()
 	for r.Wake(); sleep(ctx, watchInterval); {
 		before := bytes
 		if bytes = r.pool.ClientBytes(); r.load.requests.Swap(0) >= busyRequests || bytes-before >= busyBytes {
 			r.load.here.Store(time.Now().UnixNano())
 		}
-		now, reached := r.workingDevices(), kv.Reached(r.store, kv.SixthVersion)
-		if !slices.Equal(now, working) || reached != spread {
-			working, spread = now, reached
+		if now := r.workingDevices(); !slices.Equal(now, working) {
+			working = now
 			r.changes.Add(1)
 			r.Wake()
 		}

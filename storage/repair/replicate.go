@@ -201,8 +201,7 @@ func (ps *pass) deleteSurplus(ctx context.Context) {
 	ps.mu.Unlock()
 	for id, refs := range surplus {
 		err := blob.ErrFenced
-		// The devices of older programs have no fence, so only their coordinator may delete.
-		if (kv.Reached(r.store, kv.SixthVersion) || kv.Coordinates(ctx, r.store)) && !ps.outdated(ctx) {
+		if !ps.outdated(ctx) {
 			err = r.pool.DeleteSurplus(ctx, id, ps.ring.Version(), refs...)
 		}
 		if err == nil {

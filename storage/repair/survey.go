@@ -53,7 +53,7 @@ func (p *partition) add(id blobref.DeviceID, g blob.Group, d blob.Digest) {
 func (r *Repairer) ownPartitions(ctx context.Context, rg *ring.Ring) PartitionSet {
 	own, local, working := make(PartitionSet, (rg.Partitions()+7)/8), r.pool.Local(), r.workingDevices()
 	works := func(id blobref.DeviceID) bool { _, ok := slices.BinarySearch(working, id); return ok }
-	spread := !kv.Alone(r.store) && kv.Reached(r.store, kv.SixthVersion)
+	spread := !kv.Alone(r.store)
 	all := !spread && kv.Coordinates(ctx, r.store)
 	for p := range blobref.Partition(rg.Partitions()) {
 		ids := slices.DeleteFunc(slices.Clone(rg.Devices(p)), func(id blobref.DeviceID) bool { return !works(id) })
@@ -86,7 +86,7 @@ func (ps *pass) survey(ctx context.Context) map[int][]*partition {
 	work := make(map[int][]*partition)
 	for _, number := range slices.Sorted(maps.Keys(partitions)) {
 		p := partitions[number]
-		if p.disagree && kv.Reached(ps.r.store, kv.SixthVersion) {
+		if p.disagree {
 			if again == nil {
 				again = ps.readDigests(ctx)
 			}
@@ -138,7 +138,7 @@ func (ps *pass) readDigests(ctx context.Context) map[blobref.Partition]*partitio
 	partitions := make(map[blobref.Partition]*partition)
 	var mu sync.Mutex
 	ps.each(ctx, ps.attached, func(dev blobpool.Device) error {
-		digests, err := digestsOf(ctx, ps.r.store, dev, ps.ring)
+		digests, err := dev.Digests(ctx, ps.ring.Version())
 		mu.Lock()
 		defer mu.Unlock()
 		for g, d := range digests {
@@ -152,15 +152,6 @@ func (ps *pass) readDigests(ctx context.Context) map[blobref.Partition]*partitio
 		return err
 	})
 	return partitions
-}
-
-// digestsOf returns the digests of a device. The devices of older programs have to be listed for that.
-func digestsOf(ctx context.Context, store kv.Store, dev blobpool.Device, rg *ring.Ring) (blob.Digests, error) {
-	if blobpool.IsLocal(dev) || kv.Reached(store, kv.SixthVersion) {
-		return dev.Digests(ctx, rg.Version())
-	}
-	digests := make(blob.Digests)
-	return digests, dev.Each(ctx, 0, 0, func(in blob.Info) error { digests.Add(in.Ref, 1); return nil })
 }
 
 // holders has the locations of a blob.

@@ -23,8 +23,8 @@ import (
 //	format 2 only: place of each fragment's device in the list, like the table |
 //	CRC32C of all before (4 bytes, little endian)
 //
-// A ring whose Coding is on has format 2, which programs before kv.SixthVersion refuse. It has four more bytes after
-// the format: data and parity of the code that was asked for, and of the code in use.
+// A ring whose Coding is on has format 2, with four more bytes after the format: data and parity
+// of the code that was asked for, and of the code in use.
 //
 // A ring that is paused has pausedBit set in its format.
 //

@@ -60,7 +60,7 @@ type Device struct {
 	Weight float64          // share of the data it should hold, relative to the others; usually its size in GiB
 	State  State
 	// Absent is set for a failed device that has only stopped responding, and is to become active again when it is
-	// back. Programs before kv.ThirdVersion cannot decode a ring with such a device.
+	// back.
 	Absent bool
 }
 

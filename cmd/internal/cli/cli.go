@@ -158,7 +158,7 @@ func status(err error) int {
 		return ExitInUse
 	case errors.Is(err, datadir.ErrNewerSchema), errors.Is(err, datadir.ErrForeign),
 		errors.Is(err, backup.ErrNewerFormat),
-		errors.Is(err, cluster.ErrNewerVersion):
+		errors.Is(err, cluster.ErrNewerVersion), errors.Is(err, kv.ErrOlderVersion):
 		return ExitSchema
 	case errors.Is(err, errUsage), errors.Is(err, config.ErrInvalid):
 		return ExitUsage

@@ -119,9 +119,9 @@ The exit status is 0 even if there are problems, and 1 if this node is stopped o
 	return c
 }
 
-// printClusterVersion prints the version of a status. A server of the first version reports none.
+// printClusterVersion prints the version of a status.
 func printClusterVersion(w io.Writer, v kv.Version) {
-	fmt.Fprintf(w, "Cluster version: %d", max(v, kv.FirstVersion))
+	fmt.Fprintf(w, "Cluster version: %d", v)
 	if v < kv.ProgramVersion {
 		fmt.Fprintf(w, " (rises to %d when all nodes run this program and are reachable)", kv.ProgramVersion)
 	}

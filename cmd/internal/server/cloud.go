@@ -12,7 +12,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/diskimage"
 	"github.com/aureole-cloud/aureole/core/diskspace"
 	"github.com/aureole-cloud/aureole/core/flowlog"
-	"github.com/aureole-cloud/aureole/core/launchtemplate"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/quota"
 	"github.com/aureole-cloud/aureole/core/systembucket"
@@ -100,7 +99,6 @@ func (s *Server) openControlPlane(ctx context.Context) (err error) {
 		Visible: s.cfg.TerminatedFor, Logger: s.log.With("part", "compute"), Controllers: &s.controllers,
 		Quotas: s.quotas, Scratch: diskspace.Disk{Dir: s.scratchDir()}, Nested: s.cfg.NestedVirtualization,
 	}
-	c.SealTemplates = launchtemplate.NewService(s.store, s.sealer).SealUserData
 	if s.compute, err = controlplane.Open(ctx, c); err != nil {
 		return err
 	}

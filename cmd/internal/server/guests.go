@@ -12,7 +12,6 @@ import (
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/dns"
 	"github.com/aureole-cloud/aureole/netfw/imds"
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // guestEndpoint is the endpoint as the guests of this host see it. The zero value means that they have none.
@@ -126,8 +125,7 @@ func (s *Server) publicNames() dns.PublicNames {
 // resolveBalancer implements dns.PublicNames.Balancers. In a large region, a host's share lacks most load balancers.
 func (s *Server) resolveBalancer(ctx context.Context, name string, mayAsk func() bool) ([]netip.Addr, error) {
 	addrs, err := s.networks.Frontends.Resolve(ctx, name)
-	if err != nil || len(addrs) > 0 || !s.hasShare() || !s.networks.Frontends.InDomain(name) ||
-		!kv.Reached(s.store, kv.NinthVersion) {
+	if err != nil || len(addrs) > 0 || !s.hasShare() || !s.networks.Frontends.InDomain(name) {
 		return addrs, err
 	}
 	return s.node.ResolveBalancer(ctx, name, mayAsk)

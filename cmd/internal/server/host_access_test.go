@@ -16,7 +16,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
-	"github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
@@ -224,7 +223,6 @@ func (h *hostile) writeRows() {
 		"assign a volume":     put(records.VolumeWorkRow(self, foreign.Disks[0].Volume), assignment),
 		"have files removed":  put(records.ObsoleteVolumeRow(foreign.Host, foreign.Disks[0].Volume), nil),
 		"renew another lease": put(records.LeaseRow(foreign.Host), records.Schema.Encode(new(records.HostLease))),
-		"exempt itself":       put(cluster.UnsharedRow(self), nil),
 		"replace the ring":    put([]byte("ring.current"), nil),
 		"delete an interface": with(func(b *kv.Batch) { b.Delete([]byte("net.e" + foreign.Interface)) }),
 		"delete tags":         with(func(b *kv.Batch) { b.Delete([]byte("tag.r" + foreign.Account + foreign.ID)) }),

@@ -59,9 +59,6 @@ type Config struct {
 	Inspector diskfile.Inspector
 	Scratch   diskspace.Disk // its Dir is for temporary files
 
-	// SealTemplates seals the user data that older programs have left in launch templates. It may be nil.
-	SealTemplates func(context.Context) error
-
 	Logger      *slog.Logger        // nil discards the log
 	Controllers *controller.Metrics // nil counts nothing
 }
@@ -116,10 +113,6 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 	if err := s.Records.CountOnce(ctx); err != nil { // the store may be full, and the server is needed to empty it
 		log.Warn("the usage of quotas is not counted yet; the coordinator tries again", "err", err)
 	}
-	if kv.Alone(c.Store) {
-		// Before the first request. The controller reports an error.
-		_, _ = s.upgrader(c.SealTemplates)(ctx, controller.Singleton{})
-	}
 	s.Snapshots = snapshot.New(snapshot.Config{
 		Records: s.Records, Keys: s.VolumeKeys, Chunks: s.Chunks, Objects: c.Objects, Inspector: c.Inspector,
 		Scratch: scratch, Logger: log,
@@ -133,48 +126,16 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.running.Go(func() {
-		kv.Coordinate(ctx, c.Store, func(term context.Context) { s.runControllers(term, log, &c) })
+		kv.Coordinate(ctx, c.Store, func(term context.Context) { s.runControllers(term, c.Controllers) })
 	})
 	return s, nil
 }
 
 // runControllers runs all controllers until ctx is done.
-func (s *Services) runControllers(ctx context.Context, log *slog.Logger, c *Config) {
-	m := c.Controllers
-	upgrade := controller.New(controller.Config[controller.Singleton]{
-		Name: "record-upgrade", Reconcile: s.upgrader(c.SealTemplates), Logger: log, Metrics: m,
-	})
-	upgrade.Add(controller.Singleton{})
+func (s *Services) runControllers(ctx context.Context, m *controller.Metrics) {
 	controller.RunAll(ctx,
 		slices.Concat(s.Instances.Controllers(m), s.Snapshots.Controllers(m), s.Images.Controllers(m),
-			s.RecycleBin.Controllers(m), s.Hosting.Controllers(m), []func(context.Context){upgrade.Run})...)
-}
-
-// upgrader returns the job that does what older programs have left undone, each step as soon as no node runs such a
-// program. The steps read all records, and are never repeated once the last has completed.
-func (s *Services) upgrader(
-	sealTemplates func(context.Context) error,
-) func(context.Context, controller.Singleton) (controller.Result, error) {
-	counted := false
-	return func(ctx context.Context, _ controller.Singleton) (none controller.Result, _ error) {
-		if done, err := records.Indexed(s.Records.Latest(ctx)); done || err != nil {
-			return none, err
-		}
-		if !counted && s.Records.Reached(kv.ThirdVersion) {
-			_, err := s.Records.Recount(ctx)
-			if sealTemplates != nil {
-				err = errors.Join(err, sealTemplates(ctx))
-			}
-			if err := errors.Join(err, s.Instances.SealUserData(ctx)); err != nil {
-				return none, err
-			}
-			counted = true
-		}
-		if !counted || !s.Records.Reached(kv.NinthVersion) {
-			return controller.Result{AgainAfter: time.Second}, nil
-		}
-		return none, s.Records.BuildIndexes(ctx)
-	}
+			s.RecycleBin.Controllers(m), s.Hosting.Controllers(m))...)
 }
 
 // Close stops the controllers and waits until they have ended. The instances keep running.

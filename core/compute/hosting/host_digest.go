@@ -23,9 +23,6 @@ const (
 
 // digestHosts writes the rows of records.HostDigestPrefix.
 func (s *Service) digestHosts(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
-	if !s.store.Reached(kv.NinthVersion) {
-		return controller.Result{AgainAfter: time.Second}, nil
-	}
 	var hosts []knownHost
 	err := s.store.Update(ctx, "compute.DigestHosts", func(v kv.View, b *kv.Batch) error {
 		hosts = nil

@@ -73,12 +73,8 @@ func (s *Service) HostBooted(ctx context.Context, id, bootID string) error {
 }
 
 // ReportDisk records the free space of a host. Every host acts on a change of a host's record, so ReportDisk leaves the
-// record as it is while the free space is within a tenth of the recorded one. It records nothing until the cluster has
-// reached kv.ThirdVersion.
+// record as it is while the free space is within a tenth of the recorded one.
 func (s *Service) ReportDisk(ctx context.Context, id string, disk records.HostDisk) error {
-	if !s.store.Reached(kv.ThirdVersion) {
-		return nil
-	}
 	return s.changeHost(ctx, id, func(h *records.Host) {
 		change := max(disk.FreeMiB-h.Disk.FreeMiB, h.Disk.FreeMiB-disk.FreeMiB)
 		if h.Disk.IsZero() || disk.Full != h.Disk.Full || change > h.Disk.FreeMiB/10 {

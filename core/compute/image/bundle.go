@@ -47,9 +47,6 @@ func (s *Service) bundleKeyRecord(ctx context.Context, account string) (k record
 	if _, err := records.Get(s.store.Latest(ctx), row, &k); !errors.Is(err, kv.ErrNotFound) {
 		return k, controlstore.Failed("compute.BundleKey", err)
 	}
-	if err := s.store.RequireVersion(kv.SixthVersion, "A bundle"); err != nil {
-		return k, err
-	}
 	certificate, key, err := bundle.NewCertificate("Bundles of " + account)
 	if err != nil {
 		return k, err
@@ -134,9 +131,6 @@ func (a Aliases) Resolve(id string) string {
 func (s *Service) registerBundle(
 	ctx context.Context, who iam.Principal, sp Spec, from records.Location,
 ) (*records.Image, error) {
-	if err := s.store.RequireVersion(kv.SixthVersion, "A bundle"); err != nil {
-		return nil, err
-	}
 	m, err := s.readManifest(ctx, who, from.Bucket, from.Key)
 	if err != nil {
 		return nil, err

@@ -15,7 +15,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/ids"
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 var bundlePrefix = regexp.MustCompile(`^([ -~]*/)?[\w+=,.@ -]{1,128}$`)
@@ -25,9 +24,6 @@ var bundlePrefix = regexp.MustCompile(`^([ -~]*/)?[\w+=,.@ -]{1,128}$`)
 func (s *Service) BundleInstance(
 	ctx context.Context, who iam.Principal, instance, bucket, prefix string,
 ) (*records.Export, error) {
-	if err := s.store.RequireVersion(kv.SixthVersion, "A bundle"); err != nil {
-		return nil, err
-	}
 	if bucket == "" || len(bucket) > maxBucketName || strings.LastIndexByte(prefix, '/') > 700 ||
 		!bundlePrefix.MatchString(prefix) {
 		return nil, records.InvalidValuef("A bundle needs a bucket, and a prefix that ends with a plain file name.")

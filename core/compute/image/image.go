@@ -145,9 +145,6 @@ func (s *Service) ModifyImage(ctx context.Context, account, id string, c Change)
 		return err
 	}
 	if c.Organization != nil {
-		if err := s.store.RequireVersion(kv.FourthVersion, "Sharing with an organization"); err != nil {
-			return err
-		}
 		if organization, _ := s.Organization(); *c.Organization {
 			c.Share = append(slices.Clip(c.Share), organization)
 		} else {

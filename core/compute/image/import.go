@@ -132,7 +132,7 @@ func (s *Service) Import(ctx context.Context, who iam.Principal, in ImportInput)
 		}
 		if in.Encryption != (volumekey.Encryption{}) { // each disk gets its own data key later
 			key, err := s.keys.NewKey(ctx, v, who, img.ID, in.Encryption, &records.Content{})
-			if err := cmp.Or(err, s.store.RequireVersion(kv.FourthVersion, "An encrypted import")); err != nil {
+			if err != nil {
 				return err
 			}
 			task.KeyARN = key.ARN

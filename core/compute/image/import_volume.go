@@ -50,7 +50,7 @@ func (s *Service) ImportVolume(
 	}
 	_, location := compat.CutServicePath(u.Path)
 	t.Bucket, t.Key, err = splitLocation(strings.TrimPrefix(location, "/"))
-	err = cmp.Or(err, s.store.CheckHypervisor(), s.store.RequireVersion(kv.SixthVersion, "ImportVolume"))
+	err = cmp.Or(err, s.store.CheckHypervisor())
 	if err != nil {
 		return nil, err
 	}

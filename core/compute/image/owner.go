@@ -8,7 +8,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/tags"
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // checkOwner checks the owner that a new image of an account is to show. Searches by owner trust that id, so no other
@@ -22,8 +21,6 @@ func (s *Service) checkOwner(ctx context.Context, account string, sp *Spec) erro
 		return nil
 	case iam.CheckAccountID(sp.Owner) != nil:
 		return records.InvalidValuef("The owner '%s' is no account id, which has 12 digits.", errs.Clip(sp.Owner))
-	case !s.store.Reached(kv.FourthVersion):
-		return records.Unsupportedf("An image can have another owner once all nodes of the cluster are upgraded.")
 	}
 	if _, err := s.iam.Account(ctx, sp.Owner); err == nil {
 		return errs.New(errs.Conflict, "", "%s is the id of an account, so it cannot be shown as the owner of "+

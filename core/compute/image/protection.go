@@ -15,11 +15,6 @@ const cooldown = 24 * time.Hour
 // SetProtection sets the deregistration protection of an image to a value of [records.Image.Protection], and returns
 // the new state. The cooldown also begins with a change to protection without a cooldown, and nothing ends it early.
 func (s *Service) SetProtection(ctx context.Context, account, id, protection string) (state string, err error) {
-	if protection != "" {
-		if err := s.store.RequireVersion(kv.FourthVersion, "Deregistration protection"); err != nil {
-			return "", err
-		}
-	}
 	err = s.changeImage(ctx, "compute.SetProtection", account, id, func(
 		_ kv.View, b *kv.Batch, img *records.Image,
 	) error {

@@ -7,11 +7,10 @@ import (
 	"github.com/tinylib/msgp/msgp"
 
 	"github.com/aureole-cloud/aureole/core/network"
-	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/share"
 )
 
-// From kv.NinthVersion on, the coordinator keeps these rows, so that a host need not follow all other hosts.
+// The coordinator keeps these rows, so that a host need not follow all other hosts.
 const (
 	HostDigestPrefix = "compute.A"
 	// HostRangesRow has all addresses of all hosts: the first and the last address of each range, in 16 bytes each.
@@ -46,8 +45,8 @@ func hostTopic(id string) string { return share.Topic("host", id) }
 
 func hostShares() share.Rules {
 	return share.Rules{
-		{Prefix: HostPrefix, Since: kv.NinthVersion, Route: routeHost},
-		{Prefix: HostDigestPrefix, Since: kv.NinthVersion, Route: func(key, value []byte, to *share.Routes) error {
+		{Prefix: HostPrefix, Route: routeHost},
+		{Prefix: HostDigestPrefix, Route: func(key, value []byte, to *share.Routes) error {
 			if block, ok := RelayedBlock(key); ok {
 				network.RouteRelay(key, block, string(value), to)
 			} else if string(key) == HostsChangedRow {

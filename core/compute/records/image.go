@@ -75,7 +75,7 @@ func NoImage(id string) error {
 	return ids.NotFound(ids.Image, id)
 }
 
-// Type returns machine, kernel or ramdisk. Images of the last two types exist from version 6 on, and have no disk.
+// Type returns machine, kernel or ramdisk. Images of the last two types have no disk.
 func (img *Image) Type() string {
 	switch kind, _, _ := strings.Cut(img.ID, "-"); ids.Kind(kind) {
 	case ids.Kernel:

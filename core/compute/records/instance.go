@@ -213,7 +213,7 @@ func UserDataContext(instance string) string { return "user-data/" + instance }
 // OpenUserData returns the user data in the clear; nil if the instance has none.
 func (i *Instance) OpenUserData(sealer *iam.Sealer) ([]byte, error) {
 	if len(i.SealedUserData) == 0 {
-		return i.PlainUserData, nil
+		return nil, nil
 	}
 	data, err := sealer.Open(UserDataContext(i.ID), i.SealedUserData)
 	if err != nil {

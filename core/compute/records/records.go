@@ -34,7 +34,7 @@ type Instance struct {
 	Interface    string `msg:"ni,omitempty"` // the primary network interface
 	PrivateIP    string `msg:"ip,omitempty"` // its private address, kept for host names after the interface is gone
 
-	// From version 4 on. Quotas and hosts count VCPUs, which are those of the type, even if the guest gets fewer.
+	// Quotas and hosts count VCPUs, which are those of the type, even if the guest gets fewer.
 	CPU CPUOptions `msg:"cp,omitzero"`
 
 	Nested bool `msg:"nv,omitempty"` // CpuOptions.NestedVirtualization is enabled
@@ -45,7 +45,7 @@ type Instance struct {
 	PublicKey string `msg:"pk,omitempty"` // in OpenSSH's format, copied at launch
 
 	// At most one of these is set. Read them by OpenUserData.
-	PlainUserData  []byte `msg:"ud,omitempty"`  // before version 3
+	PlainUserData  []byte `msg:"ud,omitempty"`  // only in retired data; see IndexOnce
 	SealedUserData []byte `msg:"sud,omitempty"` // for UserDataContext
 
 	RootName string `msg:"rn"`
@@ -96,7 +96,6 @@ type Instance struct {
 
 	Checks StatusChecks `msg:"sc,omitzero"` // the last report of its host; Status says whether that still holds
 
-	// From version 7 on.
 	CardChanges []CardChange `msg:"nc,omitempty"` // that its host has yet to make, in this order
 	Fleet       string       `msg:"fl,omitempty"` // the id of the fleet that watches over it
 	SpotRequest string       `msg:"sr,omitempty"` // empty for an On-Demand Instance
@@ -222,19 +221,19 @@ type Image struct {
 	ENA          bool     `msg:"en,omitempty"`
 	SRIOV        bool     `msg:"sr,omitempty"`
 	Public       bool     `msg:"pu,omitempty"`
-	Shared       []string `msg:"sh,omitempty"` // accounts with launch permission; from version 4 on, organizations too
+	Shared       []string `msg:"sh,omitempty"` // accounts and organizations with launch permission
 	Alias        string   `msg:"al,omitempty"` // of the owner, such as amazon
 	Deprecated   int64    `msg:"dp,omitempty"` // unix milliseconds
 	Recycled     bool     `msg:"rc,omitempty"` // it is in the Recycle Bin
 
-	// Who may create volumes from the ImportedSnapshot; from version 3 on.
+	// Who may create volumes from the ImportedSnapshot.
 	DiskPublic bool     `msg:"dpu,omitempty"`
 	DiskShared []string `msg:"dsh,omitempty"`
 
-	// Owner, if set, is shown as the owner's id instead of Account, and is the id of no account. From version 4 on.
+	// Owner, if set, is shown as the owner's id instead of Account, and is the id of no account.
 	Owner string `msg:"ow,omitempty"`
 
-	// Deregistration protection; from version 4 on.
+	// Deregistration protection.
 	Protection     string `msg:"pr,omitempty"` // ProtectedWithCooldown, ProtectedWithoutCooldown or empty
 	ProtectedUntil int64  `msg:"pe,omitempty"` // the end of the last cooldown, in unix milliseconds
 
@@ -310,7 +309,6 @@ type Import struct {
 	// The snapshots of its disks so far, if the image is made of snapshots.
 	Snapshots []string `msg:"md,omitempty"`
 
-	// From version 6 on.
 	Bundle bool          `msg:"bn,omitempty"` // Key is the manifest of a bundle
 	Volume *VolumeImport `msg:"vo,omitempty"` // instead of Image; Key is an import manifest
 }
@@ -325,7 +323,7 @@ type VolumeImport struct {
 	ID      string `msg:"i,omitempty"` // of the volume, once the task is completed
 }
 
-// BundleKey is the key pair for which an account encrypts its bundles. From version 6 on.
+// BundleKey is the key pair for which an account encrypts its bundles.
 type BundleKey struct {
 	Certificate string `msg:"c"` // PEM
 	Sealed      []byte `msg:"s"` // the private key in PEM, sealed for the row
@@ -352,11 +350,11 @@ type Host struct {
 	Address      string   `msg:"ad,omitempty"` // IP address for other hosts; empty on a single node
 	// Its other IPv4 addresses, which the other hosts close to their guests.
 	OtherAddresses []string `msg:"fa,omitempty"`
-	Disk           HostDisk `msg:"dk,omitzero"` // from cluster version 3
+	Disk           HostDisk `msg:"dk,omitzero"`
 	// The public key with which it encrypts packets between hosts, in base64. Empty without encryption.
 	TunnelKey string `msg:"tk,omitempty"`
 
-	// For the choice of relays, from cluster version 9; see network.Pool.
+	// For the choice of relays; see network.Pool.
 	CanRelay bool     `msg:"rl,omitempty"`
 	NoIPv6   bool     `msg:"n6,omitempty"`
 	LANs     []string `msg:"ln,omitempty"` // its subnets that overlap the pool, at most MaxLANs

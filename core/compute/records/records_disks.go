@@ -198,7 +198,7 @@ type Settings struct {
 	BlockImages    bool   `msg:"i,omitempty"` // images cannot be made public
 	Mirror         bool   `msg:"m,omitempty"` // new volumes are mirrored
 
-	Metadata MetadataDefaults `msg:"md,omitzero"` // from version 4 on
+	Metadata MetadataDefaults `msg:"md,omitzero"`
 }
 
 // MetadataDefaults are the metadata options for launches that name none. Empty fields mean no preference.
@@ -257,7 +257,7 @@ type Export struct {
 	Progress    int    `msg:"pr,omitempty"`
 	Created     int64  `msg:"cr"`
 
-	// Of a task of BundleInstance, whose Image is temporary. From version 6 on.
+	// Of a task of BundleInstance, whose Image is temporary.
 	Instance string `msg:"in,omitempty"`
 	Updated  int64  `msg:"up,omitempty"` // unix milliseconds
 }

@@ -45,7 +45,6 @@ const (
 	FastRestorePrefix    = "compute.y" // <account><snapshot><zone>: FastRestore
 	ObsoleteVolumePrefix = "compute.z" // <host>/<volume>: the host has to remove its files
 
-	// From version 9 on.
 	PoolPrefix  = "compute.P" // <account><host>: the account's launches prefer the host
 	StatePrefix = "compute.S" // <state>: counter of the region's instances
 	UsePrefix   = "compute.U" // <host, image or snapshot>/<account>: the account may use it

@@ -51,17 +51,6 @@ func (s *Store) Network() *network.Service { return s.cfg.Network }
 // Time returns the time for decisions that delete something or end a protection; see [kv.TimeOf].
 func (s *Store) Time() kv.Time { return kv.TimeOf(s.kv) }
 
-// Reached reports whether the cluster has reached a version; see [kv.Reached].
-func (s *Store) Reached(v kv.Version) bool { return kv.Reached(s.kv, v) }
-
-// RequireVersion refuses a feature until the cluster has reached a version.
-func (s *Store) RequireVersion(v kv.Version, feature string) error {
-	if s.Reached(v) {
-		return nil
-	}
-	return Unsupportedf("%s needs cluster version %d. Upgrade all nodes first.", feature, v)
-}
-
 // Quotas returns the quotas of accounts.
 func (s *Store) Quotas() *quota.Service { return s.cfg.Quotas }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -16,11 +17,8 @@ import (
 // A row with UsePrefix says that an account may use a thing: a host for its volumes, or an image or a snapshot for its
 // instances and volumes. So whoever looks for the users of a thing reads only the records of those accounts. Each
 // commit that begins a use writes the row, without reading it, and the row may outlast the use.
-//
-// Programs before version 9 write neither these rows nor the counters with StatePrefix. Both are therefore read only
-// after [Store.BuildIndexes].
 
-// indexedRow exists once BuildIndexes has completed.
+// indexedRow exists once IndexOnce has completed.
 const indexedRow = UsePrefix
 
 // UseRow is the key of the row that says that an account may use a host, an image or a snapshot.
@@ -70,12 +68,6 @@ func (i *Instance) things() []string {
 	return []string{i.Source.Disk.Image(), i.Source.Kernel.Image(), i.Source.Initrd.Image()}
 }
 
-// Indexed reports whether [Store.BuildIndexes] has completed. No record has the form of an older version from then on.
-func Indexed(r Reader) (bool, error) {
-	_, err := r.Get([]byte(indexedRow))
-	return err == nil, IgnoreNotFound(err)
-}
-
 // eachKey calls f with what follows prefix in each key that begins with it, until f returns false.
 func eachKey(v kv.View, prefix string, f func(rest string) bool) error {
 	it := v.Scan(PrefixRange(prefix))
@@ -85,12 +77,8 @@ func eachKey(v kv.View, prefix string, f func(rest string) bool) error {
 	return it.Close()
 }
 
-// Users returns the accounts that may use one of some hosts, images or snapshots, sorted. Until the indexes are built,
-// it returns one empty string, which as the prefix of a scan stands for all accounts.
+// Users returns the accounts that may use one of some hosts, images or snapshots, sorted.
 func Users(v kv.View, things ...string) (accounts []string, err error) {
-	if ok, err := Indexed(v); !ok {
-		return []string{""}, err
-	}
 	for _, thing := range things {
 		err = errors.Join(err, eachKey(v, string(UseRow(thing, "")), func(account string) bool {
 			accounts = append(accounts, account)
@@ -155,14 +143,6 @@ func allStates() []State {
 // CountStates returns the number of the region's instances by the name of each state that has any.
 func CountStates(v kv.View) (map[string]int, error) {
 	counts := map[string]int{}
-	if ok, err := Indexed(v); err != nil {
-		return nil, err
-	} else if !ok {
-		return counts, Scan(v, InstancePrefix, func(_ []byte, i *Instance) error {
-			counts[i.State.String()]++
-			return nil
-		})
-	}
 	for _, s := range allStates() {
 		if n, err := GetCounter(v, StateRow(s)); err != nil {
 			return nil, err
@@ -173,30 +153,21 @@ func CountStates(v kv.View) (map[string]int, error) {
 	return counts, nil
 }
 
-// indexBatch is how many rows one commit of BuildIndexes writes.
+// indexBatch is how many rows one commit of IndexOnce writes.
 const indexBatch = 4096
 
-// BuildIndexes reads all instances and volumes, and writes the rows and counters that older programs have left out.
-// The cluster must have reached kv.NinthVersion. Requests go on meanwhile: the corrections commute with later commits.
-func (s *Store) BuildIndexes(ctx context.Context) error {
+// IndexOnce makes the rows with UsePrefix and the counters with StatePrefix agree with all instances and volumes,
+// unless that was done before. So it has work in a new store, and after a repair has lost the first of those rows.
+// Other nodes may commit meanwhile, because the corrections commute with their commits.
+//
+// It returns kv.ErrOlderVersion if the records have a form that an older program has not finished converting.
+func (s *Store) IndexOnce(ctx context.Context) error {
+	if _, err := s.Latest(ctx).Get([]byte(indexedRow)); !errors.Is(err, kv.ErrNotFound) {
+		return err
+	}
 	var last kv.Batch
 	uses := useSet{}
-	err := s.View(ctx, func(v kv.View) (err error) {
-		for _, state := range allStates() {
-			n, unread := GetCounter(v, StateRow(state))
-			last.Add(StateRow(state), -n)
-			err = errors.Join(err, unread)
-		}
-		return errors.Join(err, Scan(v, InstancePrefix, func(_ []byte, i *Instance) error {
-			last.Add(StateRow(i.State), 1)
-			uses.add(i.Account, i.things(), nil)
-			return nil
-		}), Scan(v, VolumePrefix, func(_ []byte, d *Volume) error {
-			uses.add(d.Account, d.things(), nil)
-			return nil
-		}))
-	})
-	if err != nil {
+	if err := s.View(ctx, func(v kv.View) error { return planIndex(v, uses, &last) }); err != nil {
 		return err
 	}
 	for some := range slices.Chunk(slices.Collect(maps.Keys(uses)), indexBatch) {
@@ -210,8 +181,37 @@ func (s *Store) BuildIndexes(ctx context.Context) error {
 	}
 	last.IfAbsent([]byte(indexedRow)) // only one node may correct the counters
 	last.Put([]byte(indexedRow), nil)
-	if err := s.Commit(ctx, &last); !errors.Is(err, kv.ErrConditionFailed) {
+	err := s.Commit(ctx, &last)
+	if errors.Is(err, kv.ErrConditionFailed) || errors.Is(err, kv.ErrNoSpace) { // the next start tries again
+		return nil
+	}
+	return err
+}
+
+// planIndex adds the uses of all records to uses, and the corrections of the counters with StatePrefix to b.
+func planIndex(v kv.View, uses useSet, b *kv.Batch) error {
+	for _, state := range allStates() {
+		n, err := GetCounter(v, StateRow(state))
+		if err != nil {
+			return err
+		}
+		b.Add(StateRow(state), -n)
+	}
+	hasVolumes := false
+	err := Scan(v, VolumePrefix, func(_ []byte, d *Volume) error {
+		hasVolumes = true
+		uses.add(d.Account, d.things(), nil)
+		return nil
+	})
+	if err != nil {
 		return err
 	}
-	return nil
+	return Scan(v, InstancePrefix, func(_ []byte, i *Instance) error {
+		if len(i.PlainUserData) > 0 || len(i.Disks) > 0 && i.State != Terminated && !hasVolumes {
+			return fmt.Errorf("instance %s: %w", i.ID, kv.ErrOlderVersion)
+		}
+		b.Add(StateRow(i.State), 1)
+		uses.add(i.Account, i.things(), nil)
+		return nil
+	})
 }

@@ -55,7 +55,7 @@ func (s *Service) ShareSnapshot(ctx context.Context, account, id string, to Shar
 	}
 	const op = "compute.ShareSnapshot"
 	_, err := s.changeSnapshot(ctx, op, account, id, share)
-	if errs.ReasonOf(err) != records.SnapshotInUse || !s.store.Reached(kv.ThirdVersion) {
+	if errs.ReasonOf(err) != records.SnapshotInUse {
 		return err
 	}
 	// The snapshot is the account's, and stands for the disk of an imported image. The image keeps its permissions.

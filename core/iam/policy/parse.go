@@ -51,7 +51,7 @@ type Lenience struct {
 	// already.
 	Repeats bool
 	// IAM allows what IAM accepts and S3 does not: conditions without values, unknown operators without keys, short
-	// forms of dates, and any text as the name of an action. Programs before cluster version 4 cannot parse these.
+	// forms of dates, and any text as the name of an action.
 	IAM bool
 }
 

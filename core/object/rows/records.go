@@ -110,7 +110,7 @@ type Upload struct {
 	Initiator     string `msg:"i,omitempty"` // account
 	InitiatorID   string `msg:"ic,omitempty"`
 	InitiatorName string `msg:"in,omitempty"`
-	// condition keys of the request that created the upload: key, value, key, value …; from version 3 on
+	// condition keys of the request that created the upload: key, value, key, value …
 	Conditions []string `msg:"ck,omitempty"`
 }
 

@@ -21,8 +21,8 @@ const (
 	flagNullBelow             // a noncurrent null version exists; the record has its version ID
 	FlagEncrypted             // the body is encrypted; the detail says how
 	FlagInRecord              // the body is in the record, because it is tiny
-	FlagOverhead              // an annotation that counts for more than its payload; from cluster version 3
-	flagImported              // the record has an Import; from cluster version 6
+	FlagOverhead              // an annotation that counts for more than its payload
+	flagImported              // the record has an Import
 	flagShared                // the record has a SharedBody
 
 	flagsKnown = 1<<iota - 1

@@ -235,9 +235,6 @@ func (d *Device) Each(ctx context.Context, from, to blobref.Partition, fn func(b
 // Find implements blobpool.Device.
 func (d *Device) Find(ctx context.Context, ref blobref.Ref) (found []blob.Info, err error) {
 	response, err := d.call(ctx, d.request(opStat, ref).Bool(true))
-	if errors.Is(err, blob.ErrNotFound) { // from a program before kv.SixthVersion
-		return nil, nil
-	}
 	for err == nil && len(response.Rest) > 0 {
 		found = append(found, decodeInfo(response))
 		err = response.Err
@@ -245,7 +242,7 @@ func (d *Device) Find(ctx context.Context, ref blobref.Ref) (found []blob.Info, 
 	return found, err
 }
 
-// Digests implements blobpool.Device. Programs before kv.SixthVersion refuse the call.
+// Digests implements blobpool.Device.
 func (d *Device) Digests(ctx context.Context, ringVersion uint64) (blob.Digests, error) {
 	all := make(blob.Digests)
 	err := d.stream(ctx, d.request(opDigests, blobref.Ref{}).Uint(ringVersion), func(p []byte) error {

@@ -18,8 +18,8 @@ const method peer.Method = 5
 // of a response begins with a status. Before that frame, opRead, opList and opDigests send frames of data and an empty
 // frame.
 //
-// Programs before kv.SixthVersion have no fragments, and rightly ignore two additions: a flag that turns opStat into
-// Device.Find, and a version of the ring as the size in the first reference of opDelete, for Device.DeleteSurplus.
+// A flag turns opStat into Device.Find. A version of the ring, as the size in the first reference of opDelete, turns
+// that into Device.DeleteSurplus.
 const (
 	opWrite      = 1
 	opRead       = 2

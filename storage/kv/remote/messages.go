@@ -22,19 +22,16 @@ const (
 	opScan   = 5 // see scan
 	opEvents = 6 // index, milliseconds to wait -> news (see appendNews), events
 
-	// From kv.EighthVersion on; see share.Router.
+	// See share.Router.
 	opResume = 7 // index, sums -> delta (see sendDelta), news
 	opDelta  = 8 // token, milliseconds to wait -> delta, news
 	opSync   = 9 // token, perhaps the sum of the last news -> index, whether the share is unchanged, news
 
-	// From kv.NinthVersion on. Each has one frame in either direction.
+	// Each has one frame in either direction.
 	opSingle = 10 // opResume or opDelta, the sum of the last news, its fields -> its response, or kv.ErrTooLarge
 	opOpen   = 11 // -> index, id of a view
 	opRead   = 12 // id, a frame of opView -> its response
 )
-
-// notKnown is a part of the error for an unknown operation in all versions.
-const notKnown = "on records is not known"
 
 // pageLen is the size at which no further row or event is added to a response.
 const pageLen = 1 << 20

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"sync"
 	"time"
 
@@ -14,35 +13,18 @@ import (
 )
 
 // A server may have thousands of nodes with shares. Each of those makes all its calls on one connection, except those
-// that are too large for that, or that an older server does not know.
+// that are too large for that.
 const (
 	maxMultiplexedLen = 2 << 20
-	// olderFor is how long a node does without the operations of kv.NinthVersion after a server has refused one.
-	olderFor = 10 * time.Second
 	// maxViews is how many views a server holds for one node, and viewTimeout how long it holds one that is not read.
 	maxViews, viewTimeout = 256, 2 * time.Minute
 )
-
-var errOlder = errors.New("the server may have an older program")
 
 func (st *Store) call(ctx context.Context, server string, request []byte) ([]byte, error) {
 	if st.share.Load() == nil || len(request) > maxMultiplexedLen {
 		return st.cfg.Node.Call(ctx, server, method, request)
 	}
 	return st.cfg.Node.CallMultiplexed(ctx, server, method, request)
-}
-
-// callNewer makes a call that changes nothing, or returns errOlder.
-func (st *Store) callNewer(ctx context.Context, server string, request []byte) (*peer.Decoder, error) {
-	if refused := st.refused.Load(); st.share.Load() == nil || refused != nil && time.Since(*refused) < olderFor {
-		return nil, errOlder
-	}
-	response, err := st.call(ctx, server, request)
-	if text, ok := errors.AsType[peer.RemoteError](err); ok && strings.Contains(string(text), notKnown) {
-		st.refused.Store(new(time.Now()))
-		return nil, errOlder
-	}
-	return decodeResponse(response, err)
 }
 
 // heldViews are the views of opOpen.

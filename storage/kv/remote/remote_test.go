@@ -90,7 +90,7 @@ func (c *cluster) serve(fsys vfs.FS, id string, ids []string, cfg replicated.Con
 	for _, id := range ids {
 		nodes = append(nodes, replicated.NodeInfo{ID: id})
 	}
-	st.SetNodes(nodes, kv.ProgramVersion)
+	st.SetNodes(nodes)
 	router := share.NewRouter(cfg.State, rules)
 	ctx, cancel := context.WithCancel(context.Background())
 	var routing sync.WaitGroup

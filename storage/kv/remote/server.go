@@ -111,7 +111,7 @@ func (sv *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]by
 			return orFailure(sv.events(ctx, c, s, after, min(wait, time.Minute), pack)), nil
 		}
 	}
-	return nil, errors.Join(fmt.Errorf("operation %d %s", op, notKnown), d.Err)
+	return nil, errors.Join(fmt.Errorf("operation %d on records is not known", op), d.Err)
 }
 
 // unable turns the errors that are about this node into errTryAnother.

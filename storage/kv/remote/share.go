@@ -139,13 +139,13 @@ func (f *follower) fetch(ctx context.Context, server string, op uint64, fields .
 	timeout := 4 * f.st.cfg.Timeout // longer than a server lets the call wait
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	d, err := f.st.callNewer(limited, server,
-		request(opSingle, kv.Control).Uint(op, f.st.silent.Load().sum).Uint(fields...))
+	d, err := decodeResponse(f.st.call(limited, server,
+		request(opSingle, kv.Control).Uint(op, f.st.silent.Load().sum).Uint(fields...)))
 	if err == nil {
 		decodeDelta(d, &delta)
 		f.st.readNews(d)
 		return delta, d.Err
-	} else if !errors.Is(err, errOlder) && !errors.Is(err, kv.ErrTooLarge) {
+	} else if !errors.Is(err, kv.ErrTooLarge) {
 		return delta, err
 	}
 	c, err := f.st.cfg.Node.Open(ctx, server, method, request(op, kv.Control).Uint(fields...))

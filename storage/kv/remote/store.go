@@ -55,9 +55,8 @@ type Store struct {
 	feeds   []*feed     // by shard
 	gets    []*getQueue // by shard
 
-	share   atomic.Pointer[follower] // see FollowShare
-	silent  atomic.Pointer[silentNodes]
-	refused atomic.Pointer[time.Time] // see callNewer
+	share  atomic.Pointer[follower] // see FollowShare
+	silent atomic.Pointer[silentNodes]
 
 	viewing, getting slots
 

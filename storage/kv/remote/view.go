@@ -60,11 +60,13 @@ func (st *Store) view(ctx context.Context, s kv.Shard) (*view, error) {
 }
 
 func (v *view) open(ctx context.Context, server string, s kv.Shard) (err error) {
-	if d, err := v.st.callNewer(ctx, server, request(opOpen, s)); err == nil {
+	if v.st.share.Load() != nil {
+		d, err := decodeResponse(v.st.call(ctx, server, request(opOpen, s)))
+		if err != nil {
+			return err
+		}
 		v.index, v.id, v.server, v.cancel = kv.Index(d.Uint()), d.Uint(), server, func() {}
 		return d.Err
-	} else if !errors.Is(err, errOlder) {
-		return err
 	}
 	life, cancel := context.WithCancel(v.st.life) // the view outlives ctx
 	stop := context.AfterFunc(ctx, cancel)

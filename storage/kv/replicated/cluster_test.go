@@ -94,7 +94,7 @@ func TestFollowersLearnOfControlCommitsUnasked(t *testing.T) {
 	})
 }
 
-func TestLargeCommandsAreCompressedOnlyIfAllowed(t *testing.T) {
+func TestLargeCommandsAreCompressed(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
 		logged := func(value string) (n int) {
 			testutil.Must(c.t, put(c.testNode("a"), kv.Control, "k", value))
@@ -111,10 +111,6 @@ func TestLargeCommandsAreCompressedOnlyIfAllowed(t *testing.T) {
 		const size = 50_000
 		if n := logged(strings.Repeat("x", size)); n > size/10 {
 			t.Errorf("the entry has %d bytes", n)
-		}
-		c.compress.Store(false)
-		if n := logged(strings.Repeat("y", size)); n < size {
-			t.Errorf("the entry has %d bytes without compression, want at least %d", n, size)
 		}
 		c.compare()
 	})
@@ -238,13 +234,10 @@ func TestLeadersAndVotersAreSpread(t *testing.T) {
 		nodes = append(nodes, replicated.NodeInfo{ID: id, Zone: id[:1]})
 	}
 	for s := range kv.Shard(16) {
-		for _, v := range []kv.Version{kv.SecondVersion, kv.ThirdVersion} {
-			voters := replicated.Voters(nodes, s, v)
-			for _, zone := range []string{"x", "y", "z"} {
-				if n := strings.Count(fmt.Sprint(voters), zone); n > len(voters)/2 ||
-					(len(voters) == 5) != (s == kv.Control || v == kv.ThirdVersion) {
-					t.Errorf("shard %d has the voters %v in version %d", s, voters, v)
-				}
+		voters := replicated.Voters(nodes, s)
+		for _, zone := range []string{"x", "y", "z"} {
+			if n := strings.Count(fmt.Sprint(voters), zone); n > 2 || len(voters) != 5 {
+				t.Errorf("shard %d has the voters %v, want five, and at most two in a zone", s, voters)
 			}
 		}
 	}
@@ -361,7 +354,7 @@ func TestLeadershipIsTransferredToANodeWhoseEntriesHang(t *testing.T) {
 			c.net.Cut(func(from, to string) bool { return from == "a" && to == "b" && holding.Load() })
 			testutil.Must(c.t, put(c.testNode("a"), 0, "k", 1))
 			holding.Store(false)
-			c.testNode("a").SetNodes([]replicated.NodeInfo{{ID: "b"}, {ID: "a"}, {ID: "c"}}, kv.ProgramVersion)
+			c.testNode("a").SetNodes([]replicated.NodeInfo{{ID: "b"}, {ID: "a"}, {ID: "c"}})
 			time.Sleep(8 * time.Second)
 			c.net.Cut(func(from, to string) bool { return from == "a" || to == "a" })
 			c.testNode("a").introduce(c.nodes)

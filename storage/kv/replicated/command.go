@@ -59,11 +59,10 @@ type packer struct {
 	plain   sync.Map  // uncompressed commands that are being committed, by the address of their compressed form
 }
 
-// pack compresses a large command of the control shard, whose rows are much alike, if all nodes can read compressed
-// commands. The caller must call done when the command is applied or has failed.
+// pack compresses a large command of the control shard, whose rows are much alike. The caller must call done when the
+// command is applied or has failed.
 func (g *group) pack(data []byte) (packed []byte, done func()) {
-	compress := g.st.cfg.Compress
-	if g.shard != kv.Control || len(data) < minPacked || len(data) > messageLen || compress == nil || !compress() {
+	if g.shard != kv.Control || len(data) < minPacked || len(data) > messageLen || !g.st.cfg.Compress {
 		return data, func() {}
 	}
 	p := &g.packer

@@ -20,8 +20,7 @@ type heartbeats struct {
 }
 
 // heartbeatBatch is one call. The request has a shard and a term for each heartbeat. The response has a byte for each
-// heartbeat, and then the commit indexes and the terms of all shards. A node of kv.FirstVersion appends one more
-// number, which is ignored.
+// heartbeat, and then the commit indexes and the terms of all shards.
 type heartbeatBatch struct {
 	count  int
 	fields peer.Message

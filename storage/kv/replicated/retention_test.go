@@ -19,8 +19,11 @@ import (
 // newClusterWith returns a cluster of the nodes a, b and c with one shard and changed settings.
 func newClusterWith(t *testing.T, configure func(*replicated.Config)) *cluster {
 	c := newCluster(t, 1, 1)
-	c.configure = configure
-	c.compress.Store(false)
+	c.configure = func(cfg *replicated.Config) {
+		if cfg.Compress = false; configure != nil {
+			configure(cfg)
+		}
+	}
 	c.join("a", "b", "c")
 	c.awaitConvergence()
 	return c

@@ -88,13 +88,13 @@ func (m *testNode) introduce(nodes []replicated.NodeInfo) {
 		}
 	}
 	m.cfg.Node.SetNodes(addresses, nil)
-	m.SetNodes(slices.Clone(nodes), kv.ProgramVersion)
+	m.SetNodes(slices.Clone(nodes))
 }
 
 // converged reports whether all shards have the voters that they should, and can be read.
 func (m *testNode) converged(nodes []replicated.NodeInfo) bool {
 	for s, status := range m.Status() {
-		want := replicated.Voters(nodes, kv.Shard(s), kv.ProgramVersion)
+		want := replicated.Voters(nodes, kv.Shard(s))
 		slices.Sort(want)
 		slices.Sort(status.Voters)
 		if status.Outdated || !slices.Equal(status.Voters, want) ||
@@ -128,7 +128,6 @@ type cluster struct {
 
 	slowImports atomic.Bool              // each table of a snapshot takes 2 s to write
 	configure   func(*replicated.Config) // changes the settings of nodes that start; may be nil
-	compress    atomic.Bool              // the result of Config.Compress
 
 	mu      sync.Mutex
 	running map[string]*testNode
@@ -139,7 +138,6 @@ func newCluster(t *testing.T, shards int, seed uint64, ids ...string) *cluster {
 		t: t, shards: shards, rng: rand.New(rand.NewPCG(seed, 0)), disks: map[string]*vfs.MemFS{},
 		running: map[string]*testNode{},
 	}
-	c.compress.Store(true)
 	c.net.Delay = func() time.Duration {
 		if rand.N(50) == 0 {
 			return rand.N(30 * time.Millisecond)
@@ -198,10 +196,10 @@ func (c *cluster) startWith(refill func(replicated.Config) error, ids ...string)
 		m := &testNode{cfg: replicated.Default(), refill: refill}
 		m.cfg.Refillable = func() bool { return true }
 		m.cfg.Kept, m.cfg.KeptTime, m.cfg.Copied = 16, 3*time.Second, c.copied
+		m.cfg.Compress = true
 		if c.configure != nil {
 			c.configure(&m.cfg)
 		}
-		m.cfg.Compress = c.compress.Load
 		disk := errorfs.Wrap(c.disks[id], errorfs.InjectorFunc(func(op errorfs.Op) error {
 			if m.broken.Load() && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && op.Kind != errorfs.OpFileClose {
 				return syscall.EIO

@@ -57,8 +57,8 @@ type Config struct {
 
 	Copied bool // State and Log are copies, so they may lack entries that this node has acknowledged
 
-	// Compress reports whether all nodes can read compressed log entries. If it is nil, no entry is compressed.
-	Compress func() bool
+	// Compress makes large entries of the control shard's log smaller.
+	Compress bool
 
 	// Refillable reports whether the caller can replace damaged stores; see Refill. If so, the node stops as soon as it
 	// finds damage, and reads get kv.ErrUnavailable. If not, or if Refillable is nil, the node serves what it can read.
@@ -82,7 +82,7 @@ type Store struct {
 	cfg    Config
 	id     string
 	groups []*group
-	nodes  atomic.Pointer[members]
+	nodes  atomic.Pointer[[]NodeInfo]
 
 	opened     chan struct{} // closed when groups is complete
 	recalling  sync.Mutex
@@ -109,7 +109,7 @@ func Open(cfg Config) (*Store, error) {
 	}
 	st := &Store{cfg: cfg, id: cfg.Node.ID(), opened: make(chan struct{})}
 	st.heartbeats.next, st.heartbeats.last = make(map[string]*heartbeatBatch), make(map[string]*heartbeatBatch)
-	st.nodes.Store(new(members))
+	st.nodes.Store(new([]NodeInfo))
 	st.batches.New = func() any { return new(kv.Batch) }
 	st.life, st.end = context.WithCancelCause(context.Background())
 	cfg.State.OnDamage(st.onDamage)

@@ -136,7 +136,7 @@ func (st *Store) reportOf(ctx context.Context, id string) []replicaReport {
 // takes about twice Config.Election if a node does not respond. Nodes that are still starting respond too.
 func (st *Store) Survey(ctx context.Context) []ShardHealth {
 	var ids []string
-	for _, m := range st.nodes.Load().nodes {
+	for _, m := range *st.nodes.Load() {
 		if m.Role != Leaving {
 			ids = append(ids, m.ID)
 		}

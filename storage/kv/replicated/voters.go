@@ -31,25 +31,18 @@ type NodeInfo struct {
 
 // SetNodes sets the nodes of the cluster, which must be in the same order on every node. The leader of each shard moves
 // its group towards that list, one step at a time; any later leader can continue. A node that is not listed is left as
-// it is. v is the version of the cluster.
-func (st *Store) SetNodes(nodes []NodeInfo, v kv.Version) { st.nodes.Store(&members{nodes, v}) }
-
-// members has the arguments of SetNodes.
-type members struct {
-	nodes   []NodeInfo
-	version kv.Version
-}
+// it is.
+func (st *Store) SetNodes(nodes []NodeInfo) { st.nodes.Store(&nodes) }
 
 // Voters returns the nodes that should vote for a shard: three, or five if there are five, in as many zones as
-// possible. The first node should lead. Before kv.ThirdVersion only the control shard has five, because leaders of
-// different versions would undo each other's changes.
-func Voters(nodes []NodeInfo, s kv.Shard, v kv.Version) []string {
+// possible. The first node should lead.
+func Voters(nodes []NodeInfo, s kv.Shard) []string {
 	left := slices.DeleteFunc(slices.Clone(nodes), func(m NodeInfo) bool { return m.Role != Eligible })
 	if len(left) == 0 {
 		return nil
 	}
 	want := min(3, len(left))
-	if len(left) >= 5 && (s == kv.Control || v >= kv.ThirdVersion) {
+	if len(left) >= 5 {
 		want = 5
 	}
 	first := int(s) % len(left)
@@ -67,9 +60,8 @@ func Voters(nodes []NodeInfo, s kv.Shard, v kv.Version) []string {
 // reconfigure takes the next step towards the wanted configuration, and reports whether it has taken a step. Nodes are
 // added before others are removed, and an unreachable node blocks no other step.
 func (g *group) reconfigure(l *leadership) bool {
-	all := g.st.nodes.Load()
-	nodes := all.nodes
-	want, voters, servers := Voters(nodes, g.shard, all.version), g.voters(), g.servers()
+	nodes := *g.st.nodes.Load()
+	want, voters, servers := Voters(nodes, g.shard), g.voters(), g.servers()
 	if len(want) == 0 {
 		return false
 	}

@@ -51,8 +51,6 @@ type Rule struct {
 	// ByNode says that the rows whose keys go on with the id of a node and a slash are all in that node's share, and in
 	// no other. Route must be nil.
 	ByNode bool
-	// Since is the cluster version from which the rule may narrow a share; 0 is any. Package cluster applies it.
-	Since kv.Version
 }
 
 // routed reports whether any node can get the rows of the rule.
