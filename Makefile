@@ -123,15 +123,15 @@ mirrors: setup ## mirrored volumes on three simulated hosts: snapshots, stale mi
 
 .PHONY: truth-table bench-network bench-balancer
 truth-table: setup-system ## packets in 500 generated networks, on one host and on three, and the mutants; as root, 20 minutes
-	$(GO) test -tags system,long -count=1 -timeout 1h -v ./core/dataplane/truthtable -table.networks 500
-	sh core/dataplane/truthtable/mutants.sh
+	$(GO) test -tags system,long -count=1 -timeout 1h -v ./core/ec2/dataplane/truthtable -table.networks 500
+	sh core/ec2/dataplane/truthtable/mutants.sh
 
 bench-network: setup-system ## flows and changes in a large VPC against a small one, and a NAT gateway against bare NAT; as root
-	$(GO) test -tags system -timeout 1h -run '^$$' -bench . -skip Balancer -benchtime 15x ./core/dataplane/truthtable
+	$(GO) test -tags system -timeout 1h -run '^$$' -bench . -skip Balancer -benchtime 15x ./core/ec2/dataplane/truthtable
 
 bench-balancer: setup-system ## load balancers against plain routing and HAProxy; as root, 2 minutes
 	command -v haproxy && command -v wrk || apt-get install -y --no-install-recommends haproxy wrk
-	$(GO) test -tags system -timeout 1h -run '^$$' -bench Balancer -benchtime 9x ./core/dataplane/truthtable
+	$(GO) test -tags system -timeout 1h -run '^$$' -bench Balancer -benchtime 9x ./core/ec2/dataplane/truthtable
 
 .PHONY: test-year bench-years
 test-year: setup-system ## a year of backups under faults, on one server and on three nodes; as root, half an hour, 18 GB of memory
@@ -165,7 +165,7 @@ test-vitess: setup-vitess ## kvtest, fault histories and their mutants on a real
 test-mysql: build setup-system ## the tests of S3 with the index in a real MySQL; as root, ten minutes
 	AUREOLE_TEST_INDEX=mysql AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) test -count=1 -p 1 -timeout 30m \
 		-skip 'PowerCuts$$|^TestFilesContainNoPlaintextOrKeys$$|^TestEncryptedAtRest$$|^TestAllocations' \
-		./core/object ./s3api ./integration/clients $(TESTFLAGS)
+		./core/s3/object ./s3api ./integration/clients $(TESTFLAGS)
 
 .PHONY: test-docs
 test-docs: setup ## the commands of the tutorial and the how-tos, as written; as root

@@ -4,7 +4,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 // Event describes a request whose response has been sent.

@@ -19,7 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"

@@ -15,7 +15,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
-	"github.com/aureole-cloud/aureole/core/sigv4"
+	"github.com/aureole-cloud/aureole/core/base/sigv4"
 )
 
 // Router lets all services share one listener. It finds the service of a request from the request line and the headers.

@@ -10,11 +10,11 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/compute/records"
-	"github.com/aureole-cloud/aureole/core/ec2policy"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/ids"
-	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
 // authorize returns an error if the principal is not allowed to make the call. The action must be allowed on every

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
 )
 
 // impliedResources adds the resources that a call affects without naming them. Leaving a parameter out must not get a

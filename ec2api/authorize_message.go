@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/iam/policy"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
 // verdict is the decoded form of an encoded authorization message, as DecodeAuthorizationMessage of STS returns it:

@@ -31,13 +31,13 @@
 //
 // For every action, the following is done before its handler is called: required parameters, enumerations, numeric
 // limits and unknown parameters are checked, and ec2:Action is authorized on the resources in [aboutResources]. DryRun
-// is handled as well. Only a launch is authorized later, by package core/launch, once its template and defaults are
+// is handled as well. Only a launch is authorized later, by package core/ec2/launch, once its template and defaults are
 // resolved.
 //
 // Handlers can use:
 //
-//   - [Call]: the principal, the ID of the request, and [Call.Token] for core (see package core/idempotency: the commit
-//     that creates a resource also records the client token).
+//   - [Call]: the principal, the ID of the request, and [Call.Token] for core (see package core/resource/idempotency:
+//     the commit that creates a resource also records the client token).
 //   - IDs: [ids.Require] returns the error for malformed IDs, [ids.NotFound] the one for IDs that do not exist.
 //   - Filters: [filter.Fields] makes a [filter.Set] from the fields of a result. It refuses unknown names and supports
 //     wildcards and tags.

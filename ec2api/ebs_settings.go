@@ -5,8 +5,8 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/compute/records"
-	"github.com/aureole-cloud/aureole/core/compute/volumekey"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/volumekey"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
-	"github.com/aureole-cloud/aureole/core/compute/image"
-	"github.com/aureole-cloud/aureole/core/instancetype"
-	"github.com/aureole-cloud/aureole/core/schedule"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
+	"github.com/aureole-cloud/aureole/core/ec2/instancetype"
+	"github.com/aureole-cloud/aureole/core/ec2/schedule"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/aureole-cloud/aureole/core/ids"
-	"github.com/aureole-cloud/aureole/core/network"
-	"github.com/aureole-cloud/aureole/core/reachability"
+	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/core/ec2/reachability"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 

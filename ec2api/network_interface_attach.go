@@ -3,7 +3,7 @@ package ec2api
 import (
 	"context"
 
-	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/base/ids"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/aureole-cloud/aureole/core/launch"
+	"github.com/aureole-cloud/aureole/core/ec2/launch"
 )
 
 // TestPermissionsMatchAWSReference checks that each action is authorized on the resource types in AWS's reference: on

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/aureole-cloud/aureole/core/compute/records"
-	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/aureole-cloud/aureole/core/compute"
-	"github.com/aureole-cloud/aureole/core/compute/recyclebin"
-	"github.com/aureole-cloud/aureole/core/ec2policy"
-	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/ec2/compute"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/recyclebin"
+	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 

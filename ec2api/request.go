@@ -7,8 +7,8 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
-	"github.com/aureole-cloud/aureole/core/idempotency"
-	"github.com/aureole-cloud/aureole/core/launch"
+	"github.com/aureole-cloud/aureole/core/ec2/launch"
+	"github.com/aureole-cloud/aureole/core/resource/idempotency"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/awshttp/throttle"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )

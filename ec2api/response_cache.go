@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
-	"github.com/aureole-cloud/aureole/core/compute/records"
-	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
 // maxCacheSize is the maximum size of the cache: about 5,000 instances of 4.2 KiB.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 )
 
 // TestResponseCacheIsBounded checks that the cache has a maximum size and removes unused entries.

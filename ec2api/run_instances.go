@@ -5,8 +5,8 @@ import (
 	"context"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/launch"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/launch"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/checksum"
-	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/sigv4"
+	"github.com/aureole-cloud/aureole/core/base/checksum"
+	"github.com/aureole-cloud/aureole/core/base/sigv4"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 )
 

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
-	"github.com/aureole-cloud/aureole/core/checksum"
-	"github.com/aureole-cloud/aureole/core/object"
-	"github.com/aureole-cloud/aureole/core/sigv4"
+	"github.com/aureole-cloud/aureole/core/base/checksum"
+	"github.com/aureole-cloud/aureole/core/base/sigv4"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/s3api/chunked"
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 	"github.com/aureole-cloud/aureole/s3api/s3xml"

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
 // parseRange parses a Range header. It returns no range for what S3 ignores: other units, several ranges, and invalid

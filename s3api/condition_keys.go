@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/iam/policy"
-	"github.com/aureole-cloud/aureole/core/object/tagging"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
+	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
 )
 
 // conditionKeys provides the condition keys of a request. It is the Facts of its principal.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
-	"github.com/aureole-cloud/aureole/core/compat"
-	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/iam/policy"
-	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/base/compat"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
 // Config configures a Server.

@@ -1,6 +1,6 @@
 package s3api
 
-import "github.com/aureole-cloud/aureole/core/object"
+import "github.com/aureole-cloud/aureole/core/s3/object"
 
 // deleteObject handles DELETE /bucket/key
 func deleteObject(r *request) (*response, error) {

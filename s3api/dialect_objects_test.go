@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/aureole-cloud/aureole/core/compat"
+	"github.com/aureole-cloud/aureole/core/base/compat"
 	"github.com/aureole-cloud/aureole/s3api"
 )
 

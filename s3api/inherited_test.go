@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/compute/records"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/object"
-	"github.com/aureole-cloud/aureole/core/object/tagging"
-	"github.com/aureole-cloud/aureole/core/systembucket"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2/systembucket"
+	"github.com/aureole-cloud/aureole/core/s3/object"
+	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/s3api"
 )

@@ -3,8 +3,8 @@ package s3api
 import (
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
-	"github.com/aureole-cloud/aureole/core/object/tagging"
+	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
+	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 	"github.com/aureole-cloud/aureole/s3api/s3xml"
 )

@@ -1,6 +1,6 @@
 package s3api
 
-import "github.com/aureole-cloud/aureole/core/object"
+import "github.com/aureole-cloud/aureole/core/s3/object"
 
 // logLifecycle adds a record for an action of a lifecycle rule to the log of its bucket. There was no request, so the
 // requester is AmazonS3, and of the fields about the request there is only the ID.

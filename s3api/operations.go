@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/sigv4"
+	"github.com/aureole-cloud/aureole/core/base/sigv4"
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 )
 

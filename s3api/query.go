@@ -1,6 +1,6 @@
 package s3api
 
-import "github.com/aureole-cloud/aureole/core/sigv4"
+import "github.com/aureole-cloud/aureole/core/base/sigv4"
 
 // query is a parsed query string. It preserves order and repeated parameters.
 type query []sigv4.Param

@@ -3,7 +3,7 @@ package s3api
 import (
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 )
 

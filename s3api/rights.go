@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/object"
-	"github.com/aureole-cloud/aureole/core/sigv4"
+	"github.com/aureole-cloud/aureole/core/base/sigv4"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
 // rights is a row of the table of rights: what a caller needs for an operation, and which parts of the request the

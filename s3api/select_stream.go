@@ -5,8 +5,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/object"
-	"github.com/aureole-cloud/aureole/core/s3select"
+	"github.com/aureole-cloud/aureole/core/s3/object"
+	"github.com/aureole-cloud/aureole/core/s3/s3select"
 	"github.com/aureole-cloud/aureole/s3api/eventstream"
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 	"github.com/aureole-cloud/aureole/s3api/s3xml"

@@ -1,8 +1,8 @@
 package s3api
 
 import (
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 )
 

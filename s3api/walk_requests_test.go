@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 	"github.com/aureole-cloud/aureole/s3api"

@@ -12,8 +12,8 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/acm/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/balancer"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 // keyUsages has the names of the bits of x509.KeyUsage.

@@ -1,6 +1,6 @@
 // Package acm implements the actions of AWS Certificate Manager for imported certificates, which load balancers use.
 // It issues no certificate, and no action returns a private key. Each call is authorized within its transaction of
-// core/balancer.
+// core/services/balancer.
 package acm
 
 import (
@@ -12,9 +12,9 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/acm/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/balancer"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 // New returns the front end of ACM.
@@ -50,7 +50,7 @@ func do[In, Out any](
 	})
 }
 
-// exception gives an error of core/balancer the name that it has in ACM.
+// exception gives an error of core/services/balancer the name that it has in ACM.
 func exception(err error) error {
 	e, ok := errors.AsType[*errs.E](err)
 	if !ok {

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
-	"github.com/aureole-cloud/aureole/core/autoscaling"
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
 
 // The types of traffic sources.

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
-	"github.com/aureole-cloud/aureole/core/autoscaling"
-	"github.com/aureole-cloud/aureole/core/launch"
+	"github.com/aureole-cloud/aureole/core/ec2/launch"
+	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
 
 // launchParameters returns the parameters of RunInstances for those of CreateLaunchConfiguration.

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
-	"github.com/aureole-cloud/aureole/core/autoscaling"
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
 
 func decodeHook(h model.LifecycleHookSpecification) autoscaling.Hook {

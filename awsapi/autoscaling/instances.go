@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
-	"github.com/aureole-cloud/aureole/core/autoscaling"
+	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
 
 func (c *call) encodeMember(m *autoscaling.Member) model.Instance {

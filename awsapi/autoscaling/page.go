@@ -6,8 +6,8 @@ import (
 	"encoding/base64"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/autoscaling"
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
 
 const (

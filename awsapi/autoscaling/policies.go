@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
-	"github.com/aureole-cloud/aureole/core/autoscaling"
-	"github.com/aureole-cloud/aureole/core/metric"
+	"github.com/aureole-cloud/aureole/core/services/autoscaling"
+	"github.com/aureole-cloud/aureole/core/services/metric"
 )
 
 func putScalingPolicy(ctx context.Context, c *call, in *model.PutScalingPolicyType) (*model.PolicyARNType, error) {

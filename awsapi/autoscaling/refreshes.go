@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
-	"github.com/aureole-cloud/aureole/core/autoscaling"
+	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
 
 func startInstanceRefresh(

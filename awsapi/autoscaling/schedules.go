@@ -6,9 +6,9 @@ import (
 	"errors"
 
 	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
-	"github.com/aureole-cloud/aureole/core/autoscaling"
-	"github.com/aureole-cloud/aureole/core/ec2policy"
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
+	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
 
 const maxBatch = 50

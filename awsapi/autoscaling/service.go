@@ -1,7 +1,7 @@
 // Package autoscaling serves Amazon EC2 Auto Scaling (https://docs.aws.amazon.com/autoscaling/ec2/APIReference/).
 //
 // Every action is authorized before its handler runs, from the decoded input, and the handler gets the group that the
-// policies have seen. The package translates; core/autoscaling has the rules.
+// policies have seen. The package translates; core/services/autoscaling has the rules.
 package autoscaling
 
 import (
@@ -19,11 +19,11 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
-	"github.com/aureole-cloud/aureole/core/alarm"
-	"github.com/aureole-cloud/aureole/core/autoscaling"
-	"github.com/aureole-cloud/aureole/core/compute/image"
-	"github.com/aureole-cloud/aureole/core/network"
-	"github.com/aureole-cloud/aureole/core/quota"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/services/alarm"
+	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
 
 // Config holds what the front end needs.

@@ -11,9 +11,9 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/cloudtrail/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/audit"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/services/audit"
 )
 
 type service struct{ search *audit.Search }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/aureole-cloud/aureole/core/audit"
+	"github.com/aureole-cloud/aureole/core/services/audit"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/aureole-cloud/aureole/awshttp"
-	"github.com/aureole-cloud/aureole/core/audit"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/services/audit"
 )
 
 // maxText is the length of a user agent or an error message in a record, as at AWS.

@@ -3,7 +3,7 @@ package cloudtrail
 import (
 	"testing"
 
-	"github.com/aureole-cloud/aureole/core/audit"
+	"github.com/aureole-cloud/aureole/core/services/audit"
 )
 
 func TestOwnerOfASourceDoesNotLearnTheDestination(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/audit"
+	"github.com/aureole-cloud/aureole/core/services/audit"
 )
 
 // response returns the members of a response in XML or JSON, as document does; nil if there are none. The result may

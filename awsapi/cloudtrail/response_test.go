@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
-	"github.com/aureole-cloud/aureole/core/audit"
+	"github.com/aureole-cloud/aureole/core/services/audit"
 )
 
 func recorded(output []byte) (string, *audit.Record) {

@@ -10,10 +10,10 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/cloudwatch/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/alarm"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/metric"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/services/alarm"
+	"github.com/aureole-cloud/aureole/core/services/metric"
 )
 
 // permit decides the action of a request, and further actions, on each alarm. keys are those of the request.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/cloudwatch/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/metric"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/services/metric"
 )
 
 func (s *service) putMetricData(ctx context.Context, r *request, in *model.PutMetricDataInput) (none, error) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/cloudwatch/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/metric"
+	"github.com/aureole-cloud/aureole/core/services/metric"
 )
 
 func decodeQueries(account string, list []model.MetricDataQuery) (queries []metric.Query, _ error) {

@@ -1,5 +1,5 @@
 // Package cloudwatch implements CloudWatch's actions for metrics and alarms, in the protocols Query, JSON and CBOR. It
-// asks for permission and translates types. The rules are in core/metric and core/alarm.
+// asks for permission and translates types. The rules are in core/services/metric and core/services/alarm.
 package cloudwatch
 
 import (
@@ -9,11 +9,11 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/cloudwatch/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/alarm"
-	"github.com/aureole-cloud/aureole/core/controller"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/metric"
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/services/alarm"
+	"github.com/aureole-cloud/aureole/core/services/metric"
 )
 
 type service struct {

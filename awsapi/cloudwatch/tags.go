@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/cloudwatch/model"
-	"github.com/aureole-cloud/aureole/core/alarm"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/metric"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/services/alarm"
+	"github.com/aureole-cloud/aureole/core/services/metric"
 )
 
 // decodeTags returns the tags of a request and their condition keys, which are valid even with an error.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/ebs/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/chunk"
+	"github.com/aureole-cloud/aureole/core/ec2/chunk"
 )
 
 const (

@@ -10,14 +10,14 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/ebs/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/chunk"
-	"github.com/aureole-cloud/aureole/core/compute/records"
-	"github.com/aureole-cloud/aureole/core/compute/snapshot"
-	"github.com/aureole-cloud/aureole/core/compute/volumekey"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/idempotency"
-	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/chunk"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/snapshot"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/volumekey"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/idempotency"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
 // startInput is a request to start a snapshot. The hash of its JSON form is stored with the client token, so the form

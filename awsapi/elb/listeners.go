@@ -6,7 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/elb/model"
 	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/balancer"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 func decodeProtocol(text string) (balancer.Protocol, error) {

@@ -1,6 +1,6 @@
 // Package elb implements version 2012-06-01 of Elastic Load Balancing, for classic load balancers. An action is a
-// function that translates between the API model and the records of core/balancer, which checks the records. Package
-// elbserver authorizes the call and finds its balancer and the balancer's group.
+// function that translates between the API model and the records of core/services/balancer, which checks the records.
+// Package elbserver authorizes the call and finds its balancer and the balancer's group.
 package elb
 
 import (
@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
-	"github.com/aureole-cloud/aureole/core/balancer"
-	"github.com/aureole-cloud/aureole/core/quota"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 type call = elbserver.Call

@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/elbv2/model"
 	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/balancer"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 const trafficPort = "traffic-port"

@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/elbv2/model"
 	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/balancer"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 // applyActions replaces the action of a rule, if the request has one.

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/elbv2/model"
 	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/balancer"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 func createRule(c *call, in *model.CreateRuleInput, out *model.CreateRuleOutput) (err error) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
 	"github.com/aureole-cloud/aureole/awshttp/query"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 // createAccessKeyRequest has two parameters more than AWS's, by which the operator imports keys that clients already

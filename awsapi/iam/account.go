@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 func (s *server) createAccountAlias(ctx context.Context, c *call, in *model.CreateAccountAliasRequest) (*done, error) {

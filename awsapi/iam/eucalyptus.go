@@ -10,9 +10,9 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
-	"github.com/aureole-cloud/aureole/core/bundle"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/bundle"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 // This file has the dialect of Eucalyptus's clients. docs/reference/eucalyptus.md describes that dialect.

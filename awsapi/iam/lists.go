@@ -13,8 +13,8 @@ import (
 	"unicode"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 const defaultItems = 100

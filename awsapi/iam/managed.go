@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 func (s *server) createPolicy(

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 func (s *server) putUserPolicy(ctx context.Context, c *call, in *model.PutUserPolicyRequest) (*done, error) {

@@ -14,8 +14,8 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 // Reports are not stored. They are generated when they are fetched, so they are ready at once and never out of date.

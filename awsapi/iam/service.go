@@ -1,6 +1,6 @@
 // Package iam implements the actions of IAM. An action is a typed function in the file of its resource and a row in
 // actions.go. The function is called only if the parameters conform to the API model and the caller's policies allow
-// the action. Requests see and change only the account of their caller; core/iam carries them out.
+// the action. Requests see and change only the account of their caller; core/identity/iam carries them out.
 package iam
 
 import (
@@ -15,8 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 type server struct {

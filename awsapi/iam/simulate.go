@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
-	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/iam/policy"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
 // Limits of a simulation, which bound its time.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 func decodeTags(tags []model.Tag) []iam.Tag {

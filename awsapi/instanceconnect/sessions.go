@@ -7,10 +7,10 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/awshttp/websocket"
-	"github.com/aureole-cloud/aureole/core/connect"
-	"github.com/aureole-cloud/aureole/core/ec2policy"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/connect"
+	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 // The rights of the sessions. At AWS, the second is the one right that opens a serial console.

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/kms"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/kms"
 )
 
 // facts are condition keys, in lower case.

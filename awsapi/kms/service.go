@@ -1,14 +1,14 @@
 // Package kms has the actions of AWS KMS. It converts their input and output, and asks for permission before it calls
-// core/kms. To an account that may not use a key of another account, the key does not seem to exist.
+// core/identity/kms. To an account that may not use a key of another account, the key does not seem to exist.
 package kms
 
 import (
 	"github.com/aureole-cloud/aureole/awsapi/kms/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/kms"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/kms"
 )
 
 type service struct {

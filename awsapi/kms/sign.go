@@ -6,7 +6,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/kms/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/kms"
+	"github.com/aureole-cloud/aureole/core/identity/kms"
 )
 
 func (s *service) getPublicKey(

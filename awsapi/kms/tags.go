@@ -6,8 +6,8 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/kms/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/kms"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/kms"
 )
 
 // readTags returns the tags of a request and their condition keys.

@@ -6,9 +6,9 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/rbin/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/compute/records"
-	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 // kinds has the kinds of ids by the type of their resources.

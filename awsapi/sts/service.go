@@ -1,5 +1,5 @@
-// Package sts implements the actions of STS. An action is a typed function and a row in [New]. core/iam decides who
-// gets a session, because policies of other accounts may allow it.
+// Package sts implements the actions of STS. An action is a typed function and a row in [New]. core/identity/iam
+// decides who gets a session, because policies of other accounts may allow it.
 package sts
 
 import (
@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 type server struct {

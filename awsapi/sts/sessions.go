@@ -6,8 +6,8 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/sts/model"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 // defaultUserSession is the length of the sessions of users and federated users in seconds.

@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
 // decodeForm is like decodeJSON for the Query protocol.

@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
-	"github.com/aureole-cloud/aureole/core/sigv4"
+	"github.com/aureole-cloud/aureole/core/base/sigv4"
 )
 
 // Message is the request of an action that has no API model. The signature covers all of it.

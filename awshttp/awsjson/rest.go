@@ -12,7 +12,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
-	"github.com/aureole-cloud/aureole/core/sigv4"
+	"github.com/aureole-cloud/aureole/core/base/sigv4"
 )
 
 // route returns the name of the REST action that a request asks for, or an empty string.

@@ -10,7 +10,7 @@ import (
 
 const (
 	awsjsonPackage = "github.com/aureole-cloud/aureole/awshttp/awsjson"
-	errsPackage    = "github.com/aureole-cloud/aureole/core/errs"
+	errsPackage    = "github.com/aureole-cloud/aureole/core/base/errs"
 )
 
 // jsonTypes generates the structures of a JSON service, with the tags that awsjson.Do checks. Members that the REST

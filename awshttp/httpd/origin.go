@@ -10,7 +10,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 // Origin says who sent a request, and how. For a request that a trusted proxy has forwarded, Origin describes the

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
 // Constraint is what the API model requires of a value.

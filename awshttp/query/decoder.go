@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
 // Decoder reads typed values from a form. It keeps the first error and continues, so that the code that uses it needs

@@ -1,8 +1,8 @@
 // Package queryauth authenticates requests of the Query and JSON protocols, for all services but S3.
 //
 // The principal that it returns has signed the request for this service, including every parameter. The signature is in
-// the header (SigV4), or in the query or the form (SigV4 and SigV2). Errors are those of core/sigv4 and core/iam,
-// [ErrUnsigned] and [Mismatch]; the front ends convert them to error codes.
+// the header (SigV4), or in the query or the form (SigV4 and SigV2). Errors are those of core/base/sigv4 and
+// core/identity/iam, [ErrUnsigned] and [Mismatch]; the front ends convert them to error codes.
 package queryauth
 
 import (
@@ -17,8 +17,8 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/sigv4"
+	"github.com/aureole-cloud/aureole/core/base/sigv4"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 // ErrUnsigned means that the request is not signed.
@@ -182,8 +182,8 @@ func fields(raw string) []sigv4.Field {
 	return list
 }
 
-// Why returns the end of AWS's message for a refusal by core/iam. It says whether a policy denies the action or none
-// allows it.
+// Why returns the end of AWS's message for a refusal by core/identity/iam. It says whether a policy denies the action
+// or none allows it.
 func Why(err error, action string) string {
 	return cmp.Or(iam.DenialOf(err), &iam.Denial{Action: action, By: "identity-based policy"}).ForCaller().Why()
 }

@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
 // Error is an error response.

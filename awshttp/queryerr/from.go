@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"errors"
 
-	"github.com/aureole-cloud/aureole/core/budget"
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/budget"
 )
 
 // kindCodes holds the codes for errors whose reason has no code in EC2.
@@ -27,7 +27,7 @@ var kindCodes = map[errs.Kind]string{
 	errs.Canceled:        Unavailable,
 }
 
-// signatureCodes maps the reasons of core/sigv4 and core/iam, which are S3's codes, to EC2's codes.
+// signatureCodes maps the reasons of core/base/sigv4 and core/identity/iam, which are S3's codes, to EC2's codes.
 var signatureCodes = map[errs.Reason]string{
 	"AccessDenied":                      UnauthorizedOperation,
 	"AuthorizationHeaderMalformed":      IncompleteSignature,

@@ -9,7 +9,7 @@ import (
 	"runtime"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/cli"
-	"github.com/aureole-cloud/aureole/core/balancer/proxy"
+	"github.com/aureole-cloud/aureole/core/services/balancer/proxy"
 	"github.com/aureole-cloud/aureole/hypervisor/confine"
 )
 

@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/cluster/health"
-	"github.com/aureole-cloud/aureole/core/compute/records"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/host"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/host/supervisor"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
@@ -71,7 +71,7 @@ func (*idleRepairer) Wake()                        {}
 
 // namedAgent responds to a request for a screenshot with the name of its node and of the instance.
 type namedAgent struct {
-	host.Agent
+	supervisor.Agent
 	name string
 }
 
@@ -130,10 +130,12 @@ func start(t *testing.T, name, token string, computeOnly bool, h *hosts) *server
 	node.ServeDevices(devices.Manager.Pool())
 	testutil.Must(t, devices.ApplyConfig(ctx))
 
-	s := &server{node: node, store: store.KV, calls: cluster.HostCalls{Node: node, Local: new(host.Supervisor)}}
+	s := &server{node: node, store: store.KV, calls: cluster.HostCalls{Node: node, Local: new(supervisor.Supervisor)}}
 	s.ring, s.path = devices.Manager, dir.Path()
 	a := namedAgent{name: name}
-	s.calls.Local.Start(ctx, func(context.Context) (host.Agent, host.Hypervisor, error) { return a, a, nil }, log)
+	s.calls.Local.Start(ctx, func(context.Context) (supervisor.Agent, supervisor.Hypervisor, error) {
+		return a, a, nil
+	}, log)
 	onCleanup(s.calls.Local.Close)
 	s.calls.Serve()
 	s.Service = cluster.New(cluster.Config{

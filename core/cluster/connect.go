@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/connect"
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/connect"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 

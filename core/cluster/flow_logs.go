@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"strconv"
 
-	"github.com/aureole-cloud/aureole/core/flowlog"
+	"github.com/aureole-cloud/aureole/core/ec2/flowlog"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 

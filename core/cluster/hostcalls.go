@@ -6,11 +6,11 @@ import (
 	"net"
 	"slices"
 
-	"github.com/aureole-cloud/aureole/core/agent"
-	"github.com/aureole-cloud/aureole/core/compute"
-	"github.com/aureole-cloud/aureole/core/compute/records"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/host"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/host/agent"
+	"github.com/aureole-cloud/aureole/core/host/supervisor"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
@@ -18,7 +18,7 @@ import (
 // HostCalls carries a call to the agent of a host, whether that host is this node or another.
 type HostCalls struct {
 	Node  *Node
-	Local *host.Supervisor
+	Local *supervisor.Supervisor
 }
 
 // Serve passes the calls of other nodes to this host's agent, as soon as the node is connected.
@@ -28,14 +28,16 @@ func (h HostCalls) Serve() {
 		p.Handle(methodScreenshot, h.serveScreenshot)
 		p.Handle(methodConnect, h.serveConnect)
 		p.Handle(methodAddKey, h.serveAddKey)
-		p.HandleRestricted(agent.MethodMirror, h.toAgent(host.Agent.ServeMirror))
-		p.HandleRestricted(agent.MethodMigrate, h.toAgent(host.Agent.ServeMigration))
-		p.HandleRestricted(agent.MethodDirectory, h.toAgent(host.Agent.ServeDirectory))
+		p.HandleRestricted(agent.MethodMirror, h.toAgent(supervisor.Agent.ServeMirror))
+		p.HandleRestricted(agent.MethodMigrate, h.toAgent(supervisor.Agent.ServeMigration))
+		p.HandleRestricted(agent.MethodDirectory, h.toAgent(supervisor.Agent.ServeDirectory))
 	})
 }
 
 // toAgent returns a handler that passes calls to the agent, and refuses them until the agent is open.
-func (h HostCalls) toAgent(serve func(host.Agent, context.Context, *peer.Conn, []byte) ([]byte, error)) peer.Handler {
+func (h HostCalls) toAgent(
+	serve func(supervisor.Agent, context.Context, *peer.Conn, []byte) ([]byte, error),
+) peer.Handler {
 	return func(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error) {
 		a, err := h.Local.Agent()
 		if err != nil {

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/compute/records"
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 )
 

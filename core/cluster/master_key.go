@@ -4,8 +4,8 @@ import (
 	"context"
 	"encoding/json"
 
-	"github.com/aureole-cloud/aureole/core/hostsecrets"
-	"github.com/aureole-cloud/aureole/core/masterkey"
+	"github.com/aureole-cloud/aureole/core/host/hostsecrets"
+	"github.com/aureole-cloud/aureole/core/identity/masterkey"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 	"github.com/aureole-cloud/aureole/storage/peer"

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/aureole-cloud/aureole/core/controlstore"
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 )
 

@@ -36,7 +36,7 @@ func TestCoverage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tests := sourcesOfTests(t, ".", "../badinput", "../../s3api", "../../core/object")
+	tests := sourcesOfTests(t, ".", "../badinput", "../../s3api", "../../core/s3/object")
 	done, failed := stepsDone(t)
 	var refused []string
 	for _, in := range operations("b/k", "u") {

@@ -296,8 +296,8 @@ func filesBelow(t *testing.T, s *harness.Server) []byte {
 
 // TestEncryptedAtRest searches a server's data directory and log for the plaintext of encrypted objects, and for keys
 // and secrets. It searches right after a crash, when the store's write-ahead log still has all writes, and again after
-// compaction has rewritten everything. (TestFilesContainNoPlaintextOrKeys in core/object searches for the server's own
-// keys, which no client knows.)
+// compaction has rewritten everything. (TestFilesContainNoPlaintextOrKeys in core/s3/object searches for the server's
+// own keys, which no client knows.)
 func TestEncryptedAtRest(t *testing.T) {
 	s := harness.Start(t, harness.Options{Devices: 2, Args: []string{"--log-level", "debug", "--access-log", "all"}})
 	c := goClient(t, s)

@@ -20,5 +20,5 @@ serve='if response, err = f.do(r); err != nil {' lines='kept["."] = kept["."] ||
 mutant 'the fence stops nothing' hypervisor/fence/keeper.go 's/int(unix.SIGSTOP)/int(unix.SIGCONT)/' 4 'ran twice'
 mutant 'the mirror drops writes' storage/volumemirror/files.go "s/$serve/if $lines; kept[\".\"] \&\& r.op == opWrite { r.op = opPing }; &/" 2 'lost acknowledged'
 mutant 'the mirror does not sync' storage/volumemirror/files.go "s/$serve/if $lines; kept[\".\"] \&\& r.op == opFlush { r.op = opPing }; &/" 3 'lost acknowledged'
-mutant 'a fenced host responds to ARP' core/agent/hostnet/overlay.go 's/return holders.public. == "" ||\(.*\)/return holders[public] == "" || false \&\& (\1)/' 0 'another host responds'
+mutant 'a fenced host responds to ARP' core/host/agent/hostnet/overlay.go 's/return holders.public. == "" ||\(.*\)/return holders[public] == "" || false \&\& (\1)/' 0 'another host responds'
 exit $missed

@@ -100,7 +100,9 @@ func goroutinesMeet(t Test) bool {
 	if t.Tag != "" || strings.HasPrefix(t.Package, "integration/") {
 		return false
 	}
-	for _, prefix := range []string{"core/agent", "core/controller", "core/controlstore", "storage/peer"} {
+	for _, prefix := range []string{
+		"core/host/agent", "core/base/controller", "core/resource/controlstore", "storage/peer",
+	} {
 		if strings.HasPrefix(t.Package+"/", prefix+"/") {
 			return true
 		}

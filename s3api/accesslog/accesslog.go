@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp/throttle"
-	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
 // Config configures a Log.

@@ -15,15 +15,15 @@
 // lost connection or a timeout, are wrapped.
 //
 // The package does not compute checksums. It returns the trailers, and the caller compares them with the checksums that
-// it has computed. To verify the first chunk, it needs the verified signature of the request from core/sigv4.
+// it has computed. To verify the first chunk, it needs the verified signature of the request from core/base/sigv4.
 package chunked
 
 import (
 	"io"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/sigv4"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/sigv4"
 )
 
 // The reasons of errors. Their values are the S3 codes.

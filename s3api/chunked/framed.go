@@ -6,7 +6,7 @@ import (
 	"io"
 	"strconv"
 
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
 // framed decodes an aws-chunked body:

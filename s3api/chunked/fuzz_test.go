@@ -10,8 +10,8 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/sigv4"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/sigv4"
 	"github.com/aureole-cloud/aureole/s3api/chunked"
 	"github.com/aureole-cloud/aureole/s3api/chunked/chunkedtest"
 )

@@ -7,7 +7,7 @@ import (
 	"hash"
 	"io"
 
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
 // plain is an unencoded body of known length.

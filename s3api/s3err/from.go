@@ -6,10 +6,10 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/budget"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/object"
-	"github.com/aureole-cloud/aureole/core/sigv4"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/sigv4"
+	"github.com/aureole-cloud/aureole/core/resource/budget"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
 // byReason has the reasons of core whose S3 code has another name. All other reasons have the name of their code.

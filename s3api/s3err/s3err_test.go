@@ -12,9 +12,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/object"
-	"github.com/aureole-cloud/aureole/core/sigv4"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/sigv4"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 )
 
@@ -45,7 +45,7 @@ func TestEveryReasonIsACode(t *testing.T) {
 	other := map[errs.Reason]s3err.Code{
 		object.MarkerNotFound: s3err.NoSuchKey, object.PolicyOfOthers: s3err.MethodNotAllowed,
 	}
-	const dir = "../../core/object/"
+	const dir = "../../core/s3/object/"
 	for _, r := range slices.Concat(constants(t, dir+"error_reasons.go"), constants(t, dir+"bucketconfig/errors.go"),
 		constants(t, dir+"storageclass/storageclass.go"), constants(t, dir+"tagging/tagging.go")) {
 		if code, ok := other[errs.Reason(r)]; ok {

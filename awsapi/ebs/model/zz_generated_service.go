@@ -4,7 +4,7 @@ package model
 
 import (
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
 // Service describes the service and its implemented actions.

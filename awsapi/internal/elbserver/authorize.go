@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/balancer"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/balancer"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 // Each converts the items of a list. The result is never nil, so a response has the list even if it is empty.

@@ -1,8 +1,8 @@
 // Package elbserver holds what the two APIs of Elastic Load Balancing share: they have one signing name, and the same
 // names of actions, resources and conditions in policies.
 //
-// A call is one transaction of core/balancer, in which it is also authorized. So policies see the tags that the
-// resources have at the commit, and a call that fails changes nothing. The package knows neither API model.
+// A call is one transaction of core/services/balancer, in which it is also authorized. So policies see the tags that
+// the resources have at the commit, and a call that fails changes nothing. The package knows neither API model.
 package elbserver
 
 import (
@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
-	"github.com/aureole-cloud/aureole/core/balancer"
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 // HostedZone is the ID of the hosted zone of all load balancers. No service of this server reads it.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 // iam serves IAM's protocol. The account "-" means the first one.

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 // call is a request for a route. It is the awshttp.Input of the request's record.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 

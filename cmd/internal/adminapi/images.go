@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/distribution"
-	"github.com/aureole-cloud/aureole/core/compute/image"
-	"github.com/aureole-cloud/aureole/core/compute/records"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
 // NewImage describes a machine image to create.

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
 // Limits of a call of ImportVersions. A single version may have any size.

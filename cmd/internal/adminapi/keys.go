@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/kms"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/kms"
 )
 
 // NewKey describes a key to create in the key service.

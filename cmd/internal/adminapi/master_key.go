@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/masterkey"
+	"github.com/aureole-cloud/aureole/core/identity/masterkey"
 )
 
 // Rotation asks for a new version of the master key.

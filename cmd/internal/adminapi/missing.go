@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/aureole-cloud/aureole/core/object/collector"
+	"github.com/aureole-cloud/aureole/core/s3/object/collector"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )

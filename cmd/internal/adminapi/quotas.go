@@ -6,9 +6,9 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/object"
-	"github.com/aureole-cloud/aureole/core/quota"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
 // Quota is the quota of a bucket or an account. For MaxObjects and MaxBytes, 0 means no limit.

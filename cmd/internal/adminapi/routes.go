@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
 // prefix begins the path of every route.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 

@@ -6,8 +6,8 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/delivery"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/s3/delivery"
 )
 
 // Target is a target of notifications or replicas. The secret can be set but not read.

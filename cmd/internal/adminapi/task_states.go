@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
 // maxKeptMissing is how many of the missing bodies of a scrub its TaskState keeps.

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
 // TaskResult is the result of a task.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
-	"github.com/aureole-cloud/aureole/core/quota"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
 )
 
 func (p *program) adminQuota() *cobra.Command {

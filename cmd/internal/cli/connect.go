@@ -16,7 +16,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/cmd/internal/remote"
-	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/base/ids"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
-	"github.com/aureole-cloud/aureole/core/diskspace"
+	"github.com/aureole-cloud/aureole/core/base/diskspace"
 	"github.com/aureole-cloud/aureole/netfw/hostfw"
 	"github.com/aureole-cloud/aureole/netfw/link"
 )

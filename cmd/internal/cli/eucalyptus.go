@@ -15,7 +15,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate/queryclient"
-	"github.com/aureole-cloud/aureole/core/bundle"
+	"github.com/aureole-cloud/aureole/core/ec2/bundle"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 

@@ -16,8 +16,8 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/distribution"
-	"github.com/aureole-cloud/aureole/core/bundle"
-	"github.com/aureole-cloud/aureole/core/compute/image"
+	"github.com/aureole-cloud/aureole/core/ec2/bundle"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 	"github.com/aureole-cloud/aureole/hypervisor/tinyimage"
 )
 

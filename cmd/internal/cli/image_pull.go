@@ -12,7 +12,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/distribution"
-	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/base/controller"
 )
 
 // The tags that say what a pulled image was made from.

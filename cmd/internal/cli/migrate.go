@@ -16,8 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate"
-	"github.com/aureole-cloud/aureole/core/controller"
-	"github.com/aureole-cloud/aureole/core/migration"
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/s3/migration"
 )
 
 const maxMigrationWorkers = 128

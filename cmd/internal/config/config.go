@@ -24,9 +24,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/repair"
 	"github.com/aureole-cloud/aureole/storage/ring"
 
+	"github.com/aureole-cloud/aureole/core/base/compat"
 	"github.com/aureole-cloud/aureole/core/cluster"
-	"github.com/aureole-cloud/aureole/core/compat"
-	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/storage/kv/mysql"
 )
 

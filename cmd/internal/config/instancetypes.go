@@ -7,7 +7,7 @@ import (
 
 	"github.com/knadh/koanf/parsers/yaml"
 
-	"github.com/aureole-cloud/aureole/core/instancetype"
+	"github.com/aureole-cloud/aureole/core/ec2/instancetype"
 )
 
 // LoadInstanceTypes returns the catalogue of instance types, with those in the operator's file, if there is one.

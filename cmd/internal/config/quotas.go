@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/network"
-	"github.com/aureole-cloud/aureole/core/quota"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
 )
 
 // NetworkLimits returns the quotas of networks: AWS's defaults, unless the settings replace them.

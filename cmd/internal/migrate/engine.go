@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate/s3client"
-	"github.com/aureole-cloud/aureole/core/controller"
-	"github.com/aureole-cloud/aureole/core/migration"
-	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/s3/migration"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
 // countAfter is the age at which a run begins to count its source. A shorter run needs no estimate of the time left.

@@ -13,11 +13,11 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/aureole-cloud/aureole/core/checksum"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/object"
-	"github.com/aureole-cloud/aureole/core/object/storageclass"
-	"github.com/aureole-cloud/aureole/core/object/tagging"
+	"github.com/aureole-cloud/aureole/core/base/checksum"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/s3/object"
+	"github.com/aureole-cloud/aureole/core/s3/object/storageclass"
+	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
 )
 
 // describe fills in what the source says about an object. It returns an error if the target would refuse the result.

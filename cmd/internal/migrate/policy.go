@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate/s3client"
-	"github.com/aureole-cloud/aureole/core/iam/policy"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
 // callerKey matches the condition keys whose values name accounts, users or networks of a cloud.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/migration"
+	"github.com/aureole-cloud/aureole/core/s3/migration"
 )
 
 // FormatProgress returns one line with a bar and the time left.

@@ -19,7 +19,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"golang.org/x/time/rate"
 
-	"github.com/aureole-cloud/aureole/core/migration"
+	"github.com/aureole-cloud/aureole/core/s3/migration"
 )
 
 const (

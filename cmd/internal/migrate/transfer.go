@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
-	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp"
-	"github.com/aureole-cloud/aureole/core/sigv4"
+	"github.com/aureole-cloud/aureole/core/base/sigv4"
 )
 
 // AccessLog writes a log line for each request, or only for those that failed with a server error.

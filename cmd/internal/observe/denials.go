@@ -10,8 +10,8 @@ import (
 	"sync"
 
 	"github.com/aureole-cloud/aureole/awshttp"
-	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 // Limits of what Denials keeps.

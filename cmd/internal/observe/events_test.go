@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 )
 
 func TestEventsOfManySnapshotsTakeLimitedMemory(t *testing.T) {

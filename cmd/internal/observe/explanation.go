@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/iam/policy"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
 // explanation says why a request was denied. docs/reference/admin-api.md describes its members.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/cluster/health"
-	"github.com/aureole-cloud/aureole/core/controller"
-	"github.com/aureole-cloud/aureole/core/errs"
 )
 
 const (

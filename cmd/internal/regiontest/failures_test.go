@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/agent"
 	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/core/host/agent"
 	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )

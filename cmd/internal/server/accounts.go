@@ -6,14 +6,14 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/throttle"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
-	"github.com/aureole-cloud/aureole/core/budget"
-	"github.com/aureole-cloud/aureole/core/chunk"
-	"github.com/aureole-cloud/aureole/core/compute/records"
-	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/kms"
-	"github.com/aureole-cloud/aureole/core/network"
-	"github.com/aureole-cloud/aureole/core/object/rows"
-	"github.com/aureole-cloud/aureole/core/quota"
+	"github.com/aureole-cloud/aureole/core/ec2/chunk"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/kms"
+	"github.com/aureole-cloud/aureole/core/resource/budget"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 )
 
 // limitAccounts puts the limits on the calls and on the control records of each account into force.

@@ -8,8 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/cloudtrail"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
-	"github.com/aureole-cloud/aureole/core/audit"
-	"github.com/aureole-cloud/aureole/core/diskspace"
+	"github.com/aureole-cloud/aureole/core/base/diskspace"
+	"github.com/aureole-cloud/aureole/core/services/audit"
 )
 
 func (s *Server) openAudit(ctx context.Context) (err error) {

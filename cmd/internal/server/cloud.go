@@ -6,15 +6,15 @@ import (
 	"os"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
-	"github.com/aureole-cloud/aureole/core/agent/balancing"
-	"github.com/aureole-cloud/aureole/core/balancer"
-	"github.com/aureole-cloud/aureole/core/compute/controlplane"
-	"github.com/aureole-cloud/aureole/core/diskimage"
-	"github.com/aureole-cloud/aureole/core/diskspace"
-	"github.com/aureole-cloud/aureole/core/flowlog"
-	"github.com/aureole-cloud/aureole/core/network"
-	"github.com/aureole-cloud/aureole/core/quota"
-	"github.com/aureole-cloud/aureole/core/systembucket"
+	"github.com/aureole-cloud/aureole/core/base/diskspace"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/controlplane"
+	"github.com/aureole-cloud/aureole/core/ec2/diskimage"
+	"github.com/aureole-cloud/aureole/core/ec2/flowlog"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/core/ec2/systembucket"
+	"github.com/aureole-cloud/aureole/core/host/agent/balancing"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 // openQuotas opens the quotas of accounts.

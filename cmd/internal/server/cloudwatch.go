@@ -3,10 +3,10 @@ package server
 import (
 	"context"
 
-	"github.com/aureole-cloud/aureole/core/alarm"
-	"github.com/aureole-cloud/aureole/core/alarm/ec2action"
-	"github.com/aureole-cloud/aureole/core/metric"
-	"github.com/aureole-cloud/aureole/core/metric/survey"
+	"github.com/aureole-cloud/aureole/core/services/alarm"
+	"github.com/aureole-cloud/aureole/core/services/alarm/ec2action"
+	"github.com/aureole-cloud/aureole/core/services/metric"
+	"github.com/aureole-cloud/aureole/core/services/metric/survey"
 )
 
 // openSeries opens the store of CloudWatch's metrics, and the recorder of this node.

@@ -6,8 +6,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/compute/image"
-	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 )
 
 // addSimulatedImage gives a single server with simulated instances an image to launch them from. A cluster gets that

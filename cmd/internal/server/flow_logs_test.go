@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/aureole-cloud/aureole/core/flowlog"
+	"github.com/aureole-cloud/aureole/core/ec2/flowlog"
 	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )

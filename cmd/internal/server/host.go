@@ -10,9 +10,9 @@ import (
 	"path/filepath"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
-	"github.com/aureole-cloud/aureole/core/agent"
-	"github.com/aureole-cloud/aureole/core/agent/hostnet"
-	"github.com/aureole-cloud/aureole/core/host"
+	"github.com/aureole-cloud/aureole/core/host/agent"
+	"github.com/aureole-cloud/aureole/core/host/agent/hostnet"
+	"github.com/aureole-cloud/aureole/core/host/supervisor"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/libvirt"
 	"github.com/aureole-cloud/aureole/hypervisor/memory"
@@ -75,7 +75,7 @@ func (s *Server) startHost(ctx context.Context) error {
 	if err := s.devices.PrepareInstances(s.cfg.InstanceDir); err != nil && !errors.Is(err, datadir.ErrInstanceDisk) {
 		return fmt.Errorf("directory of instances: %w", err)
 	}
-	s.host.Start(ctx, func(ctx context.Context) (host.Agent, host.Hypervisor, error) {
+	s.host.Start(ctx, func(ctx context.Context) (supervisor.Agent, supervisor.Hypervisor, error) {
 		if err := s.devices.PrepareInstances(s.cfg.InstanceDir); err != nil {
 			return nil, nil, err
 		}
@@ -97,7 +97,7 @@ func (s *Server) shutDownGuests(cause error, force <-chan struct{}) error {
 		case <-ctx.Done():
 		}
 	}()
-	if errors.Is(cause, ErrHostGoesDown) || s.RunsVMs() && host.GoingDown(ctx) {
+	if errors.Is(cause, ErrHostGoesDown) || s.RunsVMs() && supervisor.GoingDown(ctx) {
 		return s.host.ShutDownGuests(ctx)
 	}
 	return nil
@@ -120,7 +120,7 @@ func (s *Server) openHypervisor(ctx context.Context) (hypervisor.Driver, error) 
 }
 
 // openAgent connects to the hypervisor and opens the agent.
-func (s *Server) openAgent(ctx context.Context) (_ host.Agent, _ host.Hypervisor, err error) {
+func (s *Server) openAgent(ctx context.Context) (_ supervisor.Agent, _ supervisor.Hypervisor, err error) {
 	driver, err := s.openHypervisor(ctx)
 	if err != nil {
 		return nil, nil, fmt.Errorf("hypervisor %s: %w", s.cfg.Hypervisor, err)
@@ -144,7 +144,7 @@ func (s *Server) openAgent(ctx context.Context) (_ host.Agent, _ host.Hypervisor
 	}
 	switch s.cfg.Hypervisor {
 	case "libvirt":
-		c.Call, c.GoingDown = s.hostCalls.Open, host.GoingDown
+		c.Call, c.GoingDown = s.hostCalls.Open, supervisor.GoingDown
 		var key *ecdh.PrivateKey
 		if s.cfg.EncryptOverlay {
 			if key, err = s.hostKeys.Tunnel(); err != nil {

@@ -3,8 +3,8 @@ package server
 import (
 	"context"
 
-	"github.com/aureole-cloud/aureole/core/hostaccess"
-	"github.com/aureole-cloud/aureole/core/systembucket"
+	"github.com/aureole-cloud/aureole/core/ec2/systembucket"
+	"github.com/aureole-cloud/aureole/core/host/hostaccess"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/kv/remote"
 	"github.com/aureole-cloud/aureole/storage/kv/share"

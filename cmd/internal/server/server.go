@@ -34,27 +34,27 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 	"github.com/aureole-cloud/aureole/console"
-	"github.com/aureole-cloud/aureole/core/agent"
-	"github.com/aureole-cloud/aureole/core/alarm"
-	"github.com/aureole-cloud/aureole/core/audit"
-	"github.com/aureole-cloud/aureole/core/autoscaling"
-	"github.com/aureole-cloud/aureole/core/balancer"
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/cluster"
-	"github.com/aureole-cloud/aureole/core/compute/controlplane"
-	"github.com/aureole-cloud/aureole/core/controller"
-	"github.com/aureole-cloud/aureole/core/delivery"
-	"github.com/aureole-cloud/aureole/core/ec2policy"
-	"github.com/aureole-cloud/aureole/core/flowlog"
-	"github.com/aureole-cloud/aureole/core/host"
-	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/instancetype"
-	"github.com/aureole-cloud/aureole/core/kms"
-	"github.com/aureole-cloud/aureole/core/masterkey"
-	"github.com/aureole-cloud/aureole/core/metric"
-	"github.com/aureole-cloud/aureole/core/network"
-	"github.com/aureole-cloud/aureole/core/object"
-	"github.com/aureole-cloud/aureole/core/quota"
-	"github.com/aureole-cloud/aureole/core/systembucket"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/controlplane"
+	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
+	"github.com/aureole-cloud/aureole/core/ec2/flowlog"
+	"github.com/aureole-cloud/aureole/core/ec2/instancetype"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/core/ec2/systembucket"
+	"github.com/aureole-cloud/aureole/core/host/agent"
+	"github.com/aureole-cloud/aureole/core/host/supervisor"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/kms"
+	"github.com/aureole-cloud/aureole/core/identity/masterkey"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/s3/delivery"
+	"github.com/aureole-cloud/aureole/core/s3/object"
+	"github.com/aureole-cloud/aureole/core/services/alarm"
+	"github.com/aureole-cloud/aureole/core/services/audit"
+	"github.com/aureole-cloud/aureole/core/services/autoscaling"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
+	"github.com/aureole-cloud/aureole/core/services/metric"
 	"github.com/aureole-cloud/aureole/s3api"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
@@ -107,8 +107,8 @@ type Server struct {
 	types     *instancetype.Catalogue
 	compute   *controlplane.Services
 	ec2Policy *ec2policy.Authorizer
-	host      host.Supervisor
-	hostKeys  host.Keys
+	host      supervisor.Supervisor
+	hostKeys  supervisor.Keys
 	hostCalls cluster.HostCalls
 	guests    guestEndpoint
 	images    *systembucket.Bucket

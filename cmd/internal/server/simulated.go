@@ -7,7 +7,7 @@ import (
 	"os"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
-	"github.com/aureole-cloud/aureole/core/agent"
+	"github.com/aureole-cloud/aureole/core/host/agent"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 

@@ -1,9 +1,9 @@
 package server
 
 import (
-	"github.com/aureole-cloud/aureole/core/compute"
-	"github.com/aureole-cloud/aureole/core/instancetype"
-	"github.com/aureole-cloud/aureole/core/keypair"
+	"github.com/aureole-cloud/aureole/core/ec2/compute"
+	"github.com/aureole-cloud/aureole/core/ec2/instancetype"
+	"github.com/aureole-cloud/aureole/core/ec2/keypair"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 

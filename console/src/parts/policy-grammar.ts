@@ -1,4 +1,4 @@
-// The grammar of core/iam/policy. An error is a fault for which every server refuses the policy. What depends on the
+// The grammar of core/identity/iam/policy. An error is a fault for which every server refuses the policy. What depends on the
 // service or on the server's settings is a warning at most. tests/policy.spec.ts compares the two.
 
 import { JSONError, type Node, parseJSON } from './json';

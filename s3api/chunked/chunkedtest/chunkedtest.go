@@ -1,5 +1,5 @@
 // Package chunkedtest encodes aws-chunked bodies like clients do, for tests of package chunked and of servers. It can
-// also generate invalid ones. It signs with core/sigv4 and is not meant for production.
+// also generate invalid ones. It signs with core/base/sigv4 and is not meant for production.
 package chunkedtest
 
 import (
@@ -8,7 +8,7 @@ import (
 	"encoding/hex"
 	"fmt"
 
-	"github.com/aureole-cloud/aureole/core/sigv4"
+	"github.com/aureole-cloud/aureole/core/base/sigv4"
 )
 
 // Body describes a body to encode.

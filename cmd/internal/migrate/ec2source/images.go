@@ -21,7 +21,7 @@ import (
 	"github.com/aws/smithy-go/encoding/httpbinding"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate/queryclient"
-	"github.com/aureole-cloud/aureole/core/bundle"
+	"github.com/aureole-cloud/aureole/core/ec2/bundle"
 )
 
 func (m *migration) images(ctx context.Context) {

@@ -30,8 +30,8 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate"
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate/queryclient"
-	"github.com/aureole-cloud/aureole/core/compute/image"
-	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 )
 
 // Config describes a source.

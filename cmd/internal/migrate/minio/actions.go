@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/iam/policy"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
 // action is an action of the target, with the actions that MinIO asks for in its place. The source is MinIO's

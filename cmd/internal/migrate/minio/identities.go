@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate"
-	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 const (

@@ -19,7 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate"
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate/s3client"
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate/xl"
-	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
 // MinIO serves the key a/b, but lists it in no call of S3 while the key a exists. The admin call inspect-data returns

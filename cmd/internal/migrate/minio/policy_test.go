@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate"
-	"github.com/aureole-cloud/aureole/core/iam/policy"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 

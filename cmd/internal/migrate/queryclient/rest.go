@@ -17,8 +17,8 @@ import (
 
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
-	"github.com/aureole-cloud/aureole/core/compat"
-	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/base/compat"
+	"github.com/aureole-cloud/aureole/core/base/controller"
 )
 
 // Open signs and sends a request, and returns a successful response, whose body the caller must close. path is escaped,

@@ -12,7 +12,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate"
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate/s3client"
-	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
 // md5ETag matches an ETag that may be computed as in S3.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate"
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate/s3client"
-	"github.com/aureole-cloud/aureole/core/object/storageclass"
+	"github.com/aureole-cloud/aureole/core/s3/object/storageclass"
 )
 
 // Settings implements migrate.Source.

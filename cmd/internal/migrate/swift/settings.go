@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate"
-	"github.com/aureole-cloud/aureole/core/object/tagging"
+	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
 )
 
 const (

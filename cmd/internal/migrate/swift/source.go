@@ -22,7 +22,7 @@ import (
 	openstack "github.com/ncw/swift/v2"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate"
-	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
 const maxContainers = 100_000

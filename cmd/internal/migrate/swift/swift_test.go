@@ -14,7 +14,7 @@ import (
 	"testing/iotest"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate"
-	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 

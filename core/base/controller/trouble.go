@@ -1,0 +1,165 @@
+package controller
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+const (
+	// failingAfter is how long work must have failed, at least twice and without a success, to be a Trouble.
+	failingAfter = 30 * time.Second
+	// overdueAfter is how long the oldest entry of a queue may wait.
+	overdueAfter = 10 * time.Minute
+	// longestJob is how long one run of a job may keep its next run waiting.
+	longestJob = 6 * time.Hour
+)
+
+// Trouble is background work that keeps failing by the server's fault, or whose queue does not move. It names no key,
+// because tenants choose many keys.
+type Trouble struct {
+	Name  string        // of the controller or the loop
+	Count int           // of keys or queues
+	Age   time.Duration // since the oldest of them has begun to fail or to wait
+	Err   error         // the last error of that key; nil for work that waits
+}
+
+// streak is a series of failures. nil means that the last attempt has not failed by the server's fault.
+type streak struct {
+	since    time.Time
+	repeated bool
+	err      error
+}
+
+// after returns the streak after one more attempt.
+func (s *streak) after(err error) *streak {
+	switch {
+	case err == nil || !errs.OfServer(err) || errors.Is(err, kv.ErrConditionFailed):
+		return nil
+	case s == nil:
+		return &streak{since: time.Now(), err: err}
+	}
+	return &streak{s.since, true, err}
+}
+
+// troubles sums up keys by the name of their work, with those that fail apart from those that wait.
+type troubles []Trouble
+
+func (all *troubles) add(name string, age time.Duration, err error) {
+	i := slices.IndexFunc(*all, func(t Trouble) bool { return t.Name == name && (t.Err == nil) == (err == nil) })
+	if i < 0 {
+		i, *all = len(*all), append(*all, Trouble{Name: name})
+	}
+	t := &(*all)[i]
+	if t.Count++; age > t.Age {
+		t.Age, t.Err = age, err
+	}
+}
+
+func (all *troubles) failing(name string, s *streak) {
+	if s != nil && s.repeated && time.Since(s.since) >= failingAfter {
+		all.add(name, time.Since(s.since), s.err)
+	}
+}
+
+func (all *troubles) waiting(name string, since time.Time, limit time.Duration) {
+	if !since.IsZero() && time.Since(since) >= limit {
+		all.add(name, time.Since(since), nil)
+	}
+}
+
+// examiner is a running Controller with any type of key.
+type examiner interface{ examine(*troubles) }
+
+func (c *Controller[Key]) examine(all *troubles) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all.failing(c.cfg.Name, c.listing)
+	_, isJob := any(c).(*Controller[Singleton])
+	served := map[string]bool{} // accounts whose keys wait for their own other keys
+	for _, e := range c.keys {
+		if all.failing(c.cfg.Name, e.failing); e.active && isJob && e.due {
+			all.waiting(c.cfg.Name, e.since, longestJob)
+		} else if e.active && e.account != "" {
+			served[e.account] = true
+		}
+	}
+	for _, e := range c.keys {
+		if !e.since.IsZero() && !e.active && !served[e.account] {
+			all.waiting(c.cfg.Name, e.since, overdueAfter)
+		}
+	}
+}
+
+// NoteListing takes the result of a source's search for keys, and returns err. [Resync] and [Watch] call it themselves.
+func (c *Controller[Key]) NoteListing(err error) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.listing = c.listing.after(err)
+	return err
+}
+
+// change calls f with the lock and the maps of m, unless m is nil.
+func (m *Metrics) change(f func()) {
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.running == nil {
+		m.running, m.loops, m.queues = map[examiner]bool{}, map[string]*streak{}, map[queue]time.Time{}
+	}
+	f()
+}
+
+// NoteRound takes the result of one round of a loop that is no controller. m may be nil.
+func (m *Metrics) NoteRound(name string, err error) {
+	m.change(func() { m.loops[name] = m.loops[name].after(err) })
+}
+
+// queue is one of the stored queues that have a name.
+type queue struct {
+	name string
+	id   any
+}
+
+// NoteQueue takes the time since which the oldest entry of a stored queue has waited, or the zero time if no entry
+// waits. id must be comparable. The time counts only from the first such call on, and by the monotonic clock, so a
+// jump of the time of day ages no queue. m may be nil.
+func (m *Metrics) NoteQueue(name string, id any, oldest time.Time) {
+	m.change(func() {
+		q, now := queue{name, id}, time.Now()
+		if oldest.IsZero() {
+			delete(m.queues, q)
+		} else {
+			m.queues[q] = now.Add(-min(max(now.Sub(oldest), 0), now.Sub(cmp.Or(m.queues[q], now))))
+		}
+	})
+}
+
+// Troubles returns what is wrong now, ordered by name. It does no I/O.
+func (m *Metrics) Troubles() []Trouble {
+	var all troubles
+	var running []examiner
+	m.change(func() {
+		running = slices.Collect(maps.Keys(m.running))
+		for name, s := range m.loops {
+			all.failing(name, s)
+		}
+		for q, since := range m.queues {
+			all.waiting(q.name, since, overdueAfter)
+		}
+	})
+	for _, c := range running {
+		c.examine(&all)
+	}
+	slices.SortFunc(all, func(a, b Trouble) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(b.Age, a.Age))
+	})
+	return all
+}

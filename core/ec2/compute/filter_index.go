@@ -1,0 +1,105 @@
+package compute
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// To read items by their ids takes longer than to read as many in their order. So some indexes serve only an account
+// with at least largeAccount instances, and only for a value that has at most fewMatches.
+const largeAccount, fewMatches = 1000, 200
+
+// Candidates returns the ids of all instances, volumes, snapshots or images that, for an account, can match one of the
+// values of one of EC2's filters, and perhaps others. The values have no wildcards. ok is false if the filter has no
+// index, or if that cannot be read: the caller must then read all items, and so meets a lasting error.
+func (s *Service) Candidates(
+	ctx context.Context, account string, kind ids.Kind, filter string, values ...string,
+) (found []string, ok bool) {
+	key, byTag := strings.CutPrefix(filter, "tag:")
+	index := s.indexedInstances
+	if kind == ids.Volume && filter == "attachment.instance-id" {
+		index = attachedVolumes
+	} else if kind != ids.Instance && !byTag {
+		return nil, false
+	}
+	err := s.store.View(ctx, func(v kv.View) error {
+		if kind == ids.Instance {
+			if n, err := records.CountInstances(v, account); err != nil || n < largeAccount {
+				return err
+			}
+		}
+		if byTag {
+			found, ok = indexedByTag(v, account, kind, key, values)
+			return nil
+		}
+		for _, value := range values {
+			var some []string
+			some, ok = index(v, account, filter, value)
+			if found = append(found, some...); !ok || len(found) > fewMatches {
+				break
+			}
+		}
+		return nil
+	})
+	return found, ok && err == nil && len(found) <= fewMatches
+}
+
+// indexedInstances returns the candidates for one value of a filter of instances.
+func (s *Service) indexedInstances(v kv.View, account, name, value string) ([]string, bool) {
+	var interfaces []string
+	var err error
+	switch name {
+	case "vpc-id", "network-interface.vpc-id":
+		interfaces = s.store.Network().InterfaceIDs(account, network.InVPC, value)
+	case "subnet-id", "network-interface.subnet-id":
+		interfaces = s.store.Network().InterfaceIDs(account, network.InSubnet, value)
+	case "private-ip-address", "network-interface.addresses.private-ip-address":
+		address, _ := netip.ParseAddr(value) // no subnet contains the zero value
+		interfaces, err = network.InterfacesAt(v, s.store.Network().Subnets(account), address)
+	case "block-device-mapping.volume-id":
+		d, _, err := records.GetVolume(v, account, value)
+		if err != nil {
+			return nil, false
+		}
+		return d.Instances(), true
+	default:
+		return nil, false
+	}
+	if err != nil || len(interfaces) > fewMatches {
+		return nil, false
+	}
+	return s.store.Network().Holders(interfaces...), true
+}
+
+// attachedVolumes returns the candidates for one value of the filter attachment.instance-id.
+func attachedVolumes(v kv.View, account, _, instance string) (found []string, ok bool) {
+	i, _, err := records.GetInstance(v, account, instance)
+	for n := 0; err == nil && n < len(i.Disks); n++ {
+		found = append(found, i.Disks[n].Volume)
+	}
+	return found, err == nil
+}
+
+// indexedByTag serves a filter "tag:<key>". It reads the tags of the account's resources of a kind, but no resource.
+func indexedByTag(v kv.View, account string, kind ids.Kind, key string, values []string) (found []string, ok bool) {
+	tagged, prefix := tags.NewCursor(v, account), string(kind)+"-"
+	if kind == ids.Image {
+		prefix = "a" // also kernels and RAM disks: ami-, aki-, ari-
+	}
+	err := tagged.Each(prefix, func(id string, set tags.Set) bool {
+		if has, ok := set.Get(key); ok && slices.Contains(values, has) && strings.HasPrefix(id, prefix) {
+			found = append(found, id)
+		}
+		return strings.HasPrefix(id, prefix) && len(found) <= fewMatches
+	})
+	return found, errors.Join(err, tagged.Close()) == nil
+}

@@ -1,0 +1,69 @@
+package hosting
+
+import (
+	"context"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/ec2/compute/placement"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// A host of a cluster holds a host lease by rewriting its row periodically. The host measures the lease from before it
+// sends the commit. The coordinator measures it from after it has seen the commit, and adds a quarter. So no two clocks
+// are compared. A host that never had a lease, such as a single node, is never lost.
+
+// hostTick is how often the coordinator looks at the hosts, and idleTick how often while none has a lease.
+const hostTick, idleTick = 500 * time.Millisecond, 5 * time.Second
+
+// RenewLease promises that no instance is taken from a host for length, counted from the call. Unless shorten is set, a
+// longer length of the last renewal is kept.
+func (s *Service) RenewLease(ctx context.Context, host string, length time.Duration, shorten bool) error {
+	next := records.HostLease{Millis: length.Milliseconds()}
+	if !shorten {
+		err := s.store.View(ctx, func(v kv.View) error {
+			var last records.HostLease
+			_, err := records.Get(v, records.LeaseRow(host), &last)
+			next.Millis = max(next.Millis, last.Millis)
+			return records.IgnoreNotFound(err)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	var b kv.Batch
+	b.Put(records.LeaseRow(host), records.Schema.Encode(&next))
+	b.Delete(records.LeaseRow("")) // a full store takes small batches that delete
+	err := s.store.Commit(ctx, &b)
+	return err
+}
+
+// SetHostState marks a host as up, or as down with a problem. It does nothing if the lease was over when observed was
+// read, or has ended since: a host that was lost must first destroy the VMs of the instances that were taken from it.
+func (s *Service) SetHostState(ctx context.Context, observed *records.HostUsage, problem string) error {
+	return s.changeHost(ctx, observed.ID, func(h *records.Host) {
+		if observed.Expired || h.LostAt != observed.LostAt {
+			return
+		}
+		if h.State, h.Problem = records.HostUp, problem; problem != "" {
+			h.State = records.HostDown
+		}
+	})
+}
+
+// NeedFence returns those of the instances that are fenced, or could be recovered on another host if they were.
+func (s *Service) NeedFence(ctx context.Context, instances ...*records.Instance) (need []*records.Instance, err error) {
+	err = s.store.View(ctx, func(v kv.View) error {
+		for _, i := range instances {
+			mirrored, err := placement.AllMirrored(s.store.Begin(v, new(kv.Batch), i.Account), i)
+			if err := records.IgnoreNotFound(err); err != nil {
+				return err
+			}
+			if i.Fenced || mirrored && !i.NoRecovery {
+				need = append(need, i)
+			}
+		}
+		return nil
+	})
+	return need, err
+}

@@ -1,0 +1,163 @@
+package hosting
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/placement"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// A move begins when a commit sets MoveTo and reserves capacity there. The host that has the instance copies it, and
+// calls FinishMove or FailMove. The guest may run only on Host, so never on both.
+
+// maxMoves is how many instances leave a draining host at a time. If one account has all of these moves, an instance of
+// another account need not wait for them.
+const maxMoves = 2
+
+func instanceAccount(i *records.Instance) string { return i.Account }
+
+func volumeAccount(d *records.Volume) string { return d.Account }
+
+// updateInstance calls f with an instance as it is now, unless it was started or moved since it was seen.
+func (s *Service) updateInstance(
+	ctx context.Context, observed *records.Instance, f func(*records.Tx, *records.Instance) (changed bool, err error),
+) error {
+	return s.store.Update(ctx, "compute.Move", func(v kv.View, b *kv.Batch) error {
+		i, rev, err := records.GetInstance(v, observed.Account, observed.ID)
+		if err != nil || i.Host != observed.Host || i.Boot != observed.Boot || i.MoveTo != observed.MoveTo ||
+			i.MoveNumber != observed.MoveNumber {
+			return records.IgnoreNotFound(err)
+		}
+		before, tx := *i, s.store.Begin(v, b, i.Account)
+		if changed, err := f(tx, i); err != nil || !changed {
+			return err
+		}
+		if err := tx.PutInstance(&before, rev, i); err != nil {
+			return err
+		}
+		return tx.Finish()
+	})
+}
+
+// drain begins the next moves from a host. Accounts take turns.
+func (s *Service) drain(ctx context.Context, h *records.HostUsage) error {
+	all, err := s.InstancesOn(ctx, h.ID)
+	var moving, staying []*records.Instance
+	accounts := map[string]bool{} // those that have a move
+	for _, i := range all {
+		if i.MoveTo != "" {
+			moving, accounts[i.Account] = append(moving, i), true
+		} else {
+			staying = append(staying, i)
+		}
+	}
+	for _, i := range controller.InTurns(slices.Concat(moving, staying), instanceAccount) {
+		free := len(moving) < maxMoves || len(accounts) < maxMoves && !accounts[i.Account]
+		if !free || i.MoveTo != "" || i.FailedDrain == h.DrainedAt {
+			continue
+		}
+		err = errors.Join(err, s.updateInstance(ctx, i, func(tx *records.Tx, i *records.Instance) (bool, error) {
+			if i.State != records.Running && i.State != records.Stopped || i.Imaging != "" || i.DevicesChanging() {
+				return false, nil
+			}
+			why, err := placement.BeginMove(tx, i)
+			if why == "" {
+				moving, accounts[i.Account] = append(moving, i), true
+			}
+			changed := why == "" || why != i.MoveError
+			i.MoveError = why
+			return changed, err
+		}))
+	}
+	return errors.Join(err, s.store.Update(ctx, "compute.Drain", func(v kv.View, b *kv.Batch) error {
+		return s.drainVolumes(s.store.Begin(v, b, ""), h.ID)
+	}))
+}
+
+// FinishMove gives an instance to the host that it moves to. It does nothing if the move was cancelled since the
+// instance was seen, and cancels it if the instance has other volumes by now.
+func (s *Service) FinishMove(ctx context.Context, observed *records.Instance) error {
+	return s.updateInstance(ctx, observed, func(tx *records.Tx, i *records.Instance) (bool, error) {
+		if i.MoveTo == "" {
+			return false, nil
+		}
+		if !slices.EqualFunc(i.Disks, observed.Disks, func(a, b records.Disk) bool { return a.Volume == b.Volume }) {
+			return true, placement.CancelMove(tx, i)
+		}
+		from := i.Host
+		i.Host, i.MoveTo, i.MoveError = i.MoveTo, "", ""
+		return true, placement.MoveVolumes(tx, i, from, i.Host, false)
+	})
+}
+
+// FailMove records that an instance cannot move in its present state. A running instance is stopped, moved and started,
+// and keeps its addresses. Any other instance stays where it is until its host is drained again.
+func (s *Service) FailMove(ctx context.Context, observed *records.Instance, why string) error {
+	if err := s.store.Network().CatchUp(ctx); err != nil { // a compute-only host also learns which hosts respond
+		return err
+	}
+	return s.updateInstance(ctx, observed, func(tx *records.Tx, i *records.Instance) (bool, error) {
+		from, err := records.GetHost(tx.View, i.Host)
+		if err != nil || i.MoveTo == "" {
+			return false, err
+		}
+		to, err := tx.Host(i.MoveTo)
+		if err != nil {
+			return false, err
+		}
+		i.MoveError = why
+		if to == nil || !to.Up || to.Unresponsive { // no reason to stop a guest
+			return true, placement.CancelMove(tx, i)
+		}
+		if i.State != records.Running || !from.Draining {
+			i.FailedDrain = from.DrainedAt
+			return true, placement.CancelMove(tx, i)
+		}
+		i.Enter(records.Stopping, tx.Now)
+		i.Desired, i.Restart = records.Stopped, true
+		i.MoveNumber++
+		i.Reason, i.TransitionReason = records.NewReason(records.ReasonScheduledStop,
+			"Stopped for maintenance of its host; it starts again on another one"), records.ReasonScheduledStop
+		return true, nil
+	})
+}
+
+// drainBatch is the approximate maximum number of rows that one call of drainVolumes writes.
+const drainBatch = 300
+
+// RetryMove makes sure that no FinishMove for observed takes effect from now on.
+func (s *Service) RetryMove(ctx context.Context, observed *records.Instance) error {
+	return s.updateInstance(ctx, observed, func(_ *records.Tx, i *records.Instance) (bool, error) {
+		i.MoveNumber++
+		return true, nil
+	})
+}
+
+// drainVolumes moves the detached volumes of a host to other hosts. The host of a mirrored volume hands that volume
+// over by itself.
+func (s *Service) drainVolumes(tx *records.Tx, host string) error {
+	all, err := s.store.VolumesOn(tx.View, host)
+	all = slices.DeleteFunc(all, func(d *records.Volume) bool {
+		return d.Host != host || d.Instance != "" || d.Mirrored || d.Moving
+	})
+	if err != nil {
+		return err
+	}
+	for _, d := range controller.InTurns(all, volumeAccount) {
+		if len(tx.Batch.Ops) > drainBatch {
+			break
+		}
+		_, rev, err := records.GetVolume(tx.View, d.Account, d.ID)
+		if err := errors.Join(err, placement.PlaceVolume(tx, d, nil)); err != nil {
+			return err
+		}
+		if d.Moving {
+			tx.PutVolume(d, rev)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,156 @@
+package hosting
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/placement"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+const (
+	// lostHostRest is the longest time between two looks at a lost host for which nothing is left to do.
+	lostHostRest = 10 * time.Minute
+	// While something on a lost host waits for another host, it is tried again at least after this time for each of the
+	// host's instances and volumes. So the share of a processor that a lost host takes has a bound.
+	restPerRecord = 50 * time.Millisecond
+)
+
+// ReconcileHost does for a lost or draining host what that host cannot do itself. The progress depends on many
+// instances, volumes and other hosts, so the result has the longest time after which to look again.
+func (s *Service) ReconcileHost(ctx context.Context, id string) (controller.Result, error) {
+	h, err := s.Host(ctx, id)
+	switch {
+	case err != nil:
+		return controller.Result{}, records.IgnoreNotFound(err)
+	case h.Draining && h.State == records.HostUp:
+		return controller.Result{AgainAfter: hostTick}, s.drain(ctx, h)
+	case !h.Expired && h.State != records.HostLost:
+		return controller.Result{}, nil
+	}
+	instances, err := s.assigned(ctx, id)
+	if h.Expired {
+		err = errors.Join(err, s.reconcileLostHost(ctx, h, instances))
+	}
+	volumes, waiting, failed := s.rescueVolumes(ctx, id)
+	if err = errors.Join(err, failed); err == nil && !waiting {
+		return controller.Result{AgainAfter: lostHostRest}, nil
+	}
+	return controller.Result{AgainAfter: max(hostTick, time.Duration(len(instances)+volumes)*restPerRecord)}, err
+}
+
+// hostReconciler returns the Reconcile function for hosts. An instance that cannot leave its host, for example for lack
+// of capacity, is a reason to wait and no failure: backing off would delay the host's other instances. Each new reason
+// is logged once. The waits grow while the reason stays. The function is for a single worker, which paces the recovery
+// of many hosts.
+func (s *Service) hostReconciler() func(context.Context, string) (controller.Result, error) {
+	type outcome struct {
+		reason string
+		since  time.Time
+	}
+	last := map[string]outcome{} // by host
+	return func(ctx context.Context, id string) (controller.Result, error) {
+		result, err := s.ReconcileHost(ctx, id)
+		if result.AgainAfter == 0 {
+			delete(last, id)
+			return result, err
+		}
+		if reason := fmt.Sprint(err); last[id].reason != reason {
+			if last[id] = (outcome{reason, time.Now()}); err != nil && ctx.Err() == nil {
+				s.log.Warn("instances cannot leave a host yet; it is tried again", "host", id, "err", err)
+			}
+		}
+		return controller.Result{AgainAfter: min(result.AgainAfter, max(hostTick, time.Since(last[id].since)))}, nil
+	}
+}
+
+const (
+	hostUnreachable = "The host of the instance does not respond"
+	hostRemoved     = "The host of the instance was lost for good"
+)
+
+// reconcileLostHost recovers the instances of a host whose lease has ended, and cancels the moves to it. Accounts take
+// turns, for the time and for the capacity of the other hosts.
+func (s *Service) reconcileLostHost(ctx context.Context, h *records.HostUsage, all []*records.Instance) (err error) {
+	if h.Removed { // a host that is only unreachable may still deliver its public addresses
+		nets := s.store.Network()
+		err = errors.Join(err, nets.DropClaims(ctx, h.ID, nets.Claims(h.ID)))
+	}
+	for _, i := range controller.InTurns(all, instanceAccount) {
+		switch {
+		case i.Host != h.ID:
+			err = errors.Join(err, s.updateInstance(ctx, i, func(tx *records.Tx, i *records.Instance) (bool, error) {
+				return true, placement.CancelMove(tx, i)
+			}))
+		case i.State == records.Stopped: // it changes its host when it is started
+		case i.Fenced || h.Removed:
+			err = errors.Join(err, s.updateInstance(ctx, i, func(tx *records.Tx, i *records.Instance) (bool, error) {
+				now, err := records.GetHost(tx.View, i.Host)
+				if err != nil || !now.Expired {
+					return false, err
+				}
+				now.RequireUnchanged(tx.Batch)
+				return recoverInstance(tx, i, now)
+			}))
+		case i.State == records.Pending && i.Reason != records.NewReason(records.ReasonInternal, hostUnreachable):
+			err = errors.Join(err, s.Delay(ctx, i.Account, i.ID, i.Boot, hostUnreachable))
+		}
+	}
+	return err
+}
+
+// recoverInstance decides about an instance whose guest is known not to run.
+func recoverInstance(tx *records.Tx, i *records.Instance, h *records.HostUsage) (changed bool, err error) {
+	switch {
+	case i.Desired == records.Terminated:
+		return observe(tx, i, records.Observation{Kind: records.ObservedGone})
+	case i.Desired == records.Stopped && !i.Restart:
+		return observe(tx, i, records.Observation{Kind: records.ObservedStopped, Boot: i.Boot})
+	}
+	if i.Recoverable() {
+		if changed, err = placement.TakeOver(tx, i); changed || err != nil {
+			i.Enter(records.Stopped, tx.Now)
+			_, _ = i.Start(tx.Now) // a stopped instance can always start
+			i.Fenced = true
+			i.Reason = records.NewReason(records.ReasonInternal,
+				hostUnreachable+"; the instance is recovered on another one")
+			i.TransitionReason = "Recovered from a failure of its host (" +
+				tx.Now.UTC().Format("2006-01-02 15:04:05") + " GMT)"
+			return true, err
+		}
+	}
+	if !h.Removed {
+		return false, nil
+	}
+	i.Restart, i.MoveTo = false, ""
+	return observe(tx, i, records.Observation{Kind: records.ObservedCrashed, Boot: i.Boot, Text: hostRemoved})
+}
+
+// RecoveryHosts returns where the instances of one host would start if it were lost now, by their ids. Those that would
+// find no capacity are left out.
+func (s *Service) RecoveryHosts(ctx context.Context, instances []*records.Instance) (map[string]string, error) {
+	hosts := map[string]string{}
+	return hosts, s.store.View(ctx, func(v kv.View) error {
+		tx := s.store.Begin(v, new(kv.Batch), "")
+		for _, i := range controller.InTurns(instances, instanceAccount) { // as reconcileLostHost does
+			if !i.Recoverable() && i.State != records.Stopped {
+				continue
+			}
+			to, err := placement.RecoveryHost(tx, i)
+			if records.IgnoreNotFound(err) != nil {
+				return err
+			}
+			free := *i
+			free.Placement = records.Placement{} // a recovery overrides it
+			if to != "" &&
+				(i.Desired != records.Running || i.MoveTo == to || placement.Reserve(tx, &free, to, nil) == nil) {
+				hosts[i.ID] = to
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,171 @@
+package hosting
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/placement"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// PlaceVolume decides which host is to have a copy of a volume, and returns the volume. Its host must have seen that it
+// has the files: a former copy is removed.
+func (s *Service) PlaceVolume(ctx context.Context, observed *records.Volume) (*records.Volume, error) {
+	return s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
+		before := *d
+		i, err := tx.InstanceOf(d)
+		if err == nil {
+			err = placement.PlaceVolume(tx, d, i)
+		}
+		return d.PlacementEpoch != before.PlacementEpoch || d.Moving != before.Moving, err
+	})
+}
+
+// MarkMirrorStale records that the copy of a volume must not be used. It always commits, so that no earlier commit of
+// unknown outcome can follow.
+func (s *Service) MarkMirrorStale(ctx context.Context, observed *records.Volume) error {
+	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(_ *records.Tx, d *records.Volume) (bool, error) {
+		d.InSync = false
+		return true, nil
+	})
+	return err
+}
+
+// MarkMirrorInSync records that the copy on observed.Second is equal to the volume and durable.
+func (s *Service) MarkMirrorInSync(ctx context.Context, observed *records.Volume) error {
+	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(_ *records.Tx, d *records.Volume) (bool, error) {
+		if d.PlacementEpoch != observed.PlacementEpoch || d.MirrorHost == "" {
+			return false, records.HostsChangedError(d)
+		}
+		d.InSync = true
+		return true, nil
+	})
+	return err
+}
+
+// VolumeMoved hands a volume that is Moving over to the host of its copy.
+func (s *Service) VolumeMoved(ctx context.Context, observed *records.Volume) error {
+	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
+		hosts, err := placement.ReadHosts(tx.View, d.MirrorHost)
+		if err != nil {
+			return false, err
+		}
+		if d.PlacementEpoch != observed.PlacementEpoch || !d.Moving || d.MirrorState() != records.MirrorInSync ||
+			d.Deleting || len(d.PendingSnapshots) > 0 || hosts[d.MirrorHost].State != records.HostUp {
+			return false, records.HostsChangedError(d)
+		}
+		i, err := tx.InstanceOf(d)
+		if err != nil || i != nil && i.Host != d.MirrorHost {
+			return false, cmp.Or(err, records.HostsChangedError(d))
+		}
+		d.PromoteMirror(false)
+		tx.NotifyHost(i)
+		return true, nil
+	})
+	return err
+}
+
+// LayerAdded records that a volume is written in a layer from NextLayer.
+func (s *Service) LayerAdded(ctx context.Context, observed *records.Volume, n uint32) error {
+	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(_ *records.Tx, d *records.Volume) (bool, error) {
+		d.Top, d.Unmerged = max(d.Top, n), true
+		return true, nil
+	})
+	return err
+}
+
+// rescueVolumes promotes the mirrors of the volumes on a lost host, except those that are recovered with an instance.
+// It gives up the volumes whose only copy was on a host that is removed. Accounts take turns. It returns the number of
+// the host's volumes, and whether any of them waits for the host of its mirror.
+func (s *Service) rescueVolumes(ctx context.Context, host string) (count int, waiting bool, failed error) {
+	var all, gone []*records.Volume
+	failed = s.store.View(ctx, func(v kv.View) error {
+		volumes, err := s.store.VolumesOn(v, host)
+		ids := []string{host}
+		for _, d := range volumes {
+			ids = append(ids, d.MirrorHost)
+		}
+		hosts, unread := placement.ReadHosts(v, ids...)
+		if err := errors.Join(err, unread); err != nil || hosts[host].State != records.HostLost {
+			return err
+		}
+		for _, d := range volumes {
+			switch count++; {
+			case d.Host != host:
+			case d.Protected() && hosts[d.MirrorHost].State == records.HostUp:
+				all = append(all, d)
+			case hosts[host].Removed && (!d.Protected() || hosts[d.MirrorHost].Removed):
+				gone = append(gone, d)
+			case d.Protected():
+				waiting = true
+			}
+		}
+		return nil
+	})
+	for _, observed := range controller.InTurns(all, volumeAccount) {
+		_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
+			i, err := tx.InstanceOf(d)
+			if err != nil || i != nil && i.Host == d.Host || !d.Protected() ||
+				d.PlacementEpoch != observed.PlacementEpoch {
+				return false, err
+			}
+			d.PromoteMirror(true)
+			tx.NotifyHost(i)
+			return true, nil
+		})
+		if errs.KindOf(err) != errs.Conflict && errs.KindOf(err) != errs.NotFound {
+			failed = errors.Join(failed, err)
+		}
+	}
+	for _, d := range controller.InTurns(gone, volumeAccount) {
+		failed = errors.Join(failed, s.abandonVolume(ctx, d))
+	}
+	return count, waiting, failed
+}
+
+// abandonVolume does for a volume what its host will never do.
+func (s *Service) abandonVolume(ctx context.Context, observed *records.Volume) error {
+	const problem = "The host of the volume was lost for good"
+	for _, f := range observed.PendingSnapshots {
+		if err := s.snapshots.FailSnapshot(ctx, f.Snapshot, problem); err != nil {
+			return err
+		}
+	}
+	if observed.Deleting {
+		return s.VolumeDeleted(ctx, observed.Host, observed.ID)
+	}
+	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(_ *records.Tx, d *records.Volume) (changed bool, _ error) {
+		changed, d.Error, d.Creating, d.InSync = d.Error != problem, problem, false, false
+		return changed, nil
+	})
+	return err
+}
+
+// ObsoleteVolumes returns the volumes whose files a host has to remove, each with a token for
+// [Service.ObsoleteVolumeRemoved].
+func (s *Service) ObsoleteVolumes(ctx context.Context, host string) (map[string]kv.Index, error) {
+	all := map[string]kv.Index{}
+	return all, s.store.HostView(ctx, host, func(v kv.View) error {
+		it := v.Scan(records.PrefixRange(records.ObsoleteVolumePrefix + host + "/"))
+		for ok := it.First(); ok; ok = it.Next() {
+			id, _ := records.ObsoleteVolumeOn(host, it.Key())
+			all[id] = it.Revision()
+		}
+		return it.Close()
+	})
+}
+
+// ObsoleteVolumeRemoved records that a host has removed the files of a volume that has left it.
+func (s *Service) ObsoleteVolumeRemoved(ctx context.Context, host, id string, token kv.Index) error {
+	var b kv.Batch
+	b.IfRevision(records.ObsoleteVolumeRow(host, id), token)
+	b.Delete(records.ObsoleteVolumeRow(host, id))
+	if err := s.store.Commit(ctx, &b); !errors.Is(err, kv.ErrConditionFailed) {
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,262 @@
+package hosting
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// The methods of this file are for the host of a volume.
+
+// VolumesWithWork returns the ids of the volumes that a host has to make, change, store or delete.
+func (s *Service) VolumesWithWork(ctx context.Context, host string) ([]string, error) {
+	var all []string
+	err := s.store.HostView(ctx, host, func(v kv.View) error {
+		return records.Scan(v, records.VolumeWorkPrefix+host+"/", func(row []byte, _ *records.Assignment) error {
+			id, _ := records.VolumeWorkOn(host, row)
+			all = append(all, id)
+			return nil
+		})
+	})
+	return all, err
+}
+
+// VolumeWithWork returns a volume by its id alone, or nil if its host has nothing to do for it.
+func (s *Service) VolumeWithWork(ctx context.Context, host, id string) (d *records.Volume, err error) {
+	d, _, err = volumeWithWork(s.store.Latest(ctx), host, id)
+	if err != nil || d.Host != host { // it may have left between the two reads
+		return nil, records.IgnoreNotFound(err)
+	}
+	return d, nil
+}
+
+// VolumeAccount returns the account of a volume, or "" if its host has nothing to do for it.
+func (s *Service) VolumeAccount(ctx context.Context, host, id string) (string, error) {
+	return s.accountIn(ctx, records.VolumeWorkRow(host, id))
+}
+
+func volumeWithWork(r records.Reader, host, id string) (*records.Volume, kv.Index, error) {
+	val, err := r.Get(records.VolumeWorkRow(host, id))
+	if err != nil {
+		return nil, 0, err
+	}
+	var bound records.Assignment
+	if err := records.Schema.Decode(val.Data, &bound); err != nil {
+		return nil, 0, err
+	}
+	return records.GetVolume(r, bound.Account, id)
+}
+
+// VolumesOn returns the volumes whose files or copies are on a host, by id.
+func (s *Service) VolumesOn(ctx context.Context, host string) (map[string]*records.Volume, error) {
+	all := map[string]*records.Volume{}
+	err := s.store.HostView(ctx, host, func(v kv.View) error {
+		found, err := s.store.VolumesOn(v, host)
+		for _, d := range found {
+			all[d.ID] = d
+		}
+		return err
+	})
+	return all, err
+}
+
+// VolumeCounts returns for each of some hosts how many volumes have their files or copies there.
+func (s *Service) VolumeCounts(ctx context.Context, hosts ...string) (map[string]int, error) {
+	counts := map[string]int{}
+	return counts, s.store.View(ctx, func(v kv.View) error {
+		accounts, err := records.Users(v, hosts...)
+		for _, account := range accounts {
+			prefix := records.VolumePrefix + account
+			err = errors.Join(err, records.Scan(v, prefix, func(_ []byte, d *records.Volume) error {
+				if counts[d.Host]++; d.MirrorHost != "" && d.MirrorHost != d.Host {
+					counts[d.MirrorHost]++
+				}
+				return nil
+			}))
+		}
+		maps.DeleteFunc(counts, func(host string, _ int) bool { return !slices.Contains(hosts, host) })
+		return err
+	})
+}
+
+// reportVolumes changes those of the volumes that still exist, in one commit.
+func (s *Service) reportVolumes(
+	ctx context.Context, account string, list []string, f func(*records.Tx, *records.Volume) error,
+) error {
+	return s.store.Update(ctx, "compute.reportVolumes", func(v kv.View, b *kv.Batch) error {
+		tx := s.store.Begin(v, b, account)
+		for _, id := range list {
+			d, rev, err := records.GetVolume(v, account, id)
+			if errors.Is(err, kv.ErrNotFound) {
+				continue
+			}
+			if err != nil {
+				return err
+			}
+			if err := f(tx, d); err != nil {
+				return err
+			}
+			tx.PutVolume(d, rev)
+		}
+		return tx.Finish()
+	})
+}
+
+// errLeft ends a report without a commit, because a host may not write what has left it.
+var errLeft = errors.New("hosting: the volume has left the host")
+
+// reportVolume changes a volume, unless it is gone or has left the host that has seen it.
+func (s *Service) reportVolume(
+	ctx context.Context, observed *records.Volume, f func(*records.Tx, *records.Volume) error,
+) error {
+	err := s.reportVolumes(ctx, observed.Account, []string{observed.ID}, func(tx *records.Tx, d *records.Volume) error {
+		if d.Host != observed.Host {
+			return errLeft
+		}
+		return f(tx, d)
+	})
+	if errors.Is(err, errLeft) {
+		return nil
+	}
+	return err
+}
+
+// VolumeCreated records that a volume has its files, or, with a problem, that it has none and will get none.
+// observed.Filling says whether a new volume has yet to be filled. A mirror takes the place of files that are lost.
+func (s *Service) VolumeCreated(ctx context.Context, observed *records.Volume, problem string) error {
+	return s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
+		if problem != "" && d.Protected() && d.PlacementEpoch == observed.PlacementEpoch {
+			d.PromoteMirror(true)
+			return nil
+		}
+		// The volume may have moved to another host and back.
+		if problem != "" && d.PlacementEpoch != observed.PlacementEpoch && !d.Creating {
+			return nil
+		}
+		if d.Creating {
+			d.Filling = observed.Filling && problem == ""
+		}
+		d.Creating, d.HasFiles, d.Error = false, true, problem
+		return nil
+	})
+}
+
+// VolumeFilling records how many percent of a volume are filled, or why the rest cannot be.
+func (s *Service) VolumeFilling(ctx context.Context, observed *records.Volume, percent int, problem string) error {
+	if d, err := s.store.Volume(ctx, observed.Account, observed.ID); err != nil || percent <= d.FilledPercent &&
+		(problem == "" || problem == d.FillError) {
+		return err // a commit would make the host try again at once
+	}
+	return s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
+		d.AdvanceFill(percent, problem)
+		return nil
+	})
+}
+
+// VolumeFilled records that a volume needs neither its snapshot any more nor the layers below bottom.
+func (s *Service) VolumeFilled(ctx context.Context, observed *records.Volume, top, bottom uint32) error {
+	return s.reportVolume(ctx, observed, func(tx *records.Tx, d *records.Volume) error {
+		d.FinishFill()
+		d.Top, d.Bottom, d.Unmerged = top, bottom, true
+		tx.PutOnce([]byte(records.FreeChunksRow), nil)
+		return nil
+	})
+}
+
+// NextLayer returns the number for a new layer of a volume that belongs to no snapshot, or 0 if a snapshot is about to
+// add one.
+func (s *Service) NextLayer(ctx context.Context, observed *records.Volume) (n uint32, err error) {
+	err = s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
+		if n = 0; d.LayerState() != records.LayersFreezing {
+			d.Layer++
+			n = d.Layer
+		}
+		return nil
+	})
+	return n, err
+}
+
+// VolumeModified records that the modification in observed is in force.
+func (s *Service) VolumeModified(ctx context.Context, observed *records.Volume) error {
+	return s.reportVolume(ctx, observed, func(tx *records.Tx, d *records.Volume) error {
+		if d.Modification.Number == observed.Modification.Number {
+			d.Modification.Ended = records.Millis(tx.Now)
+		}
+		return nil
+	})
+}
+
+// FreezeGroup returns the volumes that are to be frozen at one instant for the unfrozen snapshot of observed. It
+// returns none if that has happened.
+func (s *Service) FreezeGroup(ctx context.Context, observed *records.Volume) (all []*records.Volume, err error) {
+	want := observed.Unfrozen()
+	err = s.store.View(ctx, func(v kv.View) error {
+		for _, id := range want.Group {
+			d, _, err := records.GetVolume(v, observed.Account, id)
+			if records.IgnoreNotFound(err) != nil {
+				return err
+			}
+			if err == nil && d.Unfrozen() != nil && slices.Equal(d.Unfrozen().Group, want.Group) {
+				all = append(all, d)
+			}
+		}
+		return nil
+	})
+	if !slices.ContainsFunc(all, func(d *records.Volume) bool { return d.Unfrozen().Snapshot == want.Snapshot }) {
+		return nil, err
+	}
+	return all, err
+}
+
+// VolumesFrozen records that volumes are written in the given layers from now on.
+func (s *Service) VolumesFrozen(ctx context.Context, account string, layers map[string]uint32) error {
+	return s.reportVolumes(ctx, account, slices.Sorted(maps.Keys(layers)), func(
+		_ *records.Tx, d *records.Volume,
+	) error {
+		if d.MarkFrozen(layers[d.ID]) {
+			d.HasFiles = true
+		}
+		return nil
+	})
+}
+
+// VolumeMerged records that the frozen layers which observed had are gone.
+func (s *Service) VolumeMerged(ctx context.Context, observed *records.Volume) error {
+	return s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
+		d.Unmerged = d.Unmerged && d.Layer != observed.Layer
+		return nil
+	})
+}
+
+// VolumeDeleted removes the rows of a volume after its host has deleted the files.
+func (s *Service) VolumeDeleted(ctx context.Context, host, id string) error {
+	return s.store.Update(ctx, "compute.VolumeGone", func(v kv.View, b *kv.Batch) error {
+		d, rev, err := volumeWithWork(v, host, id)
+		if err != nil || !d.Deleting {
+			return records.IgnoreNotFound(err)
+		}
+		tx := s.store.Begin(v, b, d.Account)
+		tx.RemoveVolume(d, rev)
+		return tx.Finish()
+	})
+}
+
+// OutlivesInstance reports whether the files of a volume with DeleteOnTermination may be needed after its instance has
+// ended.
+func (s *Service) OutlivesInstance(ctx context.Context, d *records.Volume) (bool, error) {
+	days := 0
+	err := s.store.View(ctx, func(v kv.View) (err error) {
+		days, err = records.RetentionDays(v, d.Account, d.ID)
+		return err
+	})
+	return days > 0 || d.Copying() || d.MultiAttach, err
+}
+
+// Volume returns a volume of an account, even if the volume is in the Recycle Bin.
+func (s *Service) Volume(ctx context.Context, account, id string) (*records.Volume, error) {
+	return s.store.Volume(ctx, account, id)
+}

@@ -1,0 +1,128 @@
+package compute_test
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// heldStore is a store whose watchers return no event while it is locked.
+type heldStore struct {
+	kv.Store
+	sync.Mutex
+}
+
+func (s *heldStore) Watch(ctx context.Context, shard kv.Shard, from kv.Index) (kv.Watcher, error) {
+	w, err := s.Store.Watch(ctx, shard, from)
+	return heldWatcher{w, s}, err
+}
+
+type heldWatcher struct {
+	kv.Watcher
+	store *heldStore
+}
+
+func (w heldWatcher) Next(ctx context.Context) (kv.Event, error) {
+	ev, err := w.Watcher.Next(ctx)
+	w.store.Lock()
+	defer w.store.Unlock()
+	return ev, err
+}
+
+// behind starts the changes in order, each after the commit of the previous change, and returns after the last commit.
+// The network service sees them only a moment later.
+func (c *cloud) behind(t *testing.T, changes ...func() error) {
+	t.Helper()
+	index := func() kv.Index {
+		v, err := c.store.View(t.Context(), kv.Control)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer v.Close()
+		return v.Index()
+	}
+	c.held.Lock()
+	defer func() { time.AfterFunc(200*time.Millisecond, c.held.Unlock) }()
+	for _, change := range changes {
+		before, done := index(), make(chan error, 1)
+		go func() { done <- change() }()
+		t.Cleanup(func() {
+			if err := <-done; err != nil {
+				t.Error(err)
+			}
+		})
+		for index() == before && len(done) == 0 {
+			time.Sleep(time.Millisecond)
+		}
+	}
+}
+
+// The network in memory lags behind the store. A caller that sees the state of an instance must also see the addresses
+// of that state.
+func TestStoppedInstanceHasNoPublicAddress(t *testing.T) {
+	c := open(t, 2, 1<<20, nil)
+	ctx, account := context.WithoutCancel(t.Context()), c.who.AccountID
+	res, err := c.Run(ctx, c.who, c.input(1, 1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := res.Instances[0].ID
+	public := func() bool { return c.nets.InterfacesOf(id)[0].Addresses[0].Public.IsValid() }
+	if err := c.services.Hosting.Report(ctx, account, id,
+		records.Observation{Kind: records.ObservedRunning, Boot: 1}); err != nil {
+		t.Fatal(err)
+	}
+	if !public() {
+		t.Fatal("the running instance has no public address")
+	}
+	if _, err := c.Stop(ctx, account, []string{id}, false); err != nil {
+		t.Fatal(err)
+	}
+	c.behind(t, func() error {
+		return c.services.Hosting.Report(ctx, account, id, records.Observation{Kind: records.ObservedStopped, Boot: 1})
+	})
+	var state records.State
+	err = c.EachOf(ctx, account, []string{id}, func(i *records.Instance, _ tags.Set) bool {
+		state = i.State
+		return true
+	})
+	if err != nil || state != records.Stopped || public() {
+		t.Errorf("the instance is %v, has a public address: %t, error: %v", state, public(), err)
+	}
+}
+
+// An instance may be terminated before the network in memory knows its interface. The interface must still be deleted.
+func TestInterfaceEndsWithItsInstance(t *testing.T) {
+	c := open(t, 2, 1<<20, nil)
+	ctx, account := context.WithoutCancel(t.Context()), c.who.AccountID
+	if err := c.nets.Ensure(ctx, account); err != nil {
+		t.Fatal(err)
+	}
+	id := func() string {
+		all, err := c.services.Hosting.InstancesOn(ctx, host)
+		if err != nil || len(all) != 1 {
+			t.Errorf("%d instances: %v", len(all), err)
+			return ""
+		}
+		return all[0].ID
+	}
+	c.behind(t, func() error {
+		_, err := c.Run(ctx, c.who, c.input(1, 1))
+		return err
+	}, func() error {
+		_, err := c.Terminate(ctx, account, []string{id()})
+		return err
+	})
+	if err := c.services.Hosting.Report(ctx, account, id(),
+		records.Observation{Kind: records.ObservedGone}); err != nil {
+		t.Fatal(err)
+	}
+	if left := c.nets.Interfaces(account); len(left) != 0 {
+		t.Errorf("%s is left", left[0].ID)
+	}
+}

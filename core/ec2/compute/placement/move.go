@@ -1,0 +1,137 @@
+package placement
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2/schedule"
+)
+
+// AllMirrored reports whether all volumes of an instance are meant to have a copy on a second host.
+func AllMirrored(tx *records.Tx, i *records.Instance) (bool, error) {
+	all, err := tx.VolumesOf(i)
+	return len(all) > 0 && !slices.ContainsFunc(all, func(d *records.Volume) bool {
+		return !d.Mirrored
+	}), records.IgnoreNotFound(err)
+}
+
+// RecoveryHost returns the other host that has a current copy of all volumes of an instance; "" if there is none.
+// Volumes that have not reached the instance yet follow it.
+func RecoveryHost(tx *records.Tx, i *records.Instance) (host string, err error) {
+	all, err := tx.VolumesOf(i)
+	for _, d := range all {
+		if d.Host != i.Host {
+			continue
+		}
+		if !d.Protected() || host != "" && d.MirrorHost != host {
+			return "", nil
+		}
+		host = d.MirrorHost
+	}
+	return host, err
+}
+
+// immovable returns why the volumes of an instance cannot go to another host; "" if they can.
+func immovable(tx *records.Tx, i *records.Instance) (string, error) {
+	all, err := tx.VolumesOf(i)
+	for _, d := range all {
+		switch {
+		case len(d.OtherInstances) > 0:
+			return fmt.Sprintf("it shares the Multi-Attach volume %s", d.ID), nil
+		case d.Error != "":
+			return fmt.Sprintf("its volume %s has failed", d.ID), nil
+		}
+	}
+	return "", err
+}
+
+// MoveVolumes gives the volumes of an instance to another host. lost says that the first host does not respond.
+func MoveVolumes(tx *records.Tx, i *records.Instance, from, to string, lost bool) error {
+	for _, disk := range i.Disks {
+		d, rev, err := records.GetVolume(tx.View, i.Account, disk.Volume)
+		switch {
+		case err != nil:
+			return err
+		case d.Host != from && lost: // its host finds where it belongs now
+		case d.Host != from, d.MirrorHost != to, d.MirrorState() != records.MirrorInSync, len(d.OtherInstances) > 0,
+			lost && !d.Mirrored:
+			return records.HostsChangedError(d)
+		default:
+			d.PromoteMirror(lost)
+		}
+		tx.PutVolume(d, rev)
+	}
+	return nil
+}
+
+// BeginMove chooses another host for an instance, or says why it has to stay.
+func BeginMove(tx *records.Tx, i *records.Instance) (why string, err error) {
+	if why, err := immovable(tx, i); why != "" || err != nil {
+		return why, err
+	}
+	r, err := requirements(tx, i)
+	if err != nil {
+		return "", err
+	}
+	own, err := hostFor(tx, i, i.Host)
+	if err != nil {
+		return "", err
+	}
+	r.Leaving, r.Hypervisor = i.Host, own.Hypervisor
+	if r.Prefer, err = RecoveryHost(tx, i); err != nil {
+		return "", err
+	}
+	if !i.Active() {
+		r.VCPUs, r.MemoryMiB = 0, 0
+	}
+	for _, d := range i.Disks {
+		r.DiskMiB += int64(d.SizeGiB) << 10
+	}
+	if err := loadCandidates(tx, &r); err != nil {
+		return "", err
+	}
+	n, err := schedule.Pick(tx.Hosts, r)
+	if err != nil {
+		return "no other host fits: " + err.Error(), nil
+	}
+	tx.Hosts[n].Take(r)
+	i.MoveTo = tx.Hosts[n].ID
+	i.MoveNumber++
+	return "", nil
+}
+
+// CancelMove leaves an instance on its host. A pending one is stopped if it cannot start there.
+func CancelMove(tx *records.Tx, i *records.Instance) error {
+	if i.MoveTo = ""; i.State != records.Pending {
+		return nil
+	}
+	r, err := requirements(tx, i)
+	if err == nil {
+		err = Reserve(tx, i, i.Host, r.Avoid)
+	}
+	if errs.ReasonOf(err) != records.NoCapacity {
+		return err
+	}
+	i.MarkStopped(tx.Now, records.NewReason(records.ReasonNoCapacity,
+		"Insufficient capacity to satisfy instance request"))
+	return tx.Network().StopInstance(i.ID)
+}
+
+// TakeOver gives an instance of a lost host to the host that mirrors its volumes, if there is one. Neither a cordon nor
+// a placement group prevents that, since there is no other choice.
+func TakeOver(tx *records.Tx, i *records.Instance) (ok bool, err error) {
+	to, err := RecoveryHost(tx, i)
+	if err != nil || to == "" {
+		return false, err
+	}
+	if i.MoveTo != to { // otherwise it has its capacity
+		if err := Reserve(tx, i, to, nil); err != nil {
+			return false, err
+		}
+	}
+	from := i.Host
+	i.Host, i.MoveTo, i.Restart, i.Hibernated = to, "", false, false
+	return true, MoveVolumes(tx, i, from, to, true)
+}

@@ -1,0 +1,194 @@
+package placement
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2/schedule"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// HostsByID holds the records of some hosts.
+type HostsByID map[string]records.Host
+
+// ReadHosts reads the records of those hosts with the given ids that exist.
+func ReadHosts(v kv.View, ids ...string) (HostsByID, error) {
+	all := HostsByID{}
+	for _, id := range ids {
+		if _, known := all[id]; known || id == "" {
+			continue
+		}
+		var h records.Host
+		if _, err := records.Get(v, records.HostRow(id), &h); err == nil {
+			all[id] = h
+		} else if !errors.Is(err, kv.ErrNotFound) {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+// takes reports whether a host can take a copy of a volume.
+func (all HostsByID) takes(host string, d *records.Volume) bool {
+	h, first := all[host], all[d.Host]
+	return host != d.Host && h.State == records.HostUp && !h.Draining && !h.Removed &&
+		slices.Contains(h.Zones, d.Zone) && (!h.Disk.Full || host == d.MirrorHost) &&
+		h.Hypervisor == first.Hypervisor && h.Architecture == first.Architecture
+}
+
+// pick returns the first of the preferred hosts that takes a copy, or else any, or an empty string. That is the same
+// one for all volumes of an instance.
+func (all HostsByID) pick(tx *records.Tx, d *records.Volume, preferred ...string) (best string, err error) {
+	for _, host := range preferred {
+		if all.takes(host, d) {
+			return host, nil
+		}
+	}
+	seed, highest := cmp.Or(d.Instance, d.ID), ""
+	_, err = tx.FindPair(seed, func(h *records.Host) (bool, error) {
+		if all[h.ID] = *h; !all.takes(h.ID, d) {
+			return false, nil
+		}
+		if rank := sha256.Sum256([]byte(seed + h.ID)); string(rank[:]) > highest {
+			best, highest = h.ID, string(rank[:])
+		}
+		return true, nil
+	})
+	return best, err
+}
+
+// PlaceNewMirror chooses the host for the mirror of a new instance's volume among the candidates of the launch, which
+// have the account's networks anyway. If none of them takes a copy, the volume's host calls PlaceVolume later.
+func PlaceNewMirror(tx *records.Tx, d *records.Volume) error {
+	first, err := tx.Host(d.Host)
+	if first == nil || !d.Mirrored {
+		return err
+	}
+	best, highest := "", ""
+	for n := range tx.Hosts {
+		h := &tx.Hosts[n]
+		if h == first || !h.Up || h.Unresponsive || h.Draining || h.Disk.Full || !slices.Contains(h.Zones, d.Zone) ||
+			h.Hypervisor != first.Hypervisor || h.Architecture != first.Architecture {
+			continue
+		}
+		if rank := sha256.Sum256([]byte(d.Instance + h.ID)); string(rank[:]) > highest {
+			best, highest = h.ID, string(rank[:])
+		}
+	}
+	d.SetMirrorHost(best, false)
+	return nil
+}
+
+// PlaceVolume decides where the copy of a volume belongs. i is its instance, or nil.
+func PlaceVolume(tx *records.Tx, d *records.Volume, i *records.Instance) (err error) {
+	var together, to string
+	if d.Mirrored && i != nil {
+		if together, err = preferredHost(tx, i); err != nil {
+			return err
+		}
+	}
+	hosts, err := ReadHosts(tx.View, d.Host, d.MirrorHost, together)
+	switch {
+	case err != nil, d.Error != "", d.Deleting: // a copy may be all that is left
+	case i != nil && i.Host != d.Host:
+		d.SetMirrorHost(i.Host, true)
+	case i != nil && i.MoveTo != "" && len(d.OtherInstances) == 0:
+		d.SetMirrorHost(i.MoveTo, false)
+	case i == nil && hosts[d.Host].Draining:
+		to, err = hosts.pick(tx, d, d.MirrorHost)
+		d.SetMirrorHost(cmp.Or(to, d.MirrorHost), to != "")
+	case d.Mirrored:
+		to, err = hosts.pick(tx, d, together, d.MirrorHost)
+		if now, ok := hosts[d.MirrorHost]; ok && to == "" && !now.Draining && !now.Removed { // it may come back
+			to = d.MirrorHost
+		}
+		d.SetMirrorHost(to, false)
+	default:
+		d.SetMirrorHost("", false)
+	}
+	return err
+}
+
+// preferredHost returns the host with the mirror of an instance's first mirrored volume, or an empty string.
+func preferredHost(tx *records.Tx, i *records.Instance) (string, error) {
+	for _, disk := range i.Disks {
+		d, _, err := records.GetVolume(tx.View, i.Account, disk.Volume)
+		if err != nil {
+			return "", records.IgnoreNotFound(err)
+		}
+		if d.Mirrored && d.Host == i.Host {
+			return d.MirrorHost, nil
+		}
+	}
+	return "", nil
+}
+
+// MoveVolumeToInstance has a volume that is being attached moved to the host of the instance.
+func MoveVolumeToInstance(tx *records.Tx, d *records.Volume, i *records.Instance) error {
+	if d.Host == i.Host && d.MirrorHost == "" {
+		return nil
+	}
+	switch hosts, err := ReadHosts(tx.View, d.Host, i.Host); {
+	case err != nil:
+		return err
+	case d.Instance != i.ID && d.MirrorHost != "":
+		return records.VolumeMovingError(d)
+	case d.Host == i.Host:
+	case d.Instance != i.ID:
+		return records.Unsupportedf("The Multi-Attach volume '%s' is in use on another host than that of the "+
+			"instance '%s'.", d.ID, i.ID)
+	case hosts[d.Host].State != records.HostUp:
+		return errs.New(errs.Conflict, records.WrongState, "The host of the volume '%s' is not up.", d.ID).On(d.ID)
+	case hosts[d.Host].Hypervisor != hosts[i.Host].Hypervisor:
+		return records.Unsupportedf("The hosts of the volume '%s' and of the instance '%s' have different hypervisors.",
+			d.ID, i.ID)
+	}
+	if d.Mirrored { // its host gives the mirror up, once it has seen its own files
+		d.Moving = d.MirrorHost == i.Host
+		return nil
+	}
+	d.InSync = false
+	return PlaceVolume(tx, d, i)
+}
+
+// VolumeHost returns the host for a new volume of a zone. It prefers hosts that are not cordoned, and then those whose
+// disk holds all of the volume. inFull says that the volume takes all of its size at once.
+func VolumeHost(tx *records.Tx, zone string, sizeGiB int, inFull bool) (string, error) {
+	serves := func(h *schedule.Host) bool {
+		return h.Up && !h.Unresponsive && !h.Draining && slices.Contains(h.Zones, zone)
+	}
+	// Always the same host, so that a volume is made where its account has its fast restores.
+	if err := tx.LoadHome(func(h *schedule.Host) bool {
+		return serves(h) && !h.Cordoned && !h.Disk.Full && h.Disk.Holds(int64(sizeGiB)<<10)
+	}); err != nil {
+		return "", err
+	}
+	best, bestRank, problem := "", 0, "is up"
+	for _, h := range tx.Hosts {
+		if !serves(&h) {
+			continue
+		}
+		rank, holds := 1, h.Disk.Holds(int64(sizeGiB)<<10)
+		if h.Disk.Full || inFull && !holds {
+			problem = "has enough free disk space"
+			continue
+		}
+		if !h.Cordoned {
+			rank += 2
+		}
+		if holds {
+			rank++
+		}
+		if rank > bestRank {
+			best, bestRank = h.ID, rank
+		}
+	}
+	if best == "" {
+		return "", errs.New(errs.Unavailable, records.NoVolumeCapacity, "No host of the zone %s %s.", zone, problem)
+	}
+	return best, nil
+}

@@ -1,0 +1,77 @@
+package records
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tinylib/msgp/msgp"
+
+	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/share"
+)
+
+// Shares says which rows a compute-only host follows: its own instances and volumes, and its work. The changes of
+// images, snapshots and fast restores have no rule, and so reach all hosts.
+func Shares() share.Rules {
+	all := share.Withheld(CounterPrefix, SettingsPrefix, RecycledPrefix, ImportPrefix, RulePrefix, ExportPrefix,
+		BlockSumPrefix, LeasePrefix, ImageNamePrefix, GroupPrefix, CopyPrefix, FreeChunksRow,
+		BundleKeyPrefix, UsedPrefix, UnusedImagePrefix, PoolPrefix, StatePrefix, UsePrefix)
+	for _, prefix := range []string{AssignmentPrefix, VolumeWorkPrefix, ObsoleteVolumePrefix} {
+		all = append(all, share.Rule{Prefix: prefix, ByNode: true})
+	}
+	return append(share.Rules{{Prefix: InstancePrefix, Route: routeInstance},
+		{Prefix: VolumePrefix, Route: routeVolume},
+		// routeInstance adds these rows.
+		{Prefix: TerminatedPrefix, Route: func(_, _ []byte, _ *share.Routes) error { return nil }}},
+		append(all, hostShares()...)...)
+}
+
+func routeInstance(key, value []byte, to *share.Routes) error {
+	var i Instance
+	if err := Schema.Decode(value, &i); err != nil {
+		return err
+	}
+	for _, host := range i.AssignedTo() {
+		to.Add(key, share.Node(host))
+		to.Link(share.Node(host), network.MemberTopic(i.VPC))
+		to.AddSummary(HostRow(host), network.NeighborTopic(i.VPC))
+	}
+	switch i.State {
+	case Terminated: // its host keeps the console while that row exists
+		to.Add(terminatedRow(i.Changed, i.Account, i.ID), share.Node(i.Host))
+	case Stopped:
+	default: // an Instance with only the field Host
+		to.Summary = msgp.AppendString(msgp.AppendString(msgp.AppendMapHeader([]byte{byte(Schema)}, 1), "ho"), i.Host)
+	}
+	return nil
+}
+
+func routeVolume(key, value []byte, to *share.Routes) error {
+	var d Volume
+	err := Schema.Decode(value, &d)
+	to.Add(key, share.Node(d.Host), share.Node(d.MirrorHost))
+	if d.MirrorHost != "" {
+		to.Link(share.Node(d.Host), hostTopic(d.MirrorHost))
+	} else if d.Mirrored {
+		to.Link(share.Node(d.Host), placingTopic)
+	}
+	return err
+}
+
+// HasShare reports whether this node follows only its share of the rows.
+func (s *Store) HasShare() bool { return kv.ShareOf(s.kv) != nil }
+
+// HostView is like View, but the snapshot may have only the rows that [Shares] gives to a host. It is as current as any
+// other, and costs that host one small call however much f reads.
+func (s *Store) HostView(ctx context.Context, host string, f func(kv.View) error) error {
+	own := kv.ShareOf(s.kv)
+	if own == nil || own.Node() != host {
+		return s.View(ctx, f)
+	}
+	v, err := own.View(ctx)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f(v), v.Close())
+}

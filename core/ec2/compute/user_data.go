@@ -1,0 +1,32 @@
+package compute
+
+import (
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+)
+
+// UserData returns the user data of an instance in the clear.
+func (s *Service) UserData(i *records.Instance) ([]byte, error) { return i.OpenUserData(s.cfg.Sealer) }
+
+// setUserData gives user data to an instance that has its id. User data often has secrets, so it is sealed.
+func (s *Service) setUserData(i *records.Instance, data []byte) {
+	i.SealedUserData = nil
+	if len(data) > 0 {
+		i.SealedUserData = s.cfg.Sealer.Seal(records.UserDataContext(i.ID), iam.NewSecret(string(data)))
+	}
+}
+
+// Sealed describes the rows of this package that contain sealed secrets.
+func Sealed() []iam.SealedRows {
+	return []iam.SealedRows{{
+		Prefix: records.InstancePrefix,
+		Rewrite: func(_, value []byte, visit func(string, *[]byte)) ([]byte, error) {
+			var i records.Instance
+			if err := records.Schema.Decode(value, &i); err != nil || len(i.SealedUserData) == 0 {
+				return nil, err
+			}
+			visit(records.UserDataContext(i.ID), &i.SealedUserData)
+			return records.Schema.Encode(&i), nil
+		},
+	}}
+}

@@ -1,0 +1,72 @@
+package compute
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+)
+
+// A volume has its files on its Host, and may have a mirror on a MirrorHost, either permanently or because it is moving
+// there. Host changes only by PromoteMirror, and only while the mirror is InSync. A host that no longer has either role
+// gets a row that tells it to remove its files.
+
+// MirrorTag is the tag that says whether a volume is mirrored: true or false. Without it, Settings.Mirror decides.
+const MirrorTag = "aureole:mirror"
+
+// chooseMirrored decides whether a new volume is mirrored.
+func chooseMirrored(tx *records.Tx, d *records.Volume, tagged tags.Set) error {
+	switch value, ok := tagged.Get(MirrorTag); {
+	case !ok:
+		all, err := tx.Settings()
+		d.Mirrored = all.Mirror && !d.MultiAttach
+		return err
+	case value != "true" && value != "false":
+		return records.InvalidValuef("The tag %s is true or false, not '%.64s'.", MirrorTag, value)
+	case value == "true" && d.MultiAttach:
+		return records.InvalidCombinationf("A Multi-Attach volume cannot be mirrored.")
+	default:
+		d.Mirrored = value == "true"
+	}
+	return nil
+}
+
+// ApplyMirrorTag gives the volumes among resources a mirror if the tags ask for it, and refuses tags that would say
+// what is not so. With dry it only checks.
+func (s *Service) ApplyMirrorTag(
+	ctx context.Context, account string, resources []string, list []tags.Tag, dry bool,
+) error {
+	n := slices.IndexFunc(list, func(t tags.Tag) bool { return t.Key == MirrorTag })
+	for _, id := range resources {
+		if n < 0 || !strings.HasPrefix(id, "vol-") {
+			continue
+		}
+		observed, err := s.Volume(ctx, account, id)
+		if err != nil {
+			return err
+		}
+		_, err = s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
+			was := d.Mirrored
+			switch err := chooseMirrored(tx, d, list[n:n+1]); {
+			case err != nil, d.Mirrored == was:
+				return false, err
+			case was:
+				return false,
+					records.Unsupportedf("A mirror cannot be removed. Make another volume from a snapshot of '%s'.", id)
+			case d.State() != "available" || d.MirrorHost != "" || d.Modifying(),
+				d.LayerState() != records.LayersIdle, d.FillState() != records.FillNone:
+				// A VM that has the volume's files open would bypass the mirror with its writes.
+				return false, errs.New(errs.Conflict, records.WrongState,
+					"The volume '%s' must be detached and idle to get a mirror.", id).On(id)
+			}
+			return !dry, nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

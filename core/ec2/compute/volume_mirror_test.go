@@ -1,0 +1,118 @@
+package compute_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/integration/testutil"
+)
+
+// mirrorRoot makes the reports that a host makes for the mirror of an instance's root volume.
+func (c *cloud) mirrorRoot(t *testing.T, i *records.Instance) *records.Volume {
+	t.Helper()
+	v, err := c.Volume(t.Context(), i.Account, i.Disks[0].Volume)
+	testutil.Must(t, err)
+	v, err = c.services.Hosting.PlaceVolume(t.Context(), v)
+	if testutil.Must(t, err); v.MirrorHost != "" {
+		testutil.Must(t, c.services.Hosting.MarkMirrorInSync(t.Context(), v))
+	}
+	return v
+}
+
+// Either the host of a volume continues without the mirror or the mirror takes over, never both.
+func TestMirrorIsEitherStaleOrPromoted(t *testing.T) {
+	c, ctx := openHosts(t, 3), t.Context()
+	account := c.who.AccountID
+	testutil.Must(t, c.ChangeSettings(ctx, account, func(s *records.Settings) { s.Mirror = true }))
+	launch := func(tagged tags.Set) *records.Volume {
+		in := c.input(1, 1)
+		in.VolumeTags = tagged
+		res, err := c.Run(ctx, c.who, in)
+		testutil.Must(t, err)
+		return c.mirrorRoot(t, res.Instances[0])
+	}
+	refused := func(what string, err error) {
+		if errs.ReasonOf(err) != records.WrongState {
+			t.Errorf("%s: got %v, want %s", what, err, records.WrongState)
+		}
+	}
+	if v := launch(tags.Set{{Key: compute.MirrorTag, Value: "false"}}); v.MirrorHost != "" {
+		t.Errorf("mirrored against its tag: %+v", v)
+	}
+
+	v := launch(nil)
+	testutil.Must(t, c.services.Hosting.MarkMirrorStale(ctx, v))
+	testutil.Must(t, c.services.Hosting.VolumeCreated(ctx, v, "lost"))
+	if now := c.volumes(t)[v.ID]; now.Host != v.Host || now.State() != "error" {
+		t.Errorf("with a stale mirror: %+v", now.Volume)
+	}
+
+	v = launch(nil)
+	testutil.Must(t, c.services.Hosting.VolumeCreated(ctx, v, "lost"))
+	refused("the former host goes on alone", c.services.Hosting.MarkMirrorStale(ctx, v))
+	refused("the former host says in sync", c.services.Hosting.MarkMirrorInSync(ctx, v))
+	if now := c.volumes(t)[v.ID]; now.Host != v.MirrorHost || now.Protected() || now.Error != "" {
+		t.Errorf("with a mirror in sync: %+v", now.Volume)
+	}
+
+	v = launch(nil)
+	testutil.Must(t, c.services.Hosting.DrainHost(ctx, v.MirrorHost, false))
+	_, err := c.services.Hosting.PlaceVolume(ctx, v)
+	testutil.Must(t, err)
+	refused("in sync with the former mirror", c.services.Hosting.MarkMirrorInSync(ctx, v))
+	if left, err := c.services.Hosting.ObsoleteVolumes(ctx, v.MirrorHost); err != nil || left[v.ID] == 0 {
+		t.Errorf("the former mirror is not told: %v, %v", left, err)
+	}
+}
+
+// An instance counts as recoverable only while the host of its mirror has capacity for it.
+func TestRecoveryNeedsCapacity(t *testing.T) {
+	c, ctx := openHosts(t, 1), t.Context()
+	in := c.input(1, 1)
+	in.VolumeTags = tags.Set{{Key: compute.MirrorTag, Value: "true"}}
+	res, err := c.Run(ctx, c.who, in)
+	testutil.Must(t, err)
+	i := res.Instances[0]
+	second := c.mirrorRoot(t, i).MirrorHost
+	testutil.Must(t, c.services.Hosting.Report(ctx, i.Account, i.ID,
+		records.Observation{Kind: records.ObservedFenced, Boot: i.Boot}))
+	bound, err := c.services.Hosting.InstancesOn(ctx, i.Host)
+	testutil.Must(t, err)
+	if to, err := c.services.Hosting.RecoveryHosts(ctx, bound); err != nil || to[i.ID] != second {
+		t.Errorf("with room: %v, %v", to, err)
+	}
+	_, err = c.Run(ctx, c.who, c.input(2, 2))
+	testutil.Must(t, err)
+	if to, err := c.services.Hosting.RecoveryHosts(ctx, bound); err != nil || len(to) > 0 {
+		t.Errorf("without room: %v, %v", to, err)
+	}
+}
+
+// An instance with mirrors does not wait for a host that has died just before its start.
+func TestStartOnDeadHostMovesToTheMirror(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := openHosts(t, 1), t.Context()
+		in := c.input(1, 1)
+		in.VolumeTags = tags.Set{{Key: compute.MirrorTag, Value: "true"}}
+		res, err := c.Run(ctx, c.who, in)
+		testutil.Must(t, err)
+		i := res.Instances[0]
+		second := c.mirrorRoot(t, i).MirrorHost
+		testutil.Must(t, c.services.Hosting.Report(ctx, i.Account, i.ID,
+			records.Observation{Kind: records.ObservedShutdown, Boot: i.Boot}))
+		testutil.Must(t, c.services.Hosting.RenewLease(ctx, i.Host, time.Second, true))
+		_, err = c.Start(ctx, iam.Principal{AccountID: i.Account}, []string{i.ID})
+		testutil.Must(t, err)
+		for end := time.Now().Add(time.Minute); i.Host != second; time.Sleep(50 * time.Millisecond) {
+			if i, err = c.Instance(ctx, i.Account, i.ID); err != nil || time.Now().After(end) {
+				t.Fatalf("the instance is %+v, error %v; want it on host %s", i, err, second)
+			}
+		}
+	})
+}

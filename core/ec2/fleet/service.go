@@ -1,0 +1,219 @@
+package fleet
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
+	"github.com/aureole-cloud/aureole/core/ec2/launch"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/idempotency"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Config holds what a Service needs.
+type Config struct {
+	Store   kv.Store
+	Records *records.Store
+	IAM     *iam.Service
+	Policy  *ec2policy.Authorizer
+	Launch  *launch.Service
+}
+
+// Service keeps the fleets of all accounts. It is safe for concurrent use.
+type Service struct{ cfg Config }
+
+// NewService returns a Service. Its fleets launch instances only while [Service.Run] runs.
+func NewService(cfg Config) *Service {
+	for _, name := range []quota.Name{quota.Fleets, quota.SpotRequests} {
+		cfg.Records.Quotas().AddMeter(name, func(ctx context.Context, account string) (int64, error) {
+			return records.GetCounter(cfg.Records.Latest(ctx), []byte(counterRow(account, name)))
+		})
+	}
+	return &Service{cfg}
+}
+
+// Request asks for new fleets.
+type Request struct {
+	Spec
+	Caller ec2policy.Caller
+	Token  idempotency.Token
+	Kind   ids.Kind // ids.Fleet, ids.SpotFleet or ids.SpotRequest
+	Count  int      // of equal fleets; at least 1
+	Tags   tags.Set
+}
+
+// Create stores fleets and returns their IDs. It fails with the error of a launch if one of the choices is invalid or
+// is denied to the caller, but not for a lack of capacity. A repeated client token returns the IDs of the first call.
+func (s *Service) Create(ctx context.Context, r Request) (made []string, _ error) {
+	err := s.update(ctx, r.Caller.AccountID, func(tx *records.Tx) (err error) {
+		var repeated bool
+		if made, repeated, err = r.Token.Lookup(tx.View); repeated || err != nil {
+			return err
+		}
+		if err := s.pin(ctx, r.Caller.AccountID, &r.Plan, nil); err != nil {
+			return err
+		}
+		if err := s.check(ctx, r.Caller, &r.Spec); err != nil {
+			return err
+		}
+		all := make([]*Fleet, r.Count)
+		for n := range all {
+			id := string(r.Kind) + "-" + uuid.NewString()
+			if r.Kind == ids.SpotRequest {
+				id = ids.New(r.Kind)
+			}
+			all[n], made = &Fleet{configuration: configure(r.Caller, r.Spec), ID: id, Tags: r.Tags}, append(made, id)
+			all[n].log(Event{Type: FleetChange, SubType: "active"})
+		}
+		r.Token.Record(tx.Batch, made...)
+		return s.insert(tx, all)
+	})
+	return made, err
+}
+
+func configure(caller ec2policy.Caller, spec Spec) configuration {
+	return configuration{spec, caller.Ref(), caller.Keys}
+}
+
+func (spec *Spec) checkPeriod() error {
+	if end := spec.ValidUntil; !end.IsZero() && (!end.After(time.Now()) || !end.After(spec.ValidFrom)) {
+		return records.InvalidValuef("The parameter validUntil must be in the future, and after validFrom.")
+	}
+	return nil
+}
+
+// check makes a dry run of each launch that a fleet may try.
+func (s *Service) check(ctx context.Context, caller ec2policy.Caller, spec *Spec) error {
+	if spec.ReplaceUnhealthy && !spec.Maintain {
+		return records.InvalidCombinationf("ReplaceUnhealthyInstances needs a fleet of the type maintain.")
+	}
+	choices, err := s.cfg.Launch.Choices(ctx, caller.AccountID, spec.Plan)
+	if err != nil {
+		return err
+	}
+	for _, spot := range []bool{false, true} {
+		for n := 0; n < len(choices) && spec.Target(spot).Capacity > 0; n++ {
+			if err := s.cfg.Launch.Check(ctx, choices[n].Request(caller, spot, 1, 1)); err != nil {
+				return err
+			}
+		}
+	}
+	return spec.checkPeriod()
+}
+
+// Modify replaces the Spec of an active fleet that is maintained by the result of change, with the checks of Create.
+// From then on the fleet acts with the caller's rights. change may be called several times.
+func (s *Service) Modify(
+	ctx context.Context, caller ec2policy.Caller, id string, change func(Spec) (Spec, error),
+) error {
+	return s.change(ctx, caller.AccountID, []string{id}, func(_ *records.Tx, f *Fleet) error {
+		if f.End != "" || !f.Maintain {
+			return errs.New(errs.Conflict, "FleetNotInModifiableState",
+				"Only an active fleet of the type maintain can be modified.").On(id)
+		}
+		spec, err := change(f.Spec)
+		if err == nil {
+			err = s.pin(ctx, f.Account, &spec.Plan, f)
+		}
+		if err != nil {
+			return err
+		}
+		f.configuration, f.Problem, f.NotBefore = configure(caller, spec), nil, time.Time{}
+		f.log(Event{Type: FleetChange, SubType: modified})
+		return s.check(ctx, caller, &spec)
+	})
+}
+
+// Cancel ends fleets, all or none. With terminate, the same commit terminates their instances, which the caller must be
+// allowed to do. A fleet that has ended can be cancelled again.
+func (s *Service) Cancel(ctx context.Context, caller ec2policy.Caller, terminate bool, list ...string) error {
+	list = slices.Compact(slices.Sorted(slices.Values(list)))
+	return s.change(ctx, caller.AccountID, list, func(tx *records.Tx, f *Fleet) error {
+		if err := f.observe(tx); err != nil {
+			return err
+		}
+		if f.End == "" || terminate && !f.Terminating {
+			f.Terminating = terminate
+			f.end(Cancelled)
+		}
+		for n := 0; terminate && n < len(f.Members); n++ {
+			if err := s.terminate(ctx, tx, caller, f, &f.Members[n], "The fleet was cancelled."); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// Get returns a fleet, or an error of the kind errs.NotFound. id must be well-formed.
+func (s *Service) Get(ctx context.Context, account, id string) (f *Fleet, _ error) {
+	err := controlstore.View(ctx, s.cfg.Store, "fleet.Get", func(v kv.View) (err error) {
+		f, err = s.get(v, account, id)
+		return err
+	})
+	return f, err
+}
+
+// Each calls yield with an account's fleets of one kind in the order of their IDs, beginning after the ID after, until
+// yield returns false or an error.
+func (s *Service) Each(
+	ctx context.Context, account string, kind ids.Kind, after string, yield func(*Fleet) (bool, error),
+) error {
+	return controlstore.View(ctx, s.cfg.Store, "fleet.Each", func(v kv.View) (err error) {
+		bounds := records.PrefixRange(rowPrefix + account + string(kind))
+		if strings.HasPrefix(after, string(kind)) {
+			bounds.Lower = append(row(account, after), 0)
+		}
+		it := v.Scan(bounds)
+		for more := it.First(); more; more = more && err == nil && it.Next() {
+			var f *Fleet
+			if f, err = s.get(v, account, string(it.Key()[len(rowPrefix+account):])); err == nil {
+				more, err = yield(f)
+			}
+		}
+		return errors.Join(err, it.Close())
+	})
+}
+
+func (s *Service) update(ctx context.Context, account string, plan func(*records.Tx) error) error {
+	return s.cfg.Records.Update(ctx, "fleet.Update", func(v kv.View, b *kv.Batch) error {
+		tx := s.cfg.Records.Begin(v, b, account)
+		if err := plan(tx); err != nil {
+			return err
+		}
+		return tx.Finish()
+	})
+}
+
+// change calls edit with each of the fleets, and writes those that edit has made dirty in one commit.
+func (s *Service) change(
+	ctx context.Context, account string, list []string, edit func(*records.Tx, *Fleet) error,
+) error {
+	return s.update(ctx, account, func(tx *records.Tx) error {
+		for _, id := range list {
+			f, err := s.get(tx.View, account, id)
+			if err == nil {
+				err = edit(tx, f)
+			}
+			if err == nil && f.dirty {
+				err = s.put(tx, f, maxConfiguration)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}

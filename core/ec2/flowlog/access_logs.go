@@ -1,0 +1,47 @@
+package flowlog
+
+import (
+	"bytes"
+	"context"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/s3/object"
+)
+
+// accessLogService is the principal that writes the access logs of load balancers, as policies name it.
+const accessLogService = "logdelivery.elasticloadbalancing.amazonaws.com"
+
+func (s *Service) accessLogPrincipal(f *File) iam.Principal {
+	who := s.principal(f.Account)
+	who.Service, who.UserID = accessLogService, accessLogService
+	who.Facts.(iam.RequestKeys)["aws:sourcearn"] = []string{
+		"arn:aws:elasticloadbalancing:" + s.Region + ":" + f.Account + ":loadbalancer/" + f.Balancer,
+	}
+	return who
+}
+
+// Takes reports whether the bucket would take a file of an access log.
+func (s *Service) Takes(ctx context.Context, f *File) (bool, error) {
+	if strings.Count(f.Key, reservedName+"/") != 1 { // the prefix could name another account
+		return false, nil
+	}
+	return outcome(s.Objects.MayPut(ctx, s.accessLogPrincipal(f), f.Bucket, f.Key))
+}
+
+func (s *Service) deliverAccessLog(ctx context.Context, f *File) (stored bool, _ error) {
+	if takes, err := s.Takes(ctx, f); !takes {
+		return false, err
+	}
+	_, err := s.Objects.Put(ctx, s.accessLogPrincipal(f), &object.PutInput{
+		Bucket: f.Bucket, Key: f.Key, Body: bytes.NewReader(f.Body), Size: int64(len(f.Body)),
+	})
+	return outcome(err)
+}
+
+func outcome(err error) (succeeded bool, _ error) {
+	if err != nil && isRefusal(err) {
+		return false, nil
+	}
+	return err == nil, err
+}

@@ -1,0 +1,192 @@
+package flowlog
+
+import (
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/ec2/dataplane"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/netfw"
+)
+
+const (
+	// maxFile is the size of the text, in bytes, at which a file ends before its time.
+	maxFile = 4 << 20
+	// fileOverhead is about the memory of a finished file besides its body, in bytes.
+	fileOverhead = 1 << 10
+)
+
+// spool holds the records that await delivery. It is not safe for concurrent use.
+type spool struct {
+	cfg     Config
+	streams map[string]*stream // by flow log
+	used    map[string]int     // bytes, by account
+	total   int
+}
+
+// stream holds the records of one flow log.
+type stream struct {
+	log        *network.FlowLog
+	format     Format
+	text       []byte    // of the open file, without the header
+	opened     time.Time // the start of the file's first sample
+	start, end time.Time // of the records in text
+	files      []finished
+	lostSince  time.Time // the start of a gap that no record marks yet; zero if there is none
+}
+
+type finished struct {
+	File
+	start time.Time
+}
+
+func (s *stream) lose(since time.Time) {
+	if s.lostSince.IsZero() || since.Before(s.lostSince) {
+		s.lostSince = since
+	}
+}
+
+func (p *spool) charge(s *stream, bytes int) {
+	p.total += bytes
+	if p.used[s.log.Account] += bytes; p.used[s.log.Account] == 0 {
+		delete(p.used, s.log.Account)
+	}
+}
+
+// isFull reports whether a stream's account holds as much memory as is still free. So some is always left for others.
+func (p *spool) isFull(s *stream) bool { return p.used[s.log.Account] >= p.cfg.Memory-p.total }
+
+func (p *spool) write(from *sample) {
+	for id, l := range from.logs {
+		s := p.streams[id]
+		if s == nil {
+			format, err := ParseFormat(l.Settings.Format)
+			if err != nil {
+				p.cfg.Logger.Error("a flow log has a format of a later version", "flow_log", id, "err", err)
+				continue
+			}
+			s = &stream{log: l, format: format}
+			p.streams[id] = s
+		}
+		gap := s.lostSince
+		if s.lostSince = (time.Time{}); s.text == nil {
+			s.opened = from.start
+		}
+		for id, counts := range from.counts {
+			if n := from.interfaces[id]; n != nil && l.Covers(n) {
+				p.writeInterface(s, from, n, counts, gap)
+			}
+		}
+	}
+}
+
+func (p *spool) writeInterface(
+	s *stream, from *sample, n *network.Interface, counts netfw.InterfaceFlows, gap time.Time,
+) {
+	r := Record{Interface: n, Region: p.cfg.Region, ZoneID: p.cfg.ZoneID(n.Zone)}
+	if !gap.IsZero() {
+		r.Status, r.Start, r.End = SkipData, gap, from.start
+		p.add(s, &r)
+	}
+	if r.Start, r.End = from.start, from.end; counts.Skipped || len(counts.Flows) == 0 {
+		r.Status = either(counts.Skipped, SkipData, NoData)
+		p.add(s, &r)
+	}
+	var subnet netfw.Subnet
+	if k := slices.IndexFunc(from.network.Subnets, func(s netfw.Subnet) bool { return s.ID == n.Subnet }); k >= 0 {
+		subnet = from.network.Subnets[k]
+	}
+	r.Status = ""
+	withPath := strings.Contains(s.format.Header, "traffic-path")
+	for _, r.Flow = range counts.Flows {
+		if s.log.Settings.Traffic != either(r.Flow.Rejected, "ACCEPT", "REJECT") {
+			if withPath && !p.isFull(s) { // the lookup reads the whole route table
+				r.TrafficPath = trafficPath(&from.network, &subnet, &r.Flow)
+			}
+			p.add(s, &r)
+		}
+	}
+}
+
+// trafficPath returns the value of the field traffic-path, or 0.
+func trafficPath(n *netfw.Network, from *netfw.Subnet, f *netfw.Flow) int {
+	const resource, peering, endpoint, internet = 1, 4, 7, 8
+	table, dst := n.Routes[from.RouteTable], f.Dst.Addr()
+	if f.Ingress || f.Rejected {
+		return 0
+	}
+	if k := dataplane.Route(table, n.CIDRs, dst); k >= 0 && !dataplane.Within(from, dst) {
+		return [...]int{netfw.InternetGateway: internet, netfw.EgressOnlyGateway: internet, netfw.NextHop: resource,
+			netfw.PeeredNetwork: peering, netfw.GatewayEndpoint: endpoint}[table[k].Target.Kind]
+	} else if dataplane.Block(n.CIDRs, dst).IsValid() {
+		return resource
+	}
+	return 0
+}
+
+func (p *spool) add(s *stream, r *Record) {
+	if p.isFull(s) {
+		s.lose(r.Start)
+		return
+	}
+	if s.end = r.End; s.text == nil || r.Start.Before(s.start) {
+		s.start = r.Start
+	}
+	line := s.format.Line(r)
+	s.text = append(append(s.text, line...), '\n')
+	if p.charge(s, len(line)+1); len(s.text) >= maxFile || p.isFull(s) {
+		p.finish(s)
+	}
+}
+
+// finish compresses the open file of a stream.
+func (p *spool) finish(s *stream) {
+	var body bytes.Buffer // whose writes do not fail
+	w, _ := gzip.NewWriterLevel(&body, gzip.BestSpeed)
+	_, _ = w.Write([]byte(s.format.Header + "\n"))
+	_, _ = w.Write(s.text)
+	_ = w.Close()
+	bucket, _ := location(s.log)
+	s.files = append(s.files, finished{
+		File{FlowLog: s.log.ID, Account: s.log.Account, Bucket: bucket, Key: key(s.log, p.cfg.Region, s.end),
+			Body: bytes.Clone(body.Bytes())}, s.start})
+	p.charge(s, body.Len()+fileOverhead-len(s.text))
+	s.text = nil
+}
+
+// deliver finishes the files whose interval is over or whose flow log is not active, and delivers all finished files.
+// The random order of the streams gives each its turn when time is short.
+func (p *spool) deliver(ctx context.Context, active map[string]bool) (err error) {
+	for id, s := range p.streams {
+		interval := time.Duration(s.log.Settings.Interval) * time.Second
+		if s.text != nil && (!active[id] || time.Since(s.opened) > interval-tick || p.isFull(s)) {
+			p.finish(s)
+		}
+		if err = cmp.Or(err, p.deliverFiles(ctx, s)); !active[id] && len(s.files) == 0 {
+			delete(p.streams, id)
+		}
+	}
+	return err
+}
+
+func (p *spool) deliverFiles(ctx context.Context, s *stream) error {
+	for ; len(s.files) > 0; s.files = slices.Delete(s.files, 0, 1) {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		f := s.files[0]
+		if stored, err := p.cfg.Deliver(ctx, &f.File); err != nil {
+			return fmt.Errorf("%s: %w", f.FlowLog, err)
+		} else if !stored {
+			s.lose(f.start)
+		}
+		p.charge(s, -len(f.Body)-fileOverhead)
+	}
+	return nil
+}

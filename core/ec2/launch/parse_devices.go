@@ -1,0 +1,159 @@
+package launch
+
+import (
+	"cmp"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/ec2/compute"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/volumekey"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
+)
+
+// Disks returns the block device mappings among the parameters. Requests that make images have them too.
+func (p Parameters) Disks() ([]compute.DiskRequest, error) {
+	r := newReader(p)
+	disks, _ := readDisks(r)
+	return disks, *r.err
+}
+
+// readDisks also reports for each mapping whether it describes an EBS volume.
+func readDisks(r *reader) (disks []compute.DiskRequest, describesEBS []bool) {
+	for _, m := range r.list("BlockDeviceMapping") {
+		m.has("NoDevice") // its value is empty
+		ebs := m.member("Ebs")
+		ebs.allow("EbsCardIndex", "0")
+		d := compute.DiskRequest{
+			Device: m.text("DeviceName"), NoDevice: m.member("NoDevice").hasValue, Virtual: m.text("VirtualName"),
+			SizeGiB: ebs.optionalInt("VolumeSize"), Type: ebs.text("VolumeType"), IOPS: ebs.optionalInt("Iops"),
+			Throughput: ebs.optionalInt("Throughput"), Snapshot: ebs.text("SnapshotId"),
+			Delete:     ebs.optionalBool("DeleteOnTermination"),
+			Encryption: volumekey.Encryption{On: ebs.bool("Encrypted"), Key: ebs.text("KmsKeyId")},
+		}
+		switch onOutpost := ebs.has("OutpostArn"); {
+		case ebs.members != nil && d.Virtual != "":
+			r.fail(invalidCombination(
+				"A block device mapping cannot have both a virtual name and an EBS volume: %s", errs.Clip(d.Device)))
+		case d.Encryption.Key != "" && !d.Encryption.On:
+			r.fail(errs.New(errs.Invalid, "InvalidParameterDependency",
+				"The parameter KmsKeyId requires the parameter Encrypted to be set."))
+		case onOutpost:
+			r.fail(unsupported("Outposts are not built."))
+		}
+		r.fail(requireOptionalID(ids.Snapshot, d.Snapshot))
+		disks, describesEBS = append(disks, d), append(describesEBS, ebs.members != nil)
+	}
+	return disks, describesEBS
+}
+
+// readInterfaces returns the network interfaces of a launch. A request either lists them, or describes its only
+// interface by parameters of the instance.
+func readInterfaces(r *reader) (all []compute.InterfaceRequest, listed bool) {
+	only := network.InterfaceSpec{
+		Subnet: r.text("SubnetId"), Groups: r.texts("SecurityGroupId"), GroupNames: r.texts("SecurityGroup"),
+	}
+	r.fail(cmp.Or(ids.Require(ids.SecurityGroup, only.Groups...), requireOptionalID(ids.Subnet, only.Subnet)))
+	only.Extra, only.PrimaryIPv6 = readExtraAddresses(r, "Ipv6Address"), r.bool("EnablePrimaryIpv6")
+	items := r.list("NetworkInterface")
+	if len(items) == 0 {
+		if len(only.GroupNames) > 0 && only.Subnet != "" {
+			r.fail(invalidCombination("The parameter groupName cannot be used with the parameter subnet"))
+		}
+		only.Private = r.address("PrivateIpAddress", "PrivateIpAddress")
+		return []compute.InterfaceRequest{{InterfaceSpec: only}}, false
+	}
+	const both = "Network interfaces and an instance-level %s may not be specified on the same request"
+	switch hasAddress := r.has("PrivateIpAddress"); {
+	case only.Subnet != "":
+		r.fail(invalidCombination(both, "subnet ID"))
+	case len(only.Groups)+len(only.GroupNames) > 0:
+		r.fail(invalidCombination(both, "security groups"))
+	case !only.Extra.Empty():
+		r.fail(invalidCombination(both, "IPv6 address"))
+	case hasAddress:
+		r.fail(invalidCombination(both, "private IP address"))
+	}
+	for _, item := range items {
+		all = append(all, readInterface(item, len(items)))
+	}
+	all[0].PrimaryIPv6 = all[0].PrimaryIPv6 || only.PrimaryIPv6
+	if only.PrimaryIPv6 && all[0].Existing != "" {
+		r.fail(invalidCombination(both, "primary IPv6 address"))
+	}
+	return all, true
+}
+
+func readInterface(r *reader, total int) compute.InterfaceRequest {
+	if r.optionalInt("DeviceIndex") == nil {
+		r.fail(missing("NetworkInterface.DeviceIndex"))
+	}
+	refuseUnsupportedInterface(r)
+	deleteOnTermination := r.optionalBool("DeleteOnTermination")
+	n := compute.InterfaceRequest{
+		Existing: r.text("NetworkInterfaceId"), DeviceIndex: r.int("DeviceIndex"),
+		Keep: deleteOnTermination != nil && !*deleteOnTermination,
+		InterfaceSpec: network.InterfaceSpec{
+			Subnet: r.text("SubnetId"), Groups: r.texts("SecurityGroupId"), Description: r.text("Description"),
+			AutoPublic: r.optionalBool("AssociatePublicIpAddress"), SecondaryN: r.int("SecondaryPrivateIpAddressCount"),
+			Extra: readExtraAddresses(r, "Ipv6Addresses"), PrimaryIPv6: r.bool("PrimaryIpv6"),
+		},
+	}
+	if n.AutoPublic != nil && (n.Existing != "" || total > 1) {
+		r.fail(invalidCombination("The associatePublicIPAddress parameter cannot be specified when launching with " +
+			"multiple network interfaces or an existing one."))
+	}
+	if n.Existing != "" {
+		if r.has("PrivateIpAddress", "PrivateIpAddresses") || n.Subnet != "" || len(n.Groups) > 0 ||
+			!n.Extra.Empty() || n.PrimaryIPv6 {
+			r.fail(invalidCombination(
+				"A network interface may not specify both a network interface ID and a subnet, a group or an address"))
+		}
+		if r.bool("DeleteOnTermination") {
+			r.fail(invalidCombination(
+				"A network interface may not specify a network interface ID and delete on termination as true"))
+		}
+		r.fail(ids.Require(ids.NetworkInterface, n.Existing))
+		return n
+	}
+	r.fail(cmp.Or(requireOptionalID(ids.Subnet, n.Subnet), ids.Require(ids.SecurityGroup, n.Groups...)))
+	n.Private = r.address("PrivateIpAddress", "PrivateIpAddress")
+	for _, item := range r.list("PrivateIpAddresses") {
+		switch a := item.address("PrivateIpAddress", "PrivateIpAddresses.PrivateIpAddress"); {
+		case !item.bool("Primary"):
+			n.Secondary = append(n.Secondary, a)
+		case n.Private.IsValid():
+			r.fail(invalidCombination("Only one primary private IP address can be specified."))
+		default:
+			n.Private = a
+		}
+	}
+	return n
+}
+
+// readExtraAddresses reads IPv6 addresses, whose list has the given name, and delegated prefixes.
+func readExtraAddresses(r *reader, addresses string) network.ExtraAddresses {
+	texts := func(list, member string) (all []string) {
+		for _, item := range r.list(list) {
+			item.allow("IsPrimaryIpv6", "false")
+			all = append(all, item.text(member))
+		}
+		return all
+	}
+	x, err := network.ParseExtraAddresses(texts(addresses, "Ipv6Address"), texts("Ipv4Prefix", "Ipv4Prefix"),
+		texts("Ipv6Prefix", "Ipv6Prefix"))
+	r.fail(err)
+	x.IPv6Count = r.optionalInt("Ipv6AddressCount")
+	x.IPv4PrefixCount, x.IPv6PrefixCount = r.int("Ipv4PrefixCount"), r.int("Ipv6PrefixCount")
+	return x
+}
+
+func refuseUnsupportedInterface(r *reader) {
+	r.allow("NetworkCardIndex", "0")
+	carrier := r.bool("AssociateCarrierIpAddress")
+	if r.has("EnaSrdSpecification", "ConnectionTrackingSpecification") || carrier {
+		r.fail(unsupported("Carrier addresses, ENA Express and settings of connection tracking are not built."))
+	}
+	if kind := cmp.Or(r.text("InterfaceType"), "interface"); kind != "interface" {
+		r.fail(unsupported("Interfaces of type %s are not built.", errs.Clip(kind)))
+	}
+}

@@ -1,0 +1,151 @@
+package network
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
+	"github.com/aureole-cloud/aureole/core/resource/idempotency"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+)
+
+// EndpointService manages gateway endpoints for S3.
+type EndpointService struct{ net *Service }
+
+// FullAccessPolicy is the policy of an endpoint that was given none.
+const FullAccessPolicy = `{"Version":"2008-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":"*",` +
+	`"Resource":"*"}]}`
+
+func parseEndpointPolicy(text string) (*policy.Document, error) {
+	return policy.Parse([]byte(text), policy.Resource)
+}
+
+// ServiceName returns the name of the only service that has endpoints, which is also that of its prefix list.
+func (s EndpointService) ServiceName() string { return "com.amazonaws." + s.net.conf.Region + ".s3" }
+
+func endpointTable(st *state) *table[Endpoint] { return st.endpoints }
+
+// List returns the gateway endpoints of an account.
+func (s EndpointService) List(account string) []*Endpoint {
+	return listOwned(s.net, account, endpointTable)
+}
+
+// Get returns an endpoint of any account, or nil if there is none.
+func (s EndpointService) Get(id string) *Endpoint { return lookUp(s.net, id, endpointTable) }
+
+// Policy returns the parsed policy of the endpoint that a request has come through. The result is nil, which allows
+// nothing, if the endpoint is absent or unreadable.
+func (s EndpointService) Policy(id string) *policy.Document {
+	s.net.rlockWith(ownerOf(s.net, id, endpointTable))
+	defer s.net.mu.RUnlock()
+	return s.net.mu.state.endpointPolicies[id]
+}
+
+// RouteTables returns the sorted ids of the route tables that have a route to an endpoint.
+func (s EndpointService) RouteTables(id string) []string {
+	s.net.rlockWith(ownerOf(s.net, id, endpointTable))
+	defer s.net.mu.RUnlock()
+	return slices.Sorted(s.net.mu.state.routedTo.ids(id))
+}
+
+// EndpointChange holds the settings of a new endpoint, or the changes of an existing one.
+type EndpointChange struct {
+	Policy                  string // JSON; empty leaves the policy as it is
+	AddTables, RemoveTables []string
+}
+
+// Create creates a gateway endpoint for S3, and a route to it in each of the tables.
+func (s EndpointService) Create(
+	ctx context.Context, account, vpc string, c EndpointChange, tagged tags.Set, tok idempotency.Token,
+) (*Endpoint, error) {
+	id, err := s.net.createIdempotent(ctx, "network.CreateEndpoint", account, tok, func(tx *Tx) (string, error) {
+		st := tx.state()
+		_, err := tx.inVPC(vpc)
+		if err := cmp.Or(err,
+			tx.quota(account, quotaEndpoints, st.endpoints.byAccount.count(account), s.net.limit.Endpoints,
+				"VpcEndpointLimitExceeded", "The maximum number of VPC endpoints has been reached.")); err != nil {
+			return "", err
+		}
+		e := &Endpoint{
+			ID: ids.New(ids.VPCEndpoint), Account: account, VPC: vpc, Policy: FullAccessPolicy, Created: tx.now,
+		}
+		tx.use(vpc, 1)
+		create(tx, st.endpoints, e.ID, e)
+		tx.tag(e.ID, tagged)
+		return e.ID, tx.changeEndpoint(*e, c)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return created(s.net, id, endpointTable)
+}
+
+// Modify changes the policy and the route tables of an endpoint.
+func (s EndpointService) Modify(ctx context.Context, account, id string, c EndpointChange) error {
+	return s.net.change(ctx, "network.ModifyEndpoint", account, func(tx *Tx) error {
+		e, err := getOwned(tx, tx.state().endpoints, id, read)
+		if err != nil {
+			return err
+		}
+		return tx.changeEndpoint(*e, c)
+	})
+}
+
+func (tx *Tx) changeEndpoint(e Endpoint, c EndpointChange) error {
+	if c.Policy != "" {
+		doc, err := parseEndpointPolicy(c.Policy)
+		if err == nil {
+			err = doc.CheckARNs()
+		}
+		if err != nil {
+			return errs.New(errs.Invalid, "InvalidPolicyDocument", "%.300s", err.Error())
+		}
+		e.Policy = c.Policy
+	}
+	update(tx, tx.state().endpoints, e.ID, &e)
+	route := Route{PrefixList: S3PrefixList, Endpoint: e.ID}
+	for k, id := range slices.Concat(c.RemoveTables, c.AddTables) {
+		t, err := tx.ownTable(id)
+		if err != nil {
+			return err
+		}
+		switch remove, at := k < len(c.RemoveTables), slices.Index(t.Routes, route); {
+		case t.VPC != e.VPC:
+			err = invalid("route table %s and network %s belong to different networks", id, e.VPC)
+		case remove && at < 0:
+			err = errs.New(errs.Invalid, "InvalidParameter", "Route table %s is not associated with %s", id, e.ID)
+		case remove:
+			err = tx.putRoutes(t, slices.Delete(slices.Clone(t.Routes), at, at+1))
+		case at >= 0:
+		case slices.ContainsFunc(t.Routes, func(r Route) bool { return r.PrefixList == S3PrefixList }):
+			err = errs.New(errs.Exists, RouteExists,
+				"route table %s already has a route with destination-prefix-list-id %s", id, S3PrefixList)
+		default:
+			err = tx.putRoutes(t, append(slices.Clone(t.Routes), route))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Delete deletes an endpoint and its routes.
+func (s EndpointService) Delete(ctx context.Context, account, id string) error {
+	return s.net.change(ctx, "network.DeleteEndpoint", account, func(tx *Tx) error {
+		st := tx.state()
+		e, err := getOwned(tx, st.endpoints, id, read)
+		if err != nil {
+			return err
+		}
+		err = tx.changeEndpoint(*e, EndpointChange{RemoveTables: slices.Collect(st.routedTo.ids(id))})
+		drop(tx, st.endpoints, id)
+		tx.use(e.VPC, -1)
+		tx.count(quotaOf(account, quotaEndpoints), -1)
+		tx.untag(id)
+		return err
+	})
+}

@@ -1,0 +1,293 @@
+package network
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// FrontendService manages the frontends of load balancers. core/services/balancer creates and deletes them with a [Tx].
+type FrontendService struct{ net *Service }
+
+// FrontendRowPrefix begins the keys of the rows of frontends. The ID of the balancer follows.
+const FrontendRowPrefix = rowPrefix + string(tagFrontend)
+
+// BalancerRequester is the requester of the interfaces of load balancers.
+const BalancerRequester = "amazon-elb"
+
+// FrontendSpec holds the parameters of a frontend. Only Subnets and Groups can change.
+type FrontendSpec struct {
+	ID          string // of the balancer: app/NAME/HEX, net/NAME/HEX or classic/NAME/HEX
+	Description string // of the interfaces, such as "ELB app/NAME/HEX"
+	Internal    bool   // the interfaces get no public addresses
+	Subnets     []FrontendSubnet
+	// Groups are the ids of security groups. Without any, a network load balancer admits everybody, and the other types
+	// get the VPC's default group.
+	Groups []string
+}
+
+// FrontendSubnet asks for an interface. Address and Allocation have no effect on an interface that exists.
+type FrontendSubnet struct {
+	ID         string
+	Address    netip.Addr // the private address; invalid means any free one
+	Allocation string     // an Elastic IP; empty means an automatic public address
+}
+
+// OfNetworkBalancer reports whether the interface belongs to a load balancer of the network type.
+func (n *Interface) OfNetworkBalancer() bool { return isNetworkType(n.Balancer) }
+
+func isNetworkType(id string) bool { return strings.HasPrefix(id, "net/") }
+
+// PutFrontend creates or changes a frontend, and returns its interfaces, the oldest first. A public frontend needs
+// an internet gateway (GatewayNotAttached).
+func (tx *Tx) PutFrontend(spec FrontendSpec) (all []*Interface, err error) {
+	err = tx.locked(func() error {
+		st := tx.state()
+		f := Frontend{ID: spec.ID, Account: tx.account, Internal: spec.Internal, Created: tx.now}
+		if old := read(tx, st.frontends, spec.ID); old != nil {
+			f = *old
+		}
+		missing := slices.Clone(spec.Subnets)
+		for _, id := range f.Interfaces {
+			nic := read(tx, st.interfaces, id)
+			if k := slices.IndexFunc(missing, func(s FrontendSubnet) bool { return s.ID == nic.Subnet }); k >= 0 {
+				all, missing = append(all, nic.edit()), slices.Delete(missing, k, k+1)
+			} else {
+				tx.deleteInterface(nic)
+			}
+		}
+		for _, s := range missing {
+			nic, err := tx.createFrontendInterface(&f, s, spec.Description)
+			if err != nil {
+				return err
+			}
+			all = append(all, nic)
+		}
+		if len(all) == 0 {
+			return invalid("A load balancer needs a subnet.")
+		}
+		f.Interfaces, f.Zones = nil, nil
+		for _, nic := range all {
+			f.Interfaces, f.Zones = append(f.Interfaces, nic.ID), append(f.Zones, nic.Zone)
+			if len(spec.Groups)+len(nic.Groups) > 0 || !isNetworkType(f.ID) {
+				if err := tx.setGroups(nic, spec.Groups); err != nil {
+					return err
+				}
+			}
+			update(tx, st.interfaces, nic.ID, nic)
+		}
+		create(tx, st.frontends, f.ID, &f) // keeps the condition on a row that was read
+		return nil
+	})
+	return all, err
+}
+
+func (tx *Tx) createFrontendInterface(f *Frontend, s FrontendSubnet, description string) (*Interface, error) {
+	sub, err := getOwned(tx, tx.state().subnets, s.ID, require)
+	if err != nil {
+		return nil, err
+	}
+	if f.VPC = cmp.Or(f.VPC, sub.VPC); f.VPC != sub.VPC {
+		return nil, invalid("The subnets of a load balancer must belong to one VPC.")
+	}
+	nic, err := tx.createInterfaceRows(sub, nil,
+		InterfaceSpec{Private: s.Address, Description: description, Requester: BalancerRequester})
+	if err != nil {
+		return nil, err
+	}
+	nic.Balancer, nic.RequesterManaged = f.ID, true
+	switch {
+	case f.Internal && s.Allocation != "":
+		return nil, combination("An internal load balancer cannot have Elastic IP addresses.")
+	case f.Internal:
+		return nic, nil
+	case s.Allocation != "":
+		return nic, tx.mapLastAddresses(nic, []string{s.Allocation})
+	}
+	nic.AutoPublic = true
+	return nic, cmp.Or(tx.requireGateway(nic.VPC), tx.takeAutoPublic(nic))
+}
+
+// DeleteFrontend deletes a frontend, if it exists, and its interfaces. Elastic IPs stay allocated.
+func (tx *Tx) DeleteFrontend(id string) error {
+	return tx.locked(func() error {
+		st := tx.state()
+		f := read(tx, st.frontends, id)
+		if f == nil {
+			tx.row(tagFrontend, id).cond = condAbsent // the memory may lag behind the caller's view
+			return nil
+		}
+		for _, nic := range f.Interfaces {
+			tx.deleteInterface(read(tx, st.interfaces, nic))
+		}
+		drop(tx, st.frontends, id)
+		return nil
+	})
+}
+
+// frontendTimeout is how long a new frontend may lack a host, which may still be starting, before it counts as failed.
+const frontendTimeout = 15 * time.Second
+
+// State returns ELBv2's code for the state of the balancer (provisioning, active, active_impaired or failed), and the
+// reason for the last two. A balancer that has failed becomes active when the cause is gone.
+func (f *Frontend) State(now time.Time) (code, reason string) {
+	if reason = f.Failure; f.Host == "" {
+		reason = "No host can serve the load balancer. A load balancer needs a host that can run instances."
+	}
+	switch {
+	case f.ServedBy == "" && (reason == "" || now.Sub(f.Created) < frontendTimeout):
+		return "provisioning", ""
+	case f.ServedBy == "":
+		return "failed", reason
+	case reason != "" || f.ServedBy != f.Host:
+		return "active_impaired", cmp.Or(reason, "The load balancer is moving to another host.")
+	}
+	return "active", ""
+}
+
+// label returns the first label of the DNS name.
+func (f *Frontend) label() string {
+	_, name, _ := strings.Cut(f.ID, "/")
+	if f.Internal {
+		name = "internal-" + name
+	}
+	return strings.ToLower(strings.ReplaceAll(name, "/", "-"))
+}
+
+func (st *state) indexFrontend(f *Frontend, edit func(x index, key, id string)) {
+	edit(st.frontendsOn, f.Host, f.ID)
+	edit(st.frontendNames, f.label(), f.ID)
+}
+
+// Get returns the frontend of a balancer of any account, or nil if there is none.
+func (s FrontendService) Get(id string) *Frontend {
+	return lookUp(s.net, id, frontendTable)
+}
+
+// All returns the frontends of all accounts, sorted by ID. Config.CachedRecords must be 0.
+func (s FrontendService) All() []*Frontend {
+	s.net.mu.RLock()
+	defer s.net.mu.RUnlock()
+	t := s.net.mu.state.frontends
+	return t.pick(maps.Keys(t.rows))
+}
+
+// On returns the frontends that a host is to serve, sorted by ID. Config.CachedRecords must be 0.
+func (s FrontendService) On(host string) []*Frontend {
+	s.net.mu.RLock()
+	defer s.net.mu.RUnlock()
+	return s.net.mu.state.frontends.pick(s.net.mu.state.frontendsOn.ids(host))
+}
+
+// CountOn returns the number of frontends that a host is to serve.
+func (s FrontendService) CountOn(ctx context.Context, host string) (int, error) {
+	found, err := listedAt(ctx, s.net, string(tagFrontend)+termOn, host, func(st *state) index {
+		return st.frontendsOn
+	})
+	return len(found), err
+}
+
+func (s FrontendService) domain() string {
+	return "elb." + cmp.Or(s.net.conf.PublicDomain, s.net.PrivateDomain())
+}
+
+// InDomain reports whether a DNS name, in lower case and without a final dot, could be that of a balancer.
+func (s FrontendService) InDomain(name string) bool {
+	_, domain, _ := strings.Cut(name, ".")
+	return domain == s.domain()
+}
+
+// DNSName returns the DNS name of a balancer, or "" if there is no such balancer. Without Config.PublicDomain, no name
+// would resolve outside the VPCs, so the name of a public balancer is its first public address.
+func (s FrontendService) DNSName(id string) string {
+	s.net.rlockWith(ownerOf(s.net, id, frontendTable))
+	defer s.net.mu.RUnlock()
+	st := s.net.mu.state
+	switch f := st.frontends.get(id); {
+	case f == nil:
+		return ""
+	case !f.Internal && s.net.conf.PublicDomain == "":
+		if nic := st.interfaces.get(f.Interfaces[0]); nic != nil {
+			return nic.Addresses[0].Public.String()
+		}
+		return ""
+	default:
+		return f.label() + "." + s.domain()
+	}
+}
+
+// Resolve returns the addresses of the balancer with a DNS name, which is in lower case and has no final dot. As at
+// AWS, the name of an internal balancer resolves to its private addresses for everybody who knows the name. A host
+// that lacks some of the balancer's interfaces in its share gets no address.
+func (s FrontendService) Resolve(ctx context.Context, name string) (all []netip.Addr, _ error) {
+	label, domain, _ := strings.Cut(name, ".")
+	if domain != s.domain() {
+		return nil, nil
+	}
+	named, err := listedAt(ctx, s.net, termLabel, label, func(st *state) index { return st.frontendNames })
+	if err != nil {
+		return nil, err
+	}
+	frontends, err := findAll(s.net, named, frontendTable)
+	for _, f := range frontends {
+		nics, err := findAll(s.net, slices.Sorted(slices.Values(f.Interfaces)), interfaceTable)
+		if err != nil || len(nics) < len(f.Interfaces) && kv.ShareOf(s.net.store) != nil {
+			return nil, err
+		}
+		for _, nic := range nics {
+			a := nic.Addresses[0]
+			all = append(all, cmp.Or(a.Public, a.Private))
+		}
+	}
+	return all, err
+}
+
+// Locate returns the zone of a private IPv4 address of a VPC, and the interface that has the address, if any. The zone
+// is empty if the address is in no subnet, or is reserved there.
+func (s FrontendService) Locate(vpc string, a netip.Addr) (zone string, _ *Interface) {
+	s.net.rlockWith(ownerOf(s.net, vpc, vpcTable))
+	defer s.net.mu.RUnlock()
+	st := s.net.mu.state
+	for id := range st.inVPC.subnets.ids(vpc) {
+		if sub := st.subnets.get(id); sub.CIDR.Contains(a) && !reserved(sub.CIDR, a) {
+			return sub.Zone, st.nics.record(st.nics.holder(id, a))
+		}
+	}
+	return "", nil
+}
+
+// Place gives a frontend to a host, or to none. It does nothing if the frontend has changed since it was observed.
+func (s FrontendService) Place(ctx context.Context, observed *Frontend, host string) error {
+	f := *observed
+	f.Host, f.Failure = host, ""
+	return s.replace(ctx, "network.PlaceFrontend", observed, &f)
+}
+
+// Report records that the host of a frontend serves the balancer, or else the failure, in words for the owner. It does
+// nothing if that is known, or if the frontend has changed since it was observed.
+func (s FrontendService) Report(ctx context.Context, observed *Frontend, failure string) error {
+	f := *observed
+	if f.Failure = failure; failure == "" {
+		f.ServedBy = f.Host
+	}
+	if f.Failure == observed.Failure && f.ServedBy == observed.ServedBy {
+		return nil
+	}
+	return s.replace(ctx, "network.ReportFrontend", observed, &f)
+}
+
+func (s FrontendService) replace(ctx context.Context, op string, observed, f *Frontend) error {
+	return commitRows(ctx, s.net, op, []string{rowName(tagFrontend, f.ID)}, func(tx *Tx) error {
+		if t := tx.state().frontends; unchanged(read(tx, t, f.ID), observed) {
+			update(tx, t, f.ID, f)
+			drop(tx, t, "") // a full store accepts small batches that delete a row
+		}
+		return nil
+	})
+}

@@ -1,0 +1,300 @@
+package network
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/resource/idempotency"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+)
+
+// NATService manages NAT gateways.
+type NATService struct{ net *Service }
+
+// The most addresses that a NAT gateway can have, as at AWS.
+const (
+	maxPublicNATAddresses  = 8
+	maxPrivateNATAddresses = 32
+)
+
+// NATSpec holds the parameters of a new NAT gateway.
+type NATSpec struct {
+	Subnet     string
+	Private    bool
+	Allocation string     // the primary Elastic IP of a public gateway
+	Address    netip.Addr // the primary private address; invalid means any free one
+	Secondary  NATAddresses
+	Tags       tags.Set
+}
+
+// NATAddresses asks for secondary addresses. A public gateway takes Allocations, and optionally as many Private
+// addresses. A private gateway takes Private or Count.
+type NATAddresses struct {
+	Allocations []string
+	Private     []netip.Addr
+	Count       int
+}
+
+// check returns how many private addresses must be chosen for a gateway that has some addresses already.
+func (x *NATAddresses) check(private bool, have int) (unnamed int, _ error) {
+	unnamed, limit := len(x.Allocations)-len(x.Private), maxPublicNATAddresses
+	switch {
+	case private && len(x.Allocations) > 0:
+		return 0, combination("A private NAT gateway cannot have Elastic IP addresses.")
+	case private:
+		unnamed, limit = x.Count, maxPrivateNATAddresses
+	case x.Count != 0, len(x.Private) > 0 && unnamed != 0:
+		return 0, combination("A public NAT gateway needs one Elastic IP address for each private address.")
+	}
+	if have+len(x.Private)+unnamed > limit {
+		return 0, exceeded(LimitPrivateAddresses, "This NAT gateway can have at most %d addresses.", limit)
+	}
+	return unnamed, checkCount("privateIpAddressCount", x.Count, len(x.Private))
+}
+
+// State returns EC2's name for the state: pending, available, deleted or failed. A gateway is pending until a host has
+// reported it to be in force, and again while its zone has no host.
+func (g *NATGateway) State() string {
+	switch {
+	case g.Failure != "":
+		return "failed"
+	case !g.Ended.IsZero():
+		return "deleted"
+	case g.Host == "" || g.ServedBy == "":
+		return "pending"
+	}
+	return "available"
+}
+
+func (n *Interface) checkUnmanaged() error {
+	if n.Balancer != "" {
+		return fail(OperationDenied, "The network interface '%s' is managed by a load balancer.", n.ID)
+	}
+	if n.NATGateway != "" {
+		return fail(OperationDenied, "The network interface '%s' is managed by the NAT gateway %s.", n.ID, n.NATGateway)
+	}
+	return nil
+}
+
+func natTable(st *state) *table[NATGateway] { return st.nats }
+
+// List returns the NAT gateways of an account, including those that have ended within the last hour.
+func (s NATService) List(account string) []*NATGateway { return listOwned(s.net, account, natTable) }
+
+// Create creates a NAT gateway with its interface. The gateway has no host yet: see
+// [NATService.Place].
+func (s NATService) Create(
+	ctx context.Context, account string, spec NATSpec, tok idempotency.Token,
+) (*NATGateway, error) {
+	unnamed, err := spec.Secondary.check(spec.Private, 1)
+	switch {
+	case err != nil:
+		return nil, err
+	case spec.Private && spec.Allocation != "":
+		return nil, combination("A private NAT gateway cannot have Elastic IP addresses.")
+	case !spec.Private && spec.Allocation == "":
+		return nil, errs.New(errs.Invalid, MissingParameter, "AllocationId is required for a public NAT gateway.")
+	}
+	id, err := s.net.createIdempotent(ctx, "network.CreateNATGateway", account, tok, func(tx *Tx) (string, error) {
+		st := tx.state()
+		sub, err := getOwned(tx, st.subnets, spec.Subnet, require)
+		if err != nil {
+			return "", err
+		}
+		have := countFunc(st.nats.of(account), func(g *NATGateway) bool {
+			return g.Zone == sub.Zone && g.Ended.IsZero()
+		})
+		if err := tx.quota(account, quotaNATs+sub.Zone, have, s.net.limit.NATGatewaysPerZone, "NatGatewayLimitExceeded",
+			"The maximum number of NAT gateways in this availability zone has been reached."); err != nil {
+			return "", err
+		}
+		id := ids.New(ids.NATGateway)
+		nic, err := tx.createInterfaceRows(sub, nil, InterfaceSpec{
+			Private: spec.Address, Secondary: spec.Secondary.Private, SecondaryN: unnamed, NoSrcCheck: true,
+			Description: "Interface for NAT Gateway " + id,
+		})
+		if err != nil {
+			return "", err
+		}
+		nic.NATGateway, nic.RequesterManaged = id, true
+		create(tx, st.nats, id, &NATGateway{
+			ID: id, Account: account, VPC: sub.VPC, Subnet: sub.ID, Zone: sub.Zone, Interface: nic.ID,
+			Private: spec.Private, Created: tx.now,
+		})
+		tx.tag(id, spec.Tags)
+		if spec.Private {
+			return id, nil
+		}
+		return id, tx.mapLastAddresses(nic, append([]string{spec.Allocation}, spec.Secondary.Allocations...))
+	})
+	if err != nil {
+		return nil, err
+	}
+	return created(s.net, id, natTable)
+}
+
+// mapLastAddresses associates free Elastic IPs with as many addresses at the end of an interface's list.
+func (tx *Tx) mapLastAddresses(nic *Interface, allocations []string) error {
+	for k, id := range allocations {
+		e, err := tx.ownAllocation(id)
+		if err != nil {
+			return err
+		}
+		if e.Association != "" {
+			return fail(AlreadyAssociated, "Elastic IP address [%s] is already associated", id).On(id)
+		}
+		if err := tx.checkMappable(e, nic); err != nil {
+			return err
+		}
+		tx.mapAddress(e, nic, &nic.Addresses[len(nic.Addresses)-len(allocations)+k])
+	}
+	return nil
+}
+
+// editInterface calls edit with a gateway and a copy of its interface, and writes the copy.
+func (s NATService) editInterface(
+	ctx context.Context, op, account, id string, edit func(*Tx, *NATGateway, *Interface) error,
+) error {
+	return s.net.change(ctx, op, account, func(tx *Tx) error {
+		st := tx.state()
+		g, err := getOwned(tx, st.nats, id, require)
+		if err != nil {
+			return err
+		}
+		if !g.Ended.IsZero() {
+			return fail(IncorrectState, "The NAT gateway %s is in the state %s.", id, g.State())
+		}
+		nic := read(tx, st.interfaces, g.Interface).edit()
+		update(tx, st.interfaces, nic.ID, nic)
+		return edit(tx, g, nic)
+	})
+}
+
+// AddAddresses adds secondary addresses to a NAT gateway. It returns the id of the interface and the new addresses.
+func (s NATService) AddAddresses(
+	ctx context.Context, account, id string, x NATAddresses,
+) (eni string, added []Address, err error) {
+	add := func(tx *Tx, g *NATGateway, nic *Interface) error {
+		have := len(nic.Addresses)
+		unnamed, err := x.check(g.Private, have)
+		if err != nil {
+			return err
+		}
+		for _, a := range slices.Concat(x.Private, make([]netip.Addr, unnamed)) {
+			if a, err = tx.takePrivate(peek(tx, tx.state().subnets, g.Subnet), nic.ID, a); err != nil {
+				return err
+			}
+			nic.Addresses = append(nic.Addresses, Address{Private: a})
+		}
+		eni, added = nic.ID, nic.Addresses[have:]
+		return tx.mapLastAddresses(nic, x.Allocations)
+	}
+	err = s.editInterface(ctx, "network.AddNATAddresses", account, id, add)
+	return eni, added, err
+}
+
+// RemoveAddresses removes secondary addresses at once. names are association ids for a public gateway, and private
+// addresses for a private gateway. It returns the id of the interface and the removed addresses.
+func (s NATService) RemoveAddresses(
+	ctx context.Context, account, id string, names []string,
+) (eni string, removed []Address, err error) {
+	remove := func(tx *Tx, _ *NATGateway, nic *Interface) error {
+		eni, removed = nic.ID, nil
+		for _, name := range names {
+			at := slices.IndexFunc(nic.Addresses, func(a Address) bool {
+				return cmp.Or(a.Association, a.Private.String()) == name
+			})
+			if at < 0 && ids.Check(ids.AddressAssociation, name) == nil {
+				return ids.NotFound(ids.AddressAssociation, name)
+			}
+			if at <= 0 {
+				return invalid("%s is not a secondary address that can be removed from %s.", errs.Clip(name), id)
+			}
+			a := nic.Addresses[at]
+			removed, nic.Addresses = append(removed, a), slices.Delete(nic.Addresses, at, at+1)
+			tx.dropPublic(nic, &a)
+			drop(tx, tx.state().private, privateName(nic.Subnet, a.Private))
+		}
+		return nil
+	}
+	err = s.editInterface(ctx, "network.RemoveNATAddresses", account, id, remove)
+	return eni, removed, err
+}
+
+// Delete deletes the interface of a NAT gateway. Its Elastic IPs stay allocated, routes to the gateway become
+// black holes, and its record stays for an hour. Calling it again has no effect.
+func (s NATService) Delete(ctx context.Context, account, id string) error {
+	return s.net.change(ctx, "network.DeleteNATGateway", account, func(tx *Tx) error {
+		g, err := getOwned(tx, tx.state().nats, id, read)
+		if err == nil {
+			tx.endNATGateway(*g, "")
+		}
+		return err
+	})
+}
+
+func (tx *Tx) endNATGateway(g NATGateway, failure string) {
+	st := tx.state()
+	if nic := read(tx, st.interfaces, g.Interface); nic != nil {
+		tx.deleteInterface(nic)
+		tx.count(quotaOf(g.Account, quotaNATs+g.Zone), -1)
+		g.Ended, g.LastAddresses = tx.now, nic.Addresses
+	}
+	g.Failure, g.Host, g.ServedBy = failure, "", ""
+	update(tx, st.nats, g.ID, &g)
+}
+
+// NATRowPrefix begins the keys of the rows of NAT gateways, for controllers that watch them.
+const NATRowPrefix = rowPrefix + string(tagNAT)
+
+// Live returns the NAT gateways of all accounts that have not ended, in no order. Config.CachedRecords must be 0.
+func (s NATService) Live() (all []*NATGateway) {
+	s.net.mu.RLock()
+	defer s.net.mu.RUnlock()
+	for _, row := range s.net.mu.state.nats.rows {
+		if row.v.Ended.IsZero() {
+			all = append(all, row.v)
+		}
+	}
+	return all
+}
+
+// On returns the gateways that have not ended and whose Host or ServedBy is a host, sorted by id.
+func (s NATService) On(ctx context.Context, host string) ([]*NATGateway, error) {
+	found, err := listedAt(ctx, s.net, string(tagNAT)+termOn, host, func(st *state) index { return st.natsOn })
+	if err != nil {
+		return nil, err
+	}
+	all, err := findAll(s.net, found, natTable)
+	return slices.DeleteFunc(all, (*NATGateway).hasEnded), err
+}
+
+func (g *NATGateway) hasEnded() bool { return !g.Ended.IsZero() }
+
+// Place gives a gateway to a host, or to none. It does nothing if the gateway has changed since it was
+// observed.
+func (s NATService) Place(ctx context.Context, observed *NATGateway, host string) error {
+	return commitRows(ctx, s.net, "network.PlaceNAT", []string{rowName(tagNAT, observed.ID)}, func(tx *Tx) error {
+		if g := *observed; unchanged(read(tx, tx.state().nats, g.ID), observed) {
+			g.Host = host
+			update(tx, tx.state().nats, g.ID, &g)
+			drop(tx, tx.state().nats, "") // a full store accepts small batches that delete a row
+		}
+		return nil
+	})
+}
+
+// Fail is like Delete, but leaves the gateway in the state failed with a message for its owner. It
+// does nothing if the gateway has changed since it was observed.
+func (s NATService) Fail(ctx context.Context, observed *NATGateway, message string) error {
+	return s.net.commit(ctx, "network.FailNATGateway", observed.Account, nil, func(tx *Tx) error {
+		if unchanged(read(tx, tx.state().nats, observed.ID), observed) {
+			tx.endNATGateway(*observed, message)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,114 @@
+package network
+
+import (
+	"bytes"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Placement says where a NAT gateway or a frontend may be, and where it is.
+type Placement struct {
+	Zones          []string
+	Host, ServedBy string
+}
+
+// Placement returns the zone and the hosts of the gateway.
+func (g *NATGateway) Placement() Placement { return Placement{[]string{g.Zone}, g.Host, g.ServedBy} }
+
+// Placement returns the zones and the hosts of the frontend.
+func (f *Frontend) Placement() Placement { return Placement{f.Zones, f.Host, f.ServedBy} }
+
+// Terms of Service.index, each after the tag of NAT gateways or frontends.
+const (
+	termPlacements = "-placements" // the distinct placements, as text
+	termPlaced     = "-placed/"    // such a text -> ids
+	termOn         = "-on/"        // host -> ids
+)
+
+func (p Placement) entries(tag byte, id string, hosts ...string) []controlstore.Entry {
+	text := strings.Join(append([]string{p.Host, p.ServedBy}, p.Zones...), "\n")
+	terms := []string{string(tag) + termPlaced + text}
+	for _, host := range slices.Compact(hosts) {
+		if host != "" {
+			terms = append(terms, string(tag)+termOn+host)
+		}
+	}
+	return []controlstore.Entry{{ID: id, Terms: terms}, {ID: text, Terms: []string{string(tag) + termPlacements}}}
+}
+
+// Unsettled returns the gateways that have not ended and for whose placement settled returns false. If there are any,
+// load is the number of all gateways by host.
+func (s NATService) Unsettled(
+	ctx context.Context, settled func(Placement) bool,
+) (due []*NATGateway, load map[string]int, err error) {
+	if s.net.index == nil {
+		return unsettledAmong(s.Live(), settled)
+	}
+	due, load, err = unsettledInIndex(ctx, s.net, tagNAT, natTable, settled)
+	return slices.DeleteFunc(due, (*NATGateway).hasEnded), load, err
+}
+
+// Unsettled is like [NATService.Unsettled].
+func (s FrontendService) Unsettled(
+	ctx context.Context, settled func(Placement) bool,
+) (due []*Frontend, load map[string]int, err error) {
+	if s.net.index == nil {
+		return unsettledAmong(s.All(), settled)
+	}
+	return unsettledInIndex(ctx, s.net, tagFrontend, frontendTable, settled)
+}
+
+func unsettledAmong[P interface{ Placement() Placement }](
+	all []P, settled func(Placement) bool,
+) ([]P, map[string]int, error) {
+	load := map[string]int{}
+	for _, v := range all {
+		load[v.Placement().Host]++
+	}
+	return slices.DeleteFunc(all, func(v P) bool { return settled(v.Placement()) }), load, nil
+}
+
+func unsettledInIndex[T any](
+	ctx context.Context, s *Service, tag byte, in func(*state) *table[T], settled func(Placement) bool,
+) ([]*T, map[string]int, error) {
+	parse := func(text string) Placement {
+		parts := strings.Split(text, "\n")
+		return Placement{parts[2:], parts[0], parts[1]}
+	}
+	var texts []string
+	err := controlstore.View(ctx, s.conf.Replica, "network.Unsettled", func(v kv.View) error {
+		// Unlike IDs, Each seeks past the further rows that have the same text.
+		return s.index.Each(v, []string{string(tag) + termPlacements}, "", func(text string) (bool, error) {
+			texts = append(texts, text)
+			return true, nil
+		})
+	})
+	if err != nil || !slices.ContainsFunc(texts, func(text string) bool { return !settled(parse(text)) }) {
+		return nil, nil, err
+	}
+	due, load := map[string]bool{}, map[string]int{}
+	for _, text := range texts {
+		ids, err := listed(ctx, s, string(tag)+termPlaced+text)
+		if err != nil {
+			return nil, nil, err
+		}
+		p := parse(text)
+		if load[p.Host] += len(ids); !settled(p) {
+			for _, id := range ids {
+				due[id] = true
+			}
+		}
+	}
+	found, err := findAll(s, slices.Sorted(maps.Keys(due)), in)
+	return found, load, err
+}
+
+// unchanged reports whether a record exists and has the content that was observed.
+func unchanged[T any, P record[T]](now, observed P) bool {
+	return now == observed || now != nil && bytes.Equal(schema.Encode(now), schema.Encode(observed))
+}

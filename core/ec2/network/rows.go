@@ -1,0 +1,123 @@
+package network
+
+import (
+	"net/netip"
+
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Rows of the control shard. Other packages keep rows there too, hence the common prefix. The tag after it is the kind
+// of the row. The rest of the key is an id or a name that consists of several parts.
+const rowPrefix = "net."
+
+// The tags of rows.
+const (
+	tagVPC         = 'v'
+	tagSubnet      = 's'
+	tagGroup       = 'g'
+	tagInterface   = 'e'
+	tagTable       = 'r'
+	tagGateway     = 'w'
+	tagACL         = 'l'
+	tagDHCP        = 'o'
+	tagElasticIP   = 'a'
+	tagNAT         = 'N'
+	tagFrontend    = 'B'
+	tagEgressOnly  = 'W'
+	tagPeering     = 'P'
+	tagEndpoint    = 'E'
+	tagPrefixList  = 'L'
+	tagReservation = 'R'
+	tagFlowLog     = 'F'
+	tagListVersion = 'V' // prefix list, version -> the list as it was
+	tagIPv6Block   = 'x' // IPv6 block -> VPC
+	tagDefaults    = 'd' // account -> its default VPC
+	tagPrivate     = 'i' // subnet, address -> interface
+	tagPublic      = 'p' // address -> interface or allocation
+	tagName        = 'n' // VPC, group name -> group
+	tagRule        = 'u' // rule -> the group that contains it
+	tagCounter     = 'c' // name of a counter -> a number, not a record
+)
+
+func rowKey(tag byte, id string) []byte {
+	return append(append(append(make([]byte, 0, len(rowPrefix)+1+len(id)), rowPrefix...), tag), id...)
+}
+
+// Families says whose budget the rows of this package count for.
+func Families() []controlstore.Family {
+	prefix := func(tag byte) string { return string(rowKey(tag, "")) }
+	heldBy := func(tag, holder byte) controlstore.Family {
+		return controlstore.Family{Prefix: prefix(tag), Weight: controlstore.Indexed,
+			Parent: func(key, value []byte) []byte {
+				return rowKey(holder, controlstore.Field("i")(key, value))
+			}}
+	}
+	// The pool limits the public addresses, and an account has one row of defaults.
+	return append(controlstore.Unowned(prefix(tagPublic), prefix(tagDefaults), prefix(tagCounter)),
+		controlstore.Family{Prefix: rowPrefix, Weight: controlstore.Indexed, Owner: controlstore.Field("a")},
+		controlstore.Family{Prefix: prefix(tagEndpoint), Weight: controlstore.Parsed, Owner: controlstore.Field("a")},
+		heldBy(tagIPv6Block, tagVPC),
+		controlstore.Family{Prefix: prefix(tagPrivate), Unowned: true}, // an address counts with its interface
+		controlstore.Family{Prefix: prefix(tagInterface), Weight: controlstore.Indexed, Owner: controlstore.Field("a"),
+			Lists: []string{"p", "p6"}},
+		heldBy(tagName, tagGroup), heldBy(tagRule, tagGroup))
+}
+
+// splitRow is the inverse of rowKey.
+func splitRow(key []byte) (tag byte, id string, ok bool) {
+	if len(key) <= len(rowPrefix) || string(key[:len(rowPrefix)]) != rowPrefix {
+		return 0, "", false
+	}
+	return key[len(rowPrefix)], string(key[len(rowPrefix)+1:]), true
+}
+
+// Names of several parts. They are unambiguous: ids contain no slash, and the first part is always an id of the same
+// kind.
+func privateName(subnet string, a netip.Addr) string { return subnet + "/" + a.String() }
+func groupName(vpc, name string) string              { return vpc + "/" + name }
+
+// usersOf returns the name of the counter of a resource's users. It must be zero before the resource can be deleted.
+func usersOf(id string) string { return "u" + id }
+
+// quotaOf returns the name of the counter of an account's or a VPC's resources of one kind.
+func quotaOf(owner, what string) string { return "q" + owner + "/" + what }
+
+// schema is the version of every record of this package.
+const schema controlstore.Schema = 1
+
+// The text forms of addresses in records. Empty text means no address.
+
+func addrText(a netip.Addr) (string, error) {
+	if !a.IsValid() {
+		return "", nil
+	}
+	return a.String(), nil
+}
+
+func textAddr(s string) (netip.Addr, error) {
+	if s == "" {
+		return netip.Addr{}, nil
+	}
+	return netip.ParseAddr(s)
+}
+
+func prefixText(p netip.Prefix) (string, error) {
+	if !p.IsValid() {
+		return "", nil
+	}
+	return p.String(), nil
+}
+
+func textPrefix(s string) (netip.Prefix, error) {
+	if s == "" {
+		return netip.Prefix{}, nil
+	}
+	return netip.ParsePrefix(s)
+}
+
+// versioned is a record in memory with its revision.
+type versioned[T any] struct {
+	v   *T
+	rev kv.Index
+}

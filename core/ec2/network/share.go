@@ -1,0 +1,122 @@
+package network
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/storage/kv/share"
+)
+
+// MemberTopic returns the topic (see package share) of the hosts that have an interface in a VPC.
+func MemberTopic(vpc string) string { return share.Topic("member", vpc) }
+
+// vpcTopic has what the hosts of a VPC and the hosts of its peers need.
+func vpcTopic(vpc string) string { return share.Topic("vpc", vpc) }
+
+// NeighborTopic returns the topic of the hosts that exchange packets with the hosts of a VPC.
+func NeighborTopic(vpc string) string { return vpcTopic(vpc) }
+
+// AllHostsTopic has the cluster addresses of all hosts. It is for interfaces whose hosts may be outside the
+// NeighborTopic of their VPC, or may get packets from any host.
+const AllHostsTopic = "hosts"
+
+// vniTopic has the VPCs and peerings that compete for a VNI, so that all hosts agree on which one gets it.
+func vniTopic(digits string) string { return share.Topic("vni", digits) }
+
+// Shares says which rows a compute-only host follows: enough to derive its desired network, and to release the
+// interfaces and addresses of its instances. instanceRow returns the key of a row whose summary has the host of an
+// instance.
+func Shares(pool Pool, instanceRow func(account, id string) []byte) share.Rules {
+	route := func(key, value []byte, to *share.Routes) error {
+		field := func(name string) string { return controlstore.Field(name)(key, value) }
+		switch tag, id, _ := splitRow(key); tag {
+		case tagCounter, tagName, tagRule, tagDefaults, tagIPv6Block, tagListVersion, tagReservation:
+		case tagElasticIP: // see routeInterface
+		case tagVPC:
+			to.Add(key, vpcTopic(id), vniTopic(vniDigits(id)))
+			to.Link(MemberTopic(id), vpcTopic(id), vniTopic(vniDigits(id)), controlstore.AccountTopic(field("a")))
+		case tagSubnet, tagGroup:
+			to.Add(key, vpcTopic(field("v")))
+		case tagTable, tagACL, tagGateway, tagEgressOnly, tagEndpoint:
+			to.Add(key, MemberTopic(field("v")))
+		case tagDHCP, tagPrefixList, tagFlowLog:
+			to.Add(key, controlstore.AccountTopic(field("a")))
+		case tagNAT:
+			to.Add(key, vpcTopic(field("v")))
+			to.Link(share.Node(field("h")), MemberTopic(field("v")))
+		case tagFrontend: // the name of a balancer resolves in all VPCs
+			to.Add(key, vpcTopic(field("v")), balancersTopic)
+			to.Link(share.Everybody, balancersTopic)
+			to.Link(share.Node(field("h")), MemberTopic(field("v")))
+		case tagInterface:
+			return pool.routeInterface(key, value, to, instanceRow)
+		case tagPeering:
+			return routePeering(key, value, to)
+		case tagPublic:
+			var h holderRecord
+			err := schema.Decode(value, &h)
+			for _, host := range h.Hosts {
+				to.Add(key, share.Node(host))
+			}
+			return err
+		default:
+			return errors.ErrUnsupported
+		}
+		return nil
+	}
+	return append(share.Withheld(string(rowKey(tagPrivate, ""))),
+		share.Rule{Prefix: rowPrefix, Transient: true, Route: route, Settings: fmt.Sprint(pool)})
+}
+
+func (p Pool) routeInterface(key, value []byte, to *share.Routes, instanceRow func(account, id string) []byte) error {
+	var nic Interface
+	if err := schema.Decode(value, &nic); err != nil {
+		return err
+	}
+	topics := append(make([]string, 0, 4), vpcTopic(nic.VPC))
+	for _, a := range nic.RoutedAddresses() {
+		topics = p.appendTopic(topics, a, to)
+	}
+	if len(topics) > 1 {
+		to.Link(share.Everybody, AllHostsTopic)
+	} else if nic.Balancer != "" || nic.NATGateway != "" || nic.Attachment != nil && nic.Attachment.DeviceIndex != 0 {
+		to.Link(topics[0], AllHostsTopic)
+	}
+	if to.Add(key, topics...); nic.Balancer != "" {
+		to.Add(key, balancersTopic)
+		to.Add(rowKey(tagFrontend, nic.Balancer), topics...)
+	}
+	if nic.NATGateway != "" {
+		to.Add(rowKey(tagNAT, nic.NATGateway), topics...)
+	}
+	if at := nic.Attachment; at != nil {
+		to.AddSummary(instanceRow(nic.Account, at.Instance), topics...)
+		if at.DeviceIndex != 0 { // an instance names only the VPC of its primary interface
+			to.Link(controlstore.AccountTopic(nic.Account), MemberTopic(nic.VPC))
+		}
+	}
+	for _, a := range nic.Addresses {
+		if a.Public.IsValid() {
+			to.Add(rowKey(tagPublic, a.Public.String()), MemberTopic(nic.VPC))
+		}
+		if a.Allocation != "" {
+			to.Add(rowKey(tagElasticIP, a.Allocation), MemberTopic(nic.VPC))
+		}
+	}
+	return nil
+}
+
+func routePeering(key, value []byte, to *share.Routes) error {
+	var p Peering
+	if err := schema.Decode(value, &p); err != nil {
+		return err
+	}
+	digits := peeringDigits(p.ID)
+	own, peer := vniTopic(digits[0]), vniTopic(digits[1])
+	if to.Add(key, own, peer); p.State == PeeringActive {
+		to.Link(MemberTopic(p.VPC), own, peer, vpcTopic(p.PeerVPC))
+		to.Link(MemberTopic(p.PeerVPC), own, peer, vpcTopic(p.VPC))
+	}
+	return nil
+}

@@ -1,0 +1,165 @@
+package network
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// This file has what a Service with an accountCache reads from its replica without loading an account.
+
+// rowName is the key of a row without rowPrefix: the tag and the id.
+func rowName(tag byte, id string) string { return string(tag) + id }
+
+// The terms of Service.index, and what they list. placement.go has further terms.
+const (
+	termAccount = "a/"    // account -> the names of its rows, except for its interfaces and defaults
+	termVNI     = "vni/"  // digits -> the names of the rows of VPCs and peerings
+	termLabel   = "dns/"  // first label of a DNS name -> the ids of frontends
+	termSweep   = "sweep" // the names of a row that Sweep will change and of the rows that decide when, with spaces
+)
+
+func indexers() map[string]controlstore.Indexer {
+	all := map[string]controlstore.Indexer{}
+	for tag := range ownedTables(newState()) {
+		if tag != tagDefaults {
+			all[string(rowKey(tag, ""))] = func(id string, data []byte) ([]controlstore.Entry, error) {
+				return indexEntries(tag, id, data), nil
+			}
+		}
+	}
+	return all
+}
+
+// indexEntries lists even a malformed row for its account, so that the load of the account reports the row.
+func indexEntries(tag byte, id string, data []byte) (all []controlstore.Entry) {
+	name, terms := rowName(tag, id), []string(nil)
+	for _, account := range accountsOfRow(tag, id, data) {
+		if account != "" {
+			terms = append(terms, termAccount+account)
+		}
+	}
+	add := func(id, term string) { all = append(all, controlstore.Entry{ID: id, Terms: []string{term}}) }
+	switch tag {
+	case tagVPC:
+		terms = append(terms, termVNI+vniDigits(id))
+	case tagPeering:
+		terms = append(terms, termVNI+peeringDigits(id)[0], termVNI+peeringDigits(id)[1])
+		if p := new(Peering); schema.Decode(data, p) == nil && p.State != PeeringActive {
+			add(name+" "+rowName(tagVPC, p.PeerVPC), termSweep)
+		}
+	case tagNAT:
+		if g := new(NATGateway); schema.Decode(data, g) == nil && g.Ended.IsZero() {
+			all = g.Placement().entries(tag, id, g.Host, g.ServedBy)
+		} else {
+			add(name, termSweep)
+		}
+	case tagFrontend:
+		if f := new(Frontend); schema.Decode(data, f) == nil {
+			all = f.Placement().entries(tag, id, f.Host)
+			add(id, termLabel+f.label())
+		}
+	}
+	return append(all, controlstore.Entry{ID: name, Terms: terms})
+}
+
+// listed returns what the index has under a term, as of the state's commit or later. The caller must not hold s.mu.
+func listed(ctx context.Context, s *Service, term string) ([]string, error) {
+	s.mu.RLock()
+	applied := s.mu.applied
+	s.mu.RUnlock()
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
+	defer cancel()
+	found, err := s.index.IDs(ctx, applied, term)
+	return found, controlstore.Failed("network.Index", err)
+}
+
+// find returns a record of any account, or nil if there is none. It loads no account, because the id may be from
+// another tenant. The caller must not hold s.mu.
+func find[T any](s *Service, id string, in func(*state) *table[T]) (*T, error) {
+	s.mu.RLock()
+	t := in(s.mu.state)
+	v := t.get(id)
+	s.mu.RUnlock()
+	if v != nil || id == "" || s.index == nil {
+		return v, nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), loadTimeout)
+	defer cancel()
+	row, err := s.conf.Replica.Get(ctx, kv.Control, rowKey(t.tag, id))
+	if errors.Is(err, kv.ErrNotFound) || errors.Is(err, kv.ErrTooLarge) {
+		return nil, nil
+	} else if err == nil {
+		v, err = t.decode(row.Data)
+	}
+	if err != nil {
+		return nil, controlstore.Failed("network.Read", err)
+	}
+	return v, nil
+}
+
+// findAll is like find for several ids. It leaves out the records that do not exist.
+func findAll[T any](s *Service, ids []string, in func(*state) *table[T]) (all []*T, _ error) {
+	for _, id := range ids {
+		if v, err := find(s, id, in); err != nil {
+			return nil, err
+		} else if v != nil {
+			all = append(all, v)
+		}
+	}
+	return all, nil
+}
+
+// listedAt returns the ids for a key: from an index of the state if the state is complete, or else by a term.
+func listedAt(ctx context.Context, s *Service, term, key string, x func(*state) index) ([]string, error) {
+	if s.index != nil {
+		if key == "" || strings.ContainsAny(key, "/\x00") {
+			return nil, nil
+		}
+		return listed(ctx, s, term+key)
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.Clone(x(s.mu.state)[key]), nil
+}
+
+type storedRow struct {
+	name string
+	kv.Value
+}
+
+// appendRows appends those of the named rows that exist.
+func appendRows(rows []storedRow, v kv.View, names []string) ([]storedRow, error) {
+	for _, name := range names {
+		if value, err := v.Get(rowKey(name[0], name[1:])); err == nil {
+			rows = append(rows, storedRow{name, value})
+		} else if !errors.Is(err, kv.ErrNotFound) {
+			return nil, err
+		}
+	}
+	return rows, nil
+}
+
+// commitRows is like [Service.commit], for a decision that needs only the named rows. It loads no account.
+func commitRows(ctx context.Context, s *Service, op string, names []string, decide func(*Tx) error) error {
+	if s.index == nil {
+		return s.commit(ctx, op, "", nil, decide)
+	}
+	return controlstore.UpdateView(ctx, s.store, op, func(v kv.View, b *kv.Batch) error {
+		tx := s.Begin(b, "")
+		tx.partial = newState()
+		rows, err := appendRows(nil, v, names)
+		for _, row := range rows {
+			err = errors.Join(err, tx.partial.byTag[row.name[0]].put(row.name[1:], row.Data, row.Revision))
+		}
+		if err == nil {
+			err = decide(tx)
+		}
+		tx.Flush()
+		return err
+	}, s)
+}

@@ -1,0 +1,171 @@
+package reachability
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/netip"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/idempotency"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Resource holds what queries and analyses have in common.
+type Resource struct {
+	ID      string
+	Created time.Time
+	Tags    tags.Set `json:"-"`
+}
+
+func (r *Resource) resource() *Resource { return r }
+
+// Query is what AWS calls a network insights path: the connections that an analysis looks for. As at AWS, they
+// are of IPv4.
+type Query struct {
+	Resource
+	// Source and Destination are ids of instances, interfaces, internet gateways or peerings. Destination may also be
+	// that of an endpoint, or empty if a destination address is given.
+	Source, Destination     string
+	SourceIP, DestinationIP netip.Addr
+	Protocol                int // TCP or UDP
+	Port                    *int
+	AtSource, AtDestination Filter
+}
+
+// Filter restricts the header of packets. Zero values restrict nothing.
+type Filter struct {
+	Src, Dst           netip.Addr
+	SrcPorts, DstPorts *PortRange
+}
+
+// Analysis is the outcome of a query at one time.
+type Analysis struct {
+	Resource
+	Query string
+	// Through and Avoiding are ids of components that the forward path must have, and must not have.
+	Through, Avoiding []string
+	Outcome
+}
+
+// Outcome is a path that was found, or else the attempt that came furthest.
+type Outcome struct {
+	Result
+	Found   bool
+	Failure string // why there is no result
+	Warning string
+}
+
+// ServiceConfig holds what a Service needs.
+type ServiceConfig struct {
+	Store        kv.Store
+	Quotas       *quota.Service
+	Network      *network.Service
+	Instance     func(ctx context.Context, account, id string) (*records.Instance, error)
+	EndpointPort int // see Config
+}
+
+// Service keeps the queries and analyses of all accounts. It is safe for concurrent use.
+type Service struct {
+	Queries  Table[Query, *Query]
+	Analyses Table[Analysis, *Analysis]
+	cfg      ServiceConfig
+}
+
+// NewService returns a Service.
+func NewService(cfg ServiceConfig) *Service {
+	for _, name := range []quota.Name{quota.InsightsPaths, quota.InsightsAnalyses} {
+		cfg.Quotas.AddMeter(name, func(ctx context.Context, account string) (used int64, _ error) {
+			err := controlstore.View(ctx, cfg.Store, "reachability.Count", func(v kv.View) (err error) {
+				used, err = controlstore.Counter(v, counterRow(account, name.String()))
+				return err
+			})
+			return used, err
+		})
+	}
+	return &Service{Table[Query, *Query]{&cfg, ids.InsightsPath, quota.InsightsPaths},
+		Table[Analysis, *Analysis]{&cfg, ids.InsightsAnalysis, quota.InsightsAnalyses}, cfg}
+}
+
+// CreateQuery checks and stores a query. Its source and destination must exist in the account.
+func (s *Service) CreateQuery(ctx context.Context, account string, q Query, tok idempotency.Token) (*Query, error) {
+	return s.Queries.create(ctx, account, tok, func(kv.View, *kv.Batch) (*Query, error) {
+		if err := q.check(); err != nil {
+			return nil, err
+		}
+		_, err := s.newSearch(ctx, account, &q)
+		return &q, err
+	})
+}
+
+// maxOutcome limits a stored outcome, in bytes of JSON.
+const maxOutcome = 64 << 10
+
+// Analyze computes and stores the Outcome of an analysis. It reads no VPC of another account.
+func (s *Service) Analyze(ctx context.Context, account string, a Analysis, tok idempotency.Token) (*Analysis, error) {
+	return s.Analyses.create(ctx, account, tok, func(v kv.View, b *kv.Batch) (*Analysis, error) {
+		q, err := s.Queries.get(v, account, a.Query)
+		if err != nil {
+			return nil, err
+		}
+		b.IfExists(row(account, q.ID))
+		b.Add(counterRow(account, q.ID), 1)
+		search, err := s.newSearch(ctx, account, q)
+		if e, ok := errors.AsType[*errs.E](err); ok && (e.Kind == errs.NotFound || e.Kind == errs.Invalid) {
+			a.Outcome = Outcome{Failure: e.Msg} // the network has changed since the query was made
+			return &a, nil
+		} else if err != nil {
+			return nil, err
+		}
+		search.through, search.avoiding = a.Through, a.Avoiding
+		if a.Outcome, err = search.run(ctx); err != nil {
+			return nil, err
+		}
+		text, err := json.Marshal(a.Outcome)
+		if len(text) > maxOutcome {
+			a.Outcome = Outcome{Failure: "The path has too many components."}
+		}
+		return &a, err
+	})
+}
+
+// DeleteQuery deletes a query that has no analyses.
+func (s *Service) DeleteQuery(ctx context.Context, account, id string) error {
+	return s.Queries.delete(ctx, account, id, func(v kv.View, b *kv.Batch, _ *Query) error {
+		analyses, err := controlstore.Counter(v, counterRow(account, id))
+		if analyses > 0 {
+			return errs.New(errs.Conflict, "AnalysisExistsForNetworkInsightsPath",
+				"The path %s has analyses and cannot be deleted.", id).On(id)
+		}
+		b.IfCounterAtMost(counterRow(account, id), 0)
+		b.Delete(counterRow(account, id))
+		return err
+	})
+}
+
+// DeleteAnalysis deletes an analysis.
+func (s *Service) DeleteAnalysis(ctx context.Context, account, id string) error {
+	return s.Analyses.delete(ctx, account, id, func(_ kv.View, b *kv.Batch, a *Analysis) error {
+		b.Add(counterRow(account, a.Query), -1)
+		return nil
+	})
+}
+
+// TagRow implements tags.Owner.
+func (s *Service) TagRow(v kv.View, account, id string) (key []byte, mine bool, err error) {
+	kind, _ := ids.KindOf(id)
+	if kind != ids.InsightsPath && kind != ids.InsightsAnalysis {
+		return nil, false, nil
+	}
+	if _, err = v.Get(row(account, id)); errors.Is(err, kv.ErrNotFound) {
+		err = ids.NotFound(kind, id)
+	}
+	return row(account, id), true, err
+}

@@ -1,0 +1,353 @@
+// Package balancing serves the load balancers that are placed on one host. It gives each a proxy and listeners in the
+// kernel, and reports the balancer's state, the health of its targets, its figures and its access logs.
+//
+// It guarantees that a restart interrupts no traffic, that listeners follow the health of targets while the store is
+// unreachable, and that nothing is committed unless a state has changed. It keeps only the records of its own
+// balancers. It needs the host's network; without one, balancers are simulated like the instances. It may not know
+// the APIs, or how balancers are placed.
+package balancing
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"os"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/ec2/flowlog"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/core/host/agent/hostnet"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/services/balancer/proxy"
+	"github.com/aureole-cloud/aureole/core/services/metric"
+	"github.com/aureole-cloud/aureole/netfw"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+const (
+	// storeTimeout bounds a call of the store, so that a lost quorum does not hold up the listeners.
+	storeTimeout = 3 * time.Second
+	// pause is the shortest time between two reactions to changes of the network, or of a proxy's status.
+	pause = 100 * time.Millisecond
+)
+
+// Config holds what a Controller needs.
+type Config struct {
+	Host, Region string
+	Store        kv.Store
+	Network      *network.Service
+	IAM          *iam.Service // opens private keys
+	HostNetwork  *hostnet.Network
+	Driver       hostnet.Driver // of HostNetwork; nil if the host has no network
+	Deliver      flowlog.Deliver
+	Figures      *metric.Recorder // may be nil
+	Logger       *slog.Logger
+	Metrics      *controller.Metrics
+}
+
+// Controller serves the load balancers of a host. It is safe for concurrent use.
+type Controller struct {
+	cfg             Config
+	life            context.Context
+	balancers, logs *controller.Controller[string]
+	watchers        sync.WaitGroup
+
+	mu             sync.Mutex
+	served         map[string]*served
+	stopCollecting func() // valid while served is not empty
+}
+
+// served is a balancer on this host.
+type served struct {
+	id, account, vpc string
+	proxy            proxy.Client
+	stale            atomic.Bool // the records are to be read again
+	watched          atomic.Bool // a goroutine waits for the proxy, so the proxy has not ended
+	records          atomic.Pointer[records]
+	rows             atomic.Pointer[map[string]bool] // the keys of the records; nil while they are read
+	inForce          atomic.Pointer[state]
+	reports          *rate.Limiter // shared by the balancers of the account
+	accessLog
+
+	// Only for reconcile.
+	configured *proxy.Config
+	listeners  []netfw.Listener
+	failures   int // in a row
+
+	counted *netfw.Balanced // at the last collection; nil if unknown. Only for collect
+}
+
+// state is a configuration and the health of its targets, by proxy.Member.Key.
+type state struct {
+	*proxy.Config
+	results map[string]proxy.Result
+}
+
+// New returns a Controller that works until life is done.
+func New(life context.Context, cfg Config) *Controller {
+	c := &Controller{cfg: cfg, life: life, served: map[string]*served{}}
+	account := func(_ context.Context, id string) (string, error) {
+		if s := c.find(id); s != nil {
+			return s.account, nil
+		}
+		return "", nil
+	}
+	c.balancers = controller.New(controller.Config[string]{
+		Name: "balancers", Reconcile: c.reconcile, Workers: 8, Account: account, MaxBackoff: 2 * time.Second,
+		Sources: []controller.Source[string]{c.watchNetwork}, Logger: cfg.Logger, Metrics: cfg.Metrics,
+	})
+	c.logs = controller.New(controller.Config[string]{
+		Name: "balancer-logs", Reconcile: c.deliverLogs, Account: account, Logger: cfg.Logger, Metrics: cfg.Metrics,
+	})
+	return c
+}
+
+// Adopt gives the host's network the listeners that the store describes. Call it before the network is first applied,
+// which would otherwise end their connections.
+func (c *Controller) Adopt(ctx context.Context) error {
+	for _, f := range c.cfg.Network.Frontends.On(c.cfg.Host) {
+		s := c.ensure(f)
+		if err := c.load(ctx, s); err != nil {
+			return err
+		}
+		if s.counted = nil; s.records.Load() != nil {
+			want, _ := c.resolve(s.records.Load(), f, time.Now())
+			c.setListeners(s, want)
+		}
+	}
+	return nil
+}
+
+// Run serves the balancers until ctx, which must be the context given to New, is done. The proxies keep running.
+func (c *Controller) Run(ctx context.Context) {
+	controller.RunTogether(ctx, c.balancers, c.logs)
+	c.watchers.Wait()
+	for _, s := range c.all() {
+		c.forget(s)
+	}
+}
+
+// Changed takes a commit of the control shard.
+func (c *Controller) Changed(ev kv.Event) {
+	row := func(key []byte) {
+		if !bytes.HasPrefix(key, []byte("elb.")) {
+			return
+		}
+		for _, s := range c.all() {
+			if bytes.Contains(key, []byte(s.account)) && s.mayUse(key) {
+				s.stale.Store(true)
+				c.balancers.AddNow(s.id)
+			}
+		}
+	}
+	for _, p := range ev.Puts {
+		row(p.Key)
+	}
+	for _, key := range ev.Deletes {
+		row(key)
+	}
+}
+
+// EnqueueAll has all balancers compared with their proxies. With missed, their records are read again.
+func (c *Controller) EnqueueAll(missed bool) {
+	for _, s := range c.all() {
+		s.stale.CompareAndSwap(false, missed)
+		c.balancers.Add(s.id)
+	}
+}
+
+func (c *Controller) watchNetwork(ctx context.Context, _ *controller.Controller[string]) {
+	for {
+		changed := c.cfg.Network.Changed()
+		for _, f := range c.cfg.Network.Frontends.On(c.cfg.Host) {
+			c.ensure(f)
+		}
+		c.EnqueueAll(false)
+		controller.Sleep(ctx, pause)
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		}
+	}
+}
+
+func (c *Controller) all() []*served {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Values(c.served))
+}
+
+func (c *Controller) find(id string) *served {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.served[id]
+}
+
+func (c *Controller) ensure(f *network.Frontend) *served {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.served) == 0 {
+		c.stopCollecting = c.cfg.Figures.Collect(c.collect)
+	}
+	if c.served[f.ID] == nil {
+		c.served[f.ID] = &served{id: f.ID, account: f.Account, vpc: f.VPC, counted: new(netfw.Balanced),
+			reports: c.reportsOf(f.Account),
+			proxy: proxy.Client{
+				Enter:  func(do func() error) error { return c.cfg.Driver.InBalancer(f.VPC, f.ID, do) },
+				Logger: c.cfg.Logger,
+			}}
+		c.served[f.ID].stale.Store(true)
+	}
+	return c.served[f.ID]
+}
+
+func (c *Controller) forget(s *served) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if delete(c.served, s.id); len(c.served) == 0 {
+		c.stopCollecting()
+	}
+}
+
+// frontend returns nil unless the balancer is placed on this host.
+func (c *Controller) frontend(id string) *network.Frontend {
+	if f := c.cfg.Network.Frontends.Get(id); f != nil && f.Host == c.cfg.Host {
+		return f
+	}
+	return nil
+}
+
+func (c *Controller) reconcile(ctx context.Context, id string) (result controller.Result, _ error) {
+	f := c.frontend(id)
+	if f == nil {
+		return result, c.release(ctx, id)
+	}
+	s := c.ensure(f)
+	loadErr := c.load(ctx, s)
+	r := s.records.Load()
+	if r == nil {
+		return result, loadErr
+	}
+	want, unusable := c.resolve(r, f, time.Now())
+	if len(want.Nodes) == 0 { // deleted just now
+		return result, nil
+	}
+	s.node.CompareAndSwap(nil, &want.Nodes[0].Addr)
+	err := errors.Join(c.serve(ctx, s, f, want), r.keyErr)
+	if c.frontend(id) == nil { // gone meanwhile, and so enqueued again
+		return result, nil
+	}
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		err = errors.Join(err, c.cfg.Driver.KillProxies(s.vpc, id))
+	}
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	if s.failures++; err == nil {
+		s.failures, err = 0, c.cfg.Network.Frontends.Report(ctx, f, "")
+	} else if s.failures > 2 {
+		err = errors.Join(err, c.cfg.Network.Frontends.Report(ctx, f,
+			"The host could not set up all of the load balancer. The log of the host has the cause."))
+	}
+	if result.AgainAfter = want.nextDrain(); s.inForce.Load() == want {
+		postponed, failed := c.report(ctx, s, r, want, unusable)
+		if err = errors.Join(err, failed); postponed {
+			result.AgainAfter = min(cmp.Or(result.AgainAfter, time.Second), time.Second)
+		}
+	}
+	return result, errors.Join(loadErr, err)
+}
+
+// serve puts a state in force, and replaces its results with those of the proxy.
+func (c *Controller) serve(ctx context.Context, s *served, f *network.Frontend, want *state) (err error) {
+	if c.cfg.Driver == nil {
+		c.simulate(want)
+		s.inForce.Store(want)
+		return nil
+	}
+	if !s.watched.Load() || !reflect.DeepEqual(s.configured, want.Config) {
+		err = errors.Join(c.cfg.HostNetwork.Serve(ctx, f),
+			s.proxy.Configure(ctx, want.Config, func() { c.lastCall(ctx, s) }))
+		if s.configured = want.Config; err != nil {
+			s.configured = nil
+		}
+	}
+	if !s.watched.Swap(true) {
+		c.watchers.Go(func() { c.watchProxy(s) })
+	}
+	status, statusErr := s.proxy.Status(ctx)
+	if statusErr == nil {
+		want.results = status.Results
+		s.inForce.Store(want)
+	} else {
+		s.configured = nil
+	}
+	if status.HasLogs {
+		c.logs.Add(s.id)
+	}
+	if c.setListeners(s, want) || s.failures > 0 {
+		err = errors.Join(err, c.cfg.HostNetwork.Serve(ctx, f))
+	}
+	return errors.Join(err, statusErr)
+}
+
+// setListeners reports whether the listeners in the kernel are to change.
+func (c *Controller) setListeners(s *served, want *state) bool {
+	listeners := want.listeners()
+	if reflect.DeepEqual(s.listeners, listeners) {
+		return false
+	}
+	s.listeners = listeners
+	c.cfg.HostNetwork.SetListeners(s.vpc, s.id, listeners)
+	return true
+}
+
+// watchProxy enqueues a balancer whenever the status of its proxy changes, and when the proxy ends.
+func (c *Controller) watchProxy(s *served) {
+	for s.proxy.Await(c.life) == nil {
+		c.balancers.AddNow(s.id)
+		controller.Sleep(c.life, pause)
+	}
+	controller.Sleep(c.life, pause)
+	s.watched.Store(false)
+	c.balancers.Add(s.id)
+}
+
+// Leaving collects what the proxies hold whose balancers are about to be removed from the host's network.
+func (c *Controller) Leaving(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	for _, s := range c.all() {
+		if c.frontend(s.id) == nil {
+			c.lastCall(ctx, s)
+		}
+	}
+}
+
+// release forgets a balancer that has been deleted or has moved. The host's network ends its proxy.
+func (c *Controller) release(ctx context.Context, id string) error {
+	s := c.find(id)
+	if s == nil {
+		return nil
+	}
+	s.listeners, s.configured = nil, nil
+	c.cfg.HostNetwork.SetListeners(s.vpc, id, nil)
+	_ = c.cfg.HostNetwork.Join(ctx) // for Leaving; the network retries and logs by itself
+	ctx, cancel := context.WithTimeout(ctx, deliveryTimeout)
+	defer cancel()
+	err := controller.Idle(ctx, func() error { return c.deliverRescued(ctx, s) })
+	if err == nil {
+		c.forget(s)
+	}
+	return err
+}

@@ -1,0 +1,272 @@
+package balancing
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
+	"github.com/aureole-cloud/aureole/core/services/balancer/proxy"
+	"github.com/aureole-cloud/aureole/netfw"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// records is what the store has of a balancer.
+type records struct {
+	balancer *balancer.Balancer
+	groups   []*balancer.TargetGroup
+	observed map[string][]balancer.Observation // by group
+	keys     map[string]proxy.KeyPair
+	keyErr   error // why keys is incomplete or out of date
+}
+
+// mayUse reports whether a row of the balancer's account may be among its records.
+func (s *served) mayUse(key []byte) bool {
+	rows := s.rows.Load()
+	return rows == nil || (*rows)[string(key)]
+}
+
+// load reads the records of a balancer if they have changed. After an error, the former records stay.
+func (c *Controller) load(ctx context.Context, s *served) error {
+	if !s.stale.Swap(false) {
+		return nil
+	}
+	s.rows.Store(nil)
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	r := &records{observed: map[string][]balancer.Observation{}, keys: map[string]proxy.KeyPair{}}
+	rows := map[string]bool{string(balancer.BalancerRow(s.account, s.id)): true}
+	err := controlstore.View(ctx, c.cfg.Store, "balancing.load", func(v kv.View) (err error) {
+		if r.balancer, err = balancer.ReadBalancer(v, s.account, s.id); r.balancer == nil {
+			return err
+		}
+		for _, id := range r.balancer.TargetGroups() {
+			rows[string(balancer.GroupRow(s.account, id))], rows[string(balancer.ObservedRow(s.account, id))] = true,
+				true
+			g, err := balancer.ReadGroup(v, s.account, id)
+			if g != nil {
+				r.groups = append(r.groups, g)
+				r.observed[id], err = balancer.ReadObserved(v, s.account, id)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		c.loadKeys(v, r, cmp.Or(s.records.Load(), r))
+		return nil
+	})
+	if s.stale.CompareAndSwap(false, err != nil || r.keyErr != nil); err == nil && r.balancer != nil {
+		if settings := &r.balancer.Attributes.AccessLog; settings.Enabled || s.logged.Load() == nil {
+			s.logged.Store(r.balancer)
+		}
+		s.records.Store(r)
+		s.rows.Store(&rows)
+	}
+	return err
+}
+
+func (c *Controller) loadKeys(v kv.View, r, old *records) {
+	current := old.keyErr == nil && old.balancer.Reimports == r.balancer.Reimports
+	for _, l := range r.balancer.Listeners {
+		if !l.Protocol.IsSecure() {
+			continue
+		}
+		for _, ref := range append([]string{l.Certificate}, l.SNICertificates...) {
+			pair, known := old.keys[ref]
+			if !known || !current {
+				chain, key, err := balancer.KeyPair(v, c.cfg.IAM.Sealer(), r.balancer, ref)
+				if r.keyErr = errors.Join(r.keyErr, err); err == nil {
+					pair = proxy.KeyPair{Chain: chain, Key: key.Reveal()}
+				}
+			}
+			r.keys[ref] = pair
+		}
+	}
+}
+
+// resolve looks up the interfaces and targets of a balancer. The state has the results that the store knows. unusable
+// has, by group, the targets that could lead traffic in a circle.
+func (c *Controller) resolve(
+	r *records, f *network.Frontend, now time.Time,
+) (_ *state, unusable map[string][]balancer.Target) {
+	nets, unusable := c.cfg.Network, map[string][]balancer.Target{}
+	s := &state{&proxy.Config{Region: c.cfg.Region, Balancer: r.balancer, Keys: r.keys,
+		Groups: map[string]*proxy.Group{}},
+		map[string]proxy.Result{}}
+	name, byZone := nets.Frontends.DNSName(f.ID), map[string]netip.Addr{}
+	for _, id := range f.Interfaces {
+		if nic := nets.Interface(id); nic != nil {
+			n := proxy.Node{Interface: id, Addr: nic.Addresses[0].Private}
+			// An address that is the balancer's name stands for all zones.
+			if !r.balancer.Attributes.CrossZone && name != nic.Addresses[0].Public.String() {
+				n.Zone = nic.Zone
+			}
+			s.Nodes, byZone[nic.Zone] = append(s.Nodes, n), n.Addr
+		}
+	}
+	for _, g := range r.groups {
+		out, known := &proxy.Group{TargetGroup: *g}, map[balancer.TargetID]balancer.Observation{}
+		s.Groups[g.ID], out.Targets = out, nil
+		for _, o := range r.observed[g.ID] {
+			known[o.TargetID] = o
+		}
+		for _, t := range g.Targets {
+			addr, zone, nic := c.locate(g, t.ID)
+			switch {
+			case !byZone[zone].IsValid(), !t.DrainUntil.IsZero() && !now.Before(t.DrainUntil):
+			case nic != nil && nic.Balancer != "":
+				unusable[g.ID] = append(unusable[g.ID], t)
+			default:
+				m := proxy.Member{Target: t, Key: proxy.Key(g.ID, t.TargetID, addr), Addr: addr, From: byZone[zone],
+					Zone: zone}
+				if o := known[t.TargetID]; o.Registered.Equal(t.Registered) {
+					m.Result = resultOf(o.Health)
+				}
+				out.Members, s.results[m.Key] = append(out.Members, m), m.Result
+			}
+		}
+	}
+	return s, unusable
+}
+
+// locate returns the address of a target. The zone is empty if the target is not in the group's VPC.
+func (c *Controller) locate(g *balancer.TargetGroup, id string) (a netip.Addr, zone string, nic *network.Interface) {
+	if g.ByIP {
+		a, _ = netip.ParseAddr(id) // an invalid address is in no zone
+		zone, nic = c.cfg.Network.Frontends.Locate(g.VPC, a)
+	} else if all := c.cfg.Network.InterfacesOf(id); len(all) > 0 && all[0].VPC == g.VPC {
+		a, zone, nic = all[0].Addresses[0].Private, all[0].Zone, all[0]
+	}
+	return a, zone, nic
+}
+
+// simulate takes the place of health checks on a host without guests: a target is healthy if an instance has its
+// address. core/services/balancer reports the instances that do not run as unused.
+func (c *Controller) simulate(s *state) {
+	for _, g := range s.Groups {
+		for _, m := range g.Members {
+			s.results[m.Key] = proxy.Result{Healthy: true}
+			if _, _, nic := c.locate(&g.TargetGroup, m.ID); nic == nil || nic.Attachment == nil {
+				s.results[m.Key] = proxy.Result{Failure: proxy.Failed}
+			}
+		}
+	}
+}
+
+// nextDrain returns the time until the draining of a target ends, or 0 if none drains.
+func (s *state) nextDrain() (wait time.Duration) {
+	for _, g := range s.Groups {
+		for _, m := range g.Members {
+			if left := max(time.Until(m.DrainUntil), 1); !m.DrainUntil.IsZero() {
+				wait = min(cmp.Or(wait, left), left)
+			}
+		}
+	}
+	return wait
+}
+
+// listeners returns the listeners for the kernel.
+func (s *state) listeners() (all []netfw.Listener) {
+	at := func(m proxy.Member) netip.AddrPort { return netip.AddrPortFrom(m.Addr, uint16(m.Port)) }
+	for _, l := range s.Balancer.Listeners {
+		if !s.InKernel(l) {
+			continue
+		}
+		g, keep := s.DefaultGroup(l), map[netip.AddrPort]bool{}
+		for _, m := range g.Members {
+			keep[at(m)] = s.results[m.Key].Failure == "" || !m.DrainUntil.IsZero()
+		}
+		for _, n := range s.Nodes {
+			out := netfw.Listener{Interface: n.Interface, Port: l.Port, BySource: g.Stickiness.Enabled, Keep: keep}
+			for _, m := range s.Usable(g, n, s.results) {
+				out.Targets = append(out.Targets, at(m))
+			}
+			// A flow of UDP has no end of its own, and would stay with a former target for as long as the client sends.
+			if out.Protocol = netfw.UDP; l.Protocol != balancer.TCP {
+				all = append(all, out)
+			}
+			if out.Protocol, out.KeepOthers = netfw.TCP, !g.CloseAfterDrain; l.Protocol != balancer.UDP {
+				all = append(all, out)
+			}
+		}
+	}
+	return all
+}
+
+const mismatch = "Health checks failed with these codes: [%d]"
+
+// healthOf describes a result. It copies no text from the proxy.
+func healthOf(t balancer.TargetID, r proxy.Result) balancer.Health {
+	failure, description := proxy.Failed, "Health checks failed"
+	switch {
+	case r.Healthy:
+		return balancer.Health{TargetID: t, State: balancer.Healthy}
+	case r.Failure == proxy.Timeout:
+		failure, description = r.Failure, "Request timed out"
+	case r.Failure == proxy.CodeMismatch:
+		failure, description = r.Failure, fmt.Sprintf(mismatch, r.Status)
+	}
+	return balancer.Health{TargetID: t, State: balancer.Unhealthy, Reason: string(failure), Description: description}
+}
+
+func resultOf(h balancer.Health) proxy.Result {
+	r := proxy.Result{Healthy: h.State == balancer.Healthy}
+	if h.State == balancer.Unhealthy {
+		r.Failure = proxy.Failure(h.Reason)
+		_, _ = fmt.Sscanf(h.Description, mismatch, &r.Status) // other descriptions have no status
+	}
+	return r
+}
+
+// Each change of a target's health rewrites the results of its whole group, and a tenant decides how often that
+// happens. So an account may commit resultsPerSecond on a host, and a commit counts as resultsPerCommit further ones.
+const resultsPerSecond, resultsAtOnce, resultsPerCommit = 500, 25_000, 25
+
+// reportsOf returns the limiter for the results of an account. The caller holds c.mu.
+func (c *Controller) reportsOf(account string) *rate.Limiter {
+	for _, s := range c.served {
+		if s.account == account {
+			return s.reports
+		}
+	}
+	return rate.NewLimiter(resultsPerSecond, resultsAtOnce)
+}
+
+// report commits the results of the groups for which the store has others, as far as the account's share allows.
+func (c *Controller) report(
+	ctx context.Context, of *served, r *records, s *state, unusable map[string][]balancer.Target,
+) (postponed bool, err error) {
+	for id, g := range s.Groups {
+		var all []balancer.Observation
+		for _, m := range g.Members {
+			if result := s.results[m.Key]; result != (proxy.Result{}) {
+				all = append(all, balancer.Observation{Health: healthOf(m.TargetID, result), Registered: m.Registered})
+			}
+		}
+		for _, t := range unusable[id] {
+			all = append(all, balancer.Observation{Registered: t.Registered, Health: balancer.Health{
+				TargetID: t.TargetID, State: balancer.Unused, Reason: "Target.IpUnusable",
+				Description: "The IP address cannot be used as a target, as it is in use by a load balancer",
+			}})
+		}
+		if !slices.EqualFunc(all, r.observed[id], func(a, b balancer.Observation) bool {
+			return a.Health == b.Health && a.Registered.Equal(b.Registered)
+		}) {
+			if of.reports.Tokens() <= 0 {
+				return true, err
+			}
+			of.reports.ReserveN(time.Now(), resultsPerCommit+len(all))
+			err = errors.Join(err, balancer.Observe(ctx, c.cfg.Store, r.balancer, id, all))
+			of.stale.Store(true)
+		}
+	}
+	return false, err
+}

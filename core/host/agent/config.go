@@ -1,0 +1,114 @@
+package agent
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/controlplane"
+	"github.com/aureole-cloud/aureole/core/ec2/flowlog"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/core/host/agent/hostnet"
+	"github.com/aureole-cloud/aureole/core/host/agent/imagecache"
+	"github.com/aureole-cloud/aureole/core/host/agent/metadata"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/services/metric"
+	"github.com/aureole-cloud/aureole/hypervisor"
+	"github.com/aureole-cloud/aureole/netfw/imds"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// Config holds what an Agent needs.
+type Config struct {
+	IAM          *iam.Service      // for roles and user data
+	RoleRotation time.Duration     // after which an instance gets new credentials
+	Roles        metadata.Delegate // issues these credentials if the host has no master key
+	FlowLogs     flowlog.Deliver   // stores the files of flow logs
+	Figures      *metric.Recorder  // for CloudWatch; may be nil
+
+	Host       string   // its id
+	Zones      []string // the availability zones of the host
+	Region     string
+	Dir        string // absolute path of the directory for disks, consoles and cached images
+	Store      kv.Store
+	Compute    *controlplane.Services
+	Network    *network.Service
+	Hypervisor hypervisor.Driver
+	// TunnelKey is published as records.Host.TunnelKey.
+	TunnelKey string
+	// Net opens the host's network. It is nil if VMs have no network, as test instances. hasGuests says that a VM
+	// of this host is on.
+	Net func(metadata imds.Source, hasGuests bool) (hostnet.Driver, error)
+	// NoGuests says that the hypervisor runs no guests, as with test instances. The agent then keeps no disks, runs no
+	// qemu tool, and has no emulator to fence.
+	NoGuests    bool
+	Objects     imagecache.Objects
+	Logger      *slog.Logger
+	Controllers *controller.Metrics // may be nil
+	// Call begins a call of [Agent.ServeMirror], [Agent.ServeDirectory] or [Agent.ServeMigration] on another host.
+	Call func(ctx context.Context, host string, m peer.Method, request []byte) (*peer.Conn, error)
+	// ShareWarm lets the instances of all accounts start from the saved memory of a warm image.
+	ShareWarm bool
+	// Kind is the name of the hypervisor: libvirt or test.
+	Kind string
+	// VCPUs and MemoryMiB set the capacity that instances may use. 0 means what the host has: its vCPUs multiplied by
+	// Overcommit, and its memory less a reserve.
+	VCPUs, MemoryMiB int64
+	Overcommit       float64
+	// Parallel is how many instances are started at a time, and also how many are processed otherwise at a time.
+	Parallel int
+	// StopGrace is how long a guest may take to shut down, RebootGrace how long to reboot, and TerminateGrace how long
+	// to shut down before its instance is terminated.
+	StopGrace, RebootGrace, TerminateGrace time.Duration
+	// GoingDown reports whether the host is shutting down. Nil means never.
+	GoingDown func(context.Context) bool
+	// MeasureDisk replaces the measurement of the free space in Dir, for tests; see diskspace.Disk.
+	MeasureDisk func() (free, size int64, err error)
+	// SweepEvery is the interval at which unused files, VMs and network devices are looked for.
+	SweepEvery time.Duration
+	// CheckEvery is the interval of status checks; see statuscheck.Config.
+	CheckEvery time.Duration
+
+	// Address returns the IP address by which other hosts reach this host, or "" while the node is not in a cluster.
+	Address func() string
+	// Lease is how long fenced guests run on without the cluster, and Keeper the command that calls fence.Keep.
+	Lease  time.Duration
+	Keeper []string
+	// Fence simulates the fence of a host with NoGuests. If it is nil, such a host fences nothing.
+	Fence Fence
+}
+
+func (c *Config) setDefaults() {
+	if c.Logger == nil {
+		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	if c.Address == nil {
+		c.Address = func() string { return "" }
+	}
+	if c.GoingDown == nil {
+		c.GoingDown = func(context.Context) bool { return false }
+	}
+	if c.Lease == 0 {
+		c.Lease = DefaultLease
+	}
+	if c.Overcommit == 0 {
+		c.Overcommit = 16
+	}
+	if c.Parallel == 0 {
+		c.Parallel = 8
+	}
+	if c.StopGrace == 0 {
+		c.StopGrace = 2 * time.Minute
+	}
+	if c.RebootGrace == 0 {
+		c.RebootGrace = 2 * time.Minute
+	}
+	if c.TerminateGrace == 0 {
+		c.TerminateGrace = 10 * time.Second
+	}
+	if c.SweepEvery == 0 {
+		c.SweepEvery = time.Minute
+	}
+}

@@ -1,0 +1,149 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/host/agent/imagecache"
+	"github.com/aureole-cloud/aureole/core/host/agent/instance"
+	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
+	"github.com/aureole-cloud/aureole/core/host/agent/volume"
+	"github.com/aureole-cloud/aureole/hypervisor"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// enqueueChanged passes each row of a commit to the controller that the row concerns.
+func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
+	if a.balancers.Changed(ev); a.inventory.Apply(ev) {
+		a.checks.RecordsChanged()
+	}
+	for _, row := range ev.Deletes {
+		if id, ok := records.AssignmentOn(a.cfg.Host, row); ok {
+			if a.lease.held.Load() { // the instance may have gone to another host
+				a.instances.Enqueue(instance.ID(id), true)
+			}
+		} else if _, ok := records.ImageOf(row); ok || records.IsFastRestore(row) {
+			a.images.RecordDeleted()
+		}
+	}
+	for n, p := range ev.Puts {
+		if ev.Revision(n) == 0 { // the summary of another host's instance
+			continue
+		}
+		if id, ok := records.AssignmentOn(a.cfg.Host, p.Key); ok {
+			a.instances.Enqueue(instance.ID(id), true)
+		} else if id, ok := records.VolumeWorkOn(a.cfg.Host, p.Key); ok {
+			a.volumes.Enqueue(volume.ID(id), true)
+		} else if _, ok := records.ObsoleteVolumeOn(a.cfg.Host, p.Key); ok {
+			a.volumes.VolumeDeparted()
+		} else if records.IsHost(p.Key) && ev.Revision(n) > a.lastEvent || string(p.Key) == records.HostsChangedRow {
+			a.volumes.HostsChanged() // but not for an old record, which has entered the share with a new mirror
+		} else if records.IsFastRestore(p.Key) {
+			a.images.FastRestoresChanged()
+		} else if id, ok := records.ImageOf(p.Key); ok {
+			a.images.Enqueue(imagecache.ImageID(id), true)
+		}
+	}
+	a.lastEvent = ev.Index
+	return nil
+}
+
+// followBreaks notes when changes of the rows outside the host's share, such as images, may have been missed. The next
+// sweep lists those rows. After the restart of a node, all of its hosts would otherwise do so at once.
+func (a *Agent) followBreaks(ctx context.Context) error {
+	sub := kv.Subscription{
+		Store: a.cfg.Store, Logger: a.log, List: func(context.Context) error { return nil },
+		Apply: func(context.Context, kv.Event) error { return nil },
+	}
+	if err := sub.Start(ctx); err != nil {
+		return err
+	}
+	sub.List = func(context.Context) error {
+		a.balancers.EnqueueAll(true)
+		a.missed.Store(true)
+		return nil
+	}
+	a.work.Go(func() { sub.Run(a.life) })
+	return nil
+}
+
+// listRecords fills the inventory.
+func (a *Agent) listRecords(ctx context.Context) error {
+	instances, err := a.cfg.Compute.Hosting.InstancesOn(ctx, a.cfg.Host)
+	if err != nil {
+		return err
+	}
+	volumes, err := a.cfg.Compute.Hosting.VolumesOn(ctx, a.cfg.Host)
+	if err == nil {
+		a.inventory.Reset(instances, volumes)
+		a.checks.RecordsChanged()
+	}
+	return err
+}
+
+// enqueueAll enqueues all that may need work, including the VMs that belong to no instance. An urgent call is for
+// changes that may have been missed, and ends backoffs. Any other call reads nothing from the store on a host at rest.
+func (a *Agent) enqueueAll(ctx context.Context, urgent bool) error {
+	a.balancers.EnqueueAll(urgent)
+	own, err := a.inventory.Snapshot()
+	if err != nil {
+		return err
+	}
+	vms, err := a.cfg.Hypervisor.List(ctx)
+	if err != nil {
+		return fmt.Errorf("list the VMs of the host: %w", err)
+	}
+	for _, i := range own.Instances { // both lists are sorted
+		for ; len(vms) > 0 && vms[0].Name < i.ID; vms = vms[1:] {
+			a.enqueueVM(vms[0].Name, urgent)
+		}
+		if i.Settled && len(vms) > 0 && vms[0].Name == i.ID && vms[0].State == hypervisor.StateRunning {
+			vms = vms[1:]
+		} else {
+			a.enqueueVM(i.ID, urgent)
+		}
+	}
+	for _, m := range vms {
+		a.enqueueVM(m.Name, urgent)
+	}
+	if urgent {
+		err = a.volumes.EnqueueAll(ctx, true)
+	}
+	for _, id := range own.BusyVolumes {
+		a.volumes.Enqueue(volume.ID(id), urgent)
+	}
+	return errors.Join(err, a.images.EnqueueAll(ctx, urgent))
+}
+
+// enqueueVM enqueues what a VM is named after: an image that is being warmed, or an instance.
+func (a *Agent) enqueueVM(name string, urgent bool) {
+	if hostfs.IsImageID(name) {
+		a.images.Enqueue(imagecache.ImageID(name), urgent)
+	} else {
+		a.instances.Enqueue(instance.ID(name), urgent)
+	}
+}
+
+// followVMs passes the events of the hypervisor on until ctx is done. The first event has everything enqueued.
+func (a *Agent) followVMs(ctx context.Context) {
+	for ev := range a.cfg.Hypervisor.Watch(ctx) {
+		switch ev.Kind {
+		case hypervisor.EventResync:
+			for ctx.Err() == nil {
+				// This is urgent, because earlier failures may have been due to the connection to the hypervisor.
+				err := a.enqueueAll(ctx, true)
+				if err == nil {
+					break
+				}
+				a.log.Warn("the VMs cannot be listed", "err", err)
+				controller.Sleep(ctx, time.Second)
+			}
+		case hypervisor.EventState, hypervisor.EventUndefined:
+			a.enqueueVM(ev.VM, false)
+		}
+	}
+}

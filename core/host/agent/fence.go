@@ -1,0 +1,183 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/host/agent/instance"
+	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
+	"github.com/aureole-cloud/aureole/core/host/agent/inventory"
+	"github.com/aureole-cloud/aureole/hypervisor"
+	"github.com/aureole-cloud/aureole/hypervisor/fence"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// guestFence stops the guests that another host may take over when the host lease ends. All other guests keep running
+// without the cluster. docs/reference/hosts.md has the argument why no instance runs twice.
+type guestFence interface {
+	instance.Fence
+	// extend moves the end of the lease to deadline, on the clock of fence.Now.
+	extend(ctx context.Context, deadline time.Duration) error
+	// thaw continues or ends the guests that the fence has stopped.
+	thaw(ctx context.Context) error
+	// enqueueUnfenced enqueues the running instances that need the fence and are not behind it.
+	enqueueUnfenced(ctx context.Context) error
+}
+
+// noFence is the fence of a host without guests. It never records an instance as fenced, so no other host takes one
+// over.
+type noFence struct{}
+
+func (noFence) EnsureFenced(context.Context, *records.Instance) error { return nil }
+func (noFence) extend(context.Context, time.Duration) error           { return nil }
+func (noFence) thaw(context.Context) error                            { return nil }
+func (noFence) enqueueUnfenced(context.Context) error                 { return nil }
+
+// Fence stops guests at a deadline, even if the agent has died. Its methods are those of [fence.Fence] for VMs.
+type Fence interface {
+	Extend(ctx context.Context, deadline time.Duration) error
+	Guard(ctx context.Context, vm string, check func() error) error
+	// Stopped returns the VMs whose guests the fence has stopped. The result is valid even with an error.
+	Stopped() ([]string, error)
+	// Kill ends a stopped guest before it executes anything.
+	Kill(vm string)
+}
+
+// kernelFence has the kernel stop the emulators.
+type kernelFence struct {
+	*fence.Fence
+	cfg *Config
+}
+
+func (k kernelFence) Guard(ctx context.Context, vm string, check func() error) error {
+	pid, err := k.cfg.Hypervisor.Process(vm)
+	if err != nil {
+		return err
+	}
+	return k.Fence.Guard(ctx, pid, check)
+}
+
+func (k kernelFence) Stopped() (vms []string, err error) {
+	entries, err := os.ReadDir(hostfs.Dir(k.cfg.Dir).Instances())
+	for _, e := range entries {
+		if frozen(k.cfg.Hypervisor, e.Name()) {
+			vms = append(vms, e.Name())
+		}
+	}
+	return vms, err
+}
+
+func (k kernelFence) Kill(vm string) {
+	if pid, err := k.cfg.Hypervisor.Process(vm); err == nil && fence.Stopped(pid) {
+		_ = syscall.Kill(pid, syscall.SIGKILL)
+	}
+}
+
+// leaseFence decides which guests are behind a Fence, and which of them may continue.
+type leaseFence struct {
+	cfg       *Config
+	log       *slog.Logger
+	fence     Fence
+	inventory *inventory.Inventory
+	enqueue   func(instance string, urgent bool)
+
+	leased    atomic.Bool                        // this process has set the deadline
+	allFenced atomic.Pointer[inventory.Snapshot] // in which no instance lacked a fence
+}
+
+func (a *Agent) newFence(f Fence) *leaseFence {
+	return &leaseFence{cfg: &a.cfg, log: a.log, fence: f, inventory: a.inventory, enqueue: a.enqueueVM}
+}
+
+func (k *leaseFence) extend(ctx context.Context, deadline time.Duration) error {
+	if err := k.fence.Extend(ctx, deadline); err != nil {
+		return err
+	}
+	k.leased.Store(true)
+	return nil
+}
+
+// EnsureFenced fences the emulator of an instance if it needs fencing, and only then records that in the store.
+func (k *leaseFence) EnsureFenced(ctx context.Context, i *records.Instance) error {
+	if !k.leased.Load() && !i.Fenced {
+		return nil
+	}
+	if need, err := k.cfg.Compute.Hosting.NeedFence(kv.AllowStale(ctx, true), i); err != nil || len(need) == 0 {
+		return err
+	}
+	if err := k.fence.Guard(ctx, i.ID, func() error { return k.mayRun(ctx, i.ID) }); err != nil {
+		return fmt.Errorf("fence the guest: %w", err)
+	}
+	if i.Fenced {
+		return nil
+	}
+	return k.cfg.Compute.Hosting.Report(ctx, i.Account, i.ID,
+		records.Observation{Kind: records.ObservedFenced, Boot: i.Boot, Host: k.cfg.Host})
+}
+
+// enqueueUnfenced enqueues the instances that lack a fence. While no record changes it reads none.
+func (k *leaseFence) enqueueUnfenced(ctx context.Context) error {
+	own, err := k.inventory.Snapshot()
+	if err != nil || len(own.Unfenced) == 0 || k.allFenced.Load() == own {
+		return err
+	}
+	var bound []*records.Instance
+	for _, id := range own.Unfenced {
+		if i, err := k.cfg.Compute.Hosting.InstanceOn(ctx, k.cfg.Host, id); err != nil {
+			return err
+		} else if i != nil {
+			bound = append(bound, i)
+		}
+	}
+	if bound, err = k.cfg.Compute.Hosting.NeedFence(ctx, bound...); err == nil && len(bound) == 0 {
+		k.allFenced.Store(own)
+	}
+	for _, i := range bound { // their volumes got mirrors while they ran
+		k.enqueue(i.ID, false)
+	}
+	return err
+}
+
+// thaw continues the stopped emulators whose instances are still here, and kills the others before they execute
+// anything.
+func (k *leaseFence) thaw(ctx context.Context) error {
+	stopped, failed := k.fence.Stopped()
+	for _, id := range stopped {
+		err := k.fence.Guard(ctx, id, func() error { return k.mayRun(ctx, id) })
+		switch {
+		case err == nil:
+			k.log.Warn("a guest was paused while the host had no lease, and runs again", "instance", id)
+			k.enqueue(id, true) // it may also wait for its disk
+		case errors.Is(err, errTaken):
+			k.log.Warn("an instance was taken from this host while it had no lease; its paused guest is ended",
+				"instance", id)
+			k.fence.Kill(id) // Destroy would first wait for a SIGTERM to work
+			err = k.cfg.Hypervisor.Destroy(ctx, id)
+		}
+		failed = errors.Join(failed, err)
+	}
+	return failed
+}
+
+// frozen reports whether the fence has stopped the guest of an instance. It needs neither the store nor libvirtd.
+func frozen(hv hypervisor.Driver, id string) bool {
+	pid, err := hv.Process(id)
+	return err == nil && fence.Stopped(pid)
+}
+
+var errTaken = errors.New("agent: the instance may no longer run on this host")
+
+func (k *leaseFence) mayRun(ctx context.Context, id string) error {
+	i, err := k.cfg.Compute.Hosting.InstanceOn(kv.AllowStale(ctx, false), k.cfg.Host, id)
+	if err == nil && (i == nil || i.State == records.Stopped) {
+		return errTaken
+	}
+	return err
+}

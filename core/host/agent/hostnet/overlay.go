@@ -1,0 +1,120 @@
+package hostnet
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/ec2/compute/hosting"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/netfw"
+)
+
+// hostAddresses returns the addresses of hosts, or nil if no overlay can connect this host.
+func (h *Network) hostAddresses() *hosting.HostAddresses {
+	if h.locations != nil {
+		if all := h.locations.Addresses(); all.ByID[h.cfg.Host].IsValid() {
+			return all
+		}
+	}
+	return nil
+}
+
+// versions returns numbers that grow with every change of the cloud's network, and of the places of instances.
+func (h *Network) versions() (ofNetwork, ofLocations uint64) {
+	if h.locations != nil {
+		ofLocations = h.locations.Version()
+	}
+	return h.cfg.Network.Version(), ofLocations
+}
+
+// takeBaseline returns what the last batch has derived. flipped are the endpoints that have joined or left since then.
+// hosts may be nil. The caller holds h.mu.
+func (h *Network) takeBaseline(flipped []network.Key, hosts *hosting.HostAddresses) network.Baseline {
+	var addresses map[string]netip.Addr
+	if hosts != nil {
+		addresses = hosts.ByID
+	}
+	b, valid := network.Baseline{Version: h.version, Moved: flipped}, h.version != 0
+	if h.locations != nil {
+		moved, complete := h.locations.TakeMoved()
+		b.Moved, valid = append(moved, flipped...), valid && complete
+	}
+	for host, addr := range h.resolved {
+		valid = valid && addresses[host] == addr
+	}
+	if !valid {
+		b, h.resolved = network.Baseline{}, map[string]netip.Addr{h.cfg.Host: addresses[h.cfg.Host]}
+	}
+	return b
+}
+
+// addressHolders returns the endpoint of each address that is routed to a VPC's interfaces on this host.
+func addressHolders(v *network.DesiredVPC) map[netip.Addr]string {
+	holders := map[netip.Addr]string{}
+	for _, e := range v.Interfaces {
+		for _, addr := range e.RoutedAddresses() {
+			if holders[addr] = e.ID; e.Attachment != nil {
+				holders[addr] = e.Attachment.Instance
+			}
+		}
+	}
+	return holders
+}
+
+// applyCluster connects this host with the others, if there are any, and adds their interfaces to d.
+func (h *Network) applyCluster(ctx context.Context, d *network.Desired, hosts *hosting.HostAddresses) error {
+	if hosts == nil {
+		return nil
+	}
+	addresses := hosts.ByID
+	c := netfw.Cluster{Self: addresses[h.cfg.Host], Closed: hosts.Ranges}
+	c.Hosts = slices.DeleteFunc(slices.Clone(hosts.Sorted), func(addr netip.Addr) bool { return addr == c.Self })
+	c.Keys = maps.Clone(hosts.Keys)
+	delete(c.Keys, c.Self)
+	other := func(host string) netip.Addr {
+		if h.resolved[host] = addresses[host]; addresses[host] == c.Self {
+			return netip.Addr{}
+		}
+		return addresses[host]
+	}
+	h.cfg.Network.AddRemote(d, func(k network.Key) netip.Addr { return other(h.locations.HostOf(k)) }, other)
+	holders := map[netip.Addr]string{}
+	for _, id := range d.Unchanged {
+		maps.Copy(holders, h.applied[id].holders)
+	}
+	for _, v := range d.VPCs {
+		maps.Copy(holders, addressHolders(&v))
+		if v.VNI == 0 && h.applied[v.VPC.ID] == nil {
+			h.log.Error("a VPC does not reach other hosts, because the id of an older one ends in the same six digits",
+				"vpc", v.VPC.ID)
+		}
+	}
+	if c.Public, c.Relays = d.Public, hosts.Relays; !h.hasShare { // Public is complete
+		c.Relays = maps.Clone(c.Relays)
+		maps.DeleteFunc(c.Relays, func(_ netip.Prefix, relay netip.Addr) bool { return relay != c.Self })
+	}
+	c.MayHaveMoved = func(public netip.Addr, claimed time.Time) bool {
+		// A host that is cut off hears only by ARP that an address has moved. It believes that until it reaches the
+		// store.
+		reached := h.reached.Load()
+		return holders[public] == "" || h.cfg.Frozen(holders[public]) || reached != nil && claimed.After(*reached)
+	}
+	return h.driver.ApplyCluster(ctx, c)
+}
+
+// awaitLocations lets the locations catch up with what the caller has read of an instance. Otherwise a guest that has
+// migrated would seem gone for a moment, and its connections with guests of this host would end. A host without a
+// quorum goes on with what it knows.
+func (h *Network) awaitLocations(ctx context.Context) {
+	if h.hostAddresses() == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	if err := h.locations.CatchUp(ctx); err != nil {
+		h.log.Debug("the locations of instances may be stale", "err", err)
+	}
+}

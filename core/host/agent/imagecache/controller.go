@@ -1,0 +1,256 @@
+package imagecache
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
+	"github.com/aureole-cloud/aureole/hypervisor"
+)
+
+// ImageID is the key of the controller that warms images.
+type ImageID string
+
+// Files is the part of the cache that the Controller changes. [Store] and [NoFiles] implement it.
+type Files interface {
+	// copySnapshot makes the host's copy of a snapshot, unless the copy exists.
+	copySnapshot(ctx context.Context, from *records.Content) error
+	// listWarm returns the ids of the images that have files for a warm image, complete or not.
+	listWarm() ([]string, error)
+	// isWarm reports whether the warm image that img asks for is complete.
+	isWarm(img *records.Image) bool
+	warm(ctx context.Context, img *records.Image, root *records.Volume) error
+	// removeWarm removes the VM and the files of a warm image.
+	removeWarm(ctx context.Context, id string) error
+	// list returns the names of the cached files.
+	list() ([]string, error)
+	// prune removes those of some cached files that are not in needed, and returns the names of the removed files.
+	prune(files []string, needed map[string]bool) ([]string, error)
+}
+
+// NoFiles is the cache of a host whose instances have no guests. It holds nothing.
+type NoFiles struct{}
+
+func (NoFiles) copySnapshot(context.Context, *records.Content) error { return nil }
+func (NoFiles) listWarm() ([]string, error)                          { return nil, nil }
+func (NoFiles) isWarm(*records.Image) bool                           { return false }
+func (NoFiles) removeWarm(context.Context, string) error             { return nil }
+func (NoFiles) list() ([]string, error)                              { return nil, nil }
+func (NoFiles) prune([]string, map[string]bool) ([]string, error)    { return nil, nil }
+
+func (NoFiles) warm(context.Context, *records.Image, *records.Volume) error {
+	return errs.New(errs.Invalid, "", "Test instances have no guests")
+}
+
+// Config holds what a Controller needs.
+type Config struct {
+	Host         string
+	Images       Images
+	FastRestores FastRestores
+	Files        Files
+	// UserMessage returns what the owner of an image may be told about an error.
+	UserMessage func(error) string
+	Logger      *slog.Logger
+	Metrics     *controller.Metrics
+}
+
+// Controller prepares the warm images and the fast restores that users have asked for.
+type Controller struct {
+	cfg          Config
+	log          *slog.Logger
+	warmImages   *controller.Controller[ImageID]
+	fastRestores *controller.Controller[controller.Singleton] // finds the accounts for copies
+	copies       *controller.Controller[string]               // by account
+
+	hasCopies atomic.Bool // the last listing had a fast restore on this host
+	warming   sync.Map    // the ImageIDs whose records ask for a warm image
+	deleted   atomic.Bool // kept may be out of date
+	kept      []string    // the cached files that images or fast restores needed at the last look; only for Prune
+}
+
+// New returns a Controller that does nothing until Run is called.
+func New(cfg Config) *Controller {
+	c := &Controller{cfg: cfg, log: cfg.Logger}
+	c.warmImages = controller.New(controller.Config[ImageID]{
+		Name: "warm-image", Logger: c.log, Metrics: cfg.Metrics,
+		Reconcile: func(ctx context.Context, id ImageID) (controller.Result, error) {
+			// A boot takes minutes, and must not delay the removal of other warm images.
+			return controller.Result{}, controller.Idle(ctx, func() error { return c.reconcileWarm(ctx, string(id)) })
+		},
+	})
+	c.fastRestores = controller.New(controller.Config[controller.Singleton]{
+		Name: "fast-restore", Logger: c.log, Metrics: cfg.Metrics, Reconcile: controller.PacedJob(c.listFastRestores),
+	})
+	c.copies = controller.New(controller.Config[string]{
+		Name: "fast-restore-copy", Logger: c.log, Metrics: cfg.Metrics, Reconcile: c.reconcileFastRestores,
+		Account: func(_ context.Context, account string) (string, error) { return account, nil },
+	})
+	return c
+}
+
+// Run works until ctx is done.
+func (c *Controller) Run(ctx context.Context) {
+	controller.RunTogether(ctx, c.warmImages, c.fastRestores, c.copies)
+}
+
+// Enqueue has the warm image of an image checked. An urgent call ends a backoff.
+func (c *Controller) Enqueue(id ImageID, urgent bool) { c.warmImages.Enqueue(id, urgent) }
+
+// FastRestoresChanged schedules a check of the local copies of snapshots with fast restore.
+func (c *Controller) FastRestoresChanged() { c.fastRestores.AddNow(controller.Singleton{}) }
+
+// RecordDeleted says that an image or a fast restore was deleted.
+func (c *Controller) RecordDeleted() { c.deleted.Store(true) }
+
+// EnqueueAll enqueues the fast restores, and the images that are warm or are to be warmed. Only an urgent call, which
+// is for changes that may have been missed, lists the images of the region.
+func (c *Controller) EnqueueAll(ctx context.Context, urgent bool) error {
+	if urgent || c.hasCopies.Load() {
+		c.fastRestores.Enqueue(controller.Singleton{}, urgent)
+	}
+	present, err := c.cfg.Files.listWarm()
+	if err != nil {
+		return err
+	}
+	for _, id := range present {
+		c.Enqueue(ImageID(id), urgent)
+	}
+	if !urgent {
+		for id := range c.warming.Range {
+			c.Enqueue(id.(ImageID), false)
+		}
+		return nil
+	}
+	c.RecordDeleted()
+	all, err := c.cfg.Images.ImagesWith(ctx, records.FastLaunchTrait)
+	for _, img := range all {
+		c.Enqueue(ImageID(img.ID), urgent)
+	}
+	return err
+}
+
+// reconcileWarm warms an image, or removes what was kept of it. Instances that run keep their mapping of a removed
+// file.
+func (c *Controller) reconcileWarm(ctx context.Context, id string) error {
+	img, root, err := c.cfg.Images.WarmImage(ctx, id)
+	if err != nil {
+		return err
+	}
+	if img == nil {
+		c.warming.Delete(ImageID(id))
+	} else {
+		c.warming.Store(ImageID(id), true)
+	}
+	if img == nil || !c.cfg.Files.isWarm(img) {
+		if err := c.cfg.Files.removeWarm(ctx, id); err != nil || img == nil {
+			return err
+		}
+		if err := c.cfg.Files.warm(ctx, img, root); ctx.Err() != nil || errors.Is(err, hypervisor.ErrUnavailable) {
+			return err
+		} else if err != nil {
+			c.log.Warn("an image was not warmed", "image", id, "err", err)
+			return c.cfg.Images.ImageWarmed(ctx, img, c.cfg.UserMessage(err)) // which causes another call
+		}
+	}
+	if img.FastLaunch.State == records.FastEnabled {
+		return nil
+	}
+	return c.cfg.Images.ImageWarmed(ctx, img, "")
+}
+
+// listFastRestores enqueues the accounts that have fast restores on this host.
+func (c *Controller) listFastRestores(ctx context.Context) error {
+	all, err := c.cfg.FastRestores.FastRestores(ctx, "")
+	c.hasCopies.Store(false)
+	for _, f := range all {
+		if f.Host == c.cfg.Host {
+			c.hasCopies.Store(true)
+			c.copies.Add(f.From.Account)
+		}
+	}
+	return err
+}
+
+// reconcileFastRestores makes the copies of an account's snapshots with fast restore.
+func (c *Controller) reconcileFastRestores(ctx context.Context, account string) (controller.Result, error) {
+	all, failed := c.cfg.FastRestores.FastRestores(ctx, account)
+	for _, f := range all {
+		if f.Host != c.cfg.Host {
+			continue
+		}
+		err := c.cfg.Files.copySnapshot(ctx, &f.From)
+		if records.Problem(err) != "" {
+			c.log.Error("fast restore is disabled: the snapshot cannot be read", "snapshot", f.From.Snapshot,
+				"err", err)
+			_, err = c.cfg.FastRestores.SetFastRestore(ctx, f.From.Account, f.From.Snapshot, f.Zone, false)
+		} else if err == nil && f.Enabled == 0 {
+			err = c.cfg.FastRestores.FastRestoreEnabled(ctx, *f)
+		}
+		failed = errors.Join(failed, err)
+	}
+	return controller.Result{}, failed
+}
+
+// Prune removes the cached files that are needed neither by the given instances and volumes of this host, nor by an
+// image that can be launched, nor by a fast restore. Calls must not overlap.
+func (c *Controller) Prune(
+	ctx context.Context, instances []*records.Instance, volumes map[string]*records.Volume,
+) error {
+	needed := map[string]bool{}
+	for _, i := range instances {
+		for _, b := range bootFiles(&i.Source) {
+			needed[b.SHA256] = true
+		}
+	}
+	for _, v := range volumes {
+		needed[v.Base.SHA256] = true
+		if v.Overlay {
+			needed[v.From.Snapshot] = true
+		}
+	}
+	if c.deleted.Swap(false) {
+		c.kept = nil
+	}
+	others, err := c.cfg.Files.list()
+	others = slices.DeleteFunc(others, func(name string) bool { return needed[name] })
+	if err != nil || len(others) == 0 || slices.Equal(others, c.kept) {
+		return err
+	}
+	var names []string
+	for _, file := range others {
+		names = append(names, strings.TrimSuffix(file, hostfs.Partial))
+	}
+	all, err := c.cfg.Images.ImagesWith(ctx, names...)
+	if err != nil {
+		return err
+	}
+	for _, img := range all {
+		for _, m := range img.Disks {
+			needed[m.Snapshot] = true
+		}
+		for _, b := range bootFiles(&img.Source) {
+			needed[b.SHA256] = true
+		}
+	}
+	fast, err := c.cfg.FastRestores.FastRestores(ctx, "")
+	if err != nil {
+		return err
+	}
+	for _, f := range fast {
+		needed[f.From.Snapshot] = true
+	}
+	c.kept = slices.DeleteFunc(slices.Clone(others), func(name string) bool { return !needed[name] })
+	removed, err := c.cfg.Files.prune(others, needed)
+	for _, name := range removed {
+		c.log.Info("a cached image that nothing needs was removed", "file", name)
+	}
+	return err
+}

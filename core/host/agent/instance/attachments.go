@@ -1,0 +1,111 @@
+package instance
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/host/agent/volume"
+	"github.com/aureole-cloud/aureole/hypervisor"
+)
+
+func volumesOf(i *records.Instance) (all []string) {
+	for _, d := range i.Disks {
+		all = append(all, d.Volume)
+	}
+	return all
+}
+
+// changeCard makes the first change of an instance's network cards. Its report causes a call for the next one.
+func (c *Controller) changeCard(ctx context.Context, i *records.Instance, running bool) error {
+	change := i.CardChanges[0]
+	if !running { // the next start defines the VM again
+		return c.cfg.Hosting.ReportCard(ctx, i, change, !change.Remove)
+	}
+	other := func(now *records.Instance) bool {
+		return now.Desired != i.Desired || !slices.Contains(now.CardChanges, change)
+	}
+	interrupted, err := c.waitFor(ctx, i, other, func(ctx context.Context) error {
+		return c.cfg.Network.ChangeCard(ctx, i.ID, change, c.cfg.Hypervisor)
+	})
+	switch {
+	case interrupted:
+		return nil
+	case errors.Is(err, hypervisor.ErrNoCapacity) && !change.Remove:
+		c.log.Error("a network interface cannot be attached",
+			"interface", change.Interface, "instance", i.ID, "err", err)
+	case change.Remove && errors.Is(err, context.DeadlineExceeded):
+		return heldByGuest(err)
+	case err != nil:
+		return err
+	}
+	return c.cfg.Hosting.ReportCard(ctx, i, change, !change.Remove && err == nil)
+}
+
+// changeDevices attaches and detaches the volumes and the network interfaces of an instance. running says whether its
+// VM is on.
+func (c *Controller) changeDevices(ctx context.Context, i *records.Instance, running bool) (err error) {
+	if len(i.CardChanges) > 0 {
+		err = c.changeCard(ctx, i, running)
+	}
+	for _, d := range i.Disks {
+		if d.State == records.Attaching {
+			err = errors.Join(err, c.attach(ctx, i, d, running))
+		}
+	}
+	for _, d := range i.Disks {
+		if d.Leaving() {
+			err = errors.Join(err, c.detach(ctx, i, d, running))
+		}
+	}
+	return err
+}
+
+func (c *Controller) attach(ctx context.Context, i *records.Instance, d records.Disk, running bool) error {
+	if !running {
+		return c.cfg.Hosting.ReportAttachment(ctx, i.Account, i.ID, d, true)
+	}
+	err := c.cfg.Files.plugDisk(ctx, i, d)
+	if errors.Is(err, volume.ErrElsewhere) { // its arrival causes another call
+		return nil
+	}
+	if records.Problem(err) != "" || errors.Is(err, hypervisor.ErrNoCapacity) {
+		c.log.Error("a volume cannot be attached", "volume", d.Volume, "instance", i.ID, "err", err)
+	} else if err != nil {
+		return err
+	}
+	return c.cfg.Hosting.ReportAttachment(ctx, i.Account, i.ID, d, err == nil)
+}
+
+func (c *Controller) detach(ctx context.Context, i *records.Instance, d records.Disk, running bool) error {
+	other := func(now *records.Instance) bool { return now.Desired != i.Desired }
+	interrupted, err := c.waitFor(ctx, i, other, func(ctx context.Context) error {
+		release, err := c.cfg.Volumes.Lock(ctx, d.Volume)
+		if err != nil {
+			return err
+		}
+		defer release()
+		if running {
+			if err := c.cfg.Files.unplugDisk(ctx, i.ID, d); err != nil {
+				return err
+			}
+		}
+		return errors.Join(c.cfg.Files.forgetKeys(ctx, i.Account, d.Volume), c.cfg.Files.keepVolume(i.ID, d.Volume))
+	})
+	switch {
+	case interrupted:
+		return nil
+	case err == nil, errors.Is(err, context.DeadlineExceeded) && d.State != records.Busy:
+		return c.cfg.Hosting.ReportAttachment(ctx, i.Account, i.ID, d, err != nil)
+	case errors.Is(err, context.DeadlineExceeded):
+		return heldByGuest(err)
+	}
+	return err
+}
+
+// heldByGuest marks the timeout of a removal as no fault of the server.
+func heldByGuest(err error) error {
+	return &errs.E{Kind: errs.Conflict, Msg: "the guest does not release the device", Err: err}
+}

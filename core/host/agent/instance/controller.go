@@ -1,0 +1,243 @@
+package instance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/ec2/compute"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/host/agent/hostnet"
+	"github.com/aureole-cloud/aureole/core/host/agent/internal/diskfile"
+	"github.com/aureole-cloud/aureole/core/host/agent/internal/vm"
+	"github.com/aureole-cloud/aureole/core/host/agent/volume"
+	"github.com/aureole-cloud/aureole/hypervisor"
+)
+
+// ID is the key of the controller: the id of an instance, which is also the name of its VM.
+type ID string
+
+// Network connects instances to their VPCs. *hostnet.Network implements it and documents the methods.
+type Network interface {
+	Join(ctx context.Context, instances ...string) error
+	PrepareTaps(ctx context.Context, instance string, spec *hypervisor.Spec, queues int) error
+	Plug(ctx context.Context, instance string) error
+	Unplug(ctx context.Context, instance string) error
+	NeedsReplug(instance string) bool
+	Replug(ctx context.Context, instance string, vms hostnet.Cards) error
+	ChangeCard(ctx context.Context, instance string, change records.CardChange, vms hostnet.Cards) error
+	InterfaceCount(instance string) int
+	ExportFlows(ctx context.Context, instance string) ([]byte, error)
+	ImportFlows(ctx context.Context, instance string, flows []byte) error
+}
+
+// Volumes is what instances need of the host's volumes. *volume.Controller implements it and documents the methods.
+type Volumes interface {
+	Enqueue(id volume.ID, urgent bool)
+	Lock(ctx context.Context, volumes ...string) (release func(), err error)
+	Create(ctx context.Context, account, id string) error
+	Remove(ctx context.Context, id string) error
+	AwaitsShutdown(ctx context.Context, i *records.Instance) (bool, error)
+	FreezeWhileOff(ctx context.Context, i *records.Instance) error
+	CheckIdle(ctx context.Context, account, id string) error
+	PrepareMigration(ctx context.Context, account, id string) (*records.Volume, error)
+	SyncMirror(ctx context.Context, v *records.Volume) error
+	SendFinal(ctx context.Context, volumes []*records.Volume, sent []string) error
+}
+
+// Fence stops the guests that another host may take over when the host lease ends.
+type Fence interface {
+	// EnsureFenced puts the emulator of an instance behind the fence if the instance needs that, and then records it.
+	EnsureFenced(ctx context.Context, i *records.Instance) error
+}
+
+// Config holds what a Controller needs.
+type Config struct {
+	Host        string
+	Hosting     Hosting
+	Hypervisor  hypervisor.Driver
+	Network     Network
+	Volumes     Volumes
+	Directories Directories
+	Files       Files
+	Fence       Fence
+	CPUOf       vm.CPUOf
+	// MayGrow returns an error for volumes whose guests have to stay paused, because the disk is short of space.
+	MayGrow func(volumes ...string) error
+
+	// BootID identifies this boot of the host. Rebooted says that the instances were last started in another boot.
+	BootID   string
+	Rebooted bool
+	// GoingDown reports whether the host is shutting down.
+	GoingDown func(context.Context) bool
+	// Workers is how many instances are started at a time, and also how many are processed otherwise at a time.
+	// Accounts take turns.
+	Workers int
+	// StopGrace is how long a guest may take to shut down, RebootGrace how long to reboot, and TerminateGrace how long
+	// to shut down before its instance is terminated.
+	StopGrace, RebootGrace, TerminateGrace time.Duration
+
+	Logger  *slog.Logger
+	Metrics *controller.Metrics
+}
+
+// Controller reconciles the instances of a host.
+type Controller struct {
+	cfg         Config
+	log         *slog.Logger
+	queue       *controller.Controller[ID]
+	rebooted    atomic.Bool         // the host was rebooted, and has yet to start its VMs again
+	screenshots *semaphore.Weighted // one at a time, because a screenshot may need much memory
+	migrations  *controller.Turns   // limits how many instances are sent to other hosts at a time
+}
+
+// New returns a Controller that does nothing until Run is called.
+func New(cfg Config) *Controller {
+	c := &Controller{cfg: cfg, log: cfg.Logger, screenshots: semaphore.NewWeighted(1),
+		migrations: diskfile.NewTransfers()}
+	c.rebooted.Store(cfg.Rebooted)
+	c.queue = controller.New(controller.Config[ID]{
+		Name: "instance", Reconcile: c.reconcileAndReport, Workers: cfg.Workers, Logger: c.log, Metrics: cfg.Metrics,
+		Account: func(ctx context.Context, id ID) (string, error) {
+			return cfg.Hosting.InstanceAccount(ctx, cfg.Host, string(id))
+		},
+	})
+	return c
+}
+
+// Run works until ctx is done.
+func (c *Controller) Run(ctx context.Context) {
+	boot := controller.New(controller.Config[controller.Singleton]{
+		Name: "host-boot", Reconcile: c.finishBoot, MaxBackoff: time.Second, Logger: c.log, Metrics: c.cfg.Metrics,
+	})
+	if c.rebooted.Load() {
+		boot.Add(controller.Singleton{})
+	}
+	controller.RunTogether(ctx, c.queue, boot)
+}
+
+// finishBoot stores the boot ID once the instances run again. If the agent ends before that, the next agent goes on
+// starting the instances instead of reporting them as crashed.
+func (c *Controller) finishBoot(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
+	bound, err := c.cfg.Hosting.InstancesOn(ctx, c.cfg.Host)
+	if err != nil {
+		return controller.Result{}, err
+	}
+	for _, i := range bound {
+		if m, _ := c.vmOf(ctx, i.ID); i.State == records.Running && (m == nil || m.State != hypervisor.StateRunning) {
+			return controller.Result{AgainAfter: time.Second}, nil
+		}
+	}
+	if err := c.cfg.Hosting.HostBooted(ctx, c.cfg.Host, c.cfg.BootID); err != nil {
+		return controller.Result{}, err
+	}
+	c.rebooted.Store(false)
+	return controller.Result{}, nil
+}
+
+// Enqueue has an instance checked. An urgent call ends a backoff.
+func (c *Controller) Enqueue(id ID, urgent bool) { c.queue.Enqueue(id, urgent) }
+
+// list returns the instances that are bound to this host, and the states of the host's VMs by name.
+func (c *Controller) list(ctx context.Context) ([]*records.Instance, map[string]hypervisor.State, error) {
+	bound, err := c.cfg.Hosting.InstancesOn(ctx, c.cfg.Host)
+	if err != nil {
+		return nil, nil, fmt.Errorf("list the instances of the host: %w", err)
+	}
+	all, err := c.cfg.Hypervisor.List(ctx)
+	if err != nil {
+		return nil, nil, fmt.Errorf("list the VMs of the host: %w", err)
+	}
+	states := make(map[string]hypervisor.State, len(all))
+	for _, m := range all {
+		states[m.Name] = m.State
+	}
+	return bound, states, nil
+}
+
+// Adopt puts the network in force for the instances that run or are to run. The VMs themselves are checked later, one
+// by one.
+func (c *Controller) Adopt(ctx context.Context) error {
+	bound, states, err := c.list(ctx)
+	if err != nil {
+		return err
+	}
+	var connected []string
+	for _, i := range bound {
+		if state, ok := states[i.ID]; ok && state.On() || i.Desired == records.Running {
+			connected = append(connected, i.ID)
+		}
+	}
+	if err := c.cfg.Network.Join(ctx, connected...); err != nil {
+		// If one instance cannot be connected to its network, the others still need the agent.
+		c.log.Error("a part of the network could not be put in force", "err", err)
+	}
+	return nil
+}
+
+// Sweep has the directories removed that belong to no instance, and removes the saved consoles of instances that are no
+// longer visible. It also saves the UEFI variables of running guests, in case the host is lost.
+func (c *Controller) Sweep(ctx context.Context) error {
+	// The files are listed before the records, so that the file of a new instance is not taken for an unused one.
+	directories, consoles, err := c.cfg.Directories.list()
+	if err != nil || len(directories)+len(consoles) == 0 {
+		return err
+	}
+	bound, err := c.cfg.Hosting.InstancesOn(ctx, c.cfg.Host)
+	if err != nil {
+		return err
+	}
+	// after Bound, so that a terminating instance is in one of the two
+	visible, err := c.cfg.Hosting.VisibleTerminated(ctx, c.cfg.Host)
+	if err != nil {
+		return err
+	}
+	isBound := map[string]bool{}
+	for _, i := range bound {
+		isBound[i.ID] = true
+		if i.State == records.Running && i.Host == c.cfg.Host && i.Imaging == "" {
+			if err := c.saveVariables(ctx, i, false); err != nil { // no reason to hold up the rest of the sweep
+				c.log.Warn("the UEFI variables of an instance cannot be saved", "instance", i.ID, "err", err)
+			}
+		}
+	}
+	for _, id := range directories {
+		if !isBound[id] {
+			c.log.Info("a directory is removed unless its instance is migrating to this host", "instance", id)
+			c.queue.Add(ID(id))
+		}
+	}
+	for _, id := range consoles {
+		if !isBound[id] && !visible[id] {
+			err = errors.Join(err, c.cfg.Directories.removeSavedConsole(id))
+		}
+	}
+	return err
+}
+
+// Console returns the last most bytes of an instance's serial console. It also works for terminated instances.
+func (c *Controller) Console(id string, most int) (compute.Console, error) {
+	if err := checkName(id); err != nil {
+		return compute.Console{}, err
+	}
+	return c.cfg.Directories.console(id, most)
+}
+
+// Screenshot returns a JPEG picture of an instance's display, or nothing if it has none.
+func (c *Controller) Screenshot(ctx context.Context, id string, wake bool) ([]byte, error) {
+	if err := c.screenshots.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer c.screenshots.Release(1)
+	picture, err := c.cfg.Hypervisor.Screenshot(ctx, id, wake)
+	if errors.Is(err, hypervisor.ErrUnsupported) {
+		return nil, nil
+	}
+	return picture, err
+}

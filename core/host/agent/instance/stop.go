@@ -1,0 +1,145 @@
+package instance
+
+import (
+	"context"
+	"errors"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/diskspace"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/hypervisor"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// stop stops the VM of an instance, removes it from the hypervisor and reports it as stopped.
+func (c *Controller) stop(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
+	if on(m) {
+		var err error
+		// stopped while this host was lost
+		if i.Force || m.State == hypervisor.StateCrashed || i.Fenced && i.State == records.Stopped {
+			err = c.cfg.Hypervisor.Destroy(ctx, i.ID)
+		} else if i.Hibernated {
+			err = c.hibernate(ctx, i)
+		} else {
+			err = c.stopGently(ctx, i)
+		}
+		if err != nil {
+			return err
+		}
+		if err := c.saveVariables(ctx, i, true); err != nil {
+			return err
+		}
+	}
+	if err := c.cfg.Network.Unplug(ctx, i.ID); err != nil {
+		return err
+	}
+	if m != nil {
+		if err := c.cfg.Hypervisor.Undefine(ctx, i.ID); err != nil {
+			return err
+		}
+	}
+	if err := c.cfg.Files.forgetKeys(ctx, i.Account, volumesOf(i)...); err != nil {
+		return err
+	}
+	if i.Hibernated && c.cfg.Files.hasMemory(i.ID) {
+		return c.report(ctx, i, records.Observation{Kind: records.ObservedHibernated})
+	}
+	if err := c.cfg.Files.dropMemory(i.ID); err != nil {
+		return err
+	}
+	return c.report(ctx, i, records.Observation{Kind: records.ObservedStopped})
+}
+
+// cannotWait reports whether the owner no longer wants to wait for the guest to shut down or hibernate.
+func cannotWait(i *records.Instance) bool { return i.Force || i.Desired == records.Terminated }
+
+// stopGently asks the guest to shut down. It destroys the VM if a forced stop or a termination is requested
+// meanwhile.
+func (c *Controller) stopGently(ctx context.Context, i *records.Instance) error {
+	forced, err := c.waitFor(ctx, i, cannotWait,
+		func(ctx context.Context) error { return c.cfg.Hypervisor.Stop(ctx, i.ID, c.cfg.StopGrace) })
+	if forced {
+		return c.cfg.Hypervisor.Destroy(ctx, i.ID)
+	}
+	return err
+}
+
+// hibernate saves the memory of an instance and turns its VM off. If the memory cannot be saved, the guest is shut
+// down, as in EC2.
+func (c *Controller) hibernate(ctx context.Context, i *records.Instance) error {
+	dropped, err := c.waitFor(ctx, i, cannotWait,
+		func(ctx context.Context) error { return c.cfg.Files.saveMemory(ctx, i) })
+	switch {
+	case dropped:
+		return c.cfg.Hypervisor.Destroy(ctx, i.ID)
+	case err == nil, ctx.Err() != nil, errors.Is(err, hypervisor.ErrUnavailable), errs.KindOf(err) == errs.Unavailable,
+		c.cfg.Files.hasMemory(i.ID):
+		return err
+	}
+	c.log.Error("an instance cannot hibernate and is shut down", "instance", i.ID, "err", err)
+	if err := c.cfg.Files.dropMemory(i.ID); err != nil {
+		return err
+	}
+	if err := c.resume(ctx, i); err != nil && !errors.Is(err, diskspace.ErrFull) { // a guest may run to shut down
+		return err
+	}
+	return c.stopGently(ctx, i)
+}
+
+// terminate removes everything of an instance from the host and then reports it as terminated.
+func (c *Controller) terminate(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
+	if on(m) {
+		var err error
+		if !i.Force && (m.State == hypervisor.StateRunning || m.State == hypervisor.StateShuttingDown) {
+			err = controller.Idle(ctx, func() error { return c.cfg.Hypervisor.Stop(ctx, i.ID, c.cfg.TerminateGrace) })
+		} else {
+			err = c.cfg.Hypervisor.Destroy(ctx, i.ID)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := c.cfg.Files.releaseVolumes(ctx, i); err != nil {
+		return err
+	}
+	// An error here must not prevent the termination. The disk may be full, and the termination frees space.
+	if err := c.cfg.Directories.saveConsole(i.ID); err != nil {
+		c.log.Warn("the console of an instance that ends is lost", "instance", i.ID, "err", err)
+	}
+	stale := kv.AllowStale(ctx, true) // a termination is never taken back, and the report has conditions
+	if err := c.clear(stale, i.ID, m); err != nil {
+		return err
+	}
+	if err := c.report(stale, i, records.Observation{Kind: records.ObservedGone}); err != nil {
+		return err
+	}
+	for _, d := range i.Disks { // a snapshot for which a volume was kept may have ended before the report
+		if _, err := c.cfg.Hosting.Volume(ctx, i.Account, d.Volume); errs.ReasonOf(err) == records.VolumeNotFound {
+			if err := c.cfg.Volumes.Remove(ctx, d.Volume); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// clear removes everything of an instance from the host except its volumes.
+func (c *Controller) clear(ctx context.Context, id string, m *hypervisor.VM) error {
+	if _, err := c.cfg.Files.dropMigrated(ctx, id); err != nil {
+		return err
+	}
+	if on(m) {
+		if err := c.cfg.Hypervisor.Destroy(ctx, id); err != nil {
+			return err
+		}
+	}
+	if err := c.cfg.Network.Unplug(ctx, id); err != nil {
+		return err
+	}
+	// also without a VM: a power cut may have left a part of one
+	if err := c.cfg.Hypervisor.Undefine(ctx, id); err != nil {
+		return err
+	}
+	return c.cfg.Directories.remove(id)
+}

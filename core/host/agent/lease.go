@@ -1,0 +1,111 @@
+package agent
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/hypervisor/fence"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// DefaultLease is the length of a host's lease.
+const DefaultLease = 20 * time.Second
+
+// leaseRetry is the interval at which a host without a lease checks whether it needs one, or tries again to renew it.
+const leaseRetry = 500 * time.Millisecond
+
+// hostLease holds the host lease, and keeps the host's state in the store up to date. A node that is not in a cluster
+// holds no lease.
+type hostLease struct {
+	cfg     *Config
+	log     *slog.Logger
+	fence   guestFence
+	renewed func()      // is called after each renewal
+	held    atomic.Bool // this process has renewed the lease
+}
+
+// acquire renews the lease if the host needs one. It comes before all other work, because libvirt's calls hang while an
+// emulator is stopped.
+func (l *hostLease) acquire(ctx context.Context) error {
+	h, err := l.cfg.Compute.Hosting.Host(ctx, l.cfg.Host)
+	if err != nil {
+		return err
+	}
+	if h.Lease == 0 && kv.Alone(l.cfg.Store) {
+		return nil
+	}
+	if err := l.renew(ctx); err != nil {
+		return err
+	}
+	return l.checkHost(ctx)
+}
+
+// run renews the lease until ctx is done. A single node begins to renew when it becomes part of a cluster.
+func (l *hostLease) run(ctx context.Context) {
+	// The checks have a goroutine of their own, so that a slow hypervisor does not cost the lease.
+	checks := controller.New(controller.Config[controller.Singleton]{
+		Name: "host-state", Logger: l.log, Metrics: l.cfg.Controllers,
+		Reconcile: controller.Job(func(ctx context.Context) error {
+			if err := l.checkHost(ctx); err != nil && ctx.Err() == nil {
+				l.log.Warn("the state of the host could not be checked", "err", err)
+			}
+			return nil // a check may report the host as up, so only a renewal may cause the next check
+		}),
+	})
+	controller.RunAll(ctx, checks.Run, func(ctx context.Context) {
+		for pause := leaseRetry; controller.Sleep(ctx, pause); {
+			if pause = leaseRetry; !l.held.Load() && kv.Alone(l.cfg.Store) || l.renew(ctx) != nil {
+				continue
+			}
+			pause = peer.UntilTick(l.cfg.Lease / 8) // all hosts at once, so that the nodes store the renewals together
+			checks.Add(controller.Singleton{})
+		}
+	})
+}
+
+func (l *hostLease) renew(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, l.cfg.Lease/3)
+	defer cancel()
+	deadline := fence.Now() + l.cfg.Lease
+	// Until this process has set the fence, that may have the deadline of an earlier one with a longer lease.
+	if err := l.cfg.Compute.Hosting.RenewLease(ctx, l.cfg.Host, l.cfg.Lease, l.held.Load()); err != nil {
+		return err
+	}
+	if err := l.fence.extend(ctx, deadline); err != nil {
+		return err
+	}
+	l.held.Store(true)
+	l.renewed()
+	return nil
+}
+
+// checkHost continues or ends the guests that the fence has stopped, and then stores the state of the host.
+func (l *hostLease) checkHost(ctx context.Context) (err error) {
+	problem, h := "", new(records.HostUsage)
+	if l.cfg.Hypervisor.Down() != nil {
+		problem = "its hypervisor does not respond"
+	}
+	h.Host, err = l.cfg.Compute.Hosting.HostRecord(kv.AllowStale(ctx, true), l.cfg.Host) // the next check sees more
+	outdated := h.State == records.HostLost || h.Problem != problem
+	if err == nil && outdated { // SetHostState needs the lease as it was before the thaw
+		h, err = l.cfg.Compute.Hosting.Host(ctx, l.cfg.Host)
+	}
+	if err != nil {
+		return err
+	}
+	if err := l.fence.thaw(ctx); err != nil {
+		return err
+	}
+	if err := storeAddresses(ctx, l.cfg, h.Host); err != nil {
+		return err
+	}
+	if outdated {
+		return l.cfg.Compute.Hosting.SetHostState(ctx, h, problem)
+	}
+	return l.fence.enqueueUnfenced(kv.AllowStale(ctx, true))
+}

@@ -1,0 +1,281 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/host/agent/internal/diskfile"
+	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
+	"github.com/aureole-cloud/aureole/core/host/agent/internal/keylock"
+	"github.com/aureole-cloud/aureole/hypervisor"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// ID is the key of the controllers of this package: the id of a volume.
+type ID string
+
+// Config holds what a Controller needs.
+type Config struct {
+	Host       string
+	Compute    Services
+	Hypervisor hypervisor.Driver
+	Files      Files
+	Workers    int // how many volumes are frozen, resized or deleted at a time
+	Logger     *slog.Logger
+	Metrics    *controller.Metrics
+}
+
+// Controller reconciles the volumes of a host. Each volume is a key in three queues, so that it can be frozen again or
+// resized while a snapshot is stored or its mirror is synchronized.
+type Controller struct {
+	cfg      Config
+	log      *slog.Logger
+	reporter reporter
+
+	locks   keylock.Locks     // by volume; see Lock
+	syncing keylock.Locks     // by volume; held while its mirror is synchronized
+	uploads *controller.Turns // limits how many snapshots are stored at a time
+
+	volumes, snapshots, mirrors *controller.Controller[ID]
+	placement, departures       *controller.Controller[controller.Singleton]
+}
+
+// New returns a Controller that does nothing until Run is called.
+func New(cfg Config) *Controller {
+	c := &Controller{
+		cfg: cfg, log: cfg.Logger, reporter: reporter{cfg.Host, cfg.Compute, cfg.Logger},
+		uploads: diskfile.NewTransfers(),
+	}
+	c.volumes = c.newQueue("volume", c.reconcileVolume, c.accountOf)
+	c.snapshots = c.newQueue("volume-snapshot", mostlyWaits(c.reconcileSnapshots), nil)
+	var stale []controller.Source[ID]
+	if _, none := cfg.Files.(NoFiles); !none {
+		stale = append(stale, controller.Resync(mirrorCheck, c.listStaleMirrors))
+	}
+	c.mirrors = c.newQueue("volume-mirror", mostlyWaits(c.reconcileMirror), nil, stale...)
+	c.placement = c.newJob("volume-placement", c.enqueueMirrors)
+	c.departures = c.newJob("volume-departure", c.removeDeparted)
+	return c
+}
+
+// step makes the next change to a volume.
+type step func(ctx context.Context, id string) error
+
+func (c *Controller) newQueue(
+	name string, f step, account func(context.Context, ID) (string, error), sources ...controller.Source[ID],
+) *controller.Controller[ID] {
+	return controller.New(controller.Config[ID]{
+		Name: name, Workers: c.cfg.Workers, Account: account, Sources: sources, Logger: c.log, Metrics: c.cfg.Metrics,
+		Reconcile: func(ctx context.Context, id ID) (controller.Result, error) {
+			err := f(ctx, string(id))
+			if errors.Is(err, ErrElsewhere) { // the work has left with the volume
+				err = nil
+			}
+			return controller.Result{}, err
+		},
+	})
+}
+
+// accountOf returns the account of a volume, or "" if the host has no work on the volume.
+func (c *Controller) accountOf(ctx context.Context, id ID) (string, error) {
+	return c.cfg.Compute.Hosting.VolumeAccount(ctx, c.cfg.Host, string(id))
+}
+
+func (c *Controller) newJob(name string, f func(context.Context) error) *controller.Controller[controller.Singleton] {
+	return controller.New(controller.Config[controller.Singleton]{
+		Name: name, Logger: c.log, Metrics: c.cfg.Metrics, Reconcile: controller.Job(f),
+	})
+}
+
+// mostlyWaits exempts f from the limit on workers. It is for transfers, which take turns within limits of their own.
+func mostlyWaits(f step) step {
+	return func(ctx context.Context, id string) error {
+		return controller.Idle(ctx, func() error { return f(ctx, id) })
+	}
+}
+
+// Run works until ctx is done.
+func (c *Controller) Run(ctx context.Context) {
+	controller.RunTogether(ctx, c.volumes, c.snapshots, c.mirrors, c.placement, c.departures)
+}
+
+// Enqueue has a volume, its snapshots and its mirror checked. An urgent call ends a backoff.
+func (c *Controller) Enqueue(id ID, urgent bool) {
+	c.volumes.Enqueue(id, urgent)
+	c.snapshots.Enqueue(id, urgent)
+	c.mirrors.Enqueue(id, urgent)
+}
+
+// EnqueueAll enqueues every volume that has work on this host.
+func (c *Controller) EnqueueAll(ctx context.Context, urgent bool) error {
+	c.departures.Enqueue(controller.Singleton{}, urgent)
+	all, err := c.cfg.Compute.Hosting.VolumesWithWork(ctx, c.cfg.Host)
+	for _, id := range all {
+		c.Enqueue(ID(id), urgent)
+	}
+	return err
+}
+
+// HostsChanged has the placement of all mirrors checked.
+func (c *Controller) HostsChanged() { c.placement.AddNow(controller.Singleton{}) }
+
+// VolumeDeparted has the files removed of the volumes and mirrors that have left this host.
+func (c *Controller) VolumeDeparted() { c.departures.AddNow(controller.Singleton{}) }
+
+// Lock waits until the caller alone may change the files of the volumes, or which VM has them open. A merge, a fill or
+// a handover that holds one of the locks is interrupted, and continues later.
+func (c *Controller) Lock(ctx context.Context, volumes ...string) (release func(), err error) {
+	return c.locks.Acquire(ctx, nil, volumes...)
+}
+
+// withWork returns a volume, or nil if the host has no work on it. The record may be stale, as any record may be by the
+// time that it is used. Its next change causes another call of each step.
+func (c *Controller) withWork(ctx context.Context, id string) (*records.Volume, error) {
+	return c.cfg.Compute.Hosting.VolumeWithWork(kv.AllowStale(ctx, true), c.cfg.Host, id)
+}
+
+// reconcileVolume makes the next change to a volume. Each report causes another call if there is more to do.
+func (c *Controller) reconcileVolume(ctx context.Context, id string) error {
+	v, err := c.withWork(ctx, id)
+	switch {
+	case err != nil || v == nil:
+		return err
+	case v.Deleting && len(v.PendingSnapshots) == 0:
+		if err := c.Remove(ctx, id); err != nil {
+			return err
+		}
+		return c.cfg.Compute.Hosting.VolumeDeleted(ctx, c.cfg.Host, id)
+	case v.Creating:
+		ctx := kv.AllowStale(ctx, true)
+		return controller.Idle(ctx, func() error { return c.createUnlessDeleted(ctx, v) })
+	case v.LayerState() == records.LayersFreezing:
+		return c.freeze(ctx, v, false)
+	case v.Modifying():
+		return c.withVolume(ctx, v.Account, id, func(s *stack) error { return c.modify(ctx, s) })
+	}
+	return nil
+}
+
+// createUnlessDeleted makes the files of a volume, which may take hours, and stops if the volume is deleted meanwhile.
+func (c *Controller) createUnlessDeleted(ctx context.Context, v *records.Volume) error {
+	wanted := func(ctx context.Context) (bool, error) {
+		now, err := c.cfg.Compute.Hosting.VolumeWithWork(ctx, c.cfg.Host, v.ID)
+		return now == nil || !now.Deleting, err
+	}
+	return controller.While(ctx, wanted, func(ctx context.Context) error { return c.Create(ctx, v.Account, v.ID) })
+}
+
+// Create makes the files of a volume, unless the volume has had files before.
+func (c *Controller) Create(ctx context.Context, account, id string) error {
+	return c.withVolume(ctx, account, id, func(*stack) error { return nil })
+}
+
+// withVolume makes the files of a volume if it has none yet, and calls f under the volume's lock.
+func (c *Controller) withVolume(ctx context.Context, account, id string, f func(*stack) error) error {
+	release, err := c.locks.Acquire(ctx, nil, id)
+	if err != nil {
+		return err
+	}
+	defer release()
+	s, err := c.cfg.Files.open(ctx, account, id)
+	if err != nil {
+		return err
+	}
+	return f(s)
+}
+
+// modify gives a volume its new size and limits.
+func (c *Controller) modify(ctx context.Context, s *stack) error {
+	if s.LayerState() == records.LayersFreezing { // the freeze comes first
+		return nil
+	}
+	if err := c.cfg.Files.resize(ctx, s); err != nil {
+		return err
+	}
+	return c.cfg.Compute.Hosting.VolumeModified(ctx, s.Volume)
+}
+
+// Remove deletes the files of a volume that no VM has.
+func (c *Controller) Remove(ctx context.Context, id string) error {
+	release, err := c.locks.Acquire(ctx, nil, id)
+	if err != nil {
+		return err
+	}
+	defer release()
+	return c.cfg.Files.remove(id)
+}
+
+// removeDeparted removes the files of the volumes and mirrors that have left this host.
+func (c *Controller) removeDeparted(ctx context.Context) error {
+	all, failed := c.cfg.Compute.Hosting.ObsoleteVolumes(ctx, c.cfg.Host)
+	for id, token := range all {
+		err := c.cfg.Files.removeUnless(ctx, id, func() (bool, error) {
+			now, err := c.cfg.Compute.Hosting.ObsoleteVolumes(ctx, c.cfg.Host)
+			return now[id] != token, err
+		})
+		if err == nil {
+			err = c.cfg.Compute.Hosting.ObsoleteVolumeRemoved(ctx, c.cfg.Host, id, token)
+		}
+		failed = errors.Join(failed, err)
+	}
+	return failed
+}
+
+// Sweep removes the files that belong to no volume, and reports the volumes that have lost their files or have them
+// again. It returns the volumes and mirrors on this host, by id.
+func (c *Controller) Sweep(ctx context.Context) (map[string]*records.Volume, error) {
+	// The files are listed before the records, so that the file of a new volume is not taken for an unused one.
+	files, err := c.cfg.Files.list()
+	if err != nil {
+		return nil, err
+	}
+	volumes, err := c.cfg.Compute.Hosting.VolumesOn(kv.AllowStale(ctx, true), c.cfg.Host) // each finding is confirmed
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range files {
+		if id, _, _ := strings.Cut(name, "."); volumes[id] == nil && hostfs.IsVolumeID(id) {
+			c.log.Info("removing a file that belongs to no volume", "file", name)
+			err = errors.Join(err, c.cfg.Files.removeUnless(ctx, id, func() (bool, error) { // it may be arriving by now
+				now, err := c.cfg.Compute.Hosting.VolumesOn(ctx, c.cfg.Host)
+				return now[id] != nil, err
+			}))
+		}
+	}
+	for _, v := range volumes {
+		if v.Host == c.cfg.Host && v.HasFiles && !v.Deleting && c.cfg.Files.needsCheck(v) {
+			err = errors.Join(err, c.checkFiles(ctx, v.Account, v.ID))
+		}
+	}
+	return volumes, err
+}
+
+// checkFiles reports a volume that has lost its files or has them again.
+func (c *Controller) checkFiles(ctx context.Context, account, id string) error {
+	release, err := c.locks.Acquire(ctx, nil, id)
+	if err != nil {
+		return err
+	}
+	defer release()
+	v, err := c.reporter.own(ctx, account, id)
+	if errs.KindOf(err) == errs.NotFound || errors.Is(err, ErrElsewhere) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	switch err = c.cfg.Files.check(v); {
+	case err == nil && v.Error != "":
+		return c.cfg.Compute.Hosting.VolumeCreated(ctx, v, "")
+	case !errors.Is(err, errLost):
+		return err
+	case v.Error == "":
+		c.log.Warn("the files of a volume are missing", "volume", id)
+		return c.cfg.Compute.Hosting.VolumeCreated(ctx, v, errLost.Msg)
+	}
+	return nil
+}

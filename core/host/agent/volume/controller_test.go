@@ -1,0 +1,103 @@
+package volume
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+)
+
+// slowHost has the records and the files of volumes. Those with Multi-Attach take for ever to make.
+type slowHost struct {
+	Hosting
+	NoFiles
+
+	mu      sync.Mutex
+	volumes map[string]records.Volume // that have work
+	writing int
+}
+
+func (h *slowHost) locked(f func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	f()
+}
+
+func (h *slowHost) VolumeWithWork(_ context.Context, _, id string) (found *records.Volume, _ error) {
+	h.locked(func() {
+		if v, ok := h.volumes[id]; ok {
+			found = &v
+		}
+	})
+	return found, nil
+}
+
+func (h *slowHost) VolumeAccount(_ context.Context, _, id string) (string, error) { return id[:1], nil }
+
+func (h *slowHost) VolumeDeleted(_ context.Context, _, id string) error {
+	h.locked(func() { delete(h.volumes, id) })
+	return nil
+}
+
+func (h *slowHost) open(ctx context.Context, _, id string) (*stack, error) {
+	v, _ := h.VolumeWithWork(ctx, "", id)
+	if !v.MultiAttach {
+		h.locked(func() { delete(h.volumes, id) })
+		return &stack{Volume: v}, nil
+	}
+	h.locked(func() { h.writing++ })
+	defer h.locked(func() { h.writing-- })
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func startSlowHost(t *testing.T) (h *slowHost, c *Controller, put func(records.Volume)) {
+	h = &slowHost{volumes: map[string]records.Volume{}}
+	c = New(Config{Compute: Services{Hosting: h}, Files: h, Workers: 2, Logger: slog.New(slog.DiscardHandler)})
+	go c.Run(t.Context())
+	return h, c, func(v records.Volume) {
+		v.Account = v.ID[:1]
+		h.locked(func() { h.volumes[v.ID] = v })
+		c.Enqueue(ID(v.ID), true)
+		synctest.Wait()
+	}
+}
+
+func TestDeletingAVolumeStopsItsCreation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, _, put := startSlowHost(t)
+		v := records.Volume{ID: "a1", Creating: true, MultiAttach: true}
+		if put(v); h.writing != 1 {
+			t.Fatalf("%d volumes are being written, want 1", h.writing)
+		}
+		v.Deleting = true
+		if put(v); h.writing != 0 || len(h.volumes) != 0 {
+			t.Errorf("after the deletion %d volumes are being written and %d are left, want none", h.writing,
+				len(h.volumes))
+		}
+	})
+}
+
+func TestBusyVolumesOfOneAccountDoNotDelayAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, c, put := startSlowHost(t)
+		busy := []string{"a1", "a2", "a3"}
+		release, err := c.Lock(t.Context(), busy...) // as for a long start or migration
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer release()
+		for _, id := range busy {
+			put(records.Volume{ID: id, Deleting: true})
+		}
+		put(records.Volume{ID: "b1", Creating: true})
+		if left := slices.Sorted(maps.Keys(h.volumes)); !slices.Equal(left, busy) {
+			t.Errorf("the volumes %v have work, want only %v", left, busy)
+		}
+	})
+}

@@ -1,0 +1,66 @@
+package volume
+
+import (
+	"context"
+
+	"github.com/aureole-cloud/aureole/core/ec2/chunk"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/identity/kms"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Services are the parts of the control plane that volumes need.
+type Services struct {
+	Hosting    Hosting
+	Snapshots  Snapshots
+	Chunks     Chunks
+	VolumeKeys Keys
+}
+
+// Hosting reads the records of volumes, and takes the reports of their host. *hosting.Service implements it.
+type Hosting interface {
+	FreezeGroup(ctx context.Context, seen *records.Volume) (all []*records.Volume, err error)
+	LayerAdded(ctx context.Context, seen *records.Volume, n uint32) error
+	MarkMirrorInSync(ctx context.Context, seen *records.Volume) error
+	MarkMirrorStale(ctx context.Context, seen *records.Volume) error
+	NextLayer(ctx context.Context, seen *records.Volume) (n uint32, err error)
+	ObsoleteVolumeRemoved(ctx context.Context, host, id string, token kv.Index) error
+	ObsoleteVolumes(ctx context.Context, host string) (map[string]kv.Index, error)
+	PlaceVolume(ctx context.Context, seen *records.Volume) (*records.Volume, error)
+	Volume(ctx context.Context, account, id string) (*records.Volume, error)
+	VolumeAccount(ctx context.Context, host, id string) (string, error)
+	VolumeCreated(ctx context.Context, seen *records.Volume, problem string) error
+	VolumeDeleted(ctx context.Context, host, id string) error
+	VolumeFilled(ctx context.Context, seen *records.Volume, top, bottom uint32) error
+	VolumeFilling(ctx context.Context, seen *records.Volume, percent int, problem string) error
+	VolumeMerged(ctx context.Context, seen *records.Volume) error
+	VolumeModified(ctx context.Context, seen *records.Volume) error
+	VolumeMoved(ctx context.Context, seen *records.Volume) error
+	VolumeWithWork(ctx context.Context, host, id string) (d *records.Volume, err error)
+	VolumesFrozen(ctx context.Context, account string, layers map[string]uint32) error
+	VolumesOn(ctx context.Context, host string) (map[string]*records.Volume, error)
+	VolumesWithWork(ctx context.Context, host string) ([]string, error)
+}
+
+// Snapshots opens snapshots, and takes the reports of uploads. *snapshot.Service implements it.
+type Snapshots interface {
+	BeginUpload(ctx context.Context, id string) (key chunk.Key, pending bool, err error)
+	Charged(ctx context.Context, id string, from chunk.Source) chunk.Source
+	FailSnapshot(ctx context.Context, id, problem string) error
+	FinishUpload(ctx context.Context, id string, err error) error
+	OpenContent(ctx context.Context, c *records.Content) (*chunk.Reader, error)
+	UploadProgress(ctx context.Context, id string) func(percent int) error
+}
+
+// Chunks stores the blocks of snapshots. *chunk.Store implements it.
+type Chunks interface {
+	Upload(
+		ctx context.Context, id, parent string, k chunk.Key,
+		progress func(percent int) error, open func(changedOnly bool) (chunk.Source, error),
+	) error
+}
+
+// Keys opens the keys of encrypted volumes. *volumekey.Service implements it.
+type Keys interface {
+	Open(ctx context.Context, k *records.SealedKey) (kms.DataKey, error)
+}

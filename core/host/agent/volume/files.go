@@ -1,0 +1,105 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/hypervisor"
+)
+
+// Files holds the data of a host's volumes. [Store] and [NoFiles] implement it.
+type Files interface {
+	// The caller of the following methods holds the volume's lock.
+
+	// open reads a volume, makes its first layer if it never had one, and reports what has changed.
+	open(ctx context.Context, account, id string) (*stack, error)
+	// resize applies the size and the limits in the volume's record.
+	resize(ctx context.Context, s *stack) error
+	// prepareFreeze makes the layer for the unfrozen snapshot of a volume. It returns the disk if a VM has to switch to
+	// it.
+	prepareFreeze(ctx context.Context, v *records.Volume) (*hypervisor.Disk, error)
+	// mergeStep merges one frozen layer that no pending snapshot needs. If done is false, the caller must open the
+	// volume again and repeat the call.
+	mergeStep(ctx context.Context, s *stack) (done bool, err error)
+	// fill copies the blocks that a volume lacks from its snapshot.
+	fill(ctx context.Context, v *records.Volume) error
+	// sendFinal sends a volume that nothing writes to, except the files named in sent, and records it as in sync.
+	sendFinal(ctx context.Context, v *records.Volume, sent []string) error
+	// sendDetached is like sendFinal for a whole volume, within the limit on transfers.
+	sendDetached(ctx context.Context, v *records.Volume) error
+	remove(id string) error
+
+	// The following methods need no lock.
+
+	// storeSnapshot stores the layers below a freeze.
+	storeSnapshot(ctx context.Context, s *stack, f records.Freeze) error
+	// syncMirror brings the mirror of a volume in sync, and records that.
+	syncMirror(ctx context.Context, v *records.Volume) error
+	// staleMirrors returns the open volumes whose mirrors are not in sync or do not respond.
+	staleMirrors() []string
+	// list returns the names of all files.
+	list() ([]string, error)
+	// check returns errLost if files of the volume are missing.
+	check(v *records.Volume) error
+	// needsCheck is a quick test for whether check may disagree with the volume's record.
+	needsCheck(v *records.Volume) bool
+	// removeUnless removes the files and the key of a volume unless needed returns true. No mirror can arrive in
+	// between.
+	removeUnless(ctx context.Context, id string, needed func() (bool, error)) error
+}
+
+// NoFiles holds the volumes of a host whose instances have no guests. Nothing can write to such a volume, so the volume
+// is only its record: its snapshots are empty, and its mirror is in sync as soon as it has a host.
+type NoFiles struct{ reporter reporter }
+
+// NewNoFiles returns the NoFiles of a host.
+func NewNoFiles(host string, services Services, log *slog.Logger) NoFiles {
+	return NoFiles{reporter{host, services, log}}
+}
+
+func (n NoFiles) open(ctx context.Context, account, id string) (*stack, error) {
+	v, err := n.reporter.own(ctx, account, id)
+	if err != nil {
+		return nil, err
+	}
+	return &stack{Volume: v}, n.reporter.reportOpened(ctx, v, nil)
+}
+
+func (n NoFiles) storeSnapshot(ctx context.Context, _ *stack, f records.Freeze) error {
+	return n.reporter.uploadSnapshot(ctx, f.Snapshot, "", nil)
+}
+
+func (n NoFiles) syncMirror(ctx context.Context, v *records.Volume) error {
+	if v.MirrorState() == records.MirrorInSync {
+		return nil
+	}
+	return n.sendDetached(ctx, v)
+}
+
+func (n NoFiles) sendFinal(ctx context.Context, v *records.Volume, _ []string) error {
+	return n.sendDetached(ctx, v)
+}
+
+func (n NoFiles) sendDetached(ctx context.Context, v *records.Volume) error {
+	return n.reporter.compute.Hosting.MarkMirrorInSync(ctx, v)
+}
+
+// fill fails. Only a Store marks a volume as being filled.
+func (NoFiles) fill(_ context.Context, v *records.Volume) error {
+	return fmt.Errorf("%s cannot be filled on a host without guests", v.ID)
+}
+
+func (NoFiles) prepareFreeze(context.Context, *records.Volume) (*hypervisor.Disk, error) {
+	return nil, nil
+}
+func (NoFiles) removeUnless(context.Context, string, func() (bool, error)) error { return nil }
+
+func (NoFiles) resize(context.Context, *stack) error            { return nil }
+func (NoFiles) mergeStep(context.Context, *stack) (bool, error) { return true, nil }
+func (NoFiles) remove(string) error                             { return nil }
+func (NoFiles) staleMirrors() []string                          { return nil }
+func (NoFiles) list() ([]string, error)                         { return nil, nil }
+func (NoFiles) check(*records.Volume) error                     { return nil }
+func (NoFiles) needsCheck(*records.Volume) bool                 { return false }

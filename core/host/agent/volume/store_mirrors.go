@@ -1,0 +1,189 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
+	"github.com/aureole-cloud/aureole/storage/peer"
+	"github.com/aureole-cloud/aureole/storage/volumemirror"
+)
+
+// Every change of a mirrored volume's files goes through its volumemirror.Set. VMs and tools open the files as exports
+// of the agent. qemu's own mirror job would not do: if its target fails, it acknowledges the write and goes on alone.
+
+// MethodMirror is the call by which the host of a volume sends the volume to the mirror host. See [Store.ServeMirror].
+const MethodMirror peer.Method = 10
+
+var errNoSocket = errs.New(errs.Invalid, "",
+	"The path of the host's instance directory is too long for mirrored volumes")
+
+func (st *Store) mirrorFiles(volume string) volumemirror.Files {
+	return volumemirror.Files{Dir: st.cfg.Dir.Volumes(), Prefix: volume + "."}
+}
+
+func (st *Store) openSet(id string) *volumemirror.Set {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if set := st.sets[id]; set != nil && !set.Closed() {
+		return set
+	}
+	return nil
+}
+
+func (st *Store) allSets() map[string]*volumemirror.Set {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return maps.Clone(st.sets)
+}
+
+// mirrorOf returns the set of a mirrored volume of this host.
+func (st *Store) mirrorOf(ctx context.Context, v *records.Volume) (*volumemirror.Set, error) {
+	if set := st.openSet(v.ID); set != nil {
+		return set, nil
+	}
+	// so that a late call does not end the connection of its host
+	if _, err := st.reporter.own(ctx, v.Account, v.ID); err != nil {
+		return nil, err
+	}
+	release, err := st.roles.Acquire(ctx, nil, v.ID)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	if set := st.openSet(v.ID); set != nil {
+		return set, nil
+	}
+	if v, err = st.reporter.own(ctx, v.Account, v.ID); err != nil {
+		return nil, err
+	}
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.sets[v.ID] = st.newSet(v)
+	return st.sets[v.ID], nil
+}
+
+func (st *Store) newSet(v *records.Volume) *volumemirror.Set {
+	return volumemirror.NewSet(st.mirrorFiles(v.ID), func(ctx context.Context) error {
+		now, err := st.reporter.own(ctx, v.Account, v.ID)
+		if err != nil {
+			return err
+		}
+		if err := st.check(now); err != nil { // the mirror is all that is left
+			return err
+		}
+		if now.Protected() {
+			st.log.Warn("a volume goes on without its mirror until that is in sync again", "volume", v.ID,
+				"mirror", now.MirrorHost)
+		}
+		return st.cfg.Compute.Hosting.MarkMirrorStale(ctx, now)
+	})
+}
+
+// closeMirror makes all reads and writes of a mirrored volume fail for those who have it open.
+func (st *Store) closeMirror(id string) {
+	st.mu.Lock()
+	set := st.sets[id]
+	delete(st.sets, id)
+	st.mu.Unlock()
+	if set != nil {
+		set.Close()
+	}
+}
+
+// callMirrorHost connects to [Store.ServeMirror] on the mirror host of a volume.
+func (st *Store) callMirrorHost(ctx context.Context, v *records.Volume) (*peer.Conn, error) {
+	return st.cfg.Call(ctx, v.MirrorHost, MethodMirror,
+		peer.Message{}.Bytes([]byte(v.Account)).Bytes([]byte(v.ID)).Uint(uint64(v.PlacementEpoch)))
+}
+
+func (st *Store) syncMirror(ctx context.Context, v *records.Volume) error {
+	record := func(ctx context.Context) error { return st.cfg.Compute.Hosting.MarkMirrorInSync(ctx, v) }
+	set, err := st.mirrorOf(ctx, v)
+	if err != nil || v.InSync && set.InSync() {
+		return err
+	}
+	return st.transfers.Do(ctx, func() error {
+		c, err := st.callMirrorHost(st.life, v)
+		if err != nil {
+			return err
+		}
+		if err = set.Sync(ctx, c, nil, record); err == nil {
+			st.log.Info("the mirror of a volume is in sync", "volume", v.ID, "mirror", v.MirrorHost)
+		}
+		return err
+	})
+}
+
+func (st *Store) staleMirrors() (volumes []string) {
+	for id, set := range st.allSets() {
+		if !set.InSync() {
+			volumes = append(volumes, id)
+		}
+	}
+	return volumes
+}
+
+// ServeMirror handles MethodMirror: it keeps the files that the host of a volume sends. It calls cancel, which must end
+// the call, when this host needs the files for something else.
+func (st *Store) ServeMirror(ctx context.Context, cancel func(), c *peer.Conn, request []byte) error {
+	d := peer.Decoder{Rest: request}
+	account, id, epoch := string(d.Bytes()), string(d.Bytes()), d.Uint()
+	if d.Err != nil || !hostfs.IsVolumeID(id) {
+		return peer.ErrMalformed
+	}
+	var fetch sync.WaitGroup
+	defer fetch.Wait()
+	// so that a late call ends no other
+	if _, err := st.expectedMirror(ctx, c.NodeID(), account, id, epoch); err != nil {
+		return err
+	}
+	release, err := st.roles.Acquire(ctx, cancel, id)
+	if err != nil {
+		return err
+	}
+	defer release()
+	v, err := st.expectedMirror(ctx, c.NodeID(), account, id, epoch)
+	if err != nil {
+		return err
+	}
+	if err := st.cfg.MayGrow(id); err != nil {
+		return err
+	}
+	if st.closeMirror(id); v.Mirrored {
+		fetch.Go(func() { st.standBy(controller.ForAccount(ctx, account), v) })
+	}
+	return st.mirrorFiles(id).Serve(c)
+}
+
+// EndMirror ends the call by which another host sends a volume here, if there is one.
+func (st *Store) EndMirror(ctx context.Context, id string) error {
+	release, err := st.roles.Acquire(ctx, nil, id)
+	if err == nil {
+		release()
+	}
+	return err
+}
+
+// expectedMirror returns a volume if the store says that a host is to send it here.
+func (st *Store) expectedMirror(ctx context.Context, from, account, id string, epoch uint64) (*records.Volume, error) {
+	v, err := st.cfg.Compute.Hosting.Volume(ctx, account, id)
+	if err == nil && (v.Host != from || v.MirrorHost != st.cfg.Host || uint64(v.PlacementEpoch) != epoch) {
+		err = fmt.Errorf("agent: no mirror of %s is expected from %s", id, from)
+	}
+	return v, err
+}
+
+// standBy fetches the image below a mirror, so that a recovery need not wait for it. A mirror needs no key.
+func (st *Store) standBy(ctx context.Context, v *records.Volume) {
+	err := st.ForgetKeys(ctx, v.Account, v.ID)
+	if _, fetched := st.backingOf(ctx, v); errors.Join(err, fetched) != nil && ctx.Err() == nil {
+		st.log.Warn("a mirror is not prepared for a recovery", "volume", v.ID, "err", errors.Join(err, fetched))
+	}
+}

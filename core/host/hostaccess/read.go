@@ -1,0 +1,210 @@
+package hostaccess
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/s3/object/rows"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
+	"github.com/aureole-cloud/aureole/storage/keys"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/share"
+)
+
+// The prefixes of rows that their packages do not export.
+const (
+	chunkPrefix       = "chunk."
+	tagPrefix         = "tag.r"   // account, resource
+	usagePrefix       = "quota.u" // quota, slash, account
+	recountPrefix     = "quota.r"
+	limitsPrefix      = "s3.q"
+	bucketsPrefix     = "s3.a"
+	targetStatePrefix = "scale.t"
+	certificatePrefix = "elb.c"
+	serverCertPrefix  = "iam.e"
+)
+
+// reach says which rows of a family a host may read.
+type reach int
+
+const (
+	allRows     reach = iota
+	oneRow            // the key is the prefix
+	byID              // any row, but no scan
+	ownRow            // the id of the host ends the key
+	ownRows           // the id of the host and a slash follow the prefix
+	byAccount         // an account that the host works for follows the prefix
+	accountLast       // such an account ends the key
+)
+
+type family struct {
+	prefix string
+	reach  reach
+}
+
+// families lists what a host may read of the control shard besides its share. Keep SECURITY.md true.
+func families(bucket string) (all []family) {
+	add := func(r reach, prefixes ...string) {
+		for _, prefix := range prefixes {
+			all = append(all, family{prefix, r})
+		}
+	}
+	add(byID, records.InstancePrefix, records.VolumePrefix) // see filter
+	add(byID, records.SnapshotPrefix, records.UsedPrefix, recountPrefix)
+	add(ownRow, records.LeasePrefix)
+	add(ownRows, records.AssignmentPrefix, records.VolumeWorkPrefix, records.ObsoleteVolumePrefix)
+	add(allRows, "cluster.", "ring.", records.HostPrefix, records.ImagePrefix, records.FastRestorePrefix, chunkPrefix,
+		records.HostDigestPrefix, limitsPrefix, string(rows.ConfigPrefix(bucket)))
+	add(oneRow, rows.CtlShards, rows.CtlSpread, rows.CtlName+bucket, rows.CtlAccess+quota.SystemAccount)
+	add(byAccount, records.CounterPrefix, records.RulePrefix, records.GroupPrefix, tagPrefix, targetStatePrefix,
+		balancer.BalancerRowPrefix, balancer.GroupRowPrefix, balancer.ObservedRowPrefix, certificatePrefix,
+		serverCertPrefix, bucketsPrefix) // buckets share the quota of bytes with snapshots
+	add(accountLast, usagePrefix)
+	return all
+}
+
+func hasPrefix(key []byte, prefix string) bool {
+	return len(key) >= len(prefix) && string(key[:len(prefix)]) == prefix
+}
+
+// declared reports whether a family lets the host read a key. If span is not 0, the host may also scan the rows that
+// begin with the same span bytes.
+func (c *call) declared(key []byte) (ok bool, span int, err error) {
+	if c.shard != kv.Control {
+		return c.declaredInIndex(key)
+	}
+	at := slices.IndexFunc(c.readable, func(f family) bool { return hasPrefix(key, f.prefix) })
+	if at < 0 {
+		return false, 0, nil
+	}
+	f := c.readable[at]
+	switch rest := key[len(f.prefix):]; f.reach {
+	case allRows:
+		ok, span = true, len(f.prefix)
+	case oneRow:
+		ok = len(rest) == 0
+	case byID:
+		ok = true
+	case ownRow:
+		ok = string(rest) == c.host
+	case ownRows:
+		ok, span = hasPrefix(rest, c.host+"/"), len(f.prefix)+len(c.host)+1
+	case byAccount:
+		ok, err = c.worksFor(controlstore.AccountInKey(key))
+		span = len(f.prefix) + records.AccountIDLength
+	case accountLast:
+		_, account, _ := bytes.Cut(rest, []byte("/"))
+		ok, err = c.worksFor(string(account))
+	}
+	return ok, span, err
+}
+
+func (c *call) inShare(has func(share.Scope) bool) (ok bool, err error) {
+	err = c.cfg.Router.Inspect(c.ctx, c.host, c.cfg.Replica.Index(kv.Control), func(s share.Scope) { ok = has(s) })
+	return ok, err
+}
+
+// worksFor reports whether the host runs something for an account, or has work on one of its volumes.
+func (c *call) worksFor(account string) (bool, error) {
+	if account == "" {
+		return false, nil
+	}
+	ok, err := c.inShare(func(s share.Scope) bool { return s.HasTopic(controlstore.AccountTopic(account)) })
+	if ok || err != nil {
+		return ok, err
+	}
+	v := c.control
+	if v == nil {
+		if v, err = c.cfg.Replica.View(c.ctx, kv.Control); err != nil {
+			return false, err
+		}
+		defer v.Close()
+	}
+	return anyVolume(v, c.host, account, func(*records.Volume) (bool, error) { return true, nil })
+}
+
+func (c *call) mayRead(key []byte) (bool, error) {
+	if ok, _, err := c.declared(key); ok || err != nil || c.shard != kv.Control {
+		return ok, err
+	}
+	return c.inShare(func(s share.Scope) bool { return s.HasRow(key) })
+}
+
+func (c *call) checkScan(o kv.ScanOptions) error {
+	ok, span, err := c.declared(o.Lower)
+	if !ok || span == 0 || len(o.Upper) == 0 || bytes.Compare(o.Upper, keys.PrefixEnd(o.Lower[:span])) > 0 {
+		return cmp.Or(err, refuse("scan from", o.Lower))
+	}
+	return err
+}
+
+// filter returns what the host gets for the result of reading a row.
+func (c *call) filter(key []byte, v kv.Value, result error) (kv.Value, error) {
+	if result != nil && !errors.Is(result, kv.ErrNotFound) {
+		return kv.Value{}, result
+	}
+	ok, err := c.mayRead(key)
+	if !ok && err == nil {
+		err = refuse("read", key)
+	}
+	if err := cmp.Or(c.verdict(err), result); err != nil {
+		return kv.Value{}, err
+	}
+	var location controlstore.Record
+	switch {
+	case hasPrefix(key, records.InstancePrefix):
+		location, err = c.foreignInstance(v.Data)
+	case hasPrefix(key, records.VolumePrefix):
+		location, err = c.foreignVolume(v.Data)
+	}
+	if location != nil {
+		v.Data = records.Schema.Encode(location)
+	}
+	if err != nil {
+		return kv.Value{}, err
+	}
+	return v, nil
+}
+
+// foreignInstance returns the location of an instance, or nil if the host has that instance or one of its volumes.
+func (c *call) foreignInstance(data []byte) (controlstore.Record, error) {
+	var i records.Instance
+	if err := records.Schema.Decode(data, &i); err != nil || i.Host == c.host || i.MoveTo == c.host {
+		return nil, err
+	}
+	for _, disk := range i.Disks {
+		d, _, err := records.GetVolume(c, i.Account, disk.Volume)
+		if records.IgnoreNotFound(err) != nil || err == nil && d.Host == c.host {
+			return nil, err
+		}
+	}
+	return &records.Instance{ID: i.ID, Account: i.Account, Host: i.Host}, nil
+}
+
+// foreignVolume returns the location of a volume, or nil if the host has a copy or an instance of that volume.
+func (c *call) foreignVolume(data []byte) (controlstore.Record, error) {
+	var d records.Volume
+	if err := records.Schema.Decode(data, &d); err != nil || d.Host == c.host || d.MirrorHost == c.host {
+		return nil, err
+	}
+	for _, id := range d.Instances() {
+		i, _, err := records.GetInstance(c, d.Account, id)
+		if records.IgnoreNotFound(err) != nil || slices.Contains(i.AssignedTo(), c.host) {
+			return nil, err
+		}
+	}
+	// A former host must see that the volume is encrypted, to remove the key from its hypervisor.
+	return &records.Volume{ID: d.ID, Account: d.Account, Host: d.Host, Key: records.SealedKey{ID: d.Key.ID}}, nil
+}
+
+// Withheld returns the rules for further rows that a host may not read, whose changes would otherwise reach all hosts.
+func Withheld() share.Rules {
+	return share.Withheld(rows.CtlName, bucketsPrefix, rows.CtlAccess, "s3.c", rows.CtlIntent, rows.CtlConfig,
+		rows.CtlConfigList, rows.CtlLifecycle, "kms.", "rm.", "reach.", "migration.", "elb.n", "elb.u",
+		records.SnapshotPrefix)
+}

@@ -1,0 +1,28 @@
+package supervisor
+
+import (
+	"context"
+	"os/exec"
+	"strings"
+	"time"
+)
+
+// systemctlTimeout is how long systemd may take to tell its state.
+const systemctlTimeout = 30 * time.Second
+
+// GoingDown reports whether systemd is shutting down or rebooting this machine. It is false without systemd.
+func GoingDown(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
+	defer cancel()
+	state, _ := exec.CommandContext(ctx, "systemctl", "is-system-running").Output() // fails in all states but one
+	return strings.TrimSpace(string(state)) == "stopping"
+}
+
+// ShutDownGuests shuts down the guests of this host for a shutdown of the machine. The agent starts no guest
+// afterwards. ShutDownGuests does nothing while the agent is not open.
+func (s *Supervisor) ShutDownGuests(ctx context.Context) error {
+	if a, err := s.Agent(); err == nil {
+		return a.ShutDownGuests(ctx)
+	}
+	return nil
+}

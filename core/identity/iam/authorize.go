@@ -1,0 +1,243 @@
+package iam
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
+)
+
+// AccessDenied is the reason of all errors of kind Denied that Authorize returns.
+const AccessDenied errs.Reason = "AccessDenied"
+
+// Authorize returns nil if r.Principal may perform r.Action on r.Resource, and an *errs.E of kind Denied if not. Its
+// cause is a [Denial]. Any other error, such as [ErrUnreadable], means that there is no decision.
+//
+// It evaluates policies as IAM does:
+//
+//   - An explicit deny in any policy wins.
+//   - Otherwise, the root of an account may do everything with the resources of the account.
+//   - Within an account, it is enough that a policy of the user, of one of its groups or of the resource allows the
+//     request, or an access control list of the resource. The resource policy must name the principal or everybody: if
+//     it only names its own account, the account must still allow the request to its users.
+//   - Across accounts, both the principal's side and the resource's side must allow it.
+//   - A permissions boundary and session policies limit what the principal's side allows.
+//   - The policy of a VPC endpoint limits every principal, including the root.
+//   - Everything else is denied.
+//
+// If a request has several values for a condition key that takes one, it must be allowed with each value alone.
+func (s *Service) Authorize(_ context.Context, r Request) error {
+	p := &r.Principal
+	r.ResourceAccount = cmp.Or(r.ResourceAccount, p.AccountID)
+	if p.Root && !p.Anonymous && p.AccountID != "" && p.AccountID == r.ResourceAccount && r.Policy == nil &&
+		!r.PolicyRequired && p.EndpointPolicy == nil {
+		return nil // no policy applies
+	}
+	e := s.evaluate(&r)
+	err := e.decide()
+	r.noteUse(err)
+	*e = evaluation{}
+	s.evaluations.Put(e)
+	return err
+}
+
+// evaluation is a request with the policies that apply to it. It computes condition keys when a statement needs them.
+type evaluation struct {
+	Request
+	query policy.Request
+	docs  policy.Documents
+	facts map[string][]string // cached result of Principal.Facts
+	seen  map[string][]string // if not nil, collects the keys that statements ask for
+	err   error               // of Existing or of the store; no decision is valid then
+	picks []pick              // in the order in which statements asked for their keys
+
+	service *Service
+}
+
+func (s *Service) evaluate(r *Request) *evaluation {
+	e, ok := s.evaluations.Get().(*evaluation)
+	if !ok {
+		e = new(evaluation)
+	}
+	e.Request, e.service = *r, s
+	p := &e.Principal
+	e.docs, e.err = s.policiesOf(p)
+	e.docs.Resource, e.docs.Granted, e.docs.Required = r.Policy, r.Granted, r.PolicyRequired
+	e.query = policy.Request{
+		Principal: p.namedIn(r.Named), Action: r.Action, Resource: r.Resource, ResourceAccount: r.ResourceAccount,
+		Keys: e,
+	}
+	e.query.Principal.Bounded = e.docs.Boundary != nil
+	return e
+}
+
+func (e *evaluation) decide() error {
+	if e.err != nil {
+		return e.err
+	}
+	if q := &e.query.Principal; q.AccountID == "" && !q.Anonymous && !q.ByName {
+		return e.denied(policy.ImplicitDeny, policy.IdentityBased)
+	}
+	var refusal error // an explicit deny for a later value takes its place, because some callers accept an implicit one
+	for n, most := 1, spareDecisions; ; n++ {
+		decision, by := e.limitByEndpoint(policy.DecideByType(&e.query, &e.docs))
+		e.noteOwner(decision)
+		switch {
+		case e.err != nil:
+			return e.err
+		case decision == policy.ExplicitDeny:
+			return e.denied(decision, by)
+		case decision != policy.Allowed && refusal == nil:
+			refusal = e.denied(decision, by)
+			e.seen = nil // belongs to the refusal
+		}
+		if !e.pickNext() {
+			return refusal
+		}
+		if most = max(most, spareDecisions+e.picks[len(e.picks)-1].values); n >= most {
+			return e.tooManyCombinations()
+		}
+	}
+}
+
+// policiesOf returns the policies that a principal has now.
+func (s *Service) policiesOf(p *Principal) (docs policy.Documents, err error) {
+	if p.Root || p.entity == nil {
+		return docs, nil
+	}
+	if r := s.resolved(p.session); r != nil {
+		return r.docs, nil
+	}
+	s.cache.RLock()
+	d := s.cache.dir
+	r := d.byID[p.entity.ID]
+	if r == nil { // the account may have been dropped during the request
+		s.cache.RUnlock()
+		if d, err = s.cache.lock(p.entity.Account); err != nil {
+			return policy.Documents{Identity: []*policy.Document{blanket(p.entity.arn, policy.Deny)}}, err
+		}
+		r = d.byID[p.entity.ID]
+	}
+	defer s.cache.RUnlock()
+	switch {
+	case r == nil: // deleted during the request
+		docs.Identity = []*policy.Document{blanket(p.entity.arn, policy.Deny)}
+	case isOwner(r): // a federated user of the root
+		docs.Identity = []*policy.Document{blanket(p.entity.arn, policy.Allow)}
+	default:
+		docs = d.documents(r)
+	}
+	if p.session != nil {
+		docs.Session = slices.Clip(p.session.inline)
+		for _, arn := range p.session.PolicyARNs {
+			docs.Session = append(docs.Session, d.managedDocument(arn))
+		}
+	}
+	return docs, nil
+}
+
+// Values implements policy.Keys. Values that the evaluation computes itself override the values in the request.
+func (e *evaluation) Values(key string) (values []string) {
+	if v, known := e.globalKey(key); !known {
+		values = e.pickFrom(key, e.requestKey(key))
+	} else if v != "" {
+		values = []string{v}
+	}
+	if e.seen != nil {
+		e.seen[key] = values
+	}
+	return values
+}
+
+// rootPath follows the id of the organization in the path of every account. There are no organizational units.
+const rootPath = "/r-root/"
+
+// globalKey returns the value of a key that follows from the principal, the resource or the time. An empty value means
+// that the request does not have the key.
+func (e *evaluation) globalKey(key string) (value string, known bool) {
+	p, service := &e.Principal, e.query.Principal.Service
+	when := func(condition bool, value string) (string, bool) {
+		if !condition {
+			return "", true
+		}
+		return value, true
+	}
+	switch key {
+	case "aws:currenttime":
+		return time.Now().UTC().Format(time.RFC3339), true
+	case "aws:epochtime":
+		return strconv.FormatInt(time.Now().Unix(), 10), true
+	case "aws:resourceaccount":
+		return e.ResourceAccount, true
+	case "aws:principalorgid":
+		return e.organization(p.AccountID), true
+	case "aws:resourceorgid":
+		return e.organization(e.ResourceAccount), true
+	case "aws:principalorgpaths", "aws:resourceorgpaths":
+		id, _ := e.globalKey(strings.TrimSuffix(key, "paths") + "id")
+		return when(id != "", id+rootPath)
+	case "s3:resourceaccount":
+		return when(strings.HasPrefix(e.Action, "s3:"), e.ResourceAccount)
+	case "aws:viaawsservice":
+		return strconv.FormatBool(e.ViaService), true
+	case "aws:principalisawsservice":
+		return strconv.FormatBool(service != ""), true
+	case "aws:principalservicename":
+		return service, true
+	case "aws:principalarn":
+		if p.RoleName != "" {
+			return p.Issuer(), true
+		}
+		return p.ARN, true
+	case "aws:principalaccount":
+		return p.AccountID, true
+	case "aws:principaltype":
+		return when(!e.query.Principal.ByName, p.Type())
+	case "aws:userid":
+		return p.UserID, true
+	case "aws:username":
+		return when(!p.Root, p.UserName)
+	case "aws:sourceidentity":
+		return p.SourceIdentity(), true
+	case "aws:tokenissuetime":
+		return when(!p.Issued.IsZero(), p.Issued.UTC().Format(time.RFC3339Nano))
+	case "aws:multifactorauthpresent":
+		return when(p.Temporary(), "false")
+	}
+	return "", false
+}
+
+func (e *evaluation) organization(account string) string {
+	id, err := e.service.cache.organization(account)
+	e.err = cmp.Or(e.err, err)
+	return id
+}
+
+func (e *evaluation) requestKey(key string) []string {
+	p := &e.Principal
+	if name, ok := strings.CutPrefix(key, "aws:principaltag/"); ok {
+		if i := findTag(p.Tags, name); i >= 0 {
+			return []string{p.Tags[i].Value}
+		}
+		return nil
+	}
+	if e.Existing != nil && e.err == nil && strings.HasPrefix(key, ExistingObjectTag) {
+		e.Context, e.err = e.Existing()
+		e.Existing = nil
+	}
+	if v, ok := e.Context[key]; ok {
+		return v
+	}
+	if p.session != nil && p.session.Keys[key] != nil {
+		return p.session.Keys[key]
+	}
+	if e.facts == nil && p.Facts != nil {
+		e.facts = p.Facts.Conditions()
+	}
+	return e.facts[key]
+}

@@ -1,0 +1,260 @@
+package iam
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/storage/keys"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// ErrUnreadable is the cause of an error of kind Unavailable that any lookup or decision may return: rows that are not
+// in memory could not be read or decoded. A caller must not take that error for an absence or for a refusal.
+var ErrUnreadable = errors.New("iam: the rows of an account cannot be read")
+
+const (
+	// DefaultCacheBytes is the default of Config.CacheBytes.
+	DefaultCacheBytes = 64 << 20
+
+	maxLoads    = 8                // accounts that are read at a time
+	readTimeout = 30 * time.Second // of a read of the replica, with the wait for the follower
+)
+
+// cache guards the directory and keeps it within a bound. The directory always shows one commit of the store, and has
+// either all rows of an account or none. No method reads the store while it holds the lock.
+type cache struct {
+	store, replica kv.Store
+	sealer         *Sealer
+	log            *slog.Logger
+	limit          int // see Config.CacheBytes; 0 on a compute-only host, which keeps all that it follows
+
+	rows       *controlstore.Follower
+	generation atomic.Uint64 // counts the changes of the directory; written under the lock
+	loaders    turns
+	slots      chan struct{} // has an element for each account that is being read
+	saveSoon   chan struct{} // asks for the times of last use to be stored
+
+	index struct {
+		sync.Mutex
+		*controlstore.Index // nil until a partial directory needs it
+		closed              bool
+	}
+
+	sync.RWMutex
+	dir *directory
+}
+
+func unreadable(err error) error {
+	if err == nil || errors.Is(err, ErrUnreadable) {
+		return err
+	}
+	return &errs.E{Op: "iam.Read", Kind: errs.Unavailable, Err: fmt.Errorf("%w: %w", ErrUnreadable, err)}
+}
+
+// view calls read with a snapshot of the node's replica, which is at least as new as the directory. The context is not
+// that of a request, so that a lookup has the same outcome whether or not its account is in memory.
+func (c *cache) view(read func(context.Context, kv.View) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	defer cancel()
+	return unreadable(kv.Read(ctx, c.replica, kv.Control, func(v kv.View) error { return read(ctx, v) }))
+}
+
+// lock returns a directory that has an account if the account exists. Unless there is an error, the caller must call
+// RUnlock.
+func (c *cache) lock(account string) (*directory, error) {
+	c.RLock()
+	if d := c.dir; d.covers(account) {
+		d.residents[account].touch()
+		return d, nil
+	}
+	c.RUnlock()
+	return c.loadAndLock(strings.Clone(account)) // the id may share memory with a request
+}
+
+func (c *cache) loadAndLock(account string) (*directory, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	defer cancel()
+	if _, err := c.replica.Get(ctx, kv.Control, accountRow(account)); errors.Is(err, kv.ErrNotFound) {
+		c.RLock() // an invented id leaves no trace
+		return c.dir, nil
+	} else if err != nil {
+		return nil, unreadable(err)
+	}
+	done, err := c.loaders.take(ctx, account)
+	if err != nil {
+		return nil, unreadable(err)
+	}
+	defer done() // the account is not dropped before
+	for {
+		c.RLock()
+		if c.dir.covers(account) {
+			return c.dir, nil
+		}
+		c.RUnlock()
+		if err := c.loadAccount(ctx, account); err != nil {
+			return nil, unreadable(err)
+		}
+	}
+}
+
+// loadAccount adds an account to the directory, unless the follower replaces the directory meanwhile. The caller has
+// the account's turn among the loaders.
+func (c *cache) loadAccount(ctx context.Context, account string) error {
+	select {
+	case c.slots <- struct{}{}:
+		defer func() { <-c.slots }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	c.Lock()
+	d := c.dir
+	d.missed[account] = nil
+	c.Unlock()
+	part, err := c.readAccount(account)
+	if err == nil {
+		err = c.rows.Await(ctx, part.since)
+	}
+	c.Lock()
+	defer c.Unlock()
+	for _, ev := range d.missed[account] {
+		if err == nil {
+			err = part.apply(ev)
+		}
+	}
+	if delete(d.missed, account); err == nil && d == c.dir && !d.covers(account) {
+		d.merge(part, account)
+		c.trim()
+	}
+	return err
+}
+
+// readAccount returns a directory of one account, without AWS's policies and not compiled.
+func (c *cache) readAccount(account string) (*directory, error) {
+	part := emptyDirectory(c.sealer)
+	part.limit, part.partial, part.detached = c.limit, true, true
+	return part, c.view(func(_ context.Context, v kv.View) error {
+		part.since = v.Index()
+		return part.readAccount(v, account)
+	})
+}
+
+// trim drops accounts while the directory is over its bound. The caller holds the lock.
+func (c *cache) trim() {
+	if !c.dir.trim(c.loaders.taken) {
+		return
+	}
+	c.generation.Add(1) // so that sessions let go of what was dropped
+	if len(c.dir.unsaved) >= maxUnsaved/2 {
+		select {
+		case c.saveSoon <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// read calls f with a locked directory that has an account if the account exists.
+func (c *cache) read(account string, f func(*directory)) error {
+	d, err := c.lock(account)
+	if err == nil {
+		defer c.RUnlock()
+		f(d)
+	}
+	return err
+}
+
+// ifCovered calls f with the locked directory, unless the directory may lack the rows of an account.
+func (c *cache) ifCovered(account string, f func(*directory)) bool {
+	c.RLock()
+	defer c.RUnlock()
+	covered := c.dir.covers(account)
+	if covered {
+		f(c.dir)
+	}
+	return covered
+}
+
+// peek is like read for an f that needs only the row prefix+account+name. It loads no account.
+func (c *cache) peek(prefix, account, name string, f func(*directory)) error {
+	if c.ifCovered(account, f) {
+		return nil
+	}
+	return c.peekRows(f, prefix+account+name)
+}
+
+// peekRows calls f with a directory that has only some rows of one snapshot.
+func (c *cache) peekRows(f func(*directory), rows ...string) error {
+	d := emptyDirectory(c.sealer)
+	err := c.view(func(_ context.Context, v kv.View) (err error) {
+		for i := 0; i < len(rows) && err == nil; i++ {
+			err = d.readRow(v, rows[i])
+		}
+		return err
+	})
+	if err == nil {
+		f(d)
+	}
+	return err
+}
+
+// readAccount adds all rows of an account.
+func (d *directory) readAccount(v kv.View, account string) error {
+	d.admit(account)
+	prefixes := []string{rowAccount, rowPolicy, rowSignIn}
+	for _, k := range kinds[KindUser:] {
+		prefixes = append(prefixes, k.row)
+	}
+	for _, prefix := range prefixes {
+		if err := d.readRows(v, prefix+account); err != nil {
+			return err
+		}
+	}
+	var rows []string // those whose keys do not have the account
+	for _, r := range d.entities[scope{KindUser, account}] {
+		u := r.(*userRecord)
+		if rows = append(rows, rowUsage+u.ID); u.Owner {
+			rows = append(rows, rowOwner+u.Name)
+		}
+		for _, id := range u.Keys {
+			rows = append(rows, rowKey+id, rowUsage+id)
+		}
+	}
+	for _, r := range d.entities[scope{KindRole, account}] {
+		rows = append(rows, rowUsage+r.common().ID)
+	}
+	slices.Sort(rows) // a key comes before its usage
+	for _, row := range rows {
+		if err := d.readRow(v, row); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readRow adds a row if the row exists.
+func (d *directory) readRow(v kv.View, row string) error {
+	value, err := v.Get([]byte(row))
+	if errors.Is(err, kv.ErrNotFound) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return d.add([]byte(row), value.Data, value.Revision)
+}
+
+// readRows adds the rows with a prefix.
+func (d *directory) readRows(v kv.View, prefix string) (err error) {
+	it := v.Scan(kv.ScanOptions{Lower: []byte(prefix), Upper: keys.PrefixEnd([]byte(prefix))})
+	for ok := it.First(); ok && err == nil; ok = it.Next() {
+		err = d.add(it.Key(), it.Value(), it.Revision())
+	}
+	return errors.Join(err, it.Close())
+}

@@ -1,0 +1,49 @@
+// Package iam manages accounts, users, groups, access keys and policies. It finds the principal of an access key and
+// decides whether a principal may perform an action.
+//
+// # Guarantees
+//
+//   - Every change is one durable commit. When the call that creates a user returns, the user can sign requests.
+//   - Secrets are stored encrypted with the node's key ([Sealer]) and never logged: the code passes them as [Secret].
+//   - [Service.Secret] and [Service.Authorize], which every request calls, read only memory once the account is in the
+//     cache. The cache follows the store through a watch. It includes a change made by this Service when the call
+//     returns, and a change made by another node shortly afterwards.
+//   - The cache has an account whole or not at all. If the rows of an account cannot be read, the error is
+//     [ErrUnreadable], and never an absence or a decision.
+//   - A request is denied if no policy or access control list allows it, or if it cannot be evaluated.
+//
+// # The cache
+//
+// A start reads all rows if they fit into a quarter of Config.CacheBytes. Otherwise it keeps only the root's account
+// and AWS's policies. Another account is then read from the node's own replica at its first use, which needs no quorum.
+// Over the bound, accounts that were not used lately are dropped. Unknown ids, listings of all accounts, and lookups of
+// single rows add nothing to the cache. Once accounts are missing from memory, an index finds aliases, e-mail
+// addresses, and the ids and names of entities.
+//
+// # What it does not do
+//
+// It does not verify signatures (core/base/sigv4 does) and knows no protocol. It does not store the policies of
+// resources: the package that keeps the resource passes them in [Request].
+//
+// # Rows of the control shard
+//
+//	iam.a<account>                           account
+//	iam.c<canonical id>                      its account, so that canonical ids stay unique
+//	iam.g<account><group>                    group
+//	iam.e<account><name>                     server certificate
+//	iam.f<account><url>                      OpenID Connect provider
+//	iam.i<account><name>                     instance profile
+//	iam.l<id>                                when an access key, a user or a role was last used
+//	iam.k<access key>                        key: sealed secret, account, user
+//	iam.m<account><name>                     managed policy with its versions
+//	iam.o<user>                              the account that the user owns, so that owners' names are unique
+//	iam.p<account><kind><holder>NUL<name>    policy of a user, a group or a role; a managed one that is attached has its ARN as name
+//	iam.r                                    which account and key are the root's
+//	iam.s<account><id>                       sign-in, or a link or an authorization code that can be used once
+//	iam.t<account><role>                     role and its trust policy
+//	iam.u<account><user>                     user
+//	iam.v                                    empty; every change writes it, so that concurrent changes conflict
+//	iam.w<name>                              managed policy of AWS that the operator has added
+//
+// The rows of a user and of its keys are written and removed together.
+package iam

@@ -1,0 +1,140 @@
+package iam
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// open reads the rows that a start needs, and follows the store until close is called.
+func (c *cache) open(ctx context.Context) (err error) {
+	c.rows, err = controlstore.Follow(ctx, c.store, c.log, controlstore.Memory{
+		Prefix: rowPrefix, What: "accounts", Load: c.load, Apply: c.apply,
+	})
+	if err == nil && !c.ifComplete(func(*directory) {}) {
+		if _, err = c.openIndex(ctx); err != nil {
+			c.close()
+		}
+	}
+	return err
+}
+
+func (c *cache) close() {
+	c.rows.Close()
+	c.index.Lock()
+	defer c.index.Unlock()
+	if c.index.Index != nil && !c.index.closed {
+		c.index.Close()
+	}
+	c.index.closed = true
+}
+
+// load replaces the directory with the rows of a snapshot. If the rows would fill more than a quarter of the cache, the
+// new directory has only the root's account.
+func (c *cache) load(it kv.Iterator, _ kv.Index) (err error) {
+	d, size := newDirectory(c.sealer), 0
+	d.limit = c.limit
+	for ok := it.First(); ok && err == nil; ok = it.Next() {
+		if size += rowSize(it.Key(), it.Value()); c.limit > 0 && size > c.limit/4 {
+			d, err = c.readRoot()
+			break
+		}
+		err = d.add(it.Key(), it.Value(), it.Revision())
+	}
+	if err := errors.Join(err, it.Close()); err != nil {
+		return err
+	}
+	d.compile()
+	c.Lock()
+	defer c.Unlock()
+	c.generation.Add(1)
+	c.dir = d
+	return nil
+}
+
+// readRoot returns a directory with the root's account and the rows of no account.
+func (c *cache) readRoot() (*directory, error) {
+	d := newDirectory(c.sealer)
+	d.limit, d.partial = c.limit, true
+	return d, c.view(func(_ context.Context, v kv.View) error {
+		d.since = v.Index()
+		err := errors.Join(d.readRow(v, rowRoot), d.readRow(v, rowVersion), d.readRows(v, rowAWSPolicy))
+		if err != nil {
+			return err
+		} else if d.root.Account == "" { // the first commit of this package writes the row
+			return errors.New("the row of the root is missing")
+		}
+		return d.readAccount(v, d.root.Account)
+	})
+}
+
+// apply applies one commit to the directory.
+func (c *cache) apply(ev kv.Event) {
+	if !slices.ContainsFunc(ev.Puts, func(p kv.KV) bool { return isOwnRow(p.Key) }) &&
+		!slices.ContainsFunc(ev.Deletes, isOwnRow) {
+		return
+	}
+	c.Lock()
+	defer c.Unlock()
+	c.generation.Add(1)
+	d := c.dir
+	if err := d.apply(ev); err != nil {
+		c.log.Error("account row is unreadable", "err", err)
+	}
+	d.compile()
+	for account, earlier := range d.missed {
+		d.missed[account] = append(earlier, ev)
+	}
+	c.trim()
+}
+
+// update calls plan with the cache locked and commits the batch, unless the batch is empty. The directory has the
+// root's account and the given account, which may be "". The checks run before plan and without the lock, and may look
+// at other accounts.
+//
+// All changes conflict with each other, so plan and the checks may rely on all that they read. Changes on this node are
+// serialized; after a change by another node, the checks and plan are called again. Only one change of each account
+// waits for the writer at a time, so the accounts take turns however many changes they ask for. When update returns,
+// the directory includes the change.
+func (s *Service) update(
+	ctx context.Context, account, op string, plan func(*kv.Batch) error, checks ...func() error,
+) error {
+	done, err := s.writers.take(ctx, account)
+	if err != nil {
+		return controlstore.Failed(op, err)
+	}
+	defer done()
+	c := s.cache
+	if err := c.read(account, func(*directory) {}); err != nil { // so that other accounts do not wait for the load
+		return err
+	}
+	select {
+	case s.writer <- struct{}{}:
+		defer func() { <-s.writer }()
+	case <-ctx.Done():
+		return controlstore.Failed(op, ctx.Err())
+	}
+	return controlstore.Update(ctx, s.store, op, func(b *kv.Batch) error {
+		c.RLock()
+		version := c.dir.version // first, so that the condition covers the reads without the lock
+		c.RUnlock()
+		for _, check := range checks {
+			if err := check(); err != nil {
+				return err
+			}
+		}
+		if _, err := c.lock(account); err != nil {
+			return err
+		}
+		defer c.RUnlock()
+		if err := plan(b); err != nil || len(b.Ops) == 0 {
+			return err
+		}
+		b.IfRevision([]byte(rowVersion), version)
+		b.Put([]byte(rowVersion), nil)
+		return nil
+	}, c.rows)
+}

@@ -1,0 +1,123 @@
+package iam
+
+import (
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
+)
+
+// ExistingObjectTag is the prefix of the condition keys for the tags of an existing object.
+const ExistingObjectTag = "s3:existingobjecttag/"
+
+// AnonymousCanonicalID is the canonical id that S3 shows for unsigned requests.
+const AnonymousCanonicalID = "65a011a29cdf8ec533ec3d1ccaae921c"
+
+// Principal is the caller of a request. The zero value has no permissions.
+type Principal struct {
+	AccountID   string // 12 digits; the principal's own resources are those of this account
+	CanonicalID string // 64 hex digits: the id of the account in S3's owners and grants
+	DisplayName string // of the account, for S3's owners
+	UserName    string // for the root, the name of the account's owner; empty for a role or a federated user
+	RoleName    string // of the session's role; empty for users
+	UserID      string // AIDA…, the account id for a root, or AROA…:SESSION
+	ARN         string
+	AccessKeyID string    // the access key that signed the request
+	Root        bool      // the root of its account, which no identity policy limits
+	Anonymous   bool      // the request is not signed
+	Service     string    // a service that acts without an account; only statements that name it allow it anything
+	Tags        []Tag     // of the user or role, and of the session
+	Issued      time.Time // start of the session
+	Facts       Facts     // facts of the principal's request; nil for internal operations
+	Owners      *Owners   // collects the other accounts that the request reaches; may be nil
+
+	// EndpointPolicy limits the actions of S3 if the request came through a VPC endpoint; otherwise it is nil.
+	EndpointPolicy *policy.Document
+
+	entity  *entityRecord // the user or role, as it was when the request began
+	session *session      // nil for an access key of a user
+	usage   [2]*usage     // of the entity and of the access key; may be nil
+}
+
+// Facts provides the condition keys of a request, in lower case (aws:sourceip), with their values. It is called only if
+// a policy applies, so that other requests avoid the cost.
+type Facts interface {
+	Conditions() map[string][]string
+}
+
+// Type returns the value of the condition key aws:PrincipalType.
+func (p *Principal) Type() string {
+	switch {
+	case p.Anonymous:
+		return "Anonymous"
+	case p.Root:
+		return "Account"
+	case p.RoleName != "":
+		return "AssumedRole"
+	case p.session != nil && p.session.Name != "":
+		return "FederatedUser"
+	}
+	return "User"
+}
+
+// Temporary reports whether the principal is a session.
+func (p *Principal) Temporary() bool { return p.session != nil }
+
+// Issuer returns the ARN of the user or role whose policies the principal has.
+func (p *Principal) Issuer() string {
+	if p.entity == nil {
+		return p.ARN
+	}
+	return p.entity.arn
+}
+
+// SourceIdentity returns the identity that began a chain of sessions, if one was set.
+func (p *Principal) SourceIdentity() string {
+	if p.session == nil {
+		return ""
+	}
+	return p.session.SourceIdentity
+}
+
+// Anonymous is the principal of unsigned requests.
+func Anonymous() Principal {
+	return Principal{CanonicalID: AnonymousCanonicalID, UserID: "anonymous", Anonymous: true}
+}
+
+// Credential is the secret and the principal of an access key.
+type Credential struct {
+	Secret    Secret
+	Principal Principal
+	// SessionToken and Expires are set for a session.
+	SessionToken Secret
+	Expires      time.Time
+}
+
+// Request asks whether a principal may perform an action on a resource.
+type Request struct {
+	Principal Principal
+	Action    string // s3:GetObject
+	Resource  string // an ARN: arn:aws:s3:::bucket/key
+	// ResourceAccount is the owner of the resource. Empty means the principal's own account; it is for resources that
+	// do not exist yet or have no owner, as with ListAllMyBuckets.
+	ResourceAccount string
+	// Context holds condition keys that are not in the principal's Facts, such as s3:prefix, in lower case.
+	Context map[string][]string
+	// Existing returns Context with the condition keys of the existing object added, those that begin with
+	// ExistingObjectTag. It is nil if there is no object, or if Context has them already. It is called only if a policy
+	// of the principal uses such keys.
+	Existing func() (map[string][]string, error)
+	// Policy is the resource policy; nil if there is none.
+	Policy *policy.Document
+	// PolicyAccount is the owner of Policy. Empty means ResourceAccount.
+	PolicyAccount string
+	// Named holds what [Service.Named] returned when Policy was stored.
+	Named map[string]string
+	// Granted says that an access control list of the resource allows the request. It counts like an allow in a
+	// resource policy.
+	Granted bool
+	// PolicyRequired says that Policy or Granted must allow the request in the resource's own account too, even to its
+	// root.
+	PolicyRequired bool
+	// ViaService says that a service makes the request for the principal.
+	ViaService bool
+}

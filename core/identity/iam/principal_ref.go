@@ -1,0 +1,118 @@
+package iam
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+)
+
+// PrincipalRef refers to a principal in stored data, for work that the server does later on the principal's behalf.
+// That work is authorized with the permissions that the principal has at that later time.
+type PrincipalRef struct {
+	AccountID string
+	UserName  string
+	UserID    string // distinguishes the user or role from a later one of the same name
+	RoleName  string `json:",omitempty"` // instead of UserName
+	Session   string `json:",omitempty"` // of a session: its policies and tags, which limit the work too
+}
+
+// Ref returns a reference to the principal.
+func (p *Principal) Ref() PrincipalRef {
+	ref := PrincipalRef{AccountID: p.AccountID, UserName: p.UserName, UserID: p.UserID, RoleName: p.RoleName}
+	if p.session != nil {
+		ses := *p.session
+		ses.Key, ses.Secret, ses.ParentProof, ses.SignIn = "", "", nil, nil // the work goes on after signing out
+		ref.Session = ses.encode()
+	}
+	return ref
+}
+
+// Principal returns the principal that a reference refers to, with its present data. If the principal was deleted, the
+// error is of kind Denied.
+func (s *Service) Principal(_ context.Context, ref PrincipalRef) (Principal, error) {
+	if id, name, ok := strings.Cut(ref.UserID, ":"); ok && ref.Session == "" { // older references have only the role
+		ref.Session = (&session{Parent: id, Name: name}).encode()
+	}
+	if ref.Session == "" {
+		d, err := s.cache.lock(ref.AccountID)
+		if err != nil {
+			return Principal{}, err
+		}
+		defer s.cache.RUnlock()
+		if r := cmp.Or(d.byID[ref.UserID], d.byARN["arn:aws:iam::"+ref.UserID+":root"]); r != nil &&
+			d.accounts[ref.AccountID].Closed == 0 {
+			return d.principal(r), nil
+		}
+	} else if ses, err := s.parseSession([]byte(ref.Session), ref.AccountID); err != nil {
+		return Principal{}, err
+	} else if ses != nil {
+		if p, err := s.sessionPrincipal(ses); !errors.Is(err, ErrToken) {
+			return p, err
+		}
+	}
+	e := errs.New(errs.Denied, AccessDenied, "Access Denied")
+	e.Err = deletedPrincipalError(ref)
+	return Principal{}, e
+}
+
+// RequestKeys are the condition keys of a request, by their names in lower case. They implement Facts.
+type RequestKeys map[string][]string
+
+// Conditions implements Facts.
+func (k RequestKeys) Conditions() map[string][]string { return k }
+
+// Lasting returns a name for a principal that remains valid after its session, for LastingPrincipal.
+// The name also has the condition keys of the principal's request. So work that is done later gets past no policy that
+// the request would not have got past.
+func (s *Service) Lasting(p *Principal) string {
+	name := cmp.Or(p.Ref().Session, p.AccessKeyID)
+	if p.Facts == nil {
+		return name
+	}
+	keys, _ := json.Marshal(p.Facts.Conditions()) // strings can always be encoded
+	return name + "\n" + string(keys)
+}
+
+// LastingPrincipal returns the principal for a name that Lasting returned.
+func (s *Service) LastingPrincipal(ctx context.Context, name string) (Principal, error) {
+	name, text, hasKeys := strings.Cut(name, "\n")
+	p, err := s.lastingPrincipal(ctx, name)
+	if err != nil || !hasKeys {
+		return p, err
+	}
+	var keys RequestKeys
+	if err := json.Unmarshal([]byte(text), &keys); err != nil {
+		return Principal{}, fmt.Errorf("iam: condition keys of a stored principal: %w", err)
+	}
+	p.Facts = keys
+	return p, nil
+}
+
+func (s *Service) lastingPrincipal(ctx context.Context, name string) (Principal, error) {
+	switch {
+	case strings.HasPrefix(name, "{"):
+		return s.Principal(ctx, PrincipalRef{Session: name})
+	case strings.Contains(name, ":"): // from an older program: the id of a role and the name of the session
+		return s.Principal(ctx, PrincipalRef{UserID: name})
+	}
+	c, err := s.Secret(ctx, name)
+	return c.Principal, err
+}
+
+// deletedPrincipalError means that the principal of a reference was deleted.
+type deletedPrincipalError PrincipalRef
+
+func (e deletedPrincipalError) Error() string {
+	return "the user or role " + cmp.Or(e.UserName, e.RoleName) + " of account " + e.AccountID +
+		", who asked for this, does not exist any more"
+}
+
+// Principals returns the users of an account as principals. An empty account means all accounts.
+func (s *Service) Principals(_ context.Context, account string) ([]Principal, error) {
+	return list(s, KindUser, account, (*directory).principal)
+}

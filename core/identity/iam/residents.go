@@ -1,0 +1,209 @@
+package iam
+
+import (
+	"errors"
+	"maps"
+	"strings"
+	"sync/atomic"
+
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// maxUnsaved is the number of keys, users and roles of dropped accounts whose times of last use can wait to be stored.
+const maxUnsaved = 16384
+
+// residency says which accounts a directory has.
+type residency struct {
+	limit    int      // of size; with 0, the directory has all accounts and keeps no residents
+	partial  bool     // there may be other accounts than the residents
+	detached bool     // the directory is that of an account which is being loaded
+	since    kv.Index // the commit at which the rows were read
+
+	size      int
+	residents map[string]*resident
+	queue     []string              // the residents, in the order in which trim considers them
+	missed    map[string][]kv.Event // for each account that is being loaded, the commits since the load began
+	unsaved   map[string]*usage     // of dropped accounts, by id
+}
+
+// resident is an account that a directory has.
+type resident struct {
+	rows map[string]int // their sizes, by key
+	size int
+	used atomic.Bool // since trim last considered the account
+}
+
+// touch records a use. r may be nil.
+func (r *resident) touch() {
+	if r != nil && !r.used.Load() { // a write would make the cores contend for the cache line
+		r.used.Store(true)
+	}
+}
+
+// rowSize returns what a row counts for in Config.CacheBytes.
+func rowSize(row, value []byte) int { return len(row) + len(value) + 256 }
+
+// covers reports whether the directory has all rows of an account, which need not exist.
+func (d *directory) covers(account string) bool {
+	return !d.partial || d.residents[account] != nil || len(account) != accountLen
+}
+
+// admit makes an account a resident.
+func (d *directory) admit(account string) *resident {
+	if d.residents[account] == nil {
+		account = strings.Clone(account)
+		d.residents[account], d.queue = &resident{rows: map[string]int{}}, append(d.queue, account)
+	}
+	return d.residents[account]
+}
+
+// grow changes the size of a resident. An account counts for at most a quarter of the limit, and at most 1 MiB.
+// Otherwise a few large accounts would displace all others and each other, and be read again for each request.
+func (d *directory) grow(r *resident, by int) {
+	most := min(max(d.limit/4, 1), 1<<20)
+	d.size += min(r.size+by, most) - min(r.size, most)
+	r.size += by
+}
+
+// accountOfRow returns the account that a row belongs to, or "". Without a value, the row is the one in the directory.
+func (d *directory) accountOfRow(row, value []byte) string {
+	switch prefix, rest, h := splitRow(row); {
+	case prefix == rowKey && value == nil:
+		return d.keys[rest].Account
+	case prefix == rowKey:
+		return controlstore.Field("a")(row, value)
+	case prefix == rowOwner && value == nil:
+		return d.owners[rest]
+	case prefix == rowOwner:
+		return string(value)
+	case prefix == rowAccount, prefix == rowPolicy, prefix == rowSignIn:
+		return rest[:min(len(rest), accountLen)]
+	default:
+		return h.Account
+	}
+}
+
+// add is like put, but counts the row for its account, and skips the rows of accounts that the directory lacks.
+func (d *directory) add(row, value []byte, rev kv.Index) error {
+	if d.limit == 0 {
+		return d.put(row, value, rev)
+	}
+	prefix, rest, _ := splitRow(row)
+	switch account := d.accountOfRow(row, value); {
+	case prefix == rowUsage && d.unsaved[rest] != nil:
+		return d.unsaved[rest].merge(value)
+	case prefix == rowUsage && d.partial && d.byID[rest] == nil && d.keys[rest].ID == "",
+		prefix == rowAWSPolicy && d.detached, !d.covers(account):
+		return nil
+	case account != "":
+		r, size := d.admit(account), rowSize(row, value)
+		d.grow(r, size-r.rows[string(row)])
+		r.rows[string(row)] = size
+	}
+	return d.put(row, value, rev)
+}
+
+// discard undoes add.
+func (d *directory) discard(row []byte) {
+	prefix, rest, _ := splitRow(row)
+	switch r := d.residents[d.accountOfRow(row, nil)]; {
+	case prefix == rowUsage:
+		delete(d.unsaved, rest)
+	case prefix == rowAWSPolicy && d.detached:
+		return
+	case r != nil:
+		d.grow(r, -r.rows[string(row)])
+		delete(r.rows, string(row))
+	}
+	d.remove(row)
+}
+
+// apply applies a commit, unless the rows were read after that commit. A malformed row affects only its own account,
+// user or key.
+func (d *directory) apply(ev kv.Event) (err error) {
+	if ev.Index <= d.since {
+		return nil
+	}
+	for n, p := range ev.Puts {
+		if isOwnRow(p.Key) {
+			err = errors.Join(err, d.add(p.Key, p.Value, ev.Revision(n)))
+		}
+	}
+	for _, row := range ev.Deletes {
+		if isOwnRow(row) {
+			d.discard(row)
+		}
+	}
+	return err
+}
+
+// merge takes over a detached directory of one account, which shows the same commit.
+func (d *directory) merge(part *directory, account string) {
+	for id := range part.keys {
+		d.restoreUsage(part, id)
+	}
+	for id := range part.byID {
+		d.restoreUsage(part, id)
+	}
+	maps.Copy(d.accounts, part.accounts)
+	maps.Copy(d.byCanon, part.byCanon)
+	maps.Copy(d.owners, part.owners)
+	maps.Copy(d.keys, part.keys)
+	maps.Copy(d.creds, part.creds)
+	maps.Copy(d.usage, part.usage)
+	maps.Copy(d.byID, part.byID)
+	maps.Copy(d.byARN, part.byARN)
+	maps.Copy(d.stale, part.stale)
+	d.signIns.merge(part.signIns)
+	d.entities.merge(part.entities)
+	d.folded.merge(part.folded)
+	d.policies.merge(part.policies)
+	d.holders.merge(part.holders)
+	d.bounded.merge(part.bounded)
+	d.compile()
+	d.residents[account], d.queue, d.size = part.residents[account], append(d.queue, account), d.size+part.size
+}
+
+// restoreUsage moves times of last use that are not stored yet back to their account.
+func (d *directory) restoreUsage(part *directory, id string) {
+	if old := d.unsaved[id]; old != nil {
+		u := part.usageOf(id)
+		for i := range u.millis {
+			u.millis[i].Store(max(u.millis[i].Load(), old.millis[i].Load()))
+		}
+		u.latest.Store(old.latest.Load())
+		delete(d.unsaved, id)
+	}
+}
+
+// trim drops accounts until the directory is within its limit, and reports whether it has dropped any. An account that
+// was used gets a second chance. The root's account stays, and so do those that are pinned.
+func (d *directory) trim(pinned func(account string) bool) (dropped bool) {
+	for n := 2 * len(d.queue); n > 0 && d.size > d.limit; n-- {
+		account := d.queue[0]
+		r := d.residents[account]
+		if d.queue = d.queue[1:]; r.used.Swap(false) || account == d.root.Account || pinned(account) {
+			d.queue = append(d.queue, account)
+			continue
+		}
+		for row := range r.rows {
+			_, id, h := splitRow([]byte(row))
+			if e := d.entities[scope{h.Kind, account}][h.Name]; e != nil {
+				id = e.common().ID
+			} else if !strings.HasPrefix(row, rowKey) {
+				id = ""
+			}
+			if u := d.usage[id]; u != nil && u.latest.Load() > u.stored.Load() && len(d.unsaved) < maxUnsaved {
+				d.unsaved[id] = u
+			}
+			d.remove([]byte(row))
+		}
+		d.compile()
+		d.grow(r, -r.size)
+		r.rows = nil // cached sessions may still refer to r
+		delete(d.residents, account)
+		d.partial, dropped = true, true
+	}
+	return dropped
+}

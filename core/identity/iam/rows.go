@@ -1,0 +1,53 @@
+package iam
+
+import (
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+)
+
+// RowPrefix begins all rows of this package.
+const RowPrefix = "iam."
+
+// Rows of the control shard. Other packages keep rows there too, hence the common prefix. All account ids have the same
+// length, so no separator follows them. The prefixes of entities are in [kinds].
+const (
+	rowPrefix    = RowPrefix
+	rowAccount   = "iam.a"
+	rowAWSPolicy = "iam.w"
+	rowCanonical = "iam.c"
+	rowKey       = "iam.k"
+	rowOwner     = "iam.o"
+	rowPolicy    = "iam.p"
+	rowRoot      = "iam.r"
+	rowSignIn    = "iam.s"
+	rowUsage     = "iam.l"
+	rowVersion   = "iam.v"
+)
+
+func accountRow(id string) []byte   { return []byte(rowAccount + id) }
+func canonicalRow(id string) []byte { return []byte(rowCanonical + id) }
+func keyRow(id string) []byte       { return []byte(rowKey + id) }
+func ownerRow(name string) []byte   { return []byte(rowOwner + name) }
+func rootRow() []byte               { return []byte(rowRoot) }
+
+func signInRow(account, id string) []byte { return []byte(rowSignIn + account + id) }
+
+// accountLen is the length of an account id.
+const accountLen = 12
+
+// policyRow puts a NUL after the holder's name, since names contain none. The name is that of an inline policy or the
+// ARN of an attached one; only the latter has colons. A program that does not know attached policies cannot parse the
+// row and does not start, instead of ignoring what the policy denies.
+func policyRow(h Holder, name string) []byte {
+	return []byte(rowPolicy + h.Account + string(rune('0'+h.Kind)) + h.Name + "\x00" + name)
+}
+
+// schema is the version of every record of this package. Version 2 has paths and permissions boundaries.
+const schema controlstore.Schema = 2
+
+// Families says whose budget the rows of this package count for.
+func Families() []controlstore.Family {
+	// A user or a key has at most one row of each of the unowned kinds. MaxAddedPolicies limits the operator's.
+	return append(controlstore.Unowned(rowAWSPolicy, rowCanonical, rowOwner, rowRoot, rowUsage, rowVersion),
+		controlstore.Family{Prefix: rowPrefix, Weight: controlstore.Parsed},
+		controlstore.Family{Prefix: rowKey, Weight: controlstore.Parsed, Owner: controlstore.Field("a")})
+}

@@ -1,0 +1,71 @@
+package iam
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
+)
+
+// spareDecisions limits the decisions for one request, beyond one for each value of its longest key.
+const spareDecisions = 100
+
+// pick says which value of a single-valued key the current decision sees. Only keys that statements ask for have a
+// pick, so other keys cause no further decisions.
+type pick struct {
+	key           string
+	index, values int
+}
+
+// isSet reports whether the values of a condition key are one set, which ForAnyValue and ForAllValues compare as a
+// whole. The other keys of IAM and of the action's service take one value. They get several from tags whose keys differ
+// only in case, or from a request that does several things.
+func isSet(key, action string) bool {
+	switch key {
+	case "aws:tagkeys", "kms:encryptioncontextkeys", "kms:grantoperations", "kms:resourcealiases",
+		"s3:requestobjecttagkeys", "sts:transitivetagkeys", "elasticloadbalancing:subnet",
+		"elasticloadbalancing:securitygroup", "elasticloadbalancing:listenerprotocol",
+		"elasticloadbalancing:securitypolicy":
+		return true
+	}
+	prefix, name, _ := strings.Cut(key, ":")
+	if service, _, _ := strings.Cut(action, ":"); prefix != "aws" && prefix != service {
+		return true // a claim of an identity provider
+	}
+	family, _, _ := strings.Cut(name, "/")
+	return family == "resourcetag" || family == "existingobjecttag" || family == "buckettag" // not from the request
+}
+
+// pickFrom returns the values of a key that the current decision sees.
+func (e *evaluation) pickFrom(key string, values []string) []string {
+	if len(values) < 2 || isSet(key, e.Action) {
+		return values
+	}
+	i := slices.IndexFunc(e.picks, func(p pick) bool { return p.key == key })
+	if i < 0 {
+		i, e.picks = len(e.picks), append(e.picks, pick{key: key, values: len(values)})
+	}
+	return values[e.picks[i].index:][:1]
+}
+
+// pickNext moves to the next combination of values. It returns false after the last.
+func (e *evaluation) pickNext() bool {
+	for ; len(e.picks) > 0; e.picks = e.picks[:len(e.picks)-1] {
+		last := &e.picks[len(e.picks)-1]
+		if last.index++; last.index < last.values {
+			return true
+		}
+	}
+	return false
+}
+
+// tooManyCombinations returns the error for a request whose values were not all decided. It counts as an explicit deny,
+// because a statement might deny one of the remaining values.
+func (e *evaluation) tooManyCombinations() error {
+	return &errs.E{
+		Op: "iam.Authorize", Kind: errs.Denied, Reason: AccessDenied, Resource: e.Resource,
+		Msg: "The request has too many combinations of values for the conditions of its policies.",
+		Err: DenialOf(e.denied(policy.ExplicitDeny, policy.IdentityBased)),
+	}
+}

@@ -1,0 +1,270 @@
+package kms
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto"
+	"crypto/cipher"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/storage/keys"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// RowPrefix begins all rows of this package.
+const RowPrefix = "kms."
+
+// Rows of the control shard. Other packages keep rows there too, hence the common prefix. All account ids have the same
+// length.
+const (
+	rowPrefix = RowPrefix
+	rowKey    = "kms.k" // id -> keyRecord
+	rowAlias  = "kms.a" // account, alias -> id
+	rowShared = "kms.s" // alias -> id, for shared keys
+	rowCount  = "kms.n" // account -> counter of its keys
+)
+
+func keyRow(id string) []byte              { return []byte(rowKey + id) }
+func aliasRow(account, name string) []byte { return []byte(rowAlias + account + name) }
+func countRow(account string) []byte       { return []byte(rowCount + account) }
+func sharedRow(name string) []byte         { return []byte(rowShared + name) }
+
+// Families says whose budget the rows of this package count for.
+func Families() []controlstore.Family {
+	return append(controlstore.Unowned(rowShared), // only the operator creates shared keys
+		controlstore.Family{Prefix: rowKey, Weight: controlstore.Parsed, Owner: controlstore.Field("a")})
+}
+
+// sealContext returns the context that a version of the material is encrypted with.
+func sealContext(id string, version int) string { return fmt.Sprintf("%s%s#%d", rowKey, id, version) }
+
+// The schemas mark what an older program must not ignore.
+const (
+	symmetricSchema controlstore.Schema = 2 // has key policies
+	schema          controlstore.Schema = 3 // has keys of other types
+)
+
+// encode returns the value of the key's row. Older nodes can still read the rows of symmetric keys.
+func (k *keyRecord) encode() []byte {
+	if k.keyType().IsSymmetric() {
+		return symmetricSchema.Encode(k)
+	}
+	return schema.Encode(k)
+}
+
+// Config holds what a Service needs.
+type Config struct {
+	Store  kv.Store
+	Sealer *iam.Sealer
+	Region string       // for ARNs; "" means us-east-1
+	Logger *slog.Logger // nil discards the log
+
+	Controllers *controller.Metrics // nil counts nothing
+	Delegate    Delegate            // needed and used only if Sealer is keyless
+	RSATurns    *controller.Turns   // for generating RSA keys; nil means a quarter of the processors
+}
+
+// Service keeps the keys. It is safe for concurrent use. Close it before its store.
+type Service struct {
+	store  kv.Store
+	sealer *iam.Sealer
+	region string
+	log    *slog.Logger
+	index  *controlstore.Index
+
+	delegate Delegate // nil unless the sealer is keyless
+	rsaTurns *controller.Turns
+
+	gen    atomic.Uint64 // incremented when the cache is cleared; values that were read before must not be cached
+	cached sync.Map      // row -> *key, or string for an alias
+	added  atomic.Uint64 // counts what was put into cached
+
+	cancel context.CancelFunc
+	done   sync.WaitGroup
+}
+
+// key is a decoded key. It is never changed.
+type key struct {
+	keyRecord
+	id       string
+	revision kv.Index
+	policy   *policy.Document
+
+	// The type of the key says which of these it has. On a compute-only node it has none.
+	materials []cipher.AEAD
+	private   func() (crypto.Signer, error)
+	macKey    iam.Secret
+}
+
+// Open opens the key service.
+func Open(ctx context.Context, c Config) (*Service, error) {
+	if c.Store == nil || c.Sealer == nil || c.Sealer.Keyless() && c.Delegate == nil {
+		return nil, errors.New("kms: config: store and sealer are needed, and a keyless sealer needs a delegate")
+	}
+	if c.Region == "" {
+		c.Region = "us-east-1"
+	}
+	if c.Logger == nil {
+		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	s := &Service{store: c.Store, sealer: c.Sealer, region: c.Region, log: c.Logger}
+	s.rsaTurns = cmp.Or(c.RSATurns, newRSATurns())
+	var err error
+	s.index, err = controlstore.OpenIndex(ctx, c.Store, c.Logger, "keys",
+		map[string]controlstore.Indexer{rowKey: indexKey})
+	if err != nil {
+		return nil, fmt.Errorf("kms: %w", err)
+	}
+	if c.Sealer.Keyless() {
+		s.delegate = c.Delegate
+	}
+	// The follower runs until Close, so it must not end with the ctx of Open.
+	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	s.cancel = cancel
+	s.done.Go(func() { controlstore.Invalidate(background, s.store, s.log, s.drop, s.changed) })
+	if s.delegate == nil {
+		s.done.Go(func() { s.maintainHourly(background, c.Controllers) })
+	}
+	return s, nil
+}
+
+// Close stops following the store.
+func (s *Service) Close() error {
+	s.cancel()
+	s.done.Wait()
+	s.index.Close()
+	return nil
+}
+
+// key returns a key from the cache or the store.
+func (s *Service) key(ctx context.Context, id string) (*key, error) {
+	row := keyRow(id)
+	if k, ok := s.cached.Load(string(row)); ok {
+		return k.(*key), nil
+	}
+	gen := s.gen.Load()
+	v, err := s.store.Get(ctx, kv.Control, row)
+	switch {
+	case errors.Is(err, kv.ErrNotFound) && id == ManagedKey:
+		return s.makeManaged(ctx, "", ManagedKey, "")
+	case errors.Is(err, kv.ErrNotFound):
+		return nil, notFound("Key '%s' does not exist", id)
+	case err != nil:
+		return nil, controlstore.Failed("kms.key", err)
+	}
+	k, err := s.decode(id, v.Data, v.Revision)
+	if err != nil {
+		return nil, err
+	}
+	s.keep(gen, string(row), k)
+	return k, nil
+}
+
+// maxCached is after how many new entries the cache is emptied.
+const maxCached = 16 << 10
+
+// keep caches a value, unless the cache was cleared since gen was read.
+func (s *Service) keep(gen uint64, row string, value any) {
+	if s.added.Add(1)%maxCached == 0 {
+		s.cached.Clear()
+	}
+	s.cached.Store(row, value)
+	if s.gen.Load() != gen {
+		s.cached.CompareAndDelete(row, value)
+	}
+}
+
+// drop clears the cache.
+func (s *Service) drop() {
+	s.gen.Add(1)
+	s.cached.Clear()
+}
+
+// changed clears the cache if the row belongs to this package. Keys are few and change rarely.
+func (s *Service) changed(row []byte) {
+	if bytes.HasPrefix(row, []byte(rowPrefix)) {
+		s.drop()
+	}
+}
+
+// alias returns the id of the key that an alias refers to: one of the account, or a shared one. It returns "" if there
+// is no such alias.
+func (s *Service) alias(ctx context.Context, account, name string) (string, error) {
+	id, err := s.lookup(ctx, aliasRow(account, name))
+	if id == "" && err == nil && name != DefaultAlias {
+		id, err = s.lookup(ctx, sharedRow(name))
+	}
+	return id, err
+}
+
+func (s *Service) lookup(ctx context.Context, row []byte) (string, error) {
+	if id, ok := s.cached.Load(string(row)); ok {
+		return id.(string), nil
+	}
+	gen := s.gen.Load()
+	v, err := s.store.Get(ctx, kv.Control, row)
+	if errors.Is(err, kv.ErrNotFound) {
+		return "", nil
+	} else if err != nil {
+		return "", controlstore.Failed("kms.alias", err)
+	}
+	id := string(v.Data)
+	s.keep(gen, string(row), id)
+	return id, nil
+}
+
+// decode decodes the row of a key and decrypts its material.
+func (s *Service) decode(id string, data []byte, rev kv.Index) (*key, error) {
+	k := &key{id: id, revision: rev}
+	if err := schema.Decode(data, &k.keyRecord); err != nil {
+		return nil, fmt.Errorf("kms: key %s: %w", id, err)
+	}
+	if len(k.Materials) == 0 {
+		return nil, fmt.Errorf("kms: key %s: %w: no material", id, controlstore.ErrMalformed)
+	}
+	for i, m := range k.Materials {
+		if s.delegate != nil {
+			break
+		}
+		plain, err := s.sealer.Open(sealContext(id, i+1), m.Sealed)
+		if err == nil {
+			err = k.addMaterial(plain)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("kms: key %s, version %d: %w", id, i+1, err)
+		}
+	}
+	if k.Account != "" {
+		var err error
+		if k.policy, err = parsePolicy(k.policyText(s.region)); err != nil {
+			return nil, fmt.Errorf("kms: key %s: %w: %s", id, controlstore.ErrMalformed, err.Error())
+		}
+	}
+	return k, nil
+}
+
+// rows calls fn for every key. It reads the keys of all accounts, so it is not for their calls.
+func (s *Service) rows(ctx context.Context, fn func(*key) error) error {
+	view, err := s.store.View(ctx, kv.Control)
+	if err != nil {
+		return controlstore.Failed("kms.rows", err)
+	}
+	defer view.Close()
+	it := view.Scan(kv.ScanOptions{Lower: []byte(rowKey), Upper: keys.PrefixEnd([]byte(rowKey))})
+	for ok := it.First(); ok && err == nil; ok = it.Next() {
+		var k *key
+		if k, err = s.decode(string(it.Key()[len(rowKey):]), it.Value(), it.Revision()); err == nil {
+			err = fn(k)
+		}
+	}
+	return errors.Join(err, it.Close())
+}

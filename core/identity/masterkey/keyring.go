@@ -1,0 +1,309 @@
+// Package masterkey keeps the versions of the master key, which seals the secrets in the store, and rotates that key
+// while the cluster serves.
+//
+// A rotation is one commit of one row. The row names the versions, and has the new key wrapped for the key of each
+// node. So every node that can read a secret which the new key has sealed can also read that key, however long the node
+// was unreachable, and a node that was removed before cannot.
+//
+// # Guarantees
+//
+//   - The new key is durable before it seals anything. A kill at any moment leaves every secret readable.
+//   - A request that begins after the commit, on any node, seals with the new key and is refused with a session token
+//     of an older key, unless the rotation has asked to keep sessions.
+//   - The rows that [iam.SealedRows] describe are sealed again, also if the node that began the rotation is lost.
+//   - A restricted compute-only node gets no version, only the [HostKeys].
+//   - No version is ever dropped from node.key, so the newest file opens every backup.
+//
+// The package needs the roster and the node's own key. It does not know what the secrets are.
+package masterkey
+
+import (
+	"bytes"
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// Row is the row of the control shard with the versions of the master key. It is missing until the first rotation.
+const Row = "cluster.masterkey"
+
+// The purposes for which keys are encrypted in the row.
+const (
+	purposeNewest  = "aureole master key"
+	purposeEarlier = "earlier master keys"
+)
+
+// record is the value of Row, as JSON.
+type record struct {
+	Versions []version         `json:"versions"`          // the oldest first
+	Wrapped  map[string][]byte `json:"wrapped,omitempty"` // the newest key for each node, by its id
+	Earlier  []byte            `json:"earlier"`           // the other keys one after the other, sealed with the newest
+	Rotated  time.Time         `json:"rotated"`
+	Resealed bool              `json:"resealed,omitempty"` // a pass has found no secret that an older key has sealed
+	Settled  bool              `json:"settled,omitempty"`  // so has a pass that began settleTime after the rotation
+
+	revision kv.Index
+}
+
+type version struct {
+	ID            string    `json:"id"` // see idOf
+	SessionsUntil time.Time `json:"sessionsUntil,omitzero"`
+}
+
+// idOf identifies a key without revealing it.
+func idOf(key []byte) string {
+	sum := sha256.Sum256(append([]byte("aureole master key id\x00"), key...))
+	return hex.EncodeToString(sum[:12])
+}
+
+// Files keeps the keys that a node has seen. *datadir.Store implements it.
+type Files interface {
+	MasterKeys() ([][]byte, error)
+	SaveMasterKeys([][]byte) error
+}
+
+// Config holds what a Keyring needs.
+type Config struct {
+	Store kv.Store
+	Local kv.Store // this node's own replica of Store, which needs no majority; Store if there is none
+	Files Files
+
+	Node   string                   // id of this node
+	Key    func() (peer.Key, error) // returns the node's own key; called only on a node of a cluster
+	Logger *slog.Logger
+}
+
+// Keyring has the versions of the master key on one node. It is safe for concurrent use.
+type Keyring struct {
+	cfg    Config
+	sealer *iam.Sealer
+	fetch  func(context.Context) (HostKeys, error) // nil unless the node has no master key
+
+	stop    context.CancelFunc
+	running sync.WaitGroup
+
+	mu       sync.Mutex
+	known    [][]byte // as in node.key, which may have keys that the store does not use
+	unsaved  bool     // node.key lacks some of known
+	revision kv.Index // of the row that is in effect
+	hostKeys HostKeys
+	changed  chan struct{} // closed and replaced when hostKeys changes
+}
+
+// New reads the node's keys. It does not use the store; Start must be called before the sealer is used.
+func New(c Config) (*Keyring, error) {
+	known, err := c.Files.MasterKeys()
+	if err != nil {
+		return nil, fmt.Errorf("master key: %w", err)
+	}
+	k := &Keyring{cfg: c, known: known, hostKeys: hostKeysOf(known[0]), changed: make(chan struct{}), stop: func() {}}
+	if k.sealer, err = iam.NewSealer(known[0]); err != nil {
+		return nil, err
+	}
+	k.sealer.Reload = func() {
+		if _, err := k.load(context.Background(), c.Local); err != nil {
+			c.Logger.Error("the versions of the master key cannot be read", "err", err)
+		}
+	}
+	return k, nil
+}
+
+// Start reads the versions from the store, and follows them until Close is called.
+func (k *Keyring) Start(ctx context.Context) error {
+	sub := &kv.Subscription{Store: k.cfg.Store, Logger: k.cfg.Logger, Cache: k.fetch == nil}
+	sub.List = func(ctx context.Context) error { return k.follow(ctx, k.cfg.Store) }
+	sub.Apply = func(ctx context.Context, ev kv.Event) error {
+		if !slices.ContainsFunc(ev.Puts, func(p kv.KV) bool { return string(p.Key) == Row }) {
+			return nil
+		}
+		return k.follow(ctx, k.cfg.Local)
+	}
+	if err := sub.Start(ctx); err != nil {
+		return err
+	}
+	ctx, k.stop = context.WithCancel(context.WithoutCancel(ctx))
+	k.running.Go(func() { sub.Run(ctx) })
+	return nil
+}
+
+// follow puts the row into effect.
+func (k *Keyring) follow(ctx context.Context, from kv.Store) error {
+	if k.fetch == nil {
+		_, err := k.load(ctx, from)
+		return err
+	}
+	keys, err := k.fetch(ctx)
+	if err != nil {
+		return fmt.Errorf("the keys of hosts: %w", err)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.setHostKeys(keys)
+	return nil
+}
+
+// Close stops following the store.
+func (k *Keyring) Close() {
+	k.stop()
+	k.running.Wait()
+}
+
+// Sealer returns the sealer, which always uses the versions that are in effect.
+func (k *Keyring) Sealer() *iam.Sealer { return k.sealer }
+
+// Sync returns the content of node.key, after making sure that the file has every version that was committed before
+// the call.
+func (k *Keyring) Sync(ctx context.Context) ([][]byte, error) {
+	if _, err := k.load(ctx, k.cfg.Store); err != nil {
+		return nil, err
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return slices.Clone(k.known), k.save()
+}
+
+// load reads the row, puts it into effect unless a newer one is, and returns it.
+func (k *Keyring) load(ctx context.Context, from kv.Store) (*record, error) {
+	v, err := from.Get(ctx, kv.Control, []byte(Row))
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if errors.Is(err, kv.ErrNotFound) {
+		return &record{Versions: []version{{ID: idOf(k.known[0])}}, Resealed: true}, nil
+	}
+	r := &record{revision: v.Revision}
+	if err == nil {
+		err = json.Unmarshal(v.Data, r)
+	}
+	if err == nil && r.revision > k.revision {
+		err = k.adopt(r)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("master key: %w", err)
+	}
+	return r, nil
+}
+
+// adopt puts a row into effect. The caller holds k.mu.
+func (k *Keyring) adopt(r *record) error {
+	versions, err := k.keysOf(r)
+	if wrapped := r.Wrapped[k.cfg.Node]; err != nil && wrapped != nil {
+		if err := k.unwrap(wrapped, r.Earlier); err != nil {
+			return fmt.Errorf("version %d does not open with the key of this node: %w", len(r.Versions), err)
+		}
+		versions, err = k.keysOf(r)
+	}
+	if err != nil {
+		return err
+	}
+	if err := k.save(); err != nil {
+		// A node must keep running with a full disk. The row has the keys for the next start.
+		k.cfg.Logger.Warn("node.key lacks the newest master key", "err", err)
+	}
+	if err := k.sealer.SetKeys(versions); err != nil {
+		return err
+	}
+	k.revision = r.revision
+	k.setHostKeys(hostKeysOf(versions[len(versions)-1].Key))
+	return nil
+}
+
+// keysOf returns the keys of a row's versions. The caller holds k.mu.
+func (k *Keyring) keysOf(r *record) (versions []iam.MasterKey, err error) {
+	byID := make(map[string][]byte)
+	for _, key := range k.known {
+		byID[idOf(key)] = key
+	}
+	for i, v := range r.Versions {
+		if byID[v.ID] == nil {
+			return nil, fmt.Errorf("%w: node.key lacks version %d; use the newest node.key of this server or cluster",
+				iam.ErrNodeKey, i+1)
+		}
+		versions = append(versions, iam.MasterKey{Key: byID[v.ID], SessionsUntil: v.SessionsUntil})
+	}
+	return versions, nil
+}
+
+// unwrap learns the keys in a row. The caller holds k.mu.
+func (k *Keyring) unwrap(wrapped, earlier []byte) error {
+	own, err := k.cfg.Key()
+	if err != nil {
+		return err
+	}
+	newest, err := own.Unwrap(purposeNewest, wrapped)
+	if err != nil {
+		return err
+	}
+	sealer, err := iam.NewSealer(newest)
+	if err != nil {
+		return err
+	}
+	others, err := sealer.Open(purposeEarlier, earlier)
+	if err != nil {
+		return err
+	}
+	for key := range slices.Chunk(append([]byte(others.Reveal()), newest...), iam.KeySize) {
+		k.learn(key)
+	}
+	return nil
+}
+
+func (k *Keyring) learn(key []byte) {
+	if !slices.ContainsFunc(k.known, func(have []byte) bool { return bytes.Equal(have, key) }) {
+		k.known, k.unsaved = append(k.known, key), true
+	}
+}
+
+func (k *Keyring) save() error {
+	if k.unsaved {
+		if err := k.cfg.Files.SaveMasterKeys(k.known); err != nil {
+			return fmt.Errorf("master key: %w", err)
+		}
+	}
+	k.unsaved = false
+	return nil
+}
+
+// HostKeys are the keys that all hosts share. They are derived from the master key, and do not reveal it.
+type HostKeys struct {
+	Tokens []byte `json:"tokens"` // authenticates the tokens of the metadata service
+}
+
+func hostKeysOf(master []byte) HostKeys {
+	mac := hmac.New(sha256.New, master)
+	mac.Write([]byte("tokens of the metadata service"))
+	return HostKeys{Tokens: mac.Sum(nil)}
+}
+
+// setHostKeys is called with k.mu held.
+func (k *Keyring) setHostKeys(keys HostKeys) {
+	if !bytes.Equal(keys.Tokens, k.hostKeys.Tokens) {
+		close(k.changed)
+		k.hostKeys, k.changed = keys, make(chan struct{})
+	}
+}
+
+// HostKeys returns the keys of the newest version, and a channel that is closed when there is a newer version.
+func (k *Keyring) HostKeys() (HostKeys, <-chan struct{}) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.hostKeys, k.changed
+}
+
+// NewestHostKeys returns the keys of a version that is at least as new as every version that was committed before.
+func (k *Keyring) NewestHostKeys(ctx context.Context) (HostKeys, error) {
+	_, err := k.load(ctx, k.cfg.Store)
+	keys, _ := k.HostKeys()
+	return keys, err
+}

@@ -1,0 +1,61 @@
+// Package budget limits the bytes of control records that each account holds, over all services. So it also limits the
+// memory that an account can make a server use for its records, which AWS's quotas of counts do not.
+//
+// # Guarantees
+//
+//   - Every commit to the control shard passes [Ledger.Admit], so a new service is covered without any code of its own.
+//   - A call with a context from [For] cannot take an account's records beyond the limit, except by [FollowUp] bytes.
+//     Concurrent calls to different nodes may each use the same free bytes.
+//   - Such a call cannot write a row whose owner is unknown. See controlstore.Family.
+//   - A commit that does not add to an account's bytes is never refused, nor is a call that reads, stops, revokes or
+//     deletes, nor the server's own work.
+//   - The ledger is computed from the rows and follows the store. It adds no rows, cannot drift, and covers the rows
+//     that older versions of this program have written or still write.
+//   - Neither the memory of the ledger nor its start grows with the rows: it holds a sum for each account, and a
+//     derived.Table.
+//
+// The package knows no kind of record: the packages that own the rows declare their families.
+package budget
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+)
+
+// Exceeded is the reason of the error for a change that does not fit in the budget. Its kind is errs.Limit. Front ends
+// replace the reason by the code that their service has for a quota.
+const Exceeded errs.Reason = "RecordQuotaExceeded"
+
+// FollowUp is how many bytes a call may add beyond the limit once one of its commits has fitted, so that the call can
+// finish or undo what it has begun.
+const FollowUp = 64 << 10
+
+type callKey struct{}
+
+// call is the state of a call that is subject to the budget.
+type call struct {
+	fitted atomic.Bool  // a commit that added bytes has been admitted
+	beyond atomic.Int64 // bytes that the call has asked for beyond the limit since then
+}
+
+// exempt holds the beginnings of the actions that an account needs to see what it has, to make room, and to take rights
+// away. They add at most a few bytes to a record, such as a state or a time.
+var exempt = [...]string{
+	"Describe", "Get", "List",
+	"Cancel", "Complete", "Delete", "Deregister", "Detach", "Disable", "Disassociate", "Reboot", "Release", "Remove",
+	"Retire", "Revoke", "ScheduleKeyDeletion", "StartInstances", "Stop", "Terminate", "Unassign", "Untag",
+	"UpdateAccessKey",
+	"CreateSignInLink", "SignIn", "SignOut", // needed to delete by the console; core/identity/iam limits their rows
+}
+
+// For returns the context for an account's call of an action, such as "CreateRole".
+func For(ctx context.Context, action string) context.Context {
+	if slices.ContainsFunc(exempt[:], func(verb string) bool { return strings.HasPrefix(action, verb) }) {
+		return ctx
+	}
+	return context.WithValue(ctx, callKey{}, new(call))
+}

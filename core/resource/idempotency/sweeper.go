@@ -1,0 +1,31 @@
+package idempotency
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// RunSweeper removes expired records at once and then every hour, until ctx is done. One node of a cluster does this
+// for all.
+func RunSweeper(ctx context.Context, store kv.Store, log *slog.Logger, metrics *controller.Metrics) {
+	var position []byte
+	sweeper := controller.New(controller.Config[controller.Singleton]{
+		Name: "client-tokens", Logger: log, Metrics: metrics,
+		Sources: []controller.Source[controller.Singleton]{controller.Every(time.Hour)},
+		Reconcile: func(ctx context.Context, _ controller.Singleton) (next controller.Result, err error) {
+			now := kv.TimeOf(store)
+			if now.Doubt != nil {
+				return next, nil
+			}
+			if _, err = Sweep(ctx, store, now.Earliest.Add(-Retention), &position); position != nil {
+				next.AgainAfter = 10 * time.Second // or one account's tokens would hold up the others' for days
+			}
+			return next, err
+		},
+	})
+	kv.Coordinate(ctx, store, sweeper.Run)
+}

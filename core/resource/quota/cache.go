@@ -1,0 +1,118 @@
+package quota
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// readTimeout limits a read of the replica.
+const readTimeout = 30 * time.Second
+
+// ownLimits holds limits that the operator has set. While they fit, byAccount has all of them and never changes.
+// Otherwise byAccount is a cache, with nil for an account without limits of its own.
+type ownLimits struct {
+	partial   bool
+	mu        sync.RWMutex // needed only if partial
+	byAccount map[string]Limits
+}
+
+// replace makes all the limits of all accounts, or begins an empty cache if all is nil or too large.
+func (s *Service) replace(all map[string]Limits) {
+	if all == nil || len(all) > s.cached {
+		s.set.Store(&ownLimits{partial: true, byAccount: map[string]Limits{}})
+	} else {
+		s.set.Store(&ownLimits{byAccount: all})
+	}
+}
+
+func (s *Service) load(rows kv.Iterator, _ kv.Index) error {
+	all := map[string]Limits{}
+	for ok := rows.First(); ok && len(all) <= s.cached; ok = rows.Next() {
+		if account, ok := accountOf(rows.Key()); ok {
+			limits, err := decodeLimits(rows.Value())
+			if err != nil {
+				return fmt.Errorf("account %s: %w", account, err)
+			}
+			all[account] = limits
+		}
+	}
+	if err := rows.Close(); err != nil {
+		return err
+	}
+	s.replace(all)
+	return nil
+}
+
+func (s *Service) apply(ev kv.Event) {
+	for _, put := range ev.Puts {
+		if account, ok := accountOf(put.Key); ok {
+			limits, err := decodeLimits(put.Value)
+			if err != nil {
+				s.log.Error("the quotas of an account cannot be read and stay as they were", "account", account,
+					"err", err)
+				continue
+			}
+			s.change(func(all map[string]Limits) { all[account] = limits })
+		}
+	}
+	for _, row := range ev.Deletes {
+		if account, ok := accountOf(row); ok {
+			s.change(func(all map[string]Limits) { delete(all, account) })
+		}
+	}
+}
+
+// change edits a copy of the limits. A cache begins again instead, so that no read from before the change gets into it.
+func (s *Service) change(edit func(map[string]Limits)) {
+	var all map[string]Limits
+	if set := s.set.Load(); !set.partial {
+		all = maps.Clone(set.byAccount)
+		edit(all)
+	}
+	s.replace(all)
+}
+
+// limitsOf returns the limits that the operator has set for an account, or nil.
+func (s *Service) limitsOf(account string) (Limits, error) {
+	set := s.set.Load()
+	if !set.partial {
+		return set.byAccount[account], nil
+	}
+	set.mu.RLock()
+	limits, ok := set.byAccount[account]
+	set.mu.RUnlock()
+	if ok {
+		return limits, nil
+	}
+	row := []byte(limitsPrefix + account)
+	id, ok := accountOf(row)
+	if !ok {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	defer cancel()
+	value, err := s.replica.Get(ctx, kv.Control, row)
+	if err == nil {
+		limits, err = decodeLimits(value.Data)
+	}
+	if err != nil && !errors.Is(err, kv.ErrNotFound) {
+		return nil, controlstore.Failed("quota.Limit", err)
+	}
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	for other := range set.byAccount { // a random account gives way
+		if len(set.byAccount) < s.cached {
+			break
+		}
+		delete(set.byAccount, other)
+	}
+	set.byAccount[id] = limits
+	return limits, nil
+}

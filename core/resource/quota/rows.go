@@ -1,0 +1,98 @@
+package quota
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/tinylib/msgp/msgp"
+
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// The prefixes of rows; see the package comment. The limits have a prefix of S3, which had the first quotas.
+const (
+	limitsPrefix  = "s3.q"
+	counterPrefix = "quota.u"
+	recountPrefix = "quota.r"
+)
+
+const schema controlstore.Schema = 1
+
+func countersOf(name Name) string                 { return counterPrefix + name.String() + "/" }
+func counterRow(account string, name Name) []byte { return []byte(countersOf(name) + account) }
+func recountRow(name Name) []byte                 { return []byte(recountPrefix + name.String()) }
+
+// accountOf returns the account whose limits a row holds. Older stores keep configurations of buckets below the same
+// prefix.
+func accountOf(row []byte) (account string, ok bool) {
+	id, ok := bytes.CutPrefix(row, []byte(limitsPrefix))
+	if !ok || len(id) != len(SystemAccount) || len(bytes.Trim(id, "0123456789")) > 0 {
+		return "", false
+	}
+	return string(id), true
+}
+
+// fieldOf returns the key of a quota in the record of an account's limits.
+func fieldOf(name Name) string {
+	if name.isOfS3() {
+		return name.String()[:1]
+	}
+	return name.String()
+}
+
+// getFields reads the record of an account's limits. It keeps the fields that only a newer program knows.
+func getFields(v kv.View, row []byte) (map[string]int64, kv.Index, error) {
+	value, err := v.Get(row)
+	if errors.Is(err, kv.ErrNotFound) {
+		return map[string]int64{}, 0, nil
+	} else if err != nil {
+		return nil, 0, err
+	}
+	fields, err := decodeFields(value.Data)
+	return fields, value.Revision, err
+}
+
+func encodeFields(fields map[string]int64) []byte {
+	data := msgp.AppendMapHeader([]byte{byte(schema)}, uint32(len(fields)))
+	for _, key := range slices.Sorted(maps.Keys(fields)) {
+		data = msgp.AppendInt64(msgp.AppendString(data, key), fields[key])
+	}
+	return data
+}
+
+func decodeFields(data []byte) (map[string]int64, error) {
+	data, err := schema.Open(data)
+	if err != nil {
+		return nil, err
+	}
+	fields := map[string]int64{}
+	n, data, err := msgp.ReadMapHeaderBytes(data)
+	for ; n > 0 && err == nil; n-- {
+		var key string
+		if key, data, err = msgp.ReadStringBytes(data); err == nil {
+			fields[key], data, err = msgp.ReadInt64Bytes(data)
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", controlstore.ErrMalformed, err)
+	}
+	return fields, nil
+}
+
+func decodeLimits(data []byte) (Limits, error) {
+	fields, err := decodeFields(data)
+	limits := Limits{}
+	for name := range numNames {
+		if limit, ok := fields[fieldOf(name)]; ok {
+			limits[name] = limit
+		}
+	}
+	return limits, err
+}
+
+// Families says whose budget the rows of this package count for. Only the operator causes rows that are no counters.
+func Families() []controlstore.Family { return controlstore.Unowned("quota.") }

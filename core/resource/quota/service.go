@@ -1,0 +1,189 @@
+package quota
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/storage/keys"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// SystemAccount owns the bucket of images and snapshots. It has no limits, because what it stores is charged to the
+// accounts that own the images and snapshots.
+const SystemAccount = "000000000000"
+
+// Config holds what a Service needs.
+type Config struct {
+	Store    kv.Store
+	Replica  kv.Store     // the node's own copy of Store, which can be read without a quorum; nil means Store
+	Cached   int          // most accounts whose limits are in memory; 0 means 16,384
+	Defaults Limits       // replace the built-in defaults, for all accounts
+	Logger   *slog.Logger // nil discards the log
+}
+
+// Service holds the quotas of all accounts. It is safe for concurrent use. A nil *Service has the built-in defaults and
+// counts nothing: it serves the tests of packages for which quotas do not matter.
+type Service struct {
+	store    kv.Store
+	replica  kv.Store
+	cached   int
+	log      *slog.Logger
+	defaults [numNames]int64
+	follower *controlstore.Follower
+	set      atomic.Pointer[ownLimits] // a change replaces them
+
+	mu           sync.Mutex
+	meters       [numNames][]Meter
+	reservations map[usageKey]*reservations
+	sweepAt      int // number of reservations at which the idle ones are dropped
+}
+
+// Open reads the limits that the operator has set if they are few, and follows their changes until Close is called.
+func Open(ctx context.Context, c Config) (_ *Service, err error) {
+	if err := c.Defaults.Validate(); err != nil {
+		return nil, err
+	}
+	s := &Service{
+		store: c.Store, log: cmp.Or(c.Logger, slog.New(slog.DiscardHandler)),
+		reservations: map[usageKey]*reservations{}, replica: cmp.Or(c.Replica, c.Store),
+		cached: cmp.Or(c.Cached, 16384),
+	}
+	if kv.ShareOf(c.Store) != nil { // a compute-only host has no replica
+		s.cached = math.MaxInt
+	}
+	for name := range numNames {
+		s.defaults[name] = definitions[name].byDefault
+	}
+	for name, limit := range c.Defaults {
+		s.defaults[name] = limit
+	}
+	s.follower, err = controlstore.Follow(ctx, c.Store, s.log,
+		controlstore.Memory{Prefix: limitsPrefix, What: "quotas", Load: s.load, Apply: s.apply})
+	if err != nil {
+		return nil, fmt.Errorf("quota: %w", err)
+	}
+	return s, nil
+}
+
+// Close stops following the store.
+func (s *Service) Close() error {
+	s.follower.Close()
+	return nil
+}
+
+// Limit returns the limit of an account, which may be [Unlimited]. If the account's own limits are not in memory and
+// cannot be read, Limit logs the error and returns 0, which admits nothing.
+func (s *Service) Limit(account string, name Name) int64 {
+	limit, err := s.limit(account, name)
+	if err != nil {
+		s.log.Error("the quotas of an account cannot be read, so nothing is admitted", "account", account, "err", err)
+	}
+	return limit
+}
+
+func (s *Service) limit(account string, name Name) (int64, error) {
+	switch {
+	case account == SystemAccount:
+		return Unlimited, nil
+	case s == nil:
+		return definitions[name].byDefault, nil
+	}
+	own, err := s.limitsOf(account)
+	if limit, ok := own[name]; ok || err != nil {
+		return limit, err
+	}
+	return s.defaults[name], nil
+}
+
+// Exceeded returns the error for a request that would take an account beyond a limit. Its kind is errs.Limit, and its
+// reason is AWS's code. If the limit cannot be read, Exceeded returns the error of that read.
+func (s *Service) Exceeded(account string, name Name) error {
+	limit, err := s.limit(account, name)
+	if err != nil {
+		return err
+	}
+	return errs.New(errs.Limit, definitions[name].reason,
+		"The request would exceed the quota '%s' of account %s, which is %d.", name, account, limit)
+}
+
+// Set gives an account limits of its own, and the defaults again for the quotas in reset. It is for operators and does
+// not authorize.
+func (s *Service) Set(ctx context.Context, account string, limits Limits, reset ...Name) error {
+	row := []byte(limitsPrefix + account)
+	if _, ok := accountOf(row); !ok {
+		return errs.New(errs.Invalid, "", "%q is not the ID of an account, which has 12 digits", errs.Clip(account))
+	}
+	if err := limits.Validate(); err != nil {
+		return err
+	}
+	return controlstore.UpdateView(ctx, s.store, "quota.Set", func(v kv.View, b *kv.Batch) error {
+		fields, revision, err := getFields(v, row)
+		if err != nil {
+			return err
+		}
+		for _, name := range reset {
+			delete(fields, fieldOf(name))
+		}
+		for name, limit := range limits {
+			fields[fieldOf(name)] = limit
+		}
+		b.IfRevision(row, revision)
+		if len(fields) == 0 {
+			b.Delete(row)
+		} else {
+			b.Put(row, encodeFields(fields))
+		}
+		return nil
+	}, s.follower)
+}
+
+// Accounts returns the accounts that have limits of their own, in ascending order.
+func (s *Service) Accounts(ctx context.Context) (all []string, err error) {
+	if set := s.set.Load(); !set.partial {
+		return slices.Sorted(maps.Keys(set.byAccount)), nil
+	}
+	err = controlstore.View(ctx, s.replica, "quota.Accounts", func(v kv.View) error {
+		it := v.Scan(kv.ScanOptions{Lower: []byte(limitsPrefix), Upper: keys.PrefixEnd([]byte(limitsPrefix))})
+		for ok := it.First(); ok; ok = it.Next() {
+			if account, ok := accountOf(it.Key()); ok {
+				all = append(all, account)
+			}
+		}
+		return it.Close()
+	})
+	return all, err
+}
+
+// Status is one quota of an account.
+type Status struct {
+	Name  Name
+	Limit int64 // may be Unlimited
+	Own   bool  // the operator has set the limit for this account
+	Used  int64
+}
+
+// Status returns all quotas of an account, in the order of [Names].
+func (s *Service) Status(ctx context.Context, account string) (all []Status, err error) {
+	own, err := s.limitsOf(account)
+	if err != nil {
+		return nil, err
+	}
+	for name := range numNames {
+		q := Status{Name: name, Limit: s.Limit(account, name)}
+		_, q.Own = own[name]
+		if q.Used, err = s.Used(ctx, account, name); err != nil {
+			return nil, err
+		}
+		all = append(all, q)
+	}
+	return all, nil
+}

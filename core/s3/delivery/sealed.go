@@ -1,0 +1,26 @@
+package delivery
+
+import (
+	"encoding/json"
+
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+)
+
+// Sealed describes the rows of this package that contain sealed secrets.
+func Sealed() []iam.SealedRows {
+	return []iam.SealedRows{{
+		Prefix: ctlTarget,
+		Rewrite: func(key, value []byte, visit func(string, *[]byte)) ([]byte, error) {
+			if len(value) == 0 || value[0] != schema {
+				return nil, errSchema
+			}
+			var r row
+			if err := json.Unmarshal(value[1:], &r); err != nil {
+				return nil, err
+			}
+			visit(sealContext(string(key[len(ctlTarget):])), &r.Sealed)
+			data, err := json.Marshal(r)
+			return append([]byte{schema}, data...), err
+		},
+	}}
+}

@@ -1,0 +1,213 @@
+package collector
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/s3/object/rows"
+	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/keys"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Reference is a reference from a record to a blob.
+type Reference struct {
+	Ref        blobref.Ref
+	Bucket     string
+	Key        string
+	Version    string // the version ID as clients see it; empty for a part of an upload
+	Upload     string // the upload ID, for a part
+	Annotation string // the name, if the blob belongs to an annotation of the version
+
+	bucket rows.BucketID
+}
+
+// References calls fn for every blob that versions, their annotations and parts of uploads refer to in a snapshot of an
+// index shard. All of these blobs must exist. A backup compares them with the blobs that it contains.
+func References(ctx context.Context, view kv.View, fn func(Reference) error) error {
+	w := references{ctx: ctx, view: view, fn: fn}
+	for _, f := range w.families() {
+		if err := w.each([]byte{f.family}, []byte{f.family + 1}, f.row); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+type references struct {
+	ctx   context.Context
+	view  kv.View
+	fn    func(Reference) error
+	names map[rows.BucketID]string
+
+	// lost is called for a record that lacks the row with its body or with the list of its blobs. If lost is nil,
+	// inline bodies are not looked up, and a missing list is an error.
+	lost func(Reference) error
+}
+
+// familyWalk is a family of rows, and the function that visits a row of the family.
+type familyWalk struct {
+	family byte
+	row    func(key, value []byte) error
+}
+
+// families begins a walk over a shard, and returns its steps.
+func (w *references) families() []familyWalk {
+	w.names = make(map[rows.BucketID]string)
+	return []familyWalk{
+		{rows.FamBucketState, w.bucketState}, // first, since it has the names of the buckets
+		{rows.FamObject, w.object},
+		{rows.FamVersion, w.version},
+		{rows.FamPart, w.part},
+	}
+}
+
+// ofKey walks the rows of one key.
+func (w *references) ofKey(bucket rows.BucketID, key string) error {
+	current := rows.ObjectKey(bucket, key)
+	return errors.Join(
+		w.each(current, append(slices.Clone(current), 0), w.object),
+		w.each(rows.KeyPrefix(rows.FamVersion, bucket, key, 0), rows.KeyEnd(rows.FamVersion, bucket, key), w.version),
+		w.each(rows.KeyPrefix(rows.FamPart, bucket, key, 0), rows.KeyEnd(rows.FamPart, bucket, key), w.part),
+	)
+}
+
+func (w *references) each(lower, upper []byte, row func(key, value []byte) error) error {
+	it := w.view.Scan(kv.ScanOptions{Lower: lower, Upper: upper})
+	var err error
+	for ok := it.First(); ok && err == nil; ok = it.Next() {
+		if err = w.ctx.Err(); err == nil {
+			err = row(it.Key(), it.Value())
+		}
+	}
+	return errors.Join(err, it.Close())
+}
+
+func (w *references) bucketState(key, value []byte) error {
+	d := keys.Decode(key)
+	_ = d.Byte()
+	id := rows.BucketID(d.Uint64())
+	if err := d.Err(); err != nil {
+		return fmt.Errorf("collector: row of a bucket: %w", err)
+	}
+	var p rows.BucketState
+	if err := rows.Decode(value, &p); err != nil {
+		return err
+	}
+	w.names[id] = p.Name
+	return nil
+}
+
+func (w *references) object(key, value []byte) error {
+	if len(key) < 9 {
+		return fmt.Errorf("%w: row of an object with a key of %d bytes", rows.ErrMalformed, len(key))
+	}
+	return w.record(rows.BucketID(binary.BigEndian.Uint64(key[1:])), string(key[9:]), value)
+}
+
+func (w *references) version(row, value []byte) error {
+	bucket, key, _, _, err := rows.DecodeKeyed(row)
+	if err != nil {
+		return err
+	}
+	return w.record(bucket, key, value)
+}
+
+func (w *references) part(row, value []byte) error {
+	bucket, key, upload, _, err := rows.DecodeKeyed(row)
+	if err != nil {
+		return err
+	}
+	var p rows.UploadedPart
+	if err := p.Decode(value); err != nil {
+		return err
+	}
+	return w.visit(Reference{Bucket: w.names[bucket], Key: key, Upload: upload.String(), bucket: bucket}, p.Pieces)
+}
+
+// record reports the blobs of a version and of its annotations.
+func (w *references) record(bucket rows.BucketID, key string, value []byte) error {
+	var r rows.Version
+	if err := r.Decode(value); err != nil {
+		return err
+	}
+	at := Reference{Bucket: w.names[bucket], Key: key, Version: rows.NullVersion, bucket: bucket}
+	if !r.Is(rows.FlagNull) {
+		at.Version = r.PublicID()
+	}
+	if err := w.orLost(at, w.body(at, &r)); err != nil || r.Detail.Annotations == nil {
+		return err
+	}
+	prefix := r.AnnotationRow(bucket, key, "")
+	return w.each(prefix, keys.PrefixEnd(prefix), func(row, value []byte) error {
+		at.Annotation = string(row[len(prefix):])
+		return w.orLost(at, w.annotation(at, &r, value))
+	})
+}
+
+// orLost passes a missing row to w.lost, and returns any other error.
+func (w *references) orLost(at Reference, err error) error {
+	if w.lost != nil && errors.Is(err, kv.ErrNotFound) {
+		return w.lost(at)
+	}
+	return err
+}
+
+func (w *references) body(at Reference, r *rows.Version) error {
+	if r.Is(rows.FlagInline) && w.lost != nil {
+		_, err := w.view.Get(rows.BodyKey(at.bucket, at.Key, r.ID))
+		return err
+	}
+	if !r.Is(rows.FlagManifest) {
+		refs, err := rows.DecodeRefs(r.Detail.Blobs)
+		if err != nil {
+			return err
+		}
+		return w.visit(at, refs)
+	}
+	m, err := rows.OpenManifest(func(chunk uint32) ([]byte, error) {
+		v, err := w.view.Get(rows.ChunkKey(at.bucket, at.Key, r.ID, chunk))
+		return v.Data, err
+	})
+	if err != nil {
+		return fmt.Errorf("collector: manifest of %s/%s: %w", at.Bucket, at.Key, err)
+	}
+	var visitErr error
+	err = m.Each(0, func(_ int, _ int64, p *rows.Part) bool {
+		visitErr = w.visit(at, p.Pieces)
+		return visitErr == nil
+	})
+	return errors.Join(err, visitErr)
+}
+
+// annotation reports the blobs of an annotation of r. value is the record of the annotation.
+func (w *references) annotation(at Reference, r *rows.Version, value []byte) error {
+	var a rows.Version
+	if err := a.Decode(value); err != nil || a.Is(rows.FlagInRecord) || a.Size == 0 {
+		return err
+	}
+	payload, err := w.view.Get(r.PayloadRow(at.bucket, at.Key, a.ID))
+	if err != nil {
+		return fmt.Errorf("collector: annotation of %s/%s: %w", at.Bucket, at.Key, err)
+	}
+	if a.Is(rows.FlagInline) {
+		return nil
+	}
+	refs, err := rows.DecodeRefs(payload.Data)
+	if err != nil {
+		return err
+	}
+	return w.visit(at, refs)
+}
+
+func (w *references) visit(at Reference, refs []blobref.Ref) error {
+	for _, at.Ref = range refs {
+		if err := w.fn(at); err != nil {
+			return err
+		}
+	}
+	return nil
+}

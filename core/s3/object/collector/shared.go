@@ -1,0 +1,139 @@
+package collector
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/s3/object/rows"
+	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/repair"
+)
+
+// The entry of a version with a shared body is first offered without blobs, and Done counts one holder less. The entry
+// of the last holder stays, and is offered again with the blobs. So blobs are deleted only after a commit has made sure
+// that no copy can refer to them any more.
+
+// lostHolders is the number of holders of a body whose counter a damaged store has lost. Its blobs are kept.
+const lostHolders = -1
+
+func holdersOf(view kv.View, body rows.SharedBody) (int64, error) {
+	v, err := view.Get(body.HoldersKey())
+	if errors.Is(err, kv.ErrNotFound) {
+		return lostHolders, nil
+	} else if err != nil {
+		return 0, err
+	}
+	n, err := kv.DecodeCounter(v.Data)
+	return -n, err
+}
+
+// sharedBlobs returns no blobs for a body that does not exist.
+func sharedBlobs(view kv.View, body rows.SharedBody) ([]blobref.Ref, error) {
+	v, err := view.Get(body.BlobsKey())
+	if errors.Is(err, kv.ErrNotFound) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	return rows.DecodeRefs(v.Data)
+}
+
+// unheldBlobs returns the blobs of a body if the body has no holder.
+func unheldBlobs(view kv.View, body rows.SharedBody) ([]blobref.Ref, error) {
+	if n, err := holdersOf(view, body); n != 0 || err != nil {
+		return nil, err
+	}
+	return sharedBlobs(view, body)
+}
+
+// releaseHolders is Done for the first n of some entries of the kind rows.GarbageShared, in one commit.
+func (c *Collector) releaseHolders(ctx context.Context, shard kv.Shard, entries []repair.Entry) (n int, err error) {
+	const maxBytes = 12 << 10 // a full store accepts a small batch that deletes a row
+	var b kv.Batch
+	b.Delete([]byte{rows.FamShared}) // no such row exists
+	released := make(map[rows.SharedBody]int64)
+	err = kv.Read(ctx, c.store, shard, func(view kv.View) (err error) {
+		for started := time.Now(); n < len(entries) && err == nil; n++ {
+			if n > 0 && (b.Len() > maxBytes || time.Since(started) > kv.ReadBudget) {
+				break
+			}
+			err = releaseHolder(view, &b, entries[n], released)
+		}
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	for body := range released {
+		b.IfCounterAtMost(body.HoldersKey(), -1)
+	}
+	if _, err = c.store.Commit(ctx, shard, &b); errors.Is(err, kv.ErrConditionFailed) {
+		err = nil // a copy or another collector came in between, and the entries are offered again
+	}
+	return n, err
+}
+
+// releaseHolder adds the next step for an entry to b. released counts the holders that b takes from each body
+// that keeps a holder.
+func releaseHolder(view kv.View, b *kv.Batch, e repair.Entry, released map[rows.SharedBody]int64) error {
+	row := e.Key[3:]
+	v, err := view.Get(row)
+	if errors.Is(err, kv.ErrNotFound) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	g, err := rows.DecodeGarbage(v.Data)
+	if err != nil {
+		return err
+	}
+	holders, err := holdersOf(view, g.Shared)
+	if err != nil {
+		return err
+	}
+	b.IfRevision(row, v.Revision)
+	switch counter := g.Shared.HoldersKey(); {
+	case holders < 0:
+	case holders == 0:
+		if blobs, err := sharedBlobs(view, g.Shared); len(blobs) > len(e.Refs) || err != nil {
+			return err // e is from before the last release, so the blobs are not deleted yet
+		}
+		b.Delete(counter)
+		b.Delete(g.Shared.BlobsKey())
+	case holders == released[g.Shared]+1:
+		b.IfValue(counter, kv.EncodeCounter(-holders))
+		b.Add(counter, 1)
+		delete(released, g.Shared)
+		return nil
+	default:
+		b.Add(counter, 1)
+		released[g.Shared]++
+	}
+	if b.Delete(row); g.Key != "" {
+		deleteChunks(b, g)
+	}
+	return nil
+}
+
+// inItsSharedBody checks the shared body that has the ID of the blob's upload or write.
+func (c *referenceSearch) inItsSharedBody() (bool, error) {
+	refs, err := sharedBlobs(c.view, rows.NewSharedBody(c.Bucket, c.Key, cmp.Or(c.Upload, c.WriteID)))
+	return hasRef(refs, c.ref), err
+}
+
+// inSharedBodies checks all shared bodies of the key, because a version may have got another ID than its write.
+func (c *referenceSearch) inSharedBodies() (live bool, err error) {
+	lower := rows.KeyPrefix(rows.FamShared, c.Bucket, c.Key, 0)
+	it := c.view.Scan(kv.ScanOptions{Lower: lower, Upper: rows.KeyEnd(rows.FamShared, c.Bucket, c.Key)})
+	for ok := it.First(); ok && !live && err == nil; ok = it.Next() {
+		if it.Key()[len(it.Key())-1] == rows.SharedBlobs {
+			var refs []blobref.Ref
+			refs, err = rows.DecodeRefs(it.Value())
+			live = hasRef(refs, c.ref)
+		}
+	}
+	return live, errors.Join(err, it.Close())
+}

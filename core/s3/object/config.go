@@ -1,0 +1,142 @@
+package object
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/compat"
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
+	"github.com/aureole-cloud/aureole/core/identity/kms"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
+	"github.com/aureole-cloud/aureole/core/s3/object/notify"
+	"github.com/aureole-cloud/aureole/core/s3/object/replication"
+	"github.com/aureole-cloud/aureole/storage/blobpool"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Authority authorizes principals and knows the accounts that can own objects and receive grants. *iam.Service
+// implements it.
+type Authority interface {
+	replication.Authority
+	Account(ctx context.Context, id string) (iam.Account, error)
+	AccountByCanonicalID(ctx context.Context, canonical string) (iam.Account, error)
+	Named(ctx context.Context, doc *policy.Document) (map[string]string, error)
+	WithPresentNames(document string, named map[string]string) (string, error)
+}
+
+// Config configures a Service.
+type Config struct {
+	Store  kv.Store       // all metadata, and small bodies
+	Blobs  *blobpool.Pool // larger bodies
+	IAM    Authority      // authorizes every operation before it reads anything
+	Keys   *kms.Service   // the key service; if nil, only SSE-C is available
+	Quotas *quota.Service // the quotas of accounts; if nil, only buckets have quotas
+
+	DefaultEncryption EncryptionMethod // of buckets without a default encryption: EncryptNone or EncryptS3
+
+	// EmbeddedShards is the number of shards of Store that can be used before ExternalIndex reports true; 0 means all.
+	EmbeddedShards int
+	ExternalIndex  func() bool
+
+	// larger bodies are written to blobs; 0 is DefaultInlineLimit, negative writes all to blobs
+	InlineLimit int
+	BlobSize    int64 // maximum size of a blob of a larger body; 0 is DefaultBlobSize
+	MaxUploads  int   // number of bodies that may be written to blobs at once; 0 is DefaultMaxUploads
+	// time that blobs are kept for running reads after their object was deleted; 0 is DefaultGrace
+	Grace       time.Duration
+	MaxBuckets  int              // buckets per account; 0 is MaxBuckets, the limit of S3
+	MinPartSize int64            // minimum size of every part but the last; 0 is MinPartSize, the limit of S3
+	Workers     bool             // run the background work: lifecycle rules and the outbox
+	Publisher   notify.Publisher // sends notifications; if nil, there are no targets for them
+	// writes replicas to other stores; if nil, only buckets of this store can be destinations
+	Replicator   replication.Replicator
+	LifecycleDay time.Duration // length of a day for lifecycle rules; 0 is 24 hours
+	// MinimumTransition is the default for lifecycle configurations that name none: bucketconfig.TransitionAll128K,
+	// which is also used if it is empty, or bucketconfig.TransitionVaries.
+	MinimumTransition string
+	RestoreDelay      time.Duration // time that it takes to restore an archived version
+
+	Ownership   Ownership // of new buckets whose request names none
+	BlockPublic bool      // enable all four settings of the public access block for new buckets
+
+	Node   string // name of this node in a cluster; empty if no other node uses the store
+	Region string // region of buckets that were created without one; "" is us-east-1
+
+	Dialect compat.Dialect // deviations from Amazon's responses; the zero value has none
+
+	Logger      *slog.Logger        // nil discards all messages
+	Controllers *controller.Metrics // counts the background work; may be nil
+}
+
+// Defaults of Config.
+const (
+	DefaultInlineLimit = 16 << 10
+	DefaultBlobSize    = blobpool.MaxBlob
+	DefaultMaxUploads  = 16384
+	DefaultGrace       = 10 * time.Minute
+)
+
+// maxInlineLimit keeps inline bodies well below the maximum size of a value in the store.
+const maxInlineLimit = 1 << 20
+
+// withDefaults returns c with defaults for all fields that are zero.
+func (c Config) withDefaults() Config {
+	if c.InlineLimit == 0 {
+		c.InlineLimit = DefaultInlineLimit
+	}
+	if c.BlobSize == 0 {
+		c.BlobSize = DefaultBlobSize
+	}
+	if c.MaxUploads == 0 {
+		c.MaxUploads = DefaultMaxUploads
+	}
+	if c.Grace == 0 {
+		c.Grace = DefaultGrace
+	}
+	if c.MaxBuckets == 0 {
+		c.MaxBuckets = MaxBuckets
+	}
+	if c.MinPartSize == 0 {
+		c.MinPartSize = MinPartSize
+	}
+	if c.Region == "" {
+		c.Region = "us-east-1"
+	}
+	if c.MinimumTransition == "" {
+		c.MinimumTransition = bucketconfig.TransitionAll128K
+	}
+	if c.Logger == nil {
+		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	return c
+}
+
+// Validate returns an error if the configuration cannot work.
+func (c Config) Validate() error {
+	c = c.withDefaults()
+	switch {
+	case c.Store == nil, c.Blobs == nil, c.IAM == nil:
+		return errors.New("object: config: store, blobs and IAM are needed")
+	case c.DefaultEncryption > EncryptS3, c.DefaultEncryption == EncryptS3 && c.Keys == nil:
+		return errors.New("object: config: the default encryption is none or that of the store's key")
+	case c.InlineLimit > maxInlineLimit:
+		return fmt.Errorf("object: config: inline limit %d is above %d", c.InlineLimit, maxInlineLimit)
+	case c.BlobSize < 1<<10 || c.BlobSize > blobpool.MaxBlob:
+		return fmt.Errorf("object: config: blob size %d is outside 1024 to %d", c.BlobSize, blobpool.MaxBlob)
+	case c.MaxUploads < 0, c.Grace < 0, c.MaxBuckets < 0, c.MinPartSize < 0, c.LifecycleDay < 0, c.RestoreDelay < 0:
+		return errors.New("object: config: negative limit of uploads, grace, bucket limit, part size, day or delay")
+	case c.Ownership > ObjectWriter:
+		return fmt.Errorf("object: config: unknown ownership %d", c.Ownership)
+	case c.MinimumTransition != bucketconfig.TransitionAll128K && c.MinimumTransition != bucketconfig.TransitionVaries:
+		return fmt.Errorf("object: config: unknown minimum of transitions %q", c.MinimumTransition)
+	case c.Store.Shards() < 2:
+		return errors.New("object: config: the store has no index shard")
+	}
+	return nil
+}

@@ -1,0 +1,134 @@
+package object
+
+import (
+	"context"
+	"errors"
+
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
+	"github.com/aureole-cloud/aureole/core/s3/object/rows"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Delete deletes an object or, with a version ID, permanently deletes one version. In a versioned bucket a delete
+// without a version ID creates a delete marker. As in S3, deleting what does not exist succeeds.
+func (s *Service) Delete(ctx context.Context, who iam.Principal, in *DeleteInput) (*DeleteResult, error) {
+	res, err := s.delete(ctx, &who, in)
+	if err != nil {
+		return nil, failed("object.Delete", in.Key, err)
+	}
+	return res, nil
+}
+
+func (s *Service) delete(ctx context.Context, who *iam.Principal, in *DeleteInput) (*DeleteResult, error) {
+	action := actDeleteObject
+	if in.VersionID != "" {
+		action = actDeleteObjectVersion
+	}
+	q := accessRequest{action: action, key: in.Key, version: in.VersionID}
+	if in.Conditions.IfMatch != "" { // in DeleteObjects, each key has its own
+		q.context = map[string][]string{"s3:if-match": {in.Conditions.IfMatch}}
+	}
+	b, err := s.access.authorizeBucketFor(ctx, who, in.Bucket, q)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkKey(in.Key); err != nil {
+		return nil, err
+	}
+	if in.Conditions.IfNoneMatch != "" {
+		return nil, invalidRequest("If-None-Match is not supported for deletes.")
+	}
+	if err := s.access.mayCompare(ctx, who, b, in.Key, in.VersionID, in.Conditions); err != nil {
+		return nil, err
+	}
+	want, err := s.index.resolve(ctx, b, in.Key, in.VersionID)
+	if err != nil {
+		return nil, err
+	}
+	var res DeleteResult
+	err = s.writer.change(ctx, b, in.Key, func(tx *keyTx) error {
+		res = DeleteResult{}
+		if in.BypassGovernance {
+			tx.bypass = who
+		}
+		tx.deleteCause, tx.markerCause = eventCause{bucketconfig.EventDelete, who},
+			eventCause{bucketconfig.EventMarker, who}
+		if in.VersionID == "" {
+			return tx.deleteCurrent(&res, in.Conditions)
+		}
+		return tx.deleteVersion(&res, in.VersionID, want, in.Conditions)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+// deleteCurrent deletes the current version, or hides it behind a delete marker if the bucket is versioned.
+func (tx *keyTx) deleteCurrent(res *DeleteResult, cond WriteConditions) error {
+	if cond.IfMatch != "" && tx.cur != nil && tx.cur.Is(rows.FlagMarker) {
+		return noSuchKey(tx.key) // as Amazon responds: localstack/localstack#13894
+	}
+	if err := cond.checkDelete(tx.key, tx.cur); err != nil {
+		return err
+	}
+	if tx.b.Versioning == VersioningOff {
+		if tx.cur == nil {
+			return errNoChange
+		}
+		if err := tx.mayReplace(tx.deleteCause.who, actDeleteObject, tx.cur); err != nil {
+			return err
+		}
+		tx.emit(tx.deleteCause, tx.cur)
+		return tx.remove()
+	}
+	marker := &record{Version: rows.Version{Flags: rows.FlagMarker}, cause: tx.markerCause}
+	tx.assignVersionID(marker, rows.NewVersionID(tx.now.Latest, rows.VersionID{}))
+	if err := tx.write(marker); err != nil {
+		return err
+	}
+	res.DeleteMarker = true
+	res.VersionID = marker.versionID(tx.b.Versioning)
+	return nil
+}
+
+// deleteVersion permanently deletes one version.
+func (tx *keyTx) deleteVersion(res *DeleteResult, version string, want rows.VersionID, cond WriteConditions) error {
+	res.VersionID = version
+	if tx.cur != nil && (version == rows.NullVersion && tx.cur.Is(rows.FlagNull) || tx.cur.ID == want) {
+		if err := cond.checkDelete(tx.key, tx.cur); err != nil {
+			return err
+		}
+		res.DeleteMarker = tx.cur.Is(rows.FlagMarker)
+		tx.emit(tx.deleteCause, tx.cur)
+		return tx.remove()
+	}
+	if version == rows.NullVersion && tx.cur != nil {
+		want = tx.cur.NullBelow
+	}
+	if !want.IsZero() {
+		r, found, err := tx.removeNoncurrent(want, func(r *record) error { return cond.checkDelete(tx.key, r) })
+		if err != nil {
+			return err
+		}
+		if found {
+			res.DeleteMarker = r.Is(rows.FlagMarker)
+			tx.emit(tx.deleteCause, r)
+			return nil
+		}
+	}
+	// The version is really absent only if the current version has not changed. Otherwise it may have become the
+	// current one in between.
+	v, err := tx.writer.kv.Get(tx.ctx, tx.shard(), tx.row)
+	if err != nil && !errors.Is(err, kv.ErrNotFound) {
+		return err
+	}
+	if v.Revision != tx.curRev {
+		return errAgain
+	}
+	if err := cond.checkDelete(tx.key, nil); err != nil {
+		return err
+	}
+	return errNoChange
+}

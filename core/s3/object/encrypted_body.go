@@ -1,0 +1,248 @@
+package object
+
+import (
+	"context"
+	"io"
+	"sync"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/kms"
+	"github.com/aureole-cloud/aureole/core/s3/object/bloblease"
+	"github.com/aureole-cloud/aureole/core/s3/object/rows"
+	"github.com/aureole-cloud/aureole/storage/blobref"
+)
+
+// sealedRead is the number of blocks that are read at once.
+const sealedRead = 4
+
+var encryptedBlockBuffers = sync.Pool{New: func() any { return new([sealedRead * rows.EncryptedBlock]byte) }}
+
+// encryptedBody decrypts an encrypted body in blobs, or a range of it. It reads one stream after the other, and of each
+// one only the blocks that it needs. It must not be used by several goroutines at once.
+type encryptedBody struct {
+	bodies *bodyStore
+	ctx    context.Context
+	reader bloblease.Read
+	key    kms.DataKey
+	layers int
+	closed bool
+
+	parts func() (*rows.Part, error) // returns the next stream
+	skip  int64                      // plaintext bytes to skip before the next one that is returned
+	left  int64                      // plaintext bytes that remain to be returned
+
+	cur     *blobBody // ciphertext of the current stream, beginning at block
+	curLeft int64     // ciphertext bytes that were not read yet
+	c       *bodyCipher
+	block   uint64
+	last    uint64 // number of the stream's last block
+	plain   []byte // decrypted, but not yet returned
+	sealed  []byte // read, but not yet decrypted
+	buffer  *[sealedRead * rows.EncryptedBlock]byte
+}
+
+// openEncrypted opens length bytes of an encrypted body, beginning at offset. The collector keeps the blobs until the
+// body is closed. The body remains readable after ctx has ended.
+func (bs *bodyStore) openEncrypted(
+	ctx context.Context, reader bloblease.Read, r *record, m *rows.Manifest, key *kms.DataKey, offset, length int64,
+) (Body, error) {
+	b := &encryptedBody{
+		bodies: bs, ctx: context.WithoutCancel(ctx), reader: reader, key: *key, layers: encryptionLayers(&r.Detail),
+		skip: offset, left: length,
+	}
+	b.buffer = encryptedBlockBuffers.Get().(*[sealedRead * rows.EncryptedBlock]byte)
+	bs.leases.AcquireRead(reader)
+	err := b.begin(r, m, offset)
+	if err == nil {
+		err = b.fill() // report missing blobs before the response begins
+	}
+	if err != nil {
+		b.Close()
+		return nil, err
+	}
+	return b, nil
+}
+
+// openEncryptedInline opens a range of an encrypted inline body.
+func openEncryptedInline(r *record, data []byte, key *kms.DataKey, offset, length int64) (Body, error) {
+	c := newBodyCipher(key, r.salt, encryptionLayers(&r.Detail))
+	plain, err := c.decryptBlock(nil, data, 0, true)
+	if err != nil {
+		return nil, &errs.E{Kind: errs.Corrupt, Msg: "The object does not decrypt.", Err: err}
+	}
+	if int64(len(plain)) != r.Size {
+		return nil, rows.ErrMalformed
+	}
+	return &memoryBody{rest: plain[offset : offset+length]}, nil
+}
+
+// begin moves to the stream that contains offset.
+func (b *encryptedBody) begin(r *record, m *rows.Manifest, offset int64) error {
+	if r.Is(rows.FlagManifest) {
+		ordinal, at := m.OrdinalAt(offset), int64(0)
+		err := m.Each(ordinal, func(o int, off int64, p *rows.Part) bool {
+			ordinal, at = o, off
+			return off+p.Size <= offset
+		})
+		b.skip = offset - at
+		b.parts = func() (p *rows.Part, err error) {
+			err = m.Each(ordinal, func(_ int, _ int64, q *rows.Part) bool {
+				p = q
+				return false
+			})
+			ordinal++
+			return p, err
+		}
+		return err
+	}
+	pieces, err := rows.DecodeRefs(r.Detail.Blobs)
+	whole := &rows.Part{Size: r.Size, Layers: b.layers, Salt: r.salt, Pieces: pieces}
+	b.parts = func() (*rows.Part, error) {
+		p := whole
+		whole = nil
+		return p, nil
+	}
+	return err
+}
+
+// open opens the next stream that has data to return.
+func (b *encryptedBody) open() error {
+	for {
+		p, err := b.parts()
+		if err != nil {
+			return err
+		}
+		if p == nil || p.Layers != b.layers {
+			return rows.ErrMalformed // the parts are shorter than the recorded size, or encrypted differently
+		}
+		if b.skip >= p.Size {
+			b.skip -= p.Size
+			continue
+		}
+		b.c = newBodyCipher(&b.key, p.Salt, b.layers)
+		payload := int64(b.c.payload())
+		b.block, b.last = uint64(b.skip/payload), uint64((p.Size-1)/payload)
+		from := int64(b.block) * rows.EncryptedBlock
+		upTo := rows.EncryptedSize(p.Size, b.layers)
+		if end := b.skip + b.left; end < p.Size {
+			upTo = min(upTo, (end+payload-1)/payload*rows.EncryptedBlock)
+		}
+		b.skip -= int64(b.block) * payload
+		return b.openPieces(p.Pieces, from, upTo-from)
+	}
+}
+
+func (b *encryptedBody) openPieces(pieces []blobref.Ref, from, length int64) error {
+	b.bodies.leases.AcquireRead(b.reader) // acquire the lease once more, because closing the blobBody also releases it
+	b.cur = &blobBody{bodies: b.bodies, ctx: b.ctx, reader: b.reader, left: length, pieces: pieces, skip: from}
+	b.curLeft = length
+	return b.cur.advance()
+}
+
+// fill decrypts the next block if there is no plaintext left.
+func (b *encryptedBody) fill() error {
+	for len(b.plain) == 0 {
+		if len(b.sealed) == 0 {
+			if err := b.read(); err != nil {
+				return err
+			}
+		}
+		n := min(len(b.sealed), rows.EncryptedBlock)
+		plain, err := b.c.decryptBlock(b.sealed[:0], b.sealed[:n], b.block, b.block == b.last)
+		if err != nil {
+			return &errs.E{Kind: errs.Corrupt, Msg: "A part of the object does not decrypt.", Err: err}
+		}
+		b.sealed = b.sealed[n:]
+		b.block++
+		drop := min(b.skip, int64(len(plain)))
+		b.skip -= drop
+		plain = plain[drop:]
+		b.plain = plain[:min(int64(len(plain)), b.left)]
+	}
+	return nil
+}
+
+// read reads the next blocks.
+func (b *encryptedBody) read() error {
+	if b.curLeft == 0 {
+		if err := b.closeCurrent(); err != nil {
+			return err
+		}
+		if err := b.open(); err != nil {
+			return err
+		}
+	}
+	n := min(int64(len(b.buffer)), b.curLeft)
+	if _, err := io.ReadFull(b.cur, b.buffer[:n]); err != nil {
+		return err
+	}
+	b.sealed = b.buffer[:n]
+	b.curLeft -= n
+	return nil
+}
+
+func (b *encryptedBody) consume(n int) {
+	b.plain = b.plain[n:]
+	b.left -= int64(n)
+}
+
+// Read reads decrypted bytes.
+func (b *encryptedBody) Read(p []byte) (int, error) {
+	switch {
+	case b.closed:
+		return 0, io.ErrClosedPipe
+	case len(p) == 0:
+		return 0, nil
+	case b.left == 0:
+		return 0, io.EOF
+	}
+	if err := b.fill(); err != nil {
+		return 0, failed("object.Get", b.reader.Key, err)
+	}
+	n := copy(p, b.plain)
+	b.consume(n)
+	return n, nil
+}
+
+// WriteTo writes the rest of the body to w without an additional copy.
+func (b *encryptedBody) WriteTo(w io.Writer) (int64, error) {
+	if b.closed {
+		return 0, io.ErrClosedPipe
+	}
+	var done int64
+	for b.left > 0 {
+		if err := b.fill(); err != nil {
+			return done, failed("object.Get", b.reader.Key, err)
+		}
+		n, err := w.Write(b.plain)
+		done += int64(n)
+		b.consume(n)
+		if err != nil {
+			return done, err
+		}
+	}
+	return done, nil
+}
+
+func (b *encryptedBody) closeCurrent() error {
+	if b.cur == nil {
+		return nil
+	}
+	err := b.cur.Close()
+	b.cur = nil
+	return err
+}
+
+// Close closes the body and releases its blobs.
+func (b *encryptedBody) Close() error {
+	if b.closed {
+		return nil
+	}
+	b.closed = true
+	err := b.closeCurrent()
+	clear(b.buffer[:])
+	encryptedBlockBuffers.Put(b.buffer)
+	b.buffer, b.plain, b.sealed = nil, nil, nil
+	b.bodies.leases.ReleaseRead(b.reader)
+	return err
+}

@@ -1,0 +1,128 @@
+package object
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/s3/object/storageclass"
+	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
+)
+
+// allowValues checks that a principal may write an object with some values, as if the headers of its request had named
+// them. conditions are the condition keys of the values, and further are the actions that they need beside
+// s3:PutObject.
+func (az *authorizer) allowValues(
+	ctx context.Context, who *iam.Principal, b *bucket, key string, conditions map[string][]string, further ...string,
+) error {
+	q := accessRequest{action: actPutObject, key: key, context: conditions}
+	if err := az.allowed(ctx, who, b, q); err != nil {
+		return err
+	}
+	for _, action := range further {
+		q.action, q.owner = action, b.ownerOfNew(who)
+		if err := az.allowed(ctx, who, b, q); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// mayKeep checks that a principal may give the key of the transaction all that a rename keeps of its source.
+func (tx *keyTx) mayKeep(who *iam.Principal, source string, r *record) error {
+	az, ctx, b := tx.writer.access, tx.ctx, tx.b
+	conditions := storageConditions(r)
+	var further []string
+	if len(r.Detail.Tags) > 0 {
+		if err := az.allow(ctx, who, actGetObjectTagging, b, source); err != nil {
+			return err
+		}
+		maps.Copy(conditions, requestTags(tagging.FromPairs(r.Detail.Tags)))
+		further = append(further, actPutObjectTagging)
+	}
+	if len(r.Detail.ACL) > 0 && b.settings.ownership.aclsEnabled() {
+		l, err := decodeGrants(r.Detail.ACL)
+		if err == nil {
+			err = b.settings.blockPublic(b.Name, l)
+		}
+		if err != nil {
+			return err
+		}
+		owner, err := az.findOwner(ctx, b, r.Owner)
+		if err != nil {
+			return err
+		}
+		if l.addConditions(conditions, owner, b.Owner) != cannedBucketOwnerFull {
+			further = append(further, actPutObjectACL)
+		}
+	}
+	err := az.allowValues(ctx, who, b, tx.key, conditions, further...)
+	if err != nil || r.AnnotationSet().Count == 0 {
+		return err
+	}
+	return tx.writer.index.eachAnnotation(ctx, b, source, r, "", func(name string, _ *annotation) error {
+		q := accessRequest{action: actGetAnnotation, key: source, context: annotationContext(name)}
+		if err := az.allowed(ctx, who, b, q); err != nil {
+			return err
+		}
+		q.action, q.key, q.owner = actPutAnnotation, tx.key, b.ownerOfNew(who)
+		return az.allowed(ctx, who, b, q)
+	})
+}
+
+// storageConditions returns the condition keys of a request that stores an object in the way that r is stored.
+func storageConditions(r *record) map[string][]string {
+	const sse = "s3:x-amz-server-side-encryption"
+	c := map[string][]string{}
+	set := func(key, value string) {
+		if value != "" {
+			c[key] = []string{value}
+		}
+	}
+	if r.Class != 0 {
+		set("s3:x-amz-storage-class", storageclass.Name(r.Class))
+	}
+	set("s3:x-amz-website-redirect-location", r.Detail.WebsiteRedirect)
+	switch EncryptionMethod(r.Detail.Enc) {
+	case EncryptS3:
+		set(sse, "AES256")
+	case EncryptKMS:
+		set(sse, "aws:kms")
+	case EncryptKMSTwice:
+		set(sse, "aws:kms:dsse")
+	case EncryptCustomer:
+		set(sse+"-customer-algorithm", "AES256")
+	}
+	if EncryptionMethod(r.Detail.Enc).usesKMS() {
+		set(sse+"-aws-kms-key-id", r.Detail.EncID)
+	}
+	return c
+}
+
+var grantKeys = [...]string{
+	PermRead: "s3:x-amz-grant-read", PermWrite: "s3:x-amz-grant-write", PermReadACP: "s3:x-amz-grant-read-acp",
+	PermWriteACP: "s3:x-amz-grant-write-acp", PermFullControl: "s3:x-amz-grant-full-control",
+}
+
+// addConditions adds the condition keys of a request that sets the list: the name of a canned ACL with the same grants,
+// which it also returns, or else the grants.
+func (l grantList) addConditions(c map[string][]string, owner, bucketOwner Owner) (cannedName string) {
+	for _, name := range [...]string{
+		"public-read", "public-read-write", "authenticated-read", "log-delivery-write", "aws-exec-read",
+		cannedBucketOwnerRead, cannedBucketOwnerFull,
+	} {
+		if same, _ := canned(name, owner, bucketOwner); same != nil && slices.Equal(l, same) {
+			c["s3:x-amz-acl"] = []string{name}
+			return name
+		}
+	}
+	for _, g := range l {
+		grantee := "id=" + g.CanonicalID
+		if g.Group != NoGroup {
+			grantee = "uri=" + g.Group.URI()
+		}
+		c[grantKeys[g.Permission]] = append(c[grantKeys[g.Permission]], grantee)
+	}
+	return ""
+}

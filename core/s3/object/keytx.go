@@ -1,0 +1,132 @@
+package object
+
+import (
+	"context"
+	"errors"
+
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/s3/object/rows"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+const (
+	// queueAfter is the number of conflicts after which a writer takes the lock of its key. Without the lock writes are
+	// faster, but only the lock guarantees that each of them succeeds in the end.
+	queueAfter = 2
+	// maxConflicts is the number of conflicts after which a write fails. Only writers on other nodes can cause that
+	// many.
+	maxConflicts = 200
+)
+
+// errNoChange is returned by the function of a transaction to end it successfully without a commit.
+var errNoChange = errors.New("object: nothing to change")
+
+// errAgain is returned by the function of a transaction to run it again, because the key changed between two of its
+// reads.
+var errAgain = errors.New("object: changed while it was read")
+
+// keyTx is one attempt to change the versions of a key. It holds what was read, and a batch of changes. The batch is
+// conditioned on everything that was read, so the commit fails if any of it has changed, and a new attempt begins.
+type keyTx struct {
+	writer *writer
+	ctx    context.Context
+	b      *bucket
+	key    string
+	row    []byte // key of the current version's row
+
+	cur        *record // the current version, which may be a delete marker; nil if there is none
+	raw        []byte  // cur as it is stored
+	curRev     kv.Index
+	newVersion rows.VersionID // the version that the batch makes the current one; zero if none
+
+	batch   kv.Batch
+	buffers struct { // memory for the conditions and changes of most batches, to save allocations
+		conds [4]kv.Cond
+		ops   [6]kv.Op
+	}
+	now kv.Time
+
+	bypass *iam.Principal // principal that asked to bypass governance retention, or nil
+
+	deleteCause eventCause // cause to report if a version is deleted
+	markerCause eventCause // cause to report if a delete marker is created
+	enqueued    int        // number of outbox rows in the batch
+
+	lifecycleActions []LifecycleAction // what lifecycle rules do, if the bucket has logging
+
+	// Changes of the counters. They are added to the batch before the commit.
+	versions, markers, bytes int64
+	uploads, uploadBytes     int64
+	released                 int64 // bytes of parts that the batch itself subtracts from their counter
+}
+
+// readCurrent reads the current version.
+func (tx *keyTx) readCurrent() error {
+	v, err := tx.writer.kv.Get(tx.ctx, tx.shard(), tx.row)
+	if errors.Is(err, kv.ErrNotFound) {
+		tx.cur, tx.raw, tx.curRev = nil, nil, 0
+		return nil
+	} else if err != nil {
+		return err
+	}
+	cur := &record{}
+	if err := cur.Decode(v.Data); err != nil {
+		return err
+	}
+	tx.cur, tx.raw, tx.curRev = cur, v.Data, v.Revision
+	return nil
+}
+
+// committed reports whether a commit with an unknown outcome has succeeded: its version is the current one.
+func (tx *keyTx) committed() bool {
+	return !tx.newVersion.IsZero() && tx.readCurrent() == nil && tx.cur != nil && tx.cur.ID == tx.newVersion
+}
+
+// commit adds the conditions that all changes of a key need, and commits the batch: neither the bucket state nor the
+// current version may have changed.
+func (tx *keyTx) commit() error {
+	tx.batch.IfRevision(tx.b.stateRow, tx.b.revision)
+	tx.batch.IfRevision(tx.row, tx.curRev)
+	tx.addCounters()
+	done, err := tx.writer.quotas.reserve(tx.ctx, tx.b, &tx.batch, growth{
+		objects: tx.versions - tx.markers, bytes: tx.bytes, parts: tx.uploadBytes - tx.released,
+	})
+	if err != nil {
+		return err
+	}
+	_, err = tx.writer.kv.Commit(tx.ctx, tx.shard(), &tx.batch)
+	done(err == nil || !outcomeKnown(err))
+	if err == nil {
+		tx.writer.outbox.Committed(tx.enqueued)
+	}
+	return err
+}
+
+func (tx *keyTx) addCounters() {
+	for _, c := range [...]struct {
+		counter byte
+		delta   int64
+	}{
+		{rows.CntVersions, tx.versions}, {rows.CntMarkers, tx.markers}, {rows.CntBytes, tx.bytes},
+		{rows.CntUploads, tx.uploads}, {rows.CntUploadBytes, tx.uploadBytes},
+	} {
+		if c.delta != 0 {
+			tx.batch.Add(tx.b.counter(c.counter), c.delta)
+		}
+	}
+}
+
+// count adds a version n times to the changes of the counters; n is negative for a version that is deleted.
+func (tx *keyTx) count(r *record, n int64) {
+	tx.versions += n
+	tx.bytes += n * r.Size
+	if r.Detail.Annotations != nil {
+		tx.bytes += n * r.Detail.Annotations.Bytes
+	}
+	if r.Is(rows.FlagMarker) {
+		tx.markers += n
+	}
+}
+
+// shard returns the shard that the transaction reads and commits to.
+func (tx *keyTx) shard() kv.Shard { return tx.b.shards.Of(tx.key) }

@@ -1,0 +1,216 @@
+package object
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
+	"github.com/aureole-cloud/aureole/core/s3/object/lifecycle"
+	"github.com/aureole-cloud/aureole/core/s3/object/outbox"
+	"github.com/aureole-cloud/aureole/core/s3/object/rows"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// lifecycleStore implements lifecycle.Objects: it makes the changes that the lifecycle worker has found to be due.
+type lifecycleStore struct {
+	kv       kv.Store
+	catalog  *catalog
+	writer   *writer
+	outbox   *outbox.Outbox
+	observer atomic.Pointer[func(LifecycleAction)]
+}
+
+// Bucket implements lifecycle.Objects.
+func (s *lifecycleStore) Bucket(ctx context.Context, name string) (*lifecycle.Bucket, error) {
+	b, err := s.catalog.bucket(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return &lifecycle.Bucket{Name: b.Name, ID: b.ID, Shards: b.shards, Rules: b.settings.lifecycle}, nil
+}
+
+// AbortUpload implements lifecycle.Objects.
+func (s *lifecycleStore) AbortUpload(
+	ctx context.Context, in *lifecycle.Bucket, item lifecycle.Item,
+) (done lifecycle.Result, _ error) {
+	b, err := s.catalog.sameBucket(ctx, in.Name, in.ID)
+	if err == nil {
+		err = s.writer.dropUpload(ctx, b, item.Key, item.ID.String(), time.Time{})
+	}
+	if errs.ReasonOf(err) == NoSuchUpload {
+		return done, nil
+	} else if err != nil {
+		return done, err
+	}
+	if b.settings.logging != nil {
+		s.report(LifecycleAction{What: LifecycleAborted, At: time.Now(), Bucket: b.Name, Key: item.Key})
+	}
+	return lifecycle.Result{Aborted: 1}, nil
+}
+
+// Apply implements lifecycle.Objects. It changes all versions in one commit. After a conflict, it changes each version
+// in its own transaction.
+func (s *lifecycleStore) Apply(
+	ctx context.Context, in *lifecycle.Bucket, items []lifecycle.Item,
+) (lifecycle.Result, error) {
+	b, err := s.catalog.sameBucket(ctx, in.Name, in.ID)
+	if err != nil {
+		return lifecycle.Result{}, err
+	}
+	done, err := s.applyTogether(ctx, b, items)
+	if !errors.Is(err, kv.ErrConditionFailed) {
+		return done, err
+	}
+	for _, item := range items {
+		var result lifecycle.Result
+		var acts []LifecycleAction
+		err := s.writer.change(ctx, b, item.Key, func(tx *keyTx) (err error) {
+			result, err = tx.applyLifecycle(item)
+			acts = tx.lifecycleActions
+			return err
+		})
+		switch {
+		case err == nil:
+			done.Add(result)
+			s.report(acts...)
+		case mustStay(err):
+			done.Kept++
+		default:
+			return done, err
+		}
+	}
+	return done, nil
+}
+
+// applyTogether changes the versions of items in one commit, which is conditioned on all their rows.
+func (s *lifecycleStore) applyTogether(
+	ctx context.Context, b *bucket, items []lifecycle.Item,
+) (lifecycle.Result, error) {
+	var all kv.Batch
+	var done lifecycle.Result
+	var acts []LifecycleAction
+	enqueued := 0
+	all.IfRevision(b.stateRow, b.revision)
+	txs := make([]keyTx, len(items))
+	var reading errgroup.Group
+	for i, item := range items {
+		txs[i] = keyTx{
+			writer: s.writer, ctx: ctx, b: b, key: item.Key, row: rows.ObjectKey(b.ID, item.Key), now: kv.TimeOf(s.kv),
+		}
+		reading.Go(txs[i].readCurrent) // a database serves concurrent reads in one transaction
+	}
+	if err := reading.Wait(); err != nil {
+		return lifecycle.Result{}, err
+	}
+	for i, item := range items {
+		tx := &txs[i]
+		result, err := tx.applyLifecycle(item)
+		switch {
+		case errors.Is(err, errNoChange):
+			continue
+		case mustStay(err):
+			done.Kept++
+			continue
+		case err != nil:
+			return lifecycle.Result{}, err
+		}
+		done.Add(result)
+		all.IfRevision(tx.row, tx.curRev)
+		tx.addCounters()
+		enqueued += tx.enqueued
+		acts = append(acts, tx.lifecycleActions...)
+		all.Conds = append(all.Conds, tx.batch.Conds...)
+		for _, o := range tx.batch.Ops {
+			if o.Kind == kv.OpAdd {
+				all.Add(o.Key, o.Delta)
+			} else {
+				all.Ops = append(all.Ops, o)
+			}
+		}
+	}
+	if len(all.Ops) == 0 {
+		return done, nil
+	}
+	if _, err := s.kv.Commit(ctx, b.shards.Of(items[0].Key), &all); err != nil {
+		return lifecycle.Result{}, err
+	}
+	s.outbox.Committed(enqueued)
+	s.report(acts...)
+	return done, nil
+}
+
+var errNotReplicated = errors.New("object: a destination of replication lacks the version")
+
+// mustStay reports whether an error of applyLifecycle says that replication or Object Lock protects the version.
+func mustStay(err error) bool {
+	return errors.Is(err, errNotReplicated) || errs.ReasonOf(err) == AccessDenied
+}
+
+// report passes committed actions to the observer, if there is one.
+func (s *lifecycleStore) report(acts ...LifecycleAction) {
+	if observe := s.observer.Load(); observe != nil {
+		for _, a := range acts {
+			(*observe)(a)
+		}
+	}
+}
+
+// applyLifecycle evaluates the bucket's rules for the item's version as it is now, and adds the changes to the batch.
+func (tx *keyTx) applyLifecycle(item lifecycle.Item) (lifecycle.Result, error) {
+	if tx.cur == nil || !item.Noncurrent && tx.cur.ID != item.ID {
+		return lifecycle.Result{}, errNoChange
+	}
+	r, row := tx.cur, tx.row
+	if item.Noncurrent {
+		row = rows.VersionKey(tx.b.ID, tx.key, item.ID)
+		noncurrent, _, rev, err := tx.writer.index.readVersion(tx.ctx, tx.b, tx.key, row)
+		if noncurrent == nil || err != nil {
+			return lifecycle.Result{}, cmp.Or(err, errNoChange)
+		}
+		r = noncurrent
+		tx.batch.IfRevision(row, rev)
+	}
+	if waits, err := tx.awaitsReplication(r); waits || err != nil {
+		return lifecycle.Result{}, cmp.Or(err, errNotReplicated)
+	}
+	switch action := item.Action(tx.b.settings.lifecycle, tx.now, &r.Version); {
+	case action.Expire && item.Noncurrent:
+		tx.batch.Delete(row)
+		tx.emit(eventCause{bucketconfig.EventExpired, nil}, r)
+		return lifecycle.Result{Noncurrent: 1}, tx.releaseVersion(r)
+	case action.Expire:
+		tx.deleteCause, tx.markerCause = eventCause{bucketconfig.EventExpired, nil},
+			eventCause{bucketconfig.EventExpiredMarker, nil}
+		if err := tx.expire(); err != nil {
+			return lifecycle.Result{}, err
+		}
+		return lifecycle.Result{Expired: 1}, nil
+	case action.Move:
+		r.Class = action.Class
+		tx.emit(eventCause{bucketconfig.EventTransition, nil}, r)
+		tx.batch.Put(row, r.Encode())
+		return lifecycle.Result{Transitioned: 1}, nil
+	}
+	return lifecycle.Result{}, errNoChange
+}
+
+// expire deletes the current version as a request without a version ID does, or removes a delete marker without
+// noncurrent versions.
+func (tx *keyTx) expire() error {
+	if !tx.cur.Is(rows.FlagMarker) {
+		return tx.deleteCurrent(&DeleteResult{}, WriteConditions{})
+	}
+	if below, _, _, err := tx.latestNoncurrent(); err != nil {
+		return err
+	} else if below != nil {
+		return errNoChange
+	}
+	tx.emit(tx.deleteCause, tx.cur)
+	return tx.remove()
+}

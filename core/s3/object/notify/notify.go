@@ -1,0 +1,140 @@
+// Package notify turns the entries of the outbox into S3 event messages and sends them to the targets of their buckets.
+//
+// It guarantees that a message has Amazon's format, that it goes to the target that the bucket has when the message is
+// sent, and that it is retried for a day and then discarded.
+//
+// It needs the notification configurations of buckets and a [Publisher]. It may not know how objects are stored, or by
+// which protocol a target is reached.
+package notify
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
+	"github.com/aureole-cloud/aureole/core/s3/object/outbox"
+	"github.com/aureole-cloud/aureole/core/s3/object/rows"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+const (
+	maxAge         = 24 * time.Hour   // at which a notification is discarded
+	publishTimeout = 30 * time.Second // of one attempt
+)
+
+// Publisher sends notifications to the target with an ARN, on behalf of the account that owns the bucket.
+type Publisher interface {
+	// Find returns an error if there is no target with that ARN that the account may use.
+	Find(ctx context.Context, account, arn string) error
+	// Publish sends one message. It returns when the target has received it.
+	Publish(ctx context.Context, account, arn string, message []byte) error
+}
+
+// Bucket is what messages need to know about a bucket.
+type Bucket struct {
+	Name, Region         string
+	Account, CanonicalID string // of the owner
+	Targets              []bucketconfig.NotificationTarget
+}
+
+// Buckets finds the buckets that entries of the outbox belong to.
+type Buckets interface {
+	// BucketByID returns nil if the bucket no longer exists.
+	BucketByID(ctx context.Context, id rows.BucketID) (*Bucket, error)
+}
+
+// Sender is the outbox.Handler for notifications. It is safe for concurrent use.
+type Sender struct {
+	buckets   Buckets
+	publisher Publisher
+	now       func() kv.Time
+	log       *slog.Logger
+	expired   atomic.Int64
+}
+
+// New returns a Sender. If publisher is nil, no target exists.
+func New(buckets Buckets, publisher Publisher, now func() kv.Time, log *slog.Logger) *Sender {
+	return &Sender{buckets: buckets, publisher: publisher, now: now, log: log}
+}
+
+// Expired returns how many notifications were discarded since the start because they were too old.
+func (s *Sender) Expired() int64 { return s.expired.Load() }
+
+// Deliver sends one notification.
+func (s *Sender) Deliver(ctx context.Context, e *outbox.Entry) error {
+	b, err := s.buckets.BucketByID(ctx, e.Bucket)
+	if err != nil {
+		return err
+	}
+	if b == nil || s.publisher == nil {
+		return outbox.ErrDrop
+	}
+	i := slices.IndexFunc(b.Targets, func(t bucketconfig.NotificationTarget) bool { return t.ID == e.Receiver })
+	if i < 0 {
+		return outbox.ErrDrop
+	}
+	if s.now().Passed(time.UnixMilli(e.Time).Add(maxAge)) {
+		s.expired.Add(1)
+		s.log.Warn("discarding a notification that is too old", "bucket", b.Name, "target", e.Receiver, "key", e.Key)
+		return outbox.ErrDrop
+	}
+	message, err := json.Marshal(events{Records: []eventRecord{eventOf(b, e.Receiver, &e.Outbox)}})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
+	defer cancel()
+	return s.publisher.Publish(ctx, b.Account, b.Targets[i].ARN, message)
+}
+
+// GiveUp returns cause, which keeps the entry: notifications are discarded only by age.
+func (s *Sender) GiveUp(_ context.Context, _ *outbox.Entry, cause error) error { return cause }
+
+// TestTargets sends a test message to each target of n, as Amazon does. It returns an error if a target cannot be
+// reached. requestID and hostID identify the request that puts the configuration.
+func (s *Sender) TestTargets(
+	ctx context.Context, b *Bucket, n *bucketconfig.Notifications, requestID, hostID string,
+) error {
+	message := testEvent{Service: "Amazon S3", Event: "s3:TestEvent", Time: time.Now().UTC().Format(eventTime),
+		Bucket: b.Name, RequestID: requestID, HostID: hostID}
+	data, err := json.Marshal(message)
+	if err != nil {
+		return err
+	}
+	detail := map[string]string{}
+	refuse := func(arn, why string) {
+		i := strconv.Itoa(len(detail)/2 + 1)
+		detail["ArgumentName"+i], detail["ArgumentValue"+i] = arn, why
+	}
+	for i := range n.Targets {
+		t := &n.Targets[i]
+		what := map[string]string{
+			bucketconfig.NotifyQueue: "queue", bucketconfig.NotifyTopic: "topic",
+			bucketconfig.NotifyFunction: "Lambda function",
+		}[t.Kind]
+		if s.publisher == nil || s.publisher.Find(ctx, b.Account, t.ARN) != nil {
+			refuse(t.ARN, "The destination "+what+" does not exist")
+			continue
+		}
+		ctx, cancel := context.WithTimeout(ctx, publishTimeout)
+		err := s.publisher.Publish(ctx, b.Account, t.ARN, data)
+		cancel()
+		if err != nil {
+			s.log.Warn("testing a notification target", "bucket", b.Name, "arn", t.ARN, "err", err)
+			refuse(t.ARN, "The destination "+what+" could not be reached")
+		}
+	}
+	if len(detail) == 0 {
+		return nil
+	}
+	e := errs.New(errs.Invalid, bucketconfig.InvalidArgument,
+		"Unable to validate the following destination configurations")
+	e.Detail = detail
+	return e
+}

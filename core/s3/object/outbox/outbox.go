@@ -1,0 +1,114 @@
+// Package outbox holds work that follows a commit: notifications to send and versions to replicate.
+//
+// It guarantees that the work is done at least once, because an entry is written in the commit that causes it and is
+// deleted after the work. Each receiver of each bucket has its own queue. The entries of a queue are processed in
+// order, and a receiver that does not respond delays no other queue.
+//
+// It needs the index shards, and a [Handler] for each kind of queue. It may not know what an entry means.
+package outbox
+
+import (
+	"bytes"
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/s3/object/rows"
+	"github.com/aureole-cloud/aureole/storage/keys"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Kind is the kind of a queue. It is stored as the beginning of the queue's name.
+type Kind string
+
+// The kinds of queues.
+const (
+	Notify    Kind = "n" // the receiver is the ID of a notification target
+	Replicate Kind = "r" // the receiver is the name of a destination
+)
+
+// maxEntries is the size of the outbox at which further notifications are discarded.
+const maxEntries = 1_000_000
+
+// Outbox adds entries to commits and counts the entries. It is safe for concurrent use.
+type Outbox struct {
+	store     kv.Store
+	wake      chan struct{}
+	waiting   atomic.Int64
+	discarded atomic.Int64
+
+	mu   sync.Mutex
+	last rows.VersionID // result of the last call of NextID
+}
+
+// New returns the outbox of a store.
+func New(store kv.Store) *Outbox { return &Outbox{store: store, wake: make(chan struct{}, 1)} }
+
+// Queue names the queue of one receiver of one bucket.
+type Queue struct {
+	Bucket   rows.BucketID
+	Kind     Kind
+	Receiver string
+}
+
+func (q Queue) prefix() []byte {
+	return keys.AppendString(rows.BucketPrefix(rows.FamOutbox, q.Bucket), string(q.Kind)+q.Receiver)
+}
+
+// Enqueue adds an entry to a batch. Enqueue returns false if it has discarded the entry because the outbox is full,
+// which happens only to notifications. After the commit, the caller must call Committed.
+func (o *Outbox) Enqueue(batch *kv.Batch, q Queue, r *rows.Outbox) bool {
+	if q.Kind == Notify && o.waiting.Load() >= maxEntries {
+		o.discarded.Add(1)
+		return false
+	}
+	id := o.NextID(rows.VersionID{})
+	batch.Put(keys.AppendBytesFixed(q.prefix(), id[:]), rows.Encode(r))
+	return true
+}
+
+// NextID returns an ID that is younger than after and than every earlier result, even if the clock stands still or is
+// set back. The IDs order the entries of a queue and the events of a key.
+func (o *Outbox) NextID(after rows.VersionID) rows.VersionID {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if bytes.Compare(o.last[:], after[:]) > 0 {
+		after = o.last
+	}
+	o.last = rows.NewVersionID(time.Now(), after)
+	return o.last
+}
+
+// Committed records that n entries were committed, and wakes the worker.
+func (o *Outbox) Committed(n int) {
+	if n == 0 {
+		return
+	}
+	o.waiting.Add(int64(n))
+	select {
+	case o.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Waiting returns the approximate number of entries.
+func (o *Outbox) Waiting() int64 { return max(o.waiting.Load(), 0) }
+
+// Discarded returns how many notifications were discarded since the start because the outbox was full.
+func (o *Outbox) Discarded() int64 { return o.discarded.Load() }
+
+// allEntries selects the entries of all queues of a shard.
+func allEntries() kv.ScanOptions {
+	return kv.ScanOptions{Lower: []byte{rows.FamOutbox}, Upper: []byte{rows.FamOutbox + 1}}
+}
+
+// recount corrects the number of entries by counting them all.
+func (o *Outbox) recount(ctx context.Context) error {
+	before := o.waiting.Load()
+	n, err := kv.CountRows(ctx, o.store, allEntries())
+	if err == nil {
+		o.waiting.Add(n - before)
+	}
+	return err
+}

@@ -1,0 +1,185 @@
+package outbox_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/s3/object/outbox"
+	"github.com/aureole-cloud/aureole/core/s3/object/rows"
+	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/kvtest"
+	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
+)
+
+const bucket rows.BucketID = 7
+
+var errDown = errors.New("the receiver is down")
+
+// receiver is a Handler that records the keys it has delivered and fails for the keys in refuse.
+type receiver struct {
+	mu        sync.Mutex
+	refuse    map[string]error
+	delivered []string
+	givenUp   []string
+}
+
+func (r *receiver) Deliver(ctx context.Context, e *outbox.Entry) error {
+	if e.Key == "slow" && !controller.Sleep(ctx, time.Minute) {
+		return ctx.Err()
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err := r.refuse[e.Key]; err != nil {
+		return err
+	}
+	r.delivered = append(r.delivered, e.Key)
+	return nil
+}
+
+func (r *receiver) GiveUp(_ context.Context, e *outbox.Entry, _ error) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.givenUp = append(r.givenUp, e.Key)
+	return nil
+}
+
+type fixture struct {
+	receiver
+	t       *testing.T
+	store   *kvtest.External
+	outbox  *outbox.Outbox
+	worker  *outbox.Worker
+	metrics controller.Metrics
+}
+
+// run runs a test on a fake clock, with a worker whose receiver fails for the keys in refuse.
+func run(t *testing.T, refuse map[string]error, test func(*testing.T, *fixture)) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fixture{receiver: receiver{refuse: refuse}, t: t}
+		f.store = &kvtest.External{Store: localtest.OpenShards(t, vfs.NewMem(), 2)}
+		f.outbox = outbox.New(f.store)
+		f.worker = outbox.NewWorker(f.outbox, outbox.WorkerConfig{
+			Controllers: &f.metrics,
+			Handlers:    map[outbox.Kind]outbox.Handler{outbox.Replicate: &f.receiver},
+			Logger:      slog.New(slog.DiscardHandler),
+		})
+		var running sync.WaitGroup
+		running.Go(func() { f.worker.Run(t.Context()) })
+		t.Cleanup(running.Wait)
+		synctest.Wait()
+		test(t, f)
+	})
+}
+
+// enqueue commits an entry for each key.
+func (f *fixture) enqueue(receiver string, keys ...string) {
+	f.t.Helper()
+	var b kv.Batch
+	for _, key := range keys {
+		f.outbox.Enqueue(&b, outbox.Queue{Bucket: bucket, Kind: outbox.Replicate, Receiver: receiver},
+			&rows.Outbox{Key: key})
+	}
+	_, err := f.store.Commit(f.t.Context(), 1, &b)
+	testutil.Must(f.t, err)
+	f.outbox.Committed(len(keys))
+}
+
+// wantAfter lets time pass and compares the delivered keys and the number of waiting entries.
+func (f *fixture) wantAfter(d time.Duration, waiting int64, delivered ...string) {
+	f.t.Helper()
+	time.Sleep(d)
+	synctest.Wait()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if got := f.outbox.Waiting(); got != waiting || !slices.Equal(f.delivered, delivered) {
+		f.t.Errorf("after %v: delivered %q with %d waiting, want %q with %d", d, f.delivered, got, delivered, waiting)
+	}
+}
+
+func TestEntriesKeepTheirOrderWhileTheClockStandsStill(t *testing.T) {
+	run(t, nil, func(t *testing.T, f *fixture) {
+		var keys []string
+		for i := range 200 {
+			keys = append(keys, strconv.Itoa(i))
+		}
+		f.enqueue("a", keys...)
+		f.wantAfter(time.Second, 0, keys...)
+	})
+}
+
+func TestFailingQueueBacksOffAndDelaysNoOtherQueue(t *testing.T) {
+	run(t, map[string]error{"a1": errDown}, func(t *testing.T, f *fixture) {
+		f.enqueue("a", "a1", "a2")
+		f.enqueue("b", "b1")
+		f.wantAfter(time.Minute, 2, "b1")
+		if got := f.worker.Failures(); got != 6 {
+			t.Errorf("%d failed attempts in a minute, want 6: after 0, 1, 3, 7, 15 and 31 seconds", got)
+		}
+		f.mu.Lock()
+		f.refuse = nil
+		f.mu.Unlock()
+		f.wantAfter(time.Minute, 0, "b1", "a1", "a2")
+	})
+}
+
+func TestEntryIsGivenUpAfterHoursOfFailures(t *testing.T) {
+	run(t, map[string]error{"stuck": errDown}, func(t *testing.T, f *fixture) {
+		f.enqueue("a", "first", "stuck", "last")
+		f.wantAfter(2*time.Hour, 2, "first")
+		f.wantAfter(time.Hour, 0, "first", "last")
+		if !slices.Equal(f.givenUp, []string{"stuck"}) {
+			t.Errorf("gave up %q, want only the entry that failed", f.givenUp)
+		}
+	})
+}
+
+func TestObsoleteEntryIsDroppedWithoutRetry(t *testing.T) {
+	run(t, map[string]error{"obsolete": outbox.ErrDrop}, func(t *testing.T, f *fixture) {
+		f.enqueue("a", "obsolete", "next")
+		f.wantAfter(time.Second, 0, "next")
+		if got := f.worker.Failures(); got != 0 {
+			t.Errorf("%d failed attempts, want 0", got)
+		}
+	})
+}
+
+func TestDeliveryEndsWhenTheShardGoesToAnotherNode(t *testing.T) {
+	run(t, nil, func(t *testing.T, f *fixture) {
+		f.enqueue("a", "slow", "next")
+		f.wantAfter(time.Second, 2)
+		f.store.Unassigned.Store(true)
+		f.wantAfter(5*time.Minute, 2)
+		f.store.Unassigned.Store(false)
+		f.wantAfter(2*time.Minute, 0, "slow", "next")
+	})
+}
+
+func TestQueueThatAgesIsATroubleUnlessItsOwnerIsAtFault(t *testing.T) {
+	run(t, map[string]error{"a1": errDown, "b1": errs.New(errs.Limit, "", "quota")}, func(t *testing.T, f *fixture) {
+		f.enqueue("a", "a1")
+		f.enqueue("b", "b1")
+		f.wantAfter(time.Hour, 2)
+		if got := f.metrics.Troubles(); len(got) != 2 || got[0].Count+got[1].Count != 2 {
+			t.Errorf("the troubles are %v, want one queue that fails and ages", got)
+		}
+		f.mu.Lock()
+		delete(f.refuse, "a1")
+		f.mu.Unlock()
+		f.wantAfter(6*time.Minute, 1, "a1")
+		if got := f.metrics.Troubles(); len(got) != 0 {
+			t.Errorf("after the delivery the troubles are %v, want none", got)
+		}
+	})
+}

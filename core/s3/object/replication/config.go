@@ -1,0 +1,68 @@
+package replication
+
+import (
+	"context"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
+)
+
+// StoredConfig is the stored form of a replication configuration.
+type StoredConfig struct {
+	bucketconfig.Replication
+	RequestedBy *iam.PrincipalRef `json:",omitempty"` // whose permissions apply; nil in old configurations
+	// the permissions of the role apply instead; false only in old configurations
+	ByRole bool `json:",omitempty"`
+}
+
+// Prepare checks a configuration that a principal wants to put into a bucket, and returns the form to store. The caller
+// has checked that the principal may put configurations.
+func (w *Worker) Prepare(
+	ctx context.Context, who iam.Principal, b *Bucket, r *bucketconfig.Replication,
+) (*StoredConfig, error) {
+	if who.Anonymous { // anonymous requests have no permissions to replicate with
+		return nil, errs.New(errs.Denied, iam.AccessDenied, "Access Denied").On(b.Name)
+	}
+	if !b.Versioned {
+		return nil, invalidRequest("Versioning must be 'Enabled' on the bucket to apply a replication configuration")
+	}
+	err := r.Validate(func(rule *bucketconfig.ReplicationRule) error { return w.checkDestination(ctx, b, rule) })
+	if err != nil {
+		return nil, err
+	}
+	if err := w.passRole(ctx, who, b, r.Role); err != nil {
+		return nil, err
+	}
+	ref := who.Ref()
+	return &StoredConfig{Replication: *r, RequestedBy: &ref, ByRole: true}, nil
+}
+
+// checkDestination returns an error if the destination of a rule cannot hold replicas. It stores in the rule what kind
+// of destination it is.
+func (w *Worker) checkDestination(ctx context.Context, b *Bucket, r *bucketconfig.ReplicationRule) error {
+	name := r.Destination()
+	remote, err := w.hasTarget(ctx, b, name)
+	if err != nil || remote {
+		r.Remote = remote
+		return err
+	}
+	if name == b.Name {
+		return invalidRequest("Destination bucket cannot be the same as the source bucket.")
+	}
+	to, err := w.cfg.Objects.Bucket(ctx, name)
+	switch {
+	case errs.KindOf(err) == errs.NotFound, err == nil && !to.Versioned:
+		return invalidRequest("Destination bucket must have versioning enabled.")
+	case err != nil:
+		return err
+	case r.Account != "" && r.Account != to.Owner.AccountID:
+		return bucketconfig.Argument("Account", r.Account, "The account does not own the destination bucket")
+	}
+	r.Owner = to.Owner.AccountID
+	return nil
+}
+
+func invalidRequest(message string) error {
+	return errs.New(errs.Invalid, bucketconfig.InvalidRequest, "%s", message)
+}

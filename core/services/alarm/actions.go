@@ -1,0 +1,280 @@
+package alarm
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/services/metric"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+const (
+	// maxPending is how many actions of an alarm can wait. Beyond that the oldest fail.
+	maxPending = 25
+	// retryFor is how long after a change of state an action is attempted again.
+	retryFor = time.Hour
+)
+
+// Targets sends notifications. *delivery.Publisher implements it and documents the methods.
+type Targets interface {
+	Find(ctx context.Context, account, arn string) error
+	Publish(ctx context.Context, account, arn string, message []byte) error
+}
+
+// Instances acts on the instances of an author's account. An action is StopInstances, TerminateInstances or
+// RebootInstances.
+type Instances interface {
+	// Authorize returns an error of the kind errs.Denied unless the author has the right now.
+	Authorize(ctx context.Context, by Author, action, instance string) error
+	Perform(ctx context.Context, account, action, instance string) error
+}
+
+// Trigger asks for the execution of a scaling policy.
+type Trigger struct {
+	Account, Alarm string
+	Action         string // the ARN of the policy, which names Account
+	State          State
+	Datapoints     []float64 // of the evaluation, the oldest first; a state that was set by hand may have none
+	Threshold      float64
+	At             time.Time // of the evaluation
+}
+
+// OnScale sets the function that executes scaling policies. The coordinator calls it when an alarm enters a state that
+// has a policy as an action, and again after each evaluation that confirms the state. The first call may be repeated,
+// and its result is added to the alarm's history.
+func (s *Service) OnScale(execute func(context.Context, Trigger) error) { s.scale.Store(&execute) }
+
+// serviceOf returns the third part of an ARN.
+func serviceOf(arn string) string {
+	if parts := strings.SplitN(arn, ":", 5); len(parts) == 5 && parts[0] == "arn" {
+		return parts[2]
+	}
+	return ""
+}
+
+// instanceAction returns EC2's action for an ARN, and the instance that the alarm watches.
+func (s *Service) instanceAction(a *Alarm, arn string) (action, instance string, _ error) {
+	for _, verb := range []string{"Stop", "Terminate", "Reboot"} {
+		if arn == "arn:aws:automate:"+s.cfg.Region+":ec2:"+strings.ToLower(verb) ||
+			arn == "arn:aws:swf:"+s.cfg.Region+":"+a.Account+":action/actions/AWS_EC2.InstanceId."+verb+"/1.0" {
+			action = verb + "Instances"
+		}
+	}
+	if action == "" {
+		return "", "", invalid("This server does not support the action %s. It can stop, terminate and reboot the "+
+			"instances of the region %s.", errs.Clip(arn), s.cfg.Region)
+	}
+	if stat := a.Stat(); stat != nil {
+		for _, d := range stat.Dimensions {
+			if d.Name == "InstanceId" {
+				return action, d.Value, nil
+			}
+		}
+	}
+	return "", "", invalid("An EC2 action needs an alarm on a single metric with the dimension InstanceId.")
+}
+
+// admitActions checks the actions of an alarm, and sets its author if an action needs rights.
+func (s *Service) admitActions(ctx context.Context, a *Alarm, by Author) (err error) {
+	for _, arn := range a.Actions() {
+		switch serviceOf(arn) {
+		case "autoscaling":
+			if !strings.HasPrefix(arn, "arn:aws:autoscaling:"+s.cfg.Region+":"+a.Account+":scalingPolicy:") {
+				err = invalid("The action %s is no scaling policy of this account and region.", errs.Clip(arn))
+			}
+		case "automate", "swf":
+			var action, instance string
+			if action, instance, err = s.instanceAction(a, arn); err == nil {
+				a.Author, err = &by, s.cfg.Instances.Authorize(ctx, by, action, instance)
+			}
+		case "sns", "sqs", "webhook", "nats":
+			if err = s.cfg.Targets.Find(ctx, a.Account, arn); errs.KindOf(err) == errs.NotFound {
+				err = invalid("The action %s names no target that this account may use. The operator creates targets "+
+					"with 'aureole admin target put'.", errs.Clip(arn))
+			}
+		default:
+			err = invalid("This server does not support the action %s.", errs.Clip(arn))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// pending is an action that is due because of a change of state.
+type pending struct {
+	ID     uint64
+	Action string
+	From   State
+	Status
+	At         time.Time
+	Configured time.Time // of the alarm, when its state changed
+}
+
+// planTransition changes the state of an alarm, and makes the actions of the new state due.
+func planTransition(v kv.View, b *kv.Batch, a *Alarm, to Status) error {
+	from := a.Status
+	a.Status, a.Changed = to, time.Now()
+	a.save(b)
+	a.log(b, "StateUpdate", fmt.Sprintf("Alarm updated from %s to %s", from.State, to.State),
+		object{"oldState": from.forHistory(), "newState": to.forHistory()})
+	if len(a.actionsIn(to.State)) == 0 {
+		return nil
+	}
+	queue, err := load[[]pending](v, b, a.id().row(pendingPrefix))
+	for _, action := range a.actionsIn(to.State) {
+		queue = append(queue, pending{rand.Uint64(), action, from.State, to, a.Changed, a.Configured})
+	}
+	for ; len(queue) > maxPending; queue = queue[1:] {
+		a.logAction(b, queue[0], invalid("Too many later actions are waiting."))
+	}
+	b.Put(a.id().row(pendingPrefix), encode(queue))
+	return err
+}
+
+func (a *Alarm) logAction(b *kv.Batch, p pending, err error) {
+	data := object{"actionState": "Succeeded", "stateUpdateTimestamp": p.At.UnixMilli(),
+		"notificationResource": p.Action}
+	summary := "Successfully executed action " + p.Action
+	if err != nil {
+		message := "The action has not succeeded in time." // other errors may show the address of a target
+		if e, ok := errors.AsType[*errs.E](err); ok && e.Msg != "" {
+			message = e.Msg
+		}
+		data["actionState"], data["error"] = "Failed", message
+		summary = fmt.Sprintf("Failed to execute action %s. Received error: %q", p.Action, message)
+	}
+	a.log(b, "Action", summary, data)
+}
+
+// performPending attempts the actions of an alarm that are due. The actions with one ARN keep their order.
+func (s *Service) performPending(ctx context.Context, key id) (controller.Result, error) {
+	var a *Alarm
+	var queue []pending
+	err := controlstore.View(ctx, s.cfg.Store, "alarm.Actions", func(v kv.View) (err error) {
+		if a, err = load[*Alarm](v, new(kv.Batch), key.row(alarmPrefix)); a != nil && err == nil {
+			queue, err = load[[]pending](v, new(kv.Batch), key.row(pendingPrefix))
+		}
+		return err
+	})
+	if err != nil {
+		return controller.Result{}, err
+	}
+	byAction := map[string][]pending{}
+	for _, p := range queue {
+		byAction[p.Action] = append(byAction[p.Action], p)
+	}
+	var calls errgroup.Group // a target that hangs must not delay the other actions
+	for _, queue := range byAction {
+		calls.Go(func() (err error) {
+			for i := 0; i < len(queue) && err == nil; i++ {
+				err = s.attempt(ctx, a, queue[i])
+			}
+			return err
+		})
+	}
+	return controller.Result{}, calls.Wait()
+}
+
+// attempt performs an action and moves it to the history. After an error, the action is still due.
+func (s *Service) attempt(ctx context.Context, a *Alarm, p pending) error {
+	result := s.perform(ctx, a, p)
+	temporary := slices.Contains([]errs.Kind{errs.Internal, errs.Unavailable, errs.Canceled, errs.NoSpace},
+		errs.KindOf(result))
+	if result != nil && temporary && time.Since(p.At) < retryFor {
+		return result
+	}
+	return controlstore.UpdateView(ctx, s.cfg.Store, "alarm.Actions", func(v kv.View, b *kv.Batch) error {
+		row := a.id().row(pendingPrefix)
+		queue, err := load[[]pending](v, b, row)
+		switch i := slices.IndexFunc(queue, func(other pending) bool { return other.ID == p.ID }); {
+		case i < 0:
+			return err
+		case len(queue) == 1:
+			b.Delete(row)
+		default:
+			b.Put(row, encode(slices.Delete(queue, i, i+1)))
+		}
+		a.logAction(b, p, result)
+		return err
+	})
+}
+
+func (s *Service) perform(ctx context.Context, a *Alarm, p pending) error {
+	if !slices.Contains(a.actionsIn(p.State), p.Action) {
+		return invalid("The action has been removed or disabled.")
+	}
+	switch serviceOf(p.Action) {
+	case "autoscaling":
+		return s.executePolicy(ctx, a, p.Action, p.Status, p.At)
+	case "automate", "swf":
+		if a.Author == nil || !a.Configured.Equal(p.Configured) { // the alarm may watch another instance now
+			return invalid("The alarm has been reconfigured.")
+		}
+		action, instance, err := s.instanceAction(a, p.Action)
+		if err == nil {
+			err = s.cfg.Instances.Authorize(ctx, *a.Author, action, instance)
+		}
+		if err != nil {
+			return err
+		}
+		return s.cfg.Instances.Perform(ctx, a.Account, action, instance)
+	}
+	return s.cfg.Targets.Publish(ctx, a.Account, p.Action, []byte(toJSON(s.notification(a, p))))
+}
+
+func (s *Service) executePolicy(ctx context.Context, a *Alarm, policy string, status Status, at time.Time) error {
+	execute := s.scale.Load()
+	if execute == nil {
+		return errs.New(errs.Unavailable, "", "Auto Scaling is not running.")
+	}
+	t := Trigger{Account: a.Account, Alarm: a.Name, Action: policy, State: status.State, Threshold: a.Threshold, At: at}
+	var data struct{ RecentDatapoints []float64 }
+	if json.Unmarshal([]byte(status.ReasonData), &data) == nil {
+		t.Datapoints = data.RecentDatapoints
+	}
+	return (*execute)(ctx, t)
+}
+
+// timeLayout is that of times in notifications and in the data of a state.
+const timeLayout = "2006-01-02T15:04:05.000-0700"
+
+// notification returns the message that CloudWatch would publish to an SNS topic.
+func (s *Service) notification(a *Alarm, p pending) object {
+	trigger := object{
+		"Period": metric.PeriodOf(a.Queries), "EvaluationPeriods": a.EvaluationPeriods, "Threshold": a.Threshold,
+		"DatapointsToAlarm": a.needed(), "ComparisonOperator": a.Comparison,
+		"TreatMissingData": cmp.Or(a.MissingData, "missing"),
+	}
+	if stat := a.Stat(); stat != nil {
+		dimensions := []object{}
+		for _, d := range stat.Dimensions {
+			dimensions = append(dimensions, object{"name": d.Name, "value": d.Value})
+		}
+		trigger["Namespace"], trigger["MetricName"], trigger["Dimensions"] = stat.Namespace, stat.Name, dimensions
+		if metric.IsPercentile(stat.Statistic) {
+			trigger["StatisticType"], trigger["ExtendedStatistic"] = "ExtendedStatistic", stat.Statistic
+		} else {
+			trigger["StatisticType"], trigger["Statistic"] = "Statistic", strings.ToUpper(stat.Statistic)
+		}
+	}
+	return object{
+		"AlarmName": a.Name, "AlarmDescription": a.Description, "AlarmArn": s.ARN(a.Account, a.Name),
+		"AWSAccountId": a.Account, "Region": s.cfg.Region, "Trigger": trigger,
+		"OldStateValue": p.From, "NewStateValue": p.State, "NewStateReason": p.Reason,
+		"StateChangeTime": p.At.UTC().Format(timeLayout),
+	}
+}

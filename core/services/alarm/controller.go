@@ -1,0 +1,159 @@
+package alarm
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"hash/crc32"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/services/metric"
+	"github.com/aureole-cloud/aureole/storage/keys"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// evaluationTimeout is for reading the metrics of an alarm and acting on the result.
+const evaluationTimeout = 30 * time.Second
+
+// leastStateAge is how long a state lasts at least, so that whoever has set the state can see it.
+const leastStateAge = 5 * time.Second
+
+// Run evaluates the alarms, performs their actions and trims their history, on the coordinator, until ctx is done.
+func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
+	kv.Coordinate(ctx, s.cfg.Store, func(ctx context.Context) {
+		newController := func(
+			name string, workers int, reconcile func(context.Context, id) (controller.Result, error),
+		) *controller.Controller[id] {
+			return controller.New(controller.Config[id]{
+				Name: name, Workers: workers, Reconcile: reconcile, Logger: log, Metrics: metrics,
+				MinBackoff: time.Second,
+				Account:    func(_ context.Context, key id) (string, error) { return key.account(), nil },
+			})
+		}
+		e := &evaluator{Service: s, log: log}
+		alarms := newController("alarms", 2, e.reconcile)
+		actions := newController("alarm-actions", 16, s.performPending)
+		history := newController("alarm-history", 1, s.trimHistory)
+		changed := func(row []byte) {
+			switch n := min(len(row), len(alarmPrefix)); string(row[:n]) {
+			case alarmPrefix:
+				alarms.Add(id(row[n:]))
+			case pendingPrefix:
+				actions.AddNow(id(row[n:]))
+			case historyPrefix:
+				history.Add(id(row[n : n+accountLength]))
+			}
+		}
+		sub := kv.Subscription{
+			Store: s.cfg.Store, Logger: log,
+			List: func(ctx context.Context) error { return s.listRows(ctx, changed) },
+			Apply: func(_ context.Context, commit kv.Event) error {
+				for _, put := range commit.Puts {
+					changed(put.Key)
+				}
+				for _, row := range commit.Deletes {
+					changed(row)
+				}
+				return nil
+			},
+		}
+		controller.RunAll(ctx, alarms.Run, actions.Run, history.Run, sub.Run)
+	})
+}
+
+// listRows calls found with the keys of this package, but with only one event of each account's history.
+func (s *Service) listRows(ctx context.Context, found func(row []byte)) error {
+	return controlstore.View(ctx, s.cfg.Store, "alarm.Run", func(v kv.View) error {
+		it := v.Scan(below("alarm."))
+		for ok := it.First(); ok; {
+			if found(it.Key()); bytes.HasPrefix(it.Key(), []byte(historyPrefix)) {
+				ok = it.SeekGE(keys.PrefixEnd(it.Key()[:len(historyPrefix)+accountLength]))
+			} else {
+				ok = it.Next()
+			}
+		}
+		return it.Close()
+	})
+}
+
+// schedule returns the time between the evaluations of an alarm, and how long each waits for late data. The delays
+// differ, so that alarms are not all evaluated at once.
+func (a *Alarm) schedule() (interval, delay time.Duration) {
+	period, spread := metric.PeriodOf(a.Queries), time.Duration(crc32.ChecksumIEEE([]byte(a.id())))
+	switch {
+	case period < 60:
+		return 10 * time.Second, (1 + spread%3) * time.Second
+	case period*a.EvaluationPeriods > day:
+		return time.Hour, metric.Delay + spread%600*time.Second
+	}
+	return time.Minute, metric.Delay + spread%15*time.Second
+}
+
+// evaluator evaluates alarms for as long as this node is the coordinator.
+type evaluator struct {
+	*Service
+	log *slog.Logger
+	// evaluated has for each id the end of the last range that was evaluated, in seconds since 1970. Writing an alarm
+	// thus causes no evaluation, and a state that was set by hand lasts until the next regular one.
+	evaluated sync.Map
+}
+
+func (e *evaluator) reconcile(ctx context.Context, key id) (controller.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, evaluationTimeout)
+	defer cancel()
+	row, err := e.cfg.Store.Get(ctx, kv.Control, key.row(alarmPrefix))
+	a := new(Alarm)
+	if errors.Is(err, kv.ErrNotFound) {
+		e.evaluated.Delete(key)
+		return controller.Result{}, nil
+	} else if err = cmp.Or(err, decode(row.Data, a)); err != nil {
+		return controller.Result{}, err
+	}
+	interval, delay := a.schedule()
+	end := time.Now().Add(-delay).Truncate(interval)
+	if last, known := e.evaluated.Load(key); known && last != end.Unix() {
+		if err := e.apply(ctx, a, row.Revision, end.Unix()); err != nil {
+			return controller.Result{}, err
+		}
+	}
+	e.evaluated.Store(key, end.Unix())
+	return controller.Result{AgainAfter: max(time.Until(end.Add(interval+delay)), time.Millisecond)}, nil
+}
+
+// apply evaluates an alarm, and changes its state or executes its scaling policies again.
+func (e *evaluator) apply(ctx context.Context, a *Alarm, revision kv.Index, end int64) error {
+	if time.Since(a.Changed) < leastStateAge {
+		return nil
+	}
+	if e.cfg.Account != nil {
+		if account, err := e.cfg.Account(ctx, a.Account); err != nil || account.Closed {
+			return err
+		}
+	}
+	status, err := e.evaluate(ctx, a, end)
+	if err != nil || status.State == "" {
+		return err
+	}
+	if status.State != a.State {
+		return controlstore.UpdateView(ctx, e.cfg.Store, "alarm.Evaluate", func(v kv.View, b *kv.Batch) error {
+			current, err := load[*Alarm](v, b, a.id().row(alarmPrefix))
+			if err != nil || b.Conds[0].Revision != revision { // the next evaluation sees the change
+				return err
+			}
+			return planTransition(v, b, current, status)
+		})
+	}
+	for _, action := range a.actionsIn(a.State) {
+		if serviceOf(action) == "autoscaling" {
+			if err := e.executePolicy(ctx, a, action, status, time.Now()); err != nil {
+				e.log.Debug("a scaling policy was not executed again", "policy", action, "err", err)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,55 @@
+// Package ec2action stops, terminates and reboots instances for alarms. It decides rights as EC2's API would for the
+// author of the alarm, and keeps to the protections of an instance. It does not know why an action is due.
+package ec2action
+
+import (
+	"context"
+	"errors"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute"
+	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/services/alarm"
+)
+
+// Instances implements alarm.Instances.
+type Instances struct {
+	IAM     *iam.Service
+	Policy  *ec2policy.Authorizer
+	Compute *compute.Service
+}
+
+// Authorize implements alarm.Instances.
+func (x Instances) Authorize(ctx context.Context, by alarm.Author, action, instance string) error {
+	who, err := x.IAM.Principal(ctx, by.Principal)
+	if err != nil {
+		return err
+	}
+	who.Facts = by.Keys
+	resources := []ec2policy.Resource{{Type: "instance", ID: instance}}
+	if err := x.Policy.Describe(ctx, who.AccountID, resources); err != nil {
+		return err
+	}
+	err = x.Policy.Authorize(ctx, ec2policy.Caller{Principal: who, Keys: ec2policy.Keys(by.Keys)}, action, resources...)
+	if d, ok := errors.AsType[*ec2policy.Denial](err); ok && errs.KindOf(err) == errs.Denied {
+		e := errs.New(errs.Denied, iam.AccessDenied, "User: %s is not authorized to perform: %s on resource: %s",
+			who.ARN, d.Action, d.ARN)
+		e.Err = err
+		return e
+	}
+	return err
+}
+
+// Perform implements alarm.Instances.
+func (x Instances) Perform(ctx context.Context, account, action, instance string) (err error) {
+	switch ids := []string{instance}; action {
+	case "StopInstances":
+		_, err = x.Compute.Stop(ctx, account, ids, false)
+	case "TerminateInstances":
+		_, err = x.Compute.Terminate(ctx, account, ids)
+	default:
+		err = x.Compute.Reboot(ctx, account, ids)
+	}
+	return err
+}

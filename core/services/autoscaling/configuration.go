@@ -1,0 +1,163 @@
+package autoscaling
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
+	"github.com/aureole-cloud/aureole/core/ec2/launch"
+	"github.com/aureole-cloud/aureole/core/ec2/launchtemplate"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// LaunchConfiguration is the older form of a launch template. It never changes.
+type LaunchConfiguration struct {
+	Name, ID       string
+	Created        time.Time
+	Parameters     launch.Parameters // of RunInstances, without those below
+	SecurityGroups []string          // IDs, or names in the default VPC
+	PublicAddress  *bool
+	UserData       string          `json:"-"` // in base64
+	Sealed         []byte          // UserData; the context is the key of the row
+	Description    json.RawMessage // for the front end; without user data
+}
+
+func configurationRow(account, name string) []byte {
+	return []byte(configurationPrefix + account + name)
+}
+
+func configurationNotFound(name string) error {
+	return notFound("Launch configuration name not found - Launch configuration %s not found", errs.Clip(name))
+}
+
+// CreateConfiguration stores a launch configuration. The caller must be allowed to pass the role of its profile.
+func (s *Service) CreateConfiguration(ctx context.Context, caller ec2policy.Caller, c LaunchConfiguration) error {
+	err := cmp.Or(checkName("LaunchConfigurationName", c.Name), s.cfg.Records.Network().Ensure(ctx, caller.AccountID))
+	if err != nil {
+		return err
+	}
+	return s.update(ctx, caller.AccountID, func(tx *records.Tx) error {
+		row := configurationRow(tx.Account, c.Name)
+		if _, err := tx.View.Get(row); !errors.Is(err, kv.ErrNotFound) {
+			return cmp.Or[error](err, errs.New(errs.Exists, "AlreadyExists", "Launch Configuration by this name "+
+				"already exists - A launch configuration already exists with the name %s", c.Name))
+		}
+		p, err := s.parametersOf(tx.Account, &c)
+		if err == nil {
+			err = s.cfg.Launch.CheckSettings(ctx, tx, launch.Request{Caller: caller, Parameters: p})
+		}
+		if err != nil {
+			return asInvalid("", err)
+		}
+		c.ID, c.Created = uuid.NewString(), tx.Now.UTC()
+		c.Sealed = s.cfg.IAM.Sealer().Seal(string(row), iam.NewSecret(c.UserData))
+		value, err := encode(&c)
+		if len(value) > launchtemplate.MaxData {
+			return Invalid("A launch configuration may take at most %d bytes.", launchtemplate.MaxData)
+		}
+		tx.Batch.IfAbsent(row)
+		tx.Batch.Put(row, value)
+		return cmp.Or(err, s.charge(tx, quota.LaunchConfigs))
+	})
+}
+
+// primaryInterface begins the parameters of the network interface that a launch configuration gives an instance.
+const primaryInterface = "NetworkInterface.1."
+
+func (s *Service) parametersOf(account string, c *LaunchConfiguration) (_ launch.Parameters, err error) {
+	p := launch.Parameters{"UserData": c.UserData, primaryInterface + "DeviceIndex": "0"}
+	maps.Copy(p, c.Parameters)
+	if c.PublicAddress != nil {
+		p[primaryInterface+"AssociatePublicIpAddress"] = strconv.FormatBool(*c.PublicAddress)
+	}
+	for n, name := range c.SecurityGroups {
+		var id string
+		if strings.HasPrefix(name, "sg-") {
+			id, name = name, ""
+		}
+		if id, err = s.cfg.Records.Network().FindGroup(account, id, name); err != nil {
+			return nil, err
+		}
+		p[primaryInterface+"SecurityGroupId."+strconv.Itoa(n+1)] = id
+	}
+	return p, nil
+}
+
+// EachConfiguration calls f with the selected launch configurations and their user data, until f returns false.
+func (s *Service) EachConfiguration(ctx context.Context, sel Selection, f func(*LaunchConfiguration) bool) error {
+	var unopened error
+	err := s.view(ctx, func(v kv.View) error {
+		return scan(v, configurationPrefix, sel, func(name string, c *LaunchConfiguration) bool {
+			data, err := s.cfg.IAM.Sealer().Open(string(configurationRow(sel.Account, name)), c.Sealed)
+			c.UserData, unopened = data.Reveal(), err
+			return err == nil && f(c)
+		})
+	})
+	return cmp.Or(err, unopened)
+}
+
+// Configuration returns a launch configuration, or an error of the kind errs.NotFound.
+func (s *Service) Configuration(ctx context.Context, account, name string) (found *LaunchConfiguration, err error) {
+	err = s.EachConfiguration(ctx, Selection{account, []string{name}, name}, func(c *LaunchConfiguration) bool {
+		found = c
+		return false
+	})
+	if err == nil && found == nil {
+		err = configurationNotFound(name)
+	}
+	return found, err
+}
+
+// requireConfiguration makes a commit fail if the row of a launch configuration has been written since the view.
+func requireConfiguration(tx *records.Tx, name string) ([]byte, error) {
+	value, err := tx.View.Get(configurationRow(tx.Account, name))
+	if errors.Is(err, kv.ErrNotFound) {
+		return nil, configurationNotFound(name)
+	}
+	tx.Batch.IfRevision(configurationRow(tx.Account, name), value.Revision)
+	return value.Data, err
+}
+
+// DeleteConfiguration deletes a launch configuration that no group uses.
+func (s *Service) DeleteConfiguration(ctx context.Context, account, name string) error {
+	return s.update(ctx, account, func(tx *records.Tx) error {
+		_, refusal := requireConfiguration(tx, name)
+		err := scan(tx.View, groupPrefix, Selection{Account: account}, func(_ string, g *Group) bool {
+			if g.Launcher.Configuration == name && !g.Deleting {
+				refusal = errs.New(errs.Conflict, "ResourceInUse",
+					"Cannot delete launch configuration %s because it is attached to AutoScalingGroup %s", name, g.Name)
+			}
+			return refusal == nil
+		})
+		tx.Batch.Delete(configurationRow(account, name))
+		tx.AddToCounter(counterRow(account, quota.LaunchConfigs), -1, 0)
+		return cmp.Or(err, refusal)
+	})
+}
+
+// Sealed describes the rows of this package that contain sealed secrets.
+func Sealed() []iam.SealedRows {
+	return []iam.SealedRows{{
+		Prefix: configurationPrefix,
+		Rewrite: func(key, value []byte, visit func(string, *[]byte)) ([]byte, error) {
+			var c LaunchConfiguration
+			if err := decode(value, &c); err != nil {
+				return nil, err
+			}
+			visit(string(key), &c.Sealed)
+			return encode(&c)
+		},
+	}}
+}

@@ -1,0 +1,143 @@
+package autoscaling
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
+	"github.com/aureole-cloud/aureole/core/services/autoscaling/membership"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Run keeps the groups at their desired capacities until ctx is done. One node of a cluster does the work for all.
+func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
+	// A key is an account followed by the name of a group.
+	groups := controller.New(controller.Config[string]{
+		Name: "auto-scaling-groups", Logger: log, Metrics: metrics, Workers: 4, Reconcile: s.reconcile,
+		Account: func(_ context.Context, key string) (string, error) { return key[:records.AccountIDLength], nil },
+		Sources: []controller.Source[string]{func(ctx context.Context, c *controller.Controller[string]) {
+			sub := kv.Subscription{
+				Store: s.cfg.Store, Logger: log,
+				List:  func(ctx context.Context) error { return s.listKeys(ctx, c.AddNow) },
+				Apply: func(ctx context.Context, commit kv.Event) error { return s.changedKeys(ctx, commit, c.AddNow) },
+			}
+			sub.Run(ctx)
+		}},
+	})
+	kv.Coordinate(ctx, s.cfg.Store, func(ctx context.Context) {
+		s.began = time.Now()
+		groups.Run(ctx)
+		s.gauges.clear()
+	})
+}
+
+func (s *Service) listKeys(ctx context.Context, add func(string)) error {
+	for _, key := range s.gauges.keys() { // the watch may have missed their deletion
+		add(key)
+	}
+	return s.view(ctx, func(v kv.View) error {
+		it := v.Scan(records.PrefixRange(groupPrefix))
+		for ok := it.First(); ok; ok = it.Next() {
+			add(string(it.Key()[len(groupPrefix):]))
+		}
+		return it.Close()
+	})
+}
+
+// changedKeys adds the groups that a commit has written, and those for which it has news of an instance, a host or a
+// health check.
+func (s *Service) changedKeys(ctx context.Context, commit kv.Event, add func(string)) error {
+	for _, row := range commit.Deletes {
+		if key, ok := bytes.CutPrefix(row, []byte(groupPrefix)); ok {
+			add(string(key))
+		}
+	}
+	for _, put := range commit.Puts {
+		if key, ok := bytes.CutPrefix(put.Key, []byte(groupPrefix)); ok {
+			add(string(key))
+		} else if bytes.HasPrefix(put.Key, []byte(records.InstancePrefix)) {
+			addGroupOf(put.Value, add)
+		} else if bytes.HasPrefix(put.Key, []byte(balancer.ObservedRowPrefix)) {
+			s.listeners.notify(put.Key, add)
+		} else if bytes.HasPrefix(put.Key, []byte(records.HostPrefix)) {
+			var h records.Host
+			if records.Schema.Decode(put.Value, &h) == nil && h.State == records.HostLost {
+				if err := s.view(ctx, func(v kv.View) error { return addGroupsOn(v, h.ID, add) }); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func addGroupOf(instance []byte, add func(string)) {
+	if !bytes.Contains(instance, []byte(membership.Owner(""))) {
+		return // most instances need no decoding
+	}
+	var i records.Instance
+	if records.Schema.Decode(instance, &i) != nil {
+		return // whoever reads a damaged instance reports that
+	}
+	if name, ok := membership.Group(i.Fleet); ok {
+		add(i.Account + name)
+	}
+}
+
+func addGroupsOn(v kv.View, host string, add func(string)) (err error) {
+	prefix := string(records.AssignmentRow(host, ""))
+	it := v.Scan(records.PrefixRange(prefix))
+	for ok := it.First(); ok && err == nil; ok = it.Next() {
+		var a records.Assignment
+		if err = records.Schema.Decode(it.Value(), &a); err == nil {
+			instance, unread := v.Get(records.InstanceRow(a.Account, string(it.Key()[len(prefix):])))
+			addGroupOf(instance.Data, add)
+			err = records.IgnoreNotFound(unread)
+		}
+	}
+	return errors.Join(err, it.Close())
+}
+
+// reconcile makes at most one commit to the row of a group. That commit causes the next call.
+func (s *Service) reconcile(ctx context.Context, key string) (controller.Result, error) {
+	g, err := s.Group(ctx, Ref{Account: key[:records.AccountIDLength], Name: key[records.AccountIDLength:]})
+	if errs.KindOf(err) == errs.NotFound {
+		s.gauges.set(key, &Group{})
+		s.listeners.set(key, &Group{})
+		return controller.Result{}, nil
+	} else if err != nil {
+		return controller.Result{}, err
+	}
+	s.gauges.set(key, g)
+	s.listeners.set(key, g)
+	inputs := review{traffic: s.syncTargets(ctx, g)}
+	if inputs.current, err = s.pin(ctx, g.Account, g.Launcher.Source); ec2policy.StoreFailure(err) != nil {
+		return controller.Result{}, err
+	}
+	if inputs.alarm, err = s.refreshAlarm(ctx, g); err != nil {
+		return controller.Result{}, err
+	}
+	var r review
+	err = s.update(ctx, g.Account, func(tx *records.Tx) error {
+		return editUnchanged(tx, g, func(e *edit) error {
+			r = inputs
+			r.edit = e
+			return r.run()
+		})
+	})
+	if err == nil && len(r.tx.Batch.Ops) == 0 && r.growth.count > 0 {
+		err = s.grow(ctx, g, r.growth)
+	}
+	if errors.Is(err, errChanged) {
+		return controller.Result{}, nil
+	}
+	return controller.Result{AgainAfter: r.again}, cmp.Or(err, inputs.traffic.err)
+}

@@ -1,0 +1,217 @@
+package autoscaling
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/services/alarm"
+	"github.com/aureole-cloud/aureole/core/services/autoscaling/membership"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
+	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
+)
+
+// inService returns a group whose n members have been in service for a day.
+func inService(n int) *review {
+	g := &Group{Max: 100, Desired: n, Subnets: []Subnet{{Zone: "a"}}, Settings: Settings{DefaultCooldown: 300}}
+	r := &review{edit: begin(&records.Tx{Now: time.Date(2030, 3, 1, 12, 0, 0, 0, time.UTC)}, g), traffic: &traffic{}}
+	r.join(n)
+	r.now = r.now.Add(24 * time.Hour)
+	return r
+}
+
+func (r *review) join(n int) {
+	for range n {
+		i := &records.Instance{ID: fmt.Sprint(r.Activities), Zone: "a", Created: records.Millis(r.now)}
+		r.enter(r.add(i, "", ""), InService)
+	}
+}
+
+// step lets time pass, and carries out the group's decisions at once.
+func (r *review) step(d time.Duration) {
+	r.now, r.growth = r.now.Add(d), growth{}
+	r.scale()
+	r.Members = r.members((*Member).active)
+	r.join(r.growth.count)
+}
+
+func (r *review) wantDesired(t *testing.T, when string, want int) {
+	t.Helper()
+	if r.Desired != want {
+		t.Fatalf("%s the desired capacity is %d, want %d", when, r.Desired, want)
+	}
+}
+
+func (r *review) startRefresh(least, most int) *Refresh {
+	f := &Refresh{Preferences: Preferences{MinHealthy: least, MaxHealthy: most, Warmup: new(60)}}
+	r.Refreshes = []*Refresh{f}
+	r.markOutdated(f, func(*Member) bool { return true })
+	return f
+}
+
+func TestRefreshStaysWithinItsPercentages(t *testing.T) {
+	for _, c := range []struct{ size, minPercent, maxPercent, fewest, most int }{
+		{10, 90, 100, 9, 10}, {10, 100, 100, 10, 11}, {10, 100, 200, 10, 20}, {10, 50, 120, 5, 12}, {10, 0, 100, 0, 10},
+		{1, 90, 100, 0, 1}, {1, 100, 110, 1, 2}, {3, 50, 100, 2, 3}, {0, 90, 100, 0, 0},
+	} {
+		r := inService(c.size)
+		began, f, fewest, most := r.now, r.startRefresh(c.minPercent, c.maxPercent), c.size, 0
+		for range 100 {
+			r.step(20 * time.Second)
+			fewest = min(fewest, r.count(func(m *Member) bool { return r.now.Sub(m.Since) >= time.Minute }))
+			most = max(most, len(r.Members))
+		}
+		fresh := r.count(func(m *Member) bool { return m.Launched.After(began) })
+		if fewest != c.fewest || most != c.most || f.Status != successful || fresh != c.size ||
+			len(r.added) != 3*c.size {
+			t.Errorf("%+v: %s with %d new members after %d activities; at least %d were warm, and at most %d active", c,
+				f.Status, fresh, len(r.added), fewest, most)
+		}
+	}
+}
+
+func TestRefreshKeepsOldMembersIfNewOnesNeverServe(t *testing.T) {
+	r := inService(2)
+	old, f := slices.Clone(r.Members), r.startRefresh(100, 200)
+	r.HealthCheckType = "ELB"
+	r.traffic.states = map[string]map[string]string{"": {"2": balancer.Initial, "3": balancer.Unhealthy}}
+	for range 70 {
+		r.step(time.Minute)
+	}
+	if f.Status != failed || !slices.Equal(r.Members, old) {
+		t.Errorf("the refresh is %q with the members %v, want a failure and %v", f.Status, r.Members, old)
+	}
+}
+
+func TestRepeatedAlarmAddsCapacityOnlyAfterTheWarmup(t *testing.T) {
+	r := inService(10)
+	p := &Policy{AdjustmentType: percentChange,
+		Steps: []Step{{new(10.0), nil, 30}, {new(0.0), new(10.0), 10}, {nil, new(0.0), -1}}}
+	for _, c := range []struct {
+		minutes time.Duration
+		breach  float64
+		want    int
+	}{{0, 0, 11}, {1, 9, 11}, {1, 10, 13}, {1, -5, 13}, {5, 1, 14}, {5, -5, 13}} {
+		r.step(c.minutes * time.Minute)
+		testutil.Must(t, r.scaleByStep(p, c.breach, ""))
+		r.wantDesired(t, fmt.Sprintf("after %+v", c), c.want)
+		r.step(0)
+	}
+}
+
+func TestTargetTrackingScalesInOnlyIfAllPoliciesAgree(t *testing.T) {
+	r, others, half := inService(4), new(proposals), &Tracking{Target: 50, Period: 60}
+	r.Policies = []Policy{{ARN: "cpu", Tracking: half}, {ARN: "requests", Tracking: half}}
+	for _, c := range []struct {
+		minutes time.Duration
+		policy  int
+		value   float64
+		want    int
+	}{{0, 0, 90, 8}, {1, 0, 90, 8}, {10, 0, 10, 8}, {10, 1, 30, 8}, {1, 0, 10, 5}, {1, 1, 30, 5}, {0, 0, 10, 5}} {
+		r.step(c.minutes * time.Minute)
+		r.track(&r.Policies[c.policy], c.value, c.value > 50, others, "")
+		r.wantDesired(t, fmt.Sprintf("after %+v", c), c.want)
+		r.step(0)
+	}
+}
+
+func TestMissedSchedulesEndWithTheLatest(t *testing.T) {
+	r := inService(0) // Saturday, 21:00 in Tokyo
+	r.Schedules = []Schedule{
+		{Sizes: Sizes{Desired: new(1)}, Recurrence: "0 20 * * 1-7", TimeZone: "Asia/Tokyo",
+			Next: r.now.Add(-49 * time.Hour)},
+		{Sizes: Sizes{Desired: new(8)}, Recurrence: "0 8 * * 6,7", TimeZone: "Asia/Tokyo",
+			Next: r.now.Add(-13 * time.Hour)},
+		{Sizes: Sizes{Desired: new(101)}, Next: r.now},
+	}
+	r.runSchedules()
+	r.wantDesired(t, "in the evening", 1)
+	if r.again != 11*time.Hour || len(r.Schedules) != 2 || len(r.added) != 1 {
+		t.Errorf("%d actions remain, %d failed, and the next is in %v; want 2, 1 and 11h", len(r.Schedules),
+			len(r.added), r.again)
+	}
+}
+
+func TestHookTimesOutWithItsDefaultResult(t *testing.T) {
+	for result, want := range map[string]State{resultContinue: InService, resultAbandon: Terminating} {
+		r, i := inService(0), &records.Instance{State: records.Running, Desired: records.Running}
+		r.hosts = map[string]*records.Host{"": {}}
+		m := r.add(i, "", "")
+		testutil.Must(t, errors.Join(r.putHook(Hook{Name: "h", Transition: OnLaunch, DefaultResult: result}),
+			r.advance(m, i), r.advance(m, i)))
+		r.now = r.now.Add(r.again)
+		if testutil.Must(t, r.advance(m, i)); m.State != want || r.again != time.Hour {
+			t.Errorf("with %s the member is %s after %v, want %s after an hour", result, m.State, r.again, want)
+		}
+	}
+}
+
+func TestFailedChecksCountAfterTheGracePeriod(t *testing.T) {
+	for _, kind := range []string{"EC2", "EBS", "ELB"} {
+		r := inService(1)
+		r.HealthCheckType, r.GracePeriod = kind, 25*3600
+		r.hosts = map[string]*records.Host{"": {State: records.HostUp}}
+		r.traffic.states = map[string]map[string]string{"": {"0": balancer.Unhealthy}}
+		m, i := r.Members[0], &records.Instance{State: records.Running, Desired: records.Running}
+		if i.Checks.Volumes.Status = records.CheckFailed; kind == "EC2" {
+			i.Checks.Guest.Status = records.CheckFailed
+		}
+		testutil.Must(t, r.advance(m, i))
+		r.now = r.now.Add(r.again)
+		if testutil.Must(t, r.advance(m, i)); r.again != time.Hour || !m.terminating() ||
+			!strings.Contains(r.Cause, kind) {
+			t.Errorf("with %s the member is %s after %v (%s), want its end after an hour", kind, m.State, r.again,
+				r.Cause)
+		}
+	}
+}
+
+func TestTerminationPoliciesChoose(t *testing.T) {
+	for policy, want := range map[string]int{
+		"OldestInstance": 0, "ClosestToNextInstanceHour": 1, "OldestLaunchTemplate": 2, "Default": 2,
+		"NewestInstance": 3,
+	} {
+		r := inService(4)
+		r.TerminationPolicies, r.current.Version = []string{policy}, "11"
+		for n, age := range []time.Duration{130, 119, 30, 5} {
+			r.Members[n].Launched, r.Members[n].Version = r.now.Add(-age*time.Minute),
+				[]string{"11", "10", "9", "11"}[n]
+		}
+		if got := r.choose(r.Members, 1)[0]; got != r.Members[want] {
+			t.Errorf("%s chooses member %s, want %d", policy, got.ID, want)
+		}
+	}
+}
+
+func TestGuestLearnsOfItsTerminationAfterDraining(t *testing.T) {
+	g, store := inService(1).Group, localtest.Open(t, vfs.NewMem())
+	i := &records.Instance{ID: g.Members[0].ID, Fleet: membership.Owner(g.Name)}
+	for _, c := range [][2]State{
+		{Standby, "Standby"}, {PendingWait, "InService"}, {Terminating, "InService"}, {TerminatingWait, "Terminated"},
+	} {
+		e := begin(&records.Tx{Batch: new(kv.Batch)}, g)
+		e.enter(g.Members[0], c[0])
+		testutil.Must(t, e.save())
+		g.stored.Revision = testutil.MustGet(store.Commit(t.Context(), kv.Control, e.tx.Batch))(t).Index
+		if got, err := membership.TargetState(t.Context(), store, i); got != string(c[1]) || err != nil {
+			t.Errorf("in the state %s the guest reads %q, %v; want %s", c[0], got, err, c[1])
+		}
+	}
+}
+
+func TestActionThatAnAlarmRepeatsAfterACrashCountsOnce(t *testing.T) {
+	r := inService(1)
+	r.Policies = []Policy{{Type: SimpleScaling, Adjustment: new(1), Cooldown: new(0)}}
+	for _, at := range []time.Time{r.now, r.now, r.now.Add(time.Minute)} {
+		testutil.Must(t, new(Service).trigger(r.edit, &r.Policies[0], alarm.Trigger{At: at}))
+	}
+	r.wantDesired(t, "after two evaluations", 3)
+}

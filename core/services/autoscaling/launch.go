@@ -1,0 +1,224 @@
+package autoscaling
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
+	"github.com/aureole-cloud/aureole/core/ec2/launch"
+	"github.com/aureole-cloud/aureole/core/ec2/launchtemplate"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/budget"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/core/services/autoscaling/membership"
+)
+
+const (
+	// maxLaunch is how many instances a group launches in one commit, before other accounts get their turn.
+	maxLaunch = 100
+	// rebalancePause is how long a group stays out of balance after a zone has refused a launch.
+	rebalancePause = 10 * time.Minute
+	// startupTime is how long a new coordinator does not report that no host is up. Clients give up on a group that
+	// has a failed activity.
+	startupTime = 30 * time.Second
+
+	groupTag  = "aws:autoscaling:groupName"
+	launching = "Launching a new EC2 instance"
+)
+
+// errChanged means that a group was written after the controller had read it. That commit causes another review.
+var errChanged = errors.New("autoscaling: the group has changed since it was read")
+
+// pin returns a source with both names of its template, and the number that its version stands for now.
+func (s *Service) pin(ctx context.Context, account string, src Source) (Source, error) {
+	if src.Configuration != "" {
+		return src, nil
+	}
+	ref := launchtemplate.Ref{Account: account, ID: src.TemplateID, Name: src.TemplateName}
+	t, version, err := s.cfg.Templates.Get(ctx, ref, cmp.Or(src.Version, "$Default"))
+	return Source{TemplateID: t.ID, TemplateName: t.Name, Version: strconv.FormatInt(version.Number, 10)}, err
+}
+
+// newLauncher returns a launcher with the caller's rights, after a dry run in each of the group's subnets.
+func (s *Service) newLauncher(ctx context.Context, e *edit, caller ec2policy.Caller, src Source) (Launcher, error) {
+	var prefix string
+	pinned, err := s.pin(ctx, e.Account, src)
+	if name := src.Configuration; name != "" {
+		var value []byte
+		value, err = requireConfiguration(e.tx, name)
+		e.tx.Batch.Put(configurationRow(e.Account, name), value) // so that a concurrent deletion finds this group
+	} else {
+		prefix = "You must use a valid fully-formed launch template. "
+		src = Source{"", pinned.TemplateID, pinned.TemplateName, cmp.Or(src.Version, "$Default")}
+	}
+	for n := 0; n < len(e.Subnets) && err == nil; n++ {
+		var r launch.Request
+		if r, err = s.request(ctx, e.Group, caller, pinned, e.Subnets[n]); err == nil {
+			err = s.cfg.Launch.Check(ctx, r)
+		}
+	}
+	return Launcher{src, caller.Ref(), caller.Keys}, asInvalid(prefix, err)
+}
+
+// request returns the launch of one instance for a group.
+func (s *Service) request(
+	ctx context.Context, g *Group, caller ec2policy.Caller, src Source, in Subnet,
+) (launch.Request, error) {
+	p := launch.Parameters{
+		"LaunchTemplate.LaunchTemplateId": src.TemplateID, "LaunchTemplate.Version": src.Version, "SubnetId": in.ID,
+	}
+	if src.Configuration != "" {
+		c, err := s.Configuration(ctx, g.Account, src.Configuration)
+		if err == nil {
+			p, err = s.parametersOf(g.Account, c)
+		}
+		if err != nil {
+			return launch.Request{}, err
+		}
+		p[primaryInterface+"SubnetId"] = in.ID
+	}
+	p["Placement.AvailabilityZone"], p["Placement.GroupName"] = in.Zone, g.PlacementGroup
+	p["MinCount"], p["MaxCount"] = "1", "1"
+	maps.DeleteFunc(p, func(_, value string) bool { return value == "" })
+	for n, t := range propagated(g.Tags) {
+		p["TagSpecification.1.ResourceType"] = "instance"
+		p.Put("TagSpecification.1.Tag."+strconv.Itoa(n+1), launch.Parameters{"Key": t.Key, "Value": t.Value})
+	}
+	return launch.Request{Caller: caller, Parameters: p, Owner: membership.Owner(g.Name), Record: s.recordSpot,
+		SystemTags: []tags.Tag{{Key: groupTag, Value: g.Name}}}, nil
+}
+
+func (s *Service) recordSpot(tx *records.Tx, l *launch.Launch, made []*records.Instance) error {
+	if l.Input.Spot != nil && l.Input.Spot.Persistent { // the request would replace what the group terminates
+		return Invalid("Auto Scaling only supports the 'one-time' Spot instance type.")
+	}
+	return s.cfg.RecordSpot(tx, l, made)
+}
+
+// growth is a decision to launch.
+type growth struct {
+	count int
+	zone  string // only for an instance that balances the zones
+	cause string
+}
+
+// editUnchanged is like editIn, but fails with errChanged unless the group is as it was read.
+func editUnchanged(tx *records.Tx, g *Group, f func(*edit) error) error {
+	err := editIn(tx, g.Ref, func(e *edit) error {
+		if e.stored.Revision != g.stored.Revision {
+			return errChanged
+		}
+		return f(e)
+	})
+	if errs.KindOf(err) == errs.NotFound {
+		return errChanged
+	}
+	return err
+}
+
+// grow makes one launch, or records why no launch succeeds.
+func (s *Service) grow(ctx context.Context, g *Group, want growth) error {
+	failure := s.trySubnets(budget.For(ctx, "RunInstances"), g, want)
+	hostsStarting := errs.ReasonOf(failure) == records.Unavailable && time.Since(s.began) < startupTime
+	if failure == nil || isInterruption(failure) || hostsStarting {
+		return failure
+	}
+	err := s.update(ctx, g.Account, func(tx *records.Tx) error {
+		return editUnchanged(tx, g, func(e *edit) error {
+			_, message := launch.Explain(failure, "group")
+			e.reportFailure(launching, want.cause, strings.TrimSuffix(message, ".")+". Launching EC2 instance failed.")
+			if want.zone != "" { // a backoff would hold up the launches that matter more
+				e.RebalanceAfter = e.now.Add(rebalancePause)
+			} else {
+				e.Retry.BackOff()
+			}
+			return nil
+		})
+	})
+	if err == nil && errs.KindOf(failure) == errs.Internal { // for the operator's log
+		return failure
+	}
+	return err
+}
+
+// isInterruption reports whether an error says nothing about the launch itself.
+func isInterruption(err error) bool {
+	return errors.Is(err, errChanged) || errs.KindOf(err) == errs.Canceled ||
+		errs.KindOf(err) == errs.Unavailable && errs.ReasonOf(err) != records.Unavailable &&
+			errors.Unwrap(err) != nil
+}
+
+// trySubnets returns nil after the first launch that succeeds, or else the error of the emptiest zone.
+func (s *Service) trySubnets(ctx context.Context, g *Group, want growth) (failure error) {
+	l := g.launcher()
+	who, err := s.cfg.IAM.Principal(ctx, l.Principal)
+	if err != nil {
+		return err
+	}
+	who.Facts = iam.RequestKeys(l.Keys)
+	src, err := s.pin(ctx, g.Account, l.Source)
+	if err != nil {
+		return err
+	}
+	counts := map[string]int{}
+	for _, m := range g.members(func(m *Member) bool { return m.active() && !m.Outdated }) {
+		counts[m.Zone]++
+	}
+	left := slices.DeleteFunc(slices.Clone(g.Subnets), func(s Subnet) bool {
+		return want.zone != "" && s.Zone != want.zone
+	})
+	rand.Shuffle(len(left), func(a, b int) { left[a], left[b] = left[b], left[a] })
+	slices.SortStableFunc(left, func(a, b Subnet) int { return counts[a.Zone] - counts[b.Zone] })
+	for ; len(left) > 0; left = left[1:] {
+		r, err := s.request(ctx, g, ec2policy.Caller{Principal: who, Keys: l.Keys}, src, left[0])
+		if err != nil {
+			return err
+		}
+		r.Record = s.recorder(g, src, want, failure != nil)
+		for n := min(share(left, counts, want.count), maxLaunch); n > 0; n /= 2 { // a quota refuses a launch as a whole
+			r.Parameters["MaxCount"] = strconv.Itoa(n)
+			if _, err = s.cfg.Launch.Run(ctx, r); errs.KindOf(err) != errs.Limit {
+				break
+			}
+		}
+		if err == nil || isInterruption(err) {
+			return err
+		}
+		failure = cmp.Or(failure, err)
+	}
+	return failure
+}
+
+// share returns how many of the wanted instances go to the zone of the first subnet, if each goes to the emptiest zone.
+func share(subnets []Subnet, counts map[string]int, wanted int) int {
+	after := maps.Clone(counts)
+	for range wanted {
+		after[slices.MinFunc(subnets, func(a, b Subnet) int { return after[a.Zone] - after[b.Zone] }).Zone]++
+	}
+	return after[subnets[0].Zone] - counts[subnets[0].Zone]
+}
+
+// recorder makes the instances of a launch members of a group, in the commit of that launch.
+func (s *Service) recorder(g *Group, src Source, want growth, afterRefusal bool) launch.Recorder {
+	return func(tx *records.Tx, l *launch.Launch, made []*records.Instance) error {
+		return editUnchanged(tx, g, func(e *edit) error {
+			for _, i := range made {
+				m := e.add(i, launching+": ", want.cause)
+				m.Source, m.Extra = src, want.zone != ""
+			}
+			if afterRefusal {
+				e.RebalanceAfter = e.now.Add(rebalancePause)
+			}
+			return s.recordSpot(tx, l, made)
+		})
+	}
+}

@@ -1,0 +1,338 @@
+package autoscaling
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
+	"github.com/aureole-cloud/aureole/core/services/alarm"
+)
+
+const (
+	keptRefreshes = 20
+	// refreshTimeout is how long, beyond a warmup, a refresh may go without progress.
+	refreshTimeout = time.Hour
+	// alarmInterval is how often a refresh looks at its alarms.
+	alarmInterval = 5 * time.Second
+
+	cancelling  = "Cancelling"
+	baking      = "Baking"
+	rollingBack = "RollbackInProgress"
+)
+
+// Preferences say how a refresh replaces the members. Times are seconds.
+type Preferences struct {
+	MinHealthy, MaxHealthy int // percent of the desired capacity
+	Warmup                 *int
+	Checkpoints            []int // percentages, ascending; the refresh ends at the last
+	CheckpointDelay        int
+	BakeTime               int
+	SkipMatching           bool
+	AutoRollback           bool
+	Protected              string   // Refresh, Ignore or Wait
+	Standby                string   // Terminate, Ignore or Wait
+	Alarms                 []string // the refresh fails if one is in the state ALARM
+}
+
+// Progress is how far a refresh has come.
+type Progress struct{ Percent, Remaining int }
+
+// Refresh replaces the members of a group.
+type Refresh struct {
+	Preferences
+	Progress
+	ID             string
+	Status, Reason string
+	Start, End     time.Time // End is zero while the refresh is active
+	Desired        *Launcher // becomes that of the group on success; nil if the group's own is used
+	Rollback       *Rollback
+
+	Total      int       // the members that were outdated at the start
+	Passed     int       // checkpoints
+	Resume     time.Time // the end of the pause at a checkpoint, or of the bake time
+	Progressed time.Time
+}
+
+// Rollback says when and why a refresh turned back.
+type Rollback struct {
+	Progress
+	Reason string
+	Start  time.Time
+}
+
+// refresh returns the active refresh, or nil.
+func (g *Group) refresh() *Refresh {
+	if len(g.Refreshes) > 0 && g.Refreshes[0].End.IsZero() {
+		return g.Refreshes[0]
+	}
+	return nil
+}
+
+// launcher returns what the group launches now.
+func (g *Group) launcher() Launcher {
+	if f := g.refresh(); f != nil && f.Desired != nil && f.Rollback == nil && f.Status != cancelling {
+		return *f.Desired
+	}
+	return g.Launcher
+}
+
+// StartRefresh begins to replace the members of a group, and returns the ID of the refresh. If desired is not zero, the
+// new members are launched from that source with the caller's rights.
+func (s *Service) StartRefresh(
+	ctx context.Context, caller ec2policy.Caller, ref Ref, desired Source, p Preferences,
+) (id string, err error) {
+	switch {
+	case p.MaxHealthy-p.MinHealthy > 100:
+		return "", Invalid("The difference between MaxHealthyPercentage and MinHealthyPercentage may be at most 100.")
+	case !slices.Equal(p.Checkpoints, slices.Compact(slices.Sorted(slices.Values(p.Checkpoints)))):
+		return "", Invalid("CheckpointPercentages must be unique and in ascending order.")
+	case len(p.Alarms) > 10:
+		return "", Invalid("AlarmSpecification may have at most 10 alarms.")
+	}
+	id = uuid.NewString()
+	return id, s.change(ctx, ref, func(e *edit) error {
+		if e.refresh() != nil {
+			return errs.New(errs.Conflict, "InstanceRefreshInProgress",
+				"An Instance Refresh is already in progress and blocks the execution of this Instance Refresh.")
+		}
+		f := &Refresh{Preferences: p, ID: id, Status: inProgress, Start: e.now}
+		f.Warmup = cmp.Or(p.Warmup, new(e.replacementWarmup()))
+		if desired != (Source{}) {
+			l, err := s.newLauncher(ctx, e, caller, desired)
+			if err != nil {
+				return err
+			}
+			f.Desired = &l
+		}
+		if err := e.checkReversible(f); err != nil && p.AutoRollback {
+			return asInvalid("", err)
+		}
+		e.Refreshes = append([]*Refresh{f}, e.Refreshes[:min(len(e.Refreshes), keptRefreshes-1)]...)
+		if name, err := s.refreshAlarm(ctx, e.Group); name != "" || err != nil {
+			return cmp.Or(err, Invalid("The alarm %s does not exist or is in the state ALARM.", errs.Clip(name)))
+		}
+		wanted, err := s.pin(ctx, e.Account, e.launcher().Source)
+		e.markOutdated(f, func(m *Member) bool { return !p.SkipMatching || m.Source != wanted })
+		return asInvalid("", err)
+	})
+}
+
+// refreshAlarm returns the name of an alarm of the active refresh that is deleted or in the state ALARM, or "".
+func (s *Service) refreshAlarm(ctx context.Context, g *Group) (string, error) {
+	if f := g.refresh(); f != nil && f.Rollback == nil {
+		for _, name := range f.Alarms {
+			found, err := s.cfg.Alarms.Get(ctx, g.Account, []string{name},
+				func(string, *alarm.Alarm) error { return nil })
+			if len(found) == 0 || found[0].State == "ALARM" {
+				return name, ec2policy.StoreFailure(err)
+			}
+		}
+	}
+	return "", nil
+}
+
+func (e *edit) markOutdated(f *Refresh, outdated func(*Member) bool) {
+	for _, m := range e.Members {
+		m.Outdated = outdated(m)
+	}
+	f.Total, f.Progressed, f.Resume = e.count(f.replaces), e.now, time.Time{}
+	f.Progress, e.Retry.NotBefore = Progress{Remaining: f.Total}, time.Time{}
+}
+
+// replaces reports whether the refresh has yet to terminate a member.
+func (f *Refresh) replaces(m *Member) bool {
+	return m.Outdated && (m.active() || m.standby() && f.Standby != "Ignore") &&
+		(!m.Protected || f.Protected != "Ignore")
+}
+
+// waitsFor reports whether only the owner can make a member replaceable.
+func (f *Refresh) waitsFor(m *Member) bool {
+	return m.Protected && f.Protected == "Wait" || m.standby() && f.Standby == "Wait"
+}
+
+func (g *Group) checkReversible(f *Refresh) error {
+	if f.Desired == nil || f.Rollback != nil || strings.HasPrefix(g.Launcher.Version, "$") {
+		return errs.New(errs.Conflict, "IrreversibleInstanceRefresh",
+			"An instance refresh can be rolled back once, if "+
+				"it has a desired configuration and the group does not use the version $Latest or $Default.")
+	}
+	return nil
+}
+
+// CancelRefresh cancels the active refresh of a group, and returns its ID. With wait, the refresh stays active until no
+// member is pending or draining.
+func (s *Service) CancelRefresh(ctx context.Context, ref Ref, wait bool) (string, error) {
+	return s.changeRefresh(ctx, ref, func(e *edit, f *Refresh) error {
+		if f.Status, f.Reason = cancelling, "Cancelled due to user request."; !wait {
+			e.endRefresh(f, cancelled, f.Reason)
+		}
+		return nil
+	})
+}
+
+// RollBackRefresh makes the active refresh of a group replace the members that it has launched, and returns its ID.
+func (s *Service) RollBackRefresh(ctx context.Context, ref Ref) (string, error) {
+	return s.changeRefresh(ctx, ref, func(e *edit, f *Refresh) error {
+		err := e.checkReversible(f)
+		e.rollBack(f, "Rollback due to user request.")
+		return err
+	})
+}
+
+func (s *Service) changeRefresh(ctx context.Context, ref Ref, apply func(*edit, *Refresh) error) (id string,
+	err error) {
+	err = s.change(ctx, ref, func(e *edit) error {
+		f := e.refresh()
+		if f == nil {
+			return errs.New(errs.Conflict, "ActiveInstanceRefreshNotFound",
+				"No in progress or pending Instance Refresh found for Auto Scaling group %s", e.Name)
+		}
+		id = f.ID
+		return apply(e, f)
+	})
+	return id, err
+}
+
+func (e *edit) rollBack(f *Refresh, reason string) {
+	f.Status, f.Rollback = rollingBack, &Rollback{f.Progress, reason, e.now}
+	e.markOutdated(f, func(m *Member) bool { return !m.Launched.Before(f.Start) && m.Source != e.Launcher.Source })
+}
+
+func (e *edit) endRefresh(f *Refresh, status, reason string) {
+	if f.Rollback != nil && status != cancelled {
+		status = "Rollback" + status
+	}
+	if f.Desired != nil {
+		if status == successful {
+			e.Launcher = *f.Desired
+		}
+		f.Desired = &Launcher{Source: f.Desired.Source}
+	}
+	f.Status, f.Reason, f.End = status, reason, e.now
+	for _, m := range e.Members {
+		m.Outdated = false
+	}
+}
+
+func percentOf(n, percent int) int { return (n*percent + 99) / 100 }
+
+// bounds returns how many members must stay available, and how many may be active. They differ by at least one.
+func (p *Preferences) bounds(desired int) (least, most int) {
+	least, most = percentOf(desired, p.MinHealthy), desired*p.MaxHealthy/100
+	switch {
+	case least < most:
+		return least, most
+	case p.MinHealthy == 100 || p.MaxHealthy > 100:
+		return least, most + min(desired, 1)
+	}
+	return least - 1, most
+}
+
+// advanceRefresh takes a step of the active refresh, and returns how many members the group may have beyond its
+// desired capacity.
+func (r *review) advanceRefresh() (surge int) {
+	f := r.refresh()
+	if f == nil {
+		return 0
+	}
+	if len(f.Alarms) > 0 {
+		r.due(r.now.Add(alarmInterval))
+	}
+	least, most := f.bounds(r.Desired)
+	present := max(0, min(r.count((*Member).active), most)-r.Desired)
+	switch {
+	case f.Status == cancelling:
+		if r.count(func(m *Member) bool { return m.pending() || m.draining() }) == 0 {
+			r.endRefresh(f, cancelled, f.Reason)
+		}
+		return present
+	case r.alarm != "":
+		r.failRefresh(f, "The alarm "+r.alarm+" is in the state ALARM or was deleted.")
+		return present
+	case !r.runs(processRefresh, processLaunch, processTerminate):
+		f.Reason = "Paused, because a process of the group is suspended."
+		return present
+	case !r.due(f.Resume):
+		return 0
+	}
+	old := r.members(f.replaces)
+	available := r.count(func(m *Member) bool { return m.Outdated && m.inService() || r.ready(m, *f.Warmup) })
+	todo := len(old) - f.spared()
+	remaining := min(f.Total, len(old)+max(0, r.Desired-available))
+	if remaining < f.Remaining {
+		f.Progress, f.Progressed = Progress{100 * (f.Total - remaining) / f.Total, remaining}, r.now
+	}
+	leaving := r.count(func(m *Member) bool { return m.Outdated && m.terminating() && !m.Ending })
+	if todo <= 0 && available >= r.Desired {
+		if f.Reason = "Waiting for the replaced instances to drain and terminate."; leaving == 0 {
+			r.finishStage(f)
+		}
+		return 0
+	}
+	old = slices.DeleteFunc(old, f.waitsFor)
+	if f.Reason = "Waiting for instances to warm up and pass their health checks."; todo > 0 && len(old) == 0 {
+		f.Reason = "Waiting for instances that are protected from scale-in or in standby."
+	}
+	if r.due(f.Progressed.Add(refreshTimeout + seconds(*f.Warmup))) {
+		r.failRefresh(f, "The instance refresh made no progress for an hour. "+f.Reason)
+		return present
+	}
+	return min(r.replace(f, r.choose(old, todo), available-least), most-r.Desired)
+}
+
+// replace terminates outdated members, of which at most spare are in service. It returns how many have to stay.
+func (r *review) replace(f *Refresh, old []*Member, spare int) (staying int) {
+	if len(old) > 0 {
+		r.Cause = "At " + f.Start.Format(time.RFC3339) + " a user request started the instance refresh " + f.ID + "."
+	}
+	for _, m := range old {
+		if m.inService() {
+			if spare--; spare < 0 {
+				staying++
+				continue
+			}
+		}
+		r.terminate(m, r.because("an instance was taken out of service in response to an instance refresh"))
+	}
+	return staying
+}
+
+// spared returns how many outdated members remain at the next checkpoint.
+func (f *Refresh) spared() int {
+	if len(f.Checkpoints) == 0 || f.Rollback != nil {
+		return 0
+	}
+	return f.Total - percentOf(f.Total, f.Checkpoints[f.Passed])
+}
+
+func (r *review) finishStage(f *Refresh) {
+	switch forward := f.Rollback == nil; {
+	case forward && f.Passed+1 < len(f.Checkpoints) && f.spared() > 0:
+		for reached := f.spared(); f.Passed+1 < len(f.Checkpoints) && f.spared() == reached; {
+			f.Passed++ // a small group passes several checkpoints with one instance
+		}
+		f.Reason, f.Resume = "Waiting at a checkpoint.", r.now.Add(seconds(f.CheckpointDelay))
+	case forward && f.BakeTime > 0 && f.Status != baking:
+		f.Status, f.Reason, f.Resume = baking, "Waiting for the bake time.", r.now.Add(seconds(f.BakeTime))
+	default:
+		if f.Remaining == 0 {
+			f.Percent = 100
+		}
+		r.endRefresh(f, successful, "")
+	}
+	f.Progressed = f.Resume
+}
+
+func (r *review) failRefresh(f *Refresh, reason string) {
+	if f.AutoRollback && f.Rollback == nil {
+		r.rollBack(f, reason)
+	} else {
+		r.endRefresh(f, failed, reason)
+	}
+}

@@ -1,0 +1,418 @@
+package autoscaling
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
+	"github.com/aureole-cloud/aureole/core/ec2/launch"
+	"github.com/aureole-cloud/aureole/core/ec2/launchtemplate"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/core/services/alarm"
+	"github.com/aureole-cloud/aureole/core/services/autoscaling/membership"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
+	"github.com/aureole-cloud/aureole/core/services/metric"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Config holds what a Service needs.
+type Config struct {
+	Region    string
+	Store     kv.Store
+	Records   *records.Store
+	IAM       *iam.Service
+	Policy    *ec2policy.Authorizer
+	Templates *launchtemplate.Service
+	Launch    *launch.Service
+	// RecordSpot stores the Spot requests of a launch.
+	RecordSpot launch.Recorder
+	Balancers  *balancer.Service
+	Alarms     *alarm.Service
+	Figures    *metric.Recorder
+}
+
+// Service keeps the groups and launch configurations of all accounts. It is safe for concurrent use. Its errors have
+// the codes of Auto Scaling as their reasons. A group that does not exist is an error of the kind errs.NotFound.
+type Service struct {
+	cfg       Config
+	gauges    gauges
+	proposals proposals
+	listeners listeners
+	began     time.Time // when this node became the coordinator
+}
+
+// NewService returns a Service that receives the actions of alarms. Groups change only while [Service.Run] runs.
+func NewService(cfg Config) *Service {
+	s := &Service{cfg: cfg, gauges: gauges{recorder: cfg.Figures}}
+	for _, name := range []quota.Name{quota.ScalingGroups, quota.LaunchConfigs} {
+		cfg.Records.Quotas().AddMeter(name, func(ctx context.Context, account string) (int64, error) {
+			return records.GetCounter(cfg.Records.Latest(ctx), []byte(counterRow(account, name)))
+		})
+	}
+	cfg.Alarms.OnScale(s.onAlarm)
+	return s
+}
+
+// ARN returns the ARN of a resource of a kind such as "autoScalingGroup". An empty id stands for a future resource.
+func (s *Service) ARN(account, kind, id, path string) string {
+	return "arn:aws:autoscaling:" + s.cfg.Region + ":" + account + ":" + kind + ":" + cmp.Or(id, "*") + ":" + path
+}
+
+// Group returns a group.
+func (s *Service) Group(ctx context.Context, ref Ref) (*Group, error) {
+	return readGroup(s.cfg.Records.Latest(ctx), ref)
+}
+
+// EachGroup calls f with the selected groups until f returns false.
+func (s *Service) EachGroup(ctx context.Context, sel Selection, f func(*Group) bool) error {
+	return s.view(ctx, func(v kv.View) error {
+		return scan(v, groupPrefix, sel, func(_ string, g *Group) bool { return f(g) })
+	})
+}
+
+// GroupOf returns the name of the group that an instance is or was last in, or "".
+func (s *Service) GroupOf(ctx context.Context, account, instance string) (string, error) {
+	i, _, err := records.GetInstance(s.cfg.Records.Latest(ctx), account, instance)
+	if err == nil {
+		if name, ok := membership.Group(i.Fleet); ok {
+			return name, nil
+		}
+	}
+	return "", controlstore.Failed("autoscaling.GroupOf", records.IgnoreNotFound(err))
+}
+
+// Sizes are changes of a group's bounds and desired capacity. Nil keeps a value.
+type Sizes struct{ Min, Max, Desired *int }
+
+// Update describes a change of a group. Zero fields keep their values.
+type Update struct {
+	Sizes
+	Set func(*Settings)
+
+	// With any of these, the caller must be allowed the group's launches, and the group gets the caller's rights.
+	Source         Source
+	Zones, Subnets []string
+	PlacementGroup *string
+}
+
+// Creation describes a new group.
+type Creation struct {
+	Update
+	Name      string
+	Tags      []Tag
+	Hooks     []Hook
+	Balancers []string // see Attachment.Name
+}
+
+// Create creates a group that launches with the caller's rights.
+func (s *Service) Create(ctx context.Context, caller ec2policy.Caller, c Creation) error {
+	if c.Source == (Source{}) {
+		return Invalid("Valid requests must contain either LaunchTemplate or LaunchConfigurationName parameter.")
+	}
+	err := cmp.Or(checkName("AutoScalingGroupName", c.Name), s.cfg.Records.Network().Ensure(ctx, caller.AccountID))
+	if err != nil {
+		return err
+	}
+	return s.update(ctx, caller.AccountID, func(tx *records.Tx) error {
+		e := begin(tx, &Group{Ref: Ref{tx.Account, c.Name, uuid.NewString()}, Settings: Settings{DefaultCooldown: 300,
+			HealthCheckType: "EC2", TerminationPolicies: []string{"Default"}, DeletionProtection: "none"}})
+		if _, err := tx.View.Get(e.row()); !errors.Is(err, kv.ErrNotFound) {
+			return cmp.Or[error](err, errs.New(errs.Exists, "AlreadyExists",
+				"AutoScalingGroup by this name already exists - A group with the name %s already exists", c.Name))
+		}
+		e.Created = e.now
+		err := cmp.Or(s.charge(tx, quota.ScalingGroups), e.putTags(c.Tags))
+		for _, h := range c.Hooks {
+			err = cmp.Or(err, e.putHook(h))
+		}
+		if err == nil {
+			err = s.apply(ctx, e, caller, c.Update, "a user request created an AutoScalingGroup")
+		}
+		if err != nil {
+			return err
+		}
+		return cmp.Or(s.attach(ctx, e, c.Balancers), e.save())
+	})
+}
+
+// Update changes a group. Its members stay as they were launched.
+func (s *Service) Update(ctx context.Context, caller ec2policy.Caller, ref Ref, u Update) error {
+	return s.change(ctx, ref, func(e *edit) error {
+		return s.apply(ctx, e, caller, u, "a user request update of AutoScalingGroup constraints")
+	})
+}
+
+func (s *Service) apply(ctx context.Context, e *edit, caller ec2policy.Caller, u Update, what string) error {
+	if u.Set != nil {
+		u.Set(&e.Settings)
+	}
+	err := cmp.Or(e.resize(u.Sizes, what),
+		checkAmong("HealthCheckType", []string{"EC2", "ELB", "EBS"}, strings.Split(e.HealthCheckType, ",")...),
+		checkAmong("TerminationPolicies", TerminationPolicies(), e.TerminationPolicies...),
+		checkCount("termination policies", len(e.TerminationPolicies), len(TerminationPolicies())))
+	if err != nil || u.Source == (Source{}) && len(u.Zones)+len(u.Subnets) == 0 && u.PlacementGroup == nil {
+		return err
+	}
+	if r := e.refresh(); r != nil && r.Desired != nil {
+		return Invalid("An active instance refresh with a desired configuration exists. What and where the group " +
+			"launches cannot be updated while the instance refresh is active.")
+	}
+	if err := s.place(e, u.Zones, u.Subnets); err != nil {
+		return err
+	}
+	e.PlacementGroup = *cmp.Or(u.PlacementGroup, &e.PlacementGroup)
+	e.Retry.NotBefore, e.RebalanceAfter = time.Time{}, time.Time{}
+	e.Launcher, err = s.newLauncher(ctx, e, caller, cmp.Or(u.Source, e.Launcher.Source))
+	return err
+}
+
+// maxSubnets limits the subnets of a group, each of which gets a dry run.
+const maxSubnets = 50
+
+// place sets where a group launches.
+func (s *Service) place(e *edit, zones, subnets []string) error {
+	held, err := s.cfg.Records.Network().Hold(e.Account)
+	if err != nil {
+		return err
+	}
+	defer held.Release()
+	network, zones := s.cfg.Records.Network(), sortedSet(zones)
+	if len(subnets) > 0 {
+		e.Subnets = nil
+	} else if len(zones) > 0 && (e.Subnets == nil || e.Subnets[0].ID == "") {
+		e.Subnets = nil
+		for _, zone := range zones {
+			if network.ZoneID(zone) == "" {
+				return Invalid("The Availability Zone '%s' is not valid.", errs.Clip(zone))
+			}
+			e.Subnets = append(e.Subnets, Subnet{Zone: zone})
+		}
+	}
+	for _, id := range sortedSet(subnets) {
+		sub := network.Subnet(id)
+		if sub == nil || sub.Account != e.Account {
+			return Invalid("The subnet ID '%s' does not exist", errs.Clip(id))
+		}
+		if e.Subnets = append(e.Subnets, Subnet{id, sub.Zone}); sub.VPC != s.vpcOf(e.Group) {
+			return Invalid("The subnets of an Auto Scaling group must belong to the same VPC.")
+		}
+	}
+	switch {
+	case len(e.Subnets) == 0:
+		return Invalid("At least one Availability Zone or VPC Subnet is required.")
+	case len(zones) > 0 && !slices.Equal(zones, e.Zones()):
+		return Invalid("The availability zones of the specified subnets and the Auto Scaling group do not match")
+	}
+	return checkCount("subnets", len(e.Subnets), maxSubnets)
+}
+
+// vpcOf returns the VPC of a group's subnets, or "" if the group names only zones.
+func (s *Service) vpcOf(g *Group) string {
+	if sub := s.cfg.Records.Network().Subnet(g.Subnets[0].ID); sub != nil {
+		return sub.VPC
+	}
+	return ""
+}
+
+// resolve returns the sizes that a group would have. New bounds take the desired capacity with them.
+func (z Sizes) resolve(g *Group) (least, most, desired int, err error) {
+	least, most = *cmp.Or(z.Min, &g.Min), *cmp.Or(z.Max, &g.Max)
+	switch desired = *cmp.Or(z.Desired, new(min(max(g.Desired, least), most))); {
+	case most > MaxCapacity:
+		err = Invalid("MaxSize, %d, must be less than or equal to %d", most, MaxCapacity)
+	case most < least:
+		err = Invalid("Max bound, %d, must be greater than or equal to min bound, %d", most, least)
+	case desired < least || desired > most:
+		err = Invalid("Desired capacity:%d must be between the specified min size:%d and max size:%d", desired, least,
+			most)
+	}
+	return least, most, desired, err
+}
+
+func (e *edit) resize(z Sizes, what string) error {
+	least, most, desired, err := z.resolve(e.Group)
+	if err == nil {
+		err = e.checkWaits(most)
+	}
+	if err == nil {
+		e.Min, e.Max = least, most
+		e.setDesired(desired, 0, what)
+	}
+	return err
+}
+
+// setDesired changes the desired capacity, and begins a cooldown of some seconds.
+func (e *edit) setDesired(n, cooldown int, what string) {
+	if n != e.Desired {
+		e.Cause = e.because("%s changing the desired capacity from %d to %d", what, e.Desired, n)
+		e.Desired, e.Scaled, e.Cooldown, e.Retry.NotBefore = n, e.now, cooldown, time.Time{}
+	}
+}
+
+// SetDesired sets the desired capacity. With honorCooldown, the call fails during a cooldown.
+func (s *Service) SetDesired(ctx context.Context, ref Ref, n int, honorCooldown bool) error {
+	return s.change(ctx, ref, func(e *edit) error {
+		switch {
+		case n > e.Max:
+			return Invalid("New SetDesiredCapacity value %d is above max value %d for the AutoScalingGroup.", n, e.Max)
+		case n < e.Min:
+			return Invalid("New SetDesiredCapacity value %d is below min value %d for the AutoScalingGroup.", n, e.Min)
+		case honorCooldown && e.coolingDown():
+			return cooldownError()
+		}
+		e.setDesired(n, e.DefaultCooldown, "a user request explicitly set group desired capacity")
+		return nil
+	})
+}
+
+// Delete deletes a group with its policies and their own alarms. A group with members needs force, and stays until they
+// have drained and are terminated.
+func (s *Service) Delete(ctx context.Context, ref Ref, force bool) error {
+	return s.update(ctx, ref.Account, func(tx *records.Tx) error {
+		return editIn(tx, ref, func(e *edit) error {
+			const refusal = "You cannot delete an AutoScalingGroup while there are "
+			switch p := e.DeletionProtection; {
+			case p == "prevent-all-deletion", p == "prevent-force-deletion" && force:
+				return Invalid("The group %s has the deletion protection %s.", e.Name, p)
+			case force, len(e.Members) == 0:
+			case e.count((*Member).terminating) == len(e.Members):
+				return errs.New(errs.Conflict, scalingInProgress,
+					refusal+"scaling activities in progress for that group.")
+			default:
+				return errs.New(errs.Conflict, "ResourceInUse", refusal+"instances still in the group.")
+			}
+			for _, p := range e.Policies {
+				if err := s.deleteAlarms(e, &p); err != nil {
+					return err
+				}
+			}
+			if r := e.refresh(); r != nil {
+				e.endRefresh(r, cancelled, "The group is being deleted.")
+			}
+			e.Deleting, e.removed, e.Min, e.Max, e.Desired = true, len(e.Members) == 0, 0, 0, 0
+			e.Policies, e.Schedules, e.Hooks, e.Suspended = nil, nil, nil, nil
+			for _, m := range e.Members {
+				if m.Waits = nil; !m.terminating() && m.State != Detaching {
+					e.terminate(m, e.because("a user request force deleted the AutoScalingGroup"))
+				}
+			}
+			return nil
+		})
+	})
+}
+
+// Suspend suspends or resumes processes. An empty list means all.
+func (s *Service) Suspend(ctx context.Context, ref Ref, processes []string, suspend bool) error {
+	if len(processes) == 0 {
+		processes = Processes()
+	}
+	return s.change(ctx, ref, func(e *edit) error {
+		if e.Suspended == nil {
+			e.Suspended = map[string]time.Time{}
+		}
+		for _, p := range processes {
+			if !suspend {
+				delete(e.Suspended, p)
+			} else if e.runs(p) {
+				e.Suspended[p] = e.now
+			}
+		}
+		if r := e.refresh(); r != nil { // the pause does not count for its timeout
+			r.Progressed = e.now
+		}
+		return checkAmong("ScalingProcesses", Processes(), processes...)
+	})
+}
+
+// Tag adds or replaces tags of groups in one commit. The caller must be allowed to give instances the tags that
+// propagate, because the group launches with the rights of somebody else.
+func (s *Service) Tag(ctx context.Context, caller ec2policy.Caller, given map[Ref][]Tag) error {
+	return s.changeTags(ctx, caller.AccountID, given, func(e *edit) error {
+		list := propagated(given[e.Ref])
+		if err := e.putTags(given[e.Ref]); err != nil || len(list) == 0 {
+			return err
+		}
+		return s.cfg.Policy.AuthorizeTagging(ctx, caller, "RunInstances", map[string][]tags.Tag{"instance": list})
+	})
+}
+
+// Untag removes tags of groups in one commit. An empty value matches any value.
+func (s *Service) Untag(ctx context.Context, account string, given map[Ref][]Tag) error {
+	return s.changeTags(ctx, account, given, func(e *edit) error {
+		for _, t := range given[e.Ref] {
+			e.Tags = slices.DeleteFunc(e.Tags, func(have Tag) bool {
+				return have.Key == t.Key && (t.Value == "" || t.Value == have.Value)
+			})
+		}
+		return nil
+	})
+}
+
+func (s *Service) changeTags(ctx context.Context, account string, given map[Ref][]Tag, f func(*edit) error) error {
+	return s.update(ctx, account, func(tx *records.Tx) error {
+		for ref := range given {
+			if err := editIn(tx, ref, f); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (e *edit) putTags(list []Tag) error {
+	for _, t := range list {
+		if _, err := tags.New([]tags.Tag{t.Tag}); err != nil {
+			return asInvalid("", err)
+		}
+		e.Tags = put(e.Tags, t)
+	}
+	return checkCount("tags", len(e.Tags), tags.MaxTags)
+}
+
+func propagated(all []Tag) (list []tags.Tag) {
+	for _, t := range all {
+		if t.Propagate {
+			list = append(list, t.Tag)
+		}
+	}
+	return list
+}
+
+// named is an item of a list that is sorted by name.
+type named interface{ name() string }
+
+func (t Tag) name() string        { return t.Key }
+func (h Hook) name() string       { return h.Name }
+func (p Policy) name() string     { return p.Name }
+func (a Schedule) name() string   { return a.Name }
+func (a Attachment) name() string { return a.Name }
+
+// find returns the item with a name, or nil.
+func find[T named](list []T, name string) *T {
+	if n := slices.IndexFunc(list, func(item T) bool { return item.name() == name }); n >= 0 {
+		return &list[n]
+	}
+	return nil
+}
+
+func without[T named](list []T, name string) []T {
+	return slices.DeleteFunc(list, func(item T) bool { return item.name() == name })
+}
+
+// put adds or replaces an item.
+func put[T named](list []T, item T) []T {
+	list = append(without(list, item.name()), item)
+	slices.SortFunc(list, func(a, b T) int { return strings.Compare(a.name(), b.name()) })
+	return list
+}

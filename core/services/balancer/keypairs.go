@@ -1,0 +1,139 @@
+package balancer
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Listeners name a certificate by a reference, which is its ID in IAM or in ACM. Unlike the ARN, the ID of a server
+// certificate stays when the certificate is renamed.
+
+func isImported(ref string) bool { return strings.Contains(ref, "-") }
+
+// serverCertificate returns the wanted certificate of IAM, or the zero value.
+func (tx *Tx) serverCertificate(wanted func(iam.StoredCertificate) bool) (_ iam.StoredCertificate, err error) {
+	if tx.serverCertificates == nil {
+		tx.serverCertificates, err = iam.ReadServerCertificates(tx.view, tx.account)
+	}
+	return first(tx.serverCertificates, wanted), err
+}
+
+// CertificateRef returns the reference for the ARN of a certificate in IAM or ACM. If the account has no such
+// certificate, the reason is CertificateNotFound.
+func (tx *Tx) CertificateRef(arn string) (string, error) {
+	stored, err := tx.serverCertificate(func(c iam.StoredCertificate) bool { return c.ARN == arn })
+	if err != nil {
+		return "", err
+	} else if stored.ID != "" {
+		tx.batch.IfRevision(stored.Row, stored.Revision)
+		// IAM takes keys of any size, and a huge key would make each handshake costly.
+		_, err = parsePEM("certificate", stored.Body, maxChain)
+		_, err2 := parsePEM("certificate chain", stored.Chain, maxChain)
+		return stored.ID, cmp.Or(err, err2)
+	}
+	c, err := tx.Certificate(arn)
+	if err != nil {
+		return "", err
+	}
+	return c.ID, nil
+}
+
+// CertificateARN is the inverse of CertificateRef. It returns "" for "".
+func (tx *Tx) CertificateARN(ref string) (string, error) {
+	if ref == "" {
+		return "", nil
+	} else if isImported(ref) {
+		return tx.ImportedARN(ref), nil
+	}
+	c, err := tx.serverCertificate(func(c iam.StoredCertificate) bool { return c.ID == ref })
+	return c.ARN, err
+}
+
+// Users returns the IDs of the balancers that use a certificate.
+func (tx *Tx) Users(ref string) ([]string, error) {
+	users, err := get[[]string](tx, iam.CertificateUsersRow(tx.account, ref))
+	if users == nil {
+		return nil, err
+	}
+	return *users, nil
+}
+
+func (b *Balancer) certificates() (refs []string) {
+	for _, l := range b.Listeners {
+		if l.Certificate != "" {
+			refs = append(append(refs, l.Certificate), l.SNICertificates...)
+		}
+	}
+	slices.Sort(refs)
+	return slices.Compact(refs)
+}
+
+// linkCertificates records for certificates whether a balancer uses them.
+func (tx *Tx) linkCertificates(old, b *Balancer) error {
+	before, after := old.certificates(), b.certificates()
+	for _, ref := range slices.Concat(before, after) {
+		users, err := tx.Users(ref)
+		switch key := iam.CertificateUsersRow(tx.account, ref); {
+		case err != nil:
+			return err
+		case !slices.Contains(before, ref):
+			tx.batch.Put(key, encode(append(users, b.ID)))
+		case slices.Contains(after, ref):
+		case len(users) > 1:
+			tx.batch.Put(key, encode(slices.DeleteFunc(users, func(id string) bool { return id == old.ID })))
+		default:
+			tx.batch.Delete(key)
+		}
+	}
+	return nil
+}
+
+// KeyPair returns a certificate of a balancer's listeners, followed by its chain, and its private key, all in PEM. With
+// the sealer of a compute-only node, KeyPair succeeds only while the balancer is placed on that node.
+func KeyPair(v kv.View, sealer *iam.Sealer, b *Balancer, ref string) (chain string, key iam.Secret, err error) {
+	var c Certificate
+	sealContext := string(certificateRow(b.Account, ref))
+	if isImported(ref) {
+		_, err = read(v, []byte(sealContext), &c)
+	} else {
+		var all []iam.StoredCertificate
+		all, err = iam.ReadServerCertificates(v, b.Account)
+		stored := first(all, func(c iam.StoredCertificate) bool { return c.ID == ref })
+		c.Body, c.Chain, c.SealedKey, sealContext = stored.Body, stored.Chain, stored.SealedKey, stored.SealContext
+	}
+	if c.Body == "" || err != nil {
+		return "", key, cmp.Or(err, notFound("CertificateNotFound", "Certificate '%s' not found", ref))
+	}
+	key, err = sealer.Open(sealContext, c.SealedKey)
+	return c.Body + "\n" + c.Chain, key, err
+}
+
+// HostNeedsKey reports whether a sealed secret is the private key of a certificate that a balancer on a host uses.
+func (s *Service) HostNeedsKey(ctx context.Context, host, sealContext string, sealed []byte) (needs bool, err error) {
+	account := controlstore.AccountInKey([]byte(sealContext))
+	if account == "" || host == "" {
+		return false, nil
+	}
+	err = s.View(ctx, account, func(tx *Tx) error {
+		ref, imported := strings.CutPrefix(sealContext, certificateRowPrefix+account)
+		if !imported { // all server certificates of an account have the same context
+			c, err := tx.serverCertificate(func(c iam.StoredCertificate) bool {
+				return c.SealContext == sealContext && bytes.Equal(c.SealedKey, sealed)
+			})
+			if ref = c.ID; err != nil {
+				return err
+			}
+		}
+		users, err := tx.Users(ref)
+		needs = slices.ContainsFunc(users, func(id string) bool { return tx.hostOf(id) == host })
+		return err
+	})
+	return needs, err
+}

@@ -1,0 +1,42 @@
+package balancer
+
+import (
+	"context"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// ObservedRowPrefix begins the keys of the rows with the results of health checks. A group has one such row, which the
+// host of its balancer writes when a result changes.
+const ObservedRowPrefix = "elb.h"
+
+// ObservedRow returns the key of the row with the results of a group's health checks.
+func ObservedRow(account, group string) []byte { return row(ObservedRowPrefix, account, group) }
+
+// Observation is the result of the health checks of a target: Healthy or Unhealthy.
+type Observation struct {
+	Health
+	Registered time.Time // of the Target; the result does not hold for a later registration
+}
+
+// ReadObserved returns the results for the targets of a group. Targets whose first checks are under way have none.
+func ReadObserved(v kv.View, account, group string) (all []Observation, err error) {
+	_, err = read(v, ObservedRow(account, group), &all)
+	return all, err
+}
+
+// Observe replaces the results for a group. It does nothing if the group no longer belongs to the balancer.
+func Observe(ctx context.Context, store kv.Store, b *Balancer, group string, all []Observation) error {
+	return controlstore.UpdateView(ctx, store, "balancer.Observe", func(v kv.View, batch *kv.Batch) error {
+		var g TargetGroup
+		revision, err := read(v, GroupRow(b.Account, group), &g)
+		if g.ID != group || g.Balancer != b.ID {
+			return err
+		}
+		batch.IfRevision(GroupRow(b.Account, group), revision)
+		batch.Put(ObservedRow(b.Account, group), encode(all))
+		return err
+	})
+}

@@ -1,0 +1,106 @@
+package proxy
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/services/balancer"
+)
+
+// Config is all that a proxy knows.
+type Config struct {
+	Region   string
+	Balancer *balancer.Balancer
+	Nodes    []Node
+	Groups   map[string]*Group  // by ID
+	Keys     map[string]KeyPair // by the reference of the certificate
+}
+
+// Node is an interface of the balancer.
+type Node struct {
+	Interface string
+	Addr      netip.Addr
+	// Zone is the zone whose targets get the connections to Addr. Empty means all zones.
+	Zone string
+}
+
+// KeyPair is a certificate with its chain and its private key, in PEM.
+type KeyPair struct{ Chain, Key string }
+
+// Group is a target group whose targets have been looked up.
+type Group struct {
+	balancer.TargetGroup // without Targets
+	Members              []Member
+}
+
+// Member is a target that is in use or draining.
+type Member struct {
+	balancer.Target
+	// Key identifies the target in its group, in cookies and in [Status]. It does not reveal the target.
+	Key        string
+	Addr, From netip.Addr // From is the address of the balancer that connects to the target
+	Zone       string
+	Result     Result // the last known result, for a proxy that has not checked the target yet
+}
+
+// Result is the outcome of the health checks of a target. The zero value means that there is none yet.
+type Result struct {
+	Healthy bool
+	Failure Failure
+	Status  int // the HTTP status, for CodeMismatch
+}
+
+// Failure says why a target is unhealthy, as a reason code of ELBv2.
+type Failure string
+
+// The failures.
+const (
+	CodeMismatch Failure = "Target.ResponseCodeMismatch"
+	Timeout      Failure = "Target.Timeout"
+	Failed       Failure = "Target.FailedHealthChecks"
+)
+
+// Key returns the Member.Key of a target of a group, at an address.
+func Key(group string, t balancer.TargetID, a netip.Addr) string {
+	return token(fmt.Sprint(group, t, a))
+}
+
+func token(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:12])
+}
+
+// InKernel reports whether the kernel serves a listener, and not the proxy.
+func (c *Config) InKernel(l *balancer.Listener) bool {
+	g := c.DefaultGroup(l)
+	return c.Balancer.Type == balancer.Network && !l.Protocol.IsSecure() && !g.ProxyProtocol && !g.HideClient
+}
+
+// DefaultGroup returns the first group of a listener's default rule, or else an empty group.
+func (c *Config) DefaultGroup(l *balancer.Listener) *Group {
+	if to := l.Rules[len(l.Rules)-1].Action.Forward; len(to) > 0 && c.Groups[to[0].Group] != nil {
+		return c.Groups[to[0].Group]
+	}
+	return new(Group)
+}
+
+// Usable returns the members that get new connections from a node: the healthy members in the node's zone, or else in
+// any zone. If none is healthy, all get connections, as at AWS, unless the balancer is of the classic type. results is
+// by Member.Key.
+func (c *Config) Usable(g *Group, n Node, results map[string]Result) []Member {
+	narrow := func(all []Member, keep func(Member) bool) []Member {
+		return slices.DeleteFunc(slices.Clone(all), func(m Member) bool { return !keep(m) })
+	}
+	all := narrow(g.Members, func(m Member) bool { return m.DrainUntil.IsZero() })
+	healthy := narrow(all, func(m Member) bool { return results[m.Key].Healthy })
+	if len(healthy) > 0 || c.Balancer.Type == balancer.Classic {
+		all = healthy
+	}
+	if near := narrow(all, func(m Member) bool { return m.Zone == n.Zone }); len(near) > 0 {
+		return near
+	}
+	return all
+}

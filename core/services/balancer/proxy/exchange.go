@@ -1,0 +1,117 @@
+package proxy
+
+import (
+	"crypto/tls"
+	"errors"
+	"math/rand/v2"
+	"net/http"
+	"net/netip"
+	"sync/atomic"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/services/balancer"
+)
+
+// exchange is one request, or one connection to a listener without HTTP.
+type exchange struct {
+	proxy        *Proxy
+	table        *table
+	listener     *listener
+	client, node netip.AddrPort
+	tls          *tls.ConnectionState
+
+	rule    *balancer.Rule // nil for a refused request
+	pool    *pool          // nil unless the rule forwards
+	backend balancer.Backend
+	target  *target // nil if there is none
+
+	began, forwarded, responded time.Time
+	received                    atomic.Int64 // bytes, without headers
+	sent                        int64
+
+	// Only for HTTP.
+	http.ResponseWriter
+	request              *http.Request
+	trace                string
+	status, targetStatus int
+}
+
+func (s *socket) begin(t *table, l *listener, client string) *exchange {
+	x := &exchange{proxy: s.proxy, table: t, listener: l, node: s.at, began: time.Now()}
+	x.client, _ = netip.ParseAddrPort(client) // the kernel's
+	return x
+}
+
+func (x *exchange) classic() bool { return x.table.Balancer.Type == balancer.Classic }
+
+// route chooses a group and a target for a rule that forwards, and reports whether there is a target.
+func (x *exchange) route() bool {
+	if x.pool = x.chooseGroup(); x.pool == nil {
+		return false
+	}
+	if x.backend = x.pool.backend(x.listener); x.backend.Stickiness.Enabled && x.request != nil {
+		x.use(x.pool.find(readJar(x.request, x.targetCookie()), x.began))
+	}
+	if x.target == nil {
+		x.use(x.pool.choose(x.node.Addr(), x.client.Addr(), nil))
+	}
+	return x.target != nil
+}
+
+func (x *exchange) chooseGroup() (chosen *pool) {
+	action, pools := &x.rule.Action, x.table.pools
+	if x.classic() {
+		return pools[x.table.Balancer.ID]
+	}
+	if action.StickySeconds > 0 && x.request != nil {
+		for _, e := range readJar(x.request, groupCookie) {
+			for _, w := range action.Forward {
+				if g := pools[w.Group]; g != nil && g.token == e.token && e.valid(x.began) {
+					return g
+				}
+			}
+		}
+	}
+	total := 0
+	for _, w := range action.Forward {
+		if total += w.Weight; w.Weight > 0 && rand.IntN(total) < w.Weight {
+			chosen = pools[w.Group]
+		}
+	}
+	return chosen
+}
+
+// use replaces the target, and keeps the numbers of outstanding requests.
+func (x *exchange) use(t *target) {
+	if x.target != nil {
+		x.target.outstanding.Add(-1)
+	}
+	if x.target = t; t != nil {
+		t.outstanding.Add(1)
+	}
+}
+
+// try calls send for the target. If the target cannot be connected, another target gets one attempt.
+func (x *exchange) try(send func() error) error {
+	for attempt := 1; ; attempt++ {
+		x.forwarded = time.Now()
+		err := send()
+		if !errors.Is(err, errConnect) {
+			return err
+		}
+		x.proxy.meter.add(x.pool.ID, ConnectErrors)
+		other := x.pool.choose(x.node.Addr(), x.client.Addr(), x.target)
+		if attempt == 2 || other == nil || x.received.Load() > 0 {
+			return err
+		}
+		x.use(other)
+	}
+}
+
+// end counts and logs the exchange.
+func (x *exchange) end() {
+	if x.proxy.meter.count(x); x.table.Balancer.Attributes.AccessLog.Enabled {
+		x.proxy.log.write(x.logLine())
+	}
+	x.use(nil)
+}

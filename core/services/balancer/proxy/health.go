@@ -1,0 +1,132 @@
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/services/balancer"
+)
+
+// checker holds all that the health checks of a target depend on.
+type checker struct {
+	balancer.HealthCheck
+	group                                   string
+	registered                              int64
+	http2, classic, draining, proxyProtocol bool
+}
+
+// checkHealth checks a target at once and then at each interval, until ctx is done.
+func (p *Proxy) checkHealth(ctx context.Context, t *target, c checker) {
+	var last Result
+	for inARow, next := 0, time.Now(); sleep(ctx, time.Until(next)); {
+		next = time.Now().Add(time.Duration(max(c.IntervalSeconds, 1)) * time.Second)
+		r := c.probe(ctx, t)
+		if inARow++; r.Healthy != last.Healthy {
+			inARow = 1
+		}
+		last = r
+		p.mu.Lock()
+		if ctx.Err() == nil && c.changes(p.results[t.key], r, inARow) {
+			p.results[t.key] = r
+			table := p.table.Load()
+			p.fill(table, table.pools[c.group])
+			p.notify()
+		}
+		p.mu.Unlock()
+	}
+}
+
+// changes reports whether a result that has come several times in a row replaces the known one. A new reason for a
+// failure does so only now and then, because each change is a commit.
+func (c checker) changes(known, r Result, inARow int) bool {
+	switch {
+	case r == known:
+		return false
+	case r.Healthy: // a new target needs only one success
+		return inARow >= c.Healthy || known == Result{}
+	}
+	return inARow%max(c.Unhealthy, 1) == 0
+}
+
+func (c checker) probe(ctx context.Context, t *target) Result {
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(c.TimeoutSeconds)*time.Second)
+	defer cancel()
+	switch status, err := c.exchange(ctx, t); {
+	case isTimeout(err) && c.Protocol.IsHTTP():
+		return Result{Failure: Timeout}
+	case err != nil:
+		return Result{Failure: Failed}
+	case c.Protocol.IsHTTP() && !hasCode(cmp.Or(c.Codes, "200"), status):
+		return Result{Failure: CodeMismatch, Status: status}
+	}
+	return Result{Healthy: true}
+}
+
+func (c checker) exchange(ctx context.Context, t *target) (status int, _ error) {
+	address := t.address(c.Port)
+	conn, err := t.dial(ctx, address)
+	if err != nil {
+		return 0, err
+	}
+	defer conn.Close()
+	if c.proxyProtocol { // a failure shows at the next use of the connection
+		_, _ = conn.Write(proxyHeader(netip.MustParseAddrPort(conn.LocalAddr().String()),
+			netip.MustParseAddrPort(address)))
+	}
+	switch c.Protocol {
+	case balancer.TCP:
+		return 0, nil
+	case balancer.TLS:
+		return 0, tls.Client(conn, targetTLS()).HandshakeContext(ctx)
+	}
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme(c.Protocol)+"://"+address+c.Path, nil)
+	if err != nil {
+		return 0, err
+	}
+	r.Close, r.URL.Host, r.Host = true, address, strings.TrimSuffix(address, ":80")
+	r.Header.Set("User-Agent", either(c.classic, "ELB-HealthChecker/1.0", "ELB-HealthChecker/2.0"))
+	response, err := newTransport(c.http2, func(context.Context, string, string) (net.Conn, error) {
+		return conn, nil
+	}).RoundTrip(r)
+	if err != nil {
+		return 0, err
+	}
+	defer response.Body.Close()
+	_, _ = io.CopyN(io.Discard, response.Body, 64<<10) // unread data would reset the connection
+	return response.StatusCode, nil
+}
+
+// hasCode reports whether a list such as 200,300-399 has a status.
+func hasCode(list string, status int) bool {
+	for item := range strings.SplitSeq(list, ",") {
+		first, last, _ := strings.Cut(strings.TrimSpace(item), "-")
+		from, _ := strconv.Atoi(first)
+		if to, _ := strconv.Atoi(cmp.Or(last, first)); from <= status && status <= to {
+			return true
+		}
+	}
+	return false
+}
+
+func isTimeout(err error) bool {
+	e, ok := errors.AsType[net.Error](err)
+	return ok && e.Timeout()
+}
+
+func scheme(p balancer.Protocol) string { return either(p.IsSecure(), "https", "http") }
+
+func either[T any](condition bool, yes, no T) T {
+	if condition {
+		return yes
+	}
+	return no
+}

@@ -1,0 +1,142 @@
+package proxy
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/core/services/balancer"
+)
+
+// listener is a listener with its certificates.
+type listener struct {
+	*balancer.Listener
+	tls *tls.Config // nil without TLS
+}
+
+// newListener returns a listener even with an error. The listener then lacks a certificate.
+func newListener(c *Config, l *balancer.Listener) (_ *listener, err error) {
+	if !l.Protocol.IsSecure() {
+		return &listener{Listener: l}, nil
+	}
+	conf := &tls.Config{MinVersion: l.TLS.MinVersion, MaxVersion: l.TLS.MaxVersion, CipherSuites: l.TLS.CipherSuites}
+	if l.Protocol.IsHTTP() {
+		conf.NextProtos = either(c.Balancer.Attributes.HTTP2, []string{"h2", "http/1.1"}, []string{"http/1.1"})
+	}
+	for _, ref := range append([]string{l.Certificate}, l.SNICertificates...) {
+		pair, failed := tls.X509KeyPair([]byte(c.Keys[ref].Chain), []byte(c.Keys[ref].Key))
+		if err = errors.Join(err, failed); failed == nil {
+			conf.Certificates = append(conf.Certificates, pair)
+		}
+	}
+	// crypto/tls would take the first certificate that fits, which may be a wildcard or have expired.
+	conf.GetCertificate = func(hello *tls.ClientHelloInfo) (best *tls.Certificate, _ error) {
+		bestRank := 0
+		for k := range conf.Certificates {
+			c := &conf.Certificates[k]
+			rank := either(time.Now().Before(c.Leaf.NotAfter), 3, 1) +
+				either(slices.Contains(c.Leaf.DNSNames, hello.ServerName), 1, 0)
+			if rank > bestRank && hello.SupportsCertificate(c) == nil {
+				best, bestRank = c, rank
+			}
+		}
+		return best, nil
+	}
+	return &listener{l, conf}, err
+}
+
+// socket accepts the connections to a port of a node, for whatever listener has the port.
+type socket struct {
+	net.Listener
+	proxy *Proxy
+	at    netip.AddrPort
+	tls   *tls.Config // has the keys of session tickets, which so outlast a Config
+}
+
+// ensureSockets opens and closes sockets. The caller holds p.mu.
+func (p *Proxy) ensureSockets(t *table) (err error) {
+	wanted := map[netip.AddrPort]bool{}
+	for port := range t.listeners {
+		for _, n := range t.Nodes {
+			at := netip.AddrPortFrom(n.Addr, uint16(port))
+			if wanted[at] = true; p.sockets[at] == nil {
+				err = errors.Join(err, p.listen(at))
+			}
+		}
+	}
+	for at, s := range p.sockets {
+		if !wanted[at] {
+			_ = s.Close()
+			delete(p.sockets, at)
+			p.clients.closeIf(func(c *conn) bool { return c.owner == s })
+		}
+	}
+	return err
+}
+
+func (p *Proxy) listen(at netip.AddrPort) error {
+	// The proxy of a newer version listens before this one retires.
+	lc := net.ListenConfig{KeepAlive: -1, Control: enable([2]int{unix.SOL_SOCKET, unix.SO_REUSEPORT})}
+	lc.SetMultipathTCP(false)
+	l, err := lc.Listen(p.life, "tcp4", at.String())
+	if err != nil {
+		return err
+	}
+	s := &socket{Listener: l, proxy: p, at: at}
+	s.tls = &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		if _, l := s.current(); l != nil {
+			return l.tls, nil
+		}
+		return nil, net.ErrClosed
+	}}
+	server := &http.Server{
+		Handler: s, ReadHeaderTimeout: headerTimeout, MaxHeaderBytes: maxRequestHeader,
+		HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: maxStreams, MaxReadFrameSize: 16 << 10},
+		ErrorLog:    slog.NewLogLogger(slog.DiscardHandler, slog.LevelError),
+		BaseContext: func(net.Listener) context.Context { return p.life },
+		ConnState:   p.followState,
+	}
+	p.sockets[at] = s
+	p.work.Go(func() { _ = server.Serve(s) })
+	return nil
+}
+
+// current returns the present table, and the socket's listener unless it has just been deleted.
+func (s *socket) current() (*table, *listener) {
+	t := s.proxy.table.Load()
+	return t, t.listeners[int(s.at.Port())]
+}
+
+// Accept returns the next connection for HTTP, and meanwhile serves those for other protocols.
+func (s *socket) Accept() (net.Conn, error) {
+	for p := s.proxy; ; {
+		c, err := s.Listener.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			return nil, err
+		} else if err != nil { // out of descriptors or memory
+			sleep(p.life, 50*time.Millisecond)
+			continue
+		}
+		t, l := s.current()
+		if l == nil || p.busy.Load() || p.clients.open.Load() >= maxConnections {
+			p.meter.add("", RejectedConnections)
+			_ = c.Close()
+			continue
+		}
+		if c = p.clients.add(c, s); l.tls != nil {
+			c = tls.Server(c, s.tls)
+		}
+		if l.Protocol.IsHTTP() {
+			return c, nil
+		}
+		p.work.Go(func() { s.begin(t, l, c.RemoteAddr().String()).relay(c) })
+	}
+}

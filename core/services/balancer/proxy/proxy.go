@@ -1,0 +1,150 @@
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/services/balancer"
+)
+
+// Proxy serves one balancer. It is safe for concurrent use.
+type Proxy struct {
+	life context.Context
+	stop context.CancelFunc
+	work sync.WaitGroup
+
+	table             atomic.Pointer[table] // nil before the first Config
+	clients, upstream connSet
+	requests          atomic.Int64
+	busy, retired     atomic.Bool
+	buffers           bufferPool
+	meter             meter
+	log               accessLog
+	changed           chan struct{} // has a value if the Status has changed
+
+	mu      sync.Mutex
+	sockets map[netip.AddrPort]*socket
+	targets map[string]*target // by Member.Key
+	results map[string]Result  // by Member.Key
+}
+
+// table is a Config in the form that requests use.
+type table struct {
+	*Config
+	idle      time.Duration
+	listeners map[int]*listener // by port
+	pools     map[string]*pool  // by the ID of the group
+}
+
+// New returns a Proxy without listeners. Close it after use.
+func New() *Proxy {
+	p := &Proxy{changed: make(chan struct{}, 1), sockets: map[netip.AddrPort]*socket{}, results: map[string]Result{}}
+	p.life, p.stop = context.WithCancel(context.Background())
+	p.log.finished = p.notify
+	p.work.Go(func() { p.enforceLimits(p.life) })
+	return p
+}
+
+// Close ends all connections and health checks.
+func (p *Proxy) Close() {
+	_ = p.Configure(&Config{Balancer: new(balancer.Balancer)})
+	p.stop()
+	p.upstream.closeIf(func(*conn) bool { return true })
+	p.work.Wait()
+}
+
+func (p *Proxy) notify() {
+	select {
+	case p.changed <- struct{}{}:
+	default:
+	}
+}
+
+// Configure puts c in force, which must not be changed afterwards. If a listener fails, the others work.
+func (p *Proxy) Configure(c *Config) (err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	t := &table{Config: c, listeners: map[int]*listener{}, pools: map[string]*pool{},
+		idle: time.Duration(c.Balancer.Attributes.IdleSeconds) * time.Second}
+	if c.Balancer.Type == balancer.Network {
+		t.idle = 350 * time.Second // as at AWS
+	}
+	before, old := p.targets, cmp.Or(p.table.Load(), &table{})
+	p.targets = map[string]*target{}
+	for id, g := range c.Groups {
+		t.pools[id] = &pool{Group: g, token: token(id)}
+		if was := old.pools[id]; was != nil {
+			t.pools[id].turn.Store(was.turn.Load())
+		}
+		for _, m := range g.Members {
+			p.targets[m.Key] = p.ensureTarget(before[m.Key], t, g, m)
+		}
+		p.fill(t, t.pools[id])
+	}
+	for _, l := range c.Balancer.Listeners {
+		if !c.InKernel(l) {
+			var failed error
+			if t.listeners[l.Port], failed = newListener(c, l); failed != nil {
+				err = errors.Join(err, fmt.Errorf("port %d: %w", l.Port, failed))
+			}
+		}
+	}
+	p.log.configure(c.Balancer.Attributes.AccessLog)
+	p.table.Store(t)
+	for key, was := range before {
+		if p.targets[key] == nil {
+			was.stopChecks()
+			delete(p.results, key)
+			// A group that the rules no longer name finishes its requests.
+			g := c.Groups[was.checker.group]
+			if g != nil && (c.Balancer.Type != balancer.Network || g.CloseAfterDrain) {
+				was.gone.Store(true)
+				p.upstream.closeIf(func(c *conn) bool { return c.owner == was })
+			}
+		}
+	}
+	return errors.Join(err, p.ensureSockets(t))
+}
+
+// Status is what a proxy has observed.
+type Status struct {
+	Results map[string]Result // by Member.Key
+	HasLogs bool              // a file of the access log is finished
+}
+
+// Status returns the present status.
+func (p *Proxy) Status() Status {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return Status{maps.Clone(p.results), p.log.next(0) != nil}
+}
+
+// Retire stops accepting connections, which another proxy has begun to do, and asks clients to reconnect after their
+// next response. It returns when the last client has left, or when ctx is done.
+func (p *Proxy) Retire(ctx context.Context) {
+	p.mu.Lock()
+	for _, s := range p.sockets {
+		_ = s.Close()
+	}
+	p.mu.Unlock()
+	p.retired.Store(true)
+	for sleep(ctx, time.Second) && p.clients.open.Load() > 0 {
+	}
+}
+
+// sleep returns false if ctx is done before the time has passed.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}

@@ -1,0 +1,96 @@
+package balancer
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+
+	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Limits that the operator cannot change.
+const (
+	MaxListeners       = 50   // of a balancer
+	MaxRules           = 100  // of a balancer, without the default rules
+	MaxGroups          = 100  // of a balancer
+	MaxGroupsPerAction = 5    // of a forward action
+	MaxConditionValues = 5    // of a rule
+	MaxWildcards       = 6    // of a rule
+	MaxSNICertificates = 25   // of a balancer
+	MaxTargets         = 1000 // of a group, with those that drain
+	MaxSecurityGroups  = 5    // of a balancer
+	MaxPolicies        = 100  // of a classic load balancer
+	MaxTags            = 50   // of a resource
+
+	maxRecordBytes = 512 << 10
+)
+
+// Config holds what a Service needs.
+type Config struct {
+	Store   kv.Store
+	Region  string
+	Network *network.Service
+	Quotas  *quota.Service
+	Sealer  *iam.Sealer
+	// CheckLogBucket returns an error unless the balancer can deliver its access logs. nil refuses access logs.
+	CheckLogBucket func(context.Context, *Balancer) error
+}
+
+// Service manages load balancers and their certificates. It is safe for concurrent use.
+type Service struct{ cfg Config }
+
+// NewService returns a Service. It starts no work.
+func NewService(c Config) *Service {
+	s := &Service{c}
+	for _, name := range []quota.Name{
+		quota.LoadBalancers, quota.TargetGroups, quota.BalancerTargets, quota.Certificates,
+	} {
+		c.Quotas.AddMeter(name, func(ctx context.Context, account string) (n int64, err error) {
+			err = s.View(ctx, account, func(tx *Tx) error {
+				n, err = controlstore.Counter(tx.view, tx.counterRow(name))
+				return err
+			})
+			return n, err
+		})
+	}
+	return s
+}
+
+// View calls f with a snapshot of an account's resources. What f changes is dropped.
+func (s *Service) View(ctx context.Context, account string, f func(*Tx) error) error {
+	held, err := s.cfg.Network.Hold(account)
+	if err != nil {
+		return err
+	}
+	defer held.Release()
+	return controlstore.View(ctx, s.cfg.Store, "balancer.View", func(v kv.View) error {
+		return f(s.begin(v, new(kv.Batch), account))
+	})
+}
+
+// Update calls f, checks the records that f has changed, and commits all of them or none. After a conflict with another
+// change, Update calls f again.
+func (s *Service) Update(ctx context.Context, account string, f func(*Tx) error) error {
+	held, err := s.cfg.Network.Hold(account)
+	if err != nil {
+		return err
+	}
+	defer held.Release()
+	return controlstore.UpdateView(ctx, s.cfg.Store, "balancer.Update", func(v kv.View, b *kv.Batch) error {
+		tx := s.begin(v, b, account)
+		if err := f(tx); err != nil {
+			return err
+		}
+		return tx.flush(ctx)
+	}, s.cfg.Network)
+}
+
+func randomID() string {
+	var id [8]byte
+	rand.Read(id[:]) // never fails
+	return hex.EncodeToString(id[:])
+}

@@ -1,0 +1,145 @@
+package balancer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
+)
+
+// SetSubnets replaces the subnets of a balancer, and finds their zones. The first subnets decide the balancer's VPC.
+func (tx *Tx) SetSubnets(b *Balancer, subnets []Subnet) error {
+	var all []Subnet
+	for _, s := range subnets {
+		stored := tx.cfg.Network.Subnet(s.ID)
+		if stored == nil || stored.Account != tx.account {
+			return Refuse("SubnetNotFound", "The subnet ID '%s' is not valid", s.ID)
+		}
+		s.Zone, b.VPC = stored.Zone, cmp.Or(b.VPC, stored.VPC)
+		chosen := s.Address.IsValid() || s.Allocation != ""
+		old := first(b.Subnets, func(old Subnet) bool { return old.ID == s.ID })
+		switch other := first(all, func(other Subnet) bool { return other.Zone == s.Zone }); {
+		case other.ID == s.ID && !chosen:
+		case other.ID != "":
+			return Refuse(InvalidConfiguration,
+				"A load balancer cannot be attached to multiple subnets in the same Availability Zone")
+		case stored.VPC != b.VPC:
+			return Refuse(InvalidConfiguration, "The subnet '%s' is not in the VPC '%s'", s.ID, b.VPC)
+		case s.Allocation != "" && (b.Type != Network || b.Internal):
+			return Invalid("Elastic IPs are supported only for internet-facing network load balancers")
+		case s.Address.IsValid() && (b.Type != Network || !b.Internal):
+			return Invalid("Private addresses can be specified only for internal network load balancers")
+		case chosen && old.ID != "" && old != s:
+			return Invalid("The addresses of the load balancer in the subnet '%s' cannot be changed", s.ID)
+		default:
+			all = append(all, cmp.Or(old, s))
+		}
+	}
+	switch {
+	case len(all) == 0:
+		return Invalid("At least one subnet must be specified")
+	case b.Type == Application && len(all) < min(2, len(tx.cfg.Network.Zones())):
+		return Invalid("At least two subnets in two different Availability Zones must be specified")
+	}
+	slices.SortFunc(all, func(a, b Subnet) int { return cmp.Compare(a.Zone, b.Zone) })
+	b.Subnets = all
+	return nil
+}
+
+// EnsureDefaultVPC creates the default VPC of an account that has not called EC2 yet.
+func (s *Service) EnsureDefaultVPC(ctx context.Context, account string) error {
+	return s.cfg.Network.Ensure(ctx, account)
+}
+
+// DefaultSubnets returns the subnets of the default VPC in some zones.
+func (tx *Tx) DefaultSubnets(zones []string) (all []Subnet, _ error) {
+	for _, zone := range zones {
+		s, err := tx.cfg.Network.DefaultSubnet(tx.account, zone)
+		if err != nil || zone == "" {
+			return nil, Invalid("The Availability Zone '%s' has no default subnet", zone)
+		}
+		all = append(all, Subnet{ID: s.ID})
+	}
+	return all, nil
+}
+
+// SetSecurityGroups replaces the security groups of a balancer that has its subnets.
+func (tx *Tx) SetSecurityGroups(b *Balancer, ids []string) error {
+	b.Groups = slices.Compact(slices.Sorted(slices.Values(ids)))
+	for _, id := range b.Groups {
+		if g := tx.cfg.Network.Group(id); g == nil || g.VPC != b.VPC {
+			return Refuse("InvalidSecurityGroup", "The security group '%s' does not exist in the VPC '%s'", id, b.VPC)
+		}
+	}
+	return checkCount(InvalidConfiguration, "security groups of a load balancer", len(b.Groups), MaxSecurityGroups)
+}
+
+// SecurityGroupName returns the name of a balancer's first security group, or "".
+func (tx *Tx) SecurityGroupName(b *Balancer) string {
+	for _, id := range b.Groups {
+		if g := tx.cfg.Network.Group(id); g != nil {
+			return g.Name
+		}
+	}
+	return ""
+}
+
+// planInterfaces adds the changes of a balancer's interfaces to the commit. An absent balancer is the zero value.
+func (tx *Tx) planInterfaces(old, b *Balancer) error {
+	switch both := old.ID == b.ID; {
+	case slices.Equal(old.Subnets, b.Subnets) && slices.Equal(old.Groups, b.Groups):
+		return nil
+	case both && len(old.Groups) > 0 && len(b.Groups) == 0:
+		return Invalid("At least one security group must be specified")
+	case both && len(old.Groups) == 0 && len(b.Groups) > 0:
+		return Refuse(InvalidConfiguration,
+			"You cannot set security groups on a network load balancer which was created without any security groups")
+	}
+	nets := tx.cfg.Network.Begin(tx.batch, tx.account)
+	defer nets.Flush()
+	if b.ID == "" {
+		return nets.DeleteFrontend(old.ID)
+	}
+	spec := network.FrontendSpec{ID: b.ID, Description: "ELB " + b.Dimension(), Internal: b.Internal, Groups: b.Groups}
+	for _, s := range b.Subnets {
+		spec.Subnets = append(spec.Subnets,
+			network.FrontendSubnet{ID: s.ID, Address: s.Address, Allocation: s.Allocation})
+	}
+	_, err := nets.PutFrontend(spec)
+	return fromNetwork(err)
+}
+
+// ElasticIP returns the address of the Elastic IP that a balancer has in a subnet, or "".
+func (tx *Tx) ElasticIP(s Subnet) string {
+	if s.Allocation == "" {
+		return ""
+	}
+	for _, e := range tx.cfg.Network.ElasticIPs(tx.account) {
+		if e.Allocation == s.Allocation {
+			return e.Public.String()
+		}
+	}
+	return ""
+}
+
+// fromNetwork gives an error of package network, which has a code of EC2, the code of Elastic Load Balancing.
+func fromNetwork(err error) error {
+	e, ok := errors.AsType[*errs.E](err)
+	if !ok || e.Reason == "" {
+		return err
+	}
+	reason := InvalidConfiguration
+	switch code, _, _ := strings.Cut(string(e.Reason), "."); code {
+	case "InvalidAllocationID":
+		reason = "AllocationIdNotFound"
+	case "InsufficientFreeAddressesInSubnet", "Gateway":
+		reason = "InvalidSubnet"
+	case "Resource", "InvalidIPAddress":
+		reason = "ResourceInUse"
+	}
+	return errs.New(errs.Invalid, reason, "%s", e.Msg)
+}

@@ -1,0 +1,215 @@
+package metric
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+)
+
+// signatures returns the kinds of arguments that a function takes, or nil if the function is not supported.
+func signatures(function string) []string {
+	switch function {
+	case "ABS", "CEIL", "FLOOR", "LOG", "LOG10", "RATE", "DIFF", "DIFF_TIME", "RUNNING_SUM",
+		"SUM", "AVG", "MIN", "MAX", "STDDEV", "DATAPOINT_COUNT":
+		return []string{"s", "a"}
+	case "FILL":
+		return []string{"sn", "ss", "st", "an", "as", "at"}
+	case "IF":
+		return []string{"sn", "ss", "snn", "sns", "ssn", "sss", "nnn", "nss"}
+	case "METRICS":
+		return []string{"", "t"}
+	case "METRIC_COUNT":
+		return []string{"a"}
+	case "PERIOD":
+		return []string{"s"}
+	case "TIME_SERIES":
+		return []string{"n"}
+	}
+	return nil
+}
+
+// call evaluates the arguments of a function, and then the function.
+func (p *parser) call(function string) operand {
+	if signatures(function) == nil {
+		return p.fail("This server does not support the function %s", errs.Clip(function))
+	}
+	p.expect("(")
+	args, kinds := p.list(")"), ""
+	for _, arg := range args {
+		kinds += string(rune(arg.kind))
+	}
+	if !p.charge(args...) || !slices.Contains(signatures(function), kinds) {
+		return p.fail("Unsupported operand type(s) for %s", function)
+	}
+	switch function {
+	case "SUM", "AVG", "MIN", "MAX", "STDDEV", "DATAPOINT_COUNT":
+		return aggregate(function, args[0])
+	case "FILL":
+		return p.fill(args[0], args[1])
+	case "IF":
+		return choose(args)
+	case "METRICS":
+		return p.metrics(append(args, operand{})[0].text)
+	case "METRIC_COUNT":
+		return scalarOf(float64(len(args[0].series)))
+	case "PERIOD":
+		return scalarOf(float64(args[0].series[0].Period))
+	case "TIME_SERIES":
+		return p.fill(singleOf(Series{}), args[0])
+	}
+	return eachSeries(args[0], func(in, out *Series) { transform(function, in, out) })
+}
+
+// eachSeries returns an operand like o, whose values compute sets.
+func eachSeries(o operand, compute func(in, out *Series)) operand {
+	result := operand{kind: o.kind, series: slices.Clone(o.series)}
+	for i := range result.series {
+		result.series[i].Values = map[int64]float64{}
+		compute(&o.series[i], &result.series[i])
+	}
+	return result
+}
+
+func transform(function string, in, out *Series) {
+	sum, previous, previousTime := 0.0, math.NaN(), math.NaN()
+	for _, t := range in.Times() {
+		x := in.Values[t]
+		switch sum += x; function {
+		case "ABS":
+			out.set(t, math.Abs(x))
+		case "CEIL":
+			out.set(t, math.Ceil(x))
+		case "FLOOR":
+			out.set(t, math.Floor(x))
+		case "LOG":
+			out.set(t, math.Log(x))
+		case "LOG10":
+			out.set(t, math.Log10(x))
+		case "RUNNING_SUM":
+			out.set(t, sum)
+		case "DIFF":
+			out.set(t, x-previous)
+		case "DIFF_TIME":
+			out.set(t, float64(t)-previousTime)
+		case "RATE":
+			out.set(t, (x-previous)/(float64(t)-previousTime))
+		}
+		previous, previousTime = x, float64(t)
+	}
+}
+
+// aggregate reduces a series to a scalar, or an array to a series.
+func aggregate(function string, o operand) operand {
+	if o.kind == single {
+		return scalarOf(reduce(function, slices.Sorted(maps.Values(o.series[0].Values))))
+	}
+	out, byTime := Series{Values: map[int64]float64{}}, map[int64][]float64{}
+	for _, s := range o.series {
+		out.Period = max(out.Period, s.Period)
+		for t, x := range s.Values {
+			byTime[t] = append(byTime[t], x)
+		}
+	}
+	for t, values := range byTime {
+		out.set(t, reduce(function, values))
+	}
+	return singleOf(out)
+}
+
+func reduce(function string, values []float64) float64 {
+	n, sum, squares := float64(len(values)), 0.0, 0.0
+	for _, x := range values {
+		sum += x
+	}
+	switch {
+	case function == "DATAPOINT_COUNT":
+		return n
+	case function == "SUM":
+		return sum
+	case function == "AVG" || n == 0:
+		return sum / n
+	case function == "MIN":
+		return slices.Min(values)
+	case function == "MAX":
+		return slices.Max(values)
+	}
+	for _, x := range values {
+		squares += (x - sum/n) * (x - sum/n)
+	}
+	return math.Sqrt(squares / n)
+}
+
+// fill gives a value to the periods that have none.
+func (p *parser) fill(o, filler operand) operand {
+	if filler.kind == literal && filler.text != "REPEAT" && filler.text != "LINEAR" {
+		return p.fail("Unsupported operand type(s) for FILL")
+	}
+	return eachSeries(o, func(in, out *Series) {
+		out.Period = cmp.Or(in.Period, p.query.Period, PeriodOf(p.queries), 60)
+		if !p.check(p.spend(int(p.end-p.start) / out.Period)) {
+			return
+		}
+		times := in.Times()
+		maps.Copy(out.Values, in.Values)
+		for t := p.start; t < p.end; t += int64(out.Period) {
+			switch next, present := slices.BinarySearch(times, t); {
+			case present:
+			case filler.kind != literal:
+				if x, ok := filler.at(t); ok {
+					out.set(t, x)
+				}
+			case next > 0 && filler.text == "REPEAT":
+				out.set(t, in.Values[times[next-1]])
+			case next > 0 && next < len(times):
+				from, to := times[next-1], times[next]
+				out.set(t, in.Values[from]+(in.Values[to]-in.Values[from])*float64(t-from)/float64(to-from))
+			}
+		}
+	})
+}
+
+// PeriodOf returns the longest period of some queries in seconds, or 0 if none has a period.
+func PeriodOf(queries []Query) (seconds int) {
+	for _, q := range queries {
+		if seconds = max(seconds, q.Period); q.Stat != nil {
+			seconds = max(seconds, q.Stat.Period)
+		}
+	}
+	return seconds
+}
+
+// choose is the function IF. As at AWS, a missing value gives 0 in the second argument, and no value in the third.
+func choose(args []operand) operand {
+	if args[0].kind == scalar && args[0].number != 0 {
+		return args[1]
+	} else if args[0].kind == scalar {
+		return args[2]
+	}
+	return eachSeries(args[0], func(in, out *Series) {
+		for t, condition := range in.Values {
+			if condition != 0 {
+				x, _ := args[1].at(t)
+				out.set(t, x)
+			} else if x, ok := args[len(args)-1].at(t); ok && len(args) == 3 {
+				out.set(t, x)
+			}
+		}
+	})
+}
+
+// metrics returns the queries that are no expressions and whose IDs contain a text.
+func (p *parser) metrics(text string) operand {
+	all := operand{kind: array}
+	for i := range p.queries {
+		if q := &p.queries[i]; q.Stat != nil && strings.Contains(q.ID, text) && p.err == nil {
+			result, err := p.resultOf(q)
+			p.check(err)
+			all.series = append(all.series, result.series...)
+		}
+	}
+	return all
+}

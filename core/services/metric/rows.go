@@ -1,0 +1,162 @@
+package metric
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"math"
+	"math/bits"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/storage/keys"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// The prefixes of rows; see the package comment. The rows of objects, in the same shards, begin with a capital letter.
+const (
+	listingPrefix = "mc"
+	counterPrefix = "mq"
+)
+
+// family is the prefix of rows that are sorted by time and expire.
+type family string
+
+const (
+	minuteRows family = "mm"
+	secondRows family = "ms"
+	blockRows  family = "mb"
+)
+
+// span returns the length of the family's spans in seconds.
+func (f family) span() int64 {
+	if f == secondRows {
+		return int64(time.Hour / time.Second)
+	}
+	return int64(day / time.Second)
+}
+
+// oldest returns the earliest time that can be read, in seconds since 1970.
+func (f family) oldest() int64 { return f.oldestAt(time.Now()) }
+
+func (f family) oldestAt(now time.Time) int64 {
+	if f == secondRows {
+		return now.Add(-SecondRetention).Unix()
+	}
+	return now.Add(-Retention).Unix()
+}
+
+// prefix returns what the keys of a series or a lane have in common during the span that includes a time.
+func (f family) prefix(stream []byte, at int64) []byte {
+	return append(keys.AppendUint32([]byte(f), uint32(at/f.span())), stream...)
+}
+
+func (f family) key(stream []byte, at int64, suffix string) []byte {
+	return append(keys.AppendUint64(f.prefix(stream, at), uint64(at)), suffix...)
+}
+
+func laneOf(node string, lane uint8) []byte { return append(keys.AppendString(nil, node), lane) }
+
+func counterKey(account string) []byte { return []byte(counterPrefix + account) }
+
+func bytesKey(account string) []byte { return []byte(counterPrefix + account + "b") }
+
+// spanLength is the length of a family and a span in a key.
+const spanLength = len(minuteRows) + 4
+
+// accountOfSpan returns the account whose bytes in a span a row counts, or "" for a row with data, whose key is longer.
+func accountOfSpan(key []byte) string {
+	if len(key) > spanLength+len(hash{}) {
+		return ""
+	}
+	return string(key[spanLength:])
+}
+
+func namespaceKey(account, namespace string) []byte {
+	return keys.AppendString(keys.AppendString([]byte(listingPrefix), account), namespace)
+}
+
+func (s *Source) listingKey(suffix string) []byte {
+	h := s.hash("")
+	return append(append(namespaceKey(s.Account, s.Namespace), h[:]...), suffix...)
+}
+
+func below(prefix []byte) kv.ScanOptions {
+	return kv.ScanOptions{Lower: prefix, Upper: keys.PrefixEnd(prefix)}
+}
+
+// Listing says which metrics a source has.
+type Listing struct {
+	Source
+	Names []string
+	Until int64 // seconds since 1970; the metrics have no later data
+}
+
+// encode puts Until first, because most readers need nothing else.
+func (l *Listing) encode() []byte {
+	text, _ := json.Marshal(l) // strings and integers cannot fail
+	return append(binary.AppendUvarint(nil, uint64(l.Until)), text...)
+}
+
+// listedUntil returns the field Until of an encoded Listing, or 0 for no data.
+func listedUntil(data []byte) int64 {
+	until, _ := binary.Uvarint(data)
+	return int64(until)
+}
+
+func decodeListing(data []byte) (l Listing, err error) {
+	r := decoder{rest: data}
+	r.uint(math.MaxInt64)
+	err = json.Unmarshal(r.rest, &l)
+	return l, err
+}
+
+// get returns the zero value for a row that does not exist.
+func get(v kv.View, key []byte) (kv.Value, error) {
+	value, err := v.Get(key)
+	if errors.Is(err, kv.ErrNotFound) {
+		return kv.Value{}, nil
+	}
+	return value, err
+}
+
+// appendFloat reverses the bytes as encoding/gob does, which makes small integers short.
+func appendFloat(data []byte, x float64) []byte {
+	return binary.AppendUvarint(data, bits.ReverseBytes64(math.Float64bits(x)))
+}
+
+func appendBytes[T string | []byte](data []byte, text T) []byte {
+	return append(binary.AppendUvarint(data, uint64(len(text))), text...)
+}
+
+// decoder reads the fields of a row. After the first error, nothing is left and all results are zero.
+type decoder struct {
+	rest []byte
+	err  error
+}
+
+func (r *decoder) fail() { r.rest, r.err = nil, controlstore.ErrMalformed }
+
+func (r *decoder) uint(limit uint64) uint64 {
+	x, n := binary.Uvarint(r.rest)
+	if n <= 0 || x > limit {
+		r.fail()
+		return 0
+	}
+	r.rest = r.rest[n:]
+	return x
+}
+
+func (r *decoder) float() float64 {
+	return math.Float64frombits(bits.ReverseBytes64(r.uint(math.MaxUint64)))
+}
+
+func (r *decoder) bytes() (field []byte) {
+	n := r.uint(math.MaxUint64)
+	if n > uint64(len(r.rest)) {
+		r.fail()
+		return nil
+	}
+	field, r.rest = r.rest[:n], r.rest[n:]
+	return field
+}
