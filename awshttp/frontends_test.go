@@ -93,14 +93,14 @@ func newFrontEnds(t *testing.T) *frontEnds {
 		"sts": service(queryserver.New(c, queryserver.Service{Name: "STS", Actions: []string{"Do"}, Run: run})),
 		"kms": service(awsjson.New(c, awsjson.API{
 			Model:   awsjson.Model{SigningName: "kms", Target: "T", Operations: map[string]awsjson.Operation{"Do": {}}},
-			Actions: map[string]awsjson.Action{"Do": awsjson.Do(accept[encryptInput])},
+			Actions: map[string]awsjson.Action{"Do": awsjson.Do(awsjson.OnAccount, accept[encryptInput])},
 		})),
 		"ebs": service(awsjson.New(c, awsjson.API{
 			Model: awsjson.Model{
 				SigningName: "ebs",
 				Operations:  map[string]awsjson.Operation{"Do": {Route: "PUT /blocks/*", Data: true}},
 			},
-			Actions: map[string]awsjson.Action{"Do": awsjson.Do(accept[putInput])},
+			Actions: map[string]awsjson.Action{"Do": awsjson.Do(awsjson.OnAccount, accept[putInput])},
 		})),
 	}
 	return f

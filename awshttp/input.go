@@ -3,6 +3,7 @@ package awshttp
 import (
 	"encoding/json"
 	"reflect"
+	"strings"
 	"time"
 )
 
@@ -23,8 +24,12 @@ func (s Struct) Members() map[string]any {
 	return members
 }
 
+// Hidden is what observers get in place of a secret.
+const Hidden = "HIDDEN_DUE_TO_SECURITY_REASONS"
+
 // Plain converts a structure of an API model to maps, lists and scalars. Members have the names of their fields, and
 // times are seconds since 1970. Absent members are nil. A field with the tag in:"body" holds data and is left out.
+// A field with the constraint "secret" is Hidden.
 func Plain(structure any) any {
 	if structure == nil {
 		return nil
@@ -47,7 +52,11 @@ func plain(v reflect.Value) any {
 	case reflect.Struct:
 		members := map[string]any{}
 		for f, member := range v.Fields() {
-			if f.IsExported() && f.Tag.Get("in") != "body" {
+			switch {
+			case !f.IsExported() || f.Tag.Get("in") == "body":
+			case strings.HasSuffix(f.Tag.Get("check"), "secret") && !member.IsZero():
+				members[f.Name] = Hidden
+			default:
 				members[f.Name] = plain(member)
 			}
 		}

@@ -30,7 +30,8 @@ type Router struct {
 
 	bySigningName, byPath, byTarget, byVersion map[string]Service
 
-	versioned map[Service]bool // shares its signing name with a service of another version
+	versioned map[Service]bool     // shares its signing name with a service of another version
+	tagging   map[string][]Service // by the service in ARNs
 }
 
 // NewRouter returns a router that knows only S3. catchUp must return once this node knows every change that was made
@@ -42,7 +43,7 @@ func NewRouter(c Config, s3 S3, catchUp func(context.Context) error) (*Router, e
 		return nil, fmt.Errorf("awshttp: %w", err)
 	}
 	return &Router{
-		s3: s3, catchUp: catchUp, keys: keys, versioned: map[Service]bool{},
+		s3: s3, catchUp: catchUp, keys: keys, versioned: map[Service]bool{}, tagging: map[string][]Service{},
 		bySigningName: map[string]Service{}, byPath: map[string]Service{},
 		byTarget: map[string]Service{}, byVersion: map[string]Service{},
 	}, nil
@@ -67,6 +68,9 @@ func (r *Router) Add(s Service, err error) error {
 		r.versioned[first] = true
 	} else {
 		claim(r.bySigningName, route.SigningName)
+	}
+	if name := route.Tagging.Service; name != "" {
+		r.tagging[name] = append(r.tagging[name], s)
 	}
 	claim(r.byTarget, route.Target)
 	claim(r.byVersion, route.Version)

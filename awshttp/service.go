@@ -39,6 +39,8 @@ type Route struct {
 	UnsignedPaths []string
 	Target        string // JSON protocol: what the header X-Amz-Target has before the action: "TrentService"
 	Version       string // Query protocol: the value of the parameter Version: "2010-05-08"
+
+	Tagging Tagging // for changes of tags that come by the tagging API; zero if the service has no tags
 }
 
 // Any, as the Target or the Version of a [Route], matches the requests of that protocol that no other service claims.

@@ -11,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
@@ -49,14 +50,14 @@ func NewBootstrap(c awshttp.Config, images *image.Service) (*queryserver.Server,
 func (s *Server) bundleInstance(
 	ctx context.Context, c *Call, in *model.BundleInstanceRequest,
 ) (*model.BundleInstanceResult, error) {
-	id, to := model.Val(in.InstanceId), model.Val(in.Storage.S3)
+	id, to := opt.Value(in.InstanceId), opt.Value(in.Storage.S3)
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
 	if err := s.cfg.Policy.CheckNewBlocks(ctx, s.caller(c)); err != nil { // as for an export
 		return nil, s.encodeDenial(c, err)
 	}
-	t, err := s.cfg.Images.BundleInstance(ctx, c.Who, id, model.Val(to.Bucket), model.Val(to.Prefix))
+	t, err := s.cfg.Images.BundleInstance(ctx, c.Who, id, opt.Value(to.Bucket), opt.Value(to.Prefix))
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +110,7 @@ func (s *Server) describeBundleTasks(
 func (s *Server) cancelBundleTask(
 	ctx context.Context, c *Call, in *model.CancelBundleTaskRequest,
 ) (*model.CancelBundleTaskResult, error) {
-	id := model.Val(in.BundleId)
+	id := opt.Value(in.BundleId)
 	if err := ids.Require(ids.BundleTask, id); err != nil {
 		return nil, err
 	}
@@ -125,11 +126,11 @@ func (s *Server) cancelBundleTask(
 func (s *Server) importVolume(
 	ctx context.Context, c *Call, in *model.ImportVolumeRequest,
 ) (*model.ImportVolumeResult, error) {
-	zone, err := launch.ZoneName(s.network.Zones(), model.Val(in.AvailabilityZone), model.Val(in.AvailabilityZoneId))
+	zone, err := launch.ZoneName(s.network.Zones(), opt.Value(in.AvailabilityZone), opt.Value(in.AvailabilityZoneId))
 	if err != nil || zone == "" {
 		return nil, cmp.Or[error](err, queryerr.Missing("AvailabilityZone"))
 	}
-	t, err := s.cfg.Images.ImportVolume(ctx, c.Who, model.Val(in.Description), records.VolumeImport{
+	t, err := s.cfg.Images.ImportVolume(ctx, c.Who, opt.Value(in.Description), records.VolumeImport{
 		Zone: zone, SizeGiB: int(*in.Volume.Size), URL: *in.Image.ImportManifestUrl, Format: *in.Image.Format,
 		Bytes: *in.Image.Bytes,
 	})
@@ -145,13 +146,13 @@ func encodeConversion(t *records.Import) *model.ConversionTask {
 		state = "cancelled"
 	}
 	return &model.ConversionTask{
-		ConversionTaskId: &t.ID, State: &state, StatusMessage: orNil(t.Message),
+		ConversionTaskId: &t.ID, State: &state, StatusMessage: opt.NonZero(t.Message),
 		ExpirationTime: new(formatTime(records.Time(t.Created).Add(image.UploadTimeout))),
 		ImportVolume: &model.ImportVolumeTaskDetails{
-			AvailabilityZone: &v.Zone, Description: orNil(t.Description),
+			AvailabilityZone: &v.Zone, Description: opt.NonZero(t.Description),
 			BytesConverted: new(v.Bytes * int64(t.Progress) / 100),
 			Image:          &model.DiskImageDescription{Format: &v.Format, Size: &v.Bytes, ImportManifestUrl: &v.URL},
-			Volume:         &model.DiskImageVolumeDescription{Id: orNil(v.ID), Size: new(int64(v.SizeGiB))},
+			Volume:         &model.DiskImageVolumeDescription{Id: opt.NonZero(v.ID), Size: new(int64(v.SizeGiB))},
 		},
 	}
 }
@@ -179,11 +180,11 @@ func (s *Server) describeConversionTasks(
 func (s *Server) cancelConversionTask(
 	ctx context.Context, c *Call, in *model.CancelConversionRequest,
 ) (*model.Done, error) {
-	id := model.Val(in.ConversionTaskId)
+	id := opt.Value(in.ConversionTaskId)
 	if err := ids.Require(ids.ImportVolumeTask, id); err != nil {
 		return nil, err
 	}
-	before, _, err := s.cfg.Images.CancelImport(ctx, c.Account(), id, model.Val(in.ReasonMessage))
+	before, _, err := s.cfg.Images.CancelImport(ctx, c.Account(), id, opt.Value(in.ReasonMessage))
 	if before == records.ImportCompleted {
 		err = queryerr.New("IncorrectState", "The task '%s' has ended.", id)
 	}

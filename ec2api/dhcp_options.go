@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -49,7 +50,7 @@ func (s *Server) createDhcpOptions(
 				values = append(values, strings.TrimSpace(part))
 			}
 		}
-		options = append(options, network.DHCPOption{Key: model.Val(o.Key), Values: values})
+		options = append(options, network.DHCPOption{Key: opt.Value(o.Key), Values: values})
 	}
 	o, err := s.network.CreateDHCPOptions(ctx, c.Account(), options, tagged)
 	if err != nil {
@@ -62,7 +63,7 @@ func (s *Server) createDhcpOptions(
 func (s *Server) deleteDhcpOptions(
 	ctx context.Context, c *Call, in *model.DeleteDhcpOptionsRequest,
 ) (*model.Done, error) {
-	return done(s.network.DeleteDHCPOptions(ctx, c.Account(), model.Val(in.DhcpOptionsId)))
+	return done(s.network.DeleteDHCPOptions(ctx, c.Account(), opt.Value(in.DhcpOptionsId)))
 }
 
 // describeDhcpOptions lists sets of DHCP options.
@@ -78,7 +79,7 @@ func (s *Server) describeDhcpOptions(
 		all = append(all, encodeDHCP(o, tagged[o.ID]))
 	}
 	page, next, err := listing[model.DhcpOptions]{
-		items: all, id: func(o *model.DhcpOptions) string { return model.Val(o.DhcpOptionsId) }, kind: ids.DHCPOptions,
+		items: all, id: func(o *model.DhcpOptions) string { return opt.Value(o.DhcpOptionsId) }, kind: ids.DHCPOptions,
 		asked: in.DhcpOptionsIds, filters: dhcpFilters,
 	}.page(c)
 	if err != nil {
@@ -91,5 +92,5 @@ func (s *Server) describeDhcpOptions(
 func (s *Server) associateDhcpOptions(
 	ctx context.Context, c *Call, in *model.AssociateDhcpOptionsRequest,
 ) (*model.Done, error) {
-	return done(s.network.AssociateDHCPOptions(ctx, c.Account(), model.Val(in.DhcpOptionsId), model.Val(in.VpcId)))
+	return done(s.network.AssociateDHCPOptions(ctx, c.Account(), opt.Value(in.DhcpOptionsId), opt.Value(in.VpcId)))
 }

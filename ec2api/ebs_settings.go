@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/volumekey"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -48,7 +49,7 @@ func (s *Server) getEbsDefaultKmsKeyID(
 func (s *Server) modifyEbsDefaultKmsKeyID(
 	ctx context.Context, c *Call, in *model.ModifyEbsDefaultKmsKeyIdRequest,
 ) (*model.ModifyEbsDefaultKmsKeyIdResult, error) {
-	arn, err := s.cfg.Compute.SetDefaultKey(ctx, c.Who, model.Val(in.KmsKeyId))
+	arn, err := s.cfg.Compute.SetDefaultKey(ctx, c.Who, opt.Value(in.KmsKeyId))
 	return &model.ModifyEbsDefaultKmsKeyIdResult{KmsKeyId: &arn}, err
 }
 
@@ -74,11 +75,11 @@ func (s *Server) getSnapshotBlockPublicAccessState(
 func (s *Server) enableSnapshotBlockPublicAccess(
 	ctx context.Context, c *Call, in *model.EnableSnapshotBlockPublicAccessRequest,
 ) (*model.EnableSnapshotBlockPublicAccessResult, error) {
-	if model.Val(in.State) == unblocked {
+	if opt.Value(in.State) == unblocked {
 		return nil, queryerr.Value("state", unblocked)
 	}
 	err := s.cfg.Compute.ChangeSettings(ctx, c.Account(), func(all *records.Settings) {
-		all.BlockSnapshots = model.Val(in.State)
+		all.BlockSnapshots = opt.Value(in.State)
 	})
 	return &model.EnableSnapshotBlockPublicAccessResult{State: in.State}, err
 }

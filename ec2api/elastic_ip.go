@@ -6,6 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -103,7 +104,7 @@ func (s *Server) associateAddress(
 		return nil, err
 	}
 	assoc, err := s.network.AssociateAddress(ctx, c.Account(), network.AssociateSpec{
-		Allocation: id, Interface: model.Val(in.NetworkInterfaceId), Instance: model.Val(in.InstanceId),
+		Allocation: id, Interface: opt.Value(in.NetworkInterfaceId), Instance: opt.Value(in.InstanceId),
 		Private:     private,
 		Reassociate: in.AllowReassociation == nil || *in.AllowReassociation,
 	})
@@ -126,7 +127,7 @@ func (s *Server) describeAddresses(
 		all = append(all, s.encodeAddress(e, tagged[e.Allocation]))
 	}
 	l := listing[model.Address]{
-		items: all, id: func(a *model.Address) string { return model.Val(a.AllocationId) }, kind: ids.Allocation,
+		items: all, id: func(a *model.Address) string { return opt.Value(a.AllocationId) }, kind: ids.Allocation,
 		asked: in.AllocationIds, filters: addressFilters,
 	}
 	for _, public := range in.PublicIps {
@@ -155,7 +156,7 @@ func (s *Server) describeAddressesAttribute(
 		all = append(all, model.AddressAttribute{PublicIp: new(e.Public.String()), AllocationId: new(e.Allocation)})
 	}
 	page, next, err := listing[model.AddressAttribute]{
-		items: all, id: func(a *model.AddressAttribute) string { return model.Val(a.AllocationId) },
+		items: all, id: func(a *model.AddressAttribute) string { return opt.Value(a.AllocationId) },
 		kind: ids.Allocation, asked: in.AllocationIds,
 	}.page(c)
 	if err != nil {

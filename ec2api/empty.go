@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -84,7 +85,7 @@ func untypedAction(name, note string, respond func(*model.UntypedAction, *Server
 				}
 			}
 		}
-		if t := model.Val(c.common.NextToken); t != "" {
+		if t := opt.Value(c.common.NextToken); t != "" {
 			return nil, queryerr.New(queryerr.InvalidNextToken, "The token '%s' is invalid", errs.Clip(t))
 		}
 		if err := c.dryRun(nil); err != nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -18,11 +19,11 @@ import (
 func (s *Server) exportImage(
 	ctx context.Context, c *Call, in *model.ExportImageRequest,
 ) (*model.ExportImageResult, error) {
-	to := model.Val(in.S3ExportLocation)
+	to := opt.Value(in.S3ExportLocation)
 	t := &records.Export{
-		Image: model.Val(in.ImageId), Description: model.Val(in.Description),
-		Format: strings.ToLower(model.Val(in.DiskImageFormat)), Bucket: model.Val(to.S3Bucket),
-		Prefix: model.Val(to.S3Prefix),
+		Image: opt.Value(in.ImageId), Description: opt.Value(in.Description),
+		Format: strings.ToLower(opt.Value(in.DiskImageFormat)), Bucket: opt.Value(to.S3Bucket),
+		Prefix: opt.Value(to.S3Prefix),
 	}
 	tagged, err := tagsFor(in.TagSpecifications, "export-image-task")
 	if err := cmp.Or(ids.Require(ids.Image, t.Image), err); err != nil {
@@ -49,9 +50,10 @@ func (s *Server) exportImage(
 
 func encodeExport(t *records.Export, tagged tags.Set) model.ExportImageTask {
 	out := model.ExportImageTask{
-		Description: orNil(t.Description), ExportImageTaskId: new(t.ID), ImageId: new(t.Image), Status: new(t.Status),
-		StatusMessage:    orNil(t.Message),
-		S3ExportLocation: &model.ExportTaskS3Location{S3Bucket: new(t.Bucket), S3Prefix: orNil(t.Prefix)},
+		Description: opt.NonZero(t.Description), ExportImageTaskId: new(t.ID), ImageId: new(t.Image),
+		Status:           new(t.Status),
+		StatusMessage:    opt.NonZero(t.Message),
+		S3ExportLocation: &model.ExportTaskS3Location{S3Bucket: new(t.Bucket), S3Prefix: opt.NonZero(t.Prefix)},
 		Tags:             encodeTags(tagged),
 	}
 	if t.Status == records.ImportActive {
@@ -89,7 +91,7 @@ func (s *Server) describeExportImageTasks(
 func (s *Server) cancelExportTask(
 	ctx context.Context, c *Call, in *model.CancelExportTaskRequest,
 ) (*model.Done, error) {
-	id := model.Val(in.ExportTaskId)
+	id := opt.Value(in.ExportTaskId)
 	if err := ids.Require(ids.ExportImageTask, id); err != nil {
 		return nil, err
 	}
@@ -100,10 +102,10 @@ func (s *Server) cancelExportTask(
 func (s *Server) createStoreImageTask(
 	ctx context.Context, c *Call, in *model.CreateStoreImageTaskRequest,
 ) (*model.CreateStoreImageTaskResult, error) {
-	t := &records.Export{Image: model.Val(in.ImageId), Bucket: model.Val(in.Bucket)}
+	t := &records.Export{Image: opt.Value(in.ImageId), Bucket: opt.Value(in.Bucket)}
 	var given []tags.Tag
 	for _, tag := range in.S3ObjectTags {
-		given = append(given, tags.Tag{Key: model.Val(tag.Key), Value: model.Val(tag.Value)})
+		given = append(given, tags.Tag{Key: opt.Value(tag.Key), Value: opt.Value(tag.Value)})
 	}
 	valid, err := tags.New(given)
 	if err := cmp.Or(ids.Require(ids.Image, t.Image), err); err != nil {
@@ -160,7 +162,7 @@ func (s *Server) createRestoreImageTask(
 		return nil, err
 	}
 	img, err := s.cfg.Images.RestoreImage(ctx, c.Who,
-		records.Location{Bucket: model.Val(in.Bucket), Key: model.Val(in.ObjectKey)}, model.Val(in.Name), tagged)
+		records.Location{Bucket: opt.Value(in.Bucket), Key: opt.Value(in.ObjectKey)}, opt.Value(in.Name), tagged)
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
@@ -38,7 +39,7 @@ func encodeFastLaunch(img *records.Image) *fastLaunch {
 func (s *Server) enableFastLaunch(
 	ctx context.Context, c *Call, in *model.EnableFastLaunchRequest,
 ) (*model.EnableFastLaunchResult, error) {
-	id, instanceType := model.Val(in.ImageId), ""
+	id, instanceType := opt.Value(in.ImageId), ""
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
@@ -84,7 +85,7 @@ func (s *Server) mayWarm(ctx context.Context, c *Call, id, instanceType string) 
 func (s *Server) disableFastLaunch(
 	ctx context.Context, c *Call, in *model.DisableFastLaunchRequest,
 ) (*model.DisableFastLaunchResult, error) {
-	id := model.Val(in.ImageId)
+	id := opt.Value(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}

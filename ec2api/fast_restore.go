@@ -7,6 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -57,7 +58,7 @@ func (s *Server) setFastRestores(
 			switch {
 			case err == nil:
 				all = append(all, s.encodeFastRestore(f))
-			case errs.ReasonOf(err) == "" || model.Val(in.DryRun):
+			case errs.ReasonOf(err) == "" || opt.Value(in.DryRun):
 				return nil, err
 			default:
 				e := queryerr.From(err)
@@ -130,7 +131,7 @@ func (s *Server) describeFastSnapshotRestores(
 	for n, f := range all {
 		items[n] = s.encodeFastRestore(f)
 	}
-	c.common.MaxResults = countOrNil(model.Val(in.MaxResults)) // the model allows 0
+	c.common.MaxResults = countOrNil(opt.Value(in.MaxResults)) // the model allows 0
 	page, next, err := listing[fastRestore]{
 		items: items, id: func(f *fastRestore) string { return *f.SnapshotId + *f.AvailabilityZone },
 		filters: fastRestoreFilters,

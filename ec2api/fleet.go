@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/fleet"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
@@ -33,7 +34,7 @@ func (s *Server) createFleet(
 	if err != nil {
 		return nil, err
 	}
-	if model.Val(in.Type) != instant {
+	if opt.Value(in.Type) != instant {
 		id, err := s.createLastingFleet(ctx, c, ids.Fleet, spec, fleetTagKinds...)
 		return &model.CreateFleetResult{FleetId: id}, err
 	}
@@ -80,8 +81,8 @@ func decodeFleet(p launch.Parameters) (spec fleet.Spec, _ error) {
 	}
 	spec = fleet.Spec{
 		Description: maps.Clone(p), Maintain: cmp.Or(p["Type"], maintain) == maintain,
-		ReplaceUnhealthy: model.Val(in.ReplaceUnhealthyInstances), ValidFrom: model.Val(in.ValidFrom),
-		ValidUntil: model.Val(in.ValidUntil), TerminateOnExpiry: model.Val(in.TerminateInstancesWithExpiration),
+		ReplaceUnhealthy: opt.Value(in.ReplaceUnhealthyInstances), ValidFrom: opt.Value(in.ValidFrom),
+		ValidUntil: opt.Value(in.ValidUntil), TerminateOnExpiry: opt.Value(in.TerminateInstancesWithExpiration),
 		KeepExcess: p["ExcessCapacityTerminationPolicy"] == "no-termination",
 	}
 	spec.Templates, spec.Common = decodeFleetTemplates(p), launch.Parameters{}
@@ -95,10 +96,10 @@ func decodeFleet(p launch.Parameters) (spec fleet.Spec, _ error) {
 			spec.Common.Put("TagSpecification."+strconv.Itoa(i+1), tagged)
 		}
 	}
-	od, sp := model.Val(in.OnDemandOptions), model.Val(in.SpotOptions)
+	od, sp := opt.Value(in.OnDemandOptions), opt.Value(in.SpotOptions)
 	spec.OnDemand.Minimum, spec.OnDemand.SingleLaunch =
-		model.Val(od.MinTargetCapacity), model.Val(od.SingleInstanceType)
-	spec.Spot.Minimum, spec.Spot.SingleLaunch = model.Val(sp.MinTargetCapacity), model.Val(sp.SingleInstanceType)
+		opt.Value(od.MinTargetCapacity), opt.Value(od.SingleInstanceType)
+	spec.Spot.Minimum, spec.Spot.SingleLaunch = opt.Value(sp.MinTargetCapacity), opt.Value(sp.SingleInstanceType)
 	switch isInstant := p["Type"] == instant; {
 	case isInstant && (spec.ReplaceUnhealthy || spec.TerminateOnExpiry || in.ValidFrom != nil || in.ValidUntil != nil):
 		return spec, queryerr.Combination("A fleet of the type instant cannot have ValidFrom, ValidUntil, " +
@@ -107,11 +108,11 @@ func decodeFleet(p launch.Parameters) (spec fleet.Spec, _ error) {
 		return spec, queryerr.Combination("MinTargetCapacity and SingleInstanceType need a fleet of the type instant.")
 	}
 	return spec, cmp.Or(
-		setCapacity(&spec, model.Val(in.TargetCapacitySpecification)),
+		setCapacity(&spec, opt.Value(in.TargetCapacitySpecification)),
 		setStrategy(&spec.OnDemand, od.AllocationStrategy, nil),
 		setStrategy(&spec.Spot, sp.AllocationStrategy, sp.InstancePoolsToUseCount),
-		launch.CheckPrices(model.Val(od.MaxTotalPrice), model.Val(sp.MaxTotalPrice)),
-		launch.CheckInterruption(model.Val(sp.InstanceInterruptionBehavior), spec.Maintain))
+		launch.CheckPrices(opt.Value(od.MaxTotalPrice), opt.Value(sp.MaxTotalPrice)),
+		launch.CheckInterruption(opt.Value(sp.InstanceInterruptionBehavior), spec.Maintain))
 }
 
 func decodeFleetTemplates(p launch.Parameters) (all []launch.FleetTemplate) {
@@ -125,17 +126,17 @@ func decodeFleetTemplates(p launch.Parameters) (all []launch.FleetTemplate) {
 
 // setCapacity divides the total capacity between the markets.
 func setCapacity(spec *fleet.Spec, t model.TargetCapacitySpecificationRequest) error {
-	spec.OnDemand.Capacity, spec.Spot.Capacity = model.Val(t.OnDemandTargetCapacity), model.Val(t.SpotTargetCapacity)
-	total := model.Val(t.TotalTargetCapacity)
+	spec.OnDemand.Capacity, spec.Spot.Capacity = opt.Value(t.OnDemandTargetCapacity), opt.Value(t.SpotTargetCapacity)
+	total := opt.Value(t.TotalTargetCapacity)
 	switch rest := total - spec.OnDemand.Capacity - spec.Spot.Capacity; {
 	case min(rest, spec.OnDemand.Capacity, spec.Spot.Capacity) < 0, total > launch.MaxCapacity,
 		total == 0 && !spec.Maintain:
 		return queryerr.New("InvalidTargetCapacitySpecification", "The total target capacity must be at most %d, "+
 			"and not below the sum of its parts. Only a fleet of the type maintain can have none.",
 			launch.MaxCapacity)
-	case model.Val(t.DefaultTargetCapacityType) == spot:
+	case opt.Value(t.DefaultTargetCapacityType) == spot:
 		spec.Spot.Capacity += rest
-	case cmp.Or(model.Val(t.DefaultTargetCapacityType), onDemand) == onDemand:
+	case cmp.Or(opt.Value(t.DefaultTargetCapacityType), onDemand) == onDemand:
 		spec.OnDemand.Capacity += rest
 	default:
 		return queryerr.Unsupported("The value %s of the parameter DefaultTargetCapacityType is not supported.",
@@ -146,10 +147,10 @@ func setCapacity(spec *fleet.Spec, t model.TargetCapacitySpecificationRequest) e
 
 // setStrategy applies an allocation strategy. EC2 takes both lowest-price and lowestPrice, which Terraform sends.
 func setStrategy(t *launch.Target, strategy *string, pools *int) error {
-	if t.Pools = model.Val(pools); t.Pools < 0 {
+	if t.Pools = opt.Value(pools); t.Pools < 0 {
 		return queryerr.Low("instancePoolsToUseCount", t.Pools, 1)
 	}
-	switch strings.ToLower(strings.ReplaceAll(model.Val(strategy), "-", "")) {
+	switch strings.ToLower(strings.ReplaceAll(opt.Value(strategy), "-", "")) {
 	case "", "prioritized", "capacityoptimizedprioritized":
 	case "lowestprice", "pricecapacityoptimized", "capacityoptimized": // the hosts have most capacity for small types
 		t.SmallestFirst = true

@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/fleet"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -135,7 +136,7 @@ func (s *Server) modifyFleet(
 ) (*model.ModifyFleetResult, error) {
 	err := s.modifyLastingFleet(ctx, c, ids.Fleet, *in.FleetId, func(p launch.Parameters) (fleet.Spec, error) {
 		if t := in.TargetCapacitySpecification; t != nil { // the parts that the request leaves out shrink to fit
-			rest := *t.TotalTargetCapacity - model.Val(t.OnDemandTargetCapacity) - model.Val(t.SpotTargetCapacity)
+			rest := *t.TotalTargetCapacity - opt.Value(t.OnDemandTargetCapacity) - opt.Value(t.SpotTargetCapacity)
 			for _, name := range []string{onDemandTarget, spotTarget} {
 				if part, err := strconv.Atoi(p[name]); err == nil && c.first(name) == "" {
 					p[name], rest = strconv.Itoa(max(0, min(part, rest))), rest-part
@@ -183,7 +184,7 @@ func (s *Server) activeInstances(
 	items := []model.ActiveInstance{}
 	for _, m := range f.Members {
 		item := model.ActiveInstance{
-			InstanceId: &m.ID, InstanceType: &m.Type, SpotInstanceRequestId: orNil(m.SpotRequest),
+			InstanceId: &m.ID, InstanceType: &m.Type, SpotInstanceRequestId: opt.NonZero(m.SpotRequest),
 		}
 		if m.Unhealthy {
 			item.InstanceHealth = new("unhealthy")
@@ -234,7 +235,7 @@ func (s *Server) fleetHistory(
 	out := make([]model.HistoryRecord, len(page))
 	for n, e := range page {
 		out[n] = model.HistoryRecord{EventType: &e.Type, Timestamp: &e.Time, EventInformation: &model.EventInformation{
-			EventSubType: &e.SubType, InstanceId: orNil(e.Instance), EventDescription: orNil(e.Message),
+			EventSubType: &e.SubType, InstanceId: opt.NonZero(e.Instance), EventDescription: opt.NonZero(e.Message),
 		}}
 	}
 	return out, next, err

@@ -11,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/launchtemplate"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
@@ -148,7 +149,7 @@ func (s *Server) deleteFleets(
 			lasting = append(lasting, id)
 			out.SuccessfulFleetDeletions = append(out.SuccessfulFleetDeletions,
 				model.DeleteFleetSuccessItem{FleetId: &id, PreviousFleetState: f.FleetState, CurrentFleetState: &state})
-		case !model.Val(in.TerminateInstances):
+		case !opt.Value(in.TerminateInstances):
 			fail("NoTerminateInstancesNotSupported", "NoTerminateInstances option is not supported for instant fleet")
 		default:
 			state := endedState("deleted", len(alive) > 0, true)

@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/flowlog"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
@@ -46,7 +47,7 @@ func (s *Server) createFlowLogs(
 		"VPC": ids.VPC, "Subnet": ids.Subnet, "NetworkInterface": ids.NetworkInterface,
 	}[*in.ResourceType]
 	tagged, err := tagsFor(in.TagSpecifications, "vpc-flow-log")
-	switch destination := cmp.Or(model.Val(in.LogDestinationType), "cloud-watch-logs"); {
+	switch destination := cmp.Or(opt.Value(in.LogDestinationType), "cloud-watch-logs"); {
 	case err != nil:
 		return nil, err
 	case kind == "":
@@ -60,17 +61,17 @@ func (s *Server) createFlowLogs(
 	case in.LogDestination == nil:
 		return nil, queryerr.Missing("LogDestination")
 	}
-	options := model.Val(in.DestinationOptions)
+	options := opt.Value(in.DestinationOptions)
 	out := &model.CreateFlowLogsResult{ClientToken: in.ClientToken, Unsuccessful: []model.UnsuccessfulItem{}}
 	out.FlowLogIds, err = s.cfg.FlowLogs.Create(ctx, c.Who, network.FlowLogSpec{
 		Kind: kind, Resources: in.ResourceIds, Tags: tagged, Token: c.Token(),
 		FlowLogSettings: network.FlowLogSettings{
 			Traffic: *in.TrafficType, Destination: *in.LogDestination,
-			Format:   cmp.Or(model.Val(in.LogFormat), flowlog.DefaultFormat),
+			Format:   cmp.Or(opt.Value(in.LogFormat), flowlog.DefaultFormat),
 			Interval: *cmp.Or(in.MaxAggregationInterval, new(600)),
-			Hive:     model.Val(options.HiveCompatiblePartitions), Hourly: model.Val(options.PerHourPartition),
+			Hive:     opt.Value(options.HiveCompatiblePartitions), Hourly: opt.Value(options.PerHourPartition),
 		},
-	}, model.Val(in.DryRun))
+	}, opt.Value(in.DryRun))
 	if errs.ReasonOf(err) != flowlog.BadDestination {
 		return out, err
 	}

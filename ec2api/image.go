@@ -12,6 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/bundle"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
@@ -36,18 +37,18 @@ func encodeImage(img *records.Image, tagged tags.Set) imageView {
 		Architecture: new(img.Architecture), CreationDate: new(formatTime(records.Time(img.Created))),
 		ImageId: new(img.ID), ImageLocation: new(location), ImageType: new(img.Type()), Public: new(img.Public),
 		OwnerId: new(img.OwnerID()), PlatformDetails: new("Linux/UNIX"), UsageOperation: new("RunInstances"),
-		State: new(img.State), BlockDeviceMappings: encodeImageDisks(img), Description: orNil(img.Description),
-		EnaSupport: new(img.ENA), Hypervisor: new("xen"), ImageOwnerAlias: orNil(img.Alias), Name: new(img.Name),
+		State: new(img.State), BlockDeviceMappings: encodeImageDisks(img), Description: opt.NonZero(img.Description),
+		EnaSupport: new(img.ENA), Hypervisor: new("xen"), ImageOwnerAlias: opt.NonZero(img.Alias), Name: new(img.Name),
 		RootDeviceName: new(img.RootName), RootDeviceType: new("ebs"), Tags: encodeTags(tagged),
-		VirtualizationType: new("hvm"), BootMode: orNil(img.BootMode), ImdsSupport: orNil(img.IMDS),
+		VirtualizationType: new("hvm"), BootMode: opt.NonZero(img.BootMode), ImdsSupport: opt.NonZero(img.IMDS),
 		DeregistrationProtection: new(img.ProtectionState(time.Now())),
 	}
 	if img.IsMachine() {
-		out.KernelId, out.RamdiskId = orNil(img.Source.KernelID()), orNil(img.Source.RAMDiskID())
+		out.KernelId, out.RamdiskId = opt.NonZero(img.Source.KernelID()), opt.NonZero(img.Source.RAMDiskID())
 	} else {
 		out.RootDeviceName, out.RootDeviceType = nil, new("instance-store")
 	}
-	out.SourceImageId, out.SourceInstanceId = orNil(img.FromImage), orNil(img.FromInstance)
+	out.SourceImageId, out.SourceInstanceId = opt.NonZero(img.FromImage), opt.NonZero(img.FromInstance)
 	if img.Deprecated != 0 {
 		out.DeprecationTime = new(formatTime(records.Time(img.Deprecated)))
 	}
@@ -62,10 +63,10 @@ func encodeImage(img *records.Image, tagged tags.Set) imageView {
 
 func encodeImageDisks(img *records.Image) (out []model.BlockDeviceMapping) {
 	for _, m := range img.Mappings() {
-		shown := model.BlockDeviceMapping{DeviceName: new(m.Device), VirtualName: orNil(m.Virtual)}
+		shown := model.BlockDeviceMapping{DeviceName: new(m.Device), VirtualName: opt.NonZero(m.Virtual)}
 		if m.Virtual == "" {
 			shown.Ebs = &model.EbsBlockDevice{
-				DeleteOnTermination: new(m.Delete), SnapshotId: orNil(m.Snapshot), VolumeSize: new(m.SizeGiB),
+				DeleteOnTermination: new(m.Delete), SnapshotId: opt.NonZero(m.Snapshot), VolumeSize: new(m.SizeGiB),
 				VolumeType: new(m.Type), Encrypted: new(m.Encrypted), Iops: countOrNil(m.IOPS),
 				Throughput: countOrNil(m.Throughput),
 			}
@@ -111,17 +112,17 @@ var imageFilters = filter.Set[imageView]{
 
 		"architecture":         func(i *imageView) []string { return []string{i.core.Architecture} },
 		"boot-mode":            func(i *imageView) []string { return nonEmpty(i.core.BootMode) },
-		"creation-date":        func(i *imageView) []string { return []string{model.Val(i.CreationDate)} },
+		"creation-date":        func(i *imageView) []string { return []string{opt.Value(i.CreationDate)} },
 		"description":          func(i *imageView) []string { return nonEmpty(i.core.Description) },
 		"ena-support":          func(i *imageView) []string { return []string{strconv.FormatBool(i.core.ENA)} },
 		"image-id":             func(i *imageView) []string { return []string{i.core.ID} },
 		"is-public":            func(i *imageView) []string { return []string{strconv.FormatBool(i.core.Public)} },
-		"manifest-location":    func(i *imageView) []string { return []string{model.Val(i.ImageLocation)} },
+		"manifest-location":    func(i *imageView) []string { return []string{opt.Value(i.ImageLocation)} },
 		"name":                 func(i *imageView) []string { return []string{i.core.Name} },
 		"owner-alias":          func(i *imageView) []string { return nonEmpty(i.core.Alias) },
 		"owner-id":             func(i *imageView) []string { return []string{i.core.OwnerID()} },
 		"root-device-name":     func(i *imageView) []string { return []string{i.core.RootName} },
-		"sriov-net-support":    func(i *imageView) []string { return nonEmpty(model.Val(i.SriovNetSupport)) },
+		"sriov-net-support":    func(i *imageView) []string { return nonEmpty(opt.Value(i.SriovNetSupport)) },
 		"state":                func(i *imageView) []string { return []string{i.core.State} },
 		"state-reason-code":    func(i *imageView) []string { return nonEmpty(i.core.Reason.Code) },
 		"state-reason-message": func(i *imageView) []string { return nonEmpty(i.core.Reason.Message) },
@@ -159,8 +160,8 @@ const bundleWait = 20 * time.Second
 func (s *Server) registerImage(
 	ctx context.Context, c *Call, in *model.RegisterImageRequest,
 ) (*model.RegisterImageResult, error) {
-	isBundle := strings.HasSuffix(model.Val(in.ImageLocation), bundle.Suffix)
-	paravirtual := model.Val(in.VirtualizationType) == "paravirtual" && (isBundle || in.KernelId != nil)
+	isBundle := strings.HasSuffix(opt.Value(in.ImageLocation), bundle.Suffix)
+	paravirtual := opt.Value(in.VirtualizationType) == "paravirtual" && (isBundle || in.KernelId != nil)
 	switch {
 	case in.Name == nil:
 		return nil, queryerr.Missing("Name")
@@ -178,10 +179,10 @@ func (s *Server) registerImage(
 		return nil, queryerr.Value("sriovNetSupport", *in.SriovNetSupport)
 	}
 	sp := image.Spec{
-		Name: *in.Name, Description: model.Val(in.Description), Architecture: model.Val(in.Architecture),
-		RootName: model.Val(in.RootDeviceName), BootMode: model.Val(in.BootMode), IMDS: model.Val(in.ImdsSupport),
-		ENA: model.Val(in.EnaSupport), SRIOV: in.SriovNetSupport != nil, Kernel: model.Val(in.KernelId),
-		RAMDisk: model.Val(in.RamdiskId), Paravirtual: paravirtual,
+		Name: *in.Name, Description: opt.Value(in.Description), Architecture: opt.Value(in.Architecture),
+		RootName: opt.Value(in.RootDeviceName), BootMode: opt.Value(in.BootMode), IMDS: opt.Value(in.ImdsSupport),
+		ENA: opt.Value(in.EnaSupport), SRIOV: in.SriovNetSupport != nil, Kernel: opt.Value(in.KernelId),
+		RAMDisk: opt.Value(in.RamdiskId), Paravirtual: paravirtual,
 	}
 	err := cmp.Or(ids.Require(ids.Kernel, nonEmpty(sp.Kernel)...), ids.Require(ids.RAMDisk, nonEmpty(sp.RAMDisk)...))
 	if err != nil {
@@ -223,7 +224,7 @@ func (s *Server) registerImage(
 func imageDisks(sp *image.Spec, asked []model.BlockDeviceMapping) error {
 	for i := range asked {
 		m := &asked[i]
-		device := model.Val(m.DeviceName)
+		device := opt.Value(m.DeviceName)
 		if sp.RootName == "" {
 			sp.RootName = device
 		}
@@ -232,10 +233,10 @@ func imageDisks(sp *image.Spec, asked []model.BlockDeviceMapping) error {
 			return queryerr.Unsupported("An image from S3 has only a root device. Register snapshots to have more.")
 		case m.Ebs.SnapshotId != nil:
 			return queryerr.Combination("The parameter imageLocation cannot be used with a snapshot")
-		case model.Val(m.Ebs.Encrypted) || m.Ebs.KmsKeyId != nil:
+		case opt.Value(m.Ebs.Encrypted) || m.Ebs.KmsKeyId != nil:
 			return queryerr.Unsupported("An image from S3 is not encrypted. Copy it to encrypt it.")
 		}
-		sp.SizeGiB = model.Val(m.Ebs.VolumeSize)
+		sp.SizeGiB = opt.Value(m.Ebs.VolumeSize)
 	}
 	return nil
 }
@@ -244,12 +245,12 @@ func imageDisks(sp *image.Spec, asked []model.BlockDeviceMapping) error {
 func (s *Server) deregisterImage(
 	ctx context.Context, c *Call, in *model.DeregisterImageRequest,
 ) (*model.DeregisterImageResult, error) {
-	id := model.Val(in.ImageId)
+	id := opt.Value(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
 	out := &model.DeregisterImageResult{Return: new(true)}
-	if !model.Val(in.DeleteAssociatedSnapshots) {
+	if !opt.Value(in.DeleteAssociatedSnapshots) {
 		return out, s.cfg.Images.Deregister(ctx, c.Account(), id)
 	}
 	results, err := s.cfg.Images.DeregisterWithSnapshots(ctx, c.Account(), id, func(snapshot string) error {
@@ -296,8 +297,8 @@ func (s *Server) describeImages(
 			deprecated := i.core.Deprecated != 0 && records.Time(i.core.Deprecated).Before(c.Time) &&
 				i.core.Account != c.Account()
 			return len(in.ImageIds) == 0 &&
-				(deprecated && !model.Val(in.IncludeDeprecated) ||
-					i.core.State == records.ImageDisabled && !model.Val(in.IncludeDisabled))
+				(deprecated && !opt.Value(in.IncludeDeprecated) ||
+					i.core.State == records.ImageDisabled && !opt.Value(in.IncludeDisabled))
 		},
 	}.page(c)
 	if err != nil {
@@ -330,7 +331,7 @@ func imageTags(specs []model.TagSpecification) (ofImage, ofSnapshots tags.Set, e
 func (s *Server) createImage(
 	ctx context.Context, c *Call, in *model.CreateImageRequest,
 ) (*model.CreateImageResult, error) {
-	id := model.Val(in.InstanceId)
+	id := opt.Value(in.InstanceId)
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
@@ -343,8 +344,8 @@ func (s *Server) createImage(
 		return nil, err
 	}
 	img, err := s.cfg.Images.CreateImage(ctx, c.Who, &image.CreateImageInput{
-		Instance: id, Name: model.Val(in.Name), Description: model.Val(in.Description),
-		NoReboot: model.Val(in.NoReboot), Disks: disks, Tags: ofImage, SnapshotTags: ofSnapshots,
+		Instance: id, Name: opt.Value(in.Name), Description: opt.Value(in.Description),
+		NoReboot: opt.Value(in.NoReboot), Disks: disks, Tags: ofImage, SnapshotTags: ofSnapshots,
 	})
 	if err != nil {
 		return nil, err
@@ -354,7 +355,7 @@ func (s *Server) createImage(
 
 // copyImage copies an image and its snapshots.
 func (s *Server) copyImage(ctx context.Context, c *Call, in *model.CopyImageRequest) (*model.CopyImageResult, error) {
-	id := model.Val(in.SourceImageId)
+	id := opt.Value(in.SourceImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
@@ -363,9 +364,9 @@ func (s *Server) copyImage(ctx context.Context, c *Call, in *model.CopyImageRequ
 		return nil, err
 	}
 	made, err := s.cfg.Images.CopyImage(ctx, c.Who, &image.CopyImageInput{
-		Token: c.Token(), Source: id, Name: model.Val(in.Name), Description: model.Val(in.Description),
+		Token: c.Token(), Source: id, Name: opt.Value(in.Name), Description: opt.Value(in.Description),
 		Encryption: encryption(in.Encrypted, in.KmsKeyId), Tags: ofImage, SnapshotTags: ofSnapshots,
-		CopyTags: s.copiedTags(ctx, c, model.Val(in.CopyImageTags), "image"),
+		CopyTags: s.copiedTags(ctx, c, opt.Value(in.CopyImageTags), "image"),
 	})
 	if errs.ReasonOf(err) == records.SnapshotNotFound { // the image is shared, but its snapshots are not
 		err = queryerr.New("InvalidRequest", "You do not have permission to access the storage of this ami")

@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -17,7 +18,7 @@ import (
 func (s *Server) describeImageAttribute(
 	ctx context.Context, c *Call, in *model.DescribeImageAttributeRequest,
 ) (*model.ImageAttribute, error) {
-	id := model.Val(in.ImageId)
+	id := opt.Value(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
@@ -29,8 +30,8 @@ func (s *Server) describeImageAttribute(
 		return nil, queryerr.New("AuthFailure", "Not authorized for image:%s", id)
 	}
 	out := &model.ImageAttribute{ImageId: new(id)}
-	text := func(v string) *model.AttributeValue { return &model.AttributeValue{Value: orNil(v)} }
-	switch a := model.Val(in.Attribute); a {
+	text := func(v string) *model.AttributeValue { return &model.AttributeValue{Value: opt.NonZero(v)} }
+	switch a := opt.Value(in.Attribute); a {
 	case "description":
 		out.Description = text(img.Description)
 	case "launchPermission":
@@ -59,7 +60,7 @@ func (s *Server) describeImageAttribute(
 	case "imdsSupport":
 		out.ImdsSupport = text(img.IMDS)
 	case "sriovNetSupport":
-		out.SriovNetSupport = text(model.Val(encodeImage(img, nil).SriovNetSupport))
+		out.SriovNetSupport = text(opt.Value(encodeImage(img, nil).SriovNetSupport))
 	case "deregistrationProtection":
 		out.DeregistrationProtection = text(img.ProtectionState(c.Time))
 	case "tpmSupport": // no image has it
@@ -78,18 +79,18 @@ func (s *Server) describeImageAttribute(
 func (s *Server) modifyImageAttribute(
 	ctx context.Context, c *Call, in *model.ModifyImageAttributeRequest,
 ) (*model.Done, error) {
-	id := model.Val(in.ImageId)
+	id := opt.Value(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
 	var change image.Change
 	if in.Description != nil {
-		change.Description = new(model.Val(in.Description.Value))
+		change.Description = new(opt.Value(in.Description.Value))
 	}
 	if in.ImdsSupport != nil {
-		change.IMDS = new(model.Val(in.ImdsSupport.Value))
+		change.IMDS = new(opt.Value(in.ImdsSupport.Value))
 	}
-	switch a := model.Val(in.Attribute); {
+	switch a := opt.Value(in.Attribute); {
 	case a == "description" && in.Value != nil:
 		change.Description = in.Value
 	case a == "imdsSupport" && in.Value != nil:
@@ -129,7 +130,7 @@ func (s *Server) readSharing(change *image.Change, in *model.ModifyImageAttribut
 	for _, arn := range in.OrganizationalUnitArns {
 		flat = append(flat, model.LaunchPermission{OrganizationalUnitArn: new(arn)})
 	}
-	switch op := model.Val(in.OperationType); {
+	switch op := opt.Value(in.OperationType); {
 	case op == "add":
 		add = append(add, flat...)
 	case op == "remove":
@@ -167,11 +168,11 @@ func (s *Server) readSharing(change *image.Change, in *model.ModifyImageAttribut
 func (s *Server) resetImageAttribute(
 	ctx context.Context, c *Call, in *model.ResetImageAttributeRequest,
 ) (*model.Done, error) {
-	id := model.Val(in.ImageId)
+	id := opt.Value(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
-	if a := model.Val(in.Attribute); a != "launchPermission" {
+	if a := opt.Value(in.Attribute); a != "launchPermission" {
 		return nil, queryerr.Value("attribute", a)
 	}
 	return &model.Done{}, s.cfg.Images.ResetLaunchPermission(ctx, c.Account(), id)
@@ -181,7 +182,7 @@ func (s *Server) resetImageAttribute(
 func (s *Server) enableImage(
 	ctx context.Context, c *Call, in *model.EnableImageRequest,
 ) (*model.EnableImageResult, error) {
-	id := model.Val(in.ImageId)
+	id := opt.Value(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
@@ -192,7 +193,7 @@ func (s *Server) enableImage(
 func (s *Server) disableImage(
 	ctx context.Context, c *Call, in *model.DisableImageRequest,
 ) (*model.DisableImageResult, error) {
-	id := model.Val(in.ImageId)
+	id := opt.Value(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
@@ -203,19 +204,19 @@ func (s *Server) disableImage(
 func (s *Server) enableImageDeprecation(
 	ctx context.Context, c *Call, in *model.EnableImageDeprecationRequest,
 ) (*model.EnableImageDeprecationResult, error) {
-	id := model.Val(in.ImageId)
+	id := opt.Value(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
 	return &model.EnableImageDeprecationResult{Return: new(true)}, s.cfg.Images.DeprecateImage(ctx, c.Account(), id,
-		model.Val(in.DeprecateAt))
+		opt.Value(in.DeprecateAt))
 }
 
 // disableImageDeprecation cancels the deprecation of an image.
 func (s *Server) disableImageDeprecation(
 	ctx context.Context, c *Call, in *model.DisableImageDeprecationRequest,
 ) (*model.DisableImageDeprecationResult, error) {
-	id := model.Val(in.ImageId)
+	id := opt.Value(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
@@ -227,11 +228,11 @@ func (s *Server) disableImageDeprecation(
 func (s *Server) enableImageDeregistrationProtection(
 	ctx context.Context, c *Call, in *model.EnableImageDeregistrationProtectionRequest,
 ) (*model.EnableImageDeregistrationProtectionResult, error) {
-	id, protection := model.Val(in.ImageId), records.ProtectedWithoutCooldown
+	id, protection := opt.Value(in.ImageId), records.ProtectedWithoutCooldown
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
-	if model.Val(in.WithCooldown) {
+	if opt.Value(in.WithCooldown) {
 		protection = records.ProtectedWithCooldown
 	}
 	state, err := s.cfg.Images.SetProtection(ctx, c.Account(), id, protection)
@@ -242,7 +243,7 @@ func (s *Server) enableImageDeregistrationProtection(
 func (s *Server) disableImageDeregistrationProtection(
 	ctx context.Context, c *Call, in *model.DisableImageDeregistrationProtectionRequest,
 ) (*model.DisableImageDeregistrationProtectionResult, error) {
-	id := model.Val(in.ImageId)
+	id := opt.Value(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}

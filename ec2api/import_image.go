@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
@@ -43,8 +44,8 @@ func (s *Server) importImage(
 	}
 	var err error
 	task := image.ImportInput{
-		Token: c.Token(), Description: model.Val(in.Description), Architecture: model.Val(in.Architecture),
-		Platform: "Linux", BootMode: model.Val(in.BootMode), Location: locations[0], OtherLocations: locations[1:],
+		Token: c.Token(), Description: opt.Value(in.Description), Architecture: opt.Value(in.Architecture),
+		Platform: "Linux", BootMode: opt.Value(in.BootMode), Location: locations[0], OtherLocations: locations[1:],
 		Encryption: encryption(in.Encrypted, in.KmsKeyId),
 	}
 	if task.Tags, err = tagsFor(in.TagSpecifications, "import-image-task"); err != nil {
@@ -71,7 +72,7 @@ func (s *Server) importImage(
 func diskLocation(bucket *model.UserBucket, address *string) (string, error) {
 	switch {
 	case bucket != nil:
-		return model.Val(bucket.S3Bucket) + "/" + model.Val(bucket.S3Key), nil
+		return opt.Value(bucket.S3Bucket) + "/" + opt.Value(bucket.S3Key), nil
 	case address == nil:
 		return "", queryerr.Missing("DiskContainer.UserBucket")
 	case !strings.HasPrefix(*address, "s3://"):
@@ -98,9 +99,10 @@ func importStep(percent int) string {
 // encodeImport returns the form of a task in responses.
 func encodeImport(t *records.Import, tagged tags.Set) model.ImportImageTask {
 	out := model.ImportImageTask{
-		Architecture: orNil(t.Architecture), Description: orNil(t.Description), ImportTaskId: new(t.ID),
-		Platform: orNil(t.Platform), LicenseType: new("BYOL"), Status: new(t.Status), StatusMessage: orNil(t.Message),
-		Tags: encodeTags(tagged), UsageOperation: new("RunInstances"),
+		Architecture: opt.NonZero(t.Architecture), Description: opt.NonZero(t.Description), ImportTaskId: new(t.ID),
+		Platform: opt.NonZero(t.Platform), LicenseType: new("BYOL"), Status: new(t.Status),
+		StatusMessage: opt.NonZero(t.Message),
+		Tags:          encodeTags(tagged), UsageOperation: new("RunInstances"),
 	}
 	if t.KeyARN != "" {
 		out.Encrypted, out.KmsKeyId = new(true), &t.KeyARN
@@ -111,7 +113,7 @@ func encodeImport(t *records.Import, tagged tags.Set) model.ImportImageTask {
 			UserBucket: &model.UserBucketDetails{S3Bucket: &l.Bucket, S3Key: &l.Key},
 		})
 	}
-	out.SnapshotDetails[0].Format = orNil(strings.ToUpper(t.Format))
+	out.SnapshotDetails[0].Format = opt.NonZero(strings.ToUpper(t.Format))
 	switch t.Status {
 	case records.ImportActive:
 		out.Progress = new(strconv.Itoa(t.Progress))
@@ -128,14 +130,14 @@ func encodeImport(t *records.Import, tagged tags.Set) model.ImportImageTask {
 func (s *Server) cancelImportTask(
 	ctx context.Context, c *Call, in *model.CancelImportTaskRequest,
 ) (*model.CancelImportTaskResult, error) {
-	id := model.Val(in.ImportTaskId)
+	id := opt.Value(in.ImportTaskId)
 	if id == "" {
 		return nil, queryerr.Missing("ImportTaskId")
 	}
 	if err := ids.Require(ids.ImportImageTask, id); err != nil && ids.Check(ids.ImportSnapshotTask, id) != nil {
 		return nil, err
 	}
-	before, after, err := s.cfg.Images.CancelImport(ctx, c.Account(), id, model.Val(in.CancelReason))
+	before, after, err := s.cfg.Images.CancelImport(ctx, c.Account(), id, opt.Value(in.CancelReason))
 	if err != nil {
 		return nil, err
 	}
@@ -161,7 +163,7 @@ func (s *Server) describeImportImageTasks(
 		items[n] = encodeImport(t, tagged[t.ID])
 	}
 	page, next, err := listing[model.ImportImageTask]{
-		items: items, id: func(t *model.ImportImageTask) string { return model.Val(t.ImportTaskId) },
+		items: items, id: func(t *model.ImportImageTask) string { return opt.Value(t.ImportTaskId) },
 		kind: ids.ImportImageTask, asked: in.ImportTaskIds, filters: importFilters,
 	}.page(c)
 	return &model.DescribeImportImageTasksResult{ImportImageTasks: page, NextToken: next}, err

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
@@ -15,7 +16,7 @@ import (
 func (s *Server) importSnapshot(
 	ctx context.Context, c *Call, in *model.ImportSnapshotRequest,
 ) (*model.ImportSnapshotResult, error) {
-	disk := model.Val(in.DiskContainer)
+	disk := opt.Value(in.DiskContainer)
 	location, err := diskLocation(disk.UserBucket, disk.Url)
 	if err != nil {
 		return nil, err
@@ -25,7 +26,7 @@ func (s *Server) importSnapshot(
 		return nil, err
 	}
 	task := image.ImportInput{
-		Token: c.Token(), Description: model.Val(in.Description), Location: location, Tags: tagged,
+		Token: c.Token(), Description: opt.Value(in.Description), Location: location, Tags: tagged,
 	}
 	who, err := s.importer(ctx, c, in.RoleName)
 	if err != nil {
@@ -43,9 +44,10 @@ func encodeSnapshotImport(t *records.Import, tagged tags.Set) model.ImportSnapsh
 	task := encodeImport(t, tagged)
 	disk := &task.SnapshotDetails[0]
 	detail := &model.SnapshotTaskDetail{
-		Description: task.Description, Progress: task.Progress, Status: task.Status, StatusMessage: orNil(t.Message),
+		Description: task.Description, Progress: task.Progress, Status: task.Status,
+		StatusMessage: opt.NonZero(t.Message),
 		DiskImageSize: disk.DiskImageSize, Format: disk.Format, UserBucket: disk.UserBucket,
-		Encrypted: new(t.KeyARN != ""), KmsKeyId: orNil(t.KeyARN),
+		Encrypted: new(t.KeyARN != ""), KmsKeyId: opt.NonZero(t.KeyARN),
 	}
 	if t.Status == records.ImportCompleted {
 		detail.SnapshotId = new(t.Snapshot)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
@@ -91,7 +92,7 @@ func (s *Server) makeForm(shown *instanceView) {
 	i, f := shown.core, new(*s.anyInstance)
 	shown.made = f
 	f.AmiLaunchIndex, f.ImageId, f.InstanceId, f.InstanceType, f.KeyName =
-		&i.LaunchIndex, &i.Image, &i.ID, &i.Type, orNil(i.KeyName)
+		&i.LaunchIndex, &i.Image, &i.ID, &i.Type, opt.NonZero(i.KeyName)
 	f.Architecture, f.ClientToken, f.EbsOptimized, f.RootDeviceName =
 		&i.Architecture, &i.ClientToken, &i.EBSOptimized, &i.RootName
 	f.LaunchTime, f.UsageOperationUpdateTime = new(records.Time(i.Launched)), new(records.Time(i.Created))
@@ -101,7 +102,7 @@ func (s *Server) makeForm(shown *instanceView) {
 		encodeDisks(i), encodeTags(shown.tagged), encodeMetadataOptions(i)
 	f.Monitoring, f.HibernationOptions = &model.Monitoring{State: new(onOff(i.Monitoring))},
 		&model.HibernationOptions{Configured: &i.CanHibernate}
-	f.KernelId, f.RamdiskId = orNil(i.Source.KernelID()), orNil(i.Source.RAMDiskID())
+	f.KernelId, f.RamdiskId = opt.NonZero(i.Source.KernelID()), opt.NonZero(i.Source.RAMDiskID())
 	f.CurrentInstanceBootMode = new(bootMode(i))
 	if i.SpotRequest != "" {
 		f.InstanceLifecycle, f.SpotInstanceRequestId = new(spot), &i.SpotRequest
@@ -122,8 +123,8 @@ func (s *Server) makeForm(shown *instanceView) {
 // addNetwork adds the network interfaces and addresses to the form of an instance.
 func (s *Server) addNetwork(shown *instanceView) {
 	i, out := shown.core, shown.made
-	out.SubnetId, out.VpcId = orNil(i.Subnet), orNil(i.VPC)
-	out.PrivateIpAddress = orNil(i.PrivateIP)
+	out.SubnetId, out.VpcId = opt.NonZero(i.Subnet), opt.NonZero(i.VPC)
+	out.PrivateIpAddress = opt.NonZero(i.PrivateIP)
 	for n, e := range shown.interfaces() {
 		eni := s.encodeInstanceInterface(e, i.State)
 		out.NetworkInterfaces = append(out.NetworkInterfaces, eni)
@@ -268,14 +269,6 @@ func onOff(on bool) string {
 		return "enabled"
 	}
 	return "disabled"
-}
-
-// orNil returns nil for an empty string, so that responses omit the element.
-func orNil(s string) *string {
-	if s == "" {
-		return nil
-	}
-	return &s
 }
 
 // formatTime returns a time in the format of filters.

@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
@@ -20,7 +21,7 @@ import (
 func (s *Server) describeInstanceAttribute(
 	ctx context.Context, c *Call, in *model.DescribeInstanceAttributeRequest,
 ) (*model.InstanceAttribute, error) {
-	id := model.Val(in.InstanceId)
+	id := opt.Value(in.InstanceId)
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
@@ -29,9 +30,9 @@ func (s *Server) describeInstanceAttribute(
 		return nil, err
 	}
 	out := &model.InstanceAttribute{InstanceId: new(id)}
-	text := func(v string) *model.AttributeValue { return &model.AttributeValue{Value: orNil(v)} }
+	text := func(v string) *model.AttributeValue { return &model.AttributeValue{Value: opt.NonZero(v)} }
 	yes := func(v bool) *model.AttributeBooleanValue { return &model.AttributeBooleanValue{Value: new(v)} }
-	switch a := model.Val(in.Attribute); a {
+	switch a := opt.Value(in.Attribute); a {
 	case "instanceType":
 		out.InstanceType = text(i.Type)
 	case "kernel":
@@ -82,7 +83,7 @@ func (s *Server) describeInstanceAttribute(
 func (s *Server) modifyInstanceAttribute(
 	ctx context.Context, c *Call, in *model.ModifyInstanceAttributeRequest,
 ) (*model.Done, error) {
-	id := model.Val(in.InstanceId)
+	id := opt.Value(in.InstanceId)
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
@@ -131,7 +132,7 @@ func (s *Server) modifyInstanceAttribute(
 		return nil, queryerr.New(queryerr.InvalidParameterCombination, "No attributes specified.")
 	case attributes > 1:
 		return nil, queryerr.New(queryerr.InvalidParameterCombination, "Fields for multiple attribute types specified.")
-	case in.EnaSupport != nil && !model.Val(in.EnaSupport.Value):
+	case in.EnaSupport != nil && !opt.Value(in.EnaSupport.Value):
 		return nil, queryerr.Unsupported("enaSupport cannot be turned off.")
 	case in.SourceDestCheck != nil || len(in.Groups) > 0:
 		return &model.Done{}, s.modifyPrimaryInterface(ctx, c, id, in)
@@ -157,7 +158,7 @@ func nameAttribute(in *model.ModifyInstanceAttributeRequest) error {
 		in.InstanceInitiatedShutdownBehavior = text
 		return nil
 	case "userData":
-		data, err := launch.DecodeUserData(model.Val(in.Value))
+		data, err := launch.DecodeUserData(opt.Value(in.Value))
 		in.UserData = &model.SecureBlobAttributeValue{Value: data}
 		return err
 	case "disableApiTermination":
@@ -189,7 +190,7 @@ func mappings(maps []model.InstanceBlockDeviceMappingSpecification) (map[string]
 	for n := range maps {
 		m := &maps[n]
 		switch {
-		case model.Val(m.DeviceName) == "":
+		case opt.Value(m.DeviceName) == "":
 			return nil, queryerr.Missing("BlockDeviceMapping.DeviceName")
 		case m.NoDevice != nil || m.VirtualName != nil:
 			return nil, queryerr.Unsupported("Only DeleteOnTermination of a block device mapping can be changed.")
@@ -205,14 +206,14 @@ func mappings(maps []model.InstanceBlockDeviceMappingSpecification) (map[string]
 func (s *Server) resetInstanceAttribute(
 	ctx context.Context, c *Call, in *model.ResetInstanceAttributeRequest,
 ) (*model.Done, error) {
-	id := model.Val(in.InstanceId)
+	id := opt.Value(in.InstanceId)
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
 	if _, err := s.cfg.Compute.Instance(ctx, c.Account(), id); err != nil {
 		return nil, err
 	}
-	switch a := model.Val(in.Attribute); a {
+	switch a := opt.Value(in.Attribute); a {
 	case "sourceDestCheck":
 		return &model.Done{}, s.modifyPrimaryInterface(ctx, c, id, &model.ModifyInstanceAttributeRequest{
 			SourceDestCheck: &model.AttributeBooleanValue{Value: new(true)},
@@ -230,14 +231,14 @@ func (s *Server) resetInstanceAttribute(
 func (s *Server) modifyInstanceMetadataOptions(
 	ctx context.Context, c *Call, in *model.ModifyInstanceMetadataOptionsRequest,
 ) (*model.ModifyInstanceMetadataOptionsResult, error) {
-	id := model.Val(in.InstanceId)
+	id := opt.Value(in.InstanceId)
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
 	m := records.MetadataOptions{
-		Tokens: model.Val(in.HttpTokens), HopLimit: model.Val(in.HttpPutResponseHopLimit),
-		Endpoint: model.Val(in.HttpEndpoint), IPv6: model.Val(in.HttpProtocolIpv6),
-		Tags: model.Val(in.InstanceMetadataTags),
+		Tokens: opt.Value(in.HttpTokens), HopLimit: opt.Value(in.HttpPutResponseHopLimit),
+		Endpoint: opt.Value(in.HttpEndpoint), IPv6: opt.Value(in.HttpProtocolIpv6),
+		Tags: opt.Value(in.InstanceMetadataTags),
 	}
 	if err := launch.CheckHopLimit(m.HopLimit); err != nil && in.HttpPutResponseHopLimit != nil {
 		return nil, err
@@ -274,7 +275,7 @@ func (s *Server) describeInstanceCreditSpecifications(
 		}
 	}
 	page, next, err := listing[model.InstanceCreditSpecification]{
-		items: items, id: func(i *model.InstanceCreditSpecification) string { return model.Val(i.InstanceId) },
+		items: items, id: func(i *model.InstanceCreditSpecification) string { return opt.Value(i.InstanceId) },
 		kind: ids.Instance, filters: creditFilters,
 	}.page(c)
 	return &model.DescribeInstanceCreditSpecificationsResult{InstanceCreditSpecifications: page, NextToken: next}, err

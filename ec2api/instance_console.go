@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -14,7 +15,7 @@ import (
 func (s *Server) getConsoleOutput(
 	ctx context.Context, c *Call, in *model.GetConsoleOutputRequest,
 ) (*model.GetConsoleOutputResult, error) {
-	id := model.Val(in.InstanceId)
+	id := opt.Value(in.InstanceId)
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
@@ -23,18 +24,19 @@ func (s *Server) getConsoleOutput(
 		return nil, err
 	}
 	return &model.GetConsoleOutputResult{
-		InstanceId: new(id), Output: orNil(base64.StdEncoding.EncodeToString(out.Output)), Timestamp: new(out.Time),
+		InstanceId: new(id), Output: opt.NonZero(base64.StdEncoding.EncodeToString(out.Output)),
+		Timestamp: new(out.Time),
 	}, nil
 }
 
 func (s *Server) getConsoleScreenshot(
 	ctx context.Context, c *Call, in *model.GetConsoleScreenshotRequest,
 ) (*model.GetConsoleScreenshotResult, error) {
-	id := model.Val(in.InstanceId)
+	id := opt.Value(in.InstanceId)
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
-	picture, err := s.cfg.Compute.Screenshot(ctx, c.Account(), id, model.Val(in.WakeUp) && !model.Val(in.DryRun))
+	picture, err := s.cfg.Compute.Screenshot(ctx, c.Account(), id, opt.Value(in.WakeUp) && !opt.Value(in.DryRun))
 	return &model.GetConsoleScreenshotResult{
 		InstanceId: &id, ImageData: new(base64.StdEncoding.EncodeToString(picture)),
 	}, err
@@ -44,7 +46,7 @@ func (s *Server) getConsoleScreenshot(
 func (s *Server) getPasswordData(
 	ctx context.Context, c *Call, in *model.GetPasswordDataRequest,
 ) (*model.GetPasswordDataResult, error) {
-	id := model.Val(in.InstanceId)
+	id := opt.Value(in.InstanceId)
 	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}

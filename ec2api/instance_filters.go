@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -27,7 +28,7 @@ var instanceFilters = filter.Set[instanceView]{
 		"tpm-support": nil,
 
 		"instance-lifecycle": func(i *instanceView) []string {
-			return nonEmpty(model.Val(i.form().InstanceLifecycle))
+			return nonEmpty(opt.Value(i.form().InstanceLifecycle))
 		},
 		"spot-instance-request-id": func(i *instanceView) []string { return nonEmpty(i.core.SpotRequest) },
 
@@ -37,13 +38,13 @@ var instanceFilters = filter.Set[instanceView]{
 			return []string{strconv.FormatBool(i.core.CanHibernate)}
 		},
 		"availability-zone-id": func(i *instanceView) []string { return nonEmpty(i.srv.network.ZoneID(i.core.Zone)) },
-		"boot-mode":            func(i *instanceView) []string { return nonEmpty(model.Val(i.form().BootMode)) },
+		"boot-mode":            func(i *instanceView) []string { return nonEmpty(opt.Value(i.form().BootMode)) },
 
 		"maintenance-options.auto-recovery": func(i *instanceView) []string { return []string{autoRecovery(i.core)} },
 		"operator.managed":                  constant[instanceView]("false"),
 		"private-dns-name-options.enable-resource-name-dns-aaaa-record": func(i *instanceView) []string {
-			options := model.Val(i.form().PrivateDnsNameOptions)
-			return []string{strconv.FormatBool(model.Val(options.EnableResourceNameDnsAAAARecord))}
+			options := opt.Value(i.form().PrivateDnsNameOptions)
+			return []string{strconv.FormatBool(opt.Value(options.EnableResourceNameDnsAAAARecord))}
 		},
 		"hypervisor":          constant[instanceView]("xen"),
 		"ena-support":         constant[instanceView]("true"),
@@ -68,21 +69,21 @@ var instanceFilters = filter.Set[instanceView]{
 			if options == nil {
 				return nil
 			}
-			return []string{strconv.FormatBool(model.Val(options.EnableResourceNameDnsARecord))}
+			return []string{strconv.FormatBool(opt.Value(options.EnableResourceNameDnsARecord))}
 		},
 		"private-dns-name-options.hostname-type": func(i *instanceView) []string {
 			options := i.form().PrivateDnsNameOptions
 			if options == nil {
 				return nil
 			}
-			return []string{model.Val(options.HostnameType)}
+			return []string{opt.Value(options.HostnameType)}
 		},
 		"architecture":               func(i *instanceView) []string { return []string{i.core.Architecture} },
 		"availability-zone":          func(i *instanceView) []string { return []string{i.core.Zone} },
 		"client-token":               func(i *instanceView) []string { return nonEmpty(i.core.ClientToken) },
 		"current-instance-boot-mode": func(i *instanceView) []string { return []string{bootMode(i.core)} },
 		"dns-name": func(i *instanceView) []string {
-			return nonEmpty(model.Val(i.form().PublicDnsName))
+			return nonEmpty(opt.Value(i.form().PublicDnsName))
 		},
 		"ebs-optimized": func(i *instanceView) []string {
 			return []string{strconv.FormatBool(i.core.EBSOptimized)}
@@ -99,13 +100,13 @@ var instanceFilters = filter.Set[instanceView]{
 			return groupValues(i.form().SecurityGroups, true)
 		},
 		"ip-address": func(i *instanceView) []string {
-			return nonEmpty(model.Val(i.form().PublicIpAddress))
+			return nonEmpty(opt.Value(i.form().PublicIpAddress))
 		},
 		"iam-instance-profile.arn": func(i *instanceView) []string {
-			return nonEmpty(model.Val(i.core.ActiveProfile()).ARN)
+			return nonEmpty(opt.Value(i.core.ActiveProfile()).ARN)
 		},
 		"iam-instance-profile.id": func(i *instanceView) []string {
-			return nonEmpty(model.Val(i.core.ActiveProfile()).ID)
+			return nonEmpty(opt.Value(i.core.ActiveProfile()).ID)
 		},
 		"key-name": func(i *instanceView) []string { return nonEmpty(i.core.KeyName) },
 		"launch-index": func(i *instanceView) []string {
@@ -117,7 +118,7 @@ var instanceFilters = filter.Set[instanceView]{
 		"monitoring-state": func(i *instanceView) []string { return []string{onOff(i.core.Monitoring)} },
 		"owner-id":         func(i *instanceView) []string { return []string{i.core.Account} },
 		"private-dns-name": func(i *instanceView) []string {
-			return nonEmpty(model.Val(i.form().PrivateDnsName))
+			return nonEmpty(opt.Value(i.form().PrivateDnsName))
 		},
 		"private-ip-address": func(i *instanceView) []string { return nonEmpty(i.privateIP()) },
 		"reason":             func(i *instanceView) []string { return nonEmpty(i.core.TransitionReason) },
@@ -152,23 +153,23 @@ var instanceFilters = filter.Set[instanceView]{
 			return []string{i.core.Metadata.Tags}
 		},
 		"metadata-options.state": func(i *instanceView) []string {
-			return []string{model.Val(i.form().MetadataOptions.State)}
+			return []string{opt.Value(i.form().MetadataOptions.State)}
 		},
 
 		"block-device-mapping.attach-time": ofDisks(func(d *model.InstanceBlockDeviceMapping) string {
-			return formatTime(model.Val(d.Ebs.AttachTime))
+			return formatTime(opt.Value(d.Ebs.AttachTime))
 		}),
 		"block-device-mapping.delete-on-termination": ofDisks(func(d *model.InstanceBlockDeviceMapping) string {
-			return strconv.FormatBool(model.Val(d.Ebs.DeleteOnTermination))
+			return strconv.FormatBool(opt.Value(d.Ebs.DeleteOnTermination))
 		}),
 		"block-device-mapping.device-name": ofDisks(func(d *model.InstanceBlockDeviceMapping) string {
-			return model.Val(d.DeviceName)
+			return opt.Value(d.DeviceName)
 		}),
 		"block-device-mapping.status": ofDisks(func(d *model.InstanceBlockDeviceMapping) string {
-			return model.Val(d.Ebs.Status)
+			return opt.Value(d.Ebs.Status)
 		}),
 		"block-device-mapping.volume-id": ofDisks(func(d *model.InstanceBlockDeviceMapping) string {
-			return model.Val(d.Ebs.VolumeId)
+			return opt.Value(d.Ebs.VolumeId)
 		}),
 	}, interfaceFilterFields()),
 }
@@ -234,14 +235,14 @@ func interfaceFilterFields() map[string]func(*instanceView) []string {
 	address("private-ip-address", func(e *network.Interface, n int) string { return e.Addresses[n].Private.String() })
 	eni("addresses.private-dns-name", func(_ *network.Interface, s *model.InstanceNetworkInterface) (all []string) {
 		for n := range s.PrivateIpAddresses {
-			all = append(all, model.Val(s.PrivateIpAddresses[n].PrivateDnsName))
+			all = append(all, opt.Value(s.PrivateIpAddresses[n].PrivateDnsName))
 		}
 		return all
 	})
 	publicName := func(_ *network.Interface, s *model.InstanceNetworkInterface) (all []string) {
 		for n := range s.PrivateIpAddresses {
 			if a := s.PrivateIpAddresses[n].Association; a != nil {
-				all = append(all, nonEmpty(model.Val(a.PublicDnsName))...)
+				all = append(all, nonEmpty(opt.Value(a.PublicDnsName))...)
 			}
 		}
 		return all
@@ -279,7 +280,7 @@ func interfaceFilterFields() map[string]func(*instanceView) []string {
 		return strconv.Itoa(at.NetworkCard)
 	})
 	attached("status", func(_ *network.Attachment, s *model.InstanceNetworkInterface) string {
-		return model.Val(s.Attachment.Status)
+		return opt.Value(s.Attachment.Status)
 	})
 
 	eni("availability-zone", func(e *network.Interface, _ *model.InstanceNetworkInterface) []string {
@@ -304,10 +305,10 @@ func interfaceFilterFields() map[string]func(*instanceView) []string {
 		return []string{e.Account}
 	})
 	eni("private-dns-name", func(_ *network.Interface, s *model.InstanceNetworkInterface) []string {
-		return nonEmpty(model.Val(s.PrivateDnsName))
+		return nonEmpty(opt.Value(s.PrivateDnsName))
 	})
 	eni("private-ip-address", func(_ *network.Interface, s *model.InstanceNetworkInterface) []string {
-		return nonEmpty(model.Val(s.PrivateIpAddress))
+		return nonEmpty(opt.Value(s.PrivateIpAddress))
 	})
 	eni("requester-id", func(e *network.Interface, _ *model.InstanceNetworkInterface) []string {
 		return nonEmpty(e.Requester)
@@ -319,7 +320,7 @@ func interfaceFilterFields() map[string]func(*instanceView) []string {
 		return []string{strconv.FormatBool(e.SourceDestCheck)}
 	})
 	eni("status", func(_ *network.Interface, s *model.InstanceNetworkInterface) []string {
-		return nonEmpty(model.Val(s.Status))
+		return nonEmpty(opt.Value(s.Status))
 	})
 	eni("subnet-id", func(e *network.Interface, _ *model.InstanceNetworkInterface) []string {
 		return []string{e.Subnet}
@@ -382,9 +383,9 @@ func groupValues(groups []model.GroupIdentifier, names bool) []string {
 	all := make([]string, 0, len(groups))
 	for i := range groups {
 		if names {
-			all = append(all, model.Val(groups[i].GroupName))
+			all = append(all, opt.Value(groups[i].GroupName))
 		} else {
-			all = append(all, model.Val(groups[i].GroupId))
+			all = append(all, opt.Value(groups[i].GroupId))
 		}
 	}
 	return all

@@ -6,6 +6,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
@@ -15,7 +16,7 @@ import (
 func (s *Server) modifyInstance(
 	ctx context.Context, c *Call, id *string, change compute.InstanceChange,
 ) (*records.Instance, error) {
-	if err := ids.Require(ids.Instance, model.Val(id)); err != nil {
+	if err := ids.Require(ids.Instance, opt.Value(id)); err != nil {
 		return nil, err
 	}
 	return s.cfg.Compute.Modify(ctx, c.Account(), *id, change)
@@ -97,8 +98,9 @@ func (s *Server) getInstanceMetadataDefaults(
 	all, err := s.cfg.Compute.Settings(ctx, c.Account())
 	d := all.Metadata
 	out := &model.InstanceMetadataDefaultsResponse{
-		HttpTokens: orNil(d.Tokens), HttpPutResponseHopLimit: countOrNil(d.HopLimit), HttpEndpoint: orNil(d.Endpoint),
-		InstanceMetadataTags: orNil(d.Tags), HttpTokensEnforced: orNil(d.Enforced),
+		HttpTokens: opt.NonZero(d.Tokens), HttpPutResponseHopLimit: countOrNil(d.HopLimit),
+		HttpEndpoint:         opt.NonZero(d.Endpoint),
+		InstanceMetadataTags: opt.NonZero(d.Tags), HttpTokensEnforced: opt.NonZero(d.Enforced),
 	}
 	if !d.IsZero() {
 		out.ManagedBy = new("account")
@@ -111,9 +113,9 @@ func (s *Server) modifyInstanceMetadataDefaults(
 	ctx context.Context, c *Call, in *model.ModifyInstanceMetadataDefaultsRequest,
 ) (*model.ModifyInstanceMetadataDefaultsResult, error) {
 	change := records.MetadataDefaults{
-		Tokens: model.Val(in.HttpTokens), HopLimit: model.Val(in.HttpPutResponseHopLimit),
-		Endpoint: model.Val(in.HttpEndpoint), Tags: model.Val(in.InstanceMetadataTags),
-		Enforced: model.Val(in.HttpTokensEnforced),
+		Tokens: opt.Value(in.HttpTokens), HopLimit: opt.Value(in.HttpPutResponseHopLimit),
+		Endpoint: opt.Value(in.HttpEndpoint), Tags: opt.Value(in.InstanceMetadataTags),
+		Enforced: opt.Value(in.HttpTokensEnforced),
 	}
 	switch {
 	case in.HttpPutResponseHopLimit != nil && change.HopLimit == 0:

@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
@@ -30,7 +31,7 @@ func (s *Server) passProfile(
 	if spec == nil {
 		return nil, nil
 	}
-	ref := ec2policy.ProfileRef{Name: model.Val(spec.Name), ARN: model.Val(spec.Arn)}
+	ref := ec2policy.ProfileRef{Name: opt.Value(spec.Name), ARN: opt.Value(spec.Arn)}
 	p, err := s.cfg.Policy.PassProfile(ctx, s.caller(c), ref, instance)
 	return p, s.encodeDenial(c, err)
 }
@@ -109,21 +110,21 @@ func (s *Server) setProfile(
 func (s *Server) associateIamInstanceProfile(
 	ctx context.Context, c *Call, in *model.AssociateIamInstanceProfileRequest,
 ) (*model.AssociateIamInstanceProfileResult, error) {
-	a, err := s.setProfile(ctx, c, model.Val(in.InstanceId), "", new(model.Val(in.IamInstanceProfile)))
+	a, err := s.setProfile(ctx, c, opt.Value(in.InstanceId), "", new(opt.Value(in.IamInstanceProfile)))
 	return &model.AssociateIamInstanceProfileResult{IamInstanceProfileAssociation: a}, err
 }
 
 func (s *Server) replaceIamInstanceProfileAssociation(
 	ctx context.Context, c *Call, in *model.ReplaceIamInstanceProfileAssociationRequest,
 ) (*model.ReplaceIamInstanceProfileAssociationResult, error) {
-	a, err := s.setProfile(ctx, c, "", model.Val(in.AssociationId), new(model.Val(in.IamInstanceProfile)))
+	a, err := s.setProfile(ctx, c, "", opt.Value(in.AssociationId), new(opt.Value(in.IamInstanceProfile)))
 	return &model.ReplaceIamInstanceProfileAssociationResult{IamInstanceProfileAssociation: a}, err
 }
 
 func (s *Server) disassociateIamInstanceProfile(
 	ctx context.Context, c *Call, in *model.DisassociateIamInstanceProfileRequest,
 ) (*model.DisassociateIamInstanceProfileResult, error) {
-	a, err := s.setProfile(ctx, c, "", model.Val(in.AssociationId), nil)
+	a, err := s.setProfile(ctx, c, "", opt.Value(in.AssociationId), nil)
 	return &model.DisassociateIamInstanceProfileResult{IamInstanceProfileAssociation: a}, err
 }
 
@@ -144,9 +145,9 @@ func (s *Server) describeIamInstanceProfileAssociations(
 // vmimport. If the request names no role and the account has no vmimport, the principal is the caller, unlike at AWS.
 func (s *Server) importer(ctx context.Context, c *Call, roleName *string) (iam.Principal, error) {
 	const service, usual = "vmie.amazonaws.com", "vmimport"
-	name := cmp.Or(model.Val(roleName), usual)
+	name := cmp.Or(opt.Value(roleName), usual)
 	r, err := s.iam.Role(ctx, c.Account(), name)
-	if errs.KindOf(err) == errs.NotFound && model.Val(roleName) == "" {
+	if errs.KindOf(err) == errs.NotFound && opt.Value(roleName) == "" {
 		return c.Who, nil
 	}
 	var session iam.Credential

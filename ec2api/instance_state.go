@@ -10,6 +10,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
@@ -38,12 +39,12 @@ func (s *Server) stopInstances(
 	if err := checkInstanceIDs(in.InstanceIds); err != nil {
 		return nil, err
 	}
-	if model.Val(in.Hibernate) {
+	if opt.Value(in.Hibernate) {
 		moves, err := s.cfg.Compute.Hibernate(ctx, c.Account(), in.InstanceIds)
 		return &model.StopInstancesResult{StoppingInstances: encodeMoves(moves)}, err
 	}
 	moves, err := s.cfg.Compute.Stop(ctx, c.Account(), in.InstanceIds,
-		model.Val(in.Force) || model.Val(in.SkipOsShutdown))
+		opt.Value(in.Force) || opt.Value(in.SkipOsShutdown))
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +67,7 @@ func (s *Server) terminateInstances(
 		return nil, err
 	}
 	terminate := s.cfg.Compute.Terminate
-	if model.Val(in.SkipOsShutdown) {
+	if opt.Value(in.SkipOsShutdown) {
 		terminate = s.cfg.Compute.TerminateForced
 	}
 	moves, err := terminate(ctx, c.Account(), in.InstanceIds)
@@ -121,7 +122,7 @@ type statusView struct {
 func (s *statusView) reachability(of *model.InstanceStatusSummary) []string {
 	var all []string
 	for i := range of.Details {
-		all = append(all, model.Val(of.Details[i].Status))
+		all = append(all, opt.Value(of.Details[i].Status))
 	}
 	return all
 }
@@ -137,9 +138,9 @@ func eventField(field func(*model.InstanceStatusEvent) string) func(*statusView)
 
 var statusFilters = filter.Set[statusView]{Fields: map[string]func(*statusView) []string{
 	"attached-ebs-status.status": func(s *statusView) []string {
-		return []string{model.Val(s.AttachedEbsStatus.Status)}
+		return []string{opt.Value(s.AttachedEbsStatus.Status)}
 	},
-	"availability-zone-id":    func(s *statusView) []string { return nonEmpty(model.Val(s.AvailabilityZoneId)) },
+	"availability-zone-id":    func(s *statusView) []string { return nonEmpty(opt.Value(s.AvailabilityZoneId)) },
 	"event.code":              eventField(func(e *model.InstanceStatusEvent) string { return *e.Code }),
 	"event.description":       eventField(func(e *model.InstanceStatusEvent) string { return *e.Description }),
 	"event.instance-event-id": eventField(func(e *model.InstanceStatusEvent) string { return *e.InstanceEventId }),
@@ -157,10 +158,10 @@ var statusFilters = filter.Set[statusView]{Fields: map[string]func(*statusView) 
 		return s.reachability(s.InstanceStatus.InstanceStatus)
 	},
 	"instance-status.status": func(s *statusView) []string {
-		return []string{model.Val(s.InstanceStatus.InstanceStatus.Status)}
+		return []string{opt.Value(s.InstanceStatus.InstanceStatus.Status)}
 	},
 	"system-status.reachability": func(s *statusView) []string { return s.reachability(s.SystemStatus) },
-	"system-status.status":       func(s *statusView) []string { return []string{model.Val(s.SystemStatus.Status)} },
+	"system-status.status":       func(s *statusView) []string { return []string{opt.Value(s.SystemStatus.Status)} },
 }}
 
 // describeInstanceStatus returns the status of running instances, and of others if the request includes them.
@@ -188,7 +189,7 @@ func (s *Server) describeInstanceStatus(
 		id: func(i *statusView) string { return i.core.ID }, kind: ids.Instance, asked: in.InstanceIds,
 		filters: statusFilters, exclusive: "instancesSet",
 	}
-	if !model.Val(in.IncludeAllInstances) {
+	if !opt.Value(in.IncludeAllInstances) {
 		l.hidden = func(i *statusView) bool { return i.core.State != records.Running }
 	}
 	page, next, err := l.page(c)

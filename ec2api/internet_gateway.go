@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -46,7 +47,7 @@ func (s *Server) createInternetGateway(
 func (s *Server) deleteInternetGateway(
 	ctx context.Context, c *Call, in *model.DeleteInternetGatewayRequest,
 ) (*model.Done, error) {
-	return done(s.network.DeleteGateway(ctx, c.Account(), model.Val(in.InternetGatewayId)))
+	return done(s.network.DeleteGateway(ctx, c.Account(), opt.Value(in.InternetGatewayId)))
 }
 
 // describeInternetGateways lists internet gateways.
@@ -62,7 +63,7 @@ func (s *Server) describeInternetGateways(
 		all = append(all, encodeGateway(g, tagged[g.ID]))
 	}
 	page, next, err := listing[model.InternetGateway]{
-		items: all, id: func(g *model.InternetGateway) string { return model.Val(g.InternetGatewayId) },
+		items: all, id: func(g *model.InternetGateway) string { return opt.Value(g.InternetGatewayId) },
 		kind: ids.InternetGateway, asked: in.InternetGatewayIds, filters: gatewayFilters,
 	}.page(c)
 	if err != nil {
@@ -75,14 +76,14 @@ func (s *Server) describeInternetGateways(
 func (s *Server) attachInternetGateway(
 	ctx context.Context, c *Call, in *model.AttachInternetGatewayRequest,
 ) (*model.Done, error) {
-	return done(s.network.AttachGateway(ctx, c.Account(), model.Val(in.InternetGatewayId), model.Val(in.VpcId)))
+	return done(s.network.AttachGateway(ctx, c.Account(), opt.Value(in.InternetGatewayId), opt.Value(in.VpcId)))
 }
 
 // detachInternetGateway detaches an internet gateway from its VPC.
 func (s *Server) detachInternetGateway(
 	ctx context.Context, c *Call, in *model.DetachInternetGatewayRequest,
 ) (*model.Done, error) {
-	return done(s.network.DetachGateway(ctx, c.Account(), model.Val(in.InternetGatewayId), model.Val(in.VpcId)))
+	return done(s.network.DetachGateway(ctx, c.Account(), opt.Value(in.InternetGatewayId), opt.Value(in.VpcId)))
 }
 
 func encodeEgressOnly(g *network.Gateway, t tags.Set) *model.EgressOnlyInternetGateway {

@@ -6,6 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/keypair"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -31,10 +32,10 @@ func (s *Server) createKeyPair(ctx context.Context, c *Call, in *model.CreateKey
 		kind = *in.KeyType
 	}
 	format := keypair.PEM
-	if model.Val(in.KeyFormat) == model.KeyFormatPpk {
+	if opt.Value(in.KeyFormat) == model.KeyFormatPpk {
 		format = keypair.PPK
 	}
-	p, private, err := s.cfg.KeyPairs.Create(ctx, c.Account(), model.Val(in.KeyName), kind, format, set)
+	p, private, err := s.cfg.KeyPairs.Create(ctx, c.Account(), opt.Value(in.KeyName), kind, format, set)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +53,7 @@ func (s *Server) importKeyPair(
 	if err != nil {
 		return nil, err
 	}
-	p, err := s.cfg.KeyPairs.Import(ctx, c.Account(), model.Val(in.KeyName), in.PublicKeyMaterial, set)
+	p, err := s.cfg.KeyPairs.Import(ctx, c.Account(), opt.Value(in.KeyName), in.PublicKeyMaterial, set)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +66,7 @@ func (s *Server) importKeyPair(
 func (s *Server) deleteKeyPair(
 	ctx context.Context, c *Call, in *model.DeleteKeyPairRequest,
 ) (*model.DeleteKeyPairResult, error) {
-	name, id := model.Val(in.KeyName), model.Val(in.KeyPairId)
+	name, id := opt.Value(in.KeyName), opt.Value(in.KeyPairId)
 	switch {
 	case name == "" && id == "":
 		return nil, queryerr.Missing("KeyName or KeyPairId")
@@ -117,7 +118,7 @@ func (s *Server) describeKeyPairs(
 			KeyPairId: new(p.ID), KeyName: new(p.Name), KeyType: new(p.Type), KeyFingerprint: new(p.Fingerprint),
 			CreateTime: new(p.Created), Tags: allTags(p.Tags),
 		}
-		if model.Val(in.IncludePublicKey) {
+		if opt.Value(in.IncludePublicKey) {
 			out.KeyPairs[i].PublicKey = new(p.PublicKey)
 		}
 	}

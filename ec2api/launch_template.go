@@ -18,6 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
 	"github.com/aureole-cloud/aureole/core/ec2/launchtemplate"
@@ -67,13 +68,13 @@ func encodeTemplate(t launchtemplate.Template) *model.LaunchTemplate {
 	}
 }
 
-// encodeTemplateVersion returns a version. With resolveAlias, it shows the image that a public parameter stands for.
+// encodeTemplateVersion returns a version. With resolveAlias, it shows the image that a parameter stands for.
 func (s *Server) encodeTemplateVersion(
-	ctx context.Context, t launchtemplate.Template, v launchtemplate.Version, resolveAlias *bool,
+	ctx context.Context, c *Call, t launchtemplate.Template, v launchtemplate.Version, resolveAlias *bool,
 ) (*model.LaunchTemplateVersion, error) {
-	if model.Val(resolveAlias) {
+	if opt.Value(resolveAlias) {
 		v.Parameters = maps.Clone(v.Parameters)
-		if err := s.cfg.Launch.ReplaceImageAlias(ctx, v.Parameters); ec2policy.StoreFailure(err) != nil {
+		if err := s.cfg.Launch.ReplaceImageAlias(ctx, c.Who, v.Parameters); ec2policy.StoreFailure(err) != nil {
 			return nil, err // a parameter that does not exist is shown by its name
 		}
 	}
@@ -83,7 +84,7 @@ func (s *Server) encodeTemplateVersion(
 	}
 	out := &model.LaunchTemplateVersion{
 		LaunchTemplateId: &t.ID, LaunchTemplateName: &t.Name, VersionNumber: &v.Number,
-		VersionDescription: orNil(v.Description), CreateTime: &v.Created, CreatedBy: &v.CreatedBy,
+		VersionDescription: opt.NonZero(v.Description), CreateTime: &v.Created, CreatedBy: &v.CreatedBy,
 		DefaultVersion: new(v.Number == t.Default), Operator: ownOperator(),
 	}
 	return out, copyMembers(&out.LaunchTemplateData, data)
@@ -105,7 +106,7 @@ func newTemplateVersion(c *Call) (launchtemplate.Version, error) {
 	_, err := launch.DecodeUserData(data["UserData"])
 	return launchtemplate.Version{
 		Description: c.Input().Get("VersionDescription"), Created: c.Time.UTC().Truncate(time.Second),
-		CreatedBy: c.Who.ARN, Parameters: data,
+		CreatedBy: c.Who.ARN, Author: new(c.Who.Author()), Parameters: data,
 	}, err
 }
 
@@ -120,7 +121,7 @@ func (s *Server) createLaunchTemplate(
 	if err != nil {
 		return nil, err
 	}
-	t, err := s.cfg.Templates.Create(ctx, c.Account(), model.Val(in.LaunchTemplateName), first, set, c.Token())
+	t, err := s.cfg.Templates.Create(ctx, c.Account(), opt.Value(in.LaunchTemplateName), first, set, c.Token())
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +150,7 @@ func (s *Server) createLaunchTemplateVersion(
 	if err != nil {
 		return nil, err
 	}
-	shown, err := s.encodeTemplateVersion(ctx, t, v, in.ResolveAlias)
+	shown, err := s.encodeTemplateVersion(ctx, c, t, v, in.ResolveAlias)
 	return &model.CreateLaunchTemplateVersionResult{LaunchTemplateVersion: shown}, err
 }
 
@@ -160,7 +161,7 @@ func (s *Server) modifyLaunchTemplate(
 	if err != nil {
 		return nil, err
 	}
-	t, err := s.cfg.Templates.SetDefault(ctx, r, model.Val(in.DefaultVersion))
+	t, err := s.cfg.Templates.SetDefault(ctx, r, opt.Value(in.DefaultVersion), c.Who.Author())
 	if err != nil {
 		return nil, err
 	}
@@ -210,7 +211,7 @@ func (s *Server) deleteLaunchTemplateVersions(
 	if err != nil {
 		return nil, err
 	}
-	t, deleted, err := s.cfg.Templates.DeleteVersions(ctx, r, numbers)
+	t, deleted, err := s.cfg.Templates.DeleteVersions(ctx, r, numbers, c.Who.Author())
 	done, failed := []model.DeleteLaunchTemplateVersionsResponseSuccessItem{},
 		[]model.DeleteLaunchTemplateVersionsResponseErrorItem{}
 	for _, n := range numbers {
@@ -302,7 +303,7 @@ const versionDigits = 19
 func (s *Server) describeLaunchTemplateVersions(
 	ctx context.Context, c *Call, in *model.DescribeLaunchTemplateVersionsRequest,
 ) (*model.DescribeLaunchTemplateVersionsResult, error) {
-	if n := model.Val(in.MaxResults); n > maxVersionsAsked {
+	if n := opt.Value(in.MaxResults); n > maxVersionsAsked {
 		return nil, queryerr.High("maxResults", n, maxVersionsAsked)
 	}
 	c.common.MaxResults = cmp.Or(c.common.MaxResults, new(maxVersionsAsked)) // a template may have 48 MB of versions
@@ -310,7 +311,7 @@ func (s *Server) describeLaunchTemplateVersions(
 	if err != nil {
 		return nil, err
 	}
-	bounds, err := versionNumbers(cmp.Or(model.Val(in.MinVersion), "0"), cmp.Or(model.Val(in.MaxVersion), "0"))
+	bounds, err := versionNumbers(cmp.Or(opt.Value(in.MinVersion), "0"), cmp.Or(opt.Value(in.MaxVersion), "0"))
 	if err != nil {
 		return nil, err
 	}
@@ -323,7 +324,7 @@ func (s *Server) describeLaunchTemplateVersions(
 		}
 		return s.cfg.Templates.EachVersion(ctx, sel,
 			func(t launchtemplate.Template, v launchtemplate.Version) (bool, error) {
-				shown, err := s.encodeTemplateVersion(ctx, t, v, in.ResolveAlias)
+				shown, err := s.encodeTemplateVersion(ctx, c, t, v, in.ResolveAlias)
 				return err == nil && yield(*shown), err
 			})
 	}
@@ -339,7 +340,7 @@ func (s *Server) describeLaunchTemplateVersions(
 func (s *Server) getLaunchTemplateData(
 	ctx context.Context, c *Call, in *model.GetLaunchTemplateDataRequest,
 ) (*model.GetLaunchTemplateDataResult, error) {
-	found, err := s.instances(ctx, c, []string{model.Val(in.InstanceId)})
+	found, err := s.instances(ctx, c, []string{opt.Value(in.InstanceId)})
 	if err != nil {
 		return nil, err
 	}
@@ -349,13 +350,13 @@ func (s *Server) getLaunchTemplateData(
 		return nil, err
 	}
 	data := &model.ResponseLaunchTemplateData{
-		ImageId: &i.Image, InstanceType: &i.Type, KeyName: orNil(i.KeyName), EbsOptimized: &i.EBSOptimized,
+		ImageId: &i.Image, InstanceType: &i.Type, KeyName: opt.NonZero(i.KeyName), EbsOptimized: &i.EBSOptimized,
 		DisableApiStop: &i.NoStop, DisableApiTermination: &i.NoTerminate,
-		InstanceInitiatedShutdownBehavior: orNil(i.ShutdownBehavior),
-		UserData:                          orNil(base64.StdEncoding.EncodeToString(userData)),
+		InstanceInitiatedShutdownBehavior: opt.NonZero(i.ShutdownBehavior),
+		UserData:                          opt.NonZero(base64.StdEncoding.EncodeToString(userData)),
 		Monitoring:                        &model.LaunchTemplatesMonitoring{Enabled: &i.Monitoring},
 		Placement: &model.LaunchTemplatePlacement{
-			AvailabilityZone: &i.Zone, Tenancy: new("default"), GroupName: orNil(i.Placement.Name),
+			AvailabilityZone: &i.Zone, Tenancy: new("default"), GroupName: opt.NonZero(i.Placement.Name),
 			PartitionNumber: countOrNil(i.Placement.Partition),
 		},
 		MaintenanceOptions: &model.LaunchTemplateInstanceMaintenanceOptions{AutoRecovery: new(autoRecovery(i))},
@@ -394,13 +395,13 @@ func (s *Server) getLaunchTemplateData(
 		}
 		if len(found) > 0 {
 			v := s.encodeVolume(&found[0])
-			if kind := model.Val(v.VolumeType); kind != "gp3" && !strings.HasPrefix(kind, "io") {
+			if kind := opt.Value(v.VolumeType); kind != "gp3" && !strings.HasPrefix(kind, "io") {
 				v.Iops = nil // follows from the size, and a launch would refuse it
 			}
 			data.BlockDeviceMappings = append(data.BlockDeviceMappings,
 				model.LaunchTemplateBlockDeviceMapping{DeviceName: &d.Device, Ebs: &model.LaunchTemplateEbsBlockDevice{
 					DeleteOnTermination: &d.Delete, VolumeSize: v.Size, VolumeType: v.VolumeType,
-					Encrypted: v.Encrypted, KmsKeyId: v.KmsKeyId, SnapshotId: orNil(model.Val(v.SnapshotId)),
+					Encrypted: v.Encrypted, KmsKeyId: v.KmsKeyId, SnapshotId: opt.NonZero(opt.Value(v.SnapshotId)),
 					Iops: v.Iops, Throughput: v.Throughput,
 				}})
 		}

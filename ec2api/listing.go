@@ -12,6 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -179,7 +180,7 @@ const maxSelective = 4
 // returns false if no index can be used.
 func (l pager[P]) indexedIDs(filters []model.Filter) (best []string, ok bool) {
 	for i := range filters {
-		lookUp := l.source.candidates[model.Val(filters[i].Name)]
+		lookUp := l.source.candidates[opt.Value(filters[i].Name)]
 		if lookUp == nil || !allPlain(filters[i].Values) {
 			continue
 		}
@@ -193,7 +194,7 @@ func (l pager[P]) indexedIDs(filters []model.Filter) (best []string, ok bool) {
 	}
 	for _, f := range filters[:min(len(filters), maxSelective)] {
 		if !ok && l.source.selective != nil && allPlain(f.Values) {
-			best, ok = l.source.selective(model.Val(f.Name), f.Values)
+			best, ok = l.source.selective(opt.Value(f.Name), f.Values)
 		}
 	}
 	slices.Sort(best)
@@ -252,7 +253,7 @@ const maxPage = 1000
 
 // pageOf returns the ID after which the requested page begins, and the maximum number of its items; 0 means no maximum.
 func pageOf(c *Call) (after string, size int, err error) {
-	if token := model.Val(c.common.NextToken); token != "" {
+	if token := opt.Value(c.common.NextToken); token != "" {
 		var ok bool
 		if after, ok = openToken(c, token); !ok {
 			return "", 0, queryerr.New(queryerr.InvalidNextToken, "The token '%s' is invalid", errs.Clip(token))
@@ -305,7 +306,7 @@ func requestSum(c *Call, id string) []byte {
 	write(c.Account())
 	write(c.Action)
 	for i := range c.common.Filters {
-		write(model.Val(c.common.Filters[i].Name))
+		write(opt.Value(c.common.Filters[i].Name))
 		for _, v := range c.common.Filters[i].Values {
 			write(v)
 		}

@@ -6,9 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -94,7 +96,8 @@ func TestStreamedListingReturnsTheSamePages(t *testing.T) {
 		}
 		var texts []string
 		for _, l := range []listing[string]{l, l.streamed(&handed)} {
-			c := &Call{Request: queryserver.Request{Action: "DescribeVpcs", Who: iam.Principal{AccountID: "1"}}}
+			c := &Call{Request: queryserver.Request{Action: "DescribeVpcs",
+				Caller: awshttp.Caller{Who: iam.Principal{AccountID: "1"}}}}
 			if tc.max > 0 {
 				c.common.MaxResults = &tc.max
 			}
@@ -107,7 +110,7 @@ func TestStreamedListingReturnsTheSamePages(t *testing.T) {
 				if err != nil {
 					t.Fatalf("listing a page, case %s: %v", tc.name, err)
 				}
-				text += fmt.Sprintln(page, model.Val(next))
+				text += fmt.Sprintln(page, opt.Value(next))
 				c.common.NextToken = next
 				pages++
 			}
@@ -124,7 +127,8 @@ func TestStreamedListingReturnsTheSamePages(t *testing.T) {
 
 func TestPaginationReturnsEveryItem(t *testing.T) {
 	l := things(23)
-	c := &Call{Request: queryserver.Request{Action: "DescribeVpcs", Who: iam.Principal{AccountID: "1"}}}
+	c := &Call{Request: queryserver.Request{Action: "DescribeVpcs",
+		Caller: awshttp.Caller{Who: iam.Principal{AccountID: "1"}}}}
 	c.common.MaxResults = new(5)
 	var all []string
 	for range 10 {
@@ -146,16 +150,20 @@ func TestPaginationReturnsEveryItem(t *testing.T) {
 
 func TestPageTokenIsBoundToItsRequest(t *testing.T) {
 	l := things(10)
-	c := &Call{Request: queryserver.Request{Action: "DescribeVpcs", Who: iam.Principal{AccountID: "1"}}}
+	c := &Call{Request: queryserver.Request{Action: "DescribeVpcs",
+		Caller: awshttp.Caller{Who: iam.Principal{AccountID: "1"}}}}
 	c.common.MaxResults = new(5)
 	_, next, err := l.page(c)
 	if err != nil || next == nil {
 		t.Fatalf("the first page returned the token %v and the error %v, want a token", next, err)
 	}
 	for name, other := range map[string]Call{
-		"action":  {Request: queryserver.Request{Action: "DescribeSubnets", Who: iam.Principal{AccountID: "1"}}},
-		"account": {Request: queryserver.Request{Action: "DescribeVpcs", Who: iam.Principal{AccountID: "2"}}},
-		"filters": {Request: queryserver.Request{Action: "DescribeVpcs", Who: iam.Principal{AccountID: "1"}},
+		"action": {Request: queryserver.Request{Action: "DescribeSubnets",
+			Caller: awshttp.Caller{Who: iam.Principal{AccountID: "1"}}}},
+		"account": {Request: queryserver.Request{Action: "DescribeVpcs",
+			Caller: awshttp.Caller{Who: iam.Principal{AccountID: "2"}}}},
+		"filters": {Request: queryserver.Request{Action: "DescribeVpcs",
+			Caller: awshttp.Caller{Who: iam.Principal{AccountID: "1"}}},
 			common: model.Common{Filters: []model.Filter{{Name: new("id"), Values: []string{"*"}}}}},
 	} {
 		other.common.NextToken = next
@@ -223,7 +231,8 @@ func TestActionTableMatchesTheModel(t *testing.T) {
 func TestPageOfARareMatchReadsALimitedNumberOfItems(t *testing.T) {
 	handed := 0
 	l := things(25_000).streamed(&handed)
-	c := &Call{Request: queryserver.Request{Action: "DescribeVpcs", Who: iam.Principal{AccountID: "1"}}}
+	c := &Call{Request: queryserver.Request{Action: "DescribeVpcs",
+		Caller: awshttp.Caller{Who: iam.Principal{AccountID: "1"}}}}
 	c.common.MaxResults, c.common.Filters = new(100), []model.Filter{{Name: new("id"), Values: []string{"*000"}}}
 	var all []string
 	for more := true; more; more, handed = c.common.NextToken != nil, 0 {

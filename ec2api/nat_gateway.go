@@ -5,6 +5,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -73,11 +74,11 @@ func (s *Server) createNatGateway(
 		return nil, err
 	}
 	g, err := s.network.NAT.Create(ctx, c.Account(), network.NATSpec{
-		Subnet: *in.SubnetId, Private: model.Val(in.ConnectivityType) == "private",
-		Allocation: model.Val(in.AllocationId), Address: primary, Tags: tagged,
+		Subnet: *in.SubnetId, Private: opt.Value(in.ConnectivityType) == "private",
+		Allocation: opt.Value(in.AllocationId), Address: primary, Tags: tagged,
 		Secondary: network.NATAddresses{
 			Allocations: in.SecondaryAllocationIds, Private: secondary,
-			Count: model.Val(in.SecondaryPrivateIpAddressCount),
+			Count: opt.Value(in.SecondaryPrivateIpAddressCount),
 		},
 	}, c.Token())
 	if err != nil {
@@ -140,7 +141,7 @@ func (s *Server) assignPrivateNatGatewayAddress(
 		return nil, queryerr.Missing("privateIpAddresses or privateIpAddressCount")
 	}
 	eni, changed, err := s.network.NAT.AddAddresses(ctx, c.Account(), *in.NatGatewayId,
-		network.NATAddresses{Private: private, Count: model.Val(in.PrivateIpAddressCount)})
+		network.NATAddresses{Private: private, Count: opt.Value(in.PrivateIpAddressCount)})
 	return &model.AssignPrivateNatGatewayAddressResult{
 		NatGatewayId: in.NatGatewayId, NatGatewayAddresses: encodeNATAddresses(eni, changed, "assigning"),
 	}, err

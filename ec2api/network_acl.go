@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -92,8 +93,8 @@ func entry(
 			"Either 'cidrBlock' or 'ipv6CidrBlock' should be provided.")
 	}
 	spec := network.ACLEntrySpec{
-		Number: model.Val(num), Egress: model.Val(egress), Allow: model.Val(act) == "allow",
-		Protocol: model.Val(protocol), CIDR: cmp.Or(model.Val(cidr), model.Val(v6)), IPv6: v6 != nil,
+		Number: opt.Value(num), Egress: opt.Value(egress), Allow: opt.Value(act) == "allow",
+		Protocol: opt.Value(protocol), CIDR: cmp.Or(opt.Value(cidr), opt.Value(v6)), IPv6: v6 != nil,
 	}
 	if span != nil {
 		spec.From, spec.To = span.From, span.To
@@ -112,7 +113,7 @@ func (s *Server) createNetworkACL(
 	if err != nil {
 		return nil, err
 	}
-	a, err := s.network.CreateACL(ctx, c.Account(), model.Val(in.VpcId), tagged, c.Token())
+	a, err := s.network.CreateACL(ctx, c.Account(), opt.Value(in.VpcId), tagged, c.Token())
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +124,7 @@ func (s *Server) createNetworkACL(
 func (s *Server) deleteNetworkACL(
 	ctx context.Context, c *Call, in *model.DeleteNetworkAclRequest,
 ) (*model.Done, error) {
-	return done(s.network.DeleteACL(ctx, c.Account(), model.Val(in.NetworkAclId)))
+	return done(s.network.DeleteACL(ctx, c.Account(), opt.Value(in.NetworkAclId)))
 }
 
 // describeNetworkAcls lists network ACLs.
@@ -139,7 +140,7 @@ func (s *Server) describeNetworkAcls(
 		all = append(all, s.encodeACL(a, tagged[a.ID]))
 	}
 	page, next, err := listing[model.NetworkAcl]{
-		items: all, id: func(a *model.NetworkAcl) string { return model.Val(a.NetworkAclId) }, kind: ids.NetworkACL,
+		items: all, id: func(a *model.NetworkAcl) string { return opt.Value(a.NetworkAclId) }, kind: ids.NetworkACL,
 		asked: in.NetworkAclIds, filters: aclFilters,
 	}.page(c)
 	if err != nil {
@@ -157,7 +158,7 @@ func (s *Server) createNetworkACLEntry(
 	if err != nil {
 		return nil, err
 	}
-	return done(s.network.CreateACLEntry(ctx, c.Account(), model.Val(in.NetworkAclId), e))
+	return done(s.network.CreateACLEntry(ctx, c.Account(), opt.Value(in.NetworkAclId), e))
 }
 
 // replaceNetworkACLEntry replaces an entry of a network ACL.
@@ -169,23 +170,23 @@ func (s *Server) replaceNetworkACLEntry(
 	if err != nil {
 		return nil, err
 	}
-	return done(s.network.ReplaceACLEntry(ctx, c.Account(), model.Val(in.NetworkAclId), e))
+	return done(s.network.ReplaceACLEntry(ctx, c.Account(), opt.Value(in.NetworkAclId), e))
 }
 
 // deleteNetworkACLEntry deletes an entry of a network ACL.
 func (s *Server) deleteNetworkACLEntry(
 	ctx context.Context, c *Call, in *model.DeleteNetworkAclEntryRequest,
 ) (*model.Done, error) {
-	return done(s.network.DeleteACLEntry(ctx, c.Account(), model.Val(in.NetworkAclId), model.Val(in.Egress),
-		model.Val(in.RuleNumber)))
+	return done(s.network.DeleteACLEntry(ctx, c.Account(), opt.Value(in.NetworkAclId), opt.Value(in.Egress),
+		opt.Value(in.RuleNumber)))
 }
 
 // replaceNetworkACLAssociation associates a subnet with another network ACL.
 func (s *Server) replaceNetworkACLAssociation(
 	ctx context.Context, c *Call, in *model.ReplaceNetworkAclAssociationRequest,
 ) (*model.ReplaceNetworkAclAssociationResult, error) {
-	id, err := s.network.ReplaceACLAssociation(ctx, c.Account(), model.Val(in.AssociationId),
-		model.Val(in.NetworkAclId))
+	id, err := s.network.ReplaceACLAssociation(ctx, c.Account(), opt.Value(in.AssociationId),
+		opt.Value(in.NetworkAclId))
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/ec2/reachability"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -64,7 +65,7 @@ func (x *insightsCodec) decodeARNs(param string, arns []string) (all []string) {
 }
 
 func (x *insightsCodec) decodeAddress(param string, text *string) netip.Addr {
-	a, err := netip.ParseAddr(model.Val(text))
+	a, err := netip.ParseAddr(opt.Value(text))
 	if text != nil && (err != nil || !a.Is4()) {
 		x.refuse(param, *text)
 	}
@@ -76,7 +77,7 @@ func (x *insightsCodec) decodeFilter(param string, in model.PathRequestFilter) r
 		if r == nil {
 			return nil
 		}
-		return &reachability.PortRange{From: model.Val(r.FromPort), To: *cmp.Or(r.ToPort, new(65535))}
+		return &reachability.PortRange{From: opt.Value(r.FromPort), To: *cmp.Or(r.ToPort, new(65535))}
 	}
 	return reachability.Filter{
 		Src:      x.decodeAddress(param+".SourceAddress", in.SourceAddress),
@@ -91,12 +92,12 @@ func (s *Server) createNetworkInsightsPath(
 ) (_ *model.CreateNetworkInsightsPathResult, err error) {
 	x := s.insights(c)
 	q := &reachability.Query{
-		Source: x.id(*in.Source), Destination: x.id(model.Val(in.Destination)), Port: in.DestinationPort,
+		Source: x.id(*in.Source), Destination: x.id(opt.Value(in.Destination)), Port: in.DestinationPort,
 		Protocol:      map[string]int{"tcp": network.TCP, "udp": network.UDP}[strings.ToLower(*in.Protocol)],
 		SourceIP:      x.decodeAddress("SourceIp", in.SourceIp),
 		DestinationIP: x.decodeAddress("DestinationIp", in.DestinationIp),
-		AtSource:      x.decodeFilter("FilterAtSource", model.Val(in.FilterAtSource)),
-		AtDestination: x.decodeFilter("FilterAtDestination", model.Val(in.FilterAtDestination)),
+		AtSource:      x.decodeFilter("FilterAtSource", opt.Value(in.FilterAtSource)),
+		AtDestination: x.decodeFilter("FilterAtDestination", opt.Value(in.FilterAtDestination)),
 	}
 	if q.Tags, err = tagsFor(in.TagSpecifications, "network-insights-path"); err != nil || x.err != nil {
 		return nil, cmp.Or(err, x.err)
@@ -206,7 +207,7 @@ func (s *Server) describeNetworkInsightsAnalyses(
 		id: func(x *model.NetworkInsightsAnalysis) string { return *x.NetworkInsightsAnalysisId },
 		hidden: func(x *model.NetworkInsightsAnalysis) bool {
 			return path != nil && *path != *x.NetworkInsightsPathId ||
-				x.StartDate.Before(model.Val(in.AnalysisStartTime)) ||
+				x.StartDate.Before(opt.Value(in.AnalysisStartTime)) ||
 				in.AnalysisEndTime != nil && x.StartDate.After(*in.AnalysisEndTime)
 		},
 	}, s.cfg.Reachability.Analyses, s.insights(c).encodeAnalysis)

@@ -11,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -126,7 +127,7 @@ func (s *Server) createNetworkInterface(
 	if err != nil {
 		return nil, err
 	}
-	if t := model.Val(in.InterfaceType); t != "" && t != "interface" {
+	if t := opt.Value(in.InterfaceType); t != "" && t != "interface" {
 		return nil, queryerr.Unsupported("Network interfaces of type '%s' are not supported.", errs.Clip(t))
 	}
 	tagged, err := tagsFor(in.TagSpecifications, "network-interface")
@@ -134,9 +135,9 @@ func (s *Server) createNetworkInterface(
 		return nil, err
 	}
 	spec := network.InterfaceSpec{
-		Subnet: model.Val(in.SubnetId), Groups: in.Groups, Description: model.Val(in.Description),
-		SecondaryN: model.Val(in.SecondaryPrivateIpAddressCount), Tags: tagged,
-		Requester: c.Who.UserID, Extra: extra, PrimaryIPv6: model.Val(in.EnablePrimaryIpv6),
+		Subnet: opt.Value(in.SubnetId), Groups: in.Groups, Description: opt.Value(in.Description),
+		SecondaryN: opt.Value(in.SecondaryPrivateIpAddressCount), Tags: tagged,
+		Requester: c.Who.UserID, Extra: extra, PrimaryIPv6: opt.Value(in.EnablePrimaryIpv6),
 	}
 	if spec.SecondaryN < 0 {
 		return nil, queryerr.Value("secondaryPrivateIpAddressCount", strconv.Itoa(spec.SecondaryN))
@@ -172,7 +173,7 @@ func privateAddresses(
 			return primary, nil, err
 		case !a.IsValid():
 			return primary, nil, queryerr.Missing("privateIpAddress")
-		case !model.Val(list[i].Primary):
+		case !opt.Value(list[i].Primary):
 			more = append(more, a)
 		case primary.IsValid():
 			return primary, nil, queryerr.Combination("Only one primary private IP address can be specified.")
@@ -187,7 +188,7 @@ func privateAddresses(
 func (s *Server) deleteNetworkInterface(
 	ctx context.Context, c *Call, in *model.DeleteNetworkInterfaceRequest,
 ) (*model.Done, error) {
-	return done(s.network.DeleteInterface(ctx, c.Account(), model.Val(in.NetworkInterfaceId)))
+	return done(s.network.DeleteInterface(ctx, c.Account(), opt.Value(in.NetworkInterfaceId)))
 }
 
 // describeNetworkInterfaces lists network interfaces.
@@ -200,11 +201,11 @@ func (s *Server) describeNetworkInterfaces(
 	filters := interfaceFilters
 	filters.Fields = maps.Clone(filters.Fields)
 	filters.Fields["availability-zone-id"] = func(n *model.NetworkInterface) []string {
-		return []string{s.network.ZoneID(model.Val(n.AvailabilityZone))}
+		return []string{s.network.ZoneID(opt.Value(n.AvailabilityZone))}
 	}
 	page, next, err := listing[model.NetworkInterface]{
 		source: s.interfaceSource(c.Account()).source(ctx, s, c), id: func(n *model.NetworkInterface) string {
-			return model.Val(n.NetworkInterfaceId)
+			return opt.Value(n.NetworkInterfaceId)
 		}, kind: ids.NetworkInterface,
 		asked: in.NetworkInterfaceIds, filters: filters, exclusive: "networkInterfaceIdSet",
 	}.page(c)
@@ -238,14 +239,14 @@ func (s *Server) interfaceSource(account string) networkSource[network.Interface
 func (s *Server) assignPrivateIPAddresses(
 	ctx context.Context, c *Call, in *model.AssignPrivateIpAddressesRequest,
 ) (*model.AssignPrivateIpAddressesResult, error) {
-	if len(in.Ipv4Prefixes) > 0 || model.Val(in.Ipv4PrefixCount) != 0 {
+	if len(in.Ipv4Prefixes) > 0 || opt.Value(in.Ipv4PrefixCount) != 0 {
 		return s.assignIPv4Prefixes(ctx, c, in)
 	}
 	named, err := ipv4s("privateIpAddresses", in.PrivateIpAddresses)
 	if err != nil {
 		return nil, err
 	}
-	n := model.Val(in.SecondaryPrivateIpAddressCount)
+	n := opt.Value(in.SecondaryPrivateIpAddressCount)
 	switch {
 	case len(named) > 0 && in.SecondaryPrivateIpAddressCount != nil:
 		return nil, queryerr.Combination(
@@ -254,8 +255,8 @@ func (s *Server) assignPrivateIPAddresses(
 		return nil, queryerr.New(queryerr.MissingParameter,
 			"Either privateIpAddresses or secondaryPrivateIpAddressCount must be specified.")
 	}
-	added, err := s.network.AssignAddresses(ctx, c.Account(), model.Val(in.NetworkInterfaceId), named, n,
-		model.Val(in.AllowReassignment))
+	added, err := s.network.AssignAddresses(ctx, c.Account(), opt.Value(in.NetworkInterfaceId), named, n,
+		opt.Value(in.AllowReassignment))
 	if err != nil {
 		return nil, err
 	}
@@ -294,7 +295,7 @@ var interfaceFilters = filter.Set[model.NetworkInterface]{
 			"group-name":                     "Groups.GroupName",
 		}), map[string]func(*model.NetworkInterface) []string{
 		// unlike most filters, it can match an empty value
-		"description": func(n *model.NetworkInterface) []string { return []string{model.Val(n.Description)} },
+		"description": func(n *model.NetworkInterface) []string { return []string{opt.Value(n.Description)} },
 	}),
 	Tags: func(x *model.NetworkInterface) map[string]string { return tagMap(x.TagSet) },
 }

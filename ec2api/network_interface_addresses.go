@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -37,15 +38,15 @@ func encodePrefixes[V4 ~struct{ Ipv4Prefix *string }, V6 ~struct{ Ipv6Prefix *st
 // extraAddresses returns the IPv6 addresses and the prefixes that a request asks for a new interface.
 func extraAddresses(in *model.CreateNetworkInterfaceRequest) (network.ExtraAddresses, error) {
 	x, err := network.ParseExtraAddresses(
-		encodeEach(in.Ipv6Addresses, func(a model.InstanceIpv6Address) string { return model.Val(a.Ipv6Address) }),
+		encodeEach(in.Ipv6Addresses, func(a model.InstanceIpv6Address) string { return opt.Value(a.Ipv6Address) }),
 		encodeEach(in.Ipv4Prefixes, func(p model.Ipv4PrefixSpecificationRequest) string {
-			return model.Val(p.Ipv4Prefix)
+			return opt.Value(p.Ipv4Prefix)
 		}),
 		encodeEach(in.Ipv6Prefixes, func(p model.Ipv6PrefixSpecificationRequest) string {
-			return model.Val(p.Ipv6Prefix)
+			return opt.Value(p.Ipv6Prefix)
 		}))
 	x.IPv6Count = in.Ipv6AddressCount
-	x.IPv4PrefixCount, x.IPv6PrefixCount = model.Val(in.Ipv4PrefixCount), model.Val(in.Ipv6PrefixCount)
+	x.IPv4PrefixCount, x.IPv6PrefixCount = opt.Value(in.Ipv4PrefixCount), opt.Value(in.Ipv6PrefixCount)
 	return x, err
 }
 
@@ -60,7 +61,7 @@ func (s *Server) assignIPv4Prefixes(
 	if err != nil {
 		return nil, err
 	}
-	x.IPv4PrefixCount = model.Val(in.Ipv4PrefixCount)
+	x.IPv4PrefixCount = opt.Value(in.Ipv4PrefixCount)
 	_, added, err := s.network.AssignExtra(ctx, c.Account(), *in.NetworkInterfaceId, x)
 	out := &model.AssignPrivateIpAddressesResult{NetworkInterfaceId: in.NetworkInterfaceId}
 	encodePrefixes(added, &out.AssignedIpv4Prefixes, new([]model.Ipv6PrefixSpecification))
@@ -75,7 +76,7 @@ func (s *Server) assignIPv6Addresses(
 	if err != nil {
 		return nil, err
 	}
-	if x.IPv6Count, x.IPv6PrefixCount = in.Ipv6AddressCount, model.Val(in.Ipv6PrefixCount); x.Empty() {
+	if x.IPv6Count, x.IPv6PrefixCount = in.Ipv6AddressCount, opt.Value(in.Ipv6PrefixCount); x.Empty() {
 		return nil, queryerr.Missing("ipv6Addresses, ipv6AddressCount, ipv6Prefixes or ipv6PrefixCount")
 	}
 	addresses, prefixes, err := s.network.AssignExtra(ctx, c.Account(), *in.NetworkInterfaceId, x)

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
@@ -20,5 +21,5 @@ func (s *Server) attachNetworkInterface(
 func (s *Server) detachNetworkInterface(
 	ctx context.Context, c *Call, in *model.DetachNetworkInterfaceRequest,
 ) (*model.Done, error) {
-	return &model.Done{}, s.cfg.Compute.DetachInterface(ctx, c.Account(), *in.AttachmentId, model.Val(in.Force))
+	return &model.Done{}, s.cfg.Compute.DetachInterface(ctx, c.Account(), *in.AttachmentId, opt.Value(in.Force))
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -13,7 +14,7 @@ import (
 func (s *Server) describeNetworkInterfaceAttribute(
 	_ context.Context, c *Call, in *model.DescribeNetworkInterfaceAttributeRequest,
 ) (*model.DescribeNetworkInterfaceAttributeResult, error) {
-	id := model.Val(in.NetworkInterfaceId)
+	id := opt.Value(in.NetworkInterfaceId)
 	if err := ids.Require(ids.NetworkInterface, id); err != nil {
 		return nil, err
 	}
@@ -22,7 +23,7 @@ func (s *Server) describeNetworkInterfaceAttribute(
 		return nil, ids.NotFound(ids.NetworkInterface, id)
 	}
 	out := &model.DescribeNetworkInterfaceAttributeResult{NetworkInterfaceId: new(id)}
-	switch model.Val(in.Attribute) {
+	switch opt.Value(in.Attribute) {
 	case "": // required by the API reference, but not by the model
 		return nil, queryerr.Missing("attribute")
 	case "description":
@@ -38,7 +39,7 @@ func (s *Server) describeNetworkInterfaceAttribute(
 	case "associatePublicIpAddress":
 		out.AssociatePublicIpAddress = new(n.AutoPublic)
 	default:
-		return nil, queryerr.Value("attribute", model.Val(in.Attribute))
+		return nil, queryerr.Value("attribute", opt.Value(in.Attribute))
 	}
 	return out, nil
 }
@@ -54,18 +55,18 @@ func (s *Server) modifyNetworkInterfaceAttribute(
 		n++
 	}
 	if in.Description != nil {
-		change.Description = new(model.Val(in.Description.Value))
+		change.Description = new(opt.Value(in.Description.Value))
 		n++
 	}
 	if in.SourceDestCheck != nil {
-		change.SourceDestCheck = new(model.Val(in.SourceDestCheck.Value))
+		change.SourceDestCheck = new(opt.Value(in.SourceDestCheck.Value))
 		n++
 	}
 	if change.PrimaryIPv6 = in.EnablePrimaryIpv6; change.PrimaryIPv6 != nil {
 		n++
 	}
 	if a := in.Attachment; a != nil {
-		change.Attachment, change.DeleteOnTermination = model.Val(a.AttachmentId), a.DeleteOnTermination
+		change.Attachment, change.DeleteOnTermination = opt.Value(a.AttachmentId), a.DeleteOnTermination
 		n++
 	}
 	switch {
@@ -75,14 +76,14 @@ func (s *Server) modifyNetworkInterfaceAttribute(
 		return nil, queryerr.Combination(
 			"Fields for multiple attribute types specified: modify one attribute at a time.")
 	}
-	return done(s.network.ModifyInterface(ctx, c.Account(), model.Val(in.NetworkInterfaceId), change))
+	return done(s.network.ModifyInterface(ctx, c.Account(), opt.Value(in.NetworkInterfaceId), change))
 }
 
 // resetNetworkInterfaceAttribute enables the source/destination check.
 func (s *Server) resetNetworkInterfaceAttribute(
 	ctx context.Context, c *Call, in *model.ResetNetworkInterfaceAttributeRequest,
 ) (*model.Done, error) {
-	return done(s.network.ModifyInterface(ctx, c.Account(), model.Val(in.NetworkInterfaceId),
+	return done(s.network.ModifyInterface(ctx, c.Account(), opt.Value(in.NetworkInterfaceId),
 		network.InterfaceChange{SourceDestCheck: new(true)}))
 }
 
@@ -110,7 +111,7 @@ func (s *Server) modifyPrimaryInterface(
 		change.Groups = in.Groups
 	}
 	if in.SourceDestCheck != nil {
-		change.SourceDestCheck = new(model.Val(in.SourceDestCheck.Value))
+		change.SourceDestCheck = new(opt.Value(in.SourceDestCheck.Value))
 	}
 	return s.cfg.Network.ModifyInterface(ctx, c.Account(), enis[0].ID, change)
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
-	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
 // networkSource returns records that package network has in memory, sorted by ID, with their tags. R is the type of the
@@ -27,7 +27,7 @@ func (n networkSource[R, T]) source(ctx context.Context, s *Server, c *Call) *so
 	walk := func(after string, yield func(T) bool) error {
 		return s.withTags(ctx, c, func(tagged *tags.Cursor) error {
 			size := 0 // read all at once, for a consistent view
-			if c.common.MaxResults != nil || model.Val(c.common.NextToken) != "" {
+			if c.common.MaxResults != nil || opt.Value(c.common.NextToken) != "" {
 				size = atOnce
 			}
 			for {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
@@ -50,7 +51,7 @@ var placementGroupFilters = filter.Set[model.PlacementGroup]{
 func (s *Server) createPlacementGroup(
 	ctx context.Context, c *Call, in *model.CreatePlacementGroupRequest,
 ) (*model.CreatePlacementGroupResult, error) {
-	g := records.PlacementGroup{Name: model.Val(in.GroupName), Strategy: model.Val(in.Strategy)}
+	g := records.PlacementGroup{Name: opt.Value(in.GroupName), Strategy: opt.Value(in.Strategy)}
 	switch {
 	case g.Name == "":
 		return nil, queryerr.Missing("GroupName")
@@ -65,7 +66,7 @@ func (s *Server) createPlacementGroup(
 	case g.Strategy == "partition":
 		g.Partitions = *cmp.Or(in.PartitionCount, new(2))
 	case g.Strategy == "spread":
-		g.Level = cmp.Or(model.Val(in.SpreadLevel), "rack")
+		g.Level = cmp.Or(opt.Value(in.SpreadLevel), "rack")
 	}
 	tagged, err := tagsFor(in.TagSpecifications, "placement-group")
 	if err != nil {
@@ -83,7 +84,7 @@ func (s *Server) createPlacementGroup(
 func (s *Server) deletePlacementGroup(
 	ctx context.Context, c *Call, in *model.DeletePlacementGroupRequest,
 ) (*model.Done, error) {
-	return done(s.cfg.Compute.DeletePlacementGroup(ctx, c.Account(), model.Val(in.GroupName)))
+	return done(s.cfg.Compute.DeletePlacementGroup(ctx, c.Account(), opt.Value(in.GroupName)))
 }
 
 func (s *Server) describePlacementGroups(
@@ -123,8 +124,8 @@ func (s *Server) modifyInstancePlacement(
 		in.Tenancy != nil && *in.Tenancy != "default" {
 		return nil, queryerr.Unsupported("Dedicated hosts are not built.")
 	}
-	p, err := launch.Placement(model.Val(in.GroupId), model.Val(in.GroupName), model.Val(in.PartitionNumber))
-	if err = cmp.Or(ids.Require(ids.Instance, model.Val(in.InstanceId)), err); err != nil {
+	p, err := launch.Placement(opt.Value(in.GroupId), opt.Value(in.GroupName), opt.Value(in.PartitionNumber))
+	if err = cmp.Or(ids.Require(ids.Instance, opt.Value(in.InstanceId)), err); err != nil {
 		return nil, err
 	}
 	if p.Group == "" && in.GroupName == nil {

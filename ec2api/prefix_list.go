@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -28,8 +29,8 @@ func (s *Server) encodePrefixList(l *network.PrefixList, t tags.Set) *model.Mana
 }
 
 func decodeListEntry(e model.AddPrefixListEntry) (network.PrefixListEntry, error) {
-	cidr, err := anyCIDR("cidr", model.Val(e.Cidr))
-	return network.PrefixListEntry{CIDR: cidr, Description: model.Val(e.Description)}, err
+	cidr, err := anyCIDR("cidr", opt.Value(e.Cidr))
+	return network.PrefixListEntry{CIDR: cidr, Description: opt.Value(e.Description)}, err
 }
 
 var managedListFilters = filter.Set[model.ManagedPrefixList]{
@@ -70,7 +71,7 @@ func (s *Server) modifyManagedPrefixList(
 		return nil, err
 	}
 	remove, err := decodeEach(in.RemoveEntries, func(e model.RemovePrefixListEntry) (netip.Prefix, error) {
-		return anyCIDR("cidr", model.Val(e.Cidr))
+		return anyCIDR("cidr", opt.Value(e.Cidr))
 	})
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -44,7 +45,7 @@ func recordSource[R, T any](
 // that other accounts share with the caller need not be read.
 func filteredOwners(filters []model.Filter) []string {
 	for _, f := range filters {
-		if model.Val(f.Name) == "owner-id" && allPlain(f.Values) {
+		if opt.Value(f.Name) == "owner-id" && allPlain(f.Values) {
 			return f.Values
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/recyclebin"
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
@@ -25,7 +26,7 @@ func (s *Server) listBin(
 }
 
 func (s *Server) restoreFromBin(ctx context.Context, c *Call, kind ids.Kind, id *string) (recyclebin.Item, error) {
-	if err := ids.Require(kind, model.Val(id)); err != nil {
+	if err := ids.Require(kind, opt.Value(id)); err != nil {
 		return recyclebin.Item{}, err
 	}
 	return s.cfg.RecycleBin.Restore(ctx, c.Account(), *id)
@@ -39,7 +40,7 @@ func (s *Server) listImagesInRecycleBin(
 	for _, x := range page {
 		out.Images = append(out.Images, model.ImageRecycleBinInfo{
 			ImageId: &x.ID, RecycleBinEnterTime: timeOrNil(x.Entered), RecycleBinExitTime: timeOrNil(x.Exits),
-			Name: &x.Image.Name, Description: orNil(x.Image.Description),
+			Name: &x.Image.Name, Description: opt.NonZero(x.Image.Description),
 		})
 	}
 	return out, err

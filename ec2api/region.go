@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -22,7 +23,7 @@ func (s *Server) describeRegions(
 		items: []model.Region{{
 			RegionName: new(s.cfg.Region), Endpoint: new(s.cfg.Endpoint), OptInStatus: new("opt-in-not-required"),
 		}},
-		id:    func(r *model.Region) string { return model.Val(r.RegionName) },
+		id:    func(r *model.Region) string { return opt.Value(r.RegionName) },
 		asked: in.RegionNames,
 		absent: func(name string) error {
 			return queryerr.New(queryerr.InvalidParameterValue, "Invalid region names: [%s]", errs.Clip(name))
@@ -55,7 +56,7 @@ func (s *Server) describeAvailabilityZones(
 		}
 	}
 	l := listing[model.AvailabilityZone]{
-		items: zones, id: func(z *model.AvailabilityZone) string { return model.Val(z.ZoneName) }, asked: in.ZoneNames,
+		items: zones, id: func(z *model.AvailabilityZone) string { return opt.Value(z.ZoneName) }, asked: in.ZoneNames,
 		absent: func(name string) error {
 			return queryerr.New(queryerr.InvalidParameterValue, "Invalid availability zone: [%s]", errs.Clip(name))
 		},
@@ -65,7 +66,7 @@ func (s *Server) describeAvailabilityZones(
 		if len(in.ZoneNames) > 0 {
 			return nil, queryerr.Combination("Zone names and zone IDs cannot be used together.")
 		}
-		l.id, l.asked = func(z *model.AvailabilityZone) string { return model.Val(z.ZoneId) }, in.ZoneIds
+		l.id, l.asked = func(z *model.AvailabilityZone) string { return opt.Value(z.ZoneId) }, in.ZoneIds
 	}
 	var err error
 	if zones, _, err = l.page(c); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
 	"github.com/aureole-cloud/aureole/core/resource/idempotency"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -23,7 +24,7 @@ type Call struct {
 
 // Token returns the client token of the call. It is the zero token if the request has none.
 func (c *Call) Token() idempotency.Token {
-	t := idempotency.Token{Account: c.Account(), Action: c.Action, Token: model.Val(c.common.ClientToken), Time: c.Time}
+	t := idempotency.Token{Account: c.Account(), Action: c.Action, Token: opt.Value(c.common.ClientToken), Time: c.Time}
 	if t.Given() {
 		t.Hash = c.Hash()
 	}

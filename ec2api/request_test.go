@@ -39,7 +39,8 @@ func TestChangesInProgressAreLimitedAndShared(t *testing.T) {
 			t.Helper()
 			for range calls {
 				go func() {
-					_, response := s.Perform(iam.Principal{AccountID: fmt.Sprint(account)}, []byte("Action="+action))
+					_, response := s.InvokeForm(t.Context(), iam.Principal{AccountID: fmt.Sprint(account)},
+						"Action="+action)
 					if strings.Contains(string(response), "<Code>RequestLimitExceeded<") {
 						throttled.Add(1)
 					}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
@@ -153,7 +154,7 @@ func (s *Server) createRouteTable(
 	if err != nil {
 		return nil, err
 	}
-	t, err := s.network.CreateRouteTable(ctx, c.Account(), model.Val(in.VpcId), tagged, c.Token())
+	t, err := s.network.CreateRouteTable(ctx, c.Account(), opt.Value(in.VpcId), tagged, c.Token())
 	if err != nil {
 		return nil, err
 	}
@@ -164,7 +165,7 @@ func (s *Server) createRouteTable(
 func (s *Server) deleteRouteTable(
 	ctx context.Context, c *Call, in *model.DeleteRouteTableRequest,
 ) (*model.Done, error) {
-	return done(s.network.DeleteRouteTable(ctx, c.Account(), model.Val(in.RouteTableId)))
+	return done(s.network.DeleteRouteTable(ctx, c.Account(), opt.Value(in.RouteTableId)))
 }
 
 // describeRouteTables lists route tables.
@@ -183,7 +184,7 @@ func (s *Server) describeRouteTables(
 		return nil, err
 	}
 	page, next, err := listing[model.RouteTable]{
-		items: all, id: func(t *model.RouteTable) string { return model.Val(t.RouteTableId) }, kind: ids.RouteTable,
+		items: all, id: func(t *model.RouteTable) string { return opt.Value(t.RouteTableId) }, kind: ids.RouteTable,
 		asked: in.RouteTableIds, filters: tableFilters,
 	}.page(c)
 	if err != nil {
@@ -203,7 +204,7 @@ func (s *Server) associateRouteTable(
 		return nil, queryerr.New(queryerr.MissingParameter,
 			"The request must contain exactly one of subnetId or gatewayId")
 	}
-	id, err := s.network.AssociateRouteTable(ctx, c.Account(), model.Val(in.RouteTableId), *in.SubnetId)
+	id, err := s.network.AssociateRouteTable(ctx, c.Account(), opt.Value(in.RouteTableId), *in.SubnetId)
 	if err != nil {
 		return nil, err
 	}
@@ -214,15 +215,15 @@ func (s *Server) associateRouteTable(
 func (s *Server) disassociateRouteTable(
 	ctx context.Context, c *Call, in *model.DisassociateRouteTableRequest,
 ) (*model.Done, error) {
-	return done(s.network.DisassociateRouteTable(ctx, c.Account(), model.Val(in.AssociationId)))
+	return done(s.network.DisassociateRouteTable(ctx, c.Account(), opt.Value(in.AssociationId)))
 }
 
 // replaceRouteTableAssociation associates a subnet with another route table, or replaces the main route table of a VPC.
 func (s *Server) replaceRouteTableAssociation(
 	ctx context.Context, c *Call, in *model.ReplaceRouteTableAssociationRequest,
 ) (*model.ReplaceRouteTableAssociationResult, error) {
-	id, err := s.network.ReplaceTableAssociation(ctx, c.Account(), model.Val(in.AssociationId),
-		model.Val(in.RouteTableId))
+	id, err := s.network.ReplaceTableAssociation(ctx, c.Account(), opt.Value(in.AssociationId),
+		opt.Value(in.RouteTableId))
 	if err != nil {
 		return nil, err
 	}
@@ -237,7 +238,7 @@ func (s *Server) createRoute(
 	if err != nil {
 		return nil, err
 	}
-	if err := s.network.CreateRoute(ctx, c.Account(), model.Val(in.RouteTableId), spec); err != nil {
+	if err := s.network.CreateRoute(ctx, c.Account(), opt.Value(in.RouteTableId), spec); err != nil {
 		return nil, err
 	}
 	return &model.CreateRouteResult{Return: new(true)}, nil
@@ -249,7 +250,7 @@ func (s *Server) replaceRoute(ctx context.Context, c *Call, in *model.ReplaceRou
 	if err != nil {
 		return nil, err
 	}
-	return done(s.network.ReplaceRoute(ctx, c.Account(), model.Val(in.RouteTableId), spec))
+	return done(s.network.ReplaceRoute(ctx, c.Account(), opt.Value(in.RouteTableId), spec))
 }
 
 // deleteRoute deletes a route.
@@ -258,5 +259,5 @@ func (s *Server) deleteRoute(ctx context.Context, c *Call, in *model.DeleteRoute
 	if err != nil {
 		return nil, err
 	}
-	return done(s.network.DeleteRoute(ctx, c.Account(), model.Val(in.RouteTableId), spec))
+	return done(s.network.DeleteRoute(ctx, c.Account(), opt.Value(in.RouteTableId), spec))
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -150,7 +151,7 @@ func ruleSpecs(perms []model.IpPermission) ([]network.RuleSpec, error) {
 	var out []network.RuleSpec
 	for i := range perms {
 		p := &perms[i]
-		base := network.RuleSpec{Protocol: model.Val(p.IpProtocol), From: p.FromPort, To: p.ToPort}
+		base := network.RuleSpec{Protocol: opt.Value(p.IpProtocol), From: p.FromPort, To: p.ToPort}
 		before := len(out)
 		add := func(fill func(*network.RuleSpec)) {
 			spec := base
@@ -158,21 +159,21 @@ func ruleSpecs(perms []model.IpPermission) ([]network.RuleSpec, error) {
 			out = append(out, spec)
 		}
 		for _, r := range p.IpRanges {
-			add(func(spec *network.RuleSpec) { spec.IPv4, spec.Description = model.Val(r.CidrIp), r.Description })
+			add(func(spec *network.RuleSpec) { spec.IPv4, spec.Description = opt.Value(r.CidrIp), r.Description })
 		}
 		for _, r := range p.Ipv6Ranges {
-			add(func(spec *network.RuleSpec) { spec.IPv6, spec.Description = model.Val(r.CidrIpv6), r.Description })
+			add(func(spec *network.RuleSpec) { spec.IPv6, spec.Description = opt.Value(r.CidrIpv6), r.Description })
 		}
 		for _, r := range p.PrefixListIds {
 			add(func(spec *network.RuleSpec) {
-				spec.PrefixList, spec.Description = model.Val(r.PrefixListId), r.Description
+				spec.PrefixList, spec.Description = opt.Value(r.PrefixListId), r.Description
 			})
 		}
 		for _, r := range p.UserIdGroupPairs {
 			add(func(spec *network.RuleSpec) {
-				spec.Peering = model.Val(r.VpcPeeringConnectionId)
+				spec.Peering = opt.Value(r.VpcPeeringConnectionId)
 				spec.Group, spec.GroupName, spec.Owner, spec.Description =
-					model.Val(r.GroupId), model.Val(r.GroupName), model.Val(r.UserId), r.Description
+					opt.Value(r.GroupId), opt.Value(r.GroupName), opt.Value(r.UserId), r.Description
 			})
 		}
 		if len(out) == before {
@@ -212,7 +213,7 @@ func (p plainRule) specs(perms []model.IpPermission) ([]network.RuleSpec, error)
 		var out []network.RuleSpec
 		for protocol, to := range map[string]int{"tcp": 65535, "udp": 65535, "icmp": network.Any} {
 			out = append(out, network.RuleSpec{
-				Protocol: protocol, From: new(min(0, to)), To: new(to), GroupName: *p.group, Owner: model.Val(p.owner),
+				Protocol: protocol, From: new(min(0, to)), To: new(to), GroupName: *p.group, Owner: opt.Value(p.owner),
 			})
 		}
 		slices.SortFunc(out, func(a, b network.RuleSpec) int { return strings.Compare(a.Protocol, b.Protocol) })
@@ -238,7 +239,7 @@ func (s *Server) createSecurityGroup(
 		return nil, err
 	}
 	g, err := s.network.CreateGroup(ctx, c.Account(), network.GroupSpec{
-		VPC: model.Val(in.VpcId), Name: model.Val(in.GroupName), Description: model.Val(in.Description), Tags: tagged,
+		VPC: opt.Value(in.VpcId), Name: opt.Value(in.GroupName), Description: opt.Value(in.Description), Tags: tagged,
 	})
 	if err != nil {
 		return nil, err
@@ -268,7 +269,7 @@ func (s *Server) group(ctx context.Context, c *Call, id, name *string) (string, 
 	if err := s.ensure(ctx, c); err != nil {
 		return "", err
 	}
-	return s.network.FindGroup(c.Account(), model.Val(id), model.Val(name))
+	return s.network.FindGroup(c.Account(), opt.Value(id), opt.Value(name))
 }
 
 // describeSecurityGroups lists security groups with their rules.
@@ -284,7 +285,7 @@ func (s *Server) describeSecurityGroups(
 	}
 	l := listing[model.SecurityGroup]{
 		source: s.groupSource(c.Account()).source(ctx, s, c), id: func(g *model.SecurityGroup) string {
-			return model.Val(g.GroupId)
+			return opt.Value(g.GroupId)
 		},
 		kind: ids.SecurityGroup, asked: in.GroupIds, filters: groupFilters,
 	}
@@ -293,7 +294,7 @@ func (s *Server) describeSecurityGroups(
 	case len(l.asked) == 0:
 		l.asked = slices.Sorted(maps.Keys(named))
 	default:
-		l.hidden = func(g *model.SecurityGroup) bool { return !named[model.Val(g.GroupId)] }
+		l.hidden = func(g *model.SecurityGroup) bool { return !named[opt.Value(g.GroupId)] }
 	}
 	page, next, err := l.page(c)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -84,7 +85,7 @@ func (s *Server) describeRules(
 	var byID []network.RuleDescription
 	for _, d := range descriptions {
 		byID = append(byID, network.RuleDescription{
-			Rule: model.Val(d.SecurityGroupRuleId), Description: model.Val(d.Description),
+			Rule: opt.Value(d.SecurityGroupRuleId), Description: opt.Value(d.Description),
 		})
 	}
 	return s.network.DescribeRules(ctx, c.Account(), id, egress, specs, byID)
@@ -188,11 +189,11 @@ func (s *Server) modifySecurityGroupRules(
 		case peers > 1:
 			return nil, queryerr.Combination(
 				"Exactly one of CidrIpv4, CidrIpv6, PrefixListId and ReferencedGroupId must be specified for rule %s.",
-				errs.Clip(model.Val(u.SecurityGroupRuleId)))
+				errs.Clip(opt.Value(u.SecurityGroupRuleId)))
 		}
-		changes = append(changes, network.RuleChange{Rule: model.Val(u.SecurityGroupRuleId), Spec: network.RuleSpec{
-			Protocol: model.Val(r.IpProtocol), From: r.FromPort, To: r.ToPort, IPv4: model.Val(r.CidrIpv4),
-			IPv6: model.Val(r.CidrIpv6), Group: model.Val(r.ReferencedGroupId), PrefixList: model.Val(r.PrefixListId),
+		changes = append(changes, network.RuleChange{Rule: opt.Value(u.SecurityGroupRuleId), Spec: network.RuleSpec{
+			Protocol: opt.Value(r.IpProtocol), From: r.FromPort, To: r.ToPort, IPv4: opt.Value(r.CidrIpv4),
+			IPv6: opt.Value(r.CidrIpv6), Group: opt.Value(r.ReferencedGroupId), PrefixList: opt.Value(r.PrefixListId),
 			Description: r.Description,
 		}})
 	}
@@ -229,7 +230,7 @@ func (s *Server) describeSecurityGroupRules(
 	ctx context.Context, c *Call, in *model.DescribeSecurityGroupRulesRequest,
 ) (*model.DescribeSecurityGroupRulesResult, error) {
 	for i := range c.common.Filters { // AWS checks the IDs only in this filter
-		if f := &c.common.Filters[i]; model.Val(f.Name) == "group-id" {
+		if f := &c.common.Filters[i]; opt.Value(f.Name) == "group-id" {
 			if err := ids.Require(ids.SecurityGroup,
 				slices.DeleteFunc(slices.Clone(f.Values),
 					func(v string) bool { return !filter.Plain(v) })...); err != nil {
@@ -250,7 +251,7 @@ func (s *Server) describeSecurityGroupRules(
 		}
 	}
 	page, next, err := listing[model.SecurityGroupRule]{
-		items: rules, id: func(r *model.SecurityGroupRule) string { return model.Val(r.SecurityGroupRuleId) },
+		items: rules, id: func(r *model.SecurityGroupRule) string { return opt.Value(r.SecurityGroupRuleId) },
 		kind: ids.SecurityGroupRule, asked: in.SecurityGroupRuleIds, filters: ruleFilters,
 	}.page(c)
 	if err != nil {
@@ -263,7 +264,7 @@ func (s *Server) describeSecurityGroupRules(
 func (s *Server) ruleHolders(c *Call) []*network.Group {
 	for i := range c.common.Filters {
 		f := &c.common.Filters[i]
-		if model.Val(f.Name) != "group-id" ||
+		if opt.Value(f.Name) != "group-id" ||
 			slices.ContainsFunc(f.Values, func(v string) bool { return !filter.Plain(v) }) {
 			continue
 		}

@@ -1,6 +1,7 @@
 package ec2api
 
 import (
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/awshttp/throttle"
@@ -44,7 +45,8 @@ func New(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s.Server, err = queryserver.New(cfg.Config, queryserver.Service{
-		Name: "EC2", Dialect: query.EC2, Version: defaultVersion, Actions: model.Actions(), Run: s.run,
+		Tagging: awshttp.Tagging{Service: "ec2", Action: tagAction},
+		Name:    "EC2", Dialect: query.EC2, Version: defaultVersion, Actions: model.Actions(), Run: s.run,
 		Paths: []string{"/services/compute", "/services/Eucalyptus", "/services/Cloud"}, // of Eucalyptus and its tools
 	})
 	return s, err

@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/snapshot"
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
@@ -21,10 +22,10 @@ import (
 func encodeSnapshot(p *records.Snapshot, tagged tags.Set, now time.Time) model.Snapshot {
 	out := model.Snapshot{
 		SnapshotId: new(p.ID), VolumeId: new(cmp.Or(p.Volume, ec2policy.NoVolume)), State: new(p.State),
-		StateMessage: orNil(p.Message), OwnerId: new(p.Account), StartTime: timeOrNil(p.Started),
+		StateMessage: opt.NonZero(p.Message), OwnerId: new(p.Account), StartTime: timeOrNil(p.Started),
 		CompletionTime: timeOrNil(p.Completed), Progress: new(strconv.Itoa(p.Progress) + "%"),
 		Description: new(p.Description), VolumeSize: new(p.SizeGiB), Encrypted: new(p.Key.Encrypted()),
-		KmsKeyId: orNil(p.Key.ARN), Tags: encodeTags(tagged), StorageTier: new("standard"),
+		KmsKeyId: opt.NonZero(p.Key.ARN), Tags: encodeTags(tagged), StorageTier: new("standard"),
 		TransferType: new("standard"), RestoreExpiryTime: timeOrNil(p.Tier.Restored),
 	}
 	if p.Completed != 0 {
@@ -50,7 +51,7 @@ func (s *Server) describeSnapshots(
 			return nil, queryerr.New("InvalidUserID.Malformed", "Invalid user id: \"%s\"", errs.Clip(o))
 		}
 	}
-	c.common.MaxResults = countOrNil(model.Val(in.MaxResults)) // the EBS CSI driver sends 0 for no limit
+	c.common.MaxResults = countOrNil(opt.Value(in.MaxResults)) // the EBS CSI driver sends 0 for no limit
 	names := func(asked []string, accounts ...string) bool {
 		return len(asked) == 0 || slices.ContainsFunc(asked, func(a string) bool {
 			return slices.Contains(accounts, a) || a == "self" && slices.Contains(accounts, c.Account())
@@ -83,7 +84,7 @@ func (s *Server) describeSnapshots(
 func (s *Server) createSnapshot(
 	ctx context.Context, c *Call, in *model.CreateSnapshotRequest,
 ) (*model.Snapshot, error) {
-	id := model.Val(in.VolumeId)
+	id := opt.Value(in.VolumeId)
 	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
 	}
@@ -92,7 +93,7 @@ func (s *Server) createSnapshot(
 		return nil, err
 	}
 	all, _, err := s.cfg.Snapshots.CreateSnapshots(ctx, c.Who, &snapshot.CreateInput{
-		Volume: id, Description: model.Val(in.Description), Tags: tagged,
+		Volume: id, Description: opt.Value(in.Description), Tags: tagged,
 	})
 	if err != nil {
 		return nil, err
@@ -104,8 +105,8 @@ func (s *Server) createSnapshot(
 func (s *Server) createSnapshots(
 	ctx context.Context, c *Call, in *model.CreateSnapshotsRequest,
 ) (*model.CreateSnapshotsResult, error) {
-	of := model.Val(in.InstanceSpecification)
-	if err := cmp.Or(ids.Require(ids.Instance, model.Val(of.InstanceId)),
+	of := opt.Value(in.InstanceSpecification)
+	if err := cmp.Or(ids.Require(ids.Instance, opt.Value(of.InstanceId)),
 		ids.Require(ids.Volume, of.ExcludeDataVolumeIds...)); err != nil {
 		return nil, err
 	}
@@ -114,8 +115,8 @@ func (s *Server) createSnapshots(
 		return nil, err
 	}
 	all, tagged, err := s.cfg.Snapshots.CreateSnapshots(ctx, c.Who, &snapshot.CreateInput{
-		Instance: *of.InstanceId, NoRoot: model.Val(of.ExcludeBootVolume), Exclude: of.ExcludeDataVolumeIds,
-		Description: model.Val(in.Description), Tags: given,
+		Instance: *of.InstanceId, NoRoot: opt.Value(of.ExcludeBootVolume), Exclude: of.ExcludeDataVolumeIds,
+		Description: opt.Value(in.Description), Tags: given,
 		CopyTags: s.copiedTags(ctx, c, in.CopyTagsFromSource != nil, "snapshot"),
 	})
 	if err != nil {
@@ -137,7 +138,7 @@ func (s *Server) createSnapshots(
 func (s *Server) copySnapshot(
 	ctx context.Context, c *Call, in *model.CopySnapshotRequest,
 ) (*model.CopySnapshotResult, error) {
-	id := model.Val(in.SourceSnapshotId)
+	id := opt.Value(in.SourceSnapshotId)
 	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
@@ -146,7 +147,7 @@ func (s *Server) copySnapshot(
 		return nil, err
 	}
 	p, err := s.cfg.Snapshots.CopySnapshot(ctx, c.Who, &snapshot.CopyInput{
-		Source: id, Description: model.Val(in.Description), Encryption: encryption(in.Encrypted, in.KmsKeyId),
+		Source: id, Description: opt.Value(in.Description), Encryption: encryption(in.Encrypted, in.KmsKeyId),
 		Tags: tagged,
 	})
 	if err != nil {
@@ -157,15 +158,15 @@ func (s *Server) copySnapshot(
 
 // checkSourceRegion refuses a copy from another region. Unless the server is strict, every name stands for its region.
 func (s *Server) checkSourceRegion(region *string) error {
-	if s.cfg.StrictRegion && model.Val(region) != s.cfg.Region {
-		return queryerr.Value("sourceRegion", model.Val(region))
+	if s.cfg.StrictRegion && opt.Value(region) != s.cfg.Region {
+		return queryerr.Value("sourceRegion", opt.Value(region))
 	}
 	return nil
 }
 
 // deleteSnapshot deletes a snapshot that is not locked and that no image uses.
 func (s *Server) deleteSnapshot(ctx context.Context, c *Call, in *model.DeleteSnapshotRequest) (*model.Done, error) {
-	id := model.Val(in.SnapshotId)
+	id := opt.Value(in.SnapshotId)
 	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/snapshot"
@@ -20,7 +21,7 @@ const volumePermission = "createVolumePermission"
 func (s *Server) describeSnapshotAttribute(
 	ctx context.Context, c *Call, in *model.DescribeSnapshotAttributeRequest,
 ) (*model.DescribeSnapshotAttributeResult, error) {
-	id := model.Val(in.SnapshotId)
+	id := opt.Value(in.SnapshotId)
 	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
@@ -31,7 +32,7 @@ func (s *Server) describeSnapshotAttribute(
 	if p.Account != c.Account() {
 		return nil, queryerr.New("AuthFailure", "Not authorized for snapshot:%s", id)
 	}
-	if model.Val(in.Attribute) != volumePermission {
+	if opt.Value(in.Attribute) != volumePermission {
 		return &model.DescribeSnapshotAttributeResult{SnapshotId: &id, ProductCodes: []model.ProductCode{}}, nil
 	}
 	list := []model.CreateVolumePermission{}
@@ -48,11 +49,11 @@ func (s *Server) describeSnapshotAttribute(
 func (s *Server) modifySnapshotAttribute(
 	ctx context.Context, c *Call, in *model.ModifySnapshotAttributeRequest,
 ) (*model.Done, error) {
-	id := model.Val(in.SnapshotId)
+	id := opt.Value(in.SnapshotId)
 	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
-	if a := model.Val(in.Attribute); a != "" && a != volumePermission {
+	if a := opt.Value(in.Attribute); a != "" && a != volumePermission {
 		return nil, queryerr.Value("attribute", a)
 	}
 	convert := func(list []model.CreateVolumePermission) (out []model.LaunchPermission) {
@@ -62,7 +63,7 @@ func (s *Server) modifySnapshotAttribute(
 		return out
 	}
 	var to image.Change
-	asked := model.Val(in.CreateVolumePermission)
+	asked := opt.Value(in.CreateVolumePermission)
 	err := s.readSharing(&to, &model.ModifyImageAttributeRequest{
 		LaunchPermission: &model.LaunchPermissionModifications{Add: convert(asked.Add), Remove: convert(asked.Remove)},
 		OperationType:    in.OperationType, UserIds: in.UserIds, UserGroups: in.GroupNames,
@@ -81,11 +82,11 @@ func (s *Server) modifySnapshotAttribute(
 func (s *Server) resetSnapshotAttribute(
 	ctx context.Context, c *Call, in *model.ResetSnapshotAttributeRequest,
 ) (*model.Done, error) {
-	id := model.Val(in.SnapshotId)
+	id := opt.Value(in.SnapshotId)
 	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
-	if a := model.Val(in.Attribute); a != volumePermission {
+	if a := opt.Value(in.Attribute); a != volumePermission {
 		return nil, queryerr.Value("attribute", a)
 	}
 	return done(s.cfg.Snapshots.ShareSnapshot(ctx, c.Account(), id, snapshot.Sharing{Reset: true}))
@@ -108,12 +109,12 @@ func encodeLock(p *records.Snapshot, now time.Time) model.LockedSnapshotsInfo {
 func (s *Server) lockSnapshot(
 	ctx context.Context, c *Call, in *model.LockSnapshotRequest,
 ) (*model.LockSnapshotResult, error) {
-	id := model.Val(in.SnapshotId)
+	id := opt.Value(in.SnapshotId)
 	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
 	asked := records.Lock{
-		Mode: model.Val(in.LockMode), Days: model.Val(in.LockDuration), CoolOff: model.Val(in.CoolOffPeriod),
+		Mode: opt.Value(in.LockMode), Days: opt.Value(in.LockDuration), CoolOff: opt.Value(in.CoolOffPeriod),
 	}
 	if in.ExpirationDate != nil {
 		asked.Expires = in.ExpirationDate.UnixMilli()
@@ -134,7 +135,7 @@ func (s *Server) lockSnapshot(
 func (s *Server) unlockSnapshot(
 	ctx context.Context, c *Call, in *model.UnlockSnapshotRequest,
 ) (*model.UnlockSnapshotResult, error) {
-	id := model.Val(in.SnapshotId)
+	id := opt.Value(in.SnapshotId)
 	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
@@ -165,7 +166,7 @@ func (s *Server) describeLockedSnapshots(
 func (s *Server) modifySnapshotTier(
 	ctx context.Context, c *Call, in *model.ModifySnapshotTierRequest,
 ) (*model.ModifySnapshotTierResult, error) {
-	id := model.Val(in.SnapshotId)
+	id := opt.Value(in.SnapshotId)
 	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
@@ -180,11 +181,11 @@ func (s *Server) modifySnapshotTier(
 func (s *Server) restoreSnapshotTier(
 	ctx context.Context, c *Call, in *model.RestoreSnapshotTierRequest,
 ) (*model.RestoreSnapshotTierResult, error) {
-	id := model.Val(in.SnapshotId)
+	id := opt.Value(in.SnapshotId)
 	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
-	permanent := model.Val(in.PermanentRestore)
+	permanent := opt.Value(in.PermanentRestore)
 	if permanent == (in.TemporaryRestoreDays != nil) {
 		return nil, queryerr.Combination("Specify either TemporaryRestoreDays or PermanentRestore.")
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/fleet"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -30,8 +31,8 @@ func (s *Server) requestSpotInstances(
 	r := fleet.Request{
 		Caller: s.caller(c), Token: c.Token(), Kind: ids.SpotRequest, Count: *cmp.Or(in.InstanceCount, new(1)),
 		Spec: fleet.Spec{
-			Description: p, Maintain: p["Type"] == "persistent", ValidFrom: model.Val(in.ValidFrom),
-			ValidUntil: model.Val(in.ValidUntil),
+			Description: p, Maintain: p["Type"] == "persistent", ValidFrom: opt.Value(in.ValidFrom),
+			ValidUntil: opt.Value(in.ValidUntil),
 		},
 	}
 	r.Spot.Capacity = 1
@@ -84,7 +85,7 @@ func (s *Server) encodeSpotRequest(f *fleet.Fleet) (model.SpotInstanceRequest, e
 	p := f.Description
 	out := model.SpotInstanceRequest{
 		SpotInstanceRequestId: &f.ID, CreateTime: &f.Created, ProductDescription: new(spotProduct),
-		Tags: allTags(f.Tags), Type: new("one-time"), SpotPrice: orNil(p["SpotPrice"]),
+		Tags: allTags(f.Tags), Type: new("one-time"), SpotPrice: opt.NonZero(p["SpotPrice"]),
 		InstanceInterruptionBehavior: new(cmp.Or(p["InstanceInterruptionBehavior"], "terminate")),
 	}
 	if f.Maintain {
@@ -103,7 +104,7 @@ func (s *Server) encodeSpotRequest(f *fleet.Fleet) (model.SpotInstanceRequest, e
 	if all := slices.Concat(f.Former, f.Members); len(all) > 0 {
 		last = all[len(all)-1]
 		out.InstanceId, out.LaunchedAvailabilityZone = &last.ID, &last.Zone
-		out.LaunchedAvailabilityZoneId = orNil(s.network.ZoneID(last.Zone))
+		out.LaunchedAvailabilityZoneId = opt.NonZero(s.network.ZoneID(last.Zone))
 	}
 	state, code, message := spotStatus(f, last)
 	out.State, out.Status = &state, &model.SpotInstanceStatus{Code: &code, Message: &message, UpdateTime: &f.Changed}
@@ -182,7 +183,7 @@ var spotPriceFilters = filter.Set[model.SpotPrice]{
 func (s *Server) describeSpotPriceHistory(
 	_ context.Context, c *Call, in *model.DescribeSpotPriceHistoryRequest,
 ) (*model.DescribeSpotPriceHistoryResult, error) {
-	zone, err := launch.ZoneName(s.network.Zones(), model.Val(in.AvailabilityZone), model.Val(in.AvailabilityZoneId))
+	zone, err := launch.ZoneName(s.network.Zones(), opt.Value(in.AvailabilityZone), opt.Value(in.AvailabilityZoneId))
 	switch {
 	case err != nil:
 		return nil, err

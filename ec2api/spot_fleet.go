@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/fleet"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -45,7 +46,7 @@ func decodeSpotFleet(p launch.Parameters) (spec fleet.Spec, _ error) {
 	if err != nil {
 		return spec, err
 	}
-	total, base := model.Val(in.TargetCapacity), model.Val(in.OnDemandTargetCapacity)
+	total, base := opt.Value(in.TargetCapacity), opt.Value(in.OnDemandTargetCapacity)
 	switch {
 	case base < 0 || base > total || total > launch.MaxCapacity:
 		return spec, invalidSpotFleet("TargetCapacity must be between 0 and %d, and not below that on demand.",
@@ -54,13 +55,13 @@ func decodeSpotFleet(p launch.Parameters) (spec fleet.Spec, _ error) {
 		return spec, invalidSpotFleet("A Spot Fleet has the type request or maintain.")
 	case (len(in.LaunchSpecifications) == 0) == (len(in.LaunchTemplateConfigs) == 0):
 		return spec, invalidSpotFleet("Specify either LaunchSpecifications or LaunchTemplateConfigs.")
-	case in.FulfilledCapacity != nil && *in.FulfilledCapacity != 0, model.Val(in.OnDemandFulfilledCapacity) != 0:
+	case in.FulfilledCapacity != nil && *in.FulfilledCapacity != 0, opt.Value(in.OnDemandFulfilledCapacity) != 0:
 		return spec, invalidSpotFleet("FulfilledCapacity and OnDemandFulfilledCapacity cannot be set.")
 	}
 	spec = fleet.Spec{
 		Description: maps.Clone(p), Maintain: cmp.Or(p["Type"], maintain) == maintain,
-		ReplaceUnhealthy: model.Val(in.ReplaceUnhealthyInstances), ValidFrom: model.Val(in.ValidFrom),
-		ValidUntil: model.Val(in.ValidUntil), TerminateOnExpiry: model.Val(in.TerminateInstancesWithExpiration),
+		ReplaceUnhealthy: opt.Value(in.ReplaceUnhealthyInstances), ValidFrom: opt.Value(in.ValidFrom),
+		ValidUntil: opt.Value(in.ValidUntil), TerminateOnExpiry: opt.Value(in.TerminateInstancesWithExpiration),
 	}
 	switch policy := p["ExcessCapacityTerminationPolicy"]; strings.ToLower(policy) { // Terraform writes capitals
 	case "", "default":

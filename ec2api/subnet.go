@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
@@ -67,7 +68,7 @@ func (s *Server) createSubnet(
 		return nil, err
 	}
 	n, err := s.network.CreateSubnet(ctx, c.Account(), network.SubnetSpec{
-		VPC: model.Val(in.VpcId), Zone: model.Val(in.AvailabilityZone), ZoneID: model.Val(in.AvailabilityZoneId),
+		VPC: opt.Value(in.VpcId), Zone: opt.Value(in.AvailabilityZone), ZoneID: opt.Value(in.AvailabilityZoneId),
 		CIDR: cidr, IPv6: ipv6, Tags: tagged,
 	})
 	if err != nil {
@@ -83,7 +84,7 @@ func (s *Server) createDefaultSubnet(
 	if in.AvailabilityZone == nil && in.AvailabilityZoneId == nil {
 		return nil, queryerr.Missing("AvailabilityZone")
 	}
-	zone, err := launch.ZoneName(s.network.Zones(), model.Val(in.AvailabilityZone), model.Val(in.AvailabilityZoneId))
+	zone, err := launch.ZoneName(s.network.Zones(), opt.Value(in.AvailabilityZone), opt.Value(in.AvailabilityZoneId))
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +97,7 @@ func (s *Server) createDefaultSubnet(
 
 // deleteSubnet deletes a subnet without network interfaces.
 func (s *Server) deleteSubnet(ctx context.Context, c *Call, in *model.DeleteSubnetRequest) (*model.Done, error) {
-	return done(s.network.DeleteSubnet(ctx, c.Account(), model.Val(in.SubnetId)))
+	return done(s.network.DeleteSubnet(ctx, c.Account(), opt.Value(in.SubnetId)))
 }
 
 // describeSubnets lists subnets.
@@ -114,7 +115,7 @@ func (s *Server) describeSubnets(
 		subnets = append(subnets, out)
 	}
 	page, next, err := listing[model.Subnet]{
-		items: subnets, id: func(n *model.Subnet) string { return model.Val(n.SubnetId) }, kind: ids.Subnet,
+		items: subnets, id: func(n *model.Subnet) string { return opt.Value(n.SubnetId) }, kind: ids.Subnet,
 		asked: in.SubnetIds, filters: subnetFilters,
 	}.page(c)
 	if err != nil {
@@ -134,7 +135,7 @@ func (s *Server) modifySubnetAttribute(
 			return nil
 		}
 		n++
-		return new(model.Val(v.Value))
+		return new(opt.Value(v.Value))
 	}
 	change.MapPublicIP = flag(in.MapPublicIpOnLaunch)
 	change.ResourceNameA = flag(in.EnableResourceNameDnsARecordOnLaunch)
@@ -144,7 +145,7 @@ func (s *Server) modifySubnetAttribute(
 	for name, v := range map[string]*model.AttributeBooleanValue{
 		"enableDns64": in.EnableDns64, "mapCustomerOwnedIpOnLaunch": in.MapCustomerOwnedIpOnLaunch,
 	} {
-		if model.Val(flag(v)) {
+		if opt.Value(flag(v)) {
 			return nil, queryerr.Unsupported("The attribute %s cannot be turned on: it is not supported.", name)
 		}
 	}
@@ -162,5 +163,5 @@ func (s *Server) modifySubnetAttribute(
 		return nil, queryerr.Combination(
 			"Fields for multiple attribute types specified: modify one attribute at a time.")
 	}
-	return done(s.network.ModifySubnet(ctx, c.Account(), model.Val(in.SubnetId), change))
+	return done(s.network.ModifySubnet(ctx, c.Account(), opt.Value(in.SubnetId), change))
 }

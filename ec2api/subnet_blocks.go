@@ -7,6 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -83,7 +84,7 @@ func (s *Server) createSubnetCidrReservation(
 	}
 	r, err := s.network.Reservations.Create(ctx, c.Account(), network.Reservation{
 		Subnet: *in.SubnetId, CIDR: cidr, Explicit: *in.ReservationType == "explicit",
-		Description: model.Val(in.Description),
+		Description: opt.Value(in.Description),
 	}, tagged)
 	if err != nil {
 		return nil, err

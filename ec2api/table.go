@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -60,7 +61,7 @@ func handle[In input, Out result](name string, h func(context.Context, *Call, In
 		if err := s.admit(ctx, c); err != nil {
 			return nil, err
 		}
-		if model.Val(c.common.DryRun) {
+		if opt.Value(c.common.DryRun) {
 			ctx = controlstore.WithDryRun(ctx)
 		}
 		out, err := h(ctx, c, in)
@@ -76,7 +77,7 @@ func handle[In input, Out result](name string, h func(context.Context, *Call, In
 // a launch by a dry run expect this (the validators of AWS ParallelCluster), and EC2's message says that the request
 // "would have succeeded".
 func (c *Call) dryRun(err error) error {
-	if model.Val(c.common.DryRun) && (err == nil || controlstore.IsDryRun(err)) {
+	if opt.Value(c.common.DryRun) && (err == nil || controlstore.IsDryRun(err)) {
 		return queryerr.New(queryerr.DryRunOperation, "Request would have succeeded, but DryRun flag is set.")
 	}
 	return err

@@ -5,8 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -22,7 +24,7 @@ func (s *Server) createTags(ctx context.Context, c *Call, in *model.CreateTagsRe
 	}
 	list := make([]tags.Tag, len(in.Tags))
 	for i := range in.Tags {
-		list[i] = tags.Tag{Key: model.Val(in.Tags[i].Key), Value: model.Val(in.Tags[i].Value)}
+		list[i] = tags.Tag{Key: opt.Value(in.Tags[i].Key), Value: opt.Value(in.Tags[i].Value)}
 	}
 	if err := s.cfg.Compute.ApplyMirrorTag(ctx, c.Account(), in.Resources, list, true); err != nil {
 		return nil, err
@@ -48,7 +50,7 @@ func (s *Server) deleteTags(ctx context.Context, c *Call, in *model.DeleteTagsRe
 	}
 	list := make([]tags.Removal, len(in.Tags))
 	for i := range in.Tags {
-		list[i] = tags.Removal{Key: model.Val(in.Tags[i].Key), Value: in.Tags[i].Value}
+		list[i] = tags.Removal{Key: opt.Value(in.Tags[i].Key), Value: in.Tags[i].Value}
 	}
 	if err := s.cfg.Tags.Remove(ctx, c.Account(), in.Resources, list); err != nil {
 		return nil, err
@@ -119,7 +121,7 @@ func (s *Server) tagSource(ctx context.Context, c *Call) *source[model.TagDescri
 // resourcesIn returns the sorted resource IDs in the filters, or nil if the filters do not restrict them.
 func resourcesIn(filters []model.Filter) []string {
 	for i := range filters {
-		if model.Val(filters[i].Name) == "resource-id" &&
+		if opt.Value(filters[i].Name) == "resource-id" &&
 			!slices.ContainsFunc(filters[i].Values, func(v string) bool { return !filter.Plain(v) }) {
 			named := slices.Sorted(slices.Values(filters[i].Values))
 			return slices.Compact(named)
@@ -151,9 +153,9 @@ func tagsFor(specs []model.TagSpecification, want string, also ...string) (tags.
 func decodeTagSpecifications(specs []model.TagSpecification) tags.Specifications {
 	out := make(tags.Specifications, len(specs))
 	for i, spec := range specs {
-		out[i].ResourceType = model.Val(spec.ResourceType)
+		out[i].ResourceType = opt.Value(spec.ResourceType)
 		for _, t := range spec.Tags {
-			out[i].Tags = append(out[i].Tags, tags.Tag{Key: model.Val(t.Key), Value: model.Val(t.Value)})
+			out[i].Tags = append(out[i].Tags, tags.Tag{Key: opt.Value(t.Key), Value: opt.Value(t.Value)})
 		}
 	}
 	return out
@@ -183,7 +185,17 @@ func allTags(s tags.Set) []model.Tag {
 func tagMap(list []model.Tag) map[string]string {
 	m := make(map[string]string, len(list))
 	for i := range list {
-		m[model.Val(list[i].Key)] = model.Val(list[i].Value)
+		m[opt.Value(list[i].Key)] = opt.Value(list[i].Value)
 	}
 	return m
+}
+
+func tagAction(change awshttp.TagChange) (string, any) {
+	resourceType, id, _ := strings.Cut(change.Resource.Resource, "/")
+	if kind, ok := ids.KindOf(id); !ok || kind.Names().Type != resourceType {
+		return "", nil
+	}
+	p := change.Params("Tag", "Tag.%d.Key")
+	p["ResourceId.1"] = id
+	return change.Choose("CreateTags", "DeleteTags"), p
 }

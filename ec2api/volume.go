@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/volumekey"
@@ -24,7 +25,7 @@ func (s *Server) encodeVolume(v *compute.VolumeDescription) model.Volume {
 		VolumeId: new(v.ID), Size: new(v.SizeGiB), SnapshotId: new(v.Snapshot), AvailabilityZone: new(v.Zone),
 		AvailabilityZoneId: new(s.network.ZoneID(v.Zone)), State: new(v.State()), Operator: ownOperator(),
 		CreateTime: new(records.Time(v.Created)), VolumeType: new(v.Type), Encrypted: new(v.Key.Encrypted()),
-		KmsKeyId: orNil(v.Key.ARN), MultiAttachEnabled: new(v.MultiAttach), Tags: encodeTags(v.Tags),
+		KmsKeyId: opt.NonZero(v.Key.ARN), MultiAttachEnabled: new(v.MultiAttach), Tags: encodeTags(v.Tags),
 		Attachments: []model.VolumeAttachment{}, VolumeInitializationRate: countOrNil(v.FillRate),
 	}
 	if v.IOPS != 0 {
@@ -46,14 +47,14 @@ var volumeFilters = filter.Set[model.Volume]{
 	Fields: mergeFields(filter.Fields[model.Volume](filterNames("DescribeVolumes"),
 		map[string]string{"status": "State"}), map[string]func(*model.Volume) []string{
 		// unlike most filters, it can match an empty value
-		"snapshot-id": func(v *model.Volume) []string { return []string{model.Val(v.SnapshotId)} },
+		"snapshot-id": func(v *model.Volume) []string { return []string{opt.Value(v.SnapshotId)} },
 	}),
 	Tags: func(x *model.Volume) map[string]string { return tagMap(x.Tags) },
 }
 
 // deleteVolume deletes a volume that is not attached to an instance.
 func (s *Server) deleteVolume(ctx context.Context, c *Call, in *model.DeleteVolumeRequest) (*model.Done, error) {
-	id := model.Val(in.VolumeId)
+	id := opt.Value(in.VolumeId)
 	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
 	}
@@ -83,7 +84,7 @@ func (s *Server) describeVolumes(
 func (s *Server) describeVolumeAttribute(
 	ctx context.Context, c *Call, in *model.DescribeVolumeAttributeRequest,
 ) (*model.DescribeVolumeAttributeResult, error) {
-	id := model.Val(in.VolumeId)
+	id := opt.Value(in.VolumeId)
 	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
 	}
@@ -92,7 +93,7 @@ func (s *Server) describeVolumeAttribute(
 		return nil, err
 	}
 	out := &model.DescribeVolumeAttributeResult{VolumeId: in.VolumeId}
-	switch model.Val(in.Attribute) {
+	switch opt.Value(in.Attribute) {
 	case model.VolumeAttributeNameAutoEnableIO:
 		out.AutoEnableIO = &model.AttributeBooleanValue{Value: new(v.AutoIO)}
 	case model.VolumeAttributeNameProductCodes:
@@ -169,11 +170,11 @@ func (s *Server) createVolume(ctx context.Context, c *Call, in *model.CreateVolu
 	if in.AvailabilityZone == nil && in.AvailabilityZoneId == nil {
 		return nil, queryerr.Missing("AvailabilityZone")
 	}
-	zone, err := launch.ZoneName(s.network.Zones(), model.Val(in.AvailabilityZone), model.Val(in.AvailabilityZoneId))
+	zone, err := launch.ZoneName(s.network.Zones(), opt.Value(in.AvailabilityZone), opt.Value(in.AvailabilityZoneId))
 	if err != nil {
 		return nil, err
 	}
-	if err := ids.Require(ids.Snapshot, nonEmpty(model.Val(in.SnapshotId))...); err != nil {
+	if err := ids.Require(ids.Snapshot, nonEmpty(opt.Value(in.SnapshotId))...); err != nil {
 		return nil, err
 	}
 	tagged, err := tagsFor(in.TagSpecifications, "volume")
@@ -182,10 +183,10 @@ func (s *Server) createVolume(ctx context.Context, c *Call, in *model.CreateVolu
 	}
 	v, err := s.cfg.Compute.CreateVolume(ctx, c.Who,
 		&compute.VolumeInput{Token: c.Token(), Zone: zone, Tags: tagged, Disk: compute.DiskRequest{
-			SizeGiB: in.Size, Type: model.Val(in.VolumeType), IOPS: in.Iops, Throughput: in.Throughput,
-			Snapshot: model.Val(in.SnapshotId), Encryption: encryption(in.Encrypted, in.KmsKeyId),
+			SizeGiB: in.Size, Type: opt.Value(in.VolumeType), IOPS: in.Iops, Throughput: in.Throughput,
+			Snapshot: opt.Value(in.SnapshotId), Encryption: encryption(in.Encrypted, in.KmsKeyId),
 			Rate: in.VolumeInitializationRate,
-		}, MultiAttach: model.Val(in.MultiAttachEnabled)})
+		}, MultiAttach: opt.Value(in.MultiAttachEnabled)})
 	if err != nil {
 		return nil, err
 	}
@@ -193,7 +194,7 @@ func (s *Server) createVolume(ctx context.Context, c *Call, in *model.CreateVolu
 }
 
 func encryption(on *bool, key *string) volumekey.Encryption {
-	return volumekey.Encryption{On: model.Val(on), Key: model.Val(key)}
+	return volumekey.Encryption{On: opt.Value(on), Key: opt.Value(key)}
 }
 
 func encodeAttachedVolume(instance string, d *records.Disk) *model.VolumeAttachment {
@@ -208,15 +209,15 @@ func encodeAttachedVolume(instance string, d *records.Disk) *model.VolumeAttachm
 func (s *Server) attachVolume(
 	ctx context.Context, c *Call, in *model.AttachVolumeRequest,
 ) (*model.VolumeAttachment, error) {
-	id := model.Val(in.VolumeId)
+	id := opt.Value(in.VolumeId)
 	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
 	}
-	instance := model.Val(in.InstanceId)
+	instance := opt.Value(in.InstanceId)
 	if err := ids.Require(ids.Instance, instance); err != nil {
 		return nil, err
 	}
-	disk, err := s.cfg.Compute.AttachVolume(ctx, c.Who, id, instance, model.Val(in.Device))
+	disk, err := s.cfg.Compute.AttachVolume(ctx, c.Who, id, instance, opt.Value(in.Device))
 	return encodeAttachedVolume(instance, &disk), err
 }
 
@@ -224,16 +225,16 @@ func (s *Server) attachVolume(
 func (s *Server) detachVolume(
 	ctx context.Context, c *Call, in *model.DetachVolumeRequest,
 ) (*model.VolumeAttachment, error) {
-	id := model.Val(in.VolumeId)
+	id := opt.Value(in.VolumeId)
 	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
 	}
-	instance := model.Val(in.InstanceId)
+	instance := opt.Value(in.InstanceId)
 	if err := ids.Require(ids.Instance, nonEmpty(instance)...); err != nil {
 		return nil, err
 	}
-	instance, disk, err := s.cfg.Compute.DetachVolume(ctx, c.Account(), id, instance, model.Val(in.Device),
-		model.Val(in.Force))
+	instance, disk, err := s.cfg.Compute.DetachVolume(ctx, c.Account(), id, instance, opt.Value(in.Device),
+		opt.Value(in.Force))
 	if err != nil {
 		return nil, err
 	}
@@ -244,7 +245,7 @@ func (s *Server) detachVolume(
 func (s *Server) modifyVolumeAttribute(
 	ctx context.Context, c *Call, in *model.ModifyVolumeAttributeRequest,
 ) (*model.Done, error) {
-	id := model.Val(in.VolumeId)
+	id := opt.Value(in.VolumeId)
 	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
 	}
@@ -256,7 +257,7 @@ func (s *Server) modifyVolumeAttribute(
 
 // enableVolumeIO changes nothing: a working volume needs no action, and the call cannot repair an impaired volume.
 func (s *Server) enableVolumeIO(ctx context.Context, c *Call, in *model.EnableVolumeIORequest) (*model.Done, error) {
-	id := model.Val(in.VolumeId)
+	id := opt.Value(in.VolumeId)
 	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
 	}
@@ -301,12 +302,12 @@ func timeOrNil(ms int64) *time.Time {
 func (s *Server) modifyVolume(
 	ctx context.Context, c *Call, in *model.ModifyVolumeRequest,
 ) (*model.ModifyVolumeResult, error) {
-	id := model.Val(in.VolumeId)
+	id := opt.Value(in.VolumeId)
 	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
 	}
 	v, err := s.cfg.Compute.ModifyVolume(ctx, c.Account(), id, compute.DiskRequest{
-		SizeGiB: in.Size, Type: model.Val(in.VolumeType), IOPS: in.Iops, Throughput: in.Throughput,
+		SizeGiB: in.Size, Type: opt.Value(in.VolumeType), IOPS: in.Iops, Throughput: in.Throughput,
 	}, in.MultiAttachEnabled)
 	if err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -72,7 +73,7 @@ func (s *Server) createVpc(ctx context.Context, c *Call, in *model.CreateVpcRequ
 	if err := s.onlyThisRegion("Ipv6CidrBlockNetworkBorderGroup", in.Ipv6CidrBlockNetworkBorderGroup); err != nil {
 		return nil, err
 	}
-	switch t := model.Val(in.InstanceTenancy); t {
+	switch t := opt.Value(in.InstanceTenancy); t {
 	case "", "default":
 	case "host": // only valid for instances
 		return nil, queryerr.Value("instanceTenancy", t)
@@ -92,7 +93,7 @@ func (s *Server) createVpc(ctx context.Context, c *Call, in *model.CreateVpcRequ
 		return nil, err
 	}
 	v, err := s.network.CreateVPC(ctx, c.Account(),
-		network.VPCSpec{CIDR: cidr, IPv6: model.Val(in.AmazonProvidedIpv6CidrBlock), Tags: tagged})
+		network.VPCSpec{CIDR: cidr, IPv6: opt.Value(in.AmazonProvidedIpv6CidrBlock), Tags: tagged})
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +122,7 @@ func (s *Server) createDefaultVpc(
 
 // deleteVpc deletes a VPC that contains only what was created with it.
 func (s *Server) deleteVpc(ctx context.Context, c *Call, in *model.DeleteVpcRequest) (*model.Done, error) {
-	return done(s.network.DeleteVPC(ctx, c.Account(), model.Val(in.VpcId)))
+	return done(s.network.DeleteVPC(ctx, c.Account(), opt.Value(in.VpcId)))
 }
 
 // describeVpcs lists VPCs.
@@ -139,7 +140,7 @@ func (s *Server) describeVpcs(
 		vpcs = append(vpcs, out)
 	}
 	page, next, err := listing[model.Vpc]{
-		items: vpcs, id: func(v *model.Vpc) string { return model.Val(v.VpcId) }, kind: ids.VPC, asked: in.VpcIds,
+		items: vpcs, id: func(v *model.Vpc) string { return opt.Value(v.VpcId) }, kind: ids.VPC, asked: in.VpcIds,
 		filters: vpcFilters,
 	}.page(c)
 	if err != nil {
@@ -155,7 +156,7 @@ func (s *Server) describeVpcAttribute(
 	if err := s.ensure(ctx, c); err != nil {
 		return nil, err
 	}
-	id := model.Val(in.VpcId)
+	id := opt.Value(in.VpcId)
 	if err := ids.Require(ids.VPC, id); err != nil {
 		return nil, err
 	}
@@ -165,7 +166,7 @@ func (s *Server) describeVpcAttribute(
 	}
 	out := &model.DescribeVpcAttributeResult{VpcId: new(id)}
 	value := func(b bool) *model.AttributeBooleanValue { return &model.AttributeBooleanValue{Value: new(b)} }
-	switch model.Val(in.Attribute) {
+	switch opt.Value(in.Attribute) {
 	case "enableDnsSupport":
 		out.EnableDnsSupport = value(v.DNSSupport)
 	case "enableDnsHostnames":
@@ -173,7 +174,7 @@ func (s *Server) describeVpcAttribute(
 	case "enableNetworkAddressUsageMetrics":
 		out.EnableNetworkAddressUsageMetrics = value(v.AddressUsage)
 	default:
-		return nil, queryerr.Value("attribute", model.Val(in.Attribute))
+		return nil, queryerr.Value("attribute", opt.Value(in.Attribute))
 	}
 	return out, nil
 }
@@ -186,7 +187,7 @@ func (s *Server) modifyVpcAttribute(
 	n := 0
 	take := func(dst **bool, v *model.AttributeBooleanValue) {
 		if v != nil {
-			*dst = new(model.Val(v.Value))
+			*dst = new(opt.Value(v.Value))
 			n++
 		}
 	}
@@ -202,7 +203,7 @@ func (s *Server) modifyVpcAttribute(
 			"the request must contain exactly one of enableDnsSupport, enableDnsHostnames, " +
 			"enableNetworkAddressUsageMetrics")
 	}
-	return done(s.network.ModifyVPC(ctx, c.Account(), model.Val(in.VpcId), change))
+	return done(s.network.ModifyVPC(ctx, c.Account(), opt.Value(in.VpcId), change))
 }
 
 // associateVpcCidrBlock adds a range to a VPC.
@@ -212,11 +213,11 @@ func (s *Server) associateVpcCidrBlock(
 	if err := s.onlyThisRegion("Ipv6CidrBlockNetworkBorderGroup", in.Ipv6CidrBlockNetworkBorderGroup); err != nil {
 		return nil, err
 	}
-	if model.Val(in.AmazonProvidedIpv6CidrBlock) {
+	if opt.Value(in.AmazonProvidedIpv6CidrBlock) {
 		if in.CidrBlock != nil {
 			return nil, queryerr.Combination("An IPv4 and an IPv6 CIDR block cannot be associated in the same request.")
 		}
-		a, err := s.network.IPv6.AssociateVPC(ctx, c.Account(), model.Val(in.VpcId))
+		a, err := s.network.IPv6.AssociateVPC(ctx, c.Account(), opt.Value(in.VpcId))
 		return &model.AssociateVpcCidrBlockResult{
 			VpcId: in.VpcId, Ipv6CidrBlockAssociation: s.encodeVPCIPv6(a, "associating"),
 		}, err
@@ -228,7 +229,7 @@ func (s *Server) associateVpcCidrBlock(
 	if err != nil {
 		return nil, err
 	}
-	a, err := s.network.AssociateCIDR(ctx, c.Account(), model.Val(in.VpcId), cidr)
+	a, err := s.network.AssociateCIDR(ctx, c.Account(), opt.Value(in.VpcId), cidr)
 	if err != nil {
 		return nil, err
 	}
@@ -241,7 +242,7 @@ func (s *Server) associateVpcCidrBlock(
 func (s *Server) disassociateVpcCidrBlock(
 	ctx context.Context, c *Call, in *model.DisassociateVpcCidrBlockRequest,
 ) (*model.DisassociateVpcCidrBlockResult, error) {
-	v, a, err := s.network.DisassociateCIDR(ctx, c.Account(), model.Val(in.AssociationId))
+	v, a, err := s.network.DisassociateCIDR(ctx, c.Account(), opt.Value(in.AssociationId))
 	if err != nil {
 		return nil, err
 	}

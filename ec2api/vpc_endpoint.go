@@ -7,6 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -51,7 +52,7 @@ func (s *Server) createVpcEndpoint(
 	if err != nil {
 		return nil, err
 	}
-	settings := network.EndpointChange{Policy: model.Val(in.PolicyDocument), AddTables: in.RouteTableIds}
+	settings := network.EndpointChange{Policy: opt.Value(in.PolicyDocument), AddTables: in.RouteTableIds}
 	e, err := s.network.Endpoints.Create(ctx, c.Account(), *in.VpcId, settings, tagged, c.Token())
 	if err != nil {
 		return nil, err
@@ -64,9 +65,9 @@ func (s *Server) modifyVpcEndpoint(
 	ctx context.Context, c *Call, in *model.ModifyVpcEndpointRequest,
 ) (*model.ModifyVpcEndpointResult, error) {
 	change := network.EndpointChange{
-		Policy: model.Val(in.PolicyDocument), AddTables: in.AddRouteTableIds, RemoveTables: in.RemoveRouteTableIds,
+		Policy: opt.Value(in.PolicyDocument), AddTables: in.AddRouteTableIds, RemoveTables: in.RemoveRouteTableIds,
 	}
-	if model.Val(in.ResetPolicy) {
+	if opt.Value(in.ResetPolicy) {
 		if change.Policy != "" {
 			return nil, queryerr.Combination("The parameter ResetPolicy cannot be used with PolicyDocument.")
 		}

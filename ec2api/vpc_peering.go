@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -77,7 +78,7 @@ func (s *Server) createVpcPeeringConnection(
 		return nil, err
 	}
 	p, err := s.network.Peerings.Create(ctx, c.Account(), network.PeeringSpec{
-		VPC: *in.VpcId, PeerVPC: *in.PeerVpcId, PeerAccount: model.Val(in.PeerOwnerId), Tags: tagged,
+		VPC: *in.VpcId, PeerVPC: *in.PeerVpcId, PeerAccount: opt.Value(in.PeerOwnerId), Tags: tagged,
 	})
 	if err != nil {
 		return nil, err
@@ -140,8 +141,8 @@ func (s *Server) modifyVpcPeeringConnectionOptions(
 	if in.RequesterPeeringConnectionOptions == nil && in.AccepterPeeringConnectionOptions == nil {
 		return nil, queryerr.Missing("RequesterPeeringConnectionOptions or AccepterPeeringConnectionOptions")
 	}
-	requester := model.Val(in.RequesterPeeringConnectionOptions).AllowDnsResolutionFromRemoteVpc
-	accepter := model.Val(in.AccepterPeeringConnectionOptions).AllowDnsResolutionFromRemoteVpc
+	requester := opt.Value(in.RequesterPeeringConnectionOptions).AllowDnsResolutionFromRemoteVpc
+	accepter := opt.Value(in.AccepterPeeringConnectionOptions).AllowDnsResolutionFromRemoteVpc
 	shown := func(dns *bool) *model.PeeringConnectionOptions {
 		if dns == nil {
 			return nil

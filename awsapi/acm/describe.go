@@ -2,7 +2,6 @@ package acm
 
 import (
 	"cmp"
-	"context"
 	"crypto/x509"
 	"fmt"
 	"slices"
@@ -12,7 +11,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/acm/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
@@ -29,16 +28,13 @@ var extendedUsages = [...]string{
 }
 
 func describeCertificate(
-	ctx context.Context, c call, in *model.DescribeCertificateRequest, out *model.DescribeCertificateResponse,
-) error {
-	cert, err := c.find(ctx, in.CertificateArn)
-	if err == nil {
-		out.Certificate, err = c.describe(cert)
-	}
+	c *call, _ *model.DescribeCertificateRequest, out *model.DescribeCertificateResponse,
+) (err error) {
+	out.Certificate, err = c.describe(c.cert)
 	return err
 }
 
-func (c call) describe(cert *balancer.Certificate) (*model.CertificateDetail, error) {
+func (c *call) describe(cert *balancer.Certificate) (*model.CertificateDetail, error) {
 	leaf, err := cert.Leaf()
 	if err != nil {
 		return nil, err
@@ -110,20 +106,17 @@ func summarize(d *model.CertificateDetail) model.CertificateSummary {
 }
 
 func listCertificates(
-	ctx context.Context, c call, in *model.ListCertificatesRequest, out *model.ListCertificatesResponse,
+	c *call, in *model.ListCertificatesRequest, out *model.ListCertificatesResponse,
 ) error {
-	if err := c.Authorize(ctx, iam.Request{}); err != nil {
-		return err
-	}
 	if in.NextToken != "" && uuid.Validate(in.NextToken) != nil {
 		return balancer.Refuse("InvalidArgsException", "The NextToken is not valid.")
 	}
-	f := awsjson.Value(in.Includes)
+	f := opt.Value(in.Includes)
 	if len(f.KeyTypes) == 0 { // as at AWS
 		f.KeyTypes = []string{"RSA_1024", "RSA_2048"}
 	}
-	page, next, err := c.Certificates(in.NextToken, awsjson.Or(in.MaxItems, 1000))
-	out.CertificateSummaryList, out.NextToken = []model.CertificateSummary{}, awsjson.Optional(next)
+	page, next, err := c.Certificates(in.NextToken, opt.Or(in.MaxItems, 1000))
+	out.CertificateSummaryList, out.NextToken = []model.CertificateSummary{}, opt.NonZero(next)
 	for _, cert := range page {
 		d, err := c.describe(cert)
 		if err != nil {

@@ -4,7 +4,6 @@
 package acm
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -13,41 +12,58 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 // New returns the front end of ACM.
 func New(cfg awshttp.Config, s *balancer.Service) (awshttp.Service, error) {
-	return awsjson.New(cfg, awsjson.API{Model: model.Service(), Actions: map[string]awsjson.Action{
-		"ImportCertificate":         do(s.Update, importCertificate),
-		"DeleteCertificate":         do(s.Update, deleteCertificate),
-		"AddTagsToCertificate":      do(s.Update, addTags),
-		"RemoveTagsFromCertificate": do(s.Update, removeTags),
-		"DescribeCertificate":       do(s.View, describeCertificate),
-		"GetCertificate":            do(s.View, getCertificate),
-		"ListCertificates":          do(s.View, listCertificates),
-		"ListTagsForCertificate":    do(s.View, listTags),
-	}})
+	return awsjson.New(cfg, awsjson.API{
+		Model: model.Service(), Tagging: awshttp.Tagging{Service: "acm", Action: tagAction},
+		Actions: map[string]awsjson.Action{
+			"ImportCertificate":         do(s.Update, findImported, importCertificate),
+			"DeleteCertificate":         do(s.Update, onCertificate, deleteCertificate),
+			"AddTagsToCertificate":      do(s.Update, findTagged, addTags),
+			"RemoveTagsFromCertificate": do(s.Update, findUntagged, removeTags),
+			"DescribeCertificate":       do(s.View, onCertificate, describeCertificate),
+			"GetCertificate":            do(s.View, onCertificate, getCertificate),
+			"ListCertificates":          do(s.View, onAccount, listCertificates),
+			"ListTagsForCertificate":    do(s.View, onCertificate, listTags),
+		},
+	})
 }
 
+type transactor = func(ctx context.Context, account string, f func(*balancer.Tx) error) error
+
+// call is a request with its transaction and its certificate.
 type call struct {
 	*awsjson.Request
 	*balancer.Tx
+	cert     *balancer.Certificate
+	transact transactor
 }
 
-// do returns an action that calls f in a transaction.
-func do[In, Out any](
-	transact func(context.Context, string, func(*balancer.Tx) error) error,
-	f func(context.Context, call, *In, *Out) error,
-) awsjson.Action {
-	return awsjson.Do(func(ctx context.Context, r *awsjson.Request, in *In) (out *Out, err error) {
-		err = transact(ctx, r.Who.AccountID, func(tx *balancer.Tx) error {
-			out = new(Out)
-			return f(ctx, call{r, tx}, in, out)
-		})
-		return out, exception(err)
+// Within implements awshttp.Call.
+func (c *call) Within(ctx context.Context, attempt func() error) error {
+	return c.transact(ctx, c.Who.AccountID, func(tx *balancer.Tx) error {
+		c.Tx = tx
+		return attempt()
 	})
+}
+
+// do is like awshttp.NewAction, with a function that fills the result.
+func do[In, Out any](transact transactor, find func(*call, *In) error, f func(*call, *In, *Out) error) awsjson.Action {
+	action := awshttp.NewAction(func(_ context.Context, c *call, in *In) (*call, error) { return c, find(c, in) },
+		func(_ context.Context, c *call, in *In) (*Out, error) {
+			out := new(Out)
+			return out, f(c, in, out)
+		})
+	return func(ctx context.Context, r *awsjson.Request) (any, error) {
+		out, err := action(ctx, &call{Request: r, transact: transact})
+		return out, exception(err)
+	}
 }
 
 // exception gives an error of core/services/balancer the name that it has in ACM.
@@ -70,107 +86,106 @@ func exception(err error) error {
 	return &renamed
 }
 
-func requestKeys(given []model.Tag) map[string][]string {
-	keys := map[string][]string{}
-	for _, t := range given {
-		iam.AddTagCondition(keys, "aws:requesttag/", t.Key, awsjson.Value(t.Value))
-		keys["aws:tagkeys"] = append(keys["aws:tagkeys"], t.Key)
-	}
-	return keys
+func decodeTags(list []model.Tag) []tags.Tag {
+	return opt.Map(list, func(t model.Tag) tags.Tag { return tags.Tag{Key: t.Key, Value: opt.Value(t.Value)} })
 }
 
-// find returns a certificate if the caller may perform the action on it with the given tags.
-func (c call) find(ctx context.Context, arn string, given ...model.Tag) (*balancer.Certificate, error) {
-	keys := requestKeys(given)
-	cert, err := c.Certificate(arn)
-	for key, value := range awsjson.Value(cert).Tags {
-		iam.AddTagCondition(keys, "aws:resourcetag/", key, value)
-	}
+func encodeTags(list []tags.Tag) []model.Tag {
+	return opt.Map(list, func(t tags.Tag) model.Tag { return model.Tag{Key: t.Key, Value: &t.Value} })
+}
+
+// find sets c.cert, and requires the action on that certificate with the given tags.
+func (c *call) find(arn string, given []model.Tag) (err error) {
+	keys := tags.OfRequest(decodeTags(given))
+	c.cert, err = c.Certificate(arn)
+	tags.AddResource(keys, opt.Value(c.cert).Tags.Sorted())
+	c.Require(iam.Request{Resource: arn, Context: keys})
 	if !strings.HasPrefix(arn, "arn:aws:acm:") {
-		err = balancer.Refuse("InvalidArnException", "'%s' is not the ARN of a certificate.", arn)
-	}
-	return cert, cmp.Or(c.Authorize(ctx, iam.Request{Resource: arn, Context: keys}), err)
-}
-
-func importCertificate(
-	ctx context.Context, c call, in *model.ImportCertificateRequest, out *model.ImportCertificateResponse,
-) (err error) {
-	cert := new(balancer.Certificate)
-	if in.CertificateArn == "" {
-		ask := iam.Request{Resource: c.ImportedARN("*"), Context: requestKeys(in.Tags)}
-		if err = c.Authorize(ctx, ask); err == nil && len(in.Tags) > 0 {
-			ask.Action = "acm:AddTagsToCertificate"
-			err = cmp.Or(c.Authorize(ctx, ask), tag(cert, in.Tags))
-		}
-	} else if cert, err = c.find(ctx, in.CertificateArn); err == nil && len(in.Tags) > 0 {
-		err = balancer.Invalid("Tagging is not permitted on re-import.")
-	}
-	if err != nil {
-		return err
-	}
-	err = c.Import(cert, string(in.Certificate), string(in.CertificateChain), iam.NewSecret(string(in.PrivateKey)))
-	out.CertificateArn = new(c.ImportedARN(cert.ID))
-	return err
-}
-
-func deleteCertificate(ctx context.Context, c call, in *model.DeleteCertificateRequest, _ *awsjson.None) error {
-	cert, err := c.find(ctx, in.CertificateArn)
-	if err != nil {
-		return err
-	}
-	return c.DeleteCertificate(cert)
-}
-
-func getCertificate(ctx context.Context, c call, in *model.GetCertificateRequest,
-	out *model.GetCertificateResponse) error {
-	cert, err := c.find(ctx, in.CertificateArn)
-	if err == nil {
-		out.Certificate, out.CertificateChain = &cert.Body, awsjson.Optional(cert.Chain)
+		return balancer.Refuse("InvalidArnException", "'%s' is not the ARN of a certificate.", arn)
 	}
 	return err
 }
 
-func tag(cert *balancer.Certificate, given []model.Tag) error {
-	var pairs []balancer.Pair
-	for _, t := range given {
-		pairs = append(pairs, balancer.Pair{Key: t.Key, Value: awsjson.Value(t.Value)})
-	}
-	return cert.Tags.Add(pairs)
+func onAccount[In any](c *call, _ *In) error {
+	c.Require(iam.Request{})
+	return nil
 }
 
-func addTags(ctx context.Context, c call, in *model.AddTagsToCertificateRequest, _ *awsjson.None) error {
-	cert, err := c.find(ctx, in.CertificateArn, in.Tags...)
-	if err == nil {
-		err = tag(cert, in.Tags)
-		c.PutCertificate(cert)
+func onCertificate[In any](c *call, in *In) error {
+	return c.find(awshttp.Text(in, "CertificateArn"), nil)
+}
+
+func findTagged(c *call, in *model.AddTagsToCertificateRequest) error {
+	return c.find(in.CertificateArn, in.Tags)
+}
+
+func findUntagged(c *call, in *model.RemoveTagsFromCertificateRequest) error {
+	return c.find(in.CertificateArn, in.Tags)
+}
+
+func findImported(c *call, in *model.ImportCertificateRequest) error {
+	if in.CertificateArn != "" {
+		return c.find(in.CertificateArn, nil)
 	}
+	c.cert = new(balancer.Certificate)
+	q := iam.Request{Resource: c.ImportedARN("*"), Context: tags.OfRequest(decodeTags(in.Tags))}
+	c.Require(q)
+	if len(in.Tags) > 0 {
+		q.Action = "acm:AddTagsToCertificate"
+		c.Require(q)
+	}
+	return nil
+}
+
+func importCertificate(c *call, in *model.ImportCertificateRequest, out *model.ImportCertificateResponse) error {
+	if in.CertificateArn != "" && len(in.Tags) > 0 {
+		return balancer.Invalid("Tagging is not permitted on re-import.")
+	}
+	if err := c.cert.Tags.Add(decodeTags(in.Tags)); err != nil {
+		return err
+	}
+	err := c.Import(c.cert, string(in.Certificate), string(in.CertificateChain), iam.NewSecret(string(in.PrivateKey)))
+	out.CertificateArn = new(c.ImportedARN(c.cert.ID))
 	return err
 }
 
-func removeTags(ctx context.Context, c call, in *model.RemoveTagsFromCertificateRequest, _ *awsjson.None) error {
-	cert, err := c.find(ctx, in.CertificateArn, in.Tags...)
-	if err != nil {
+func deleteCertificate(c *call, _ *model.DeleteCertificateRequest, _ *awsjson.None) error {
+	return c.DeleteCertificate(c.cert)
+}
+
+func getCertificate(c *call, _ *model.GetCertificateRequest, out *model.GetCertificateResponse) error {
+	out.Certificate, out.CertificateChain = &c.cert.Body, opt.NonZero(c.cert.Chain)
+	return nil
+}
+
+func addTags(c *call, in *model.AddTagsToCertificateRequest, _ *awsjson.None) error {
+	if err := c.cert.Tags.Add(decodeTags(in.Tags)); err != nil {
 		return err
 	}
+	return c.PutCertificate(c.cert)
+}
+
+func removeTags(c *call, in *model.RemoveTagsFromCertificateRequest, _ *awsjson.None) error {
 	for _, t := range in.Tags {
-		if t.Value == nil || *t.Value == cert.Tags[t.Key] {
-			delete(cert.Tags, t.Key)
+		if t.Value == nil || *t.Value == c.cert.Tags[t.Key] {
+			delete(c.cert.Tags, t.Key)
 		}
 	}
-	c.PutCertificate(cert)
+	return c.PutCertificate(c.cert)
+}
+
+func listTags(c *call, _ *model.ListTagsForCertificateRequest, out *model.ListTagsForCertificateResponse) error {
+	out.Tags = encodeTags(c.cert.Tags.Sorted())
 	return nil
 }
 
-func listTags(
-	ctx context.Context, c call, in *model.ListTagsForCertificateRequest, out *model.ListTagsForCertificateResponse,
-) error {
-	cert, err := c.find(ctx, in.CertificateArn)
-	if err != nil {
-		return err
+func tagAction(change awshttp.TagChange) (string, any) {
+	arn := change.Resource.String()
+	if len(change.Add) > 0 {
+		return "AddTagsToCertificate", &model.AddTagsToCertificateRequest{CertificateArn: arn,
+			Tags: encodeTags(change.Add)}
 	}
-	out.Tags = []model.Tag{}
-	for _, t := range cert.Tags.Sorted() {
-		out.Tags = append(out.Tags, model.Tag{Key: t.Key, Value: &t.Value})
+	return "RemoveTagsFromCertificate", &model.RemoveTagsFromCertificateRequest{
+		CertificateArn: arn, Tags: opt.Map(change.Remove, func(key string) model.Tag { return model.Tag{Key: key} }),
 	}
-	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
@@ -12,15 +13,15 @@ import (
 func describeAccountLimits(
 	ctx context.Context, c *call, _ *model.DescribeAccountLimitsRequest,
 ) (*model.DescribeAccountLimitsAnswer, error) {
-	groups, err := c.Quotas.Used(ctx, c.Account(), quota.ScalingGroups)
+	groups, err := c.Quotas.Used(ctx, c.Account(), autoscaling.GroupQuota)
 	if err != nil {
 		return nil, err
 	}
-	configurations, err := c.Quotas.Used(ctx, c.Account(), quota.LaunchConfigs)
+	configurations, err := c.Quotas.Used(ctx, c.Account(), autoscaling.ConfigurationQuota)
 	limit := func(name quota.Name) *int { return new(int(min(c.Quotas.Limit(c.Account(), name), math.MaxInt32))) }
 	return &model.DescribeAccountLimitsAnswer{
-		MaxNumberOfAutoScalingGroups:    limit(quota.ScalingGroups),
-		MaxNumberOfLaunchConfigurations: limit(quota.LaunchConfigs),
+		MaxNumberOfAutoScalingGroups:    limit(autoscaling.GroupQuota),
+		MaxNumberOfLaunchConfigurations: limit(autoscaling.ConfigurationQuota),
 		NumberOfAutoScalingGroups:       new(int(groups)),
 		NumberOfLaunchConfigurations:    new(int(configurations)),
 	}, err
@@ -30,7 +31,7 @@ func describeAdjustmentTypes(
 	_ context.Context, _ *call, _ *model.DescribeAdjustmentTypesRequest,
 ) (*model.DescribeAdjustmentTypesAnswer, error) {
 	encode := func(name string) model.AdjustmentType { return model.AdjustmentType{AdjustmentType: &name} }
-	return &model.DescribeAdjustmentTypesAnswer{AdjustmentTypes: convert(autoscaling.AdjustmentTypes(), encode)}, nil
+	return &model.DescribeAdjustmentTypesAnswer{AdjustmentTypes: opt.Map(autoscaling.AdjustmentTypes(), encode)}, nil
 }
 
 func describeLifecycleHookTypes(
@@ -45,7 +46,7 @@ func describeMetricCollectionTypes(
 ) (*model.DescribeMetricCollectionTypesAnswer, error) {
 	encode := func(name string) model.MetricCollectionType { return model.MetricCollectionType{Metric: &name} }
 	return &model.DescribeMetricCollectionTypesAnswer{
-		Metrics:       convert(autoscaling.MetricNames(), encode),
+		Metrics:       opt.Map(autoscaling.MetricNames(), encode),
 		Granularities: []model.MetricGranularityType{{Granularity: new(granularity)}},
 	}, nil
 }
@@ -54,7 +55,7 @@ func describeScalingProcessTypes(
 	_ context.Context, _ *call, _ *model.DescribeScalingProcessTypesRequest,
 ) (*model.ProcessesType, error) {
 	encode := func(name string) model.ProcessType { return model.ProcessType{ProcessName: &name} }
-	return &model.ProcessesType{Processes: convert(autoscaling.Processes(), encode)}, nil
+	return &model.ProcessesType{Processes: opt.Map(autoscaling.Processes(), encode)}, nil
 }
 
 func describeTerminationPolicyTypes(

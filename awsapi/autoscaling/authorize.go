@@ -1,16 +1,19 @@
 package autoscaling
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
 
@@ -26,91 +29,84 @@ func (c *call) configurationARN(id, name string) string {
 	return c.Groups.ARN(c.Account(), "launchConfiguration", id, "launchConfigurationName/"+name)
 }
 
-func (c *call) ask(ctx context.Context, resource string, keys map[string][]string) error {
-	return c.IAM.Authorize(ctx,
-		iam.Request{Principal: c.Who, Action: "autoscaling:" + c.Action, Resource: resource, Context: keys})
+// onAccount is for the actions that only read, for which policies have no resource.
+func onAccount[In any](_ context.Context, c *call, _ In) (*call, error) {
+	c.Require(iam.Request{})
+	return c, nil
 }
 
-// authorize returns an error unless the caller may perform the action on each of its resources.
-func authorize(ctx context.Context, c *call) (err error) {
-	in := c.Input()
-	name, instance := in.Get("AutoScalingGroupName"), in.Get("InstanceId")
-	switch {
-	case strings.HasPrefix(c.Action, "Describe"):
-		return c.ask(ctx, "*", c.ConditionKeys(c.Region))
-	case strings.HasSuffix(c.Action, "LaunchConfiguration"):
-		var id string
-		name = in.Get("LaunchConfigurationName")
-		found, err := c.Groups.Configuration(ctx, c.Account(), name)
-		if err == nil {
-			id = found.ID
-		}
-		return cmp.Or(ec2policy.StoreFailure(err), c.ask(ctx, c.configurationARN(id, name), c.requestKeys()))
-	case strings.HasSuffix(c.Action, "Tags"):
-		return c.authorizeTags(ctx)
-	case name == "" && instance != "":
+func onConfiguration[In any](ctx context.Context, c *call, in In) (*call, error) {
+	name := awshttp.Text(in, "LaunchConfigurationName")
+	found, err := c.Groups.Configuration(ctx, c.Account(), name)
+	if err := ec2policy.StoreFailure(err); err != nil {
+		return nil, err
+	}
+	c.Require(iam.Request{Resource: c.configurationARN(opt.Value(found).ID, name), Context: c.requestKeys()})
+	return c, nil
+}
+
+// onGroup finds the group that a request names, or else the group of its instance or of the ARN of its policy.
+func onGroup[In any](ctx context.Context, c *call, in In) (_ *call, err error) {
+	name, instance := awshttp.Text(in, "AutoScalingGroupName"), awshttp.Text(in, "InstanceId")
+	if name == "" && instance != "" {
 		if name, err = c.Groups.GroupOf(ctx, c.Account(), instance); err != nil {
-			return err
+			return nil, err
 		}
-	case name == "":
-		name = autoscaling.GroupInARN(in.Get("PolicyName"))
+	} else if name == "" {
+		name = autoscaling.GroupInARN(awshttp.Text(in, "PolicyName"))
 	}
-	switch c.group, err = c.authorizeOn(ctx, name, c.requestKeys()); {
-	case errs.KindOf(err) != errs.NotFound:
-	case c.Action == "CreateAutoScalingGroup":
-		return nil
-	case name == "" && instance != "":
-		return autoscaling.Invalid("Instance Id not found - No managed instance found for instance ID: %s", instance)
-	case name == "":
-		return autoscaling.Invalid("The request must name an Auto Scaling group.")
+	switch c.group, err = c.requireOn(ctx, name, c.requestKeys()); {
+	case errs.KindOf(err) != errs.NotFound || name != "":
+		return c, err
+	case instance != "":
+		return c, autoscaling.Invalid("Instance Id not found - No managed instance found for instance ID: %s", instance)
 	}
-	return err
+	return c, autoscaling.Invalid("The request must name an Auto Scaling group.")
 }
 
-// authorizeOn returns a denial, or else the error for a group that does not exist.
-func (c *call) authorizeOn(ctx context.Context, name string, keys map[string][]string) (autoscaling.Ref, error) {
+func onNewGroup(ctx context.Context, c *call, in *model.CreateAutoScalingGroupType) (_ *call, err error) {
+	if c.group, err = c.requireOn(ctx, *in.AutoScalingGroupName, c.requestKeys()); errs.KindOf(err) == errs.NotFound {
+		return c, nil
+	}
+	return c, err
+}
+
+// requireOn requires the action on a group. The error may say that the group does not exist.
+func (c *call) requireOn(ctx context.Context, name string, keys map[string][]string) (autoscaling.Ref, error) {
 	g, err := c.find(ctx, name)
-	if err != nil {
+	if ec2policy.StoreFailure(err) != nil {
+		return autoscaling.Ref{}, err
+	} else if err != nil {
 		g = &autoscaling.Group{Ref: autoscaling.Ref{Account: c.Account(), Name: name}}
 	}
-	for _, t := range g.Tags {
-		iam.AddTagCondition(keys, "aws:resourcetag/", t.Key, t.Value)
-		iam.AddTagCondition(keys, "autoscaling:resourcetag/", t.Key, t.Value)
-	}
-	return g.Ref, cmp.Or(ec2policy.StoreFailure(err), c.ask(ctx, c.groupARN(g.Ref), keys), err)
+	tags.AddResource(keys, opt.Map(g.Tags, func(t autoscaling.Tag) tags.Tag { return t.Tag }), "autoscaling")
+	c.Require(iam.Request{Resource: c.groupARN(g.Ref), Context: keys})
+	return g.Ref, err
 }
 
-// authorizeTags decides each group with the tags that the request has for that group.
-func (c *call) authorizeTags(ctx context.Context) (err error) {
-	p, byGroup := c.Input().Params(), map[string]map[string][]string{}
+// onTags requires the action on each group, with the tags that the request has for that group.
+func onTags[In any](ctx context.Context, c *call, _ In) (_ *call, err error) {
+	p, byGroup := c.Input().Params(), map[string][]tags.Tag{}
 	for n := range c.Input().Values("Tags.member.*.Key") {
 		item := "Tags.member." + strconv.Itoa(n+1) + "."
 		name := p[item+"ResourceId"]
-		if byGroup[name] == nil {
-			byGroup[name] = c.ConditionKeys(c.Region)
-		}
-		addRequestTag(byGroup[name], p[item+"Key"], p[item+"Value"])
+		byGroup[name] = append(byGroup[name], tags.Tag{Key: p[item+"Key"], Value: p[item+"Value"]})
 	}
 	if len(byGroup) == 0 {
-		return autoscaling.Invalid("Tags must have at least one member.")
+		return nil, autoscaling.Invalid("Tags must have at least one member.")
 	}
 	c.tagged = map[string]autoscaling.Ref{}
 	for _, name := range slices.Sorted(maps.Keys(byGroup)) {
-		if c.tagged[name], err = c.authorizeOn(ctx, name, byGroup[name]); err != nil {
-			return err
+		if c.tagged[name], err = c.requireOn(ctx, name, tags.OfRequest(byGroup[name])); err != nil {
+			return nil, err
 		}
 	}
-	return nil
-}
-
-func addRequestTag(keys map[string][]string, key, value string) {
-	iam.AddTagCondition(keys, "aws:requesttag/", key, value)
-	keys["aws:tagkeys"] = append(keys["aws:tagkeys"], key)
+	return c, nil
 }
 
 // requestKeys returns the condition keys of the request. A setting has its key by whichever parameter it is made.
 func (c *call) requestKeys() map[string][]string {
-	in, keys := c.Input(), c.ConditionKeys(c.Region)
+	in, keys := c.Input(), map[string][]string{}
 	add := func(name string, values ...string) {
 		if key := "autoscaling:" + strings.ToLower(name); len(values) > 0 {
 			keys[key] = append(keys[key], values...)
@@ -139,7 +135,7 @@ func (c *call) requestKeys() map[string][]string {
 			add("LaunchTemplateVersionSpecified", strconv.FormatBool(err == nil))
 		}
 	}
-	in.Tags("Tags.member", func(key, value string) { addRequestTag(keys, key, value) })
+	in.Tags("Tags.member", func(key, value string) { tags.AddRequest(keys, tags.Tag{Key: key, Value: value}) })
 	return keys
 }
 

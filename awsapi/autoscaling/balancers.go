@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
 
@@ -42,7 +43,7 @@ func checkBalancers(names, arns []string, sources []model.TrafficSourceIdentifie
 	check(classic, names...)
 	check(targetGroup, arns...)
 	for _, s := range sources {
-		check(value(s.Type), *s.Identifier)
+		check(opt.Value(s.Type), *s.Identifier)
 	}
 	return err
 }
@@ -136,6 +137,7 @@ func describeTrafficSources(
 	encode := func(id, state *string) model.TrafficSourceState {
 		return model.TrafficSourceState{Identifier: id, TrafficSource: id, State: state, Type: new(trafficType(*id))}
 	}
-	items, next, err := paged(c, in.NextToken, in.MaxRecords, attachments(ctx, c, value(in.TrafficSourceType), encode))
+	items, next,
+		err := paged(c, in.NextToken, in.MaxRecords, attachments(ctx, c, opt.Value(in.TrafficSourceType), encode))
 	return &model.DescribeTrafficSourcesResponse{TrafficSources: items, NextToken: next}, err
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
@@ -35,7 +36,7 @@ func createLaunchConfiguration(ctx context.Context, c *call, in *model.CreateLau
 	if in.ImageId == nil || in.InstanceType == nil {
 		return nil, autoscaling.Invalid("Valid requests must contain both the ImageId and InstanceType parameters.")
 	}
-	userData := value(in.UserData)
+	userData := opt.Value(in.UserData)
 	in.UserData = nil
 	description, err := json.Marshal(in) // the response has the same names
 	if err != nil {
@@ -56,15 +57,15 @@ func describeLaunchConfigurations(
 ) (*model.LaunchConfigurationsType, error) {
 	var damaged error
 	items, next, err := paged(c, in.NextToken, in.MaxRecords, func(p *page[model.LaunchConfiguration]) error {
-		selection := autoscaling.Selection{Account: c.Account(), Names: in.LaunchConfigurationNames, From: p.from}
+		selection := autoscaling.Selection{Account: c.Account(), Names: in.LaunchConfigurationNames, From: p.After}
 		return c.Groups.EachConfiguration(ctx, selection, func(l *autoscaling.LaunchConfiguration) bool {
 			out := model.LaunchConfiguration{
 				LaunchConfigurationARN: new(c.configurationARN(l.ID, l.Name)), CreatedTime: &l.Created,
 				KernelId: new(""), RamdiskId: new(""), ClassicLinkVPCSecurityGroups: []string{},
 			}
 			damaged = json.Unmarshal(l.Description, &out)
-			out.UserData, out.KeyName, out.EbsOptimized = &l.UserData, new(value(out.KeyName)),
-				new(value(out.EbsOptimized))
+			out.UserData, out.KeyName, out.EbsOptimized = &l.UserData, new(opt.Value(out.KeyName)),
+				new(opt.Value(out.EbsOptimized))
 			out.InstanceMonitoring = cmp.Or(out.InstanceMonitoring, &model.InstanceMonitoring{Enabled: new(true)})
 			out.SecurityGroups = append([]string{}, out.SecurityGroups...)
 			out.BlockDeviceMappings = append([]model.BlockDeviceMapping{}, out.BlockDeviceMappings...)

@@ -11,43 +11,45 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
 
 func (c *call) linkedRole() string {
-	path, name := iam.LinkedRoleName("autoscaling.amazonaws.com", "")
+	path, name := iam.LinkedRoleName(autoscaling.ServiceName, "")
 	return iam.KindRole.ARN(c.Account(), path, name)
 }
 
 func decodeSource(configuration *string, t *model.LaunchTemplateSpecification) (s autoscaling.Source, _ error) {
 	switch {
 	case t == nil:
-		return autoscaling.Source{Configuration: value(configuration)}, nil
+		return autoscaling.Source{Configuration: opt.Value(configuration)}, nil
 	case configuration != nil:
 		return s, autoscaling.Invalid("Valid requests must contain either LaunchTemplate or LaunchConfigurationName.")
 	case (t.LaunchTemplateId == nil) == (t.LaunchTemplateName == nil):
 		return s, autoscaling.Invalid("Valid requests must contain either launchTemplateId or LaunchTemplateName")
 	}
-	s.TemplateID, s.TemplateName, s.Version = value(t.LaunchTemplateId), value(t.LaunchTemplateName), value(t.Version)
+	s.TemplateID, s.TemplateName, s.Version = opt.Value(t.LaunchTemplateId), opt.Value(t.LaunchTemplateName),
+		opt.Value(t.Version)
 	return s, nil
 }
 
 func encodeTemplate(s autoscaling.Source) *model.LaunchTemplateSpecification {
-	return optional(model.LaunchTemplateSpecification{
-		LaunchTemplateId: optional(s.TemplateID), LaunchTemplateName: optional(s.TemplateName),
-		Version: optional(s.Version),
+	return opt.NonZero(model.LaunchTemplateSpecification{
+		LaunchTemplateId: opt.NonZero(s.TemplateID), LaunchTemplateName: opt.NonZero(s.TemplateName),
+		Version: opt.NonZero(s.Version),
 	})
 }
 
 func (c *call) decodeUpdate(in *model.UpdateAutoScalingGroupType) (u autoscaling.Update, err error) {
 	if role := in.ServiceLinkedRoleARN; role != nil && *role != c.linkedRole() {
 		return u, autoscaling.Invalid("The value %s of the parameter ServiceLinkedRoleARN is not supported. A group "+
-			"launches with the rights of whoever configured it.", errs.Clip(*role))
+			"launches by the default service-linked role.", errs.Clip(*role))
 	}
 	u.Sizes = autoscaling.Sizes{Min: in.MinSize, Max: in.MaxSize, Desired: in.DesiredCapacity}
-	u.Zones, u.Subnets, u.PlacementGroup = in.AvailabilityZones, splitList(value(in.VPCZoneIdentifier)),
+	u.Zones, u.Subnets, u.PlacementGroup = in.AvailabilityZones, splitList(opt.Value(in.VPCZoneIdentifier)),
 		in.PlacementGroup
 	for _, id := range in.AvailabilityZoneIds {
 		zone, err := launch.ZoneName(c.Network.Zones(), "", id)
@@ -62,7 +64,7 @@ func (c *call) decodeUpdate(in *model.UpdateAutoScalingGroupType) (u autoscaling
 		assign(&s.GracePeriod, in.HealthCheckGracePeriod)
 		assign(&s.ProtectNew, in.NewInstancesProtectedFromScaleIn)
 		assign(&s.DeletionProtection, in.DeletionProtection)
-		if s.DefaultWarmup = cmp.Or(in.DefaultInstanceWarmup, s.DefaultWarmup); value(s.DefaultWarmup) < 0 {
+		if s.DefaultWarmup = cmp.Or(in.DefaultInstanceWarmup, s.DefaultWarmup); opt.Value(s.DefaultWarmup) < 0 {
 			s.DefaultWarmup = nil
 		}
 		if in.TerminationPolicies != nil {
@@ -92,8 +94,8 @@ func createAutoScalingGroup(ctx context.Context, c *call, in *model.CreateAutoSc
 		return nil, err
 	}
 	return nil, c.Groups.Create(ctx, c.caller(), autoscaling.Creation{
-		Update: u, Name: c.group.Name, Tags: convert(in.Tags, decodeTag), Balancers: c.balancers(),
-		Hooks: convert(in.LifecycleHookSpecificationList, decodeHook),
+		Update: u, Name: c.group.Name, Tags: opt.Map(in.Tags, decodeTag), Balancers: c.balancers(),
+		Hooks: opt.Map(in.LifecycleHookSpecificationList, decodeHook),
 	})
 }
 
@@ -106,11 +108,11 @@ func updateAutoScalingGroup(ctx context.Context, c *call, in *model.UpdateAutoSc
 }
 
 func deleteAutoScalingGroup(ctx context.Context, c *call, in *model.DeleteAutoScalingGroupType) (*none, error) {
-	return nil, c.Groups.Delete(ctx, c.group, value(in.ForceDelete))
+	return nil, c.Groups.Delete(ctx, c.group, opt.Value(in.ForceDelete))
 }
 
 func setDesiredCapacity(ctx context.Context, c *call, in *model.SetDesiredCapacityType) (*none, error) {
-	return nil, c.Groups.SetDesired(ctx, c.group, *in.DesiredCapacity, value(in.HonorCooldown))
+	return nil, c.Groups.SetDesired(ctx, c.group, *in.DesiredCapacity, opt.Value(in.HonorCooldown))
 }
 
 func suspendProcesses(ctx context.Context, c *call, in *model.ScalingProcessQuery) (*none, error) {
@@ -154,18 +156,20 @@ func describeAutoScalingGroups(
 }
 
 func (c *call) encodeGroup(g *autoscaling.Group) model.AutoScalingGroup {
-	subnets := convert(g.Subnets, func(s autoscaling.Subnet) string { return s.ID })
+	subnets := opt.Map(g.Subnets, func(s autoscaling.Subnet) string { return s.ID })
 	out := model.AutoScalingGroup{
 		AutoScalingGroupName: &g.Name, AutoScalingGroupARN: new(c.groupARN(g.Ref)), CreatedTime: &g.Created,
-		LaunchConfigurationName: optional(g.Launcher.Configuration), LaunchTemplate: encodeTemplate(g.Launcher.Source),
-		MinSize: &g.Min, MaxSize: &g.Max, DesiredCapacity: &g.Desired, PlacementGroup: optional(g.PlacementGroup),
-		AvailabilityZones: g.Zones(), AvailabilityZoneIds: convert(g.Zones(), c.Network.ZoneID),
+		LaunchConfigurationName: opt.NonZero(g.Launcher.Configuration),
+		LaunchTemplate:          encodeTemplate(g.Launcher.Source),
+		MinSize:                 &g.Min, MaxSize: &g.Max, DesiredCapacity: &g.Desired,
+		PlacementGroup:    opt.NonZero(g.PlacementGroup),
+		AvailabilityZones: g.Zones(), AvailabilityZoneIds: opt.Map(g.Zones(), c.Network.ZoneID),
 		VPCZoneIdentifier:    new(strings.Trim(strings.Join(subnets, ","), ",")),
 		ServiceLinkedRoleARN: new(c.linkedRole()),
 		HealthCheckType:      &g.HealthCheckType, HealthCheckGracePeriod: &g.GracePeriod,
 		DefaultCooldown: &g.DefaultCooldown, DefaultInstanceWarmup: g.DefaultWarmup,
 		TerminationPolicies: g.TerminationPolicies, NewInstancesProtectedFromScaleIn: &g.ProtectNew,
-		DeletionProtection: &g.DeletionProtection, Instances: convert(g.Members, c.encodeMember), Tags: encodeTags(g),
+		DeletionProtection: &g.DeletionProtection, Instances: opt.Map(g.Members, c.encodeMember), Tags: encodeTags(g),
 		LoadBalancerNames: []string{}, TargetGroupARNs: []string{}, TrafficSources: []model.TrafficSourceIdentifier{},
 		AvailabilityZoneDistribution: &model.AvailabilityZoneDistribution{
 			CapacityDistributionStrategy: new("balanced-best-effort"),
@@ -173,10 +177,10 @@ func (c *call) encodeGroup(g *autoscaling.Group) model.AutoScalingGroup {
 		CapacityReservationSpecification: &model.CapacityReservationSpecification{
 			CapacityReservationPreference: new("default"),
 		},
-		EnabledMetrics: convert(g.Metrics, func(name string) model.EnabledMetric {
+		EnabledMetrics: opt.Map(g.Metrics, func(name string) model.EnabledMetric {
 			return model.EnabledMetric{Metric: &name, Granularity: new(granularity)}
 		}),
-		SuspendedProcesses: convert(slices.Sorted(maps.Keys(g.Suspended)), func(name string) model.SuspendedProcess {
+		SuspendedProcesses: opt.Map(slices.Sorted(maps.Keys(g.Suspended)), func(name string) model.SuspendedProcess {
 			reason := "User suspended at " + g.Suspended[name].Format(time.RFC3339)
 			return model.SuspendedProcess{ProcessName: &name, SuspensionReason: &reason}
 		}),
@@ -201,7 +205,7 @@ func describeScalingActivities(
 ) (*model.ActivitiesType, error) {
 	items, next, err := paged(c, in.NextToken, cmp.Or(in.MaxRecords, new(maxRecords)),
 		func(p *page[model.Activity]) error {
-			return c.Groups.EachActivity(ctx, c.Account(), value(in.AutoScalingGroupName), p.from,
+			return c.Groups.EachActivity(ctx, c.Account(), opt.Value(in.AutoScalingGroupName), p.After,
 				func(position string, a *autoscaling.Activity) bool {
 					return !selects(in.ActivityIds, a.ID) || p.add(c.encodeActivity(a), position)
 				})
@@ -212,7 +216,7 @@ func describeScalingActivities(
 func (c *call) encodeActivity(a *autoscaling.Activity) model.Activity {
 	out := model.Activity{
 		ActivityId: &a.ID, AutoScalingGroupName: &a.Group.Name, AutoScalingGroupARN: new(c.groupARN(a.Group)),
-		Description: &a.Description, Cause: &a.Cause, StatusCode: &a.Status, StatusMessage: optional(a.Message),
+		Description: &a.Description, Cause: &a.Cause, StatusCode: &a.Status, StatusMessage: opt.NonZero(a.Message),
 		StartTime: &a.Start, EndTime: optionalTime(a.End), Progress: new(0), Details: new("{}"),
 	}
 	if a.Zone != "" {

@@ -6,19 +6,22 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
 
 func decodeHook(h model.LifecycleHookSpecification) autoscaling.Hook {
-	return autoscaling.Hook{Name: *h.LifecycleHookName, Transition: value(h.LifecycleTransition),
-		Metadata: value(h.NotificationMetadata), Timeout: h.HeartbeatTimeout, DefaultResult: value(h.DefaultResult)}
+	return autoscaling.Hook{Name: *h.LifecycleHookName, Transition: opt.Value(h.LifecycleTransition),
+		Metadata: opt.Value(h.NotificationMetadata), Timeout: h.HeartbeatTimeout,
+		DefaultResult: opt.Value(h.DefaultResult)}
 }
 
 func putLifecycleHook(
 	ctx context.Context, c *call, in *model.PutLifecycleHookType,
 ) (*model.PutLifecycleHookAnswer, error) {
-	h := autoscaling.Hook{Name: *in.LifecycleHookName, Transition: value(in.LifecycleTransition),
-		Metadata: value(in.NotificationMetadata), Timeout: in.HeartbeatTimeout, DefaultResult: value(in.DefaultResult)}
+	h := autoscaling.Hook{Name: *in.LifecycleHookName, Transition: opt.Value(in.LifecycleTransition),
+		Metadata: opt.Value(in.NotificationMetadata), Timeout: in.HeartbeatTimeout,
+		DefaultResult: opt.Value(in.DefaultResult)}
 	return &model.PutLifecycleHookAnswer{}, c.Groups.PutHook(ctx, c.group, h)
 }
 
@@ -40,11 +43,11 @@ func describeLifecycleHooks(
 	encode := func(h autoscaling.Hook) model.LifecycleHook {
 		return model.LifecycleHook{
 			AutoScalingGroupName: &g.Name, LifecycleHookName: &h.Name, LifecycleTransition: &h.Transition,
-			NotificationMetadata: optional(h.Metadata), DefaultResult: &h.DefaultResult,
+			NotificationMetadata: opt.NonZero(h.Metadata), DefaultResult: &h.DefaultResult,
 			HeartbeatTimeout: h.Timeout, GlobalTimeout: new(h.GlobalTimeout()),
 		}
 	}
-	return &model.DescribeLifecycleHooksAnswer{LifecycleHooks: convert(hooks, encode)}, nil
+	return &model.DescribeLifecycleHooksAnswer{LifecycleHooks: opt.Map(hooks, encode)}, nil
 }
 
 // unknownToken is the error for any token, because only notifications have tokens.
@@ -58,7 +61,8 @@ func completeLifecycleAction(
 	if in.LifecycleActionToken != nil {
 		return nil, unknownToken(*in.LifecycleActionToken)
 	}
-	err := c.Groups.CompleteAction(ctx, c.group, *in.LifecycleHookName, value(in.InstanceId), *in.LifecycleActionResult)
+	err := c.Groups.CompleteAction(ctx, c.group, *in.LifecycleHookName, opt.Value(in.InstanceId),
+		*in.LifecycleActionResult)
 	return &model.CompleteLifecycleActionAnswer{}, err
 }
 
@@ -68,6 +72,6 @@ func recordLifecycleActionHeartbeat(
 	if in.LifecycleActionToken != nil {
 		return nil, unknownToken(*in.LifecycleActionToken)
 	}
-	err := c.Groups.Heartbeat(ctx, c.group, *in.LifecycleHookName, value(in.InstanceId))
+	err := c.Groups.Heartbeat(ctx, c.group, *in.LifecycleHookName, opt.Value(in.InstanceId))
 	return &model.RecordLifecycleActionHeartbeatAnswer{}, err
 }

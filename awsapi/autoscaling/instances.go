@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
 
@@ -19,7 +20,7 @@ func (c *call) encodeMember(m *autoscaling.Member) model.Instance {
 		InstanceId: &m.ID, InstanceType: &m.Type, ImageId: &m.Image, ProtectedFromScaleIn: &m.Protected,
 		AvailabilityZone: &m.Zone, AvailabilityZoneId: new(c.Network.ZoneID(m.Zone)),
 		LifecycleState: new(string(m.State)), HealthStatus: &health,
-		LaunchConfigurationName: optional(m.Configuration), LaunchTemplate: encodeTemplate(m.Source),
+		LaunchConfigurationName: opt.NonZero(m.Configuration), LaunchTemplate: encodeTemplate(m.Source),
 	}
 }
 
@@ -66,7 +67,7 @@ func attachInstances(ctx context.Context, c *call, in *model.AttachInstancesQuer
 func (c *call) remove(ctx context.Context, ids []string, to autoscaling.State, decrement bool) ([]model.Activity,
 	error) {
 	begun, err := c.Groups.Remove(ctx, c.group, ids, to, decrement)
-	return convert(begun, c.encodeActivity), err
+	return opt.Map(begun, c.encodeActivity), err
 }
 
 func detachInstances(
@@ -83,7 +84,7 @@ func enterStandby(ctx context.Context, c *call, in *model.EnterStandbyQuery) (*m
 
 func exitStandby(ctx context.Context, c *call, in *model.ExitStandbyQuery) (*model.ExitStandbyAnswer, error) {
 	begun, err := c.Groups.ExitStandby(ctx, c.group, in.InstanceIds)
-	return &model.ExitStandbyAnswer{Activities: convert(begun, c.encodeActivity)}, err
+	return &model.ExitStandbyAnswer{Activities: opt.Map(begun, c.encodeActivity)}, err
 }
 
 func terminateInstanceInAutoScalingGroup(
@@ -95,7 +96,7 @@ func terminateInstanceInAutoScalingGroup(
 	if in.InstanceId != nil {
 		in.InstanceIds = []string{*in.InstanceId}
 	}
-	begun, err := c.remove(ctx, in.InstanceIds, autoscaling.Terminating, value(in.ShouldDecrementDesiredCapacity))
+	begun, err := c.remove(ctx, in.InstanceIds, autoscaling.Terminating, opt.Value(in.ShouldDecrementDesiredCapacity))
 	if err != nil || in.InstanceId == nil {
 		return &model.ActivityType{Activities: begun}, err
 	}

@@ -1,12 +1,12 @@
 package autoscaling
 
 import (
-	"cmp"
 	"context"
-	"encoding/base64"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
 
@@ -17,51 +17,36 @@ const (
 	separator = "\x00"
 )
 
-// page collects the items of a response. Items have positions in ascending order, and a token names the first position
-// of the next page.
-type page[T any] struct {
-	items       []T
-	next        *string
-	limit       int
-	scope, from string
-}
+// page collects the items of a response.
+type page[T any] struct{ *awshttp.Pager[T] }
 
 // paged returns the page that a request asks for, with the token of the next page. list offers the items.
 func paged[T any](c *call, token *string, limit *int, list func(*page[T]) error) ([]T, *string, error) {
-	p := &page[T]{items: []T{}, limit: *cmp.Or(limit, new(defaultRecords)), scope: c.Action + separator}
-	if p.limit < 1 || p.limit > maxRecords {
+	size := opt.Or(limit, defaultRecords)
+	if size < 1 || size > maxRecords {
 		return nil, nil, autoscaling.Invalid("MaxRecords must be between 1 and %d.", maxRecords)
 	}
-	if value(token) != "" {
-		text, err := base64.RawURLEncoding.DecodeString(*token)
-		var ok bool
-		if p.from, ok = strings.CutPrefix(string(text), p.scope); err != nil || !ok {
-			return nil, nil, errs.New(errs.Invalid, "InvalidNextToken", "The token '%s' is invalid.", errs.Clip(*token))
-		}
+	p, err := awshttp.NewPager[T](c.Action, opt.Value(token), size,
+		errs.New(errs.Invalid, "InvalidNextToken", "The token '%s' is invalid.", errs.Clip(opt.Value(token))))
+	if err != nil {
+		return nil, nil, err
 	}
-	err := list(p)
-	return p.items, p.next, err
+	err = list(&page[T]{p})
+	return p.Items, p.Next, err
 }
 
 // add offers an item, and reports whether the page wants further ones.
 func (p *page[T]) add(item T, position ...string) bool {
-	switch at := strings.Join(position, separator); {
-	case at < p.from || p.next != nil:
-	case len(p.items) < p.limit:
-		p.items = append(p.items, item)
-	default:
-		p.next = new(base64.RawURLEncoding.EncodeToString([]byte(p.scope + at)))
-	}
-	return p.next == nil
+	return p.Add(item, strings.Join(position, separator))
 }
 
 // eachGroup calls f with the named groups, or with all, until the page is full. Positions must begin with the group.
 func (p *page[T]) eachGroup(ctx context.Context, c *call, names []string, f func(*autoscaling.Group)) error {
-	from, _, _ := strings.Cut(p.from, separator)
+	from, _, _ := strings.Cut(p.After, separator)
 	selection := autoscaling.Selection{Account: c.Account(), Names: names, From: from}
 	return c.Groups.EachGroup(ctx, selection, func(g *autoscaling.Group) bool {
 		f(g)
-		return p.next == nil
+		return p.Next == nil
 	})
 }
 

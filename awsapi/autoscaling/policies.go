@@ -7,19 +7,21 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 )
 
 func putScalingPolicy(ctx context.Context, c *call, in *model.PutScalingPolicyType) (*model.PolicyARNType, error) {
 	p := autoscaling.Policy{
-		Name: *in.PolicyName, Type: cmp.Or(value(in.PolicyType), autoscaling.SimpleScaling),
-		AdjustmentType: value(in.AdjustmentType), MinMagnitude: cmp.Or(in.MinAdjustmentMagnitude, in.MinAdjustmentStep),
-		Adjustment: in.ScalingAdjustment, Cooldown: in.Cooldown, Aggregation: value(in.MetricAggregationType),
+		Name: *in.PolicyName, Type: cmp.Or(opt.Value(in.PolicyType), autoscaling.SimpleScaling),
+		AdjustmentType: opt.Value(in.AdjustmentType),
+		MinMagnitude:   cmp.Or(in.MinAdjustmentMagnitude, in.MinAdjustmentStep),
+		Adjustment:     in.ScalingAdjustment, Cooldown: in.Cooldown, Aggregation: opt.Value(in.MetricAggregationType),
 		Warmup: in.EstimatedInstanceWarmup, Disabled: in.Enabled != nil && !*in.Enabled,
 	}
 	if p.Type != autoscaling.SimpleScaling { // Terraform sends a cooldown of 0 with every type
-		p.Cooldown = optional(value(p.Cooldown))
+		p.Cooldown = opt.NonZero(opt.Value(p.Cooldown))
 	}
 	if p.Type == autoscaling.TargetTracking { // AWS ignores an adjustment type here, and many configurations have one
 		p.AdjustmentType = ""
@@ -37,7 +39,7 @@ func putScalingPolicy(ctx context.Context, c *call, in *model.PutScalingPolicyTy
 		}
 	}
 	err = c.Groups.PutPolicy(ctx, c.group, &p)
-	return &model.PolicyARNType{PolicyARN: &p.ARN, Alarms: convert(value(p.Tracking).Alarms, c.encodeAlarm)}, err
+	return &model.PolicyARNType{PolicyARN: &p.ARN, Alarms: opt.Map(opt.Value(p.Tracking).Alarms, c.encodeAlarm)}, err
 }
 
 func (c *call) encodeAlarm(name string) model.Alarm {
@@ -45,7 +47,7 @@ func (c *call) encodeAlarm(name string) model.Alarm {
 }
 
 func decodeTracking(group string, in *model.TargetTrackingConfiguration) (t *autoscaling.Tracking, err error) {
-	t = &autoscaling.Tracking{Target: *in.TargetValue, NoScaleIn: value(in.DisableScaleIn)}
+	t = &autoscaling.Tracking{Target: *in.TargetValue, NoScaleIn: opt.Value(in.DisableScaleIn)}
 	in.DisableScaleIn = &t.NoScaleIn
 	if t.Description, err = json.Marshal(in); err != nil {
 		return nil, err
@@ -58,10 +60,10 @@ func decodeTracking(group string, in *model.TargetTrackingConfiguration) (t *aut
 	default:
 		t.Queries = []metric.Query{{ID: "m1"}}
 		t.Queries[0].Stat, err = predefinedStat(group, *predefined.PredefinedMetricType,
-			value(predefined.ResourceLabel))
+			opt.Value(predefined.ResourceLabel))
 	}
 	for _, q := range t.Queries {
-		t.Period = max(t.Period, q.Period, value(q.Stat).Period)
+		t.Period = max(t.Period, q.Period, opt.Value(q.Stat).Period)
 	}
 	if err == nil && t.Period != 10 && t.Period != 30 && t.Period != 60 {
 		err = autoscaling.Invalid("The Period of a metric must be 10, 30 or 60 seconds.")
@@ -102,15 +104,17 @@ func customQueries(in *model.CustomizedMetricSpecification) ([]metric.Query, err
 		in.Dimensions != nil {
 		return nil, autoscaling.Invalid("Specify either Metrics, or MetricName, Namespace and Statistic.")
 	}
-	return convert(queries, func(q model.TargetTrackingMetricDataQuery) metric.Query {
-		out := metric.Query{ID: *q.Id, Expression: value(q.Expression), Label: value(q.Label), Period: value(q.Period),
+	return opt.Map(queries, func(q model.TargetTrackingMetricDataQuery) metric.Query {
+		out := metric.Query{ID: *q.Id, Expression: opt.Value(q.Expression), Label: opt.Value(q.Label),
+			Period: opt.Value(q.Period),
 			Hidden: q.ReturnData != nil && !*q.ReturnData}
 		if s := q.MetricStat; s != nil {
-			m := value(s.Metric)
+			m := opt.Value(s.Metric)
 			out.Period, out.Stat = 0, &metric.Stat{
-				Namespace: value(m.Namespace), Name: value(m.MetricName), Statistic: *s.Stat, Unit: value(s.Unit),
+				Namespace: opt.Value(m.Namespace), Name: opt.Value(m.MetricName), Statistic: *s.Stat,
+				Unit:   opt.Value(s.Unit),
 				Period: *cmp.Or(s.Period, q.Period, in.Period, new(60)),
-				Dimensions: convert(m.Dimensions, func(d model.MetricDimension) metric.Dimension {
+				Dimensions: opt.Map(m.Dimensions, func(d model.MetricDimension) metric.Dimension {
 					return metric.Dimension{Name: *d.Name, Value: *d.Value}
 				}),
 			}
@@ -130,7 +134,7 @@ func executePolicy(ctx context.Context, c *call, in *model.ExecutePolicyType) (*
 	} else if in.MetricValue != nil {
 		breach = new(*in.MetricValue - *in.BreachThreshold)
 	}
-	return nil, c.Groups.Execute(ctx, c.group, *in.PolicyName, value(in.HonorCooldown), breach)
+	return nil, c.Groups.Execute(ctx, c.group, *in.PolicyName, opt.Value(in.HonorCooldown), breach)
 }
 
 func describePolicies(ctx context.Context, c *call, in *model.DescribePoliciesType) (*model.PoliciesType, error) {
@@ -140,7 +144,7 @@ func describePolicies(ctx context.Context, c *call, in *model.DescribePoliciesTy
 			for _, p := range g.Policies {
 				if selects(in.PolicyNames, p.Name, p.ARN) && selects(in.PolicyTypes, p.Type) {
 					out, err := encodePolicy(g.Name, p)
-					out.Alarms, unread = convert(alarms[p.ARN], c.encodeAlarm), cmp.Or(unread, err)
+					out.Alarms, unread = opt.Map(alarms[p.ARN], c.encodeAlarm), cmp.Or(unread, err)
 					page.add(out, g.Name, p.Name)
 				}
 			}
@@ -152,10 +156,10 @@ func describePolicies(ctx context.Context, c *call, in *model.DescribePoliciesTy
 func encodePolicy(group string, p autoscaling.Policy) (out model.ScalingPolicy, err error) {
 	out = model.ScalingPolicy{
 		AutoScalingGroupName: &group, PolicyName: &p.Name, PolicyARN: &p.ARN, PolicyType: &p.Type,
-		AdjustmentType: optional(p.AdjustmentType), ScalingAdjustment: p.Adjustment, Cooldown: p.Cooldown,
+		AdjustmentType: opt.NonZero(p.AdjustmentType), ScalingAdjustment: p.Adjustment, Cooldown: p.Cooldown,
 		MinAdjustmentMagnitude: p.MinMagnitude, MinAdjustmentStep: p.MinMagnitude, Enabled: new(!p.Disabled),
-		MetricAggregationType: optional(p.Aggregation), EstimatedInstanceWarmup: p.Warmup,
-		StepAdjustments: convert(p.Steps, func(s autoscaling.Step) model.StepAdjustment {
+		MetricAggregationType: opt.NonZero(p.Aggregation), EstimatedInstanceWarmup: p.Warmup,
+		StepAdjustments: opt.Map(p.Steps, func(s autoscaling.Step) model.StepAdjustment {
 			return model.StepAdjustment{
 				MetricIntervalLowerBound: s.Lower, MetricIntervalUpperBound: s.Upper, ScalingAdjustment: &s.Adjustment,
 			}

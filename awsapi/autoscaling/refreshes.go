@@ -6,24 +6,25 @@ import (
 	"fmt"
 
 	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
 
 func startInstanceRefresh(
 	ctx context.Context, c *call, in *model.StartInstanceRefreshType,
 ) (*model.StartInstanceRefreshAnswer, error) {
-	desired, err := decodeSource(nil, value(in.DesiredConfiguration).LaunchTemplate)
+	desired, err := decodeSource(nil, opt.Value(in.DesiredConfiguration).LaunchTemplate)
 	if err != nil {
 		return nil, err
 	}
-	p := value(in.Preferences)
+	p := opt.Value(in.Preferences)
 	id, err := c.Groups.StartRefresh(ctx, c.caller(), c.group, desired, autoscaling.Preferences{
 		MinHealthy: *cmp.Or(p.MinHealthyPercentage, new(90)), MaxHealthy: *cmp.Or(p.MaxHealthyPercentage, new(100)),
 		Checkpoints: p.CheckpointPercentages, CheckpointDelay: *cmp.Or(p.CheckpointDelay, new(3600)),
-		Warmup: p.InstanceWarmup, BakeTime: value(p.BakeTime), Alarms: value(p.AlarmSpecification).Alarms,
-		SkipMatching: value(p.SkipMatching), AutoRollback: value(p.AutoRollback),
-		Protected: cmp.Or(value(p.ScaleInProtectedInstances), "Wait"),
-		Standby:   cmp.Or(value(p.StandbyInstances), "Wait"),
+		Warmup: p.InstanceWarmup, BakeTime: opt.Value(p.BakeTime), Alarms: opt.Value(p.AlarmSpecification).Alarms,
+		SkipMatching: opt.Value(p.SkipMatching), AutoRollback: opt.Value(p.AutoRollback),
+		Protected: cmp.Or(opt.Value(p.ScaleInProtectedInstances), "Wait"),
+		Standby:   cmp.Or(opt.Value(p.StandbyInstances), "Wait"),
 	})
 	return &model.StartInstanceRefreshAnswer{InstanceRefreshId: &id}, err
 }
@@ -59,7 +60,7 @@ func describeInstanceRefreshes(
 
 func encodeRefresh(group string, r *autoscaling.Refresh) model.InstanceRefresh {
 	out := model.InstanceRefresh{
-		InstanceRefreshId: &r.ID, AutoScalingGroupName: &group, Status: &r.Status, StatusReason: optional(r.Reason),
+		InstanceRefreshId: &r.ID, AutoScalingGroupName: &group, Status: &r.Status, StatusReason: opt.NonZero(r.Reason),
 		StartTime: &r.Start, EndTime: optionalTime(r.End), Strategy: new("Rolling"),
 		PercentageComplete: &r.Percent, InstancesToUpdate: &r.Remaining,
 		Preferences: &model.RefreshPreferences{

@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
@@ -15,8 +16,8 @@ const maxBatch = 50
 
 func (c *call) putSchedule(ctx context.Context, a model.ScheduledUpdateGroupActionRequest) error {
 	return c.Groups.PutSchedule(ctx, c.group, autoscaling.Schedule{
-		Name: *a.ScheduledActionName, Next: value(a.StartTime), End: value(a.EndTime),
-		Recurrence: value(a.Recurrence), TimeZone: value(a.TimeZone),
+		Name: *a.ScheduledActionName, Next: opt.Value(a.StartTime), End: opt.Value(a.EndTime),
+		Recurrence: opt.Value(a.Recurrence), TimeZone: opt.Value(a.TimeZone),
 		Sizes: autoscaling.Sizes{Min: a.MinSize, Max: a.MaxSize, Desired: a.DesiredCapacity},
 	})
 }
@@ -84,7 +85,7 @@ func describeScheduledActions(
 		if in.ScheduledActionNames != nil {
 			return selects(in.ScheduledActionNames, a.Name)
 		}
-		return !a.Next.Before(value(in.StartTime)) && (in.EndTime == nil || !a.Next.After(*in.EndTime))
+		return !a.Next.Before(opt.Value(in.StartTime)) && (in.EndTime == nil || !a.Next.After(*in.EndTime))
 	}
 	items, next, err := paged(c, in.NextToken, in.MaxRecords, func(p *page[model.ScheduledUpdateGroupAction]) error {
 		return p.inGroup(ctx, c, in.AutoScalingGroupName, func(g *autoscaling.Group) {
@@ -103,7 +104,7 @@ func (c *call) encodeSchedule(group string, a autoscaling.Schedule) model.Schedu
 		"autoScalingGroupName/"+group+":scheduledActionName/"+a.Name)
 	return model.ScheduledUpdateGroupAction{
 		AutoScalingGroupName: &group, ScheduledActionName: &a.Name, ScheduledActionARN: &arn,
-		Time: &a.Next, StartTime: &a.Next, EndTime: optionalTime(a.End), Recurrence: optional(a.Recurrence),
-		TimeZone: optional(a.TimeZone), MinSize: a.Min, MaxSize: a.Max, DesiredCapacity: a.Desired,
+		Time: &a.Next, StartTime: &a.Next, EndTime: optionalTime(a.End), Recurrence: opt.NonZero(a.Recurrence),
+		TimeZone: opt.NonZero(a.TimeZone), MinSize: a.Min, MaxSize: a.Max, DesiredCapacity: a.Desired,
 	}
 }

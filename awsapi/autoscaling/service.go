@@ -1,6 +1,6 @@
 // Package autoscaling serves Amazon EC2 Auto Scaling (https://docs.aws.amazon.com/autoscaling/ec2/APIReference/).
 //
-// Every action is authorized before its handler runs, from the decoded input, and the handler gets the group that the
+// The first function of each action, in authorize.go, finds its group, and the second gets the group that the
 // policies have seen. The package translates; core/services/autoscaling has the rules.
 package autoscaling
 
@@ -45,7 +45,7 @@ type call struct {
 	tagged map[string]autoscaling.Ref // instead of group, for actions on tags
 }
 
-type action func(context.Context, *call) (queryserver.Result, error)
+type action = awshttp.Action[*call]
 
 // none is the result of an action that has no result.
 type none struct{}
@@ -53,9 +53,9 @@ type none struct{}
 func (*none) EncodeXML(*queryxml.Writer) {}
 
 func do[In query.Decodable, Out queryserver.Result](
-	h func(context.Context, *call, In) (Out, error),
+	find func(context.Context, *call, In) (*call, error), perform func(context.Context, *call, In) (Out, error),
 ) action {
-	return queryserver.Handler(authorize, h)
+	return awshttp.NewAction(find, perform)
 }
 
 // New returns the front end of Auto Scaling.
@@ -65,13 +65,14 @@ func New(cfg Config) (*queryserver.Server, error) {
 		Name: "AutoScaling", Version: "2011-01-01", Actions: model.Actions(), BadRequest: true,
 		Namespace: "http://autoscaling.amazonaws.com/doc/2011-01-01/",
 		Paths:     []string{"/services/AutoScaling"}, // of Eucalyptus
+		Tagging:   awshttp.Tagging{Service: "autoscaling", Action: tagAction},
 		Run: func(ctx context.Context, r *queryserver.Request) (queryserver.Result, error) {
 			if run, ok := table()[r.Action]; ok {
 				c := &call{Request: r, Config: &cfg}
 				if err := c.translate(ctx); err != nil {
 					return nil, err
 				}
-				return run(ctx, c)
+				return queryserver.ResultOf(run(ctx, c))
 			}
 			return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not supported by this server.", r.Action)
 		},
@@ -99,77 +100,66 @@ func (c *call) translate(ctx context.Context) (err error) {
 
 func actions() map[string]action {
 	return map[string]action{
-		"AttachInstances":                     do(attachInstances),
-		"AttachLoadBalancerTargetGroups":      do(attachLoadBalancerTargetGroups),
-		"AttachLoadBalancers":                 do(attachLoadBalancers),
-		"AttachTrafficSources":                do(attachTrafficSources),
-		"BatchDeleteScheduledAction":          do(batchDeleteScheduledAction),
-		"BatchPutScheduledUpdateGroupAction":  do(batchPutScheduledUpdateGroupAction),
-		"CancelInstanceRefresh":               do(cancelInstanceRefresh),
-		"CompleteLifecycleAction":             do(completeLifecycleAction),
-		"CreateAutoScalingGroup":              do(createAutoScalingGroup),
-		"CreateLaunchConfiguration":           do(createLaunchConfiguration),
-		"CreateOrUpdateTags":                  do(createOrUpdateTags),
-		"DeleteAutoScalingGroup":              do(deleteAutoScalingGroup),
-		"DeleteLaunchConfiguration":           do(deleteLaunchConfiguration),
-		"DeleteLifecycleHook":                 do(deleteLifecycleHook),
-		"DeletePolicy":                        do(deletePolicy),
-		"DeleteScheduledAction":               do(deleteScheduledAction),
-		"DeleteTags":                          do(deleteTags),
-		"DescribeAccountLimits":               do(describeAccountLimits),
-		"DescribeAdjustmentTypes":             do(describeAdjustmentTypes),
-		"DescribeAutoScalingGroups":           do(describeAutoScalingGroups),
-		"DescribeAutoScalingInstances":        do(describeAutoScalingInstances),
-		"DescribeInstanceRefreshes":           do(describeInstanceRefreshes),
-		"DescribeLaunchConfigurations":        do(describeLaunchConfigurations),
-		"DescribeLifecycleHookTypes":          do(describeLifecycleHookTypes),
-		"DescribeLifecycleHooks":              do(describeLifecycleHooks),
-		"DescribeLoadBalancerTargetGroups":    do(describeLoadBalancerTargetGroups),
-		"DescribeLoadBalancers":               do(describeLoadBalancers),
-		"DescribeMetricCollectionTypes":       do(describeMetricCollectionTypes),
-		"DescribeNotificationConfigurations":  do(describeNotificationConfigurations),
-		"DescribePolicies":                    do(describePolicies),
-		"DescribeScalingActivities":           do(describeScalingActivities),
-		"DescribeScalingProcessTypes":         do(describeScalingProcessTypes),
-		"DescribeScheduledActions":            do(describeScheduledActions),
-		"DescribeTags":                        do(describeTags),
-		"DescribeTerminationPolicyTypes":      do(describeTerminationPolicyTypes),
-		"DescribeTrafficSources":              do(describeTrafficSources),
-		"DescribeWarmPool":                    do(describeWarmPool),
-		"DetachInstances":                     do(detachInstances),
-		"DetachLoadBalancerTargetGroups":      do(detachLoadBalancerTargetGroups),
-		"DetachLoadBalancers":                 do(detachLoadBalancers),
-		"DetachTrafficSources":                do(detachTrafficSources),
-		"DisableMetricsCollection":            do(disableMetricsCollection),
-		"EnableMetricsCollection":             do(enableMetricsCollection),
-		"EnterStandby":                        do(enterStandby),
-		"ExecutePolicy":                       do(executePolicy),
-		"ExitStandby":                         do(exitStandby),
-		"PutLifecycleHook":                    do(putLifecycleHook),
-		"PutScalingPolicy":                    do(putScalingPolicy),
-		"PutScheduledUpdateGroupAction":       do(putScheduledUpdateGroupAction),
-		"RecordLifecycleActionHeartbeat":      do(recordLifecycleActionHeartbeat),
-		"ResumeProcesses":                     do(resumeProcesses),
-		"RollbackInstanceRefresh":             do(rollbackInstanceRefresh),
-		"SetDesiredCapacity":                  do(setDesiredCapacity),
-		"SetInstanceHealth":                   do(setInstanceHealth),
-		"SetInstanceProtection":               do(setInstanceProtection),
-		"StartInstanceRefresh":                do(startInstanceRefresh),
-		"SuspendProcesses":                    do(suspendProcesses),
-		"TerminateInstanceInAutoScalingGroup": do(terminateInstanceInAutoScalingGroup),
-		"UpdateAutoScalingGroup":              do(updateAutoScalingGroup),
+		"AttachInstances":                     do(onGroup, attachInstances),
+		"AttachLoadBalancerTargetGroups":      do(onGroup, attachLoadBalancerTargetGroups),
+		"AttachLoadBalancers":                 do(onGroup, attachLoadBalancers),
+		"AttachTrafficSources":                do(onGroup, attachTrafficSources),
+		"BatchDeleteScheduledAction":          do(onGroup, batchDeleteScheduledAction),
+		"BatchPutScheduledUpdateGroupAction":  do(onGroup, batchPutScheduledUpdateGroupAction),
+		"CancelInstanceRefresh":               do(onGroup, cancelInstanceRefresh),
+		"CompleteLifecycleAction":             do(onGroup, completeLifecycleAction),
+		"CreateAutoScalingGroup":              do(onNewGroup, createAutoScalingGroup),
+		"CreateLaunchConfiguration":           do(onConfiguration, createLaunchConfiguration),
+		"CreateOrUpdateTags":                  do(onTags, createOrUpdateTags),
+		"DeleteAutoScalingGroup":              do(onGroup, deleteAutoScalingGroup),
+		"DeleteLaunchConfiguration":           do(onConfiguration, deleteLaunchConfiguration),
+		"DeleteLifecycleHook":                 do(onGroup, deleteLifecycleHook),
+		"DeletePolicy":                        do(onGroup, deletePolicy),
+		"DeleteScheduledAction":               do(onGroup, deleteScheduledAction),
+		"DeleteTags":                          do(onTags, deleteTags),
+		"DescribeAccountLimits":               do(onAccount, describeAccountLimits),
+		"DescribeAdjustmentTypes":             do(onAccount, describeAdjustmentTypes),
+		"DescribeAutoScalingGroups":           do(onAccount, describeAutoScalingGroups),
+		"DescribeAutoScalingInstances":        do(onAccount, describeAutoScalingInstances),
+		"DescribeInstanceRefreshes":           do(onAccount, describeInstanceRefreshes),
+		"DescribeLaunchConfigurations":        do(onAccount, describeLaunchConfigurations),
+		"DescribeLifecycleHookTypes":          do(onAccount, describeLifecycleHookTypes),
+		"DescribeLifecycleHooks":              do(onAccount, describeLifecycleHooks),
+		"DescribeLoadBalancerTargetGroups":    do(onAccount, describeLoadBalancerTargetGroups),
+		"DescribeLoadBalancers":               do(onAccount, describeLoadBalancers),
+		"DescribeMetricCollectionTypes":       do(onAccount, describeMetricCollectionTypes),
+		"DescribeNotificationConfigurations":  do(onAccount, describeNotificationConfigurations),
+		"DescribePolicies":                    do(onAccount, describePolicies),
+		"DescribeScalingActivities":           do(onAccount, describeScalingActivities),
+		"DescribeScalingProcessTypes":         do(onAccount, describeScalingProcessTypes),
+		"DescribeScheduledActions":            do(onAccount, describeScheduledActions),
+		"DescribeTags":                        do(onAccount, describeTags),
+		"DescribeTerminationPolicyTypes":      do(onAccount, describeTerminationPolicyTypes),
+		"DescribeTrafficSources":              do(onAccount, describeTrafficSources),
+		"DescribeWarmPool":                    do(onAccount, describeWarmPool),
+		"DetachInstances":                     do(onGroup, detachInstances),
+		"DetachLoadBalancerTargetGroups":      do(onGroup, detachLoadBalancerTargetGroups),
+		"DetachLoadBalancers":                 do(onGroup, detachLoadBalancers),
+		"DetachTrafficSources":                do(onGroup, detachTrafficSources),
+		"DisableMetricsCollection":            do(onGroup, disableMetricsCollection),
+		"EnableMetricsCollection":             do(onGroup, enableMetricsCollection),
+		"EnterStandby":                        do(onGroup, enterStandby),
+		"ExecutePolicy":                       do(onGroup, executePolicy),
+		"ExitStandby":                         do(onGroup, exitStandby),
+		"PutLifecycleHook":                    do(onGroup, putLifecycleHook),
+		"PutScalingPolicy":                    do(onGroup, putScalingPolicy),
+		"PutScheduledUpdateGroupAction":       do(onGroup, putScheduledUpdateGroupAction),
+		"RecordLifecycleActionHeartbeat":      do(onGroup, recordLifecycleActionHeartbeat),
+		"ResumeProcesses":                     do(onGroup, resumeProcesses),
+		"RollbackInstanceRefresh":             do(onGroup, rollbackInstanceRefresh),
+		"SetDesiredCapacity":                  do(onGroup, setDesiredCapacity),
+		"SetInstanceHealth":                   do(onGroup, setInstanceHealth),
+		"SetInstanceProtection":               do(onGroup, setInstanceProtection),
+		"StartInstanceRefresh":                do(onGroup, startInstanceRefresh),
+		"SuspendProcesses":                    do(onGroup, suspendProcesses),
+		"TerminateInstanceInAutoScalingGroup": do(onGroup, terminateInstanceInAutoScalingGroup),
+		"UpdateAutoScalingGroup":              do(onGroup, updateAutoScalingGroup),
 	}
-}
-
-// value returns the zero value for nil.
-func value[T any](p *T) T { return *cmp.Or(p, new(T)) }
-
-// optional returns nil for the zero value.
-func optional[T comparable](v T) *T {
-	if v == *new(T) {
-		return nil
-	}
-	return &v
 }
 
 func optionalTime(t time.Time) *time.Time {
@@ -181,15 +171,6 @@ func optionalTime(t time.Time) *time.Time {
 
 // assign sets a field if the request has a value for it.
 func assign[T any](field, given *T) { *field = *cmp.Or(given, field) }
-
-// convert returns a list that is never nil, because clients expect the element of an empty list.
-func convert[From, To any](list []From, f func(From) To) []To {
-	out := make([]To, len(list))
-	for n, item := range list {
-		out[n] = f(item)
-	}
-	return out
-}
 
 // selects reports whether a list of a request is empty or has one of the values.
 func selects(list []string, values ...string) bool {

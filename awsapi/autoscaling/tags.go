@@ -8,7 +8,9 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
@@ -16,7 +18,8 @@ import (
 const resourceType = "auto-scaling-group"
 
 func checkTag(t model.Tag, group string) error {
-	if cmp.Or(value(t.ResourceType), resourceType) != resourceType || cmp.Or(value(t.ResourceId), group) != group {
+	if cmp.Or(opt.Value(t.ResourceType), resourceType) != resourceType ||
+		cmp.Or(opt.Value(t.ResourceId), group) != group {
 		return autoscaling.Invalid("A tag must have the ResourceType %s and its group as ResourceId.", resourceType)
 	}
 	return nil
@@ -24,12 +27,12 @@ func checkTag(t model.Tag, group string) error {
 
 func decodeTag(t model.Tag) autoscaling.Tag {
 	return autoscaling.Tag{
-		Tag: tags.Tag{Key: *t.Key, Value: value(t.Value)}, Propagate: *cmp.Or(t.PropagateAtLaunch, new(true)),
+		Tag: tags.Tag{Key: *t.Key, Value: opt.Value(t.Value)}, Propagate: *cmp.Or(t.PropagateAtLaunch, new(true)),
 	}
 }
 
 func encodeTags(g *autoscaling.Group) []model.TagDescription {
-	return convert(g.Tags, func(t autoscaling.Tag) model.TagDescription {
+	return opt.Map(g.Tags, func(t autoscaling.Tag) model.TagDescription {
 		return model.TagDescription{ResourceId: &g.Name, ResourceType: new(resourceType), Key: &t.Key, Value: &t.Value,
 			PropagateAtLaunch: &t.Propagate}
 	})
@@ -38,7 +41,7 @@ func encodeTags(g *autoscaling.Group) []model.TagDescription {
 func (c *call) tagsByGroup(list []model.Tag) (given map[autoscaling.Ref][]autoscaling.Tag, err error) {
 	given = map[autoscaling.Ref][]autoscaling.Tag{}
 	for _, t := range list {
-		ref := c.tagged[value(t.ResourceId)]
+		ref := c.tagged[opt.Value(t.ResourceId)]
 		given[ref], err = append(given[ref], decodeTag(t)), cmp.Or(err, checkTag(t, ref.Name))
 	}
 	return given, err
@@ -66,8 +69,8 @@ const maxFilterValues = 200
 func checkFilters(filters []model.Filter, known func(name string) bool) error {
 	values := 0
 	for _, f := range filters {
-		if !known(value(f.Name)) {
-			return autoscaling.Invalid("Filter type %s is not correct.", errs.Clip(value(f.Name)))
+		if !known(opt.Value(f.Name)) {
+			return autoscaling.Invalid("Filter type %s is not correct.", errs.Clip(opt.Value(f.Name)))
 		}
 		if values += max(1, len(f.Values)); values > maxFilterValues {
 			return autoscaling.Invalid("Filters may have at most %d values together.", maxFilterValues)
@@ -106,4 +109,18 @@ func describeTags(ctx context.Context, c *call, in *model.DescribeTagsType) (*mo
 		})
 	})
 	return &model.TagsType{Tags: items, NextToken: next}, err
+}
+
+// tagAction gives a group tags that its instances do not get.
+func tagAction(change awshttp.TagChange) (string, any) {
+	_, name, ok := strings.Cut(change.Resource.Resource, ":autoScalingGroupName/")
+	if !ok || !strings.HasPrefix(change.Resource.Resource, "autoScalingGroup:") {
+		return "", nil
+	}
+	p := change.Params("Tags.member", "Tags.member.%d.Key")
+	for n := range len(change.Add) + len(change.Remove) {
+		item := "Tags.member." + strconv.Itoa(n+1)
+		p[item+".ResourceId"], p[item+".PropagateAtLaunch"] = name, "false"
+	}
+	return change.Choose("CreateOrUpdateTags", "DeleteTags"), p
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/errs"
-	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/audit"
 )
 
@@ -22,7 +22,7 @@ type service struct{ search *audit.Search }
 func New(c awshttp.Config, search *audit.Search) (awshttp.Service, error) {
 	s := &service{search}
 	return awsjson.New(c, awsjson.API{Model: model.Service(), Actions: map[string]awsjson.Action{
-		"LookupEvents": awsjson.Do(s.lookupEvents),
+		"LookupEvents": awsjson.Do(awsjson.OnAccount, s.lookupEvents),
 	}})
 }
 
@@ -35,12 +35,9 @@ var token = regexp.MustCompile(`^(whole|partial)-([0-9a-f-]{1,64})$`)
 func (s *service) lookupEvents(
 	ctx context.Context, r *awsjson.Request, in *model.LookupEventsRequest,
 ) (*model.LookupEventsResponse, error) {
-	if err := r.Authorize(ctx, iam.Request{}); err != nil {
-		return nil, err
-	}
-	limit, from := awsjson.Or(in.MaxResults, 50), token.FindStringSubmatch(awsjson.Value(in.NextToken))
+	limit, from := opt.Or(in.MaxResults, 50), token.FindStringSubmatch(opt.Value(in.NextToken))
 	switch {
-	case from == nil && awsjson.Value(in.NextToken) != "":
+	case from == nil && opt.Value(in.NextToken) != "":
 		return nil, errs.New(errs.Invalid, "InvalidNextTokenException", "The token is not valid.")
 	case limit < 1 || limit > 50:
 		return nil, errs.New(errs.Invalid, "InvalidMaxResultsException", "MaxResults must be between 1 and 50.")
@@ -52,7 +49,7 @@ func (s *service) lookupEvents(
 			"The start time must not be after the end time.")
 	}
 	q := audit.Query{
-		Account: r.Who.AccountID, Start: awsjson.Value(in.StartTime).Time, End: awsjson.Value(in.EndTime).Time,
+		Account: r.Who.AccountID, Start: opt.Value(in.StartTime).Time, End: opt.Value(in.EndTime).Time,
 		Limit: limit,
 	}
 	if from != nil {
@@ -87,7 +84,7 @@ func (s *service) lookupEvents(
 func eventOf(r *audit.Record, text []byte) model.Event {
 	e := model.Event{
 		EventId: new(r.ID), EventName: new(r.Name), EventSource: new(r.Source), EventTime: awsjson.Seconds(r.Time),
-		ReadOnly: new(strconv.FormatBool(r.ReadOnly)), AccessKeyId: awsjson.Optional(r.Identity.AccessKeyID),
+		ReadOnly: new(strconv.FormatBool(r.ReadOnly)), AccessKeyId: opt.NonZero(r.Identity.AccessKeyID),
 		Username: new(audit.LastName(r.Identity.ARN)), Resources: []model.Resource{},
 		CloudTrailEvent: new(string(text)),
 	}

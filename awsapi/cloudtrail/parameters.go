@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/ids"
 	"github.com/aureole-cloud/aureole/core/base/sigv4"
@@ -32,7 +33,7 @@ const (
 	maxResources     = 1000
 	refusedResources = 10
 
-	hidden = "HIDDEN_DUE_TO_SECURITY_REASONS"
+	hidden = awshttp.Hidden
 )
 
 // secret reports whether a member holds a secret. It goes by words, so that it also holds for actions that are added

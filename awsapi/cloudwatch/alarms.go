@@ -3,64 +3,37 @@ package cloudwatch
 import (
 	"cmp"
 	"context"
-	"maps"
-	"math"
 	"slices"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/cloudwatch/model"
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/errs"
-	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/services/alarm"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 )
 
-// permit decides the action of a request, and further actions, on each alarm. keys are those of the request.
-func (s *service) permit(ctx context.Context, r *request, keys map[string][]string, further ...string) alarm.Permit {
-	return func(name string, a *alarm.Alarm) error {
-		q := iam.Request{Resource: s.alarms.ARN(r.Who.AccountID, name), Context: maps.Collect(maps.All(keys))}
-		if a != nil {
-			for key, value := range a.Tags {
-				iam.AddTagCondition(q.Context, "aws:resourcetag/", key, value)
-			}
-		}
-		for _, q.Action = range append([]string{r.Action}, further...) {
-			if err := r.Authorize(ctx, q); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-}
-
-func (s *service) putMetricAlarm(ctx context.Context, r *request, in *model.PutMetricAlarmInput) (none, error) {
+func (s *service) putMetricAlarm(ctx context.Context, c call, in *model.PutMetricAlarmInput) (none, error) {
 	d := alarm.Definition{
-		Name: in.AlarmName, Description: awsjson.Value(in.AlarmDescription), AsList: len(in.Metrics) > 0,
-		Comparison: in.ComparisonOperator, Threshold: awsjson.Value(in.Threshold),
-		EvaluationPeriods: awsjson.Value(in.EvaluationPeriods), DatapointsToAlarm: awsjson.Value(in.DatapointsToAlarm),
+		Name: in.AlarmName, Description: opt.Value(in.AlarmDescription), AsList: len(in.Metrics) > 0,
+		Comparison: in.ComparisonOperator, Threshold: opt.Value(in.Threshold),
+		EvaluationPeriods: opt.Value(in.EvaluationPeriods), DatapointsToAlarm: opt.Value(in.DatapointsToAlarm),
 		MissingData: in.TreatMissingData, LowSamples: in.EvaluateLowSampleCountPercentile,
-		ActionsDisabled: !awsjson.Or(in.ActionsEnabled, true),
+		ActionsDisabled: !opt.Or(in.ActionsEnabled, true),
 		AlarmActions:    in.AlarmActions, OKActions: in.OKActions, InsufficientActions: in.InsufficientDataActions,
 	}
-	tags, keys, badTags := decodeTags(in.Tags)
-	if len(d.Actions()) > 0 {
-		keys["cloudwatch:alarmactions"] = d.Actions()
+	var err error
+	if d.Queries, err = queriesOf(c.Who.AccountID, in); err != nil {
+		return none{}, err
 	}
-	may := s.permit(ctx, r, keys)
-	if len(tags) > 0 {
-		may = s.permit(ctx, r, keys, "cloudwatch:TagResource")
-	}
-	var badQueries error
-	d.Queries, badQueries = queriesOf(r.Who.AccountID, in)
-	by := alarm.Author{Principal: r.Who.Ref(), Keys: r.Conditions()}
-	return none{}, s.alarms.Put(ctx, by, d, tags, func(name string, a *alarm.Alarm) error {
-		return cmp.Or(may(name, a), badTags, badQueries)
-	})
+	return none{}, s.alarms.Put(ctx, c.Tx, c.Who.Author(), d, decodeTags(in.Tags))
 }
 
 func queriesOf(account string, in *model.PutMetricAlarmInput) ([]metric.Query, error) {
-	extended, problem := awsjson.Value(in.ExtendedStatistic), ""
+	extended, problem := opt.Value(in.ExtendedStatistic), ""
 	switch {
 	case in.Threshold == nil || in.EvaluationPeriods == nil || in.ComparisonOperator == "":
 		problem = "The parameters Threshold, EvaluationPeriods and ComparisonOperator are required."
@@ -90,23 +63,23 @@ func (s *service) encodeAlarm(a *alarm.Alarm) model.MetricAlarm {
 	changed := &awsjson.Time{Time: a.Changed}
 	out := model.MetricAlarm{
 		AlarmName: &a.Name, AlarmArn: new(s.alarms.ARN(a.Account, a.Name)), Dimensions: []model.Dimension{},
-		AlarmDescription: awsjson.Optional(a.Description), ActionsEnabled: new(!a.ActionsDisabled),
+		AlarmDescription: opt.NonZero(a.Description), ActionsEnabled: new(!a.ActionsDisabled),
 		AlarmActions: append([]string{}, a.AlarmActions...), OKActions: append([]string{}, a.OKActions...),
-		StateValue: new(string(a.State)), StateReason: &a.Reason, StateReasonData: awsjson.Optional(a.ReasonData),
+		StateValue: new(string(a.State)), StateReason: &a.Reason, StateReasonData: opt.NonZero(a.ReasonData),
 		StateUpdatedTimestamp: changed, StateTransitionedTimestamp: changed,
-		EvaluationPeriods: &a.EvaluationPeriods, DatapointsToAlarm: awsjson.Optional(a.DatapointsToAlarm),
-		Threshold: &a.Threshold, ComparisonOperator: &a.Comparison, TreatMissingData: awsjson.Optional(a.MissingData),
+		EvaluationPeriods: &a.EvaluationPeriods, DatapointsToAlarm: opt.NonZero(a.DatapointsToAlarm),
+		Threshold: &a.Threshold, ComparisonOperator: &a.Comparison, TreatMissingData: opt.NonZero(a.MissingData),
 		InsufficientDataActions:            append([]string{}, a.InsufficientActions...),
-		EvaluateLowSampleCountPercentile:   awsjson.Optional(a.LowSamples),
+		EvaluateLowSampleCountPercentile:   opt.NonZero(a.LowSamples),
 		AlarmConfigurationUpdatedTimestamp: &awsjson.Time{Time: a.Configured},
 	}
 	stat := a.Stat()
 	if stat == nil {
-		out.Metrics = convert(a.Queries, encodeQuery)
+		out.Metrics = opt.Map(a.Queries, encodeQuery)
 		return out
 	}
 	out.Namespace, out.MetricName, out.Dimensions = &stat.Namespace, &stat.Name, encodeDimensions(stat.Dimensions)
-	if out.Period, out.Unit = &stat.Period, awsjson.Optional(stat.Unit); metric.IsPercentile(stat.Statistic) {
+	if out.Period, out.Unit = &stat.Period, opt.NonZero(stat.Unit); metric.IsPercentile(stat.Statistic) {
 		out.ExtendedStatistic = &stat.Statistic
 	} else {
 		out.Statistic = &stat.Statistic
@@ -114,102 +87,99 @@ func (s *service) encodeAlarm(a *alarm.Alarm) model.MetricAlarm {
 	return out
 }
 
-// authorizeListing decides a request for the alarms with some names, or for all alarms if there is no name.
-func (s *service) authorizeListing(ctx context.Context, r *request, names []string) ([]*alarm.Alarm, error) {
-	if len(names) == 0 {
-		return nil, s.permit(ctx, r, nil)("*", nil)
-	}
-	return s.alarms.Get(ctx, r.Who.AccountID, names, s.permit(ctx, r, nil))
-}
-
 func wantsMetricAlarms(types []string) bool {
 	return len(types) == 0 || slices.Contains(types, "MetricAlarm")
 }
 
 func (s *service) describeAlarms(
-	ctx context.Context, r *request, in *model.DescribeAlarmsInput,
+	_ context.Context, c call, in *model.DescribeAlarmsInput,
 ) (*model.DescribeAlarmsOutput, error) {
 	match := func(a *alarm.Alarm) bool {
 		hasPrefix := func(action string) bool { return strings.HasPrefix(action, in.ActionPrefix) }
 		return wantsMetricAlarms(in.AlarmTypes) && (in.StateValue == "" || in.StateValue == string(a.State)) &&
 			(in.ActionPrefix == "" || slices.ContainsFunc(a.Actions(), hasPrefix))
 	}
-	token, limit := awsjson.Value(in.NextToken), awsjson.Or(in.MaxRecords, 100)
-	page, err := s.authorizeListing(ctx, r, in.AlarmNames)
-	switch {
-	case err != nil:
-	case len(in.AlarmNames) == 0:
-		page, token, err = s.alarms.List(ctx, r.Who.AccountID, in.AlarmNamePrefix, match, token, limit)
-	case in.AlarmNamePrefix != "":
-		err = invalid(metric.ValidationError, "The parameters AlarmNames and AlarmNamePrefix are mutually exclusive.")
-	default:
-		var ok bool
-		page = slices.DeleteFunc(page, func(a *alarm.Alarm) bool { return !match(a) })
-		if page, token, ok = awsjson.Page(page, func(a *alarm.Alarm) string { return a.Name }, token, limit); !ok {
-			err = invalid(metric.InvalidToken, "The next token is not valid.")
-		}
+	if len(in.AlarmNames) > 0 && in.AlarmNamePrefix != "" {
+		return nil,
+			invalid(metric.ValidationError, "The parameters AlarmNames and AlarmNamePrefix are mutually exclusive.")
+	}
+	p, err := awshttp.NewPager[*alarm.Alarm]("", opt.Value(in.NextToken), opt.Or(in.MaxRecords, 100),
+		invalid(metric.InvalidToken, "The next token is not valid."))
+	if err != nil {
+		return nil, err
+	}
+	offer := func(a *alarm.Alarm) bool { return !match(a) || p.Add(a, a.Name) }
+	for _, a := range c.alarms {
+		offer(a)
+	}
+	if len(in.AlarmNames) == 0 {
+		err = alarm.Each(c.Tx.View, c.Tx.Account, table.Range{Prefix: in.AlarmNamePrefix, After: p.After}, offer)
 	}
 	return &model.DescribeAlarmsOutput{
-		MetricAlarms: convert(page, s.encodeAlarm), CompositeAlarms: []model.CompositeAlarm{},
-		NextToken: awsjson.Optional(token),
+		MetricAlarms: opt.Map(p.Items, s.encodeAlarm), CompositeAlarms: []model.CompositeAlarm{}, NextToken: p.Next,
 	}, err
 }
 
 func (s *service) describeAlarmsForMetric(
-	ctx context.Context, r *request, in *model.DescribeAlarmsForMetricInput,
+	_ context.Context, r *request, in *model.DescribeAlarmsForMetricInput,
 ) (*model.DescribeAlarmsForMetricOutput, error) {
-	if err := r.Authorize(ctx, iam.Request{}); err != nil {
-		return nil, err
-	}
 	dimensions := decodeDimensions(in.Dimensions)
-	all, _, err := s.alarms.List(ctx, r.Who.AccountID, "", func(a *alarm.Alarm) bool {
-		q := a.Stat()
-		return q != nil && q.Namespace == in.Namespace && q.Name == in.MetricName &&
-			metric.SameDimensions(q.Dimensions, dimensions) && awsjson.Or(in.Period, q.Period) == q.Period &&
-			cmp.Or(in.Statistic, awsjson.Value(in.ExtendedStatistic), q.Statistic) == q.Statistic &&
-			cmp.Or(in.Unit, q.Unit) == q.Unit
-	}, "", math.MaxInt) // the action has no pages
-	return &model.DescribeAlarmsForMetricOutput{MetricAlarms: convert(all, s.encodeAlarm)}, err
+	var all []*alarm.Alarm // the action has no pages
+	err := alarm.Each(r.Tx.View, r.Tx.Account, table.Range{}, func(a *alarm.Alarm) bool {
+		if q := a.Stat(); q != nil && q.Namespace == in.Namespace && q.Name == in.MetricName &&
+			metric.SameDimensions(q.Dimensions, dimensions) && opt.Or(in.Period, q.Period) == q.Period &&
+			cmp.Or(in.Statistic, opt.Value(in.ExtendedStatistic), q.Statistic) == q.Statistic &&
+			cmp.Or(in.Unit, q.Unit) == q.Unit {
+			all = append(all, a)
+		}
+		return true
+	})
+	return &model.DescribeAlarmsForMetricOutput{MetricAlarms: opt.Map(all, s.encodeAlarm)}, err
 }
 
 func (s *service) describeAlarmHistory(
 	ctx context.Context, r *request, in *model.DescribeAlarmHistoryInput,
 ) (*model.DescribeAlarmHistoryOutput, error) {
-	var names []string
-	if in.AlarmName != "" {
-		names = []string{in.AlarmName}
-	}
-	if _, err := s.authorizeListing(ctx, r, names); err != nil || !wantsMetricAlarms(in.AlarmTypes) {
-		return &model.DescribeAlarmHistoryOutput{AlarmHistoryItems: []model.AlarmHistoryItem{}}, err
+	if !wantsMetricAlarms(in.AlarmTypes) {
+		return &model.DescribeAlarmHistoryOutput{AlarmHistoryItems: []model.AlarmHistoryItem{}}, nil
 	}
 	page, next, err := s.alarms.History(ctx, r.Who.AccountID, alarm.HistoryFilter{
 		Alarm: in.AlarmName, Type: in.HistoryItemType, OldestFirst: in.ScanBy == "TimestampAscending",
-		Start: awsjson.Value(in.StartDate).Time, End: awsjson.Value(in.EndDate).Time,
-	}, awsjson.Value(in.NextToken), awsjson.Or(in.MaxRecords, 100))
-	items := convert(page, func(e alarm.Event) model.AlarmHistoryItem {
+		Start: opt.Value(in.StartDate).Time, End: opt.Value(in.EndDate).Time,
+	}, opt.Value(in.NextToken), opt.Or(in.MaxRecords, 100))
+	items := opt.Map(page, func(e alarm.Event) model.AlarmHistoryItem {
 		return model.AlarmHistoryItem{
 			AlarmName: &e.Alarm, AlarmType: new("MetricAlarm"), Timestamp: &awsjson.Time{Time: e.Time},
 			HistoryItemType: &e.Type, HistorySummary: &e.Summary, HistoryData: &e.Data,
 		}
 	})
-	return &model.DescribeAlarmHistoryOutput{AlarmHistoryItems: items, NextToken: awsjson.Optional(next)}, err
+	return &model.DescribeAlarmHistoryOutput{AlarmHistoryItems: items, NextToken: opt.NonZero(next)}, err
 }
 
-func (s *service) deleteAlarms(ctx context.Context, r *request, in *model.DeleteAlarmsInput) (none, error) {
-	return none{}, s.alarms.Delete(ctx, r.Who.AccountID, in.AlarmNames, s.permit(ctx, r, nil))
+// each calls change for the alarms of a call.
+func (c call) each(change func(*alarm.Alarm) error) (none, error) {
+	for _, a := range c.alarms {
+		if err := change(a); err != nil {
+			return none{}, err
+		}
+	}
+	return none{}, nil
 }
 
-func (s *service) enableAlarmActions(ctx context.Context, r *request, in *model.EnableAlarmActionsInput) (none, error) {
-	return none{}, s.alarms.EnableActions(ctx, r.Who.AccountID, in.AlarmNames, true, s.permit(ctx, r, nil))
+func deleteAlarms(_ context.Context, c call, _ *model.DeleteAlarmsInput) (none, error) {
+	return c.each(func(a *alarm.Alarm) error { return a.Delete(c.Tx) })
 }
 
-func (s *service) disableAlarmActions(ctx context.Context, r *request, in *model.DisableAlarmActionsInput) (none,
-	error) {
-	return none{}, s.alarms.EnableActions(ctx, r.Who.AccountID, in.AlarmNames, false, s.permit(ctx, r, nil))
+func enableAlarmActions(_ context.Context, c call, _ *model.EnableAlarmActionsInput) (none, error) {
+	return c.each(func(a *alarm.Alarm) error { return a.EnableActions(c.Tx, true) })
 }
 
-func (s *service) setAlarmState(ctx context.Context, r *request, in *model.SetAlarmStateInput) (none, error) {
-	return none{}, s.alarms.SetState(ctx, r.Who.AccountID, in.AlarmName, alarm.Status{
-		State: alarm.State(in.StateValue), Reason: *in.StateReason, ReasonData: awsjson.Value(in.StateReasonData),
-	}, s.permit(ctx, r, nil))
+func disableAlarmActions(_ context.Context, c call, _ *model.DisableAlarmActionsInput) (none, error) {
+	return c.each(func(a *alarm.Alarm) error { return a.EnableActions(c.Tx, false) })
+}
+
+func setAlarmState(_ context.Context, c call, in *model.SetAlarmStateInput) (none, error) {
+	return none{}, c.alarms[0].SetState(c.Tx, alarm.Status{
+		State: alarm.State(in.StateValue), Reason: *in.StateReason, ReasonData: opt.Value(in.StateReasonData),
+	})
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/cloudwatch/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/errs"
-	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 )
 
 func (s *service) putMetricData(ctx context.Context, r *request, in *model.PutMetricDataInput) (none, error) {
-	err := r.Authorize(ctx, iam.Request{Context: map[string][]string{"cloudwatch:namespace": {in.Namespace}}})
-	if err == nil && len(in.MetricData) == 0 {
+	var err error
+	if len(in.MetricData) == 0 {
 		err = invalid(missingParameter, "The parameter MetricData is required.")
 	}
 	data := make([]metric.Datum, len(in.MetricData))
@@ -24,8 +24,8 @@ func (s *service) putMetricData(ctx context.Context, r *request, in *model.PutMe
 		d := &in.MetricData[i]
 		data[i] = metric.Datum{
 			Value:      metric.Value{Name: d.MetricName, Unit: cmp.Or(d.Unit, "None")},
-			Dimensions: decodeDimensions(d.Dimensions), HighResolution: awsjson.Value(d.StorageResolution) == 1,
-			Time: awsjson.Or(d.Timestamp, awsjson.Time{Time: r.Start}).Time,
+			Dimensions: decodeDimensions(d.Dimensions), HighResolution: opt.Value(d.StorageResolution) == 1,
+			Time: opt.Or(d.Timestamp, awsjson.Time{Time: r.Start}).Time,
 		}
 		data[i].Data, err = decodeSamples(fmt.Sprintf("MetricData.member.%d.", i+1), d)
 	}
@@ -41,7 +41,7 @@ func decodeSamples(at string, d *model.MetricDatum) (all metric.Distribution, _ 
 		return invalid(metric.InvalidCombination,
 			"The parameters %s and %s are mutually exclusive and you have specified both.", at+a, at+b)
 	}
-	switch set, resolution := d.StatisticValues, awsjson.Or(d.StorageResolution, 60); {
+	switch set, resolution := d.StatisticValues, opt.Or(d.StorageResolution, 60); {
 	case resolution != 1 && resolution != 60:
 		return all, invalid(metric.InvalidValue, "The parameter %sStorageResolution must be 1 or 60.", at)
 	case d.Value != nil && len(d.Values) > 0:
@@ -113,7 +113,7 @@ func (s *service) getMetricStatistics(
 			asked, maxDatapoints)
 	}
 	points, err := s.metrics.Read(ctx, account, &q, start, end)
-	datapoints := convert(points, func(p metric.Point) model.Datapoint { return encodePoint(in, p) })
+	datapoints := opt.Map(points, func(p metric.Point) model.Datapoint { return encodePoint(in, p) })
 	return &model.GetMetricStatisticsOutput{Label: &in.MetricName, Datapoints: datapoints}, err
 }
 
@@ -147,14 +147,14 @@ func (s *service) listMetrics(
 	}
 	page, next, err := s.metrics.List(ctx, account, metric.Filter{
 		Namespace: in.Namespace, Name: in.MetricName, Recent: in.RecentlyActive != "",
-		Dimensions: convert(in.Dimensions,
+		Dimensions: opt.Map(in.Dimensions,
 			func(d model.DimensionFilter) metric.Dimension { return metric.Dimension(d) }),
-	}, awsjson.Value(in.NextToken))
-	out := &model.ListMetricsOutput{NextToken: awsjson.Optional(next)}
-	out.Metrics = convert(page, func(m metric.Metric) model.Metric {
+	}, opt.Value(in.NextToken))
+	out := &model.ListMetricsOutput{NextToken: opt.NonZero(next)}
+	out.Metrics = opt.Map(page, func(m metric.Metric) model.Metric {
 		return model.Metric{Namespace: m.Namespace, MetricName: m.Name, Dimensions: encodeDimensions(m.Dimensions)}
 	})
-	if awsjson.Value(in.IncludeLinkedAccounts) {
+	if opt.Value(in.IncludeLinkedAccounts) {
 		out.OwningAccounts = slices.Repeat([]string{account}, len(page))
 	}
 	return out, err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/cloudwatch/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 )
 
@@ -18,8 +19,8 @@ func decodeQueries(account string, list []model.MetricDataQuery) (queries []metr
 			return nil, invalid(metric.ValidationError, "This server supports only the caller's account as AccountId.")
 		}
 		q := metric.Query{
-			ID: in.Id, Expression: in.Expression, Period: awsjson.Value(in.Period), Label: awsjson.Value(in.Label),
-			Hidden: !awsjson.Or(in.ReturnData, true),
+			ID: in.Id, Expression: in.Expression, Period: opt.Value(in.Period), Label: opt.Value(in.Label),
+			Hidden: !opt.Or(in.ReturnData, true),
 		}
 		if stat := in.MetricStat; stat != nil {
 			q.Stat = &metric.Stat{
@@ -34,7 +35,7 @@ func decodeQueries(account string, list []model.MetricDataQuery) (queries []metr
 
 func encodeQuery(q metric.Query) model.MetricDataQuery {
 	out := model.MetricDataQuery{
-		Id: q.ID, Expression: q.Expression, Period: awsjson.Optional(q.Period), Label: awsjson.Optional(q.Label),
+		Id: q.ID, Expression: q.Expression, Period: opt.NonZero(q.Period), Label: opt.NonZero(q.Label),
 		ReturnData: new(!q.Hidden),
 	}
 	if stat := q.Stat; stat != nil {
@@ -67,7 +68,7 @@ func (s *service) getMetricData(
 			"This server does not support dynamic values in the parameter Label.")
 	}
 	var first *datapoint
-	if token := awsjson.Value(in.NextToken); token != "" {
+	if token := opt.Value(in.NextToken); token != "" {
 		first = new(datapoint)
 		if _, err := fmt.Sscanf(token, tokenFormat, &first.time, &first.series); err != nil {
 			return nil, invalid(metric.InvalidToken, "The next token is not valid.")
@@ -98,12 +99,12 @@ func encodeResults(in *model.GetMetricDataInput, results []metric.Series, first 
 	}
 	slices.SortFunc(points, order)
 	out := &model.GetMetricDataOutput{Messages: []model.MessageData{}}
-	out.MetricDataResults = convert(results, func(s metric.Series) model.MetricDataResult {
+	out.MetricDataResults = opt.Map(results, func(s metric.Series) model.MetricDataResult {
 		return model.MetricDataResult{
 			Id: &s.ID, Label: &s.Label, StatusCode: new("Complete"), Timestamps: []awsjson.Time{}, Values: []float64{},
 		}
 	})
-	limit := min(awsjson.Or(in.MaxDatapoints, metric.MaxPoints), metric.MaxPoints)
+	limit := min(opt.Or(in.MaxDatapoints, metric.MaxPoints), metric.MaxPoints)
 	for n, p := range points {
 		if to := &out.MetricDataResults[p.series]; n < limit {
 			to.Timestamps = append(to.Timestamps, timeOf(p.time))

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
-	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/alarm"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 )
@@ -50,22 +50,24 @@ func New(c awshttp.Config, metrics *metric.Store, alarms *alarm.Service) (awshtt
 				"LimitExceeded":           "LimitExceededFault",
 			},
 		},
+		Tagging: awshttp.Tagging{Service: "cloudwatch", Action: tagAction},
 		Actions: map[string]awsjson.Action{
-			"DeleteAlarms":            awsjson.Do(s.deleteAlarms),
-			"DescribeAlarmHistory":    awsjson.Do(s.describeAlarmHistory),
-			"DescribeAlarms":          awsjson.Do(s.describeAlarms),
-			"DescribeAlarmsForMetric": awsjson.Do(s.describeAlarmsForMetric),
-			"DisableAlarmActions":     awsjson.Do(s.disableAlarmActions),
-			"EnableAlarmActions":      awsjson.Do(s.enableAlarmActions),
-			"GetMetricData":           reading(readers, s.getMetricData),
-			"GetMetricStatistics":     reading(readers, s.getMetricStatistics),
-			"ListMetrics":             reading(readers, s.listMetrics),
-			"ListTagsForResource":     awsjson.Do(s.listTagsForResource),
-			"PutMetricAlarm":          awsjson.Do(s.putMetricAlarm),
-			"PutMetricData":           awsjson.Do(s.putMetricData),
-			"SetAlarmState":           awsjson.Do(s.setAlarmState),
-			"TagResource":             awsjson.Do(s.tagResource),
-			"UntagResource":           awsjson.Do(s.untagResource),
+			"GetMetricData":       reading(readers, s.getMetricData),
+			"GetMetricStatistics": reading(readers, s.getMetricStatistics),
+			"ListMetrics":         reading(readers, s.listMetrics),
+			"PutMetricData":       awsjson.Do(findNamespace, s.putMetricData),
+
+			"DeleteAlarms":            onAlarms(s, s.findDeleted, deleteAlarms),
+			"DescribeAlarmHistory":    onAlarms(s, s.findHistory, s.describeAlarmHistory),
+			"DescribeAlarms":          onAlarms(s, s.findDescribed, s.describeAlarms),
+			"DescribeAlarmsForMetric": onAlarms(s, awsjson.OnAccount, s.describeAlarmsForMetric),
+			"DisableAlarmActions":     onAlarms(s, s.findDisabled, disableAlarmActions),
+			"EnableAlarmActions":      onAlarms(s, s.findEnabled, enableAlarmActions),
+			"ListTagsForResource":     onAlarms(s, s.findListed, listTagsForResource),
+			"PutMetricAlarm":          onAlarms(s, s.findPut, s.putMetricAlarm),
+			"SetAlarmState":           onAlarms(s, s.findState, setAlarmState),
+			"TagResource":             onAlarms(s, s.findTagged, tagResource),
+			"UntagResource":           onAlarms(s, s.findUntagged, untagResource),
 		},
 	})
 }
@@ -78,10 +80,7 @@ const readTimeout = 30 * time.Second
 func reading[In, Out any](
 	readers *controller.Turns, read func(ctx context.Context, account string, in *In) (*Out, error),
 ) awsjson.Action {
-	return awsjson.Do(func(ctx context.Context, r *request, in *In) (out *Out, err error) {
-		if err := r.Authorize(ctx, iam.Request{}); err != nil {
-			return nil, err
-		}
+	return awsjson.Do(awsjson.OnAccount, func(ctx context.Context, r *request, in *In) (out *Out, err error) {
 		ctx, cancel := context.WithTimeout(ctx, readTimeout)
 		defer cancel()
 		if readers.Do(controller.ForAccount(ctx, r.Who.AccountID), func() error {
@@ -98,21 +97,12 @@ func invalid(code errs.Reason, message string, args ...any) error {
 	return errs.New(errs.Invalid, code, message, args...)
 }
 
-// convert returns a list that is not nil, so that an output has the member even if it is empty.
-func convert[From, To any](from []From, f func(From) To) []To {
-	to := make([]To, len(from))
-	for i := range from {
-		to[i] = f(from[i])
-	}
-	return to
-}
-
 func decodeDimensions(list []model.Dimension) []metric.Dimension {
-	return convert(list, func(d model.Dimension) metric.Dimension { return metric.Dimension(d) })
+	return opt.Map(list, func(d model.Dimension) metric.Dimension { return metric.Dimension(d) })
 }
 
 func encodeDimensions(list []metric.Dimension) []model.Dimension {
-	return convert(list, func(d metric.Dimension) model.Dimension { return model.Dimension(d) })
+	return opt.Map(list, func(d metric.Dimension) model.Dimension { return model.Dimension(d) })
 }
 
 func timeOf(seconds int64) awsjson.Time { return awsjson.Time{Time: time.Unix(seconds, 0).UTC()} }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/ebs/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/chunk"
 )
 
@@ -34,13 +35,7 @@ type pageRequest struct {
 func (s *service) list(
 	ctx context.Context, r *awsjson.Request, first, second string, p pageRequest,
 ) (page []chunk.Change, out model.ListSnapshotBlocksResponse, err error) {
-	if err = s.authorize(ctx, r, second); first != "" && err == nil {
-		err = s.authorize(ctx, r, first)
-	}
-	if err != nil {
-		return nil, out, err
-	}
-	size, from := awsjson.Or(p.size, maxPage), int64(awsjson.Value(p.startingIndex))
+	size, from := opt.Or(p.size, maxPage), int64(opt.Value(p.startingIndex))
 	if next := p.token; next != "" {
 		text, _ := base64.StdEncoding.DecodeString(next) // any fault shows in the comparison
 		if from, _ = strconv.ParseInt(strings.TrimPrefix(string(text), second+"/"), 10, 32); from < 0 ||
@@ -74,14 +69,23 @@ func (s *service) listSnapshotBlocks(
 	return out, err
 }
 
+func (s *service) findBoth(
+	ctx context.Context, r *awsjson.Request, in *model.ListChangedBlocksRequest,
+) (*awsjson.Request, error) {
+	if in.FirstSnapshotId == "" {
+		return nil, exception(validation, badValue, "FirstSnapshotId must be specified with SecondSnapshotId.")
+	}
+	if err := s.require(ctx, r, in.SecondSnapshotId); err != nil {
+		return nil, err
+	}
+	return r, s.require(ctx, r, in.FirstSnapshotId)
+}
+
 // listChangedBlocks gives a second token also for a block that has become zeros, so that a backup tool overwrites it.
 func (s *service) listChangedBlocks(
 	ctx context.Context, r *awsjson.Request, in *model.ListChangedBlocksRequest,
 ) (*model.ListChangedBlocksResponse, error) {
 	first, second := in.FirstSnapshotId, in.SecondSnapshotId
-	if first == "" {
-		return nil, exception(validation, badValue, "FirstSnapshotId must be specified with SecondSnapshotId.")
-	}
 	page, list, err := s.list(ctx, r, first, second, pageRequest{in.MaxResults, in.StartingBlockIndex, in.NextToken})
 	out := &model.ListChangedBlocksResponse{
 		ChangedBlocks: make([]model.ChangedBlock, len(page)),
@@ -104,9 +108,6 @@ func (s *service) getSnapshotBlock(
 	ctx context.Context, r *awsjson.Request, in *model.GetSnapshotBlockRequest,
 ) (*awsjson.Reply, error) {
 	id, index := in.SnapshotId, int64(*in.BlockIndex)
-	if err := s.authorize(ctx, r, id); err != nil {
-		return nil, err
-	}
 	if in.BlockToken != token(id, index) {
 		return nil, exception(validation, "INVALID_BLOCK_TOKEN", "The block token is not that of this block.")
 	}

@@ -16,12 +16,14 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/ebs/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/base/arn"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
 	"github.com/aureole-cloud/aureole/core/ec2/compute"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/snapshot"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
 // Exceptions.
@@ -43,12 +45,12 @@ type service struct {
 func New(cfg awshttp.Config, snapshots *snapshot.Service, c *compute.Service) (awshttp.Service, error) {
 	s := &service{snapshots, c, cfg.Region}
 	actions := map[string]awsjson.Action{
-		"StartSnapshot":      awsjson.Do(s.startSnapshot),
-		"PutSnapshotBlock":   awsjson.Do(s.putSnapshotBlock),
-		"CompleteSnapshot":   awsjson.Do(s.completeSnapshot),
-		"ListSnapshotBlocks": awsjson.Do(s.listSnapshotBlocks),
-		"ListChangedBlocks":  awsjson.Do(s.listChangedBlocks),
-		"GetSnapshotBlock":   awsjson.Do(s.getSnapshotBlock),
+		"StartSnapshot":      awsjson.Do(s.findNew, s.startSnapshot),
+		"PutSnapshotBlock":   onSnapshot(s, s.putSnapshotBlock),
+		"CompleteSnapshot":   onSnapshot(s, s.completeSnapshot),
+		"ListSnapshotBlocks": onSnapshot(s, s.listSnapshotBlocks),
+		"ListChangedBlocks":  awsjson.Do(s.findBoth, s.listChangedBlocks),
+		"GetSnapshotBlock":   onSnapshot(s, s.getSnapshotBlock),
 	}
 	for name, action := range actions {
 		actions[name] = func(ctx context.Context, r *awsjson.Request) (any, error) {
@@ -104,10 +106,19 @@ func exceptionOf(err error) error {
 	}
 }
 
-func (s *service) arn(id string) string { return "arn:aws:ec2:" + s.region + "::snapshot/" + id }
+func (s *service) arn(id string) string { return arn.Format("ec2", s.region, "", "snapshot/"+id) }
 
-// authorize returns an error unless id is the id of a snapshot on which the caller may perform the action.
-func (s *service) authorize(ctx context.Context, r *awsjson.Request, id string) error {
+// onSnapshot makes an action on the snapshot that the member SnapshotId names.
+func onSnapshot[In, Out any](
+	s *service, perform func(context.Context, *awsjson.Request, In) (Out, error),
+) awsjson.Action {
+	return awsjson.Do(func(ctx context.Context, r *awsjson.Request, in In) (*awsjson.Request, error) {
+		return r, s.require(ctx, r, awshttp.Text(in, "SnapshotId"))
+	}, perform)
+}
+
+// require requires the request's action on a snapshot.
+func (s *service) require(ctx context.Context, r *awsjson.Request, id string) error {
 	if ids.Check(ids.Snapshot, id) != nil {
 		return exception(validation, "INVALID_SNAPSHOT_ID", "The snapshot ID '%.64s' is not valid.", id)
 	}
@@ -116,10 +127,9 @@ func (s *service) authorize(ctx context.Context, r *awsjson.Request, id string) 
 		return err
 	}
 	facts := map[string][]string{}
-	for _, t := range tagged {
-		iam.AddTagCondition(facts, "aws:resourcetag/", t.Key, t.Value)
-	}
-	return r.Authorize(ctx, iam.Request{Resource: s.arn(id), Context: facts})
+	tags.AddResource(facts, tagged)
+	r.Require(iam.Request{Resource: s.arn(id), Context: facts})
+	return nil
 }
 
 const (

@@ -1,7 +1,6 @@
 package ebs
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -11,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/ebs/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/chunk"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/snapshot"
@@ -36,20 +36,28 @@ type startInput struct {
 // defaultTimeout is in minutes.
 const defaultTimeout = 60
 
-func (s *service) startSnapshot(
-	ctx context.Context, r *awsjson.Request, req *model.StartSnapshotRequest,
-) (*model.StartSnapshotResponse, error) {
+// start is a request for a new snapshot.
+type start struct {
+	r  *awsjson.Request
+	in *startInput
+}
+
+func (s *service) findNew(ctx context.Context, r *awsjson.Request, req *model.StartSnapshotRequest) (start, error) {
 	in := &startInput{
-		VolumeSize: int(awsjson.Value(req.VolumeSize)), Parent: req.ParentSnapshotId,
-		Description: awsjson.Value(req.Description), ClientToken: awsjson.Value(req.ClientToken),
+		VolumeSize: int(opt.Value(req.VolumeSize)), Parent: req.ParentSnapshotId,
+		Description: opt.Value(req.Description), ClientToken: opt.Value(req.ClientToken),
 		Encrypted: req.Encrypted, KmsKeyArn: req.KmsKeyArn, Timeout: req.Timeout,
 	}
 	for _, t := range req.Tags {
-		in.Tags = append(in.Tags, tags.Tag{Key: awsjson.Value(t.Key), Value: awsjson.Value(t.Value)})
+		in.Tags = append(in.Tags, tags.Tag{Key: opt.Value(t.Key), Value: opt.Value(t.Value)})
 	}
-	if err := s.authorizeStart(ctx, r, in); err != nil {
-		return nil, err
-	}
+	return start{r, in}, s.requireStart(ctx, r, in)
+}
+
+func (s *service) startSnapshot(
+	ctx context.Context, c start, _ *model.StartSnapshotRequest,
+) (*model.StartSnapshotResponse, error) {
+	r, in := c.r, c.in
 	if in.Parent != "" && in.Encrypted != nil {
 		return nil, exception(validation, badValue, "Encrypted and ParentSnapshotId cannot be specified together.")
 	}
@@ -66,15 +74,15 @@ func (s *service) startSnapshot(
 			Account: r.Who.AccountID, Action: r.Action, Token: in.ClientToken, Hash: sha256.Sum256(text), Time: r.Start,
 		},
 		SizeGiB: in.VolumeSize, Parent: in.Parent, Description: in.Description,
-		Timeout: awsjson.Or(in.Timeout, defaultTimeout), Tags: tagged,
-		Encryption: volumekey.Encryption{On: awsjson.Or(in.Encrypted, false), Key: in.KmsKeyArn},
+		Timeout: opt.Or(in.Timeout, defaultTimeout), Tags: tagged,
+		Encryption: volumekey.Encryption{On: opt.Or(in.Encrypted, false), Key: in.KmsKeyArn},
 	})
 	if err != nil {
 		return nil, err
 	}
 	out := &model.StartSnapshotResponse{
-		SnapshotId: &p.ID, OwnerId: &p.Account, ParentSnapshotId: awsjson.Optional(p.Parent), Status: &p.State,
-		Description: awsjson.Optional(p.Description), KmsKeyArn: awsjson.Optional(p.Key.ARN),
+		SnapshotId: &p.ID, OwnerId: &p.Account, ParentSnapshotId: opt.NonZero(p.Parent), Status: &p.State,
+		Description: opt.NonZero(p.Description), KmsKeyArn: opt.NonZero(p.Key.ARN),
 		StartTime: &awsjson.Time{Time: records.Time(p.Started)}, VolumeSize: new(int64(p.SizeGiB)),
 		BlockSize: new(int(chunk.Size)),
 	}
@@ -84,45 +92,43 @@ func (s *service) startSnapshot(
 	return out, nil
 }
 
-func (s *service) authorizeStart(ctx context.Context, r *awsjson.Request, in *startInput) error {
+func (s *service) requireStart(ctx context.Context, r *awsjson.Request, in *startInput) error {
 	facts := map[string][]string{"ebs:volumesize": {strconv.Itoa(in.VolumeSize)}, "ebs:description": {in.Description}}
-	for _, t := range in.Tags {
-		iam.AddTagCondition(facts, "aws:requesttag/", t.Key, t.Value)
-		facts["aws:tagkeys"] = append(facts["aws:tagkeys"], t.Key)
-	}
+	tags.AddRequest(facts, in.Tags...)
 	if in.Parent != "" {
 		facts["ebs:parentsnapshot"] = []string{s.arn(in.Parent)}
-		if err := s.authorize(ctx, r, in.Parent); err != nil {
+		if err := s.require(ctx, r, in.Parent); err != nil {
 			return err
 		}
 	}
-	if err := r.Authorize(ctx, iam.Request{Resource: s.arn("*"), Context: facts}); err != nil || len(in.Tags) == 0 {
-		return err
+	r.Require(iam.Request{Resource: s.arn("*"), Context: facts})
+	if len(in.Tags) > 0 {
+		r.Require(iam.Request{Action: "ec2:CreateTags", Resource: s.arn("*"), Context: facts})
 	}
-	return r.Authorize(ctx, iam.Request{Action: "ec2:CreateTags", Resource: s.arn("*"), Context: facts})
+	return nil
 }
 
 func (s *service) putSnapshotBlock(
 	ctx context.Context, r *awsjson.Request, in *model.PutSnapshotBlockRequest,
 ) (*awsjson.Reply, error) {
 	sum, err := decodeChecksum(in.Checksum, in.ChecksumAlgorithm)
-	if err := cmp.Or(s.authorize(ctx, r, in.SnapshotId), err); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	if *in.DataLength != chunk.Size {
 		return nil, exception(validation, badValue, "DataLength must be %d.", chunk.Size)
 	}
 	err = s.snapshots.PutBlock(ctx, r.Who, in.SnapshotId, chunk.Block{Index: int64(*in.BlockIndex), Data: in.BlockData},
-		sum, awsjson.Value(in.Progress))
+		sum, opt.Value(in.Progress))
 	return &awsjson.Reply{Header: checksumHeaders(sum), JSON: awsjson.None{}}, err
 }
 
 func (s *service) completeSnapshot(
 	ctx context.Context, r *awsjson.Request, in *model.CompleteSnapshotRequest,
 ) (*model.CompleteSnapshotResponse, error) {
-	err := s.authorize(ctx, r, in.SnapshotId)
+	var err error
 	var sum []byte
-	if err == nil && in.Checksum != "" {
+	if in.Checksum != "" {
 		sum, err = decodeChecksum(in.Checksum, in.ChecksumAlgorithm)
 		if err == nil && in.ChecksumAggregationMethod != "LINEAR" {
 			err = exception(validation, badValue, "ChecksumAggregationMethod must be LINEAR.")

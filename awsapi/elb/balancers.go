@@ -7,12 +7,12 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/elb/model"
 	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
-	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 func createLoadBalancer(c *call, in *model.CreateAccessPointInput, out *model.CreateAccessPointOutput) error {
-	internal := awsjson.Value(in.Scheme) == "internal"
+	internal := opt.Value(in.Scheme) == "internal"
 	switch {
 	case in.Scheme != nil && *in.Scheme != elbserver.Scheme(internal):
 		return balancer.Refuse("InvalidScheme", "The scheme must be 'internal' or 'internet-facing'")
@@ -47,7 +47,7 @@ func describeLoadBalancers(
 	} else {
 		var all []*balancer.Balancer
 		all, out.NextMarker, err = elbserver.List(c, c.ClassicBalancers)
-		names = elbserver.Each(all, (*balancer.Balancer).Name)
+		names = opt.Map(all, (*balancer.Balancer).Name)
 	}
 	if err != nil {
 		return err
@@ -73,7 +73,7 @@ func describe(c *call, name string) (out model.LoadBalancerDescription, _ error)
 		SecurityGroups: b.Groups, CreatedTime: &b.Created, Scheme: new(elbserver.Scheme(b.Internal)),
 		SourceSecurityGroup: &model.SourceSecurityGroup{OwnerAlias: &b.Account, GroupName: new(c.SecurityGroupName(b))},
 	}
-	out.BackendServerDescriptions = elbserver.Each(slices.Sorted(maps.Keys(b.BackendPolicies)),
+	out.BackendServerDescriptions = opt.Map(slices.Sorted(maps.Keys(b.BackendPolicies)),
 		func(port int) model.BackendServerDescription {
 			return model.BackendServerDescription{InstancePort: &port, PolicyNames: b.BackendPolicies[port]}
 		})
@@ -84,11 +84,11 @@ func describe(c *call, name string) (out model.LoadBalancerDescription, _ error)
 }
 
 func zonesOf(b *balancer.Balancer) []string {
-	return elbserver.Each(b.Subnets, func(s balancer.Subnet) string { return s.Zone })
+	return opt.Map(b.Subnets, func(s balancer.Subnet) string { return s.Zone })
 }
 
 func subnetsOf(b *balancer.Balancer) []string {
-	return elbserver.Each(b.Subnets, func(s balancer.Subnet) string { return s.ID })
+	return opt.Map(b.Subnets, func(s balancer.Subnet) string { return s.ID })
 }
 
 func applySecurityGroupsToLoadBalancer(
@@ -147,21 +147,21 @@ const desyncKey, desyncMode = "elb.http.desyncmitigationmode", "defensive"
 func modifyLoadBalancerAttributes(
 	c *call, in *model.ModifyLoadBalancerAttributesInput, out *model.ModifyLoadBalancerAttributesOutput,
 ) error {
-	a, g, given := &c.Resource.Balancer.Attributes, c.Resource.Group, awsjson.Value(in.LoadBalancerAttributes)
+	a, g, given := &c.Resource.Balancer.Attributes, c.Resource.Group, opt.Value(in.LoadBalancerAttributes)
 	for _, other := range given.AdditionalAttributes {
-		if key, value := awsjson.Value(other.Key), awsjson.Value(other.Value); key != desyncKey || value != desyncMode {
+		if key, value := opt.Value(other.Key), opt.Value(other.Value); key != desyncKey || value != desyncMode {
 			return balancer.Invalid("The value '%s' of %s is not supported by this server", value, key)
 		}
 	}
-	a.CrossZone = awsjson.Or(awsjson.Value(given.CrossZoneLoadBalancing).Enabled, a.CrossZone)
-	a.IdleSeconds = awsjson.Or(awsjson.Value(given.ConnectionSettings).IdleTimeout, a.IdleSeconds)
+	a.CrossZone = opt.Or(opt.Value(given.CrossZoneLoadBalancing).Enabled, a.CrossZone)
+	a.IdleSeconds = opt.Or(opt.Value(given.ConnectionSettings).IdleTimeout, a.IdleSeconds)
 	if d := given.ConnectionDraining; d != nil {
-		g.SkipDraining, g.DrainSeconds = !*d.Enabled, awsjson.Or(d.Timeout, g.DrainSeconds)
+		g.SkipDraining, g.DrainSeconds = !*d.Enabled, opt.Or(d.Timeout, g.DrainSeconds)
 	}
 	if log := given.AccessLog; log != nil {
 		a.AccessLog = balancer.AccessLog{
-			Enabled: *log.Enabled, Bucket: awsjson.Value(log.S3BucketName), Prefix: awsjson.Value(log.S3BucketPrefix),
-			Minutes: awsjson.Or(log.EmitInterval, 60),
+			Enabled: *log.Enabled, Bucket: opt.Value(log.S3BucketName), Prefix: opt.Value(log.S3BucketPrefix),
+			Minutes: opt.Or(log.EmitInterval, 60),
 		}
 	}
 	out.LoadBalancerName, out.LoadBalancerAttributes = in.LoadBalancerName, encodeAttributes(c.Resource)

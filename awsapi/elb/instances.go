@@ -7,21 +7,20 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/elb/model"
-	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
-	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 func decodeInstances(all []model.Instance) []balancer.TargetID {
-	return elbserver.Each(all, func(i model.Instance) balancer.TargetID {
-		return balancer.TargetID{ID: awsjson.Value(i.InstanceId)}
+	return opt.Map(all, func(i model.Instance) balancer.TargetID {
+		return balancer.TargetID{ID: opt.Value(i.InstanceId)}
 	})
 }
 
 func encodeInstances(c *call, g *balancer.TargetGroup) ([]model.Instance, error) {
 	all, err := c.Targets(g)
 	all = slices.DeleteFunc(all, func(t balancer.Target) bool { return !t.DrainUntil.IsZero() })
-	return elbserver.Each(all, func(t balancer.Target) model.Instance { return model.Instance{InstanceId: &t.ID} }), err
+	return opt.Map(all, func(t balancer.Target) model.Instance { return model.Instance{InstanceId: &t.ID} }), err
 }
 
 func registerInstancesWithLoadBalancer(
@@ -46,7 +45,7 @@ func describeInstanceHealth(
 	c *call, in *model.DescribeEndPointStateInput, out *model.DescribeEndPointStateOutput,
 ) error {
 	all, err := c.Health(c.Resource.Group, decodeInstances(in.Instances))
-	out.InstanceStates = elbserver.Each(all, func(h balancer.Health) model.InstanceState {
+	out.InstanceStates = opt.Map(all, func(h balancer.Health) model.InstanceState {
 		state, cause, text := classicHealth(h)
 		return model.InstanceState{InstanceId: &h.ID, State: &state, ReasonCode: &cause, Description: &text}
 	})

@@ -5,7 +5,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/elb/model"
 	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
-	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
@@ -37,10 +37,10 @@ func addListeners(c *call, b *balancer.Balancer, all []model.Listener) (err erro
 		if l.Protocol, err = decodeProtocol(*in.Protocol); l.Protocol.IsHTTP() {
 			l.Backend.Protocol = balancer.HTTP
 		}
-		if name := awsjson.Value(in.InstanceProtocol); name != "" && err == nil {
+		if name := opt.Value(in.InstanceProtocol); name != "" && err == nil {
 			l.Backend.Protocol, err = decodeProtocol(name)
 		}
-		if arn := awsjson.Value(in.SSLCertificateId); arn != "" && err == nil {
+		if arn := opt.Value(in.SSLCertificateId); arn != "" && err == nil {
 			l.Certificate, err = c.CertificateRef(arn)
 			l.Backend.Policies = []string{balancer.DefaultTLSPolicy}
 		}
@@ -59,7 +59,7 @@ func encodeListeners(c *call, b *balancer.Balancer) ([]model.ListenerDescription
 			PolicyNames: append([]string{}, l.Backend.Policies...),
 			Listener: &model.Listener{
 				Protocol: new(encodeProtocol(l.Protocol)), LoadBalancerPort: &l.Port, InstancePort: &l.Backend.Port,
-				InstanceProtocol: new(encodeProtocol(l.Backend.Protocol)), SSLCertificateId: awsjson.Optional(arn),
+				InstanceProtocol: new(encodeProtocol(l.Backend.Protocol)), SSLCertificateId: opt.NonZero(arn),
 			},
 		}, err
 	})

@@ -7,7 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/elb/model"
 	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
-	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
@@ -18,8 +18,8 @@ func addPolicy(c *call, name, policyType string, attributes ...balancer.Pair) er
 func createLoadBalancerPolicy(
 	c *call, in *model.CreateLoadBalancerPolicyInput, _ *model.CreateLoadBalancerPolicyOutput,
 ) error {
-	attributes := elbserver.Each(in.PolicyAttributes, func(a model.PolicyAttribute) balancer.Pair {
-		return balancer.Pair{Key: awsjson.Value(a.AttributeName), Value: awsjson.Value(a.AttributeValue)}
+	attributes := opt.Map(in.PolicyAttributes, func(a model.PolicyAttribute) balancer.Pair {
+		return balancer.Pair{Key: opt.Value(a.AttributeName), Value: opt.Value(a.AttributeValue)}
 	})
 	return addPolicy(c, *in.PolicyName, *in.PolicyTypeName, attributes...)
 }
@@ -35,7 +35,7 @@ func createLBCookieStickinessPolicy(
 	c *call, in *model.CreateLBCookieStickinessPolicyInput, _ *model.CreateLBCookieStickinessPolicyOutput,
 ) error {
 	return addPolicy(c, *in.PolicyName, balancer.BalancerCookiePolicy,
-		balancer.Pair{Key: balancer.CookieLifetime, Value: fmt.Sprint(awsjson.Value(in.CookieExpirationPeriod))})
+		balancer.Pair{Key: balancer.CookieLifetime, Value: fmt.Sprint(opt.Value(in.CookieExpirationPeriod))})
 }
 
 func deleteLoadBalancerPolicy(
@@ -66,14 +66,14 @@ func describeLoadBalancerPolicies(
 ) (err error) {
 	b := c.Resource.Balancer
 	if b == nil {
-		b = &balancer.Balancer{Policies: elbserver.Each(balancer.TLSPolicies(), balancer.TLSPolicy.Classic)}
+		b = &balancer.Balancer{Policies: opt.Map(balancer.TLSPolicies(), balancer.TLSPolicy.Classic)}
 	}
 	all := b.Policies
 	if len(in.PolicyNames) > 0 {
 		all, err = elbserver.Try(distinct(in.PolicyNames), b.Policy)
 	}
-	out.PolicyDescriptions = elbserver.Each(all, func(p balancer.Policy) model.PolicyDescription {
-		attributes := elbserver.Each(p.Attributes, func(a balancer.Pair) model.PolicyAttributeDescription {
+	out.PolicyDescriptions = opt.Map(all, func(p balancer.Policy) model.PolicyDescription {
+		attributes := opt.Map(p.Attributes, func(a balancer.Pair) model.PolicyAttributeDescription {
 			return model.PolicyAttributeDescription{AttributeName: &a.Key, AttributeValue: &a.Value}
 		})
 		return model.PolicyDescription{
@@ -92,12 +92,12 @@ func describeLoadBalancerPolicyTypes(
 	if len(in.PolicyTypeNames) > 0 {
 		all, err = elbserver.Try(distinct(in.PolicyTypeNames), balancer.PolicyTypeNamed)
 	}
-	out.PolicyTypeDescriptions = elbserver.Each(all, func(t balancer.PolicyType) model.PolicyTypeDescription {
+	out.PolicyTypeDescriptions = opt.Map(all, func(t balancer.PolicyType) model.PolicyTypeDescription {
 		cardinality := "ZERO_OR_ONE"
 		if t.Required {
 			cardinality = "ONE"
 		}
-		attributes := elbserver.Each(t.Attributes, func(a balancer.Pair) model.PolicyAttributeTypeDescription {
+		attributes := opt.Map(t.Attributes, func(a balancer.Pair) model.PolicyAttributeTypeDescription {
 			return model.PolicyAttributeTypeDescription{
 				AttributeName: &a.Key, AttributeType: &a.Value, Cardinality: &cardinality,
 			}
@@ -122,7 +122,7 @@ func encodePolicyNames(b *balancer.Balancer) *model.Policies {
 		case balancer.BalancerCookiePolicy:
 			seconds, _ := strconv.ParseInt(p.Value(balancer.CookieLifetime), 10, 64) // may be absent
 			out.LBCookieStickinessPolicies = append(out.LBCookieStickinessPolicies,
-				model.LBCookieStickinessPolicy{PolicyName: &p.Name, CookieExpirationPeriod: awsjson.Optional(seconds)})
+				model.LBCookieStickinessPolicy{PolicyName: &p.Name, CookieExpirationPeriod: opt.NonZero(seconds)})
 		default:
 			out.OtherPolicies = append(out.OtherPolicies, p.Name)
 		}

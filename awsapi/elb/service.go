@@ -1,6 +1,6 @@
 // Package elb implements version 2012-06-01 of Elastic Load Balancing, for classic load balancers. An action is a
 // function that translates between the API model and the records of core/services/balancer, which checks the records.
-// Package elbserver authorizes the call and finds its balancer and the balancer's group.
+// Its first function, in permissions.go or package elbserver, finds its resources.
 package elb
 
 import (
@@ -10,7 +10,6 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
-	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
@@ -19,38 +18,43 @@ type call = elbserver.Call
 // New returns the server of the classic API.
 func New(cfg awshttp.Config, balancers *balancer.Service) (*queryserver.Server, error) {
 	actions := map[string]elbserver.Action{
-		"AddTags":                                 elbserver.Do(addTags),
-		"ApplySecurityGroupsToLoadBalancer":       elbserver.Do(applySecurityGroupsToLoadBalancer),
-		"AttachLoadBalancerToSubnets":             elbserver.Do(attachLoadBalancerToSubnets),
-		"ConfigureHealthCheck":                    elbserver.Do(configureHealthCheck),
-		"CreateAppCookieStickinessPolicy":         elbserver.Do(createAppCookieStickinessPolicy),
-		"CreateLBCookieStickinessPolicy":          elbserver.Do(createLBCookieStickinessPolicy),
-		"CreateLoadBalancer":                      elbserver.Do(createLoadBalancer),
-		"CreateLoadBalancerListeners":             elbserver.Do(createLoadBalancerListeners),
-		"CreateLoadBalancerPolicy":                elbserver.Do(createLoadBalancerPolicy),
-		"DeleteLoadBalancer":                      elbserver.Do(deleteLoadBalancer),
-		"DeleteLoadBalancerListeners":             elbserver.Do(deleteLoadBalancerListeners),
-		"DeleteLoadBalancerPolicy":                elbserver.Do(deleteLoadBalancerPolicy),
-		"DeregisterInstancesFromLoadBalancer":     elbserver.Do(deregisterInstancesFromLoadBalancer),
-		"DescribeAccountLimits":                   elbserver.Do(describeAccountLimits),
-		"DescribeInstanceHealth":                  elbserver.Do(describeInstanceHealth),
-		"DescribeLoadBalancerAttributes":          elbserver.Do(describeLoadBalancerAttributes),
-		"DescribeLoadBalancerPolicies":            elbserver.Do(describeLoadBalancerPolicies),
-		"DescribeLoadBalancerPolicyTypes":         elbserver.Do(describeLoadBalancerPolicyTypes),
-		"DescribeLoadBalancers":                   elbserver.Do(describeLoadBalancers),
-		"DescribeTags":                            elbserver.Do(describeTags),
-		"DetachLoadBalancerFromSubnets":           elbserver.Do(detachLoadBalancerFromSubnets),
-		"DisableAvailabilityZonesForLoadBalancer": elbserver.Do(disableAvailabilityZonesForLoadBalancer),
-		"EnableAvailabilityZonesForLoadBalancer":  elbserver.Do(enableAvailabilityZonesForLoadBalancer),
-		"ModifyLoadBalancerAttributes":            elbserver.Do(modifyLoadBalancerAttributes),
-		"RegisterInstancesWithLoadBalancer":       elbserver.Do(registerInstancesWithLoadBalancer),
-		"RemoveTags":                              elbserver.Do(removeTags),
-		"SetLoadBalancerListenerSSLCertificate":   elbserver.Do(setLoadBalancerListenerSSLCertificate),
-		"SetLoadBalancerPoliciesForBackendServer": elbserver.Do(setLoadBalancerPoliciesForBackendServer),
-		"SetLoadBalancerPoliciesOfListener":       elbserver.Do(setLoadBalancerPoliciesOfListener),
+		"AddTags":                             elbserver.Do(elbserver.OnNamed, addTags),
+		"ApplySecurityGroupsToLoadBalancer":   elbserver.Do(elbserver.OnNamed, applySecurityGroupsToLoadBalancer),
+		"AttachLoadBalancerToSubnets":         elbserver.Do(elbserver.OnNamed, attachLoadBalancerToSubnets),
+		"ConfigureHealthCheck":                elbserver.Do(elbserver.OnNamed, configureHealthCheck),
+		"CreateAppCookieStickinessPolicy":     elbserver.Do(elbserver.OnNamed, createAppCookieStickinessPolicy),
+		"CreateLBCookieStickinessPolicy":      elbserver.Do(elbserver.OnNamed, createLBCookieStickinessPolicy),
+		"CreateLoadBalancer":                  elbserver.Do(findNewBalancer, createLoadBalancer),
+		"CreateLoadBalancerListeners":         elbserver.Do(elbserver.OnNamed, createLoadBalancerListeners),
+		"CreateLoadBalancerPolicy":            elbserver.Do(findNewPolicy, createLoadBalancerPolicy),
+		"DeleteLoadBalancer":                  elbserver.Do(elbserver.OnNamedIfExists, deleteLoadBalancer),
+		"DeleteLoadBalancerListeners":         elbserver.Do(elbserver.OnNamed, deleteLoadBalancerListeners),
+		"DeleteLoadBalancerPolicy":            elbserver.Do(elbserver.OnNamed, deleteLoadBalancerPolicy),
+		"DeregisterInstancesFromLoadBalancer": elbserver.Do(elbserver.OnNamed, deregisterInstancesFromLoadBalancer),
+		"DescribeAccountLimits":               elbserver.Describe(describeAccountLimits),
+		"DescribeInstanceHealth":              elbserver.Describe(describeInstanceHealth),
+		"DescribeLoadBalancerAttributes":      elbserver.Describe(describeLoadBalancerAttributes),
+		"DescribeLoadBalancerPolicies":        elbserver.Describe(describeLoadBalancerPolicies),
+		"DescribeLoadBalancerPolicyTypes":     elbserver.Describe(describeLoadBalancerPolicyTypes),
+		"DescribeLoadBalancers":               elbserver.Describe(describeLoadBalancers),
+		"DescribeTags":                        elbserver.Describe(describeTags),
+		"DetachLoadBalancerFromSubnets":       elbserver.Do(elbserver.OnNamed, detachLoadBalancerFromSubnets),
+		"DisableAvailabilityZonesForLoadBalancer": elbserver.Do(elbserver.OnNamed,
+			disableAvailabilityZonesForLoadBalancer),
+		"EnableAvailabilityZonesForLoadBalancer": elbserver.Do(elbserver.OnNamed,
+			enableAvailabilityZonesForLoadBalancer),
+		"ModifyLoadBalancerAttributes":      elbserver.Do(elbserver.OnNamed, modifyLoadBalancerAttributes),
+		"RegisterInstancesWithLoadBalancer": elbserver.Do(elbserver.OnNamed, registerInstancesWithLoadBalancer),
+		"RemoveTags":                        elbserver.Do(findTagged, removeTags),
+		"SetLoadBalancerListenerSSLCertificate": elbserver.Do(elbserver.OnNamed,
+			setLoadBalancerListenerSSLCertificate),
+		"SetLoadBalancerPoliciesForBackendServer": elbserver.Do(elbserver.OnNamed,
+			setLoadBalancerPoliciesForBackendServer),
+		"SetLoadBalancerPoliciesOfListener": elbserver.Do(findListenerPolicies,
+			setLoadBalancerPoliciesOfListener),
 	}
 	return elbserver.New(cfg, balancers, elbserver.API{
-		Version: "2012-06-01", Names: model.Actions(), Actions: actions,
+		Version: "2012-06-01", Names: model.Actions(), Actions: actions, TagAction: tagAction,
 		Paths: []string{"/services/LoadBalancing"}, // of Eucalyptus
 	})
 }
@@ -60,7 +64,7 @@ func describeAccountLimits(
 ) (err error) {
 	limit := func(name string, n int64) model.Limit { return model.Limit{Name: &name, Max: new(fmt.Sprint(n))} }
 	out.Limits, out.NextMarker, err = elbserver.Page(c, []model.Limit{
-		limit("classic-load-balancers", c.Limit(quota.LoadBalancers)),
+		limit("classic-load-balancers", c.Limit(balancer.BalancerQuota)),
 		limit("classic-listeners", balancer.MaxListeners),
 		limit("classic-registered-instances", balancer.MaxTargets),
 	}, func(l model.Limit) string { return *l.Name })

@@ -7,8 +7,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/elbv2/model"
-	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
-	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
@@ -164,16 +163,16 @@ type attribute = struct{ Key, Value *string }
 func exchange[A ~attribute](all attributes, given []A, out *[]A) error {
 	seen := map[string]bool{}
 	for _, a := range given {
-		key := awsjson.Value(attribute(a).Key)
+		key := opt.Value(attribute(a).Key)
 		if seen[key] {
 			return balancer.Invalid("The attribute key '%s' is specified more than once", key)
 		}
 		seen[key] = true
-		if err := all.set(key, awsjson.Value(attribute(a).Value)); err != nil {
+		if err := all.set(key, opt.Value(attribute(a).Value)); err != nil {
 			return err
 		}
 	}
-	*out = elbserver.Each(slices.Sorted(maps.Keys(all)), func(key string) A { return A{&key, new(all.get(key))} })
+	*out = opt.Map(slices.Sorted(maps.Keys(all)), func(key string) A { return A{&key, new(all.get(key))} })
 	return nil
 }
 

@@ -6,15 +6,15 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/elbv2/model"
 	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
-	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 const ipv4 = "ipv4"
 
 func createLoadBalancer(c *call, in *model.CreateLoadBalancerInput, out *model.CreateLoadBalancerOutput) error {
-	b, err := c.NewBalancer(balancer.Type(awsjson.Or(in.Type, "application")), *in.Name,
-		awsjson.Value(in.Scheme) == "internal")
+	b, err := c.NewBalancer(balancer.Type(opt.Or(in.Type, "application")), *in.Name,
+		opt.Value(in.Scheme) == "internal")
 	if err != nil {
 		return err
 	}
@@ -30,8 +30,8 @@ func createLoadBalancer(c *call, in *model.CreateLoadBalancerInput, out *model.C
 func applySubnets(c *call, b *balancer.Balancer, ids []string, mappings []model.SubnetMapping) (err error) {
 	subnets := elbserver.Subnets(ids)
 	for _, m := range mappings {
-		s := balancer.Subnet{ID: awsjson.Value(m.SubnetId), Allocation: awsjson.Value(m.AllocationId)}
-		if text := awsjson.Value(m.PrivateIPv4Address); text != "" {
+		s := balancer.Subnet{ID: opt.Value(m.SubnetId), Allocation: opt.Value(m.AllocationId)}
+		if text := opt.Value(m.PrivateIPv4Address); text != "" {
 			if s.Address, err = netip.ParseAddr(text); err != nil || !s.Address.Is4() {
 				return balancer.Invalid("'%s' is not a valid IPv4 address", text)
 			}
@@ -64,7 +64,7 @@ func describeLoadBalancers(
 	} else {
 		all, out.NextMarker, err = elbserver.List(c, c.Balancers)
 	}
-	out.LoadBalancers = elbserver.Each(all,
+	out.LoadBalancers = opt.Map(all,
 		func(b *balancer.Balancer) model.LoadBalancer { return encodeBalancer(c, b) })
 	return err
 }
@@ -75,13 +75,13 @@ func encodeBalancer(c *call, b *balancer.Balancer) model.LoadBalancer {
 		LoadBalancerArn: new(c.BalancerARN(b.ID)), LoadBalancerName: new(b.Name()), DNSName: new(c.DNSName(b)),
 		CanonicalHostedZoneId: new(elbserver.HostedZone), CreatedTime: &b.Created, VpcId: &b.VPC,
 		Scheme: new(elbserver.Scheme(b.Internal)), Type: new(string(b.Type)), IpAddressType: new(ipv4),
-		State:             &model.LoadBalancerState{Code: &state, Reason: awsjson.Optional(reason)},
+		State:             &model.LoadBalancerState{Code: &state, Reason: opt.NonZero(reason)},
 		AvailabilityZones: encodeZones(c, b), SecurityGroups: b.Groups,
 	}
 }
 
 func encodeZones(c *call, b *balancer.Balancer) []model.AvailabilityZone {
-	return elbserver.Each(b.Subnets, func(s balancer.Subnet) model.AvailabilityZone {
+	return opt.Map(b.Subnets, func(s balancer.Subnet) model.AvailabilityZone {
 		chosen := []model.LoadBalancerAddress{}
 		if s.Allocation != "" {
 			chosen = []model.LoadBalancerAddress{{AllocationId: &s.Allocation, IpAddress: new(c.ElasticIP(s))}}

@@ -7,14 +7,14 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/elbv2/model"
 	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
-	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 const trafficPort = "traffic-port"
 
 func createTargetGroup(c *call, in *model.CreateTargetGroupInput, out *model.CreateTargetGroupOutput) error {
-	targetType := awsjson.Or(in.TargetType, "instance")
+	targetType := opt.Or(in.TargetType, "instance")
 	switch {
 	case targetType != "instance" && targetType != "ip":
 		return unsupported("TargetType", targetType)
@@ -25,7 +25,7 @@ func createTargetGroup(c *call, in *model.CreateTargetGroupInput, out *model.Cre
 	if err != nil {
 		return err
 	}
-	version := strings.ToUpper(awsjson.Value(in.ProtocolVersion))
+	version := strings.ToUpper(opt.Value(in.ProtocolVersion))
 	if version != "" && (!g.Protocol.IsHTTP() || version != "HTTP1" && version != "HTTP2") {
 		return unsupported("ProtocolVersion", version)
 	}
@@ -52,13 +52,13 @@ func applyHealthCheck(g *balancer.TargetGroup, in *model.ModifyTargetGroupInput)
 		g.SetCheckProtocol(balancer.Protocol(*in.HealthCheckProtocol))
 	}
 	check := &g.Check
-	check.Path = awsjson.Or(in.HealthCheckPath, check.Path)
-	check.Codes = cmp.Or(awsjson.Value(awsjson.Value(in.Matcher).HttpCode), check.Codes)
-	check.IntervalSeconds = awsjson.Or(in.HealthCheckIntervalSeconds, check.IntervalSeconds)
-	check.TimeoutSeconds = awsjson.Or(in.HealthCheckTimeoutSeconds, check.TimeoutSeconds)
-	check.Healthy = awsjson.Or(in.HealthyThresholdCount, check.Healthy)
-	check.Unhealthy = awsjson.Or(in.UnhealthyThresholdCount, check.Unhealthy)
-	if port := awsjson.Value(in.HealthCheckPort); port == trafficPort {
+	check.Path = opt.Or(in.HealthCheckPath, check.Path)
+	check.Codes = cmp.Or(opt.Value(opt.Value(in.Matcher).HttpCode), check.Codes)
+	check.IntervalSeconds = opt.Or(in.HealthCheckIntervalSeconds, check.IntervalSeconds)
+	check.TimeoutSeconds = opt.Or(in.HealthCheckTimeoutSeconds, check.TimeoutSeconds)
+	check.Healthy = opt.Or(in.HealthyThresholdCount, check.Healthy)
+	check.Unhealthy = opt.Or(in.UnhealthyThresholdCount, check.Unhealthy)
+	if port := opt.Value(in.HealthCheckPort); port == trafficPort {
 		check.Port = 0
 	} else if port != "" {
 		check.Port, err = balancer.ParsePort(port)
@@ -101,13 +101,13 @@ func describeTargetGroups(c *call, in *model.DescribeTargetGroupsInput, out *mod
 }
 
 func encodeGroups(c *call, all ...*balancer.TargetGroup) []model.TargetGroup {
-	return elbserver.Each(all, func(g *balancer.TargetGroup) model.TargetGroup {
+	return opt.Map(all, func(g *balancer.TargetGroup) model.TargetGroup {
 		check := g.Check
 		out := model.TargetGroup{
 			TargetGroupArn: new(c.ARN(g.ID)), TargetGroupName: new(g.Name()), Protocol: new(string(g.Protocol)),
 			Port: &g.Port, VpcId: &g.VPC, TargetType: new("instance"), IpAddressType: new(ipv4),
 			HealthCheckEnabled: new(true), HealthCheckProtocol: new(string(check.Protocol)),
-			HealthCheckPort: new(trafficPort), HealthCheckPath: awsjson.Optional(check.Path),
+			HealthCheckPort: new(trafficPort), HealthCheckPath: opt.NonZero(check.Path),
 			HealthCheckIntervalSeconds: &check.IntervalSeconds, HealthCheckTimeoutSeconds: &check.TimeoutSeconds,
 			HealthyThresholdCount: &check.Healthy, UnhealthyThresholdCount: &check.Unhealthy,
 			LoadBalancerArns: []string{},
@@ -134,8 +134,8 @@ func encodeGroups(c *call, all ...*balancer.TargetGroup) []model.TargetGroup {
 }
 
 func decodeTargets(c *call, all []model.TargetDescription) []balancer.TargetID {
-	return elbserver.Each(all, func(t model.TargetDescription) balancer.TargetID {
-		return balancer.TargetID{ID: *t.Id, Port: awsjson.Or(t.Port, c.Resource.Group.Port)}
+	return opt.Map(all, func(t model.TargetDescription) balancer.TargetID {
+		return balancer.TargetID{ID: *t.Id, Port: opt.Or(t.Port, c.Resource.Group.Port)}
 	})
 }
 
@@ -144,7 +144,7 @@ func registerTargets(c *call, in *model.RegisterTargetsInput, _ *model.RegisterT
 		return err
 	}
 	for _, t := range in.Targets {
-		if given := awsjson.Value(t.AvailabilityZone); given != "" {
+		if given := opt.Value(t.AvailabilityZone); given != "" {
 			if zone, err := c.Zone(c.Resource.Group, *t.Id); zone != given {
 				return cmp.Or(err, balancer.Invalid("The target '%s' is not in the Availability Zone '%s'", *t.Id,
 					given))
@@ -161,16 +161,16 @@ func deregisterTargets(c *call, in *model.DeregisterTargetsInput, _ *model.Dereg
 func describeTargetHealth(c *call, in *model.DescribeTargetHealthInput, out *model.DescribeTargetHealthOutput) error {
 	g := c.Resource.Group
 	all, err := c.Health(g, decodeTargets(c, in.Targets))
-	out.TargetHealthDescriptions = elbserver.Each(all, func(h balancer.Health) model.TargetHealthDescription {
+	out.TargetHealthDescriptions = opt.Map(all, func(h balancer.Health) model.TargetHealthDescription {
 		target := &model.TargetDescription{Id: &h.ID, Port: &h.Port}
 		if g.ByIP {
 			zone, _ := c.Zone(g, h.ID) // does not read the store for an address
-			target.AvailabilityZone = awsjson.Optional(zone)
+			target.AvailabilityZone = opt.NonZero(zone)
 		}
 		return model.TargetHealthDescription{
 			Target: target, HealthCheckPort: new(strconv.Itoa(cmp.Or(g.Check.Port, h.Port))),
 			TargetHealth: &model.TargetHealth{
-				State: &h.State, Reason: awsjson.Optional(h.Reason), Description: awsjson.Optional(h.Description),
+				State: &h.State, Reason: opt.NonZero(h.Reason), Description: opt.NonZero(h.Description),
 			},
 		}
 	})

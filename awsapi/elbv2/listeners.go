@@ -8,7 +8,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/elbv2/model"
 	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
-	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
@@ -29,12 +29,12 @@ func createListener(c *call, in *model.CreateListenerInput, out *model.CreateLis
 }
 
 func applyListener(c *call, l *balancer.Listener, in *model.ModifyListenerInput) (err error) {
-	l.Port, l.Protocol = awsjson.Or(in.Port, l.Port), cmp.Or(balancer.Protocol(awsjson.Value(in.Protocol)), l.Protocol)
+	l.Port, l.Protocol = opt.Or(in.Port, l.Port), cmp.Or(balancer.Protocol(opt.Value(in.Protocol)), l.Protocol)
 	policy := cmp.Or(l.TLS.Name, balancer.DefaultTLSPolicy)
 	if !l.Protocol.IsSecure() {
 		l.Certificate, l.SNICertificates, l.TLS, policy = "", nil, balancer.TLSPolicy{}, ""
 	}
-	if policy = awsjson.Or(in.SslPolicy, policy); policy != "" {
+	if policy = opt.Or(in.SslPolicy, policy); policy != "" {
 		if l.TLS, err = balancer.TLSPolicyNamed(policy); err != nil {
 			return err
 		}
@@ -86,7 +86,7 @@ func encodeListeners(c *call, all ...balancer.Resource) ([]model.Listener, error
 		l := r.Listener
 		out := model.Listener{
 			ListenerArn: new(c.ARN("listener", r.Balancer.ID, l.ID)), Port: &l.Port, Protocol: new(string(l.Protocol)),
-			LoadBalancerArn: new(c.BalancerARN(r.Balancer.ID)), SslPolicy: awsjson.Optional(l.TLS.Name),
+			LoadBalancerArn: new(c.BalancerARN(r.Balancer.ID)), SslPolicy: opt.NonZero(l.TLS.Name),
 			DefaultActions: encodeAction(c, l.DefaultRule().Action),
 		}
 		if l.Certificate == "" {
@@ -107,10 +107,10 @@ func decodeCertificates(c *call, all []model.Certificate) (refs []string, _ erro
 			balancer.MaxSNICertificates)
 	}
 	return elbserver.Try(all, func(m model.Certificate) (string, error) {
-		if awsjson.Value(m.IsDefault) {
+		if opt.Value(m.IsDefault) {
 			return "", balancer.Invalid("You cannot set the IsDefault parameter for a certificate")
 		}
-		return c.CertificateRef(awsjson.Value(m.CertificateArn))
+		return c.CertificateRef(opt.Value(m.CertificateArn))
 	})
 }
 
@@ -162,11 +162,11 @@ func describeSSLPolicies(c *call, in *model.DescribeSSLPoliciesInput, out *model
 	all, err := elbserver.Try(in.Names, balancer.TLSPolicyNamed)
 	if err != nil {
 		return err
-	} else if len(all) == 0 && awsjson.Value(in.LoadBalancerType) != "gateway" {
+	} else if len(all) == 0 && opt.Value(in.LoadBalancerType) != "gateway" {
 		all = balancer.TLSPolicies()
 	}
 	all, out.NextMarker, err = elbserver.Page(c, all, func(p balancer.TLSPolicy) string { return p.Name })
-	out.SslPolicies = elbserver.Each(all, func(p balancer.TLSPolicy) model.SslPolicy {
+	out.SslPolicies = opt.Map(all, func(p balancer.TLSPolicy) model.SslPolicy {
 		policy := model.SslPolicy{
 			Name: &p.Name, SslProtocols: p.Versions(), SupportedLoadBalancerTypes: []string{"application", "network"},
 		}

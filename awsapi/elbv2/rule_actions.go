@@ -7,16 +7,15 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/elbv2/model"
-	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
-	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 // applyActions replaces the action of a rule, if the request has one.
 func applyActions(c *call, rule *balancer.Rule, all []model.Action) (err error) {
 	for i, in := range all {
-		forwards := awsjson.Value(in.TargetGroupArn) != "" || in.ForwardConfig != nil
-		a := balancer.Action{Order: awsjson.Value(in.Order)}
+		forwards := opt.Value(in.TargetGroupArn) != "" || in.ForwardConfig != nil
+		a := balancer.Action{Order: opt.Value(in.Order)}
 		switch t := *in.Type; {
 		case t != "forward" && t != "redirect" && t != "fixed-response":
 			return unsupported("an action's Type", t)
@@ -32,15 +31,15 @@ func applyActions(c *call, rule *balancer.Rule, all []model.Action) (err error) 
 			r := in.RedirectConfig
 			status, _ := strconv.Atoi(strings.TrimPrefix(*r.StatusCode, "HTTP_")) // the model has checked the value
 			a.Redirect = &balancer.Redirect{
-				Protocol: awsjson.Or(r.Protocol, "#{protocol}"), Host: awsjson.Or(r.Host, "#{host}"),
-				Port: awsjson.Or(r.Port, "#{port}"), Path: awsjson.Or(r.Path, "/#{path}"),
-				Query: awsjson.Or(r.Query, "#{query}"), Status: status,
+				Protocol: opt.Or(r.Protocol, "#{protocol}"), Host: opt.Or(r.Host, "#{host}"),
+				Port: opt.Or(r.Port, "#{port}"), Path: opt.Or(r.Path, "/#{path}"),
+				Query: opt.Or(r.Query, "#{query}"), Status: status,
 			}
 		default:
 			r := in.FixedResponseConfig
 			status, _ := strconv.Atoi(*r.StatusCode) // likewise
 			a.Response = &balancer.FixedResponse{
-				Status: status, ContentType: awsjson.Value(r.ContentType), Body: awsjson.Value(r.MessageBody),
+				Status: status, ContentType: opt.Value(r.ContentType), Body: opt.Value(r.MessageBody),
 			}
 		}
 		rule.Action = a
@@ -49,35 +48,35 @@ func applyActions(c *call, rule *balancer.Rule, all []model.Action) (err error) 
 }
 
 func decodeForward(c *call, in model.Action, a *balancer.Action) (err error) {
-	config := awsjson.Value(in.ForwardConfig)
+	config := opt.Value(in.ForwardConfig)
 	groups := config.TargetGroups
-	switch arn := awsjson.Value(in.TargetGroupArn); {
+	switch arn := opt.Value(in.TargetGroupArn); {
 	case len(groups) > balancer.MaxGroupsPerAction:
 		return balancer.Invalid("An action can have at most %d target groups", balancer.MaxGroupsPerAction)
 	case len(groups) == 0:
 		groups = []model.TargetGroupTuple{{TargetGroupArn: &arn}}
-	case arn != "" && (len(groups) > 1 || awsjson.Value(groups[0].TargetGroupArn) != arn):
+	case arn != "" && (len(groups) > 1 || opt.Value(groups[0].TargetGroupArn) != arn):
 		return balancer.Invalid("TargetGroupArn and ForwardConfig must specify the same single target group")
 	}
-	if sticky := awsjson.Value(config.TargetGroupStickinessConfig); awsjson.Value(sticky.Enabled) {
-		if a.StickySeconds = awsjson.Value(sticky.DurationSeconds); a.StickySeconds == 0 {
+	if sticky := opt.Value(config.TargetGroupStickinessConfig); opt.Value(sticky.Enabled) {
+		if a.StickySeconds = opt.Value(sticky.DurationSeconds); a.StickySeconds == 0 {
 			return balancer.Invalid("Target group stickiness duration must be between 1 and 604800 seconds")
 		}
 	} else {
-		a.UnusedStickySeconds = awsjson.Value(sticky.DurationSeconds)
+		a.UnusedStickySeconds = opt.Value(sticky.DurationSeconds)
 	}
 	for _, t := range groups {
-		r, err := c.Find(balancer.KindGroup, awsjson.Value(t.TargetGroupArn))
+		r, err := c.Find(balancer.KindGroup, opt.Value(t.TargetGroupArn))
 		if err != nil {
 			return err
 		}
-		a.Forward = append(a.Forward, balancer.WeightedGroup{Group: r.Group.ID, Weight: awsjson.Or(t.Weight, 1)})
+		a.Forward = append(a.Forward, balancer.WeightedGroup{Group: r.Group.ID, Weight: opt.Or(t.Weight, 1)})
 	}
 	return nil
 }
 
 func encodeAction(c *call, a balancer.Action) []model.Action {
-	out := model.Action{Order: awsjson.Optional(a.Order)}
+	out := model.Action{Order: opt.NonZero(a.Order)}
 	switch {
 	case a.Redirect != nil:
 		r := a.Redirect
@@ -87,17 +86,17 @@ func encodeAction(c *call, a balancer.Action) []model.Action {
 		}
 	case a.Response != nil:
 		out.Type, out.FixedResponseConfig = new("fixed-response"), &model.FixedResponseActionConfig{
-			StatusCode: new(strconv.Itoa(a.Response.Status)), ContentType: awsjson.Optional(a.Response.ContentType),
-			MessageBody: awsjson.Optional(a.Response.Body),
+			StatusCode: new(strconv.Itoa(a.Response.Status)), ContentType: opt.NonZero(a.Response.ContentType),
+			MessageBody: opt.NonZero(a.Response.Body),
 		}
 	default:
 		out.Type, out.ForwardConfig = new("forward"), &model.ForwardActionConfig{
-			TargetGroups: elbserver.Each(a.Forward, func(w balancer.WeightedGroup) model.TargetGroupTuple {
+			TargetGroups: opt.Map(a.Forward, func(w balancer.WeightedGroup) model.TargetGroupTuple {
 				return model.TargetGroupTuple{TargetGroupArn: new(c.ARN(w.Group)), Weight: &w.Weight}
 			}),
 			TargetGroupStickinessConfig: &model.TargetGroupStickinessConfig{
 				Enabled:         new(a.StickySeconds != 0),
-				DurationSeconds: awsjson.Optional(cmp.Or(a.StickySeconds, a.UnusedStickySeconds)),
+				DurationSeconds: opt.NonZero(cmp.Or(a.StickySeconds, a.UnusedStickySeconds)),
 			},
 		}
 		if len(a.Forward) == 1 {

@@ -9,18 +9,25 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/elbv2/model"
 	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
-	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 func createRule(c *call, in *model.CreateRuleInput, out *model.CreateRuleOutput) (err error) {
 	r := c.Resource
 	r.Rule = balancer.NewRule(*in.Priority)
+	if r.Rule.Conditions, err = elbserver.Try(in.Conditions, decodeCondition); err != nil {
+		return err
+	}
+	if err := applyActions(c, r.Rule, in.Actions); err != nil {
+		return err
+	}
+	if err := r.Rule.Tags.Add(c.RequestTags()); err != nil {
+		return err
+	}
 	r.Listener.Rules = append(r.Listener.Rules, r.Rule)
-	r.Rule.Conditions, err = elbserver.Try(in.Conditions, decodeCondition)
-	err = cmp.Or(err, applyActions(c, r.Rule, in.Actions), r.Rule.Tags.Add(c.RequestTags()))
 	out.Rules = encodeRules(c, r)
-	return err
+	return nil
 }
 
 func checkNotDefault(r *balancer.Rule) error {
@@ -32,29 +39,41 @@ func checkNotDefault(r *balancer.Rule) error {
 
 func modifyRule(c *call, in *model.ModifyRuleInput, out *model.ModifyRuleOutput) (err error) {
 	rule := c.Resource.Rule
-	if len(in.Conditions) > 0 {
-		rule.Conditions, err = elbserver.Try(in.Conditions, decodeCondition)
+	if err := checkNotDefault(rule); err != nil {
+		return err
 	}
-	err = cmp.Or(checkNotDefault(rule), err, applyActions(c, rule, in.Actions))
+	if len(in.Conditions) > 0 {
+		if rule.Conditions, err = elbserver.Try(in.Conditions, decodeCondition); err != nil {
+			return err
+		}
+	}
+	if err := applyActions(c, rule, in.Actions); err != nil {
+		return err
+	}
 	out.Rules = encodeRules(c, c.Resource)
-	return err
+	return nil
 }
 
 func deleteRule(c *call, _ *model.DeleteRuleInput, _ *model.DeleteRuleOutput) error {
 	r := c.Resource
+	if err := checkNotDefault(r.Rule); err != nil {
+		return err
+	}
 	r.Listener.Rules = slices.DeleteFunc(r.Listener.Rules, func(rule *balancer.Rule) bool { return rule == r.Rule })
-	return checkNotDefault(r.Rule)
+	return nil
 }
 
 func setRulePriorities(c *call, in *model.SetRulePrioritiesInput, out *model.SetRulePrioritiesOutput) error {
 	all, err := elbserver.Try(in.RulePriorities, func(p model.RulePriorityPair) (balancer.Resource, error) {
-		r, err := c.Find(balancer.KindRule, awsjson.Value(p.RuleArn))
+		r, err := c.Find(balancer.KindRule, opt.Value(p.RuleArn))
 		if err != nil || p.Priority == nil {
 			return r, cmp.Or(err, balancer.Invalid("A priority must be specified"))
 		}
-		err = checkNotDefault(r.Rule)
+		if err := checkNotDefault(r.Rule); err != nil {
+			return r, err
+		}
 		r.Rule.Priority = *p.Priority
-		return r, err
+		return r, nil
 	})
 	out.Rules = encodeRules(c, all...)
 	return err
@@ -78,31 +97,31 @@ func describeRules(c *call, in *model.DescribeRulesInput, out *model.DescribeRul
 }
 
 func encodeRules(c *call, all ...balancer.Resource) []model.Rule {
-	return elbserver.Each(all, func(r balancer.Resource) model.Rule {
+	return opt.Map(all, func(r balancer.Resource) model.Rule {
 		priority := "default"
 		if r.Rule.Priority != 0 {
 			priority = strconv.Itoa(r.Rule.Priority)
 		}
 		return model.Rule{
 			RuleArn: new(c.ARN("listener-rule", r.Balancer.ID, r.Listener.ID, r.Rule.ID)), Priority: &priority,
-			IsDefault: new(r.Rule.Priority == 0), Conditions: elbserver.Each(r.Rule.Conditions, encodeCondition),
+			IsDefault: new(r.Rule.Priority == 0), Conditions: opt.Map(r.Rule.Conditions, encodeCondition),
 			Actions: encodeAction(c, r.Rule.Action),
 		}
 	})
 }
 
 func decodeCondition(in model.RuleCondition) (balancer.Condition, error) {
-	c := balancer.Condition{Field: awsjson.Value(in.Field),
-		Header: awsjson.Value(awsjson.Value(in.HttpHeaderConfig).HttpHeaderName)}
-	for _, p := range awsjson.Value(in.QueryStringConfig).Values {
-		c.Query = append(c.Query, balancer.Pair{Key: awsjson.Value(p.Key), Value: awsjson.Value(p.Value)})
+	c := balancer.Condition{Field: opt.Value(in.Field),
+		Header: opt.Value(opt.Value(in.HttpHeaderConfig).HttpHeaderName)}
+	for _, p := range opt.Value(in.QueryStringConfig).Values {
+		c.Query = append(c.Query, balancer.Pair{Key: opt.Value(p.Key), Value: opt.Value(p.Value)})
 	}
 	given := map[string][]string{
-		balancer.FieldHost:     awsjson.Value(in.HostHeaderConfig).Values,
-		balancer.FieldPath:     awsjson.Value(in.PathPatternConfig).Values,
-		balancer.FieldHeader:   awsjson.Value(in.HttpHeaderConfig).Values,
-		balancer.FieldMethod:   awsjson.Value(in.HttpRequestMethodConfig).Values,
-		balancer.FieldSourceIP: awsjson.Value(in.SourceIpConfig).Values,
+		balancer.FieldHost:     opt.Value(in.HostHeaderConfig).Values,
+		balancer.FieldPath:     opt.Value(in.PathPatternConfig).Values,
+		balancer.FieldHeader:   opt.Value(in.HttpHeaderConfig).Values,
+		balancer.FieldMethod:   opt.Value(in.HttpRequestMethodConfig).Values,
+		balancer.FieldSourceIP: opt.Value(in.SourceIpConfig).Values,
 		balancer.FieldQuery:    nil,
 	}
 	values, known := given[c.Field]
@@ -138,8 +157,8 @@ func encodeCondition(c balancer.Condition) model.RuleCondition {
 		out.SourceIpConfig = &model.SourceIpConditionConfig{Values: c.Values}
 	case balancer.FieldQuery:
 		out.QueryStringConfig = &model.QueryStringConditionConfig{
-			Values: elbserver.Each(c.Query, func(p balancer.Pair) model.QueryStringKeyValuePair {
-				return model.QueryStringKeyValuePair{Key: awsjson.Optional(p.Key), Value: &p.Value}
+			Values: opt.Map(c.Query, func(p balancer.Pair) model.QueryStringKeyValuePair {
+				return model.QueryStringKeyValuePair{Key: opt.NonZero(p.Key), Value: &p.Value}
 			}),
 		}
 	}

@@ -1,6 +1,6 @@
 // Package elbv2 implements version 2015-12-01 of Elastic Load Balancing, for application and network load balancers.
 // An action is a function that translates between the API model and the records of core/services/balancer, which checks
-// the records. Package elbserver authorizes the call and finds its resource.
+// the records. Its first function, in permissions.go or package elbserver, finds its resources.
 package elbv2
 
 import (
@@ -12,7 +12,6 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
-	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
@@ -21,45 +20,46 @@ type call = elbserver.Call
 // New returns the server of ELBv2.
 func New(cfg awshttp.Config, balancers *balancer.Service) (*queryserver.Server, error) {
 	actions := map[string]elbserver.Action{
-		"AddListenerCertificates":        elbserver.Do(addListenerCertificates),
-		"AddTags":                        elbserver.Do(addTags),
-		"CreateListener":                 elbserver.Do(createListener),
-		"CreateLoadBalancer":             elbserver.Do(createLoadBalancer),
-		"CreateRule":                     elbserver.Do(createRule),
-		"CreateTargetGroup":              elbserver.Do(createTargetGroup),
-		"DeleteListener":                 elbserver.Do(deleteListener),
-		"DeleteLoadBalancer":             elbserver.Do(deleteLoadBalancer),
-		"DeleteRule":                     elbserver.Do(deleteRule),
-		"DeleteTargetGroup":              elbserver.Do(deleteTargetGroup),
-		"DeregisterTargets":              elbserver.Do(deregisterTargets),
-		"DescribeAccountLimits":          elbserver.Do(describeAccountLimits),
-		"DescribeCapacityReservation":    elbserver.Do(describeCapacityReservation),
-		"DescribeListenerAttributes":     elbserver.Do(describeListenerAttributes),
-		"DescribeListenerCertificates":   elbserver.Do(describeListenerCertificates),
-		"DescribeListeners":              elbserver.Do(describeListeners),
-		"DescribeLoadBalancerAttributes": elbserver.Do(describeLoadBalancerAttributes),
-		"DescribeLoadBalancers":          elbserver.Do(describeLoadBalancers),
-		"DescribeRules":                  elbserver.Do(describeRules),
-		"DescribeSSLPolicies":            elbserver.Do(describeSSLPolicies),
-		"DescribeTags":                   elbserver.Do(describeTags),
-		"DescribeTargetGroupAttributes":  elbserver.Do(describeTargetGroupAttributes),
-		"DescribeTargetGroups":           elbserver.Do(describeTargetGroups),
-		"DescribeTargetHealth":           elbserver.Do(describeTargetHealth),
-		"ModifyListener":                 elbserver.Do(modifyListener),
-		"ModifyListenerAttributes":       elbserver.Do(modifyListenerAttributes),
-		"ModifyLoadBalancerAttributes":   elbserver.Do(modifyLoadBalancerAttributes),
-		"ModifyRule":                     elbserver.Do(modifyRule),
-		"ModifyTargetGroup":              elbserver.Do(modifyTargetGroup),
-		"ModifyTargetGroupAttributes":    elbserver.Do(modifyTargetGroupAttributes),
-		"RegisterTargets":                elbserver.Do(registerTargets),
-		"RemoveListenerCertificates":     elbserver.Do(removeListenerCertificates),
-		"RemoveTags":                     elbserver.Do(removeTags),
-		"SetIpAddressType":               elbserver.Do(setIPAddressType),
-		"SetRulePriorities":              elbserver.Do(setRulePriorities),
-		"SetSecurityGroups":              elbserver.Do(setSecurityGroups),
-		"SetSubnets":                     elbserver.Do(setSubnets),
+		"AddListenerCertificates":        elbserver.Do(elbserver.OnNamed, addListenerCertificates),
+		"AddTags":                        elbserver.Do(elbserver.OnNamed, addTags),
+		"CreateListener":                 elbserver.Do(findNewListener, createListener),
+		"CreateLoadBalancer":             elbserver.Do(findNewBalancer, createLoadBalancer),
+		"CreateRule":                     elbserver.Do(findNewRule, createRule),
+		"CreateTargetGroup":              elbserver.Do(findNewGroup, createTargetGroup),
+		"DeleteListener":                 elbserver.Do(elbserver.OnNamed, deleteListener),
+		"DeleteLoadBalancer":             elbserver.Do(elbserver.OnNamedIfExists, deleteLoadBalancer),
+		"DeleteRule":                     elbserver.Do(elbserver.OnNamed, deleteRule),
+		"DeleteTargetGroup":              elbserver.Do(elbserver.OnNamedIfExists, deleteTargetGroup),
+		"DeregisterTargets":              elbserver.Do(elbserver.OnNamed, deregisterTargets),
+		"DescribeAccountLimits":          elbserver.Describe(describeAccountLimits),
+		"DescribeCapacityReservation":    elbserver.Describe(describeCapacityReservation),
+		"DescribeListenerAttributes":     elbserver.Describe(describeListenerAttributes),
+		"DescribeListenerCertificates":   elbserver.Describe(describeListenerCertificates),
+		"DescribeListeners":              elbserver.Describe(describeListeners),
+		"DescribeLoadBalancerAttributes": elbserver.Describe(describeLoadBalancerAttributes),
+		"DescribeLoadBalancers":          elbserver.Describe(describeLoadBalancers),
+		"DescribeRules":                  elbserver.Describe(describeRules),
+		"DescribeSSLPolicies":            elbserver.Describe(describeSSLPolicies),
+		"DescribeTags":                   elbserver.Describe(describeTags),
+		"DescribeTargetGroupAttributes":  elbserver.Describe(describeTargetGroupAttributes),
+		"DescribeTargetGroups":           elbserver.Describe(describeTargetGroups),
+		"DescribeTargetHealth":           elbserver.Describe(describeTargetHealth),
+		"ModifyListener":                 elbserver.Do(findListener, modifyListener),
+		"ModifyListenerAttributes":       elbserver.Do(elbserver.OnNamed, modifyListenerAttributes),
+		"ModifyLoadBalancerAttributes":   elbserver.Do(elbserver.OnNamed, modifyLoadBalancerAttributes),
+		"ModifyRule":                     elbserver.Do(elbserver.OnNamed, modifyRule),
+		"ModifyTargetGroup":              elbserver.Do(elbserver.OnNamed, modifyTargetGroup),
+		"ModifyTargetGroupAttributes":    elbserver.Do(elbserver.OnNamed, modifyTargetGroupAttributes),
+		"RegisterTargets":                elbserver.Do(elbserver.OnNamed, registerTargets),
+		"RemoveListenerCertificates":     elbserver.Do(elbserver.OnNamed, removeListenerCertificates),
+		"RemoveTags":                     elbserver.Do(elbserver.OnNamed, removeTags),
+		"SetIpAddressType":               elbserver.Do(elbserver.OnNamed, setIPAddressType),
+		"SetRulePriorities":              elbserver.Do(elbserver.OnNamed, setRulePriorities),
+		"SetSecurityGroups":              elbserver.Do(elbserver.OnNamed, setSecurityGroups),
+		"SetSubnets":                     elbserver.Do(elbserver.OnNamed, setSubnets),
 	}
-	return elbserver.New(cfg, balancers, elbserver.API{Version: "2015-12-01", Names: model.Actions(), Actions: actions})
+	return elbserver.New(cfg, balancers, elbserver.API{Version: "2015-12-01", Names: model.Actions(), Actions: actions,
+		TagAction: tagAction})
 }
 
 // maxNamed limits the names or ARNs in a request.
@@ -92,9 +92,9 @@ func describeAccountLimits(
 ) (err error) {
 	limit := func(name string, n int64) model.Limit { return model.Limit{Name: &name, Max: new(fmt.Sprint(n))} }
 	out.Limits, out.NextMarker, err = elbserver.Page(c, []model.Limit{
-		limit("application-load-balancers", c.Limit(quota.LoadBalancers)),
-		limit("network-load-balancers", c.Limit(quota.LoadBalancers)),
-		limit("target-groups", c.Limit(quota.TargetGroups)),
+		limit("application-load-balancers", c.Limit(balancer.BalancerQuota)),
+		limit("network-load-balancers", c.Limit(balancer.BalancerQuota)),
+		limit("target-groups", c.Limit(balancer.GroupQuota)),
 		limit("targets-per-target-group", balancer.MaxTargets),
 		limit("listeners-per-application-load-balancer", balancer.MaxListeners),
 		limit("listeners-per-network-load-balancer", balancer.MaxListeners),

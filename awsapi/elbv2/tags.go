@@ -1,19 +1,25 @@
 package elbv2
 
 import (
-	"cmp"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/elbv2/model"
-	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
-	"github.com/aureole-cloud/aureole/core/services/balancer"
+	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
 func addTags(c *call, in *model.AddTagsInput, _ *model.AddTagsOutput) error {
 	all, err := findAll(c, "", in.ResourceArns)
-	for _, r := range all {
-		err = cmp.Or(err, r.Tags().Add(c.RequestTags()))
+	if err != nil {
+		return err
 	}
-	return err
+	for _, r := range all {
+		if err := r.Tags().Add(c.RequestTags()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func removeTags(c *call, in *model.RemoveTagsInput, _ *model.RemoveTagsOutput) error {
@@ -30,10 +36,19 @@ func describeTags(c *call, in *model.DescribeTagsInput, out *model.DescribeTagsO
 	all, err := findAll(c, "", in.ResourceArns)
 	for i, r := range all {
 		out.TagDescriptions = append(out.TagDescriptions, model.TagDescription{
-			ResourceArn: &in.ResourceArns[i], Tags: elbserver.Each(r.Tags().Sorted(), encodeTag),
+			ResourceArn: &in.ResourceArns[i], Tags: opt.Map(r.Tags().Sorted(), encodeTag),
 		})
 	}
 	return err
 }
 
-func encodeTag(p balancer.Pair) model.Tag { return model.Tag{Key: &p.Key, Value: &p.Value} }
+func encodeTag(p tags.Tag) model.Tag { return model.Tag{Key: &p.Key, Value: &p.Value} }
+
+func tagAction(change awshttp.TagChange) (string, any) {
+	if strings.Count(change.Resource.Resource, "/") < 2 { // a classic load balancer
+		return "", nil
+	}
+	p := change.Params("Tags.member", "TagKeys.member.%d")
+	p["ResourceArns.member.1"] = change.Resource.String()
+	return change.Choose("AddTags", "RemoveTags"), p
+}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
@@ -127,8 +128,8 @@ func (s *server) addDetail(
 	c.note(absent)
 	arns, absent := s.iam.AttachedPolicies(ctx, e.Holder())
 	c.note(absent)
-	attached, tags := convert(arns, encodeAttached), convert(e.Tags, encodeTag)
-	inline := convert(policies, func(p iam.Policy) model.PolicyDetail {
+	attached, tags := opt.Map(arns, encodeAttached), opt.Map(e.Tags, encodeTag)
+	inline := opt.Map(policies, func(p iam.Policy) model.PolicyDetail {
 		return model.PolicyDetail{PolicyName: &p.Name, PolicyDocument: encodeDocument(p.Document)}
 	})
 	switch e.Kind {
@@ -137,7 +138,7 @@ func (s *server) addDetail(
 		c.note(absent)
 		out.UserDetailList = append(out.UserDetailList, model.UserDetail{
 			Path: &e.Path, UserName: &e.Name, UserId: &e.ID, Arn: &e.ARN, CreateDate: &e.Created,
-			UserPolicyList: inline, GroupList: convert(u.Groups, same), AttachedManagedPolicies: attached,
+			UserPolicyList: inline, GroupList: opt.Map(u.Groups, same), AttachedManagedPolicies: attached,
 			PermissionsBoundary: encodeBoundary(e.Boundary), Tags: tags,
 		})
 	case iam.KindGroup:
@@ -150,7 +151,7 @@ func (s *server) addDetail(
 		c.note(absent)
 		out.RoleDetailList = append(out.RoleDetailList, model.RoleDetail{
 			Path: &e.Path, RoleName: &e.Name, RoleId: &e.ID, Arn: &e.ARN, CreateDate: &e.Created,
-			AssumeRolePolicyDocument: encodeDocument(r.Trust), InstanceProfileList: convert(profiles, encodeProfile),
+			AssumeRolePolicyDocument: encodeDocument(r.Trust), InstanceProfileList: opt.Map(profiles, encodeProfile),
 			RolePolicyList: inline, AttachedManagedPolicies: attached, PermissionsBoundary: encodeBoundary(e.Boundary),
 			Tags: tags, RoleLastUsed: s.roleLastUsed(ctx, c, e.ID),
 		})
@@ -161,8 +162,8 @@ func (s *server) addDetail(
 		out.Policies = append(out.Policies, model.ManagedPolicyDetail{
 			PolicyName: &e.Name, PolicyId: &e.ID, Arn: &e.ARN, Path: &e.Path, DefaultVersionId: &p.Default,
 			AttachmentCount: &p.Attached, PermissionsBoundaryUsageCount: &p.Bounded, IsAttachable: new(true),
-			Description: optional(p.Description), CreateDate: &e.Created, UpdateDate: &p.Updated,
-			PolicyVersionList: convert(versions, encodeWholeVersion),
+			Description: opt.NonZero(p.Description), CreateDate: &e.Created, UpdateDate: &p.Updated,
+			PolicyVersionList: opt.Map(versions, encodeWholeVersion),
 		})
 	}
 }

@@ -3,12 +3,13 @@ package iam
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"regexp"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
 // resource says on what policies must allow an action. It is "*" or a type of resource, as in ARNs; with a slash at its
@@ -38,8 +39,8 @@ func kindOfARN(arn string) iam.Kind {
 // admit returns an error if the caller may not perform the action. Only a caller who has the permission learns that the
 // entity is missing.
 func (on resource) admit(ctx context.Context, c *call) (err error) {
-	if c.after, err = base64.RawURLEncoding.DecodeString(c.Input().Get("Marker")); err != nil {
-		return invalid("Invalid Marker.")
+	if _, err := awshttp.NewPager[any]("", c.Input().Get("Marker"), 1, invalid("Invalid Marker.")); err != nil {
+		return err
 	}
 	if err := cmp.Or(c.checkARNs(), c.delegate(ctx)); err != nil {
 		return err
@@ -148,15 +149,14 @@ func (on resource) resolve(ctx context.Context, c *call) (err error) {
 func (c *call) conditionKeys() map[string][]string {
 	keys := c.ConditionKeys("us-east-1") // IAM is a global service
 	keys["aws:tagkeys"] = c.Input().Values("TagKeys.member.*")
-	tags := c.entity.Tags
+	have := c.entity.Tags
 	c.Input().Tags("Tags.member", func(key, value string) {
-		iam.AddTagCondition(keys, "aws:requesttag/", key, value)
-		keys["aws:tagkeys"] = append(keys["aws:tagkeys"], key)
+		tags.AddRequest(keys, tags.Tag{Key: key, Value: value})
 		if c.creates() { // a new entity has the tags that it is created with
-			tags = append(tags, iam.Tag{Key: key, Value: value})
+			have = append(have, iam.Tag{Key: key, Value: value})
 		}
 	})
-	iam.AddResourceTags(keys, tags)
+	iam.AddResourceTags(keys, have)
 	keys["iam:awsservicename"] = c.Input().Values("AWSServiceName")
 	if c.on.Kind != iam.KindPolicy {
 		keys["iam:policyarn"] = c.Input().Values("PolicyArn")

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
@@ -146,7 +147,7 @@ func (s *server) getServerCertificate(
 	cert.Body, cert.Chain = strings.TrimSpace(cert.Body), strings.TrimSpace(cert.Chain)
 	return &model.GetServerCertificateResponse{ServerCertificate: &model.ServerCertificate{
 		ServerCertificateMetadata: new(encodeServerCertificate(cert)), CertificateBody: &cert.Body,
-		CertificateChain: optional(cert.Chain), Tags: convert(cert.Tags, encodeTag),
+		CertificateChain: opt.NonZero(cert.Chain), Tags: opt.Map(cert.Tags, encodeTag),
 	}}, err
 }
 

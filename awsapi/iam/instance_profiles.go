@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
@@ -23,7 +24,7 @@ func (s *server) getInstanceProfile(
 ) (*model.GetInstanceProfileResponse, error) {
 	p, err := s.iam.InstanceProfile(ctx, c.Account(), c.on.Name)
 	out := encodeProfile(p)
-	out.Tags = convert(p.Tags, encodeTag)
+	out.Tags = opt.Map(p.Tags, encodeTag)
 	return &model.GetInstanceProfileResponse{InstanceProfile: &out}, err
 }
 

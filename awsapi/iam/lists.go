@@ -3,17 +3,17 @@ package iam
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"fmt"
-	"maps"
 	"math/big"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
@@ -24,18 +24,9 @@ const defaultItems = 100
 func page[T, M any](
 	c *call, all []T, key func(T) string, encode func(T) M,
 ) (members []M, truncated *bool, marker *string) {
-	byKey := map[string]*T{}
-	for i := range all {
-		if k := key(all[i]); k > string(c.after) {
-			byKey[k] = &all[i]
-		}
-	}
-	keys := slices.Sorted(maps.Keys(byKey))
-	most, _ := strconv.Atoi(c.Input().Get("MaxItems")) // the decoder has checked it
-	if most = cmp.Or(most, defaultItems); len(keys) > most {
-		keys, marker = keys[:most], new(base64.RawURLEncoding.EncodeToString([]byte(keys[most-1])))
-	}
-	return convert(keys, func(k string) M { return encode(*byKey[k]) }), new(marker != nil), marker
+	most, _ := strconv.Atoi(c.Input().Get("MaxItems")) // admit and the decoder have checked the marker and the limit
+	items, marker, _ := awshttp.Page(all, key, c.Input().Get("Marker"), cmp.Or(most, defaultItems), nil)
+	return opt.Map(items, encode), new(marker != nil), marker
 }
 
 // below removes the entities whose path does not begin with the request's prefix.
@@ -53,15 +44,6 @@ func byName[T interface{ Holder() iam.Holder }](e T) string {
 		}
 	}
 	return fmt.Sprintf("%d%s%s %x", h.Kind, h.Account, strings.ToLower(h.Name), upper)
-}
-
-// convert returns the results of f for all members. It never returns nil, which responses would leave out.
-func convert[T, M any](all []T, f func(T) M) []M {
-	out := make([]M, len(all))
-	for i := range all {
-		out[i] = f(all[i])
-	}
-	return out
 }
 
 func same[T any](v T) T { return v }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
@@ -25,7 +26,7 @@ func (s *server) createPolicy(
 func (s *server) getPolicy(ctx context.Context, c *call, in *model.GetPolicyRequest) (*model.GetPolicyResponse, error) {
 	p, _, err := s.iam.ManagedPolicy(ctx, c.Account(), *in.PolicyArn)
 	out := encodePolicy(p)
-	out.Description, out.Tags = optional(p.Description), convert(p.Tags, encodeTag)
+	out.Description, out.Tags = opt.NonZero(p.Description), opt.Map(p.Tags, encodeTag)
 	return &model.GetPolicyResponse{Policy: &out}, err
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
@@ -78,7 +79,8 @@ func (s *server) getAccountPasswordPolicy(
 		MinimumPasswordLength: &p.MinLength, RequireSymbols: &p.Symbols, RequireNumbers: &p.Numbers,
 		RequireUppercaseCharacters: &p.Uppercase, RequireLowercaseCharacters: &p.Lowercase,
 		AllowUsersToChangePassword: &p.UsersMayChange, ExpirePasswords: new(p.MaxAge > 0),
-		MaxPasswordAge: optional(p.MaxAge), PasswordReusePrevention: optional(p.Remembered), HardExpiry: &p.HardExpiry,
+		MaxPasswordAge: opt.NonZero(p.MaxAge), PasswordReusePrevention: opt.NonZero(p.Remembered),
+		HardExpiry: &p.HardExpiry,
 	}}, err
 }
 

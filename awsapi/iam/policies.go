@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
@@ -88,7 +89,7 @@ func (s *server) detachRolePolicy(ctx context.Context, c *call, in *model.Detach
 func listInline[In any](ctx context.Context, c *call, _ *In) (*model.ListUserPoliciesResponse, error) {
 	all, err := c.iam.ListPolicies(ctx, c.on)
 	out := new(model.ListUserPoliciesResponse)
-	out.PolicyNames, out.IsTruncated, out.Marker = page(c, convert(all, func(p iam.Policy) string { return p.Name }),
+	out.PolicyNames, out.IsTruncated, out.Marker = page(c, opt.Map(all, func(p iam.Policy) string { return p.Name }),
 		same, same)
 	return out, err
 }

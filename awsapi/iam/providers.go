@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/iam/oidc"
 )
@@ -23,8 +24,8 @@ func (s *server) getOpenIDConnectProvider(
 ) (*model.GetOpenIDConnectProviderResponse, error) {
 	p, err := s.iam.Provider(ctx, c.on)
 	return &model.GetOpenIDConnectProviderResponse{
-		Url: new(strings.TrimPrefix(p.URL, "https://")), ClientIDList: convert(p.ClientIDs, same),
-		ThumbprintList: convert(p.Thumbprints, same), CreateDate: &p.Created, Tags: convert(p.Tags, encodeTag),
+		Url: new(strings.TrimPrefix(p.URL, "https://")), ClientIDList: opt.Map(p.ClientIDs, same),
+		ThumbprintList: opt.Map(p.Thumbprints, same), CreateDate: &p.Created, Tags: opt.Map(p.Tags, encodeTag),
 	}, err
 }
 
@@ -35,7 +36,7 @@ func (s *server) listOpenIDConnectProviders(
 		return model.OpenIDConnectProviderListEntry{Arn: &p.ARN}
 	}
 	return &model.ListOpenIDConnectProvidersResponse{
-		OpenIDConnectProviderList: convert(c.entities(ctx, iam.KindProvider), encode),
+		OpenIDConnectProviderList: opt.Map(c.entities(ctx, iam.KindProvider), encode),
 	}, nil
 }
 

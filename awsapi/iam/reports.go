@@ -15,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
@@ -154,7 +155,7 @@ func (s *server) job(
 func (s *server) lastCall(ctx context.Context, c *call, e iam.Entity, service string) *time.Time {
 	for _, u := range c.uses(ctx, e.ID) {
 		if u.Service == service {
-			return optional(u.Time)
+			return opt.NonZero(u.Time)
 		}
 	}
 	return nil
@@ -223,7 +224,7 @@ func (s *server) listPoliciesGrantingServiceAccess(
 		}
 		out.PoliciesGrantingServiceAccess = append(out.PoliciesGrantingServiceAccess,
 			model.ListPoliciesGrantingServiceAccessEntry{
-				ServiceNamespace: &service, Policies: convert(grants, encodeGrant),
+				ServiceNamespace: &service, Policies: opt.Map(grants, encodeGrant),
 			})
 	}
 	return out, nil

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
@@ -84,7 +85,7 @@ func encodeWholeRole(r iam.Role) *model.Role {
 func encodeRole(r iam.Role) model.Role {
 	return model.Role{
 		Path: &r.Path, RoleName: &r.Name, RoleId: &r.ID, Arn: &r.ARN, CreateDate: &r.Created,
-		AssumeRolePolicyDocument: encodeDocument(r.Trust), Description: optional(r.Description),
+		AssumeRolePolicyDocument: encodeDocument(r.Trust), Description: opt.NonZero(r.Description),
 		MaxSessionDuration: &r.MaxSession,
 	}
 }

@@ -45,7 +45,8 @@ func New(cfg awshttp.Config) (*queryserver.Server, error) {
 	}
 	return queryserver.New(cfg, queryserver.Service{
 		Name: "IAM", Version: "2010-05-08", Actions: names, HideValues: true, Run: run,
-		Paths: []string{"/services/Euare"}, // of Eucalyptus
+		Tagging: awshttp.Tagging{Service: "iam", Action: tagAction},
+		Paths:   []string{"/services/Euare"}, // of Eucalyptus
 	})
 }
 
@@ -56,7 +57,6 @@ type call struct {
 	on     iam.Holder  // the entity that the action is about
 	entity iam.Entity  // the same, as it was when the request was authorized
 	ask    iam.Request // what was authorized
-	after  []byte      // the decoded marker
 	unread error       // see note
 
 	remoteAdmin bool // see awshttp.Config
@@ -99,11 +99,3 @@ func invalidInput(format string, args ...any) error {
 
 // val returns what p points to, or the zero value.
 func val[T any](p *T) T { return *cmp.Or(p, new(T)) }
-
-// optional returns nil for the zero value, which responses leave out.
-func optional[T comparable](v T) *T {
-	if v == *new(T) {
-		return nil
-	}
-	return &v
-}

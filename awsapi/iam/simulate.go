@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
@@ -95,8 +96,8 @@ func encodeSimulated(action, arn string, r iam.Simulated) model.EvaluationResult
 	}[r.Decision]
 	out := model.EvaluationResult{
 		EvalActionName: &action, EvalResourceName: &arn, EvalDecision: &decision,
-		MissingContextValues: convert(r.Missing[:min(len(r.Missing), maxMatched)], same),
-		MatchedStatements:    convert(r.Statements[:min(len(r.Statements), maxMatched)], encodeStatement),
+		MissingContextValues: opt.Map(r.Missing[:min(len(r.Missing), maxMatched)], same),
+		MatchedStatements:    opt.Map(r.Statements[:min(len(r.Statements), maxMatched)], encodeStatement),
 	}
 	if r.ByBoundary != nil {
 		out.PermissionsBoundaryDecisionDetail = &model.PermissionsBoundaryDecisionDetail{

@@ -4,18 +4,22 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"path"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
+	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 func decodeTags(tags []model.Tag) []iam.Tag {
-	return convert(tags, func(t model.Tag) iam.Tag { return iam.Tag{Key: *t.Key, Value: *t.Value} })
+	return opt.Map(tags, func(t model.Tag) iam.Tag { return iam.Tag{Key: *t.Key, Value: *t.Value} })
 }
 
 // encodeTags returns nil if there are no tags.
 func encodeTags(tags []iam.Tag) []model.Tag {
-	return append([]model.Tag(nil), convert(tags, encodeTag)...)
+	return append([]model.Tag(nil), opt.Map(tags, encodeTag)...)
 }
 
 func encodeTag(t iam.Tag) model.Tag { return model.Tag{Key: &t.Key, Value: &t.Value} }
@@ -85,4 +89,22 @@ func (s *server) untagServerCertificate(
 	ctx context.Context, c *call, in *model.UntagServerCertificateRequest,
 ) (*done, error) {
 	return nil, s.iam.Untag(ctx, c.on, in.TagKeys)
+}
+
+func tagAction(change awshttp.TagChange) (string, any) {
+	kind, _, _ := strings.Cut(change.Resource.Resource, "/")
+	title := map[string]string{
+		"user": "User", "role": "Role", "policy": "Policy", "instance-profile": "InstanceProfile",
+		"oidc-provider": "OpenIDConnectProvider", "server-certificate": "ServerCertificate",
+	}[kind]
+	p := change.Params("Tags.member", "TagKeys.member.%d")
+	switch kind {
+	case "policy", "oidc-provider":
+		p[title+"Arn"] = change.Resource.String()
+	case "user", "role", "instance-profile", "server-certificate":
+		p[title+"Name"] = path.Base(change.Resource.Resource)
+	default:
+		return "", nil
+	}
+	return change.Choose("Tag", "Untag") + title, p
 }

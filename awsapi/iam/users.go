@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
@@ -48,7 +49,7 @@ func encodeUser(u iam.User) model.User {
 	}
 	return model.User{
 		Path: &u.Path, UserName: &u.Name, UserId: &u.ID, Arn: &u.ARN, CreateDate: &u.Created,
-		PasswordLastUsed: optional(u.PasswordUsed),
+		PasswordLastUsed: opt.NonZero(u.PasswordUsed),
 	}
 }
 

@@ -46,9 +46,9 @@ func New(c awshttp.Config, resources Resources, guests *connect.Service) (awshtt
 	m.Operations["OpenTunnel"] = awsjson.Operation{Route: "GET /openTunnel", Status: 101}
 	m.Operations["OpenSerialConsole"] = awsjson.Operation{Route: "GET /openSerialConsole", Status: 101}
 	actions := map[string]awsjson.Action{
-		"SendSSHPublicKey":  awsjson.Do(s.sendSSHPublicKey),
-		"OpenTunnel":        awsjson.Do(s.openTunnel),
-		"OpenSerialConsole": awsjson.Do(s.openSerialConsole),
+		"SendSSHPublicKey":  awsjson.Do(s.findUser, s.sendSSHPublicKey),
+		"OpenTunnel":        awsjson.Do(s.findTunnel, open),
+		"OpenSerialConsole": awsjson.Do(s.findConsole, open),
 	}
 	for name, action := range actions {
 		actions[name] = func(ctx context.Context, r *awsjson.Request) (any, error) {
@@ -99,35 +99,40 @@ func (s *service) policyRequest(ctx context.Context, account string, p permissio
 	return iam.Request{Action: p.action, Resource: s.resources.ARN(account, "instance", p.instance), Context: keys}, err
 }
 
-// authorize returns an instance of the caller's account on which the caller has a permission.
-func (s *service) authorize(ctx context.Context, r *awsjson.Request, p permission) (*records.Instance, error) {
+// call is a request with its instance.
+type call struct {
+	*awsjson.Request
+	permission permission
+	instance   *records.Instance
+}
+
+// find finds an instance of the caller's account, and requires a permission on it.
+func (s *service) find(ctx context.Context, r *awsjson.Request, p permission) (call, error) {
 	i, absent := s.guests.Instance(ctx, r.Who.AccountID, p.instance)
 	if absent == nil && p.action == openTunnel {
 		p.keys["ec2-instance-connect:privateipaddress"] = []string{i.PrivateIP}
 	} else if err := ec2policy.StoreFailure(absent); absent != nil && err != nil {
-		return nil, err
+		return call{}, err
 	}
 	q, err := s.policyRequest(ctx, r.Who.AccountID, p)
-	if err == nil {
-		err = r.Authorize(ctx, q)
-	}
 	if err != nil {
-		return nil, err
+		return call{}, err
 	}
-	return i, absent
+	r.Require(q)
+	return call{r, p, i}, absent
+}
+
+func (s *service) findUser(ctx context.Context, r *awsjson.Request, in *model.SendSSHPublicKeyRequest) (call, error) {
+	if !s.userName.MatchString(in.InstanceOSUser) {
+		return call{}, errs.New(errs.Invalid, invalidArgs, "InstanceOSUser is not a valid name of a user.")
+	}
+	return s.find(ctx, r, permission{r.Action, in.InstanceId, ec2policy.Keys{"ec2:osuser": {in.InstanceOSUser}}})
 }
 
 func (s *service) sendSSHPublicKey(
-	ctx context.Context, r *awsjson.Request, in *model.SendSSHPublicKeyRequest,
+	ctx context.Context, c call, in *model.SendSSHPublicKeyRequest,
 ) (*model.SendSSHPublicKeyResponse, error) {
-	if !s.userName.MatchString(in.InstanceOSUser) {
-		return nil, errs.New(errs.Invalid, invalidArgs, "InstanceOSUser is not a valid name of a user.")
-	}
-	keys := ec2policy.Keys{"ec2:osuser": {in.InstanceOSUser}}
-	i, err := s.authorize(ctx, r, permission{r.Action, in.InstanceId, keys})
-	if err != nil {
-		return nil, err
-	}
+	i := c.instance
 	if in.AvailabilityZone != "" && in.AvailabilityZone != i.Zone {
 		return nil, errs.New(errs.Invalid, invalidArgs, "The instance '%s' is in the zone %s.", i.ID, i.Zone)
 	}
@@ -137,5 +142,5 @@ func (s *service) sendSSHPublicKey(
 		return nil, errs.New(errs.Invalid, invalidArgs, "SSHPublicKey is not a valid RSA or ED25519 public key.")
 	}
 	err = s.guests.SendKey(ctx, i, connect.Key{User: in.InstanceOSUser, OpenSSH: strings.TrimSpace(line)})
-	return &model.SendSSHPublicKeyResponse{RequestId: &r.ID, Success: new(true)}, err
+	return &model.SendSSHPublicKeyResponse{RequestId: &c.ID, Success: new(true)}, err
 }

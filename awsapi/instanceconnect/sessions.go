@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/awshttp/websocket"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/connect"
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
@@ -41,38 +42,49 @@ type consoleInput struct {
 	Expires    int    `json:"-" in:"query=X-Amz-Expires" check:"max=300"`
 }
 
-func (s *service) openTunnel(ctx context.Context, r *awsjson.Request, in *tunnelInput) (awsjson.Session, error) {
-	port, seconds := awsjson.Or(in.RemotePort, sshPort), awsjson.Or(in.MaxTunnelDuration, defaultSeconds)
+func (s *service) findTunnel(ctx context.Context, r *awsjson.Request, in *tunnelInput) (opening, error) {
+	port, seconds := opt.Or(in.RemotePort, sshPort), opt.Or(in.MaxTunnelDuration, defaultSeconds)
 	duration := time.Duration(seconds) * time.Second
 	switch {
 	case port != sshPort && port != rdpPort:
-		return nil, errs.New(errs.Invalid, invalidArgs, "remotePort must be %d or %d. Let ssh forward other ports.",
-			sshPort, rdpPort)
+		return opening{},
+			errs.New(errs.Invalid, invalidArgs, "remotePort must be %d or %d. Let ssh forward other ports.",
+				sshPort, rdpPort)
 	case duration > connect.MaxDuration:
-		return nil, errs.New(errs.Invalid, invalidArgs, "maxTunnelDuration must be at most %.0f seconds.",
+		return opening{}, errs.New(errs.Invalid, invalidArgs, "maxTunnelDuration must be at most %.0f seconds.",
 			connect.MaxDuration.Seconds())
 	}
-	return s.open(ctx, r, uint16(port), duration, permission{openTunnel, in.InstanceId, ec2policy.Keys{
+	return s.findOpening(ctx, r, uint16(port), duration, permission{openTunnel, in.InstanceId, ec2policy.Keys{
 		"ec2-instance-connect:remoteport":        {strconv.Itoa(port)},
 		"ec2-instance-connect:maxtunnelduration": {strconv.Itoa(seconds)},
 	}})
 }
 
-func (s *service) openSerialConsole(
+func (s *service) findConsole(
 	ctx context.Context, r *awsjson.Request, in *consoleInput,
-) (awsjson.Session, error) {
+) (opening, error) {
 	p := permission{action: openConsole, instance: in.InstanceId}
-	return s.open(ctx, r, connect.SerialConsole, defaultSeconds*time.Second, p)
+	return s.findOpening(ctx, r, connect.SerialConsole, defaultSeconds*time.Second, p)
 }
 
-func (s *service) open(
+// opening is a request for a session.
+type opening struct {
+	call
+	service  *service
+	port     uint16
+	duration time.Duration
+}
+
+func (s *service) findOpening(
 	ctx context.Context, r *awsjson.Request, port uint16, duration time.Duration, p permission,
-) (awsjson.Session, error) {
-	i, err := s.authorize(ctx, r, p)
-	if err != nil {
-		return nil, err
-	}
-	guest, err := connect.GuestOf(i)
+) (opening, error) {
+	c, err := s.find(ctx, r, p)
+	return opening{c, s, port, duration}, err
+}
+
+func open[In any](ctx context.Context, o opening, _ In) (awsjson.Session, error) {
+	s, r := o.service, o.Request
+	guest, err := connect.GuestOf(o.instance)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +97,8 @@ func (s *service) open(
 		return nil, err
 	}
 	session, err := s.guests.Open(ctx, connect.Request{
-		Guest: guest, Port: port, Duration: duration, Authorize: s.authorizeAgain(caller, r.Conditions(), p),
+		Guest: guest, Port: o.port, Duration: o.duration, Authorize: s.authorizeAgain(caller, r.Conditions(),
+			o.permission),
 	})
 	if err != nil {
 		return nil, err

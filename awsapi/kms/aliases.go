@@ -12,56 +12,65 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 )
 
-func (s *service) createAlias(
+func (s *service) findNewAlias(
 	ctx context.Context, r *awsjson.Request, in *model.CreateAliasRequest,
-) (awsjson.None, error) {
-	return awsjson.None{}, s.moveAlias(ctx, r, in.AliasName, false, in.TargetKeyId)
+) (move, error) {
+	return s.findMove(ctx, r, in.AliasName, false, in.TargetKeyId)
 }
 
-func (s *service) updateAlias(
+func (s *service) findMovedAlias(
 	ctx context.Context, r *awsjson.Request, in *model.UpdateAliasRequest,
-) (awsjson.None, error) {
-	return awsjson.None{}, s.moveAlias(ctx, r, in.AliasName, true, in.TargetKeyId)
+) (move, error) {
+	return s.findMove(ctx, r, in.AliasName, true, in.TargetKeyId)
 }
 
-func (s *service) deleteAlias(
+func (s *service) findDeletedAlias(
 	ctx context.Context, r *awsjson.Request, in *model.DeleteAliasRequest,
-) (awsjson.None, error) {
-	return awsjson.None{}, s.moveAlias(ctx, r, in.AliasName, true, "")
+) (move, error) {
+	return s.findMove(ctx, r, in.AliasName, true, "")
 }
 
-// moveAlias gives an alias to the key target, or to none. The caller needs permission for the alias, for the key that
-// has it if it exists, and for the target.
-func (s *service) moveAlias(ctx context.Context, r *awsjson.Request, name string, exists bool, target string) error {
-	if err := kms.CheckAlias(name); err != nil {
-		return err
+// move gives an alias that a key or none has to another key or none.
+type move struct {
+	keys           *kms.Service
+	account, alias string
+	from, to       kms.Key
+}
+
+// findMove requires the action on an alias, on the key that has it if it exists, and on the target unless that is "".
+func (s *service) findMove(
+	ctx context.Context, r *awsjson.Request, alias string, exists bool, target string,
+) (m move, err error) {
+	m = move{keys: s.keys, account: r.Who.AccountID, alias: alias}
+	if err := kms.CheckAlias(alias); err != nil {
+		return m, err
 	}
-	err := r.Authorize(ctx, iam.Request{Resource: s.keys.AliasARN(r.Who.AccountID, name)})
-	var from, to kms.Key
-	if err == nil && exists {
-		if from, err = s.keys.Find(ctx, r.Who.AccountID, name); err == nil {
-			err = authorize(ctx, r, from, "", kms.Use{})
+	r.Require(iam.Request{Resource: s.keys.AliasARN(m.account, alias)})
+	if exists {
+		if m.from, err = s.keys.Find(ctx, m.account, alias); err != nil {
+			return m, err
+		}
+		if err := require(r, m.from, "", kms.Use{}); err != nil {
+			return m, err
 		}
 	}
-	if err == nil && target != "" {
-		to, err = s.key(ctx, r, target, kms.Use{})
+	if target == "" {
+		return m, nil
 	}
-	if err == nil && exists && target != "" {
-		err = to.CheckReplaces(from)
+	to, err := s.key(ctx, r, target, kms.Use{})
+	if m.to = to.key; err == nil && exists {
+		err = m.to.CheckReplaces(m.from)
 	}
-	if err != nil {
-		return err
-	}
-	return s.keys.MoveAlias(ctx, r.Who.AccountID, name, from.ID, to.ID)
+	return m, err
+}
+
+func moveAlias[In any](ctx context.Context, m move, _ In) (awsjson.None, error) {
+	return awsjson.None{}, m.keys.MoveAlias(ctx, m.account, m.alias, m.from.ID, m.to.ID)
 }
 
 func (s *service) listAliases(
 	ctx context.Context, r *awsjson.Request, in *model.ListAliasesRequest,
 ) (*model.ListAliasesResponse, error) {
-	err := r.Authorize(ctx, iam.Request{})
-	if err != nil {
-		return nil, err
-	}
 	keyOf, err := s.keys.AliasTargets(ctx, r.Who.AccountID)
 	if err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
@@ -41,13 +42,28 @@ func aliasIn(name string) string {
 	return ""
 }
 
-// key returns the key with a name if the caller may use it. The action of u is by default that of the request.
-func (s *service) key(ctx context.Context, r *awsjson.Request, name string, u kms.Use) (kms.Key, error) {
+// call is a request with its key, and the use that the caller was allowed.
+type call struct {
+	*awsjson.Request
+	key kms.Key
+	use kms.Use
+}
+
+// key finds the key with a name, and requires a use of that key. The action of u is by default that of the request.
+func (s *service) key(ctx context.Context, r *awsjson.Request, name string, u kms.Use) (call, error) {
 	k, err := s.find(ctx, r, name)
 	if err != nil {
-		return k, err
+		return call{}, err
 	}
-	return k, authorize(ctx, r, k, name, u)
+	u.Action = cmp.Or(u.Action, r.Action)
+	return call{r, k, u}, require(r, k, name, u)
+}
+
+// onKey makes an action on the key that the member KeyId names, without condition keys of its own.
+func onKey[In, Out any](s *service, perform func(context.Context, call, In) (Out, error)) awsjson.Action {
+	return awsjson.Do(func(ctx context.Context, r *awsjson.Request, in In) (call, error) {
+		return s.key(ctx, r, awshttp.Text(in, "KeyId"), kms.Use{})
+	}, perform)
 }
 
 // find returns the key with a name. It does not ask for permission.
@@ -63,8 +79,8 @@ func (s *service) find(ctx context.Context, r *awsjson.Request, name string) (km
 	return k, err
 }
 
-// authorize returns an error unless the caller may use a key. name is what the request calls the key.
-func authorize(ctx context.Context, r *awsjson.Request, k kms.Key, name string, u kms.Use) error {
+// require requires a use of a key. name is what the request calls the key.
+func require(r *awsjson.Request, k kms.Key, name string, u kms.Use) error {
 	u.Principal, u.Action = &r.Who, cmp.Or(u.Action, r.Action)
 	foreign := k.Account != r.Who.AccountID
 	if foreign && !crossesAccounts(r.Action) {
@@ -74,11 +90,12 @@ func authorize(ctx context.Context, r *awsjson.Request, k kms.Key, name string, 
 	if alias := aliasIn(name); alias != "" {
 		q.Context["kms:requestalias"] = []string{alias}
 	}
-	err := r.Authorize(ctx, q)
-	if foreign && errs.KindOf(err) == errs.Denied {
-		return hidden(r, err)
+	if foreign {
+		r.RequireOr(q, func(cause error) error { return hidden(r, cause) })
+	} else {
+		r.Require(q)
 	}
-	return err
+	return nil
 }
 
 // hidden returns the error for a key of another account that does not exist or that the caller may not use.
@@ -89,15 +106,4 @@ func hidden(r *awsjson.Request, cause error) error {
 			"denies access", r.Who.ARN, r.Action)
 	e.Err = cause
 	return e
-}
-
-// change calls fn with the key of a name if the caller may perform the action of the request on it.
-func (s *service) change(
-	ctx context.Context, r *awsjson.Request, name string, f facts, fn func(kms.Key) error,
-) (awsjson.None, error) {
-	k, err := s.key(ctx, r, name, kms.Use{Facts: f})
-	if err == nil {
-		err = fn(k)
-	}
-	return awsjson.None{}, err
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/kms/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/errs"
-	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 )
 
@@ -20,41 +20,18 @@ func encryptionUse(action, algorithm string, context map[string]string) kms.Use 
 
 // materialOf returns the id of the material that has made a ciphertext of a key. Only symmetric keys have such ids.
 func materialOf(k kms.Key, blob []byte) *string {
-	return awsjson.Optional(k.MaterialID(kms.VersionOf(blob)))
+	return opt.NonZero(k.MaterialID(kms.VersionOf(blob)))
 }
 
-// seal encrypts data with the key of a name, if the caller may.
-func (s *service) seal(
-	ctx context.Context, r *awsjson.Request, name string, plain []byte, u kms.Use,
-) (kms.Key, []byte, error) {
-	k, err := s.key(ctx, r, name, u)
-	if err != nil {
-		return k, nil, err
-	}
-	blob, err := s.keys.Encrypt(k, u, plain)
-	return k, blob, err
-}
-
-// open decrypts a ciphertext if the caller has the permission. If name is not empty, it must name the ciphertext's key.
-func (s *service) open(
-	ctx context.Context, r *awsjson.Request, name string, blob []byte, u kms.Use,
-) (kms.Key, []byte, error) {
-	k, err := s.decryptionKey(ctx, r, name, blob, u)
-	if err != nil {
-		return k, nil, err
-	}
-	plain, err := s.keys.Decrypt(k, u, blob)
-	return k, plain, err
-}
-
-// decryptionKey returns the key for a ciphertext if the caller may use it. The ciphertext of a symmetric key names its
+// decryptionKey returns the key for a ciphertext, and requires its use. The ciphertext of a symmetric key names its
 // key. For any other ciphertext the request must name the key.
 func (s *service) decryptionKey(
 	ctx context.Context, r *awsjson.Request, name string, blob []byte, u kms.Use,
-) (named kms.Key, err error) {
+) (named call, err error) {
 	if name != "" {
 		named, err = s.key(ctx, r, name, u)
-		if err != nil || u.Algorithm != kms.Symmetric || named.Usage == kms.ForEncryption && !named.IsSymmetric() {
+		if err != nil || u.Algorithm != kms.Symmetric || named.key.Usage == kms.ForEncryption &&
+			!named.key.IsSymmetric() {
 			return named, err
 		}
 	} else if u.Algorithm != kms.Symmetric {
@@ -63,33 +40,46 @@ func (s *service) decryptionKey(
 	k, err := s.keys.KeyOf(ctx, blob)
 	switch {
 	case errs.ReasonOf(err) == kms.NotFound:
-		return k, hidden(r, nil)
-	case err != nil, k.ID == named.ID:
-		return k, err
+		return named, hidden(r, nil)
+	case err != nil, k.ID == named.key.ID:
+		return named, err
 	}
-	if err = authorize(ctx, r, k, name, u); err == nil && name != "" {
+	if err = require(r, k, name, u); err == nil && name != "" {
 		err = errs.New(errs.Invalid, "IncorrectKeyException",
 			"The key ID in the request does not identify a CMK that can perform this operation.")
 	}
-	return k, err
+	return call{r, k, u}, err
+}
+
+func (s *service) findEncryption(
+	ctx context.Context, r *awsjson.Request, in *model.EncryptRequest,
+) (call, error) {
+	return s.key(ctx, r, in.KeyId, encryptionUse(r.Action, in.EncryptionAlgorithm, in.EncryptionContext))
 }
 
 func (s *service) encrypt(
-	ctx context.Context, r *awsjson.Request, in *model.EncryptRequest,
+	ctx context.Context, c call, in *model.EncryptRequest,
 ) (*model.EncryptResponse, error) {
-	u := encryptionUse(r.Action, in.EncryptionAlgorithm, in.EncryptionContext)
-	k, blob, err := s.seal(ctx, r, in.KeyId, in.Plaintext, u)
+	k, u := c.key, c.use
+	blob, err := s.keys.Encrypt(k, u, in.Plaintext)
 	if err = orDryRun(err, in.DryRun); err != nil {
 		return nil, err
 	}
 	return &model.EncryptResponse{KeyId: &k.ARN, CiphertextBlob: blob, EncryptionAlgorithm: &u.Algorithm}, nil
 }
 
-func (s *service) decrypt(
+func (s *service) findDecryption(
 	ctx context.Context, r *awsjson.Request, in *model.DecryptRequest,
-) (*model.DecryptResponse, error) {
+) (call, error) {
 	u := encryptionUse(r.Action, in.EncryptionAlgorithm, in.EncryptionContext)
-	k, plain, err := s.open(ctx, r, in.KeyId, in.CiphertextBlob, u)
+	return s.decryptionKey(ctx, r, in.KeyId, in.CiphertextBlob, u)
+}
+
+func (s *service) decrypt(
+	ctx context.Context, c call, in *model.DecryptRequest,
+) (*model.DecryptResponse, error) {
+	k, u := c.key, c.use
+	plain, err := s.keys.Decrypt(k, u, in.CiphertextBlob)
 	if err = orDryRun(err, in.DryRun); err != nil {
 		return nil, err
 	}
@@ -99,10 +89,13 @@ func (s *service) decrypt(
 	}, nil
 }
 
-func (s *service) reEncrypt(
+// reEncryption has the two keys of ReEncrypt.
+type reEncryption struct{ source, target call }
+
+func (s *service) findReEncryption(
 	ctx context.Context, r *awsjson.Request, in *model.ReEncryptRequest,
-) (*model.ReEncryptResponse, error) {
-	from, _ := s.keys.KeyOf(ctx, in.CiphertextBlob) // open and seal report the errors
+) (found reEncryption, err error) {
+	from, _ := s.keys.KeyOf(ctx, in.CiphertextBlob) // the errors are reported below
 	if in.SourceKeyId != "" {
 		from, _ = s.find(ctx, r, in.SourceKeyId)
 	}
@@ -111,11 +104,22 @@ func (s *service) reEncrypt(
 	target := encryptionUse("kms:ReEncryptTo", in.DestinationEncryptionAlgorithm, in.DestinationEncryptionContext)
 	source.Facts = facts{"kms:reencryptonsamekey": {strconv.FormatBool(from.ID == to.ID)}}
 	target.Facts = source.Facts
-	from, plain, err := s.open(ctx, r, in.SourceKeyId, in.CiphertextBlob, source)
+	if found.source, err = s.decryptionKey(ctx, r, in.SourceKeyId, in.CiphertextBlob, source); err != nil {
+		return found, err
+	}
+	found.target, err = s.key(ctx, r, in.DestinationKeyId, target)
+	return found, err
+}
+
+func (s *service) reEncrypt(
+	_ context.Context, c reEncryption, in *model.ReEncryptRequest,
+) (*model.ReEncryptResponse, error) {
+	from, source, to, target := c.source.key, c.source.use, c.target.key, c.target.use
+	plain, err := s.keys.Decrypt(from, source, in.CiphertextBlob)
 	if err != nil {
 		return nil, err
 	}
-	to, blob, err := s.seal(ctx, r, in.DestinationKeyId, plain, target)
+	blob, err := s.keys.Encrypt(to, target, plain)
 	if err = orDryRun(err, in.DryRun); err != nil {
 		return nil, err
 	}
@@ -126,14 +130,21 @@ func (s *service) reEncrypt(
 	}, nil
 }
 
-func (s *service) generateDataKey(
+func (s *service) findDataKey(
 	ctx context.Context, r *awsjson.Request, in *model.GenerateDataKeyRequest,
+) (call, error) {
+	return s.key(ctx, r, in.KeyId, kms.Use{Context: in.EncryptionContext})
+}
+
+func (s *service) generateDataKey(
+	ctx context.Context, c call, in *model.GenerateDataKeyRequest,
 ) (*model.GenerateDataKeyResponse, error) {
 	if (in.KeySpec == "") == (in.NumberOfBytes == nil) {
 		return nil, invalid("Please specify either number of bytes or key spec.")
 	}
-	plain := random(awsjson.Or(in.NumberOfBytes, map[string]int{"AES_256": 32, "AES_128": 16}[in.KeySpec]))
-	k, blob, err := s.seal(ctx, r, in.KeyId, plain, kms.Use{Action: r.Action, Context: in.EncryptionContext})
+	plain := random(opt.Or(in.NumberOfBytes, map[string]int{"AES_256": 32, "AES_128": 16}[in.KeySpec]))
+	k := c.key
+	blob, err := s.keys.Encrypt(k, c.use, plain)
 	if err = orDryRun(err, in.DryRun); err != nil {
 		return nil, err
 	}
@@ -142,10 +153,16 @@ func (s *service) generateDataKey(
 	}, nil
 }
 
-func (s *service) generateDataKeyWithoutPlaintext(
+func (s *service) findSealedDataKey(
 	ctx context.Context, r *awsjson.Request, in *model.GenerateDataKeyWithoutPlaintextRequest,
+) (call, error) {
+	return s.key(ctx, r, in.KeyId, kms.Use{Context: in.EncryptionContext})
+}
+
+func (s *service) generateDataKeyWithoutPlaintext(
+	ctx context.Context, c call, in *model.GenerateDataKeyWithoutPlaintextRequest,
 ) (*model.GenerateDataKeyWithoutPlaintextResponse, error) {
-	out, err := s.generateDataKey(ctx, r, &model.GenerateDataKeyRequest{
+	out, err := s.generateDataKey(ctx, c, &model.GenerateDataKeyRequest{
 		KeyId: in.KeyId, EncryptionContext: in.EncryptionContext, KeySpec: in.KeySpec, NumberOfBytes: in.NumberOfBytes,
 		DryRun: in.DryRun,
 	})
@@ -160,7 +177,7 @@ func (s *service) generateDataKeyWithoutPlaintext(
 func (s *service) generateRandom(
 	ctx context.Context, r *awsjson.Request, in *model.GenerateRandomRequest,
 ) (*model.GenerateRandomResponse, error) {
-	return &model.GenerateRandomResponse{Plaintext: random(*in.NumberOfBytes)}, r.Authorize(ctx, iam.Request{})
+	return &model.GenerateRandomResponse{Plaintext: random(*in.NumberOfBytes)}, nil
 }
 
 func random(n int) []byte {

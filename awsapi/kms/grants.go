@@ -11,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/kms/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 )
@@ -20,7 +21,7 @@ const maxConstraint = 384
 
 // grantUse returns what the caller needs permission for to create a grant.
 func grantUse(in *model.CreateGrantRequest, issuer string) (kms.Use, error) {
-	constraints := awsjson.Value(in.Constraints)
+	constraints := opt.Value(in.Constraints)
 	g := &kms.Grant{
 		Name: in.Name, Issuer: issuer, Operations: in.Operations,
 		Subset: constraints.EncryptionContextSubset, Equals: constraints.EncryptionContextEquals,
@@ -48,17 +49,21 @@ func grantUse(in *model.CreateGrantRequest, issuer string) (kms.Use, error) {
 	return u, nil
 }
 
-func (s *service) createGrant(
+func (s *service) findNewGrant(
 	ctx context.Context, r *awsjson.Request, in *model.CreateGrantRequest,
-) (*model.CreateGrantResponse, error) {
+) (call, error) {
 	u, err := grantUse(in, r.Who.AccountID)
 	if err != nil {
-		return nil, err
+		return call{}, err
 	}
-	k, err := s.key(ctx, r, in.KeyId, u)
-	if err == nil {
-		err = k.CheckGrant(u.Grant)
-	}
+	return s.key(ctx, r, in.KeyId, u)
+}
+
+func (s *service) createGrant(
+	ctx context.Context, c call, in *model.CreateGrantRequest,
+) (*model.CreateGrantResponse, error) {
+	k, u := c.key, c.use
+	err := k.CheckGrant(u.Grant)
 	if err == nil {
 		u.Grant.Grantee, err = kms.NewGrantee(ctx, s.iam, in.GranteePrincipal)
 	}
@@ -94,7 +99,7 @@ func grantPage(
 func grantEntry(k kms.Key, g kms.Grant) model.GrantListEntry {
 	e := model.GrantListEntry{
 		KeyId: &k.ARN, GrantId: &g.ID, Name: &g.Name, CreationDate: awsjson.Seconds(time.Unix(g.Created, 0)),
-		GranteePrincipal: &g.Grantee.ARN, RetiringPrincipal: awsjson.Optional(g.Retiring.ARN),
+		GranteePrincipal: &g.Grantee.ARN, RetiringPrincipal: opt.NonZero(g.Retiring.ARN),
 		IssuingAccount: new(kms.AccountGrantee(g.Issuer).ARN), Operations: g.Operations,
 	}
 	if len(g.Subset) > 0 {
@@ -106,12 +111,9 @@ func grantEntry(k kms.Key, g kms.Grant) model.GrantListEntry {
 }
 
 func (s *service) listGrants(
-	ctx context.Context, r *awsjson.Request, in *model.ListGrantsRequest,
+	ctx context.Context, c call, in *model.ListGrantsRequest,
 ) (*model.ListGrantsResponse, error) {
-	k, err := s.key(ctx, r, in.KeyId, kms.Use{})
-	if err != nil {
-		return nil, err
-	}
+	k := c.key
 	return grantPage(in.Marker, in.Limit, func(g kms.Grant) bool {
 		return cmp.Or(in.GrantId, g.ID) == g.ID && cmp.Or(in.GranteePrincipal, g.Grantee.ARN) == g.Grantee.ARN
 	}, k)
@@ -120,9 +122,6 @@ func (s *service) listGrants(
 func (s *service) listRetirableGrants(
 	ctx context.Context, r *awsjson.Request, in *model.ListRetirableGrantsRequest,
 ) (*model.ListGrantsResponse, error) {
-	if err := r.Authorize(ctx, iam.Request{}); err != nil {
-		return nil, err
-	}
 	if f := strings.Split(in.RetiringPrincipal, ":"); len(f) < 6 || f[4] != r.Who.AccountID {
 		return nil, errs.New(errs.Invalid, "InvalidArnException",
 			"The retiring principal must be the ARN of a principal in your account.")
@@ -136,14 +135,12 @@ func (s *service) listRetirableGrants(
 }
 
 func (s *service) revokeGrant(
-	ctx context.Context, r *awsjson.Request, in *model.RevokeGrantRequest,
+	ctx context.Context, c call, in *model.RevokeGrantRequest,
 ) (awsjson.None, error) {
-	return s.change(ctx, r, in.KeyId, nil, func(k kms.Key) error {
-		if _, err := grantOf(k, in.GrantId); err != nil || awsjson.Value(in.DryRun) {
-			return orDryRun(err, in.DryRun)
-		}
-		return s.keys.DeleteGrant(ctx, k, in.GrantId)
-	})
+	if _, err := grantOf(c.key, in.GrantId); err != nil || opt.Value(in.DryRun) {
+		return awsjson.None{}, orDryRun(err, in.DryRun)
+	}
+	return awsjson.None{}, s.keys.DeleteGrant(ctx, c.key, in.GrantId)
 }
 
 func grantOf(k kms.Key, id string) (kms.Grant, error) {
@@ -155,9 +152,9 @@ func grantOf(k kms.Key, id string) (kms.Grant, error) {
 	return kms.Grant{}, errs.New(errs.NotFound, kms.NotFound, "Grant ID %s not found", id)
 }
 
-func (s *service) retireGrant(
+func (s *service) findRetired(
 	ctx context.Context, r *awsjson.Request, in *model.RetireGrantRequest,
-) (none awsjson.None, _ error) {
+) (none call, _ error) {
 	if in.GrantToken != "" {
 		text, err := base64.RawURLEncoding.DecodeString(in.GrantToken)
 		if in.KeyId, in.GrantId, _ = strings.Cut(string(text), " "); err != nil || in.GrantId == "" {
@@ -171,21 +168,24 @@ func (s *service) retireGrant(
 		return none, err
 	}
 	g, err := grantOf(k, in.GrantId)
-	if err == nil {
-		err = mayRetire(ctx, r, k, g)
-	}
 	if err != nil && k.Account != r.Who.AccountID {
-		err = hidden(r, err)
-	}
-	if err = orDryRun(err, in.DryRun); err != nil {
+		return none, hidden(r, err)
+	} else if err != nil {
 		return none, err
 	}
-	return none, s.keys.DeleteGrant(ctx, k, g.ID)
+	return call{Request: r, key: k}, requireRetiring(r, k, g)
 }
 
-// mayRetire returns an error unless the caller may retire a grant. The grant decides that, not the key policy. An
+func (s *service) retireGrant(ctx context.Context, c call, in *model.RetireGrantRequest) (awsjson.None, error) {
+	if err := orDryRun(nil, in.DryRun); err != nil {
+		return awsjson.None{}, err
+	}
+	return awsjson.None{}, s.keys.DeleteGrant(ctx, c.key, in.GrantId)
+}
+
+// requireRetiring requires the permission to retire a grant. The grant decides that, not the key policy. An
 // account that the grant names can delegate the permission by its policies.
-func mayRetire(ctx context.Context, r *awsjson.Request, k kms.Key, g kms.Grant) error {
+func requireRetiring(r *awsjson.Request, k kms.Key, g kms.Grant) error {
 	may := []kms.Grantee{g.Retiring, kms.AccountGrantee(g.Issuer)}
 	if slices.Contains(g.Operations, "RetireGrant") {
 		may = append(may, g.Grantee)
@@ -194,5 +194,11 @@ func mayRetire(ctx context.Context, r *awsjson.Request, k kms.Key, g kms.Grant) 
 	if !named && !slices.Contains(may, kms.AccountGrantee(r.Who.AccountID)) {
 		return hidden(r, nil)
 	}
-	return r.Authorize(ctx, iam.Request{Resource: k.ARN, Granted: named})
+	r.RequireOr(iam.Request{Resource: k.ARN, Granted: named}, func(cause error) error {
+		if k.Account != r.Who.AccountID {
+			return hidden(r, cause)
+		}
+		return cause
+	})
+	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/kms/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 )
@@ -23,7 +24,7 @@ func keyMetadata(k kms.Key) *model.KeyMetadata {
 		KeyUsage: &k.Usage, Origin: new(origin), KeySpec: &k.Spec, CustomerMasterKeySpec: &k.Spec,
 		EncryptionAlgorithms: k.Algorithms(kms.ForEncryption), SigningAlgorithms: k.Algorithms(kms.ForSignatures),
 		MacAlgorithms: k.Algorithms(kms.ForMACs), MultiRegion: new(false),
-		CurrentKeyMaterialId: awsjson.Optional(k.MaterialID(k.Versions)),
+		CurrentKeyMaterialId: opt.NonZero(k.MaterialID(k.Versions)),
 	}
 	if k.Managed {
 		m.KeyManager = new("AWS")
@@ -36,54 +37,59 @@ func keyMetadata(k kms.Key) *model.KeyMetadata {
 	return m
 }
 
-func (s *service) createKey(
-	ctx context.Context, r *awsjson.Request, in *model.CreateKeyRequest,
-) (*model.CreateKeyResponse, error) {
+// newKey is a request for a key, with its condition keys.
+type newKey struct {
+	kms.NewKey
+	request *awsjson.Request
+	facts   facts
+}
+
+func (s *service) findNewKey(_ context.Context, r *awsjson.Request, in *model.CreateKeyRequest) (newKey, error) {
 	tags, f, err := readTags(in.Tags)
 	if err != nil {
-		return nil, err
+		return newKey{}, err
 	}
-	bypass := awsjson.Value(in.BypassPolicyLockoutSafetyCheck)
 	t := kms.Type{Spec: cmp.Or(in.KeySpec, in.CustomerMasterKeySpec), Usage: in.KeyUsage}.WithDefaults()
 	maps.Copy(f, kms.Conditions(&r.Who, t))
-	maps.Copy(f, bypassFacts(bypass))
-	if err = r.Authorize(ctx, iam.Request{Context: f}); err == nil && len(tags) > 0 {
-		err = r.Authorize(ctx, iam.Request{Action: "kms:TagResource", Context: f})
+	maps.Copy(f, bypassFacts(opt.Value(in.BypassPolicyLockoutSafetyCheck)))
+	r.Require(iam.Request{Context: f})
+	if len(tags) > 0 {
+		r.Require(iam.Request{Action: "kms:TagResource", Context: f})
 	}
-	if err != nil {
-		return nil, err
-	}
+	return newKey{kms.NewKey{Type: t, Account: r.Who.AccountID, Description: opt.Value(in.Description), Tags: tags}, r,
+		f}, nil
+}
+
+func (s *service) createKey(
+	ctx context.Context, n newKey, in *model.CreateKeyRequest,
+) (_ *model.CreateKeyResponse, err error) {
 	if in.KeySpec != "" && in.CustomerMasterKeySpec != "" {
 		return nil, invalid("You cannot specify KeySpec and CustomerMasterKeySpec in the same request.")
 	}
-	if cmp.Or(in.Origin, origin) != origin || awsjson.Value(in.MultiRegion) {
+	if cmp.Or(in.Origin, origin) != origin || opt.Value(in.MultiRegion) {
 		return nil, errs.New(errs.NotImplemented, kms.Unsupported,
 			"This server has only keys of one region with the origin %s.", origin)
 	}
-	n := kms.NewKey{Type: t, Account: r.Who.AccountID, Description: awsjson.Value(in.Description), Tags: tags}
 	if in.Policy != "" {
-		later := iam.Request{Action: "kms:PutKeyPolicy", Resource: s.keys.ARN(n.Account, "*"), Context: f}
-		if n.Policy, err = s.newPolicy(ctx, r, in.Policy, later, bypass); err != nil {
+		later := iam.Request{Action: "kms:PutKeyPolicy", Resource: s.keys.ARN(n.Account, "*"), Context: n.facts}
+		bypass := opt.Value(in.BypassPolicyLockoutSafetyCheck)
+		if n.Policy, err = s.newPolicy(ctx, n.request, in.Policy, later, bypass); err != nil {
 			return nil, err
 		}
 	}
-	k, err := s.keys.CreateKey(ctx, n)
+	k, err := s.keys.CreateKey(ctx, n.NewKey)
 	return &model.CreateKeyResponse{KeyMetadata: keyMetadata(k)}, err
 }
 
 func (s *service) describeKey(
-	ctx context.Context, r *awsjson.Request, in *model.DescribeKeyRequest,
+	ctx context.Context, c call, in *model.DescribeKeyRequest,
 ) (*model.DescribeKeyResponse, error) {
-	k, err := s.key(ctx, r, in.KeyId, kms.Use{})
-	return &model.DescribeKeyResponse{KeyMetadata: keyMetadata(k)}, err
+	return &model.DescribeKeyResponse{KeyMetadata: keyMetadata(c.key)}, nil
 }
 
 func (s *service) listKeys(
 	ctx context.Context, r *awsjson.Request, in *model.ListKeysRequest,
 ) (*model.ListKeysResponse, error) {
-	if err := r.Authorize(ctx, iam.Request{}); err != nil {
-		return nil, err
-	}
 	all, err := s.keys.KeyIDs(ctx, r.Who.AccountID)
 	if err != nil {
 		return nil, err
@@ -97,40 +103,39 @@ func (s *service) listKeys(
 }
 
 func (s *service) updateKeyDescription(
-	ctx context.Context, r *awsjson.Request, in *model.UpdateKeyDescriptionRequest,
+	ctx context.Context, c call, in *model.UpdateKeyDescriptionRequest,
 ) (awsjson.None, error) {
-	return s.change(ctx, r, in.KeyId, nil, func(k kms.Key) error {
-		return s.keys.SetDescription(ctx, k, *in.Description)
-	})
+	return awsjson.None{}, s.keys.SetDescription(ctx, c.key, *in.Description)
 }
 
-func (s *service) enableKey(ctx context.Context, r *awsjson.Request, in *model.EnableKeyRequest) (awsjson.None, error) {
-	return s.setEnabled(ctx, r, in.KeyId, true)
+func (s *service) enableKey(ctx context.Context, c call, in *model.EnableKeyRequest) (awsjson.None, error) {
+	return s.setEnabled(ctx, c.key, true)
 }
 
 func (s *service) disableKey(
-	ctx context.Context, r *awsjson.Request, in *model.DisableKeyRequest,
+	ctx context.Context, c call, in *model.DisableKeyRequest,
 ) (awsjson.None, error) {
-	return s.setEnabled(ctx, r, in.KeyId, false)
+	return s.setEnabled(ctx, c.key, false)
 }
 
-func (s *service) setEnabled(ctx context.Context, r *awsjson.Request, name string, enabled bool) (awsjson.None, error) {
-	return s.change(ctx, r, name, nil, func(k kms.Key) error {
-		_, err := s.keys.SetEnabled(ctx, k.Account, k.ID, enabled)
-		return err
-	})
+func (s *service) setEnabled(ctx context.Context, k kms.Key, enabled bool) (awsjson.None, error) {
+	_, err := s.keys.SetEnabled(ctx, k.Account, k.ID, enabled)
+	return awsjson.None{}, err
+}
+
+func (s *service) findDeletion(
+	ctx context.Context, r *awsjson.Request, in *model.ScheduleKeyDeletionRequest,
+) (call, error) {
+	in.PendingWindowInDays = cmp.Or(in.PendingWindowInDays, new(30))
+	f := facts{"kms:schedulekeydeletionpendingwindowindays": {strconv.Itoa(*in.PendingWindowInDays)}}
+	return s.key(ctx, r, in.KeyId, kms.Use{Facts: f})
 }
 
 func (s *service) scheduleKeyDeletion(
-	ctx context.Context, r *awsjson.Request, in *model.ScheduleKeyDeletionRequest,
+	ctx context.Context, c call, in *model.ScheduleKeyDeletionRequest,
 ) (*model.ScheduleKeyDeletionResponse, error) {
-	days := awsjson.Or(in.PendingWindowInDays, 30)
-	k, err := s.key(ctx, r, in.KeyId, kms.Use{
-		Facts: facts{"kms:schedulekeydeletionpendingwindowindays": {strconv.Itoa(days)}},
-	})
-	if err == nil {
-		k, err = s.keys.ScheduleDeletion(ctx, k, days)
-	}
+	days := *in.PendingWindowInDays
+	k, err := s.keys.ScheduleDeletion(ctx, c.key, days)
 	return &model.ScheduleKeyDeletionResponse{
 		KeyId: &k.ARN, DeletionDate: awsjson.Seconds(k.Deletion), KeyState: new("PendingDeletion"),
 		PendingWindowInDays: &days,
@@ -138,11 +143,9 @@ func (s *service) scheduleKeyDeletion(
 }
 
 func (s *service) cancelKeyDeletion(
-	ctx context.Context, r *awsjson.Request, in *model.CancelKeyDeletionRequest,
+	ctx context.Context, c call, in *model.CancelKeyDeletionRequest,
 ) (*model.CancelKeyDeletionResponse, error) {
-	k, err := s.key(ctx, r, in.KeyId, kms.Use{})
-	if err == nil {
-		err = s.keys.CancelDeletion(ctx, k)
-	}
+	k := c.key
+	err := s.keys.CancelDeletion(ctx, k)
 	return &model.CancelKeyDeletionResponse{KeyId: &k.ARN}, err
 }

@@ -9,23 +9,33 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 )
 
-func (s *service) generateDataKeyPair(
+func pairUse(context map[string]string, spec string) kms.Use {
+	return kms.Use{Context: context, Facts: facts{"kms:datakeypairspec": {spec}}}
+}
+
+func (s *service) findPair(
 	ctx context.Context, r *awsjson.Request, in *model.GenerateDataKeyPairRequest,
+) (call, error) {
+	return s.key(ctx, r, in.KeyId, pairUse(in.EncryptionContext, in.KeyPairSpec))
+}
+
+func (s *service) generateDataKeyPair(
+	ctx context.Context, c call, in *model.GenerateDataKeyPairRequest,
 ) (*model.GenerateDataKeyPairResponse, error) {
-	u := kms.Use{Action: r.Action, Context: in.EncryptionContext, Facts: facts{"kms:datakeypairspec": {in.KeyPairSpec}}}
-	// A pair can take seconds. So a call that would fail generates none, and seal checks the key again afterwards.
-	k, err := s.key(ctx, r, in.KeyId, u)
-	if err == nil {
-		err = cmp.Or(s.keys.CheckUse(k, u), kms.CheckPairSpec(in.KeyPairSpec))
-	}
+	// A pair can take seconds. So a call that would fail generates none.
+	err := cmp.Or(s.keys.CheckUse(c.key, c.use), kms.CheckPairSpec(in.KeyPairSpec))
 	if err = orDryRun(err, in.DryRun); err != nil {
 		return nil, err
 	}
-	private, public, err := s.keys.GeneratePair(ctx, r.Who.AccountID, in.KeyPairSpec)
+	private, public, err := s.keys.GeneratePair(ctx, c.Who.AccountID, in.KeyPairSpec)
 	if err != nil {
 		return nil, err
 	}
-	k, blob, err := s.seal(ctx, r, in.KeyId, private, u)
+	k, err := s.keys.Find(ctx, c.key.Account, c.key.ID) // the key may have been disabled meanwhile
+	if err != nil {
+		return nil, err
+	}
+	blob, err := s.keys.Encrypt(k, c.use, private)
 	if err != nil {
 		return nil, err
 	}
@@ -35,10 +45,16 @@ func (s *service) generateDataKeyPair(
 	}, nil
 }
 
-func (s *service) generateDataKeyPairWithoutPlaintext(
+func (s *service) findSealedPair(
 	ctx context.Context, r *awsjson.Request, in *model.GenerateDataKeyPairWithoutPlaintextRequest,
+) (call, error) {
+	return s.key(ctx, r, in.KeyId, pairUse(in.EncryptionContext, in.KeyPairSpec))
+}
+
+func (s *service) generateDataKeyPairWithoutPlaintext(
+	ctx context.Context, c call, in *model.GenerateDataKeyPairWithoutPlaintextRequest,
 ) (*model.GenerateDataKeyPairWithoutPlaintextResponse, error) {
-	out, err := s.generateDataKeyPair(ctx, r, &model.GenerateDataKeyPairRequest{
+	out, err := s.generateDataKeyPair(ctx, c, &model.GenerateDataKeyPairRequest{
 		KeyId: in.KeyId, EncryptionContext: in.EncryptionContext, KeyPairSpec: in.KeyPairSpec, DryRun: in.DryRun,
 	})
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/kms/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 )
@@ -23,40 +24,39 @@ func checkPolicyName(name string) error {
 }
 
 func (s *service) getKeyPolicy(
-	ctx context.Context, r *awsjson.Request, in *model.GetKeyPolicyRequest,
+	ctx context.Context, c call, in *model.GetKeyPolicyRequest,
 ) (*model.GetKeyPolicyResponse, error) {
-	k, err := s.key(ctx, r, in.KeyId, kms.Use{})
-	if err != nil {
-		return nil, err
-	}
+	k := c.key
 	return &model.GetKeyPolicyResponse{
 		Policy: new(k.Policy()), PolicyName: new(policyName),
 	}, checkPolicyName(in.PolicyName)
 }
 
 func (s *service) listKeyPolicies(
-	ctx context.Context, r *awsjson.Request, in *model.ListKeyPoliciesRequest,
+	ctx context.Context, c call, in *model.ListKeyPoliciesRequest,
 ) (*model.ListKeyPoliciesResponse, error) {
-	if _, err := s.key(ctx, r, in.KeyId, kms.Use{}); err != nil {
-		return nil, err
-	}
 	items, next, err := page([]string{policyName}, func(name string) string { return name }, in.Marker, in.Limit)
 	return &model.ListKeyPoliciesResponse{PolicyNames: items, NextMarker: next, Truncated: new(next != nil)}, err
 }
 
-func (s *service) putKeyPolicy(
+func (s *service) findPolicy(
 	ctx context.Context, r *awsjson.Request, in *model.PutKeyPolicyRequest,
+) (call, error) {
+	return s.key(ctx, r, in.KeyId, kms.Use{Facts: bypassFacts(opt.Value(in.BypassPolicyLockoutSafetyCheck))})
+}
+
+func (s *service) putKeyPolicy(
+	ctx context.Context, c call, in *model.PutKeyPolicyRequest,
 ) (awsjson.None, error) {
-	bypass := awsjson.Value(in.BypassPolicyLockoutSafetyCheck)
-	f := bypassFacts(bypass)
-	return s.change(ctx, r, in.KeyId, f, func(k kms.Key) error {
-		later := k.Request(kms.Use{Principal: &r.Who, Action: r.Action, Facts: f})
-		p, err := s.newPolicy(ctx, r, in.Policy, later, bypass)
-		if err = cmp.Or(checkPolicyName(in.PolicyName), err); err != nil {
-			return err
-		}
-		return s.keys.PutPolicy(ctx, k, p)
-	})
+	if err := checkPolicyName(in.PolicyName); err != nil {
+		return awsjson.None{}, err
+	}
+	later := c.key.Request(kms.Use{Principal: &c.Who, Action: c.Action, Facts: c.use.Facts})
+	p, err := s.newPolicy(ctx, c.Request, in.Policy, later, opt.Value(in.BypassPolicyLockoutSafetyCheck))
+	if err != nil {
+		return awsjson.None{}, err
+	}
+	return awsjson.None{}, s.keys.PutPolicy(ctx, c.key, p)
 }
 
 func bypassFacts(bypass bool) facts {

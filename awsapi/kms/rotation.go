@@ -1,6 +1,7 @@
 package kms
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -10,50 +11,52 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 )
 
-func (s *service) enableKeyRotation(
+func (s *service) findRotation(
 	ctx context.Context, r *awsjson.Request, in *model.EnableKeyRotationRequest,
+) (call, error) {
+	in.RotationPeriodInDays = cmp.Or(in.RotationPeriodInDays, new(365))
+	f := facts{"kms:rotationperiodindays": {strconv.Itoa(*in.RotationPeriodInDays)}}
+	return s.key(ctx, r, in.KeyId, kms.Use{Facts: f})
+}
+
+func (s *service) enableKeyRotation(
+	ctx context.Context, c call, in *model.EnableKeyRotationRequest,
 ) (awsjson.None, error) {
-	days := awsjson.Or(in.RotationPeriodInDays, 365)
-	f := facts{"kms:rotationperiodindays": {strconv.Itoa(days)}}
-	return s.change(ctx, r, in.KeyId, f, func(k kms.Key) error { return s.keys.SetRotation(ctx, k, days) })
+	return awsjson.None{}, s.keys.SetRotation(ctx, c.key, *in.RotationPeriodInDays)
 }
 
 func (s *service) disableKeyRotation(
-	ctx context.Context, r *awsjson.Request, in *model.DisableKeyRotationRequest,
+	ctx context.Context, c call, in *model.DisableKeyRotationRequest,
 ) (awsjson.None, error) {
-	return s.change(ctx, r, in.KeyId, nil, func(k kms.Key) error { return s.keys.SetRotation(ctx, k, 0) })
+	return awsjson.None{}, s.keys.SetRotation(ctx, c.key, 0)
 }
 
 func (s *service) getKeyRotationStatus(
-	ctx context.Context, r *awsjson.Request, in *model.GetKeyRotationStatusRequest,
+	ctx context.Context, c call, in *model.GetKeyRotationStatusRequest,
 ) (*model.GetKeyRotationStatusResponse, error) {
-	k, err := s.key(ctx, r, in.KeyId, kms.Use{})
+	k := c.key
 	out := &model.GetKeyRotationStatusResponse{
 		KeyId: &k.ARN, KeyRotationEnabled: new(k.RotationDays != 0 && k.Deletion.IsZero()),
 	}
 	if *out.KeyRotationEnabled {
 		out.RotationPeriodInDays, out.NextRotationDate = &k.RotationDays, awsjson.Seconds(k.NextRotation)
 	}
-	return out, err
+	return out, nil
 }
 
 func (s *service) rotateKeyOnDemand(
-	ctx context.Context, r *awsjson.Request, in *model.RotateKeyOnDemandRequest,
+	ctx context.Context, c call, in *model.RotateKeyOnDemandRequest,
 ) (*model.RotateKeyOnDemandResponse, error) {
-	k, err := s.key(ctx, r, in.KeyId, kms.Use{})
-	if err == nil {
-		err = s.keys.RotateOnDemand(ctx, k)
-	}
+	k := c.key
+	err := s.keys.RotateOnDemand(ctx, k)
 	return &model.RotateKeyOnDemandResponse{KeyId: &k.ARN}, err
 }
 
 func (s *service) listKeyRotations(
-	ctx context.Context, r *awsjson.Request, in *model.ListKeyRotationsRequest,
+	ctx context.Context, c call, in *model.ListKeyRotationsRequest,
 ) (*model.ListKeyRotationsResponse, error) {
-	k, err := s.key(ctx, r, in.KeyId, kms.Use{})
-	if err == nil {
-		err = k.CheckRotatable()
-	}
+	k := c.key
+	err := k.CheckRotatable()
 	if err != nil {
 		return nil, err
 	}

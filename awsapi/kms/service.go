@@ -7,6 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 )
@@ -19,61 +20,62 @@ type service struct {
 // New returns the front end of KMS.
 func New(c awshttp.Config, keys *kms.Service) (awshttp.Service, error) {
 	s := &service{keys, c.IAM}
-	return awsjson.New(c, awsjson.API{Model: model.Service(), Actions: map[string]awsjson.Action{
-		"CreateKey":            awsjson.Do(s.createKey),
-		"DescribeKey":          awsjson.Do(s.describeKey),
-		"ListKeys":             awsjson.Do(s.listKeys),
-		"UpdateKeyDescription": awsjson.Do(s.updateKeyDescription),
-		"EnableKey":            awsjson.Do(s.enableKey),
-		"DisableKey":           awsjson.Do(s.disableKey),
-		"ScheduleKeyDeletion":  awsjson.Do(s.scheduleKeyDeletion),
-		"CancelKeyDeletion":    awsjson.Do(s.cancelKeyDeletion),
+	tagging := awshttp.Tagging{Service: "kms", Action: tagAction}
+	return awsjson.New(c, awsjson.API{Model: model.Service(), Tagging: tagging, Actions: map[string]awsjson.Action{
+		"CreateKey":            awsjson.Do(s.findNewKey, s.createKey),
+		"DescribeKey":          onKey(s, s.describeKey),
+		"ListKeys":             awsjson.Do(awsjson.OnAccount, s.listKeys),
+		"UpdateKeyDescription": onKey(s, s.updateKeyDescription),
+		"EnableKey":            onKey(s, s.enableKey),
+		"DisableKey":           onKey(s, s.disableKey),
+		"ScheduleKeyDeletion":  awsjson.Do(s.findDeletion, s.scheduleKeyDeletion),
+		"CancelKeyDeletion":    onKey(s, s.cancelKeyDeletion),
 
-		"EnableKeyRotation":    awsjson.Do(s.enableKeyRotation),
-		"DisableKeyRotation":   awsjson.Do(s.disableKeyRotation),
-		"GetKeyRotationStatus": awsjson.Do(s.getKeyRotationStatus),
-		"RotateKeyOnDemand":    awsjson.Do(s.rotateKeyOnDemand),
-		"ListKeyRotations":     awsjson.Do(s.listKeyRotations),
+		"EnableKeyRotation":    awsjson.Do(s.findRotation, s.enableKeyRotation),
+		"DisableKeyRotation":   onKey(s, s.disableKeyRotation),
+		"GetKeyRotationStatus": onKey(s, s.getKeyRotationStatus),
+		"RotateKeyOnDemand":    onKey(s, s.rotateKeyOnDemand),
+		"ListKeyRotations":     onKey(s, s.listKeyRotations),
 
-		"Encrypt":                         awsjson.Do(s.encrypt),
-		"Decrypt":                         awsjson.Do(s.decrypt),
-		"ReEncrypt":                       awsjson.Do(s.reEncrypt),
-		"GenerateDataKey":                 awsjson.Do(s.generateDataKey),
-		"GenerateDataKeyWithoutPlaintext": awsjson.Do(s.generateDataKeyWithoutPlaintext),
-		"GenerateRandom":                  awsjson.Do(s.generateRandom),
+		"Encrypt":                         awsjson.Do(s.findEncryption, s.encrypt),
+		"Decrypt":                         awsjson.Do(s.findDecryption, s.decrypt),
+		"ReEncrypt":                       awsjson.Do(s.findReEncryption, s.reEncrypt),
+		"GenerateDataKey":                 awsjson.Do(s.findDataKey, s.generateDataKey),
+		"GenerateDataKeyWithoutPlaintext": awsjson.Do(s.findSealedDataKey, s.generateDataKeyWithoutPlaintext),
+		"GenerateRandom":                  awsjson.Do(awsjson.OnAccount, s.generateRandom),
 
-		"GenerateDataKeyPair":                 awsjson.Do(s.generateDataKeyPair),
-		"GenerateDataKeyPairWithoutPlaintext": awsjson.Do(s.generateDataKeyPairWithoutPlaintext),
+		"GenerateDataKeyPair":                 awsjson.Do(s.findPair, s.generateDataKeyPair),
+		"GenerateDataKeyPairWithoutPlaintext": awsjson.Do(s.findSealedPair, s.generateDataKeyPairWithoutPlaintext),
 
-		"GetPublicKey": awsjson.Do(s.getPublicKey),
-		"Sign":         awsjson.Do(s.sign),
-		"Verify":       awsjson.Do(s.verify),
-		"GenerateMac":  awsjson.Do(s.generateMAC),
-		"VerifyMac":    awsjson.Do(s.verifyMAC),
+		"GetPublicKey": onKey(s, s.getPublicKey),
+		"Sign":         awsjson.Do(s.findSigning, s.sign),
+		"Verify":       awsjson.Do(s.findVerifying, s.verify),
+		"GenerateMac":  awsjson.Do(s.findMAC, s.generateMAC),
+		"VerifyMac":    awsjson.Do(s.findVerifiedMAC, s.verifyMAC),
 
-		"CreateAlias": awsjson.Do(s.createAlias),
-		"UpdateAlias": awsjson.Do(s.updateAlias),
-		"DeleteAlias": awsjson.Do(s.deleteAlias),
-		"ListAliases": awsjson.Do(s.listAliases),
+		"CreateAlias": awsjson.Do(s.findNewAlias, moveAlias),
+		"UpdateAlias": awsjson.Do(s.findMovedAlias, moveAlias),
+		"DeleteAlias": awsjson.Do(s.findDeletedAlias, moveAlias),
+		"ListAliases": awsjson.Do(awsjson.OnAccount, s.listAliases),
 
-		"TagResource":      awsjson.Do(s.tagResource),
-		"UntagResource":    awsjson.Do(s.untagResource),
-		"ListResourceTags": awsjson.Do(s.listResourceTags),
+		"TagResource":      awsjson.Do(s.findTagged, s.tagResource),
+		"UntagResource":    awsjson.Do(s.findUntagged, s.untagResource),
+		"ListResourceTags": onKey(s, s.listResourceTags),
 
-		"GetKeyPolicy":        awsjson.Do(s.getKeyPolicy),
-		"PutKeyPolicy":        awsjson.Do(s.putKeyPolicy),
-		"ListKeyPolicies":     awsjson.Do(s.listKeyPolicies),
-		"CreateGrant":         awsjson.Do(s.createGrant),
-		"ListGrants":          awsjson.Do(s.listGrants),
-		"ListRetirableGrants": awsjson.Do(s.listRetirableGrants),
-		"RetireGrant":         awsjson.Do(s.retireGrant),
-		"RevokeGrant":         awsjson.Do(s.revokeGrant),
+		"GetKeyPolicy":        onKey(s, s.getKeyPolicy),
+		"PutKeyPolicy":        awsjson.Do(s.findPolicy, s.putKeyPolicy),
+		"ListKeyPolicies":     onKey(s, s.listKeyPolicies),
+		"CreateGrant":         awsjson.Do(s.findNewGrant, s.createGrant),
+		"ListGrants":          onKey(s, s.listGrants),
+		"ListRetirableGrants": awsjson.Do(awsjson.OnAccount, s.listRetirableGrants),
+		"RetireGrant":         awsjson.Do(s.findRetired, s.retireGrant),
+		"RevokeGrant":         onKey(s, s.revokeGrant),
 	}})
 }
 
 // orDryRun returns the error of an action that has changed nothing so far: err, or the result of a dry run.
 func orDryRun(err error, dryRun *bool) error {
-	if err == nil && awsjson.Value(dryRun) {
+	if err == nil && opt.Value(dryRun) {
 		return errs.New(errs.Precondition, "DryRunOperationException",
 			"The request would have succeeded, but the DryRun option is set.")
 	}
@@ -82,11 +84,8 @@ func orDryRun(err error, dryRun *bool) error {
 
 // page returns the items that a request for a list asks for, and the marker of the next page or nil.
 func page[T any](all []T, name func(T) string, marker string, limit *int) (items []T, next *string, err error) {
-	items, token, ok := awsjson.Page(all, name, marker, awsjson.Or(limit, 100))
-	if !ok {
-		return nil, nil, errs.New(errs.Invalid, "InvalidMarkerException", "Could not deserialize marker")
-	}
-	return items, awsjson.Optional(token), nil
+	return awshttp.Page(all, name, marker, opt.Or(limit, 100),
+		errs.New(errs.Invalid, "InvalidMarkerException", "Could not deserialize marker"))
 }
 
 func invalid(format string, args ...any) error {

@@ -10,12 +10,9 @@ import (
 )
 
 func (s *service) getPublicKey(
-	ctx context.Context, r *awsjson.Request, in *model.GetPublicKeyRequest,
+	ctx context.Context, c call, in *model.GetPublicKeyRequest,
 ) (*model.GetPublicKeyResponse, error) {
-	k, err := s.key(ctx, r, in.KeyId, kms.Use{})
-	if err != nil {
-		return nil, err
-	}
+	k := c.key
 	public, err := s.keys.PublicKey(k)
 	return &model.GetPublicKeyResponse{
 		KeyId: &k.ARN, PublicKey: public, KeySpec: &k.Spec, CustomerMasterKeySpec: &k.Spec, KeyUsage: &k.Usage,
@@ -24,55 +21,63 @@ func (s *service) getPublicKey(
 }
 
 // signingUse returns what the caller of Sign or Verify needs permission for.
-func signingUse(r *awsjson.Request, algorithm, messageType string) kms.Use {
-	return kms.Use{Action: r.Action, Algorithm: algorithm, Facts: facts{"kms:messagetype": {messageType}}}
+func signingUse(algorithm, messageType string) kms.Use {
+	return kms.Use{Algorithm: algorithm, Facts: facts{"kms:messagetype": {cmp.Or(messageType, kms.RawMessage)}}}
 }
 
-func (s *service) sign(ctx context.Context, r *awsjson.Request, in *model.SignRequest) (*model.SignResponse, error) {
-	messageType := cmp.Or(in.MessageType, kms.RawMessage)
-	u := signingUse(r, in.SigningAlgorithm, messageType)
-	k, err := s.key(ctx, r, in.KeyId, u)
-	if err != nil {
-		return nil, err
-	}
+func (s *service) findSigning(
+	ctx context.Context, r *awsjson.Request, in *model.SignRequest,
+) (call, error) {
+	return s.key(ctx, r, in.KeyId, signingUse(in.SigningAlgorithm, in.MessageType))
+}
+
+func (s *service) sign(ctx context.Context, c call, in *model.SignRequest) (*model.SignResponse, error) {
+	k, u, messageType := c.key, c.use, cmp.Or(in.MessageType, kms.RawMessage)
 	signature, err := s.keys.Sign(k, u, in.Message, messageType)
 	out := &model.SignResponse{KeyId: &k.ARN, Signature: signature, SigningAlgorithm: &u.Algorithm}
 	return out, orDryRun(err, in.DryRun)
 }
 
-func (s *service) verify(
+func (s *service) findVerifying(
 	ctx context.Context, r *awsjson.Request, in *model.VerifyRequest,
+) (call, error) {
+	return s.key(ctx, r, in.KeyId, signingUse(in.SigningAlgorithm, in.MessageType))
+}
+
+func (s *service) verify(
+	ctx context.Context, c call, in *model.VerifyRequest,
 ) (*model.VerifyResponse, error) {
-	messageType := cmp.Or(in.MessageType, kms.RawMessage)
-	u := signingUse(r, in.SigningAlgorithm, messageType)
-	k, err := s.key(ctx, r, in.KeyId, u)
-	if err == nil {
-		err = s.keys.Verify(k, u, in.Message, messageType, in.Signature)
-	}
+	k, u, messageType := c.key, c.use, cmp.Or(in.MessageType, kms.RawMessage)
+	err := s.keys.Verify(k, u, in.Message, messageType, in.Signature)
 	out := &model.VerifyResponse{KeyId: &k.ARN, SignatureValid: new(err == nil), SigningAlgorithm: &u.Algorithm}
 	return out, orDryRun(err, in.DryRun)
 }
 
-func (s *service) generateMAC(
+func (s *service) findMAC(
 	ctx context.Context, r *awsjson.Request, in *model.GenerateMacRequest,
+) (call, error) {
+	return s.key(ctx, r, in.KeyId, kms.Use{Algorithm: in.MacAlgorithm})
+}
+
+func (s *service) generateMAC(
+	ctx context.Context, c call, in *model.GenerateMacRequest,
 ) (*model.GenerateMacResponse, error) {
-	u := kms.Use{Action: r.Action, Algorithm: in.MacAlgorithm}
-	k, err := s.key(ctx, r, in.KeyId, u)
-	if err != nil {
-		return nil, err
-	}
+	k, u := c.key, c.use
 	mac, err := s.keys.MAC(k, u, in.Message)
 	return &model.GenerateMacResponse{KeyId: &k.ARN, Mac: mac, MacAlgorithm: &u.Algorithm}, orDryRun(err, in.DryRun)
 }
 
-func (s *service) verifyMAC(
+func (s *service) findVerifiedMAC(
 	ctx context.Context, r *awsjson.Request, in *model.VerifyMacRequest,
+) (call, error) {
+	return s.key(ctx, r, in.KeyId, kms.Use{Algorithm: in.MacAlgorithm})
+}
+
+func (s *service) verifyMAC(
+	ctx context.Context, c call, in *model.VerifyMacRequest,
 ) (*model.VerifyMacResponse, error) {
-	u := kms.Use{Action: r.Action, Algorithm: in.MacAlgorithm}
-	k, err := s.key(ctx, r, in.KeyId, u)
-	if err == nil {
-		err = s.keys.VerifyMAC(k, u, in.Message, in.Mac)
-	}
+	k, u := c.key, c.use
+	err := s.keys.VerifyMAC(k, u, in.Message, in.Mac)
 	out := &model.VerifyMacResponse{KeyId: &k.ARN, MacValid: new(err == nil), MacAlgorithm: &u.Algorithm}
 	return out, orDryRun(err, in.DryRun)
 }

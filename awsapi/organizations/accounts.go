@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
@@ -34,21 +35,38 @@ func New(c awshttp.Config) (awshttp.Service, error) {
 	_, root := c.IAM.Root()
 	s := &service{c.IAM, root.Principal.AccountID, c.IAM.Organization(root.Principal.AccountID)}
 	return awsjson.New(c, awsjson.API{Model: model.Service(), Invalid: invalidInput, Actions: map[string]awsjson.Action{
-		"DescribeOrganization":        awsjson.Do(s.describeOrganization),
-		"CreateAccount":               awsjson.Do(s.createAccount),
-		"DescribeCreateAccountStatus": awsjson.Do(s.describeCreateAccountStatus),
-		"DescribeAccount":             awsjson.Do(s.describeAccount),
-		"ListAccounts":                awsjson.Do(s.listAccounts),
-		"CloseAccount":                awsjson.Do(s.closeAccount),
+		"DescribeOrganization":        awsjson.Do(awsjson.OnAccount, s.describeOrganization),
+		"CreateAccount":               onOrganization(s, s.createAccount),
+		"DescribeCreateAccountStatus": onOrganization(s, s.describeCreateAccountStatus),
+		"DescribeAccount":             onMember(s, s.describeAccount),
+		"ListAccounts":                onOrganization(s, s.listAccounts),
+		"CloseAccount":                onMember(s, s.closeAccount),
 	}})
 }
 
-// authorize returns an error unless the caller belongs to the management account and its policies allow the action.
-func (s *service) authorize(ctx context.Context, r *awsjson.Request, resource string) error {
+// require refuses a caller outside of the management account, and requires the action on a resource.
+func (s *service) require(r *awsjson.Request, resource string) error {
 	if r.Who.AccountID != s.management {
 		return errs.New(errs.Denied, awsjson.AccessDenied, "You don't have permissions to access this resource.")
 	}
-	return r.Authorize(ctx, iam.Request{Resource: resource})
+	r.Require(iam.Request{Resource: resource})
+	return nil
+}
+
+// onOrganization makes an action of the management account for which policies have no resource.
+func onOrganization[In, Out any](
+	s *service, perform func(context.Context, *awsjson.Request, In) (Out, error),
+) awsjson.Action {
+	return awsjson.Do(func(_ context.Context, r *awsjson.Request, _ In) (*awsjson.Request, error) {
+		return r, s.require(r, "*")
+	}, perform)
+}
+
+// onMember makes an action on the account that the member AccountId names.
+func onMember[In, Out any](s *service, perform func(context.Context, iam.Account, In) (Out, error)) awsjson.Action {
+	return awsjson.Do(func(ctx context.Context, r *awsjson.Request, in In) (iam.Account, error) {
+		return s.account(ctx, r, awshttp.Text(in, "AccountId"))
+	}, perform)
 }
 
 // member returns an account of the organization. For another account the error is absent.
@@ -74,7 +92,7 @@ func (s *service) describeOrganization(
 	ctx context.Context, r *awsjson.Request, _ *model.DescribeOrganizationRequest,
 ) (*model.DescribeOrganizationResponse, error) {
 	if is, err := s.iam.InOrganization(ctx, r.Who.AccountID); !is {
-		return nil, cmp.Or[error](err, r.Authorize(ctx, iam.Request{}),
+		return nil, cmp.Or[error](err,
 			errs.New(errs.Invalid, "AWSOrganizationsNotInUseException",
 				"Your account is not a member of an organization."))
 	}
@@ -83,7 +101,7 @@ func (s *service) describeOrganization(
 		MasterAccountArn: new(s.accountARN(s.management)),
 		// This is the feature set without service control policies.
 		FeatureSet: new("CONSOLIDATED_BILLING"), AvailablePolicyTypes: []model.PolicyTypeSummary{},
-	}}, r.Authorize(ctx, iam.Request{})
+	}}, nil
 }
 
 // A request to create an account is complete before its response is sent, so the request need not be stored: its id
@@ -96,12 +114,9 @@ const (
 func (s *service) createAccount(
 	ctx context.Context, r *awsjson.Request, in *model.CreateAccountRequest,
 ) (*model.CreateAccountResponse, error) {
-	if err := s.authorize(ctx, r, "*"); err != nil {
-		return nil, err
-	}
 	pattern := refusal(invalidInput, "INVALID_PATTERN",
 		"You provided a value that does not match the required pattern.")
-	role := awsjson.Value(in.RoleName)
+	role := opt.Value(in.RoleName)
 	if !emailAddress.MatchString(in.Email) || !roleName.MatchString(role) {
 		return nil, pattern
 	}
@@ -124,9 +139,6 @@ func (s *service) createAccount(
 func (s *service) describeCreateAccountStatus(
 	ctx context.Context, r *awsjson.Request, in *model.DescribeCreateAccountStatusRequest,
 ) (*model.DescribeCreateAccountStatusResponse, error) {
-	if err := s.authorize(ctx, r, "*"); err != nil {
-		return nil, err
-	}
 	out, err := s.status(ctx, *in.CreateAccountRequestId)
 	return (*model.DescribeCreateAccountStatusResponse)(out), err
 }
@@ -149,9 +161,9 @@ func (s *service) status(ctx context.Context, id string) (*model.CreateAccountRe
 	}}, nil
 }
 
-// account returns an account if the caller may perform the action on it.
+// account returns an account, and requires the action on it.
 func (s *service) account(ctx context.Context, r *awsjson.Request, id string) (iam.Account, error) {
-	if err := s.authorize(ctx, r, s.accountARN(id)); err != nil {
+	if err := s.require(r, s.accountARN(id)); err != nil {
 		return iam.Account{}, err
 	}
 	return s.member(ctx, id,
@@ -170,49 +182,38 @@ func (s *service) encodeAccount(a iam.Account) model.Account {
 }
 
 func (s *service) describeAccount(
-	ctx context.Context, r *awsjson.Request, in *model.DescribeAccountRequest,
+	ctx context.Context, a iam.Account, in *model.DescribeAccountRequest,
 ) (*model.DescribeAccountResponse, error) {
-	a, err := s.account(ctx, r, *in.AccountId)
-	return &model.DescribeAccountResponse{Account: new(s.encodeAccount(a))}, err
+	return &model.DescribeAccountResponse{Account: new(s.encodeAccount(a))}, nil
 }
 
 func (s *service) listAccounts(
 	ctx context.Context, r *awsjson.Request, in *model.ListAccountsRequest,
 ) (*model.ListAccountsResponse, error) {
-	if err := s.authorize(ctx, r, "*"); err != nil {
+	p, err := awshttp.NewPager[model.Account]("", opt.Value(in.NextToken), opt.Or(in.MaxResults, 20),
+		refusal(invalidInput, "INVALID_NEXT_TOKEN", "You specified an invalid value for nextToken."))
+	if err != nil {
 		return nil, err
 	}
-	token, limit := awsjson.Value(in.NextToken), awsjson.Or(in.MaxResults, 20)
-	after, _ := awsjson.PageStart(token) // Page refuses a wrong token
-	var members []iam.Account
-	for a, err := range s.iam.Accounts(ctx, after) {
-		is, unread := s.iam.InOrganization(ctx, a.ID)
-		if err := cmp.Or(err, unread); err != nil {
+	for a, err := range s.iam.Accounts(ctx, p.After) {
+		if err != nil {
 			return nil, err
-		} else if is {
-			members = append(members, a)
 		}
-		if len(members) > limit {
+		member, err := s.iam.InOrganization(ctx, a.ID)
+		if err != nil {
+			return nil, err
+		}
+		if member && !p.Add(s.encodeAccount(a), a.ID) {
 			break
 		}
 	}
-	page, next, ok := awsjson.Page(members, func(a iam.Account) string { return a.ID }, token, limit)
-	if !ok {
-		return nil, refusal(invalidInput, "INVALID_NEXT_TOKEN", "You specified an invalid value for nextToken.")
-	}
-	out := &model.ListAccountsResponse{Accounts: []model.Account{}, NextToken: awsjson.Optional(next)}
-	for _, a := range page {
-		out.Accounts = append(out.Accounts, s.encodeAccount(a))
-	}
-	return out, nil
+	return &model.ListAccountsResponse{Accounts: p.Items, NextToken: p.Next}, nil
 }
 
 func (s *service) closeAccount(
-	ctx context.Context, r *awsjson.Request, in *model.CloseAccountRequest,
+	ctx context.Context, a iam.Account, in *model.CloseAccountRequest,
 ) (none awsjson.None, _ error) {
-	switch a, err := s.account(ctx, r, *in.AccountId); {
-	case err != nil:
-		return none, err
+	switch {
 	case a.Closed:
 		return none, errs.New(errs.Conflict, "AccountAlreadyClosedException",
 			"You attempted to close an account that is already closed.")

@@ -5,10 +5,13 @@ import (
 	"slices"
 
 	"github.com/aureole-cloud/aureole/awsapi/rbin/model"
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
 // kinds has the kinds of ids by the type of their resources.
@@ -26,7 +29,7 @@ func typeOf(rule *records.Rule) string {
 func decodeResourceTags(list []model.ResourceTag) []records.Tag {
 	decoded := make([]records.Tag, len(list))
 	for n, t := range list {
-		decoded[n] = records.Tag{Key: *t.ResourceTagKey, Value: awsjson.Value(t.ResourceTagValue)}
+		decoded[n] = records.Tag{Key: *t.ResourceTagKey, Value: opt.Value(t.ResourceTagValue)}
 	}
 	return decoded
 }
@@ -34,7 +37,7 @@ func decodeResourceTags(list []model.ResourceTag) []records.Tag {
 func encodeResourceTags(list []records.Tag) []model.ResourceTag {
 	encoded := make([]model.ResourceTag, len(list))
 	for n, t := range list {
-		encoded[n] = model.ResourceTag{ResourceTagKey: &t.Key, ResourceTagValue: awsjson.Optional(t.Value)}
+		encoded[n] = model.ResourceTag{ResourceTagKey: &t.Key, ResourceTagValue: opt.NonZero(t.Value)}
 	}
 	return encoded
 }
@@ -56,46 +59,53 @@ func (s *service) encodeRule(r *awsjson.Request, rule *records.Rule) *model.GetR
 		Identifier: &rule.ID, RuleArn: new(s.arn(r, rule.ID)), Description: &rule.Description,
 		RetentionPeriod: &model.RetentionPeriod{RetentionPeriodValue: &rule.Days, RetentionPeriodUnit: "DAYS"},
 		ResourceTags:    encodeResourceTags(rule.Include), ExcludeResourceTags: encodeResourceTags(rule.Exclude),
-		ResourceType: new(typeOf(rule)), Status: new("available"), LockState: awsjson.Optional(rule.LockState(now)),
+		ResourceType: new(typeOf(rule)), Status: new("available"), LockState: opt.NonZero(rule.LockState(now)),
 	}
 	if rule.CheckUnlocked(now) != nil {
 		out.LockConfiguration = &model.LockConfiguration{
 			UnlockDelay: &model.UnlockDelay{UnlockDelayValue: &rule.UnlockDays, UnlockDelayUnit: "DAYS"},
 		}
 	}
-	if awsjson.Value(out.LockState) == records.RuleUnlocking {
+	if opt.Value(out.LockState) == records.RuleUnlocking {
 		out.LockEndTime = &awsjson.Time{Time: records.Time(rule.Unlocks)}
 	}
 	return out
 }
 
+func (s *service) findNewRule(
+	_ context.Context, r *awsjson.Request, in *model.CreateRuleRequest,
+) (*awsjson.Request, error) {
+	keys := tags.OfRequest(decodeTags(in.Tags))
+	keys["rbin:request/resourcetype"] = []string{in.ResourceType}
+	tags.AddResource(keys, decodeTags(in.Tags)) // a new rule has the tags that it is created with
+	require := func(action string) { r.Require(iam.Request{Action: action, Resource: s.arn(r, "*"), Context: keys}) }
+	require(r.Action)
+	if in.LockConfiguration != nil {
+		require("rbin:LockRule")
+	}
+	if len(in.Tags) > 0 {
+		require("rbin:TagResource")
+	}
+	return r, nil
+}
+
+func findType(_ context.Context, r *awsjson.Request, in *model.ListRulesRequest) (*awsjson.Request, error) {
+	r.Require(iam.Request{Context: map[string][]string{"rbin:request/resourcetype": {in.ResourceType}}})
+	return r, nil
+}
+
 func (s *service) createRule(
 	ctx context.Context, r *awsjson.Request, in *model.CreateRuleRequest,
 ) (*model.CreateRuleResponse, error) {
-	given := decodeTags(in.Tags)
-	facts := requestFacts(given)
-	facts["rbin:request/resourcetype"] = []string{in.ResourceType}
-	for _, t := range given { // a new rule has the tags that it is created with
-		iam.AddTagCondition(facts, "aws:resourcetag/", t.Key, t.Value)
-	}
 	rule := &records.Rule{
-		Kind: string(kinds[in.ResourceType]), Description: awsjson.Value(in.Description),
+		Kind: string(kinds[in.ResourceType]), Description: opt.Value(in.Description),
 		Days: *in.RetentionPeriod.RetentionPeriodValue,
 	}
 	selectResources(rule, in.ResourceTags, in.ExcludeResourceTags)
-	actions := []string{r.Action}
 	if l := in.LockConfiguration; l != nil {
-		rule.UnlockDays, actions = *l.UnlockDelay.UnlockDelayValue, append(actions, "rbin:LockRule")
+		rule.UnlockDays = *l.UnlockDelay.UnlockDelayValue
 	}
-	if len(in.Tags) > 0 {
-		actions = append(actions, "rbin:TagResource")
-	}
-	for _, action := range actions {
-		if err := r.Authorize(ctx, iam.Request{Action: action, Resource: s.arn(r, "*"), Context: facts}); err != nil {
-			return nil, err
-		}
-	}
-	if err := addTags(rule, given); err != nil {
+	if err := addTags(rule, decodeTags(in.Tags)); err != nil {
 		return nil, err
 	}
 	if err := s.recycleBin.CreateRule(ctx, r.Who.AccountID, rule); err != nil {
@@ -111,63 +121,50 @@ func (s *service) createRule(
 }
 
 func (s *service) getRule(
-	ctx context.Context, r *awsjson.Request, in *model.GetRuleRequest,
+	ctx context.Context, c call, in *model.GetRuleRequest,
 ) (*model.GetRuleResponse, error) {
-	rule, err := s.find(ctx, r, in.Identifier)
-	if err != nil {
-		return nil, err
-	}
-	return s.encodeRule(r, rule), nil
+	return s.encodeRule(c.Request, c.rule), nil
 }
 
 func (s *service) updateRule(
-	ctx context.Context, r *awsjson.Request, in *model.UpdateRuleRequest,
+	ctx context.Context, c call, in *model.UpdateRuleRequest,
 ) (*model.GetRuleResponse, error) {
-	return s.change(ctx, r, in.Identifier, func(rule *records.Rule) error {
+	return s.change(ctx, c, func(rule *records.Rule) error {
 		if in.ResourceType != "" && in.ResourceType != typeOf(rule) {
 			return invalid("The resource type of a rule cannot be changed.")
 		}
 		if in.RetentionPeriod != nil {
 			rule.Days = *in.RetentionPeriod.RetentionPeriodValue
 		}
-		rule.Description = awsjson.Or(in.Description, rule.Description)
+		rule.Description = opt.Or(in.Description, rule.Description)
 		selectResources(rule, in.ResourceTags, in.ExcludeResourceTags)
 		return rule.CheckUnlocked(s.recycleBin.Time())
 	})
 }
 
 func (s *service) lockRule(
-	ctx context.Context, r *awsjson.Request, in *model.LockRuleRequest,
+	ctx context.Context, c call, in *model.LockRuleRequest,
 ) (*model.GetRuleResponse, error) {
-	return s.change(ctx, r, in.Identifier, func(rule *records.Rule) error {
+	return s.change(ctx, c, func(rule *records.Rule) error {
 		return rule.Lock(*in.LockConfiguration.UnlockDelay.UnlockDelayValue, s.recycleBin.Time())
 	})
 }
 
 func (s *service) unlockRule(
-	ctx context.Context, r *awsjson.Request, in *model.UnlockRuleRequest,
+	ctx context.Context, c call, in *model.UnlockRuleRequest,
 ) (*model.GetRuleResponse, error) {
-	return s.change(ctx, r, in.Identifier, func(rule *records.Rule) error { return rule.Unlock(s.recycleBin.Time()) })
+	return s.change(ctx, c, func(rule *records.Rule) error { return rule.Unlock(s.recycleBin.Time()) })
 }
 
 func (s *service) deleteRule(
-	ctx context.Context, r *awsjson.Request, in *model.DeleteRuleRequest,
+	ctx context.Context, c call, in *model.DeleteRuleRequest,
 ) (*model.DeleteRuleResponse, error) {
-	rule, err := s.find(ctx, r, in.Identifier)
-	if err != nil {
-		return nil, err
-	}
-	return &model.DeleteRuleResponse{}, s.recycleBin.DeleteRule(ctx, r.Who.AccountID, rule.ID)
+	return &model.DeleteRuleResponse{}, s.recycleBin.DeleteRule(ctx, c.Who.AccountID, c.rule.ID)
 }
 
 func (s *service) listRules(
 	ctx context.Context, r *awsjson.Request, in *model.ListRulesRequest,
 ) (*model.ListRulesResponse, error) {
-	if err := r.Authorize(ctx, iam.Request{
-		Context: map[string][]string{"rbin:request/resourcetype": {in.ResourceType}},
-	}); err != nil {
-		return nil, err
-	}
 	all, err := s.recycleBin.Rules(ctx, r.Who.AccountID)
 	if err != nil {
 		return nil, err
@@ -187,10 +184,7 @@ func (s *service) listRules(
 			})
 		}
 	}
-	page, next, ok := awsjson.Page(found, func(x model.RuleSummary) string { return *x.Identifier },
-		awsjson.Value(in.NextToken), awsjson.Or(in.MaxResults, 1000))
-	if !ok {
-		return nil, invalid("The token is not valid.")
-	}
-	return &model.ListRulesResponse{Rules: page, NextToken: awsjson.Optional(next)}, nil
+	page, next, err := awshttp.Page(found, func(x model.RuleSummary) string { return *x.Identifier },
+		opt.Value(in.NextToken), opt.Or(in.MaxResults, 1000), invalid("The token is not valid."))
+	return &model.ListRulesResponse{Rules: page, NextToken: next}, err
 }

@@ -6,7 +6,6 @@
 package rbin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -15,7 +14,9 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/rbin/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/base/arn"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/recyclebin"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
@@ -30,22 +31,25 @@ type service struct {
 // New returns the front end of the Recycle Bin.
 func New(cfg awshttp.Config, c *recyclebin.Service) (awshttp.Service, error) {
 	s := &service{c, cfg.Region}
-	return awsjson.New(cfg, awsjson.API{Model: model.Service(), Actions: map[string]awsjson.Action{
-		"CreateRule":          awsjson.Do(s.createRule),
-		"ListRules":           awsjson.Do(s.listRules),
-		"GetRule":             awsjson.Do(s.getRule),
-		"UpdateRule":          awsjson.Do(s.updateRule),
-		"DeleteRule":          awsjson.Do(s.deleteRule),
-		"LockRule":            awsjson.Do(s.lockRule),
-		"UnlockRule":          awsjson.Do(s.unlockRule),
-		"ListTagsForResource": awsjson.Do(s.listTagsForResource),
-		"TagResource":         awsjson.Do(s.tagResource),
-		"UntagResource":       awsjson.Do(s.untagResource),
-	}})
+	return awsjson.New(cfg, awsjson.API{
+		Model: model.Service(), Tagging: awshttp.Tagging{Service: "rbin", Action: tagAction},
+		Actions: map[string]awsjson.Action{
+			"CreateRule":          awsjson.Do(s.findNewRule, s.createRule),
+			"ListRules":           awsjson.Do(findType, s.listRules),
+			"GetRule":             onRule(s, s.getRule),
+			"UpdateRule":          onRule(s, s.updateRule),
+			"DeleteRule":          onRule(s, s.deleteRule),
+			"LockRule":            onRule(s, s.lockRule),
+			"UnlockRule":          onRule(s, s.unlockRule),
+			"ListTagsForResource": awsjson.Do(s.findListed, s.listTagsForResource),
+			"TagResource":         awsjson.Do(s.findTagged, s.tagResource),
+			"UntagResource":       awsjson.Do(s.findUntagged, s.untagResource),
+		},
+	})
 }
 
 func (s *service) arn(r *awsjson.Request, id string) string {
-	return "arn:aws:rbin:" + s.region + ":" + r.Who.AccountID + ":rule/" + id
+	return arn.Format("rbin", s.region, r.Who.AccountID, "rule/"+id)
 }
 
 // idIn returns the ID of the caller's rule with an ARN. For any other ARN it returns an ID that no rule has.
@@ -53,42 +57,64 @@ func (s *service) idIn(r *awsjson.Request, arn string) string {
 	return strings.TrimPrefix(arn, s.arn(r, ""))
 }
 
-// find returns the rule with an ID if the caller may perform the action on it with the given tags.
-func (s *service) find(
-	ctx context.Context, r *awsjson.Request, id string, given ...tags.Tag,
-) (*records.Rule, error) {
-	facts := requestFacts(given)
-	rule, err := s.recycleBin.Rule(ctx, r.Who.AccountID, id)
-	if err == nil {
-		facts["rbin:attribute/resourcetype"] = []string{typeOf(rule)}
-		for _, t := range rule.Tags {
-			iam.AddTagCondition(facts, "aws:resourcetag/", t.Key, t.Value)
-		}
-	}
-	return rule, cmp.Or(r.Authorize(ctx, iam.Request{Resource: s.arn(r, id), Context: facts}), err)
+// call is a request with its rule.
+type call struct {
+	*awsjson.Request
+	rule *records.Rule
 }
 
-// change is like find, and changes the rule.
-func (s *service) change(
-	ctx context.Context, r *awsjson.Request, id string, f func(*records.Rule) error, given ...tags.Tag,
-) (*model.GetRuleResponse, error) {
-	rule, err := s.find(ctx, r, id, given...)
+// find requires the action on the rule with an ID, with the given tags.
+func (s *service) find(ctx context.Context, r *awsjson.Request, id string, given []tags.Tag) (call, error) {
+	keys := tags.OfRequest(given)
+	rule, err := s.recycleBin.Rule(ctx, r.Who.AccountID, id)
 	if err == nil {
-		rule, err = s.recycleBin.ChangeRule(ctx, r.Who.AccountID, rule.ID, f)
+		keys["rbin:attribute/resourcetype"] = []string{typeOf(rule)}
+		tags.AddResource(keys, opt.Map(rule.Tags, func(t records.Tag) tags.Tag { return tags.Tag(t) }))
 	}
+	r.Require(iam.Request{Resource: s.arn(r, id), Context: keys})
+	return call{r, rule}, err
+}
+
+// onRule makes an action on the rule that the member Identifier names.
+func onRule[In, Out any](s *service, perform func(context.Context, call, In) (Out, error)) awsjson.Action {
+	return awsjson.Do(func(ctx context.Context, r *awsjson.Request, in In) (call, error) {
+		return s.find(ctx, r, awshttp.Text(in, "Identifier"), nil)
+	}, perform)
+}
+
+func (s *service) findListed(
+	ctx context.Context, r *awsjson.Request, in *model.ListTagsForResourceRequest,
+) (call, error) {
+	return s.find(ctx, r, s.idIn(r, in.ResourceArn), nil)
+}
+
+func (s *service) findTagged(ctx context.Context, r *awsjson.Request, in *model.TagResourceRequest) (call, error) {
+	return s.find(ctx, r, s.idIn(r, in.ResourceArn), decodeTags(in.Tags))
+}
+
+func (s *service) findUntagged(ctx context.Context, r *awsjson.Request, in *model.UntagResourceRequest) (call, error) {
+	return s.find(ctx, r, s.idIn(r, in.ResourceArn), withoutValues(in.TagKeys))
+}
+
+func withoutValues(keys []string) []tags.Tag {
+	return opt.Map(keys, func(key string) tags.Tag { return tags.Tag{Key: key} })
+}
+
+func (s *service) change(ctx context.Context, c call, f func(*records.Rule) error) (*model.GetRuleResponse, error) {
+	rule, err := s.recycleBin.ChangeRule(ctx, c.Who.AccountID, c.rule.ID, f)
 	if err != nil {
 		return nil, err
 	}
-	return s.encodeRule(r, rule), nil
+	return s.encodeRule(c.Request, rule), nil
 }
 
-func requestFacts(given []tags.Tag) map[string][]string {
-	facts := map[string][]string{}
-	for _, t := range given {
-		iam.AddTagCondition(facts, "aws:requesttag/", t.Key, t.Value)
-		facts["aws:tagkeys"] = append(facts["aws:tagkeys"], t.Key)
+func tagAction(change awshttp.TagChange) (string, any) {
+	if len(change.Add) == 0 {
+		return "UntagResource", &model.UntagResourceRequest{ResourceArn: change.Resource.String(),
+			TagKeys: change.Remove}
 	}
-	return facts
+	list := opt.Map(change.Add, func(t tags.Tag) model.Tag { return model.Tag{Key: t.Key, Value: &t.Value} })
+	return "TagResource", &model.TagResourceRequest{ResourceArn: change.Resource.String(), Tags: list}
 }
 
 func invalid(format string, args ...any) error {
@@ -114,14 +140,10 @@ func addTags(rule *records.Rule, given []tags.Tag) error {
 }
 
 func (s *service) listTagsForResource(
-	ctx context.Context, r *awsjson.Request, in *model.ListTagsForResourceRequest,
+	ctx context.Context, c call, in *model.ListTagsForResourceRequest,
 ) (*model.ListTagsForResourceResponse, error) {
-	rule, err := s.find(ctx, r, s.idIn(r, in.ResourceArn))
-	if err != nil {
-		return nil, err
-	}
 	out := &model.ListTagsForResourceResponse{Tags: []model.Tag{}}
-	for _, t := range rule.Tags {
+	for _, t := range c.rule.Tags {
 		out.Tags = append(out.Tags, model.Tag{Key: t.Key, Value: &t.Value})
 	}
 	return out, nil
@@ -129,31 +151,28 @@ func (s *service) listTagsForResource(
 
 func decodeTags(list []model.Tag) (given []tags.Tag) {
 	for _, t := range list {
-		given = append(given, tags.Tag{Key: t.Key, Value: awsjson.Value(t.Value)})
+		given = append(given, tags.Tag{Key: t.Key, Value: opt.Value(t.Value)})
 	}
 	return given
 }
 
 func (s *service) tagResource(
-	ctx context.Context, r *awsjson.Request, in *model.TagResourceRequest,
+	ctx context.Context, c call, in *model.TagResourceRequest,
 ) (*model.TagResourceResponse, error) {
 	given := decodeTags(in.Tags)
-	_, err := s.change(ctx, r, s.idIn(r, in.ResourceArn), func(rule *records.Rule) error {
+	_, err := s.change(ctx, c, func(rule *records.Rule) error {
 		return addTags(rule, given)
-	}, given...)
+	})
 	return &model.TagResourceResponse{}, err
 }
 
 func (s *service) untagResource(
-	ctx context.Context, r *awsjson.Request, in *model.UntagResourceRequest,
+	ctx context.Context, c call, in *model.UntagResourceRequest,
 ) (*model.UntagResourceResponse, error) {
-	var given []tags.Tag
-	for _, key := range in.TagKeys {
-		given = append(given, tags.Tag{Key: key})
-	}
-	_, err := s.change(ctx, r, s.idIn(r, in.ResourceArn), func(rule *records.Rule) error {
+	given := withoutValues(in.TagKeys)
+	_, err := s.change(ctx, c, func(rule *records.Rule) error {
 		removeTags(rule, given)
 		return nil
-	}, given...)
+	})
 	return &model.UntagResourceResponse{}, err
 }

@@ -49,19 +49,25 @@ func New(c awshttp.Config, console func(host string) string) (awshttp.Service, e
 		op
 		awsjson.Action
 	}{
-		"SignInWithAccessKey": {op{Route: post + "/access-key", Event: login}, awsjson.Do(s.byAccessKey)},
-		"SignInWithPassword":  {op{Route: post + "/password", Event: login, Unsigned: true}, awsjson.Do(s.byPassword)},
-		"SignInWithLink":      {op{Route: post + "/link", Event: login, Unsigned: true}, awsjson.Do(s.byLink)},
-		"SignInWithProvider":  {op{Route: post + "/oidc", Event: login, Unsigned: true}, awsjson.Do(s.byProvider)},
-		"GetProviderRedirect": {op{Route: post + "/oidc/start", Unsigned: true}, awsjson.Do(s.startWithProvider)},
-		"ListProviderRoles":   {op{Route: post + "/oidc/roles", Unsigned: true}, awsjson.Do(s.rolesOfCode)},
-		"CreateSignInLink":    {op{Route: post + "/links"}, awsjson.Do(s.createLink)},
-		"SignOut":             {op{Route: post + "/sign-out"}, awsjson.Do(s.signOut)},
+		"SignInWithAccessKey": {op{Route: post + "/access-key", Event: login}, awsjson.Do(byOwnRules, s.byAccessKey)},
+		"SignInWithPassword": {op{Route: post + "/password", Event: login, Unsigned: true},
+			awsjson.Do(byOwnRules, s.byPassword)},
+		"SignInWithLink": {op{Route: post + "/link", Event: login, Unsigned: true},
+			awsjson.Do(byOwnRules, s.byLink)},
+		"SignInWithProvider": {op{Route: post + "/oidc", Event: login, Unsigned: true},
+			awsjson.Do(byOwnRules, s.byProvider)},
+		"GetProviderRedirect": {op{Route: post + "/oidc/start", Unsigned: true},
+			awsjson.Do(byOwnRules, s.startWithProvider)},
+		"ListProviderRoles": {op{Route: post + "/oidc/roles", Unsigned: true}, awsjson.Do(byOwnRules, s.rolesOfCode)},
+		"CreateSignInLink":  {op{Route: post + "/links"}, awsjson.Do(byOwnRules, s.createLink)},
+		"SignOut":           {op{Route: post + "/sign-out"}, awsjson.Do(byOwnRules, s.signOut)},
 
-		"GetConsentPage": {op{Route: "GET " + authorizePath, Status: 302, Unsigned: true}, awsjson.Do(s.askForConsent)},
+		"GetConsentPage": {op{Route: "GET " + authorizePath, Status: 302, Unsigned: true},
+			awsjson.Do(byOwnRules, s.askForConsent)},
 
-		"AuthorizeOAuth2Access": {op{Route: post + "/consent"}, awsjson.Do(s.consent)},
-		"CreateOAuth2Token":     {op{Route: "POST " + tokenPath, Unsigned: true}, awsjson.Do(s.createToken)},
+		"AuthorizeOAuth2Access": {op{Route: post + "/consent"}, awsjson.Do(byOwnRules, s.consent)},
+		"CreateOAuth2Token": {op{Route: "POST " + tokenPath, Unsigned: true},
+			awsjson.Do(byOwnRules, s.createToken)},
 	} {
 		api.Operations[name], api.Actions[name] = row.op, row.Action
 	}
@@ -161,4 +167,10 @@ func (s *service) createLink(ctx context.Context, r *awsjson.Request, _ *awsjson
 
 func (s *service) signOut(ctx context.Context, r *awsjson.Request, _ *awsjson.None) (awsjson.None, error) {
 	return awsjson.None{}, s.iam.SignIns.SignOut(ctx, r.Who)
+}
+
+// byOwnRules is the first function of all actions. Signing in comes before policies: each action checks its own proof.
+func byOwnRules[In any](_ context.Context, r *awsjson.Request, _ In) (*awsjson.Request, error) {
+	r.RequireNothing()
+	return r, nil
 }

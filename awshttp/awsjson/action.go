@@ -17,18 +17,21 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 )
 
-// Action decodes a request and performs it. [Do] makes an Action.
-type Action func(ctx context.Context, r *Request) (any, error)
+// Action is an action of a JSON service. [Do] makes an Action.
+type Action = awshttp.Action[*Request]
 
-// Do makes an Action of a function. In points to a structure with the members of the input. Any other member is
+// Do is [awshttp.NewAction]. In points to a structure with the members of the input. Any other member is
 // refused, because it would have no effect. The generated tag "check" of a field lists its constraints, with commas
 // between:
 //
 //	required     the member is present and not empty
 //	min=N max=N  bounds of a number, or of the length of anything else
 //	enum=A|B     the allowed values of a string, or of the strings in a list
+//	secret       as the last constraint: the audit does not get the value
 //
 // A zero value counts as absent; a pointer tells the two apart. Without max, a string or a blob may have query.MaxText
 // characters or bytes, and a list query.MaxList members. All keys and values of a map together may have query.MaxText
@@ -41,32 +44,64 @@ type Action func(ctx context.Context, r *Request) (any, error)
 //	query=NAME   a parameter of the query
 //	header=NAME  a header, which must be signed
 //	body         the whole body
-//
-//go:noinline
-func Do[In, Out any](f func(context.Context, *Request, In) (Out, error)) Action {
+func Do[In, Found, Out any](
+	find func(context.Context, *Request, In) (Found, error), perform func(context.Context, Found, In) (Out, error),
+) Action {
+	return awshttp.NewAction(find, perform)
+}
+
+// OnAccount is the first function of an action for which policies have no resource.
+func OnAccount[In any](_ context.Context, r *Request, _ In) (*Request, error) {
+	r.Require(iam.Request{})
+	return r, nil
+}
+
+// InTransaction returns an action whose two functions run in one transaction for the caller's account: [Request.Tx].
+func InTransaction(store table.Store, action Action) Action {
 	return func(ctx context.Context, r *Request) (any, error) {
-		invalid := errs.Reason(cmp.Or(r.server.api.Invalid, "ValidationException"))
-		in := awshttp.NewStruct[In]()
-		if !r.data {
-			if err := r.decode(in, invalid); err != nil {
-				return nil, err
-			}
-		}
-		r.input = awshttp.Struct{Value: in}
-		var at, must string
-		if r.routed {
-			at, must = r.decodeLocated(reflect.ValueOf(in).Elem())
-			at = "." + queryerr.Name(at)
-		}
-		if must == "" {
-			at, must = check(reflect.ValueOf(in), "")
-		}
-		if must != "" { // the value is not shown: it may be a secret
-			return nil, errs.New(errs.Invalid, invalid,
-				"1 validation error detected: Value at '%s' failed to satisfy constraint: Member must %s", at[1:], must)
-		}
-		return f(ctx, r, in)
+		r.tables = &store
+		return action(ctx, r)
 	}
+}
+
+// Within implements awshttp.Call.
+func (r *Request) Within(ctx context.Context, attempt func() error) error {
+	if r.tables == nil {
+		return attempt()
+	}
+	return r.tables.Update(ctx, r.Who.AccountID, func(tx table.Tx) error {
+		r.Tx = tx
+		return attempt()
+	})
+}
+
+// DecodeInput implements awshttp.Call.
+func (r *Request) DecodeInput(in any) error {
+	invalid := errs.Reason(cmp.Or(r.server.api.Invalid, "ValidationException"))
+	switch {
+	case r.invoked != nil && reflect.TypeOf(r.invoked) != reflect.TypeOf(in):
+		return fmt.Errorf("awsjson: %s was invoked with a %T, want a %T", r.Action, r.invoked, in)
+	case r.invoked != nil:
+		reflect.ValueOf(in).Elem().Set(reflect.ValueOf(r.invoked).Elem())
+	case !r.data:
+		if err := r.decode(in, invalid); err != nil {
+			return err
+		}
+	}
+	r.input = awshttp.Struct{Value: in}
+	var at, must string
+	if r.routed {
+		at, must = r.decodeLocated(reflect.ValueOf(in).Elem())
+		at = "." + queryerr.Name(at)
+	}
+	if must == "" {
+		at, must = check(reflect.ValueOf(in), "")
+	}
+	if must != "" { // the value is not shown: it may be a secret
+		return errs.New(errs.Invalid, invalid,
+			"1 validation error detected: Value at '%s' failed to satisfy constraint: Member must %s", at[1:], must)
+	}
+	return nil
 }
 
 // maxMembers is more than any action allows in a list.

@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 )
 
 // decodeForm is like decodeJSON for the Query protocol.
@@ -27,7 +28,7 @@ func decodeMembers(d *query.Decoder, n *query.Node, structure reflect.Value) {
 	for f, member := range structure.Fields() {
 		switch to := member.Addr().Interface().(type) {
 		case *string:
-			*to = Value(d.String(n, f.Name))
+			*to = opt.Value(d.String(n, f.Name))
 		case **string:
 			*to = d.String(n, f.Name)
 		case **bool:
@@ -44,7 +45,7 @@ func decodeMembers(d *query.Decoder, n *query.Node, structure reflect.Value) {
 			*to = d.Strings(n, f.Name)
 		case *[]float64:
 			for _, item := range d.List(n, f.Name) {
-				*to = append(*to, Value(d.Float(item.Place())))
+				*to = append(*to, opt.Value(d.Float(item.Place())))
 			}
 		default:
 			if f.Type.Kind() == reflect.Slice {

@@ -3,35 +3,36 @@ package awsjson
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"math"
 	"net/netip"
 	"reflect"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/aureole-cloud/aureole/awshttp"
-	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 )
 
 // Request is a request whose signature is valid, unless its [Operation] is unsigned.
 type Request struct {
+	awshttp.Caller
+	awshttp.Needs
 	ID     string
 	Action string // as policies name it: "kms:Encrypt"
-	Who    iam.Principal
 	Start  time.Time
+	Tx     table.Tx // see [InTransaction]
 
 	server   *Server
-	fctx     *fasthttp.RequestCtx
+	tables   *table.Store
+	fctx     *fasthttp.RequestCtx // nil for a call of Invoke
+	invoked  any                  // the input of such a call
 	body     string
 	data     bool // the body is data, not JSON
 	routed   bool // the method and the path name the action
@@ -45,26 +46,13 @@ type Request struct {
 }
 
 // Conditions implements iam.Facts.
-func (r *Request) Conditions() map[string][]string {
-	from := httpd.OriginOf(r.fctx)
-	c := map[string][]string{
-		"aws:requestedregion": {r.server.cfg.Region},
-		"aws:securetransport": {strconv.FormatBool(from.Secure)},
-	}
-	if ip := from.IP(); ip.IsValid() {
-		c["aws:sourceip"] = []string{ip.String()}
-	}
-	if agent := string(r.fctx.UserAgent()); agent != "" {
-		c["aws:useragent"] = []string{agent}
-	}
-	return c
-}
+func (r *Request) Conditions() map[string][]string { return r.ConditionKeys(r.server.cfg.Region) }
 
 // Source returns the address of the client.
-func (r *Request) Source() netip.Addr { return httpd.OriginOf(r.fctx).IP() }
+func (r *Request) Source() netip.Addr { return r.Origin.IP() }
 
 // FromGuest reports whether the request came through the listener inside a VPC.
-func (r *Request) FromGuest() bool { return httpd.OriginOf(r.fctx).Guest }
+func (r *Request) FromGuest() bool { return r.Origin.Guest }
 
 // Host returns the host and the port by which the client has reached the server.
 func (r *Request) Host() string { return string(r.fctx.Host()) }
@@ -117,46 +105,3 @@ func Seconds(t time.Time) *Time { return &Time{t.Truncate(time.Second)} }
 
 // None is the input or the output of an action that has none.
 type None struct{}
-
-// Page sorts items by their unique names, and returns at most limit of those after token. next is the token for the
-// rest, or empty. ok is false if token does not come from Page.
-func Page[T any](items []T, name func(T) string, token string, limit int) (page []T, next string, ok bool) {
-	after, ok := PageStart(token)
-	if !ok {
-		return nil, "", false
-	}
-	page = slices.DeleteFunc(append([]T{}, items...), func(item T) bool { return name(item) <= after })
-	slices.SortFunc(page, func(a, b T) int { return strings.Compare(name(a), name(b)) })
-	if len(page) > limit {
-		page, next = page[:limit], base64.RawURLEncoding.EncodeToString([]byte(pagePrefix+name(page[limit-1])))
-	}
-	return page, next, true
-}
-
-const pagePrefix = "after:"
-
-// PageStart returns the name after which the page of a token begins, and false if [Page] has not made the token.
-func PageStart(token string) (after string, ok bool) {
-	text, err := base64.RawURLEncoding.DecodeString(token)
-	after, ok = strings.CutPrefix(string(text), pagePrefix)
-	return after, token == "" || err == nil && ok
-}
-
-// Value returns the value of an optional member, or the zero value.
-func Value[T any](member *T) T { return Or(member, *new(T)) }
-
-// Optional returns v as a member of an output, which is left out if v is the zero value.
-func Optional[T comparable](v T) *T {
-	if v == *new(T) {
-		return nil
-	}
-	return &v
-}
-
-// Or returns the value of an optional member, or its default.
-func Or[T any](member *T, byDefault T) T {
-	if member == nil {
-		return byDefault
-	}
-	return *member
-}

@@ -2,10 +2,9 @@
 // names the action, and the REST JSON protocol, where the method and the path name the action. A [Compatible] service
 // also has the Query protocol and CBOR.
 //
-// The command awshttp/gen generates the [Model] of a service and the types of its inputs and outputs. An action is one
-// function from its input to its output. The function is called only if the signature is valid and the input meets the
-// constraints of the model (see [Do]). The function must ask for permission itself. The reason of an *errs.E that the
-// function returns is the name of the exception.
+// The command awshttp/gen generates the [Model] of a service and the types of its inputs and outputs. An action is an
+// awshttp.Action. Its functions are called only if the signature is valid and the input meets the constraints of the
+// model (see [Do]). The reason of an *errs.E that they return is the name of the exception.
 //
 // A request has one reading: the function and the audit get the decoded input, and neither can reach the raw request.
 //
@@ -58,9 +57,11 @@ type Operation struct {
 // API is a service.
 type API struct {
 	Model
-	Invalid string            // exception for input that violates a constraint; "" means ValidationException
-	Paths   []string          // paths of unsigned requests, which have no signing name; see awshttp.Route.UnsignedPaths
-	Actions map[string]Action // one for each of the model's Operations
+	PolicyName string            // the prefix of the actions in policies, if it is not the signing name
+	Invalid    string            // exception for input that violates a constraint; "" means ValidationException
+	Paths      []string          // paths of unsigned requests, which have no signing name; see awshttp.Route.UnsignedPaths
+	Actions    map[string]Action // one for each of the model's Operations
+	Tagging    awshttp.Tagging
 
 	// Own is set for a REST service that AWS does not have, and is its name in events. Its responses are plain JSON,
 	// and its errors have the members "code" and "message".
@@ -107,6 +108,7 @@ func NewFallback(c awshttp.Config) (*Server, error) {
 // Route implements awshttp.Service.
 func (s *Server) Route() awshttp.Route {
 	route := awshttp.Route{SigningName: s.api.SigningName, Target: s.api.Target, UnsignedPaths: s.api.Paths}
+	route.Tagging = s.api.Tagging
 	if c := s.api.Compatible; c != nil {
 		route.Version, route.Paths = c.Version, c.Paths
 	}
@@ -118,12 +120,13 @@ func (s *Server) policyName() string {
 	if s.api.Compatible != nil {
 		return s.api.Compatible.Name
 	}
-	return s.api.SigningName
+	return cmp.Or(s.api.PolicyName, s.api.SigningName)
 }
 
 // Handle implements awshttp.Service.
 func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	r := &Request{ID: uuid.NewString(), Start: time.Now(), server: s, fctx: fctx, body: string(body)}
+	r.Origin, r.UserAgent = httpd.OriginOf(fctx), string(fctx.UserAgent())
 	e := awshttp.Event{Service: cmp.Or(s.api.Own, s.api.SigningName, "json"), Operation: "Unknown"}
 	out, err := s.run(r, &e, tooLarge)
 	reply, ok := out.(*Reply)
@@ -140,11 +143,7 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 		e.Output, err = r.encode(out)
 	}
 	if err != nil {
-		x := exceptionOf(err)
-		if x.code == string(budget.Exceeded) {
-			x.code = s.api.quotaException()
-		}
-		x.status = cmp.Or(s.api.Status[errs.Reason(x.code)], x.status)
+		x := s.exceptionOf(err)
 		e.Output = s.write(fctx, r.ID, x)
 		e.Status, e.Code, e.Message, e.Err = x.status, x.code, x.message, x.cause
 	}
@@ -156,15 +155,49 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 		e.Output = nil // observers read only XML and JSON
 	}
 	awshttp.DelayResponse(fctx, r.Start)
-	e.RequestID, e.Method, e.UserAgent, e.Remote =
-		r.ID, string(fctx.Method()), string(fctx.UserAgent()), httpd.OriginOf(fctx).Addr
-	e.Principal, e.AccessKey, e.Account, e.Resource = &r.Who, r.Who.AccessKeyID, r.Who.AccountID, r.resource
-	e.BytesIn, e.BytesOut, e.Start, e.Duration =
-		int64(len(body)), int64(len(fctx.Response.Body())), r.Start, time.Since(r.Start)
-	s.cfg.Observer.Observe(&e)
+	e.Method, e.BytesIn, e.BytesOut = string(fctx.Method()), int64(len(body)), int64(len(fctx.Response.Body()))
+	s.observe(r, &e)
 	if session != nil {
 		s.runSession(r, session, e)
 	}
+}
+
+func (s *Server) exceptionOf(err error) *exception {
+	x := exceptionOf(err)
+	if x.code == string(budget.Exceeded) {
+		x.code = s.api.quotaException()
+	}
+	x.status = cmp.Or(s.api.Status[errs.Reason(x.code)], x.status)
+	return x
+}
+
+func (s *Server) observe(r *Request, e *awshttp.Event) {
+	e.RequestID, e.UserAgent, e.Remote, e.Start, e.Duration = r.ID, r.UserAgent, r.Origin.Addr, r.Start,
+		time.Since(r.Start)
+	e.Principal, e.AccessKey, e.Account, e.Resource = &r.Who, r.Who.AccessKeyID, r.Who.AccountID, r.resource
+	s.cfg.Observer.Observe(e)
+}
+
+// Invoke implements awshttp.Invoker.
+func (s *Server) Invoke(ctx context.Context, caller awshttp.Caller, name string, input any) (any, error) {
+	if op, ok := s.api.Operations[name]; !ok || op.Unsigned || input == nil {
+		return nil, &awshttp.Failure{Status: 400, Code: "UnknownOperationException",
+			Message: "This server does not have the action " + errs.Clip(name) + "."}
+	}
+	r := &Request{Caller: caller, ID: uuid.NewString(), Start: time.Now(), server: s, invoked: input}
+	e := awshttp.Event{Service: s.api.SigningName, Method: fasthttp.MethodPost}
+	s.note(r, &e, name)
+	out, err := s.perform(ctx, r, name)
+	if err == nil {
+		e.Output, err = r.encode(out)
+	}
+	if e.Input = r.input; err != nil {
+		x := s.exceptionOf(err)
+		e.Status, e.Code, e.Message, e.Err = x.status, x.code, x.message, x.cause
+		out, err = nil, &awshttp.Failure{Status: x.status, Code: x.code, Message: x.message}
+	}
+	s.observe(r, &e)
+	return out, err
 }
 
 // Throttle implements awshttp.Service.
@@ -208,12 +241,7 @@ func (s *Server) respond(fctx *fasthttp.RequestCtx, id string, status int, body 
 
 // run authenticates a request and performs its action.
 func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			s.cfg.Logger.Error("panic", "value", p, "req", r.ID, "op", r.Action, "stack", string(debug.Stack()))
-			err = errors.New("awsjson: panic")
-		}
-	}()
+	defer s.recoverPanic(r, &err)
 	r.protocol = s.protocolOf(r.fctx)
 	r.compressed = s.api.Compatible != nil && string(r.fctx.Request.Header.ContentEncoding()) == "gzip"
 	name, err := s.identify(r, e)
@@ -264,9 +292,23 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 		return nil, errs.New(errs.Invalid, "UnknownOperationException", "This server does not have the action %s.",
 			errs.Clip(target))
 	}
+	return s.perform(ctx, r, name)
+}
+
+// perform runs an action for an authenticated caller.
+func (s *Server) perform(ctx context.Context, r *Request, name string) (out any, err error) {
+	defer s.recoverPanic(r, &err)
 	r.Who.Facts, r.Who.Owners = r, &iam.Owners{Service: s.policyName()}
 	r.Who.MarkUsed(s.policyName(), r.Start)
-	return action(budget.For(ctx, name), r)
+	return s.api.Actions[name](budget.For(ctx, name), r)
+}
+
+// recoverPanic must be deferred. It turns a panic into an error.
+func (s *Server) recoverPanic(r *Request, err *error) {
+	if p := recover(); p != nil {
+		s.cfg.Logger.Error("panic", "value", p, "req", r.ID, "op", r.Action, "stack", string(debug.Stack()))
+		*err = errors.New("awsjson: panic")
+	}
 }
 
 // identify returns the name of the action that a request asks for. If the service has that action, identify notes the
@@ -284,11 +326,15 @@ func (s *Server) identify(r *Request, e *awshttp.Event) (name string, err error)
 		}
 		name = r.form.Action
 	}
+	s.note(r, e, name)
+	return name, nil
+}
+
+func (s *Server) note(r *Request, e *awshttp.Event, name string) {
 	if op, ok := s.api.Operations[name]; ok {
 		r.Action = s.policyName() + ":" + name
 		e.Operation, e.Status = s.policyName()+":"+cmp.Or(op.Event, name), cmp.Or(op.Status, fasthttp.StatusOK)
 	}
-	return name, nil
 }
 
 // actionName returns the name of the action that a request asks for, or an empty string.

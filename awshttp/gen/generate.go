@@ -107,6 +107,9 @@ func (g *generator) reach(name string, set map[string]bool, request bool) {
 	if s.Member != nil {
 		g.reach(s.Member.Shape, set, request)
 	}
+	if s.Value != nil {
+		g.reach(s.Value.Shape, set, request)
+	}
 }
 
 // goType returns the Go type of a member. Lists are slices of values. All other types are pointers, so that nil means a

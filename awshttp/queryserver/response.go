@@ -21,21 +21,10 @@ func (r *exchange) respond(out Result, err error) {
 	res.Header.SetContentType(r.contentType())
 	res.Header.Set("x-amzn-requestid", r.RequestID)
 	res.Header.Set("Cache-Control", "no-cache, no-store")
-	failure := &queryerr.Error{Status: fasthttp.StatusOK}
-	switch { // the documents are not copied, because nothing else uses them
-	case err == nil:
-		buf := r.borrowBuffer()
-		buf.bytes = r.document(buf.bytes[:0], out)
-		res.SetBodyRaw(buf.bytes)
-	case r.isEC2():
-		failure = queryerr.From(err)
-		res.SetBodyRaw(failure.AppendXML(nil, r.RequestID))
-	default:
-		if failure = actionError(err); r.service.BadRequest {
-			failure = asBadRequest(*failure)
-		}
-		res.SetBodyRaw(r.errorDocument(failure))
-	}
+	buf := r.borrowBuffer()
+	var failure *queryerr.Error
+	buf.bytes, failure = r.render(buf.bytes[:0], out, err)
+	res.SetBodyRaw(buf.bytes) // not copied, because nothing else uses the buffer
 	res.SetStatusCode(failure.Status)
 	output := res.Body()
 	asJSON := !r.isEC2() && bytes.HasPrefix(r.fctx.Request.Header.Peek("Accept"), []byte("application/json"))
@@ -45,11 +34,30 @@ func (r *exchange) respond(out Result, err error) {
 	}
 	r.compress()
 	awshttp.DelayResponse(r.fctx, r.Time)
+	r.observe(string(r.fctx.Method()), output, len(res.Body()), failure)
+}
+
+// render returns the XML document for a result or an error. The failure of a result has only the status 200.
+func (r *exchange) render(buf []byte, out Result, err error) (document []byte, failure *queryerr.Error) {
+	switch {
+	case err == nil:
+		return r.document(buf, out), &queryerr.Error{Status: fasthttp.StatusOK}
+	case r.isEC2():
+		failure = queryerr.From(err)
+		return failure.AppendXML(buf, r.RequestID), failure
+	}
+	if failure = actionError(err); r.service.BadRequest {
+		failure = asBadRequest(*failure)
+	}
+	return r.errorDocument(failure), failure
+}
+
+func (r *exchange) observe(method string, output []byte, bytesOut int, failure *queryerr.Error) {
 	e := awshttp.Event{
-		Service: r.route.SigningName, Operation: r.Action, RequestID: r.RequestID, Method: string(r.fctx.Method()),
+		Service: r.route.SigningName, Operation: r.Action, RequestID: r.RequestID, Method: method,
 		Remote: r.Origin.Addr, UserAgent: r.UserAgent, AccessKey: r.Who.AccessKeyID, Account: r.Who.AccountID,
 		Scheme: r.scheme, Status: failure.Status, Code: failure.Code, Err: failure.Cause, BytesIn: int64(r.bytesIn),
-		BytesOut: int64(len(res.Body())), Start: r.Time, Duration: time.Since(r.Time), Principal: &r.Who,
+		BytesOut: int64(bytesOut), Start: r.Time, Duration: time.Since(r.Time), Principal: &r.Who,
 		Message: failure.Message, Output: output,
 	}
 	if r.decoder != nil {

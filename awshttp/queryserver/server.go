@@ -4,13 +4,12 @@
 package queryserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"net"
 	"reflect"
 	"runtime/debug"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -50,6 +49,8 @@ type Service struct {
 	// BadRequest gives the caller's faults the status 400 instead of IAM's 404 and 409, and invalid parameters the code
 	// ValidationError instead of InvalidInput.
 	BadRequest bool
+
+	Tagging awshttp.Tagging
 }
 
 // Result is the content of a successful response. It is nil if the action has none.
@@ -57,16 +58,16 @@ type Result interface{ EncodeXML(*queryxml.Writer) }
 
 // Request is an authenticated request.
 type Request struct {
+	awshttp.Caller
+	awshttp.Needs
 	Action    string
 	RequestID string
 	Version   string // API version in the request
-	Who       iam.Principal
 	Time      time.Time
-	Origin    httpd.Origin
-	UserAgent string
 	SignedV2  bool // with Signature Version 2
-	Operator  bool // made by [Server.Perform]
+	Operator  bool // made by [Server.InvokeForm]
 
+	server  *Server
 	form    *query.Form
 	decoder *query.Decoder
 }
@@ -76,6 +77,19 @@ type Request struct {
 func (r *Request) Decode(read func(*query.Decoder, *query.Node)) error {
 	read(r.decoder, r.decoder.Root())
 	return r.decoder.Err()
+}
+
+// DecodeInput implements awshttp.Call.
+func (r *Request) DecodeInput(in any) error { return r.Decode(in.(query.Decodable).DecodeQuery) }
+
+// Within implements awshttp.Call, without a transaction.
+func (r *Request) Within(_ context.Context, attempt func() error) error { return attempt() }
+
+// Authorize implements awshttp.Call.
+func (r *Request) Authorize(ctx context.Context, q iam.Request) error {
+	q.Principal, q.Resource = r.Who, cmp.Or(q.Resource, "*")
+	q.Action = cmp.Or(q.Action, r.server.route.SigningName+":"+r.Action)
+	return r.server.cfg.IAM.Authorize(ctx, q)
 }
 
 // Translate changes the parameters before Decode, as [query.Form.Translate] describes.
@@ -92,20 +106,6 @@ func (r *Request) Hash() [32]byte { return r.form.Hash() }
 // Account returns the account of the principal. A request only sees the resources of this account.
 func (r *Request) Account() string { return r.Who.AccountID }
 
-// ConditionKeys returns the condition keys that every request has.
-func (r *Request) ConditionKeys(region string) map[string][]string {
-	keys := map[string][]string{
-		"aws:requestedregion": {region}, "aws:securetransport": {strconv.FormatBool(r.Origin.Secure)},
-	}
-	if ip := r.Origin.IP(); ip.IsValid() {
-		keys["aws:sourceip"] = []string{ip.String()}
-	}
-	if r.UserAgent != "" {
-		keys["aws:useragent"] = []string{r.UserAgent}
-	}
-	return keys
-}
-
 // Server handles the requests of a service. It implements awshttp.Service.
 type Server struct {
 	cfg     awshttp.Config
@@ -117,7 +117,7 @@ type Server struct {
 
 // New returns a Server.
 func New(c awshttp.Config, s Service) (*Server, error) {
-	route := awshttp.Route{SigningName: strings.ToLower(s.Name), Paths: s.Paths, Version: s.Version}
+	route := awshttp.Route{SigningName: strings.ToLower(s.Name), Paths: s.Paths, Version: s.Version, Tagging: s.Tagging}
 	if s.Name == "EC2" { // EC2 has had many versions
 		route.Version = awshttp.Any
 	}
@@ -180,43 +180,44 @@ type exchange struct {
 	bytesIn int
 }
 
+func (s *Server) newExchange(caller awshttp.Caller) *exchange {
+	return &exchange{Server: s, Request: Request{
+		Caller: caller, Action: "Unknown", RequestID: uuid.NewString(), Time: time.Now(), server: s,
+	}}
+}
+
 // Handle implements awshttp.Service.
 func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
-	s.handle(fctx, body, tooLarge, nil)
-}
-
-// Perform handles a form without a signature as a request of who. It is for the operator, whom the caller has
-// authenticated.
-func (s *Server) Perform(who iam.Principal, form []byte) (status int, response []byte) {
-	var fctx fasthttp.RequestCtx
-	fctx.Init(new(fasthttp.Request), &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, nil)
-	fctx.Request.Header.SetMethod(fasthttp.MethodPost)
-	fctx.Request.Header.SetUserAgent("aureole admin")
-	s.handle(&fctx, form, false, &who)
-	return fctx.Response.StatusCode(), fctx.Response.Body()
-}
-
-func (s *Server) handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool, operator *iam.Principal) {
-	r := &exchange{Server: s, fctx: fctx, bytesIn: len(body)}
-	r.Request = Request{
-		Action: "Unknown", RequestID: uuid.NewString(), Time: time.Now(), Origin: httpd.OriginOf(fctx),
-		UserAgent: string(fctx.UserAgent()),
-	}
-	if operator != nil {
-		r.Who, r.Operator = *operator, true
-	}
-	defer func() {
-		if p := recover(); p != nil {
-			s.cfg.Logger.Error("panic", "value", p, "req", r.RequestID, "op", r.Action, "stack", string(debug.Stack()))
-			fctx.Response.Reset()
-			r.respond(nil, errors.New("the handler panicked"))
-		}
-	}()
+	r := s.newExchange(awshttp.Caller{Origin: httpd.OriginOf(fctx), UserAgent: string(fctx.UserAgent())})
+	r.fctx, r.bytesIn = fctx, len(body)
+	defer r.onPanic(func(err error) {
+		fctx.Response.Reset()
+		r.respond(nil, err)
+	})
 	// a change is committed even if the client disconnects
 	ctx, cancel := context.WithTimeout(context.Background(), maxDuration)
 	defer cancel()
 	// copied, because decoded strings may be used longer than the connection's buffer
 	r.respond(r.run(ctx, string(body), tooLarge))
+}
+
+// onPanic must be deferred. It turns a panic into a call of failed.
+func (r *exchange) onPanic(failed func(error)) {
+	if p := recover(); p != nil {
+		r.cfg.Logger.Error("panic", "value", p, "req", r.RequestID, "op", r.Action, "stack", string(debug.Stack()))
+		failed(errors.New("the handler panicked"))
+	}
+}
+
+// accept makes a form that of the request, and reports whether the service has its action.
+func (r *exchange) accept(form *query.Form) bool {
+	r.Version, r.form, r.decoder = form.Version, form, query.NewDecoder(form)
+	r.decoder.HideValues = r.service.HideValues
+	i, known := slices.BinarySearch(r.service.Actions, form.Action)
+	if known {
+		r.Action = r.service.Actions[i]
+	}
+	return known
 }
 
 // run authenticates a request and performs its action.
@@ -232,13 +233,8 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 	if err != nil {
 		return nil, err
 	}
-	r.Version, r.form, r.decoder = form.Version, form, query.NewDecoder(form)
-	r.decoder.HideValues = r.service.HideValues
-	i, known := slices.BinarySearch(r.service.Actions, form.Action)
-	if known {
-		r.Action = r.service.Actions[i]
-	}
-	if !slices.Contains(r.service.Unsigned, r.Action) && !r.Operator {
+	known := r.accept(form)
+	if !slices.Contains(r.service.Unsigned, r.Action) {
 		var caller queryauth.Caller
 		caller, err = r.auth.Who(ctx, r.fctx, queryauth.Body{Text: body, Kind: queryauth.Form}, r.Time)
 		r.Who, r.scheme, r.SignedV2 = caller.Principal, caller.Scheme, caller.Scheme == sigv4.V2Query.String()
@@ -255,11 +251,18 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 		return nil, ec2AuthError(err)
 	case err != nil:
 		return nil, authError(err)
-	case form.Action == "":
+	}
+	return r.perform(ctx, known)
+}
+
+// perform performs the action of an accepted form for an authenticated caller.
+func (r *exchange) perform(ctx context.Context, known bool) (Result, error) {
+	switch {
+	case r.form.Action == "":
 		return nil, queryerr.New(queryerr.MissingAction, "The request must contain the parameter Action")
 	case !known:
 		return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not valid for this web service.",
-			errs.Clip(form.Action))
+			errs.Clip(r.form.Action))
 	}
 	r.Who.Facts = r // for whatever the action does in the caller's name: reading S3, using a key, passing a role
 	return r.service.Run(budget.For(ctx, r.Action), &r.Request)
@@ -276,7 +279,8 @@ type Call interface {
 }
 
 // Handler returns a function that decodes a request, calls admit, and then h. If h returns nil, the action has no
-// result. See [awshttp.NewStruct] for the types.
+// result. It is the form of [awshttp.NewAction] for EC2, IAM and STS, where admit authorizes the request from a
+// table. Handler is not inlined, because a copy for each action would slow the build down.
 //
 //go:noinline
 func Handler[C Call, In query.Decodable, Out Result](
@@ -296,4 +300,12 @@ func Handler[C Call, In query.Decodable, Out Result](
 		}
 		return out, err
 	}
+}
+
+// ResultOf converts the results of an awshttp.Action. A nil pointer means that the action has no result.
+func ResultOf(out any, err error) (Result, error) {
+	if err != nil || reflect.ValueOf(out).IsNil() {
+		return nil, err
+	}
+	return out.(Result), nil
 }

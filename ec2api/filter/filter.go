@@ -12,6 +12,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
@@ -65,7 +66,7 @@ func (s Of[P]) Compile(filters []model.Filter) (Matcher[P], error) {
 	}
 	for i := range filters {
 		f := &filters[i]
-		name := model.Val(f.Name)
+		name := opt.Value(f.Name)
 		values, ok := s.values(name)
 		switch {
 		case !ok:
@@ -166,7 +167,7 @@ func (s Of[P]) Select(items []P, filters []model.Filter) ([]P, error) {
 // CheckNames returns an error if a request has filters that are not in names. "tag" in names stands for tag:KEY.
 func CheckNames(filters []model.Filter, names []string) error {
 	for i := range filters {
-		name := model.Val(filters[i].Name)
+		name := opt.Value(filters[i].Name)
 		switch {
 		case name == "":
 			return Invalid("null")

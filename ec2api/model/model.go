@@ -31,11 +31,3 @@ type Done struct{}
 
 // EncodeXML writes <return>true</return>.
 func (*Done) EncodeXML(w *queryxml.Writer) { w.Text("return", "true") }
-
-// Val returns the value that p points to, or the zero value if p is nil.
-func Val[T any](p *T) (v T) {
-	if p != nil {
-		v = *p
-	}
-	return v
-}

@@ -91,7 +91,7 @@ func Listen(store *Store, cfg Config) (*Node, error) {
 }
 
 func newNode(store *Store, cfg Config, p *peer.Node) *Node {
-	cfg.Shares = slices.Concat(cfg.Shares, share.Withheld(hostRows))
+	cfg.Shares = slices.Concat(cfg.Shares, share.Withheld(hostRows), share.Broadcast(RowPrefix))
 	n := &Node{Node: p, cfg: cfg, store: store, moved: make(map[string]move), lookingUp: make(chan struct{}, 1)}
 	n.roster.Store(new(Roster))
 	n.life, n.cancel = context.WithCancel(context.Background())
@@ -253,7 +253,7 @@ func (n *Node) start() error {
 		guard = n.cfg.NewGuard(n.store, router)
 	}
 	remote.Serve(n.Node, engine, remote.ServerConfig{
-		Timeout: 3 * n.cfg.Election, Protected: append([]string{rosterPrefix}, n.cfg.ProtectedRows...),
+		Timeout: 3 * n.cfg.Election, Protected: append([]string{RowPrefix}, n.cfg.ProtectedRows...),
 		Heartbeats: n.cfg.HeartbeatRows, Router: router, Guard: guard,
 	})
 	n.Refresh()

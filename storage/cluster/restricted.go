@@ -20,8 +20,8 @@ import (
 // A compute-only node is restricted from its admission. A node that an older program has admitted becomes restricted at
 // its next start. The restriction is never lifted.
 
-// rosterPrefix begins the rows of the roster and of the master key.
-const rosterPrefix = "cluster."
+// RowPrefix begins the rows of the roster and of the master key.
+const RowPrefix = "cluster."
 
 // NewGuard returns what limits the reads and writes of restricted nodes on a node that has the store.
 type NewGuard func(*Store, *share.Router) remote.Guard

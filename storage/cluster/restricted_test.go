@@ -25,8 +25,8 @@ func TestRestrictedNodeChangesNeitherTheRosterNorTheLog(t *testing.T) {
 			refused bool
 		}{
 			"another row":           {func(b *kv.Batch) { b.Put([]byte("ec2.x"), nil) }, false},
-			"a range of other rows": {func(b *kv.Batch) { b.DeleteRange([]byte("a"), []byte(rosterPrefix)) }, false},
-			"a row of the cluster":  {func(b *kv.Batch) { b.Put([]byte(rosterPrefix+"x"), nil) }, true},
+			"a range of other rows": {func(b *kv.Batch) { b.DeleteRange([]byte("a"), []byte(RowPrefix)) }, false},
+			"a row of the cluster":  {func(b *kv.Batch) { b.Put([]byte(RowPrefix+"x"), nil) }, true},
 			"a range around them":   {func(b *kv.Batch) { b.DeleteRange([]byte("a"), []byte("z")) }, true},
 		} {
 			b := new(kv.Batch)

@@ -20,11 +20,11 @@ type Age struct {
 	Starts int64  `json:"starts"`
 }
 
-const ageRow = "server.age"
+const AgeRow = "server.age"
 
 // Learn reads the age from a row of the store, if it is the row that contains it.
 func (a *Age) Learn(s kv.Shard, row, value []byte) {
-	if s == kv.Control && string(row) == ageRow {
+	if s == kv.Control && string(row) == AgeRow {
 		_ = json.Unmarshal(value, a) // if this fails, the store counts as one without an age
 	}
 }
@@ -51,11 +51,11 @@ func checkAge(ctx context.Context, store kv.Store, dir *Dir) error {
 }
 
 func readAge(ctx context.Context, store kv.Store) (a Age, err error) {
-	v, err := store.Get(ctx, kv.Control, []byte(ageRow))
+	v, err := store.Get(ctx, kv.Control, []byte(AgeRow))
 	if errors.Is(err, kv.ErrNotFound) {
 		return a, nil
 	}
-	a.Learn(kv.Control, []byte(ageRow), v.Data)
+	a.Learn(kv.Control, []byte(AgeRow), v.Data)
 	return a, err
 }
 
@@ -75,7 +75,7 @@ func countStart(ctx context.Context, store kv.Store, dir *Dir) error {
 		return err
 	}
 	var b kv.Batch
-	b.Put([]byte(ageRow), data)
+	b.Put([]byte(AgeRow), data)
 	switch _, err := store.Commit(ctx, kv.Control, &b); {
 	case errors.Is(err, kv.ErrNoSpace):
 		next.Starts = a.Starts // a server must be able to start on a full disk, so that objects can be deleted

@@ -20,10 +20,11 @@ type step struct {
 // it contains, increase schema and add a step.
 func current() layout {
 	nothing := func(string) error { return nil }
-	return layout{schema: 4, steps: []step{
+	return layout{schema: 5, steps: []step{
 		{1, "may be that of a node", nothing},
 		{2, "may have shared bodies, holes in segments and copies on several disks", nothing},
 		{3, "may have UEFI variables, nested virtualization and the tunnel keys of hosts", nothing},
+		{4, "may have parameters, and rows for the members of Auto Scaling groups", nothing},
 	}}
 }
 
@@ -52,4 +53,11 @@ func (l layout) from(schema int) (step, bool) {
 		}
 	}
 	return step{}, false
+}
+
+// LeaveToOlderProgram undoes the last step of the migration, after the store was refused with kv.ErrOlderVersion. The
+// program that this error names can then open the directory.
+func (d *Dir) LeaveToOlderProgram() error {
+	d.manifest.Schema = 4
+	return d.writeManifest()
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// ringKey is the key of the ring in the control shard.
-const ringKey = "ring.current"
+// RingRow is the key of the ring in the control shard.
+const RingRow = "ring.current"
 
 // The errors of a refused change.
 var (
@@ -218,7 +218,7 @@ func (m *Manager) loadOrCreate(ctx context.Context) (*ring.Ring, error) {
 
 // load returns the ring and the index of the commit that wrote it.
 func (m *Manager) load(ctx context.Context) (*ring.Ring, kv.Index, error) {
-	v, err := m.cfg.Store.Get(ctx, kv.Control, []byte(ringKey))
+	v, err := m.cfg.Store.Get(ctx, kv.Control, []byte(RingRow))
 	if err != nil {
 		return nil, 0, fmt.Errorf("repair: read the ring: %w", err)
 	}
@@ -232,8 +232,8 @@ func (m *Manager) load(ctx context.Context) (*ring.Ring, kv.Index, error) {
 // create writes the first ring. If there is a ring already, the error is kv.ErrConditionFailed.
 func (m *Manager) create(ctx context.Context, rg *ring.Ring) error {
 	b := new(kv.Batch)
-	b.IfRevision([]byte(ringKey), 0)
-	b.Put([]byte(ringKey), rg.Append(nil))
+	b.IfRevision([]byte(RingRow), 0)
+	b.Put([]byte(RingRow), rg.Append(nil))
 	_, err := m.cfg.Store.Commit(ctx, kv.Control, b)
 	if err != nil {
 		return fmt.Errorf("repair: write the ring: %w", err)
@@ -251,7 +251,7 @@ func (m *Manager) Stage(
 		return nil, nil, err
 	}
 	m.adopt(rg) // so that what the caller checks is no older than the condition
-	batch.IfRevision([]byte(ringKey), rev)
+	batch.IfRevision([]byte(RingRow), rev)
 	b := rg.Edit()
 	if err := change(b); errors.Is(err, ErrUnchanged) {
 		return rg, new(ring.Plan), nil
@@ -267,7 +267,7 @@ func (m *Manager) Stage(
 			"add a node or a device first, or keep fewer replicas by --replicas", ErrBelowQuorum, next.Quorum(),
 			next.Width())
 	}
-	batch.Put([]byte(ringKey), next.Append(nil))
+	batch.Put([]byte(RingRow), next.Append(nil))
 	return next, plan, nil
 }
 
@@ -369,7 +369,7 @@ func (m *Manager) Reload(ctx context.Context) error {
 
 // reloadIfChanged adopts rings that were committed by others.
 func (m *Manager) reloadIfChanged(ctx context.Context, e kv.Event) error {
-	if !slices.ContainsFunc(e.Puts, func(p kv.KV) bool { return string(p.Key) == ringKey }) {
+	if !slices.ContainsFunc(e.Puts, func(p kv.KV) bool { return string(p.Key) == RingRow }) {
 		return nil
 	}
 	return m.Reload(ctx)

@@ -2,12 +2,14 @@ package elbserver
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
@@ -30,10 +32,13 @@ var resourceParameters = [...]resourceParameter{
 	{"ResourceArns.member.*", ""}, {"RulePriorities.member.*.RuleArn", balancer.KindRule},
 }
 
-// authorize sets c.Resource, and returns an error unless the policies allow the call. missing says that a resource
-// does not exist, which only a caller with the permission may learn.
-func (c *Call) authorize(ctx context.Context) (missing, _ error) {
-	resources, created := map[string]balancer.Tags{}, c.createdARN()
+// Named holds the tags of the resources that a request names, by their ARNs. A resource that does not exist has none.
+type Named map[string]balancer.Tags
+
+// FindNamed sets c.Resource, and returns all resources that the request names. The error may say that one of them does
+// not exist.
+func (c *Call) FindNamed() (named Named, missing error) {
+	named = Named{}
 	for _, p := range resourceParameters {
 		names := c.Input().Values(p.pattern)
 		if len(names) > maxResources {
@@ -41,111 +46,101 @@ func (c *Call) authorize(ctx context.Context) (missing, _ error) {
 		}
 		for _, arn := range names {
 			var err error
-			if p.kind != classic {
-				c.Resource, err = c.Find(p.kind, arn)
-			} else if c.Action != "CreateLoadBalancer" {
+			if p.kind == classic {
 				c.Resource, err = c.Classic(arn)
 				arn = c.ARN("loadbalancer", arn)
 			} else {
-				continue
+				c.Resource, err = c.Find(p.kind, arn)
 			}
-			if resources[arn], missing = nil, cmp.Or(missing, err); err == nil {
-				resources[arn] = *c.Resource.Tags()
+			if named[arn], missing = nil, cmp.Or(missing, err); err == nil {
+				named[arn] = *c.Resource.Tags()
 			}
 		}
 	}
-	if c.reads() || len(resources) == 0 { // as at AWS, descriptions have no resource
-		resources = map[string]balancer.Tags{cmp.Or(created, "*"): nil}
-	}
-	keys := c.conditionKeys()
-	for _, arn := range slices.Sorted(maps.Keys(resources)) {
-		if err := c.may(ctx, c.Action, arn, resources[arn], keys); err != nil {
-			return nil, err
-		}
-	}
-	if created == "" || c.RequestTags() == nil {
-		return missing, nil
-	}
-	keys[prefix+"createaction"] = []string{c.Action}
-	return missing, c.may(ctx, "AddTags", created, nil, keys)
+	return named, missing
 }
 
-func (c *Call) may(ctx context.Context, action, arn string, tags balancer.Tags, keys map[string][]string) error {
-	keys = maps.Clone(keys)
-	for key, value := range tags {
-		iam.AddTagCondition(keys, "aws:resourcetag/", key, value)
-		iam.AddTagCondition(keys, prefix+"resourcetag/", key, value)
+// RequireOn requires the call's action on each of some resources, or on "*" if there are none.
+func (c *Call) RequireOn(named Named, keys Keys) {
+	if len(named) == 0 {
+		c.Require(iam.Request{Context: keys})
 	}
-	return c.cfg.IAM.Authorize(ctx, iam.Request{Principal: c.Who, Action: prefix + action, Resource: arn,
-		Context: keys})
+	for _, arn := range slices.Sorted(maps.Keys(named)) {
+		all := maps.Clone(keys)
+		tags.AddResource(all, named[arn].Sorted(), "elasticloadbalancing")
+		c.Require(iam.Request{Resource: arn, Context: all})
+	}
 }
 
-// createdARN returns the ARN of the resource that the call creates, with * for its random part, or "".
-func (c *Call) createdARN() string {
-	in := c.Input()
-	switch c.Action {
-	case "CreateLoadBalancer":
-		if name := in.Get("LoadBalancerName"); name != "" {
-			return c.ARN("loadbalancer", name)
-		}
-		t := cmp.Or(balancer.Type(in.Get("Type")), balancer.Application)
-		return c.ARN("loadbalancer", t.Prefix()+in.Get("Name"), "*")
-	case "CreateTargetGroup":
-		return c.ARN("targetgroup", in.Get("Name"), "*")
-	case "CreateListener":
-		return strings.Replace(in.Get("LoadBalancerArn"), ":loadbalancer/", ":listener/", 1) + "/*"
-	case "CreateRule":
-		return strings.Replace(in.Get("ListenerArn"), ":listener/", ":listener-rule/", 1) + "/*"
+// RequireTagging requires the permission to give the request's tags to a new resource. Its ARN has * for the random
+// part.
+func (c *Call) RequireTagging(arn string, keys Keys) {
+	if c.RequestTags() != nil {
+		keys = maps.Clone(keys)
+		keys.Add("createaction", c.Action)
+		c.Require(iam.Request{Action: prefix + "AddTags", Resource: arn, Context: keys})
 	}
-	return ""
 }
 
-// conditionKeys returns the keys of the request. They include the defaults that the action applies, so that leaving a
-// parameter out does not evade a Deny.
-func (c *Call) conditionKeys() map[string][]string {
-	in, keys := c.Input(), c.ConditionKeys(c.cfg.Region)
-	add := func(key string, values ...string) {
-		if len(values) > 0 {
-			keys[key] = append(keys[key], values...)
-		}
+// RequireNew requires the permissions to create a resource that belongs to no other, with the request's tags.
+func (c *Call) RequireNew(arn string, keys Keys) {
+	c.RequireOn(Named{arn: nil}, keys)
+	c.RequireTagging(arn, keys)
+}
+
+// RequireNewBalancer is like RequireNew for a balancer. It returns the
+// security groups, which are the default group of the VPC if the request has none and the type needs one.
+func (c *Call) RequireNewBalancer(arn string, t balancer.Type, scheme *string, groups []string) []string {
+	keys := c.RequestKeys()
+	keys.Add("scheme", opt.Or(scheme, Scheme(false)))
+	if len(groups) == 0 && t != balancer.Network {
+		groups = c.DefaultSecurityGroups(keys[prefix+"subnet"])
 	}
-	add("aws:tagkeys", in.Values("TagKeys.member.*")...)
-	for _, t := range c.RequestTags() {
-		if add("aws:tagkeys", t.Key); c.Action != "RemoveTags" {
-			iam.AddTagCondition(keys, "aws:requesttag/", t.Key, t.Value)
-		}
+	if len(groups) > 0 {
+		keys[prefix+"securitygroup"] = groups
 	}
-	add(prefix+"securitygroup", in.Values("SecurityGroups.member.*")...)
-	add(prefix+"subnet", slices.Concat(in.Values("Subnets.member.*"), in.Values("SubnetMappings.member.*.SubnetId"))...)
+	c.RequireNew(arn, keys)
+	return groups
+}
+
+// OnNamed is the first function of an action on the resources that the request names.
+func OnNamed[In any](c *Call, _ In) error {
+	named, err := c.FindNamed()
+	c.RequireOn(named, c.RequestKeys())
+	return err
+}
+
+// OnNamedIfExists is like OnNamed for a deletion that succeeds if there is nothing to delete.
+func OnNamedIfExists[In any](c *Call, in In) error {
+	err := OnNamed(c, in)
+	if c.gone = errs.KindOf(err) == errs.NotFound; c.gone {
+		return nil
+	}
+	return err
+}
+
+// Keys holds the values of condition keys, by their names in lower case.
+type Keys map[string][]string
+
+// Add adds values to a key of Elastic Load Balancing, such as "scheme".
+func (k Keys) Add(name string, values ...string) {
+	if len(values) > 0 {
+		k[prefix+name] = append(slices.Clip(k[prefix+name]), values...)
+	}
+}
+
+// RequestKeys returns the keys for the parameters that mean the same in all actions.
+func (c *Call) RequestKeys() Keys {
+	in, keys := c.Input(), Keys(tags.OfRequest(c.RequestTags()))
+	if removed := in.Values("TagKeys.member.*"); removed != nil {
+		keys["aws:tagkeys"] = removed
+	}
+	keys.Add("securitygroup", in.Values("SecurityGroups.member.*")...)
+	keys.Add("subnet", slices.Concat(in.Values("Subnets.member.*"), in.Values("SubnetMappings.member.*.SubnetId"))...)
 	defaults, _ := c.DefaultSubnets(in.Values("AvailabilityZones.member.*")) // the action reports the error
 	for _, s := range defaults {
-		add(prefix+"subnet", s.ID)
+		keys.Add("subnet", s.ID)
 	}
-	for _, p := range in.Values("Listeners.member.*.Protocol") {
-		add(prefix+"listenerprotocol", strings.ToUpper(p))
-	}
-	switch r := c.Resource; c.Action {
-	case "CreateLoadBalancer":
-		add(prefix+"scheme", cmp.Or(in.Get("Scheme"), Scheme(false)))
-	case "CreateListener", "ModifyListener":
-		old := cmp.Or(r.Listener, new(balancer.Listener))
-		protocol := cmp.Or(balancer.Protocol(in.Get("Protocol")), old.Protocol)
-		if add(prefix+"listenerprotocol", string(protocol)); protocol.IsSecure() {
-			add(prefix+"securitypolicy", cmp.Or(in.Get("SslPolicy"), old.TLS.Name, balancer.DefaultTLSPolicy))
-		}
-	case "CreateLoadBalancerPolicy":
-		for _, value := range in.Values("PolicyAttributes.member.*.AttributeValue") {
-			if strings.HasPrefix(value, "ELBSecurityPolicy-") {
-				add(prefix+"securitypolicy", value)
-			}
-		}
-	case "SetLoadBalancerPoliciesOfListener":
-		for _, name := range in.Values("PolicyNames.member.*") {
-			p, _ := cmp.Or(r.Balancer, new(balancer.Balancer)).Policy(name) // the action reports the error
-			if predefined := p.Value(balancer.ReferencePolicy); predefined != "" {
-				add(prefix+"securitypolicy", predefined)
-			}
-		}
-	}
+	keys.Add("listenerprotocol", opt.Map(in.Values("Listeners.member.*.Protocol"), strings.ToUpper)...)
 	return keys
 }

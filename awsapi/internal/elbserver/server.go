@@ -7,14 +7,13 @@ package elbserver
 
 import (
 	"context"
-	"reflect"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
-	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
@@ -27,9 +26,11 @@ type API struct {
 	Paths   []string // see awshttp.Route
 	Names   []string // of all actions of the model, sorted
 	Actions map[string]Action
+	// TagAction is the Action of an awshttp.Tagging.
+	TagAction func(awshttp.TagChange) (string, any)
 }
 
-// Call is an authorized request with its transaction.
+// Call is a request with its transaction.
 type Call struct {
 	*queryserver.Request
 	*balancer.Tx
@@ -39,12 +40,13 @@ type Call struct {
 	// AfterCommit, if the action sets it, completes the result.
 	AfterCommit func()
 
-	cfg       *awshttp.Config
+	reads     bool // the action changes nothing
+	gone      bool // the resource to delete does not exist
 	balancers *balancer.Service
 }
 
-// Action decodes and performs a request. [Do] makes an Action.
-type Action func(context.Context, *Call) (queryserver.Result, error)
+// Action is an action of one of the two APIs. [Do] and [Describe] make an Action.
+type Action = awshttp.Action[*Call]
 
 // New returns the server of an API.
 func New(cfg awshttp.Config, balancers *balancer.Service, api API) (*queryserver.Server, error) {
@@ -56,11 +58,12 @@ func New(cfg awshttp.Config, balancers *balancer.Service, api API) (*queryserver
 		if err := r.Translate(dropEmpty); err != nil {
 			return nil, err
 		}
-		return action(ctx, &Call{Request: r, cfg: &cfg, balancers: balancers})
+		return queryserver.ResultOf(action(ctx, &Call{Request: r, balancers: balancers}))
 	}
 	return queryserver.New(cfg, queryserver.Service{
 		Name: "ElasticLoadBalancing", Version: api.Version, Paths: api.Paths, Actions: api.Names, Run: run,
 		Namespace: "http://elasticloadbalancing.amazonaws.com/doc/" + api.Version + "/", BadRequest: true,
+		Tagging: awshttp.Tagging{Service: "elasticloadbalancing", Action: api.TagAction},
 	})
 }
 
@@ -72,45 +75,46 @@ func dropEmpty(name, value string) (string, string) {
 	return name, value
 }
 
-// Do makes an Action of a function that fills the result. After a conflict with another call, f is called again with a
-// new transaction, so it must not change its input.
+// Do is like [awshttp.NewAction], with a function that fills the result.
 //
 //go:noinline
-func Do[In query.Decodable, Out queryserver.Result](f func(*Call, In, Out) error) Action {
-	return func(ctx context.Context, c *Call) (queryserver.Result, error) {
-		in, out := awshttp.NewStruct[In](), awshttp.NewStruct[Out]()
-		if err := c.Decode(in.DecodeQuery); err != nil {
-			return nil, err
-		}
-		return out, c.perform(ctx, func() error {
-			reflect.ValueOf(out).Elem().SetZero()
-			return f(c, in, out)
+func Do[In query.Decodable, Out queryserver.Result](find func(*Call, In) error, f func(*Call, In, Out) error) Action {
+	return awshttp.NewAction(func(_ context.Context, c *Call, in In) (*Call, error) { return c, find(c, in) },
+		func(_ context.Context, c *Call, in In) (Out, error) {
+			out := awshttp.NewStruct[Out]()
+			if c.gone {
+				return out, nil
+			}
+			return out, f(c, in, out)
 		})
+}
+
+// Describe is like Do for an action that only reads. As at AWS, policies have no resource for such an action.
+//
+//go:noinline
+func Describe[In query.Decodable, Out queryserver.Result](f func(*Call, In, Out) error) Action {
+	action := Do(func(c *Call, _ In) error {
+		c.Require(iam.Request{Context: c.RequestKeys()})
+		_, err := c.FindNamed()
+		return err
+	}, f)
+	return func(ctx context.Context, c *Call) (any, error) {
+		c.reads = true
+		return action(ctx, c)
 	}
 }
 
-func (c *Call) reads() bool { return strings.HasPrefix(c.Action, "Describe") }
-
-func (c *Call) perform(ctx context.Context, f func() error) error {
+// Within implements awshttp.Call.
+func (c *Call) Within(ctx context.Context, attempt func() error) error {
 	transact := c.balancers.Update
-	if c.reads() {
+	if c.reads {
 		transact = c.balancers.View
 	} else if err := c.balancers.EnsureDefaultVPC(ctx, c.Account()); err != nil {
 		return err
 	}
 	err := transact(ctx, c.Account(), func(tx *balancer.Tx) error {
-		c.Tx, c.AfterCommit = tx, nil
-		missing, err := c.authorize(ctx)
-		switch {
-		case err != nil:
-			return err
-		case missing == nil:
-			return f()
-		case errs.KindOf(missing) == errs.NotFound &&
-			(c.Action == "DeleteLoadBalancer" || c.Action == "DeleteTargetGroup"):
-			return nil // as at AWS
-		}
-		return missing
+		c.Tx, c.Resource, c.AfterCommit, c.gone = tx, balancer.Resource{}, nil, false
+		return attempt()
 	})
 	if err == nil && c.AfterCommit != nil {
 		c.AfterCommit()

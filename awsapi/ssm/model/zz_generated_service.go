@@ -12,9 +12,19 @@ func Service() awsjson.Model {
 		SigningName: "ssm",
 		Target:      "AmazonSSM",
 		Operations: map[string]awsjson.Operation{
-			"GetParameter":        {},
-			"GetParameters":       {},
-			"GetParametersByPath": {},
+			"AddTagsToResource":       {},
+			"DeleteParameter":         {},
+			"DeleteParameters":        {},
+			"DescribeParameters":      {},
+			"GetParameter":            {},
+			"GetParameterHistory":     {},
+			"GetParameters":           {},
+			"GetParametersByPath":     {},
+			"LabelParameterVersion":   {},
+			"ListTagsForResource":     {},
+			"PutParameter":            {},
+			"RemoveTagsFromResource":  {},
+			"UnlabelParameterVersion": {},
 		},
 	}
 }

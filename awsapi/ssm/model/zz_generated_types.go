@@ -6,6 +6,66 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 )
 
+// AddTagsToResourceRequest is the structure of that name in the API model.
+type AddTagsToResourceRequest struct {
+	ResourceType string  `json:"ResourceType,omitzero" check:"required,enum=Document|ManagedInstance|MaintenanceWindow|Parameter|PatchBaseline|OpsItem|OpsMetadata|Automation|Association|CloudConnector"`
+	ResourceId   *string `json:"ResourceId,omitzero" check:"required"`
+	Tags         []Tag   `json:"Tags,omitzero" check:"required,max=1000"`
+}
+
+// AddTagsToResourceResult is the structure of that name in the API model.
+type AddTagsToResourceResult struct {
+}
+
+// DeleteParameterRequest is the structure of that name in the API model.
+type DeleteParameterRequest struct {
+	Name string `json:"Name,omitzero" check:"required,min=1,max=2048"`
+}
+
+// DeleteParameterResult is the structure of that name in the API model.
+type DeleteParameterResult struct {
+}
+
+// DeleteParametersRequest is the structure of that name in the API model.
+type DeleteParametersRequest struct {
+	Names []string `json:"Names,omitzero" check:"required,min=1,max=10"`
+}
+
+// DeleteParametersResult is the structure of that name in the API model.
+type DeleteParametersResult struct {
+	DeletedParameters []string `json:"DeletedParameters,omitzero"`
+	InvalidParameters []string `json:"InvalidParameters,omitzero"`
+}
+
+// DescribeParametersRequest is the structure of that name in the API model.
+type DescribeParametersRequest struct {
+	Filters          []ParametersFilter      `json:"Filters,omitzero"`
+	ParameterFilters []ParameterStringFilter `json:"ParameterFilters,omitzero"`
+	MaxResults       *int                    `json:"MaxResults,omitzero" check:"min=1,max=50"`
+	NextToken        *string                 `json:"NextToken,omitzero"`
+	Shared           *bool                   `json:"Shared,omitzero"`
+}
+
+// DescribeParametersResult is the structure of that name in the API model.
+type DescribeParametersResult struct {
+	Parameters []ParameterMetadata `json:"Parameters,omitzero"`
+	NextToken  *string             `json:"NextToken,omitzero"`
+}
+
+// GetParameterHistoryRequest is the structure of that name in the API model.
+type GetParameterHistoryRequest struct {
+	Name           string  `json:"Name,omitzero" check:"required,min=1,max=2048"`
+	WithDecryption *bool   `json:"WithDecryption,omitzero"`
+	MaxResults     *int    `json:"MaxResults,omitzero" check:"min=1,max=50"`
+	NextToken      *string `json:"NextToken,omitzero"`
+}
+
+// GetParameterHistoryResult is the structure of that name in the API model.
+type GetParameterHistoryResult struct {
+	Parameters []ParameterHistory `json:"Parameters,omitzero"`
+	NextToken  *string            `json:"NextToken,omitzero"`
+}
+
 // GetParameterRequest is the structure of that name in the API model.
 type GetParameterRequest struct {
 	Name           string `json:"Name,omitzero" check:"required,min=1,max=2048"`
@@ -19,11 +79,12 @@ type GetParameterResult struct {
 
 // GetParametersByPathRequest is the structure of that name in the API model.
 type GetParametersByPathRequest struct {
-	Path           string  `json:"Path,omitzero" check:"required,min=1,max=2048"`
-	Recursive      *bool   `json:"Recursive,omitzero"`
-	WithDecryption *bool   `json:"WithDecryption,omitzero"`
-	MaxResults     *int    `json:"MaxResults,omitzero" check:"min=1,max=10"`
-	NextToken      *string `json:"NextToken,omitzero"`
+	Path             string                  `json:"Path,omitzero" check:"required,min=1,max=2048"`
+	Recursive        *bool                   `json:"Recursive,omitzero"`
+	ParameterFilters []ParameterStringFilter `json:"ParameterFilters,omitzero"`
+	WithDecryption   *bool                   `json:"WithDecryption,omitzero"`
+	MaxResults       *int                    `json:"MaxResults,omitzero" check:"min=1,max=10"`
+	NextToken        *string                 `json:"NextToken,omitzero"`
 }
 
 // GetParametersByPathResult is the structure of that name in the API model.
@@ -44,6 +105,30 @@ type GetParametersResult struct {
 	InvalidParameters []string    `json:"InvalidParameters,omitzero"`
 }
 
+// LabelParameterVersionRequest is the structure of that name in the API model.
+type LabelParameterVersionRequest struct {
+	Name             string   `json:"Name,omitzero" check:"required,min=1,max=2048"`
+	ParameterVersion *int64   `json:"ParameterVersion,omitzero"`
+	Labels           []string `json:"Labels,omitzero" check:"required,min=1,max=10"`
+}
+
+// LabelParameterVersionResult is the structure of that name in the API model.
+type LabelParameterVersionResult struct {
+	InvalidLabels    []string `json:"InvalidLabels,omitzero"`
+	ParameterVersion *int64   `json:"ParameterVersion,omitzero"`
+}
+
+// ListTagsForResourceRequest is the structure of that name in the API model.
+type ListTagsForResourceRequest struct {
+	ResourceType string  `json:"ResourceType,omitzero" check:"required,enum=Document|ManagedInstance|MaintenanceWindow|Parameter|PatchBaseline|OpsItem|OpsMetadata|Automation|Association|CloudConnector"`
+	ResourceId   *string `json:"ResourceId,omitzero" check:"required"`
+}
+
+// ListTagsForResourceResult is the structure of that name in the API model.
+type ListTagsForResourceResult struct {
+	TagList []Tag `json:"TagList,omitzero"`
+}
+
 // Parameter is the structure of that name in the API model.
 type Parameter struct {
 	Name             *string       `json:"Name,omitzero"`
@@ -55,4 +140,108 @@ type Parameter struct {
 	LastModifiedDate *awsjson.Time `json:"LastModifiedDate,omitzero"`
 	ARN              *string       `json:"ARN,omitzero"`
 	DataType         *string       `json:"DataType,omitzero"`
+}
+
+// ParameterHistory is the structure of that name in the API model.
+type ParameterHistory struct {
+	Name             *string                 `json:"Name,omitzero"`
+	Type             *string                 `json:"Type,omitzero"`
+	KeyId            *string                 `json:"KeyId,omitzero"`
+	LastModifiedDate *awsjson.Time           `json:"LastModifiedDate,omitzero"`
+	LastModifiedUser *string                 `json:"LastModifiedUser,omitzero"`
+	Description      *string                 `json:"Description,omitzero"`
+	Value            *string                 `json:"Value,omitzero"`
+	AllowedPattern   *string                 `json:"AllowedPattern,omitzero"`
+	Version          *int64                  `json:"Version,omitzero"`
+	Labels           []string                `json:"Labels,omitzero"`
+	Tier             *string                 `json:"Tier,omitzero"`
+	Policies         []ParameterInlinePolicy `json:"Policies,omitzero"`
+	DataType         *string                 `json:"DataType,omitzero"`
+}
+
+// ParameterInlinePolicy is the structure of that name in the API model.
+type ParameterInlinePolicy struct {
+	PolicyText   *string `json:"PolicyText,omitzero"`
+	PolicyType   *string `json:"PolicyType,omitzero"`
+	PolicyStatus *string `json:"PolicyStatus,omitzero"`
+}
+
+// ParameterMetadata is the structure of that name in the API model.
+type ParameterMetadata struct {
+	Name             *string                 `json:"Name,omitzero"`
+	ARN              *string                 `json:"ARN,omitzero"`
+	Type             *string                 `json:"Type,omitzero"`
+	KeyId            *string                 `json:"KeyId,omitzero"`
+	LastModifiedDate *awsjson.Time           `json:"LastModifiedDate,omitzero"`
+	LastModifiedUser *string                 `json:"LastModifiedUser,omitzero"`
+	Description      *string                 `json:"Description,omitzero"`
+	AllowedPattern   *string                 `json:"AllowedPattern,omitzero"`
+	Version          *int64                  `json:"Version,omitzero"`
+	Tier             *string                 `json:"Tier,omitzero"`
+	Policies         []ParameterInlinePolicy `json:"Policies,omitzero"`
+	DataType         *string                 `json:"DataType,omitzero"`
+}
+
+// ParameterStringFilter is the structure of that name in the API model.
+type ParameterStringFilter struct {
+	Key    string   `json:"Key,omitzero" check:"required,min=1,max=132"`
+	Option string   `json:"Option,omitzero" check:"min=1,max=10"`
+	Values []string `json:"Values,omitzero" check:"min=1,max=50"`
+}
+
+// ParametersFilter is the structure of that name in the API model.
+type ParametersFilter struct {
+	Key    string   `json:"Key,omitzero" check:"required,enum=Name|Type|KeyId"`
+	Values []string `json:"Values,omitzero" check:"required,min=1,max=50"`
+}
+
+// PutParameterRequest is the structure of that name in the API model.
+type PutParameterRequest struct {
+	Name           string  `json:"Name,omitzero" check:"required,min=1,max=2048"`
+	Description    *string `json:"Description,omitzero" check:"max=1024"`
+	Value          *string `json:"Value,omitzero" check:"required,secret"`
+	Type           string  `json:"Type,omitzero" check:"enum=String|StringList|SecureString"`
+	KeyId          string  `json:"KeyId,omitzero" check:"min=1,max=256"`
+	Overwrite      *bool   `json:"Overwrite,omitzero"`
+	AllowedPattern *string `json:"AllowedPattern,omitzero" check:"max=1024"`
+	Tags           []Tag   `json:"Tags,omitzero" check:"max=1000"`
+	Tier           string  `json:"Tier,omitzero" check:"enum=Standard|Advanced|Intelligent-Tiering"`
+	Policies       string  `json:"Policies,omitzero" check:"min=1,max=4096"`
+	DataType       *string `json:"DataType,omitzero" check:"max=128"`
+}
+
+// PutParameterResult is the structure of that name in the API model.
+type PutParameterResult struct {
+	Version *int64  `json:"Version,omitzero"`
+	Tier    *string `json:"Tier,omitzero"`
+}
+
+// RemoveTagsFromResourceRequest is the structure of that name in the API model.
+type RemoveTagsFromResourceRequest struct {
+	ResourceType string   `json:"ResourceType,omitzero" check:"required,enum=Document|ManagedInstance|MaintenanceWindow|Parameter|PatchBaseline|OpsItem|OpsMetadata|Automation|Association|CloudConnector"`
+	ResourceId   *string  `json:"ResourceId,omitzero" check:"required"`
+	TagKeys      []string `json:"TagKeys,omitzero" check:"required"`
+}
+
+// RemoveTagsFromResourceResult is the structure of that name in the API model.
+type RemoveTagsFromResourceResult struct {
+}
+
+// Tag is the structure of that name in the API model.
+type Tag struct {
+	Key   string  `json:"Key,omitzero" check:"required,min=1,max=128"`
+	Value *string `json:"Value,omitzero" check:"required,max=256"`
+}
+
+// UnlabelParameterVersionRequest is the structure of that name in the API model.
+type UnlabelParameterVersionRequest struct {
+	Name             string   `json:"Name,omitzero" check:"required,min=1,max=2048"`
+	ParameterVersion *int64   `json:"ParameterVersion,omitzero" check:"required"`
+	Labels           []string `json:"Labels,omitzero" check:"required,min=1,max=10"`
+}
+
+// UnlabelParameterVersionResult is the structure of that name in the API model.
+type UnlabelParameterVersionResult struct {
+	RemovedLabels []string `json:"RemovedLabels,omitzero"`
+	InvalidLabels []string `json:"InvalidLabels,omitzero"`
 }

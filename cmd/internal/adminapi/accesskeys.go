@@ -47,7 +47,7 @@ func (h *handler) performAsRoot(
 	if owner, err := h.IAM.User(ctx, a.ID, root.ARN); err == nil { // the operator may have deleted it
 		root.UserName = owner.Name
 	}
-	status, response = h.PerformIAM(root, form)
+	status, response = h.PerformIAM(context.WithoutCancel(ctx), root, string(form))
 	return status, response, nil
 }
 

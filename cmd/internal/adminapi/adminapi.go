@@ -82,7 +82,7 @@ type Services struct {
 	// HasShare says that IAM has only what concerns this compute-only node.
 	HasShare bool
 	// PerformIAM performs a request of IAM's protocol for a principal that needs no signature.
-	PerformIAM func(who iam.Principal, form []byte) (status int, response []byte)
+	PerformIAM func(ctx context.Context, who iam.Principal, form string) (status int, response []byte)
 	// Audit gets an event for every call on the socket that may change something. It may be nil.
 	Audit awshttp.Observer
 	// Why returns why policies denied a request, as JSON. If account is not empty, Why shows only that account's part.

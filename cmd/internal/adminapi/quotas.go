@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"context"
+	"github.com/aureole-cloud/aureole/cmd/internal/services"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -75,9 +76,10 @@ func (h *handler) setAccountQuota(ctx context.Context, q *Quota) error {
 		}
 	}
 	for text, limit := range q.Set {
-		switch name, ok := quota.Parse(text); {
+		switch name, ok := services.Quotas().Parse(text); {
 		case !ok:
-			return errs.New(errs.Invalid, "", "there is no quota %q: want one of %v", errs.Clip(text), quota.Names())
+			return errs.New(errs.Invalid, "", "there is no quota %q: want one of %v", errs.Clip(text),
+				services.Quotas())
 		case limit == nil:
 			reset = append(reset, name)
 		case *limit == Unlimited:
@@ -102,7 +104,7 @@ func (h *handler) quotaOf(ctx context.Context, bucket, account string) (Quota, e
 }
 
 func (h *handler) accountQuota(ctx context.Context, account string) (Quota, error) {
-	all, err := h.Quotas.Status(ctx, account)
+	all, err := h.Quotas.Status(ctx, account, services.Quotas())
 	q := Quota{AccountID: account, Quotas: map[string]NamedQuota{}}
 	for _, s := range all {
 		if s.Limit == quota.Unlimited {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 
+	"github.com/aureole-cloud/aureole/cmd/internal/services"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 )
 
@@ -39,7 +40,7 @@ func (h *handler) usage(r *http.Request) (any, error) {
 	if u.Buckets, err = h.Objects.Quotas.BucketCount(r.Context(), account); err != nil {
 		return nil, err
 	}
-	all, err := h.Quotas.Status(r.Context(), account)
+	all, err := h.Quotas.Status(r.Context(), account, services.Quotas())
 	for _, s := range all {
 		if s.Limit == quota.Unlimited {
 			s.Limit = Unlimited

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"github.com/aureole-cloud/aureole/cmd/internal/services"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -37,7 +38,7 @@ NAME=LIMIT sets one quota of an account and leaves its others as they are. LIMIT
 
 Without NAME=LIMIT, the command sets both --bytes and --objects, and removes the limit that is not given.
 With neither flag it removes both limits of a bucket; for an account, write bytes=default objects=default.`,
-			quota.Names()),
+			services.Quotas()),
 		RunE: func(c *cobra.Command, limits []string) error {
 			var err error
 			if q.MaxBytes, err = config.ParseSize(size); err != nil {
@@ -90,9 +91,9 @@ func parseLimits(given []string) (map[string]*int64, error) {
 	all := map[string]*int64{}
 	for _, arg := range given {
 		text, value, _ := strings.Cut(arg, "=")
-		name, ok := quota.Parse(text)
+		name, ok := services.Quotas().Parse(text)
 		if !ok {
-			return nil, fmt.Errorf("%q: want NAME=LIMIT with one of %v", arg, quota.Names())
+			return nil, fmt.Errorf("%q: want NAME=LIMIT with one of %v", arg, services.Quotas())
 		}
 		if all[text] = nil; value == "default" {
 			continue

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"github.com/aureole-cloud/aureole/cmd/internal/services"
 	"maps"
 	"slices"
 	"strconv"
@@ -31,13 +32,13 @@ func (c *Config) NetworkLimits() (network.Limits, error) {
 	const maxQuota = 1_000_000
 	for _, q := range c.Quotas {
 		name, value, _ := strings.Cut(q, "=")
-		if _, ok := quota.Parse(name); ok {
+		if _, ok := services.Quotas().Parse(name); ok {
 			continue
 		}
 		to := names[name]
 		if to == nil {
 			return l, fmt.Errorf("quota %q: want NAME=NUMBER with one of %s, or of %v", q,
-				strings.Join(slices.Sorted(maps.Keys(names)), ", "), quota.Names())
+				strings.Join(slices.Sorted(maps.Keys(names)), ", "), services.Quotas())
 		}
 		n, err := strconv.Atoi(value)
 		if err != nil || n < 1 || n > maxQuota {
@@ -56,7 +57,7 @@ func (c *Config) QuotaDefaults() (quota.Limits, error) {
 	}
 	for _, q := range c.Quotas {
 		text, value, _ := strings.Cut(q, "=")
-		if name, ok := quota.Parse(text); ok { // NetworkLimits checks the others
+		if name, ok := services.Quotas().Parse(text); ok { // NetworkLimits checks the others
 			limit, err := ParseLimit(name, value)
 			if err != nil {
 				return nil, err

@@ -2,18 +2,15 @@ package server
 
 import (
 	"context"
-	"slices"
 
 	"github.com/aureole-cloud/aureole/awshttp/throttle"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
-	"github.com/aureole-cloud/aureole/core/ec2/chunk"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
-	"github.com/aureole-cloud/aureole/core/identity/iam"
-	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/resource/budget"
+	"github.com/aureole-cloud/aureole/core/resource/idempotency"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
-	"github.com/aureole-cloud/aureole/core/s3/object/rows"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
 // limitAccounts puts the limits on the calls and on the control records of each account into force.
@@ -23,12 +20,12 @@ func (s *Server) limitAccounts(ctx context.Context) error {
 	}
 	ledger, err := budget.Open(ctx, budget.Config{
 		Store: s.store, Logger: s.log.With("part", "budget"),
-		Limit: func(account string) int64 { return s.quotas.Limit(account, quota.RecordBytes) },
-		Families: slices.Concat(iam.Families(), kms.Families(), rows.Families(), network.Families(), records.Families(),
-			chunk.Families(), quota.Families()),
+		Limit:    func(account string) int64 { return s.quotas.Limit(account, quota.RecordBytes) },
+		Families: s.declared.Families,
 		Numerous: []budget.Numerous{
-			{Prefix: records.InstancePrefix}, {Prefix: records.VolumePrefix}, {Prefix: "tag.r"}, {Prefix: "idem.t"},
-			{Prefix: "net.e", IDs: s.interfacesOf},
+			{Prefix: records.InstancePrefix}, {Prefix: records.VolumePrefix}, {Prefix: tags.RowPrefix},
+			{Prefix: idempotency.RowPrefix},
+			{Prefix: network.InterfacePrefix, IDs: s.interfacesOf},
 		},
 	})
 	if err != nil {

@@ -69,7 +69,7 @@ func (s *Server) adminServices() adminapi.Services {
 		IAM: s.iam, Keys: s.keys, Objects: s.objects, Targets: s.targets, MasterKey: s.masterKey,
 		Compute: s.compute.Instances, Images: s.compute.Images, Quotas: s.quotas,
 		Node: s.node, Cluster: s.cluster, Store: s.store, Devices: s.devices, Repairer: s.repairer, Tasks: s.tasks,
-		CatchUp: s.store.CatchUp, PerformIAM: s.identity.Perform, Why: s.denials.Why, Audit: s.recorder(),
+		CatchUp: s.store.CatchUp, PerformIAM: s.identity.InvokeForm, Why: s.denials.Why, Audit: s.recorder(),
 		Records: s.compute.Records, Hosting: s.compute.Hosting, Hypervisor: s.cfg.Hypervisor, Index: s.index,
 		Migrations: migration.NewStore(s.store, s.objects.Imports),
 		TakeSnapshot: func(ctx context.Context) (recovery.Snapshot, func(), error) {

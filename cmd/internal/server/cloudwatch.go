@@ -37,7 +37,7 @@ func (s *Server) openAlarms() {
 	s.background("recorder of metrics", s.figures.Run)
 	s.alarms = alarm.NewService(alarm.Config{
 		Store: s.store, Region: s.cfg.Region, Metrics: s.series, Quotas: s.quotas, Targets: s.publisher,
-		Instances: ec2action.Instances{IAM: s.iam, Policy: s.ec2Policy, Compute: s.compute.Instances},
+		Instances: ec2action.Instances{Policy: s.ec2Policy, Compute: s.compute.Instances},
 		Account:   s.iam.Account,
 	})
 	s.background("alarms", func(ctx context.Context) { s.alarms.Run(ctx, s.log.With("part", "alarm"), &s.controllers) })

@@ -3,21 +3,10 @@ package server
 import (
 	"context"
 	"net"
-	"slices"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
 	"github.com/aureole-cloud/aureole/core/cluster"
-	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
-	"github.com/aureole-cloud/aureole/core/ec2/network"
-	"github.com/aureole-cloud/aureole/core/host/hostaccess"
 	"github.com/aureole-cloud/aureole/core/host/hostsecrets"
-	"github.com/aureole-cloud/aureole/core/identity/iam"
-	"github.com/aureole-cloud/aureole/core/resource/controlstore"
-	"github.com/aureole-cloud/aureole/core/s3/object/rows"
-	"github.com/aureole-cloud/aureole/core/services/balancer"
-	"github.com/aureole-cloud/aureole/storage/clock"
-	"github.com/aureole-cloud/aureole/storage/kv/share"
-	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
 // join runs before the store and the keys are opened, because a new node gets its secrets from the cluster.
@@ -31,7 +20,7 @@ func (s *Server) join(ctx context.Context) (err error) {
 		Dir: s.dir, DataDirs: s.cfg.Data, Token: s.cfg.Join, ComputeOnly: s.cfg.ComputeOnly,
 		Address: s.cfg.ClusterAddress, EndpointIP: endpoint,
 		Name: s.cfg.NodeName, Zone: s.cfg.NodeZone, Region: s.cfg.Region, Host: s.cfg.Hypervisor != "off",
-		ElectionTimeout: s.cfg.ElectionTimeout, Peers: s.cfg.ClusterPeers, Logger: s.log, Shares: s.shares(),
+		ElectionTimeout: s.cfg.ElectionTimeout, Peers: s.cfg.ClusterPeers, Logger: s.log, Shares: s.declared.Hosts,
 		NewGuard:          s.newHostGuard,
 		CreateSharedFiles: func() error { _, err := s.hostKeys.Identity(); return err },
 	})
@@ -41,16 +30,6 @@ func (s *Server) join(ctx context.Context) (err error) {
 	s.onClose("listener for other nodes", s.node.CloseListener)
 	s.hostCalls = cluster.HostCalls{Node: s.node, Local: &s.host}
 	return s.node.CreateMasterKey()
-}
-
-// shares returns the rules for what compute-only hosts follow. The changes of all other rows reach every host.
-func (s *Server) shares() share.Rules {
-	return slices.Concat(network.Shares(s.addressPool(), records.InstanceRow),
-		records.Shares(), iam.Shares(), hostaccess.Withheld(),
-		controlstore.SharedByAccount(balancer.BalancerRowPrefix, balancer.GroupRowPrefix, balancer.ObservedRowPrefix),
-		share.Withheld("tag.", "idem.", "chunk.", "keypair.", "launch.", "fleet.", "quota.", "alarm.", "scale.",
-			"elb.c", repair.HeldOrphansPrefix, clock.RowPrefix,
-			rows.CtlLeases))
 }
 
 // hasShare reports whether this node follows only its share of the records. Such a node serves no calls of accounts.

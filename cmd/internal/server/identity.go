@@ -2,18 +2,10 @@ package server
 
 import (
 	"context"
-	"slices"
 
-	"github.com/aureole-cloud/aureole/core/ec2/compute"
-	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
-	"github.com/aureole-cloud/aureole/core/ec2/fleet"
-	"github.com/aureole-cloud/aureole/core/ec2/launchtemplate"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/identity/masterkey"
-	"github.com/aureole-cloud/aureole/core/s3/delivery"
-	"github.com/aureole-cloud/aureole/core/services/autoscaling"
-	"github.com/aureole-cloud/aureole/core/services/balancer"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -52,11 +44,7 @@ func (s *Server) openKeys(ctx context.Context) (err error) {
 		return err
 	}
 	s.onClose("keys", s.keys.Close)
-	s.masterKey = &masterkey.Rotator{
-		Keyring: s.node.Keyring(),
-		Rows: slices.Concat(iam.Sealed(), kms.Sealed(), delivery.Sealed(), compute.Sealed(),
-			launchtemplate.Sealed(), image.Sealed(), fleet.Sealed(), balancer.Sealed(), autoscaling.Sealed()),
-	}
+	s.masterKey = &masterkey.Rotator{Keyring: s.node.Keyring(), Rows: s.declared.Sealed}
 	s.background("master key", func(ctx context.Context) { s.masterKey.Run(ctx, s.log, &s.controllers) })
 	return nil
 }

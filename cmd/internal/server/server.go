@@ -33,6 +33,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
+	"github.com/aureole-cloud/aureole/cmd/internal/services"
 	"github.com/aureole-cloud/aureole/console"
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/cluster"
@@ -48,6 +49,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/identity/masterkey"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/s3/delivery"
 	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/core/services/alarm"
@@ -78,6 +80,7 @@ type Server struct {
 
 	simulate []func(*agent.Config) // see Open
 
+	declared   table.Declaration // of all services
 	dir        *datadir.Dir
 	sealer     *iam.Sealer
 	masterKey  *masterkey.Rotator
@@ -166,6 +169,9 @@ func Open(ctx context.Context, cfg config.Config, log *slog.Logger, simulate ...
 		if err == nil {
 			return s, nil
 		}
+		if errors.Is(err, kv.ErrOlderVersion) {
+			err = errors.Join(err, s.dir.LeaveToOlderProgram())
+		}
 		noMajority := s.node != nil && s.node.Peer() != nil &&
 			(errors.Is(err, kv.ErrUnavailable) || errors.Is(err, kv.ErrUnknownOutcome))
 		if err = errors.Join(err, s.close()); !noMajority || !peer.Sleep(ctx, time.Second) {
@@ -176,7 +182,7 @@ func Open(ctx context.Context, cfg config.Config, log *slog.Logger, simulate ...
 }
 
 func (s *Server) open(ctx context.Context) error {
-	s.limits = s.cfg.Limits()
+	s.limits, s.declared = s.cfg.Limits(), services.Declaration(s.addressPool())
 	s.log.Debug("limits", "limits", s.limits)
 	s.clients = httpd.NewClients(s.limits.Connections, s.limits.UnauthenticatedBytes, prefixes(s.cfg.SharedAddresses)).
 		Behind(prefixes(s.cfg.TrustedProxies))

@@ -3,8 +3,10 @@ package server
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/acm"
 	scalingapi "github.com/aureole-cloud/aureole/awsapi/autoscaling"
 	"github.com/aureole-cloud/aureole/awsapi/cloudtrail"
@@ -18,12 +20,12 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/organizations"
 	"github.com/aureole-cloud/aureole/awsapi/rbin"
 	"github.com/aureole-cloud/aureole/awsapi/signin"
-	"github.com/aureole-cloud/aureole/awsapi/ssm"
 	"github.com/aureole-cloud/aureole/awsapi/sts"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
+	"github.com/aureole-cloud/aureole/cmd/internal/services"
 	"github.com/aureole-cloud/aureole/core/ec2/connect"
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
 	"github.com/aureole-cloud/aureole/core/ec2/fleet"
@@ -32,9 +34,11 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/launchtemplate"
 	"github.com/aureole-cloud/aureole/core/ec2/reachability"
 	"github.com/aureole-cloud/aureole/core/resource/idempotency"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/services/audit"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
+	"github.com/aureole-cloud/aureole/core/services/parameter"
 	"github.com/aureole-cloud/aureole/ec2api"
 )
 
@@ -74,11 +78,30 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		r.Add(organizations.New(c)),
 		r.Add(rbin.New(c, s.compute.RecycleBin)),
 		r.Add(signin.New(c, s.consoleFor)),
-		r.Add(ssm.New(c, s.compute.Images)),
 		r.Add(sts.New(c)),
 		r.Add(adminapi.NewService(c, s.adminServices())),
 		r.Add(awsjson.NewFallback(c)),
+		s.openListed(c, r),
 	)
+}
+
+func (s *Server) tables() table.Store { return table.Store{KV: s.store, Quotas: s.quotas} }
+
+// openListed adds the services that need no wiring of their own.
+func (s *Server) openListed(c awshttp.Config, r *awshttp.Router) error {
+	env := awsapi.Environment{
+		Config: c, Tables: s.tables(), KMS: s.keys, Images: s.compute.Images, Buckets: s.objects.Buckets, Router: r,
+		Tagged: append(slices.Clip(s.declared.Tagged), s.keys.Tagged()),
+	}
+	for _, service := range services.All(s.addressPool()) {
+		if service.Open == nil {
+			continue
+		}
+		if err := r.Add(service.Open(env)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
@@ -88,7 +111,7 @@ func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
 	s.background("ended gateways and peerings", func(ctx context.Context) {
 		s.networks.RunSweeper(ctx, &s.controllers)
 	})
-	pairs, templates := keypair.NewService(s.store), launchtemplate.NewService(s.store, s.sealer)
+	pairs, templates := keypair.NewService(s.tables()), launchtemplate.NewService(s.tables(), s.sealer)
 	_, endpoint, _ := strings.Cut(s.info.Endpoint, "://")
 	analyzer := reachability.NewService(reachability.ServiceConfig{
 		Store: s.store, Quotas: s.quotas, Network: s.networks, Instance: s.compute.Instances.Instance,
@@ -101,8 +124,10 @@ func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
 	})
 	s.ec2Policy = policy
 	s.openAlarms()
+	parameters := parameter.Service{Region: c.Region, Tables: s.tables(), IAM: c.IAM, KMS: s.keys}
 	launcher := launch.NewService(launch.Config{
-		Policy: policy, Templates: templates, Network: s.networks, Types: s.types,
+		ImageParameter: parameters.ImageID,
+		Policy:         policy, Templates: templates, Network: s.networks, Types: s.types,
 		Compute: s.compute.Instances, Images: s.compute.Images,
 	})
 	fleets := fleet.NewService(fleet.Config{

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -26,9 +27,13 @@ const (
 	rowPageRefs = "chunk.r"
 )
 
-// Families says whose budget the rows of this package count for.
-func Families() []controlstore.Family {
-	return controlstore.Unowned("chunk.") // they grow with the stored bytes, and are not kept in memory
+// RowPrefix begins the keys of all rows of this package.
+const RowPrefix = "chunk."
+
+// Declaration declares the rows of this package.
+func Declaration() table.Declaration {
+	// The rows grow with the stored bytes, and are not kept in memory.
+	return table.Declaration{Prefixes: []string{RowPrefix}, Families: controlstore.Unowned(RowPrefix)}
 }
 
 // The states of a map.

@@ -35,7 +35,7 @@ const kernelSize = int64(len("kernel"))
 func (c *cloud) usage(t *testing.T) quota.Limits {
 	t.Helper()
 	used := quota.Limits{}
-	for _, q := range testutil.MustGet(c.quotas.Status(t.Context(), c.who.AccountID))(t) {
+	for _, q := range testutil.MustGet(c.quotas.Status(t.Context(), c.who.AccountID, quota.Common()))(t) {
 		used[q.Name] = q.Used
 	}
 	return used

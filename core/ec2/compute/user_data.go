@@ -3,6 +3,7 @@ package compute
 import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 )
 
 // UserData returns the user data of an instance in the clear.
@@ -16,9 +17,9 @@ func (s *Service) setUserData(i *records.Instance, data []byte) {
 	}
 }
 
-// Sealed describes the rows of this package that contain sealed secrets.
-func Sealed() []iam.SealedRows {
-	return []iam.SealedRows{{
+// Declaration declares the secrets that this package seals in the rows of package records.
+func Declaration() table.Declaration {
+	return table.Declaration{Sealed: []table.SealedRows{{
 		Prefix: records.InstancePrefix,
 		Rewrite: func(_, value []byte, visit func(string, *[]byte)) ([]byte, error) {
 			var i records.Instance
@@ -28,5 +29,5 @@ func Sealed() []iam.SealedRows {
 			visit(records.UserDataContext(i.ID), &i.SealedUserData)
 			return records.Schema.Encode(&i), nil
 		},
-	}}
+	}}}
 }

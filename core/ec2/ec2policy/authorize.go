@@ -22,6 +22,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/aureole-cloud/aureole/core/base/arn"
 	"github.com/aureole-cloud/aureole/core/ec2/compute"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/snapshot"
@@ -53,6 +54,17 @@ func New(cfg Config) *Authorizer { return &Authorizer{cfg} }
 type Caller struct {
 	iam.Principal
 	Keys Keys
+}
+
+// Author returns the caller in the form that is stored.
+func (c Caller) Author() iam.Author {
+	return iam.Author{Principal: c.Ref(), Keys: iam.RequestKeys(c.Keys)}
+}
+
+// Resume returns a stored caller with its present rights. If the caller was deleted, the error is of kind Denied.
+func (a *Authorizer) Resume(ctx context.Context, author iam.Author) (Caller, error) {
+	who, err := a.cfg.IAM.Resume(ctx, author)
+	return Caller{Principal: who, Keys: Keys(author.Keys)}, err
 }
 
 // Keys holds the values of condition keys, by their names in lower case.
@@ -93,7 +105,7 @@ func (d *Denial) Unwrap() error { return d.Err }
 
 // ARN returns the ARN of a resource in an account.
 func (a *Authorizer) ARN(account, resourceType, id string) string {
-	return "arn:aws:ec2:" + a.cfg.Region + ":" + account + ":" + resourceType + "/" + id
+	return arn.Format("ec2", a.cfg.Region, account, resourceType+"/"+id)
 }
 
 // policyARN is like ARN, but leaves out the account of images and snapshots, because they can be shared.
@@ -116,10 +128,7 @@ func (a *Authorizer) keysOf(c Caller, ofResource Keys, requestTags []tags.Tag) K
 		}
 	}
 	keys.Set("availabilityzoneid", zoneIDs...)
-	for _, t := range requestTags {
-		iam.AddTagCondition(keys, "aws:requesttag/", t.Key, t.Value)
-		keys["aws:tagkeys"] = append(keys["aws:tagkeys"], t.Key)
-	}
+	tags.AddRequest(keys, requestTags...)
 	return keys
 }
 

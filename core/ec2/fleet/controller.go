@@ -14,7 +14,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/ids"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
-	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -127,7 +126,7 @@ func (s *Service) review(ctx context.Context, tx *records.Tx, f *Fleet) error {
 	switch {
 	case f.End != "":
 		if len(f.Members) == 0 && !f.dirty && tx.Clock.Passed(f.Changed.Add(retention)) {
-			remove(tx, f)
+			return remove(tx, f)
 		}
 	case f.kind() == ids.SpotRequest && !f.Maintain && len(f.Members)+len(f.Former) > 0: // it does not expire any more
 		if f.Fulfilled(true) == 0 {
@@ -268,7 +267,5 @@ func (s *Service) terminate(
 
 // callerOf returns the principal who last configured a fleet, with its present rights.
 func (s *Service) callerOf(ctx context.Context, f *Fleet) (ec2policy.Caller, error) {
-	who, err := s.cfg.IAM.Principal(ctx, f.Principal)
-	who.Facts = iam.RequestKeys(f.Keys)
-	return ec2policy.Caller{Principal: who, Keys: f.Keys}, err
+	return s.cfg.Policy.Resume(ctx, f.Author)
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/ids"
-	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
@@ -35,8 +34,7 @@ type Spec struct {
 // configuration is the sealed part of a fleet.
 type configuration struct {
 	Spec
-	Principal iam.PrincipalRef
-	Keys      ec2policy.Keys
+	iam.Author
 }
 
 // Fleet is a group of instances with a target capacity.
@@ -151,6 +149,6 @@ func (f *Fleet) fail(p Problem) {
 }
 
 func problemOf(err error) Problem {
-	code, message := launch.Explain(err, "request")
+	code, message := launch.Explain(err, "The user or role that last configured the request")
 	return Problem{code, message}
 }

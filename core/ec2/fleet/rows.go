@@ -9,30 +9,45 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/ids"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
-	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 const (
-	schema    controlstore.Schema = 1
-	rowPrefix                     = "fleet.f"
+	rowPrefix = "fleet.f"
 	// maxConfiguration limits the configurations that one request stores, in bytes of JSON: those of one fleet, and
 	// maxCreated those of all its fleets.
 	maxConfiguration = 256 << 10
 	maxCreated       = 4 << 20
 )
 
-func row(account, id string) []byte { return []byte(rowPrefix + account + id) }
+var (
+	// The kind of its id says which quota a fleet counts for.
+	fleets = table.Table[stored]{
+		Prefix: rowPrefix, EC2Tags: func(r *stored) *tags.Set { return &r.Tags },
+		Secrets: func(r *stored) []*[]byte { return []*[]byte{&r.Sealed} },
+	}
+	fleetQuota = quota.Define(quota.Spec{ // of the types request and maintain
+		Name: "fleets", Default: 1000, Reason: "MaxSpotFleetRequestCountExceeded", Counter: "fleet.c*fleets",
+	})
+	spotQuota = quota.Define(quota.Spec{
+		Name: "spot-requests", Default: 20_000, Reason: "MaxSpotInstanceCountExceeded",
+		Counter: "fleet.c*spot-requests",
+	})
+)
 
-func counterRow(account string, name quota.Name) string { return "fleet.c" + account + name.String() }
+// Declaration declares the rows of this package.
+func Declaration() table.Declaration {
+	return table.Join(fleets.Declaration(), table.Quotas(fleetQuota, spotQuota))
+}
 
 func (f *Fleet) quota() quota.Name {
 	if f.kind() == ids.SpotRequest {
-		return quota.SpotRequests
+		return spotQuota
 	}
-	return quota.Fleets
+	return fleetQuota
 }
 
 // stored is the row of a fleet.
@@ -41,38 +56,27 @@ type stored struct {
 	Sealed []byte // the configuration; its context is the key of the row
 }
 
-func (r *stored) encode() ([]byte, error) {
-	text, err := json.Marshal(r)
-	return append([]byte{byte(schema)}, text...), err
-}
-
-func (r *stored) decode(value []byte) error {
-	text, err := schema.Open(value)
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(text, r)
-}
-
 // get returns a fleet with its tags, or an error of the kind errs.NotFound.
 func (s *Service) get(v kv.View, account, id string) (*Fleet, error) {
-	value, err := v.Get(row(account, id))
-	if errors.Is(err, kv.ErrNotFound) {
-		kind, _ := ids.KindOf(id)
-		return nil, ids.NotFound(kind, id)
-	} else if err != nil {
-		return nil, err
-	}
-	r := stored{Fleet: &Fleet{revision: value.Revision}}
-	if err := r.decode(value.Data); err != nil {
-		return nil, fmt.Errorf("fleet %s: %w", id, err)
-	}
-	text, err := s.cfg.IAM.Sealer().Open(string(row(account, id)), r.Sealed)
+	r, revision, err := fleets.Read(v, account, id)
 	if err != nil {
 		return nil, fmt.Errorf("fleet %s: %w", id, err)
 	}
-	r.Tags, err = tags.Of(v, account, id)
-	return r.Fleet, errors.Join(err, json.Unmarshal([]byte(text.Reveal()), &r.configuration))
+	if r == nil {
+		kind, _ := ids.KindOf(id)
+		return nil, ids.NotFound(kind, id)
+	}
+	return s.open(r, revision)
+}
+
+// open returns the fleet in a row, with its configuration.
+func (s *Service) open(r *stored, revision kv.Index) (*Fleet, error) {
+	text, err := s.cfg.IAM.Sealer().Open(string(fleets.Key(r.Account, r.ID)), r.Sealed)
+	if err != nil {
+		return nil, fmt.Errorf("fleet %s: %w", r.ID, err)
+	}
+	r.revision = revision
+	return r.Fleet, json.Unmarshal([]byte(text.Reveal()), &r.configuration)
 }
 
 // put writes a fleet, on condition that its row is unchanged since the fleet was read. The configuration may have at
@@ -86,27 +90,19 @@ func (s *Service) put(tx *records.Tx, f *Fleet, limit int) error {
 		return records.InvalidValuef("The configuration of the request takes %d bytes; at most %d are allowed.",
 			len(text), limit)
 	}
-	key := row(f.Account, f.ID)
+	key := fleets.Key(f.Account, f.ID)
 	f.Changed = tx.Now
-	value, err := (&stored{f, s.cfg.IAM.Sealer().Seal(string(key), iam.NewSecret(string(text)))}).encode()
 	tx.Batch.IfRevision(key, f.revision)
-	tx.Batch.Put(key, value)
-	return err
+	return fleets.Put(tx.Tables(), f.ID, &stored{f, s.cfg.IAM.Sealer().Seal(string(key), iam.NewSecret(string(text)))})
 }
 
 // insert writes one or more new fleets of one kind, and charges them to the account's quota.
 func (s *Service) insert(tx *records.Tx, all []*Fleet) error {
-	name, quotas := all[0].quota(), s.cfg.Records.Quotas()
-	counter, limit := counterRow(tx.Account, name), quotas.Limit(tx.Account, name)
-	if used, err := controlstore.Counter(tx.View, []byte(counter)); err != nil {
+	if err := tx.Tables().Charge(all[0].quota(), int64(len(all))); err != nil {
 		return err
-	} else if used+int64(len(all)) > limit {
-		return quotas.Exceeded(tx.Account, name)
 	}
-	tx.AddToCounter(counter, int64(len(all)), limit)
 	for _, f := range all {
 		f.Account, f.Created = tx.Account, tx.Now.UTC().Truncate(time.Second)
-		tags.Put(tx.Batch, f.Account, f.ID, f.Tags)
 		if err := s.put(tx, f, min(maxConfiguration, maxCreated/len(all))); err != nil {
 			return err
 		}
@@ -114,11 +110,12 @@ func (s *Service) insert(tx *records.Tx, all []*Fleet) error {
 	return nil
 }
 
-func remove(tx *records.Tx, f *Fleet) {
-	tx.Batch.IfRevision(row(f.Account, f.ID), f.revision)
-	tx.Batch.Delete(row(f.Account, f.ID))
-	tags.Delete(tx.Batch, f.Account, f.ID)
-	tx.AddToCounter(counterRow(f.Account, f.quota()), -1, 0)
+func remove(tx *records.Tx, f *Fleet) error {
+	tx.Batch.IfRevision(fleets.Key(f.Account, f.ID), f.revision)
+	if err := fleets.Delete(tx.Tables(), f.ID); err != nil {
+		return err
+	}
+	return tx.Tables().Charge(f.quota(), -1)
 }
 
 // TagOwner lets package tags find fleets.
@@ -130,26 +127,11 @@ func (TagOwner) TagRow(v kv.View, account, id string) (key []byte, mine bool, er
 	if kind != ids.Fleet && kind != ids.SpotFleet && kind != ids.SpotRequest {
 		return nil, false, nil
 	}
-	if _, err = v.Get(row(account, id)); errors.Is(err, kv.ErrNotFound) {
+	if _, err = v.Get(fleets.Key(account, id)); errors.Is(err, kv.ErrNotFound) {
 		if kind == ids.Fleet {
 			return nil, false, nil
 		}
 		err = ids.NotFound(kind, id)
 	}
-	return row(account, id), true, err
-}
-
-// Sealed describes the rows of this package that contain sealed secrets.
-func Sealed() []iam.SealedRows {
-	return []iam.SealedRows{{
-		Prefix: rowPrefix,
-		Rewrite: func(key, value []byte, visit func(string, *[]byte)) ([]byte, error) {
-			var r stored
-			if err := r.decode(value); err != nil {
-				return nil, err
-			}
-			visit(string(key), &r.Sealed)
-			return r.encode()
-		},
-	}}
+	return fleets.Key(account, id), true, err
 }

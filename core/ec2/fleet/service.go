@@ -2,7 +2,6 @@ package fleet
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/idempotency"
-	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -36,11 +35,6 @@ type Service struct{ cfg Config }
 
 // NewService returns a Service. Its fleets launch instances only while [Service.Run] runs.
 func NewService(cfg Config) *Service {
-	for _, name := range []quota.Name{quota.Fleets, quota.SpotRequests} {
-		cfg.Records.Quotas().AddMeter(name, func(ctx context.Context, account string) (int64, error) {
-			return records.GetCounter(cfg.Records.Latest(ctx), []byte(counterRow(account, name)))
-		})
-	}
 	return &Service{cfg}
 }
 
@@ -84,7 +78,7 @@ func (s *Service) Create(ctx context.Context, r Request) (made []string, _ error
 }
 
 func configure(caller ec2policy.Caller, spec Spec) configuration {
-	return configuration{spec, caller.Ref(), caller.Keys}
+	return configuration{spec, caller.Author()}
 }
 
 func (spec *Spec) checkPeriod() error {
@@ -171,19 +165,24 @@ func (s *Service) Get(ctx context.Context, account, id string) (f *Fleet, _ erro
 func (s *Service) Each(
 	ctx context.Context, account string, kind ids.Kind, after string, yield func(*Fleet) (bool, error),
 ) error {
-	return controlstore.View(ctx, s.cfg.Store, "fleet.Each", func(v kv.View) (err error) {
-		bounds := records.PrefixRange(rowPrefix + account + string(kind))
+	return controlstore.View(ctx, s.cfg.Store, "fleet.Each", func(v kv.View) error {
+		selected := table.Range{Prefix: string(kind)}
 		if strings.HasPrefix(after, string(kind)) {
-			bounds.Lower = append(row(account, after), 0)
+			selected.After = after
 		}
-		it := v.Scan(bounds)
-		for more := it.First(); more; more = more && err == nil && it.Next() {
-			var f *Fleet
-			if f, err = s.get(v, account, string(it.Key()[len(rowPrefix+account):])); err == nil {
-				more, err = yield(f)
+		for row, err := range fleets.List(v, account, selected) {
+			if err != nil {
+				return err
+			}
+			f, err := s.open(row.Record, row.Revision)
+			if err != nil {
+				return err
+			}
+			if more, err := yield(f); !more || err != nil {
+				return err
 			}
 		}
-		return errors.Join(err, it.Close())
+		return nil
 	})
 }
 

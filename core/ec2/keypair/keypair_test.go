@@ -18,6 +18,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/ec2/keypair"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
@@ -28,7 +29,7 @@ const account = "123456789012"
 func open(t *testing.T) (kv.Store, *keypair.Service) {
 	t.Helper()
 	s := localtest.Open(t, vfs.NewMem())
-	return s, keypair.NewService(s)
+	return s, keypair.NewService(table.Store{KV: s})
 }
 
 func TestCreate(t *testing.T) {

@@ -9,6 +9,8 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -28,8 +30,16 @@ const (
 	BadValue      errs.Reason = "InvalidParameterValue"
 )
 
-// MaxPairs is the maximum number of key pairs of an account.
-const MaxPairs = 5000
+// Quota limits the key pairs of an account.
+var Quota = quota.Define(quota.Spec{
+	Name: "key-pairs", Default: 5000, Reason: LimitExceeded, Counter: "keypair.c*",
+	Message: "The maximum number of key pairs (%d) has been reached.",
+})
+
+// Declaration declares the rows of this package. They are no table, because their records are not JSON.
+func Declaration() table.Declaration {
+	return table.Join(table.Declaration{Prefixes: []string{rowName, rowID}}, table.Quotas(Quota))
+}
 
 // Pair is a key pair.
 type Pair struct {
@@ -42,15 +52,13 @@ type Pair struct {
 }
 
 const (
-	rowName  = "keypair.n"
-	rowID    = "keypair.i"
-	rowCount = "keypair.c"
-	schema   = 1
+	rowName = "keypair.n"
+	rowID   = "keypair.i"
+	schema  = 1
 )
 
 func nameRow(account, name string) []byte { return []byte(rowName + account + name) }
 func idRow(account, id string) []byte     { return []byte(rowID + account + id) }
-func countRow(account string) []byte      { return []byte(rowCount + account) }
 
 // Getter reads a row. kv.View implements it.
 type Getter interface {

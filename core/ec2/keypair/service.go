@@ -1,22 +1,23 @@
 package keypair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
-	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // Service generates, imports, lists and deletes key pairs.
-type Service struct{ store kv.Store }
+type Service struct{ store table.Store }
 
 // NewService returns a Service that uses store.
-func NewService(store kv.Store) *Service { return &Service{store} }
+func NewService(store table.Store) *Service { return &Service{store} }
 
 // Create generates a key pair and returns it with its private key, which is not stored.
 func (s *Service) Create(
@@ -81,7 +82,7 @@ func duplicate(name string) error {
 }
 
 func (s *Service) free(ctx context.Context, account, name string) error {
-	_, err := s.store.Get(ctx, kv.Control, nameRow(account, name))
+	_, err := s.store.KV.Get(ctx, kv.Control, nameRow(account, name))
 	switch {
 	case errors.Is(err, kv.ErrNotFound):
 		return nil
@@ -93,30 +94,23 @@ func (s *Service) free(ctx context.Context, account, name string) error {
 
 func (s *Service) put(ctx context.Context, account string, p Pair, set tags.Set) (Pair, error) {
 	p.ID, p.Created = ids.New(ids.KeyPair), time.Now().UTC().Truncate(time.Millisecond)
-	var b kv.Batch
-	b.IfAbsent(nameRow(account, p.Name))
-	b.IfAbsent(idRow(account, p.ID))
-	b.IfCounterAtMost(countRow(account), MaxPairs)
-	b.Put(nameRow(account, p.Name), encode(p))
-	b.Put(idRow(account, p.ID), []byte(p.Name))
-	b.Add(countRow(account), 1)
-	tags.Put(&b, account, p.ID, set)
-	_, err := s.store.Commit(ctx, kv.Control, &b)
-	var failed *kv.ConditionError
-	switch {
-	case errors.As(err, &failed) && failed.Kind == kv.CondAtMost:
-		return Pair{}, errs.New(errs.Limit, LimitExceeded, "The maximum number of key pairs (%d) has been reached.",
-			MaxPairs)
-	case errors.Is(err, kv.ErrConditionFailed):
-		return Pair{}, duplicate(p.Name)
-	}
-	return p, errs.Wrap("keypair.put", errs.Internal, err)
+	return p, s.store.Update(ctx, account, func(tx table.Tx) error {
+		if _, err := tx.View.Get(nameRow(account, p.Name)); !errors.Is(err, kv.ErrNotFound) {
+			return cmp.Or(err, duplicate(p.Name))
+		}
+		tx.Batch.IfAbsent(nameRow(account, p.Name))
+		tx.Batch.Put(nameRow(account, p.Name), encode(p))
+		tx.Batch.Put(idRow(account, p.ID), []byte(p.Name))
+		tags.Put(tx.Batch, account, p.ID, set)
+		return tx.Charge(Quota, 1)
+	})
 }
 
 // Delete deletes the key pair with the given name, or with the given id if name is empty. If there is none, removed is
 // false and err is nil.
 func (s *Service) Delete(ctx context.Context, account, name, id string) (p Pair, removed bool, err error) {
-	err = controlstore.UpdateView(ctx, s.store, "keypair.Delete", func(v kv.View, b *kv.Batch) (err error) {
+	err = s.store.Update(ctx, account, func(tx table.Tx) (err error) {
+		v, b := tx.View, tx.Batch
 		if name != "" {
 			p, err = Get(v, account, name)
 		} else {
@@ -128,9 +122,8 @@ func (s *Service) Delete(ctx context.Context, account, name, id string) (p Pair,
 		b.IfExists(idRow(account, p.ID))
 		b.Delete(nameRow(account, p.Name))
 		b.Delete(idRow(account, p.ID))
-		b.Add(countRow(account), -1)
 		tags.Delete(b, account, p.ID)
-		return nil
+		return tx.Charge(Quota, -1)
 	})
 	if errs.ReasonOf(err) == NotFound {
 		return Pair{}, false, nil
@@ -146,7 +139,7 @@ type Tagged struct {
 
 // List returns the key pairs of an account and their tags, from one snapshot.
 func (s *Service) List(ctx context.Context, account string) (_ []Tagged, err error) {
-	v, err := s.store.View(ctx, kv.Control)
+	v, err := s.store.KV.View(ctx, kv.Control)
 	if err != nil {
 		return nil, errs.Wrap("keypair.List", errs.Internal, err)
 	}

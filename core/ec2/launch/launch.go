@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
@@ -16,6 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/instancetype"
 	"github.com/aureole-cloud/aureole/core/ec2/launchtemplate"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/idempotency"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
@@ -28,6 +30,8 @@ type Config struct {
 	Compute   *compute.Service
 	Images    *image.Service
 	Types     *instancetype.Catalogue
+	// ImageParameter returns the image that a parameter of the caller's account names, or "". It may be nil.
+	ImageParameter func(ctx context.Context, who iam.Principal, name string) (string, error)
 }
 
 // Service launches instances. It is safe for concurrent use.
@@ -127,7 +131,7 @@ func (s *Service) Resolve(ctx context.Context, r Request) (*Launch, error) {
 	maps.Copy(l.Parameters, r.Parameters)
 	templateTags, err := s.applyTemplate(ctx, r.Caller.AccountID, l)
 	if err == nil {
-		err = s.ReplaceImageAlias(ctx, l.Parameters)
+		err = s.ReplaceImageAlias(ctx, r.Caller.Principal, l.Parameters)
 	}
 	if r.Market != nil {
 		l.Parameters.Take("InstanceMarketOptions")
@@ -218,20 +222,32 @@ func (s *Service) applyTemplate(ctx context.Context, account string, l *Launch) 
 	}, nil
 }
 
-// ReplaceImageAlias replaces an ImageId that names a public parameter by the parameter's image.
-func (s *Service) ReplaceImageAlias(ctx context.Context, p Parameters) error {
+// ReplaceImageAlias replaces an ImageId that names a public parameter, or one of the caller's, by the parameter's
+// image.
+func (s *Service) ReplaceImageAlias(ctx context.Context, who iam.Principal, p Parameters) error {
 	name, ok := strings.CutPrefix(p["ImageId"], "resolve:ssm:")
 	if !ok {
 		return nil
 	}
-	images, err := s.cfg.Images.ImageParameters(ctx)
-	if err != nil {
+	id, err := s.imageOfParameter(ctx, who, name)
+	if errs.KindOf(err) == errs.Denied {
+		return errs.New(errs.Invalid, "SsmAccessDenied",
+			"User: %s is not authorized to perform: ssm:GetParameters on the parameter %s", who.ARN, errs.Clip(name))
+	} else if err != nil {
 		return err
 	}
-	if images[name] == nil {
+	if id == "" {
 		return errs.New(errs.Invalid, "SsmInvalidParameter",
 			"The following supplied parameters are not valid: %s", errs.Clip(name))
 	}
-	p["ImageId"] = images[name].ID
+	p["ImageId"] = id
 	return nil
+}
+
+func (s *Service) imageOfParameter(ctx context.Context, who iam.Principal, name string) (string, error) {
+	if !strings.HasPrefix(name, "/aws/") && s.cfg.ImageParameter != nil {
+		return s.cfg.ImageParameter(ctx, who, name)
+	}
+	images, err := s.cfg.Images.ImageParameters(ctx)
+	return opt.Value(images[name]).ID, err
 }

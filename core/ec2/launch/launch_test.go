@@ -30,6 +30,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/idempotency"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -143,8 +144,8 @@ func newRegion(t *testing.T) *region {
 		return p, nil
 	}))(t)
 
-	r := &region{iam: identities, templates: launchtemplate.NewService(store, identities.Sealer())}
-	pairs := keypair.NewService(store)
+	r := &region{iam: identities, templates: launchtemplate.NewService(table.Store{KV: store}, identities.Sealer())}
+	pairs := keypair.NewService(table.Store{KV: store})
 	policy := ec2policy.New(ec2policy.Config{
 		Region: "us-east-1", IAM: identities, Tags: tags.NewService(store), Network: nets, KeyPairs: pairs,
 		Compute: services.Instances, Images: services.Images, Snapshots: services.Snapshots,

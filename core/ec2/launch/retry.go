@@ -64,11 +64,10 @@ func (s *Service) CheckSettings(ctx context.Context, tx *records.Tx, r Request) 
 	return err
 }
 
-// Explain returns what an account may know about the error of a controller's launch. owner is the noun for what the
-// account has configured, such as "group".
-func Explain(err error, owner string) (code, message string) {
+// Explain returns what an account may know about the error of a controller's launch. who begins a sentence
+// about the principal of the launch.
+func Explain(err error, who string) (code, message string) {
 	const denied = "UnauthorizedOperation"
-	who := "The user or role that last configured the " + owner
 	if d, ok := errors.AsType[*ec2policy.Denial](err); ok {
 		return denied, fmt.Sprintf("%s is not authorized to perform: %s on resource: %.300s", who, d.Action, d.ARN)
 	}

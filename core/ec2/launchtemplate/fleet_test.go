@@ -6,11 +6,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/aureole-cloud/aureole/core/ec2/launchtemplate"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
 
 func TestPruneFleets(t *testing.T) {
-	s, ctx := launchtemplate.NewService(localtest.Open(t, vfs.NewMem()), nil), t.Context()
+	s, ctx := launchtemplate.NewService(table.Store{KV: localtest.Open(t, vfs.NewMem())}, nil), t.Context()
 	const mine, other = "111111111111", "222222222222"
 	kept := map[[2]string]bool{{mine, "over"}: false, {mine, "running"}: true, {other, "over"}: true}
 	for f := range kept {

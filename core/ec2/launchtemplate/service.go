@@ -1,20 +1,11 @@
 // Package launchtemplate keeps the launch templates of accounts and their versions. A version never changes, and its
 // number is never used again. Every change is one commit. The package does not know what the parameters of a version
 // mean, except that UserData is secret. It also keeps the fleets that were launched by templates.
-//
-// Rows of the control shard, each a schema byte and JSON:
-//
-//	launch.t<account><id>          Template
-//	launch.v<account><id><number>  Version
-//	launch.n<account><name>        id
-//	launch.c<account>              counter of templates
-//	launch.f<account><id>          Fleet
 package launchtemplate
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"slices"
 	"strconv"
 	"time"
@@ -23,6 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/ids"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -30,12 +23,33 @@ import (
 
 // Limits.
 const (
-	MaxTemplates = 5000     // of an account
-	MaxVersions  = 1000     // of a template
-	MaxData      = 48 << 10 // bytes of a version
+	MaxVersions = 1000     // of a template
+	MaxData     = 48 << 10 // bytes of a version
 )
 
-const schema controlstore.Schema = 1
+var (
+	templates = table.Table[Template]{ // by id
+		Prefix: RowPrefix, EC2Tags: func(t *Template) *tags.Set { return &t.Tags },
+		Quota: quota.Define(quota.Spec{
+			Name: "launch-templates", Default: 5000, Reason: limitExceeded, Counter: "launch.c*",
+			Message: "An account has at most %d launch templates.",
+		}),
+	}
+	idsByName = table.Table[string]{Prefix: "launch.n"}
+	versions  = table.Table[storedVersion]{ // by versionName
+		Prefix: "launch.v", Secrets: func(v *storedVersion) []*[]byte { return []*[]byte{&v.SealedUserData} },
+	}
+	fleets = table.Table[Fleet]{Prefix: "launch.f", EC2Tags: func(f *Fleet) *tags.Set { return &f.Tags }}
+)
+
+// RowPrefix begins the key of a template's row, which every change of the template or its versions writes. The account
+// follows.
+const RowPrefix = "launch.t"
+
+// Declaration declares the rows of this package.
+func Declaration() table.Declaration {
+	return table.Join(templates.Declaration(), idsByName.Declaration(), versions.Declaration(), fleets.Declaration())
+}
 
 // Template is a launch template.
 type Template struct {
@@ -47,7 +61,8 @@ type Template struct {
 	Last      int64    // the highest number ever given
 	Tags      tags.Set `json:"-"`
 
-	revision kv.Index
+	// Who has last chosen another default, and who has last made an older version the latest. Both may be nil.
+	DefaultBy, LatestBy *iam.Author `json:",omitempty"`
 }
 
 // Version is a version of a template.
@@ -57,6 +72,7 @@ type Version struct {
 	Created     time.Time
 	CreatedBy   string
 	Parameters  map[string]string // of RunInstances
+	Author      *iam.Author       `json:",omitempty"` // nil if an older program has stored the version
 }
 
 // Ref names a template of an account by its id, or by its name if ID is empty.
@@ -64,64 +80,33 @@ type Ref struct{ Account, ID, Name string }
 
 // Service keeps the templates. It is safe for concurrent use.
 type Service struct {
-	store  kv.Store
+	store  table.Store
 	sealer *iam.Sealer
 }
 
 // NewService returns a Service that uses store, and seals user data with sealer.
-func NewService(store kv.Store, sealer *iam.Sealer) *Service { return &Service{store, sealer} }
+func NewService(store table.Store, sealer *iam.Sealer) *Service { return &Service{store, sealer} }
 
-const versionPrefix = "launch.v"
-
-func templateRow(account, id string) []byte { return []byte("launch.t" + account + id) }
-func nameRow(account, name string) []byte   { return []byte("launch.n" + account + name) }
-func countRow(account string) []byte        { return []byte("launch.c" + account) }
-func versionRow(account, id string, n int64) []byte {
-	return keys.AppendUint64([]byte(versionPrefix+account+id), uint64(n))
-}
-
-func encode(record any) []byte {
-	text, _ := json.Marshal(record) // encoding strings, numbers and the current time cannot fail
-	return append([]byte{byte(schema)}, text...)
-}
-
-func decode(data []byte, record any) error {
-	text, err := schema.Open(data)
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(text, record)
-}
-
-func read(v kv.View, row []byte, record any) (kv.Index, error) {
-	value, err := v.Get(row)
-	if err != nil {
-		return 0, err
-	}
-	return value.Revision, decode(value.Data, record)
-}
-
-func (s *Service) view(ctx context.Context, f func(kv.View) error) error {
-	return controlstore.View(ctx, s.store, "launchtemplate.view", f)
-}
+func versionName(id string, n int64) string { return string(keys.AppendUint64([]byte(id), uint64(n))) }
 
 // NameNotFound is the reason for a name that no template has.
 const NameNotFound errs.Reason = "InvalidLaunchTemplateName.NotFoundException"
 
-func find(v kv.View, r Ref) (t Template, err error) {
+func find(v kv.View, r Ref) (Template, error) {
 	if r.ID == "" {
-		if _, err = read(v, nameRow(r.Account, r.Name), &r.ID); errors.Is(err, kv.ErrNotFound) {
-			err = errs.New(errs.NotFound, NameNotFound,
-				"The specified launch template, with template name %.128s, does not exist.", r.Name)
+		id, err := idsByName.Get(v, r.Account, r.Name)
+		if id == nil {
+			return Template{}, cmp.Or[error](err, errs.New(errs.NotFound, NameNotFound,
+				"The specified launch template, with template name %.128s, does not exist.", r.Name))
 		}
+		r.ID = *id
 	}
-	if err == nil {
-		if t.revision, err = read(v, templateRow(r.Account, r.ID), &t); errors.Is(err, kv.ErrNotFound) {
-			err = errs.New(errs.NotFound, ids.LaunchTemplate.Names().Absent,
-				"The specified launch template, with template ID %s, does not exist.", r.ID)
-		}
+	t, err := templates.Get(v, r.Account, r.ID)
+	if t == nil {
+		return Template{}, cmp.Or[error](err, errs.New(errs.NotFound, ids.LaunchTemplate.Names().Absent,
+			"The specified launch template, with template ID %s, does not exist.", r.ID))
 	}
-	return t, err
+	return *t, err
 }
 
 // Latest returns the number of the newest version.
@@ -142,15 +127,15 @@ func (t *Template) number(name string) (int64, error) {
 		"Could not find the specified version %.32s for the launch template with ID %s.", name, t.ID)
 }
 
-// Get returns a template without its tags, and the version with the given name.
+// Get returns a template and the version with the given name.
 func (s *Service) Get(ctx context.Context, r Ref, name string) (t Template, version Version, err error) {
-	err = s.view(ctx, func(v kv.View) (err error) {
+	err = s.store.View(ctx, func(v kv.View) (err error) {
 		if t, err = find(v, r); err != nil {
 			return err
 		}
 		n, err := t.number(name)
 		if err == nil {
-			_, err = s.readVersion(v, versionRow(r.Account, t.ID, n), &version)
+			version, err = s.readVersion(v, r.Account, t.ID, n)
 		}
 		return err
 	})
@@ -159,10 +144,8 @@ func (s *Service) Get(ctx context.Context, r Ref, name string) (t Template, vers
 
 // Find returns a template with its tags.
 func (s *Service) Find(ctx context.Context, r Ref) (t Template, err error) {
-	err = s.view(ctx, func(v kv.View) (err error) {
-		if t, err = find(v, r); err == nil {
-			t.Tags, err = tags.Of(v, r.Account, t.ID)
-		}
+	err = s.store.View(ctx, func(v kv.View) (err error) {
+		t, err = find(v, r)
 		return err
 	})
 	return t, err
@@ -171,26 +154,21 @@ func (s *Service) Find(ctx context.Context, r Ref) (t Template, err error) {
 // Each calls f with the templates of an account and their tags, in the order of their ids, beginning with the id from,
 // until f returns false.
 func (s *Service) Each(ctx context.Context, account, from string, f func(Template) bool) error {
-	return s.view(ctx, func(v kv.View) error {
-		tagged := tags.NewCursor(v, account)
-		err := eachTemplate(v, account, from, func(t Template) (_ bool, err error) {
-			t.Tags, err = tagged.Of(t.ID)
-			return err == nil && f(t), err
-		})
-		return errors.Join(err, tagged.Close())
+	return s.store.View(ctx, func(v kv.View) error {
+		return eachTemplate(v, account, from, func(t Template) (bool, error) { return f(t), nil })
 	})
 }
 
-func eachTemplate(v kv.View, account, from string, f func(Template) (bool, error)) (err error) {
-	it := v.Scan(kv.ScanOptions{Lower: templateRow(account, from), Upper: keys.PrefixEnd(templateRow(account, ""))})
-	for more := it.First(); more; {
-		var t Template
-		if err = decode(it.Value(), &t); err == nil {
-			more, err = f(t)
+func eachTemplate(v kv.View, account, from string, f func(Template) (bool, error)) error {
+	for row, err := range templates.List(v, account, table.Range{From: from}) {
+		if err != nil {
+			return err
 		}
-		more = more && err == nil && it.Next()
+		if more, err := f(*row.Record); !more || err != nil {
+			return err
+		}
 	}
-	return errors.Join(err, it.Close())
+	return nil
 }
 
 // Versions selects versions of templates.
@@ -203,9 +181,9 @@ type Versions struct {
 }
 
 // EachVersion calls f with the selected versions, by the ids of their templates and the newest first, until f returns
-// false or an error. The templates have no tags.
+// false or an error.
 func (s *Service) EachVersion(ctx context.Context, sel Versions, f func(Template, Version) (bool, error)) error {
-	return s.view(ctx, func(v kv.View) error {
+	return s.store.View(ctx, func(v kv.View) error {
 		visit := func(t Template) (bool, error) {
 			named := map[int64]bool{}
 			for _, name := range sel.Names {
@@ -219,8 +197,8 @@ func (s *Service) EachVersion(ctx context.Context, sel Versions, f func(Template
 				if len(named) > 0 && !named[n] || !sel.Wanted(t.ID, n) {
 					continue
 				}
-				var version Version
-				if _, err := s.readVersion(v, versionRow(sel.Ref.Account, t.ID, n), &version); err != nil {
+				version, err := s.readVersion(v, sel.Ref.Account, t.ID, n)
+				if err != nil {
 					return false, err
 				}
 				if more, err := f(t, version); !more || err != nil {
@@ -244,11 +222,11 @@ func (s *Service) EachVersion(ctx context.Context, sel Versions, f func(Template
 func (s *Service) TagRow(v kv.View, account, id string) (row []byte, mine bool, err error) {
 	if ids.Check(ids.Fleet, id) == nil {
 		_, err = findFleet(v, account, id)
-		return fleetRow(account, id), true, controlstore.Failed("launchtemplate.TagRow", err)
+		return fleets.Key(account, id), true, controlstore.Failed("launchtemplate.TagRow", err)
 	}
 	if ids.Check(ids.LaunchTemplate, id) != nil {
 		return nil, false, nil
 	}
 	_, err = find(v, Ref{Account: account, ID: id})
-	return templateRow(account, id), true, controlstore.Failed("launchtemplate.TagRow", err)
+	return templates.Key(account, id), true, controlstore.Failed("launchtemplate.TagRow", err)
 }

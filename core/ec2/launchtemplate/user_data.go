@@ -1,10 +1,12 @@
 package launchtemplate
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -18,43 +20,33 @@ type storedVersion struct {
 	SealedUserData []byte `json:",omitempty"`
 }
 
-// encodeVersion returns the value of a version's row.
-func (s *Service) encodeVersion(row []byte, v *Version) []byte {
-	stored := storedVersion{Version: *v}
+// putVersion stores a version, with its user data sealed.
+func (s *Service) putVersion(tx table.Tx, template string, v *Version) error {
+	name, stored := versionName(template, v.Number), storedVersion{Version: *v}
 	if text := v.Parameters[userData]; text != "" {
 		stored.Parameters = maps.Clone(v.Parameters)
 		delete(stored.Parameters, userData)
-		stored.SealedUserData = s.sealer.Seal(string(row), iam.NewSecret(text))
+		stored.SealedUserData = s.sealer.Seal(string(versions.Key(tx.Account, name)), iam.NewSecret(text))
 	}
-	return encode(stored)
+	return versions.Put(tx, name, &stored)
 }
 
-// readVersion reads the row of a version, and opens its user data.
-func (s *Service) readVersion(v kv.View, row []byte, version *Version) (kv.Index, error) {
-	stored := storedVersion{Version: Version{Parameters: map[string]string{}}}
-	revision, err := read(v, row, &stored)
-	if *version = stored.Version; err != nil || stored.SealedUserData == nil {
-		return revision, err
+// readVersion reads a version that its template lists, and opens its user data.
+func (s *Service) readVersion(v kv.View, account, template string, number int64) (Version, error) {
+	name := versionName(template, number)
+	stored, err := versions.Get(v, account, name)
+	if stored == nil {
+		return Version{}, cmp.Or(err, fmt.Errorf("version %d of %s: %w", number, template, kv.ErrNotFound))
 	}
-	text, err := s.sealer.Open(string(row), stored.SealedUserData)
-	if err != nil {
-		return 0, fmt.Errorf("user data of a launch template: %w", err)
+	if stored.Parameters == nil {
+		stored.Parameters = map[string]string{}
 	}
-	version.Parameters[userData] = text.Reveal()
-	return revision, nil
-}
-
-// Sealed describes the rows of this package that contain sealed secrets.
-func Sealed() []iam.SealedRows {
-	return []iam.SealedRows{{
-		Prefix: versionPrefix,
-		Rewrite: func(row, value []byte, visit func(string, *[]byte)) ([]byte, error) {
-			var stored storedVersion
-			if err := decode(value, &stored); err != nil || stored.SealedUserData == nil {
-				return nil, err
-			}
-			visit(string(row), &stored.SealedUserData)
-			return encode(stored), nil
-		},
-	}}
+	if stored.SealedUserData != nil {
+		text, err := s.sealer.Open(string(versions.Key(account, name)), stored.SealedUserData)
+		if err != nil {
+			return Version{}, fmt.Errorf("user data of a launch template: %w", err)
+		}
+		stored.Parameters[userData] = text.Reveal()
+	}
+	return stored.Version, nil
 }

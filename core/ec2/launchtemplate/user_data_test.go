@@ -8,6 +8,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/idempotency"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
@@ -16,10 +17,10 @@ import (
 func TestUserDataIsSealedInTheStore(t *testing.T) {
 	const account, canary = "111111111111", "Y2FuYXJ5"
 	store, ctx := localtest.Open(t, vfs.NewMem()), t.Context()
-	s := NewService(store, testutil.MustGet(iam.NewSealer(make([]byte, iam.KeySize)))(t))
+	s := NewService(table.Store{KV: store}, testutil.MustGet(iam.NewSealer(make([]byte, iam.KeySize)))(t))
 	version := Version{Number: 1, Parameters: map[string]string{userData: canary}}
 	id := testutil.MustGet(s.Create(ctx, account, "web", version, nil, idempotency.Token{}))(t).ID
-	row := versionRow(account, id, 1)
+	row := versions.Key(account, versionName(id, 1))
 	if bytes.Contains(testutil.MustGet(store.Get(ctx, kv.Control, row))(t).Data, []byte(canary)) {
 		t.Error("the row has the user data in the clear")
 	}

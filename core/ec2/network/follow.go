@@ -15,8 +15,8 @@ func (s *Service) load(it kv.Iterator, index kv.Index) error {
 		skipped = func(tag byte) bool { return tag != tagPublic && tag != tagIPv6Block } // the pools limit these
 	}
 	for ok := it.First(); ok; {
-		if key := it.Key(); len(key) > len(rowPrefix) && skipped(key[len(rowPrefix)]) {
-			ok = it.SeekGE(rowKey(key[len(rowPrefix)]+1, ""))
+		if key := it.Key(); len(key) > len(RowPrefix) && skipped(key[len(RowPrefix)]) {
+			ok = it.SeekGE(rowKey(key[len(RowPrefix)]+1, ""))
 			continue
 		}
 		if _, err := st.put(it.Key(), it.Value(), it.Revision()); err != nil {

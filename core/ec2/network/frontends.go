@@ -16,7 +16,7 @@ import (
 type FrontendService struct{ net *Service }
 
 // FrontendRowPrefix begins the keys of the rows of frontends. The ID of the balancer follows.
-const FrontendRowPrefix = rowPrefix + string(tagFrontend)
+const FrontendRowPrefix = RowPrefix + string(tagFrontend)
 
 // BalancerRequester is the requester of the interfaces of load balancers.
 const BalancerRequester = "amazon-elb"

@@ -249,7 +249,7 @@ func (tx *Tx) endNATGateway(g NATGateway, failure string) {
 }
 
 // NATRowPrefix begins the keys of the rows of NAT gateways, for controllers that watch them.
-const NATRowPrefix = rowPrefix + string(tagNAT)
+const NATRowPrefix = RowPrefix + string(tagNAT)
 
 // Live returns the NAT gateways of all accounts that have not ended, in no order. Config.CachedRecords must be 0.
 func (s NATService) Live() (all []*NATGateway) {

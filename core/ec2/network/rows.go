@@ -7,9 +7,19 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Rows of the control shard. Other packages keep rows there too, hence the common prefix. The tag after it is the kind
-// of the row. The rest of the key is an id or a name that consists of several parts.
-const rowPrefix = "net."
+// RowPrefix begins the keys of all rows of this package.
+const RowPrefix = "net."
+
+// The prefixes of the rows that compute-only hosts may write.
+const (
+	InterfacePrefix = RowPrefix + string(rune(tagInterface))
+	SubnetPrefix    = RowPrefix + string(rune(tagSubnet))
+	PrivatePrefix   = RowPrefix + string(rune(tagPrivate)) // subnet, slash, address
+	PublicPrefix    = RowPrefix + string(rune(tagPublic))
+	ElasticIPPrefix = RowPrefix + string(rune(tagElasticIP))
+	FlowLogPrefix   = RowPrefix + string(rune(tagFlowLog))
+	CounterPrefix   = RowPrefix + string(rune(tagCounter)) // "u" and a resource, or "q" and an account; perhaps a slash
+)
 
 // The tags of rows.
 const (
@@ -41,11 +51,11 @@ const (
 )
 
 func rowKey(tag byte, id string) []byte {
-	return append(append(append(make([]byte, 0, len(rowPrefix)+1+len(id)), rowPrefix...), tag), id...)
+	return append(append(append(make([]byte, 0, len(RowPrefix)+1+len(id)), RowPrefix...), tag), id...)
 }
 
-// Families says whose budget the rows of this package count for.
-func Families() []controlstore.Family {
+// families says whose budget the rows of this package count for.
+func families() []controlstore.Family {
 	prefix := func(tag byte) string { return string(rowKey(tag, "")) }
 	heldBy := func(tag, holder byte) controlstore.Family {
 		return controlstore.Family{Prefix: prefix(tag), Weight: controlstore.Indexed,
@@ -55,7 +65,7 @@ func Families() []controlstore.Family {
 	}
 	// The pool limits the public addresses, and an account has one row of defaults.
 	return append(controlstore.Unowned(prefix(tagPublic), prefix(tagDefaults), prefix(tagCounter)),
-		controlstore.Family{Prefix: rowPrefix, Weight: controlstore.Indexed, Owner: controlstore.Field("a")},
+		controlstore.Family{Prefix: RowPrefix, Weight: controlstore.Indexed, Owner: controlstore.Field("a")},
 		controlstore.Family{Prefix: prefix(tagEndpoint), Weight: controlstore.Parsed, Owner: controlstore.Field("a")},
 		heldBy(tagIPv6Block, tagVPC),
 		controlstore.Family{Prefix: prefix(tagPrivate), Unowned: true}, // an address counts with its interface
@@ -66,10 +76,10 @@ func Families() []controlstore.Family {
 
 // splitRow is the inverse of rowKey.
 func splitRow(key []byte) (tag byte, id string, ok bool) {
-	if len(key) <= len(rowPrefix) || string(key[:len(rowPrefix)]) != rowPrefix {
+	if len(key) <= len(RowPrefix) || string(key[:len(RowPrefix)]) != RowPrefix {
 		return 0, "", false
 	}
-	return key[len(rowPrefix)], string(key[len(rowPrefix)+1:]), true
+	return key[len(RowPrefix)], string(key[len(RowPrefix)+1:]), true
 }
 
 // Names of several parts. They are unambiguous: ids contain no slash, and the first part is always an id of the same

@@ -161,7 +161,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	s.mu.changed = make(chan struct{})
 	var err error
 	s.rows, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{
-		Prefix: rowPrefix, What: "networks", Load: s.load, Apply: s.apply,
+		Prefix: RowPrefix, What: "networks", Load: s.load, Apply: s.apply,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("network: %w", err)

@@ -121,7 +121,7 @@ func audit(t testing.TB, s *Service) {
 	defer view.Close()
 	st, counters := newState(), map[string]int64{}
 	private := newTable[holderRecord](st, "", tagPrivate, nil, nil, nil)
-	it := view.Scan(kv.ScanOptions{Lower: []byte(rowPrefix), Upper: keys.PrefixEnd([]byte(rowPrefix))})
+	it := view.Scan(kv.ScanOptions{Lower: []byte(RowPrefix), Upper: keys.PrefixEnd([]byte(RowPrefix))})
 	for ok := it.First(); ok; ok = it.Next() {
 		tag, id, _ := splitRow(it.Key())
 		if tag == tagCounter {

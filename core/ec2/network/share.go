@@ -3,6 +3,7 @@ package network
 import (
 	"errors"
 	"fmt"
+	tables "github.com/aureole-cloud/aureole/core/resource/table"
 
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/storage/kv/share"
@@ -24,10 +25,10 @@ const AllHostsTopic = "hosts"
 // vniTopic has the VPCs and peerings that compete for a VNI, so that all hosts agree on which one gets it.
 func vniTopic(digits string) string { return share.Topic("vni", digits) }
 
-// Shares says which rows a compute-only host follows: enough to derive its desired network, and to release the
+// shares says which rows a compute-only host follows: enough to derive its desired network, and to release the
 // interfaces and addresses of its instances. instanceRow returns the key of a row whose summary has the host of an
 // instance.
-func Shares(pool Pool, instanceRow func(account, id string) []byte) share.Rules {
+func shares(pool Pool, instanceRow func(account, id string) []byte) share.Rules {
 	route := func(key, value []byte, to *share.Routes) error {
 		field := func(name string) string { return controlstore.Field(name)(key, value) }
 		switch tag, id, _ := splitRow(key); tag {
@@ -66,7 +67,7 @@ func Shares(pool Pool, instanceRow func(account, id string) []byte) share.Rules 
 		return nil
 	}
 	return append(share.Withheld(string(rowKey(tagPrivate, ""))),
-		share.Rule{Prefix: rowPrefix, Transient: true, Route: route, Settings: fmt.Sprint(pool)})
+		share.Rule{Prefix: RowPrefix, Transient: true, Route: route, Settings: fmt.Sprint(pool)})
 }
 
 func (p Pool) routeInterface(key, value []byte, to *share.Routes, instanceRow func(account, id string) []byte) error {
@@ -119,4 +120,9 @@ func routePeering(key, value []byte, to *share.Routes) error {
 		to.Link(MemberTopic(p.PeerVPC), own, peer, vpcTopic(p.VPC))
 	}
 	return nil
+}
+
+// Declaration declares the rows of this package. instanceRow returns the key of an instance's row.
+func Declaration(pool Pool, instanceRow func(account, id string) []byte) tables.Declaration {
+	return tables.Declaration{Prefixes: []string{RowPrefix}, Families: families(), Hosts: shares(pool, instanceRow)}
 }

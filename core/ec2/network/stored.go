@@ -12,7 +12,7 @@ import (
 
 // This file has what a Service with an accountCache reads from its replica without loading an account.
 
-// rowName is the key of a row without rowPrefix: the tag and the id.
+// rowName is the key of a row without RowPrefix: the tag and the id.
 func rowName(tag byte, id string) string { return string(tag) + id }
 
 // The terms of Service.index, and what they list. placement.go has further terms.

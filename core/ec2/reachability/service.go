@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/idempotency"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -24,8 +25,6 @@ type Resource struct {
 	Created time.Time
 	Tags    tags.Set `json:"-"`
 }
-
-func (r *Resource) resource() *Resource { return r }
 
 // Query is what AWS calls a network insights path: the connections that an analysis looks for. As at AWS, they
 // are of IPv4.
@@ -74,34 +73,28 @@ type ServiceConfig struct {
 
 // Service keeps the queries and analyses of all accounts. It is safe for concurrent use.
 type Service struct {
-	Queries  Table[Query, *Query]
-	Analyses Table[Analysis, *Analysis]
+	Queries  Records[Query]
+	Analyses Records[Analysis]
 	cfg      ServiceConfig
 }
 
 // NewService returns a Service.
 func NewService(cfg ServiceConfig) *Service {
-	for _, name := range []quota.Name{quota.InsightsPaths, quota.InsightsAnalyses} {
-		cfg.Quotas.AddMeter(name, func(ctx context.Context, account string) (used int64, _ error) {
-			err := controlstore.View(ctx, cfg.Store, "reachability.Count", func(v kv.View) (err error) {
-				used, err = controlstore.Counter(v, counterRow(account, name.String()))
-				return err
-			})
-			return used, err
-		})
+	store := table.Store{KV: cfg.Store, Quotas: cfg.Quotas}
+	return &Service{
+		Records[Query]{store, &queries, ids.InsightsPath}, Records[Analysis]{store, &analyses, ids.InsightsAnalysis},
+		cfg,
 	}
-	return &Service{Table[Query, *Query]{&cfg, ids.InsightsPath, quota.InsightsPaths},
-		Table[Analysis, *Analysis]{&cfg, ids.InsightsAnalysis, quota.InsightsAnalyses}, cfg}
 }
 
 // CreateQuery checks and stores a query. Its source and destination must exist in the account.
 func (s *Service) CreateQuery(ctx context.Context, account string, q Query, tok idempotency.Token) (*Query, error) {
-	return s.Queries.create(ctx, account, tok, func(kv.View, *kv.Batch) (*Query, error) {
+	return s.Queries.create(ctx, account, tok, &q, &q.Resource, func(table.Tx) error {
 		if err := q.check(); err != nil {
-			return nil, err
+			return err
 		}
 		_, err := s.newSearch(ctx, account, &q)
-		return &q, err
+		return err
 	})
 }
 
@@ -110,51 +103,61 @@ const maxOutcome = 64 << 10
 
 // Analyze computes and stores the Outcome of an analysis. It reads no VPC of another account.
 func (s *Service) Analyze(ctx context.Context, account string, a Analysis, tok idempotency.Token) (*Analysis, error) {
-	return s.Analyses.create(ctx, account, tok, func(v kv.View, b *kv.Batch) (*Analysis, error) {
-		q, err := s.Queries.get(v, account, a.Query)
+	return s.Analyses.create(ctx, account, tok, &a, &a.Resource, func(tx table.Tx) error {
+		q, err := s.Queries.get(tx.View, account, a.Query)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		b.IfExists(row(account, q.ID))
-		b.Add(counterRow(account, q.ID), 1)
+		tx.Batch.IfExists(queries.Key(account, q.ID))
+		tx.Batch.Add(counterRow(account, q.ID), 1)
 		search, err := s.newSearch(ctx, account, q)
 		if e, ok := errors.AsType[*errs.E](err); ok && (e.Kind == errs.NotFound || e.Kind == errs.Invalid) {
 			a.Outcome = Outcome{Failure: e.Msg} // the network has changed since the query was made
-			return &a, nil
+			return nil
 		} else if err != nil {
-			return nil, err
+			return err
 		}
 		search.through, search.avoiding = a.Through, a.Avoiding
 		if a.Outcome, err = search.run(ctx); err != nil {
-			return nil, err
+			return err
 		}
 		text, err := json.Marshal(a.Outcome)
 		if len(text) > maxOutcome {
 			a.Outcome = Outcome{Failure: "The path has too many components."}
 		}
-		return &a, err
+		return err
 	})
 }
 
 // DeleteQuery deletes a query that has no analyses.
 func (s *Service) DeleteQuery(ctx context.Context, account, id string) error {
-	return s.Queries.delete(ctx, account, id, func(v kv.View, b *kv.Batch, _ *Query) error {
-		analyses, err := controlstore.Counter(v, counterRow(account, id))
-		if analyses > 0 {
+	return s.Queries.store.Update(ctx, account, func(tx table.Tx) error {
+		if _, err := s.Queries.get(tx.View, account, id); err != nil {
+			return err
+		}
+		n, err := controlstore.Counter(tx.View, counterRow(account, id))
+		if err != nil {
+			return err
+		}
+		if n > 0 {
 			return errs.New(errs.Conflict, "AnalysisExistsForNetworkInsightsPath",
 				"The path %s has analyses and cannot be deleted.", id).On(id)
 		}
-		b.IfCounterAtMost(counterRow(account, id), 0)
-		b.Delete(counterRow(account, id))
-		return err
+		tx.Batch.IfCounterAtMost(counterRow(account, id), 0)
+		tx.Batch.Delete(counterRow(account, id))
+		return queries.Delete(tx, id)
 	})
 }
 
 // DeleteAnalysis deletes an analysis.
 func (s *Service) DeleteAnalysis(ctx context.Context, account, id string) error {
-	return s.Analyses.delete(ctx, account, id, func(_ kv.View, b *kv.Batch, a *Analysis) error {
-		b.Add(counterRow(account, a.Query), -1)
-		return nil
+	return s.Analyses.store.Update(ctx, account, func(tx table.Tx) error {
+		a, err := s.Analyses.get(tx.View, account, id)
+		if err != nil {
+			return err
+		}
+		tx.Batch.Add(counterRow(account, a.Query), -1)
+		return analyses.Delete(tx, id)
 	})
 }
 
@@ -164,8 +167,8 @@ func (s *Service) TagRow(v kv.View, account, id string) (key []byte, mine bool, 
 	if kind != ids.InsightsPath && kind != ids.InsightsAnalysis {
 		return nil, false, nil
 	}
-	if _, err = v.Get(row(account, id)); errors.Is(err, kv.ErrNotFound) {
+	if _, err = v.Get(queries.Key(account, id)); errors.Is(err, kv.ErrNotFound) {
 		err = ids.NotFound(kind, id)
 	}
-	return row(account, id), true, err
+	return queries.Key(account, id), true, err
 }

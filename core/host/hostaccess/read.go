@@ -6,27 +6,20 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/aureole-cloud/aureole/core/ec2/chunk"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
+	"github.com/aureole-cloud/aureole/core/services/autoscaling/membership"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
+	"github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/share"
-)
-
-// The prefixes of rows that their packages do not export.
-const (
-	chunkPrefix       = "chunk."
-	tagPrefix         = "tag.r"   // account, resource
-	usagePrefix       = "quota.u" // quota, slash, account
-	recountPrefix     = "quota.r"
-	limitsPrefix      = "s3.q"
-	bucketsPrefix     = "s3.a"
-	targetStatePrefix = "scale.t"
-	certificatePrefix = "elb.c"
-	serverCertPrefix  = "iam.e"
+	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
 // reach says which rows of a family a host may read.
@@ -55,16 +48,17 @@ func families(bucket string) (all []family) {
 		}
 	}
 	add(byID, records.InstancePrefix, records.VolumePrefix) // see filter
-	add(byID, records.SnapshotPrefix, records.UsedPrefix, recountPrefix)
+	add(byID, records.SnapshotPrefix, records.UsedPrefix, quota.RecountPrefix)
 	add(ownRow, records.LeasePrefix)
 	add(ownRows, records.AssignmentPrefix, records.VolumeWorkPrefix, records.ObsoleteVolumePrefix)
-	add(allRows, "cluster.", "ring.", records.HostPrefix, records.ImagePrefix, records.FastRestorePrefix, chunkPrefix,
-		records.HostDigestPrefix, limitsPrefix, string(rows.ConfigPrefix(bucket)))
+	add(allRows, cluster.RowPrefix, repair.RingRow, records.HostPrefix, records.ImagePrefix, records.FastRestorePrefix,
+		chunk.RowPrefix,
+		records.HostDigestPrefix, quota.LimitsPrefix, string(rows.ConfigPrefix(bucket)))
 	add(oneRow, rows.CtlShards, rows.CtlSpread, rows.CtlName+bucket, rows.CtlAccess+quota.SystemAccount)
-	add(byAccount, records.CounterPrefix, records.RulePrefix, records.GroupPrefix, tagPrefix, targetStatePrefix,
-		balancer.BalancerRowPrefix, balancer.GroupRowPrefix, balancer.ObservedRowPrefix, certificatePrefix,
-		serverCertPrefix, bucketsPrefix) // buckets share the quota of bytes with snapshots
-	add(accountLast, usagePrefix)
+	add(byAccount, records.CounterPrefix, records.RulePrefix, records.GroupPrefix, tags.RowPrefix, membership.RowPrefix,
+		balancer.BalancerRowPrefix, balancer.GroupRowPrefix, balancer.ObservedRowPrefix, balancer.CertificateRowPrefix,
+		iam.CertificateRowPrefix, rows.CtlAccount) // buckets share the quota of bytes with snapshots
+	add(accountLast, quota.CounterPrefix)
 	return all
 }
 
@@ -200,11 +194,4 @@ func (c *call) foreignVolume(data []byte) (controlstore.Record, error) {
 	}
 	// A former host must see that the volume is encrypted, to remove the key from its hypervisor.
 	return &records.Volume{ID: d.ID, Account: d.Account, Host: d.Host, Key: records.SealedKey{ID: d.Key.ID}}, nil
-}
-
-// Withheld returns the rules for further rows that a host may not read, whose changes would otherwise reach all hosts.
-func Withheld() share.Rules {
-	return share.Withheld(rows.CtlName, bucketsPrefix, rows.CtlAccess, "s3.c", rows.CtlIntent, rows.CtlConfig,
-		rows.CtlConfigList, rows.CtlLifecycle, "kms.", "rm.", "reach.", "migration.", "elb.n", "elb.u",
-		records.SnapshotPrefix)
 }

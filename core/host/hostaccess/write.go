@@ -12,6 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -59,22 +61,22 @@ func writeRules() []writeRule {
 			_, account, _ := strings.Cut(rest, "/")
 			return isMark(op) && slices.Contains(w.accounts, account)
 		}},
-		{usagePrefix, (*write).usage},
-		{interfacePrefix, (*write).networkInterface},
-		{privatePrefix, (*write).privateAddress},
-		{publicPrefix, (*write).publicAddress},
-		{elasticIPPrefix, (*write).elasticIP},
-		{flowLogPrefix, (*write).flowLog},
-		{networkCounterPrefix, (*write).networkCounter},
+		{quota.CounterPrefix, (*write).usage},
+		{network.InterfacePrefix, (*write).networkInterface},
+		{network.PrivatePrefix, (*write).privateAddress},
+		{network.PublicPrefix, (*write).publicAddress},
+		{network.ElasticIPPrefix, (*write).elasticIP},
+		{network.FlowLogPrefix, (*write).flowLog},
+		{network.CounterPrefix, (*write).networkCounter},
 		{network.NATRowPrefix, (*write).natGateway},
 		{network.FrontendRowPrefix, (*write).frontend},
 		{balancer.ObservedRowPrefix, (*write).targetHealth},
 		{rows.CtlLeases, (*write).lease},
-		{tagPrefix, func(w *write, op kv.Op, rest string) bool {
+		{tags.RowPrefix, func(w *write, op kv.Op, rest string) bool {
 			return op.Kind == kv.OpDelete && slices.Contains(w.deleted, rest)
 		}},
 		{records.FreeChunksRow, func(_ *write, op kv.Op, rest string) bool { return rest == "" && isMark(op) }},
-		{chunkPrefix, func(_ *write, op kv.Op, _ string) bool { // snapshots share their chunks
+		{chunk.RowPrefix, func(_ *write, op kv.Op, _ string) bool { // snapshots share their chunks
 			return op.Kind == kv.OpDelete || op.Kind == kv.OpPut && chunk.WellFormed(op.Key, op.Value)
 		}},
 	}
@@ -105,7 +107,7 @@ func (c *call) checkBatch(b *kv.Batch) error {
 		switch ok, err := c.mayRead(cond.Key); {
 		case err != nil:
 			return err
-		case !ok && hasPrefix(cond.Key, networkPrefix): // the row may just have left the host's share
+		case !ok && hasPrefix(cond.Key, network.RowPrefix): // the row may just have left the host's share
 			return conflict(b, n)
 		case !ok || cond.Kind == kv.CondValue:
 			return refuse("test", cond.Key)
@@ -143,7 +145,7 @@ func (c *call) checkBatch(b *kv.Batch) error {
 // isPlaceholder reports whether a key never has a row, and is deleted because a full store accepts small batches that
 // delete.
 func isPlaceholder(key string) bool {
-	return key == records.LeasePrefix || key == rows.CtlLeases || key == publicPrefix ||
+	return key == records.LeasePrefix || key == rows.CtlLeases || key == network.PublicPrefix ||
 		key == network.FrontendRowPrefix
 }
 

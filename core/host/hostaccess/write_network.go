@@ -14,18 +14,6 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The prefixes of the rows of package network.
-const (
-	networkPrefix        = "net."
-	interfacePrefix      = "net.e"
-	subnetPrefix         = "net.s"
-	privatePrefix        = "net.i" // subnet, slash, address
-	publicPrefix         = "net.p"
-	elasticIPPrefix      = "net.a"
-	flowLogPrefix        = "net.F"
-	networkCounterPrefix = "net.c" // "u" and a resource, or "q" and an account; perhaps a slash and more
-)
-
 // networkInterface lets a host complete or end an attachment to an instance of the batch, and release addresses.
 func (w *write) networkInterface(op kv.Op, id string) bool {
 	c, ok := changeOf[network.Interface](w, op)
@@ -128,7 +116,7 @@ func (w *write) networkCounter(op kv.Op, rest string) bool {
 		slices.ContainsFunc(w.interfaces, func(c change[network.Interface]) bool {
 			nic, subnet := c.before, new(network.Subnet)
 			return of == nic.Account || of == nic.VPC || of == nic.Subnet || slices.Contains(nic.Groups, of) ||
-				w.load([]byte(subnetPrefix+nic.Subnet), subnet) && subnet.IPv6 != nil && of == subnet.IPv6.ID
+				w.load([]byte(network.SubnetPrefix+nic.Subnet), subnet) && subnet.IPv6 != nil && of == subnet.IPv6.ID
 		})
 }
 

@@ -209,7 +209,12 @@ func serverCertificate(_ *directory, r *certificateRecord) ServerCertificate {
 
 // CertificateUsersRow returns the key of a row that exists while load balancers use the certificate with an ID. Package
 // balancer writes the row.
-func CertificateUsersRow(account, id string) []byte { return []byte("elb.u" + account + id) }
+func CertificateUsersRow(account, id string) []byte {
+	return []byte(CertificateUsersPrefix + account + id)
+}
+
+// CertificateUsersPrefix begins every [CertificateUsersRow].
+const CertificateUsersPrefix = "elb.u"
 
 // DeleteServerCertificate deletes a server certificate. If a load balancer uses it, the reason is DeleteConflict.
 func (cs *Certificates) DeleteServerCertificate(ctx context.Context, e Entity) error {

@@ -61,7 +61,7 @@ var kinds = [...]struct {
 		"OpenIDConnect Provider not found for arn %s", "Provider with url https://%s already exists.", func() record {
 			return new(providerRecord)
 		}},
-	KindCertificate: {"server-certificate", "ServerCertificate", "iam.e", "ASCA", 128, 20,
+	KindCertificate: {"server-certificate", "ServerCertificate", CertificateRowPrefix, "ASCA", 128, 20,
 		"The Server Certificate with name %s cannot be found.", "The Server Certificate with name %s already exists.",
 		func() record { return new(certificateRecord) }},
 }

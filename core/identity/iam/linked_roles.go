@@ -1,6 +1,7 @@
 package iam
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"strings"
@@ -79,6 +80,27 @@ func (l *LinkedRoles) Create(ctx context.Context, account, service, suffix, desc
 		return s.planEntity(b, h, Options{Path: path}, r)
 	})
 	return Role{r.entity(), description, trust, r.MaxSession, nil}, err
+}
+
+// Assume returns a session of a service's role in an account. It creates the role if the account lacks it.
+func (l *LinkedRoles) Assume(ctx context.Context, account, service string) (Principal, error) {
+	path, name := LinkedRoleName(service, "")
+	r, err := l.iam.Role(ctx, account, name)
+	if errs.KindOf(err) == errs.NotFound {
+		_, refusal := l.Create(ctx, account, service, "", "") // another call may create the role first
+		if r, err = l.iam.Role(ctx, account, name); err != nil {
+			err = cmp.Or(refusal, err)
+		}
+	}
+	if err != nil {
+		return Principal{}, err
+	}
+	if r.Path != path {
+		return Principal{}, invalidInput("The service-linked role %s cannot be created, because another role has "+
+			"that name.", name)
+	}
+	ses := session{Parent: r.ID, Name: linkedRoles[service].name}
+	return l.iam.Principal(ctx, PrincipalRef{AccountID: account, Session: ses.encode()})
 }
 
 // Delete deletes a role with its policy, and returns the ID of the finished task. The task is not stored: its ID is the

@@ -54,7 +54,7 @@ func TestPoliciesTakeAtMostTwiceTheMemoryThatTheyCountFor(t *testing.T) {
 					[]byte(`{"Version":"2012-10-17","Statement":[`+statements+`]}`)))
 			}
 			ledger := testutil.MustGet(budget.Open(t.Context(), budget.Config{
-				Store: store, Families: iam.Families(), Logger: slog.New(slog.DiscardHandler),
+				Store: store, Families: iam.Declaration().Families, Logger: slog.New(slog.DiscardHandler),
 			}))(t)
 			defer ledger.Close()
 			counted := testutil.MustGet(ledger.Used(t.Context(), account))(t)

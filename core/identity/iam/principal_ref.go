@@ -66,6 +66,28 @@ type RequestKeys map[string][]string
 // Conditions implements Facts.
 func (k RequestKeys) Conditions() map[string][]string { return k }
 
+// Author is a stored caller: whoever has configured something that the server does later.
+type Author struct {
+	Principal PrincipalRef
+	Keys      RequestKeys // so that the later work gets past no policy that the request would not have got past
+}
+
+// Author returns the principal with the condition keys of its request.
+func (p *Principal) Author() Author {
+	a := Author{Principal: p.Ref()}
+	if p.Facts != nil {
+		a.Keys = p.Facts.Conditions()
+	}
+	return a
+}
+
+// Resume is like [Service.Principal], and gives the principal the condition keys of the author's request.
+func (s *Service) Resume(ctx context.Context, a Author) (Principal, error) {
+	p, err := s.Principal(ctx, a.Principal)
+	p.Facts = a.Keys
+	return p, err
+}
+
 // Lasting returns a name for a principal that remains valid after its session, for LastingPrincipal.
 // The name also has the condition keys of the principal's request. So work that is done later gets past no policy that
 // the request would not have got past.

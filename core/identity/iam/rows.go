@@ -1,11 +1,23 @@
 package iam
 
 import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/table"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/storage/keys"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // RowPrefix begins all rows of this package.
 const RowPrefix = "iam."
+
+// CertificateRowPrefix begins the keys of server certificates.
+const CertificateRowPrefix = "iam.e"
 
 // Rows of the control shard. Other packages keep rows there too, hence the common prefix. All account ids have the same
 // length, so no separator follows them. The prefixes of entities are in [kinds].
@@ -44,10 +56,37 @@ func policyRow(h Holder, name string) []byte {
 // schema is the version of every record of this package. Version 2 has paths and permissions boundaries.
 const schema controlstore.Schema = 2
 
-// Families says whose budget the rows of this package count for.
-func Families() []controlstore.Family {
+// families says whose budget the rows of this package count for.
+func families() []controlstore.Family {
 	// A user or a key has at most one row of each of the unowned kinds. MaxAddedPolicies limits the operator's.
 	return append(controlstore.Unowned(rowAWSPolicy, rowCanonical, rowOwner, rowRoot, rowUsage, rowVersion),
 		controlstore.Family{Prefix: rowPrefix, Weight: controlstore.Parsed},
 		controlstore.Family{Prefix: rowKey, Weight: controlstore.Parsed, Owner: controlstore.Field("a")})
+}
+
+// Declaration declares the rows of this package.
+func Declaration() table.Declaration {
+	return table.Declaration{
+		Prefixes: []string{RowPrefix}, Families: families(), Hosts: shares(), Sealed: sealedRows(),
+		Tagged: []table.Tagged{{Service: "iam", Each: eachTagged}},
+	}
+}
+
+func eachTagged(_ context.Context, v kv.View, account string, found func(string, tags.Set)) (err error) {
+	for _, k := range kinds[KindUser:] {
+		prefix := []byte(k.row + account)
+		it := v.Scan(kv.ScanOptions{Lower: prefix, Upper: keys.PrefixEnd(prefix)})
+		for ok := it.First(); ok && err == nil; ok = it.Next() {
+			r := k.new()
+			if err = schema.Decode(it.Value(), r); err == nil {
+				e := r.common()
+				found(k.resource+cmp.Or(e.Path, "/")+e.Name,
+					opt.Map(e.Tags, func(t Tag) tags.Tag { return tags.Tag(t) }))
+			}
+		}
+		if err = errors.Join(err, it.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
 }

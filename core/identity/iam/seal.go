@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"github.com/aureole-cloud/aureole/core/resource/table"
 )
 
 // KeySize is the length of a master key in bytes.
@@ -163,20 +165,9 @@ func (s *Sealer) Reseal(context string, sealed *[]byte) (bool, error) {
 	return true, nil
 }
 
-// SealedRows describes rows of the control shard that contain sealed secrets.
-type SealedRows struct {
-	Prefix string
-	// Rewrite decodes a row, calls visit for each sealed secret in it, and returns the row with what visit has left
-	// there. It may return nil if it has not called visit.
-	Rewrite func(row, value []byte, visit func(context string, sealed *[]byte)) ([]byte, error)
-	// Guard, if not empty, is a row without a value whose revision the package's own changes depend on, instead of the
-	// revisions of the rows that they write.
-	Guard string
-}
-
-// Sealed describes the rows of this package that contain sealed secrets.
-func Sealed() []SealedRows {
-	return []SealedRows{{
+// sealedRows describes the rows of this package that contain sealed secrets.
+func sealedRows() []table.SealedRows {
+	return []table.SealedRows{{
 		Prefix: rowKey, Guard: rowVersion,
 		Rewrite: func(_, value []byte, visit func(string, *[]byte)) ([]byte, error) {
 			var k keyRecord

@@ -18,15 +18,34 @@ type pick struct {
 	index, values int
 }
 
+// listKeys has the keys of the type ArrayOf in AWS's Service Authorization Reference of October 2026. Like the managed
+// policies, they are facts about AWS, so the list also has services that this server lacks.
+var listKeys = map[string]bool{
+	"aws:tagkeys": true, "acm:domainnames": true, "autoscaling:capacityreservationids": true,
+	"autoscaling:capacityreservationresourcegrouparns": true, "autoscaling:loadbalancernames": true,
+	"autoscaling:targetcapacitytypes": true, "autoscaling:targetgrouparns": true,
+	"autoscaling:trafficsourceidentifiers": true, "autoscaling:vpczoneidentifiers": true,
+	"cloudformation:resourcetypes": true, "cloudformation:targetregion": true, "cloudwatch:alarmactions": true,
+	"cloudwatch:requestinsightruleloggroups": true, "cloudwatch:requestmanagedresourcearns": true,
+	"ec2:fistargetarns": true, "ec2:ikeversions": true, "ec2:phase1dhgroup": true,
+	"ec2:phase1encryptionalgorithms": true, "ec2:phase1integrityalgorithms": true, "ec2:phase2dhgroup": true,
+	"ec2:phase2encryptionalgorithms": true, "ec2:phase2integrityalgorithms": true,
+	"ec2:vpceprivatednsspecifieddomains": true, "elasticloadbalancing:listenerprotocol": true,
+	"elasticloadbalancing:securitygroup": true, "elasticloadbalancing:securitypolicy": true,
+	"elasticloadbalancing:subnet": true, "iam:accountpropertynamespaces": true, "kms:encryptioncontextkeys": true,
+	"kms:grantoperations": true, "kms:resourcealiases": true, "logs:loggeneratingresourcearns": true,
+	"route53:changeresourcerecordsetsactions": true, "route53:changeresourcerecordsetsnormalizedrecordnames": true,
+	"route53:changeresourcerecordsetsrecordtypes": true, "s3:inventoryaccessibleoptionalfields": true,
+	"s3:requestobjecttagkeys": true, "secretsmanager:addreplicaregions": true, "ssm:documentcategories": true,
+	"ssm:documentversion": true, "ssm:inventorytypename": true, "sts:identitytokenaudience": true,
+	"sts:requestcontextproviders": true, "sts:transitivetagkeys": true,
+}
+
 // isSet reports whether the values of a condition key are one set, which ForAnyValue and ForAllValues compare as a
 // whole. The other keys of IAM and of the action's service take one value. They get several from tags whose keys differ
 // only in case, or from a request that does several things.
 func isSet(key, action string) bool {
-	switch key {
-	case "aws:tagkeys", "kms:encryptioncontextkeys", "kms:grantoperations", "kms:resourcealiases",
-		"s3:requestobjecttagkeys", "sts:transitivetagkeys", "elasticloadbalancing:subnet",
-		"elasticloadbalancing:securitygroup", "elasticloadbalancing:listenerprotocol",
-		"elasticloadbalancing:securitypolicy":
+	if listKeys[key] {
 		return true
 	}
 	prefix, name, _ := strings.Cut(key, ":")

@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -100,7 +101,7 @@ func (s *Service) resolve(ctx context.Context, account, name string) (*key, erro
 		if r.id, err = s.alias(ctx, r.account, r.alias); err != nil {
 			return nil, err
 		}
-		if r.id == "" && (r.alias == DefaultAlias || r.alias == VolumeAlias) && r.account == account {
+		if r.id == "" && managedAliases[r.alias] != "" && r.account == account {
 			return s.makeManaged(ctx, account, newID(), r.alias)
 		}
 		if r.id == "" {
@@ -268,14 +269,12 @@ func (s *Service) Untag(ctx context.Context, of Key, names []string) error {
 	})
 }
 
-func checkTags(tags map[string]string) error {
-	if len(tags) > MaxTags {
-		return errs.New(errs.Limit, "TagException", "Too many tags")
-	}
-	for name := range tags {
-		if strings.HasPrefix(strings.ToLower(name), "aws:") {
-			return errs.New(errs.Invalid, "TagException", "Tags beginning with aws: are reserved")
-		}
-	}
-	return nil
+var tagRules = tags.Rules{
+	Reserved: tags.Refusal{Reason: "TagException", Message: "Tags beginning with aws: are reserved"},
+	TooMany:  tags.Refusal{Reason: "TagException", Message: "Too many tags"},
+}
+
+func checkTags(all map[string]string) error {
+	_, err := tagRules.Add(nil, tags.FromMap(all))
+	return err
 }

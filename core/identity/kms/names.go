@@ -105,3 +105,10 @@ func invalid(format string, args ...any) error {
 }
 
 func validAlias(name string) bool { return len(name) <= 256 && aliasName.MatchString(name) }
+
+// managedAliases has the aliases of AWS's managed keys, which are created on demand, and the services that use the
+// keys.
+var managedAliases = map[string]string{
+	DefaultAlias: "s3", VolumeAlias: "ec2", reservedPrefix + "secretsmanager": "secretsmanager",
+	reservedPrefix + "sns": "sns", reservedPrefix + "sqs": "sqs", reservedPrefix + "ssm": "ssm",
+}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
@@ -81,8 +80,8 @@ func (k *keyRecord) policyText(region string) string {
 		return k.Policy
 	case k.Managed:
 		service := "s3"
-		if slices.Contains(k.Aliases, VolumeAlias) {
-			service = "ec2"
+		for _, alias := range k.Aliases {
+			service = cmp.Or(managedAliases[alias], service)
 		}
 		return fmt.Sprintf(document, "auto-"+service,
 			fmt.Sprintf(account, "Allow direct access to key metadata to the account", k.Account,
@@ -100,7 +99,7 @@ func (k *keyRecord) policyText(region string) string {
 
 func viaService(service, region string) string { return service + "." + region + ".amazonaws.com" }
 
-// AuthorizeService decides a use of the key through S3 or EC2. The managed keys of the principal's account, and a
+// AuthorizeService decides a use of the key through a service. The managed keys of the principal's account, and a
 // shared key until it is given a policy, need no statement that allows the use. A statement that denies it counts for
 // all keys.
 func (k *Key) AuthorizeService(ctx context.Context, authorize func(context.Context, iam.Request) error, u Use) error {

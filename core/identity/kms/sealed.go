@@ -1,10 +1,17 @@
 package kms
 
-import "github.com/aureole-cloud/aureole/core/identity/iam"
+import (
+	"context"
 
-// Sealed describes the rows of this package that contain sealed secrets.
-func Sealed() []iam.SealedRows {
-	return []iam.SealedRows{{
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/table"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// sealedRows describes the rows of this package that contain sealed secrets.
+func sealedRows() []table.SealedRows {
+	return []table.SealedRows{{
 		Prefix: rowKey,
 		Rewrite: func(row, value []byte, visit func(string, *[]byte)) ([]byte, error) {
 			var k keyRecord
@@ -17,4 +24,29 @@ func Sealed() []iam.SealedRows {
 			return k.encode(), nil
 		},
 	}}
+}
+
+// Declaration declares the rows of this package.
+func Declaration() table.Declaration {
+	return table.Declaration{Prefixes: []string{RowPrefix}, Families: families(), Sealed: sealedRows()}
+}
+
+// Tagged lists the keys of accounts. It is not part of the Declaration, because it needs the index of a Service.
+func (s *Service) Tagged() table.Tagged {
+	each := func(ctx context.Context, _ kv.View, account string, found func(string, tags.Set)) error {
+		all, err := s.KeyIDs(ctx, account)
+		if err != nil {
+			return err
+		}
+		for _, id := range all {
+			k, err := s.key(ctx, id)
+			if err == nil {
+				found("key/"+id, tags.FromMap(k.Tags))
+			} else if errs.ReasonOf(err) != NotFound {
+				return err
+			}
+		}
+		return nil
+	}
+	return table.Tagged{Service: "kms", Each: each}
 }

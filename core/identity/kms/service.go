@@ -38,8 +38,8 @@ func aliasRow(account, name string) []byte { return []byte(rowAlias + account + 
 func countRow(account string) []byte       { return []byte(rowCount + account) }
 func sharedRow(name string) []byte         { return []byte(rowShared + name) }
 
-// Families says whose budget the rows of this package count for.
-func Families() []controlstore.Family {
+// families says whose budget the rows of this package count for.
+func families() []controlstore.Family {
 	return append(controlstore.Unowned(rowShared), // only the operator creates shared keys
 		controlstore.Family{Prefix: rowKey, Weight: controlstore.Parsed, Owner: controlstore.Field("a")})
 }

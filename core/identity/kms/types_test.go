@@ -31,7 +31,7 @@ func newSealer(t *testing.T) *iam.Sealer {
 
 // row returns the stored value of a key.
 func row(t *testing.T, st kv.Store, k kms.Key) (name, value []byte) {
-	name = []byte(kms.Sealed()[0].Prefix + k.ID)
+	name = []byte(kms.Declaration().Sealed[0].Prefix + k.ID)
 	return name, testutil.MustGet(st.Get(ctx, kv.Control, name))(t).Data
 }
 
@@ -42,7 +42,7 @@ func TestMACIsTheHMACUnderTheSealedKey(t *testing.T) {
 	k := testutil.MustGet(s.CreateKey(ctx, newKey("HMAC_384", kms.ForMACs)))(t)
 	var secret []byte
 	name, value := row(t, st, k)
-	testutil.MustGet(kms.Sealed()[0].Rewrite(name, value, func(label string, sealed *[]byte) {
+	testutil.MustGet(kms.Declaration().Sealed[0].Rewrite(name, value, func(label string, sealed *[]byte) {
 		secret = []byte(testutil.MustGet(newSealer(t).Open(label, *sealed))(t).Reveal())
 	}))(t)
 	if len(secret) != 48 || bytes.Contains(value, secret) {

@@ -10,7 +10,7 @@
 //   - The new key is durable before it seals anything. A kill at any moment leaves every secret readable.
 //   - A request that begins after the commit, on any node, seals with the new key and is refused with a session token
 //     of an older key, unless the rotation has asked to keep sessions.
-//   - The rows that [iam.SealedRows] describe are sealed again, also if the node that began the rotation is lost.
+//   - The rows that [table.SealedRows] describe are sealed again, also if the node that began the rotation is lost.
 //   - A restricted compute-only node gets no version, only the [HostKeys].
 //   - No version is ever dropped from node.key, so the newest file opens every backup.
 //

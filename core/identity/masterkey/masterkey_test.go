@@ -21,6 +21,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/identity/masterkey"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/s3/delivery"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/cluster"
@@ -97,7 +98,8 @@ func (s *shared) node(id string) *masterkey.Rotator {
 		Key: func() (peer.Key, error) { return peertest.Key(id), nil },
 	}))(s.t)
 	s.t.Cleanup(k.Close)
-	return &masterkey.Rotator{Keyring: k, Rows: slices.Concat(iam.Sealed(), kms.Sealed(), delivery.Sealed())}
+	return &masterkey.Rotator{Keyring: k, Rows: slices.Concat(iam.Declaration().Sealed, kms.Declaration().Sealed,
+		delivery.Declaration().Sealed)}
 }
 
 func (s *shared) openIAM(sealer *iam.Sealer) *iam.Service {
@@ -314,7 +316,7 @@ func TestRestartAfterASettledRotationReadsNoSecret(t *testing.T) {
 		testutil.MustGet(a.Rotate(t.Context(), 0))(t)
 		for start, wantReads := range []bool{true, false} {
 			restarted, reads := s.node("a"), false
-			restarted.Rows = append(restarted.Rows, iam.SealedRows{Prefix: iam.RowPrefix,
+			restarted.Rows = append(restarted.Rows, table.SealedRows{Prefix: iam.RowPrefix,
 				Rewrite: func(_, _ []byte, _ func(string, *[]byte)) ([]byte, error) { reads = true; return nil, nil }})
 			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Second)
 			restarted.Run(ctx, quiet, nil)

@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -33,7 +34,7 @@ const (
 // Rotator rotates the master key. It is safe for concurrent use.
 type Rotator struct {
 	Keyring *Keyring
-	Rows    []iam.SealedRows // of all packages
+	Rows    []table.SealedRows // of all packages
 }
 
 // Status is the state of the master key.
@@ -218,7 +219,7 @@ func (t *Rotator) reseal(ctx context.Context) error {
 	})
 }
 
-func (t *Rotator) resealRows(ctx context.Context, rows iam.SealedRows) (unreadable error) {
+func (t *Rotator) resealRows(ctx context.Context, rows table.SealedRows) (unreadable error) {
 	for from := []byte(rows.Prefix); from != nil; {
 		var next []byte
 		err := controlstore.UpdateView(ctx, t.Keyring.cfg.Store, "masterkey.reseal",
@@ -254,7 +255,7 @@ func (t *Rotator) resealRows(ctx context.Context, rows iam.SealedRows) (unreadab
 // scan calls found for each row that has a secret of an older key, or cannot be read, until found returns false. value
 // is the row with the newest key. from is the first row, or nil.
 func (t *Rotator) scan(
-	v kv.View, rows iam.SealedRows, from []byte, found func(it kv.Iterator, value []byte, err error) bool,
+	v kv.View, rows table.SealedRows, from []byte, found func(it kv.Iterator, value []byte, err error) bool,
 ) error {
 	if from == nil {
 		from = []byte(rows.Prefix)

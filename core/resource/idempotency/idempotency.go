@@ -44,9 +44,11 @@ const ParameterMismatch errs.Reason = "IdempotentParameterMismatch"
 // Retention is how long a token is remembered at least.
 const Retention = 48 * time.Hour
 
+// RowPrefix begins the keys of all rows of this package.
+const RowPrefix = "idem.t"
+
 const (
-	rowToken = "idem.t"
-	schema   = 1
+	schema = 1
 	// sweepBatch bounds one commit of Sweep.
 	sweepBatch = 512
 	// sweepKept bounds the records that one call of Sweep reads and keeps.
@@ -66,7 +68,7 @@ type Token struct {
 func (t *Token) Given() bool { return t.Token != "" }
 
 func (t *Token) key() []byte {
-	k := append([]byte(rowToken), t.Account...) // all account ids have the same length
+	k := append([]byte(RowPrefix), t.Account...) // all account ids have the same length
 	return keys.AppendString(keys.AppendString(k, t.Action), t.Token)
 }
 
@@ -113,7 +115,7 @@ func (t *Token) Record(b *kv.Batch, ids ...string) {
 // from holds the position for the next call; nil is the beginning.
 func Sweep(ctx context.Context, s kv.Store, before time.Time, from *[]byte) (int, error) {
 	if *from == nil {
-		*from = []byte(rowToken)
+		*from = []byte(RowPrefix)
 	}
 	for total, read := 0, sweepBatch; ; read += sweepBatch {
 		began := time.Now()
@@ -133,7 +135,7 @@ func sweepSome(ctx context.Context, s kv.Store, before time.Time, from *[]byte) 
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, v.Close()) }()
-	it := v.Scan(kv.ScanOptions{Lower: *from, Upper: keys.PrefixEnd([]byte(rowToken))})
+	it := v.Scan(kv.ScanOptions{Lower: *from, Upper: keys.PrefixEnd([]byte(RowPrefix))})
 	var b kv.Batch
 	ok := it.First()
 	for read := 0; ok && read < sweepBatch; read, ok = read+1, it.Next() {

@@ -20,23 +20,23 @@ const readTimeout = 30 * time.Second
 type ownLimits struct {
 	partial   bool
 	mu        sync.RWMutex // needed only if partial
-	byAccount map[string]Limits
+	byAccount map[string]storedLimits
 }
 
 // replace makes all the limits of all accounts, or begins an empty cache if all is nil or too large.
-func (s *Service) replace(all map[string]Limits) {
+func (s *Service) replace(all map[string]storedLimits) {
 	if all == nil || len(all) > s.cached {
-		s.set.Store(&ownLimits{partial: true, byAccount: map[string]Limits{}})
+		s.set.Store(&ownLimits{partial: true, byAccount: map[string]storedLimits{}})
 	} else {
 		s.set.Store(&ownLimits{byAccount: all})
 	}
 }
 
 func (s *Service) load(rows kv.Iterator, _ kv.Index) error {
-	all := map[string]Limits{}
+	all := map[string]storedLimits{}
 	for ok := rows.First(); ok && len(all) <= s.cached; ok = rows.Next() {
 		if account, ok := accountOf(rows.Key()); ok {
-			limits, err := decodeLimits(rows.Value())
+			limits, err := decodeFields(rows.Value())
 			if err != nil {
 				return fmt.Errorf("account %s: %w", account, err)
 			}
@@ -53,25 +53,25 @@ func (s *Service) load(rows kv.Iterator, _ kv.Index) error {
 func (s *Service) apply(ev kv.Event) {
 	for _, put := range ev.Puts {
 		if account, ok := accountOf(put.Key); ok {
-			limits, err := decodeLimits(put.Value)
+			limits, err := decodeFields(put.Value)
 			if err != nil {
 				s.log.Error("the quotas of an account cannot be read and stay as they were", "account", account,
 					"err", err)
 				continue
 			}
-			s.change(func(all map[string]Limits) { all[account] = limits })
+			s.change(func(all map[string]storedLimits) { all[account] = limits })
 		}
 	}
 	for _, row := range ev.Deletes {
 		if account, ok := accountOf(row); ok {
-			s.change(func(all map[string]Limits) { delete(all, account) })
+			s.change(func(all map[string]storedLimits) { delete(all, account) })
 		}
 	}
 }
 
 // change edits a copy of the limits. A cache begins again instead, so that no read from before the change gets into it.
-func (s *Service) change(edit func(map[string]Limits)) {
-	var all map[string]Limits
+func (s *Service) change(edit func(map[string]storedLimits)) {
+	var all map[string]storedLimits
 	if set := s.set.Load(); !set.partial {
 		all = maps.Clone(set.byAccount)
 		edit(all)
@@ -80,7 +80,7 @@ func (s *Service) change(edit func(map[string]Limits)) {
 }
 
 // limitsOf returns the limits that the operator has set for an account, or nil.
-func (s *Service) limitsOf(account string) (Limits, error) {
+func (s *Service) limitsOf(account string) (storedLimits, error) {
 	set := s.set.Load()
 	if !set.partial {
 		return set.byAccount[account], nil
@@ -91,7 +91,7 @@ func (s *Service) limitsOf(account string) (Limits, error) {
 	if ok {
 		return limits, nil
 	}
-	row := []byte(limitsPrefix + account)
+	row := []byte(LimitsPrefix + account)
 	id, ok := accountOf(row)
 	if !ok {
 		return nil, nil
@@ -100,7 +100,7 @@ func (s *Service) limitsOf(account string) (Limits, error) {
 	defer cancel()
 	value, err := s.replica.Get(ctx, kv.Control, row)
 	if err == nil {
-		limits, err = decodeLimits(value.Data)
+		limits, err = decodeFields(value.Data)
 	}
 	if err != nil && !errors.Is(err, kv.ErrNotFound) {
 		return nil, controlstore.Failed("quota.Limit", err)

@@ -14,9 +14,9 @@ import (
 // If the usage grows beyond the limit, Charge returns [Service.Exceeded]. It also gives b the condition that the limit
 // holds, so that concurrent commits cannot exceed the limit together.
 //
-// The limit is enforced only after the first [Service.Recount] of the quota.
+// The limit of a quota from [Common] is enforced only after its first [Service.Recount].
 func (s *Service) Charge(v kv.View, b *kv.Batch, account string, name Name, delta int64) error {
-	if s == nil || delta == 0 {
+	if delta == 0 || s == nil && name.spec.Counter == "" {
 		return nil
 	}
 	limit, err := s.limit(account, name)
@@ -49,10 +49,12 @@ func (s *Service) Charge(v kv.View, b *kv.Batch, account string, name Name, delt
 
 // readCounter returns the counter of an account, or false if the counters of the quota were never corrected.
 func readCounter(v kv.View, account string, name Name) (used int64, valid bool, err error) {
-	if _, err := v.Get(recountRow(name)); errors.Is(err, kv.ErrNotFound) {
-		return 0, false, nil
-	} else if err != nil {
-		return 0, false, err
+	if name.spec.Counter == "" {
+		if _, err := v.Get(recountRow(name)); errors.Is(err, kv.ErrNotFound) {
+			return 0, false, nil
+		} else if err != nil {
+			return 0, false, err
+		}
 	}
 	used, err = controlstore.Counter(v, counterRow(account, name))
 	return used, true, err

@@ -12,8 +12,7 @@
 //   - Charge is exact, among all nodes and after a crash. Reserve is exact on one node; a node sees what other nodes
 //     have admitted within two seconds.
 //   - Only growth is refused. A lower quota removes nothing, and never stands in the way of a deletion.
-//   - Nodes of an older version do not keep the counters. So a counter is enforced only after [Service.Recount] has
-//     corrected it, which waits until all nodes keep it.
+//   - A counter of a quota from [Common] is enforced only after [Service.Recount] has corrected it.
 //   - Limit takes no lock, allocates nothing and does not read the store, while at most Config.Cached accounts have
 //     limits of their own. A start reads no more than those. Beyond that number, the limits of an account are read from
 //     the node's replica at their first use, and cached.
@@ -22,6 +21,7 @@
 //
 //	s3.q<account>             the limits that the operator has set, as a MessagePack map by name
 //	quota.u<name>/<account>   the counter of Charge
+//	quota.n<account><name>    the same for a quota from Define, unless its Spec names another row
 //	quota.r<name>             written by each Recount that corrects the counters
 //
 // # What it may not know

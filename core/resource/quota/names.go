@@ -1,7 +1,9 @@
 package quota
 
 import (
+	"cmp"
 	"math"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
@@ -9,47 +11,89 @@ import (
 // Unlimited is the limit of a quota that refuses nothing.
 const Unlimited int64 = math.MaxInt64
 
-// Name identifies a quota. Only its text is stored, so the order of the constants may change.
-type Name int
+// Name identifies a quota. [Define] makes a Name.
+type Name struct{ spec *Spec }
 
-// The quotas. docs/reference/operations.md describes each of them.
-const (
-	Objects Name = iota // versions and delete markers in all buckets
-	Bytes               // of objects, unfinished uploads, snapshots and images together
-	Uploads             // unfinished multipart uploads in all buckets
-	SnapshotBytes
-	ImageBytes
-	VolumeBytes
-	SavedMemoryBytes
-	ScratchBytes
-	Instances
-	VCPUs
-	Volumes
-	Snapshots
-	Images
-	ImportTasks
-	ExportTasks
-	SnapshotCopies
-	MetricSeries // of custom metrics
-	MetricBytes  // of the data of custom metrics
-	Alarms
-	Fleets // of the types request and maintain
-	SpotRequests
-	ScalingGroups
-	LaunchConfigs
-	InsightsPaths
-	InsightsAnalyses
-	LoadBalancers
-	TargetGroups    // with one for each classic load balancer
-	BalancerTargets // once for each listener of a network load balancer
-	Certificates    // imported by ACM
+// Spec describes a quota. docs/reference/operations.md describes each quota to operators.
+type Spec struct {
+	Name    string // is stored; ends in "bytes" if the quota counts bytes
+	Default int64
+	Reason  errs.Reason // AWS's code for a request beyond the limit
+	Message string      // AWS's message with %d for the limit; "" gives a message that names the quota
+	// Counter is the key of the row that counts the usage, with * for the account. "" gives a key of this package.
+	Counter string
+}
 
-	RecordBytes     // enforced by package budget
-	CallRate        // per second on each node; enforced by package throttle
-	ConcurrentCalls // on each node; enforced by package throttle
+// Define returns the name of a service's quota. The service's table.Declaration makes the quota known to operators.
+func Define(s Spec) Name {
+	s.Counter = cmp.Or(s.Counter, RowPrefix+"n*"+s.Name)
+	return Name{&s}
+}
 
-	numNames
+// common returns a quota whose usage comes from meters, or from a counter that [Service.Recount] corrects.
+func common(name string, byDefault int64, reason errs.Reason) Name {
+	return Name{&Spec{Name: name, Default: byDefault, Reason: reason}}
+}
+
+// The quotas that several packages use.
+var (
+	// Objects counts the versions and delete markers in all buckets.
+	Objects = common("objects", Unlimited, "QuotaExceeded")
+	// Bytes counts objects, unfinished uploads, snapshots and images together.
+	Bytes = common("bytes", Unlimited, "QuotaExceeded")
+	// Uploads counts the unfinished multipart uploads in all buckets.
+	Uploads = common("uploads", Unlimited, "QuotaExceeded")
+
+	SnapshotBytes    = common("snapshot-bytes", Unlimited, "SnapshotLimitExceeded")
+	ImageBytes       = common("image-bytes", Unlimited, "ResourceLimitExceeded")
+	VolumeBytes      = common("volume-bytes", Unlimited, "VolumeLimitExceeded")
+	SavedMemoryBytes = common("saved-memory-bytes", Unlimited, "ResourceLimitExceeded")
+	ScratchBytes     = common("scratch-bytes", 2<<40, "ResourceLimitExceeded")
+	Instances        = common("instances", 10_000, "InstanceLimitExceeded")
+	VCPUs            = common("vcpus", 20_000, "VcpuLimitExceeded")
+	Volumes          = common("volumes", 20_000, "VolumeLimitExceeded")
+	Snapshots        = common("snapshots", 100_000, "SnapshotLimitExceeded")
+	Images           = common("images", 50_000, "ResourceLimitExceeded")
+	ImportTasks      = common("import-tasks", 20, "ResourceCountLimitExceeded")
+	ExportTasks      = common("export-tasks", 20, "ResourceCountLimitExceeded")
+	SnapshotCopies   = common("snapshot-copies", 20, "ResourceLimitExceeded")
+	MetricSeries     = common("metric-series", 10_000, "LimitExceeded") // of custom metrics
+	MetricBytes      = common("metric-bytes", 10<<30, "LimitExceeded")  // likewise
+
+	// RecordBytes is enforced by package budget.
+	RecordBytes = common("record-bytes", 512<<20, "ResourceLimitExceeded")
+	// CallRate (per second) and ConcurrentCalls are enforced on each node by package throttle.
+	CallRate        = common("call-rate", Unlimited, "RequestLimitExceeded")
+	ConcurrentCalls = common("concurrent-calls", Unlimited, "RequestLimitExceeded")
 )
+
+// Names is a list of quotas.
+type Names []Name
+
+// Common returns the quotas of this package.
+func Common() Names {
+	return Names{
+		Objects, Bytes, Uploads, SnapshotBytes, ImageBytes, VolumeBytes, SavedMemoryBytes, ScratchBytes, Instances,
+		VCPUs, Volumes, Snapshots, Images, ImportTasks, ExportTasks, SnapshotCopies, MetricSeries, MetricBytes,
+		RecordBytes, CallRate, ConcurrentCalls,
+	}
+}
+
+// Parse returns the quota whose [Name.String] is text.
+func (all Names) Parse(text string) (name Name, ok bool) {
+	for _, n := range all {
+		if n.spec.Name == text {
+			return n, true
+		}
+	}
+	return Name{}, false
+}
+
+// String returns the name by which operators know the quota, such as volume-bytes.
+func (n Name) String() string { return n.spec.Name }
+
+// IsZero reports whether n names no quota.
+func (n Name) IsZero() bool { return n.spec == nil }
 
 // The units of quotas.
 const (
@@ -57,72 +101,19 @@ const (
 	UnitBytes = "bytes"
 )
 
-type definition struct {
-	text      string
-	unit      string
-	byDefault int64
-	reason    errs.Reason // AWS's code for a request beyond the limit
-}
-
-var definitions = [numNames]definition{
-	Objects:          {"objects", UnitCount, Unlimited, "QuotaExceeded"},
-	Bytes:            {"bytes", UnitBytes, Unlimited, "QuotaExceeded"},
-	Uploads:          {"uploads", UnitCount, Unlimited, "QuotaExceeded"},
-	SnapshotBytes:    {"snapshot-bytes", UnitBytes, Unlimited, "SnapshotLimitExceeded"},
-	ImageBytes:       {"image-bytes", UnitBytes, Unlimited, "ResourceLimitExceeded"},
-	VolumeBytes:      {"volume-bytes", UnitBytes, Unlimited, "VolumeLimitExceeded"},
-	SavedMemoryBytes: {"saved-memory-bytes", UnitBytes, Unlimited, "ResourceLimitExceeded"},
-	ScratchBytes:     {"scratch-bytes", UnitBytes, 2 << 40, "ResourceLimitExceeded"},
-	Instances:        {"instances", UnitCount, 10_000, "InstanceLimitExceeded"},
-	VCPUs:            {"vcpus", UnitCount, 20_000, "VcpuLimitExceeded"},
-	Volumes:          {"volumes", UnitCount, 20_000, "VolumeLimitExceeded"},
-	Snapshots:        {"snapshots", UnitCount, 100_000, "SnapshotLimitExceeded"},
-	Images:           {"images", UnitCount, 50_000, "ResourceLimitExceeded"},
-	ImportTasks:      {"import-tasks", UnitCount, 20, "ResourceCountLimitExceeded"},
-	ExportTasks:      {"export-tasks", UnitCount, 20, "ResourceCountLimitExceeded"},
-	SnapshotCopies:   {"snapshot-copies", UnitCount, 20, "ResourceLimitExceeded"},
-	MetricSeries:     {"metric-series", UnitCount, 10_000, "LimitExceeded"},
-	MetricBytes:      {"metric-bytes", UnitBytes, 10 << 30, "LimitExceeded"},
-	Alarms:           {"alarms", UnitCount, 5000, "LimitExceeded"},
-	Fleets:           {"fleets", UnitCount, 1000, "MaxSpotFleetRequestCountExceeded"},
-	SpotRequests:     {"spot-requests", UnitCount, 20_000, "MaxSpotInstanceCountExceeded"},
-	ScalingGroups:    {"auto-scaling-groups", UnitCount, 500, "LimitExceeded"},
-	LaunchConfigs:    {"launch-configurations", UnitCount, 200, "LimitExceeded"},
-	InsightsPaths:    {"network-insights-paths", UnitCount, 1000, "NetworkInsightsPath.LimitExceeded"},
-	InsightsAnalyses: {"network-insights-analyses", UnitCount, 1000, "NetworkInsightsAnalysis.LimitExceeded"},
-	LoadBalancers:    {"load-balancers", UnitCount, 50, "TooManyLoadBalancers"},
-	TargetGroups:     {"target-groups", UnitCount, 3000, "TooManyTargetGroups"},
-	BalancerTargets:  {"balancer-targets", UnitCount, 10_000, "TooManyTargets"},
-	Certificates:     {"certificates", UnitCount, 1000, "LimitExceeded"},
-	RecordBytes:      {"record-bytes", UnitBytes, 512 << 20, "ResourceLimitExceeded"},
-	CallRate:         {"call-rate", UnitCount, Unlimited, "RequestLimitExceeded"},
-	ConcurrentCalls:  {"concurrent-calls", UnitCount, Unlimited, "RequestLimitExceeded"},
-}
-
-// Names returns all quotas.
-func Names() []Name {
-	all := make([]Name, numNames)
-	for n := range all {
-		all[n] = Name(n)
-	}
-	return all
-}
-
-// Parse returns the quota whose [Name.String] is text.
-func Parse(text string) (name Name, ok bool) {
-	for n := range numNames {
-		if definitions[n].text == text {
-			return n, true
-		}
-	}
-	return 0, false
-}
-
-// String returns the name by which operators know the quota, such as volume-bytes.
-func (n Name) String() string { return definitions[n].text }
-
 // Unit returns what the quota counts: one of the Unit constants.
-func (n Name) Unit() string { return definitions[n].unit }
+func (n Name) Unit() string {
+	if strings.HasSuffix(n.spec.Name, UnitBytes) {
+		return UnitBytes
+	}
+	return UnitCount
+}
+
+// CounterPrefix returns what begins the keys of the counters of a quota from [Define].
+func (n Name) CounterPrefix() string {
+	prefix, _, _ := strings.Cut(n.spec.Counter, "*")
+	return prefix
+}
 
 // Limits holds limits by quota. A limit is not negative, and may be [Unlimited].
 type Limits map[Name]int64
@@ -133,12 +124,12 @@ func (l Limits) Validate() error {
 		switch {
 		case limit < 0:
 			return errs.New(errs.Invalid, "", "the quota %s is negative", name)
-		case limit == 0 && name.isOfS3(): // older nodes, and the flags --objects and --bytes, read 0 as no limit
+		case limit == 0 && name.isOfS3(): // the flags --objects and --bytes read 0 as no limit
 			return errs.New(errs.Invalid, "", "the quota %s is at least 1", name)
 		}
 	}
 	return nil
 }
 
-// isOfS3 reports whether nodes of the first version know the quota.
+// isOfS3 reports whether the quota is one of the first two, which have short names in the store.
 func (n Name) isOfS3() bool { return n == Objects || n == Bytes }

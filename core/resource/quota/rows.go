@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/tinylib/msgp/msgp"
 
@@ -15,26 +16,36 @@ import (
 
 // The prefixes of rows; see the package comment. The limits have a prefix of S3, which had the first quotas.
 const (
-	limitsPrefix  = "s3.q"
-	counterPrefix = "quota.u"
-	recountPrefix = "quota.r"
+	RowPrefix     = "quota."
+	LimitsPrefix  = "s3.q"
+	CounterPrefix = RowPrefix + "u"
+	RecountPrefix = RowPrefix + "r"
 )
 
 const schema controlstore.Schema = 1
 
-func countersOf(name Name) string                 { return counterPrefix + name.String() + "/" }
-func counterRow(account string, name Name) []byte { return []byte(countersOf(name) + account) }
-func recountRow(name Name) []byte                 { return []byte(recountPrefix + name.String()) }
+func countersOf(name Name) string { return CounterPrefix + name.String() + "/" }
+func recountRow(name Name) []byte { return []byte(RecountPrefix + name.String()) }
+
+func counterRow(account string, name Name) []byte {
+	if name.spec.Counter != "" {
+		return []byte(strings.Replace(name.spec.Counter, "*", account, 1))
+	}
+	return []byte(countersOf(name) + account)
+}
 
 // accountOf returns the account whose limits a row holds. Older stores keep configurations of buckets below the same
 // prefix.
 func accountOf(row []byte) (account string, ok bool) {
-	id, ok := bytes.CutPrefix(row, []byte(limitsPrefix))
+	id, ok := bytes.CutPrefix(row, []byte(LimitsPrefix))
 	if !ok || len(id) != len(SystemAccount) || len(bytes.Trim(id, "0123456789")) > 0 {
 		return "", false
 	}
 	return string(id), true
 }
+
+// storedLimits is the record of the limits that an account has of its own.
+type storedLimits = map[string]int64
 
 // fieldOf returns the key of a quota in the record of an account's limits.
 func fieldOf(name Name) string {
@@ -82,17 +93,3 @@ func decodeFields(data []byte) (map[string]int64, error) {
 	}
 	return fields, nil
 }
-
-func decodeLimits(data []byte) (Limits, error) {
-	fields, err := decodeFields(data)
-	limits := Limits{}
-	for name := range numNames {
-		if limit, ok := fields[fieldOf(name)]; ok {
-			limits[name] = limit
-		}
-	}
-	return limits, err
-}
-
-// Families says whose budget the rows of this package count for. Only the operator causes rows that are no counters.
-func Families() []controlstore.Family { return controlstore.Unowned("quota.") }

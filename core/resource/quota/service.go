@@ -31,18 +31,18 @@ type Config struct {
 }
 
 // Service holds the quotas of all accounts. It is safe for concurrent use. A nil *Service has the built-in defaults and
-// counts nothing: it serves the tests of packages for which quotas do not matter.
+// no meters: it serves the tests of packages for which quotas do not matter.
 type Service struct {
 	store    kv.Store
 	replica  kv.Store
 	cached   int
 	log      *slog.Logger
-	defaults [numNames]int64
+	defaults Limits
 	follower *controlstore.Follower
 	set      atomic.Pointer[ownLimits] // a change replaces them
 
 	mu           sync.Mutex
-	meters       [numNames][]Meter
+	meters       map[Name][]Meter
 	reservations map[usageKey]*reservations
 	sweepAt      int // number of reservations at which the idle ones are dropped
 }
@@ -55,19 +55,13 @@ func Open(ctx context.Context, c Config) (_ *Service, err error) {
 	s := &Service{
 		store: c.Store, log: cmp.Or(c.Logger, slog.New(slog.DiscardHandler)),
 		reservations: map[usageKey]*reservations{}, replica: cmp.Or(c.Replica, c.Store),
-		cached: cmp.Or(c.Cached, 16384),
+		cached: cmp.Or(c.Cached, 16384), defaults: maps.Clone(c.Defaults), meters: map[Name][]Meter{},
 	}
 	if kv.ShareOf(c.Store) != nil { // a compute-only host has no replica
 		s.cached = math.MaxInt
 	}
-	for name := range numNames {
-		s.defaults[name] = definitions[name].byDefault
-	}
-	for name, limit := range c.Defaults {
-		s.defaults[name] = limit
-	}
 	s.follower, err = controlstore.Follow(ctx, c.Store, s.log,
-		controlstore.Memory{Prefix: limitsPrefix, What: "quotas", Load: s.load, Apply: s.apply})
+		controlstore.Memory{Prefix: LimitsPrefix, What: "quotas", Load: s.load, Apply: s.apply})
 	if err != nil {
 		return nil, fmt.Errorf("quota: %w", err)
 	}
@@ -95,13 +89,16 @@ func (s *Service) limit(account string, name Name) (int64, error) {
 	case account == SystemAccount:
 		return Unlimited, nil
 	case s == nil:
-		return definitions[name].byDefault, nil
+		return name.spec.Default, nil
 	}
 	own, err := s.limitsOf(account)
-	if limit, ok := own[name]; ok || err != nil {
+	if limit, ok := own[fieldOf(name)]; ok || err != nil {
 		return limit, err
 	}
-	return s.defaults[name], nil
+	if limit, ok := s.defaults[name]; ok {
+		return limit, nil
+	}
+	return name.spec.Default, nil
 }
 
 // Exceeded returns the error for a request that would take an account beyond a limit. Its kind is errs.Limit, and its
@@ -111,14 +108,17 @@ func (s *Service) Exceeded(account string, name Name) error {
 	if err != nil {
 		return err
 	}
-	return errs.New(errs.Limit, definitions[name].reason,
+	if name.spec.Message != "" {
+		return errs.New(errs.Limit, name.spec.Reason, name.spec.Message, limit)
+	}
+	return errs.New(errs.Limit, name.spec.Reason,
 		"The request would exceed the quota '%s' of account %s, which is %d.", name, account, limit)
 }
 
 // Set gives an account limits of its own, and the defaults again for the quotas in reset. It is for operators and does
 // not authorize.
 func (s *Service) Set(ctx context.Context, account string, limits Limits, reset ...Name) error {
-	row := []byte(limitsPrefix + account)
+	row := []byte(LimitsPrefix + account)
 	if _, ok := accountOf(row); !ok {
 		return errs.New(errs.Invalid, "", "%q is not the ID of an account, which has 12 digits", errs.Clip(account))
 	}
@@ -152,7 +152,7 @@ func (s *Service) Accounts(ctx context.Context) (all []string, err error) {
 		return slices.Sorted(maps.Keys(set.byAccount)), nil
 	}
 	err = controlstore.View(ctx, s.replica, "quota.Accounts", func(v kv.View) error {
-		it := v.Scan(kv.ScanOptions{Lower: []byte(limitsPrefix), Upper: keys.PrefixEnd([]byte(limitsPrefix))})
+		it := v.Scan(kv.ScanOptions{Lower: []byte(LimitsPrefix), Upper: keys.PrefixEnd([]byte(LimitsPrefix))})
 		for ok := it.First(); ok; ok = it.Next() {
 			if account, ok := accountOf(it.Key()); ok {
 				all = append(all, account)
@@ -171,15 +171,15 @@ type Status struct {
 	Used  int64
 }
 
-// Status returns all quotas of an account, in the order of [Names].
-func (s *Service) Status(ctx context.Context, account string) (all []Status, err error) {
+// Status returns some quotas of an account.
+func (s *Service) Status(ctx context.Context, account string, names Names) (all []Status, err error) {
 	own, err := s.limitsOf(account)
 	if err != nil {
 		return nil, err
 	}
-	for name := range numNames {
+	for _, name := range names {
 		q := Status{Name: name, Limit: s.Limit(account, name)}
-		_, q.Own = own[name]
+		_, q.Own = own[fieldOf(name)]
 		if q.Used, err = s.Used(ctx, account, name); err != nil {
 			return nil, err
 		}

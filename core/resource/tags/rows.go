@@ -1,22 +1,24 @@
 package tags
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
 	"github.com/tinylib/msgp/msgp"
 
+	"github.com/aureole-cloud/aureole/core/base/ids"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// rowPrefix is the prefix of all rows of this package.
-const rowPrefix = "tag.r"
+// RowPrefix is the prefix of all rows of this package.
+const RowPrefix = "tag.r"
 
 const schema = 1
 
 func row(account, id string) []byte {
-	return append(append([]byte(rowPrefix), account...), id...) // all account ids have the same length
+	return append(append([]byte(RowPrefix), account...), id...) // all account ids have the same length
 }
 
 // Put adds the tags of a new resource to the batch that creates it.
@@ -29,13 +31,18 @@ func Put(b *kv.Batch, account, id string, s Set) {
 // Delete adds the removal of a resource's tags to the batch that removes it.
 func Delete(b *kv.Batch, account, id string) { b.Delete(row(account, id)) }
 
+// Reader reads a row. kv.View implements Reader.
+type Reader interface {
+	Get(key []byte) (kv.Value, error)
+}
+
 // Of returns the tags of one resource.
-func Of(v kv.View, account, id string) (Set, error) {
+func Of(v Reader, account, id string) (Set, error) {
 	s, _, err := read(v, account, id)
 	return s, err
 }
 
-func read(v kv.View, account, id string) (Set, kv.Index, error) {
+func read(v Reader, account, id string) (Set, kv.Index, error) {
 	val, err := v.Get(row(account, id))
 	switch {
 	case errors.Is(err, kv.ErrNotFound):
@@ -54,7 +61,7 @@ func All(v kv.View, account, prefix string) (_ map[string]Set, err error) {
 	it := v.Scan(kv.ScanOptions{Lower: lower, Upper: keys.PrefixEnd(lower)})
 	defer func() { err = errors.Join(err, it.Close()) }()
 	all := make(map[string]Set)
-	skip := len(rowPrefix) + len(account)
+	skip := len(RowPrefix) + len(account)
 	for ok := it.First(); ok; ok = it.Next() {
 		s, err := decode(it.Value())
 		if err != nil {
@@ -63,6 +70,18 @@ func All(v kv.View, account, prefix string) (_ map[string]Set, err error) {
 		all[string(it.Key()[skip:])] = s
 	}
 	return all, nil
+}
+
+// EachResource calls found for each tagged resource of an account, with its type and id as in an ARN: "vpc/vpc-1".
+func EachResource(_ context.Context, v kv.View, account string, found func(resource string, tags Set)) error {
+	c := NewCursor(v, account)
+	err := c.Each("", func(id string, s Set) bool {
+		if kind, ok := ids.KindOf(id); ok {
+			found(kind.Names().Type+"/"+id, s)
+		}
+		return true
+	})
+	return errors.Join(err, c.Close())
 }
 
 func encode(s Set) []byte {

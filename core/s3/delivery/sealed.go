@@ -3,12 +3,12 @@ package delivery
 import (
 	"encoding/json"
 
-	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 )
 
-// Sealed describes the rows of this package that contain sealed secrets.
-func Sealed() []iam.SealedRows {
-	return []iam.SealedRows{{
+// Declaration declares the rows of this package.
+func Declaration() table.Declaration {
+	return table.Declaration{Prefixes: []string{ctlTarget}, Sealed: []table.SealedRows{{
 		Prefix: ctlTarget,
 		Rewrite: func(key, value []byte, visit func(string, *[]byte)) ([]byte, error) {
 			if len(value) == 0 || value[0] != schema {
@@ -22,5 +22,5 @@ func Sealed() []iam.SealedRows {
 			data, err := json.Marshal(r)
 			return append([]byte{schema}, data...), err
 		},
-	}}
+	}}}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -162,4 +163,9 @@ func (s *Store) Claim(ctx context.Context, c Claim) (res ClaimResult, err error)
 		return put(b, row, r)
 	})
 	return res, err
+}
+
+// Declaration declares the rows of this package.
+func Declaration() table.Declaration {
+	return table.Declaration{Prefixes: []string{rowReport, rowClaim}}
 }

@@ -138,9 +138,9 @@ func TestAccountQuota(t *testing.T) {
 	if all := testutil.MustGet(w.accounts.Accounts(t.Context()))(t); len(all) != 2 {
 		t.Errorf("quotas = %+v, want 2", all)
 	}
-	u, err := w.accounts.Status(ctx, alice.AccountID)
+	u, err := w.accounts.Status(ctx, alice.AccountID, quota.Names{quota.Bytes, quota.Objects})
 	testutil.Must(t, err)
-	if u[quota.Bytes].Limit != 1000 || u[quota.Bytes].Used != 1000 || u[quota.Objects].Used != 2 {
+	if u[0].Limit != 1000 || u[0].Used != 1000 || u[1].Used != 2 {
 		t.Errorf("quota = %+v, want 2 objects that use all 1000 bytes", u)
 	}
 	testutil.Must(t, w.accounts.Set(ctx, alice.AccountID, nil, quota.Bytes))

@@ -15,7 +15,10 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -37,7 +40,7 @@ type Targets interface {
 // RebootInstances.
 type Instances interface {
 	// Authorize returns an error of the kind errs.Denied unless the author has the right now.
-	Authorize(ctx context.Context, by Author, action, instance string) error
+	Authorize(ctx context.Context, by iam.Author, action, instance string) error
 	Perform(ctx context.Context, account, action, instance string) error
 }
 
@@ -87,7 +90,7 @@ func (s *Service) instanceAction(a *Alarm, arn string) (action, instance string,
 }
 
 // admitActions checks the actions of an alarm, and sets its author if an action needs rights.
-func (s *Service) admitActions(ctx context.Context, a *Alarm, by Author) (err error) {
+func (s *Service) admitActions(ctx context.Context, a *Alarm, by iam.Author) (err error) {
 	for _, arn := range a.Actions() {
 		switch serviceOf(arn) {
 		case "autoscaling":
@@ -125,24 +128,29 @@ type pending struct {
 }
 
 // planTransition changes the state of an alarm, and makes the actions of the new state due.
-func planTransition(v kv.View, b *kv.Batch, a *Alarm, to Status) error {
+func planTransition(tx table.Tx, a *Alarm, to Status) error {
 	from := a.Status
 	a.Status, a.Changed = to, time.Now()
-	a.save(b)
-	a.log(b, "StateUpdate", fmt.Sprintf("Alarm updated from %s to %s", from.State, to.State),
+	if err := alarms.Put(tx, a.Name, a); err != nil {
+		return err
+	}
+	a.log(tx.Batch, "StateUpdate", fmt.Sprintf("Alarm updated from %s to %s", from.State, to.State),
 		object{"oldState": from.forHistory(), "newState": to.forHistory()})
 	if len(a.actionsIn(to.State)) == 0 {
 		return nil
 	}
-	queue, err := load[[]pending](v, b, a.id().row(pendingPrefix))
+	stored, err := queues.Get(tx.View, a.Account, a.Name)
+	if err != nil {
+		return err
+	}
+	queue := opt.Value(stored)
 	for _, action := range a.actionsIn(to.State) {
 		queue = append(queue, pending{rand.Uint64(), action, from.State, to, a.Changed, a.Configured})
 	}
 	for ; len(queue) > maxPending; queue = queue[1:] {
-		a.logAction(b, queue[0], invalid("Too many later actions are waiting."))
+		a.logAction(tx.Batch, queue[0], invalid("Too many later actions are waiting."))
 	}
-	b.Put(a.id().row(pendingPrefix), encode(queue))
-	return err
+	return queues.Put(tx, a.Name, &queue)
 }
 
 func (a *Alarm) logAction(b *kv.Batch, p pending, err error) {
@@ -163,10 +171,10 @@ func (a *Alarm) logAction(b *kv.Batch, p pending, err error) {
 // performPending attempts the actions of an alarm that are due. The actions with one ARN keep their order.
 func (s *Service) performPending(ctx context.Context, key id) (controller.Result, error) {
 	var a *Alarm
-	var queue []pending
+	var queue *[]pending
 	err := controlstore.View(ctx, s.cfg.Store, "alarm.Actions", func(v kv.View) (err error) {
-		if a, err = load[*Alarm](v, new(kv.Batch), key.row(alarmPrefix)); a != nil && err == nil {
-			queue, err = load[[]pending](v, new(kv.Batch), key.row(pendingPrefix))
+		if a, err = alarms.Get(v, key.account(), key.name()); a != nil && err == nil {
+			queue, err = queues.Get(v, key.account(), key.name())
 		}
 		return err
 	})
@@ -174,7 +182,7 @@ func (s *Service) performPending(ctx context.Context, key id) (controller.Result
 		return controller.Result{}, err
 	}
 	byAction := map[string][]pending{}
-	for _, p := range queue {
+	for _, p := range opt.Value(queue) {
 		byAction[p.Action] = append(byAction[p.Action], p)
 	}
 	var calls errgroup.Group // a target that hangs must not delay the other actions
@@ -197,19 +205,18 @@ func (s *Service) attempt(ctx context.Context, a *Alarm, p pending) error {
 	if result != nil && temporary && time.Since(p.At) < retryFor {
 		return result
 	}
-	return controlstore.UpdateView(ctx, s.cfg.Store, "alarm.Actions", func(v kv.View, b *kv.Batch) error {
-		row := a.id().row(pendingPrefix)
-		queue, err := load[[]pending](v, b, row)
-		switch i := slices.IndexFunc(queue, func(other pending) bool { return other.ID == p.ID }); {
-		case i < 0:
+	return s.Tables().Update(ctx, a.Account, func(tx table.Tx) error {
+		stored, err := queues.Get(tx.View, a.Account, a.Name)
+		queue := opt.Value(stored)
+		i := slices.IndexFunc(queue, func(other pending) bool { return other.ID == p.ID })
+		if i < 0 {
 			return err
-		case len(queue) == 1:
-			b.Delete(row)
-		default:
-			b.Put(row, encode(slices.Delete(queue, i, i+1)))
 		}
-		a.logAction(b, p, result)
-		return err
+		a.logAction(tx.Batch, p, result)
+		if len(queue) == 1 {
+			return queues.Delete(tx, a.Name)
+		}
+		return queues.Put(tx, a.Name, new(slices.Delete(queue, i, i+1)))
 	})
 }
 

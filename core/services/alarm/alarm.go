@@ -30,6 +30,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 )
 
@@ -74,15 +75,9 @@ type Alarm struct {
 	Tags       map[string]string `json:",omitempty"`
 	Configured time.Time
 	// Author has last configured the alarm. It is nil unless the alarm has an action on an instance.
-	Author *Author `json:",omitempty"`
+	Author *iam.Author `json:",omitempty"`
 	Status
 	Changed time.Time // when the alarm got its state
-}
-
-// Author is a principal with the condition keys of its request.
-type Author struct {
-	Principal iam.PrincipalRef
-	Keys      iam.RequestKeys
 }
 
 // Status is a state with its cause.
@@ -125,7 +120,6 @@ func invalid(message string, args ...any) error {
 const (
 	maxNameBytes = 1024
 	maxQueries   = 20
-	maxTags      = 50
 	hour, day    = 3600, 86400 // seconds
 )
 
@@ -209,14 +203,8 @@ func (d *Definition) breaches(x float64) bool {
 	return x > d.Threshold == strings.HasPrefix(d.Comparison, "Greater")
 }
 
-func checkTags(tags map[string]string) error {
-	for key := range tags {
-		if strings.HasPrefix(strings.ToLower(key), "aws:") {
-			return errs.New(errs.Invalid, metric.InvalidValue, "Tag keys must not begin with aws:.")
-		}
-	}
-	if len(tags) > maxTags {
-		return errs.New(errs.Invalid, metric.InvalidValue, "An alarm can have at most %d tags.", maxTags)
-	}
-	return nil
+var tagRules = tags.Rules{
+	Duplicate: tags.Refusal{Reason: metric.InvalidValue, Message: "The parameter Tags has the key {key} twice."},
+	Reserved:  tags.Refusal{Reason: metric.InvalidValue, Message: "Tag keys must not begin with aws:."},
+	TooMany:   tags.Refusal{Reason: metric.InvalidValue, Message: "An alarm can have at most 50 tags."},
 }

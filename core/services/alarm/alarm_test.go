@@ -18,6 +18,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
@@ -40,11 +41,22 @@ type fixture struct {
 	received []string
 }
 
-func anybody(string, *Alarm) error { return nil }
+// change commits a change of some alarms.
+func (f *fixture) change(change func(*Alarm, table.Tx) error, names ...string) {
+	f.t.Helper()
+	testutil.Must(f.t, f.Tables().Update(f.t.Context(), account, func(tx table.Tx) error {
+		for _, name := range names {
+			if err := change(testutil.MustGet(Load(tx, name))(f.t), tx); err != nil {
+				return err
+			}
+		}
+		return nil
+	}))
+}
 
 func newFixture(t *testing.T) *fixture {
 	f, store := &fixture{t: t}, localtest.OpenShards(t, vfs.NewMem(), 2)
-	c := quota.Config{Store: store, Defaults: quota.Limits{quota.Alarms: 50}}
+	c := quota.Config{Store: store, Defaults: quota.Limits{Quota: 50}}
 	quotas := testutil.MustGet(quota.Open(t.Context(), c))(t)
 	f.Service = NewService(Config{
 		Store: store, Region: "r", Quotas: quotas, Targets: f,
@@ -106,7 +118,9 @@ func above5(name string, period int) Definition {
 }
 
 func (f *fixture) put(d Definition) error {
-	return f.Put(f.t.Context(), Author{Principal: iam.PrincipalRef{AccountID: account}}, d, nil, anybody)
+	return f.Tables().Update(f.t.Context(), account, func(tx table.Tx) error {
+		return f.Put(f.t.Context(), tx, iam.Author{Principal: iam.PrincipalRef{AccountID: account}}, d, nil)
+	})
 }
 
 func (f *fixture) measure(name string, x float64, at time.Time) {
@@ -115,7 +129,7 @@ func (f *fixture) measure(name string, x float64, at time.Time) {
 }
 
 func (f *fixture) set(name string, state State) {
-	testutil.Must(f.t, f.SetState(f.t.Context(), account, name, Status{State: state}, anybody))
+	f.change(func(a *Alarm, tx table.Tx) error { return a.SetState(tx, Status{State: state}) }, name)
 }
 
 func (f *fixture) history(filter HistoryFilter) (all []Event) {
@@ -154,7 +168,7 @@ func TestMissingDataIsTreatedAsAtAWS(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		for name, state := range want {
-			if a := testutil.MustGet(f.Get(t.Context(), account, []string{name}, anybody))(t)[0]; a.State[0] != state {
+			if a := testutil.MustGet(f.Get(t.Context(), account, name))(t); a.State[0] != state {
 				t.Errorf("%s: the state is %s, want %c", name, a.State, state)
 			}
 		}
@@ -178,7 +192,7 @@ func TestPolicyIsExecutedInEachPeriodWithoutACommit(t *testing.T) {
 		f.set("a", InAlarm)
 		f.expect(time.Second, "scale:0")
 		f.expect(10*time.Second, "OK")
-		testutil.Must(t, f.EnableActions(t.Context(), account, []string{"a"}, false, anybody))
+		f.change(func(a *Alarm, tx table.Tx) error { return a.EnableActions(tx, false) }, "a")
 		f.set("a", InAlarm)
 		f.expect(time.Minute)
 	})

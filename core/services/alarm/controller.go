@@ -2,7 +2,6 @@ package alarm
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"hash/crc32"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -84,7 +84,7 @@ func (s *Service) listRows(ctx context.Context, found func(row []byte)) error {
 // schedule returns the time between the evaluations of an alarm, and how long each waits for late data. The delays
 // differ, so that alarms are not all evaluated at once.
 func (a *Alarm) schedule() (interval, delay time.Duration) {
-	period, spread := metric.PeriodOf(a.Queries), time.Duration(crc32.ChecksumIEEE([]byte(a.id())))
+	period, spread := metric.PeriodOf(a.Queries), time.Duration(crc32.ChecksumIEEE([]byte(a.Account+a.Name)))
 	switch {
 	case period < 60:
 		return 10 * time.Second, (1 + spread%3) * time.Second
@@ -106,12 +106,15 @@ type evaluator struct {
 func (e *evaluator) reconcile(ctx context.Context, key id) (controller.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, evaluationTimeout)
 	defer cancel()
-	row, err := e.cfg.Store.Get(ctx, kv.Control, key.row(alarmPrefix))
-	a := new(Alarm)
+	row, err := e.cfg.Store.Get(ctx, kv.Control, alarms.Key(key.account(), key.name()))
 	if errors.Is(err, kv.ErrNotFound) {
 		e.evaluated.Delete(key)
 		return controller.Result{}, nil
-	} else if err = cmp.Or(err, decode(row.Data, a)); err != nil {
+	} else if err != nil {
+		return controller.Result{}, err
+	}
+	a, err := alarms.Decode(row.Data)
+	if err != nil {
 		return controller.Result{}, err
 	}
 	interval, delay := a.schedule()
@@ -140,12 +143,12 @@ func (e *evaluator) apply(ctx context.Context, a *Alarm, revision kv.Index, end 
 		return err
 	}
 	if status.State != a.State {
-		return controlstore.UpdateView(ctx, e.cfg.Store, "alarm.Evaluate", func(v kv.View, b *kv.Batch) error {
-			current, err := load[*Alarm](v, b, a.id().row(alarmPrefix))
-			if err != nil || b.Conds[0].Revision != revision { // the next evaluation sees the change
+		return e.Tables().Update(ctx, a.Account, func(tx table.Tx) error {
+			current, now, err := alarms.Read(tx.View, a.Account, a.Name)
+			if err != nil || now != revision { // the next evaluation sees the change
 				return err
 			}
-			return planTransition(v, b, current, status)
+			return planTransition(tx, current, status)
 		})
 	}
 	for _, action := range a.actionsIn(a.State) {

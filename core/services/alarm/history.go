@@ -41,7 +41,8 @@ func historyAt(account string, t time.Time) []byte {
 func (a *Alarm) log(b *kv.Batch, kind, summary string, data object) {
 	data["version"] = "1.0"
 	e := Event{a.Name, time.Now(), kind, summary, toJSON(data)}
-	b.Put(append(keys.AppendUint32(historyAt(a.Account, e.Time), rand.Uint32()), a.Name...), encode(e))
+	value, _ := events.Encode(&e) // strings and the present time cannot fail
+	b.Put(append(keys.AppendUint32(historyAt(a.Account, e.Time), rand.Uint32()), a.Name...), value)
 }
 
 // logConfiguration logs a change of the type Create, Update or Delete.
@@ -95,13 +96,14 @@ func (s *Service) History(
 			if !bytes.HasSuffix(it.Key(), []byte(f.Alarm)) {
 				continue
 			}
-			var e Event
-			switch err = decode(it.Value(), &e); {
+			var e *Event
+			switch e, err = events.Decode(it.Value()); {
+			case err != nil:
 			case f.Alarm != "" && f.Alarm != e.Alarm, f.Type != "" && f.Type != e.Type:
 			case len(page) == limit:
 				next = tokenOf(it.Key())
 			default:
-				page = append(page, e)
+				page = append(page, *e)
 			}
 		}
 		return errors.Join(err, it.Close())

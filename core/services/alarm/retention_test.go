@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
@@ -27,9 +28,9 @@ func TestAlarmsAndTheirHistoryAreBounded(t *testing.T) {
 		}
 		for n := range maxEvents / 50 {
 			time.Sleep(time.Millisecond)
-			testutil.Must(t, f.EnableActions(t.Context(), account, names, n%2 == 1, anybody))
+			f.change(func(a *Alarm, tx table.Tx) error { return a.EnableActions(tx, n%2 == 1) }, names...)
 		}
-		testutil.Must(t, f.Delete(t.Context(), account, names, anybody))
+		f.change((*Alarm).Delete, names...)
 		time.Sleep(3 * time.Minute)
 		if all := f.history(HistoryFilter{OldestFirst: true}); len(all) != maxEvents ||
 			strings.Contains(all[0].Summary, "created") {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -36,7 +37,7 @@ type Activity struct {
 type outcome struct{ status, message string }
 
 func (r Ref) activityRow(number uint64) []byte {
-	return fmt.Appendf(nil, "%s%s%s:%016x", activityPrefix, r.Account, r.Name, ^number)
+	return activityTable.Key(r.Account, fmt.Sprintf("%s:%016x", r.Name, ^number))
 }
 
 // because returns a sentence of a cause, in AWS's form.
@@ -97,7 +98,7 @@ func (e *edit) saveActivities() error {
 		if a.Status, a.Message = cmp.Or(o.status, a.Status), o.message; isFinal(a.Status) {
 			a.End = e.now
 		}
-		value, err := encode(a)
+		value, err := activityTable.Encode(a)
 		if err != nil {
 			return err
 		}
@@ -114,8 +115,7 @@ func (e *edit) activity(number uint64) (*Activity, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := new(Activity)
-	return a, decode(value.Data, a)
+	return activityTable.Decode(value.Data)
 }
 
 // EachActivity calls f with the activities of a group, the newest first, until f returns false. Without a group's name,
@@ -123,9 +123,15 @@ func (e *edit) activity(number uint64) (*Activity, error) {
 func (s *Service) EachActivity(
 	ctx context.Context, account, group, from string, f func(position string, a *Activity) bool,
 ) error {
-	prefix := activityPrefix + account
 	if group != "" {
-		prefix += group + ":"
+		group += ":"
 	}
-	return s.view(ctx, func(v kv.View) error { return scan(v, prefix, Selection{From: from}, f) })
+	return s.view(ctx, func(v kv.View) error {
+		for row, err := range activityTable.List(v, account, table.Range{Prefix: group, From: group + from}) {
+			if err != nil || !f(row.Name[len(group):], row.Record) {
+				return err
+			}
+		}
+		return nil
+	})
 }

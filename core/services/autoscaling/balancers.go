@@ -156,7 +156,7 @@ func (s *Service) syncAttachment(ctx context.Context, g *Group, a Attachment, t 
 		if err := balancers.RegisterInstances(ctx, g.Account, a.Name, join); ec2policy.StoreFailure(err) != nil {
 			return err
 		} else if err != nil {
-			_, why = launch.Explain(err, "group")
+			_, why = launch.Explain(err, roleSubject)
 		}
 	}
 	t.states[a.Name], err = balancers.InstanceHealth(ctx, g.Account, a.Name)

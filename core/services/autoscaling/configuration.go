@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"maps"
 	"strconv"
 	"strings"
@@ -18,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
 	"github.com/aureole-cloud/aureole/core/ec2/launchtemplate"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
-	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -34,10 +33,6 @@ type LaunchConfiguration struct {
 	Description    json.RawMessage // for the front end; without user data
 }
 
-func configurationRow(account, name string) []byte {
-	return []byte(configurationPrefix + account + name)
-}
-
 func configurationNotFound(name string) error {
 	return notFound("Launch configuration name not found - Launch configuration %s not found", errs.Clip(name))
 }
@@ -49,8 +44,7 @@ func (s *Service) CreateConfiguration(ctx context.Context, caller ec2policy.Call
 		return err
 	}
 	return s.update(ctx, caller.AccountID, func(tx *records.Tx) error {
-		row := configurationRow(tx.Account, c.Name)
-		if _, err := tx.View.Get(row); !errors.Is(err, kv.ErrNotFound) {
+		if old, err := configurationTable.Get(tx.View, tx.Account, c.Name); old != nil || err != nil {
 			return cmp.Or[error](err, errs.New(errs.Exists, "AlreadyExists", "Launch Configuration by this name "+
 				"already exists - A launch configuration already exists with the name %s", c.Name))
 		}
@@ -62,14 +56,12 @@ func (s *Service) CreateConfiguration(ctx context.Context, caller ec2policy.Call
 			return asInvalid("", err)
 		}
 		c.ID, c.Created = uuid.NewString(), tx.Now.UTC()
-		c.Sealed = s.cfg.IAM.Sealer().Seal(string(row), iam.NewSecret(c.UserData))
-		value, err := encode(&c)
-		if len(value) > launchtemplate.MaxData {
+		c.Sealed = s.cfg.IAM.Sealer().Seal(string(configurationTable.Key(tx.Account, c.Name)),
+			iam.NewSecret(c.UserData))
+		if value, _ := configurationTable.Encode(&c); len(value) > launchtemplate.MaxData {
 			return Invalid("A launch configuration may take at most %d bytes.", launchtemplate.MaxData)
 		}
-		tx.Batch.IfAbsent(row)
-		tx.Batch.Put(row, value)
-		return cmp.Or(err, s.charge(tx, quota.LaunchConfigs))
+		return configurationTable.Put(tx.Tables(), c.Name, &c)
 	})
 }
 
@@ -97,15 +89,13 @@ func (s *Service) parametersOf(account string, c *LaunchConfiguration) (_ launch
 
 // EachConfiguration calls f with the selected launch configurations and their user data, until f returns false.
 func (s *Service) EachConfiguration(ctx context.Context, sel Selection, f func(*LaunchConfiguration) bool) error {
-	var unopened error
-	err := s.view(ctx, func(v kv.View) error {
-		return scan(v, configurationPrefix, sel, func(name string, c *LaunchConfiguration) bool {
-			data, err := s.cfg.IAM.Sealer().Open(string(configurationRow(sel.Account, name)), c.Sealed)
-			c.UserData, unopened = data.Reveal(), err
-			return err == nil && f(c)
+	return s.view(ctx, func(v kv.View) error {
+		return scan(v, &configurationTable, sel, func(c *LaunchConfiguration) (bool, error) {
+			data, err := s.cfg.IAM.Sealer().Open(string(configurationTable.Key(sel.Account, c.Name)), c.Sealed)
+			c.UserData = data.Reveal()
+			return err == nil && f(c), err
 		})
 	})
-	return cmp.Or(err, unopened)
 }
 
 // Configuration returns a launch configuration, or an error of the kind errs.NotFound.
@@ -120,44 +110,31 @@ func (s *Service) Configuration(ctx context.Context, account, name string) (foun
 	return found, err
 }
 
-// requireConfiguration makes a commit fail if the row of a launch configuration has been written since the view.
-func requireConfiguration(tx *records.Tx, name string) ([]byte, error) {
-	value, err := tx.View.Get(configurationRow(tx.Account, name))
-	if errors.Is(err, kv.ErrNotFound) {
-		return nil, configurationNotFound(name)
-	}
-	tx.Batch.IfRevision(configurationRow(tx.Account, name), value.Revision)
-	return value.Data, err
-}
-
 // DeleteConfiguration deletes a launch configuration that no group uses.
 func (s *Service) DeleteConfiguration(ctx context.Context, account, name string) error {
 	return s.update(ctx, account, func(tx *records.Tx) error {
-		_, refusal := requireConfiguration(tx, name)
-		err := scan(tx.View, groupPrefix, Selection{Account: account}, func(_ string, g *Group) bool {
-			if g.Launcher.Configuration == name && !g.Deleting {
-				refusal = errs.New(errs.Conflict, "ResourceInUse",
+		if c, err := configurationTable.Get(tx.View, account, name); c == nil {
+			return cmp.Or(err, configurationNotFound(name))
+		}
+		for row, err := range groupTable.List(tx.View, account, table.Range{}) {
+			if err != nil {
+				return err
+			}
+			if g := row.Record; g.Launcher.Configuration == name && !g.Deleting {
+				return errs.New(errs.Conflict, "ResourceInUse",
 					"Cannot delete launch configuration %s because it is attached to AutoScalingGroup %s", name, g.Name)
 			}
-			return refusal == nil
-		})
-		tx.Batch.Delete(configurationRow(account, name))
-		tx.AddToCounter(counterRow(account, quota.LaunchConfigs), -1, 0)
-		return cmp.Or(err, refusal)
+		}
+		return configurationTable.Delete(tx.Tables(), name)
 	})
 }
 
-// Sealed describes the rows of this package that contain sealed secrets.
-func Sealed() []iam.SealedRows {
-	return []iam.SealedRows{{
-		Prefix: configurationPrefix,
-		Rewrite: func(key, value []byte, visit func(string, *[]byte)) ([]byte, error) {
-			var c LaunchConfiguration
-			if err := decode(value, &c); err != nil {
-				return nil, err
-			}
-			visit(string(key), &c.Sealed)
-			return encode(&c)
-		},
-	}}
+// useConfiguration writes the row of a launch configuration, so that a concurrent deletion finds the group that uses
+// it.
+func useConfiguration(tx *records.Tx, name string) error {
+	c, err := configurationTable.Get(tx.View, tx.Account, name)
+	if c == nil {
+		return cmp.Or(err, configurationNotFound(name))
+	}
+	return configurationTable.Put(tx.Tables(), name, c)
 }

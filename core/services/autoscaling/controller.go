@@ -12,6 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
+	"github.com/aureole-cloud/aureole/core/ec2/launchtemplate"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling/membership"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -36,10 +37,12 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 		s.began = time.Now()
 		groups.Run(ctx)
 		s.gauges.clear()
+		s.health.clear()
 	})
 }
 
 func (s *Service) listKeys(ctx context.Context, add func(string)) error {
+	s.health.clear()
 	for _, key := range s.gauges.keys() { // the watch may have missed their deletion
 		add(key)
 	}
@@ -52,8 +55,8 @@ func (s *Service) listKeys(ctx context.Context, add func(string)) error {
 	})
 }
 
-// changedKeys adds the groups that a commit has written, and those for which it has news of an instance, a host or a
-// health check.
+// changedKeys adds the groups that a commit has written, and those for which it has news of an instance, a host, a
+// template or a health check.
 func (s *Service) changedKeys(ctx context.Context, commit kv.Event, add func(string)) error {
 	for _, row := range commit.Deletes {
 		if key, ok := bytes.CutPrefix(row, []byte(groupPrefix)); ok {
@@ -64,13 +67,17 @@ func (s *Service) changedKeys(ctx context.Context, commit kv.Event, add func(str
 		if key, ok := bytes.CutPrefix(put.Key, []byte(groupPrefix)); ok {
 			add(string(key))
 		} else if bytes.HasPrefix(put.Key, []byte(records.InstancePrefix)) {
-			addGroupOf(put.Value, add)
+			s.addGroupOf(put.Value, add)
 		} else if bytes.HasPrefix(put.Key, []byte(balancer.ObservedRowPrefix)) {
 			s.listeners.notify(put.Key, add)
+		} else if template, ok := bytes.CutPrefix(put.Key, []byte(launchtemplate.RowPrefix)); ok {
+			if err := s.view(ctx, func(v kv.View) error { return addGroupsWith(v, template, add) }); err != nil {
+				return err
+			}
 		} else if bytes.HasPrefix(put.Key, []byte(records.HostPrefix)) {
 			var h records.Host
 			if records.Schema.Decode(put.Value, &h) == nil && h.State == records.HostLost {
-				if err := s.view(ctx, func(v kv.View) error { return addGroupsOn(v, h.ID, add) }); err != nil {
+				if err := s.view(ctx, func(v kv.View) error { return s.addGroupsOn(v, h.ID, add) }); err != nil {
 					return err
 				}
 			}
@@ -79,7 +86,7 @@ func (s *Service) changedKeys(ctx context.Context, commit kv.Event, add func(str
 	return nil
 }
 
-func addGroupOf(instance []byte, add func(string)) {
+func (s *Service) addGroupOf(instance []byte, add func(string)) {
 	if !bytes.Contains(instance, []byte(membership.Owner(""))) {
 		return // most instances need no decoding
 	}
@@ -88,22 +95,35 @@ func addGroupOf(instance []byte, add func(string)) {
 		return // whoever reads a damaged instance reports that
 	}
 	if name, ok := membership.Group(i.Fleet); ok {
+		s.health.note(i.Account+name, i.ID)
 		add(i.Account + name)
 	}
 }
 
-func addGroupsOn(v kv.View, host string, add func(string)) (err error) {
+func (s *Service) addGroupsOn(v kv.View, host string, add func(string)) (err error) {
 	prefix := string(records.AssignmentRow(host, ""))
 	it := v.Scan(records.PrefixRange(prefix))
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		var a records.Assignment
 		if err = records.Schema.Decode(it.Value(), &a); err == nil {
 			instance, unread := v.Get(records.InstanceRow(a.Account, string(it.Key()[len(prefix):])))
-			addGroupOf(instance.Data, add)
+			s.addGroupOf(instance.Data, add)
 			err = records.IgnoreNotFound(unread)
 		}
 	}
 	return errors.Join(err, it.Close())
+}
+
+// addGroupsWith adds the groups that name a template, which is given as its account followed by its ID.
+func addGroupsWith(v kv.View, template []byte, add func(string)) error {
+	account, id := template[:records.AccountIDLength], template[records.AccountIDLength:]
+	it := v.Scan(records.PrefixRange(groupPrefix + string(account)))
+	for ok := it.First(); ok; ok = it.Next() {
+		if bytes.Contains(it.Value(), id) {
+			add(string(it.Key()[len(groupPrefix):]))
+		}
+	}
+	return it.Close()
 }
 
 // reconcile makes at most one commit to the row of a group. That commit causes the next call.
@@ -112,13 +132,15 @@ func (s *Service) reconcile(ctx context.Context, key string) (controller.Result,
 	if errs.KindOf(err) == errs.NotFound {
 		s.gauges.set(key, &Group{})
 		s.listeners.set(key, &Group{})
+		s.health.forget(key)
 		return controller.Result{}, nil
 	} else if err != nil {
 		return controller.Result{}, err
 	}
 	s.gauges.set(key, g)
 	s.listeners.set(key, g)
-	inputs := review{traffic: s.syncTargets(ctx, g)}
+	inputs := review{traffic: s.syncTargets(ctx, g), healthy: s.health.begin(key)}
+	checked := s.checkedVersion(ctx, g)
 	if inputs.current, err = s.pin(ctx, g.Account, g.Launcher.Source); ec2policy.StoreFailure(err) != nil {
 		return controller.Result{}, err
 	}
@@ -127,9 +149,10 @@ func (s *Service) reconcile(ctx context.Context, key string) (controller.Result,
 	}
 	var r review
 	err = s.update(ctx, g.Account, func(tx *records.Tx) error {
-		return editUnchanged(tx, g, func(e *edit) error {
+		return s.editUnchanged(tx, g, func(e *edit) error {
 			r = inputs
 			r.edit = e
+			e.launcher().Checked = checked
 			return r.run()
 		})
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/services/alarm"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling/membership"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
@@ -22,7 +23,8 @@ import (
 // inService returns a group whose n members have been in service for a day.
 func inService(n int) *review {
 	g := &Group{Max: 100, Desired: n, Subnets: []Subnet{{Zone: "a"}}, Settings: Settings{DefaultCooldown: 300}}
-	r := &review{edit: begin(&records.Tx{Now: time.Date(2030, 3, 1, 12, 0, 0, 0, time.UTC)}, g), traffic: &traffic{}}
+	r := &review{edit: newTestService().begin(&records.Tx{Now: time.Date(2030, 3, 1, 12, 0, 0, 0, time.UTC)}, g),
+		traffic: &traffic{}, healthy: map[string]bool{}}
 	r.join(n)
 	r.now = r.now.Add(24 * time.Hour)
 	return r
@@ -192,15 +194,20 @@ func TestTerminationPoliciesChoose(t *testing.T) {
 }
 
 func TestGuestLearnsOfItsTerminationAfterDraining(t *testing.T) {
-	g, store := inService(1).Group, localtest.Open(t, vfs.NewMem())
+	s, g, store := newTestService(), inService(1).Group, localtest.Open(t, vfs.NewMem())
 	i := &records.Instance{ID: g.Members[0].ID, Fleet: membership.Owner(g.Name)}
 	for _, c := range [][2]State{
 		{Standby, "Standby"}, {PendingWait, "InService"}, {Terminating, "InService"}, {TerminatingWait, "Terminated"},
 	} {
-		e := begin(&records.Tx{Batch: new(kv.Batch)}, g)
-		e.enter(g.Members[0], c[0])
-		testutil.Must(t, e.save())
-		g.stored.Revision = testutil.MustGet(store.Commit(t.Context(), kv.Control, e.tx.Batch))(t).Index
+		testutil.Must(t, controlstore.UpdateView(t.Context(), store, "test", func(v kv.View, b *kv.Batch) error {
+			e := s.begin(&records.Tx{View: v, Batch: b}, g)
+			e.enter(g.Members[0], c[0])
+			return e.save()
+		}))
+		testutil.Must(t, kv.Read(t.Context(), store, kv.Control, func(v kv.View) (err error) {
+			g, err = s.readGroup(v, g.Ref)
+			return err
+		}))
 		if got, err := membership.TargetState(t.Context(), store, i); got != string(c[1]) || err != nil {
 			t.Errorf("in the state %s the guest reads %q, %v; want %s", c[0], got, err, c[1])
 		}
@@ -215,3 +222,5 @@ func TestActionThatAnAlarmRepeatsAfterACrashCountsOnce(t *testing.T) {
 	}
 	r.wantDesired(t, "after two evaluations", 3)
 }
+
+func newTestService() *Service { return &Service{members: newMemberCache()} }

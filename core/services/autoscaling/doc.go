@@ -13,8 +13,9 @@
 //     forget an instance.
 //   - Registration with a balancer is a commit of its own. A member stays in the state that asks for the registration,
 //     or for its end, until the balancer shows the result. A running member is terminated only after it has drained.
-//   - Each launch is authorized for the principal who last chose what or where the group launches, with the rights that
-//     this principal has at the time of the launch and the condition keys of that request.
+//   - A group launches by its service-linked role, and only what somebody was allowed to launch: whoever has configured
+//     the group, or whoever has caused a later version of the template that the group follows. See checkVersion.
+//   - The change of one member writes the same number of bytes in a group of any size.
 //   - After a failed launch, a group reports the cause and waits. The wait is stored, and doubles with each failure.
 //   - The controller reads a group after a commit that concerns the group, or at a time that the group has asked for.
 //
@@ -25,14 +26,4 @@
 // # What it may not know
 //
 // HTTP, XML, the generated model, and who may call an action: the front end asks IAM about that.
-//
-// # Rows of the control shard
-//
-// A record is a schema byte and JSON.
-//
-//	scale.g<account><name>           Group, with its members, hooks, policies, schedules and refreshes
-//	scale.a<account><name>:<number>  Activity, the newest first
-//	scale.l<account><name>           LaunchConfiguration, with sealed user data
-//	scale.t<account><instance>       see package membership
-//	scale.c<account><quota>          counter
 package autoscaling

@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// MaxCapacity limits the size of a group, whose members share one row.
+// MaxCapacity limits the size of a group.
 const MaxCapacity = 5000
 
 // Ref names a group. With an ID, Ref does not match a later group of the same name.
@@ -40,7 +40,10 @@ type Group struct {
 	Policies  []Policy   // sorted by name
 	Schedules []Schedule // sorted by name
 	Refreshes []*Refresh // the newest first; only that one can be active
-	Members   []*Member  // the oldest first
+
+	// Members has the oldest first. They have rows of their own, unless MembersVersion is empty.
+	Members        []*Member `json:",omitempty"`
+	MembersVersion string    // random; changes with any member
 
 	Cause          string    // why the capacity differs from Desired, for the next activities
 	Scaled         time.Time // when Desired last changed
@@ -49,7 +52,8 @@ type Group struct {
 	Retry          launch.Retry
 	RebalanceAfter time.Time // set when a zone has refused a launch
 
-	stored kv.Value
+	revision kv.Index
+	stored   []*Member // the members as they were read; never changed
 }
 
 // Settings are the plain settings of a group. Times are seconds.
@@ -69,11 +73,11 @@ type Source struct {
 	TemplateID, TemplateName, Version string `json:",omitempty"`
 }
 
-// Launcher says what is launched, and with whose rights.
+// Launcher says what is launched, and who has configured that.
 type Launcher struct {
 	Source
-	Principal iam.PrincipalRef
-	Keys      ec2policy.Keys
+	iam.Author
+	Checked string `json:",omitempty"` // the number of the template's version that has last passed a check
 }
 
 // Subnet is a place where a group launches.
@@ -107,6 +111,13 @@ const (
 
 // Member is an instance of a group.
 type Member struct {
+	memberFields
+	Waits map[string]time.Time `json:",omitempty"` // the deadlines of its lifecycle actions, by hook
+}
+
+// memberFields are the fields of a Member that can be compared.
+type memberFields struct {
+	Number                uint64 // orders the members by the time at which they have joined
 	ID, Type, Zone, Image string
 	Source                // with the number of the version; zero for an instance that was attached
 	State                 State
@@ -119,8 +130,6 @@ type Member struct {
 	Extra     bool   `json:",omitempty"` // the member balances the zones, and replaces another when it is ready
 	Ending    bool   `json:",omitempty"` // the instance is shutting down
 	Activity  uint64 `json:",omitempty"` // the number of its unfinished activity
-
-	Waits map[string]time.Time `json:",omitempty"` // the deadlines of its lifecycle actions, by hook
 }
 
 func (m *Member) pending() bool     { return strings.HasPrefix(string(m.State), string(Pending)) }
@@ -170,11 +179,23 @@ func (g *Group) Zones() (zones []string) {
 
 func (g *Group) checks(kind string) bool { return strings.Contains(g.HealthCheckType, kind) }
 
-func (g *Group) members(match func(*Member) bool) []*Member {
-	return slices.DeleteFunc(slices.Clone(g.Members), func(m *Member) bool { return !match(m) })
+func (g *Group) members(match func(*Member) bool) (found []*Member) {
+	for _, m := range g.Members {
+		if match(m) {
+			found = append(found, m)
+		}
+	}
+	return found
 }
 
-func (g *Group) count(match func(*Member) bool) int { return len(g.members(match)) }
+func (g *Group) count(match func(*Member) bool) (n int) {
+	for _, m := range g.Members {
+		if match(m) {
+			n++
+		}
+	}
+	return n
+}
 
 // perZone counts the active members.
 func (g *Group) perZone() map[string]int {

@@ -18,7 +18,7 @@ const (
 	resultContinue = "CONTINUE"
 	resultAbandon  = "ABANDON"
 	maxHooks       = 50
-	// maxWaits limits the size of a group times its hooks, because the group's row may have a deadline for each pair.
+	// maxWaits limits the size of a group times its hooks, because each pair may have a deadline.
 	maxWaits = 10_000
 )
 

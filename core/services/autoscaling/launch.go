@@ -16,7 +16,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
 	"github.com/aureole-cloud/aureole/core/ec2/launchtemplate"
-	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/budget"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling/membership"
@@ -46,27 +45,6 @@ func (s *Service) pin(ctx context.Context, account string, src Source) (Source, 
 	ref := launchtemplate.Ref{Account: account, ID: src.TemplateID, Name: src.TemplateName}
 	t, version, err := s.cfg.Templates.Get(ctx, ref, cmp.Or(src.Version, "$Default"))
 	return Source{TemplateID: t.ID, TemplateName: t.Name, Version: strconv.FormatInt(version.Number, 10)}, err
-}
-
-// newLauncher returns a launcher with the caller's rights, after a dry run in each of the group's subnets.
-func (s *Service) newLauncher(ctx context.Context, e *edit, caller ec2policy.Caller, src Source) (Launcher, error) {
-	var prefix string
-	pinned, err := s.pin(ctx, e.Account, src)
-	if name := src.Configuration; name != "" {
-		var value []byte
-		value, err = requireConfiguration(e.tx, name)
-		e.tx.Batch.Put(configurationRow(e.Account, name), value) // so that a concurrent deletion finds this group
-	} else {
-		prefix = "You must use a valid fully-formed launch template. "
-		src = Source{"", pinned.TemplateID, pinned.TemplateName, cmp.Or(src.Version, "$Default")}
-	}
-	for n := 0; n < len(e.Subnets) && err == nil; n++ {
-		var r launch.Request
-		if r, err = s.request(ctx, e.Group, caller, pinned, e.Subnets[n]); err == nil {
-			err = s.cfg.Launch.Check(ctx, r)
-		}
-	}
-	return Launcher{src, caller.Ref(), caller.Keys}, asInvalid(prefix, err)
 }
 
 // request returns the launch of one instance for a group.
@@ -112,9 +90,9 @@ type growth struct {
 }
 
 // editUnchanged is like editIn, but fails with errChanged unless the group is as it was read.
-func editUnchanged(tx *records.Tx, g *Group, f func(*edit) error) error {
-	err := editIn(tx, g.Ref, func(e *edit) error {
-		if e.stored.Revision != g.stored.Revision {
+func (s *Service) editUnchanged(tx *records.Tx, g *Group, f func(*edit) error) error {
+	err := s.editIn(tx, g.Ref, func(e *edit) error {
+		if e.revision != g.revision {
 			return errChanged
 		}
 		return f(e)
@@ -133,8 +111,8 @@ func (s *Service) grow(ctx context.Context, g *Group, want growth) error {
 		return failure
 	}
 	err := s.update(ctx, g.Account, func(tx *records.Tx) error {
-		return editUnchanged(tx, g, func(e *edit) error {
-			_, message := launch.Explain(failure, "group")
+		return s.editUnchanged(tx, g, func(e *edit) error {
+			_, message := launch.Explain(failure, roleSubject)
 			e.reportFailure(launching, want.cause, strings.TrimSuffix(message, ".")+". Launching EC2 instance failed.")
 			if want.zone != "" { // a backoff would hold up the launches that matter more
 				e.RebalanceAfter = e.now.Add(rebalancePause)
@@ -159,13 +137,14 @@ func isInterruption(err error) bool {
 
 // trySubnets returns nil after the first launch that succeeds, or else the error of the emptiest zone.
 func (s *Service) trySubnets(ctx context.Context, g *Group, want growth) (failure error) {
-	l := g.launcher()
-	who, err := s.cfg.IAM.Principal(ctx, l.Principal)
+	src, err := s.pin(ctx, g.Account, g.launcher().Source)
 	if err != nil {
 		return err
 	}
-	who.Facts = iam.RequestKeys(l.Keys)
-	src, err := s.pin(ctx, g.Account, l.Source)
+	if err := s.checkVersion(ctx, g, src); err != nil {
+		return err
+	}
+	role, err := s.linkedRole(ctx, g.Account)
 	if err != nil {
 		return err
 	}
@@ -179,7 +158,7 @@ func (s *Service) trySubnets(ctx context.Context, g *Group, want growth) (failur
 	rand.Shuffle(len(left), func(a, b int) { left[a], left[b] = left[b], left[a] })
 	slices.SortStableFunc(left, func(a, b Subnet) int { return counts[a.Zone] - counts[b.Zone] })
 	for ; len(left) > 0; left = left[1:] {
-		r, err := s.request(ctx, g, ec2policy.Caller{Principal: who, Keys: l.Keys}, src, left[0])
+		r, err := s.request(ctx, g, role, src, left[0])
 		if err != nil {
 			return err
 		}
@@ -210,7 +189,7 @@ func share(subnets []Subnet, counts map[string]int, wanted int) int {
 // recorder makes the instances of a launch members of a group, in the commit of that launch.
 func (s *Service) recorder(g *Group, src Source, want growth, afterRefusal bool) launch.Recorder {
 	return func(tx *records.Tx, l *launch.Launch, made []*records.Instance) error {
-		return editUnchanged(tx, g, func(e *edit) error {
+		return s.editUnchanged(tx, g, func(e *edit) error {
 			for _, i := range made {
 				m := e.add(i, launching+": ", want.cause)
 				m.Source, m.Extra = src, want.zone != ""

@@ -16,8 +16,10 @@ import (
 const maxNamed = 100
 
 func (e *edit) add(i *records.Instance, description, cause string) *Member {
-	m := &Member{ID: i.ID, Type: i.Type, Zone: i.Zone, Image: i.Image, Launched: records.Time(i.Created),
-		Protected: e.ProtectNew}
+	m := &Member{memberFields: memberFields{
+		Number: e.Activities + 1, ID: i.ID, Type: i.Type, Zone: i.Zone, Image: i.Image,
+		Launched: records.Time(i.Created), Protected: e.ProtectNew,
+	}}
 	e.Members = append(e.Members, m)
 	e.move(m, Pending, description, cause)
 	return m

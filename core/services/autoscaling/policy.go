@@ -13,7 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
-	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/alarm"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -181,7 +181,7 @@ func (s *Service) createAlarms(e *edit, p *Policy) error {
 		a.Name = fmt.Sprintf("TargetTracking-%.190s-Alarm%s-%s", e.Name, a.Name, uuid.NewString())
 		a.Description = "DO NOT EDIT OR DELETE. For TargetTrackingScaling policy " + p.ARN + "."
 		a.Queries, a.AlarmActions, t.Alarms = t.Queries, []string{p.ARN}, append(t.Alarms, a.Name)
-		if err := s.cfg.Alarms.PlanPut(e.tx.View, e.tx.Batch, e.Account, a); errs.KindOf(err) == errs.Limit {
+		if err := alarm.PutManaged(e.tx.Tables(), a); errs.KindOf(err) == errs.Limit {
 			return err
 		} else if err != nil {
 			return asInvalid("", err)
@@ -190,19 +190,23 @@ func (s *Service) createAlarms(e *edit, p *Policy) error {
 	return nil
 }
 
-func (s *Service) deleteAlarms(e *edit, p *Policy) (err error) {
-	if p.Tracking != nil {
-		for _, name := range p.Tracking.Alarms {
-			err = cmp.Or(err, ec2policy.StoreFailure(s.cfg.Alarms.PlanDelete(e.tx.View, e.tx.Batch, e.Account, name)))
+func (s *Service) deleteAlarms(e *edit, p *Policy) error {
+	for _, name := range opt.Value(p.Tracking).Alarms {
+		a, err := alarm.Load(e.tx.Tables(), name)
+		if a != nil && err == nil {
+			err = a.Delete(e.tx.Tables())
+		}
+		if err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // AlarmsByPolicy returns the names of an account's alarms, by the ARNs of their actions.
 func (s *Service) AlarmsByPolicy(ctx context.Context, account string) (names map[string][]string, err error) {
 	err = s.view(ctx, func(v kv.View) error {
-		names, err = s.cfg.Alarms.ByAction(v, account)
+		names, err = alarm.ByAction(v, account)
 		return err
 	})
 	return names, err

@@ -11,7 +11,6 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
-	"github.com/aureole-cloud/aureole/core/services/alarm"
 )
 
 const (
@@ -75,15 +74,15 @@ func (g *Group) refresh() *Refresh {
 }
 
 // launcher returns what the group launches now.
-func (g *Group) launcher() Launcher {
+func (g *Group) launcher() *Launcher {
 	if f := g.refresh(); f != nil && f.Desired != nil && f.Rollback == nil && f.Status != cancelling {
-		return *f.Desired
+		return f.Desired
 	}
-	return g.Launcher
+	return &g.Launcher
 }
 
 // StartRefresh begins to replace the members of a group, and returns the ID of the refresh. If desired is not zero, the
-// new members are launched from that source with the caller's rights.
+// new members are launched from that source, which the caller must be allowed to launch.
 func (s *Service) StartRefresh(
 	ctx context.Context, caller ec2policy.Caller, ref Ref, desired Source, p Preferences,
 ) (id string, err error) {
@@ -127,9 +126,8 @@ func (s *Service) StartRefresh(
 func (s *Service) refreshAlarm(ctx context.Context, g *Group) (string, error) {
 	if f := g.refresh(); f != nil && f.Rollback == nil {
 		for _, name := range f.Alarms {
-			found, err := s.cfg.Alarms.Get(ctx, g.Account, []string{name},
-				func(string, *alarm.Alarm) error { return nil })
-			if len(found) == 0 || found[0].State == "ALARM" {
+			a, err := s.cfg.Alarms.Get(ctx, g.Account, name)
+			if a == nil || a.State == "ALARM" {
 				return name, ec2policy.StoreFailure(err)
 			}
 		}

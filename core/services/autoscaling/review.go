@@ -28,6 +28,7 @@ type review struct {
 	current Source // what the group's own source stands for; zero if that template is deleted
 	alarm   string // an alarm of the active refresh that is in the state ALARM
 	hosts   map[string]*records.Host
+	healthy map[string]bool // see healthMemo
 
 	growth growth
 	again  time.Duration // until there is work that no commit announces; 0 means never
@@ -49,6 +50,9 @@ func (r *review) run() error {
 	r.hosts = map[string]*records.Host{}
 	r.settleAttachments()
 	for _, m := range slices.Clone(r.Members) {
+		if r.healthy[m.ID] && m.inService() && m.Unhealthy == "" && len(m.Waits) == 0 && r.checkBalancers(m) == "" {
+			continue
+		}
 		i, _, err := records.GetInstance(r.tx.View, r.Account, m.ID)
 		if errors.Is(err, kv.ErrNotFound) { // terminated long ago
 			i, err = &records.Instance{State: records.Terminated, Desired: records.Terminated}, nil
@@ -161,6 +165,7 @@ func (r *review) advanceActive(m *Member, i *records.Instance) error {
 
 // checkHealth returns which check an active member fails, or "".
 func (r *review) checkHealth(m *Member, i *records.Instance) (string, error) {
+	delete(r.healthy, m.ID)
 	if hasEnded(i) {
 		return "an EC2 health check indicating it has been terminated or stopped", nil
 	}
@@ -174,21 +179,34 @@ func (r *review) checkHealth(m *Member, i *records.Instance) (string, error) {
 	impaired := func(c records.Check) bool {
 		return c.Status == records.CheckFailed && r.due(records.Time(c.Since).Add(impairedFor))
 	}
-	afterGrace := func() bool { return m.inService() && r.due(m.Since.Add(seconds(r.GracePeriod))) }
-	switch system, guest, volumes := i.Status(r.hosts[i.Host], r.now); {
+	system, guest, volumes := i.Status(r.hosts[i.Host], r.now)
+	r.healthy[m.ID] = system.Status != records.CheckFailed && guest.Status != records.CheckFailed &&
+		volumes.Status != records.CheckFailed
+	switch {
 	case impaired(system):
 		return "an EC2 system status checks failure", nil
-	case impaired(guest) && afterGrace():
+	case impaired(guest) && r.afterGrace(m):
 		return "an EC2 instance status checks failure", nil
-	case r.checks("EBS") && impaired(volumes) && afterGrace():
+	case r.checks("EBS") && impaired(volumes) && r.afterGrace(m):
 		return "an EBS health check failure", nil
+	}
+	return r.checkBalancers(m), nil
+}
+
+func (r *review) afterGrace(m *Member) bool {
+	return m.inService() && r.due(m.Since.Add(seconds(r.GracePeriod)))
+}
+
+// checkBalancers is like checkHealth, for the health checks of balancers.
+func (r *review) checkBalancers(m *Member) string {
+	switch {
 	case !r.checks("ELB"):
-	case r.traffic.has(m, balancer.Unhealthy) && afterGrace():
-		return fmt.Sprintf("an ELB system health check failure after the grace period of %d s", r.GracePeriod), nil
+	case r.traffic.has(m, balancer.Unhealthy) && r.afterGrace(m):
+		return fmt.Sprintf("an ELB system health check failure after the grace period of %d s", r.GracePeriod)
 	case r.traffic.has(m, balancer.Unavailable): // the balancer may come back without a new result
 		r.due(r.now.Add(impairedFor))
 	}
-	return "", nil
+	return ""
 }
 
 // serving reports whether a member is in service and passes the health checks that its group uses.

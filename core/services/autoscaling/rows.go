@@ -3,56 +3,65 @@ package autoscaling
 import (
 	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
-	"slices"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/resource/table"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling/membership"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-const (
-	schema controlstore.Schema = 1
-
-	groupPrefix         = "scale.g"
-	activityPrefix      = "scale.a"
-	configurationPrefix = "scale.l"
+// The quotas of this package.
+var (
+	GroupQuota = quota.Define(quota.Spec{
+		Name: "auto-scaling-groups", Default: 500, Reason: "LimitExceeded", Counter: "scale.c*auto-scaling-groups",
+	})
+	ConfigurationQuota = quota.Define(quota.Spec{
+		Name: "launch-configurations", Default: 200, Reason: "LimitExceeded", Counter: "scale.c*launch-configurations",
+	})
 )
 
-func (r Ref) row() []byte { return []byte(groupPrefix + r.Account + r.Name) }
+const groupPrefix = "scale.g"
 
-func counterRow(account string, name quota.Name) string { return "scale.c" + account + name.String() }
+// Every change of a group's members or activities also writes the row of the group, so only that row needs a condition.
+var (
+	groupTable = table.Table[Group]{
+		Prefix: groupPrefix, Quota: GroupQuota, Service: "autoscaling",
+		Resources: func(g *Group, found func(string, tags.Set)) {
+			found("autoScalingGroup:"+g.ID+":autoScalingGroupName/"+g.Name,
+				opt.Map(g.Tags, func(t Tag) tags.Tag { return t.Tag }))
+		},
+	}
+	memberTable        = table.Table[Member]{Prefix: "scale.m"}   // by group, colon and instance
+	activityTable      = table.Table[Activity]{Prefix: "scale.a"} // by group, colon and number; the newest first
+	configurationTable = table.Table[LaunchConfiguration]{
+		Prefix: "scale.l", Quota: ConfigurationQuota,
+		Secrets: func(c *LaunchConfiguration) []*[]byte { return []*[]byte{&c.Sealed} },
+	}
+)
 
-func encode(record any) ([]byte, error) {
-	text, err := json.Marshal(record)
-	return append([]byte{byte(schema)}, text...), err
+// Declaration declares the rows of this package.
+func Declaration() table.Declaration {
+	return table.Join(groupTable.Declaration(), memberTable.Declaration(), activityTable.Declaration(),
+		configurationTable.Declaration(), table.Declaration{Prefixes: []string{membership.RowPrefix}})
 }
 
-func decode(value []byte, record any) error {
-	text, err := schema.Open(value)
+// readGroup returns a group with its members, or an error of the kind errs.NotFound.
+func (s *Service) readGroup(v kv.View, ref Ref) (*Group, error) {
+	g, revision, err := groupTable.Read(v, ref.Account, ref.Name)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return json.Unmarshal(text, record)
-}
-
-func readGroup(r records.Reader, ref Ref) (g *Group, err error) {
-	g = new(Group)
-	if g.stored, err = r.Get(ref.row()); err == nil {
-		err = decode(g.stored.Data, g)
+	if g == nil || ref.ID != "" && ref.ID != g.ID {
+		return nil, notFound("AutoScalingGroup name not found - AutoScalingGroup '%s' not found", errs.Clip(ref.Name))
 	}
-	if errors.Is(err, kv.ErrNotFound) || err == nil && ref.ID != "" && ref.ID != g.ID {
-		err = notFound("AutoScalingGroup name not found - AutoScalingGroup '%s' not found", errs.Clip(ref.Name))
-	}
-	if err != nil {
-		return nil, controlstore.Failed("autoscaling.Group", err)
-	}
-	return g, nil
+	g.revision = revision
+	return g, s.members.load(v, g)
 }
 
 // Selection selects records of an account, in the order of their names.
@@ -62,20 +71,31 @@ type Selection struct {
 	From    string   // the first name
 }
 
-// scan calls f with the selected records and the rest of their keys, until f returns false.
-func scan[T any](v kv.View, prefix string, sel Selection, f func(name string, record *T) bool) (err error) {
-	prefix += sel.Account
-	it := v.Scan(records.PrefixRange(prefix))
-	for ok := it.SeekGE([]byte(prefix + sel.From)); ok; ok = it.Next() {
-		name, record := string(it.Key()[len(prefix):]), new(T)
-		if len(sel.Names) > 0 && !slices.Contains(sel.Names, name) {
-			continue
-		}
-		if err = decode(it.Value(), record); err != nil || !f(name, record) {
-			break
+// scan calls f with the selected records of a table, until f returns false or an error.
+func scan[T any](v kv.View, t *table.Table[T], sel Selection, f func(*T) (bool, error)) error {
+	if len(sel.Names) == 0 {
+		for row, err := range t.List(v, sel.Account, table.Range{From: sel.From}) {
+			if err != nil {
+				return err
+			}
+			if more, err := f(row.Record); !more || err != nil {
+				return err
+			}
 		}
 	}
-	return errors.Join(err, it.Close())
+	for _, name := range sortedSet(sel.Names) {
+		record, err := t.Get(v, sel.Account, name)
+		if err != nil {
+			return err
+		}
+		if record == nil || name < sel.From {
+			continue
+		}
+		if more, err := f(record); !more || err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // edit is the change of one group within a commit.
@@ -84,60 +104,44 @@ type edit struct {
 	tx  *records.Tx
 	now time.Time
 
+	cache  *memberCache
+	before []byte // the row of the group
+
 	lastStored uint64             // the number of the newest activity before the change
 	added      []*Activity        // those after lastStored
 	progress   map[uint64]outcome // of activities, by their numbers
-	targets    map[string]string  // the target states before the change
 	removed    bool
 }
 
-func begin(tx *records.Tx, g *Group) *edit {
-	return &edit{Group: g, tx: tx, now: tx.Now.UTC().Truncate(time.Millisecond), lastStored: g.Activities,
-		progress: map[uint64]outcome{}, targets: g.targetStates()}
+func (s *Service) begin(tx *records.Tx, g *Group) *edit {
+	e := &edit{Group: g, tx: tx, now: tx.Now.UTC().Truncate(time.Millisecond), cache: s.members,
+		lastStored: g.Activities, progress: map[uint64]outcome{}}
+	e.before, _ = groupTable.Encode(g.withoutMembers()) // save reports the error
+	return e
 }
 
-// targetStates returns the target states other than InService, by instance.
-func (g *Group) targetStates() map[string]string {
-	states := map[string]string{}
-	for _, m := range g.Members {
-		switch {
-		case m.State == Detaching:
-			states[m.ID] = "Detached"
-		case m.standby():
-			states[m.ID] = "Standby"
-		case m.terminating() && !m.draining(): // a guest that stops its work sooner would fail requests
-			states[m.ID] = "Terminated"
-		}
-	}
-	return states
+func (g Group) withoutMembers() *Group {
+	g.Members = nil
+	return &g
 }
 
 // save adds the change to the commit, on condition that the group's row is as it was read. An unchanged group adds
 // nothing.
 func (e *edit) save() error {
-	value, err := encode(e.Group)
-	if err != nil || bytes.Equal(value, e.stored.Data) && !e.removed {
+	if err := e.saveMembers(); err != nil {
 		return err
 	}
-	b, targets := e.tx.Batch, e.targetStates()
-	b.IfRevision(e.row(), e.stored.Revision)
-	for id, state := range targets {
-		if state != e.targets[id] {
-			b.Put(membership.Row(e.Account, id), []byte(state))
-		}
-	}
-	for id := range e.targets {
-		if targets[id] == "" {
-			b.Delete(membership.Row(e.Account, id))
-		}
-	}
 	if e.removed {
-		b.Delete(e.row())
 		e.deleteActivities(e.lastStored)
-		e.tx.AddToCounter(counterRow(e.Account, quota.ScalingGroups), -1, 0)
-		return nil
+		return groupTable.Delete(e.tx.Tables(), e.Name)
 	}
-	b.Put(e.row(), value)
+	row := e.withoutMembers()
+	if value, err := groupTable.Encode(row); err != nil || bytes.Equal(value, e.before) {
+		return err
+	}
+	if err := groupTable.Put(e.tx.Tables(), e.Name, row); err != nil {
+		return err
+	}
 	return e.saveActivities()
 }
 
@@ -155,12 +159,12 @@ func (s *Service) update(ctx context.Context, account string, plan func(*records
 	})
 }
 
-func editIn(tx *records.Tx, ref Ref, f func(*edit) error) error {
-	g, err := readGroup(tx.View, ref)
+func (s *Service) editIn(tx *records.Tx, ref Ref, f func(*edit) error) error {
+	g, err := s.readGroup(tx.View, ref)
 	if err != nil {
 		return err
 	}
-	e := begin(tx, g)
+	e := s.begin(tx, g)
 	if err := f(e); err != nil {
 		return err
 	}
@@ -170,23 +174,11 @@ func editIn(tx *records.Tx, ref Ref, f func(*edit) error) error {
 // change commits a change of a group that is not being deleted. f may be called several times.
 func (s *Service) change(ctx context.Context, ref Ref, f func(*edit) error) error {
 	return s.update(ctx, ref.Account, func(tx *records.Tx) error {
-		return editIn(tx, ref, func(e *edit) error {
+		return s.editIn(tx, ref, func(e *edit) error {
 			if e.Deleting {
 				return Invalid("AutoScalingGroup %s is pending delete.", e.Name)
 			}
 			return f(e)
 		})
 	})
-}
-
-// charge counts a new record for a quota.
-func (s *Service) charge(tx *records.Tx, name quota.Name) error {
-	quotas := s.cfg.Records.Quotas()
-	counter, limit := counterRow(tx.Account, name), quotas.Limit(tx.Account, name)
-	used, err := controlstore.Counter(tx.View, []byte(counter))
-	if err == nil && used >= limit {
-		return quotas.Exceeded(tx.Account, name)
-	}
-	tx.AddToCounter(counter, 1, limit)
-	return err
 }

@@ -138,7 +138,7 @@ func (r *review) runSchedules() {
 	for _, a := range due {
 		what := "the scheduled action " + a.Name + " executed"
 		if err := r.resize(a.Sizes, what); err != nil {
-			_, message := launch.Explain(err, "group")
+			_, message := launch.Explain(err, roleSubject)
 			r.reportFailure("Executing scheduled action "+a.Name, r.because("%s", what), message)
 		}
 	}

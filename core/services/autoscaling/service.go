@@ -3,13 +3,13 @@ package autoscaling
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/google/uuid"
 
+	"github.com/aureole-cloud/aureole/core/base/arn"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
@@ -17,7 +17,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/launchtemplate"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
-	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/services/alarm"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling/membership"
@@ -49,35 +48,39 @@ type Service struct {
 	gauges    gauges
 	proposals proposals
 	listeners listeners
+	members   *memberCache
+	health    healthMemo
 	began     time.Time // when this node became the coordinator
 }
 
 // NewService returns a Service that receives the actions of alarms. Groups change only while [Service.Run] runs.
 func NewService(cfg Config) *Service {
-	s := &Service{cfg: cfg, gauges: gauges{recorder: cfg.Figures}}
-	for _, name := range []quota.Name{quota.ScalingGroups, quota.LaunchConfigs} {
-		cfg.Records.Quotas().AddMeter(name, func(ctx context.Context, account string) (int64, error) {
-			return records.GetCounter(cfg.Records.Latest(ctx), []byte(counterRow(account, name)))
-		})
-	}
+	s := &Service{cfg: cfg, gauges: gauges{recorder: cfg.Figures}, members: newMemberCache()}
 	cfg.Alarms.OnScale(s.onAlarm)
 	return s
 }
 
 // ARN returns the ARN of a resource of a kind such as "autoScalingGroup". An empty id stands for a future resource.
 func (s *Service) ARN(account, kind, id, path string) string {
-	return "arn:aws:autoscaling:" + s.cfg.Region + ":" + account + ":" + kind + ":" + cmp.Or(id, "*") + ":" + path
+	return arn.Format("autoscaling", s.cfg.Region, account, kind+":"+cmp.Or(id, "*")+":"+path)
 }
 
 // Group returns a group.
-func (s *Service) Group(ctx context.Context, ref Ref) (*Group, error) {
-	return readGroup(s.cfg.Records.Latest(ctx), ref)
+func (s *Service) Group(ctx context.Context, ref Ref) (g *Group, err error) {
+	err = s.view(ctx, func(v kv.View) (err error) {
+		g, err = s.readGroup(v, ref)
+		return err
+	})
+	return g, err
 }
 
 // EachGroup calls f with the selected groups until f returns false.
 func (s *Service) EachGroup(ctx context.Context, sel Selection, f func(*Group) bool) error {
 	return s.view(ctx, func(v kv.View) error {
-		return scan(v, groupPrefix, sel, func(_ string, g *Group) bool { return f(g) })
+		return scan(v, &groupTable, sel, func(g *Group) (bool, error) {
+			err := s.members.load(v, g)
+			return err == nil && f(g), err
+		})
 	})
 }
 
@@ -100,7 +103,7 @@ type Update struct {
 	Sizes
 	Set func(*Settings)
 
-	// With any of these, the caller must be allowed the group's launches, and the group gets the caller's rights.
+	// With any of these, the caller must be allowed the group's launches.
 	Source         Source
 	Zones, Subnets []string
 	PlacementGroup *string
@@ -115,7 +118,7 @@ type Creation struct {
 	Balancers []string // see Attachment.Name
 }
 
-// Create creates a group that launches with the caller's rights.
+// Create creates a group, if the caller may launch what the group will.
 func (s *Service) Create(ctx context.Context, caller ec2policy.Caller, c Creation) error {
 	if c.Source == (Source{}) {
 		return Invalid("Valid requests must contain either LaunchTemplate or LaunchConfigurationName parameter.")
@@ -124,26 +127,36 @@ func (s *Service) Create(ctx context.Context, caller ec2policy.Caller, c Creatio
 	if err != nil {
 		return err
 	}
-	return s.update(ctx, caller.AccountID, func(tx *records.Tx) error {
-		e := begin(tx, &Group{Ref: Ref{tx.Account, c.Name, uuid.NewString()}, Settings: Settings{DefaultCooldown: 300,
-			HealthCheckType: "EC2", TerminationPolicies: []string{"Default"}, DeletionProtection: "none"}})
-		if _, err := tx.View.Get(e.row()); !errors.Is(err, kv.ErrNotFound) {
-			return cmp.Or[error](err, errs.New(errs.Exists, "AlreadyExists",
-				"AutoScalingGroup by this name already exists - A group with the name %s already exists", c.Name))
-		}
-		e.Created = e.now
-		err := cmp.Or(s.charge(tx, quota.ScalingGroups), e.putTags(c.Tags))
-		for _, h := range c.Hooks {
-			err = cmp.Or(err, e.putHook(h))
-		}
-		if err == nil {
-			err = s.apply(ctx, e, caller, c.Update, "a user request created an AutoScalingGroup")
-		}
-		if err != nil {
+	err = s.update(ctx, caller.AccountID, func(tx *records.Tx) error { return s.create(ctx, tx, caller, c) })
+	if err == nil { // as at AWS, the role exists from now on; if it cannot be created, the first launch says why
+		_, _ = s.linkedRole(ctx, caller.AccountID)
+	}
+	return err
+}
+
+func (s *Service) create(ctx context.Context, tx *records.Tx, caller ec2policy.Caller, c Creation) error {
+	if old, err := groupTable.Get(tx.View, tx.Account, c.Name); old != nil || err != nil {
+		return cmp.Or[error](err, errs.New(errs.Exists, "AlreadyExists",
+			"AutoScalingGroup by this name already exists - A group with the name %s already exists", c.Name))
+	}
+	e := s.begin(tx, &Group{Ref: Ref{tx.Account, c.Name, uuid.NewString()}, Settings: Settings{DefaultCooldown: 300,
+		HealthCheckType: "EC2", TerminationPolicies: []string{"Default"}, DeletionProtection: "none"}})
+	e.Created = e.now
+	if err := e.putTags(c.Tags); err != nil {
+		return err
+	}
+	for _, h := range c.Hooks {
+		if err := e.putHook(h); err != nil {
 			return err
 		}
-		return cmp.Or(s.attach(ctx, e, c.Balancers), e.save())
-	})
+	}
+	if err := s.apply(ctx, e, caller, c.Update, "a user request created an AutoScalingGroup"); err != nil {
+		return err
+	}
+	if err := s.attach(ctx, e, c.Balancers); err != nil {
+		return err
+	}
+	return e.save()
 }
 
 // Update changes a group. Its members stay as they were launched.
@@ -280,7 +293,7 @@ func (s *Service) SetDesired(ctx context.Context, ref Ref, n int, honorCooldown 
 // have drained and are terminated.
 func (s *Service) Delete(ctx context.Context, ref Ref, force bool) error {
 	return s.update(ctx, ref.Account, func(tx *records.Tx) error {
-		return editIn(tx, ref, func(e *edit) error {
+		return s.editIn(tx, ref, func(e *edit) error {
 			const refusal = "You cannot delete an AutoScalingGroup while there are "
 			switch p := e.DeletionProtection; {
 			case p == "prevent-all-deletion", p == "prevent-force-deletion" && force:
@@ -336,7 +349,7 @@ func (s *Service) Suspend(ctx context.Context, ref Ref, processes []string, susp
 }
 
 // Tag adds or replaces tags of groups in one commit. The caller must be allowed to give instances the tags that
-// propagate, because the group launches with the rights of somebody else.
+// propagate, because the group launches by its role.
 func (s *Service) Tag(ctx context.Context, caller ec2policy.Caller, given map[Ref][]Tag) error {
 	return s.changeTags(ctx, caller.AccountID, given, func(e *edit) error {
 		list := propagated(given[e.Ref])
@@ -362,7 +375,7 @@ func (s *Service) Untag(ctx context.Context, account string, given map[Ref][]Tag
 func (s *Service) changeTags(ctx context.Context, account string, given map[Ref][]Tag, f func(*edit) error) error {
 	return s.update(ctx, account, func(tx *records.Tx) error {
 		for ref := range given {
-			if err := editIn(tx, ref, f); err != nil {
+			if err := s.editIn(tx, ref, f); err != nil {
 				return err
 			}
 		}

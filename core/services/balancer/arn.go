@@ -3,6 +3,7 @@ package balancer
 import (
 	"strings"
 
+	"github.com/aureole-cloud/aureole/core/base/arn"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
@@ -40,7 +41,7 @@ func (r Resource) Tags() *Tags {
 
 // ARN returns the ARN in the account that ends with the given parts, between slashes.
 func (tx *Tx) ARN(parts ...string) string {
-	return "arn:aws:elasticloadbalancing:" + tx.cfg.Region + ":" + tx.account + ":" + strings.Join(parts, "/")
+	return arn.Format(service, tx.cfg.Region, tx.account, strings.Join(parts, "/"))
 }
 
 // BalancerARN returns the ARN of the balancer with an ID.

@@ -35,7 +35,7 @@ func (t Type) Prefix() string {
 
 // balancer returns the balancer with an ID, or nil.
 func (tx *Tx) balancer(id string) (*Balancer, error) {
-	b, err := load(tx, tx.balancers, BalancerRow(tx.account, id))
+	b, err := load(tx, &balancerTable, tx.balancers, rowName(id))
 	if b == nil || !matches(id, b.ID) {
 		return nil, err
 	}
@@ -69,12 +69,12 @@ func (tx *Tx) Classic(name string) (r Resource, err error) {
 // Balancers returns, only for reading, at most limit application and network load balancers whose names sort after a
 // name. next is the value of after for the next page, or "".
 func (tx *Tx) Balancers(after string, limit int) (page []*Balancer, next string, err error) {
-	return list[Balancer](tx, string(BalancerRow(tx.account, Application.Prefix())), after, limit)
+	return list(tx, &balancerTable, rowName(Application.Prefix()), after, limit)
 }
 
 // ClassicBalancers is like Balancers, for the classic type.
 func (tx *Tx) ClassicBalancers(after string, limit int) (page []*Balancer, next string, err error) {
-	return list[Balancer](tx, string(BalancerRow(tx.account, Classic.Prefix())), after, limit)
+	return list(tx, &balancerTable, rowName(Classic.Prefix()), after, limit)
 }
 
 // NewBalancer returns a balancer with the defaults of its type, for [Tx.CreateBalancer].
@@ -105,8 +105,8 @@ func (tx *Tx) CreateBalancer(b *Balancer) (*Balancer, error) {
 	if vpc := tx.cfg.Network.VPC(b.VPC); len(b.Groups) == 0 && b.Type != Network && vpc != nil {
 		b.Groups = []string{vpc.DefaultGroup}
 	}
-	key := BalancerRow(tx.account, b.ID)
-	old, err := load(tx, tx.balancers, key)
+	key := rowName(b.ID)
+	old, err := load(tx, &balancerTable, tx.balancers, key)
 	switch {
 	case err != nil:
 		return nil, err
@@ -118,7 +118,7 @@ func (tx *Tx) CreateBalancer(b *Balancer) (*Balancer, error) {
 	case b.Type == Classic && len(b.Listeners) == 0:
 		return nil, Invalid("Listeners cannot be empty")
 	case b.Type == Classic:
-		tx.groups[string(GroupRow(tx.account, b.ID))] = &TargetGroup{
+		tx.groups[rowName(b.ID)] = &TargetGroup{
 			ID: b.ID, Account: b.Account, VPC: b.VPC, DrainSeconds: 300, SkipDraining: true,
 			Check: HealthCheck{
 				Protocol: TCP, Port: b.Listeners[0].Backend.Port, IntervalSeconds: 30, TimeoutSeconds: 5, Healthy: 10,
@@ -126,7 +126,7 @@ func (tx *Tx) CreateBalancer(b *Balancer) (*Balancer, error) {
 			},
 		}
 	}
-	tx.balancers[string(key)] = b
+	tx.balancers[key] = b
 	return b, nil
 }
 
@@ -145,9 +145,9 @@ func (tx *Tx) DeleteBalancer(b *Balancer) error {
 	if b.Attributes.DeletionProtection {
 		return Refuse(NotPermitted, "Load balancer '%s' cannot be deleted because deletion protection is enabled", b.ID)
 	}
-	tx.balancers[string(BalancerRow(tx.account, b.ID))] = nil
+	tx.balancers[rowName(b.ID)] = nil
 	if b.Type == Classic {
-		tx.groups[string(GroupRow(tx.account, b.ID))] = nil
+		tx.groups[rowName(b.ID)] = nil
 	}
 	return nil
 }

@@ -15,17 +15,14 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/aureole-cloud/aureole/core/base/arn"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
-	"github.com/aureole-cloud/aureole/core/resource/quota"
 )
 
 const (
-	certificateRowPrefix = "elb.c" // account, ID -> Certificate
-	maxChain             = 10      // certificates
-	maxChainBytes        = 64 << 10
+	maxChain      = 10 // certificates
+	maxChainBytes = 64 << 10
 )
-
-func certificateRow(account, id string) []byte { return []byte(certificateRowPrefix + account + id) }
 
 // Certificate is a certificate that was imported by the API of ACM.
 type Certificate struct {
@@ -81,13 +78,13 @@ func KeyAlgorithm(c *x509.Certificate) string {
 
 // ImportedARN returns the ARN of an imported certificate.
 func (tx *Tx) ImportedARN(id string) string {
-	return "arn:aws:acm:" + tx.cfg.Region + ":" + tx.account + ":certificate/" + id
+	return arn.Format("acm", tx.cfg.Region, tx.account, "certificate/"+id)
 }
 
 // Certificate returns the imported certificate with an ARN. If there is none, the reason is CertificateNotFound.
 func (tx *Tx) Certificate(arn string) (c *Certificate, err error) {
 	if id, ok := strings.CutPrefix(arn, tx.ImportedARN("")); ok && uuid.Validate(id) == nil {
-		c, err = get[Certificate](tx, certificateRow(tx.account, id))
+		c, err = certificateTable.Load(tx.tables(), id)
 	}
 	if c == nil && err == nil {
 		err = notFound("CertificateNotFound", "Certificate '%s' not found", arn)
@@ -97,7 +94,7 @@ func (tx *Tx) Certificate(arn string) (c *Certificate, err error) {
 
 // Certificates is like [Tx.Balancers], for imported certificates in the order of their IDs.
 func (tx *Tx) Certificates(after string, limit int) (page []*Certificate, next string, err error) {
-	return list[Certificate](tx, certificateRowPrefix+tx.account, after, limit)
+	return list(tx, &certificateTable, "", after, limit)
 }
 
 // Import gives c a body, a chain and a private key in PEM, and stores c. A c without an ID is a new certificate.
@@ -120,11 +117,13 @@ func (tx *Tx) Import(c *Certificate, body, chain string, key iam.Secret) error {
 		return Invalid("The private key is not an unencrypted key in PEM format, or does not match the certificate.")
 	}
 	if c.ID == "" {
-		c.ID, c.Created, err = uuid.NewString(), tx.now, tx.admit(quota.Certificates)
+		c.ID, c.Created = uuid.NewString(), tx.now
 	}
-	c.SealedKey = tx.cfg.Sealer.Seal(string(certificateRow(tx.account, c.ID)), key)
-	tx.PutCertificate(c)
-	users, err2 := tx.Users(c.ID)
+	c.SealedKey = tx.cfg.Sealer.Seal(string(certificateTable.Key(tx.account, c.ID)), key)
+	if err := tx.PutCertificate(c); err != nil {
+		return err
+	}
+	users, err := tx.Users(c.ID)
 	for _, id := range users {
 		if b, err := tx.balancer(id); err != nil {
 			return err
@@ -132,35 +131,20 @@ func (tx *Tx) Import(c *Certificate, body, chain string, key iam.Secret) error {
 			b.Reimports++
 		}
 	}
-	return cmp.Or(err, err2)
+	return err
 }
 
 // PutCertificate stores the changed tags of a certificate.
-func (tx *Tx) PutCertificate(c *Certificate) {
-	tx.batch.Put(certificateRow(tx.account, c.ID), encode(c))
-}
+func (tx *Tx) PutCertificate(c *Certificate) error { return certificateTable.Put(tx.tables(), c.ID, c) }
 
 // DeleteCertificate deletes an imported certificate. If a listener uses it, the reason is ResourceInUse.
 func (tx *Tx) DeleteCertificate(c *Certificate) error {
 	users, err := tx.Users(c.ID)
+	if err != nil {
+		return err
+	}
 	if len(users) > 0 {
 		return Refuse("ResourceInUse", "Certificate %s in account %s is in use.", c.ID, tx.account)
 	}
-	tx.remove(certificateRow(tx.account, c.ID), quota.Certificates)
-	return err
-}
-
-// Sealed describes the rows of this package that contain sealed secrets.
-func Sealed() []iam.SealedRows {
-	return []iam.SealedRows{{
-		Prefix: certificateRowPrefix,
-		Rewrite: func(key, value []byte, visit func(string, *[]byte)) ([]byte, error) {
-			var c Certificate
-			if err := decode(value, &c); err != nil {
-				return nil, err
-			}
-			visit(string(key), &c.SealedKey)
-			return encode(&c), nil
-		},
-	}}
+	return certificateTable.Delete(tx.tables(), c.ID)
 }

@@ -21,7 +21,7 @@ func (tx *Tx) hideClients() error {
 			return err
 		}
 		g.HideClient = g.ProxyProtocol || slices.Contains(b.groupsBehindTLS(), g.ID)
-		if old, err := get[TargetGroup](tx, []byte(key)); err != nil {
+		if old, err := groupTable.Get(tx.view, tx.account, key); err != nil {
 			return err
 		} else if old != nil && old.HideClient && g.HideClient {
 			return Refuse(InvalidConfiguration,

@@ -11,7 +11,7 @@ const groupPrefix = "targetgroup/"
 
 // group returns the target group with an ID, or nil.
 func (tx *Tx) group(id string) (*TargetGroup, error) {
-	g, err := load(tx, tx.groups, GroupRow(tx.account, id))
+	g, err := load(tx, &groupTable, tx.groups, rowName(id))
 	if g == nil || !matches(id, g.ID) {
 		return nil, err
 	}
@@ -37,7 +37,7 @@ func (tx *Tx) GroupNamed(name string) (*TargetGroup, error) {
 
 // Groups is like [Tx.Balancers], for the target groups of ELBv2.
 func (tx *Tx) Groups(after string, limit int) (page []*TargetGroup, next string, err error) {
-	return list[TargetGroup](tx, string(GroupRow(tx.account, groupPrefix)), after, limit)
+	return list(tx, &groupTable, rowName(groupPrefix), after, limit)
 }
 
 // NewGroup returns a target group with the defaults of its protocol, for [Tx.CreateGroup].
@@ -80,14 +80,14 @@ func (g *TargetGroup) SetCheckProtocol(p Protocol) {
 // CreateGroup returns that group instead.
 func (tx *Tx) CreateGroup(g *TargetGroup) (*TargetGroup, error) {
 	settings := func(g *TargetGroup) [6]any { return [...]any{g.VPC, g.Protocol, g.Port, g.HTTP2, g.ByIP, g.Check} }
-	key := GroupRow(tx.account, g.ID)
-	old, err := load(tx, tx.groups, key)
+	key := rowName(g.ID)
+	old, err := load(tx, &groupTable, tx.groups, key)
 	if old != nil && settings(old) != settings(g) {
 		return nil, Refuse("DuplicateTargetGroupName",
 			"A target group with the same name '%s' exists, but with different settings", g.Name())
 	}
 	g = cmp.Or(old, g)
-	tx.groups[string(key)] = g
+	tx.groups[key] = g
 	return g, err
 }
 
@@ -96,7 +96,7 @@ func (tx *Tx) DeleteGroup(g *TargetGroup) error {
 	if g.Balancer != "" {
 		return Refuse("ResourceInUse", "Target group '%s' is currently in use by a listener or a rule", g.ID)
 	}
-	tx.groups[string(GroupRow(tx.account, g.ID))] = nil
+	tx.groups[rowName(g.ID)] = nil
 	return nil
 }
 

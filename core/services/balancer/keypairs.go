@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -58,11 +59,8 @@ func (tx *Tx) CertificateARN(ref string) (string, error) {
 
 // Users returns the IDs of the balancers that use a certificate.
 func (tx *Tx) Users(ref string) ([]string, error) {
-	users, err := get[[]string](tx, iam.CertificateUsersRow(tx.account, ref))
-	if users == nil {
-		return nil, err
-	}
-	return *users, nil
+	users, err := userTable.Load(tx.tables(), ref)
+	return opt.Value(users), err
 }
 
 func (b *Balancer) certificates() (refs []string) {
@@ -80,16 +78,19 @@ func (tx *Tx) linkCertificates(old, b *Balancer) error {
 	before, after := old.certificates(), b.certificates()
 	for _, ref := range slices.Concat(before, after) {
 		users, err := tx.Users(ref)
-		switch key := iam.CertificateUsersRow(tx.account, ref); {
+		switch {
 		case err != nil:
-			return err
 		case !slices.Contains(before, ref):
-			tx.batch.Put(key, encode(append(users, b.ID)))
+			err = userTable.Put(tx.tables(), ref, new(append(users, b.ID)))
 		case slices.Contains(after, ref):
 		case len(users) > 1:
-			tx.batch.Put(key, encode(slices.DeleteFunc(users, func(id string) bool { return id == old.ID })))
+			others := slices.DeleteFunc(users, func(id string) bool { return id == old.ID })
+			err = userTable.Put(tx.tables(), ref, &others)
 		default:
-			tx.batch.Delete(key)
+			err = userTable.Delete(tx.tables(), ref)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
@@ -99,9 +100,11 @@ func (tx *Tx) linkCertificates(old, b *Balancer) error {
 // the sealer of a compute-only node, KeyPair succeeds only while the balancer is placed on that node.
 func KeyPair(v kv.View, sealer *iam.Sealer, b *Balancer, ref string) (chain string, key iam.Secret, err error) {
 	var c Certificate
-	sealContext := string(certificateRow(b.Account, ref))
+	sealContext := string(certificateTable.Key(b.Account, ref))
 	if isImported(ref) {
-		_, err = read(v, []byte(sealContext), &c)
+		var found *Certificate
+		found, err = certificateTable.Get(v, b.Account, ref)
+		c = opt.Value(found)
 	} else {
 		var all []iam.StoredCertificate
 		all, err = iam.ReadServerCertificates(v, b.Account)
@@ -122,7 +125,7 @@ func (s *Service) HostNeedsKey(ctx context.Context, host, sealContext string, se
 		return false, nil
 	}
 	err = s.View(ctx, account, func(tx *Tx) error {
-		ref, imported := strings.CutPrefix(sealContext, certificateRowPrefix+account)
+		ref, imported := strings.CutPrefix(sealContext, CertificateRowPrefix+account)
 		if !imported { // all server certificates of an account have the same context
 			c, err := tx.serverCertificate(func(c iam.StoredCertificate) bool {
 				return c.SealContext == sealContext && bytes.Equal(c.SealedKey, sealed)

@@ -4,7 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -13,7 +15,9 @@ import (
 const ObservedRowPrefix = "elb.h"
 
 // ObservedRow returns the key of the row with the results of a group's health checks.
-func ObservedRow(account, group string) []byte { return row(ObservedRowPrefix, account, group) }
+func ObservedRow(account, group string) []byte { return observedTable.Key(account, rowName(group)) }
+
+var observedTable = table.Table[[]Observation]{Prefix: ObservedRowPrefix, Hosts: true}
 
 // Observation is the result of the health checks of a target: Healthy or Unhealthy.
 type Observation struct {
@@ -22,21 +26,20 @@ type Observation struct {
 }
 
 // ReadObserved returns the results for the targets of a group. Targets whose first checks are under way have none.
-func ReadObserved(v kv.View, account, group string) (all []Observation, err error) {
-	_, err = read(v, ObservedRow(account, group), &all)
-	return all, err
+func ReadObserved(v kv.View, account, group string) ([]Observation, error) {
+	all, err := observedTable.Get(v, account, rowName(group))
+	return opt.Value(all), err
 }
 
 // Observe replaces the results for a group. It does nothing if the group no longer belongs to the balancer.
 func Observe(ctx context.Context, store kv.Store, b *Balancer, group string, all []Observation) error {
 	return controlstore.UpdateView(ctx, store, "balancer.Observe", func(v kv.View, batch *kv.Batch) error {
-		var g TargetGroup
-		revision, err := read(v, GroupRow(b.Account, group), &g)
-		if g.ID != group || g.Balancer != b.ID {
+		g, err := groupTable.Load(table.Tx{View: v, Batch: batch, Account: b.Account}, rowName(group))
+		if g == nil || g.ID != group || g.Balancer != b.ID {
 			return err
 		}
-		batch.IfRevision(GroupRow(b.Account, group), revision)
-		batch.Put(ObservedRow(b.Account, group), encode(all))
+		value, err := observedTable.Encode(&all)
+		batch.Put(ObservedRow(b.Account, group), value)
 		return err
 	})
 }

@@ -1,77 +1,109 @@
 package balancer
 
 import (
-	"encoding/json"
-	"errors"
-	"fmt"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/resource/table"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The prefixes of the rows in the control shard. The account follows, then "c" for the classic API or "v" for ELBv2,
-// and the name.
+// The prefixes of the rows that hosts read. The account follows.
 const (
-	BalancerRowPrefix = "elb.b"
-	GroupRowPrefix    = "elb.g"
+	BalancerRowPrefix    = "elb.b"
+	GroupRowPrefix       = "elb.g"
+	CertificateRowPrefix = "elb.c"
 )
 
-const schema controlstore.Schema = 1
+// The quotas of this package.
+var (
+	BalancerQuota = defineQuota("load-balancers", 50, "TooManyLoadBalancers")
+	// GroupQuota also counts one group for each classic load balancer.
+	GroupQuota = defineQuota("target-groups", 3000, "TooManyTargetGroups")
+	// TargetQuota counts a target once for each listener of a network load balancer.
+	TargetQuota = defineQuota("balancer-targets", 10_000, "TooManyTargets")
+)
 
-func row(prefix, account, id string) []byte {
-	if isClassic(id) {
-		return []byte(prefix + account + "c" + nameIn(id))
+func defineQuota(name string, byDefault int64, reason errs.Reason) quota.Name {
+	return quota.Define(quota.Spec{Name: name, Default: byDefault, Reason: reason, Counter: "elb.n*" + name})
+}
+
+const service = "elasticloadbalancing"
+
+var (
+	balancerTable = table.Table[Balancer]{ // by rowName
+		Prefix: BalancerRowPrefix, Quota: BalancerQuota, Hosts: true, Service: service,
+		Resources: (*Balancer).resources,
 	}
-	return []byte(prefix + account + "v" + nameIn(id))
+	groupTable = table.Table[TargetGroup]{ // by rowName
+		Prefix: GroupRowPrefix, Quota: GroupQuota, Hosts: true, Service: service,
+		Resources: func(g *TargetGroup, found func(string, tags.Set)) { found(g.ID, g.Tags.Sorted()) },
+	}
+	certificateTable = table.Table[Certificate]{ // by ID
+		Prefix: CertificateRowPrefix, Quota: defineQuota("certificates", 1000, "LimitExceeded"), Service: "acm",
+		Resources: func(c *Certificate, found func(string, tags.Set)) { found("certificate/"+c.ID, c.Tags.Sorted()) },
+		Secrets:   func(c *Certificate) []*[]byte { return []*[]byte{&c.SealedKey} },
+	}
+	// The IDs of the balancers that use a certificate, by the ID of that certificate.
+	userTable = table.Table[[]string]{Prefix: iam.CertificateUsersPrefix}
+)
+
+// Declaration declares the rows of this package.
+func Declaration() table.Declaration {
+	return table.Join(balancerTable.Declaration(), groupTable.Declaration(), table.Quotas(TargetQuota),
+		certificateTable.Declaration(), userTable.Declaration(), observedTable.Declaration())
+}
+
+// resources reports a balancer, its listeners and their rules.
+func (b *Balancer) resources(found func(string, tags.Set)) {
+	if isClassic(b.ID) {
+		found(string(KindBalancer)+"/"+b.Name(), b.Tags.Sorted())
+		return
+	}
+	found(string(KindBalancer)+"/"+b.ID, b.Tags.Sorted())
+	for _, l := range b.Listeners {
+		found(string(KindListener)+"/"+b.ID+"/"+l.ID, l.Tags.Sorted())
+		for _, r := range l.Rules {
+			found(string(KindRule)+"/"+b.ID+"/"+l.ID+"/"+r.ID, r.Tags.Sorted())
+		}
+	}
+}
+
+// rowName returns "c" for the classic API or "v" for ELBv2, and the name in an ID.
+func rowName(id string) string {
+	if isClassic(id) {
+		return "c" + nameIn(id)
+	}
+	return "v" + nameIn(id)
 }
 
 func isClassic(id string) bool { return strings.HasPrefix(id, "classic/") }
 
 // BalancerRow returns the key of a balancer's row.
-func BalancerRow(account, id string) []byte { return row(BalancerRowPrefix, account, id) }
+func BalancerRow(account, id string) []byte { return balancerTable.Key(account, rowName(id)) }
 
 // GroupRow returns the key of a target group's row.
-func GroupRow(account, id string) []byte { return row(GroupRowPrefix, account, id) }
-
-func decode(value []byte, record any) error {
-	text, err := schema.Open(value)
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(text, record)
-}
-
-// read decodes a row into record. The revision is 0 if the row does not exist.
-func read(v kv.View, key []byte, record any) (kv.Index, error) {
-	value, err := v.Get(key)
-	if errors.Is(err, kv.ErrNotFound) {
-		return 0, nil
-	} else if err != nil {
-		return 0, err
-	}
-	if err := decode(value.Data, record); err != nil {
-		return 0, fmt.Errorf("row %s: %w", key, err)
-	}
-	return value.Revision, nil
-}
+func GroupRow(account, id string) []byte { return groupTable.Key(account, rowName(id)) }
 
 // matches reports whether ref is id, or names the same row without the random digits.
 func matches(ref, id string) bool { return ref == id || strings.Count(ref, "/") == 1 }
 
 // ReadBalancer returns a balancer, or nil if it does not exist.
-func ReadBalancer(v kv.View, account, id string) (b *Balancer, err error) {
-	b = new(Balancer)
-	if revision, err := read(v, BalancerRow(account, id), b); revision == 0 || !matches(id, b.ID) {
+func ReadBalancer(v kv.View, account, id string) (*Balancer, error) {
+	b, err := balancerTable.Get(v, account, rowName(id))
+	if b == nil || !matches(id, b.ID) {
 		return nil, err
 	}
 	return b, nil
 }
 
 // ReadGroup returns a target group, or nil if it does not exist.
-func ReadGroup(v kv.View, account, id string) (g *TargetGroup, err error) {
-	g = new(TargetGroup)
-	if revision, err := read(v, GroupRow(account, id), g); revision == 0 || !matches(id, g.ID) {
+func ReadGroup(v kv.View, account, id string) (*TargetGroup, error) {
+	g, err := groupTable.Get(v, account, rowName(id))
+	if g == nil || !matches(id, g.ID) {
 		return nil, err
 	}
 	return g, nil

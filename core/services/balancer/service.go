@@ -24,7 +24,6 @@ const (
 	MaxTargets         = 1000 // of a group, with those that drain
 	MaxSecurityGroups  = 5    // of a balancer
 	MaxPolicies        = 100  // of a classic load balancer
-	MaxTags            = 50   // of a resource
 
 	maxRecordBytes = 512 << 10
 )
@@ -44,21 +43,7 @@ type Config struct {
 type Service struct{ cfg Config }
 
 // NewService returns a Service. It starts no work.
-func NewService(c Config) *Service {
-	s := &Service{c}
-	for _, name := range []quota.Name{
-		quota.LoadBalancers, quota.TargetGroups, quota.BalancerTargets, quota.Certificates,
-	} {
-		c.Quotas.AddMeter(name, func(ctx context.Context, account string) (n int64, err error) {
-			err = s.View(ctx, account, func(tx *Tx) error {
-				n, err = controlstore.Counter(tx.view, tx.counterRow(name))
-				return err
-			})
-			return n, err
-		})
-	}
-	return s
-}
+func NewService(c Config) *Service { return &Service{c} }
 
 // View calls f with a snapshot of an account's resources. What f changes is dropped.
 func (s *Service) View(ctx context.Context, account string, f func(*Tx) error) error {

@@ -67,6 +67,18 @@ func (tx *Tx) DefaultSubnets(zones []string) (all []Subnet, _ error) {
 	return all, nil
 }
 
+// DefaultSecurityGroups returns the default security group of the VPC of some subnets, or nil if they do not exist.
+func (tx *Tx) DefaultSecurityGroups(subnets []string) []string {
+	for _, id := range subnets {
+		if s := tx.cfg.Network.Subnet(id); s != nil && s.Account == tx.account {
+			if vpc := tx.cfg.Network.VPC(s.VPC); vpc != nil {
+				return []string{vpc.DefaultGroup}
+			}
+		}
+	}
+	return nil
+}
+
 // SetSecurityGroups replaces the security groups of a balancer that has its subnets.
 func (tx *Tx) SetSecurityGroups(b *Balancer, ids []string) error {
 	b.Groups = slices.Compact(slices.Sorted(slices.Values(ids)))

@@ -1,37 +1,24 @@
 package balancer
 
 import (
-	"maps"
-	"slices"
-	"strings"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
 // Tags holds the tags of a resource.
 type Tags map[string]string
 
 // Add adds or replaces tags. The reason of the error is DuplicateTagKeys, TooManyTags or ValidationError.
-func (t *Tags) Add(given []Pair) error {
-	all := Tags{}
-	for _, p := range given {
-		if _, twice := all[p.Key]; twice {
-			return Refuse("DuplicateTagKeys", "The tag key '%s' is specified more than once", p.Key)
-		}
-		if strings.HasPrefix(strings.ToLower(p.Key), "aws:") {
-			return Invalid("Tag keys starting with 'aws:' are reserved for internal use")
-		}
-		all[p.Key] = p.Value
-	}
-	if *t == nil {
-		*t = Tags{}
-	}
-	maps.Copy(*t, all)
-	return checkCount("TooManyTags", "tags of a resource", len(*t), MaxTags)
+func (t *Tags) Add(given []tags.Tag) (err error) {
+	*t, err = tagRules.Add(*t, given)
+	return err
+}
+
+var tagRules = tags.Rules{
+	Duplicate: tags.Refusal{Reason: "DuplicateTagKeys", Message: "The tag key '{key}' is specified more than once"},
+	Reserved: tags.Refusal{Reason: ValidationError,
+		Message: "Tag keys starting with 'aws:' are reserved for internal use"},
+	TooMany: tags.Refusal{Reason: "TooManyTags", Message: "The maximum number of tags of a resource is 50"},
 }
 
 // Sorted returns the tags in the order of their keys.
-func (t Tags) Sorted() (all []Pair) {
-	for _, key := range slices.Sorted(maps.Keys(t)) {
-		all = append(all, Pair{key, t[key]})
-	}
-	return all
-}
+func (t Tags) Sorted() tags.Set { return tags.FromMap(t) }

@@ -1,9 +1,6 @@
 package balancer
 
-import (
-	"github.com/aureole-cloud/aureole/core/resource/controlstore"
-	"github.com/aureole-cloud/aureole/core/resource/quota"
-)
+import ()
 
 // networkListeners returns how many listeners of a network load balancer forward to a group, and 0 for other types.
 func (b *Balancer) networkListeners(group string) (n int) {
@@ -22,18 +19,4 @@ func (g *TargetGroup) countedTargets() int64 {
 		return 0
 	}
 	return int64(len(g.Targets) * max(g.Listeners, 1))
-}
-
-// chargeTargets counts the change of all groups for the quota of targets. Only growth can be refused.
-func (tx *Tx) chargeTargets() error {
-	key, limit := tx.counterRow(quota.BalancerTargets), tx.Limit(quota.BalancerTargets)
-	if tx.batch.Add(key, tx.addedTargets); tx.addedTargets <= 0 {
-		return nil
-	}
-	used, err := controlstore.Counter(tx.view, key)
-	if used+tx.addedTargets > limit {
-		return tx.cfg.Quotas.Exceeded(tx.account, quota.BalancerTargets)
-	}
-	tx.batch.IfCounterAtMost(key, limit)
-	return err
 }

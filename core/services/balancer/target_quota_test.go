@@ -13,7 +13,7 @@ import (
 func TestTargetsCountForAQuotaOnceForEachNetworkListener(t *testing.T) {
 	f := open(t)
 	f.Quotas = testutil.MustGet(quota.Open(t.Context(),
-		quota.Config{Store: f.Store, Defaults: quota.Limits{quota.BalancerTargets: 4}}))(t)
+		quota.Config{Store: f.Store, Defaults: quota.Limits{balancer.TargetQuota: 4}}))(t)
 	t.Cleanup(func() { f.Quotas.Close() })
 	f.Service = balancer.NewService(f.Config)
 	subnet := testutil.MustGet(f.Network.DefaultSubnet(f.account, "ra"))(t)
@@ -49,7 +49,7 @@ func TestTargetsCountForAQuotaOnceForEachNetworkListener(t *testing.T) {
 			}
 			return nil
 		})
-		used := testutil.MustGet(f.Quotas.Used(t.Context(), f.account, quota.BalancerTargets))(t)
+		used := testutil.MustGet(f.Quotas.Used(t.Context(), f.account, balancer.TargetQuota))(t)
 		if used != step.used || errs.ReasonOf(err) != step.refusal {
 			t.Fatalf("step %d gave %d targets and %v, want %v", port, used, err, step)
 		}

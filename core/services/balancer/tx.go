@@ -2,16 +2,13 @@ package balancer
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/identity/iam"
-	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
-	"github.com/aureole-cloud/aureole/storage/keys"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -24,7 +21,7 @@ type Tx struct {
 	account string
 	now     time.Time
 
-	balancers map[string]*Balancer    // by row; nil for an absent or deleted one
+	balancers map[string]*Balancer    // by rowName; nil for an absent or deleted one
 	groups    map[string]*TargetGroup // likewise
 
 	serverCertificates []iam.StoredCertificate // nil until they are needed
@@ -38,22 +35,16 @@ func (s *Service) begin(v kv.View, b *kv.Batch, account string) *Tx {
 	}
 }
 
-// get returns the record in a row, or nil. The commit depends on the row being unchanged.
-func get[T any](tx *Tx, key []byte) (*T, error) {
-	record := new(T)
-	revision, err := read(tx.view, key, record)
-	if tx.batch.IfRevision(key, revision); revision == 0 {
-		return nil, err
-	}
-	return record, nil
+func (tx *Tx) tables() table.Tx {
+	return table.Tx{View: tx.view, Batch: tx.batch, Account: tx.account, Quotas: tx.cfg.Quotas}
 }
 
-// load is like get, and returns the same record for the same row.
-func load[T any](tx *Tx, loaded map[string]*T, key []byte) (record *T, err error) {
-	record, ok := loaded[string(key)]
+// load is like [table.Table.Load], and returns the same record for the same name.
+func load[T any](tx *Tx, t *table.Table[T], loaded map[string]*T, name string) (record *T, err error) {
+	record, ok := loaded[name]
 	if !ok {
-		if record, err = get[T](tx, key); err == nil {
-			loaded[string(key)] = record
+		if record, err = t.Load(tx.tables(), name); err == nil {
+			loaded[name] = record
 		}
 	}
 	return record, err
@@ -62,47 +53,47 @@ func load[T any](tx *Tx, loaded map[string]*T, key []byte) (record *T, err error
 // maxPageBytes ends a page of large records early.
 const maxPageBytes = 4 << 20
 
-// list returns at most limit records whose keys have a prefix, beginning after prefix+after. next is the value of after
-// for the next page, or "".
-func list[T any](tx *Tx, prefix, after string, limit int) (page []*T, next string, err error) {
-	it := tx.view.Scan(kv.ScanOptions{Lower: []byte(prefix + after + "\x00"), Upper: keys.PrefixEnd([]byte(prefix))})
+// list returns at most limit records whose names have a prefix, beginning after prefix+after. next is the value of
+// after for the next page, or "".
+func list[T any](tx *Tx, t *table.Table[T], prefix, after string, limit int) (page []*T, next string, _ error) {
 	size := 0
-	for ok := it.First(); ok && err == nil; ok = it.Next() {
-		if len(page) == limit || size > maxPageBytes {
-			next = after
-			break
+	for row, err := range t.List(tx.view, tx.account, table.Range{Prefix: prefix, After: prefix + after}) {
+		if err != nil {
+			return nil, "", err
 		}
-		record := new(T)
-		err = decode(it.Value(), record)
-		page, after, size = append(page, record), string(it.Key()[len(prefix):]), size+len(it.Value())
+		if len(page) == limit || size > maxPageBytes {
+			return page, after, nil
+		}
+		page, after, size = append(page, row.Record), row.Name[len(prefix):], size+row.Size
 	}
-	return page, next, errors.Join(err, it.Close())
+	return page, "", nil
 }
 
-func encode(record any) []byte {
-	text, _ := json.Marshal(record) // the records have no type that can fail
-	return append([]byte{byte(schema)}, text...)
+func toJSON(v any) []byte {
+	text, _ := json.Marshal(v) // the records have no type that can fail
+	return text
 }
 
-func equal(a, b any) bool { return bytes.Equal(encode(a), encode(b)) }
+func equal(a, b any) bool { return bytes.Equal(toJSON(a), toJSON(b)) }
 
 func (tx *Tx) flush(ctx context.Context) error {
-	err := flushAll(tx, tx.balancers, quota.LoadBalancers, func(old, b *Balancer) error {
-		return tx.planBalancer(ctx, old, b)
-	})
-	if err == nil {
-		err = tx.hideClients()
-	}
-	if err != nil {
+	planBalancer := func(old, b *Balancer) error { return tx.planBalancer(ctx, old, b) }
+	if err := flushAll(tx, &balancerTable, tx.balancers, planBalancer); err != nil {
 		return err
 	}
-	return cmp.Or(flushAll(tx, tx.groups, quota.TargetGroups, tx.planGroup), tx.chargeTargets())
+	if err := tx.hideClients(); err != nil {
+		return err
+	}
+	if err := flushAll(tx, &groupTable, tx.groups, tx.planGroup); err != nil {
+		return err
+	}
+	return tx.tables().Charge(TargetQuota, tx.addedTargets)
 }
 
 // flushAll writes the records that have changed, if plan accepts them. One of the arguments of plan may be nil.
-func flushAll[T any](tx *Tx, loaded map[string]*T, name quota.Name, plan func(old, record *T) error) error {
-	for key, record := range loaded {
-		old, err := get[T](tx, []byte(key))
+func flushAll[T any](tx *Tx, t *table.Table[T], loaded map[string]*T, plan func(old, record *T) error) error {
+	for name, record := range loaded {
+		old, err := t.Get(tx.view, tx.account, name)
 		if err != nil {
 			return err
 		}
@@ -112,16 +103,15 @@ func flushAll[T any](tx *Tx, loaded map[string]*T, name quota.Name, plan func(ol
 		if err := plan(old, record); err != nil {
 			return err
 		}
+		size := len(toJSON(record))
+		if err := checkCount(InvalidConfiguration, "bytes of settings and tags", size, maxRecordBytes); err != nil {
+			return err
+		}
 		if record == nil {
-			tx.remove([]byte(key), name)
-			continue
+			err = t.Delete(tx.tables(), name)
+		} else {
+			err = t.Put(tx.tables(), name, record)
 		}
-		if old == nil {
-			err = tx.admit(name)
-		}
-		value := encode(record)
-		tx.batch.Put([]byte(key), value)
-		err = cmp.Or(err, checkCount(InvalidConfiguration, "bytes of settings and tags", len(value), maxRecordBytes))
 		if err != nil {
 			return err
 		}
@@ -129,24 +119,5 @@ func flushAll[T any](tx *Tx, loaded map[string]*T, name quota.Name, plan func(ol
 	return nil
 }
 
-func (tx *Tx) counterRow(name quota.Name) []byte { return []byte("elb.n" + tx.account + name.String()) }
-
 // Limit returns a quota of the account.
 func (tx *Tx) Limit(name quota.Name) int64 { return tx.cfg.Quotas.Limit(tx.account, name) }
-
-// admit counts a new record for a quota. A transaction may create only one record of each kind.
-func (tx *Tx) admit(name quota.Name) error {
-	key := tx.counterRow(name)
-	used, err := controlstore.Counter(tx.view, key)
-	if used >= tx.Limit(name) {
-		return tx.cfg.Quotas.Exceeded(tx.account, name)
-	}
-	tx.batch.IfCounterAtMost(key, tx.Limit(name))
-	tx.batch.Add(key, 1)
-	return err
-}
-
-func (tx *Tx) remove(key []byte, name quota.Name) {
-	tx.batch.Delete(key)
-	tx.batch.Add(tx.counterRow(name), -1)
-}

@@ -38,7 +38,7 @@ const (
 	Removed    Kind = iota // the row was deleted, or has left the share
 	Held                   // the row is in the share
 	Summarized             // its summary is, with the revision 0
-	Passed                 // the row has no rule: watchers get it, and the Copy does not keep it
+	Passed                 // the row is broadcast: watchers get it, and the Copy does not keep it
 )
 
 // sumOf identifies a version of a row. The function is part of the protocol between nodes.

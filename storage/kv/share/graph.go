@@ -103,11 +103,11 @@ func (g *graph) apply(ev kv.Event) {
 // graph does not need the value.
 func (g *graph) set(key []byte, v kv.Value) (sum uint64) {
 	rule := find(g.rules, key)
-	if rule != nil && !rule.routed() {
+	if rule == nil || !rule.routed() {
 		return 0
 	}
 	name := string(key)
-	if rule == nil {
+	if rule.passed {
 		g.passed.note(name, g.index)
 		for _, s := range g.sessions {
 			s.mark(name)

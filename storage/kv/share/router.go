@@ -109,7 +109,7 @@ func (r *Router) catchUp(ctx context.Context) bool {
 		}
 		g.index = v.Index()
 		return g.table.Resume(ctx, v, derived.Source{
-			Ranges: r.rules.unlessWithheld(), Set: func(key []byte, v kv.Value) { g.set(key, v) },
+			Ranges: r.rules.routedRanges(), Set: func(key []byte, v kv.Value) { g.set(key, v) },
 		})
 	}) == nil {
 		return true
@@ -338,7 +338,7 @@ func (r *Router) Resume(ctx context.Context, node string, after kv.Index, sums [
 	return d, err
 }
 
-// markPassed marks the rows without a rule that have changed after a commit, and reports whether it knows all of them.
+// markPassed marks the broadcast rows that have changed after a commit, and reports whether it knows all of them.
 // The caller holds r.mu.
 func (r *Router) markPassed(ctx context.Context, s *session, after kv.Index) bool {
 	p := &r.graph.passed

@@ -9,7 +9,8 @@
 //   - After each Delta, a Copy is exactly the node's share as of one commit. So no commit is seen in part.
 //   - A change costs a Router work only for the nodes that the change concerns.
 //   - A Copy can go on with any Router after any break, and then gets only the rows that differ.
-//   - The changes of rows without a rule reach the watchers of all nodes, or these get kv.ErrCompacted.
+//   - A row without a rule reaches no node.
+//   - The changes of rows with a rule from [Broadcast] reach the watchers of all nodes, or these get kv.ErrCompacted.
 //
 // # Dependencies
 //
@@ -17,6 +18,7 @@
 package share
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 
@@ -51,16 +53,27 @@ type Rule struct {
 	// ByNode says that the rows whose keys go on with the id of a node and a slash are all in that node's share, and in
 	// no other. Route must be nil.
 	ByNode bool
+
+	passed bool
 }
 
 // routed reports whether any node can get the rows of the rule.
-func (r *Rule) routed() bool { return r.Route != nil || r.ByNode }
+func (r *Rule) routed() bool { return r.Route != nil || r.ByNode || r.passed }
 
 // Rules are all rules of a cluster. No prefix may begin with another, except that a rule from [Withheld] may
 // precede a rule with a shorter prefix.
 type Rules []Rule
 
-// Withheld returns the rules for rows that no node follows.
+// Broadcast returns the rules for rows that are in no share, but whose changes all nodes get. A node that follows such
+// rows lists them with View.
+func Broadcast(prefixes ...string) (all Rules) {
+	for _, prefix := range prefixes {
+		all = append(all, Rule{Prefix: prefix, passed: true})
+	}
+	return all
+}
+
+// Withheld returns the rules that exempt rows from a rule with a shorter prefix.
 func Withheld(prefixes ...string) (all Rules) {
 	for _, prefix := range prefixes {
 		all = append(all, Rule{Prefix: prefix})
@@ -68,25 +81,34 @@ func Withheld(prefixes ...string) (all Rules) {
 	return all
 }
 
-// unlessWithheld returns the ranges of all keys except those that reach no node.
-func (all Rules) unlessWithheld() (ranges []kv.ScanOptions) {
-	var lower []byte
+// routedRanges returns the ranges of the keys that can reach a node, in ascending order.
+func (all Rules) routedRanges() (ranges []kv.ScanOptions) {
 	byPrefix := func(a, b Rule) int { return strings.Compare(a.Prefix, b.Prefix) }
 	for _, rule := range slices.SortedFunc(slices.Values(all), byPrefix) {
-		if withheld := derived.Prefix(rule.Prefix); !rule.routed() {
-			ranges, lower = append(ranges, kv.ScanOptions{Lower: lower, Upper: withheld.Lower}), withheld.Upper
+		keys, last := derived.Prefix(rule.Prefix), len(ranges)-1
+		if rule.routed() {
+			ranges = append(ranges, keys)
+		} else if last >= 0 && bytes.Compare(keys.Lower, ranges[last].Upper) < 0 {
+			ranges = append(ranges, kv.ScanOptions{Lower: keys.Upper, Upper: ranges[last].Upper})
+			ranges[last].Upper = keys.Lower
 		}
 	}
-	return append(ranges, kv.ScanOptions{Lower: lower})
+	return ranges
 }
 
-// Covers reports whether all keys with a prefix have a rule.
-func (all Rules) Covers(prefix string) bool { return find(all, prefix) != nil }
+// Covers reports whether no key with a prefix has a rule from [Broadcast]. A node then gets only those of the rows that
+// are in its share.
+func (all Rules) Covers(prefix string) bool {
+	if rule := find(all, prefix); rule != nil {
+		return !rule.passed
+	}
+	return !slices.ContainsFunc(all, func(rule Rule) bool { return rule.passed && hasPrefix(rule.Prefix, prefix) })
+}
 
 // Keeps reports whether a Copy keeps the value of a row that is in its share.
 func (all Rules) Keeps(key []byte) bool {
 	rule := find(all, key)
-	return rule != nil && !rule.Transient
+	return rule == nil || !rule.Transient && !rule.passed
 }
 
 // Own returns the prefix of a key if the share of a node has all rows with that prefix, and otherwise nil.

@@ -16,13 +16,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Sealed describes the rows of this package that contain sealed secrets.
-func Sealed() []iam.SealedRows {
-	return []iam.SealedRows{{
+// Declaration declares the secrets that this package seals in the rows of package records.
+func Declaration() table.Declaration {
+	return table.Declaration{Sealed: []table.SealedRows{{
 		Prefix: records.BundleKeyPrefix,
 		Rewrite: func(row, value []byte, visit func(string, *[]byte)) ([]byte, error) {
 			var k records.BundleKey
@@ -32,7 +33,7 @@ func Sealed() []iam.SealedRows {
 			visit(string(row), &k.Sealed)
 			return records.Schema.Encode(&k), nil
 		},
-	}}
+	}}}
 }
 
 // BundleCertificate returns the certificate, in PEM, for which an account encrypts its bundles. The first call creates

@@ -132,7 +132,7 @@ func TestSharingTakesAtMostTwiceTheMemoryThatItCountsFor(t *testing.T) {
 			}
 			testutil.MustGet(store.Commit(ctx, kv.Control, &b))(t)
 			ledger := testutil.MustGet(budget.Open(ctx,
-				budget.Config{Store: store, Families: records.Families(), Logger: log}))(t)
+				budget.Config{Store: store, Families: records.Declaration().Families, Logger: log}))(t)
 			defer ledger.Close()
 			inMemory := struct{ kv.Store }{store} // the worst case: the index cannot move to the disk
 			s, before := records.NewStore(records.Config{Store: inMemory}), heap()

@@ -2,13 +2,17 @@ package records
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/tinylib/msgp/msgp"
 
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/table"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -50,8 +54,8 @@ const (
 	UsePrefix   = "compute.U" // <host, image or snapshot>/<account>: the account may use it
 )
 
-// Families says whose budget the rows of this package count for.
-func Families() []controlstore.Family {
+// families says whose budget the rows of this package count for.
+func families() []controlstore.Family {
 	// The unowned rows belong to hosts, or are small and come with an owned row or with stored bytes.
 	all := controlstore.Unowned(AssignmentPrefix, HostPrefix, BlockSumPrefix, LeasePrefix, TerminatedPrefix, CopyPrefix,
 		FreeChunksRow, UsedPrefix, VolumeWorkPrefix, ObsoleteVolumePrefix, PoolPrefix, StatePrefix, UsePrefix,
@@ -299,4 +303,23 @@ func cutPrefix(row []byte, parts ...string) (rest string, found bool) {
 		}
 	}
 	return string(row), true
+}
+
+// Declaration declares the rows of this package. The packages that seal secrets in them declare those.
+func Declaration() table.Declaration {
+	return table.Declaration{
+		Prefixes: []string{Prefix}, Families: families(), Hosts: shares(),
+		Tagged: []table.Tagged{{Service: "rbin", Each: eachTaggedRule}},
+	}
+}
+
+func eachTaggedRule(_ context.Context, v kv.View, account string, found func(string, tags.Set)) (err error) {
+	it := v.Scan(PrefixRange(RulePrefix + account))
+	for ok := it.First(); ok && err == nil; ok = it.Next() {
+		var r Rule
+		if err = Schema.Decode(it.Value(), &r); err == nil {
+			found("rule/"+r.ID, opt.Map(r.Tags, func(t Tag) tags.Tag { return tags.Tag(t) }))
+		}
+	}
+	return errors.Join(err, it.Close())
 }

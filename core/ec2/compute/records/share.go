@@ -11,12 +11,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/share"
 )
 
-// Shares says which rows a compute-only host follows: its own instances and volumes, and its work. The changes of
+// shares says which rows a compute-only host follows: its own instances and volumes, and its work. The changes of
 // images, snapshots and fast restores have no rule, and so reach all hosts.
-func Shares() share.Rules {
-	all := share.Withheld(CounterPrefix, SettingsPrefix, RecycledPrefix, ImportPrefix, RulePrefix, ExportPrefix,
-		BlockSumPrefix, LeasePrefix, ImageNamePrefix, GroupPrefix, CopyPrefix, FreeChunksRow,
-		BundleKeyPrefix, UsedPrefix, UnusedImagePrefix, PoolPrefix, StatePrefix, UsePrefix)
+func shares() share.Rules {
+	all := share.Broadcast(ImagePrefix, FastRestorePrefix)
 	for _, prefix := range []string{AssignmentPrefix, VolumeWorkPrefix, ObsoleteVolumePrefix} {
 		all = append(all, share.Rule{Prefix: prefix, ByNode: true})
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/ec2/schedule"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -237,4 +238,13 @@ func (tx *Tx) FastRestores(snapshot string) ([]*FastRestore, error) {
 	}
 	tx.fastRestores[snapshot] = all
 	return all, nil
+}
+
+// Tables returns the transaction for changes of tables in the same commit.
+func (tx *Tx) Tables() table.Tx {
+	t := table.Tx{View: tx.View, Batch: tx.Batch, Account: tx.Account}
+	if tx.store != nil {
+		t.Quotas = tx.store.cfg.Quotas
+	}
+	return t
 }

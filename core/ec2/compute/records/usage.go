@@ -197,7 +197,7 @@ func (s *Store) charge(ctx context.Context, v kv.View, b *kv.Batch) (reserved []
 		return nil, err
 	}
 	for _, key := range slices.SortedFunc(maps.Keys(deltas), func(a, b usageKey) int {
-		return cmp.Or(cmp.Compare(a.account, b.account), cmp.Compare(a.name, b.name))
+		return cmp.Or(cmp.Compare(a.account, b.account), cmp.Compare(a.name.String(), b.name.String()))
 	}) {
 		err := s.cfg.Quotas.Charge(v, b, key.account, key.name, deltas[key])
 		if err == nil && key.name == quota.Bytes { // the account's buckets share this quota

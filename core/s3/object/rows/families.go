@@ -1,12 +1,21 @@
 package rows
 
 import (
+	"context"
+	"errors"
+
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/table"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
 	"github.com/aureole-cloud/aureole/storage/keys"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/share"
 )
 
-// Families says whose budget this package's rows in the control shard count for.
-func Families() []controlstore.Family {
+// families says whose budget this package's rows in the control shard count for.
+func families() []controlstore.Family {
 	bucket := func(key, _ []byte) []byte {
 		d := keys.Decode(key[len(CtlConfig):])
 		return NameKey(d.String())
@@ -14,7 +23,30 @@ func Families() []controlstore.Family {
 	// An account, a bucket or a node has at most one small row of each of the other kinds.
 	return append(controlstore.Unowned("s3."),
 		controlstore.Family{Prefix: CtlName, Weight: controlstore.Indexed, Owner: controlstore.Field("a")},
-		controlstore.Family{Prefix: ctlAccount, Owner: controlstore.Field("a")},
+		controlstore.Family{Prefix: CtlAccount, Owner: controlstore.Field("a")},
 		controlstore.Family{Prefix: CtlConfig, Weight: controlstore.Parsed, Parent: bucket},
 		controlstore.Family{Prefix: CtlConfigList, Parent: bucket})
+}
+
+// Declaration declares the rows of S3 in the control shard.
+func Declaration() table.Declaration {
+	return table.Declaration{
+		Prefixes: []string{"s3."}, Families: families(), Hosts: share.Broadcast(CtlShards, CtlSpread),
+		Tagged: []table.Tagged{{Service: "s3", Each: eachBucket}},
+	}
+}
+
+func eachBucket(_ context.Context, v kv.View, account string, found func(string, tags.Set)) (err error) {
+	prefix := AccountPrefix(account)
+	it := v.Scan(kv.ScanOptions{Lower: prefix, Upper: keys.PrefixEnd(prefix)})
+	for ok := it.First(); ok && err == nil; ok = it.Next() {
+		name := string(it.Key()[len(prefix):])
+		var value kv.Value
+		var b Bucket
+		if value, err = v.Get(NameKey(name)); err == nil { // the row of the account does not follow changes
+			err = Decode(value.Data, &b)
+		}
+		found(name, opt.Map(tagging.FromPairs(b.Tags), func(t tagging.Tag) tags.Tag { return tags.Tag(t) }))
+	}
+	return errors.Join(err, it.Close())
 }

@@ -42,7 +42,7 @@ const (
 // the rows "s3.q".
 const (
 	CtlName       = "s3.n" // name -> Bucket
-	ctlAccount    = "s3.a" // (account, name) -> Bucket, for ListBuckets
+	CtlAccount    = "s3.a" // (account, name) -> Bucket, for ListBuckets
 	CtlAccess     = "s3.b" // account -> public access block for all its buckets, as JSON
 	ctlCount      = "s3.c" // account -> number of its buckets
 	CtlIntent     = "s3.i" // name -> intent of a creation or deletion that is not completed
@@ -57,11 +57,11 @@ const (
 func NameKey(name string) []byte { return append([]byte(CtlName), name...) }
 
 func AccountKey(account, name string) []byte {
-	k := keys.AppendString([]byte(ctlAccount), account)
+	k := keys.AppendString([]byte(CtlAccount), account)
 	return append(k, name...)
 }
 
-func AccountPrefix(account string) []byte { return keys.AppendString([]byte(ctlAccount), account) }
+func AccountPrefix(account string) []byte { return keys.AppendString([]byte(CtlAccount), account) }
 
 func AccountCountKey(account string) []byte { return append([]byte(ctlCount), account...) }
 

@@ -10,28 +10,25 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute"
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
-	"github.com/aureole-cloud/aureole/core/services/alarm"
 )
 
 // Instances implements alarm.Instances.
 type Instances struct {
-	IAM     *iam.Service
 	Policy  *ec2policy.Authorizer
 	Compute *compute.Service
 }
 
 // Authorize implements alarm.Instances.
-func (x Instances) Authorize(ctx context.Context, by alarm.Author, action, instance string) error {
-	who, err := x.IAM.Principal(ctx, by.Principal)
+func (x Instances) Authorize(ctx context.Context, by iam.Author, action, instance string) error {
+	who, err := x.Policy.Resume(ctx, by)
 	if err != nil {
 		return err
 	}
-	who.Facts = by.Keys
 	resources := []ec2policy.Resource{{Type: "instance", ID: instance}}
 	if err := x.Policy.Describe(ctx, who.AccountID, resources); err != nil {
 		return err
 	}
-	err = x.Policy.Authorize(ctx, ec2policy.Caller{Principal: who, Keys: ec2policy.Keys(by.Keys)}, action, resources...)
+	err = x.Policy.Authorize(ctx, who, action, resources...)
 	if d, ok := errors.AsType[*ec2policy.Denial](err); ok && errs.KindOf(err) == errs.Denied {
 		e := errs.New(errs.Denied, iam.AccessDenied, "User: %s is not authorized to perform: %s on resource: %s",
 			who.ARN, d.Action, d.ARN)

@@ -12,6 +12,9 @@ import (
 
 const ownerPrefix = "asg:"
 
+// RowPrefix begins the keys of the rows with target states.
+const RowPrefix = "scale.t"
+
 // InService is the target state of a member that has no row.
 const InService = "InService"
 
@@ -22,7 +25,7 @@ func Owner(group string) string { return ownerPrefix + group }
 func Group(owner string) (name string, ok bool) { return strings.CutPrefix(owner, ownerPrefix) }
 
 // Row returns the key of the row with a member's target state.
-func Row(account, instance string) []byte { return []byte("scale.t" + account + instance) }
+func Row(account, instance string) []byte { return []byte(RowPrefix + account + instance) }
 
 // TargetState returns InService, Standby, Detached or Terminated for a member of a group, and "" for other instances.
 func TargetState(ctx context.Context, store kv.Store, i *records.Instance) (string, error) {

@@ -1,0 +1,28 @@
+// Package awsapi says what a service is to the server. Its subpackages are the front ends of the AWS services other
+// than S3 and EC2.
+package awsapi
+
+import (
+	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
+	"github.com/aureole-cloud/aureole/core/identity/kms"
+	"github.com/aureole-cloud/aureole/core/resource/table"
+	"github.com/aureole-cloud/aureole/core/s3/object"
+)
+
+// Service is all that the server must know about a service: its rows, and how to make its front end.
+type Service struct {
+	table.Declaration
+	Open func(Environment) (awshttp.Service, error)
+}
+
+// Environment is what the server offers to a service.
+type Environment struct {
+	awshttp.Config
+	Tables  table.Store
+	KMS     *kms.Service
+	Images  *image.Service
+	Buckets *object.BucketService
+	Router  *awshttp.Router // for calls of other services, which exist once requests are served
+	Tagged  []table.Tagged  // of all services
+}

@@ -1,0 +1,111 @@
+package awshttp
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/awshttp/httpd"
+	"github.com/aureole-cloud/aureole/core/base/arn"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+)
+
+// Caller is an authenticated principal, and where its request came from.
+type Caller struct {
+	Who       iam.Principal
+	Origin    httpd.Origin
+	UserAgent string
+}
+
+// ConditionKeys returns the condition keys that every request has.
+func (c *Caller) ConditionKeys(region string) map[string][]string {
+	keys := map[string][]string{
+		"aws:requestedregion": {region}, "aws:securetransport": {strconv.FormatBool(c.Origin.Secure)},
+	}
+	if ip := c.Origin.IP(); ip.IsValid() {
+		keys["aws:sourceip"] = []string{ip.String()}
+	}
+	if c.UserAgent != "" {
+		keys["aws:useragent"] = []string{c.UserAgent}
+	}
+	return keys
+}
+
+// Invoker is a [Service] whose actions other services can call.
+type Invoker interface {
+	// Invoke performs an action as if the caller had sent it: the action is checked, authorized and audited. The input
+	// of a Query service is a map[string]string of its parameters. That of a JSON service points to the structure of
+	// the action's model. The output points to such a structure, or is nil. Errors are of the type *Failure.
+	Invoke(ctx context.Context, caller Caller, action string, input any) (any, error)
+}
+
+// Failure is the error response that a client would have got.
+type Failure struct {
+	Status        int
+	Code, Message string
+}
+
+func (f *Failure) Error() string { return f.Code + ": " + f.Message }
+
+// Invoke performs an action of a service; see [Invoker]. service is the signing name. If two services share that name,
+// a slash and the version must follow.
+func (r *Router) Invoke(ctx context.Context, caller Caller, service, action string, input any) (any, error) {
+	s := r.bySigningName[service]
+	if _, version, ok := strings.Cut(service, "/"); ok {
+		s = r.byVersion[version]
+	}
+	invoker, ok := s.(Invoker)
+	if !ok {
+		return nil, &Failure{400, "InvalidAction", fmt.Sprintf("This server does not have the service %.64s.", service)}
+	}
+	return invoker.Invoke(ctx, caller, action, input)
+}
+
+// TagChange adds tags to a resource, or removes tags by their keys. One of Add and Remove is empty.
+type TagChange struct {
+	Resource arn.ARN
+	Add      tags.Set
+	Remove   []string
+}
+
+// Tagging says by which actions a service changes the tags of its resources.
+type Tagging struct {
+	Service string // in the ARNs of the resources
+	// Action returns the arguments of Invoke for a change, or "" if the service has no such type of resource.
+	Action func(TagChange) (action string, input any)
+}
+
+// ChangeTags invokes the action that makes a change. It returns false if no service has such resources.
+func (r *Router) ChangeTags(ctx context.Context, caller Caller, change TagChange) (bool, error) {
+	for _, s := range r.tagging[change.Resource.Service] {
+		if action, input := s.Route().Tagging.Action(change); action != "" {
+			_, err := s.(Invoker).Invoke(ctx, caller, action, input)
+			return true, err
+		}
+	}
+	return false, nil
+}
+
+// Params returns the change as parameters of the Query protocol. The tags become list.N.Key and list.N.Value. A key to
+// remove becomes the parameter removal, with its number in place of %d.
+func (c *TagChange) Params(list, removal string) map[string]string {
+	p := map[string]string{}
+	for n, t := range c.Add {
+		item := list + "." + strconv.Itoa(n+1)
+		p[item+".Key"], p[item+".Value"] = t.Key, t.Value
+	}
+	for n, key := range c.Remove {
+		p[fmt.Sprintf(removal, n+1)] = key
+	}
+	return p
+}
+
+// Choose returns the first name for a change that adds tags, and otherwise the second.
+func (c *TagChange) Choose(adding, removing string) string {
+	if len(c.Add) > 0 {
+		return adding
+	}
+	return removing
+}

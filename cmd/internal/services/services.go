@@ -1,0 +1,63 @@
+// Package services has the one list of the server's services. What hosts may see, what a rotation of the master key
+// seals again, which quotas exist and which resources have tags all follow from the list.
+package services
+
+import (
+	"github.com/aureole-cloud/aureole/awsapi"
+	"github.com/aureole-cloud/aureole/awsapi/ssm"
+	"github.com/aureole-cloud/aureole/awsapi/tagging"
+	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/core/ec2/chunk"
+	"github.com/aureole-cloud/aureole/core/ec2/compute"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2/fleet"
+	"github.com/aureole-cloud/aureole/core/ec2/keypair"
+	"github.com/aureole-cloud/aureole/core/ec2/launchtemplate"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/core/ec2/reachability"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/kms"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/resource/table"
+	"github.com/aureole-cloud/aureole/core/s3/delivery"
+	"github.com/aureole-cloud/aureole/core/s3/migration"
+	"github.com/aureole-cloud/aureole/core/s3/object/rows"
+	"github.com/aureole-cloud/aureole/core/services/alarm"
+	"github.com/aureole-cloud/aureole/core/services/autoscaling"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
+)
+
+// All returns the services. pool holds the addresses that the network hands out.
+func All(pool network.Pool) []awsapi.Service {
+	return []awsapi.Service{
+		ssm.Service(),
+		tagging.Service(),
+
+		// Package server opens these services itself, because they depend on each other and on hosts.
+		{Declaration: table.Common()},
+		{Declaration: cluster.Declaration()},
+		{Declaration: iam.Declaration()},
+		{Declaration: kms.Declaration()},
+		{Declaration: table.Join(rows.Declaration(), delivery.Declaration(), migration.Declaration())},
+		{Declaration: network.Declaration(pool, records.InstanceRow)},
+		{Declaration: table.Join(records.Declaration(), compute.Declaration(), image.Declaration())},
+		{Declaration: chunk.Declaration()},
+		{Declaration: keypair.Declaration()},
+		{Declaration: launchtemplate.Declaration()},
+		{Declaration: fleet.Declaration()},
+		{Declaration: reachability.Declaration()},
+		{Declaration: balancer.Declaration()},
+		{Declaration: alarm.Declaration()},
+		{Declaration: autoscaling.Declaration()},
+	}
+}
+
+// Declaration joins the declarations of [All].
+func Declaration(pool network.Pool) table.Declaration {
+	return table.Join(opt.Map(All(pool), func(s awsapi.Service) table.Declaration { return s.Declaration })...)
+}
+
+// Quotas returns the quotas of all services.
+func Quotas() quota.Names { return Declaration(nil).Quotas }

@@ -1,0 +1,21 @@
+package cluster
+
+import (
+	"github.com/aureole-cloud/aureole/core/resource/table"
+	"github.com/aureole-cloud/aureole/storage/clock"
+	"github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/kv/share"
+	"github.com/aureole-cloud/aureole/storage/repair"
+)
+
+// Declaration declares the rows that the packages of storage keep in the control shard. Package storage/cluster says
+// itself which of its rows reach hosts.
+func Declaration() table.Declaration {
+	return table.Declaration{
+		Prefixes: []string{
+			cluster.RowPrefix, repair.RingRow, repair.HeldOrphansPrefix, clock.RowPrefix, datadir.AgeRow,
+		},
+		Hosts: share.Broadcast(repair.RingRow),
+	}
+}

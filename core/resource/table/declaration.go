@@ -1,0 +1,81 @@
+package table
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/idempotency"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/share"
+)
+
+// Declaration is what the rest of the server must know about some rows of the control shard.
+type Declaration struct {
+	Prefixes []string // the key of each row begins with one of them
+	// Families says whose budget the rows count for, if the account does not follow the prefix in their keys.
+	Families []controlstore.Family
+	Hosts    share.Rules // no compute-only host gets a row without a rule
+	Sealed   []SealedRows
+	Quotas   quota.Names
+	Tagged   []Tagged
+}
+
+// SealedRows describes rows that contain secrets which are sealed with the master key.
+type SealedRows struct {
+	Prefix string
+	// Rewrite decodes a row, calls visit for each sealed secret in it, and returns the row with what visit has left
+	// there. It may return nil if it has not called visit.
+	Rewrite func(row, value []byte, visit func(context string, sealed *[]byte)) ([]byte, error)
+	// Guard, if not empty, is a row without a value whose revision the package's own changes depend on, instead of the
+	// revisions of the rows that they write.
+	Guard string
+}
+
+// Tagged lists resources that can have tags.
+type Tagged struct {
+	Service string // in their ARNs
+	// Each calls found with the part of the ARN after the account, and the tags, of each resource of an account.
+	Each func(ctx context.Context, v kv.View, account string, found func(resource string, tags tags.Set)) error
+}
+
+// Join returns the declaration of all rows of some declarations.
+func Join(parts ...Declaration) (all Declaration) {
+	for _, d := range parts {
+		all.Prefixes = append(all.Prefixes, d.Prefixes...)
+		all.Families = append(all.Families, d.Families...)
+		all.Hosts = append(all.Hosts, d.Hosts...)
+		all.Sealed = append(all.Sealed, d.Sealed...)
+		all.Quotas = append(all.Quotas, d.Quotas...)
+		all.Tagged = append(all.Tagged, d.Tagged...)
+	}
+	return all
+}
+
+// Has reports whether a row is declared.
+func (d *Declaration) Has(key string) bool {
+	return slices.ContainsFunc(d.Prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+}
+
+// Quotas returns the declaration of quotas that no [Table] charges, with their counters.
+func Quotas(names ...quota.Name) Declaration {
+	d := Declaration{Quotas: names}
+	for _, name := range names {
+		d.Prefixes = append(d.Prefixes, name.CounterPrefix())
+	}
+	return d
+}
+
+// Common declares what all services share: quotas, client tokens, and the tags of EC2's resources.
+func Common() Declaration {
+	return Declaration{
+		Prefixes: []string{quota.RowPrefix, quota.LimitsPrefix, idempotency.RowPrefix, tags.RowPrefix},
+		Families: controlstore.Unowned(quota.RowPrefix), // only the operator causes rows that are no counters
+		Hosts:    share.Broadcast(quota.LimitsPrefix),
+		Quotas:   quota.Common(),
+		Tagged:   []Tagged{{Service: "ec2", Each: tags.EachResource}},
+	}
+}

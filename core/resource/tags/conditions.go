@@ -1,0 +1,37 @@
+package tags
+
+import (
+	"slices"
+	"strings"
+)
+
+// Conditions holds the values of IAM's condition keys, by their names in lower case. Condition keys ignore case, but
+// the tags of most services do not. Tags that differ only in case give one key several values, so that none of them
+// hides another.
+type Conditions = map[string][]string
+
+// OfRequest returns the condition keys for the tags that a request gives.
+func OfRequest(given []Tag) Conditions {
+	keys := Conditions{}
+	AddRequest(keys, given...)
+	return keys
+}
+
+// AddRequest adds aws:RequestTag and aws:TagKeys for the tags that a request gives.
+func AddRequest(keys Conditions, given ...Tag) {
+	for _, t := range given {
+		add(keys, "aws:requesttag/"+strings.ToLower(t.Key), t.Value)
+		add(keys, "aws:tagkeys", t.Key)
+	}
+}
+
+// AddResource adds aws:ResourceTag for the tags that a resource has, and ResourceTag of some services, such as "ssm".
+func AddResource(keys Conditions, have []Tag, services ...string) {
+	for _, service := range append(services, "aws") {
+		for _, t := range have {
+			add(keys, service+":resourcetag/"+strings.ToLower(t.Key), t.Value)
+		}
+	}
+}
+
+func add(keys Conditions, key, value string) { keys[key] = append(slices.Clip(keys[key]), value) }

@@ -1,0 +1,59 @@
+package tags
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+)
+
+// Rules say how a service refuses tags. They are for services whose records hold their tags as a map, and whose API
+// models limit the lengths.
+type Rules struct {
+	Duplicate Refusal // a request has a key twice
+	Reserved  Refusal // a key begins with aws:
+	TooMany   Refusal // a resource would have more than MaxTags
+}
+
+// Refusal is an error of a service. {key} in the message stands for the key of the tag.
+type Refusal struct {
+	Reason  errs.Reason
+	Message string
+}
+
+func (r Refusal) of(key string) error {
+	return errs.New(errs.Invalid, r.Reason, "%s", strings.ReplaceAll(r.Message, "{key}", errs.Clip(key)))
+}
+
+// Add returns the tags of a resource after those of a request are added. It does not change have.
+func (r *Rules) Add(have map[string]string, given []Tag) (map[string]string, error) {
+	all := make(map[string]string, len(have)+len(given))
+	for _, t := range given {
+		if _, twice := all[t.Key]; twice {
+			return have, r.Duplicate.of(t.Key)
+		}
+		if t.isReserved() {
+			return have, r.Reserved.of(t.Key)
+		}
+		all[t.Key] = t.Value
+	}
+	for key, value := range have {
+		if _, replaced := all[key]; !replaced {
+			all[key] = value
+		}
+	}
+	if len(all) > MaxTags {
+		return have, r.TooMany.of("")
+	}
+	return all, nil
+}
+
+// FromMap returns the tags in a map.
+func FromMap(tags map[string]string) Set {
+	var s Set
+	for _, key := range slices.Sorted(maps.Keys(tags)) {
+		s = append(s, Tag{key, tags[key]})
+	}
+	return s
+}

@@ -1,0 +1,63 @@
+package autoscaling
+
+import (
+	"sync"
+	"time"
+)
+
+// memoLife is the age at which a group reads all its instances again.
+const memoLife = time.Minute
+
+// healthMemo remembers which instances have passed EC2's checks and have not changed since, so that the review of a
+// large group reads only the others. Its keys are those of the controller.
+type healthMemo struct {
+	mu     sync.Mutex
+	groups map[string]*groupHealth
+}
+
+type groupHealth struct {
+	healthy map[string]bool // by instance; only the reviews of the group use the map
+	changed map[string]bool // since the last call of begin
+	expires time.Time
+}
+
+// begin returns the instances that are known to be healthy. The review may add to them. It must read the store only
+// after this call: a later change is then noted for the next review.
+func (h *healthMemo) begin(key string) map[string]bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	g := h.groups[key]
+	if g == nil || time.Now().After(g.expires) {
+		g = &groupHealth{map[string]bool{}, map[string]bool{}, time.Now().Add(memoLife)}
+		if h.groups == nil {
+			h.groups = map[string]*groupHealth{}
+		}
+		h.groups[key] = g
+	}
+	for id := range g.changed {
+		delete(g.healthy, id)
+	}
+	clear(g.changed)
+	return g.healthy
+}
+
+// note records that an instance or its host has changed.
+func (h *healthMemo) note(key, instance string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if g := h.groups[key]; g != nil {
+		g.changed[instance] = true
+	}
+}
+
+func (h *healthMemo) forget(key string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	delete(h.groups, key)
+}
+
+func (h *healthMemo) clear() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.groups = nil
+}
