@@ -107,12 +107,19 @@ func decodeFleet(p launch.Parameters) (spec fleet.Spec, _ error) {
 	case !isInstant && cmp.Or(spec.OnDemand, spec.Spot) != launch.Target{}:
 		return spec, queryerr.Combination("MinTargetCapacity and SingleInstanceType need a fleet of the type instant.")
 	}
-	return spec, cmp.Or(
-		setCapacity(&spec, opt.Value(in.TargetCapacitySpecification)),
-		setStrategy(&spec.OnDemand, od.AllocationStrategy, nil),
-		setStrategy(&spec.Spot, sp.AllocationStrategy, sp.InstancePoolsToUseCount),
-		launch.CheckPrices(opt.Value(od.MaxTotalPrice), opt.Value(sp.MaxTotalPrice)),
-		launch.CheckInterruption(opt.Value(sp.InstanceInterruptionBehavior), spec.Maintain))
+	if err := setCapacity(&spec, opt.Value(in.TargetCapacitySpecification)); err != nil {
+		return spec, err
+	}
+	if err := setStrategy(&spec.OnDemand, od.AllocationStrategy, nil); err != nil {
+		return spec, err
+	}
+	if err := setStrategy(&spec.Spot, sp.AllocationStrategy, sp.InstancePoolsToUseCount); err != nil {
+		return spec, err
+	}
+	if err := launch.CheckPrices(opt.Value(od.MaxTotalPrice), opt.Value(sp.MaxTotalPrice)); err != nil {
+		return spec, err
+	}
+	return spec, launch.CheckInterruption(opt.Value(sp.InstanceInterruptionBehavior), spec.Maintain)
 }
 
 func decodeFleetTemplates(p launch.Parameters) (all []launch.FleetTemplate) {

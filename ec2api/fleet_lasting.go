@@ -211,7 +211,10 @@ func (s *Server) describeFleetHistory(
 	if next == nil {
 		out.LastEvaluatedTime = &c.Time
 	}
-	return out, cmp.Or(err, copyMembers(&out.HistoryRecords, page))
+	if err != nil {
+		return out, err
+	}
+	return out, copyMembers(&out.HistoryRecords, page)
 }
 
 // fleetHistory returns a page of the events of a fleet since start, of the call's EventType if it has one.

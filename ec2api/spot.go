@@ -171,7 +171,10 @@ func (s *Server) cancelSpotInstanceRequests(
 	}
 	shown, err := s.spotRequests(ctx, c, in.SpotInstanceRequestIds).named()
 	out := new(model.CancelSpotInstanceRequestsResult)
-	return out, cmp.Or(err, copyMembers(&out.CancelledSpotInstanceRequests, shown))
+	if err != nil {
+		return out, err
+	}
+	return out, copyMembers(&out.CancelledSpotInstanceRequests, shown)
 }
 
 var spotPriceFilters = filter.Set[model.SpotPrice]{

@@ -83,11 +83,16 @@ func decodeSpotFleet(p launch.Parameters) (spec fleet.Spec, _ error) {
 		}
 		spec.Templates = append(spec.Templates, launch.FleetTemplate{Overrides: []launch.Parameters{l}})
 	}
-	return spec, cmp.Or(
-		setStrategy(&spec.OnDemand, in.OnDemandAllocationStrategy, nil),
-		setStrategy(&spec.Spot, in.AllocationStrategy, in.InstancePoolsToUseCount),
-		launch.CheckPrices(p["SpotPrice"], p["SpotMaxTotalPrice"], p["OnDemandMaxTotalPrice"]),
-		launch.CheckInterruption(p["InstanceInterruptionBehavior"], spec.Maintain))
+	if err := setStrategy(&spec.OnDemand, in.OnDemandAllocationStrategy, nil); err != nil {
+		return spec, err
+	}
+	if err := setStrategy(&spec.Spot, in.AllocationStrategy, in.InstancePoolsToUseCount); err != nil {
+		return spec, err
+	}
+	if err := launch.CheckPrices(p["SpotPrice"], p["SpotMaxTotalPrice"], p["OnDemandMaxTotalPrice"]); err != nil {
+		return spec, err
+	}
+	return spec, launch.CheckInterruption(p["InstanceInterruptionBehavior"], spec.Maintain)
 }
 
 func encodeSpotFleet(f *fleet.Fleet) (out model.SpotFleetRequestConfig, _ error) {

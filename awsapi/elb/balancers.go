@@ -24,9 +24,19 @@ func createLoadBalancer(c *call, in *model.CreateAccessPointInput, out *model.Cr
 		return err
 	}
 	defaults, err := c.DefaultSubnets(in.AvailabilityZones)
-	if err := cmp.Or(err, c.SetSubnets(b, append(defaults, elbserver.Subnets(in.Subnets)...)),
-		c.SetSecurityGroups(b, in.SecurityGroups), b.Tags.Add(c.RequestTags()),
-		addListeners(c, b, in.Listeners)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := c.SetSubnets(b, append(defaults, elbserver.Subnets(in.Subnets)...)); err != nil {
+		return err
+	}
+	if err := c.SetSecurityGroups(b, in.SecurityGroups); err != nil {
+		return err
+	}
+	if err := b.Tags.Add(c.RequestTags()); err != nil {
+		return err
+	}
+	if err := addListeners(c, b, in.Listeners); err != nil {
 		return err
 	}
 	b, err = c.CreateBalancer(b)
@@ -112,7 +122,9 @@ func enableAvailabilityZonesForLoadBalancer(
 ) error {
 	b := c.Resource.Balancer
 	added, err := c.DefaultSubnets(in.AvailabilityZones)
-	err = cmp.Or(err, c.SetSubnets(b, slices.Concat(b.Subnets, added)))
+	if err == nil {
+		err = c.SetSubnets(b, slices.Concat(b.Subnets, added))
+	}
 	out.AvailabilityZones = zonesOf(b)
 	return err
 }

@@ -18,8 +18,13 @@ func createLoadBalancer(c *call, in *model.CreateLoadBalancerInput, out *model.C
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(applySubnets(c, b, in.Subnets, in.SubnetMappings), c.SetSecurityGroups(b, in.SecurityGroups),
-		b.Tags.Add(c.RequestTags())); err != nil {
+	if err := applySubnets(c, b, in.Subnets, in.SubnetMappings); err != nil {
+		return err
+	}
+	if err := c.SetSecurityGroups(b, in.SecurityGroups); err != nil {
+		return err
+	}
+	if err := b.Tags.Add(c.RequestTags()); err != nil {
 		return err
 	}
 	b, err = c.CreateBalancer(b)
@@ -38,7 +43,10 @@ func applySubnets(c *call, b *balancer.Balancer, ids []string, mappings []model.
 		}
 		subnets = append(subnets, s)
 	}
-	return cmp.Or(checkSelection(c, 1, "Subnets", "SubnetMappings"), c.SetSubnets(b, subnets))
+	if err := checkSelection(c, 1, "Subnets", "SubnetMappings"); err != nil {
+		return err
+	}
+	return c.SetSubnets(b, subnets)
 }
 
 func deleteLoadBalancer(c *call, _ *model.DeleteLoadBalancerInput, _ *model.DeleteLoadBalancerOutput) error {

@@ -33,12 +33,15 @@ func createTargetGroup(c *call, in *model.CreateTargetGroupInput, out *model.Cre
 	if interval := in.HealthCheckIntervalSeconds; interval != nil && *interval <= g.Check.TimeoutSeconds {
 		g.Check.TimeoutSeconds = *interval - 1
 	}
-	if err := cmp.Or(g.Tags.Add(c.RequestTags()), applyHealthCheck(g, &model.ModifyTargetGroupInput{
+	if err := g.Tags.Add(c.RequestTags()); err != nil {
+		return err
+	}
+	if err := applyHealthCheck(g, &model.ModifyTargetGroupInput{
 		HealthCheckProtocol: in.HealthCheckProtocol, HealthCheckPort: in.HealthCheckPort, Matcher: in.Matcher,
 		HealthCheckPath: in.HealthCheckPath, HealthCheckIntervalSeconds: in.HealthCheckIntervalSeconds,
 		HealthCheckTimeoutSeconds: in.HealthCheckTimeoutSeconds, HealthyThresholdCount: in.HealthyThresholdCount,
 		UnhealthyThresholdCount: in.UnhealthyThresholdCount,
-	})); err != nil {
+	}); err != nil {
 		return err
 	}
 	if g, err = c.CreateGroup(g); err == nil {

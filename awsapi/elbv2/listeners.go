@@ -17,10 +17,13 @@ func createListener(c *call, in *model.CreateListenerInput, out *model.CreateLis
 		return balancer.Invalid("A listener protocol, a port and a default action must be specified")
 	}
 	r, l := c.Resource, balancer.NewListener()
-	if err := cmp.Or(l.Tags.Add(c.RequestTags()), applyListener(c, l, &model.ModifyListenerInput{
+	if err := l.Tags.Add(c.RequestTags()); err != nil {
+		return err
+	}
+	if err := applyListener(c, l, &model.ModifyListenerInput{
 		Port: in.Port, Protocol: in.Protocol, SslPolicy: in.SslPolicy, Certificates: in.Certificates,
 		DefaultActions: in.DefaultActions,
-	})); err != nil {
+	}); err != nil {
 		return err
 	}
 	r.Listener = r.Balancer.AddListener(l)

@@ -42,7 +42,10 @@ func (on resource) admit(ctx context.Context, c *call) (err error) {
 	if _, err := awshttp.NewPager[any]("", c.Input().Get("Marker"), 1, invalid("Invalid Marker.")); err != nil {
 		return err
 	}
-	if err := cmp.Or(c.checkARNs(), c.delegate(ctx)); err != nil {
+	if err := c.checkARNs(); err != nil {
+		return err
+	}
+	if err := c.delegate(ctx); err != nil {
 		return err
 	}
 	c.ask = iam.Request{Principal: c.Who, Resource: "*"}

@@ -2,7 +2,6 @@ package iam
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/csv"
 	"fmt"
@@ -68,7 +67,9 @@ func (s *server) getCredentialReport(
 		}
 	}
 	var b bytes.Buffer
-	err = cmp.Or(err, csv.NewWriter(&b).WriteAll(rows))
+	if err == nil {
+		err = csv.NewWriter(&b).WriteAll(rows)
+	}
 	return &model.GetCredentialReportResponse{
 		Content: bytes.TrimSpace(b.Bytes()), ReportFormat: new("text/csv"), GeneratedTime: &c.Time,
 	}, err

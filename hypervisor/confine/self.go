@@ -1,7 +1,6 @@
 package confine
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -23,7 +22,7 @@ const firstUser = 0x7a000000
 func ToTCP(descriptors, memory uint64) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	if err := cmp.Or(limitResources(descriptors, memory), becomeUserOfNamespace(),
+	if err := errors.Join(limitResources(descriptors, memory), becomeUserOfNamespace(),
 		unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0), unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0),
 		restrictToTCP()); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)

@@ -2,7 +2,6 @@ package libvirt
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,7 +75,7 @@ func seedVariables(s *hypervisor.Spec) error {
 	f, err := os.OpenFile(partial, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err == nil {
 		_, err = f.Write(s.Boot.Variables)
-		if err = cmp.Or(err, f.Sync(), f.Close()); err == nil {
+		if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
 			err = os.Rename(partial, path)
 		}
 	}

@@ -112,7 +112,7 @@ func (s *stored) scan(prefix string, each func(kv.Iterator)) {
 	for ok := it.First(); ok; ok = it.Next() {
 		each(it)
 	}
-	s.err = cmp.Or(s.err, it.Close())
+	s.err = errors.Join(s.err, it.Close())
 }
 
 // readHosts reads all rows of nodes. It decodes only those that differ from known.

@@ -88,7 +88,13 @@ func (n *Node) serveWorks(ctx context.Context, _ *peer.Conn, _ []byte) ([]byte, 
 	defer cancel()
 	// A query for no rows, which fails if this node has no way to the database.
 	_, err := kv.Occupied(ctx, job.store, []kv.Shard{1}, kv.ScanOptions{Upper: []byte{0}})
-	return nil, cmp.Or(err, n.store.Err(), n.store.CatchUp(ctx))
+	if err != nil {
+		return nil, err
+	}
+	if err := n.store.Err(); err != nil {
+		return nil, err
+	}
+	return nil, n.store.CatchUp(ctx)
 }
 
 // followWorkers is the coordinator's part. It keeps the row of the workers current until ctx is done.

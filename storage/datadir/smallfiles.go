@@ -2,7 +2,6 @@ package datadir
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -116,7 +115,10 @@ func (files smallFiles) writeTo(path string) error {
 		if slices.Contains(checkedFiles(), name) {
 			write = writeWithCopy
 		}
-		if err := cmp.Or(os.MkdirAll(filepath.Dir(to), 0o700), write(to, files[name], 0o600)); err != nil {
+		if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
+			return err
+		}
+		if err := write(to, files[name], 0o600); err != nil {
 			return err
 		}
 	}

@@ -140,7 +140,8 @@ func (s *Store) findStoreDirs() error {
 
 func (d *Dir) labelStoreDir(path string) error {
 	if c := inspect(path); c.err != nil || c.owner() != "" {
-		return cmp.Or(c.err, fmt.Errorf("%w: %s holds the data of a server; give an empty directory", ErrUnusable, path))
+		return cmp.Or(c.err, fmt.Errorf("%w: %s holds the data of a server; give an empty directory", ErrUnusable,
+			path))
 	}
 	name := filepath.Join(path, storeLabel)
 	if id, _ := os.ReadFile(name); string(id) == d.ID() {
@@ -149,7 +150,10 @@ func (d *Dir) labelStoreDir(path string) error {
 	if err := checkNew(path); err != nil {
 		return err
 	}
-	return cmp.Or(makeDataDir(path), WriteFile(name, []byte(d.ID()), 0o600))
+	if err := makeDataDir(path); err != nil {
+		return err
+	}
+	return WriteFile(name, []byte(d.ID()), 0o600)
 }
 
 // placement is where the store should be.

@@ -146,7 +146,7 @@ func (s *orphanSearch) finish(ctx context.Context) error {
 	r := s.r
 	overflow := len(s.candidates) == maxCandidates
 	bodies, err := s.countBodies(ctx)
-	if err = cmp.Or(err, r.LoadHeldOrphans(ctx)); err != nil {
+	if err = errors.Join(err, r.LoadHeldOrphans(ctx)); err != nil {
 		return fmt.Errorf("repair: count orphans: %w", err)
 	}
 	held := r.counters.OrphansHeld.Load()

@@ -3,6 +3,7 @@ package repair
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -87,7 +88,7 @@ func (r *Repairer) walk(
 			err, worked, owed = limit.wait(ctx, int(owed)), 0, 0
 		}
 		if time.Since(saved) > saveInterval {
-			err, saved = cmp.Or(err, save()), time.Now()
+			err, saved = errors.Join(err, save()), time.Now()
 		}
 		if err = cmp.Or(err, dev.Err()); err != nil {
 			return err
@@ -97,5 +98,5 @@ func (r *Repairer) walk(
 		worked, owed = worked+time.Since(began), owed+n
 		return err
 	})
-	return cmp.Or(err, save())
+	return errors.Join(err, save())
 }

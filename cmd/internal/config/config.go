@@ -454,7 +454,10 @@ func (c *Config) validateData() error {
 	if len(c.StoreDirs) > 3 || len(c.StoreDirs) > 0 && c.ComputeOnly {
 		return errors.New("store-dir: a server takes at most three, and a compute-only node none")
 	}
-	return cmp.Or(makeAbsolute("data", c.Data, seen), makeAbsolute("store-dir", c.StoreDirs, seen))
+	if err := makeAbsolute("data", c.Data, seen); err != nil {
+		return err
+	}
+	return makeAbsolute("store-dir", c.StoreDirs, seen)
 }
 
 // makeAbsolute changes the directories of a setting, and refuses those that were seen before.

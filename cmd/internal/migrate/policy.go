@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"encoding/xml"
@@ -99,7 +98,10 @@ func (c *bucketCopy) checkAccessBlock(ctx context.Context, document []byte) erro
 	}
 	var have, want blockFlags
 	_ = xml.Unmarshal(document, &want) // a malformed document blocks nothing
-	if err := cmp.Or(err, xml.Unmarshal(current, &have)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := xml.Unmarshal(current, &have); err != nil {
 		return err
 	}
 	for _, flag := range have.Flags {

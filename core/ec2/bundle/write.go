@@ -3,7 +3,6 @@ package bundle
 import (
 	"archive/tar"
 	"bytes"
-	"cmp"
 	"compress/gzip"
 	"crypto/aes"
 	"crypto/cipher"
@@ -12,6 +11,7 @@ import (
 	"crypto/sha1"
 	"encoding/hex"
 	"encoding/xml"
+	"errors"
 	"fmt"
 	"io"
 )
@@ -33,14 +33,14 @@ func Write(m Manifest, image io.Reader, key *rsa.PublicKey, put func(name string
 	if err == nil {
 		_, err = io.Copy(archive, image)
 	}
-	if err := cmp.Or(err, archive.Close(), z.Close()); err != nil {
+	if err := errors.Join(err, archive.Close(), z.Close()); err != nil {
 		return err
 	}
 	padding := aes.BlockSize - out.buffer.Len()%aes.BlockSize
 	out.buffer.Write(bytes.Repeat([]byte{byte(padding)}, padding))
 	encryptedKey, keyErr := encrypt(key, s.key[:])
 	encryptedIV, ivErr := encrypt(key, s.iv[:])
-	if err := cmp.Or(keyErr, ivErr, out.flush()); err != nil {
+	if err := errors.Join(keyErr, ivErr, out.flush()); err != nil {
 		return err
 	}
 	m.Version, m.Signature, m.Digest = "2007-10-10", "UNSIGNED", Value{"SHA1", hex.EncodeToString(sum.Sum(nil))}

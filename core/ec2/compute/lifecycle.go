@@ -1,7 +1,6 @@
 package compute
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
@@ -37,7 +36,10 @@ func (s *Service) Start(ctx context.Context, who iam.Principal, ids []string) ([
 		if err := placement.PlaceStart(tx, i); err != nil {
 			return false, err
 		}
-		return true, cmp.Or(tx.Network().StartInstance(i.ID), tx.Network().SetBandwidth(i.ID, s.bandwidthOf(i)))
+		if err := tx.Network().StartInstance(i.ID); err != nil {
+			return true, err
+		}
+		return true, tx.Network().SetBandwidth(i.ID, s.bandwidthOf(i))
 	})
 }
 

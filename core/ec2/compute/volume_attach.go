@@ -39,7 +39,10 @@ func (s *Service) AttachVolume(
 			}
 			i.Disks = slices.Insert(i.Disks, at, disk)
 			d.SetInstances(append(d.Instances(), i.ID))
-			return cmp.Or(s.keys.MayDecrypt(ctx, who, &d.Key), placement.MoveVolumeToInstance(tx, d, i))
+			if err := s.keys.MayDecrypt(ctx, who, &d.Key); err != nil {
+				return err
+			}
+			return placement.MoveVolumeToInstance(tx, d, i)
 		})
 	})
 	return disk, err

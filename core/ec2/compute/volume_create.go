@@ -58,7 +58,13 @@ func (s *Service) CreateVolume(ctx context.Context, who iam.Principal, in *Volum
 		if d.Host, err = placement.VolumeHost(tx, in.Zone, d.SizeGiB, d.WrittenInFull()); err != nil {
 			return err
 		}
-		if err := cmp.Or(checkMultiAttach(d), useFastRestore(tx, d), chooseMirrored(tx, d, in.Tags)); err != nil {
+		if err := checkMultiAttach(d); err != nil {
+			return err
+		}
+		if err := useFastRestore(tx, d); err != nil {
+			return err
+		}
+		if err := chooseMirrored(tx, d, in.Tags); err != nil {
 			return err
 		}
 		tx.AddVolume(d, in.Tags)
@@ -159,7 +165,13 @@ func (s *Service) addDisks(
 		}
 		d.Host, d.Zone, d.Instance = i.Host, i.Zone, i.ID
 		d.Overlay = d.From.Snapshot != "" && !d.From.Key.Encrypted() && img.HasSnapshot(r.Snapshot)
-		err = cmp.Or(useFastRestore(tx, d), chooseMirrored(tx, d, tagged), placement.PlaceNewMirror(tx, d))
+		err = useFastRestore(tx, d)
+		if err == nil {
+			err = chooseMirrored(tx, d, tagged)
+		}
+		if err == nil {
+			err = placement.PlaceNewMirror(tx, d)
+		}
 		if err != nil {
 			return err
 		}

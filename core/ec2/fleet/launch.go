@@ -109,7 +109,10 @@ func (s *Service) request(f *Fleet, caller ec2policy.Caller, c launch.Choice, sp
 		for _, i := range made {
 			now.add(i, c.Pool, c.Weight)
 		}
-		return cmp.Or(s.put(tx, now, maxConfiguration), s.RecordSpot(tx, l, made))
+		if err := s.put(tx, now, maxConfiguration); err != nil {
+			return err
+		}
+		return s.RecordSpot(tx, l, made)
 	}
 	return r
 }
@@ -146,5 +149,8 @@ func (s *Service) RecordSpot(tx *records.Tx, l *launch.Launch, made []*records.I
 		all[n] = &Fleet{configuration: config, ID: i.SpotRequest, Tags: l.Spot.Tags}
 		all[n].add(i, 0, 1)
 	}
-	return cmp.Or(spec.checkPeriod(), s.insert(tx, all))
+	if err := spec.checkPeriod(); err != nil {
+		return err
+	}
+	return s.insert(tx, all)
 }

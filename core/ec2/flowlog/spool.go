@@ -2,9 +2,9 @@ package flowlog
 
 import (
 	"bytes"
-	"cmp"
 	"compress/gzip"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -168,7 +168,7 @@ func (p *spool) deliver(ctx context.Context, active map[string]bool) (err error)
 		if s.text != nil && (!active[id] || time.Since(s.opened) > interval-tick || p.isFull(s)) {
 			p.finish(s)
 		}
-		if err = cmp.Or(err, p.deliverFiles(ctx, s)); !active[id] && len(s.files) == 0 {
+		if err = errors.Join(err, p.deliverFiles(ctx, s)); !active[id] && len(s.files) == 0 {
 			delete(p.streams, id)
 		}
 	}

@@ -1,7 +1,6 @@
 package network
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -64,9 +63,11 @@ func (s EndpointService) Create(
 	id, err := s.net.createIdempotent(ctx, "network.CreateEndpoint", account, tok, func(tx *Tx) (string, error) {
 		st := tx.state()
 		_, err := tx.inVPC(vpc)
-		if err := cmp.Or(err,
-			tx.quota(account, quotaEndpoints, st.endpoints.byAccount.count(account), s.net.limit.Endpoints,
-				"VpcEndpointLimitExceeded", "The maximum number of VPC endpoints has been reached.")); err != nil {
+		if err != nil {
+			return "", err
+		}
+		if err := tx.quota(account, quotaEndpoints, st.endpoints.byAccount.count(account), s.net.limit.Endpoints,
+			"VpcEndpointLimitExceeded", "The maximum number of VPC endpoints has been reached."); err != nil {
 			return "", err
 		}
 		e := &Endpoint{

@@ -111,7 +111,10 @@ func (tx *Tx) createFrontendInterface(f *Frontend, s FrontendSubnet, description
 		return nic, tx.mapLastAddresses(nic, []string{s.Allocation})
 	}
 	nic.AutoPublic = true
-	return nic, cmp.Or(tx.requireGateway(nic.VPC), tx.takeAutoPublic(nic))
+	if err := tx.requireGateway(nic.VPC); err != nil {
+		return nic, err
+	}
+	return nic, tx.takeAutoPublic(nic)
 }
 
 // DeleteFrontend deletes a frontend, if it exists, and its interfaces. Elastic IPs stay allocated.

@@ -59,7 +59,10 @@ func (tx *Tx) createInterfaceRows(sub *Subnet, groups []string, spec InterfaceSp
 	if nic.Addresses, err = tx.takeAddresses(sub, nic.ID, spec.Private, spec.Secondary, spec.SecondaryN); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(tx.checkAddressQuota(nic, false, 0), nic.setPrimaryIPv6(spec.PrimaryIPv6)); err != nil {
+	if err := tx.checkAddressQuota(nic, false, 0); err != nil {
+		return nil, err
+	}
+	if err := nic.setPrimaryIPv6(spec.PrimaryIPv6); err != nil {
 		return nil, err
 	}
 	tx.use(sub.ID, 1)

@@ -199,9 +199,12 @@ func (s PeeringService) Create(ctx context.Context, account string, spec Peering
 			return nil
 		}
 		pending := countFunc(requested, func(p *Peering) bool { return p.State == PeeringPending })
-		return cmp.Or(st.checkNotPeered(p), tx.quota(account, quotaRequests, pending, s.net.limit.PeeringRequests,
+		if err := st.checkNotPeered(p); err != nil {
+			return err
+		}
+		return tx.quota(account, quotaRequests, pending, s.net.limit.PeeringRequests,
 			"OutstandingVpcPeeringConnectionLimitExceeded",
-			"The maximum number of outstanding VPC peering connection requests has been reached."))
+			"The maximum number of outstanding VPC peering connection requests has been reached.")
 	})
 	return p, err
 }

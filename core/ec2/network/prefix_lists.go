@@ -179,9 +179,11 @@ func (s PrefixListService) Create(
 		l.ID, l.Account, l.Created, l.Version, l.State = ids.New(ids.PrefixList), account, tx.now, 1, "create-complete"
 		create(tx, lists, l.ID, &l)
 		tx.tag(l.ID, tagged)
-		return l.ID, cmp.Or(l.check(),
-			tx.quota(account, quotaLists, lists.byAccount.count(account), s.net.limit.PrefixLists,
-				"PrefixListLimitExceeded", "The maximum number of prefix lists has been reached."))
+		if err := l.check(); err != nil {
+			return l.ID, err
+		}
+		return l.ID, tx.quota(account, quotaLists, lists.byAccount.count(account), s.net.limit.PrefixLists,
+			"PrefixListLimitExceeded", "The maximum number of prefix lists has been reached.")
 	})
 	if err != nil {
 		return nil, err

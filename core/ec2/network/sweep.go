@@ -1,8 +1,8 @@
 package network
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -26,7 +26,7 @@ func (s *Service) Sweep(ctx context.Context, now time.Time) error {
 	}
 	waiting, err := listed(ctx, s, termSweep)
 	for some := range slices.Chunk(waiting, sweepBatch) {
-		err = cmp.Or(err, sweepRows(ctx, s, now, strings.Fields(strings.Join(some, " "))))
+		err = errors.Join(err, sweepRows(ctx, s, now, strings.Fields(strings.Join(some, " "))))
 	}
 	return err
 }

@@ -33,7 +33,9 @@ func (s *Service) CreateAccount(ctx context.Context, name, email, role string) (
 		h := Holder{KindRole, a.ID, role}
 		trust := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::` +
 			d.root.Account + `:root"},"Action":"sts:AssumeRole"}]}`
-		err = cmp.Or(err, s.planEntity(b, h, Options{}, &roleRecord{Trust: []byte(trust), MaxSession: DefaultSession}))
+		if err == nil {
+			err = s.planEntity(b, h, Options{}, &roleRecord{Trust: []byte(trust), MaxSession: DefaultSession})
+		}
 		putPolicy(b, h, "arn:aws:iam::aws:policy/AdministratorAccess", nil)
 		return err
 	}, s.cache.checkAccountQuota, func() error {
@@ -65,8 +67,10 @@ func (s *Service) CreateTenant(ctx context.Context, alias string) (made Account,
 		made = a.public()
 		putAccount(b, a)
 		b.Put(ownerRow(root.Name), []byte(a.ID))
-		err = cmp.Or(s.planEntity(b, root, Options{}, &userRecord{Owner: true}),
-			s.planEntity(b, admin, Options{}, &userRecord{}))
+		err = s.planEntity(b, root, Options{}, &userRecord{Owner: true})
+		if err == nil {
+			err = s.planEntity(b, admin, Options{}, &userRecord{})
+		}
 		putPolicy(b, admin, "arn:aws:iam::aws:policy/AdministratorAccess", nil)
 		return err
 	}, s.cache.checkAccountQuota, func() error { return s.cache.checkAlias(alias) })

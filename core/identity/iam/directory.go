@@ -3,6 +3,7 @@ package iam
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -152,7 +153,7 @@ func (d *directory) put(row, value []byte, rev kv.Index) (err error) {
 		if err = schema.Decode(value, &a); err == nil {
 			d.accounts[a.ID], d.byCanon[a.CanonicalID] = a, a.ID
 			for _, u := range d.entities[scope{KindUser, a.ID}] {
-				err = cmp.Or(err, d.refresh(u.(*userRecord).Keys...))
+				err = errors.Join(err, d.refresh(u.(*userRecord).Keys...))
 			}
 		}
 	case rowKey:

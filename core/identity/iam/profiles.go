@@ -1,7 +1,6 @@
 package iam
 
 import (
-	"cmp"
 	"context"
 	"strings"
 )
@@ -22,7 +21,10 @@ func (s *Service) CreateInstanceProfile(ctx context.Context, account, name strin
 // InstanceProfile returns an instance profile by its name or ARN.
 func (s *Service) InstanceProfile(_ context.Context, account, name string) (InstanceProfile, error) {
 	p, err := get(s, Holder{KindInstanceProfile, account, name}, (*directory).profile)
-	return p, cmp.Or(err, p.Role.updateNames(s))
+	if err != nil {
+		return p, err
+	}
+	return p, p.Role.updateNames(s)
 }
 
 // ListInstanceProfiles returns the instance profiles of an account, sorted by name.

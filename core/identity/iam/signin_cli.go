@@ -114,9 +114,12 @@ func (si *SignIns) Token(ctx context.Context, r TokenRequest) (c Credential, ref
 	s := si.iam
 	in, unchanged, signedIn := d.Session.SignIn, false, false
 	parent, err := s.cache.byID(d.Session.Parent, in.Account)
-	if err := cmp.Or(err, s.cache.read(in.Account, func(d *directory) {
+	if err != nil {
+		return c, Secret{}, err
+	}
+	if err := s.cache.read(in.Account, func(d *directory) {
 		unchanged, signedIn = d.unchanged(in), d.signedIn(in)
-	})); err != nil {
+	}); err != nil {
 		return c, Secret{}, err
 	}
 	left := d.Session.Expires - time.Now().Unix()

@@ -48,7 +48,10 @@ func (s *Service) RotateOnDemand(ctx context.Context, of Key) error {
 			return errs.New(errs.Limit, LimitExceeded,
 				"The on-demand rotations limit has been reached for the given keyId.")
 		}
-		return cmp.Or(s.checkEnabled(k), s.rotate(k, false))
+		if err := s.checkEnabled(k); err != nil {
+			return err
+		}
+		return s.rotate(k, false)
 	})
 }
 

@@ -1,7 +1,6 @@
 package budget
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -119,6 +118,9 @@ func (l *Ledger) readNumerous(ctx context.Context, a *account) (map[uint64]charg
 				rows[l.hash(key)], _ = l.price(own, nil, l.family(key), key, value)
 			}))
 		}
-		return cmp.Or(err, l.follower.CatchUp(ctx))
+		if err != nil {
+			return err
+		}
+		return l.follower.CatchUp(ctx)
 	})
 }

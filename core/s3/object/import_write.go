@@ -58,7 +58,10 @@ func (s *ImportService) put(ctx context.Context, b *bucket, in *ImportInput, bod
 			return errNoChange
 		}
 		if !in.Marker {
-			if err := cmp.Or(w.env.checkUnchanged(b.Encryption, tx.b.Encryption), tx.describe(rec, in)); err != nil {
+			if err := w.env.checkUnchanged(b.Encryption, tx.b.Encryption); err != nil {
+				return err
+			}
+			if err := tx.describe(rec, in); err != nil {
 				return err
 			}
 		}
@@ -158,7 +161,10 @@ func (w *importWriter) writeParts(ctx context.Context, rec *record, in *ImportIn
 	rec.Flags |= rows.FlagMultipart | rows.FlagManifest
 	rec.Parts, rec.Upload, rec.Sums = len(w.parts), w.upload, []checksum.Value{sum}
 	w.chunks = rows.EncodeManifest(w.parts)
-	return cmp.Or(err, new(storedBody).expectEnd(body))
+	if err != nil {
+		return err
+	}
+	return new(storedBody).expectEnd(body)
 }
 
 // imported returns the version that an import replaces, or nil, and conditions the batch on that version. The result is

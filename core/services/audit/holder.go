@@ -127,11 +127,16 @@ func (c *copies) serve(m *message) (response message, err error) {
 	case opComplete:
 		text, err := m.Time.MarshalText()
 		return response, cmp.Or(err, c.disks.Call(timeFile, func() error {
-			return cmp.Or(os.MkdirAll(filepath.Dir(timeFile), 0o700), os.WriteFile(timeFile, text, 0o600))
+			if err := os.MkdirAll(filepath.Dir(timeFile), 0o700); err != nil {
+				return err
+			}
+			return os.WriteFile(timeFile, text, 0o600)
 		}))
 	case opCopiedAt:
 		text, err := get(c.disks, timeFile, os.ReadFile)
-		err = cmp.Or(err, response.Time.UnmarshalText(text))
+		if err == nil {
+			err = response.Time.UnmarshalText(text)
+		}
 		return response, err
 	}
 	if err := c.add(m.Node); err != nil {
@@ -259,7 +264,10 @@ func (l *Log) adoptFile(from *file, id fileID) error {
 	slices.SortFunc(s.files, func(a, b *file) int { return cmp.Compare(a.number, b.number) })
 	s.growing = false
 	if err := l.disks.Call(f.path, func() error {
-		return cmp.Or(os.MkdirAll(filepath.Dir(f.path), 0o700), os.Rename(from.path, f.path))
+		if err := os.MkdirAll(filepath.Dir(f.path), 0o700); err != nil {
+			return err
+		}
+		return os.Rename(from.path, f.path)
 	}); err != nil {
 		return errors.Join(err, l.discard(f))
 	}

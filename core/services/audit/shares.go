@@ -190,7 +190,7 @@ func (l *Log) remove(f *file) error {
 // discard removes a file from the disk and from its share.
 func (l *Log) discard(f *file) error {
 	// An open file would keep its space.
-	err := cmp.Or(l.closeFile(f), l.disks.Call(f.path, func() error { return os.Remove(f.path) }))
+	err := errors.Join(l.closeFile(f), l.disks.Call(f.path, func() error { return os.Remove(f.path) }))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && l.reachable(f.path) {
 		return err
 	}

@@ -39,7 +39,10 @@ func configurationNotFound(name string) error {
 
 // CreateConfiguration stores a launch configuration. The caller must be allowed to pass the role of its profile.
 func (s *Service) CreateConfiguration(ctx context.Context, caller ec2policy.Caller, c LaunchConfiguration) error {
-	err := cmp.Or(checkName("LaunchConfigurationName", c.Name), s.cfg.Records.Network().Ensure(ctx, caller.AccountID))
+	err := checkName("LaunchConfigurationName", c.Name)
+	if err == nil {
+		err = s.cfg.Records.Network().Ensure(ctx, caller.AccountID)
+	}
 	if err != nil {
 		return err
 	}

@@ -188,7 +188,10 @@ func (e *edit) adopt(i *records.Instance, vpc string) error {
 	}
 	cause, err := e.userRequest(i.ID, "added", 1)
 	e.add(i, "Attaching an existing EC2 instance: ", cause)
-	return cmp.Or(err, e.setGroup(i, e.Name))
+	if err != nil {
+		return err
+	}
+	return e.setGroup(i, e.Name)
 }
 
 // Protect sets whether members are protected from scale-in.

@@ -158,7 +158,10 @@ func (s *Service) PutPolicy(ctx context.Context, ref Ref, p *Policy) error {
 				"autoScalingGroupName/"+e.Name+":policyName/"+p.Name),
 		})
 		p.ARN = old.ARN
-		err := cmp.Or(s.deleteAlarms(e, old), s.createAlarms(e, p))
+		err := s.deleteAlarms(e, old)
+		if err == nil {
+			err = s.createAlarms(e, p)
+		}
 		e.Policies = put(e.Policies, *p)
 		return cmp.Or(err, checkCount("scaling policies", len(e.Policies), maxPolicies))
 	})

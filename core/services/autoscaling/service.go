@@ -123,7 +123,10 @@ func (s *Service) Create(ctx context.Context, caller ec2policy.Caller, c Creatio
 	if c.Source == (Source{}) {
 		return Invalid("Valid requests must contain either LaunchTemplate or LaunchConfigurationName parameter.")
 	}
-	err := cmp.Or(checkName("AutoScalingGroupName", c.Name), s.cfg.Records.Network().Ensure(ctx, caller.AccountID))
+	err := checkName("AutoScalingGroupName", c.Name)
+	if err == nil {
+		err = s.cfg.Records.Network().Ensure(ctx, caller.AccountID)
+	}
 	if err != nil {
 		return err
 	}

@@ -175,12 +175,23 @@ func (tx *Tx) hostOf(id string) string {
 func (tx *Tx) planBalancer(ctx context.Context, old, b *Balancer) error {
 	before, after := cmp.Or(old, new(Balancer)), cmp.Or(b, new(Balancer))
 	if b != nil {
-		if err := cmp.Or(b.Attributes.check(), b.checkListeners(), b.applyPolicies()); err != nil {
+		if err := b.Attributes.check(); err != nil {
+			return err
+		}
+		if err := b.checkListeners(); err != nil {
+			return err
+		}
+		if err := b.applyPolicies(); err != nil {
 			return err
 		}
 	}
-	if err := cmp.Or(tx.linkGroups(before, after), tx.linkCertificates(before, after),
-		tx.planInterfaces(before, after)); err != nil {
+	if err := tx.linkGroups(before, after); err != nil {
+		return err
+	}
+	if err := tx.linkCertificates(before, after); err != nil {
+		return err
+	}
+	if err := tx.planInterfaces(before, after); err != nil {
 		return err
 	}
 	log := after.Attributes.AccessLog

@@ -204,7 +204,10 @@ func (b *Balancer) applyPolicies() error {
 		}
 		for _, name := range backend.Policies {
 			p, err := b.Policy(name)
-			if err := cmp.Or(err, l.apply(p)); err != nil {
+			if err != nil {
+				return err
+			}
+			if err := l.apply(p); err != nil {
 				return err
 			}
 		}

@@ -178,7 +178,10 @@ func (e *evaluation) statistic(q *Query) (operand, error) {
 			series.set(p.Time, x)
 		}
 	}
-	return singleOf(series), cmp.Or(err, e.spend(len(points)))
+	if err != nil {
+		return singleOf(series), err
+	}
+	return singleOf(series), e.spend(len(points))
 }
 
 // set drops the results of a division by zero and the like, as AWS does.

@@ -2,7 +2,6 @@ package metric
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -29,12 +28,12 @@ func (s *Store) sweep(ctx context.Context, now time.Time) (err error) {
 	for shard := kv.Control + 1; int(shard) < s.cfg.Shards; shard++ {
 		for _, f := range []family{secondRows, minuteRows, blockRows} {
 			expired := kv.ScanOptions{Lower: []byte(f), Upper: f.prefix(nil, f.oldestAt(now))}
-			err = cmp.Or(err, s.sweepRange(ctx, shard, expired, planDeletion))
+			err = errors.Join(err, s.sweepRange(ctx, shard, expired, planDeletion))
 		}
 		// Listings are not sorted by time, so the shards take turns.
 		if now.Unix()/3600%int64(s.cfg.Shards-1) == int64(shard-1) {
 			plan := func(it kv.Iterator, b *kv.Batch) error { return planExpiry(it, b, now) }
-			err = cmp.Or(err, s.sweepRange(ctx, shard, below([]byte(listingPrefix)), plan))
+			err = errors.Join(err, s.sweepRange(ctx, shard, below([]byte(listingPrefix)), plan))
 		}
 	}
 	return err

@@ -104,7 +104,10 @@ func discardDerived(fsys vfs.FS, dir string) error {
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	return cmp.Or(err, pebbledb.SyncDir(fsys, dir))
+	if err != nil {
+		return err
+	}
+	return pebbledb.SyncDir(fsys, dir)
 }
 
 // Here and below, the errors of batches are ignored, because only indexed batches have any.

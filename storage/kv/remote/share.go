@@ -305,7 +305,7 @@ func (sv *server) serveShare(ctx context.Context, c *peer.Conn, op uint64, d *pe
 		for len(d.Rest) > 0 && d.Err == nil {
 			sums = append(sums, d.Uint())
 		}
-		if err := cmp.Or(d.Err, sv.catchUp(ctx, kv.Control)); err != nil {
+		if err := errors.Join(d.Err, sv.catchUp(ctx, kv.Control)); err != nil {
 			return nil, err
 		}
 		queued, cancel := context.WithTimeout(ctx, 3*sv.Timeout)

@@ -90,7 +90,10 @@ func (m *migration) fileDisk(ctx context.Context, f *os.File, sizeGiB int64) (di
 			for data := range slices.Chunk(buffer, blockSize) {
 				batch, index = append(batch, block{index: index, data: data}), index+1
 			}
-			if err := cmp.Or(ctx.Err(), yield(batch)); err != nil {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			if err := yield(batch); err != nil {
 				return err
 			}
 		}
@@ -208,7 +211,10 @@ func (m *migration) writeSnapshot(
 	body, _ := json.Marshal(request) // these types cannot fail
 	body, _, err = m.to.ebs.Fetch(ctx, http.MethodPost, "/snapshots", nil, body, maxJSON)
 	var started struct{ SnapshotID string }
-	if err := cmp.Or(err, json.Unmarshal(body, &started)); err != nil {
+	if err != nil {
+		return "", "", err
+	}
+	if err := json.Unmarshal(body, &started); err != nil {
 		return "", "", err
 	}
 	id, count, sums := started.SnapshotID, 0, sha256.New()

@@ -71,7 +71,7 @@ func (m *migration) setGuard(ctx context.Context, entity string, key params, on 
 		if queryclient.Code(err) == "LimitExceeded" && name != groupMark {
 			m.run.Skip("inline policy", strings.ToLower(entity)+" "+key[entity+"Name"]+" "+name,
 				"it leaves no room for "+guardPolicy)
-			err = cmp.Or(remove(params{"PolicyName": name}), put(p))
+			err = errors.Join(remove(params{"PolicyName": name}), put(p))
 		}
 	}
 	return err

@@ -188,7 +188,7 @@ func (m *migration) copyVolume(ctx context.Context, old *node, earlier []*node, 
 		"MultiAttachEnabled":           old.Text("multiAttachEnabled"),
 		"TagSpecification.1.Tag.3.Key": digestTag, "TagSpecification.1.Tag.3.Value": digest,
 	})
-	return have, cmp.Or(err, m.do(ctx, "DeleteSnapshot", params{"SnapshotId": from}))
+	return have, errors.Join(err, m.do(ctx, "DeleteSnapshot", params{"SnapshotId": from}))
 }
 
 // performance returns the type of a volume or a mapping, with the figures that a request may name for that type.

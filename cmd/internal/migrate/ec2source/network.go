@@ -3,6 +3,7 @@ package ec2source
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -141,16 +142,16 @@ func (m *migration) associate(ctx context.Context, k kind, old, have *node) (err
 		}
 		if now := m.association(ctx, k, old.Text("vpcId"), element, text); now != "" {
 			action := "Replace" + strings.TrimSuffix(id, "Id") + "Association"
-			err = cmp.Or(err, m.do(ctx, action, to, params{"AssociationId": now}))
+			err = errors.Join(err, m.do(ctx, action, to, params{"AssociationId": now}))
 		} else { // a subnet always has a network ACL
-			err = cmp.Or(err, m.do(ctx, "AssociateRouteTable", to, params{"SubnetId": text}))
+			err = errors.Join(err, m.do(ctx, "AssociateRouteTable", to, params{"SubnetId": text}))
 		}
 	}
 	for _, a := range have.List("associationSet") {
 		id, in := a.Text("routeTableAssociationId"), a.Text("subnetId")
 		if id != "" && !wanted[in] && m.association(ctx, k, old.Text("vpcId"), "subnetId", in) == id &&
 			slices.Contains(slices.Collect(maps.Values(m.ids)), in) {
-			err = cmp.Or(err, m.do(ctx, "DisassociateRouteTable", params{"AssociationId": id}))
+			err = errors.Join(err, m.do(ctx, "DisassociateRouteTable", params{"AssociationId": id}))
 		}
 	}
 	return err

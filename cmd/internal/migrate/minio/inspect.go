@@ -174,7 +174,7 @@ func (l *Live) List(ctx context.Context, b migrate.Bucket, emit func(migrate.Key
 	for err == nil && len(s.open) > 0 {
 		s.leave(ctx)
 	}
-	return cmp.Or(err, s.running.Wait())
+	return errors.Join(err, s.running.Wait())
 }
 
 func (s *search) add(ctx context.Context, key string) {

@@ -126,7 +126,9 @@ func (d *Deployment) readObject(at []location, bucket, dir string, damaged func(
 			var entries []entry
 			entries, err = readJournal(f, info.Size())
 			f.Close()
-			err = cmp.Or(err, o.add(writes, &template, l.drive, entries))
+			if err == nil {
+				err = o.add(writes, &template, l.drive, entries)
+			}
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			damaged(l.dir.Name()+"/"+journalFile, err)

@@ -133,7 +133,10 @@ func (s *Service) AddImage(
 		err = s.store.Update(ctx, "compute.AddImage", func(v kv.View, b *kv.Batch) error {
 			tags.Put(b, account, img.ID, sp.Tags)
 			// The owner's id may have been given to an account during the upload.
-			return cmp.Or(s.checkOwner(ctx, account, &sp), addImage(v, b, img))
+			if err := s.checkOwner(ctx, account, &sp); err != nil {
+				return err
+			}
+			return addImage(v, b, img)
 		})
 	}
 	if err == nil {

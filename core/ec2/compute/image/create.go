@@ -1,7 +1,6 @@
 package image
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,7 +78,10 @@ func (s *Service) setKernel(tx *records.Tx, img *records.Image, kernel, ramDisk 
 		}
 		return nil
 	}
-	err := cmp.Or(tx.EachImageUsing(kernel, take), tx.EachImageUsing(ramDisk, take))
+	err := tx.EachImageUsing(kernel, take)
+	if err == nil {
+		err = tx.EachImageUsing(ramDisk, take)
+	}
 	switch {
 	case err != nil:
 	case src.KernelID() != kernel:
@@ -114,7 +116,10 @@ func (s *Service) RegisterSnapshots(
 		if err := s.setKernel(tx, img, sp.Kernel, sp.RAMDisk); err != nil {
 			return err
 		}
-		return cmp.Or(all[0].CheckRoot(), addSnapshotImage(tx, img, sp.Tags))
+		if err := all[0].CheckRoot(); err != nil {
+			return err
+		}
+		return addSnapshotImage(tx, img, sp.Tags)
 	})
 	return img, err
 }
@@ -170,7 +175,10 @@ func (s *Service) CreateImage(
 			if in.task != nil {
 				err = addBundleTask(tx, in.task, img)
 			}
-			return cmp.Or(err, addSnapshotImage(tx, img, in.Tags))
+			if err != nil {
+				return err
+			}
+			return addSnapshotImage(tx, img, in.Tags)
 		})
 		return await, err
 	})
@@ -282,7 +290,10 @@ func (s *Service) CopyImage(ctx context.Context, who iam.Principal, in *CopyImag
 		}
 		id = img.ID
 		in.Token.Record(b, id)
-		return cmp.Or(addSnapshotImage(tx, img, tagged), tx.Finish())
+		if err := addSnapshotImage(tx, img, tagged); err != nil {
+			return err
+		}
+		return tx.Finish()
 	})
 	return id, err
 }

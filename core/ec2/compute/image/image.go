@@ -1,7 +1,6 @@
 package image
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -81,7 +80,10 @@ func (s *Service) DeregisterWithSnapshots(
 			}
 			results[m.Snapshot] = err
 		}
-		return cmp.Or(s.dropImage(v, b, img), tx.Finish())
+		if err := s.dropImage(v, b, img); err != nil {
+			return err
+		}
+		return tx.Finish()
 	})
 	return results, err
 }

@@ -51,7 +51,10 @@ func (s *Service) ImportSnapshot(
 		b.Put(records.ImportRow(task.Account, task.ID), records.Schema.Encode(task))
 		tags.Put(b, task.Account, task.ID, in.Tags)
 		tx := s.store.Begin(v, b, task.Account)
-		return cmp.Or(tx.AddSnapshot(p, nil), tx.Finish())
+		if err := tx.AddSnapshot(p, nil); err != nil {
+			return err
+		}
+		return tx.Finish()
 	})
 	return task, err
 }
@@ -140,7 +143,10 @@ func (s *Service) snapshotFor(
 		b.IfRevision(row, val.Revision)
 		b.Put(row, records.Schema.Encode(t))
 		tx := s.store.Begin(v, b, t.Account)
-		return cmp.Or(tx.AddSnapshot(p, nil), tx.Finish())
+		if err := tx.AddSnapshot(p, nil); err != nil {
+			return err
+		}
+		return tx.Finish()
 	})
 	return id, err
 }

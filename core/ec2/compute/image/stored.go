@@ -94,7 +94,9 @@ func (s *Service) packImage(
 	}
 	err = add(storedHead)(bytes.NewReader(head), int64(len(head)))
 	for name, b := range src.BootFiles() {
-		err = cmp.Or(err, s.withBlob(ctx, *b, add(name)))
+		if err == nil {
+			err = s.withBlob(ctx, *b, add(name))
+		}
 	}
 	for n := 0; n < len(disks) && err == nil; n++ {
 		if err = s.packDisk(ctx, img, disks[n], disk, "qcow2"); err == nil {

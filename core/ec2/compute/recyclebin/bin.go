@@ -1,7 +1,6 @@
 package recyclebin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -59,13 +58,22 @@ func (s *Service) leaveBin(
 		if kind, _ := ids.KindOf(id); errors.Is(err, kv.ErrNotFound) {
 			return errs.New(errs.NotFound, kind.Names().Absent, "'%s' is not in the Recycle Bin.", id).On(id)
 		}
-		if err := cmp.Or(err, records.Schema.Decode(val.Data, &x.Recycled), x.read(v)); err != nil {
+		if err != nil {
+			return err
+		}
+		if err := records.Schema.Decode(val.Data, &x.Recycled); err != nil {
+			return err
+		}
+		if err := x.read(v); err != nil {
 			return err
 		}
 		b.IfRevision(row, val.Revision)
 		b.Delete(row)
 		tx := s.store.Begin(v, b, account)
-		return cmp.Or(f(tx, &x), tx.Finish())
+		if err := f(tx, &x); err != nil {
+			return err
+		}
+		return tx.Finish()
 	})
 	return x, err
 }

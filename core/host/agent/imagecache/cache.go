@@ -1,7 +1,6 @@
 package imagecache
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -59,7 +58,10 @@ func (c *cache) made(ctx context.Context, name string, write func(path string) e
 		if hostfs.Exists(path) {
 			return nil, nil
 		}
-		if err := cmp.Or(write(path+hostfs.Partial), c.share(ctx, path+hostfs.Partial)); err != nil {
+		if err := write(path + hostfs.Partial); err != nil {
+			return nil, errors.Join(err, hostfs.Remove(path+hostfs.Partial))
+		}
+		if err := c.share(ctx, path+hostfs.Partial); err != nil {
 			return nil, errors.Join(err, hostfs.Remove(path+hostfs.Partial))
 		}
 		return nil, hostfs.RenameDurably(path+hostfs.Partial, path)

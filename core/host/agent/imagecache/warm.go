@@ -2,7 +2,6 @@ package imagecache
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -61,7 +60,7 @@ func (s *Store) isWarm(img *records.Image) bool {
 
 func (s *Store) removeWarm(ctx context.Context, id string) error {
 	s.verified.Delete(id)
-	return cmp.Or(vm.Remove(ctx, s.cfg.Hypervisor, id), os.RemoveAll(filepath.Join(s.cfg.Dir.Warm(), id)))
+	return errors.Join(vm.Remove(ctx, s.cfg.Hypervisor, id), os.RemoveAll(filepath.Join(s.cfg.Dir.Warm(), id)))
 }
 
 func (s *Store) warm(ctx context.Context, img *records.Image, root *records.Volume) error {
@@ -79,8 +78,13 @@ func (s *Store) bootAndSave(ctx context.Context, img *records.Image, root *recor
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(s.cfg.Hypervisor.Define(ctx, spec), s.cfg.Hypervisor.Start(ctx, img.ID),
-		s.cfg.Hypervisor.Resume(ctx, img.ID)); err != nil {
+	if err := s.cfg.Hypervisor.Define(ctx, spec); err != nil {
+		return err
+	}
+	if err := s.cfg.Hypervisor.Start(ctx, img.ID); err != nil {
+		return err
+	}
+	if err := s.cfg.Hypervisor.Resume(ctx, img.ID); err != nil {
 		return err
 	}
 	if err := s.awaitWarm(ctx, img, spec.ConsoleLog); err != nil {
@@ -91,7 +95,8 @@ func (s *Store) bootAndSave(ctx context.Context, img *records.Image, root *recor
 	if err != nil {
 		return err
 	}
-	err = cmp.Or(vm.SaveState(ctx, s.cfg.Hypervisor, img.ID, f), f.Close(), vm.Remove(ctx, s.cfg.Hypervisor, img.ID),
+	err = errors.Join(vm.SaveState(ctx, s.cfg.Hypervisor, img.ID, f), f.Close(),
+		vm.Remove(ctx, s.cfg.Hypervisor, img.ID),
 		hostfs.Sync(spec.MemoryFile), hostfs.Sync(spec.Disks[0].Path),
 		s.sealWarm(ctx, img.ID, s.warmDirOf(img)))
 	if err != nil {
@@ -118,9 +123,22 @@ func (s *Store) makeWarmFiles(ctx context.Context, img *records.Image, root *rec
 	}
 	spec.Disks = []hypervisor.Disk{{Serial: "warm", Path: filepath.Join(dir, warmDisk), Format: hypervisor.QCOW2,
 		Backing: backing}}
-	return spec, cmp.Or(os.MkdirAll(dir, 0o711), s.cfg.Hypervisor.Prepare(ctx, dir), s.SetBoot(ctx, &img.Source, spec),
-		s.cfg.Creator.Create(ctx, &spec.Disks[0], root.SizeGiB, nil),
-		os.WriteFile(spec.MemoryFile, nil, 0o600), os.Truncate(spec.MemoryFile, spec.Memory))
+	if err := os.MkdirAll(dir, 0o711); err != nil {
+		return spec, err
+	}
+	if err := s.cfg.Hypervisor.Prepare(ctx, dir); err != nil {
+		return spec, err
+	}
+	if err := s.SetBoot(ctx, &img.Source, spec); err != nil {
+		return spec, err
+	}
+	if err := s.cfg.Creator.Create(ctx, &spec.Disks[0], root.SizeGiB, nil); err != nil {
+		return spec, err
+	}
+	if err := os.WriteFile(spec.MemoryFile, nil, 0o600); err != nil {
+		return spec, err
+	}
+	return spec, os.Truncate(spec.MemoryFile, spec.Memory)
 }
 
 // awaitWarm waits until the guest says that it may be saved.

@@ -34,7 +34,10 @@ func (s *Store) sealWarm(ctx context.Context, id, dir string) error {
 	}
 	s.verified.Store(id, stamp)
 	path := filepath.Join(dir, warmSums)
-	return cmp.Or(os.WriteFile(path, []byte(sums), 0o600), hostfs.Sync(path))
+	if err := os.WriteFile(path, []byte(sums), 0o600); err != nil {
+		return err
+	}
+	return hostfs.Sync(path)
 }
 
 // verifyWarm compares a warm image with its checksums, unless the agent has done so and the files have not changed
@@ -67,7 +70,10 @@ func warmStamp(dir string) (stamp string, _ error) {
 	for _, name := range []string{warmMemory, warmDisk} {
 		path := filepath.Join(dir, name)
 		var st unix.Stat_t
-		if err := cmp.Or(os.Chown(path, os.Geteuid(), -1), unix.Stat(path, &st)); err != nil {
+		if err := os.Chown(path, os.Geteuid(), -1); err != nil {
+			return "", err
+		}
+		if err := unix.Stat(path, &st); err != nil {
 			return "", err
 		}
 		stamp += fmt.Sprint(st.Mtim)
@@ -84,7 +90,7 @@ func sumWarm(ctx context.Context, dir string) (sums string, _ error) {
 		h, stop := sha256.New(), context.AfterFunc(ctx, func() { f.Close() })
 		_, err = io.Copy(h, f)
 		stop()
-		if err := cmp.Or(err, f.Close()); err != nil {
+		if err := errors.Join(err, f.Close()); err != nil {
 			return "", err
 		}
 		sums += fmt.Sprintf("%x  %s\n", h.Sum(nil), name)

@@ -39,7 +39,9 @@ func (st *Store) savedHardware(id string) (h hypervisor.Hardware, _ error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return h, nil
 	}
-	err = cmp.Or(err, json.Unmarshal(text, &h))
+	if err == nil {
+		err = json.Unmarshal(text, &h)
+	}
 	return h, err
 }
 

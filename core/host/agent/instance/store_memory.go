@@ -1,7 +1,6 @@
 package instance
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -79,7 +78,10 @@ func (st *Store) saveMemory(ctx context.Context, i *records.Instance) error {
 }
 
 func (st *Store) writeMemory(ctx context.Context, i *records.Instance, file *hypervisor.Disk) (err error) {
-	if err := cmp.Or(hostfs.Remove(file.Path), image.CreateLayer(ctx, file, 2*int64(i.MemoryMiB)<<20)); err != nil {
+	if err := hostfs.Remove(file.Path); err != nil {
+		return err
+	}
+	if err := image.CreateLayer(ctx, file, 2*int64(i.MemoryMiB)<<20); err != nil {
 		return err
 	}
 	dev, err := image.Open(ctx, file)
@@ -92,7 +94,10 @@ func (st *Store) writeMemory(ctx context.Context, i *records.Instance, file *hyp
 		return err
 	}
 	size, err := at.Seek(0, io.SeekCurrent)
-	return cmp.Or(err, binary.Write(io.NewOffsetWriter(dev, 0), binary.BigEndian, size))
+	if err != nil {
+		return err
+	}
+	return binary.Write(io.NewOffsetWriter(dev, 0), binary.BigEndian, size)
 }
 
 func (st *Store) readMemory(ctx context.Context, spec *hypervisor.Spec) (err error) {

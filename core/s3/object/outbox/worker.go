@@ -2,7 +2,6 @@ package outbox
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -150,7 +149,8 @@ func (w *Worker) addQueues(ctx context.Context, add func(shardQueue)) error {
 		shards, err = kv.Occupied(ctx, store, shards, allEntries())
 	}
 	for _, shard := range shards {
-		err = cmp.Or(err, kv.Read(ctx, store, shard, func(view kv.View) error { return eachQueue(view, shard, add) }))
+		err = errors.Join(err,
+			kv.Read(ctx, store, shard, func(view kv.View) error { return eachQueue(view, shard, add) }))
 	}
 	return err
 }

@@ -7,8 +7,8 @@ package vm
 
 import (
 	"bufio"
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -40,7 +40,7 @@ func DiskSerial(volume string) string { return strings.ReplaceAll(volume, "-", "
 
 // Remove turns a VM off and undefines it. It is no error if there is no such VM.
 func Remove(ctx context.Context, hv hypervisor.Driver, name string) error {
-	return cmp.Or(hv.Destroy(ctx, name), hv.Undefine(ctx, name))
+	return errors.Join(hv.Destroy(ctx, name), hv.Undefine(ctx, name))
 }
 
 // SaveState writes the state of a VM, compressed and with a checksum.
@@ -50,7 +50,7 @@ func SaveState(ctx context.Context, hv hypervisor.Driver, name string, w io.Writ
 	if err != nil {
 		return err
 	}
-	return cmp.Or(hv.Save(ctx, name, z), z.Close(), buffer.Flush())
+	return errors.Join(hv.Save(ctx, name, z), z.Close(), buffer.Flush())
 }
 
 // RestoreState starts a VM, paused, from what SaveState wrote.
