@@ -11,7 +11,7 @@ import (
 )
 
 // encodeInstanceType returns the description of a type. It describes the virtual machines of this server: KVM with
-// virtio disks and one network card.
+// virtio disks and one network interface.
 func encodeInstanceType(t *instancetype.Type) model.InstanceTypeInfo {
 	return model.InstanceTypeInfo{
 		InstanceType:                 new(t.Name),

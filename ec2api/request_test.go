@@ -29,7 +29,7 @@ func TestChangesInProgressAreLimitedAndShared(t *testing.T) {
 			return nil, queryerr.Unsupported("The call has failed.")
 		}}
 		s := &Server{
-			changes: throttle.NewShare[string](maxChanges), actions: table{"CreateVpc": slow, "DescribeVpcs": slow},
+			changes: throttle.NewPool[string](maxChanges), actions: table{"CreateVpc": slow, "DescribeVpcs": slow},
 		}
 		s.Server = testutil.MustGet(queryserver.New(awshttp.Config{IAM: new(iam.Service), Region: "us-east-1"},
 			queryserver.Service{

@@ -20,7 +20,7 @@ type Server struct {
 	network *network.Service
 	actions table
 	cache   responseCache
-	changes *throttle.Share[string] // the calls in progress that may commit, by account
+	changes *throttle.Pool[string] // the calls in progress that may commit, by account
 
 	permissions map[string]*permission
 	anyInstance *model.Instance
@@ -37,7 +37,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	var err error
 	s := &Server{cfg: cfg, iam: cfg.IAM, tags: cfg.Tags, network: cfg.Network, anyInstance: anyInstance()}
-	s.changes = throttle.NewShare[string](maxChanges)
+	s.changes = throttle.NewPool[string](maxChanges)
 	if s.actions, err = newTable(s); err != nil {
 		return nil, err
 	}

@@ -36,7 +36,7 @@ type input interface {
 	Common() model.Common
 }
 
-// handle returns the row of an action with the handler h. See [awshttp.NewStruct] for the types.
+// handle returns the row of an action with the handler h. Like awshttp.NewAction, it is not inlined.
 //
 //go:noinline
 func handle[In input, Out result](name string, h func(context.Context, *Call, In) (Out, error)) action {

@@ -232,7 +232,7 @@ type Hardware struct {
 	Accel       Accel
 	MachineType string
 	CPUModel    string // empty if the guest sees the host's own processor
-	Queues      int    // of each network card; 0 means 1
+	Queues      int    // of each network interface; 0 means 1
 }
 
 // EventKind is the kind of an event.
@@ -293,7 +293,7 @@ type Stats struct {
 	Disks     []DiskStats
 }
 
-// Disk returns the figures of the disk with a serial.
+// Disk returns the metrics of the disk with a serial.
 func (s *Stats) Disk(serial string) (_ DiskStats, found bool) {
 	for _, d := range s.Disks {
 		if d.Serial == serial {

@@ -168,11 +168,12 @@ type NIC struct {
 	// MTU is the MTU that the guest is told. 0 means none.
 	MTU int
 	// Queues is the number of pairs of queues. 0 means 1. The tap must be a multiqueue tap if and only if it is more.
-	// A restored card must have as many as it had.
+	// A restored interface must have as many as it had.
 	Queues int
 }
 
-// QueuesFor returns how many pairs of queues the cards of a new VM get: one for each processor, up to EC2's usual 8.
+// QueuesFor returns how many pairs of queues the interfaces of a new VM get: one for each processor, up to EC2's usual
+// 8.
 func QueuesFor(vcpus int) int { return min(vcpus, 8) }
 
 var (

@@ -2,7 +2,7 @@
 # Usage: provider.sh VERSION
 #
 # Makes that version of Terraform's AWS provider the one that the tests use, and fetches it from conda-forge if it is not
-# in the test cache. Each version takes about 1 GiB, so only "make terraform" calls this.
+# in the test cache. Each version takes about 1 GiB, so only "make test-long WHAT=terraform" calls this.
 set -eu
 
 cache=${AUREOLE_TEST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/aureole-test}

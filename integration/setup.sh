@@ -3,7 +3,7 @@
 #
 #   system      libvirt and qemu, network tools, restic, boto3 and the AWS CLI v1, OpenTofu, rclone, litestream, MySQL
 #   long        all other clients; kopia and the previous version of the server are built from their sources
-#   automation  Ansible with its collections, salt-cloud, and Packer's builder for EC2
+#   automation  Ansible with its collections, salt-cloud, Cloud Custodian, and Packer's builder for EC2
 #
 # setup.sh dist includes none of them. It installs a Debian root file system and the tools that check the packages.
 # setup.sh server includes none either. It makes the disks of two Debian servers and of a Debian guest.
@@ -26,6 +26,7 @@ vault_package=vault=2.0.1
 awscli_package=awscli=2.36.47
 cosign_package=cosign=3.0.4
 ansible_version=12.3.0
+custodian_version=0.9.53
 salt_version=3007.16
 kopia_version=v0.22.3
 # The commit that TestUpgrade upgrades from.
@@ -224,6 +225,8 @@ automation_tier() {
 	ln -sf ../ansible/bin/ansible-playbook "$cache/bin/ansible-playbook"
 	once salt/bin/salt-cloud $salt_version venv salt "salt==$salt_version"
 	ln -sf ../salt/bin/salt-cloud "$cache/bin/salt-cloud"
+	once custodian/bin/custodian $custodian_version venv custodian "c7n==$custodian_version"
+	ln -sf ../custodian/bin/custodian "$cache/bin/custodian"
 	packer=$here/ec2/testdata/packer
 	once bin/packer-ebs "$(checksum "$packer/main.go" "$packer/go.sum")" go_build packer-ebs "$packer"
 }

@@ -17,7 +17,7 @@ import (
 type balancerGuest struct {
 	ns     *link.Namespace
 	table  *nft.Table
-	cards  []link.ProxyCard // nil if the namespace is to be configured again
+	nics   []link.ProxyInterface // nil if the namespace is to be configured again
 	blocks []netip.Prefix
 }
 
@@ -48,14 +48,14 @@ func (n *network) ensureBalancers(want *Network) (err error) {
 }
 
 func (n *network) ensureBalancer(want *Network, id string, interfaces []Interface) error {
-	var cards []link.ProxyCard
+	var nics []link.ProxyInterface
 	for _, i := range interfaces {
 		tap := TapName(n.host.cfg.Prefix, i.ID)
 		if n.router == nil || len(i.Addresses) == 0 || !n.table.Has(tap) {
 			return fmt.Errorf("%w: its firewall is not in force", ErrInvalid)
 		}
-		cards = append(cards,
-			link.ProxyCard{Link: tap, MAC: i.MAC, Addr: i.Addresses[0].IP, MTU: want.mtu(),
+		nics = append(nics,
+			link.ProxyInterface{Link: tap, MAC: i.MAC, Addr: i.Addresses[0].IP, MTU: want.mtu(),
 				PathMTU: n.host.guestMTU(want)})
 	}
 	g := n.balancers[id]
@@ -66,18 +66,18 @@ func (n *network) ensureBalancer(want *Network, id string, interfaces []Interfac
 		}
 		g = &balancerGuest{ns: ns, table: nft.New(tableName, ns.FD())}
 		n.balancers[id] = g
-	} else if reflect.DeepEqual(g.cards, cards) && slices.Equal(g.blocks, want.CIDRs) {
+	} else if reflect.DeepEqual(g.nics, nics) && slices.Equal(g.blocks, want.CIDRs) {
 		return nil
 	}
 	if err := g.table.ApplyProxy(want.CIDRs, want.resolver()); err != nil {
 		return err
 	}
-	taps, err := n.ns.EnsureBalancer(g.ns, cards)
+	taps, err := n.ns.EnsureBalancer(g.ns, nics)
 	for k, tap := range taps {
 		err = errors.Join(err, n.setUp(tap, interfaces[k], want.mtu()))
 	}
 	if n.publishPlugged(); err == nil {
-		g.cards, g.blocks = cards, slices.Clone(want.CIDRs)
+		g.nics, g.blocks = nics, slices.Clone(want.CIDRs)
 	}
 	return err
 }
@@ -86,7 +86,7 @@ func (n *network) ensureBalancer(want *Network, id string, interfaces []Interfac
 func (g *balancerGuest) verify() (changed bool, _ error) {
 	changed, tableErr := g.table.Verify()
 	var want []link.Object
-	for _, c := range g.cards {
+	for _, c := range g.nics {
 		want = append(want, link.Object{Kind: link.KindLink, Link: c.Link},
 			link.Object{Kind: link.KindAddress, Link: "lo", Dst: netip.PrefixFrom(c.Addr, 32)})
 	}

@@ -184,7 +184,7 @@ func (h *Host) join(ctx context.Context, want Cluster) error {
 	h.underlay.Store(&u)
 	h.allocate.Lock()
 	defer h.allocate.Unlock()
-	h.clusterCard = nic.Index
+	h.clusterInterface = nic.Index
 	return nil
 }
 

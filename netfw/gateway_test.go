@@ -172,7 +172,7 @@ func TestFreeAddressesOfThePoolAreUnreachable(t *testing.T) {
 			t.Errorf("connecting to a free address returned %v, want %v", err, unix.EHOSTUNREACH)
 		}
 		if got := onHost(t, "ip route get "+outsideAddr); !strings.Contains(got, "dev ext0") {
-			t.Errorf("the route to a neighbour in the pool's range is %q, want the card", got)
+			t.Errorf("the route to a neighbour in the pool's range is %q, want the interface", got)
 		}
 		c.publicGuest(c.tenant("vpc-14", "10.0.0.0/16"), "10.0.0.10", "203.0.113.5").listen(80)
 		if _, ok := reachesFrom(nil, "203.0.113.5:80"); !ok {

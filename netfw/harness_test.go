@@ -96,7 +96,7 @@ func (c *cloud) apply(n *netfw.Network) {
 	}
 }
 
-// A guest simulates a VM: a namespace whose eth0 is connected to the tap as the network card of a VM would be.
+// A guest simulates a VM: a namespace whose eth0 is connected to the tap as the network interface of a VM would be.
 type guest struct {
 	t     testing.TB
 	c     *cloud
@@ -156,7 +156,7 @@ func (g *guest) start() {
 	testutil.Must(g.t, g.c.host.Plug(ctx, g.netID, g.iface.ID))
 }
 
-// pump carries frames between the tap and the guest's card.
+// pump carries frames between the tap and the guest's interface.
 func (g *guest) pump(from, to *os.File) {
 	buf := make([]byte, 70000)
 	for {

@@ -232,7 +232,7 @@ func playRole(role string) error {
 		if err := becomeHost(); err != nil {
 			return err
 		}
-		// The host of the test has a card with this name, which its rules mention.
+		// The host of the test has an interface with this name, which its rules mention.
 		script := "ip link add ext0 up type veth peer name ext1; ip route add default dev ext0"
 		if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
 			return fmt.Errorf("%s: %w: %s", script, err, out)

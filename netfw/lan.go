@@ -21,7 +21,7 @@ func (c *Config) LANs(t *link.Topology) []link.Subnet {
 	})
 }
 
-// followTopology reads the cards and routes of the host.
+// followTopology reads the interfaces and routes of the host.
 func (h *Host) followTopology() (*link.Topology, error) {
 	t, err := link.ReadTopology()
 	if err != nil {
@@ -30,7 +30,7 @@ func (h *Host) followTopology() (*link.Topology, error) {
 	known := h.cfg.LANs(h.topology.Swap(t))
 	for _, s := range h.cfg.LANs(t) {
 		if !slices.Contains(known, s) {
-			h.log.Info("public addresses are on a LAN of the host", "subnet", s.Prefix, "card", s.Card)
+			h.log.Info("public addresses are on a LAN of the host", "subnet", s.Prefix, "card", s.Interface)
 		}
 	}
 	return t, nil
@@ -51,8 +51,8 @@ func withoutTaken[V any](h *Host, public map[netip.Addr]V) map[netip.Addr]V {
 // announce makes the host attract the packets for the public addresses of its networks. The caller holds h.allocate.
 func (h *Host) announce() error {
 	t, clustered := h.topology.Load(), h.cluster.mayHaveMoved.Load() != nil
-	subnets, fallback4, fallback6 := t.Subnets, cmp.Or(h.clusterCard, t.Default4),
-		cmp.Or(t.Default6, h.clusterCard, t.Default4)
+	subnets, fallback4, fallback6 := t.Subnets, cmp.Or(h.clusterInterface, t.Default4),
+		cmp.Or(t.Default6, h.clusterInterface, t.Default4)
 	if !clustered && h.cfg.Masquerade {
 		subnets, fallback4, fallback6 = h.cfg.LANs(t), 0, 0
 	}

@@ -25,8 +25,8 @@ func withSetting(t *testing.T, path, value string) {
 	t.Cleanup(func() { testutil.Must(t, os.WriteFile(path, old, 0o644)) })
 }
 
-// lanMachine gives the host the card lanN with 192.168.N.1/24 and 2001:db8:N::1/64. It returns the machine with the
-// next addresses, which listens on port 8000.
+// lanMachine gives the host the interface lanN with 192.168.N.1/24 and 2001:db8:N::1/64. It returns the machine with
+// the next addresses, which listens on port 8000.
 func lanMachine(t *testing.T, n int) *link.Namespace {
 	name := fmt.Sprint("lan", n)
 	ns := namespace(t, name)
@@ -59,7 +59,7 @@ func TestPoolInASubnetPutsGuestsOnThatLAN(t *testing.T) {
 	associate := func(a string) { g.set(n, func(i *netfw.Interface) { i.Addresses[0].Public = addresses(a)[0] }) }
 	associate("192.168.2.50")
 
-	office := lanMachine(t, 2) // the card comes up late
+	office := lanMachine(t, 2) // the interface comes up late
 	onHost(t, "ip route add 192.0.2.0/24 via 192.168.2.2; ip addr add 100.64.0.5/10 dev lan1")
 	testutil.MustGet(c.host.Verify(t.Context()))(t)
 	seenAs(t, office, "192.168.2.50:80", "192.168.2.2")
@@ -68,7 +68,7 @@ func TestPoolInASubnetPutsGuestsOnThatLAN(t *testing.T) {
 	shell(t, office, "ip route add default via 192.168.2.1")
 	shell(t, router, "ip route add default via 192.168.1.1")
 	if _, ok := reachesFrom(office, "192.168.1.2:8000"); ok {
-		t.Error("the host routes between its cards")
+		t.Error("the host routes between its interfaces")
 	}
 
 	testutil.Must(t, c.host.Close())
@@ -137,7 +137,7 @@ func TestHostForwardsIPv6OnlyForGuests(t *testing.T) {
 	seenAs(t, local.ns, "[2001:db8:1::2]:8000", "2001:db8:1::1")
 	seenAs(t, office, "[2001:db8:600::a]:80", "2001:db8:2::2")
 	if _, ok := reachesFrom(office, "[2001:db8:1::2]:8000"); ok {
-		t.Error("the host routes between its cards")
+		t.Error("the host routes between its interfaces")
 	}
 	if got := onHost(t, "ip route get fd06::99 || true"); strings.Contains(got, "via") {
 		t.Errorf("a free address of the pool has the route %s, want none", got)
@@ -163,7 +163,7 @@ func TestHostForwardsIPv6OnlyForGuests(t *testing.T) {
 
 func TestHostWithoutIPv6RunsGuests(t *testing.T) {
 	cfg := netfw.Config{Masquerade: true, Pool: blocksOf("fd06::/48")}
-	t.Run("disabled on its cards", func(t *testing.T) {
+	t.Run("disabled on its interfaces", func(t *testing.T) {
 		withSetting(t, "ipv6/conf/all/disable_ipv6", "1")
 		c := newCloud(t, cfg)
 		n := c.dualStack("vpc-614", "fd06::")

@@ -122,11 +122,11 @@ func TestGuestsPassDockersRules(t *testing.T) {
 		t.Errorf("the server's rule does not follow those of the operator:\n%s", rules)
 	}
 
-	// Docker gets a network with a bridge of a chosen name, which is the card to the outside here.
-	card := strings.Fields(onHost(t, "ip -o route get "+outsideAddr+` | grep -o 'dev [^ ]*'`))[1]
-	onHost(t, "iptables -N DOCKER; iptables -A FORWARD -o "+card+" -j DOCKER")
+	// Docker gets a network with a bridge of a chosen name, which is the interface to the outside here.
+	nic := strings.Fields(onHost(t, "ip -o route get "+outsideAddr+` | grep -o 'dev [^ ]*'`))[1]
+	onHost(t, "iptables -N DOCKER; iptables -A FORWARD -o "+nic+" -j DOCKER")
 	testutil.Eventually(t, "the server has a rule for the bridge", func() bool {
-		return strings.Contains(onHost(t, "iptables -S aureole-au"), "-o "+card+" ")
+		return strings.Contains(onHost(t, "iptables -S aureole-au"), "-o "+nic+" ")
 	})
 	a.mustNotReach(outsideAddr + ":8000")
 }

@@ -74,8 +74,8 @@ type Host struct {
 	hasIPv6    bool                          // false if the kernel lacks IPv6
 	topology   atomic.Pointer[link.Topology] // empty until the host is prepared
 	announcer  *link.Announcer
-	// clusterCard is the index of the link with the cluster address, or 0 on a single host. allocate guards it.
-	clusterCard int
+	// clusterInterface is the index of the link with the cluster address, or 0 on a single host. allocate guards it.
+	clusterInterface int
 }
 
 // Open checks that the process has the necessary privileges and that no other server owns the prefix, and returns a

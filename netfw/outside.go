@@ -32,17 +32,17 @@ func (h *Host) prepare(ipv6 bool) error {
 	return nil
 }
 
-// ensureOutside puts the host's table in force, and then lets the cards forward by which packets for guests arrive. The
-// caller holds h.mu.
+// ensureOutside puts the host's table in force, and then lets the interfaces forward by which packets for guests
+// arrive. The caller holds h.mu.
 func (h *Host) ensureOutside() error {
 	topology, err := h.followTopology()
 	if err != nil {
 		return err
 	}
 	lans := h.cfg.LANs(topology)
-	cards, cardsErr := h.cards(lans)
+	nics, nicsErr := h.nics(lans)
 	ipv6, err := link.ReadIPv6Forwarding()
-	if err := errors.Join(cardsErr, err); err != nil {
+	if err := errors.Join(nicsErr, err); err != nil {
 		return err
 	}
 	o := nft.Outside{
@@ -50,11 +50,11 @@ func (h *Host) ensureOutside() error {
 		UplinkGroup: link.UplinkGroup, Masquerade: h.cfg.Masquerade, Services: h.cfg.Services, Cluster: h.mu.cluster,
 		Probes: h.cfg.Prefix + link.ProbeLinks,
 	}
-	for _, c := range cards {
-		o.Cards = append(o.Cards, nft.Card{Name: c.Name, Bridge: c.Bridge})
+	for _, c := range nics {
+		o.Interfaces = append(o.Interfaces, nft.Interface{Name: c.Name, Bridge: c.Bridge})
 	}
 	for _, s := range lans {
-		o.LANs = append(o.LANs, nft.LAN{Card: s.Card, Subnet: s.Prefix})
+		o.LANs = append(o.LANs, nft.LAN{Interface: s.Interface, Subnet: s.Prefix})
 	}
 	// The rules on a router and those for borrowed forwarding do not wait for a network, so a restart keeps them.
 	if h.hasIPv6 && (h.mu.ipv6 || !ipv6.Off) {
@@ -72,14 +72,14 @@ func (h *Host) ensureOutside() error {
 	if err != nil {
 		return fmt.Errorf("firewall of the host: %w", err)
 	}
-	for _, c := range cards {
+	for _, c := range nics {
 		if !c.Off {
 			continue
 		}
 		if err := link.BorrowForwarding(c.Name); err != nil {
 			return err
 		}
-		h.log.Info("a card of the host now forwards packets, only to guests", "card", c.Name)
+		h.log.Info("an interface of the host now forwards packets, only to guests", "interface", c.Name)
 	}
 	if h.mu.ipv6 && ipv6.Off {
 		if err := link.BorrowIPv6Forwarding(); err != nil {
@@ -91,15 +91,15 @@ func (h *Host) ensureOutside() error {
 	return beginCensus(&h.census, nil, "account")
 }
 
-// cards returns the cards that forward for guests only. The caller holds h.mu.
-func (h *Host) cards(lans []link.Subnet) ([]link.Card, error) {
+// interfaces returns the interfaces that forward for guests only. The caller holds h.mu.
+func (h *Host) nics(lans []link.Subnet) ([]link.Interface, error) {
 	switch c := h.mu.cluster; {
 	case h.cfg.Isolated:
 		return nil, nil
 	case c != nil: // the links on which public addresses are announced
-		return link.Cards(append(slices.Clone(h.cfg.Pool), netip.PrefixFrom(c.Self, 32)), lans)
+		return link.Interfaces(append(slices.Clone(h.cfg.Pool), netip.PrefixFrom(c.Self, 32)), lans)
 	}
-	return link.Cards(nil, lans)
+	return link.Interfaces(nil, lans)
 }
 
 // poolMetric returns the metric of the pool's routes. It is higher than usual metrics, so that a route of the

@@ -333,17 +333,17 @@ func TestForgedFramesAreDropped(t *testing.T) {
 		{"another's address", func(m string, k uint16) []byte {
 			return l.from4(ip4("10.0.0.12", addrB, 17, 0, segment(k, 9, m)))
 		}, 1, 0},
-		{"another's card", func(m string, k uint16) []byte {
+		{"another's interface", func(m string, k uint16) []byte {
 			return ether(routerMAC(), other, 0x0800, ip4(addrA, addrB, 17, 0, segment(k, 9, m)))
 		}, 1, 0},
 		{"another's address by IPv6", func(m string, k uint16) []byte {
 			return l.from6(udp6("fd00::c", addr6B, k, 9, m))
 		}, 1, 0},
-		{"another's card by IPv6", func(m string, k uint16) []byte {
+		{"another's interface by IPv6", func(m string, k uint16) []byte {
 			return ether(routerMAC(), other, 0x86dd, udp6(addr6A, addr6B, k, 9, m))
 		}, 1, 0},
 		{"no address by IPv6", func(m string, k uint16) []byte { return l.from6(udp6("::", addr6B, k, 9, m)) }, 1, 0},
-		{"straight to the other's card", func(m string, k uint16) []byte {
+		{"straight to the other's interface", func(m string, k uint16) []byte {
 			return ether(l.b.iface.MAC, l.a.iface.MAC, 0x0800, ip4(addrA, addrB, 17, 0, segment(k, 9, m)))
 		}, 0, 0},
 		{"to all", func(m string, k uint16) []byte {

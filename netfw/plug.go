@@ -29,7 +29,7 @@ func (h *Host) find(networkID, iface string) (*network, Interface, error) {
 // PrepareTap creates the tap of an applied interface in the host's namespace, unless it exists, and returns its name.
 // The tap is down. If an earlier run of the guest left a tap in the network's namespace, PrepareTap removes it. It
 // returns ErrInUse if a guest still has the old tap open.
-// queues is how many queues the guest's card has.
+// queues is how many queues the guest's interface has.
 func (h *Host) PrepareTap(ctx context.Context, networkID, iface string, queues int) (string, error) {
 	n, i, err := h.find(networkID, iface)
 	if err != nil {
@@ -73,7 +73,7 @@ func (h *Host) PrepareTap(ctx context.Context, networkID, iface string, queues i
 	case outside.Attrs().Alias == mark && link.IsMultiqueue(outside) == (queues > 1):
 		return name, link.SetMTU(nil, outside, n.mtu)
 	case h.ownsLink(name, outside.Attrs().Alias):
-		// The existing tap was created for another network or another kind of card, or is incomplete.
+		// The existing tap was created for another network or another kind of interface, or is incomplete.
 		if err := link.DeleteLink(nil, name); err != nil {
 			return "", err
 		}

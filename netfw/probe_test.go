@@ -31,7 +31,7 @@ func TestProbeReportsOnlyGuestsThatReply(t *testing.T) {
 	testutil.Must(t, err)
 	testutil.Must(t, down.ns.Handle.LinkSetDown(nic))
 	if got := probe(brief, down.iface.ID, unconfigured.iface.ID, "eni-404"); len(got) > 0 {
-		t.Errorf("probing a card that is down, one without an address and an unknown one: replies from %v, want none",
+		t.Errorf("probing an interface that is down, one without an address and an unknown one: replies from %v, want none",
 			got)
 	}
 	testutil.Must(t, c.host.Close())

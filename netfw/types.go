@@ -86,7 +86,7 @@ type Interface struct {
 	// Instance is the id of the guest. Its interfaces have one allowance of tracked connections and sockets. Empty
 	// means that the interface has an allowance of its own.
 	Instance string
-	// MAC is the MAC address of the guest's network card, 6 bytes.
+	// MAC is the MAC address of the guest's network interface, 6 bytes.
 	MAC net.HardwareAddr
 	// Subnet is the id of one of the network's subnets.
 	Subnet string

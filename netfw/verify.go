@@ -33,7 +33,7 @@ type Loss struct {
 }
 
 // Verify compares the kernel with what was applied: tables, names of namespaces, links, addresses, routes and
-// neighbours. It also follows changes of the host's cards. After an error the findings are incomplete, but valid.
+// neighbours. It also follows changes of the host's interfaces. After an error the findings are incomplete, but valid.
 // Changes wait only while their own network is compared. Sweep must not run at the same time.
 func (h *Host) Verify(ctx context.Context) (Findings, error) {
 	f := Findings{Blocked: h.firewalls.Problem()}
@@ -138,7 +138,7 @@ func (n *network) verify(f *Findings, outside *hostInventory) error {
 		n.damaged, n.public, n.overlay.device, n.overlay.routed = true, nil, nil, false
 		n.routing.hops = nil
 		for _, g := range n.balancers {
-			g.cards = nil
+			g.nics = nil
 		}
 		for _, p := range n.peerings {
 			p.routed, p.devices = false, [2]*link.Overlay{}

@@ -17,14 +17,14 @@ const selectTimeSlice = 50 * time.Millisecond
 // selects limits the queries of SelectObjectContent: how many there are, because of their memory, and how many run at
 // the same time. At least one processor remains for other requests.
 type selects struct {
-	open      *throttle.Share[string] // by account
-	anonymous chan struct{}           // the anonymous queries among them
+	open      *throttle.Pool[string] // by account
+	anonymous chan struct{}          // the anonymous queries among them
 	running   chan struct{}
 }
 
 func newSelects(limit int) *selects {
 	return &selects{
-		open: throttle.NewShare[string](int64(limit)), anonymous: make(chan struct{}, max(limit/4, 1)),
+		open: throttle.NewPool[string](int64(limit)), anonymous: make(chan struct{}, max(limit/4, 1)),
 		running: make(chan struct{}, max(runtime.GOMAXPROCS(0)-1, 1)),
 	}
 }

@@ -40,7 +40,7 @@ type Server struct {
 	iam      *iam.Service
 	verifier *sigv4.Verifier
 
-	documents *throttle.Share[string] // by account; see smallDocument
+	documents *throttle.Pool[string] // by account; see smallDocument
 	domains   []string
 	websites  []string
 	ids       *ids
@@ -78,7 +78,7 @@ func New(cfg Config) (*Server, error) {
 		cfg: cfg, objects: cfg.Objects, iam: cfg.IAM, verifier: v, domains: cleanDomains(cfg.Domains),
 		websites: cleanDomains(cfg.WebsiteDomains),
 		ids:      newIDs(), selects: newSelects(cfg.Limits.Selects), routes: newRoutes(operations()),
-		documents: throttle.NewShare[string](cfg.Limits.Documents),
+		documents: throttle.NewPool[string](cfg.Limits.Documents),
 		observer:  cfg.Observer, log: cfg.Logger,
 	}
 	s.accessLog = accesslog.New(accesslog.Config{

@@ -65,7 +65,7 @@ type call struct {
 
 type action = func(context.Context, *call) (queryserver.Result, error)
 
-// handle returns an action that policies must allow on the given resource.
+// handle returns an action that policies must allow on the given resource. Like awshttp.NewAction, it is not inlined.
 //
 //go:noinline
 func handle[In query.Decodable, Out queryserver.Result](

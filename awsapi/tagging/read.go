@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/arn"
 	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // pageSize is the most items of a page.
@@ -23,12 +23,12 @@ const pageSize = 100
 func (s *service) each(
 	ctx context.Context, account string, wanted func(service string) bool, found func(arn.ARN, tags.Set),
 ) error {
-	return s.Tables.View(ctx, func(v kv.View) error {
+	return s.Tables.Update(ctx, account, func(tx table.Tx) error {
 		for _, source := range s.Tagged {
 			if !wanted(source.Service) {
 				continue
 			}
-			err := source.Each(ctx, v, account, func(resource string, set tags.Set) {
+			err := source.Each(ctx, tx.View, account, func(resource string, set tags.Set) {
 				if len(set) > 0 {
 					found(s.arnOf(source.Service, account, resource), set)
 				}

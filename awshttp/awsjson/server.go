@@ -59,7 +59,7 @@ type API struct {
 	Model
 	PolicyName string            // the prefix of the actions in policies, if it is not the signing name
 	Invalid    string            // exception for input that violates a constraint; "" means ValidationException
-	Paths      []string          // paths of unsigned requests, which have no signing name; see awshttp.Route.UnsignedPaths
+	Paths      []string          // of requests without a signature; see awshttp.Route.UnsignedPaths
 	Actions    map[string]Action // one for each of the model's Operations
 	Tagging    awshttp.Tagging
 

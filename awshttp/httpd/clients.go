@@ -22,7 +22,7 @@ type Clients struct {
 	// Accounts limits the calls of each account; nil means no limits. Set it before the first connection.
 	Accounts *throttle.Gate
 
-	conns, memory *throttle.Share[netip.Addr]
+	conns, memory *throttle.Pool[netip.Addr]
 	shared        []netip.Prefix
 	proxies       []netip.Prefix
 	stopwatches   stopwatches
@@ -32,7 +32,7 @@ type Clients struct {
 // proxies and gateways, which must limit their clients themselves.
 func NewClients(conns int, memory int64, shared []netip.Prefix) *Clients {
 	return &Clients{
-		conns: throttle.NewShare[netip.Addr](int64(conns)), memory: throttle.NewShare[netip.Addr](memory),
+		conns: throttle.NewPool[netip.Addr](int64(conns)), memory: throttle.NewPool[netip.Addr](memory),
 		shared:      shared,
 		stopwatches: stopwatches{epoch: time.Now().Add(-time.Second), all: map[*stopwatch]struct{}{}},
 	}

@@ -3,7 +3,8 @@ package queryserver
 import (
 	"context"
 	"net"
-	"net/http"
+
+	"github.com/valyala/fasthttp"
 
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
@@ -49,6 +50,6 @@ func (r *exchange) invoke(ctx context.Context, parse func() (*query.Form, error)
 		return r.perform(ctx, r.accept(form))
 	}()
 	document, failure := r.render(nil, out, err)
-	r.observe(http.MethodPost, document, len(document), failure)
+	r.observe(fasthttp.MethodPost, document, len(document), failure)
 	return out, document, failure
 }

@@ -47,7 +47,7 @@ type Config struct {
 	Load func() float64
 }
 
-// Counts are the figures of a Gate for metrics. They name no account.
+// Counts are the metrics of a Gate for metrics. They name no account.
 type Counts struct {
 	Delayed            atomic.Int64 // calls that have waited before they began or were refused
 	RefusedRate        atomic.Int64 // by Limits.Rate

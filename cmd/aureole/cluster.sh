@@ -2,7 +2,7 @@
 # What "make cluster" runs: three nodes on this machine, each a simulated host (host.sh) with a directory of its own.
 # Usage: cluster.sh BINARY [DIRECTORY]. Ctrl-C stops the nodes and removes the network. The next run reuses their data.
 # With AUREOLE_HYPERVISOR=off they run no instances, and nothing is installed.
-# With VITESS=DIRECTORY ("make cluster-vitess") their index is in a Vitess on further simulated machines (vitess.sh).
+# With VITESS=DIRECTORY ("make cluster WHAT=vitess") their index is in a Vitess on further simulated machines (vitess.sh).
 set -eu
 bin=$1 dir=${2:-data-cluster} net=198.19.254 public=198.19.253.0/24 bridge=aureole-demo
 here=$(dirname "$0")

@@ -1,5 +1,5 @@
 #!/bin/sh
-# A Vitess cluster on this machine, for "make cluster-vitess" and the tests. The script needs root, and the programs of
+# A Vitess cluster on this machine, for "make cluster WHAT=vitess" and the tests. The script needs root, and the programs of
 # "integration/setup.sh vitess". Each simulated machine is a network namespace with a number:
 #
 #   1         etcd, vtctld, vtorc       11 to 13  the tablets (mysqld and vttablet) of shard -80
@@ -167,7 +167,7 @@ configure() { # NET
 }
 
 up() { # BRIDGE NET
-	[ -x "$programs/vitess/vtgate" ] || fail 'Vitess is not installed; run "make setup-vitess"'
+	[ -x "$programs/vitess/vtgate" ] || fail 'Vitess is not installed; run "make setup WHAT=vitess"'
 	[ -z "$(machines)" ] || fail "Vitess is running; stop it with: sh $0 $dir down"
 	[ -e "$dir/url" ] || configure "$2"
 	echo "mysql://aureole@$2.102/aureole?fallback=$2.103:3306&tls-ca=$dir/data/server.crt&password-file=$dir/password" \

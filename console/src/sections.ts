@@ -7,9 +7,10 @@ import { iam } from './iam';
 import { kms } from './kms';
 import { operator } from './operator';
 import { s3 } from './s3';
+import { ssm } from './ssm';
 import { vpc } from './vpc';
 
 /** The sections in the order of the navigation. */
-export const sections = [s3, ec2, ebs, vpc, elb, autoscaling, cloudwatch, iam, kms, operator].filter(
+export const sections = [s3, ec2, ebs, vpc, elb, autoscaling, cloudwatch, iam, kms, ssm, operator].filter(
   (section) => section.views.length > 0,
 );

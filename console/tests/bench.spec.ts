@@ -1,4 +1,4 @@
-// "make bench-console". It prints figures and fails for none: see docs/explanation/performance.md.
+// "make bench WHAT=console". It prints figures and fails for none: see docs/explanation/performance.md.
 
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';

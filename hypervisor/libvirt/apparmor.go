@@ -38,7 +38,7 @@ func socketsOf(disks ...hypervisor.Disk) (sockets []string) {
 	return sockets
 }
 
-// defineProfile lets the next emulator of a VM open its sockets and its memory file, and get a first card.
+// defineProfile lets the next emulator of a VM open its sockets and its memory file, and get a first interface.
 func (d *Driver) defineProfile(s *hypervisor.Spec) error {
 	if !d.host.appArmor {
 		return nil
@@ -47,7 +47,7 @@ func (d *Driver) defineProfile(s *hypervisor.Spec) error {
 	if s.MemoryFile != "" {
 		paths = append(paths, s.MemoryFile)
 	}
-	if d.host.accel == hypervisor.AccelKVM { // the daemon allows it only while a VM has a card, which a warm VM lacks
+	if d.host.accel == hypervisor.AccelKVM { // the daemon allows it only while a VM has an interface, which a warm VM lacks
 		paths = append(paths, "/dev/vhost-net")
 	}
 	return apparmor.OfLibvirt.Set(s.UUID, paths...)

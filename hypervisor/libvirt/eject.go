@@ -37,7 +37,7 @@ func (d *Driver) EjectDisk(ctx context.Context, name, serial string) error {
 	return d.DetachDisk(ctx, name, serial)
 }
 
-// EjectNIC takes a network card from a guest; see hypervisor.Driver.
+// EjectNIC takes a network interface from a guest; see hypervisor.Driver.
 func (d *Driver) EjectNIC(ctx context.Context, name, mac string) error {
 	present := func(x *lx.Domain) bool { return findNIC(x, mac) != nil }
 	if err := d.eject(ctx, name, aliasOfNIC(mac), present); err != nil {

@@ -83,7 +83,7 @@ func (b *bench) seesNesting(d hypervisor.Driver, want bool) {
 	}
 }
 
-func (b *bench) card(queues int) hypervisor.NIC {
+func (b *bench) nic(queues int) hypervisor.NIC {
 	n := hypervisor.NIC{Tap: fmt.Sprintf("hw%08x", rand.Uint32()), Queues: queues}
 	n.MAC = fmt.Sprintf("02:00:00:00:00:%02x", len(b.spec.NICs))
 	testutil.Must(b, link.CreateTap(n.Tap, "", 1500, queues > 1))
@@ -122,10 +122,10 @@ func TestMigratedGuestKeepsItsHardware(t *testing.T) {
 	b := newBench(t)
 	from, to := b.driver(libvirt.Config{CPUModel: "qemu64", MachineType: "pc-q35-6.2"}), b.driver(libvirt.Config{})
 	b.spec.VCPUs, b.spec.ThreadsPerCore = 2, 2
-	b.card(2)
+	b.nic(2)
 	b.start(from)
 	b.seesNesting(from, false)
-	testutil.Must(t, from.AttachNIC(b.ctx, b.spec.Name, new(b.card(2))))
+	testutil.Must(t, from.AttachNIC(b.ctx, b.spec.Name, new(b.nic(2))))
 	var state bytes.Buffer
 	testutil.Must(t, from.Migrate(b.ctx, b.spec.Name, &state))
 	testutil.Must(t, from.Destroy(b.ctx, b.spec.Name))
@@ -198,7 +198,7 @@ func TestVMOfAnOlderVersionTakesDisksAndMigrates(t *testing.T) {
 	b := newBench(t)
 	d, name := b.driver(libvirt.Config{}), b.spec.Name
 	b.spec.VCPUs = 2
-	b.card(1)
+	b.nic(1)
 	testutil.Must(t, d.Define(b.ctx, b.spec))
 	const makeOld = `virsh dumpxml "$0" | sed -E "/<iothreads>|name='(svm|vmx)'/d; s/ iothread='1'//" >"$1" &&
 		virsh define "$1"`
@@ -210,7 +210,7 @@ func TestVMOfAnOlderVersionTakesDisksAndMigrates(t *testing.T) {
 	b.spec.Disks = append(b.spec.Disks, *newDisk(t, b.dir, "second", 1<<20))
 	testutil.Must(t, d.AttachDisk(b.ctx, name, &b.spec.Disks[1]))
 	if h := testutil.MustGet(d.Hardware(b.ctx, name))(t); h.Queues > 1 {
-		t.Errorf("a VM whose card has one queue reports %d", h.Queues)
+		t.Errorf("a VM whose interface has one queue reports %d", h.Queues)
 	}
 	var state bytes.Buffer
 	testutil.Must(t, d.Migrate(b.ctx, name, &state))

@@ -26,7 +26,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// The driver's tests need root, libvirtd and qemu; "make setup-system" installs the programs.
+// The driver's tests need root, libvirtd and qemu; "make setup WHAT=system" installs the programs.
 
 func open(t *testing.T, owner string) hypervisor.Driver {
 	t.Helper()
@@ -40,7 +40,7 @@ func openWith(t *testing.T, cfg libvirt.Config) hypervisor.Driver {
 	defer cancel()
 	d, err := libvirt.Open(ctx, cfg)
 	if err != nil {
-		t.Fatalf("%v\nThe tests need libvirtd: run \"make setup-system\" as root.", err)
+		t.Fatalf("%v\nThe tests need libvirtd: run \"make setup WHAT=system\" as root.", err)
 	}
 	return d
 }

@@ -228,14 +228,14 @@ func arrangeAsSaved(x, saved *lx.Domain) error {
 		}
 		disk.Address, disk.Target = old.Address, old.Target
 	}
-	var cards []lx.DomainInterface
-	for _, card := range have.Interfaces {
-		if old := findNIC(saved, card.MAC.Address); old != nil {
-			card.Address = old.Address
-			cards = append(cards, card)
+	var nics []lx.DomainInterface
+	for _, nic := range have.Interfaces {
+		if old := findNIC(saved, nic.MAC.Address); old != nil {
+			nic.Address = old.Address
+			nics = append(nics, nic)
 		}
 	}
-	have.Interfaces = cards
+	have.Interfaces = nics
 	return nil
 }
 

@@ -52,7 +52,11 @@ func connect(t *testing.T, s *harness.Server) *fixture {
 	return f
 }
 
-func newFixture(t *testing.T) *fixture {
+// newFixture returns a fixture with a sample of the actions of large services; the long tier has all.
+func newFixture(t *testing.T) *fixture { return newFixtureWith(t, testutil.Size(20, 1)) }
+
+// newFixtureWith returns a fixture that has every nth action of EC2 and IAM, and all actions of the other services.
+func newFixtureWith(t *testing.T, nth int) *fixture {
 	f := connect(t, harness.Start(t, harness.Options{Args: []string{"--hypervisor", "off", "--audit", "all"}}))
 	f.user = f.newUser(f.root, "walker")
 	iam := "arn:aws:iam::" + f.account + ":"
@@ -64,7 +68,7 @@ func newFixture(t *testing.T) *fixture {
 	const snapshot = "snap-0123456789abcdef0"
 	f.samples = map[string]any{
 		"DryRun": false, "ec2.MaxResults": 20, "ec2.ResourceType": "instance", "ec2.InstanceType": "t3.nano",
-		"iam.Path": "/", "iam.NewPath": "/", "iam.PathPrefix": "/", "iam.Marker": "AAAA", "iam.VersionId": "v1",
+		"iam.Path": "/", "iam.NewPath": "/", "iam.PathPrefix": "/", "iam.Marker": "YWZ0ZXI6", "iam.VersionId": "v1",
 		"iam.PolicyArn": iam + "policy/sample", "iam.PermissionsBoundary": iam + "policy/sample",
 		"iam.PolicySourceArn": iam + "user/sample", "iam.Arn": iam + "user/sample",
 		"iam.OpenIDConnectProviderArn": iam + "oidc-provider/sample",
@@ -80,11 +84,13 @@ func newFixture(t *testing.T) *fixture {
 		"ebs.ParentSnapshotId": snapshot, "rbin.UnlockDelayValue": 7,
 		"rbin.ResourceArn":        "arn:aws:rbin:" + f.server.Region + ":" + f.account + ":rule/sample",
 		"organizations.AccountId": "111122223333", "organizations.Email": "sample@example.com",
-		"ssm.Name": "/aws/service/sample", "ssm.Names": "/aws/service/sample", "ssm.Path": "/aws/service/sample",
+		"tag.ResourceARNList": "arn:aws:sample:::sample",
+		"ssm.Name":            "/aws/service/sample", "ssm.Names": "/aws/service/sample",
+		"ssm.Path": "/aws/service/sample",
 	}
 	for _, s := range f.services {
 		for i, name := range slices.Sorted(maps.Keys(s.Operations)) {
-			if len(s.built) > 100 && i%testutil.Size(20, 1) != 0 { // the long tier has all actions of large services
+			if len(s.built) > 100 && i%nth != 0 {
 				continue
 			}
 			// EC2 also has actions that only read and have no types.
@@ -95,7 +101,7 @@ func newFixture(t *testing.T) *fixture {
 			}
 		}
 	}
-	if want := testutil.Size(80, 600); len(f.actions) < want {
+	if want := max(80, 600/nth); len(f.actions) < want {
 		t.Fatalf("found %d actions, want at least %d", len(f.actions), want)
 	}
 	return f
@@ -172,10 +178,7 @@ func (f *fixture) send(r *wire.Request) reply {
 
 // signingName returns the name that a service has in signatures and in the audit.
 func signingName(service string) string {
-	if service == "cloudwatch" {
-		return "monitoring"
-	}
-	return service
+	return cmp.Or(map[string]string{"cloudwatch": "monitoring", "tag": "tagging"}[service], service)
 }
 
 // sign signs a request for a service.

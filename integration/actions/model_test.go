@@ -61,6 +61,9 @@ func readServices(t *testing.T) (all []*service) {
 		if version, ok := map[string]string{"elb": "2012-06-01", "elbv2": "2015-12-01"}[s.name]; ok {
 			s.name, s.version = "elasticloadbalancing", version
 		}
+		if s.name == "resourcegroupstaggingapi" || s.name == "tagging" {
+			s.name = "tag"
+		}
 		s.built = firstWords(filepath.Join(filepath.Dir(file), "actions.txt"))
 		s.unsupported = firstWords(filepath.Join(filepath.Dir(file), "unsupported.txt"))
 		s.ownConstraints = firstWords(filepath.Join(filepath.Dir(file), "constraints.txt"))

@@ -97,7 +97,7 @@ func quoted(text string) (words []string) {
 }
 
 func TestDocumentedRightsAreEnoughAndEachIsNeeded(t *testing.T) {
-	f, rules := newFixture(t), readRules(t)
+	f, rules := newFixtureWith(t, 1), readRules(t)
 	check := func(a action, in object, rights []string) {
 		for _, right := range rights {
 			f.setPolicy(statement("Allow", "*"), statement("Deny", right))

@@ -183,7 +183,7 @@ func TestAlarmsAndSchedulesChangeTheCapacity(t *testing.T) {
 	f.has("monitoring:DescribeAlarms", "AlarmName", "idle")
 }
 
-func TestGroupLaunchesWithTheRightsOfItsConfigurer(t *testing.T) {
+func TestConfigurerMustBeAllowedTheLaunchAndMayThenLeave(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	onlyNano := statement("Deny", "ec2:RunInstances", "*", `"StringEquals":{"ec2:InstanceType":"t3.micro"}`)
@@ -204,17 +204,91 @@ func TestGroupLaunchesWithTheRightsOfItsConfigurer(t *testing.T) {
 	scaler.do(update + " MinSize=1")
 	f.settles(1)
 
-	f.do("ec2:ModifyLaunchTemplate LaunchTemplateName=web SetDefaultVersion=2", update+" MinSize=2")
-	f.await(history, "StatusMessage", ".*not authorized to perform: ec2:RunInstances.*")
-	f.setPolicy("owner", allow("ec2:*"))
+	f.remove("owner", owner)
+	f.do(resize + "2")
 	f.settles(2)
-	f.do("iam:DeleteUserPolicy UserName=owner PolicyName=p",
-		"iam:DeleteAccessKey UserName=owner AccessKeyId="+owner.client.Target.Access, "iam:DeleteUser UserName=owner",
+	f.do("iam:DeleteServiceLinkedRole RoleName=AWSServiceRoleForAutoScaling", update+" LaunchConfigurationName=c",
 		resize+"3")
-	f.await(history, "StatusMessage", ".*does not exist any more.*")
-	f.do(update + " LaunchConfigurationName=c")
 	f.settles(3)
 	f.refuses("DeleteLaunchConfiguration LaunchConfigurationName=c", "ResourceInUse", "web")
+}
+
+func (f *fixture) remove(name string, user *fixture) {
+	f.do("iam:DeleteUserPolicy PolicyName=p UserName="+name,
+		"iam:DeleteAccessKey AccessKeyId="+user.client.Target.Access+" UserName="+name, "iam:DeleteUser UserName="+name)
+}
+
+func TestVersionThatAGroupFollowsGainsNoRole(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.do(`iam:CreateRole RoleName=r AssumeRolePolicyDocument={"Statement":{"Effect":"Allow","Action":"sts:AssumeRole",`+
+		`"Principal":{"Service":"ec2.amazonaws.com"}}}`, "iam:CreateInstanceProfile InstanceProfileName=p",
+		"iam:AddRoleToInstanceProfile InstanceProfileName=p RoleName=r", create+" LaunchTemplate.Version=$Latest")
+	const (
+		of       = " LaunchTemplateName=web"
+		plain    = "ec2:CreateLaunchTemplateVersion SourceVersion=1 LaunchTemplateData.InstanceType=t3.small" + of
+		withRole = plain + " LaunchTemplateData.IamInstanceProfile.Name=p"
+	)
+	u, size := f.user("u", allow("ec2:*")), 0
+	isRefused := func(verb string, version int) {
+		t.Helper()
+		size++
+		f.do(fmt.Sprint(resize, size))
+		f.await(history, "StatusMessage", fmt.Sprintf(".*that %s version %d .*iam:PassRole.*", verb, version))
+		f.has(launched, "arn", "")
+	}
+	u.do(withRole)
+	isRefused("created", 3)
+
+	f.do(resize+"0", withRole, plain) // versions 4 and 5, by somebody who may pass the role
+	u.do("ec2:DeleteLaunchTemplateVersions LaunchTemplateVersion.1=5" + of)
+	isRefused("selected", 4)
+
+	f.do(resize+"0", withRole, update+template) // version 6; the group follows the default
+	u.do("ec2:ModifyLaunchTemplate SetDefaultVersion=6" + of)
+	isRefused("selected", 6)
+
+	u.do(plain, "ec2:ModifyLaunchTemplate SetDefaultVersion=7"+of)
+	f.do(resize + "1")
+	f.settles(1)
+	f.remove("u", u)
+	f.do(resize + "2")
+	f.settles(2)
+	f.has(launched, "instanceType", "t3.small t3.small")
+}
+
+func TestListValuedKeysAreComparedAsSets(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.do(create)
+	f.keep("policy", "PutScalingPolicy PolicyName=p AdjustmentType=ChangeInCapacity ScalingAdjustment=1"+web, "PolicyARN")
+	anyValue := func(action, key, value string) string {
+		return statement("Allow", action, "*", fmt.Sprintf(`"ForAnyValue:StringEquals":{%q:%q}`, key, value))
+	}
+	u := f.user("u", allow("ec2:*"), anyValue("autoscaling:*", "autoscaling:VPCZoneIdentifiers", "{a}"),
+		anyValue("cloudwatch:*", "cloudwatch:AlarmActions", "{policy}"))
+	u.do(update+inSubnets, putAlarm+"a AlarmActions#1={policy}2 OKActions#1={policy}")
+	u.refuses(update+" VPCZoneIdentifier={b}", "AccessDenied", "UpdateAutoScalingGroup")
+	u.refuses(putAlarm+"a AlarmActions#1={policy}2", "AccessDenied", "PutMetricAlarm")
+}
+
+func TestBalancerWithoutSecurityGroupsIsDecidedWithTheDefaultGroup(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.keep("default", "ec2:DescribeSecurityGroups Filter.1.Name=vpc-id Filter.1.Value={vpc}", "groupId")
+	f.keep("other", "ec2:CreateSecurityGroup GroupName=g GroupDescription=d VpcId={vpc}", "groupId")
+	u := f.user("u", allow("*"),
+		statement("Deny", "*", "*", `"ForAnyValue:StringEquals":{"elasticloadbalancing:SecurityGroup":"{default}"}`))
+	const settings = " Scheme=internal Subnets#1={a} Subnets#2={b}"
+	for _, call := range []string{
+		"elbv2:CreateLoadBalancer Name=a" + settings,
+		"elb:CreateLoadBalancer LoadBalancerName=c Listeners#1.Protocol=TCP Listeners#1.LoadBalancerPort=80 " +
+			"Listeners#1.InstancePort=80" + settings,
+	} {
+		u.refuses(call, "AccessDenied", "CreateLoadBalancer")
+		u.do(call + " SecurityGroups#1={other}")
+	}
+	u.do("elbv2:CreateLoadBalancer Name=n Type=network" + settings) // gets no group
 }
 
 func TestPoliciesSeeTheRequestAndAccountsStayApart(t *testing.T) {

@@ -48,10 +48,10 @@ func runBackup(ctx context.Context, c config, server *harness.Server) error {
 		getTails, putTails = append(getTails, ms(get[1].P99)/ms(get[0].P99)),
 			append(putTails, ms(put[1].P99)/ms(put[0].P99))
 	}
-	g, p := figureOf(gets), figureOf(puts)
+	g, p := measurementOf(gets), measurementOf(puts)
 	fmt.Printf("requests a second beside a backup against without: GET %.2f (±%.2f), PUT %.2f (±%.2f); p99: "+
 		"GET %.2f, PUT %.2f\n",
-		g.median, g.spread, p.median, p.spread, figureOf(getTails).median, figureOf(putTails).median)
+		g.median, g.spread, p.median, p.spread, measurementOf(getTails).median, measurementOf(putTails).median)
 	return nil
 }
 

@@ -138,7 +138,7 @@ func (p *pair) compare(ctx context.Context, c config, w workload) error {
 	for i, name := range []string{p[0].name, p[1].name, "ratio"} {
 		fmt.Printf("%20s", name)
 		for _, values := range rounds[i] {
-			f := figureOf(values)
+			f := measurementOf(values)
 			fmt.Printf("%10.*f ±%2.0f%%", i/2*2, f.median, 100*f.spread)
 		}
 		fmt.Println()

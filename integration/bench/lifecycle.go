@@ -174,7 +174,7 @@ func report(e *env, get, put []sample, get0, put0 sample) {
 		for _, s := range list {
 			p50s, p99s, rates = append(p50s, ms(s.P50)), append(p99s, ms(s.P99)), append(rates, s.rate())
 		}
-		return figureOf(p50s).median, figureOf(p99s).median, figureOf(rates).median
+		return measurementOf(p50s).median, measurementOf(p99s).median, measurementOf(rates).median
 	}
 	g50, g99, gr := worst(get)
 	p50, p99, pr := worst(put)

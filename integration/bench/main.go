@@ -100,7 +100,7 @@ func main() {
 	flag.BoolVar(&c.fill, "fill", false, "with -lifecycle and -dir: only make the versions, for a later run")
 	flag.IntVar(&c.million, "million", 1_000_000, "objects of the scale run")
 	flag.StringVar(&c.dir, "dir", "", "directory for the server's data (default: a temporary one)")
-	flag.StringVar(&c.jsonOut, "json", "", "write all figures to this file")
+	flag.StringVar(&c.jsonOut, "json", "", "write all measurements to this file")
 	flag.StringVar(&c.mdOut, "markdown", "", "write the table in Markdown to this file")
 	flag.StringVar(&c.pprof, "pprof", "", "save a CPU profile of our server per scenario into this directory")
 	flag.BoolVar(&c.tls, "tls", false, "measure over TLS")

@@ -128,7 +128,7 @@ func disk(ctx context.Context, e *env, t *table) error {
 		}
 		per := float64(after-before) / count
 		fmt.Printf("disk: %.0f bytes per %d-byte object\n", per, size)
-		t.Disk = append(t.Disk, diskFigure{Size: size, PerObject: per})
+		t.Disk = append(t.Disk, diskMeasurement{Size: size, PerObject: per})
 	}
 	return nil
 }

@@ -67,9 +67,10 @@ func (e *env) fillLarge(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	time.Sleep(3 * time.Second) // until the first node has the figures of all devices
+	time.Sleep(3 * time.Second) // until the first node has the measurements of all devices
 	stored, _, err := e.server.SumMetric("aureole_device_disk_bytes")
-	fmt.Printf("%d nodes: %d objects of 8 MiB take %.3f times their size in segments\n", len(e.target.nodes()), e.objects,
+	fmt.Printf("%d nodes: %d objects of 8 MiB take %.3f times their size in segments\n", len(e.target.nodes()),
+		e.objects,
 		stored/float64(e.objects*repairObject))
 	return err
 }

@@ -13,12 +13,12 @@ import (
 
 // table has the results of a run.
 type table struct {
-	Targets []string     `json:"targets"`
-	Rows    []*row       `json:"rows"`
-	Disk    []diskFigure `json:"disk,omitempty"`
+	Targets []string          `json:"targets"`
+	Rows    []*row            `json:"rows"`
+	Disk    []diskMeasurement `json:"disk,omitempty"`
 }
 
-type diskFigure struct {
+type diskMeasurement struct {
 	Size      int     `json:"size"`
 	PerObject float64 `json:"bytes_per_object"`
 }
@@ -31,12 +31,12 @@ type row struct {
 	Samples [][]sample `json:"samples"`
 }
 
-// figure is the median of all rounds and their spread: half of the range, divided by the median.
-type figure struct{ median, spread float64 }
+// measurement is the median of all rounds and their spread: half of the range, divided by the median.
+type measurement struct{ median, spread float64 }
 
-func figureOf(values []float64) figure {
+func measurementOf(values []float64) measurement {
 	if len(values) == 0 {
-		return figure{}
+		return measurement{}
 	}
 	v := slices.Clone(values)
 	slices.Sort(v)
@@ -44,19 +44,19 @@ func figureOf(values []float64) figure {
 	if len(v)%2 == 0 {
 		m = (v[len(v)/2-1] + v[len(v)/2]) / 2
 	}
-	f := figure{median: m}
+	f := measurement{median: m}
 	if m > 0 {
 		f.spread = (v[len(v)-1] - v[0]) / 2 / m
 	}
 	return f
 }
 
-func (r *row) figure(target int, of func(sample) float64) figure {
+func (r *row) measurement(target int, of func(sample) float64) measurement {
 	var values []float64
 	for _, s := range r.Samples[target] {
 		values = append(values, of(s))
 	}
-	return figureOf(values)
+	return measurementOf(values)
 }
 
 func (r *row) speed(s sample) float64 {
@@ -68,14 +68,14 @@ func (r *row) speed(s sample) float64 {
 
 // ratio returns the ratio of Aureole's value to that of a peer. It is computed for each round, because a round measures
 // both at nearly the same time.
-func (r *row) ratio(target int, of func(sample) float64) figure {
+func (r *row) ratio(target int, of func(sample) float64) measurement {
 	var values []float64
 	for i := range r.Samples[0] {
 		if peer := of(r.Samples[target][i]); peer > 0 {
 			values = append(values, of(r.Samples[0][i])/peer)
 		}
 	}
-	return figureOf(values)
+	return measurementOf(values)
 }
 
 func (r *row) print(w io.Writer, targets []*target) {
@@ -86,13 +86,13 @@ func (r *row) print(w io.Writer, targets []*target) {
 	}
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for i, t := range targets {
-		f := r.figure(i, r.speed)
+		f := r.measurement(i, r.speed)
 		fmt.Fprintf(tw, "  %s\t%.*f%s\t±%.0f%%\tp50 %v\tp99 %v\tCPU %.3f s/1000\tRSS %.0f MiB\n", t.name,
 			decimals(f.median), f.median, unit, f.spread*100,
 			r.latency(i, func(s sample) time.Duration { return s.P50 }),
 			r.latency(i, func(s sample) time.Duration { return s.P99 }),
-			r.figure(i, sample.cpuPer1000).median,
-			r.figure(i, func(s sample) float64 { return float64(s.PeakRSS) / mib }).median)
+			r.measurement(i, sample.cpuPer1000).median,
+			r.measurement(i, func(s sample) float64 { return float64(s.PeakRSS) / mib }).median)
 	}
 	for i := 1; i < len(targets); i++ {
 		f := r.ratio(i, r.speed)
@@ -110,7 +110,7 @@ func decimals(v float64) int {
 }
 
 func (r *row) latency(target int, of func(sample) time.Duration) time.Duration {
-	f := r.figure(target, func(s sample) float64 { return float64(of(s)) })
+	f := r.measurement(target, func(s sample) float64 { return float64(of(s)) })
 	d := time.Duration(f.median)
 	if d > 10*time.Millisecond {
 		return d.Round(100 * time.Microsecond)
@@ -127,7 +127,7 @@ func (t *table) markdown() string {
 	}
 	b.WriteString("\n|" + strings.Repeat("---|", 5+2*len(t.Targets)) + "\n")
 	for _, r := range t.Rows {
-		f := r.figure(0, r.speed)
+		f := r.measurement(0, r.speed)
 		unit := ""
 		if r.MB {
 			unit = " MB/s"
@@ -136,8 +136,8 @@ func (t *table) markdown() string {
 			unit, f.spread*100,
 			r.latency(0, func(s sample) time.Duration { return s.P50 }),
 			r.latency(0, func(s sample) time.Duration { return s.P99 }),
-			r.figure(0, sample.cpuPer1000).median,
-			r.figure(0, func(s sample) float64 { return float64(s.PeakRSS) / mib }).median)
+			r.measurement(0, sample.cpuPer1000).median,
+			r.measurement(0, func(s sample) float64 { return float64(s.PeakRSS) / mib }).median)
 		for i := 1; i < len(t.Targets); i++ {
 			speed := r.ratio(i, r.speed)
 			fmt.Fprintf(&b, " %.2f ±%.0f %% | %.2f |", speed.median, speed.spread*100,

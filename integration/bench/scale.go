@@ -50,7 +50,7 @@ func grow(ctx context.Context, e *env) error {
 		}
 		filled := float64(next-base) / time.Since(start).Seconds()
 		have = next
-		figures := map[string]float64{}
+		measurements := map[string]float64{}
 		for _, op := range []struct {
 			name string
 			f    func(c *client, seq int) error
@@ -85,25 +85,26 @@ func grow(ctx context.Context, e *env) error {
 					rates[len(rates)-1] = float64(s.P50) / 1e6
 				}
 			}
-			figures[op.name] = figureOf(rates).median
-			figures[op.name+" cpu"] = figureOf(cpu).median
+			measurements[op.name] = measurementOf(rates).median
+			measurements[op.name+" cpu"] = measurementOf(cpu).median
 		}
 		u := e.usage()
-		fmt.Printf("%10d %12.0f %12.0f %12.0f %12.2f %12.0f %10.0f\n", have, figures["put"], figures["get"],
-			figures["head"], figures["list"], filled, mibs(u.RSS))
+		fmt.Printf("%10d %12.0f %12.0f %12.0f %12.2f %12.0f %10.0f\n", have, measurements["put"], measurements["get"],
+			measurements["head"], measurements["list"], filled, mibs(u.RSS))
 		fmt.Printf("%10s %12.3f %12.3f %12.3f %12.3f   (server CPU seconds per 1,000 requests)\n", "",
-			figures["put cpu"], figures["get cpu"],
-			figures["head cpu"], figures["list cpu"])
+			measurements["put cpu"], measurements["get cpu"],
+			measurements["head cpu"], measurements["list cpu"])
 		if first == nil {
-			first = figures
+			first = measurements
 		} else {
 			fmt.Printf("%10s %12.2f %12.2f %12.2f %12.2f   (cost relative to the first line)\n", "",
-				first["put"]/figures["put"],
-				first["get"]/figures["get"], first["head"]/figures["head"], figures["list"]/first["list"])
+				first["put"]/measurements["put"],
+				first["get"]/measurements["get"], first["head"]/measurements["head"],
+				measurements["list"]/first["list"])
 			fmt.Printf("%10s %12.2f %12.2f %12.2f %12.2f   (CPU relative to the first line)\n", "",
-				figures["put cpu"]/first["put cpu"],
-				figures["get cpu"]/first["get cpu"], figures["head cpu"]/first["head cpu"],
-				figures["list cpu"]/first["list cpu"])
+				measurements["put cpu"]/first["put cpu"],
+				measurements["get cpu"]/first["get cpu"], measurements["head cpu"]/first["head cpu"],
+				measurements["list cpu"]/first["list cpu"])
 		}
 		if have >= e.million {
 			return nil
@@ -149,7 +150,7 @@ func restart(ctx context.Context, e *env) error {
 	}
 	u := e.usage()
 	fmt.Printf("\nstart with %d objects: %.3f s, after kill -9 %.3f s; RSS then %.0f MiB\n", e.million,
-		figureOf(clean).median, figureOf(killed).median, mibs(u.RSS))
+		measurementOf(clean).median, measurementOf(killed).median, mibs(u.RSS))
 	disk, err := harness.DiskUsage(e.data...)
 	if err != nil {
 		return err

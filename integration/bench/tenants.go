@@ -244,8 +244,9 @@ func compareCosts(ctx context.Context, c config, b [2]*resident) error {
 			}
 			ratios = append(ratios, costs[1][round]/costs[0][round])
 		}
-		ratio := figureOf(ratios).median
-		fmt.Printf("%-28s %12.0f %12.0f %6.2f\n", call.Name, figureOf(costs[0]).median, figureOf(costs[1]).median,
+		ratio := measurementOf(ratios).median
+		fmt.Printf("%-28s %12.0f %12.0f %6.2f\n", call.Name, measurementOf(costs[0]).median,
+			measurementOf(costs[1]).median,
 			ratio)
 		if ratio > goalCPU {
 			missed = append(missed, call.Name)
@@ -283,7 +284,7 @@ func compareTails(ctx context.Context, c config, a, b *resident) (missed error) 
 		ratios, imports = append(ratios, ms(busy.P99)/ms(quiet.P99)), append(imports, took.Seconds())
 		peak = max(peak, onset.PeakRSS, busy.PeakRSS)
 	}
-	tail, took := figureOf(ratios).median, figureOf(imports).median
+	tail, took := measurementOf(ratios).median, measurementOf(imports).median
 	fmt.Printf("during the flood: no call of B failed, p99 %.2f times the quiet one, import %.2f s, peak RSS %d MiB\n",
 		tail, took, peak>>20)
 	if tail > goalTail || took > goalImport.Seconds() {

@@ -19,7 +19,8 @@ import (
 
 // TestTerraform applies a configuration with every S3 resource that Terraform's AWS provider has for general purpose
 // buckets. It then changes the configuration, imports the resources into a new state, and destroys them. Every plan in
-// between must be empty. The provider is very large, so the test has its own build tag and runs with "make terraform".
+// between must be empty. The provider is very large, so the test has its own build tag and runs with "make test-long
+// WHAT=terraform".
 func TestTerraform(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	hook := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})) // accepts the test event

@@ -227,7 +227,7 @@ func BenchmarkJoin(b *testing.B) {
 	moving := foreground(b, old, content, func() {
 		for x.add(); !b.Failed(); time.Sleep(3 * time.Second) {
 			if ctx.Err() != nil {
-				b.Error("interrupted; the figures are of a part of the join")
+				b.Error("interrupted; the metrics are of a part of the join")
 			}
 			c, err := x.ClusterWhen(0, func(harness.Cluster) bool { return true })
 			if testutil.Must(b, err); c.Settled() {

@@ -31,7 +31,8 @@ import (
 var (
 	indexNodes   = flag.Int("index.nodes", 34, "nodes of TestExternalIndexTakesMoreThan32Nodes")
 	indexObjects = flag.Int("index.objects", 3000, "objects of 16,000 bytes in TestLargeShardIsMovedAndBackedUp")
-	indexVitess  = flag.Bool("index.vitess", false, "run that test on Vitess, which \"make cluster-vitess\" installs")
+	indexVitess  = flag.Bool("index.vitess", false,
+		"run that test on Vitess, which \"make cluster WHAT=vitess\" installs")
 )
 
 // onLoopback starts a node beside the database, without a namespace. The node joins the cluster of first, if not nil.

@@ -6,7 +6,7 @@
 //	(none)                       a server with simulated instances, and the variables of "aureole env"
 //	<!-- test: guests -->        the same with real guests, and the tiny image
 //	<!-- test: no server -->     libvirtd, but no server: the page starts its own
-//	<!-- test: dist -->          the page installs packages, and "make test-dist" runs it
-//	<!-- test: migration -->     the page needs another store, and "make test-migration" runs it
+//	<!-- test: dist -->          the page installs packages, and "make test-long WHAT=dist" runs it
+//	<!-- test: migration -->     the page needs another store, and "make test-long WHAT=migration" runs it
 //	<!-- needs: docker -->       the next block is not run; also kubernetes, systemd and internet
 package docs

@@ -24,7 +24,7 @@ func TestDescriptionsFollowChanges(t *testing.T) {
 		c.await(t, id, types.InstanceStateNameRunning, time.Minute)
 	}
 	one := c.describe(t, ids[0])
-	card := one.NetworkInterfaces[0].NetworkInterfaceId
+	nic := one.NetworkInterfaces[0].NetworkInterfaceId
 	group, err := c.CreateSecurityGroup(t.Context(), &ec2.CreateSecurityGroupInput{
 		GroupName: aws.String("other"), Description: aws.String("other"),
 	})
@@ -65,18 +65,18 @@ func TestDescriptionsFollowChanges(t *testing.T) {
 		}},
 		{"the description of an interface", func() error {
 			_, err := c.ModifyNetworkInterfaceAttribute(ctx,
-				&ec2.ModifyNetworkInterfaceAttributeInput{NetworkInterfaceId: card,
+				&ec2.ModifyNetworkInterfaceAttributeInput{NetworkInterfaceId: nic,
 					Description: &types.AttributeValue{Value: aws.String("first")}})
 			return err
 		}},
 		{"no check of the source", func() error {
 			_, err := c.ModifyNetworkInterfaceAttribute(ctx,
-				&ec2.ModifyNetworkInterfaceAttributeInput{NetworkInterfaceId: card, SourceDestCheck: no})
+				&ec2.ModifyNetworkInterfaceAttributeInput{NetworkInterfaceId: nic, SourceDestCheck: no})
 			return err
 		}},
 		{"a second address", func() error {
 			_, err := c.AssignPrivateIpAddresses(ctx, &ec2.AssignPrivateIpAddressesInput{
-				NetworkInterfaceId: card, SecondaryPrivateIpAddressCount: aws.Int32(1),
+				NetworkInterfaceId: nic, SecondaryPrivateIpAddressCount: aws.Int32(1),
 			})
 			return err
 		}},

@@ -25,7 +25,7 @@ var (
 	idleFor = flag.Duration("disk.idle", 10*time.Second, "how long it measures each load on an idle volume")
 )
 
-// TestDiskSpeed prints the figures of docs/reference/ec2-volumes.md beside their targets. Missing a target does not
+// TestDiskSpeed prints the metrics of docs/reference/ec2-volumes.md beside their targets. Missing a target does not
 // fail the test.
 func TestDiskSpeed(t *testing.T) {
 	m, program := guests(t).launchVM(t), filepath.Join(t.TempDir(), "diskload")

@@ -36,7 +36,7 @@ func TestHostIsIsolatedFromGuests(t *testing.T) {
 		}()
 		return l.Addr().(*net.TCPAddr).Port
 	}
-	// Find an address of the host that is not a loopback address, such as that of its network card.
+	// Find an address of the host that is not a loopback address, such as that of its network interface.
 	conn, err := net.Dial("udp", "192.0.2.1:9")
 	if err != nil {
 		t.Fatalf("the host has no address in a network: %v", err)

@@ -16,15 +16,15 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// secondCard is a network interface with an Elastic IP, for a testVM.
-type secondCard struct {
+// secondInterface is a network interface with an Elastic IP, for a testVM.
+type secondInterface struct {
 	*testVM
 	eni        *types.NetworkInterface
 	public     string
 	attachment *string
 }
 
-func (c *secondCard) status(t *testing.T) string {
+func (c *secondInterface) status(t *testing.T) string {
 	in := &ec2.DescribeNetworkInterfacesInput{NetworkInterfaceIds: []string{*c.eni.NetworkInterfaceId}}
 	e := testutil.MustGet(c.DescribeNetworkInterfaces(t.Context(), in))(t).NetworkInterfaces[0]
 	if e.Attachment == nil {
@@ -33,7 +33,7 @@ func (c *secondCard) status(t *testing.T) string {
 	return string(e.Attachment.Status)
 }
 
-func (c *secondCard) add(t *testing.T) {
+func (c *secondInterface) add(t *testing.T) {
 	c.attachment = testutil.MustGet(c.AttachNetworkInterface(t.Context(), &ec2.AttachNetworkInterfaceInput{
 		InstanceId: &c.id, NetworkInterfaceId: c.eni.NetworkInterfaceId, DeviceIndex: aws.Int32(1),
 	}))(t).AttachmentId
@@ -41,26 +41,26 @@ func (c *secondCard) add(t *testing.T) {
 	becomes(t, "the interface", "attached", func() string { return c.status(t) })
 }
 
-// configure gives the card its address, and sends the replies from that address through the card.
-func (c *secondCard) configure(t *testing.T) {
+// configure gives the interface its address, and sends the replies from that address through the interface.
+func (c *secondInterface) configure(t *testing.T) {
 	becomes(t, "the MAC of eth1", *c.eni.MacAddress,
 		func() string { return c.do(t, "cat /sys/class/net/eth1/address; true") })
 	c.do(t, fmt.Sprintf("set -e; set -- $(ip route | grep default); ip link set eth1 up; ip addr add %s/32 dev eth1; "+
 		"ip route add default via $3 dev eth1 onlink table 9; ip rule add from %[1]s table 9", *c.eni.PrivateIpAddress))
 }
 
-func (c *secondCard) carriesTraffic(t *testing.T) {
+func (c *secondInterface) carriesTraffic(t *testing.T) {
 	t.Helper()
 	if got := c.ssh(t, c.public, c.key, boot).do(t, "hostname"); got == "" {
-		t.Fatal("ssh through the second card printed no host name")
+		t.Fatal("ssh through the second interface printed no host name")
 	}
 }
 
-func (c *secondCard) inMetadata(t *testing.T) bool {
+func (c *secondInterface) inMetadata(t *testing.T) bool {
 	return strings.Contains(c.do(t, "imds meta-data/network/interfaces/macs/"), *c.eni.MacAddress)
 }
 
-func (c *secondCard) remove(t *testing.T, force bool) {
+func (c *secondInterface) remove(t *testing.T, force bool) {
 	testutil.MustGet(c.DetachNetworkInterface(t.Context(),
 		&ec2.DetachNetworkInterfaceInput{AttachmentId: c.attachment, Force: &force}))(t)
 	c.between()
@@ -70,17 +70,17 @@ func (c *secondCard) remove(t *testing.T, force bool) {
 	})
 }
 
-func (c *secondCard) awaitGone(t *testing.T) {
+func (c *secondInterface) awaitGone(t *testing.T) {
 	t.Helper()
 	becomes(t, "the interface", "available", func() string { return c.status(t) })
-	if cards := fmt.Sprint(list("virsh", "-c", c.virsh, "domiflist", c.id)); strings.Count(cards, "virtio") != 1 {
-		t.Fatalf("after the detachment the VM has the cards %s, want one", cards)
+	if nics := fmt.Sprint(list("virsh", "-c", c.virsh, "domiflist", c.id)); strings.Count(nics, "virtio") != 1 {
+		t.Fatalf("after the detachment the VM has the interfaces %s, want one", nics)
 	}
 	c.noLeaks(t)
 }
 
 func TestHotPluggedInterfaceCarriesTrafficUntilItIsDetached(t *testing.T) {
-	c, ctx := &secondCard{testVM: &testVM{cloud: guests(t), between: func() {}}}, t.Context()
+	c, ctx := &secondInterface{testVM: &testVM{cloud: guests(t), between: func() {}}}, t.Context()
 	c.key, c.group = c.keyAndGroup(t, "cards")
 	i := c.run(t, func(in *ec2.RunInstancesInput) {
 		in.InstanceType, in.KeyName, in.SecurityGroupIds = "t3.nano", new("cards"), []string{c.group}
@@ -138,7 +138,7 @@ func TestHotPluggedInterfaceCarriesTrafficUntilItIsDetached(t *testing.T) {
 	c.add(t)
 	c.remove(t, true)
 	c.awaitGone(t)
-	c.do(t, "true") // the first card still works
+	c.do(t, "true") // the first interface still works
 
 	c.hasBandwidth(t, "5Gbit") // t3.nano has "Up to 5 Gigabit"
 	testutil.MustGet(c.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{c.id}, Force: new(true)}))(t)
@@ -150,14 +150,14 @@ func TestHotPluggedInterfaceCarriesTrafficUntilItIsDetached(t *testing.T) {
 	testutil.MustGet(c.StartInstances(ctx, &ec2.StartInstancesInput{InstanceIds: []string{c.id}}))(t)
 	c.await(t, c.id, "running", 3*boot)
 	c.hasBandwidth(t, "500Mbit")
-	if cards := fmt.Sprint(list("virsh", "-c", c.virsh, "domiflist", c.id)); !strings.Contains(cards,
+	if nics := fmt.Sprint(list("virsh", "-c", c.virsh, "domiflist", c.id)); !strings.Contains(nics,
 		*c.eni.MacAddress) {
-		t.Errorf("the VM has the cards %s, want the one that was attached while it was stopped", cards)
+		t.Errorf("the VM has the interfaces %s, want the one that was attached while it was stopped", nics)
 	}
 	testutil.MustGet(c.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{c.id}, Force: new(true)}))(t)
 }
 
-func (c *secondCard) hasBandwidth(t *testing.T, rate string) {
+func (c *secondInterface) hasBandwidth(t *testing.T, rate string) {
 	t.Helper()
 	qdiscs := fmt.Sprint(list("tc", "-n", c.prefix+strings.TrimPrefix(*c.eni.VpcId, "vpc"), "qdisc"))
 	if strings.Count(qdiscs, "rate "+rate) != 2 {

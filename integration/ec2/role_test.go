@@ -17,8 +17,8 @@ import (
 )
 
 // The credentials that a guest gets have the permissions of its role, even after newer credentials have replaced them.
-// Policies see which version of the metadata service issued them. "make roles" shows the same with the AWS CLI in the
-// guest.
+// Policies see which version of the metadata service issued them. "make test-long WHAT=roles" shows the same with the
+// AWS CLI in the guest.
 func TestGuestCredentialsHaveTheRolesPermissions(t *testing.T) {
 	c, name := guests(t, "--role-rotation", "200ms"), aws.String("web")
 	allow(t, c.roleWithProfile(t, *name), *name,

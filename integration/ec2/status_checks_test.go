@@ -78,11 +78,11 @@ func TestStatusChecksFollowTheGuest(t *testing.T) {
 	stop()
 	c.awaitChecks(t, id, "ok ok ok")
 
-	// The DHCP client would bring the card up again.
+	// The DHCP client would bring the interface up again.
 	sh.do(t, "(sleep 1; killall -9 udhcpc; ip link set eth0 down) </dev/null >/dev/null 2>&1 &")
 	detail := c.awaitChecks(t, id, "ok impaired ok").InstanceStatus.Details[0]
 	if detail.Status != types.StatusTypeFailed || detail.ImpairedSince == nil {
-		t.Errorf("with the network card down, reachability is %s since %v, want failed and a time", detail.Status,
+		t.Errorf("with the network interface down, reachability is %s since %v, want failed and a time", detail.Status,
 			detail.ImpairedSince)
 	}
 

@@ -214,7 +214,7 @@ func TestEmulatorsShareNeitherFilesNorMemory(t *testing.T) {
 func TestGuestKeepsItsNetworkDespiteOtherPrograms(t *testing.T) {
 	c := guests(t)
 	m := c.launchVM(t)
-	// The tiny image has no agent that configures a new card.
+	// The tiny image has no agent that configures a new interface.
 	m.do(t, `(while sleep 1; do ip addr | grep -q 'inet 172' || { killall udhcpc; /etc/init.d/network; }; done) `+
 		`</dev/null >/dev/null 2>&1 &`)
 
@@ -237,7 +237,7 @@ func TestGuestKeepsItsNetworkDespiteOtherPrograms(t *testing.T) {
 	tap, namespace := c.prefix+"t"+eni[len(eni)-(14-len(c.prefix)):], c.prefix+"-"+(*i.VpcId)[len("vpc-"):]
 	testutil.MustGet(exec.Command("ip", "-n", namespace, "link", "delete", tap).Output())(t)
 	m.login(t)
-	if log := c.LogTail(1 << 16); !strings.Contains(log, "was lost") || !strings.Contains(log, "gets a new card") {
+	if log := c.LogTail(1 << 16); !strings.Contains(log, "was lost") || !strings.Contains(log, "gets a new interface") {
 		t.Errorf("the log is\n%s\nwant it to report the lost tap and its replacement", log)
 	}
 }

@@ -22,7 +22,7 @@ var (
 	warmCopies = flag.Int("warm.copies", 100, "copies that run at the same time")
 )
 
-// TestWarmSpeed compares cold and warm launches of one image, alternating between them. See "make warm".
+// TestWarmSpeed compares cold and warm launches of one image, alternating between them. See "make test-long WHAT=warm".
 func TestWarmSpeed(t *testing.T) {
 	m := &testVM{cloud: guests(t), between: func() {}}
 	m.key, m.group = m.keyAndGroup(t, "disks")

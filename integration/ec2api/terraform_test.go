@@ -14,7 +14,7 @@ import (
 
 // TestTerraformManagesAnInstance applies a configuration of an instance with its key pair, group and rules, makes each
 // kind of change to it, imports the resources into a new state, and destroys them. Every plan in between is empty. The
-// provider is very large; hence the build tag, and "make terraform".
+// provider is very large; hence the build tag, and "make test-long WHAT=terraform".
 func TestTerraformManagesAnInstance(t *testing.T) {
 	s := startTest(t, "--host-prefix", ownPrefix("f"))
 	image := importEmpty(t, s)

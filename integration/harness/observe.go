@@ -118,10 +118,11 @@ func (s *Server) Goroutines() (int, error) {
 
 // Usage is the CPU time and the memory of a process.
 type Usage struct {
-	CPU     time.Duration // user and system time of all threads and finished child processes
-	RSS     int64         // current resident memory in bytes
-	PeakRSS int64         // its maximum, VmHWM
-	Threads int
+	CPU       time.Duration // user and system time of all threads and finished child processes
+	RSS       int64         // current resident memory in bytes
+	Anonymous int64         // the part of RSS that is no page of a file, such as the program
+	PeakRSS   int64         // the maximum of RSS, VmHWM
+	Threads   int
 }
 
 // ProcUsage returns the usage of a process and its descendants.
@@ -139,6 +140,7 @@ func ProcUsage(pid int) (Usage, error) {
 		if c, err := ProcUsage(child); err == nil {
 			u.CPU += c.CPU
 			u.RSS += c.RSS
+			u.Anonymous += c.Anonymous
 			u.PeakRSS += c.PeakRSS
 			u.Threads += c.Threads
 		}
@@ -177,6 +179,8 @@ func procUsage(pid int) (Usage, error) {
 		name, value, _ := strings.Cut(line, ":")
 		kb, _ := strconv.ParseInt(strings.TrimSuffix(strings.TrimSpace(value), " kB"), 10, 64)
 		switch name {
+		case "RssAnon":
+			u.Anonymous = kb << 10
 		case "VmRSS":
 			u.RSS = kb << 10
 		case "VmHWM":

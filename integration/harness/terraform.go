@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// Terraform is a directory with a configuration for OpenTofu and Terraform's AWS provider. "make terraform" installs
-// both.
+// Terraform is a directory with a configuration for OpenTofu and Terraform's AWS provider. "make test-long
+// WHAT=terraform" installs both.
 type Terraform struct {
 	Vars map[string]any // variables of the configuration; "endpoint" is set
 

@@ -40,7 +40,7 @@ func Tool(t testing.TB, name string) string {
 			return path
 		}
 	}
-	t.Fatalf("%s is not at %q: run %q as root", name, candidates, testutil.Size("make setup-system", "make setup"))
+	t.Fatalf("%s is not at %q: run %q as root", name, candidates, testutil.Size("make setup WHAT=system", "make setup"))
 	return ""
 }
 

@@ -159,7 +159,7 @@ func TestBalancersOutliveTheirHost(t *testing.T) {
 		former.awaitEmpty(t)
 		allRespond()
 	}
-	eventually(t, "the balancers have figures", func() error {
+	eventually(t, "the balancers have metrics", func() error {
 		missing := []string{"AWS/ApplicationELB TargetResponseTime", "AWS/ApplicationELB RequestCountPerTarget",
 			"AWS/NetworkELB NewFlowCount", "AWS/ELB HealthyHostCount"}
 		for _, m := range testutil.MustGet(cloudwatch.NewFromConfig(cfg).ListMetrics(ctx, nil))(t).Metrics {

@@ -25,9 +25,9 @@ func TestHotPluggedInterfaceMigratesAndLeavesALostHost(t *testing.T) {
 		}
 		return "available"
 	}
-	cards := func(t testing.TB) string { return g.sh(t, "echo $(ls /sys/class/net | grep eth)") }
+	nics := func(t testing.TB) string { return g.sh(t, "echo $(ls /sys/class/net | grep eth)") }
 	var attachment *string
-	for round := range 2 { // the card is added during the first migration, and is in use during the second
+	for round := range 2 { // the interface is added during the first migration, and is in use during the second
 		from := r.hostOf(t, g.id)
 		r.cluster(t, "drain", "--instances-only", from.name)
 		if round == 0 {
@@ -39,7 +39,7 @@ func TestHotPluggedInterfaceMigratesAndLeavesALostHost(t *testing.T) {
 		from.awaitEmpty(t)
 		r.cluster(t, "promote", from.name)
 		awaitText(t, "attached", status)
-		awaitText(t, "eth0 eth1", cards)
+		awaitText(t, "eth0 eth1", nics)
 		g.sh(t, "ip link set eth1 up && udhcpc -i eth1 -s /bin/true -n -q 2>&1 | grep "+*eni.PrivateIpAddress)
 	}
 

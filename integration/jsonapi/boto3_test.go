@@ -71,3 +71,7 @@ func TestImageParameters(t *testing.T) {
 	python(t, harness.Start(t, harness.Options{Args: []string{"--hypervisor", "test", "--host-prefix", prefix}}),
 		"boto3_ssm.py")
 }
+
+func TestParameterStore(t *testing.T) { python(t, start(t), "boto3_parameters.py") }
+
+func TestTaggingAPI(t *testing.T) { python(t, start(t), "boto3_tagging.py") }

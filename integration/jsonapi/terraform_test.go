@@ -18,3 +18,11 @@ func TestTerraform(t *testing.T) {
 	tf.Import("0 added, 0 changed, 0 destroyed", "aws_kms_grant", "aws_iam_user")
 	tf.Destroy()
 }
+
+func TestTerraformManagesParameters(t *testing.T) {
+	tf := harness.NewTerraform(t, start(t), "testdata/parameters.tf")
+	tf.Apply("Apply complete! Resources: 2 added, 0 changed, 0 destroyed.")
+	tf.Vars["changed"] = true
+	tf.Apply("Apply complete! Resources: 0 added, 2 changed, 0 destroyed.")
+	tf.Destroy()
+}

@@ -18,13 +18,14 @@ var layers = map[string][]string{
 	"ec2api": {"ec2api/...", "awshttp/...", "core/..."},
 	"awsapi": {"awsapi/...", "awshttp/...", "core/..."},
 	// Shared by the front ends: the HTTP server, signatures, and the Query protocol.
-	"awshttp": {"awshttp/...", "core/resource/budget", "core/base/errs", "core/identity/iam", "core/base/sigv4"},
+	"awshttp": {"awshttp/...", "core/base/...", "core/resource/...", "core/identity/iam"},
 
 	// Within core, groups says who may import whom. These lines say what a package of core may import from outside.
 	"core/base":            {},
 	"core/base/controller": {"storage/kv"},
 
 	"core/resource":        {"storage/keys", "storage/kv"},
+	"core/resource/table":  {"storage/keys", "storage/kv", "storage/kv/share"},
 	"core/resource/budget": {"storage/keys", "storage/kv", "storage/kv/derived"},
 	"core/resource/controlstore": {"storage/keys", "storage/kv", "storage/kv/derived",
 		"storage/kv/share"},
@@ -47,7 +48,7 @@ var layers = map[string][]string{
 	"core/s3/object/notify":       {"storage/kv"},
 	"core/s3/object/outbox":       {"storage/keys", "storage/kv"},
 	"core/s3/object/replication":  {},
-	"core/s3/object/rows":         {"storage/blobref", "storage/keys", "storage/kv"},
+	"core/s3/object/rows":         {"storage/blobref", "storage/keys", "storage/kv", "storage/kv/share"},
 	"core/s3/object/storageclass": {},
 	"core/s3/object/tagging":      {},
 	"core/s3/s3select":            {},

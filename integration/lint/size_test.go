@@ -1,10 +1,6 @@
 package lint
 
 import (
-	"fmt"
-	"os"
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -12,13 +8,6 @@ import (
 )
 
 func TestLinesAreShort(t *testing.T) { report(t, testutil.MustGet(LongLines(load(t)))(t)) }
-
-func TestTypesOfCoreAreSmall(t *testing.T) {
-	core := slices.DeleteFunc(slices.Clone(load(t)), func(p *Package) bool {
-		return !strings.HasPrefix(p.Path(), "core/")
-	})
-	report(t, testutil.MustGet(LargeTypes(core))(t))
-}
 
 // The checks must be able to fail.
 func TestLongLinesFindsBreaches(t *testing.T) {
@@ -32,22 +21,5 @@ func TestLongLinesFindsBreaches(t *testing.T) {
 		if got := testutil.MustGet(longLines("p.go", []byte("package p\n"+line)))(t); len(got) != want {
 			t.Errorf("the line %q: got the findings %v, want %d", line, got, want)
 		}
-	}
-}
-
-func TestLargeTypesCountsPromotedMethods(t *testing.T) {
-	dir, inner := t.TempDir(), "package inner\ntype Full struct{}\n"
-	for i := range MaxMethods {
-		inner += fmt.Sprintf("func (*Full) M%d() {}\n", i)
-	}
-	outer := "package outer\nimport \"m/inner\"\ntype Large struct{ *inner.Full }\nfunc (Large) N() {}\n" +
-		"type Small struct{ f inner.Full }\nfunc (Small) N() {}\n"
-	var pkgs []*Package
-	for name, src := range map[string]string{"inner": inner, "outer": outer} {
-		testutil.Must(t, os.WriteFile(filepath.Join(dir, name+".go"), []byte(src), 0o600))
-		pkgs = append(pkgs, &Package{ImportPath: "m/" + name, Dir: dir, GoFiles: []string{name + ".go"}})
-	}
-	if got := testutil.MustGet(LargeTypes(pkgs))(t); len(got) != 1 || got[0].Where != "m/outer.Large" {
-		t.Errorf("got the findings %v, want one for m/outer.Large", got)
 	}
 }

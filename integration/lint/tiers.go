@@ -25,7 +25,7 @@ func Targets(tests []tier.Test, makefile string) []Finding {
 			found = append(found, Finding{
 				test.File, test.Name + " belongs to no target; integration/tier lists the tags",
 			})
-		case !runs(tiers[i], recipe(makefile, tiers[i].Target), test):
+		case !runs(tiers[i], makefile, test):
 			found = append(found, Finding{
 				test.File, fmt.Sprintf("make %s does not run %s", tiers[i].Target, test.Name),
 			})
@@ -40,11 +40,11 @@ func recipe(makefile, target string) string {
 }
 
 // runs reports whether the recipe of a tier runs a test that has the tier's tag.
-func runs(t tier.Tier, recipe string, test tier.Test) bool {
+func runs(t tier.Tier, makefile string, test tier.Test) bool {
 	if t.Steps != nil {
-		return strings.Contains(recipe, "$(RUNTESTS) "+t.Target+" ")
+		return strings.Contains(makefile, "$(RUNTESTS) "+t.Target+" ")
 	}
-	return slices.ContainsFunc(goTestLine.FindAllString(recipe, -1), func(line string) bool {
+	return slices.ContainsFunc(goTestLine.FindAllString(recipe(makefile, t.Target), -1), func(line string) bool {
 		if m := runFlag.FindStringSubmatch(line); m != nil {
 			if ok, _ := regexp.MatchString(strings.ReplaceAll(m[1], "$$", "$"), test.Name); !ok {
 				return false

@@ -14,11 +14,12 @@ func TestEveryTestBelongsToATarget(t *testing.T) {
 	if len(tests) < 500 {
 		t.Fatalf("found %d tests, want at least 500", len(tests))
 	}
-	report(t, Targets(tests, read(t, filepath.Join(root, "Makefile"))))
+	report(t,
+		Targets(tests, read(t, filepath.Join(root, "Makefile"))+read(t, filepath.Join(root, "integration/long.mk"))))
 }
 
 func TestTargetsFindsTestsThatNeverRun(t *testing.T) {
-	const makefile = "test: build\n\t$(RUNTESTS) test $(TESTFLAGS)\n\nwarm:\n\t$(GO) test -tags long,warm -run " +
+	const makefile = "test: build\n\t$(RUNTESTS) test $(TESTFLAGS)\n\nlong/warm:\n\t$(GO) test -tags long,warm -run " +
 		"'TestWarm' ./a\n"
 	for test, want := range map[tier.Test]int{
 		{Package: "a", Name: "TestPlain"}:                  0,

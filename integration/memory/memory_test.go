@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
-	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -48,21 +46,7 @@ func do(t testing.TB, c *wire.Client, r *wire.Request, want int) *wire.Reply {
 	return reply
 }
 
-// useSmallPages makes the test run a copy of the server that was written page by page. The kernel may cache a file in
-// large folios, and then maps all of a folio at once. That adds up to 17 MiB that the server has never read to its
-// resident memory, depending on which program has last read or written the file.
-func useSmallPages(t *testing.T) {
-	program, name := testutil.MustGet(harness.Build())(t), filepath.Join(t.TempDir(), "aureole")
-	f := testutil.MustGet(os.OpenFile(name, os.O_WRONLY|os.O_CREATE, 0o700))(t)
-	for page := range slices.Chunk(testutil.MustGet(os.ReadFile(program))(t), os.Getpagesize()) {
-		testutil.MustGet(f.Write(page))(t)
-	}
-	testutil.Must(t, f.Close())
-	t.Setenv("AUREOLE_TEST_BINARY", name)
-}
-
 func TestIdleServerUsesBoundedMemory(t *testing.T) {
-	useSmallPages(t)
 	begin := time.Now()
 	s, target := start(t, harness.Options{})
 	t.Logf("built and started in %v", time.Since(begin))
@@ -70,8 +54,11 @@ func TestIdleServerUsesBoundedMemory(t *testing.T) {
 	defer c.Close()
 	do(t, c, &wire.Request{Method: "PUT", Path: "/" + bucket}, 200)
 	do(t, c, &wire.Request{Method: "GET", Path: "/"}, 200)
-	if u := usage(t, s); u.RSS > 60*mib {
-		t.Errorf("an idle server on an empty store takes %.1f MiB, want at most 60", float64(u.RSS)/mib)
+	u, program := usage(t, s), testutil.MustGet(os.Stat(s.Command().Path))(t)
+	t.Logf("%d MiB are resident, %d of them anonymous; the program has %d MiB", u.RSS/mib, u.Anonymous/mib,
+		program.Size()/mib)
+	if u.Anonymous == 0 || u.Anonymous > 24*mib {
+		t.Errorf("an idle server on an empty store has %.1f MiB of anonymous memory, want at most 24", float64(u.Anonymous)/mib)
 	}
 }
 

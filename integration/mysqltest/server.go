@@ -81,7 +81,7 @@ func (s *Server) initialize(options []string) error {
 	}
 	template := filepath.Join(testutil.Databases(), "mysql-data")
 	if err := os.CopyFS(s.dir+"/data", os.DirFS(template)); err != nil {
-		return fmt.Errorf(`%s: %w: run "make setup-system" as root`, template, err)
+		return fmt.Errorf(`%s: %w: run "make setup WHAT=system" as root`, template, err)
 	}
 	s.options = append([]string{
 		"--no-defaults", "--user=root", "--datadir=" + s.dir + "/data", "--socket=" + s.dir + "/socket",

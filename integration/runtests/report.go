@@ -155,16 +155,12 @@ func (r *report) summarize(ran tier.Tier, took time.Duration) {
 	r.slowest("packages", r.packages)
 	r.slowest("tests", r.tests)
 	fmt.Fprintln(r.out, "\nLeft out:")
-	var others []string
 	for _, t := range tier.All() {
-		switch {
-		case t.Steps == nil:
-			others = append(others, t.Target)
-		case t.Target != ran.Target && ran.Tag != "long": // the long tier includes the other three
+		if t.Steps != nil && t.Target != ran.Target && ran.Tag != "long" { // the long tier includes the other three
 			fmt.Fprintf(r.out, "  make %-12s %s\n", t.Target, t.About)
 		}
 	}
-	fmt.Fprintf(r.out, "  make %s: see CONTRIBUTING.md\n", strings.Join(others, ", "))
+	fmt.Fprintln(r.out, "  make test-all     all tiers, and the long tests that \"make help\" lists")
 	fmt.Fprint(r.out, strings.Join(r.reasons[:min(len(r.reasons), 3)], ""))
 	if len(r.failed) > 0 {
 		fmt.Fprintf(r.out, "\nFailed:\n  %s\n", strings.Join(r.failed, "\n  "))

@@ -38,7 +38,7 @@ func TestFirstHour(t *testing.T) {
 		g.expect(t, `grep -cwE 'svm|vmx' /proc/cpuinfo || true`, "0")
 		g.expect(t, `cat /sys/class/dmi/id/board_asset_tag`, g.id)
 		g.expect(t, `cat /sys/devices/system/cpu/cpu*/topology/physical_package_id | uniq`, "0")
-		// The tiny image starts with one processor, so it uses only the first of the queues that the card has.
+		// The tiny image starts with one processor, so it uses only the first of the queues that the interface has.
 		g.expect(t, `grep -c 'virtio0-input' /proc/interrupts`, "2")
 		m.expect(t, `tr -d '\0 ' </proc/$(cat /run/libvirt/qemu/`+g.id+`.pid)/cmdline |
 			grep -oE 'cores=1,threads=2|"qom-type":"iothread"|"direct":true|"vhost":true' | sort -u`,

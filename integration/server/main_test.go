@@ -25,7 +25,7 @@ var (
 const lanAddress = "192.0.2.1"
 
 func TestMain(m *testing.M) {
-	if cards, err := net.Interfaces(); err != nil || len(cards) != 1 {
+	if nics, err := net.Interfaces(); err != nil || len(nics) != 1 {
 		fmt.Fprintln(os.Stderr, `these tests need an empty network namespace; run "make test-server"`)
 		os.Exit(1)
 	}

@@ -23,8 +23,8 @@ func BalancerMAC(a netip.Addr, slot int) [6]byte {
 	return [6]byte(append([]byte{byte(slot>>8)<<4 | 0x0f, byte(slot)}, a.AsSlice()...))
 }
 
-// ProxyCard is an interface in the namespace of a balancer.
-type ProxyCard struct {
+// ProxyInterface is an interface in the namespace of a balancer.
+type ProxyInterface struct {
 	Link         string
 	MAC          net.HardwareAddr
 	Addr         netip.Addr
@@ -32,10 +32,10 @@ type ProxyCard struct {
 }
 
 // EnsureBalancer makes a namespace, which must have its rules, a guest of the network's namespace n. A packet leaves by
-// the card that has its source address. EnsureBalancer returns the links that take the places of the guest's taps.
-func (n *Namespace) EnsureBalancer(own *Namespace, cards []ProxyCard) (taps []netlink.Link, _ error) {
+// the interface that has its source address. EnsureBalancer returns the links that take the places of the guest's taps.
+func (n *Namespace) EnsureBalancer(own *Namespace, nics []ProxyInterface) (taps []netlink.Link, _ error) {
 	var addrs []netip.Addr
-	for _, c := range cards {
+	for _, c := range nics {
 		addrs = append(addrs, c.Addr)
 	}
 	err := errors.Join(own.EnsureName(), own.EnsureLocal(addrs), own.Do(func() error {
@@ -53,7 +53,7 @@ func (n *Namespace) EnsureBalancer(own *Namespace, cards []ProxyCard) (taps []ne
 		return nil, err
 	}
 	var rules []netlink.Rule
-	for _, c := range cards {
+	for _, c := range nics {
 		ends, err := ensureVeth([2]*Namespace{own, n}, c.Link, [2]net.HardwareAddr{c.MAC, RouterMAC[:]}, c.MTU)
 		if err != nil {
 			return nil, err

@@ -27,12 +27,13 @@ func joinUplinks(l netlink.Link) error {
 	return nil
 }
 
-// borrowed is the value of the setting "forwarding" of a card that forwards only because guests need it. The kernel
-// treats every value but 0 alike, so the setting itself records who has switched it on, for all processes and until the
-// host restarts. An administrator or a container engine that switches forwarding on replaces the value with 1.
+// borrowed is the value of the setting "forwarding" of an interface that forwards only because guests need it. The
+// kernel treats every value but 0 alike, so the setting itself records who has switched it on, for all processes and
+// until the host restarts. An administrator or a container engine that switches forwarding on replaces the value with
+// 1.
 const borrowed = "2"
 
-func forwardingPath(card string) string { return "ipv4/conf/" + card + "/forwarding" }
+func forwardingPath(nic string) string { return "ipv4/conf/" + nic + "/forwarding" }
 
 const settingsDir = "/proc/sys/net/"
 
@@ -45,16 +46,16 @@ func setting(path string) (string, error) {
 	return strings.TrimSpace(string(value)), err
 }
 
-// Card is an interface of the host that forwards only because guests need it.
-type Card struct {
+// Interface is an interface of the host that forwards only because guests need it.
+type Interface struct {
 	Name   string
 	Bridge bool
 	Off    bool // BorrowForwarding has yet to be called
 }
 
-// Cards returns the cards whose forwarding is borrowed, and those that do not forward and have to. These are the cards
-// with a default route, those of lans, and those in a subnet that overlaps one of the given blocks.
-func Cards(blocks []netip.Prefix, lans []Subnet) ([]Card, error) {
+// Interfaces returns the interfaces whose forwarding is borrowed, and those that do not forward and have to. These are
+// the interfaces with a default route, those of lans, and those in a subnet that overlaps one of the given blocks.
+func Interfaces(blocks []netip.Prefix, lans []Subnet) ([]Interface, error) {
 	routes, err := netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Dst: nil}, netlink.RT_FILTER_DST)
 	if err != nil {
 		return nil, fmt.Errorf("default routes: %w", err)
@@ -80,7 +81,7 @@ func Cards(blocks []netip.Prefix, lans []Subnet) ([]Card, error) {
 	if err != nil {
 		return nil, err
 	}
-	var cards []Card
+	var nics []Interface
 	for _, l := range links {
 		a := l.Attrs()
 		if a.Group == UplinkGroup || a.Name == "lo" {
@@ -91,14 +92,14 @@ func Cards(blocks []netip.Prefix, lans []Subnet) ([]Card, error) {
 			return nil, err
 		}
 		if off := value == "0"; value == borrowed || off && needed[a.Index] {
-			cards = append(cards, Card{a.Name, l.Type() == "bridge", off})
+			nics = append(nics, Interface{a.Name, l.Type() == "bridge", off})
 		}
 	}
-	return cards, nil
+	return nics, nil
 }
 
-// BorrowForwarding makes a card forward. The caller has restricted where its packets may go.
-func BorrowForwarding(card string) error { return set([]Sysctl{{forwardingPath(card), borrowed}}) }
+// BorrowForwarding makes an interface forward. The caller has restricted where its packets may go.
+func BorrowForwarding(nic string) error { return set([]Sysctl{{forwardingPath(nic), borrowed}}) }
 
 // HasUplinks reports whether any server has a link to a network or to other hosts.
 func HasUplinks() (bool, error) {
@@ -113,11 +114,11 @@ func ReturnForwarding() error {
 	if used, err := HasUplinks(); err != nil || used {
 		return err
 	}
-	cards, err := Cards(nil, nil)
+	nics, err := Interfaces(nil, nil)
 	if value, _ := setting(ipv6Forwarding); value == borrowed {
 		err = errors.Join(err, setIPv6Forwarding("0"))
 	}
-	for _, c := range cards {
+	for _, c := range nics {
 		err = errors.Join(err, set([]Sysctl{{forwardingPath(c.Name), "0"}}))
 	}
 	return err

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// IPv6 has one switch for all cards. The setting "forwarding" of a card only says whether the host acts as a router on
-// that link, and so ignores router advertisements.
+// IPv6 has one switch for all interfaces. The setting "forwarding" of an interface only says whether the host acts as a
+// router on that link, and so ignores router advertisements.
 const (
 	ipv6Settings   = "ipv6/conf/"
 	ipv6Forwarding = ipv6Settings + "all/forwarding"
@@ -47,22 +47,22 @@ func ReadIPv6Forwarding() (IPv6Forwarding, error) {
 // BorrowIPv6Forwarding makes the host forward IPv6. The caller has restricted where packets may go.
 func BorrowIPv6Forwarding() error { return setIPv6Forwarding(borrowed) }
 
-// setIPv6Forwarding sets the switch without its side effects: the kernel copies the value to every card, and deletes
-// the routes that the cards have from router advertisements unless accept_ra is 2. If the process is killed between two
-// steps, the cards still accept advertisements.
+// setIPv6Forwarding sets the switch without its side effects: the kernel copies the value to every interface, and
+// deletes the routes that the interfaces have from router advertisements unless accept_ra is 2. If the process is
+// killed between two steps, the interfaces still accept advertisements.
 func setIPv6Forwarding(value string) error {
-	cards, err := os.ReadDir(settingsDir + ipv6Settings)
+	nics, err := os.ReadDir(settingsDir + ipv6Settings)
 	if err != nil {
 		return err
 	}
 	var protect, restore, unprotect []Sysctl
-	for _, c := range cards {
+	for _, c := range nics {
 		if c.Name() == "all" {
 			continue
 		}
 		present := func(name string) Sysctl {
 			path := ipv6Settings + c.Name() + "/" + name
-			value, _ := setting(path) // the card may be gone, and set then skips it
+			value, _ := setting(path) // the interface may be gone, and set then skips it
 			return Sysctl{path, value}
 		}
 		router, accepts := present("forwarding"), present("accept_ra")

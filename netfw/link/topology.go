@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Subnet is a block of addresses that an Ethernet card of the host reaches without a router.
+// Subnet is a block of addresses that an Ethernet interface of the host reaches without a router.
 type Subnet struct {
 	netip.Prefix
-	Index int    // of the card
-	Card  string // its name
+	Index     int    // of the interface
+	Interface string // its name
 }
 
 // Topology describes how the host is connected, without the links and routes that this package has made.
@@ -25,7 +25,7 @@ type Topology struct {
 	Routers []netip.Addr
 	// Subnets are sorted, the longest prefix first.
 	Subnets []Subnet
-	// Default4 and Default6 are the indexes of the cards with the best default routes, or 0.
+	// Default4 and Default6 are the indexes of the interfaces with the best default routes, or 0.
 	Default4, Default6 int
 }
 
@@ -35,12 +35,12 @@ func ReadTopology() (*Topology, error) {
 	addrs, addrsErr := Addresses()
 	routes, routesErr := whole(func() ([]netlink.Route, error) { return netlink.RouteList(nil, netlink.FAMILY_ALL) })
 	if err := errors.Join(linksErr, addrsErr, routesErr); err != nil {
-		return nil, fmt.Errorf("cards and routes of the host: %w", err)
+		return nil, fmt.Errorf("interfaces and routes of the host: %w", err)
 	}
-	t, cards := &Topology{}, map[int]string{}
+	t, nics := &Topology{}, map[int]string{}
 	for _, l := range links {
 		if a := l.Attrs(); a.EncapType == "ether" && a.Group != UplinkGroup {
-			cards[a.Index] = a.Name
+			nics[a.Index] = a.Name
 		}
 	}
 	for _, a := range addrs {
@@ -55,13 +55,13 @@ func ReadTopology() (*Topology, error) {
 				t.Routers = append(t.Routers, fromIP(hop.Gw))
 			}
 			switch dst := fromIPNet(r.Dst); {
-			case cards[hop.LinkIndex] == "":
+			case nics[hop.LinkIndex] == "":
 			case dst.Bits() == 0 && r.Family == netlink.FAMILY_V4:
 				t.Default4 = hop.LinkIndex
 			case dst.Bits() == 0:
 				t.Default6 = hop.LinkIndex
 			case hop.Gw == nil && dst.Addr().IsGlobalUnicast() && !dst.IsSingleIP():
-				t.Subnets = append(t.Subnets, Subnet{dst, hop.LinkIndex, cards[hop.LinkIndex]})
+				t.Subnets = append(t.Subnets, Subnet{dst, hop.LinkIndex, nics[hop.LinkIndex]})
 			}
 		}
 	}

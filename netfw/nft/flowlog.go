@@ -42,7 +42,7 @@ type Flow struct {
 	Src, Dst          netip.AddrPort // the ports are 0 except for TCP and UDP
 	// TCPFlags has FIN, SYN and RST of all packets, and ACK if it came with SYN.
 	TCPFlags uint8
-	// Packets counts a segment that a network card is to divide as one packet. Bytes includes IP headers.
+	// Packets counts a segment that a network interface is to divide as one packet. Bytes includes IP headers.
 	Packets, Bytes uint64
 }
 

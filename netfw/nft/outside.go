@@ -17,9 +17,9 @@ type Outside struct {
 	Probes string
 	// Hosts is the name of the uplink that leads to other hosts. Its packets may have any source.
 	Hosts string
-	// Cards are the interfaces that forward only for the sake of guests. Their packets may go only to interfaces of the
-	// device group UplinkGroup, which includes the uplinks of other servers on the host.
-	Cards       []Card
+	// Interfaces are the interfaces that forward only for the sake of guests. Their packets may go only to interfaces
+	// of the device group UplinkGroup, which includes the uplinks of other servers on the host.
+	Interfaces  []Interface
 	UplinkGroup uint32
 	// Masquerade replaces the source address of packets from an uplink with the host's address, unless they leave by
 	// another uplink, or by one of LANs with an address of that LAN. Unique local IPv6 addresses are always replaced.
@@ -33,8 +33,8 @@ type Outside struct {
 	Cluster *Cluster
 }
 
-// Card is an interface of the host.
-type Card struct {
+// Interface is an interface of the host.
+type Interface struct {
 	Name string
 	// Bridge says that packets may leave by the same interface. With br_netfilter, the frames between the ports of a
 	// bridge pass the forward hook in that way.
@@ -43,8 +43,8 @@ type Card struct {
 
 // LAN is a subnet of the host that has public addresses.
 type LAN struct {
-	Card   string
-	Subnet netip.Prefix
+	Interface string
+	Subnet    netip.Prefix
 }
 
 // Service is a port of the host.
@@ -132,7 +132,8 @@ func compileOutside(o Outside) desiredObjects {
 		leave = append(leave, accepts("to probes "+o.Probes, named(expr.MetaKeyOIFNAME, o.Probes)))
 	}
 	for _, l := range o.LANs {
-		leave = append(leave, accepts("from "+l.Subnet.String()+" to "+l.Card, oif(l.Card), within(l.Subnet, true)))
+		leave = append(leave, accepts("from "+l.Subnet.String()+" to "+l.Interface, oif(l.Interface),
+			within(l.Subnet, true)))
 	}
 	if !o.Masquerade {
 		marked, text = join(marked, within(netip.MustParsePrefix("fc00::/7"), true)), "unique local: "+text
@@ -173,7 +174,7 @@ func throughHost(o Outside) []rule {
 	if o.IPv6 != nil {
 		rules = append(rules, verdict("IPv6", jump("forward6"), ipv6()))
 	}
-	for _, c := range o.Cards {
+	for _, c := range o.Interfaces {
 		if c.Bridge {
 			rules = append(rules, accepts("within "+c.Name, iif(c.Name), oif(c.Name)))
 		}

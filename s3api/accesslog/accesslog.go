@@ -39,8 +39,8 @@ type Log struct {
 	stop context.CancelFunc
 	done sync.WaitGroup
 
-	memory  *throttle.Share[string] // by the account of the logged bucket
-	dropped atomic.Int64            // records
+	memory  *throttle.Pool[string] // by the account of the logged bucket
+	dropped atomic.Int64           // records
 
 	mu struct {
 		sync.Mutex
@@ -79,7 +79,7 @@ func New(cfg Config) *Log {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	l := &Log{cfg: cfg, full: make(chan struct{}, 1), memory: throttle.NewShare[string](int64(cfg.Memory))}
+	l := &Log{cfg: cfg, full: make(chan struct{}, 1), memory: throttle.NewPool[string](int64(cfg.Memory))}
 	l.mu.batches, l.mu.bytes = map[destination]*batch{}, map[string]int{}
 	ctx, stop := context.WithCancel(context.Background())
 	l.stop = stop

@@ -70,7 +70,7 @@ type measured struct {
 	running context.Context // done when the running measurement has ended or is late; nil if there is none
 }
 
-// Usage returns figures for metrics and for the placement of blobs. If the disk does not respond at once, the figures
+// Usage returns metrics for metrics and for the placement of blobs. If the disk does not respond at once, the metrics
 // about space are those of an earlier call.
 func (d *Device) Usage() Usage {
 	u := d.measureInTime()
@@ -105,7 +105,7 @@ func (d *Device) measureInTime() Usage {
 	return m.last
 }
 
-// measure returns the figures about space, which need the disk and the lock of the index.
+// measure returns the metrics about space, which need the disk and the lock of the index.
 func (d *Device) measure() (u Usage) {
 	for _, s := range d.segments() {
 		u.Segments++

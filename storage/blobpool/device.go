@@ -24,7 +24,7 @@ type Device interface {
 	Verify(ctx context.Context, ref blobref.Ref, limit func(ctx context.Context, n int) error) error
 	Prefetch(ctx context.Context, refs ...blobref.Ref) error
 	Quarantine(ctx context.Context, ref blobref.Ref) error
-	Usage() blob.Usage // must not block; the figures may be some seconds old
+	Usage() blob.Usage // must not block; the metrics may be some seconds old
 	Close() error
 }
 

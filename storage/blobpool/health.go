@@ -152,7 +152,7 @@ func (p *Pool) note(d *device, err error) {
 	}
 }
 
-// DeviceUsage has figures about a device for metrics and admin commands.
+// DeviceUsage has metrics about a device for metrics and admin commands.
 type DeviceUsage struct {
 	Device   ring.Device // only the ID is set if the device is not in the ring
 	Attached bool
@@ -164,7 +164,7 @@ type DeviceUsage struct {
 	Blob     blob.Usage
 }
 
-// Usage returns figures about all devices that are in the ring or attached, sorted by ID.
+// Usage returns metrics about all devices that are in the ring or attached, sorted by ID.
 func (p *Pool) Usage() []DeviceUsage {
 	v := p.view.Load()
 	var us []DeviceUsage

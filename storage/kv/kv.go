@@ -103,7 +103,7 @@ type Result struct {
 	Index Index // index of the commit, which is the revision of all keys that it has put
 }
 
-// Usage has figures about an engine.
+// Usage has metrics about an engine.
 type Usage struct {
 	DiskBytes     uint64 // size of the files of the store
 	FreeBytes     uint64 // free space of the device; 0 if unknown
@@ -145,7 +145,7 @@ type Store interface {
 	// Shards returns the number of shards, including the control shard. It never changes after the store was created.
 	Shards() int
 
-	// Usage returns figures for metrics.
+	// Usage returns metrics for metrics.
 	Usage() Usage
 
 	// Close closes the store. Commits that are waiting return their result or ErrUnknownOutcome.

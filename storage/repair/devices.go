@@ -135,7 +135,7 @@ func (m *Manager) Removable(ctx context.Context, d ring.Device) error {
 		return nil
 	}
 	defer release()
-	// the figures of a remote device may be old
+	// the metrics of a remote device may be old
 	return dev.Each(ctx, 0, 0, func(blob.Info) error { return ErrNotEmpty })
 }
 

@@ -84,7 +84,7 @@ func New(cfg Config, pool *blobpool.Pool, source Source, liveness Liveness) (*Re
 	return r, nil
 }
 
-// Counters returns the figures for metrics.
+// Counters returns the metrics for metrics.
 func (r *Repairer) Counters() *Counters { return &r.counters }
 
 // report enqueues a damage report. It never blocks.

@@ -22,7 +22,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func settings() adminapi.Config {
-	metrics := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "figures") })
+	metrics := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "metrics") })
 	return adminapi.Config{
 		Readiness: func(context.Context) (_, _ []string) { return nil, nil }, Metrics: metrics,
 		WaitingFor: func(context.Context) []string { return []string{"node b does not respond"} },

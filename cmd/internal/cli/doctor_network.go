@@ -38,7 +38,7 @@ func judgePool(cfg config.Config, t *link.Topology) finding {
 	}
 	if lans := c.LANs(t); len(lans) > 0 {
 		return finding{"network", passed,
-			fmt.Sprintf("public addresses are on the LAN %s of %s", lans[0].Prefix, lans[0].Card), ""}
+			fmt.Sprintf("public addresses are on the LAN %s of %s", lans[0].Prefix, lans[0].Interface), ""}
 	}
 	return finding{"network", passed, "public addresses are on no LAN; other machines need a route to reach guests", ""}
 }

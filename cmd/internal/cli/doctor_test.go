@@ -54,7 +54,7 @@ func TestDoctorJudgesWhetherPacketsPass(t *testing.T) {
 
 func TestDoctorSaysWhoReachesPublicAddresses(t *testing.T) {
 	host := &link.Topology{Routers: []netip.Addr{netip.MustParseAddr("192.168.1.1")},
-		Subnets: []link.Subnet{{Prefix: netip.MustParsePrefix("192.168.1.0/24"), Card: "eth1"}}}
+		Subnets: []link.Subnet{{Prefix: netip.MustParsePrefix("192.168.1.0/24"), Interface: "eth1"}}}
 	for pool, want := range map[string]string{
 		"192.168.1.0/27": "include 192.168.1.1", "192.168.1.192/27": "of eth1", "100.65.0.0/16": "on no LAN",
 	} {

@@ -151,7 +151,8 @@ func (p *program) imageTiny() *cobra.Command {
 		Use:   "tiny",
 		Short: "Build a small Linux image from Debian packages, make it a public machine image, and print its id",
 		Long: `Build a small Linux image from the packages of the Debian release that this runs on, and make it a public machine image
-unless it is one already. It boots in seconds, knows ssh, user data and instance metadata, and suits tests and first steps.
+unless it is one already. It boots in seconds, knows ssh, user data and instance metadata,
+	and suits tests and first steps.
 If the server only simulates instances, nothing is built, and the id is that of the image aureole-simulated.`,
 		Args: args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -226,7 +227,7 @@ func (p *program) imageWarm() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "warm AMI",
 		Short: "Boot an image once, so that its instances start from memory",
-		Long: `Boot an image of the root account up to the point where it needs a network card, and keep its memory and disk. Instances with the
+		Long: `Boot an image of the root account up to the point where it needs a network nic, and keep its memory and disk. Instances with the
 processors and the memory of --type then begin there. The guest must take part, as the tiny image does:
 see docs/reference/ec2-launch.md.
 "aws ec2 disable-fast-launch" undoes it.`,

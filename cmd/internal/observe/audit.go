@@ -16,7 +16,7 @@ func Audit(t *audit.Trail) prometheus.Collector {
 	age := gauge("audit_copy_age_seconds",
 		"Age of the audit's newest complete copy on another node; 0 if no copy is needed.")
 	return prometheus.CollectorFunc(func(ch chan<- prometheus.Metric) {
-		send := func(f figure, value int64, labels ...string) {
+		send := func(f value, value int64, labels ...string) {
 			ch <- prometheus.MustNewConstMetric(f.desc, f.kind, float64(value), labels...)
 		}
 		send(age, int64(t.CopyAge().Seconds()))

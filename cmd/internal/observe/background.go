@@ -8,7 +8,7 @@ import (
 
 // Background returns a collector for the background work of the object store.
 func Background(of func() object.Background) prometheus.Collector {
-	return &background{of: of, figures: []backgroundFigure{
+	return &background{of: of, metrics: []backgroundMetric{
 		{gauge("outbox_waiting", "Notifications and replicas that wait to be sent."),
 			func(b object.Background) int64 { return b.Waiting }},
 		{counter("outbox_given_up_total", "Notifications that were given up."), func(b object.Background) int64 {
@@ -30,17 +30,17 @@ func Background(of func() object.Background) prometheus.Collector {
 
 type background struct {
 	of      func() object.Background
-	figures []backgroundFigure
+	metrics []backgroundMetric
 }
 
-type backgroundFigure struct {
-	figure
+type backgroundMetric struct {
+	value
 	of func(object.Background) int64
 }
 
 // Describe implements prometheus.Collector.
 func (c *background) Describe(ch chan<- *prometheus.Desc) {
-	for _, f := range c.figures {
+	for _, f := range c.metrics {
 		ch <- f.desc
 	}
 }
@@ -48,7 +48,7 @@ func (c *background) Describe(ch chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (c *background) Collect(ch chan<- prometheus.Metric) {
 	b := c.of()
-	for _, f := range c.figures {
+	for _, f := range c.metrics {
 		ch <- prometheus.MustNewConstMetric(f.desc, f.kind, float64(f.of(b)))
 	}
 }

@@ -16,7 +16,7 @@ func Controllers(metrics *controller.Metrics) prometheus.Collector {
 	seconds := counter("controller_reconcile_seconds_total", "Total duration of the finished reconciles.", label)
 	return prometheus.CollectorFunc(func(ch chan<- prometheus.Metric) {
 		for name, s := range metrics.Stats() {
-			for f, value := range map[figure]float64{
+			for f, value := range map[value]float64{
 				keys: float64(s.Keys), active: float64(s.Active),
 				reconciles: float64(s.Reconciles), failures: float64(s.Failures), seconds: s.Time.Seconds(),
 			} {

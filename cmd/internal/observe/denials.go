@@ -146,8 +146,8 @@ type DenialNodes interface {
 	AskDenials(ctx context.Context, request []byte, accept func(response []byte) error) (missing int)
 }
 
-// Share lets Why find the denials of other nodes, and those nodes the denials of this node. Call it before Why.
-func (d *Denials) Share(nodes DenialNodes) {
+// Connect lets Why find the denials of other nodes, and those nodes the denials of this node. Call it before Why.
+func (d *Denials) Connect(nodes DenialNodes) {
 	d.nodes = nodes
 	nodes.ServeDenials(func(_ context.Context, request []byte) ([]byte, error) {
 		var q denialQuery

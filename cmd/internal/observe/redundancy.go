@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/cluster"
 )
 
-// Redundancy is a collector for the redundancy that "aureole status" shows. It asks for the figures at each scrape.
+// Redundancy is a collector for the redundancy that "aureole status" shows. It asks for the metrics at each scrape.
 type Redundancy func(context.Context) cluster.Redundancy
 
 // Describe implements prometheus.Collector. It describes nothing, so that registering it asks no node.

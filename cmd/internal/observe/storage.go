@@ -43,29 +43,29 @@ func Register(reg *prometheus.Registry, s Sources) error {
 	return nil
 }
 
-// figure is a metric that is read at each scrape.
-type figure struct {
+// value is a metric that is read at each scrape.
+type value struct {
 	desc *prometheus.Desc
 	kind prometheus.ValueType
 }
 
-func gauge(name, help string, labels ...string) figure {
-	return figure{prometheus.NewDesc("aureole_"+name, help, labels, nil), prometheus.GaugeValue}
+func gauge(name, help string, labels ...string) value {
+	return value{prometheus.NewDesc("aureole_"+name, help, labels, nil), prometheus.GaugeValue}
 }
 
-func counter(name, help string, labels ...string) figure {
-	return figure{prometheus.NewDesc("aureole_"+name, help, labels, nil), prometheus.CounterValue}
+func counter(name, help string, labels ...string) value {
+	return value{prometheus.NewDesc("aureole_"+name, help, labels, nil), prometheus.CounterValue}
 }
 
 // storage collects the metrics of the store, the devices and the repair.
 type storage struct {
 	src    Sources
-	conns  figure
-	store  []storeFigure
-	device []deviceFigure
-	state  figure
-	ring   []ringFigure
-	repair []repairFigure
+	conns  value
+	store  []storeMetric
+	device []deviceMetric
+	state  value
+	ring   []ringMetric
+	repair []repairMetric
 
 	report struct { // cached for a version of the ring, because it is expensive
 		sync.Mutex
@@ -74,23 +74,23 @@ type storage struct {
 	}
 }
 
-type storeFigure struct {
-	figure
+type storeMetric struct {
+	value
 	of func(kv.Usage) float64
 }
 
-type deviceFigure struct {
-	figure
+type deviceMetric struct {
+	value
 	of func(blobpool.DeviceUsage) float64
 }
 
-type ringFigure struct {
-	figure
+type ringMetric struct {
+	value
 	of func(*ring.Ring, ring.Report) float64
 }
 
-type repairFigure struct {
-	figure
+type repairMetric struct {
+	value
 	of func(*repair.Counters) int64
 }
 
@@ -99,7 +99,7 @@ func newStorage(src Sources) *storage {
 		src:   src,
 		conns: gauge("connections", "Open connections of the API."),
 		state: gauge("device_state", "1 for the state a device is in.", "device", "path", "state", "health"),
-		store: []storeFigure{
+		store: []storeMetric{
 			{gauge("store_disk_bytes", "Bytes of the store's files."), func(u kv.Usage) float64 {
 				return float64(u.DiskBytes)
 			}},
@@ -134,7 +134,7 @@ func newStorage(src Sources) *storage {
 			{gauge("store_damaged_files", "Files of the store found damaged since the start."),
 				func(u kv.Usage) float64 { return float64(u.Damaged) }},
 		},
-		device: []deviceFigure{
+		device: []deviceMetric{
 			{gauge("device_blobs", "Blobs on a device.", "device", "path"), func(u blobpool.DeviceUsage) float64 {
 				return float64(u.Blob.Blobs)
 			}},
@@ -157,7 +157,7 @@ func newStorage(src Sources) *storage {
 			{counter("device_corrupt_total", "Damaged replicas met.", "device", "path"),
 				func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Corrupt) }},
 		},
-		ring: []ringFigure{
+		ring: []ringMetric{
 			{gauge("ring_version", "Version of the ring in use."), func(r *ring.Ring, _ ring.Report) float64 {
 				return float64(r.Version())
 			}},
@@ -174,15 +174,15 @@ func newStorage(src Sources) *storage {
 			{gauge("ring_pending_moves", "Replicas the ring has still to move."),
 				func(_ *ring.Ring, p ring.Report) float64 { return float64(p.Misplaced) }},
 		},
-		repair: repairFigures(),
+		repair: repairMetrics(),
 	}
 }
 
-func repairFigures() []repairFigure {
-	c := func(name, help string, of func(*repair.Counters) int64) repairFigure {
-		return repairFigure{counter("repair_"+name+"_total", help), of}
+func repairMetrics() []repairMetric {
+	c := func(name, help string, of func(*repair.Counters) int64) repairMetric {
+		return repairMetric{counter("repair_"+name+"_total", help), of}
 	}
-	return []repairFigure{
+	return []repairMetric{
 		{gauge("repair_misplaced_copies", "Replicas missing or lying elsewhere at the end of the last pass."),
 			func(c *repair.Counters) int64 { return c.Misplaced.Load() }},
 		{gauge("repair_lost_copies", "Damaged replicas without a good one that the last full scrub or a read met."),
@@ -241,13 +241,13 @@ func (s *storage) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (s *storage) Collect(ch chan<- prometheus.Metric) {
-	send := func(f figure, v float64, labels ...string) {
+	send := func(f value, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(f.desc, f.kind, v, labels...)
 	}
 	send(s.conns, float64(s.src.Conns()))
 	usage := s.src.Store()
 	for _, f := range s.store {
-		send(f.figure, f.of(usage))
+		send(f.value, f.of(usage))
 	}
 	for _, u := range s.src.Devices() {
 		id, path := strconv.Itoa(int(u.Device.ID)), u.Device.Hint
@@ -257,16 +257,16 @@ func (s *storage) Collect(ch chan<- prometheus.Metric) {
 		}
 		send(s.state, 1, id, path, u.Device.State.String(), health)
 		for _, f := range s.device {
-			send(f.figure, f.of(u), id, path)
+			send(f.value, f.of(u), id, path)
 		}
 	}
 	rg := s.src.Ring()
 	rep := s.reportOf(rg)
 	for _, f := range s.ring {
-		send(f.figure, f.of(rg, rep))
+		send(f.value, f.of(rg, rep))
 	}
 	for _, f := range s.repair {
-		send(f.figure, float64(f.of(s.src.Repair)))
+		send(f.value, float64(f.of(s.src.Repair)))
 	}
 }
 

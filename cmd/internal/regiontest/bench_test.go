@@ -27,18 +27,20 @@ var (
 	limit  = flag.Duration("region.limit", time.Hour, "after this time, or SIGUSR1, measure the size that was reached")
 	rounds = flag.Int("region.rounds", 3, "measurements of each call and of a restart, 1 to 5; the median counts")
 	rest   = flag.Duration("region.rest", time.Minute, "the time at rest, a multiple of 5s; hosts sweep each minute")
-	wait   = flag.Bool("region.await-figures", true, "wait up to five minutes for the figures of the last size")
-	flags  = flag.String("region.flags", "--cache-size 512MiB", "further flags of the control node")
-	lease  = flag.Duration("region.lease", 40*time.Second, "--host-lease: 20s, the default of hosts, or 40s")
-	spare  = flag.Int("region.spare-hosts", 0, "further hosts, to try many hosts with few instances")
-	plot   = flag.String("region.plot", "", "write the curves to this SVG file")
+	wait   = flag.Bool("region.await-measurements", true,
+		"wait up to five minutes for the measurements of the last size")
+	flags = flag.String("region.flags", "--cache-size 512MiB", "further flags of the control node")
+	lease = flag.Duration("region.lease", 40*time.Second, "--host-lease: 20s, the default of hosts, or 40s")
+	spare = flag.Int("region.spare-hosts", 0, "further hosts, to try many hosts with few instances")
+	plot  = flag.String("region.plot", "", "write the curves to this SVG file")
 )
 
 const (
 	// beat is a multiple of the period of heartbeats. Each measurement lasts whole beats.
 	beat = 5 * time.Second
-	// Hosts deliver the figures of their instances for CloudWatch within figuresTime after each figuresPeriod.
-	figuresPeriod, figuresTime = 5 * time.Minute, statsSpread + 2*beat
+	// Hosts deliver the measurements of their instances for CloudWatch within measurementsTime after each
+	// measurementsPeriod.
+	measurementsPeriod, measurementsTime = 5 * time.Minute, statsSpread + 2*beat
 )
 
 func hostsFor(size int) int { return size/perHost + *spare }
@@ -66,15 +68,15 @@ func BenchmarkRegion(b *testing.B) {
 // measurement is the benchmark of one size.
 type measurement struct {
 	*region
-	results  *results
-	column   map[string]float64
-	callers  []*caller
-	name     string
-	begun    time.Time
-	control  atomic.Int64 // the pid of the control node
-	launched atomic.Int64
-	idle     float64 // the control node's ms of CPU in a second of a typical beat at rest
-	figures  usage   // during a figuresTime
+	results      *results
+	column       map[string]float64
+	callers      []*caller
+	name         string
+	begun        time.Time
+	control      atomic.Int64 // the pid of the control node
+	launched     atomic.Int64
+	idle         float64 // the control node's ms of CPU in a second of a typical beat at rest
+	measurements usage   // during a measurementsTime
 }
 
 func (m *measurement) say(format string, args ...any) {
@@ -206,7 +208,7 @@ func (m *measurement) kill() {
 }
 
 // run builds the region and measures it, beside one of the size reference if that is smaller.
-func (m *measurement) run(b *testing.B, size, reference int, awaitFigures bool) {
+func (m *measurement) run(b *testing.B, size, reference int, awaitMeasurements bool) {
 	var progress sync.WaitGroup
 	progress.Go(func() { m.showProgress(b.Context()) })
 	b.Cleanup(progress.Wait)
@@ -227,34 +229,34 @@ func (m *measurement) run(b *testing.B, size, reference int, awaitFigures bool) 
 
 	launch := m.during(func() { m.launchAll(launching) })
 	count := float64(m.launched.Load())
-	m.report(figureSize, count)
+	m.report(measurementSize, count)
 	m.report("launch: seconds", launch.seconds)
-	m.report(figureLaunch, launch.control/count)
+	m.report(measurementLaunch, launch.control/count)
 	m.report("launch: hosts, ms of CPU per instance", launch.hosts/count)
 	time.Sleep(beat) // for the last status checks
 	full, known := m.liveKiB(), float64(m.verify("checker: seconds").known)
 	m.report("host: interfaces that it must know", known/hosts)
-	m.report(figureReceived, launch.received/known)
+	m.report(measurementReceived, launch.received/known)
 	m.report("host: KiB of memory per known interface", (full-before)/known)
-	m.report(figureMemory, (full-empty)/known)
+	m.report(measurementMemory, (full-empty)/known)
 
 	atRest := m.measureRest()
 	var small *measurement
 	if reference < size {
-		m.avoidFigures(8 * beat)
+		m.avoidMeasurements(8 * beat)
 		small = newReference(b, reference)
 	}
 	if m.measureCalls(small); small != nil {
 		small.kill() // a large region needs the memory
 	}
-	if awaitFigures && m.figures.seconds == 0 {
-		m.avoidFigures(figuresPeriod)
+	if awaitMeasurements && m.measurements.seconds == 0 {
+		m.avoidMeasurements(measurementsPeriod)
 	}
-	if f := m.figures; f.seconds > 0 {
-		m.report("at rest: control node with figures, % of a core",
-			(atRest+(f.control-atRest*f.seconds)/figuresPeriod.Seconds())/10)
+	if f := m.measurements; f.seconds > 0 {
+		m.report("at rest: control node with measurements, % of a core",
+			(atRest+(f.control-atRest*f.seconds)/measurementsPeriod.Seconds())/10)
 	}
-	m.report(figureRSS, mebibytes(status(m.front.PID()), "VmRSS"))
+	m.report(measurementRSS, mebibytes(status(m.front.PID()), "VmRSS"))
 	m.report("control node: MiB of peak RSS", mebibytes(status(m.front.PID()), "VmHWM"))
 	m.measureRestarts()
 }
@@ -291,7 +293,7 @@ func (m *measurement) launchAll(ctx context.Context) {
 }
 
 // verify runs the checker until the hosts have caught up.
-func (m *measurement) verify(figure string) *census {
+func (m *measurement) verify(measurement string) *census {
 	for begun := time.Now(); ; time.Sleep(beat) {
 		c, err := m.check(int(m.launched.Load()), nil)
 		if want := len(m.accounts) * perAccount / 10; err == nil && len(c.mirrors) != want {
@@ -299,36 +301,36 @@ func (m *measurement) verify(figure string) *census {
 		}
 		if err == nil || errors.Is(err, errIllegal) || time.Since(begun) > *timeout {
 			m.expect("the checker", err)
-			m.report(figure, time.Since(begun).Seconds())
+			m.report(measurement, time.Since(begun).Seconds())
 			return c
 		}
 		m.say("the hosts do not agree with the store yet: %.300v", err)
 	}
 }
 
-// avoidFigures returns when no figures are due for some time. If it has to wait for them, it measures them.
-func (m *measurement) avoidFigures(d time.Duration) {
-	last := time.Now().Truncate(figuresPeriod)
-	time.Sleep(time.Until(last.Add(figuresTime)))
-	if until := time.Until(last.Add(figuresPeriod - time.Second)); until < d {
-		m.say("waiting %.0f s for the figures of five minutes", until.Seconds())
+// avoidMeasurements returns when no measurements are due for some time. If it has to wait for them, it measures them.
+func (m *measurement) avoidMeasurements(d time.Duration) {
+	last := time.Now().Truncate(measurementsPeriod)
+	time.Sleep(time.Until(last.Add(measurementsTime)))
+	if until := time.Until(last.Add(measurementsPeriod - time.Second)); until < d {
+		m.say("waiting %.0f s for the measurements of five minutes", until.Seconds())
 		time.Sleep(until)
-		m.figures = m.during(func() { time.Sleep(figuresTime) })
+		m.measurements = m.during(func() { time.Sleep(measurementsTime) })
 	}
 }
 
-// measureRest returns the control node's mean ms of CPU in a second without figures.
+// measureRest returns the control node's mean ms of CPU in a second without measurements.
 func (m *measurement) measureRest() float64 {
 	var sum usage
 	var beats []float64
 	for range max(1, *rest/beat) {
-		m.avoidFigures(beat)
+		m.avoidMeasurements(beat)
 		u := m.during(func() { time.Sleep(beat) })
 		beats = append(beats, u.control/u.seconds)
 		sum = usage{sum.seconds + u.seconds, sum.control + u.control, sum.hosts + u.hosts, 0, sum.received + u.received}
 	}
 	m.idle = median(beats)
-	m.report(figureRest, sum.control/sum.seconds/10)
+	m.report(measurementRest, sum.control/sum.seconds/10)
 	m.report("at rest: µs of CPU a second of a host", 1000*sum.hosts/sum.seconds/float64(m.size))
 	m.report("at rest: bytes a second to a host", 1024*sum.received/sum.seconds/float64(m.size))
 	return sum.control / sum.seconds

@@ -53,24 +53,24 @@ func describe(c *caller, _ int) error {
 // The calls come at a steady rate, and in a last round as a burst. A burst is cheaper in a small region, where all
 // calls concern the same few hosts, which then get many changes in one delta.
 func (m *measurement) measureCalls(small *measurement) {
-	measure := func(figure string, a action, first, count int, within time.Duration) {
+	measure := func(measurement string, a action, first, count int, within time.Duration) {
 		var costs, ratios []float64
 		for round := first; round < first+count; round++ {
-			m.avoidFigures(4 * beat)
+			m.avoidMeasurements(4 * beat)
 			cost := m.cost(a, round, within)
 			if costs = append(costs, cost); small != nil {
 				ratios = append(ratios, cost/small.cost(a, round, within))
 			}
 		}
-		m.say("%s: the rounds took %.2f, side by side %.2f", figure, costs, ratios)
-		if m.report(figure, median(costs)); small != nil {
-			m.report(figure+", side by side with the smallest size", median(ratios))
+		m.say("%s: the rounds took %.2f, side by side %.2f", measurement, costs, ratios)
+		if m.report(measurement, median(costs)); small != nil {
+			m.report(measurement+", side by side with the smallest size", median(ratios))
 		}
 	}
 	// This call connects, and fills the caches, which hold all accounts only in a small region.
 	measure("DescribeInstances: an account's first", action{"DescribeInstances", 1, 0, describe}, 0, 1, steadyTime)
 	for _, a := range actions() {
-		measure(a.name+figureCall, a, 0, *rounds, steadyTime)
+		measure(a.name+measurementCall, a, 0, *rounds, steadyTime)
 		measure(a.name+": in a burst", a, *rounds, 1, 0)
 	}
 }

@@ -1,4 +1,4 @@
-// Package regiontest tests and measures a region with many hosts; "make bench-region" runs its benchmark.
+// Package regiontest tests and measures a region with many hosts; "make bench WHAT=region" runs its benchmark.
 //
 // The nodes with the store are processes of the real program. Each host is a compute-only node with the real agent and
 // connections of its own. Its hypervisor, its fence and its kernel's network are simulated. The hosts of a small region

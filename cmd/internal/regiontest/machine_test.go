@@ -103,8 +103,8 @@ func (m *machine) Kill(vm string)                               { _ = m.Destroy(
 // statsSpread is the time in which all machines return their statistics.
 const statsSpread = 45 * time.Second
 
-// Stats returns no sooner than statsAt after a full minute. If all hosts of a rack computed their figures at the same
-// moment, their heartbeats would wait for many seconds.
+// Stats returns no sooner than statsAt after a full minute. If all hosts of a rack computed their measurements at the
+// same moment, their heartbeats would wait for many seconds.
 func (m *machine) Stats(ctx context.Context, vm string) (hypervisor.Stats, error) {
 	if wait := time.Until(time.Now().Truncate(time.Minute).Add(m.statsAt)); wait > 0 {
 		controller.Sleep(m.served, wait)

@@ -23,9 +23,9 @@ func (m *measurement) measureRestarts() {
 		"until all hosts follow again"}
 	var seconds [len(names)][]float64
 	for range *rounds {
-		// Real hosts would not take the control node's cores for their garbage and their figures.
+		// Real hosts would not take the control node's cores for their garbage and their measurements.
 		m.liveKiB()
-		m.avoidFigures(40 * time.Second)
+		m.avoidMeasurements(40 * time.Second)
 		bare := m.handshakes()
 		renewed, serves, follow := m.restart()
 		for n, d := range []time.Duration{bare, renewed, serves, follow} {

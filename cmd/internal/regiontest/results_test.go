@@ -11,28 +11,29 @@ import (
 	"text/tabwriter"
 )
 
-// The names of the figures that are plotted.
+// The names of the measurements that are plotted.
 const (
-	figureSize     = "instances"
-	figureLaunch   = "launch: control node, ms of CPU per instance"
-	figureReceived = "host: KiB received per known interface"
-	figureMemory   = "host: further KiB of memory per known interface" // beyond an empty host
-	figureRest     = "at rest: control node, % of a core"
-	figureRSS      = "control node: MiB of RSS"
-	figureCall     = ": ms of CPU" // of the control node; follows the action
+	measurementSize     = "instances"
+	measurementLaunch   = "launch: control node, ms of CPU per instance"
+	measurementReceived = "host: KiB received per known interface"
+	measurementMemory   = "host: further KiB of memory per known interface" // beyond an empty host
+	measurementRest     = "at rest: control node, % of a core"
+	measurementRSS      = "control node: MiB of RSS"
+	measurementCall     = ": ms of CPU" // of the control node; follows the action
 )
 
-// results are the figures of each size, by their names.
+// results are the measurements of each size, by their names.
 type results struct {
 	names   []string
 	columns []map[string]float64
 }
 
-// addColumn returns the figures of a further size.
+// addColumn returns the measurements of a further size.
 func (r *results) addColumn(size int) map[string]float64 {
-	column := map[string]float64{figureSize: float64(size)}
+	column := map[string]float64{measurementSize: float64(size)}
 	r.columns = append(r.columns, column)
-	slices.SortFunc(r.columns, func(a, b map[string]float64) int { return cmp.Compare(a[figureSize], b[figureSize]) })
+	slices.SortFunc(r.columns,
+		func(a, b map[string]float64) int { return cmp.Compare(a[measurementSize], b[measurementSize]) })
 	return column
 }
 
@@ -61,7 +62,8 @@ func (r *results) print(to io.Writer) error {
 	return table.Flush()
 }
 
-// baseline has the figures of d9179a77, where every host followed all rows. They are from the benchmark of 96425c90.
+// baseline has the measurements of d9179a77, where every host followed all rows. They are from the benchmark of
+// 96425c90.
 //
 //go:embed testdata/baseline.json
 var baseline []byte
@@ -71,20 +73,21 @@ func (r *results) plot() []byte {
 	var old []map[string]float64
 	_ = json.Unmarshal(baseline, &old) // the plot would show the failure
 	all := slices.Concat(old, r.columns)
-	smallest := min(all[0][figureSize], r.columns[0][figureSize])
+	smallest := min(all[0][measurementSize], r.columns[0][measurementSize])
 	svg := []byte(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 900 570" font-family="sans-serif" ` +
 		`font-size="12" text-anchor="middle"><rect width="900" height="570" fill="#fff"/>` +
 		`<text x="450" y="560">Instances in the region. The CPU of calls is that of the control node. ` +
 		`Dashed: commit d9179a77, in an earlier run.</text>` + "\n")
 	for n, name := range []string{
-		"RunInstances" + figureCall, "TerminateInstances" + figureCall, "DescribeInstances" + figureCall,
-		"AuthorizeSecurityGroupIngress" + figureCall, figureMemory, figureReceived, figureLaunch, figureRest,
-		figureRSS,
+		"RunInstances" + measurementCall, "TerminateInstances" + measurementCall, "DescribeInstances" + measurementCall,
+		"AuthorizeSecurityGroupIngress" + measurementCall, measurementMemory, measurementReceived, measurementLaunch,
+		measurementRest,
+		measurementRSS,
 	} {
 		svg = fmt.Appendf(svg, `<g transform="translate(%d %d)"><text x="150" y="18">%s</text>`+
 			`<path d="M20 30V150H280" fill="none" stroke="#888"/>`, n%3*300, n/3*180, name)
 		top, span := 0.0, 1.0
-		decades := func(c map[string]float64) float64 { return math.Log10(c[figureSize] / smallest) }
+		decades := func(c map[string]float64) float64 { return math.Log10(c[measurementSize] / smallest) }
 		for _, c := range all {
 			top, span = max(top, c[name]), max(span, decades(c))
 		}
@@ -96,7 +99,7 @@ func (r *results) plot() []byte {
 					points += fmt.Sprintf("%.0f,%.0f ", x, y)
 					svg = fmt.Appendf(svg, `<text x="%.0f" y="166">%.0fk</text><g fill="%s" transform="translate(`+
 						`%.0[1]f %.0[4]f)"><circle r="3"/><text x="%d" y="-7">%.4g</text></g>`,
-						x, c[figureSize]/1000, color, y, shift, math.Round(value*100)/100)
+						x, c[measurementSize]/1000, color, y, shift, math.Round(value*100)/100)
 				}
 			}
 			svg = fmt.Appendf(svg, `<polyline points="%s" fill="none" stroke="%s" stroke-width="2" `+

@@ -19,8 +19,8 @@ func (s *Server) openSeries(context.Context) error {
 }
 
 func (s *Server) openRecorder() {
-	s.figures = metric.NewRecorder(metric.RecorderConfig{
-		Node: s.dir.ID(), Store: s.store, Deliver: s.node.ShareFigures(s.series.Accept),
+	s.metricRecorder = metric.NewRecorder(metric.RecorderConfig{
+		Node: s.dir.ID(), Store: s.store, Deliver: s.node.ForwardMetrics(s.series.Accept),
 		Logger: s.log.With("part", "metric"), Metrics: &s.controllers,
 	})
 }
@@ -29,12 +29,12 @@ func (s *Server) openRecorder() {
 // EC2's authorizer.
 func (s *Server) openAlarms() {
 	if !s.node.ComputeOnly() {
-		s.figures.Collect((&survey.Survey{
-			Store: s.store, Buckets: s.objects.Quotas, Hosts: s.compute.Hosting, Recorder: s.figures,
+		s.metricRecorder.Collect((&survey.Survey{
+			Store: s.store, Buckets: s.objects.Quotas, Hosts: s.compute.Hosting, Recorder: s.metricRecorder,
 			Logger: s.log.With("part", "metric"),
 		}).Collect)
 	}
-	s.background("recorder of metrics", s.figures.Run)
+	s.background("recorder of metrics", s.metricRecorder.Run)
 	s.alarms = alarm.NewService(alarm.Config{
 		Store: s.store, Region: s.cfg.Region, Metrics: s.series, Quotas: s.quotas, Targets: s.publisher,
 		Instances: ec2action.Instances{Policy: s.ec2Policy, Compute: s.compute.Instances},

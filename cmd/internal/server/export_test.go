@@ -4,6 +4,7 @@ import (
 	"net"
 
 	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -16,3 +17,6 @@ func (s *Server) ServeGuests(l net.Listener) error {
 
 // Cluster returns what whoever controls the server can use to call other nodes.
 func (s *Server) Cluster() (kv.Store, *cluster.Node) { return s.store, s.node }
+
+// Sealer returns what seals the secrets of the server.
+func (s *Server) Sealer() *iam.Sealer { return s.sealer }

@@ -80,26 +80,26 @@ type Server struct {
 
 	simulate []func(*agent.Config) // see Open
 
-	declared   table.Declaration // of all services
-	dir        *datadir.Dir
-	sealer     *iam.Sealer
-	masterKey  *masterkey.Rotator
-	storeFiles *datadir.Store
-	store      *membership.Store
-	index      *index.Store
-	node       *cluster.Node
-	cluster    *cluster.Service
-	health     cluster.Monitor
-	iam        *iam.Service
-	keys       *kms.Service
-	devices    *datadir.Devices
-	objects    *object.Service
-	quotas     *quota.Service
-	repairer   *repair.Repairer
-	series     *metric.Store
-	figures    *metric.Recorder
-	alarms     *alarm.Service
-	groups     *autoscaling.Service
+	declared       table.Declaration // of all services
+	dir            *datadir.Dir
+	sealer         *iam.Sealer
+	masterKey      *masterkey.Rotator
+	storeFiles     *datadir.Store
+	store          *membership.Store
+	index          *index.Store
+	node           *cluster.Node
+	cluster        *cluster.Service
+	health         cluster.Monitor
+	iam            *iam.Service
+	keys           *kms.Service
+	devices        *datadir.Devices
+	objects        *object.Service
+	quotas         *quota.Service
+	repairer       *repair.Repairer
+	series         *metric.Store
+	metricRecorder *metric.Recorder
+	alarms         *alarm.Service
+	groups         *autoscaling.Service
 
 	targets   *delivery.Targets
 	publisher *delivery.Publisher

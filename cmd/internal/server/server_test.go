@@ -58,7 +58,7 @@ type running struct {
 	log   *bytes.Buffer
 }
 
-func start(t *testing.T, c config.Config) *running {
+func start(t testing.TB, c config.Config) *running {
 	t.Helper()
 	r := &running{force: make(chan struct{}), done: make(chan error, 1), log: &bytes.Buffer{}}
 	var err error
@@ -74,7 +74,7 @@ func start(t *testing.T, c config.Config) *running {
 }
 
 // wait returns what Run returned.
-func (r *running) wait(t *testing.T) error {
+func (r *running) wait(t testing.TB) error {
 	t.Helper()
 	select {
 	case err := <-r.done:

@@ -55,7 +55,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		return nil, err
 	}
 	s.identity, err = iam.New(c)
-	s.denials.Share(s.node)
+	s.denials.Connect(s.node)
 	s.tasks = adminapi.NewTasks()
 	s.background("tasks of the operator", s.tasks.Run)
 	return r, errors.Join(
@@ -136,7 +136,8 @@ func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
 	s.background("fleets", func(ctx context.Context) { fleets.Run(ctx, c.Logger, &s.controllers) })
 	s.groups = autoscaling.NewService(autoscaling.Config{
 		Region: c.Region, Store: s.store, Records: s.compute.Records, IAM: c.IAM, Policy: policy, Templates: templates,
-		Launch: launcher, RecordSpot: fleets.RecordSpot, Balancers: s.balancers, Alarms: s.alarms, Figures: s.figures,
+		Launch: launcher, RecordSpot: fleets.RecordSpot, Balancers: s.balancers, Alarms: s.alarms,
+		Recorder: s.metricRecorder,
 	})
 	s.background("Auto Scaling", func(ctx context.Context) { s.groups.Run(ctx, c.Logger, &s.controllers) })
 	return ec2api.New(ec2api.Config{

@@ -44,6 +44,6 @@ func (s *Server) runAgent(ctx context.Context) error {
 		return err
 	}
 	s.onClose("agent", func() error { return errors.Join(a.Close(), driver.Close()) })
-	s.background("recorder of metrics", s.figures.Run)
+	s.background("recorder of metrics", s.metricRecorder.Run)
 	return s.node.Activate(ctx)
 }

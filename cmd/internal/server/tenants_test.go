@@ -3,6 +3,7 @@ package server_test
 import (
 	"context"
 	"fmt"
+	tagging "github.com/aureole-cloud/aureole/awsapi/tagging/model"
 	"io"
 	"maps"
 	"math"
@@ -37,12 +38,12 @@ import (
 // cloud is a server in this process with simulated instances.
 type cloud struct {
 	*running
-	t     *testing.T
+	t     testing.TB
 	admin *adminapi.Client
 	close func()
 }
 
-func startCloud(t *testing.T, c config.Config) *cloud {
+func startCloud(t testing.TB, c config.Config) *cloud {
 	c.Hypervisor = "test"
 	s := &cloud{running: start(t, c), t: t}
 	s.admin = adminapi.NewClient(func(ctx context.Context) (net.Conn, error) {
@@ -73,7 +74,7 @@ func (s *cloud) adminPage(path string) (status int, text string) {
 type resident struct {
 	*tenant.Client
 	tenant.Holdings
-	t *testing.T
+	t testing.TB
 }
 
 func (s *cloud) connect(name string) *tenant.Client {
@@ -149,7 +150,7 @@ func readingCalls() (all []tenant.Call) {
 	}
 	for _, m := range []awsjson.Model{
 		acm.Service(), cloudtrail.Service(), cloudwatch.Service(), kms.Service(), organizations.Service(),
-		ssm.Service(),
+		ssm.Service(), tagging.Service(),
 	} {
 		for _, action := range slices.Sorted(maps.Keys(m.Operations)) {
 			if reads(action) {

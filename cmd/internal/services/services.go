@@ -32,11 +32,11 @@ import (
 // All returns the services. pool holds the addresses that the network hands out.
 func All(pool network.Pool) []awsapi.Service {
 	return []awsapi.Service{
+		{Declaration: table.Common()},
 		ssm.Service(),
 		tagging.Service(),
 
 		// Package server opens these services itself, because they depend on each other and on hosts.
-		{Declaration: table.Common()},
 		{Declaration: cluster.Declaration()},
 		{Declaration: iam.Declaration()},
 		{Declaration: kms.Declaration()},

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Stats are the figures of one controller.
+// Stats are the metrics of one controller.
 type Stats struct {
 	Keys       int64         // keys that are waiting or being reconciled now
 	Active     int64         // calls of Reconcile in progress now
@@ -15,7 +15,7 @@ type Stats struct {
 	Time       time.Duration // total duration of the finished calls
 }
 
-// Metrics collects the figures of the controllers whose Config names it. The zero value is ready for use.
+// Metrics collects the metrics of the controllers whose Config names it. The zero value is ready for use.
 type Metrics struct {
 	mu     sync.Mutex
 	byName map[string]*counters
@@ -26,7 +26,7 @@ type Metrics struct {
 	queues  map[queue]time.Time
 }
 
-// Stats returns the current figures by the name of the controller. Controllers of the same name are counted together.
+// Stats returns the current metrics by the name of the controller. Controllers of the same name are counted together.
 func (m *Metrics) Stats() map[string]Stats {
 	m.mu.Lock()
 	defer m.mu.Unlock()

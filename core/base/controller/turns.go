@@ -20,11 +20,11 @@ type Turns struct {
 
 	mu       sync.Mutex
 	used     int
-	accounts map[string]*share // those that hold a slot or wait for one
-	waiting  []*share          // in the order in which they are served if they hold equally many slots
+	accounts map[string]*holding // those that hold a slot or wait for one
+	waiting  []*holding          // in the order in which they are served if they hold equally many slots
 }
 
-type share struct {
+type holding struct {
 	account string
 	held    int
 	callers list.List // of chan struct{}, which is closed when the caller has a slot
@@ -32,7 +32,7 @@ type share struct {
 
 // NewTurns returns Turns with some ordinary and some spare slots.
 func NewTurns(slots, spare int) *Turns {
-	return &Turns{slots: slots, spare: spare, accounts: map[string]*share{}}
+	return &Turns{slots: slots, spare: spare, accounts: map[string]*holding{}}
 }
 
 type accountKey struct{}
@@ -57,7 +57,7 @@ func (t *Turns) acquire(ctx context.Context, account string) (waited bool, err e
 	t.mu.Lock()
 	s := t.accounts[account]
 	if s == nil {
-		s = &share{account: account}
+		s = &holding{account: account}
 		t.accounts[account] = s
 	}
 	if t.used < t.slots { // so nobody waits
@@ -102,7 +102,7 @@ func (t *Turns) release(account string) {
 	t.free(t.accounts[account])
 }
 
-func (t *Turns) free(s *share) {
+func (t *Turns) free(s *holding) {
 	s.held--
 	t.used--
 	t.requeue(s)
@@ -110,8 +110,8 @@ func (t *Turns) free(s *share) {
 }
 
 // requeue puts an account behind the others that wait, or forgets it if it has no callers.
-func (t *Turns) requeue(s *share) {
-	t.waiting = slices.DeleteFunc(t.waiting, func(other *share) bool { return other == s })
+func (t *Turns) requeue(s *holding) {
+	t.waiting = slices.DeleteFunc(t.waiting, func(other *holding) bool { return other == s })
 	if s.callers.Len() > 0 {
 		t.waiting = append(t.waiting, s)
 	} else if s.held == 0 {
@@ -122,7 +122,7 @@ func (t *Turns) requeue(s *share) {
 // grant gives the free slots to waiting callers.
 func (t *Turns) grant() {
 	for len(t.waiting) > 0 {
-		s := slices.MinFunc(t.waiting, func(a, b *share) int { return a.held - b.held })
+		s := slices.MinFunc(t.waiting, func(a, b *holding) int { return a.held - b.held })
 		if t.used >= t.slots+t.spare || t.used >= t.slots && s.held > 0 {
 			return
 		}

@@ -120,7 +120,7 @@ func TestWhileCancelsWorkThatIsNoLongerWanted(t *testing.T) {
 			}
 		}
 		if got := metrics.Stats()["test"]; got.Failures != 0 || got.Keys != 0 {
-			t.Errorf("after the cancellation the figures are %+v, want no failure and no key", got)
+			t.Errorf("after the cancellation the metrics are %+v, want no failure and no key", got)
 		}
 	})
 }

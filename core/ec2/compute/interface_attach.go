@@ -13,7 +13,8 @@ import (
 const maxDeviceIndex = 63
 
 // AttachInterface attaches a network interface to a running or stopped instance in the same zone, and returns the id of
-// the attachment. The attachment of a running instance is network.Attaching until its host has plugged the card in.
+// the attachment. The attachment of a running instance is network.Attaching until its host has plugged the interface
+// in.
 func (s *Service) AttachInterface(
 	ctx context.Context, account, eni, instance string, deviceIndex int,
 ) (attachment string, _ error) {
@@ -34,8 +35,8 @@ func (s *Service) AttachInterface(
 			return err
 		}
 		if attachment = nic.Attachment.ID; at.State != "" {
-			i.CardChanges = append(i.CardChanges,
-				records.CardChange{Interface: eni, Attachment: attachment, MAC: nic.MAC})
+			i.InterfaceChanges = append(i.InterfaceChanges,
+				records.InterfaceChange{Interface: eni, Attachment: attachment, MAC: nic.MAC})
 		}
 		return s.checkAttachInterface(i, nic)
 	})
@@ -54,7 +55,7 @@ func (s *Service) checkAttachInterface(i *records.Instance, nic *network.Interfa
 	case slices.ContainsFunc(have, func(e *network.Interface) bool { return e.Attachment.DeviceIndex == index }):
 		return records.InvalidValuef("Instance '%s' already has an interface attached at device index '%d'.",
 			i.ID, index)
-	case len(have) >= maxInterfaces, len(i.CardChanges) > maxInterfaces:
+	case len(have) >= maxInterfaces, len(i.InterfaceChanges) > maxInterfaces:
 		return errs.New(errs.Limit, records.AttachmentLimit,
 			"An instance has at most %d network interfaces.", maxInterfaces)
 	}
@@ -63,8 +64,8 @@ func (s *Service) checkAttachInterface(i *records.Instance, nic *network.Interfa
 }
 
 // DetachInterface begins to detach a network interface other than the primary one. The attachment ends when the host
-// has removed the card; with force, the host does not wait for the guest. The attachment ends at once if the instance
-// is stopped, or if force is set and the host is lost.
+// has removed the interface; with force, the host does not wait for the guest. The attachment ends at once if the
+// instance is stopped, or if force is set and the host is lost.
 func (s *Service) DetachInterface(ctx context.Context, account, attachment string, force bool) error {
 	nic, err := s.store.Network().InterfaceOfAttachment(account, attachment)
 	if err != nil {
@@ -78,17 +79,17 @@ func (s *Service) DetachInterface(ctx context.Context, account, attachment strin
 		if _, err := s.store.Network().InterfaceOfAttachment(account, attachment); err != nil { // it has just ended
 			return err
 		}
-		change := records.CardChange{Interface: nic.ID, Attachment: attachment, MAC: nic.MAC,
+		change := records.InterfaceChange{Interface: nic.ID, Attachment: attachment, MAC: nic.MAC,
 			Remove: true, Force: force}
-		same := func(c records.CardChange) bool { return c.Attachment == attachment }
-		if n := slices.IndexFunc(i.CardChanges, same); n >= 0 {
-			change.Force = force || i.CardChanges[n].Force
-			i.CardChanges = slices.Delete(i.CardChanges, n, n+1)
+		same := func(c records.InterfaceChange) bool { return c.Attachment == attachment }
+		if n := slices.IndexFunc(i.InterfaceChanges, same); n >= 0 {
+			change.Force = force || i.InterfaceChanges[n].Force
+			i.InterfaceChanges = slices.Delete(i.InterfaceChanges, n, n+1)
 		}
 		if i.State == records.Stopped {
 			return tx.Network().Detach(nic.ID, attachment)
 		}
-		i.CardChanges = append(i.CardChanges, change) // also for a lost host, which may come back
+		i.InterfaceChanges = append(i.InterfaceChanges, change) // also for a lost host, which may come back
 		host, err := records.GetHost(tx.View, i.Host)
 		if err != nil {
 			return err

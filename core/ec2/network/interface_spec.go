@@ -32,7 +32,7 @@ type InterfaceSpec struct {
 
 // Attach describes the attachment of an interface to an instance.
 type Attach struct {
-	State               string // Attaching if the host has yet to plug the card into a running guest
+	State               string // Attaching if the host has yet to plug the interface into a running guest
 	Mbps                int    // see Attachment
 	Instance            string
 	DeviceIndex         int

@@ -120,7 +120,8 @@ func Pick(hosts []Host, r Request) (int, error) {
 		if h.unfit(&r) != "" {
 			continue
 		}
-		left := min(share(h.VCPUs-h.UsedVCPUs-r.VCPUs, h.VCPUs), share(h.MemoryMiB-h.UsedMiB-r.MemoryMiB, h.MemoryMiB))
+		left := min(fraction(h.VCPUs-h.UsedVCPUs-r.VCPUs, h.VCPUs),
+			fraction(h.MemoryMiB-h.UsedMiB-r.MemoryMiB, h.MemoryMiB))
 		switch { // a share is at most 1
 		case h.Unresponsive:
 			left -= 2
@@ -147,7 +148,7 @@ func Pick(hosts []Host, r Request) (int, error) {
 
 // Free returns the free share of the host's scarcest resource, which is at most 1.
 func (h *Host) Free() float64 {
-	return min(share(h.VCPUs-h.UsedVCPUs, h.VCPUs), share(h.MemoryMiB-h.UsedMiB, h.MemoryMiB))
+	return min(fraction(h.VCPUs-h.UsedVCPUs, h.VCPUs), fraction(h.MemoryMiB-h.UsedMiB, h.MemoryMiB))
 }
 
 // Take records that r was placed on the host.
@@ -156,7 +157,7 @@ func (h *Host) Take(r Request) {
 	h.UsedMiB += r.MemoryMiB
 }
 
-func share(left, all int64) float64 {
+func fraction(left, all int64) float64 {
 	if all <= 0 {
 		return 0
 	}

@@ -82,7 +82,7 @@ func Open(ctx context.Context, cfg Config) (*Agent, error) {
 	})
 	a.balancers = balancing.New(a.life, balancing.Config{
 		Host: cfg.Host, Region: cfg.Region, Store: cfg.Store, Network: cfg.Network, IAM: cfg.IAM,
-		HostNetwork: a.network, Driver: driver, Deliver: cfg.FlowLogs, Figures: cfg.Figures, Logger: a.log,
+		HostNetwork: a.network, Driver: driver, Deliver: cfg.FlowLogs, Recorder: cfg.Recorder, Logger: a.log,
 		Metrics: cfg.Controllers,
 	})
 	if err = a.compose(ctx); err == nil {
@@ -92,9 +92,9 @@ func Open(ctx context.Context, cfg Config) (*Agent, error) {
 		return nil, errors.Join(fmt.Errorf("agent: %w", err), a.Close())
 	}
 	counters, _ := driver.(usage.Counters)
-	context.AfterFunc(a.life, cfg.Figures.Collect(a.whileOpen(usage.New(usage.Config{
+	context.AfterFunc(a.life, cfg.Recorder.Collect(a.whileOpen(usage.New(usage.Config{
 		Host: cfg.Host, Snapshot: a.inventory.Snapshot, Stats: cfg.Hypervisor.Stats, Counters: counters,
-		InterfacesOf: cfg.Network.InterfacesOf, Gateways: cfg.Network.NAT.Live, Record: cfg.Figures.Record,
+		InterfacesOf: cfg.Network.InterfacesOf, Gateways: cfg.Network.NAT.Live, Record: cfg.Recorder.Record,
 		Logger: a.log,
 	}).Collect)))
 	return a, nil

@@ -26,7 +26,7 @@ type Config struct {
 	RoleRotation time.Duration     // after which an instance gets new credentials
 	Roles        metadata.Delegate // issues these credentials if the host has no master key
 	FlowLogs     flowlog.Deliver   // stores the files of flow logs
-	Figures      *metric.Recorder  // for CloudWatch; may be nil
+	Recorder     *metric.Recorder  // for CloudWatch; may be nil
 
 	Host       string   // its id
 	Zones      []string // the availability zones of the host

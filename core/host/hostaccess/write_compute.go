@@ -74,14 +74,14 @@ func (w *write) instance(op kv.Op, _ string) bool {
 	i, to := *c.before, c.after
 	if i.State == records.Terminated && to.State != i.State ||
 		to.Host != i.Host && !slices.Contains(i.AssignedTo(), to.Host) || to.MoveTo != "" && to.MoveTo != i.MoveTo ||
-		!isSubset(to.CardChanges, i.CardChanges, equal) || !isSubset(to.Disks, i.Disks, sameDisk) {
+		!isSubset(to.InterfaceChanges, i.InterfaceChanges, equal) || !isSubset(to.Disks, i.Disks, sameDisk) {
 		return false
 	}
 	i.State, i.Changed, i.Reason, i.TransitionReason = to.State, to.Changed, to.Reason, to.TransitionReason
 	i.Desired, i.Force, i.Boot, i.Launched, i.Rebooted = to.Desired, to.Force, to.Boot, to.Launched, to.Rebooted
 	i.HasRun, i.Hibernated, i.Imaging, i.Fenced, i.Checks = to.HasRun, to.Hibernated, to.Imaging, to.Fenced, to.Checks
 	i.Host, i.MoveTo, i.MoveNumber, i.MoveError = to.Host, to.MoveTo, to.MoveNumber, to.MoveError
-	i.FailedDrain, i.Restart, i.Disks, i.CardChanges = to.FailedDrain, to.Restart, to.Disks, to.CardChanges
+	i.FailedDrain, i.Restart, i.Disks, i.InterfaceChanges = to.FailedDrain, to.Restart, to.Disks, to.InterfaceChanges
 	if i.Source.UEFI && len(to.Source.Variables) <= records.MaxVariables {
 		i.Source.Variables = to.Source.Variables
 	}

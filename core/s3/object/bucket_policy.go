@@ -118,8 +118,10 @@ func (s *ConfigService) addPolicyStatement(ctx context.Context, who *iam.Princip
 	}
 	text = cmp.Or(text, `{"Version":"2012-10-17","Statement":[]}`)
 	var doc map[string]json.RawMessage
-	if err := cmp.Or(s.access.allow(ctx, who, actGetPolicy, b, ""), ownPolicy(who, b, ConfigPolicy),
-		json.Unmarshal([]byte(text), &doc)); err != nil || strings.Contains(text, string(added)) {
+	if err := cmp.Or(s.access.allow(ctx, who, actGetPolicy, b, ""), ownPolicy(who, b, ConfigPolicy)); err != nil {
+		return err
+	}
+	if err := json.Unmarshal([]byte(text), &doc); err != nil || strings.Contains(text, string(added)) {
 		return err
 	}
 	var statements []json.RawMessage

@@ -178,7 +178,7 @@ func (s *Service) Close() error {
 	return nil
 }
 
-// Background has figures about background work.
+// Background has metrics about background work.
 type Background struct {
 	Waiting   int64 // notifications and replicas in the outbox
 	GivenUp   int64 // notifications that were discarded
@@ -186,7 +186,7 @@ type Background struct {
 	Lifecycle lifecycle.Result
 }
 
-// Background returns figures for metrics. Except for Waiting they are totals since the start.
+// Background returns metrics for metrics. Except for Waiting they are totals since the start.
 func (s *Service) Background() Background {
 	return Background{
 		Waiting: s.outbox.Waiting(), GivenUp: s.outbox.Discarded() + s.notifier.Expired(),

@@ -46,11 +46,11 @@ type message struct {
 
 // fileID identifies a file within a log.
 type fileID struct {
-	Account, Share string
-	Number         int64
+	Account, Allotment string
+	Number             int64
 }
 
-func (f *file) id() fileID { return fileID{f.share.account.name, f.share.name, f.number} }
+func (f *file) id() fileID { return fileID{f.allotment.account.name, f.allotment.name, f.number} }
 
 // fileState describes a file in a message. Data, if there is any, follows the first Size bytes.
 type fileState struct {

@@ -43,9 +43,9 @@ func (l *Log) readCursor(dir string) (c cursor) {
 // of returns how many bytes of a file are delivered.
 func (c cursor) of(f *file) int64 {
 	n := c.Bytes[f.number]
-	if f.share.name == "" && f.number < c.File {
+	if f.allotment.name == "" && f.number < c.File {
 		n = f.size
-	} else if f.share.name == "" && f.number == c.File {
+	} else if f.allotment.name == "" && f.number == c.File {
 		n = c.Offset
 	}
 	return max(0, min(n, f.size))
@@ -117,7 +117,7 @@ func (l *Log) deliverFiles(ctx context.Context, files []*file) error {
 		f.delivered = ends[i]
 	}
 	l.mu.Unlock()
-	return l.writeCursor(files[0].share.account.name)
+	return l.writeCursor(files[0].allotment.account.name)
 }
 
 // writeCursor records what is delivered of an account. The caller holds the lock l.delivering.

@@ -108,7 +108,7 @@ func (c *copies) management(node string) *Log {
 
 func (c *copies) serve(m *message) (response message, err error) {
 	if m.Node == "" || !plainName.MatchString(m.Node) || slices.ContainsFunc(m.Files, func(f fileState) bool {
-		return !plainName.MatchString(f.ID.Account + f.ID.Share)
+		return !plainName.MatchString(f.ID.Account + f.ID.Allotment)
 	}) {
 		return response, errors.New("a name is not valid")
 	}
@@ -190,7 +190,7 @@ func (l *Log) receive(batch []fileState, disk diskspace.Disk) error {
 		}
 		f := files[state.ID]
 		if f == nil {
-			f = l.newFile(l.shareOf(state.ID.Account, state.ID.Share), state.ID.Number)
+			f = l.newFile(l.allotmentOf(state.ID.Account, state.ID.Allotment), state.ID.Number)
 		}
 		if f.size != state.Size {
 			return fmt.Errorf("%s has %d bytes instead of %d", f.path, f.size, state.Size)
@@ -219,7 +219,7 @@ func (c *copies) giveTo(ctx context.Context, node string, own map[string]*Log) e
 	return c.drop(node)
 }
 
-// adopt moves the files of a copy into the log. They keep their shares, and what is delivered of them.
+// adopt moves the files of a copy into the log. They keep their allotments, and what is delivered of them.
 func (l *Log) adopt(ctx context.Context, from *Log) error {
 	unlock, err := lock(ctx, l.delivering)
 	if err != nil {
@@ -259,7 +259,7 @@ func (l *Log) adopt(ctx context.Context, from *Log) error {
 func (l *Log) adoptFile(from *file, id fileID) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s := l.shareOf(id.Account, id.Share)
+	s := l.allotmentOf(id.Account, id.Allotment)
 	f := l.newFile(s, id.Number)
 	slices.SortFunc(s.files, func(a, b *file) int { return cmp.Compare(a.number, b.number) })
 	s.growing = false

@@ -29,7 +29,7 @@ const (
 )
 
 // Log has a directory for each account, of files with one record per line. The name of a file is its number and its
-// share. A Log is safe for concurrent use.
+// allotment. A Log is safe for concurrent use.
 type Log struct {
 	disks Disks
 	dir   string // in each of the disks
@@ -41,16 +41,16 @@ type Log struct {
 	failing               atomic.Bool   // the last delivery has failed
 	unwritten             atomic.Int64  // records
 
-	mu       sync.Mutex
-	accounts map[string]*account // "" is dir itself, where earlier versions wrote for all accounts
-	largest  accountHeap
-	shares   int   // of all accounts
-	used     int64 // bytes in all directories
-	removed  int64 // records that were removed without having been delivered
-	number   int64 // of the newest file
-	open     map[*file]*os.File
-	dirty    map[string]bool // paths of files and directories that are not synced
-	line     []byte          // buffer for the next record
+	mu         sync.Mutex
+	accounts   map[string]*account // "" is dir itself, where earlier versions wrote for all accounts
+	largest    accountHeap
+	allotments int   // of all accounts
+	used       int64 // bytes in all directories
+	removed    int64 // records that were removed without having been delivered
+	number     int64 // of the newest file
+	open       map[*file]*os.File
+	dirty      map[string]bool // paths of files and directories that are not synced
+	line       []byte          // buffer for the next record
 
 	// The log is trimmed to limit bytes, and to hardLimit even of records that are not delivered. See measure.
 	limit, hardLimit int64
@@ -60,9 +60,9 @@ type Log struct {
 
 // file is a file of the log. Log.mu guards the fields that change.
 type file struct {
-	share  *share
-	path   string
-	number int64
+	allotment *allotment
+	path      string
+	number    int64
 
 	size, delivered int64 // bytes
 	// The times of the oldest and the newest record, in milliseconds. For a file of an earlier process, last is 0 until
@@ -86,7 +86,7 @@ func open(disks Disks, dir string, size int64, put Put) (*Log, error) {
 		}
 	}
 	for _, a := range l.accounts {
-		for _, s := range a.shares {
+		for _, s := range a.allotments {
 			slices.SortFunc(s.files, func(a, b *file) int { return cmp.Compare(a.number, b.number) })
 		}
 	}
@@ -104,14 +104,15 @@ func (l *Log) load(root, account string) error {
 		cursors = append(cursors, l.readCursor(filepath.Join(root, account)))
 	}
 	for _, e := range entries {
-		number, share, _ := strings.Cut(strings.TrimSuffix(e.Name(), ".jsonl"), "-") // earlier versions had no shares
+		number, allotment, _ := strings.Cut(strings.TrimSuffix(e.Name(), ".jsonl"),
+			"-") // earlier versions had no allotments
 		n, err := strconv.ParseInt(number, 10, 64)
 		if err != nil {
 			continue
 		}
 		info, err := get(l.disks, filepath.Join(dir, e.Name()), os.Lstat)
 		if err == nil && !e.IsDir() {
-			f := l.addFile(l.shareOf(account, share), filepath.Join(dir, e.Name()), n)
+			f := l.addFile(l.allotmentOf(account, allotment), filepath.Join(dir, e.Name()), n)
 			l.grow(f, info.Size())
 			for _, done := range cursors {
 				f.delivered = max(f.delivered, done.of(f))
@@ -155,7 +156,7 @@ func (l *Log) append(r *Record) (overdue *file, err error) {
 	if err != nil {
 		return nil, err
 	}
-	name := shareName(r, pieces)
+	name := allotmentName(r, pieces)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.credit <= 0 {
@@ -164,17 +165,17 @@ func (l *Log) append(r *Record) (overdue *file, err error) {
 	if overdue, err = l.trim(); err != nil {
 		return nil, err
 	}
-	s := l.shareOf(r.Account, name)
-	if overdue != nil && (l.failing.Load() || overdue.share != s && l.used < l.limit+(l.hardLimit-l.limit)/2) {
+	s := l.allotmentOf(r.Account, name)
+	if overdue != nil && (l.failing.Load() || overdue.allotment != s && l.used < l.limit+(l.hardLimit-l.limit)/2) {
 		overdue = nil // other callers need not wait yet
 	}
 	return overdue, l.write(s, pieces, millisOf(keyOfID(r.ID)))
 }
 
-func (l *Log) write(s *share, pieces [][]byte, millis int64) error {
-	// A file holds a small part of what its share may keep, because files are removed as a whole. A file's number is
-	// the time in milliseconds, so numbers grow even if somebody has removed all files.
-	full := min(maxFile, max(max(s.used, l.limit/int64(l.shares))/8, l.limit/maxFiles))
+func (l *Log) write(s *allotment, pieces [][]byte, millis int64) error {
+	// A file holds a small part of what its allotment may keep, because files are removed as a whole. A file's number
+	// is the time in milliseconds, so numbers grow even if somebody has removed all files.
+	full := min(maxFile, max(max(s.used, l.limit/int64(l.allotments))/8, l.limit/maxFiles))
 	if !s.growing || s.files[len(s.files)-1].size >= full {
 		l.newFile(s, max(l.number+1, time.Now().UnixMilli()))
 		s.growing = true
@@ -206,13 +207,13 @@ func (l *Log) write(s *share, pieces [][]byte, millis int64) error {
 	return nil
 }
 
-// newFile adds an empty file to a share. The file is created when it is opened.
-func (l *Log) newFile(s *share, number int64) *file {
+// newFile adds an empty file to an allotment. The file is created when it is opened.
+func (l *Log) newFile(s *allotment, number int64) *file {
 	return l.addFile(s, l.place(l.dirs()[0], s, number), number)
 }
 
 // place returns the path of a new file.
-func (l *Log) place(root string, s *share, number int64) string {
+func (l *Log) place(root string, s *allotment, number int64) string {
 	dir := filepath.Join(root, s.account.name)
 	l.dirty[dir], l.dirty[root] = true, true
 	return filepath.Join(dir, fmt.Sprintf("%013d-%s.jsonl", number, s.name))
@@ -318,7 +319,7 @@ func (l *Log) Close() error {
 	return err
 }
 
-// Stats are the figures of a Log.
+// Stats are the metrics of a Log.
 type Stats struct {
 	Used, Undelivered int64 // bytes; Undelivered is 0 if the records are not delivered at all
 	// Records since the log was opened: those that could not be written, and those that were removed from the full log
@@ -326,7 +327,7 @@ type Stats struct {
 	Unwritten, Removed int64
 }
 
-// Stats returns the current figures.
+// Stats returns the current metrics.
 func (l *Log) Stats() Stats {
 	l.mu.Lock()
 	defer l.mu.Unlock()

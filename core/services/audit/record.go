@@ -6,8 +6,8 @@
 //   - A record that was appended survives the end of the process. It survives a power cut once [Log.Sync] has returned.
 //     A damaged line loses only its own record.
 //   - A caller can push only its own records out of a full log, or those of callers who have more. Refused calls, calls
-//     that read and calls that change something are separate shares, and refused calls get the smallest. Small,
-//     medium and large records are separate shares too.
+//     that read and calls that change something are separate allotments, and refused calls get the smallest. Small,
+//     medium and large records are separate allotments too.
 //   - While deliveries succeed, no record is removed before it is delivered, however fast records come.
 //   - Every record that is removed without having been delivered is counted.
 //   - In a cluster, a [Trail] has a copy on another node, which is at most one interval old. When a node is removed,
@@ -51,7 +51,7 @@ type Record struct {
 	// VPCEndpoint is the gateway endpoint that the call came through. SourceIP is then a private address.
 	VPCEndpoint string `json:"vpcEndpointId,omitempty"`
 
-	// Caller names whose share of the account's log the record uses. It is not stored.
+	// Caller names whose allotment of the account's log the record uses. It is not stored.
 	Caller string `json:"-"`
 }
 

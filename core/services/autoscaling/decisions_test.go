@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/services/alarm"
@@ -224,3 +225,52 @@ func TestActionThatAnAlarmRepeatsAfterACrashCountsOnce(t *testing.T) {
 }
 
 func newTestService() *Service { return &Service{members: newMemberCache()} }
+
+// saveIn commits a change of a group, and returns the group as it is read afterwards, and the bytes of the commit.
+func saveIn(t *testing.T, s *Service, store kv.Store, ref Ref, change func(*edit)) (g *Group, written int) {
+	testutil.Must(t, controlstore.UpdateView(t.Context(), store, "test", func(v kv.View, b *kv.Batch) error {
+		err := s.editIn(&records.Tx{View: v, Batch: b, Account: ref.Account}, ref, func(e *edit) error {
+			change(e)
+			return nil
+		})
+		for _, op := range b.Ops {
+			written += len(op.Key) + len(op.Value)
+		}
+		return err
+	}))
+	testutil.Must(t, kv.Read(t.Context(), store, kv.Control, func(v kv.View) (err error) {
+		g, err = newTestService().readGroup(v, ref) // as after a restart
+		return err
+	}))
+	return g, written
+}
+
+func TestMembersOfAnOlderProgramGetRowsAndThenChangeAlone(t *testing.T) {
+	s, store, ref := newTestService(), localtest.Open(t, vfs.NewMem()), Ref{Account: "111111111111", Name: "web"}
+	var ids, members []string
+	for n := range 1000 {
+		ids = append(ids, fmt.Sprint("i-", 1000-n)) // the order of the keys is another
+		members = append(members, fmt.Sprintf(`{"ID":%q,"Zone":"a","TemplateID":"lt-1","State":"InService"}`, ids[n]))
+	}
+	var b kv.Batch
+	b.Put(groupTable.Key(ref.Account, ref.Name), fmt.Appendf([]byte{1},
+		`{"Account":%q,"Name":"web","Activities":1000,"Members":[%s]}`, ref.Account, strings.Join(members, ",")))
+	testutil.MustGet(store.Commit(t.Context(), kv.Control, &b))(t)
+	saveIn(t, s, store, ref, func(*edit) {})
+
+	g, written := saveIn(t, s, store, ref, func(e *edit) {
+		e.Members = slices.Delete(e.Members, 3, 4)
+		e.Members[500].Waits = map[string]time.Time{"hook": time.Unix(1, 0)}
+	})
+	got := opt.Map(g.Members, func(m *Member) string { return m.ID })
+	if !slices.Equal(got, slices.Delete(ids, 3, 4)) || len(g.Members[500].Waits) != 1 ||
+		g.Members[0].TemplateID != "lt-1" {
+		t.Errorf("after two changes the members are %v, and the changed one is %+v", got, g.Members[500])
+	}
+	if written > 2000 {
+		t.Errorf("the change of two members writes %d bytes, want at most 2000", written)
+	}
+	if _, written := saveIn(t, s, store, ref, func(*edit) {}); written != 0 {
+		t.Errorf("no change writes %d bytes", written)
+	}
+}

@@ -163,7 +163,8 @@ func (s *Service) trySubnets(ctx context.Context, g *Group, want growth) (failur
 			return err
 		}
 		r.Record = s.recorder(g, src, want, failure != nil)
-		for n := min(share(left, counts, want.count), maxLaunch); n > 0; n /= 2 { // a quota refuses a launch as a whole
+		for n := min(countForZone(left, counts, want.count),
+			maxLaunch); n > 0; n /= 2 { // a quota refuses a launch as a whole
 			r.Parameters["MaxCount"] = strconv.Itoa(n)
 			if _, err = s.cfg.Launch.Run(ctx, r); errs.KindOf(err) != errs.Limit {
 				break
@@ -177,8 +178,9 @@ func (s *Service) trySubnets(ctx context.Context, g *Group, want growth) (failur
 	return failure
 }
 
-// share returns how many of the wanted instances go to the zone of the first subnet, if each goes to the emptiest zone.
-func share(subnets []Subnet, counts map[string]int, wanted int) int {
+// countForZone returns how many of the wanted instances go to the zone of the first subnet, if each goes to the
+// emptiest zone.
+func countForZone(subnets []Subnet, counts map[string]int, wanted int) int {
 	after := maps.Clone(counts)
 	for range wanted {
 		after[slices.MinFunc(subnets, func(a, b Subnet) int { return after[a.Zone] - after[b.Zone] }).Zone]++

@@ -38,7 +38,7 @@ type Config struct {
 	RecordSpot launch.Recorder
 	Balancers  *balancer.Service
 	Alarms     *alarm.Service
-	Figures    *metric.Recorder
+	Recorder   *metric.Recorder
 }
 
 // Service keeps the groups and launch configurations of all accounts. It is safe for concurrent use. Its errors have
@@ -55,7 +55,7 @@ type Service struct {
 
 // NewService returns a Service that receives the actions of alarms. Groups change only while [Service.Run] runs.
 func NewService(cfg Config) *Service {
-	s := &Service{cfg: cfg, gauges: gauges{recorder: cfg.Figures}, members: newMemberCache()}
+	s := &Service{cfg: cfg, gauges: gauges{recorder: cfg.Recorder}, members: newMemberCache()}
 	cfg.Alarms.OnScale(s.onAlarm)
 	return s
 }

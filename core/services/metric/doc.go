@@ -1,14 +1,14 @@
 // Package metric stores CloudWatch's metrics in the index shards, and computes their statistics and metric math.
 //
-// Tenants add custom metrics with [Store.Put]. The server's own figures, whose namespaces begin with "AWS/", come from
-// the [Recorder] of each node. A Recorder packs the figures of all its sources into a few blocks, so the number of rows
+// Tenants add custom metrics with [Store.Put]. The server's own metrics, whose namespaces begin with "AWS/", come from
+// the [Recorder] of each node. A Recorder packs the metrics of all its sources into a few blocks, so the number of rows
 // that a region writes depends on its nodes and not on its instances.
 //
 // # Guarantees
 //
 //   - Put stores all of its data or none, and the data is durable when Put returns nil.
-//   - Reads see only the store. So all nodes give the same result, wherever a figure was recorded.
-//   - A node that dies loses the figures that its Recorder has not delivered, normally those of the current period. A
+//   - Reads see only the store. So all nodes give the same result, wherever a value was recorded.
+//   - A node that dies loses the metrics that its Recorder has not delivered, normally those of the current period. A
 //     report that is delivered twice counts once.
 //   - Data is deleted after [Retention]. An account has quotas for the number and the bytes of its custom series.
 //

@@ -56,7 +56,7 @@ func One(name, unit string, x float64) Value {
 	return Value{name, unit, Distribution{Count: 1, Sum: x, Min: x, Max: x}}
 }
 
-// Reserved reports whether a namespace holds the server's own figures.
+// Reserved reports whether a namespace holds the server's own metrics.
 func Reserved(namespace string) bool { return strings.HasPrefix(namespace, "AWS/") }
 
 // hash identifies a source or a series. It is long enough that no tenant can find a name with the hash of another's.

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// Delay is how long after the end of a minute the server's own figures of that minute are normally in the store.
+	// Delay is how long after the end of a minute the server's own metrics of that minute are normally in the store.
 	Delay = 15 * time.Second
 	// spread is the time over which the nodes of a cluster spread their deliveries.
 	spread = 10 * time.Second
@@ -38,7 +38,7 @@ type RecorderConfig struct {
 	Metrics *controller.Metrics // may be nil
 }
 
-// Recorder gathers the figures that a node observes, and delivers them once a minute. It is safe for concurrent use.
+// Recorder gathers the metrics that a node observes, and delivers them once a minute. It is safe for concurrent use.
 // Record and Collect do nothing on a nil *Recorder.
 type Recorder struct {
 	cfg RecorderConfig
@@ -120,7 +120,7 @@ func (r *Recorder) closeBlock(slot blockSlot) {
 	delete(r.open, slot)
 }
 
-// A Collector records the figures of the minute that began at the given time and has just ended.
+// A Collector records the metrics of the minute that began at the given time and has just ended.
 type Collector func(ctx context.Context, minute time.Time)
 
 // Collect has Run call a collector after each minute, before the delivery. remove does not wait for a call in progress.

@@ -85,7 +85,7 @@ func (s *Service) Put(
 	if err := v.checkValue(c.Value); err != nil {
 		return nil, err
 	}
-	if err := p.makeRoom(tx); err != nil {
+	if err := p.dropOldest(tx); err != nil {
 		return nil, err
 	}
 	if v.Type == SecureString {
@@ -103,8 +103,8 @@ func (s *Service) Put(
 	return v, parameters.Put(tx, Path(p.Name), p)
 }
 
-// makeRoom deletes the oldest version of a parameter that has MaxVersions.
-func (p *Parameter) makeRoom(tx table.Tx) error {
+// dropOldest deletes the oldest version of a parameter that has MaxVersions.
+func (p *Parameter) dropOldest(tx table.Tx) error {
 	if p.Latest.Number-p.Oldest+1 < MaxVersions {
 		return nil
 	}

@@ -42,6 +42,23 @@ def test_parameters():
     assert ([p["Value"] for p in got["Parameters"]], got["InvalidParameters"]) == ([old], ["none"]), got
 
 
+def test_parameter_of_a_tenant():
+    who, image = account(), publish("Name", "--public")
+    launch = dict(InstanceType="t3.nano", MinCount=1, MaxCount=1)
+    put = dict(Name="/golden", Type="String", DataType="aws:ec2:image", Overwrite=True)
+    fails("ValidationException", who.ssm.put_parameter, Value=publish("Name"), **put)  # private to another account
+    who.ssm.put_parameter(Value=image, **put)
+    who.ssm.label_parameter_version(Name="/golden", Labels=["prod"])
+    who.ssm.put_parameter(Value=publish("Name", "--public"), **put)
+    who.ssm.put_parameter(Name="/text", Type="String", Value=image)
+    for selector in ":1", ":prod":
+        assert who.ec2.run_instances(ImageId="resolve:ssm:/golden" + selector, **launch)["Instances"][0]["ImageId"] == image
+    for name in "/text", "/none", "/golden:3":
+        fails("SsmInvalidParameter", who.ec2.run_instances, ImageId="resolve:ssm:" + name, **launch)
+    fails("SsmInvalidParameter", root.ec2.run_instances, ImageId="resolve:ssm:/golden", **launch)
+    fails("SsmAccessDenied", who.user(allow("ec2:*")).ec2.run_instances, ImageId="resolve:ssm:/golden", **launch)
+
+
 def test_bad_input():
     fails("ValidationException", root.ssm.get_parameter)
     fails("ValidationException", root.ssm.get_parameters, Names=list("abcdefghijk"))

@@ -9,8 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/RaduBerinde/btreemap"
-
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -164,7 +162,7 @@ func (t *Table) save() error {
 	if err := t.Err(); err != nil {
 		return err
 	}
-	err := t.disk.Write(t.changes.Ascend(btreemap.Min[string](), btreemap.Max[string]()), t.index, !t.spilled)
+	err := t.disk.Write(t.changes.all(), t.index, !t.spilled)
 	if err == nil {
 		t.changes.Clear(false)
 		t.spilled, t.bytes, t.saved = true, 0, t.index

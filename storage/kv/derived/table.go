@@ -19,10 +19,7 @@ package derived
 import (
 	"errors"
 	"iter"
-	"strings"
 	"sync/atomic"
-
-	"github.com/RaduBerinde/btreemap"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -63,7 +60,7 @@ const entryOverhead = 64
 type Table struct {
 	disk    Disk // may be nil
 	spilled bool // disk has entries, which changes overrides
-	changes *btreemap.BTreeMap[string, []byte]
+	changes changeMap
 	bytes   int      // of changes
 	index   kv.Index // the last commit that the entries include; 0 while they are incomplete
 	saved   kv.Index // the same for disk
@@ -74,7 +71,7 @@ type Table struct {
 // Open returns the Table with a name, which the caller must load and close. settings must describe everything besides
 // the rows and the program on which the entries depend. The Table stays in memory if the store has no Disk for it.
 func Open(store kv.Store, name, settings string) *Table {
-	t := &Table{changes: btreemap.New[string, []byte](16, strings.Compare), failed: make(chan struct{}, 1)}
+	t := &Table{changes: newChangeMap(), failed: make(chan struct{}, 1)}
 	if replica, ok := store.(interface {
 		Derived(name, settings string) Disk
 	}); ok && kv.ShareOf(store) == nil {
@@ -142,13 +139,13 @@ func (t *Table) Set(key string, value []byte) {
 // valid like their values until the next entry. The Table must not be changed meanwhile.
 func (t *Table) Scan(prefix, from string) iter.Seq2[[]byte, []byte] {
 	return func(yield func(rest, value []byte) bool) {
-		next, changed := t.firstChange(prefix, btreemap.GE(prefix+from))
+		next, changed := t.changes.first(prefix, prefix+from)
 		var buf []byte
 		more := true
 		yieldChange := func() {
 			buf = append(buf[:0], next[len(prefix):]...)
 			if more = changed == nil || yield(buf, changed); more {
-				next, changed = t.firstChange(prefix, btreemap.GT(next))
+				next, changed = t.changes.first(prefix, next+"\x00")
 			}
 		}
 		if t.spilled {
@@ -166,15 +163,4 @@ func (t *Table) Scan(prefix, from string) iter.Seq2[[]byte, []byte] {
 			yieldChange()
 		}
 	}
-}
-
-// firstChange returns the first change from a bound on, or "" if that change lacks the prefix.
-func (t *Table) firstChange(prefix string, from btreemap.LowerBound[string]) (key string, value []byte) {
-	t.changes.AscendFunc(from, btreemap.Max[string](), func(k string, v []byte) bool {
-		if strings.HasPrefix(k, prefix) {
-			key, value = k, v
-		}
-		return false
-	})
-	return key, value
 }

@@ -60,11 +60,11 @@ import (
 //
 // The first design had only Pebble's block cache. That cache saves reading and decompressing blocks, but not the
 // search. The change that added the row cache made HEAD 1.19 times as fast; without the cache it had 0.95 of the
-// earlier speed (docs/decisions/2026-12-25-row-cache.md).
+// earlier speed (docs/decisions/speed.md).
 //
 // Caching rows of up to 18 KiB, so that small bodies fit, was tried too. Those rows had to borrow their memory from the
 // block cache and be swept by a timer, and the gain ended at about 48 MiB of objects
-// (docs/decisions/2026-12-27-optimizations-kept-and-removed.md).
+// (docs/decisions/speed.md).
 
 const (
 	maxCachedRow = 448 // bytes of key and value

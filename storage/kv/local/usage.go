@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
-// Usage returns figures for metrics. After Close they are all zero.
+// Usage returns metrics for metrics. After Close they are all zero.
 func (st *Store) Usage() kv.Usage {
 	if !st.gate.enter() {
 		return kv.Usage{}

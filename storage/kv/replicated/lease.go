@@ -71,7 +71,7 @@ import (
 //
 // At first each shard renewed its leases with calls of its own. Reads then cost three nodes up to 1.20 times the CPU
 // time of a single server. Now one call renews the leases of all shards that two nodes share
-// (docs/decisions/2026-12-26-shared-lease-renewal.md).
+// (docs/decisions/speed.md).
 
 // The durations of leases. All nodes must agree on them, so they are not configurable.
 const (

@@ -197,7 +197,7 @@ func (st *Store) Watch(ctx context.Context, s kv.Shard, from kv.Index) (kv.Watch
 // Shards implements kv.Store.
 func (st *Store) Shards() int { return len(st.groups) }
 
-// Usage implements kv.Store. The figures are those of this node.
+// Usage implements kv.Store. The metrics are those of this node.
 func (st *Store) Usage() kv.Usage {
 	u, log := st.cfg.State.Usage(), st.cfg.Log.Usage()
 	u.DiskBytes += log.DiskBytes

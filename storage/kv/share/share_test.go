@@ -44,7 +44,7 @@ func route(_, value []byte, to *Routes) error {
 	return nil
 }
 
-var rules = Rules{{Prefix: "r", Route: route}, {Prefix: "n", ByNode: true}}
+var rules = append(Broadcast("p"), Rule{Prefix: "r", Route: route}, Rule{Prefix: "n", ByNode: true})
 
 func startRouter(t *testing.T, store kv.Store) *Router {
 	r := NewRouter(store, rules)

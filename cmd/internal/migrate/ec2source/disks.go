@@ -191,7 +191,7 @@ func (m *migration) copyVolume(ctx context.Context, old *node, earlier []*node, 
 	return have, errors.Join(err, m.do(ctx, "DeleteSnapshot", params{"SnapshotId": from}))
 }
 
-// performance returns the type of a volume or a mapping, with the figures that a request may name for that type.
+// performance returns the type of a volume or a mapping, with the metrics that a request may name for that type.
 func performance(prefix string, n *node) params {
 	p := params{prefix + "VolumeType": n.Text("volumeType")}
 	if slices.Contains([]string{"gp3", "io1", "io2"}, n.Text("volumeType")) {

@@ -115,16 +115,18 @@ func (s *Service) ReportAttachment(
 	})
 }
 
-// ReportCard records whether an instance has a network interface, after its host has worked on a change. An attachment
-// that failed is removed. ReportCard changes nothing if the owner has asked for something else since, or if the
-// instance has left the host on which it was seen.
-func (s *Service) ReportCard(ctx context.Context, seen *records.Instance, c records.CardChange, has bool) error {
+// ReportInterface records whether an instance has a network interface, after its host has worked on a change. An
+// attachment that failed is removed. ReportInterface changes nothing if the owner has asked for something else since,
+// or if the instance has left the host on which it was seen.
+func (s *Service) ReportInterface(
+	ctx context.Context, seen *records.Instance, c records.InterfaceChange, has bool,
+) error {
 	return s.store.UpdateInterfaces(ctx, seen.Account, seen.ID, func(tx *records.Tx, i *records.Instance) error {
-		n := slices.Index(i.CardChanges, c)
+		n := slices.Index(i.InterfaceChanges, c)
 		if n < 0 || i.Host != seen.Host {
 			return nil
 		}
-		i.CardChanges = slices.Delete(i.CardChanges, n, n+1)
+		i.InterfaceChanges = slices.Delete(i.InterfaceChanges, n, n+1)
 		if has {
 			return tx.Network().SetAttachmentState(c.Interface, c.Attachment, "")
 		}

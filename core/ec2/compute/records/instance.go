@@ -224,7 +224,7 @@ func (i *Instance) OpenUserData(sealer *iam.Sealer) ([]byte, error) {
 
 // DevicesChanging reports whether the host has yet to attach or detach a volume or a network interface.
 func (i *Instance) DevicesChanging() bool {
-	return len(i.CardChanges) > 0 || slices.ContainsFunc(i.Disks, func(d Disk) bool { return d.State != "" })
+	return len(i.InterfaceChanges) > 0 || slices.ContainsFunc(i.Disks, func(d Disk) bool { return d.State != "" })
 }
 
 // CountInstances returns how many instances of an account are not terminated.

@@ -96,19 +96,19 @@ type Instance struct {
 
 	Checks StatusChecks `msg:"sc,omitzero"` // the last report of its host; Status says whether that still holds
 
-	CardChanges []CardChange `msg:"nc,omitempty"` // that its host has yet to make, in this order
-	Fleet       string       `msg:"fl,omitempty"` // the id of the fleet that watches over it
-	SpotRequest string       `msg:"sr,omitempty"` // empty for an On-Demand Instance
-	OneTime     bool         `msg:"ot,omitempty"` // its Spot request is not persistent, so it cannot be stopped
+	InterfaceChanges []InterfaceChange `msg:"nc,omitempty"` // that its host has yet to make, in this order
+	Fleet            string            `msg:"fl,omitempty"` // the id of the fleet that watches over it
+	SpotRequest      string            `msg:"sr,omitempty"` // empty for an On-Demand Instance
+	OneTime          bool              `msg:"ot,omitempty"` // its Spot request is not persistent, so it cannot be stopped
 }
 
-// CardChange asks a host to add the card of a network interface to a VM, or to remove it.
-type CardChange struct {
+// InterfaceChange asks a host to add the interface of a network interface to a VM, or to remove it.
+type InterfaceChange struct {
 	Interface  string `msg:"i"`
 	Attachment string `msg:"a"`
 	MAC        string `msg:"m"`
 	Remove     bool   `msg:"r,omitempty"`
-	Force      bool   `msg:"f,omitempty"` // the guest is not asked to release the card
+	Force      bool   `msg:"f,omitempty"` // the guest is not asked to release the interface
 }
 
 // CPUOptions are the processors that the owner has chosen for a guest. The zero value means those of the type.

@@ -340,7 +340,7 @@ func (z CPUOptions) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *CardChange) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *InterfaceChange) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(5)
@@ -383,7 +383,7 @@ func (z *CardChange) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *CardChange) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *InterfaceChange) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -447,7 +447,7 @@ func (z *CardChange) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *CardChange) Msgsize() (s int) {
+func (z *InterfaceChange) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Interface) + 2 + msgp.StringPrefixSize + len(z.Attachment) + 2 + msgp.StringPrefixSize + len(z.MAC) + 2 + msgp.BoolSize + 2 + msgp.BoolSize
 	return
 }
@@ -2918,7 +2918,7 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100000000000000
 	}
-	if z.CardChanges == nil {
+	if z.InterfaceChanges == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200000000000000
 	}
@@ -3280,11 +3280,11 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x200000000000000) == 0 { // if not omitted
 			// string "nc"
 			o = append(o, 0xa2, 0x6e, 0x63)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.CardChanges)))
-			for za0002 := range z.CardChanges {
-				o, err = z.CardChanges[za0002].MarshalMsg(o)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.InterfaceChanges)))
+			for za0002 := range z.InterfaceChanges {
+				o, err = z.InterfaceChanges[za0002].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "CardChanges", za0002)
+					err = msgp.WrapError(err, "InterfaceChanges", za0002)
 					return
 				}
 			}
@@ -3888,22 +3888,22 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0011 uint32
 			zb0011, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "CardChanges")
+				err = msgp.WrapError(err, "InterfaceChanges")
 				return
 			}
 			if zb0011 > z26707251limitArrays {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.CardChanges) >= int(zb0011) {
-				z.CardChanges = (z.CardChanges)[:zb0011]
+			if cap(z.InterfaceChanges) >= int(zb0011) {
+				z.InterfaceChanges = (z.InterfaceChanges)[:zb0011]
 			} else {
-				z.CardChanges = make([]CardChange, zb0011)
+				z.InterfaceChanges = make([]InterfaceChange, zb0011)
 			}
-			for za0002 := range z.CardChanges {
-				bts, err = z.CardChanges[za0002].UnmarshalMsg(bts)
+			for za0002 := range z.InterfaceChanges {
+				bts, err = z.InterfaceChanges[za0002].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "CardChanges", za0002)
+					err = msgp.WrapError(err, "InterfaceChanges", za0002)
 					return
 				}
 			}
@@ -3950,8 +3950,8 @@ func (z *Instance) Msgsize() (s int) {
 		s += z.Disks[za0001].Msgsize()
 	}
 	s += 3 + z.Source.Msgsize() + 3 + z.Metadata.Msgsize() + 3 + msgp.StringPrefixSize + len(z.ShutdownBehavior) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CPUCredits) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.Imaging) + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Host) + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Reason.Code) + 2 + msgp.StringPrefixSize + len(z.Reason.Message) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.TransitionReason) + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Placement.Group) + 2 + msgp.StringPrefixSize + len(z.Placement.Name) + 2 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.MoveTo) + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.MoveError) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + z.Checks.Msgsize() + 3 + msgp.ArrayHeaderSize
-	for za0002 := range z.CardChanges {
-		s += z.CardChanges[za0002].Msgsize()
+	for za0002 := range z.InterfaceChanges {
+		s += z.InterfaceChanges[za0002].Msgsize()
 	}
 	s += 3 + msgp.StringPrefixSize + len(z.Fleet) + 3 + msgp.StringPrefixSize + len(z.SpotRequest) + 3 + msgp.BoolSize
 	return

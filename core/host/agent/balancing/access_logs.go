@@ -27,7 +27,7 @@ type accessLog struct {
 	rescued sync.Map                          // of *proxy.LogFile, from proxies that have ended
 }
 
-// lastCall takes the figures and the access log of a proxy that is about to end.
+// lastCall takes the metrics and the access log of a proxy that is about to end.
 func (c *Controller) lastCall(ctx context.Context, s *served) {
 	if now := s.inForce.Load(); now != nil {
 		c.recordTraffic(ctx, s, now, time.Now(), netfw.Balanced{})

@@ -1,5 +1,5 @@
 // Package balancing serves the load balancers that are placed on one host. It gives each a proxy and listeners in the
-// kernel, and reports the balancer's state, the health of its targets, its figures and its access logs.
+// kernel, and reports the balancer's state, the health of its targets, its metrics and its access logs.
 //
 // It guarantees that a restart interrupts no traffic, that listeners follow the health of targets while the store is
 // unreachable, and that nothing is committed unless a state has changed. It keeps only the records of its own
@@ -50,7 +50,7 @@ type Config struct {
 	HostNetwork  *hostnet.Network
 	Driver       hostnet.Driver // of HostNetwork; nil if the host has no network
 	Deliver      flowlog.Deliver
-	Figures      *metric.Recorder // may be nil
+	Recorder     *metric.Recorder // may be nil
 	Logger       *slog.Logger
 	Metrics      *controller.Metrics
 }
@@ -198,7 +198,7 @@ func (c *Controller) ensure(f *network.Frontend) *served {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.served) == 0 {
-		c.stopCollecting = c.cfg.Figures.Collect(c.collect)
+		c.stopCollecting = c.cfg.Recorder.Collect(c.collect)
 	}
 	if c.served[f.ID] == nil {
 		c.served[f.ID] = &served{id: f.ID, account: f.Account, vpc: f.VPC, counted: new(netfw.Balanced),

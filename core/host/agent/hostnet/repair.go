@@ -52,17 +52,18 @@ func (h *Network) NeedsReplug(id string) bool {
 	return unplugged != nil && (*unplugged)[id]
 }
 
-// Replug replaces the cards of a running VM whose taps are lost. An emulator cannot open another tap for a card, so the
-// guest has to release the card, and then finds a new one with the same MAC.
-func (h *Network) Replug(ctx context.Context, id string, vms Cards) (failed error) {
+// Replug replaces the interfaces of a running VM whose taps are lost. An emulator cannot open another tap for an
+// interface, so the guest has to release the interface, and then finds a new one with the same MAC.
+func (h *Network) Replug(ctx context.Context, id string, vms Interfaces) (failed error) {
 	for _, e := range h.attachedTo(id) {
 		connected, err := h.driver.Connected(ctx, e.VPC, e.ID)
 		if err == nil && !connected {
-			h.log.Warn("a running instance has lost its tap and gets a new card", "instance", id, "interface", e.ID)
-			err = h.replaceCard(ctx, id, e, vms)
+			h.log.Warn("a running instance has lost its tap and gets a new interface", "instance", id, "interface",
+				e.ID)
+			err = h.replaceInterface(ctx, id, e, vms)
 		}
 		if err != nil {
-			failed = errors.Join(failed, fmt.Errorf("%w: replace the card of %s: %w", ErrFailed, e.ID, err))
+			failed = errors.Join(failed, fmt.Errorf("%w: replace the interface of %s: %w", ErrFailed, e.ID, err))
 		}
 	}
 	return failed

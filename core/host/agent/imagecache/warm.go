@@ -20,7 +20,7 @@ import (
 )
 
 // A warm image is the directory warm/IMAGE/REQUEST, with the files of a VM that has booted up to the point where it
-// needs a network card. They never change. The state is written last.
+// needs a network interface. They never change. The state is written last.
 const (
 	warmDisk   = "disk.qcow2"
 	warmMemory = "memory"

@@ -18,17 +18,18 @@ func volumesOf(i *records.Instance) (all []string) {
 	return all
 }
 
-// changeCard makes the first change of an instance's network cards. Its report causes a call for the next one.
-func (c *Controller) changeCard(ctx context.Context, i *records.Instance, running bool) error {
-	change := i.CardChanges[0]
+// changeInterface makes the first change of an instance's network interfaces. Its report causes a call for the next
+// one.
+func (c *Controller) changeInterface(ctx context.Context, i *records.Instance, running bool) error {
+	change := i.InterfaceChanges[0]
 	if !running { // the next start defines the VM again
-		return c.cfg.Hosting.ReportCard(ctx, i, change, !change.Remove)
+		return c.cfg.Hosting.ReportInterface(ctx, i, change, !change.Remove)
 	}
 	other := func(now *records.Instance) bool {
-		return now.Desired != i.Desired || !slices.Contains(now.CardChanges, change)
+		return now.Desired != i.Desired || !slices.Contains(now.InterfaceChanges, change)
 	}
 	interrupted, err := c.waitFor(ctx, i, other, func(ctx context.Context) error {
-		return c.cfg.Network.ChangeCard(ctx, i.ID, change, c.cfg.Hypervisor)
+		return c.cfg.Network.ChangeInterface(ctx, i.ID, change, c.cfg.Hypervisor)
 	})
 	switch {
 	case interrupted:
@@ -41,14 +42,14 @@ func (c *Controller) changeCard(ctx context.Context, i *records.Instance, runnin
 	case err != nil:
 		return err
 	}
-	return c.cfg.Hosting.ReportCard(ctx, i, change, !change.Remove && err == nil)
+	return c.cfg.Hosting.ReportInterface(ctx, i, change, !change.Remove && err == nil)
 }
 
 // changeDevices attaches and detaches the volumes and the network interfaces of an instance. running says whether its
 // VM is on.
 func (c *Controller) changeDevices(ctx context.Context, i *records.Instance, running bool) (err error) {
-	if len(i.CardChanges) > 0 {
-		err = c.changeCard(ctx, i, running)
+	if len(i.InterfaceChanges) > 0 {
+		err = c.changeInterface(ctx, i, running)
 	}
 	for _, d := range i.Disks {
 		if d.State == records.Attaching {

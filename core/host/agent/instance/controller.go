@@ -30,8 +30,8 @@ type Network interface {
 	Plug(ctx context.Context, instance string) error
 	Unplug(ctx context.Context, instance string) error
 	NeedsReplug(instance string) bool
-	Replug(ctx context.Context, instance string, vms hostnet.Cards) error
-	ChangeCard(ctx context.Context, instance string, change records.CardChange, vms hostnet.Cards) error
+	Replug(ctx context.Context, instance string, vms hostnet.Interfaces) error
+	ChangeInterface(ctx context.Context, instance string, change records.InterfaceChange, vms hostnet.Interfaces) error
 	InterfaceCount(instance string) int
 	ExportFlows(ctx context.Context, instance string) ([]byte, error)
 	ImportFlows(ctx context.Context, instance string, flows []byte) error

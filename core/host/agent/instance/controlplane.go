@@ -20,7 +20,7 @@ type Hosting interface {
 	OutlivesInstance(ctx context.Context, d *records.Volume) (bool, error)
 	Report(ctx context.Context, account, id string, observation records.Observation) error
 	ReportAttachment(ctx context.Context, account, instance string, seen records.Disk, has bool) error
-	ReportCard(ctx context.Context, seen *records.Instance, change records.CardChange, has bool) error
+	ReportInterface(ctx context.Context, seen *records.Instance, change records.InterfaceChange, has bool) error
 	ReportVariables(ctx context.Context, seen *records.Instance, variables []byte) error
 	RetryMove(ctx context.Context, seen *records.Instance) error
 	VisibleTerminated(ctx context.Context, host string) (map[string]bool, error)

@@ -101,7 +101,7 @@ func (c *Controller) migrate(ctx context.Context, i *records.Instance, m *hyperv
 
 func sameMigration(a, b *records.Instance) bool {
 	return a.MoveTo == b.MoveTo && a.Boot == b.Boot && a.State == b.State && a.Hibernated == b.Hibernated &&
-		slices.Equal(a.Disks, b.Disks) && slices.Equal(a.CardChanges, b.CardChanges)
+		slices.Equal(a.Disks, b.Disks) && slices.Equal(a.InterfaceChanges, b.InterfaceChanges)
 }
 
 // pause waits without holding a worker slot.

@@ -166,7 +166,7 @@ func (c *Controller) checkRunning(ctx context.Context, i *records.Instance, m *h
 	return errors.Join(c.cfg.Fence.EnsureFenced(ctx, i), c.changeDevices(ctx, i, true), c.replug(ctx, i))
 }
 
-// replug gives a running guest new cards for those whose taps are lost.
+// replug gives a running guest new interfaces for those whose taps are lost.
 func (c *Controller) replug(ctx context.Context, i *records.Instance) error {
 	if !c.cfg.Network.NeedsReplug(i.ID) {
 		return nil

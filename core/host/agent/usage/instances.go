@@ -22,7 +22,7 @@ const (
 	readers, readTimeout = 4, 3 * time.Second
 )
 
-// instanceState holds the readings from which the next figures of an instance are counted.
+// instanceState holds the readings from which the next metrics of an instance are counted.
 type instanceState struct {
 	*inventory.Instance
 	known   bool      // the readings are valid

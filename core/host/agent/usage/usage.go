@@ -3,7 +3,7 @@
 //
 // # Guarantees
 //
-//   - A figure is the difference of two readings of a counter. What cannot be read gives no datapoint, and is part of
+//   - A value is the difference of two readings of a counter. What cannot be read gives no datapoint, and is part of
 //     the next one.
 //   - An instance and its volumes are read and recorded every five minutes, or every minute with detailed monitoring.
 //     A status check that fails is recorded every minute.

@@ -129,9 +129,9 @@ func (c Client) Await(ctx context.Context) error {
 }
 
 // Collect calls [Proxy.Collect].
-func (c Client) Collect(ctx context.Context) (map[string]*Figures, error) {
+func (c Client) Collect(ctx context.Context) (map[string]*Metrics, error) {
 	out, err := c.call(ctx, request{Op: opCollect})
-	return out.Figures, err
+	return out.Metrics, err
 }
 
 // TakeLogs calls deliver for the finished files of the access log, the oldest first. The proxy keeps a file until

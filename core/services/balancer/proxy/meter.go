@@ -34,15 +34,15 @@ const (
 	counters
 )
 
-// Figures holds what has happened since the last collection.
-type Figures struct {
+// Metrics holds what has happened since the last collection.
+type Metrics struct {
 	Counts [counters]int64
 	// Latency holds the times until targets have sent their headers, in buckets that are 2 % wide.
 	Latency map[int16]Bucket
 }
 
-// Add adds other figures. f.Latency must not be nil.
-func (f *Figures) Add(other *Figures) {
+// Add adds other metrics. f.Latency must not be nil.
+func (f *Metrics) Add(other *Metrics) {
 	for k, n := range other.Counts {
 		f.Counts[k] += n
 	}
@@ -54,19 +54,19 @@ func (f *Figures) Add(other *Figures) {
 // Bucket counts similar durations.
 type Bucket struct{ Count, Seconds float64 }
 
-// meter holds the figures by the ID of the group. The empty ID has those that belong to no group.
+// meter holds the metrics by the ID of the group. The empty ID has those that belong to no group.
 type meter struct {
 	mu      sync.Mutex
-	byGroup map[string]*Figures
+	byGroup map[string]*Metrics
 }
 
-// of returns the figures of a group. The caller holds m.mu.
-func (m *meter) of(group string) *Figures {
+// of returns the metrics of a group. The caller holds m.mu.
+func (m *meter) of(group string) *Metrics {
 	if m.byGroup == nil {
-		m.byGroup = map[string]*Figures{}
+		m.byGroup = map[string]*Metrics{}
 	}
 	if m.byGroup[group] == nil {
-		m.byGroup[group] = &Figures{Latency: map[int16]Bucket{}}
+		m.byGroup[group] = &Metrics{Latency: map[int16]Bucket{}}
 	}
 	return m.byGroup[group]
 }
@@ -106,8 +106,8 @@ func (m *meter) count(x *exchange) {
 	}
 }
 
-// Collect returns the figures since the last call, by the ID of the group. The empty ID has those of no group.
-func (p *Proxy) Collect() map[string]*Figures {
+// Collect returns the metrics since the last call, by the ID of the group. The empty ID has those of no group.
+func (p *Proxy) Collect() map[string]*Metrics {
 	p.meter.mu.Lock()
 	defer p.meter.mu.Unlock()
 	own := &p.meter.of("").Counts

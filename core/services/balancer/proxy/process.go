@@ -47,7 +47,7 @@ const (
 type response struct {
 	Error, Build string
 	Status       Status
-	Figures      map[string]*Figures
+	Metrics      map[string]*Metrics
 	File         *LogFile
 }
 
@@ -152,7 +152,7 @@ func (c *controller) serve(conn net.Conn) {
 		case <-left:
 		}
 	case opCollect:
-		out.Figures = c.Collect()
+		out.Metrics = c.Collect()
 	case opLog:
 		c.log.rotate(r.Flush)
 		out.File = c.log.next(r.Delivered)

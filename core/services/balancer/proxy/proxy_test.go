@@ -460,7 +460,7 @@ func TestRequestsAreCountedAndLogged(t *testing.T) {
 	r.apply()
 	r.expect("a", "/p?q", "Host", "h", "User-Agent", `a" "forged\`)
 	if f := r.Collect()["one"]; f.Counts[Requests] != 1 || f.Counts[Target2XX] != 1 || len(f.Latency) != 1 {
-		t.Errorf("the figures of one request are %v", f)
+		t.Errorf("the metrics of one request are %v", f)
 	}
 	r.log.rotate(true)
 	file := r.log.next(0)

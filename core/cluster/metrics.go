@@ -1,0 +1,75 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"runtime"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+	"golang.org/x/time/rate"
+
+	"github.com/aureole-cloud/aureole/core/services/metric"
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// methodMetrics has a metric.Report as JSON, and an empty response.
+const methodMetrics peer.Method = 70
+
+// All hosts report within seconds, and their heartbeats must not wait for that. So a node stores maxReports at a time.
+// A report that has waited for reportWait is refused, and its host sends it again after a minute.
+const maxReports, reportWait = 16, 15 * time.Second
+
+// A listing, which a host sends for each new source of metrics, costs about 80 µs. So a node takes listingRate of them
+// a second for each core, which is a fifth of its time. A report with at most fewListings does not wait for that.
+const listingRate, fewListings = 2500, 16
+
+// paceListings waits until the listings of a report may be stored, or fails at once if that would be after the
+// deadline of ctx. It does not decode the report, so that a refusal is cheap.
+func paceListings(ctx context.Context, pace *rate.Limiter, report []byte) error {
+	if n := bytes.Count(report, []byte(`"Until":`)); n > fewListings {
+		return pace.WaitN(ctx, min(n, pace.Burst()))
+	}
+	return nil
+}
+
+// ForwardMetrics returns how this node delivers its metrics. A compute-only node passes them to a node that has the
+// store. Every other node calls local, also for the reports of compute-only nodes.
+func (n *Node) ForwardMetrics(local metric.Deliver) metric.Deliver {
+	if n.computeOnly {
+		return n.passMetrics
+	}
+	turns := semaphore.NewWeighted(maxReports)
+	pace := rate.NewLimiter(rate.Limit(listingRate*runtime.GOMAXPROCS(0)), listingRate)
+	n.OnConnect(func(p *membership.Node) {
+		p.HandleRestricted(methodMetrics, func(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error) {
+			waiting, cancel := context.WithTimeout(ctx, reportWait)
+			defer cancel()
+			err := paceListings(waiting, pace, request)
+			if err == nil {
+				err = turns.Acquire(waiting, 1)
+			}
+			if err != nil {
+				return nil, fmt.Errorf("the node is busy with the metrics of other hosts: %w", err)
+			}
+			defer turns.Release(1)
+			var r metric.Report
+			if err := json.Unmarshal(request, &r); err != nil {
+				return nil, err
+			}
+			return nil, local(ctx, c.NodeID(), &r)
+		})
+	})
+	return local
+}
+
+func (n *Node) passMetrics(ctx context.Context, _ string, r *metric.Report) error {
+	request, err := json.Marshal(r)
+	if err == nil {
+		_, err = n.Peer().CallStoring(ctx, methodMetrics, request)
+	}
+	return err
+}

@@ -1,0 +1,153 @@
+# The long tests and the benchmarks. "make test-long WHAT=deaths" runs long/deaths, and "make bench WHAT=region" runs
+# bench/region. "make test-all" runs all of long/.
+
+# Seconds that each fuzz target runs.
+FUZZTIME ?= 5
+# How often long/kills kills the server under each load.
+KILLS    ?= 60
+# Servers that long/damage starts on a damaged directory.
+DAMAGES  ?= 3000
+# The version of Terraform's AWS provider that long/terraform tests. Run it with 5.100.0 too.
+PROVIDER ?= 6.46.0
+# The network namespace keeps the other stores from calling their makers.
+MIGRATION := -count=1 -timeout 2h -v -exec "unshare --net sh -c 'ip link set lo up && exec \"\$$@\"' sh"
+
+long/tier: build build-race setup/long ## fuzzing, then all tests with the race detector and new seeds; as root, one to two hours
+	rm -rf bin/test/responses && mkdir -p bin/test/responses
+	AUREOLE_TEST_RESPONSES=$(CURDIR)/bin/test/responses FUZZTIME=$(FUZZTIME) $(RUNTESTS) test-long -count=1 $(TESTFLAGS)
+
+long/fuzz: ## each fuzz target for FUZZTIME seconds
+	FUZZTIME=$(FUZZTIME) bash .ci/fuzz
+
+long/kills: setup/long ## kill -9 under load, KILLS times on one device and on three, with every acknowledged write read back; "make test-long" does so 25 times
+	$(GO) test -tags system,long -timeout 2h -run TestKillLosesNoAcknowledgedWrite -v ./integration/crash -crash.rounds=$(KILLS)
+	$(GO) test -tags system,long -timeout 2h -run TestKillLosesNoAcknowledgedWrite -v ./integration/crash -crash.rounds=$(KILLS) -crash.devices=3
+	$(GO) test -tags system,long -timeout 2h -v ./integration/linear -linear.length=$(KILLS)s -linear.kills=$(KILLS)
+	$(GO) test -tags system,long -timeout 2h -run TestVolumeActionsSurviveServerKills -v ./integration/ec2 -disk.stages
+
+long/damage: ## damage the files of a store and of a data directory at thousands of places: every loss must be reported
+	$(GO) test -tags system,long -timeout 2h -v -run 'TestDamageNeverLosesRowsSilently' ./storage/kv/local -damage.places 200
+	$(GO) test -tags system,long -timeout 4h -v -run 'TestDamagedDirectory$$' ./cmd/internal/server -damage.cases $(DAMAGES) -damage.seed $$(date +%s)
+
+long/faults: setup/long ## the long fault runs of a cluster, and the mutants that the tests must catch; see docs/explanation/faults.md
+	$(GO) test -tags system,long -timeout 4h -v -run 'TestFaults|TestFailover' ./storage/kv/replicated -kv.seed 0 -faults.histories 240 -faults.kills 500
+	$(GO) test -tags system,long -timeout 12h -v -run TestFaults ./integration/cluster -faults.seed 0 -faults.more -faults.power -faults.overlap \
+		-faults.histories 60 -faults.rounds 28 -faults.reads 100 -faults.pause 1ms
+	for nodes in 3 5; do $(GO) test -tags system,long -timeout 12h -v -run TestFaults ./integration/cluster -faults.seed 0 -faults.second \
+		-faults.nodes $$nodes -faults.histories 10 -faults.rounds 30 || exit; done
+	$(GO) test -tags system,long -timeout 4h -v -run 'TestFailover|TestCLISyncSurvivesANodeKill|TestUpgrade' ./integration/cluster \
+		-faults.kills 100 -sync.files 15000 -upgrade.from '$(abspath $(PREVIOUS))'
+	$(GO) test -tags system,long -timeout 1h -v -run TestCatchUpUnderLoad ./integration/cluster -catchup.objects 80000 -catchup.ready 15s
+	sh integration/cluster/mutants.sh
+
+long/deaths: setup/long ## 100 deaths of simulated hosts under guests that write; see docs/reference/hosts.md
+	$(GO) test -tags system,long -timeout 5h -v -run TestGuestRecoversFromHostFailures ./integration/hosts -hosts.disks -hosts.outages 4 -hosts.deaths 12 -hosts.lease 20s
+	$(GO) test -tags system,long -timeout 5h -v -run TestGuestRecoversFromHostFailures ./integration/hosts -hosts.disks -hosts.outages 4 -hosts.deaths 90 -hosts.lease 6s
+	$(GO) test -tags system,long -timeout 2h -v -skip 'TestPlace|TestComputeOnly' ./integration/hosts -hosts.stores 3 -hosts.disks -hosts.outages 2 -hosts.deaths 6
+	$(GO) test -tags system,long -timeout 1h -v -run TestVPCSpansHosts ./integration/hosts -hosts.stores 1 -hosts.relay-above 1
+	sh integration/hosts/mutants.sh
+
+long/mirrors: setup/long ## mirrored volumes on three simulated hosts: snapshots, stale mirrors, takeovers, and kills during migrations
+	$(GO) test -tags system,long,mirrors -timeout 1h -v -run 'Mirror|TestMigration' ./integration/hosts -hosts.disks -hosts.move-kills 6
+
+long/terraform: setup/long ## version PROVIDER of Terraform's AWS provider against S3, IAM and EC2, with real guests too
+	sh integration/provider.sh $(PROVIDER)
+	$(GO) test -tags system,long,terraform -count=1 -timeout 1h -run 'TestTerraform' -v ./integration/autoscaling ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/elbapi ./integration/jsonapi ./integration/cloudwatch
+
+long/automation: setup/long ## Cloud Custodian, Ansible's collection, salt-cloud and Packer's builder for AWS against EC2, with real guests too
+	sh integration/setup.sh automation
+	$(GO) test -tags system,long,automation -timeout 30m -run 'TestAnsible|TestSalt|TestPacker|TestCloudCustodian' -v ./integration/autoscaling ./integration/ec2api ./integration/ec2
+
+long/roles: setup/long ## the AWS CLI in a Debian guest, with the role of its instance; some minutes
+	$(GO) test -tags system,long,roles -timeout 40m -run 'TestInstanceRole$$' -v ./integration/cloudinit
+
+long/warm: setup/long ## launches of a warm image against cold ones, and a hundred warm instances at once; needs 10 GB of memory
+	$(GO) test -tags system,long,warm -timeout 40m -p 1 -run TestWarm -v ./integration/ec2 ./integration/cloudinit
+
+long/truth-table: setup/system ## packets in 500 generated networks, on one host and on three, and the mutants; as root, 20 minutes
+	$(GO) test -tags system,long -count=1 -timeout 1h -v ./core/ec2/dataplane/truthtable -table.networks 500
+	sh core/ec2/dataplane/truthtable/mutants.sh
+
+long/docs: setup/long ## the commands of the tutorial and the how-tos, as written; as root
+	sh integration/provider.sh $(PROVIDER)
+	$(GO) test -tags system,long,docs -count=1 -timeout 1h -v ./integration/docs
+
+long/year: setup/system ## a year of backups under faults, on one server and on three nodes; as root, half an hour, 18 GB of memory
+	$(GO) test -tags system,long,year -count=1 -timeout 90m -v -run TestYear ./integration/years $(ARGS)
+
+long/migration: ## migrations from the real programs, with kills, and their how-tos; as root
+	sh integration/setup.sh migration
+	$(GO) test -tags system,long,migration $(MIGRATION) ./integration/migration -skip TestMeasure $(ARGS)
+
+# The tests that are left out cut the power of the embedded store, search its files, or count its allocations.
+long/mysql: build setup/system ## the tests of S3 with the index in a real MySQL; as root, ten minutes
+	AUREOLE_TEST_INDEX=mysql AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) test -count=1 -p 1 -timeout 30m \
+		-skip 'PowerCuts$$|^TestFilesContainNoPlaintextOrKeys$$|^TestEncryptedAtRest$$|^TestAllocations' \
+		./core/s3/object ./s3api ./integration/clients $(TESTFLAGS)
+
+long/vitess: setup/vitess ## kvtest, fault histories and their mutants on a real Vitess; as root, up to an hour, 8 GB of memory
+	$(GO) test -tags system,vitess -count=1 -p 1 -timeout 2h -v -run TestVitess ./storage/kv/mysql ./integration/linear
+	sh integration/vitess/mutants.sh
+
+long/region: build ## three nodes and 100,000 instances: the leader is killed during launches, then 100 hosts die
+	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) test -v -timeout 1h -run Survives ./cmd/internal/regiontest -region.failure-size 100000 $(ARGS)
+
+# TESTFLAGS=-dist.cold compiles the second build with an empty cache.
+long/dist: dist ## the packages under systemd in a fresh Debian, the image, the files of deploy/, and equal bytes; as root
+	sh integration/setup.sh dist
+	$(GO) -C packaging vet .
+	$(GO) test -tags system,long,dist -count=1 -timeout 1h -v ./integration/dist $(TESTFLAGS)
+
+long/console: console build setup/long ## the console's long flows, a real guest, and its command lines; as root
+	rm -f bin/command-lines
+	COMMAND_LINES=$(CURDIR)/bin/command-lines TAGS='^(?!.*@bench)' sh console/make.sh test $(ARGS)
+	python3 console/tests/command_lines.py bin/command-lines
+
+bench/server: build ## measure the server; BENCH_PEER=URL measures another one beside it, ARGS=-quick takes a minute
+	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) run ./integration/bench $(ARGS)
+
+bench/metrics: ## the CPU that 10,000 simulated instances take for their metrics and 2,000 alarms; ten minutes
+	$(GO) test -timeout 30m -run '^$$' -bench IdleRegion -benchtime 1x ./integration/cloudwatch
+
+bench/console: console build ## the console's speed in Chromium, also with 1,000,000 objects and 5,000 instances
+	TAGS=@bench sh console/make.sh test $(ARGS)
+
+bench/network: setup/system ## flows and changes in a large VPC against a small one, and a NAT gateway against bare NAT; as root
+	$(GO) test -tags system -timeout 1h -run '^$$' -bench . -skip Balancer -benchtime 15x ./core/ec2/dataplane/truthtable
+
+bench/balancer: setup/system ## load balancers against plain routing and HAProxy; as root, 2 minutes
+	command -v haproxy && command -v wrk || apt-get install -y --no-install-recommends haproxy wrk
+	$(GO) test -tags system -timeout 1h -run '^$$' -bench Balancer -benchtime 9x ./core/ec2/dataplane/truthtable
+
+bench/years: setup/system ## the seeks and the speed of a scrub, and uploads beside a frozen disk; as root
+	$(GO) test -tags system,long -count=1 -timeout 30m -v -run InOrder -bench . -benchtime 1x ./integration/years
+
+bench/migration: ## a migration beside mc and rclone, and its memory with a million objects; as root
+	sh integration/setup.sh migration
+	$(GO) test -tags system,long,migration $(MIGRATION) ./integration/migration -run TestMeasure $(ARGS)
+
+bench/minio: build ## "make bench" with three nodes beside three of MinIO, in a network namespace; needs micromamba
+	@command -v micromamba >/dev/null || { echo 'micromamba is not on PATH; MinIO comes from conda-forge' >&2; exit 1; }
+	test -x bin/minio/bin/minio || micromamba create -qy -p $(CURDIR)/bin/minio --override-channels -c conda-forge minio-server=2025.01.20.14.49.07
+	$(GO) build -o bin/bench ./integration/bench
+	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) unshare -rn sh -ec 'ip link set lo up; ip address add 192.0.2.1 dev lo; \
+		exec bin/bench -nodes 3 -minio bin/minio/bin/minio -minio-ip 192.0.2.1 -only put-4k,get-4k,put-1m,put-64m,get-64m,copy-64m,metadata-64m $(ARGS)'
+
+bench/moto: build ## the start and 500 calls of an ephemeral server beside moto_server; needs Python with venv
+	python3 -m venv bin/moto && bin/moto/bin/pip install --quiet -r integration/bench/moto/requirements.txt
+	bin/moto/bin/python integration/bench/moto/compare.py $(BIN) $(ARGS)
+
+bench/groups: ## the processor time of 1,000 idle Auto Scaling groups with 10,000 simulated instances; takes 25 minutes
+	$(GO) test -tags system,long -timeout 1h -run '^$$' -bench IdleGroups -benchtime 5x ./integration/autoscaling $(ARGS)
+
+bench/growth: build ## the index in MySQL: 3 and 9 nodes, 100,000 and 10 million objects; after "make setup/system"; needs 8 GB
+	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) run ./integration/bench -growth -million 10000000 -duration 2s $(ARGS)
+
+bench/region: build ## what hosts and calls cost in regions of up to a million instances; needs 22 GiB; ARGS=-region.sizes=2000,40000
+	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) test -v -timeout 2h -run '^$$' -bench . -benchtime 1x ./cmd/internal/regiontest $(ARGS)
+
+bench/disks: ## volumes against a raw file in a real guest, and the cost of snapshots; as root, after "make setup"
+	$(GO) test -tags system,long,diskspeed -count=1 -timeout 30m -run 'TestDiskSpeed|TestManyVolumes' -v ./integration/ec2 $(ARGS)
+
+bench/replace: ## the bytes and the processor time for replacing an instance, in groups of 10 and of 1,000
+	$(GO) test -timeout 30m -run '^$$' -bench ReplaceMember -benchtime 100x ./cmd/internal/server $(ARGS)
