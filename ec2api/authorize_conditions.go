@@ -51,7 +51,7 @@ func (s *Server) resolve(ctx context.Context, c *Call, kind, id string) (string,
 			return kind, found
 		}
 	case kind == "elastic-ip" && strings.HasPrefix(id, "eipassoc-"):
-		for _, e := range s.network.ElasticIPs(account) {
+		for _, e := range c.nets.ElasticIPs() {
 			if e.Association == id {
 				return kind, e.Allocation
 			}
@@ -61,40 +61,40 @@ func (s *Server) resolve(ctx context.Context, c *Call, kind, id string) (string,
 			return kind, found
 		}
 	case kind == "route-table" && strings.HasPrefix(id, "rtbassoc-"):
-		for _, sub := range s.network.Subnets(account) {
+		for _, sub := range c.nets.Subnets() {
 			if sub.RouteAssociate == id {
 				return kind, sub.RouteTable
 			}
 		}
-		for _, v := range s.network.VPCs(account) {
+		for _, v := range c.nets.VPCs() {
 			if v.MainAssociate == id {
 				return kind, v.MainTable
 			}
 		}
 	case kind == "subnet" && strings.HasPrefix(id, "aclassoc-"):
-		for _, sub := range s.network.Subnets(account) {
+		for _, sub := range c.nets.Subnets() {
 			if sub.ACLAssociation == id {
 				return kind, sub.ID
 			}
 		}
 	case kind == "subnet" && strings.HasPrefix(id, "subnet-cidr-assoc-"):
-		for _, sub := range s.network.Subnets(account) {
+		for _, sub := range c.nets.Subnets() {
 			if sub.IPv6 != nil && sub.IPv6.ID == id {
 				return kind, sub.ID
 			}
 		}
 	case kind == "network-interface" && c.Action == "DisassociateNatGatewayAddress":
-		for _, g := range s.network.NAT.List(account) {
+		for _, g := range c.nets.NATGateways() {
 			if g.ID == id {
 				return kind, g.Interface
 			}
 		}
 	case kind == "vpc" && c.Action == "AcceptVpcPeeringConnection":
-		if p := s.network.Peerings.Get(account, id); p != nil {
+		if p := c.nets.Peering(id); p != nil {
 			return kind, p.PeerVPC
 		}
 	case kind == "vpc" && strings.HasPrefix(id, "vpc-cidr-assoc-"):
-		for _, v := range s.network.VPCs(account) {
+		for _, v := range c.nets.VPCs() {
 			blocks := slices.Concat(v.CIDRs, v.IPv6)
 			if slices.ContainsFunc(blocks, func(a network.CIDRAssociation) bool { return a.ID == id }) {
 				return kind, v.ID

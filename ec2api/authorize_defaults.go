@@ -19,7 +19,7 @@ func (s *Server) impliedResources(ctx context.Context, c *Call, add func(kind, i
 		}
 	case "CreateNetworkInterface":
 		if c.first("SecurityGroupId.*") == "" {
-			s.addDefaultGroup(s.requestedSubnet(c), add)
+			c.addDefaultGroup(s.requestedSubnet(c), add)
 		}
 	case "DetachVolume":
 		if c.first("InstanceId") != "" || c.first("VolumeId") == "" {
@@ -46,18 +46,18 @@ func (c *Call) first(params ...string) string {
 	return ""
 }
 
-func (s *Server) addDefaultGroup(sub *network.Subnet, add func(kind, id string)) {
+func (c *Call) addDefaultGroup(sub *network.Subnet, add func(kind, id string)) {
 	if sub == nil {
 		return
 	}
-	if vpc := s.network.VPC(sub.VPC); vpc != nil {
+	if vpc := c.nets.VPC(sub.VPC); vpc != nil {
 		add("security-group", vpc.DefaultGroup)
 	}
 }
 
 // requestedSubnet returns the account's subnet that the request names, or nil.
 func (s *Server) requestedSubnet(c *Call) *network.Subnet {
-	if sub := s.network.Subnet(c.first("SubnetId")); sub != nil && sub.Account == c.Account() {
+	if sub := c.nets.Subnet(c.first("SubnetId")); sub != nil {
 		return sub
 	}
 	return nil
@@ -77,7 +77,7 @@ func (s *Server) requestedZone(c *Call) string {
 // requestedVPC returns the VPC in which the request creates a resource, or "".
 func (s *Server) requestedVPC(c *Call) string {
 	id := c.first("VpcId")
-	if v := s.network.DefaultVPC(c.Account()); id == "" && v != nil && c.Action == "CreateSecurityGroup" {
+	if v := c.nets.DefaultVPC(); id == "" && v != nil && c.Action == "CreateSecurityGroup" {
 		return v.ID
 	}
 	return id

@@ -75,7 +75,7 @@ func (s *Server) describeDhcpOptions(
 		return nil, err
 	}
 	all := []model.DhcpOptions{}
-	for _, o := range s.network.DHCPOptionSets(c.Account()) {
+	for _, o := range c.nets.DHCPOptionSets() {
 		all = append(all, encodeDHCP(o, tagged[o.ID]))
 	}
 	page, next, err := listing[model.DhcpOptions]{

@@ -13,10 +13,10 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-func (s *Server) encodeAddress(e *network.ElasticIP, t tags.Set) model.Address {
+func (c *Call) encodeAddress(e *network.ElasticIP, t tags.Set) model.Address {
 	out := model.Address{
 		PublicIp: new(e.Public.String()), AllocationId: new(e.Allocation), Domain: new("vpc"),
-		PublicIpv4Pool: new("amazon"), NetworkBorderGroup: new(s.cfg.Region), Tags: encodeTags(t),
+		PublicIpv4Pool: new("amazon"), NetworkBorderGroup: new(c.srv.cfg.Region), Tags: encodeTags(t),
 	}
 	if e.Association == "" {
 		return out
@@ -24,7 +24,7 @@ func (s *Server) encodeAddress(e *network.ElasticIP, t tags.Set) model.Address {
 	out.AssociationId, out.NetworkInterfaceId, out.NetworkInterfaceOwnerId =
 		new(e.Association), new(e.Interface), new(e.Account)
 	out.PrivateIpAddress = new(e.Private.String())
-	if n := s.network.Interface(e.Interface); n != nil && n.Attachment != nil {
+	if n := c.nets.Interface(e.Interface); n != nil && n.Attachment != nil {
 		out.InstanceId = new(n.Attachment.Instance)
 	}
 	return out
@@ -123,8 +123,8 @@ func (s *Server) describeAddresses(
 		return nil, err
 	}
 	all := []model.Address{}
-	for _, e := range s.network.ElasticIPs(c.Account()) {
-		all = append(all, s.encodeAddress(e, tagged[e.Allocation]))
+	for _, e := range c.nets.ElasticIPs() {
+		all = append(all, c.encodeAddress(e, tagged[e.Allocation]))
 	}
 	l := listing[model.Address]{
 		items: all, id: func(a *model.Address) string { return opt.Value(a.AllocationId) }, kind: ids.Allocation,
@@ -152,7 +152,7 @@ func (s *Server) describeAddressesAttribute(
 		return nil, err
 	}
 	all := []model.AddressAttribute{}
-	for _, e := range s.network.ElasticIPs(c.Account()) {
+	for _, e := range c.nets.ElasticIPs() {
 		all = append(all, model.AddressAttribute{PublicIp: new(e.Public.String()), AllocationId: new(e.Allocation)})
 	}
 	page, next, err := listing[model.AddressAttribute]{
@@ -174,7 +174,7 @@ func (s *Server) disassociateAddress(
 		if err != nil {
 			return nil, err
 		}
-		for _, e := range s.network.ElasticIPs(c.Account()) {
+		for _, e := range c.nets.ElasticIPs() {
 			if e.Allocation == id && e.Association != "" && c.expectsClassic() {
 				return done(s.network.DisassociateAddress(ctx, c.Account(), e.Association))
 			}

@@ -70,11 +70,6 @@ func untypedAction(name, note string, respond func(*model.UntypedAction, *Server
 		if err := c.Decode(func(d *query.Decoder, n *query.Node) { c.common = q.DecodeQuery(d, n) }); err != nil {
 			return nil, err
 		}
-		held, err := s.network.Hold(c.Account())
-		if err != nil {
-			return nil, err
-		}
-		defer held.Release()
 		if err := s.admit(ctx, c); err != nil {
 			return nil, err
 		}

@@ -54,7 +54,7 @@ func (s *Server) createFleet(
 			return nil, err
 		}
 		if attempt.Err == nil {
-			out.Instances = append(out.Instances, s.encodeFleetInstances(choice, attempt.Instances))
+			out.Instances = append(out.Instances, c.encodeFleetInstances(choice, attempt.Instances))
 			continue
 		}
 		e := queryerr.From(s.encodeDenial(c, attempt.Err))
@@ -180,10 +180,10 @@ func encodeFleetChoice(choice launch.Choice) (*model.LaunchTemplateAndOverridesR
 }
 
 // encodeFleetInstances returns the entry for the instances of one launch.
-func (s *Server) encodeFleetInstances(
+func (c *Call) encodeFleetInstances(
 	choice *model.LaunchTemplateAndOverridesResponse, made []*records.Instance,
 ) model.CreateFleetInstance {
-	first, o := s.encodeInstance(made[0], nil), choice.Overrides
+	first, o := c.encodeInstance(made[0], nil), choice.Overrides
 	o.InstanceType, o.ImageId = first.InstanceType, first.ImageId
 	o.SubnetId, o.AvailabilityZone = first.SubnetId, first.Placement.AvailabilityZone
 	out := model.CreateFleetInstance{

@@ -87,7 +87,7 @@ func (s *Server) createFlowLogs(
 func (s *Server) deleteFlowLogs(
 	ctx context.Context, c *Call, in *model.DeleteFlowLogsRequest,
 ) (*model.DeleteFlowLogsResult, error) {
-	err := s.network.FlowLogs.Delete(ctx, c.Account(), in.FlowLogIds)
+	err := s.network.DeleteFlowLogs(ctx, c.Account(), in.FlowLogIds)
 	return &model.DeleteFlowLogsResult{Unsuccessful: []model.UnsuccessfulItem{}}, err
 }
 
@@ -100,7 +100,7 @@ func (s *Server) describeFlowLogs(
 		return nil, err
 	}
 	l := listing[model.FlowLog]{filters: flowLogFilters, id: func(x *model.FlowLog) string { return *x.FlowLogId }}
-	for _, x := range s.network.FlowLogs.List(c.Account()) {
+	for _, x := range c.nets.FlowLogs() {
 		if len(in.FlowLogIds) == 0 || slices.Contains(in.FlowLogIds, x.ID) {
 			l.items = append(l.items, encodeFlowLog(x, tagged[x.ID]))
 		}

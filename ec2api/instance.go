@@ -17,7 +17,7 @@ import (
 // instanceView is an instance for a response, with the data that filters need. Its form in responses is made on first
 // use, because most filters do not need it and most filtered instances are not returned.
 type instanceView struct {
-	srv    *Server
+	call   *Call
 	core   *records.Instance
 	tagged tags.Set
 
@@ -30,7 +30,7 @@ type instanceView struct {
 // EC2.
 func (i *instanceView) interfaces() []*network.Interface {
 	if i.net == nil && i.core.State != records.Terminated {
-		i.net = i.srv.network.AttachedTo(i.core.Account, i.core.ID)
+		i.net = i.call.nets.AttachedTo(i.core.ID)
 	}
 	return i.net
 }
@@ -57,14 +57,14 @@ func (i *instanceView) tags() map[string]string {
 // form returns the instance in the form of responses.
 func (i *instanceView) form() *model.Instance {
 	if i.made == nil {
-		i.srv.makeForm(i)
+		i.call.makeForm(i)
 	}
 	return i.made
 }
 
 // encodeInstance returns the form of an instance in responses, without its network.
-func (s *Server) encodeInstance(i *records.Instance, tagged tags.Set) *model.Instance {
-	return (&instanceView{srv: s, core: i, tagged: tagged}).form()
+func (c *Call) encodeInstance(i *records.Instance, tagged tags.Set) *model.Instance {
+	return (&instanceView{call: c, core: i, tagged: tagged}).form()
 }
 
 // anyInstance returns the response fields that are the same for all instances.
@@ -88,8 +88,8 @@ func anyInstance() *model.Instance {
 
 // makeForm builds the response structure of an instance. The structure points into records and into Server.anyInstance,
 // so callers must not write through its pointers.
-func (s *Server) makeForm(shown *instanceView) {
-	i, f := shown.core, new(*s.anyInstance)
+func (c *Call) makeForm(shown *instanceView) {
+	i, f := shown.core, new(*c.srv.anyInstance)
 	shown.made = f
 	f.AmiLaunchIndex, f.ImageId, f.InstanceId, f.InstanceType, f.KeyName =
 		&i.LaunchIndex, &i.Image, &i.ID, &i.Type, opt.NonZero(i.KeyName)
@@ -97,7 +97,7 @@ func (s *Server) makeForm(shown *instanceView) {
 		&i.Architecture, &i.ClientToken, &i.EBSOptimized, &i.RootName
 	f.LaunchTime, f.UsageOperationUpdateTime = new(records.Time(i.Launched)), new(records.Time(i.Created))
 	f.State, f.StateTransitionReason, f.StateReason = encodeState(i.State), &i.TransitionReason, encodeReason(i)
-	f.IamInstanceProfile, f.Placement, f.CpuOptions = encodeProfile(i), s.encodePlacement(i), s.encodeCPU(i)
+	f.IamInstanceProfile, f.Placement, f.CpuOptions = encodeProfile(i), c.srv.encodePlacement(i), c.srv.encodeCPU(i)
 	f.BlockDeviceMappings, f.Tags, f.MetadataOptions =
 		encodeDisks(i), encodeTags(shown.tagged), encodeMetadataOptions(i)
 	f.Monitoring, f.HibernationOptions = &model.Monitoring{State: new(onOff(i.Monitoring))},
@@ -116,22 +116,22 @@ func (s *Server) makeForm(shown *instanceView) {
 		f.BootMode = f.CurrentInstanceBootMode
 	}
 	if i.State != records.Terminated {
-		s.addNetwork(shown)
+		c.addNetwork(shown)
 	}
 }
 
 // addNetwork adds the network interfaces and addresses to the form of an instance.
-func (s *Server) addNetwork(shown *instanceView) {
+func (c *Call) addNetwork(shown *instanceView) {
 	i, out := shown.core, shown.made
 	out.SubnetId, out.VpcId = opt.NonZero(i.Subnet), opt.NonZero(i.VPC)
 	out.PrivateIpAddress = opt.NonZero(i.PrivateIP)
 	for n, e := range shown.interfaces() {
-		eni := s.encodeInstanceInterface(e, i.State)
+		eni := c.encodeInstanceInterface(e, i.State)
 		out.NetworkInterfaces = append(out.NetworkInterfaces, eni)
 		if n > 0 {
 			continue
 		}
-		out.PrivateDnsName, out.PrivateIpAddress = new(s.network.Hostname(e)), eni.PrivateIpAddress
+		out.PrivateDnsName, out.PrivateIpAddress = new(c.srv.network.Hostname(e)), eni.PrivateIpAddress
 		out.SecurityGroups, out.SourceDestCheck = eni.Groups, eni.SourceDestCheck
 		if len(e.IPv6) > 0 {
 			out.Ipv6Address = eni.Ipv6Addresses[0].Ipv6Address
@@ -155,17 +155,17 @@ func (s *Server) addNetwork(shown *instanceView) {
 }
 
 // encodeInstanceInterface returns the form that a network interface has within its instance.
-func (s *Server) encodeInstanceInterface(e *network.Interface, state records.State) model.InstanceNetworkInterface {
+func (c *Call) encodeInstanceInterface(e *network.Interface, state records.State) model.InstanceNetworkInterface {
 	out := model.InstanceNetworkInterface{
 		Description: &e.Description, Groups: []model.GroupIdentifier{},
 		MacAddress: &e.MAC, NetworkInterfaceId: &e.ID, OwnerId: &e.Account, SourceDestCheck: &e.SourceDestCheck,
 		Status: new("in-use"), SubnetId: &e.Subnet, VpcId: &e.VPC, InterfaceType: new("interface"),
-		Operator: s.anyInstance.Operator,
+		Operator: c.srv.anyInstance.Operator,
 	}
 	out.Ipv6Addresses, _ = encodeIPv6Addresses(e)
 	encodePrefixes(e.Prefixes, &out.Ipv4Prefixes, &out.Ipv6Prefixes)
 	for _, id := range e.Groups {
-		if g := s.cfg.Network.Group(id); g != nil {
+		if g := c.nets.Group(id); g != nil {
 			out.Groups = append(out.Groups, model.GroupIdentifier{GroupId: &g.ID, GroupName: &g.Name})
 		}
 	}
@@ -180,7 +180,7 @@ func (s *Server) encodeInstanceInterface(e *network.Interface, state records.Sta
 		}
 	}
 	for n, a := range e.Addresses {
-		name := s.privateName(e, &a)
+		name := c.privateName(e, &a)
 		ip := model.InstancePrivateIpAddress{
 			Primary: new(n == 0), PrivateDnsName: name, PrivateIpAddress: new(a.Private.String()),
 		}
@@ -190,7 +190,7 @@ func (s *Server) encodeInstanceInterface(e *network.Interface, state records.Sta
 				owner = automatic
 			}
 			ip.Association = &model.InstanceNetworkInterfaceAssociation{
-				IpOwnerId: new(owner), PublicDnsName: new(s.publicName(e, a.Public)), PublicIp: new(a.Public.String()),
+				IpOwnerId: new(owner), PublicDnsName: new(c.publicName(e, a.Public)), PublicIp: new(a.Public.String()),
 			}
 		}
 		out.PrivateIpAddresses = append(out.PrivateIpAddresses, ip)
@@ -344,12 +344,12 @@ func (r *reservations) EncodeXML(w *queryxml.Writer) {
 func (s *Server) instanceSource(ctx context.Context, c *Call) *source[instanceView] {
 	show := func(yield func(instanceView) bool) func(*records.Instance, tags.Set) bool {
 		return func(i *records.Instance, tagged tags.Set) bool {
-			return yield(instanceView{srv: s, core: i, tagged: tagged})
+			return yield(instanceView{call: c, core: i, tagged: tagged})
 		}
 	}
 	one := func(id string) []string { return []string{id} }
 	ofGroup := func(id string) []string {
-		return s.network.Holders(s.network.InterfaceIDs(c.Account(), network.InGroup, id)...)
+		return c.nets.Holders(c.nets.InterfaceIDs(network.InGroup, id)...)
 	}
 	return &source[instanceView]{
 		walk: func(after string, yield func(instanceView) bool) error {
@@ -361,7 +361,7 @@ func (s *Server) instanceSource(ctx context.Context, c *Call) *source[instanceVi
 		selective: s.selective(ctx, c, ids.Instance),
 		candidates: map[string]func(string) []string{
 			"instance-id": one, "instance.group-id": ofGroup, "network-interface.group-id": ofGroup,
-			"network-interface.network-interface-id": func(id string) []string { return s.network.Holders(id) },
+			"network-interface.network-interface-id": func(id string) []string { return c.nets.Holders(id) },
 		},
 	}
 }

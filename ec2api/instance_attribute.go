@@ -59,12 +59,12 @@ func (s *Server) describeInstanceAttribute(
 		out.ProductCodes = []model.ProductCode{}
 	case "sourceDestCheck":
 		out.SourceDestCheck = yes(true)
-		for _, e := range s.cfg.Network.AttachedTo(i.Account, id) {
+		for _, e := range c.nets.AttachedTo(id) {
 			out.SourceDestCheck = yes(e.SourceDestCheck)
 			break
 		}
 	case "groupSet":
-		out.Groups = s.encodeInstance(i, nil).SecurityGroups
+		out.Groups = c.encodeInstance(i, nil).SecurityGroups
 	case "ebsOptimized":
 		out.EbsOptimized = yes(i.EBSOptimized)
 	case "sriovNetSupport":

@@ -37,7 +37,7 @@ var instanceFilters = filter.Set[instanceView]{
 		"hibernation-options.configured": func(i *instanceView) []string {
 			return []string{strconv.FormatBool(i.core.CanHibernate)}
 		},
-		"availability-zone-id": func(i *instanceView) []string { return nonEmpty(i.srv.network.ZoneID(i.core.Zone)) },
+		"availability-zone-id": func(i *instanceView) []string { return nonEmpty(i.call.srv.network.ZoneID(i.core.Zone)) },
 		"boot-mode":            func(i *instanceView) []string { return nonEmpty(opt.Value(i.form().BootMode)) },
 
 		"maintenance-options.auto-recovery": func(i *instanceView) []string { return []string{autoRecovery(i.core)} },
@@ -371,7 +371,7 @@ func (i *instanceView) privateIP() string {
 func (i *instanceView) groupIDs() (all []string) {
 	if e := i.primaryInterface(); e != nil {
 		for _, id := range e.Groups {
-			if i.srv.network.Group(id) != nil {
+			if i.call.nets.Group(id) != nil {
 				all = append(all, id)
 			}
 		}

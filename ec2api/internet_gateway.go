@@ -59,7 +59,7 @@ func (s *Server) describeInternetGateways(
 		return nil, err
 	}
 	all := []model.InternetGateway{}
-	for _, g := range s.network.Gateways(c.Account()) {
+	for _, g := range c.nets.Gateways() {
 		all = append(all, encodeGateway(g, tagged[g.ID]))
 	}
 	page, next, err := listing[model.InternetGateway]{
@@ -106,7 +106,7 @@ func (s *Server) createEgressOnlyInternetGateway(
 	if err != nil {
 		return nil, err
 	}
-	g, err := s.network.IPv6.CreateGateway(ctx, c.Account(), *in.VpcId, tagged, c.Token())
+	g, err := s.network.CreateEgressOnlyGateway(ctx, c.Account(), *in.VpcId, tagged, c.Token())
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func (s *Server) createEgressOnlyInternetGateway(
 func (s *Server) deleteEgressOnlyInternetGateway(
 	ctx context.Context, c *Call, in *model.DeleteEgressOnlyInternetGatewayRequest,
 ) (*model.DeleteEgressOnlyInternetGatewayResult, error) {
-	err := s.network.IPv6.DeleteGateway(ctx, c.Account(), *in.EgressOnlyInternetGatewayId)
+	err := s.network.DeleteEgressOnlyGateway(ctx, c.Account(), *in.EgressOnlyInternetGatewayId)
 	return &model.DeleteEgressOnlyInternetGatewayResult{ReturnCode: new(true)}, err
 }
 
@@ -137,7 +137,7 @@ func (s *Server) describeEgressOnlyInternetGateways(
 		absent: func(string) error { return nil },
 		id:     func(x *model.EgressOnlyInternetGateway) string { return *x.EgressOnlyInternetGatewayId },
 	}
-	for _, x := range s.network.IPv6.Gateways(c.Account()) {
+	for _, x := range c.nets.EgressOnlyGateways() {
 		l.items = append(l.items, *encodeEgressOnly(x, tagged[x.ID]))
 	}
 	page, next, err := l.page(c)

@@ -379,7 +379,7 @@ func (s *Server) getLaunchTemplateData(
 	if i.CPUCredits != "" {
 		data.CreditSpecification = &model.CreditSpecification{CpuCredits: &i.CPUCredits}
 	}
-	for _, e := range s.network.AttachedTo(i.Account, i.ID) {
+	for _, e := range c.nets.AttachedTo(i.ID) {
 		data.NetworkInterfaces = append(data.NetworkInterfaces,
 			model.LaunchTemplateInstanceNetworkInterfaceSpecification{
 				DeviceIndex: &e.Attachment.DeviceIndex, SubnetId: &e.Subnet, Groups: e.Groups,
@@ -410,6 +410,6 @@ func (s *Server) getLaunchTemplateData(
 	options.State = nil // a template has none
 	return &model.GetLaunchTemplateDataResult{LaunchTemplateData: data},
 		errors.Join(copyMembers(&data.MetadataOptions, options),
-			copyMembers(&data.PrivateDnsNameOptions, s.encodeInstance(i, nil).PrivateDnsNameOptions),
+			copyMembers(&data.PrivateDnsNameOptions, c.encodeInstance(i, nil).PrivateDnsNameOptions),
 			copyMembers(&data.IamInstanceProfile, encodeProfile(i)))
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-func (s *Server) encodeNAT(g *network.NATGateway, t tags.Set) *model.NatGateway {
+func (c *Call) encodeNAT(g *network.NATGateway, t tags.Set) *model.NatGateway {
 	out := &model.NatGateway{
 		NatGatewayId: &g.ID, VpcId: &g.VPC, SubnetId: &g.Subnet, State: new(g.State()), CreateTime: &g.Created,
 		ConnectivityType: new("public"), AvailabilityMode: new("zonal"), Tags: allTags(t),
@@ -21,7 +21,7 @@ func (s *Server) encodeNAT(g *network.NATGateway, t tags.Set) *model.NatGateway 
 	if g.Private {
 		out.ConnectivityType = new("private")
 	}
-	if nic := s.network.Interface(g.Interface); nic != nil {
+	if nic := c.nets.Interface(g.Interface); nic != nil {
 		out.NatGatewayAddresses = encodeNATAddresses(nic.ID, nic.Addresses, "succeeded")
 	}
 	if len(out.NatGatewayAddresses) > 0 {
@@ -73,7 +73,7 @@ func (s *Server) createNatGateway(
 	if err != nil {
 		return nil, err
 	}
-	g, err := s.network.NAT.Create(ctx, c.Account(), network.NATSpec{
+	g, err := s.network.CreateNATGateway(ctx, c.Account(), network.NATSpec{
 		Subnet: *in.SubnetId, Private: opt.Value(in.ConnectivityType) == "private",
 		Allocation: opt.Value(in.AllocationId), Address: primary, Tags: tagged,
 		Secondary: network.NATAddresses{
@@ -84,14 +84,14 @@ func (s *Server) createNatGateway(
 	if err != nil {
 		return nil, err
 	}
-	return &model.CreateNatGatewayResult{NatGateway: s.encodeNAT(g, tagged), ClientToken: in.ClientToken}, nil
+	return &model.CreateNatGatewayResult{NatGateway: c.encodeNAT(g, tagged), ClientToken: in.ClientToken}, nil
 }
 
 // deleteNatGateway deletes a NAT gateway.
 func (s *Server) deleteNatGateway(
 	ctx context.Context, c *Call, in *model.DeleteNatGatewayRequest,
 ) (*model.DeleteNatGatewayResult, error) {
-	err := s.network.NAT.Delete(ctx, c.Account(), *in.NatGatewayId)
+	err := s.network.DeleteNATGateway(ctx, c.Account(), *in.NatGatewayId)
 	return &model.DeleteNatGatewayResult{NatGatewayId: in.NatGatewayId}, err
 }
 
@@ -107,8 +107,8 @@ func (s *Server) describeNatGateways(
 		kind: ids.NATGateway, asked: in.NatGatewayIds, filters: natFilters,
 		id: func(x *model.NatGateway) string { return *x.NatGatewayId },
 	}
-	for _, x := range s.network.NAT.List(c.Account()) {
-		l.items = append(l.items, *s.encodeNAT(x, tagged[x.ID]))
+	for _, x := range c.nets.NATGateways() {
+		l.items = append(l.items, *c.encodeNAT(x, tagged[x.ID]))
 	}
 	page, next, err := l.page(c)
 	return &model.DescribeNatGatewaysResult{NatGateways: page, NextToken: next}, err
@@ -122,7 +122,7 @@ func (s *Server) associateNatGatewayAddress(
 	if err != nil {
 		return nil, err
 	}
-	eni, changed, err := s.network.NAT.AddAddresses(ctx, c.Account(), *in.NatGatewayId,
+	eni, changed, err := s.network.AddNATAddresses(ctx, c.Account(), *in.NatGatewayId,
 		network.NATAddresses{Allocations: in.AllocationIds, Private: private})
 	return &model.AssociateNatGatewayAddressResult{
 		NatGatewayId: in.NatGatewayId, NatGatewayAddresses: encodeNATAddresses(eni, changed, "associating"),
@@ -140,7 +140,7 @@ func (s *Server) assignPrivateNatGatewayAddress(
 	if len(private) == 0 && in.PrivateIpAddressCount == nil {
 		return nil, queryerr.Missing("privateIpAddresses or privateIpAddressCount")
 	}
-	eni, changed, err := s.network.NAT.AddAddresses(ctx, c.Account(), *in.NatGatewayId,
+	eni, changed, err := s.network.AddNATAddresses(ctx, c.Account(), *in.NatGatewayId,
 		network.NATAddresses{Private: private, Count: opt.Value(in.PrivateIpAddressCount)})
 	return &model.AssignPrivateNatGatewayAddressResult{
 		NatGatewayId: in.NatGatewayId, NatGatewayAddresses: encodeNATAddresses(eni, changed, "assigning"),
@@ -154,7 +154,7 @@ func (s *Server) disassociateNatGatewayAddress(
 	if err := ids.Require(ids.AddressAssociation, in.AssociationIds...); err != nil {
 		return nil, err
 	}
-	eni, changed, err := s.network.NAT.RemoveAddresses(ctx, c.Account(), *in.NatGatewayId, in.AssociationIds)
+	eni, changed, err := s.network.RemoveNATAddresses(ctx, c.Account(), *in.NatGatewayId, in.AssociationIds)
 	return &model.DisassociateNatGatewayAddressResult{
 		NatGatewayId: in.NatGatewayId, NatGatewayAddresses: encodeNATAddresses(eni, changed, "disassociating"),
 	}, err
@@ -167,7 +167,7 @@ func (s *Server) unassignPrivateNatGatewayAddress(
 	if _, err := ipv4s("privateIpAddresses", in.PrivateIpAddresses); err != nil {
 		return nil, err
 	}
-	eni, changed, err := s.network.NAT.RemoveAddresses(ctx, c.Account(), *in.NatGatewayId, in.PrivateIpAddresses)
+	eni, changed, err := s.network.RemoveNATAddresses(ctx, c.Account(), *in.NatGatewayId, in.PrivateIpAddresses)
 	return &model.UnassignPrivateNatGatewayAddressResult{
 		NatGatewayId: in.NatGatewayId, NatGatewayAddresses: encodeNATAddresses(eni, changed, "unassigning"),
 	}, err

@@ -17,12 +17,12 @@ import (
 // impliedEntry is the number of the last entry of every ACL, which denies all packets.
 const impliedEntry = 32767
 
-func (s *Server) encodeACL(a *network.ACL, t tags.Set) model.NetworkAcl {
+func (c *Call) encodeACL(a *network.ACL, t tags.Set) model.NetworkAcl {
 	out := model.NetworkAcl{
 		Associations: []model.NetworkAclAssociation{}, Entries: []model.NetworkAclEntry{}, IsDefault: new(a.Default),
 		NetworkAclId: new(a.ID), Tags: allTags(t), VpcId: new(a.VPC), OwnerId: new(a.Account),
 	}
-	for _, n := range s.network.ACLAssociations(a.ID) {
+	for _, n := range c.nets.ACLAssociations(a.ID) {
 		out.Associations = append(out.Associations, model.NetworkAclAssociation{
 			NetworkAclAssociationId: new(n.ACLAssociation), NetworkAclId: new(a.ID), SubnetId: new(n.ID),
 		})
@@ -37,7 +37,7 @@ func (s *Server) encodeACL(a *network.ACL, t tags.Set) model.NetworkAcl {
 			CidrBlock: new("0.0.0.0/0"), Egress: new(egress), Protocol: new("-1"), RuleAction: new("deny"),
 			RuleNumber: new(impliedEntry),
 		})
-		if v := s.network.VPC(a.VPC); v != nil && len(v.IPv6) > 0 {
+		if v := c.nets.VPC(a.VPC); v != nil && len(v.IPv6) > 0 {
 			out.Entries = append(out.Entries, model.NetworkAclEntry{
 				Ipv6CidrBlock: new("::/0"), Egress: new(egress), Protocol: new("-1"), RuleAction: new("deny"),
 				RuleNumber: new(impliedEntry + 1),
@@ -117,7 +117,7 @@ func (s *Server) createNetworkACL(
 	if err != nil {
 		return nil, err
 	}
-	return &model.CreateNetworkAclResult{NetworkAcl: new(s.encodeACL(a, tagged)), ClientToken: in.ClientToken}, nil
+	return &model.CreateNetworkAclResult{NetworkAcl: new(c.encodeACL(a, tagged)), ClientToken: in.ClientToken}, nil
 }
 
 // deleteNetworkACL deletes a network ACL that no subnet uses.
@@ -136,8 +136,8 @@ func (s *Server) describeNetworkAcls(
 		return nil, err
 	}
 	all := []model.NetworkAcl{}
-	for _, a := range s.network.ACLs(c.Account()) {
-		all = append(all, s.encodeACL(a, tagged[a.ID]))
+	for _, a := range c.nets.ACLs() {
+		all = append(all, c.encodeACL(a, tagged[a.ID]))
 	}
 	page, next, err := listing[model.NetworkAcl]{
 		items: all, id: func(a *model.NetworkAcl) string { return opt.Value(a.NetworkAclId) }, kind: ids.NetworkACL,

@@ -18,13 +18,13 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-func (s *Server) encodeInterface(n *network.Interface, t tags.Set) model.NetworkInterface {
+func (c *Call) encodeInterface(n *network.Interface, t tags.Set) model.NetworkInterface {
 	primary := &n.Addresses[0]
 	out := model.NetworkInterface{
-		Association: s.encodePublic(n, primary), AvailabilityZone: new(n.Zone), Description: new(n.Description),
-		Groups: s.encodeGroups(n.Groups), InterfaceType: new("interface"),
+		Association: c.encodePublic(n, primary), AvailabilityZone: new(n.Zone), Description: new(n.Description),
+		Groups: c.encodeGroups(n.Groups), InterfaceType: new("interface"),
 		Ipv6Addresses: []model.NetworkInterfaceIpv6Address{}, MacAddress: new(n.MAC), NetworkInterfaceId: new(n.ID),
-		OwnerId: new(n.Account), PrivateDnsName: s.privateName(n, primary),
+		OwnerId: new(n.Account), PrivateDnsName: c.privateName(n, primary),
 		PrivateIpAddress: new(primary.Private.String()), RequesterManaged: new(n.RequesterManaged),
 		RequesterId: optional(n.Requester), SourceDestCheck: new(n.SourceDestCheck), Status: new("available"),
 		SubnetId: new(n.Subnet), VpcId: new(n.VPC), TagSet: allTags(t), PublicDnsName: new(""), Operator: ownOperator(),
@@ -38,7 +38,7 @@ func (s *Server) encodeInterface(n *network.Interface, t tags.Set) model.Network
 	for i := range n.Addresses {
 		a := &n.Addresses[i]
 		out.PrivateIpAddresses = append(out.PrivateIpAddresses, model.NetworkInterfacePrivateIpAddress{
-			Association: s.encodePublic(n, a), Primary: new(i == 0), PrivateDnsName: s.privateName(n, a),
+			Association: c.encodePublic(n, a), Primary: new(i == 0), PrivateDnsName: c.privateName(n, a),
 			PrivateIpAddress: new(a.Private.String()),
 		})
 	}
@@ -69,16 +69,16 @@ func (s *Server) encodeInterface(n *network.Interface, t tags.Set) model.Network
 }
 
 // privateName returns the private DNS name of an address, or nil if DNS hostnames are disabled in its VPC.
-func (s *Server) privateName(n *network.Interface, a *network.Address) *string {
-	if v := s.network.VPC(n.VPC); v == nil || !v.DNSHostnames {
+func (c *Call) privateName(n *network.Interface, a *network.Address) *string {
+	if v := c.nets.VPC(n.VPC); v == nil || !v.DNSHostnames {
 		return nil
 	}
-	return new(s.network.PrivateName(a.Private))
+	return new(c.srv.network.PrivateName(a.Private))
 }
 
 // publicName returns the public DNS name of an address, or "" if it has none in its VPC.
-func (s *Server) publicName(n *network.Interface, a netip.Addr) string {
-	return s.network.PublicName(s.network.VPC(n.VPC), a)
+func (c *Call) publicName(n *network.Interface, a netip.Addr) string {
+	return c.srv.network.PublicName(c.nets.VPC(n.VPC), a)
 }
 
 func encodeAttachment(a *network.Attachment) *model.NetworkInterfaceAttachment {
@@ -94,7 +94,7 @@ const automatic = "amazon"
 
 // encodePublic returns the public address that is associated with a private one, or nil if there is none. Automatically
 // assigned addresses do not belong to the account.
-func (s *Server) encodePublic(n *network.Interface, a *network.Address) *model.NetworkInterfaceAssociation {
+func (c *Call) encodePublic(n *network.Interface, a *network.Address) *model.NetworkInterfaceAssociation {
 	if !a.Public.IsValid() {
 		return nil
 	}
@@ -104,15 +104,15 @@ func (s *Server) encodePublic(n *network.Interface, a *network.Address) *model.N
 	}
 	return &model.NetworkInterfaceAssociation{
 		AllocationId: optional(a.Allocation), AssociationId: optional(a.Association), IpOwnerId: new(owner),
-		PublicDnsName: new(s.publicName(n, a.Public)), PublicIp: new(a.Public.String()),
+		PublicDnsName: new(c.publicName(n, a.Public)), PublicIp: new(a.Public.String()),
 	}
 }
 
 // encodeGroups returns the IDs and names of groups.
-func (s *Server) encodeGroups(groups []string) []model.GroupIdentifier {
+func (c *Call) encodeGroups(groups []string) []model.GroupIdentifier {
 	out := make([]model.GroupIdentifier, 0, len(groups))
 	for _, id := range groups {
-		if g := s.network.Group(id); g != nil {
+		if g := c.nets.Group(id); g != nil {
 			out = append(out, model.GroupIdentifier{GroupId: new(id), GroupName: new(g.Name)})
 		}
 	}
@@ -153,7 +153,7 @@ func (s *Server) createNetworkInterface(
 	if err != nil {
 		return nil, err
 	}
-	out := s.encodeInterface(n, tagged)
+	out := c.encodeInterface(n, tagged)
 	out.Status, out.PublicDnsName = new("pending"), nil // like AWS, although it is available immediately
 	return &model.CreateNetworkInterfaceResult{NetworkInterface: &out, ClientToken: in.ClientToken}, nil
 }
@@ -204,7 +204,7 @@ func (s *Server) describeNetworkInterfaces(
 		return []string{s.network.ZoneID(opt.Value(n.AvailabilityZone))}
 	}
 	page, next, err := listing[model.NetworkInterface]{
-		source: s.interfaceSource(c.Account()).source(ctx, s, c), id: func(n *model.NetworkInterface) string {
+		source: c.interfaceSource().source(ctx, s, c), id: func(n *model.NetworkInterface) string {
 			return opt.Value(n.NetworkInterfaceId)
 		}, kind: ids.NetworkInterface,
 		asked: in.NetworkInterfaceIds, filters: filters, exclusive: "networkInterfaceIdSet",
@@ -215,18 +215,18 @@ func (s *Server) describeNetworkInterfaces(
 	return &model.DescribeNetworkInterfacesResult{NetworkInterfaces: page, NextToken: next}, nil
 }
 
-func (s *Server) interfaceSource(account string) networkSource[network.Interface, model.NetworkInterface] {
+func (c *Call) interfaceSource() networkSource[network.Interface, model.NetworkInterface] {
 	by := func(x network.InterfaceIndex) func(string) []string {
-		return func(value string) []string { return s.network.InterfaceIDs(account, x, value) }
+		return func(value string) []string { return c.nets.InterfaceIDs(x, value) }
 	}
 	return networkSource[network.Interface, model.NetworkInterface]{
-		after: s.network.InterfacesAfter, get: s.network.Interface, show: s.encodeInterface,
-		id: func(n *network.Interface) (string, string) { return n.ID, n.Account },
+		after: c.nets.InterfacesAfter, get: c.nets.Interface, show: c.encodeInterface,
+		id: func(n *network.Interface) string { return n.ID },
 		candidates: map[string]func(string) []string{
 			"network-interface-id": func(id string) []string { return []string{id} },
 			"group-id":             by(network.InGroup), "subnet-id": by(network.InSubnet), "vpc-id": by(network.InVPC),
 			"attachment.instance-id": func(id string) (all []string) {
-				for _, nic := range s.network.AttachedTo(account, id) {
+				for _, nic := range c.nets.AttachedTo(id) {
 					all = append(all, nic.ID)
 				}
 				return all

@@ -18,8 +18,8 @@ func (s *Server) describeNetworkInterfaceAttribute(
 	if err := ids.Require(ids.NetworkInterface, id); err != nil {
 		return nil, err
 	}
-	n := s.network.Interface(id)
-	if n == nil || n.Account != c.Account() {
+	n := c.nets.Interface(id)
+	if n == nil {
 		return nil, ids.NotFound(ids.NetworkInterface, id)
 	}
 	out := &model.DescribeNetworkInterfaceAttributeResult{NetworkInterfaceId: new(id)}
@@ -29,7 +29,7 @@ func (s *Server) describeNetworkInterfaceAttribute(
 	case "description":
 		out.Description = &model.AttributeValue{Value: new(n.Description)}
 	case "groupSet":
-		out.Groups = s.encodeGroups(n.Groups)
+		out.Groups = c.encodeGroups(n.Groups)
 	case "sourceDestCheck":
 		out.SourceDestCheck = &model.AttributeBooleanValue{Value: new(n.SourceDestCheck)}
 	case "attachment":
@@ -98,7 +98,7 @@ func (s *Server) modifyPrimaryInterface(
 	if _, err := s.cfg.Compute.Instance(ctx, c.Account(), id); err != nil {
 		return err
 	}
-	enis := s.cfg.Network.AttachedTo(c.Account(), id)
+	enis := c.nets.AttachedTo(id)
 	switch {
 	case len(enis) == 0:
 		return queryerr.New("IncorrectInstanceState", "The instance '%s' has no network interface.", id)

@@ -11,9 +11,9 @@ import (
 // networkSource returns records that package network has in memory, sorted by ID, with their tags. R is the type of the
 // records, T their type in responses.
 type networkSource[R, T any] struct {
-	after func(account, id string, n int) []*R // records with greater IDs
-	get   func(id string) *R                   // of any account; nil if there is none
-	id    func(*R) (id, account string)
+	after func(id string, n int) []*R // records with greater IDs
+	get   func(id string) *R          // nil if there is none
+	id    func(*R) string
 	show  func(*R, tags.Set) T
 
 	candidates map[string]func(value string) []string
@@ -31,9 +31,9 @@ func (n networkSource[R, T]) source(ctx context.Context, s *Server, c *Call) *so
 				size = atOnce
 			}
 			for {
-				part := n.after(c.Account(), after, size)
+				part := n.after(after, size)
 				for _, r := range part {
-					after, _ = n.id(r)
+					after = n.id(r)
 					set, err := tagged.Of(after)
 					if err != nil {
 						return err
@@ -53,9 +53,6 @@ func (n networkSource[R, T]) source(ctx context.Context, s *Server, c *Call) *so
 			for _, id := range ids {
 				r := n.get(id)
 				if r == nil {
-					continue
-				}
-				if _, account := n.id(r); account != c.Account() {
 					continue
 				}
 				set, err := tagged.Of(id)

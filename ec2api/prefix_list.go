@@ -53,7 +53,7 @@ func (s *Server) createManagedPrefixList(
 	if err != nil {
 		return nil, err
 	}
-	l, err := s.network.PrefixLists.Create(ctx, c.Account(), network.PrefixList{
+	l, err := s.network.CreatePrefixList(ctx, c.Account(), network.PrefixList{
 		Name: *in.PrefixListName, IPv6: *in.AddressFamily == "IPv6", MaxEntries: *in.MaxEntries, Entries: entries,
 	}, tagged, c.Token())
 	if err != nil {
@@ -76,7 +76,7 @@ func (s *Server) modifyManagedPrefixList(
 	if err != nil {
 		return nil, err
 	}
-	l, err := s.network.PrefixLists.Modify(ctx, c.Account(), *in.PrefixListId, network.PrefixListChange{
+	l, err := s.network.ModifyPrefixList(ctx, c.Account(), *in.PrefixListId, network.PrefixListChange{
 		Name: in.PrefixListName, MaxEntries: in.MaxEntries, CurrentVersion: in.CurrentVersion, Add: add, Remove: remove,
 	})
 	if err != nil {
@@ -89,7 +89,7 @@ func (s *Server) modifyManagedPrefixList(
 func (s *Server) restoreManagedPrefixListVersion(
 	ctx context.Context, c *Call, in *model.RestoreManagedPrefixListVersionRequest,
 ) (*model.RestoreManagedPrefixListVersionResult, error) {
-	l, err := s.network.PrefixLists.Modify(ctx, c.Account(), *in.PrefixListId,
+	l, err := s.network.ModifyPrefixList(ctx, c.Account(), *in.PrefixListId,
 		network.PrefixListChange{CurrentVersion: in.CurrentVersion, Restore: in.PreviousVersion})
 	if err != nil {
 		return nil, err
@@ -101,7 +101,7 @@ func (s *Server) restoreManagedPrefixListVersion(
 func (s *Server) deleteManagedPrefixList(
 	ctx context.Context, c *Call, in *model.DeleteManagedPrefixListRequest,
 ) (*model.DeleteManagedPrefixListResult, error) {
-	l, err := s.network.PrefixLists.Delete(ctx, c.Account(), *in.PrefixListId)
+	l, err := s.network.DeletePrefixList(ctx, c.Account(), *in.PrefixListId)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func (s *Server) describeManagedPrefixLists(
 		kind: ids.PrefixList, asked: in.PrefixListIds, filters: managedListFilters,
 		id: func(x *model.ManagedPrefixList) string { return *x.PrefixListId },
 	}
-	for _, x := range s.network.PrefixLists.List(c.Account()) {
+	for _, x := range c.nets.PrefixLists() {
 		l.items = append(l.items, *s.encodePrefixList(x, tagged[x.ID]))
 	}
 	page, next, err := l.page(c)
@@ -137,7 +137,7 @@ var serviceListFilters = filter.Set[model.PrefixList]{
 func (s *Server) describePrefixLists(
 	_ context.Context, c *Call, in *model.DescribePrefixListsRequest,
 ) (*model.DescribePrefixListsResult, error) {
-	l, err := s.network.PrefixLists.Get(c.Account(), network.S3PrefixList, nil)
+	l, err := s.network.PrefixList(c.Account(), network.S3PrefixList, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +154,7 @@ func (s *Server) describePrefixLists(
 func (s *Server) getManagedPrefixListEntries(
 	_ context.Context, c *Call, in *model.GetManagedPrefixListEntriesRequest,
 ) (*model.GetManagedPrefixListEntriesResult, error) {
-	l, err := s.network.PrefixLists.Get(c.Account(), *in.PrefixListId, in.TargetVersion)
+	l, err := s.network.PrefixList(c.Account(), *in.PrefixListId, in.TargetVersion)
 	if err != nil {
 		return nil, err
 	}
@@ -171,12 +171,12 @@ func (s *Server) getManagedPrefixListEntries(
 func (s *Server) getManagedPrefixListAssociations(
 	_ context.Context, c *Call, in *model.GetManagedPrefixListAssociationsRequest,
 ) (*model.GetManagedPrefixListAssociationsResult, error) {
-	l, err := s.network.PrefixLists.Get(c.Account(), *in.PrefixListId, nil)
+	l, err := s.network.PrefixList(c.Account(), *in.PrefixListId, nil)
 	if err != nil {
 		return nil, err
 	}
 	page, next, err := listing[model.PrefixListAssociation]{
-		items: encodeEach(s.network.PrefixLists.Users(c.Account(), l.ID), func(id string) model.PrefixListAssociation {
+		items: encodeEach(c.nets.PrefixListUsers(l.ID), func(id string) model.PrefixListAssociation {
 			return model.PrefixListAssociation{ResourceId: &id, ResourceOwner: new(c.Account())}
 		}),
 		id: func(a *model.PrefixListAssociation) string { return *a.ResourceId },

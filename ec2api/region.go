@@ -83,7 +83,7 @@ func (s *Server) describeAccountAttributes(
 	_ context.Context, c *Call, in *model.DescribeAccountAttributesRequest,
 ) (*model.DescribeAccountAttributesResult, error) {
 	vpc := "none"
-	if v := s.cfg.Network.DefaultVPC(c.Account()); v != nil {
+	if v := c.nets.DefaultVPC(); v != nil {
 		vpc = v.ID
 	}
 	limits := s.cfg.Network.Limits()

@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/resource/idempotency"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -17,9 +18,12 @@ import (
 type Call struct {
 	queryserver.Request
 	common model.Common
+	srv    *Server
+	nets   *network.Account // of the caller
 
 	verbose bool  // the request had Eucalyptus's word "verbose" among its ids
 	unread  error // why a resource could not be read for its condition keys
+	peerErr error // why a record of another account could not be read for the response
 }
 
 // Token returns the client token of the call. It is the zero token if the request has none.
@@ -43,13 +47,18 @@ func (s *Server) run(ctx context.Context, r *queryserver.Request) (result, error
 		return nil, queryerr.Unsupported("%s",
 			cmp.Or(row.refusal, "The action "+row.name+" is not supported by this server."))
 	}
-	c := &Call{Request: *r}
+	c := &Call{Request: *r, srv: s}
 	if account := c.Account(); !strings.HasPrefix(r.Action, "Describe") && !strings.HasPrefix(r.Action, "Get") {
 		if !s.changes.Take(account, 1) {
 			return nil, queryerr.New(queryerr.RequestLimitExceeded, "Request limit exceeded.")
 		}
 		defer s.changes.Give(account, 1)
 	}
+	var err error
+	if c.nets, err = s.network.Account(c.Account()); err != nil {
+		return nil, err
+	}
+	r.Finally = c.nets.Release // a list of instances reads their interfaces while it is encoded
 	if err := s.translate(ctx, c); err != nil {
 		return nil, err
 	}

@@ -47,7 +47,7 @@ func (v *instanceVersion) same(o *instanceVersion) bool {
 
 // write writes an instance, from the cache if possible.
 func (k *responseCache) write(w *queryxml.Writer, i *instanceView) {
-	from := instanceVersion{i.core, i.tagged, i.srv.network.Version()}
+	from := instanceVersion{i.core, i.tagged, i.call.srv.network.Version()}
 	k.mu.Lock()
 	k.evict(time.Now())
 	old := k.byID[i.core.ID]

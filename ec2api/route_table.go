@@ -17,13 +17,13 @@ import (
 )
 
 // encodeTable returns the form of a route table in responses. The local routes come first.
-func (s *Server) encodeTable(t *network.RouteTable, tagged tags.Set) model.RouteTable {
+func (c *Call) encodeTable(t *network.RouteTable, tagged tags.Set) model.RouteTable {
 	out := model.RouteTable{
 		Associations: []model.RouteTableAssociation{}, PropagatingVgws: []model.PropagatingVgw{},
 		Routes: []model.Route{}, RouteTableId: new(t.ID), Tags: allTags(tagged), VpcId: new(t.VPC),
 		OwnerId: new(t.Account),
 	}
-	if v := s.network.VPC(t.VPC); v != nil {
+	if v := c.nets.VPC(t.VPC); v != nil {
 		for _, a := range slices.Concat(v.CIDRs, v.IPv6) {
 			local := routeTo(a.CIDR)
 			local.GatewayId, local.Origin = new("local"), new("CreateRouteTable")
@@ -34,9 +34,9 @@ func (s *Server) encodeTable(t *network.RouteTable, tagged tags.Set) model.Route
 		}
 	}
 	for i := range t.Routes {
-		out.Routes = append(out.Routes, s.encodeRoute(t.VPC, &t.Routes[i]))
+		out.Routes = append(out.Routes, c.encodeRoute(t.VPC, &t.Routes[i]))
 	}
-	for _, n := range s.network.TableAssociations(t.ID) {
+	for _, n := range c.nets.TableAssociations(t.ID) {
 		out.Associations = append(out.Associations, encodeAssociation(n.RouteAssociate, t.ID, n.ID, false))
 	}
 	return out
@@ -53,15 +53,15 @@ func routeTo(d netip.Prefix) model.Route {
 	return out
 }
 
-func (s *Server) encodeRoute(vpc string, r *network.Route) model.Route {
+func (c *Call) encodeRoute(vpc string, r *network.Route) model.Route {
 	out := routeTo(r.Destination)
 	out.DestinationPrefixListId, out.GatewayId = optional(r.PrefixList), optional(cmp.Or(r.Gateway, r.Endpoint))
 	out.NatGatewayId, out.NetworkInterfaceId = optional(r.NATGateway), optional(r.Interface)
 	out.EgressOnlyInternetGatewayId, out.VpcPeeringConnectionId = optional(r.EgressOnlyGateway), optional(r.Peering)
-	if n := s.network.Interface(r.Interface); n != nil && n.Attachment != nil {
+	if n := c.nets.Interface(r.Interface); n != nil && n.Attachment != nil {
 		out.InstanceId, out.InstanceOwnerId = &n.Attachment.Instance, &n.Attachment.InstanceAccount
 	}
-	if !s.network.TargetExists(vpc, r) {
+	if !c.nets.TargetExists(vpc, r) {
 		out.State = new("blackhole")
 	}
 	return out
@@ -158,7 +158,7 @@ func (s *Server) createRouteTable(
 	if err != nil {
 		return nil, err
 	}
-	return &model.CreateRouteTableResult{RouteTable: new(s.encodeTable(t, tagged)), ClientToken: in.ClientToken}, nil
+	return &model.CreateRouteTableResult{RouteTable: new(c.encodeTable(t, tagged)), ClientToken: in.ClientToken}, nil
 }
 
 // deleteRouteTable deletes a route table that no subnet uses.
@@ -177,8 +177,8 @@ func (s *Server) describeRouteTables(
 		return nil, err
 	}
 	all := []model.RouteTable{}
-	for _, t := range s.network.RouteTables(c.Account()) {
-		all = append(all, s.encodeTable(t, tagged[t.ID]))
+	for _, t := range c.nets.RouteTables() {
+		all = append(all, c.encodeTable(t, tagged[t.ID]))
 	}
 	if err := s.markStoppedTargets(ctx, c, all); err != nil {
 		return nil, err

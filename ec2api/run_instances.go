@@ -28,7 +28,7 @@ func (s *Server) runInstances(ctx context.Context, c *Call, _ *model.RunInstance
 		OwnerId: new(res.Account), ReservationId: new(res.ID),
 	}
 	for _, i := range res.Instances {
-		shown := *s.encodeInstance(i, res.InstanceTags)
+		shown := *c.encodeInstance(i, res.InstanceTags)
 		withoutPublic(&shown)
 		out.Instances = append(out.Instances, shown)
 	}

@@ -18,11 +18,11 @@ import (
 
 // encodeGroup returns the form of a group in responses. Rules with the same protocol and port range are combined into
 // one permission.
-func (s *Server) encodeGroup(g *network.Group, t tags.Set) model.SecurityGroup {
+func (c *Call) encodeGroup(g *network.Group, t tags.Set) model.SecurityGroup {
 	out := model.SecurityGroup{
 		Description: new(g.Description), GroupName: new(g.Name), OwnerId: new(g.Account), GroupId: new(g.ID),
 		VpcId: new(g.VPC), Tags: encodeTags(t),
-		SecurityGroupArn: new(s.cfg.Policy.ARN(g.Account, "security-group", g.ID)),
+		SecurityGroupArn: new(c.srv.cfg.Policy.ARN(g.Account, "security-group", g.ID)),
 		IpPermissions:    []model.IpPermission{}, IpPermissionsEgress: []model.IpPermission{},
 	}
 	type span struct{ protocol, from, to int }
@@ -45,7 +45,7 @@ func (s *Server) encodeGroup(g *network.Group, t tags.Set) model.SecurityGroup {
 				at[k] = n
 				*list = append(*list, emptyPermission(r))
 			}
-			s.addPeer(&(*list)[n], g, r)
+			c.addPeer(&(*list)[n], g, r)
 		}
 	}
 	return out
@@ -67,10 +67,10 @@ func hasPorts(protocol int) bool {
 	return protocol == network.TCP || protocol == network.UDP || protocol == network.ICMP || protocol == network.ICMPv6
 }
 
-func (s *Server) addPeer(p *model.IpPermission, g *network.Group, r *network.Rule) {
+func (c *Call) addPeer(p *model.IpPermission, g *network.Group, r *network.Rule) {
 	switch {
 	case r.Group != "":
-		p.UserIdGroupPairs = append(p.UserIdGroupPairs, s.encodePeerGroup(g, r))
+		p.UserIdGroupPairs = append(p.UserIdGroupPairs, c.encodePeerGroup(g, r))
 	case r.PrefixList != "":
 		p.PrefixListIds = append(p.PrefixListIds, model.PrefixListId{
 			PrefixListId: &r.PrefixList, Description: optional(r.Description),
@@ -88,16 +88,16 @@ func (s *Server) addPeer(p *model.IpPermission, g *network.Group, r *network.Rul
 
 // encodeRule returns the form of a rule in responses to Authorize actions. DescribeSecurityGroupRules replaces Tags,
 // because its responses always have this element.
-func (s *Server) encodeRule(account, group string, r *network.Rule, t tags.Set) model.SecurityGroupRule {
+func (c *Call) encodeRule(account, group string, r *network.Rule, t tags.Set) model.SecurityGroupRule {
 	out := model.SecurityGroupRule{
 		SecurityGroupRuleId: new(r.ID), GroupId: new(group), GroupOwnerId: new(account), IsEgress: new(r.Egress),
 		IpProtocol: new(network.ProtocolName(r.Protocol)), FromPort: new(r.From), ToPort: new(r.To),
 		Description: optional(r.Description), Tags: encodeTags(t),
-		SecurityGroupRuleArn: new(s.cfg.Policy.ARN(account, "security-group-rule", r.ID)),
+		SecurityGroupRuleArn: new(c.srv.cfg.Policy.ARN(account, "security-group-rule", r.ID)),
 	}
 	switch {
 	case r.Group != "":
-		peer := s.encodePeerGroup(cmp.Or(s.network.Group(group), &network.Group{Account: account}), r)
+		peer := c.encodePeerGroup(cmp.Or(c.peerGroup(group), &network.Group{Account: account}), r)
 		out.ReferencedGroupInfo = &model.ReferencedSecurityGroup{
 			GroupId: peer.GroupId, UserId: peer.UserId, VpcId: peer.VpcId, PeeringStatus: peer.PeeringStatus,
 			VpcPeeringConnectionId: peer.VpcPeeringConnectionId,
@@ -112,10 +112,10 @@ func (s *Server) encodeRule(account, group string, r *network.Rule, t tags.Set) 
 	return out
 }
 
-func (s *Server) encodeRules(account, group string, rules []network.Rule, t tags.Set) []model.SecurityGroupRule {
+func (c *Call) encodeRules(account, group string, rules []network.Rule, t tags.Set) []model.SecurityGroupRule {
 	out := make([]model.SecurityGroupRule, len(rules))
 	for i := range rules {
-		out[i] = s.encodeRule(account, group, &rules[i], t)
+		out[i] = c.encodeRule(account, group, &rules[i], t)
 	}
 	return out
 }
@@ -284,7 +284,7 @@ func (s *Server) describeSecurityGroups(
 		return nil, err
 	}
 	l := listing[model.SecurityGroup]{
-		source: s.groupSource(c.Account()).source(ctx, s, c), id: func(g *model.SecurityGroup) string {
+		source: c.groupSource().source(ctx, s, c), id: func(g *model.SecurityGroup) string {
 			return opt.Value(g.GroupId)
 		},
 		kind: ids.SecurityGroup, asked: in.GroupIds, filters: groupFilters,
@@ -303,13 +303,13 @@ func (s *Server) describeSecurityGroups(
 	return &model.DescribeSecurityGroupsResult{SecurityGroups: page, NextToken: next}, nil
 }
 
-func (s *Server) groupSource(account string) networkSource[network.Group, model.SecurityGroup] {
+func (c *Call) groupSource() networkSource[network.Group, model.SecurityGroup] {
 	return networkSource[network.Group, model.SecurityGroup]{
-		after: s.network.GroupsAfter, get: s.network.Group, show: s.encodeGroup,
-		id: func(g *network.Group) (string, string) { return g.ID, g.Account },
+		after: c.nets.GroupsAfter, get: c.nets.Group, show: c.encodeGroup,
+		id: func(g *network.Group) string { return g.ID },
 		candidates: map[string]func(string) []string{
 			"group-id": func(id string) []string { return []string{id} },
-			"vpc-id":   func(id string) []string { return s.network.GroupIDs(account, id) },
+			"vpc-id":   func(id string) []string { return c.nets.GroupIDs(id) },
 		},
 	}
 }

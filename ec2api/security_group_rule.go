@@ -40,7 +40,7 @@ func (s *Server) authorizeRules(
 	if err != nil {
 		return nil, err
 	}
-	return s.encodeRules(c.Account(), id, rules, set), nil
+	return c.encodeRules(c.Account(), id, rules, set), nil
 }
 
 // revokeRules removes rules from a group. The request specifies them by their contents or by their IDs.
@@ -245,7 +245,7 @@ func (s *Server) describeSecurityGroupRules(
 	rules := []model.SecurityGroupRule{}
 	for _, g := range s.ruleHolders(c) {
 		for i := range g.Rules {
-			r := s.encodeRule(g.Account, g.ID, &g.Rules[i], tagged[g.Rules[i].ID])
+			r := c.encodeRule(g.Account, g.ID, &g.Rules[i], tagged[g.Rules[i].ID])
 			r.Tags = allTags(tagged[g.Rules[i].ID])
 			rules = append(rules, r)
 		}
@@ -270,13 +270,13 @@ func (s *Server) ruleHolders(c *Call) []*network.Group {
 		}
 		var some []*network.Group
 		for _, id := range slices.Compact(slices.Sorted(slices.Values(f.Values))) {
-			if g := s.network.Group(id); g != nil && g.Account == c.Account() {
+			if g := c.nets.Group(id); g != nil {
 				some = append(some, g)
 			}
 		}
 		return some
 	}
-	return s.network.Groups(c.Account())
+	return c.nets.Groups()
 }
 
 var ruleFilters = filter.Set[model.SecurityGroupRule]{

@@ -76,12 +76,12 @@ var spotRequestFilters = filter.Set[model.SpotInstanceRequest]{
 
 func (s *Server) spotRequests(ctx context.Context, c *Call, asked []string) listing[model.SpotInstanceRequest] {
 	return listing[model.SpotInstanceRequest]{
-		source: fleetSource(ctx, s, c, ids.SpotRequest, s.encodeSpotRequest), kind: ids.SpotRequest, asked: asked,
+		source: fleetSource(ctx, s, c, ids.SpotRequest, c.encodeSpotRequest), kind: ids.SpotRequest, asked: asked,
 		filters: spotRequestFilters, id: func(r *model.SpotInstanceRequest) string { return *r.SpotInstanceRequestId },
 	}
 }
 
-func (s *Server) encodeSpotRequest(f *fleet.Fleet) (model.SpotInstanceRequest, error) {
+func (c *Call) encodeSpotRequest(f *fleet.Fleet) (model.SpotInstanceRequest, error) {
 	p := f.Description
 	out := model.SpotInstanceRequest{
 		SpotInstanceRequestId: &f.ID, CreateTime: &f.Created, ProductDescription: new(spotProduct),
@@ -104,7 +104,7 @@ func (s *Server) encodeSpotRequest(f *fleet.Fleet) (model.SpotInstanceRequest, e
 	if all := slices.Concat(f.Former, f.Members); len(all) > 0 {
 		last = all[len(all)-1]
 		out.InstanceId, out.LaunchedAvailabilityZone = &last.ID, &last.Zone
-		out.LaunchedAvailabilityZoneId = opt.NonZero(s.network.ZoneID(last.Zone))
+		out.LaunchedAvailabilityZoneId = opt.NonZero(c.srv.network.ZoneID(last.Zone))
 	}
 	state, code, message := spotStatus(f, last)
 	out.State, out.Status = &state, &model.SpotInstanceStatus{Code: &code, Message: &message, UpdateTime: &f.Changed}
@@ -113,7 +113,7 @@ func (s *Server) encodeSpotRequest(f *fleet.Fleet) (model.SpotInstanceRequest, e
 	if err != nil {
 		return out, err
 	}
-	groups := s.encodeGroups(asked.SecurityGroupIds)
+	groups := c.encodeGroups(asked.SecurityGroupIds)
 	for _, name := range asked.SecurityGroups {
 		groups = append(groups, model.GroupIdentifier{GroupName: &name})
 	}

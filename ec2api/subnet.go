@@ -15,18 +15,18 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-func (s *Server) encodeSubnet(n *network.Subnet, t tags.Set) model.Subnet {
+func (c *Call) encodeSubnet(n *network.Subnet, t tags.Set) model.Subnet {
 	ipv6 := []model.SubnetIpv6CidrBlockAssociation{}
 	if n.IPv6 != nil {
 		ipv6 = append(ipv6, *encodeSubnetIPv6(n.IPv6, "associated"))
 	}
 	return model.Subnet{
-		AvailabilityZone: new(n.Zone), AvailabilityZoneId: new(s.network.ZoneID(n.Zone)),
-		AvailableIpAddressCount: new(s.network.FreeAddresses(n)), CidrBlock: new(n.CIDR.String()),
+		AvailabilityZone: new(n.Zone), AvailabilityZoneId: new(c.srv.network.ZoneID(n.Zone)),
+		AvailableIpAddressCount: new(c.nets.FreeAddresses(n)), CidrBlock: new(n.CIDR.String()),
 		DefaultForAz: new(n.DefaultForZone), MapPublicIpOnLaunch: new(n.MapPublicIP), State: new("available"),
 		SubnetId: new(n.ID), VpcId: new(n.VPC), OwnerId: new(n.Account), AssignIpv6AddressOnCreation: &n.AssignIPv6,
 		MapCustomerOwnedIpOnLaunch: new(false), Ipv6CidrBlockAssociationSet: ipv6,
-		Tags: encodeTags(t), SubnetArn: new("arn:aws:ec2:" + s.cfg.Region + ":" + n.Account + ":subnet/" + n.ID),
+		Tags: encodeTags(t), SubnetArn: new("arn:aws:ec2:" + c.srv.cfg.Region + ":" + n.Account + ":subnet/" + n.ID),
 		EnableDns64: new(false), Ipv6Native: new(false),
 		PrivateDnsNameOptionsOnLaunch: &model.PrivateDnsNameOptionsOnLaunch{
 			HostnameType: new(cmp.Or(n.HostnameType, "ip-name")), EnableResourceNameDnsARecord: new(n.ResourceNameA),
@@ -74,7 +74,7 @@ func (s *Server) createSubnet(
 	if err != nil {
 		return nil, err
 	}
-	return &model.CreateSubnetResult{Subnet: new(s.encodeSubnet(n, tagged))}, nil
+	return &model.CreateSubnetResult{Subnet: new(c.encodeSubnet(n, tagged))}, nil
 }
 
 // createDefaultSubnet creates the default subnet of a zone again after it was deleted.
@@ -92,7 +92,7 @@ func (s *Server) createDefaultSubnet(
 	if err != nil {
 		return nil, err
 	}
-	return &model.CreateDefaultSubnetResult{Subnet: new(s.encodeSubnet(n, nil))}, nil
+	return &model.CreateDefaultSubnetResult{Subnet: new(c.encodeSubnet(n, nil))}, nil
 }
 
 // deleteSubnet deletes a subnet without network interfaces.
@@ -109,8 +109,8 @@ func (s *Server) describeSubnets(
 		return nil, err
 	}
 	subnets := []model.Subnet{}
-	for _, n := range s.network.Subnets(c.Account()) {
-		out := s.encodeSubnet(n, tagged[n.ID])
+	for _, n := range c.nets.Subnets() {
+		out := c.encodeSubnet(n, tagged[n.ID])
 		out.BlockPublicAccessStates = publicAccess()
 		subnets = append(subnets, out)
 	}

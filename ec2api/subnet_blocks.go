@@ -32,7 +32,7 @@ func (s *Server) associateSubnetCidrBlock(
 	if err != nil {
 		return nil, err
 	}
-	sub, err := s.network.IPv6.AssociateSubnet(ctx, c.Account(), *in.SubnetId, cidr)
+	sub, err := s.network.AssociateSubnetIPv6(ctx, c.Account(), *in.SubnetId, cidr)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func (s *Server) associateSubnetCidrBlock(
 func (s *Server) disassociateSubnetCidrBlock(
 	ctx context.Context, c *Call, in *model.DisassociateSubnetCidrBlockRequest,
 ) (*model.DisassociateSubnetCidrBlockResult, error) {
-	sub, err := s.network.IPv6.DisassociateSubnet(ctx, c.Account(), *in.AssociationId)
+	sub, err := s.network.DisassociateSubnetIPv6(ctx, c.Account(), *in.AssociationId)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func (s *Server) createSubnetCidrReservation(
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.network.Reservations.Create(ctx, c.Account(), network.Reservation{
+	r, err := s.network.CreateReservation(ctx, c.Account(), network.Reservation{
 		Subnet: *in.SubnetId, CIDR: cidr, Explicit: *in.ReservationType == "explicit",
 		Description: opt.Value(in.Description),
 	}, tagged)
@@ -96,7 +96,7 @@ func (s *Server) createSubnetCidrReservation(
 func (s *Server) deleteSubnetCidrReservation(
 	ctx context.Context, c *Call, in *model.DeleteSubnetCidrReservationRequest,
 ) (*model.DeleteSubnetCidrReservationResult, error) {
-	r, err := s.network.Reservations.Delete(ctx, c.Account(), *in.SubnetCidrReservationId)
+	r, err := s.network.DeleteReservation(ctx, c.Account(), *in.SubnetCidrReservationId)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func (s *Server) deleteSubnetCidrReservation(
 func (s *Server) getSubnetCidrReservations(
 	ctx context.Context, c *Call, in *model.GetSubnetCidrReservationsRequest,
 ) (*model.GetSubnetCidrReservationsResult, error) {
-	if sub := s.network.Subnet(*in.SubnetId); sub == nil || sub.Account != c.Account() {
+	if sub := c.nets.Subnet(*in.SubnetId); sub == nil {
 		return nil, ids.NotFound(ids.Subnet, errs.Clip(*in.SubnetId))
 	}
 	tagged, err := s.tagsOf(ctx, c, ids.CIDRReservation)
@@ -118,7 +118,7 @@ func (s *Server) getSubnetCidrReservations(
 		id:      func(r *model.SubnetCidrReservation) string { return *r.SubnetCidrReservationId },
 		filters: cidrReservationFilters,
 	}
-	for _, r := range s.network.Reservations.List(*in.SubnetId) {
+	for _, r := range c.nets.Reservations(*in.SubnetId) {
 		l.items = append(l.items, *encodeCIDRReservation(r, tagged[r.ID]))
 	}
 	page, next, err := l.page(c)

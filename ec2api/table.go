@@ -1,6 +1,7 @@
 package ec2api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -53,11 +54,6 @@ func handle[In input, Out result](name string, h func(context.Context, *Call, In
 			config := r.SpotFleetRequestConfig
 			c.common.ClientToken, c.common.TagSpecifications = config.ClientToken, config.TagSpecifications
 		}
-		held, err := s.network.Hold(c.Account())
-		if err != nil {
-			return nil, err
-		}
-		defer held.Release()
 		if err := s.admit(ctx, c); err != nil {
 			return nil, err
 		}
@@ -65,7 +61,7 @@ func handle[In input, Out result](name string, h func(context.Context, *Call, In
 			ctx = controlstore.WithDryRun(ctx)
 		}
 		out, err := h(ctx, c, in)
-		if err := c.dryRun(err); err != nil {
+		if err := c.dryRun(cmp.Or(err, c.peerErr)); err != nil {
 			return nil, err
 		}
 		return out, nil

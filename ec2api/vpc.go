@@ -134,7 +134,7 @@ func (s *Server) describeVpcs(
 		return nil, err
 	}
 	vpcs := []model.Vpc{}
-	for _, v := range s.network.VPCs(c.Account()) {
+	for _, v := range c.nets.VPCs() {
 		out := s.encodeVPC(v, tagged[v.ID])
 		out.BlockPublicAccessStates = publicAccess()
 		vpcs = append(vpcs, out)
@@ -160,8 +160,8 @@ func (s *Server) describeVpcAttribute(
 	if err := ids.Require(ids.VPC, id); err != nil {
 		return nil, err
 	}
-	v := s.network.VPC(id)
-	if v == nil || v.Account != c.Account() {
+	v := c.nets.VPC(id)
+	if v == nil {
 		return nil, ids.NotFound(ids.VPC, id)
 	}
 	out := &model.DescribeVpcAttributeResult{VpcId: new(id)}
@@ -217,7 +217,7 @@ func (s *Server) associateVpcCidrBlock(
 		if in.CidrBlock != nil {
 			return nil, queryerr.Combination("An IPv4 and an IPv6 CIDR block cannot be associated in the same request.")
 		}
-		a, err := s.network.IPv6.AssociateVPC(ctx, c.Account(), opt.Value(in.VpcId))
+		a, err := s.network.AssociateVPCIPv6(ctx, c.Account(), opt.Value(in.VpcId))
 		return &model.AssociateVpcCidrBlockResult{
 			VpcId: in.VpcId, Ipv6CidrBlockAssociation: s.encodeVPCIPv6(a, "associating"),
 		}, err

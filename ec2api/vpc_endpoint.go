@@ -14,11 +14,11 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-func (s *Server) encodeEndpoint(e *network.Endpoint, t tags.Set) *model.VpcEndpoint {
+func (c *Call) encodeEndpoint(e *network.Endpoint, t tags.Set) *model.VpcEndpoint {
 	return &model.VpcEndpoint{
 		VpcEndpointId: &e.ID, VpcEndpointType: new("Gateway"), VpcId: &e.VPC, OwnerId: &e.Account,
-		ServiceName: new(s.network.Endpoints.ServiceName()), ServiceRegion: &s.cfg.Region, State: new("available"),
-		PolicyDocument: &e.Policy, RouteTableIds: neverNil(s.network.Endpoints.RouteTables(e.ID)),
+		ServiceName: new(c.srv.network.S3ServiceName()), ServiceRegion: &c.srv.cfg.Region, State: new("available"),
+		PolicyDocument: &e.Policy, RouteTableIds: neverNil(c.nets.EndpointRouteTables(e.ID)),
 		SubnetIds: []string{},
 		Groups:    []model.SecurityGroupIdentifier{}, NetworkInterfaceIds: []string{}, DnsEntries: []model.DnsEntry{},
 		IpAddressType: new("ipv4"), DnsOptions: &model.DnsOptions{DnsRecordIpType: new("service-defined")},
@@ -45,7 +45,7 @@ func (s *Server) createVpcEndpoint(
 		return nil, err
 	case in.ServiceName == nil:
 		return nil, queryerr.Missing("serviceName")
-	case *in.ServiceName != s.network.Endpoints.ServiceName():
+	case *in.ServiceName != s.network.S3ServiceName():
 		return nil, unknownService(*in.ServiceName)
 	}
 	tagged, err := tagsFor(in.TagSpecifications, "vpc-endpoint")
@@ -53,11 +53,11 @@ func (s *Server) createVpcEndpoint(
 		return nil, err
 	}
 	settings := network.EndpointChange{Policy: opt.Value(in.PolicyDocument), AddTables: in.RouteTableIds}
-	e, err := s.network.Endpoints.Create(ctx, c.Account(), *in.VpcId, settings, tagged, c.Token())
+	e, err := s.network.CreateEndpoint(ctx, c.Account(), *in.VpcId, settings, tagged, c.Token())
 	if err != nil {
 		return nil, err
 	}
-	return &model.CreateVpcEndpointResult{VpcEndpoint: s.encodeEndpoint(e, tagged), ClientToken: in.ClientToken}, nil
+	return &model.CreateVpcEndpointResult{VpcEndpoint: c.encodeEndpoint(e, tagged), ClientToken: in.ClientToken}, nil
 }
 
 // modifyVpcEndpoint changes the policy and the route tables of an endpoint.
@@ -73,7 +73,7 @@ func (s *Server) modifyVpcEndpoint(
 		}
 		change.Policy = network.FullAccessPolicy
 	}
-	err := s.network.Endpoints.Modify(ctx, c.Account(), *in.VpcEndpointId, change)
+	err := s.network.ModifyEndpoint(ctx, c.Account(), *in.VpcEndpointId, change)
 	return &model.ModifyVpcEndpointResult{Return: new(true)}, err
 }
 
@@ -86,7 +86,7 @@ func (s *Server) deleteVpcEndpoints(
 	}
 	out := &model.DeleteVpcEndpointsResult{}
 	for _, id := range in.VpcEndpointIds {
-		switch err := s.network.Endpoints.Delete(ctx, c.Account(), id); {
+		switch err := s.network.DeleteEndpoint(ctx, c.Account(), id); {
 		case err == nil:
 		case errs.KindOf(err) == errs.NotFound:
 			reason := &model.UnsuccessfulItemError{
@@ -112,8 +112,8 @@ func (s *Server) describeVpcEndpoints(
 		kind: ids.VPCEndpoint, asked: in.VpcEndpointIds, filters: endpointFilters,
 		id: func(x *model.VpcEndpoint) string { return *x.VpcEndpointId },
 	}
-	for _, x := range s.network.Endpoints.List(c.Account()) {
-		l.items = append(l.items, *s.encodeEndpoint(x, tagged[x.ID]))
+	for _, x := range c.nets.Endpoints() {
+		l.items = append(l.items, *c.encodeEndpoint(x, tagged[x.ID]))
 	}
 	page, next, err := l.page(c)
 	return &model.DescribeVpcEndpointsResult{VpcEndpoints: page, NextToken: next}, err
@@ -130,7 +130,7 @@ func (s *Server) describeVpcEndpointServices(
 	_ context.Context, c *Call, in *model.DescribeVpcEndpointServicesRequest,
 ) (*model.DescribeVpcEndpointServicesResult, error) {
 	s3 := model.ServiceDetail{
-		ServiceName: new(s.network.Endpoints.ServiceName()), ServiceId: new("vpce-svc-00000000063a5400a"),
+		ServiceName: new(s.network.S3ServiceName()), ServiceId: new("vpce-svc-00000000063a5400a"),
 		Owner:       new("amazon"),
 		ServiceType: []model.ServiceTypeDetail{{ServiceType: new("Gateway")}}, ServiceRegion: &s.cfg.Region,
 		VpcEndpointPolicySupported: new(true), AcceptanceRequired: new(false), ManagesVpcEndpoints: new(false),

@@ -17,10 +17,11 @@ import (
 
 // encodePeering returns the form of a peering in responses. The accepter's blocks are shown only while the peering is
 // active, and the requester's only until the peering ends.
-func (s *Server) encodePeering(p *network.Peering, t tags.Set) *model.VpcPeeringConnection {
+func (c *Call) encodePeering(p *network.Peering, t tags.Set) *model.VpcPeeringConnection {
 	side := func(account, vpc string, shown, dns bool) *model.VpcPeeringConnectionVpcInfo {
-		info := &model.VpcPeeringConnectionVpcInfo{OwnerId: &account, VpcId: &vpc, Region: &s.cfg.Region}
-		v := s.network.VPC(vpc)
+		info := &model.VpcPeeringConnectionVpcInfo{OwnerId: &account, VpcId: &vpc, Region: &c.srv.cfg.Region}
+		v, err := c.srv.network.AnyVPC(vpc)
+		c.peerErr = cmp.Or(c.peerErr, err)
 		if v == nil || !shown {
 			return info
 		}
@@ -77,33 +78,33 @@ func (s *Server) createVpcPeeringConnection(
 	if err != nil {
 		return nil, err
 	}
-	p, err := s.network.Peerings.Create(ctx, c.Account(), network.PeeringSpec{
+	p, err := s.network.CreatePeering(ctx, c.Account(), network.PeeringSpec{
 		VPC: *in.VpcId, PeerVPC: *in.PeerVpcId, PeerAccount: opt.Value(in.PeerOwnerId), Tags: tagged,
 	})
 	if err != nil {
 		return nil, err
 	}
 	stored, err := s.tagsOf(ctx, c, ids.Peering) // the peering may have existed before
-	return &model.CreateVpcPeeringConnectionResult{VpcPeeringConnection: s.encodePeering(p, stored[p.ID])}, err
+	return &model.CreateVpcPeeringConnectionResult{VpcPeeringConnection: c.encodePeering(p, stored[p.ID])}, err
 }
 
 // acceptVpcPeeringConnection activates a peering.
 func (s *Server) acceptVpcPeeringConnection(
 	ctx context.Context, c *Call, in *model.AcceptVpcPeeringConnectionRequest,
 ) (*model.AcceptVpcPeeringConnectionResult, error) {
-	p, err := s.network.Peerings.Accept(ctx, c.Account(), *in.VpcPeeringConnectionId)
+	p, err := s.network.AcceptPeering(ctx, c.Account(), *in.VpcPeeringConnectionId)
 	if err != nil {
 		return nil, err
 	}
 	tagged, err := s.tagsOf(ctx, c, ids.Peering)
-	return &model.AcceptVpcPeeringConnectionResult{VpcPeeringConnection: s.encodePeering(p, tagged[p.ID])}, err
+	return &model.AcceptVpcPeeringConnectionResult{VpcPeeringConnection: c.encodePeering(p, tagged[p.ID])}, err
 }
 
 // rejectVpcPeeringConnection rejects a request for a peering.
 func (s *Server) rejectVpcPeeringConnection(
 	ctx context.Context, c *Call, in *model.RejectVpcPeeringConnectionRequest,
 ) (*model.RejectVpcPeeringConnectionResult, error) {
-	err := s.network.Peerings.Reject(ctx, c.Account(), *in.VpcPeeringConnectionId)
+	err := s.network.RejectPeering(ctx, c.Account(), *in.VpcPeeringConnectionId)
 	return &model.RejectVpcPeeringConnectionResult{Return: new(true)}, err
 }
 
@@ -111,7 +112,7 @@ func (s *Server) rejectVpcPeeringConnection(
 func (s *Server) deleteVpcPeeringConnection(
 	ctx context.Context, c *Call, in *model.DeleteVpcPeeringConnectionRequest,
 ) (*model.DeleteVpcPeeringConnectionResult, error) {
-	err := s.network.Peerings.Delete(ctx, c.Account(), *in.VpcPeeringConnectionId)
+	err := s.network.DeletePeering(ctx, c.Account(), *in.VpcPeeringConnectionId)
 	return &model.DeleteVpcPeeringConnectionResult{Return: new(true)}, err
 }
 
@@ -127,8 +128,8 @@ func (s *Server) describeVpcPeeringConnections(
 		kind: ids.Peering, asked: in.VpcPeeringConnectionIds, filters: peeringFilters,
 		id: func(x *model.VpcPeeringConnection) string { return *x.VpcPeeringConnectionId },
 	}
-	for _, x := range s.network.Peerings.List(c.Account()) {
-		l.items = append(l.items, *s.encodePeering(x, tagged[x.ID]))
+	for _, x := range c.nets.Peerings() {
+		l.items = append(l.items, *c.encodePeering(x, tagged[x.ID]))
 	}
 	page, next, err := l.page(c)
 	return &model.DescribeVpcPeeringConnectionsResult{VpcPeeringConnections: page, NextToken: next}, err
@@ -151,17 +152,17 @@ func (s *Server) modifyVpcPeeringConnectionOptions(
 	}
 	return &model.ModifyVpcPeeringConnectionOptionsResult{
 		RequesterPeeringConnectionOptions: shown(requester), AccepterPeeringConnectionOptions: shown(accepter),
-	}, s.network.Peerings.SetDNS(ctx, c.Account(), *in.VpcPeeringConnectionId, requester, accepter)
+	}, s.network.SetPeeringDNS(ctx, c.Account(), *in.VpcPeeringConnectionId, requester, accepter)
 }
 
 // encodePeerGroup returns the group that a rule of g refers to.
-func (s *Server) encodePeerGroup(g *network.Group, r *network.Rule) model.UserIdGroupPair {
+func (c *Call) encodePeerGroup(g *network.Group, r *network.Rule) model.UserIdGroupPair {
 	out := model.UserIdGroupPair{
 		GroupId: &r.Group, UserId: new(cmp.Or(r.GroupAccount, g.Account)), Description: optional(r.Description),
 	}
 	if r.GroupVPC != "" {
 		out.VpcId, out.PeeringStatus = &r.GroupVPC, new(network.PeeringDeleted)
-		if p := s.network.Peerings.Between(g.VPC, r.GroupVPC); p != nil {
+		if p := c.nets.PeeringBetween(g.VPC, r.GroupVPC); p != nil {
 			out.VpcPeeringConnectionId, out.PeeringStatus = &p.ID, &p.State
 		}
 	}
@@ -174,11 +175,15 @@ func (s *Server) describeSecurityGroupReferences(
 ) (*model.DescribeSecurityGroupReferencesResult, error) {
 	out := &model.DescribeSecurityGroupReferencesResult{}
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(in.GroupId))) {
-		g := s.network.Group(id)
-		if g == nil || g.Account != c.Account() {
+		g := c.nets.Group(id)
+		if g == nil {
 			return nil, cmp.Or(ids.Require(ids.SecurityGroup, id), ids.NotFound(ids.SecurityGroup, id))
 		}
-		for _, p := range s.network.Peerings.ReferringTo(g) {
+		peerings, err := s.network.PeeringsReferringTo(g)
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range peerings {
 			out.SecurityGroupReferenceSet = append(out.SecurityGroupReferenceSet, model.SecurityGroupReference{
 				GroupId: &g.ID, ReferencingVpcId: new(p.OtherVPC(g.VPC)), VpcPeeringConnectionId: &p.ID,
 			})
@@ -191,18 +196,26 @@ func (s *Server) describeSecurityGroupReferences(
 func (s *Server) describeStaleSecurityGroups(
 	_ context.Context, c *Call, in *model.DescribeStaleSecurityGroupsRequest,
 ) (*model.DescribeStaleSecurityGroupsResult, error) {
-	if v := s.network.VPC(*in.VpcId); v == nil || v.Account != c.Account() {
+	if v := c.nets.VPC(*in.VpcId); v == nil {
 		return nil, ids.NotFound(ids.VPC, errs.Clip(*in.VpcId))
 	}
 	l := listing[model.StaleSecurityGroup]{id: func(g *model.StaleSecurityGroup) string { return *g.GroupId }}
-	for _, g := range s.network.Groups(c.Account()) {
+	for _, g := range c.nets.Groups() {
+		if g.VPC != *in.VpcId {
+			continue
+		}
 		byEgress := map[bool][]model.StaleIpPermission{}
 		for i := range g.Rules {
-			if r := &g.Rules[i]; g.VPC == *in.VpcId && s.network.Peerings.IsStale(g, r) {
+			r := &g.Rules[i]
+			stale, err := s.network.IsStale(g, r)
+			if err != nil {
+				return nil, err
+			}
+			if stale {
 				p := emptyPermission(r)
 				byEgress[r.Egress] = append(byEgress[r.Egress], model.StaleIpPermission{
 					IpProtocol: p.IpProtocol, FromPort: p.FromPort, ToPort: p.ToPort,
-					UserIdGroupPairs: []model.UserIdGroupPair{s.encodePeerGroup(g, r)},
+					UserIdGroupPairs: []model.UserIdGroupPair{c.encodePeerGroup(g, r)},
 				})
 			}
 		}
@@ -215,4 +228,11 @@ func (s *Server) describeStaleSecurityGroups(
 	}
 	page, next, err := l.page(c)
 	return &model.DescribeStaleSecurityGroupsResult{StaleSecurityGroupSet: page, NextToken: next}, err
+}
+
+// peerGroup returns a security group of any account that a rule names, or nil.
+func (c *Call) peerGroup(id string) *network.Group {
+	g, err := c.srv.network.AnyGroup(id)
+	c.peerErr = cmp.Or(c.peerErr, err)
+	return g
 }

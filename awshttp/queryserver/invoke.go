@@ -41,6 +41,7 @@ func (s *Server) InvokeForm(ctx context.Context, who iam.Principal, form string)
 func (r *exchange) invoke(ctx context.Context, parse func() (*query.Form, error)) (Result, []byte, *queryerr.Error) {
 	ctx, cancel := context.WithTimeout(ctx, maxDuration)
 	defer cancel()
+	defer r.finish()
 	out, err := func() (_ Result, err error) {
 		defer r.onPanic(func(failure error) { err = failure })
 		form, err := parse()

@@ -17,6 +17,7 @@ import (
 
 // respond writes the response and calls the observer.
 func (r *exchange) respond(out Result, err error) {
+	defer r.finish()
 	res := &r.fctx.Response
 	res.Header.SetContentType(r.contentType())
 	res.Header.Set("x-amzn-requestid", r.RequestID)
@@ -205,4 +206,12 @@ func (r *exchange) compress() {
 	}
 	res.SetBodyRaw(packed)
 	res.Header.SetContentEncoding("gzip")
+}
+
+// finish calls Request.Finally, at most once.
+func (r *exchange) finish() {
+	if f := r.Finally; f != nil {
+		r.Finally = nil
+		f()
+	}
 }

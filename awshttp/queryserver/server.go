@@ -67,6 +67,9 @@ type Request struct {
 	SignedV2  bool // with Signature Version 2
 	Operator  bool // made by [Server.InvokeForm]
 
+	// Finally, if Service.Run sets it, is called once the response is encoded.
+	Finally func()
+
 	server  *Server
 	form    *query.Form
 	decoder *query.Decoder

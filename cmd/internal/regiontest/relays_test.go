@@ -85,8 +85,8 @@ func TestShareDoesNotGrowWithPublicAddressesOfOtherVPCs(t *testing.T) {
 		t.Helper()
 		r.eventually("a host has only the routes to relays", func() error {
 			testutil.Must(t, h.records.CatchUp(t.Context()))
-			c, nics := h.routes(), h.records.InterfaceIDs(a.id, network.InVPC, a.vpc)
-			if len(c.Public)+len(nics)+len(h.records.Frontends.All()) > 0 || len(c.Relays) != blocks ||
+			c, nics := h.routes(), testutil.MustGet(h.records.Account(a.id))(t).InterfaceIDs(network.InVPC, a.vpc)
+			if len(c.Public)+len(nics)+len(h.records.Hosts.Frontends()) > 0 || len(c.Relays) != blocks ||
 				slices.Contains(slices.Collect(maps.Values(c.Relays)), h.address) {
 				return fmt.Errorf("it has %v, %v and %d blocks, want %d", c.Public, nics, len(c.Relays), blocks)
 			}

@@ -49,14 +49,14 @@ func TestHostsKnowWhatConcernsThemAndNoMore(t *testing.T) {
 		testutil.MustGet(b.launch(1, mirrored))(t)
 	r.awaitConsistent(2)
 	h, other := r.hostOf(ofA), r.hostOf(ofB)
-	if h.records.VPC(b.vpc) != nil || len(h.records.InterfacesOf(ofB)) > 0 {
+	if h.records.Hosts.VPC(b.vpc) != nil || len(h.records.Hosts.InterfacesOf(ofB)) > 0 {
 		t.Error("a host has the network of an account that it runs nothing for")
 	}
 	if _, err := adminOf(t, h.cfg.Data[0]).ListAccounts(t.Context()); !strings.Contains(fmt.Sprint(err),
 		"compute-only") {
 		t.Errorf("listing the accounts on a host returned %v, want a refusal", err)
 	}
-	role := testutil.MustGet(h.kernel.metadata(t.Context(), a.vpc, h.records.InterfacesOf(ofA)[0].ID))(t).Role
+	role := testutil.MustGet(h.kernel.metadata(t.Context(), a.vpc, h.records.Hosts.InterfacesOf(ofA)[0].ID))(t).Role
 	if role == nil || testutil.MustGet(role.Credentials(t.Context(), true))(t).Token == "" {
 		t.Errorf("the metadata has the role %+v, want one with credentials", role)
 	}
@@ -67,7 +67,7 @@ func TestHostsKnowWhatConcernsThemAndNoMore(t *testing.T) {
 	association := func() string { return b.must("DescribeAddresses", "").Text("associationId") }
 	associate := func() {
 		b.must("AssociateAddress", "AllocationId=%s&NetworkInterfaceId=%s", elastic.Text("allocationId"),
-			other.records.InterfacesOf(ofB)[0].ID)
+			other.records.Hosts.InterfacesOf(ofB)[0].ID)
 	}
 	associate()
 	r.eventually("a public address is routed to its host", func() error {
@@ -93,13 +93,13 @@ func TestHostsKnowWhatConcernsThemAndNoMore(t *testing.T) {
 	})
 	a.must("DeleteVpcPeeringConnection", "VpcPeeringConnectionId=%s", peering)
 	r.awaitNetwork(h, a.vpc, "the peer is forgotten", func(n netfw.Network) bool {
-		return len(n.Peerings) == 0 && h.records.VPC(b.vpc) == nil && len(h.records.InterfacesOf(ofB)) == 0
+		return len(n.Peerings) == 0 && h.records.Hosts.VPC(b.vpc) == nil && len(h.records.Hosts.InterfacesOf(ofB)) == 0
 	})
 
 	// An interface in a second VPC, and the restart of a host.
 	second := b.must("CreateVpc", "CidrBlock=10.9.0.0/16").Text("vpcId")
 	subnet := b.must("CreateSubnet", "VpcId=%s&CidrBlock=10.9.0.0/24&AvailabilityZone=%s", second,
-		other.records.Subnet(b.subnet).Zone).Text("subnetId")
+		other.records.Hosts.Subnet(b.subnet).Zone).Text("subnetId")
 	nic := b.must("CreateNetworkInterface", "SubnetId=%s", subnet).Text("networkInterfaceId")
 	other.stop()
 	b.must("AttachNetworkInterface", "NetworkInterfaceId=%s&InstanceId=%s&DeviceIndex=1", nic, ofB)

@@ -45,13 +45,13 @@ func (s *Server) limitAccounts(ctx context.Context) error {
 
 // interfacesOf returns the ids of the network interfaces of an account.
 func (s *Server) interfacesOf(ctx context.Context, account string) (ids []string, err error) {
-	held, err := s.networks.Hold(account)
+	nets, err := s.networks.Account(account)
 	if err != nil {
 		return nil, err
 	}
-	defer held.Release()
+	defer nets.Release()
 	err = s.networks.CatchUp(ctx)
-	for _, e := range s.networks.Interfaces(account) {
+	for _, e := range nets.InterfacesAfter("", 0) {
 		ids = append(ids, e.ID)
 	}
 	return ids, err

@@ -65,7 +65,7 @@ func (s *Server) openCluster(ctx context.Context) error {
 // activateNode is the last step of startup: the node begins to work for the other nodes.
 func (s *Server) activateNode(ctx context.Context) error {
 	s.hostCalls.Serve()
-	s.node.ServeBalancerNames(s.networks.Frontends.Resolve)
+	s.node.ServeBalancerNames(s.networks.ResolveFrontend)
 	s.node.ServeFlowLogs(s.flowLogs.Deliver)
 	s.node.ServeSecrets(hostsecrets.Server{
 		Region: s.cfg.Region, IAM: s.iam, KMS: s.keys, Instances: s.compute.Hosting, CatchUp: s.store.CatchUp,

@@ -124,8 +124,8 @@ func (s *Server) publicNames() dns.PublicNames {
 
 // resolveBalancer implements dns.PublicNames.Balancers. In a large region, a host's share lacks most load balancers.
 func (s *Server) resolveBalancer(ctx context.Context, name string, mayAsk func() bool) ([]netip.Addr, error) {
-	addrs, err := s.networks.Frontends.Resolve(ctx, name)
-	if err != nil || len(addrs) > 0 || !s.hasShare() || !s.networks.Frontends.InDomain(name) {
+	addrs, err := s.networks.ResolveFrontend(ctx, name)
+	if err != nil || len(addrs) > 0 || !s.hasShare() || !s.networks.InFrontendDomain(name) {
 		return addrs, err
 	}
 	return s.node.ResolveBalancer(ctx, name, mayAsk)

@@ -36,7 +36,19 @@ func (l vpcListener) Accept() (net.Conn, error) {
 }
 
 func (s *Server) endpointPolicy(id string) *policy.Document {
-	return s.networks.Endpoints.Policy(id)
+	var nets *network.Account
+	endpoint, err := s.networks.AnyEndpoint(id)
+	if endpoint != nil {
+		nets, err = s.networks.Account(endpoint.Account)
+	}
+	if err != nil {
+		s.log.Error("the policy of a VPC endpoint is unreadable", "endpoint", id, "err", err)
+	}
+	if nets == nil {
+		return nil
+	}
+	defer nets.Release()
+	return nets.EndpointPolicy(id)
 }
 
 // runsGuest keeps a compute-only node from speaking for the VPC endpoints of guests that the node does not have.
@@ -44,9 +56,12 @@ func (s *Server) runsGuest(ctx context.Context, node string, guest *iam.VPCClien
 	if s.networks.CatchUp(ctx) != nil {
 		return false
 	}
-	endpoint := s.networks.Endpoints.Get(guest.Endpoint)
-	nic := s.networks.Interface(guest.Interface)
-	if endpoint == nil || nic == nil || nic.Attachment == nil || endpoint.VPC != guest.VPC || nic.VPC != guest.VPC {
+	endpoint, err := s.networks.AnyEndpoint(guest.Endpoint)
+	if err != nil || endpoint == nil {
+		return false
+	}
+	nic, err := s.networks.AnyInterface(guest.Interface)
+	if err != nil || nic == nil || nic.Attachment == nil || endpoint.VPC != guest.VPC || nic.VPC != guest.VPC {
 		return false
 	}
 	owns := slices.ContainsFunc(nic.Addresses, func(a network.Address) bool { return a.Private == guest.Private }) ||

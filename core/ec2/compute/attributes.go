@@ -118,7 +118,12 @@ func (s *Service) modify(i *records.Instance, c *InstanceChange) error {
 				"'%s' is not a valid instance type for instance '%s' of architecture '%s'.",
 				t.Name, i.ID, i.Architecture)
 		}
-		if err := t.checkInterfaces(len(s.store.Network().AttachedTo(i.Account, i.ID))); err != nil {
+		nets, err := s.store.Network().Account(i.Account)
+		if err != nil {
+			return err
+		}
+		defer nets.Release()
+		if err := t.checkInterfaces(len(nets.AttachedTo(i.ID))); err != nil {
 			return err
 		}
 		i.Type, i.VCPUs, i.MemoryMiB = t.Name, t.VCPUs, t.MemoryMiB

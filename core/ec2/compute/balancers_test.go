@@ -15,7 +15,7 @@ func TestBalancerLeavesDrainedAndLostHosts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const id = "app/web/1"
 		c, ctx := openHosts(t, 1), t.Context()
-		hosts, frontends, account := c.services.Hosting, c.nets.Frontends, c.who.AccountID
+		hosts, account := c.services.Hosting, c.who.AccountID
 		testutil.Must(t, c.nets.Ensure(ctx, account))
 		subnets := []network.FrontendSubnet{{ID: testutil.MustGet(c.nets.DefaultSubnet(account, ""))(t).ID}}
 		testutil.Must(t, controlstore.Update(ctx, c.store, "test", func(b *kv.Batch) error {
@@ -27,11 +27,11 @@ func TestBalancerLeavesDrainedAndLostHosts(t *testing.T) {
 		thenServed := func(when, host, want string) {
 			t.Helper()
 			synctest.Wait()
-			f := frontends.Get(id)
+			f := c.nets.Hosts.Frontend(id)
 			if state, _ := f.State(time.Now()); f.Host != host || state != want {
 				t.Fatalf("%s the balancer is %s on %q, want %s on %q", when, state, f.Host, want, host)
 			}
-			testutil.Must(t, frontends.Report(ctx, f, ""))
+			testutil.Must(t, c.nets.ReportFrontend(ctx, f, ""))
 		}
 		thenServed("at once", "host-1", "provisioning")
 		testutil.Must(t, hosts.DrainHost(ctx, "host-1", false))

@@ -55,16 +55,20 @@ func (s *Service) Candidates(
 
 // indexedInstances returns the candidates for one value of a filter of instances.
 func (s *Service) indexedInstances(v kv.View, account, name, value string) ([]string, bool) {
+	nets, err := s.store.Network().Account(account)
+	if err != nil {
+		return nil, false
+	}
+	defer nets.Release()
 	var interfaces []string
-	var err error
 	switch name {
 	case "vpc-id", "network-interface.vpc-id":
-		interfaces = s.store.Network().InterfaceIDs(account, network.InVPC, value)
+		interfaces = nets.InterfaceIDs(network.InVPC, value)
 	case "subnet-id", "network-interface.subnet-id":
-		interfaces = s.store.Network().InterfaceIDs(account, network.InSubnet, value)
+		interfaces = nets.InterfaceIDs(network.InSubnet, value)
 	case "private-ip-address", "network-interface.addresses.private-ip-address":
 		address, _ := netip.ParseAddr(value) // no subnet contains the zero value
-		interfaces, err = network.InterfacesAt(v, s.store.Network().Subnets(account), address)
+		interfaces, err = network.InterfacesAt(v, nets.Subnets(), address)
 	case "block-device-mapping.volume-id":
 		d, _, err := records.GetVolume(v, account, value)
 		if err != nil {
@@ -77,7 +81,7 @@ func (s *Service) indexedInstances(v kv.View, account, name, value string) ([]st
 	if err != nil || len(interfaces) > fewMatches {
 		return nil, false
 	}
-	return s.store.Network().Holders(interfaces...), true
+	return nets.Holders(interfaces...), true
 }
 
 // attachedVolumes returns the candidates for one value of the filter attachment.instance-id.

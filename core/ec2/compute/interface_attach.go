@@ -22,9 +22,14 @@ func (s *Service) AttachInterface(
 		return "", records.InvalidValuef("Value (%d) for parameter deviceIndex is invalid. Expecting 0 to %d.",
 			deviceIndex, maxDeviceIndex)
 	}
-	err := s.changeInterfaces(ctx, account, instance, func(tx *records.Tx, i *records.Instance) error {
+	nets, err := s.store.Network().Account(account)
+	if err != nil {
+		return "", err
+	}
+	defer nets.Release()
+	err = s.changeInterfaces(ctx, account, instance, func(tx *records.Tx, i *records.Instance) error {
 		at := network.Attach{Instance: i.ID, DeviceIndex: deviceIndex}
-		if primary := s.store.Network().Interface(i.Interface); primary != nil && primary.Attachment != nil {
+		if primary := nets.Interface(i.Interface); primary != nil && primary.Attachment != nil {
 			at.Mbps = primary.Attachment.Mbps
 		}
 		if i.State == records.Running {
@@ -38,13 +43,13 @@ func (s *Service) AttachInterface(
 			i.InterfaceChanges = append(i.InterfaceChanges,
 				records.InterfaceChange{Interface: eni, Attachment: attachment, MAC: nic.MAC})
 		}
-		return s.checkAttachInterface(i, nic)
+		return s.checkAttachInterface(i, nic, nets.AttachedTo(i.ID))
 	})
 	return attachment, err
 }
 
-func (s *Service) checkAttachInterface(i *records.Instance, nic *network.Interface) error {
-	have, index := s.store.Network().AttachedTo(i.Account, i.ID), nic.Attachment.DeviceIndex
+func (s *Service) checkAttachInterface(i *records.Instance, nic *network.Interface, have []*network.Interface) error {
+	index := nic.Attachment.DeviceIndex
 	switch {
 	case i.State != records.Running && i.State != records.Stopped:
 		return errs.New(errs.Conflict, records.IncorrectState,

@@ -16,10 +16,10 @@ func (c *cloud) newNATGateway(t *testing.T) (current func() *network.NATGateway)
 	account := c.who.AccountID
 	testutil.Must(t, c.nets.Ensure(t.Context(), account))
 	spec := network.NATSpec{Subnet: testutil.MustGet(c.nets.DefaultSubnet(account, ""))(t).ID, Private: true}
-	id := testutil.MustGet(c.nets.NAT.Create(t.Context(), account, spec, idempotency.Token{}))(t).ID
+	id := testutil.MustGet(c.nets.CreateNATGateway(t.Context(), account, spec, idempotency.Token{}))(t).ID
 	return func() *network.NATGateway {
 		synctest.Wait()
-		all := c.nets.NAT.List(account)
+		all := testutil.MustGet(c.nets.Account(account))(t).NATGateways()
 		return all[slices.IndexFunc(all, func(g *network.NATGateway) bool { return g.ID == id })]
 	}
 }
@@ -63,7 +63,7 @@ func TestNATGatewayLeavesDrainedLostAndRemovedHosts(t *testing.T) {
 		late := c.newNATGateway(t)
 		time.Sleep(time.Minute)
 		want("without hosts", "", "pending")
-		if g := late(); !strings.Contains(g.Failure, "No host") || c.nets.Interface(g.Interface) != nil {
+		if g := late(); !strings.Contains(g.Failure, "No host") || c.nets.Hosts.Interface(g.Interface) != nil {
 			t.Errorf("a new gateway without hosts is %+v, want it failed and without an interface", g)
 		}
 	})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -72,7 +73,7 @@ func TestStoppedInstanceHasNoPublicAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	id := res.Instances[0].ID
-	public := func() bool { return c.nets.InterfacesOf(id)[0].Addresses[0].Public.IsValid() }
+	public := func() bool { return c.nets.Hosts.InterfacesOf(id)[0].Addresses[0].Public.IsValid() }
 	if err := c.services.Hosting.Report(ctx, account, id,
 		records.Observation{Kind: records.ObservedRunning, Boot: 1}); err != nil {
 		t.Fatal(err)
@@ -122,7 +123,7 @@ func TestInterfaceEndsWithItsInstance(t *testing.T) {
 		records.Observation{Kind: records.ObservedGone}); err != nil {
 		t.Fatal(err)
 	}
-	if left := c.nets.Interfaces(account); len(left) != 0 {
+	if left := testutil.MustGet(c.nets.Account(account))(t).InterfacesAfter("", 0); len(left) != 0 {
 		t.Errorf("%s is left", left[0].ID)
 	}
 }

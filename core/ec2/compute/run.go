@@ -252,8 +252,13 @@ func (s *Service) zoneOf(account string, in *RunInput) (string, error) {
 	if in.Zone != "" && s.store.Network().ZoneID(in.Zone) == "" {
 		return "", records.InvalidValuef("Invalid availability zone: [%s]", in.Zone)
 	}
+	nets, err := s.store.Network().Account(account)
+	if err != nil {
+		return "", err
+	}
+	defer nets.Release()
 	if first.Existing != "" {
-		if e := s.store.Network().Interface(first.Existing); e != nil && e.Account == account {
+		if e := nets.Interface(first.Existing); e != nil {
 			return e.Zone, nil
 		}
 		return "", nil // the network reports the error later
@@ -261,8 +266,8 @@ func (s *Service) zoneOf(account string, in *RunInput) (string, error) {
 	if first.Subnet == "" {
 		return in.Zone, nil
 	}
-	sub := s.store.Network().Subnet(first.Subnet)
-	if sub == nil || sub.Account != account {
+	sub := nets.Subnet(first.Subnet)
+	if sub == nil {
 		return "", nil
 	}
 	if in.Zone != "" && in.Zone != sub.Zone {

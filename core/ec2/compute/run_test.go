@@ -249,7 +249,7 @@ func TestConcurrentLaunchesNeverExceedCapacity(t *testing.T) {
 				records.Observation{Kind: records.ObservedGone}); err != nil {
 				t.Fatal(err)
 			}
-			if len(c.nets.InterfacesOf(i.ID)) != 0 {
+			if len(c.nets.Hosts.InterfacesOf(i.ID)) != 0 {
 				t.Fatal("a terminated instance has an interface")
 			}
 		}

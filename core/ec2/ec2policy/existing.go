@@ -74,7 +74,7 @@ func (a *Authorizer) describe(ctx context.Context, account string, r *Resource) 
 	case "snapshot":
 		err = a.describeSnapshot(ctx, account, r.ID, r.Keys)
 	default:
-		a.describeNetworkResource(account, r)
+		err = a.describeNetworkResource(account, r)
 	}
 	return r.ID, err
 }
@@ -194,25 +194,30 @@ func (a *Authorizer) AddPeering(k Keys, p *network.Peering) {
 	k.Set("acceptervpc", a.ARN(p.PeerAccount, "vpc", p.PeerVPC))
 }
 
-func (a *Authorizer) describeNetworkResource(account string, r *Resource) {
-	nets, k := a.cfg.Network, r.Keys
+func (a *Authorizer) describeNetworkResource(account string, r *Resource) error {
+	nets, err := a.cfg.Network.Account(account)
+	if err != nil {
+		return err
+	}
+	defer nets.Release()
+	k := r.Keys
 	switch r.Type {
 	case "vpc":
 		a.AddVPC(k, account, r.ID)
 		k.Set("tenancy", "default")
 	case "subnet":
-		if sub := nets.Subnet(r.ID); sub != nil && sub.Account == account {
+		if sub := nets.Subnet(r.ID); sub != nil {
 			a.AddVPC(k, account, sub.VPC)
 			k.Set("subnetid", sub.ID)
 			k.Set("availabilityzone", sub.Zone)
 		}
 	case "security-group":
-		if g := nets.Group(r.ID); g != nil && g.Account == account {
+		if g := nets.Group(r.ID); g != nil {
 			a.AddVPC(k, account, g.VPC)
 			k.Set("securitygroupid", g.ID)
 		}
 	case "network-interface":
-		if n := nets.Interface(r.ID); n != nil && n.Account == account {
+		if n := nets.Interface(r.ID); n != nil {
 			a.AddVPC(k, account, n.VPC)
 			k.Set("networkinterfaceid", n.ID)
 			k.Set("subnet", a.ARN(account, "subnet", n.Subnet))
@@ -221,34 +226,35 @@ func (a *Authorizer) describeNetworkResource(account string, r *Resource) {
 	case "route-table", "network-acl", "internet-gateway", "dhcp-options":
 		if r.ID != Any {
 			k.Set(strings.ReplaceAll(r.Type, "-", "")+"id", r.ID)
-			a.AddVPC(k, account, a.vpcOfTable(account, r.ID))
+			a.AddVPC(k, account, vpcOfTable(nets, r.ID))
 		}
 	case "vpc-peering-connection":
-		if p := nets.Peerings.Get(account, r.ID); p != nil {
+		if p := nets.Peering(r.ID); p != nil {
 			a.AddPeering(k, p)
 		}
 	case "vpc-endpoint":
-		k.Set("vpceservicename", nets.Endpoints.ServiceName())
+		k.Set("vpceservicename", a.cfg.Network.S3ServiceName())
 		k.Set("vpceserviceowner", "amazon")
 	case "elastic-ip":
 		k.Set("domain", "vpc")
-		for _, e := range nets.ElasticIPs(account) {
+		for _, e := range nets.ElasticIPs() {
 			if e.Allocation == r.ID {
 				k.Set("allocationid", e.Allocation)
 				k.Set("publicipaddress", e.Public.String())
 			}
 		}
 	}
+	return nil
 }
 
 // vpcOfTable returns the VPC of a route table or a network ACL, or "".
-func (a *Authorizer) vpcOfTable(account, id string) string {
-	for _, t := range a.cfg.Network.RouteTables(account) {
+func vpcOfTable(nets *network.Account, id string) string {
+	for _, t := range nets.RouteTables() {
 		if t.ID == id {
 			return t.VPC
 		}
 	}
-	for _, acl := range a.cfg.Network.ACLs(account) {
+	for _, acl := range nets.ACLs() {
 		if acl.ID == id {
 			return acl.VPC
 		}

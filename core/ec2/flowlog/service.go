@@ -48,7 +48,7 @@ func (s *Service) Create(
 	if err := check(&spec.FlowLogSettings); err != nil {
 		return nil, err
 	}
-	made, err := s.Network.FlowLogs.Create(controlstore.WithDryRun(ctx), who.AccountID, spec)
+	made, err := s.Network.CreateFlowLogs(controlstore.WithDryRun(ctx), who.AccountID, spec)
 	if dryRun || !controlstore.IsDryRun(err) { // nil for a repeated client token
 		return made, err
 	}
@@ -56,7 +56,7 @@ func (s *Service) Create(
 	bucket, _ := location(l)
 	switch err := s.permit(ctx, who, l); {
 	case err == nil:
-		return s.Network.FlowLogs.Create(ctx, who.AccountID, spec)
+		return s.Network.CreateFlowLogs(ctx, who.AccountID, spec)
 	case !isRefusal(err):
 		return nil, err
 	}
@@ -167,10 +167,10 @@ func (s *Service) Deliver(ctx context.Context, f *File) (stored bool, _ error) {
 		Headers: object.Headers{ContentType: "text/plain", ContentEncoding: "gzip"},
 	})
 	if err == nil {
-		return true, s.Network.FlowLogs.Report(ctx, f.FlowLog, "")
+		return true, s.Network.ReportFlowLog(ctx, f.FlowLog, "")
 	}
 	kind := errs.KindOf(err)
-	reported := s.Network.FlowLogs.Report(ctx, f.FlowLog,
+	reported := s.Network.ReportFlowLog(ctx, f.FlowLog,
 		either(kind == errs.Denied || kind == errs.NotFound, "Access error", "Unknown error"))
 	if isRefusal(err) {
 		return false, reported

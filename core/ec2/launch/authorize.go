@@ -33,11 +33,6 @@ func (s *Service) Authorize(ctx context.Context, caller ec2policy.Caller, l *Lau
 	if caller.Root {
 		return s.cfg.Policy.Authorize(ctx, caller, action)
 	}
-	held, err := s.cfg.Network.Hold(caller.AccountID)
-	if err != nil {
-		return err
-	}
-	defer held.Release()
 	resources, err := s.Resources(ctx, caller.AccountID, l)
 	if err != nil {
 		return err
@@ -58,11 +53,16 @@ func (s *Service) Resources(ctx context.Context, account string, l *Launch) ([]e
 	if n := len(l.Input.Interfaces); n > maxDevices {
 		return nil, invalidValue(tooMany, "NetworkInterface", n, maxDevices)
 	}
-	created, err := s.createdResources(ctx, account, l)
+	nets, err := s.cfg.Network.Account(account)
 	if err != nil {
 		return nil, err
 	}
-	used, err := s.usedResources(ctx, account, l)
+	defer nets.Release()
+	created, err := s.createdResources(ctx, nets, account, l)
+	if err != nil {
+		return nil, err
+	}
+	used, err := s.usedResources(ctx, nets, account, l)
 	if err != nil {
 		return nil, err
 	}
@@ -88,12 +88,14 @@ func (s *Service) Resources(ctx context.Context, account string, l *Launch) ([]e
 
 // createdResources returns the instance, and each volume and interface by itself: otherwise one that a condition allows
 // would bring in the others.
-func (s *Service) createdResources(ctx context.Context, account string, l *Launch) (all []ec2policy.Resource, _ error) {
+func (s *Service) createdResources(
+	ctx context.Context, nets *network.Account, account string, l *Launch,
+) (all []ec2policy.Resource, _ error) {
 	add := func(resourceType string, keys ec2policy.Keys) {
 		all = append(all, ec2policy.Resource{Type: resourceType, ID: ec2policy.Any, Keys: keys})
 	}
 	in, zone := &l.Input, l.Input.Zone
-	if sub := s.subnetOf(account, in.Zone, in.Interfaces[0]); sub != nil {
+	if sub := s.subnetOf(nets, account, in.Zone, in.Interfaces[0]); sub != nil {
 		zone = sub.Zone
 	}
 	img, err := s.cfg.Images.Image(ctx, account, in.Image)
@@ -123,7 +125,7 @@ func (s *Service) createdResources(ctx context.Context, account string, l *Launc
 		interfaces = []compute.InterfaceRequest{{}}
 	}
 	for _, n := range interfaces {
-		sub := s.subnetOf(account, in.Zone, n)
+		sub := s.subnetOf(nets, account, in.Zone, n)
 		keys, public := s.cfg.Policy.InterfaceKeys(sub), n.AutoPublic
 		if public == nil && sub != nil {
 			public = &sub.MapPublicIP
@@ -175,24 +177,23 @@ func (l *Launch) newInterfaces() []compute.InterfaceRequest {
 }
 
 // subnetOf returns the account's subnet that an interface is in or will be in, or nil. compute reports the error.
-func (s *Service) subnetOf(account, zone string, n compute.InterfaceRequest) *network.Subnet {
+func (s *Service) subnetOf(nets *network.Account, account, zone string, n compute.InterfaceRequest) *network.Subnet {
 	id := n.Subnet
-	if existing := s.cfg.Network.Interface(n.Existing); existing != nil {
+	if existing := nets.Interface(n.Existing); existing != nil {
 		id = existing.Subnet
 	}
 	if id == "" {
 		sub, _ := s.cfg.Network.DefaultSubnet(account, zone)
 		return sub
 	}
-	if sub := s.cfg.Network.Subnet(id); sub != nil && sub.Account == account {
-		return sub
-	}
-	return nil
+	return nets.Subnet(id)
 }
 
 // usedResources returns the existing resources that a launch names or gets by default. A refusal names the first
 // resource that is denied, so clients can see this order.
-func (s *Service) usedResources(ctx context.Context, account string, l *Launch) (all []ec2policy.Resource, _ error) {
+func (s *Service) usedResources(
+	ctx context.Context, nets *network.Account, account string, l *Launch,
+) (all []ec2policy.Resource, _ error) {
 	seen := map[[2]string]bool{}
 	add := func(resourceType string, list ...string) {
 		for _, id := range list {
@@ -233,12 +234,12 @@ func (s *Service) usedResources(ctx context.Context, account string, l *Launch) 
 		add("placement-group", name)
 	}
 	for _, n := range l.newInterfaces() {
-		sub := s.subnetOf(account, in.Zone, n)
+		sub := s.subnetOf(nets, account, in.Zone, n)
 		if sub == nil {
 			continue
 		}
 		add("subnet", sub.ID)
-		if vpc := s.cfg.Network.VPC(sub.VPC); vpc != nil && len(n.Groups)+len(n.GroupNames) == 0 {
+		if vpc := nets.VPC(sub.VPC); vpc != nil && len(n.Groups)+len(n.GroupNames) == 0 {
 			add("security-group", vpc.DefaultGroup)
 		}
 	}

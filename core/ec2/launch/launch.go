@@ -85,11 +85,6 @@ type Result struct {
 
 // Run resolves a launch, authorizes it and makes its instances. A refusal by policies is an [ec2policy.Denial].
 func (s *Service) Run(ctx context.Context, r Request) (Result, error) {
-	held, err := s.cfg.Network.Hold(r.Caller.AccountID)
-	if err != nil {
-		return Result{}, err
-	}
-	defer held.Release()
 	l, invalid := s.Resolve(ctx, r)
 	if err := s.Authorize(ctx, r.Caller, l); err != nil {
 		return Result{}, err

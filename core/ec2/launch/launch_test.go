@@ -154,13 +154,13 @@ func newRegion(t *testing.T) *region {
 		Policy: policy, Templates: r.templates, Network: nets, Types: types,
 		Compute: services.Instances, Images: services.Images,
 	})
-	vpc := nets.DefaultVPC(account)
+	vpc := testutil.MustGet(nets.Account(account))(t).DefaultVPC()
 	web := testutil.MustGet(nets.CreateGroup(ctx, account, network.GroupSpec{Name: "web", Description: "web"}))(t)
 	r.ids = map[string]string{
 		"@account": account, "@image": img.ID, "@vpc": vpc.ID, "@default-group": vpc.DefaultGroup, "@web-group": web.ID,
 		"@root-snapshot": img.Mappings()[0].Snapshot,
 	}
-	for _, sub := range nets.Subnets(account) {
+	for _, sub := range testutil.MustGet(nets.Account(account))(t).Subnets() {
 		r.ids["@subnet-"+strings.TrimPrefix(sub.Zone, "us-east-1")] = sub.ID
 	}
 

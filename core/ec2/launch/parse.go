@@ -49,7 +49,7 @@ func (s *Service) parse(l *Launch) error {
 	r.fail(err)
 	in.Disks, l.describesEBS = readDisks(r)
 	in.Interfaces, l.listsInterfaces = readInterfaces(r)
-	s.shareSubnet(l.Request.Caller.AccountID, in.Interfaces)
+	r.fail(s.shareSubnet(l.Request.Caller.AccountID, in.Interfaces))
 	if addressing := r.text("AddressingType"); addressing != "" { // of Eucalyptus
 		first := &in.Interfaces[0]
 		if len(in.Interfaces) > 1 || first.Existing != "" || first.AutoPublic != nil {
@@ -79,10 +79,15 @@ func (s *Service) parse(l *Launch) error {
 
 // shareSubnet puts the new interfaces that name no subnet into the subnet of the first device that has one. Only a
 // launch that names no subnet at all gets the default VPC.
-func (s *Service) shareSubnet(account string, all []compute.InterfaceRequest) {
+func (s *Service) shareSubnet(account string, all []compute.InterfaceRequest) error {
+	nets, err := s.cfg.Network.Account(account)
+	if err != nil {
+		return err
+	}
+	defer nets.Release()
 	subnet, device := "", math.MaxInt
 	for _, n := range all {
-		if e := s.cfg.Network.Interface(n.Existing); e != nil && e.Account == account {
+		if e := nets.Interface(n.Existing); e != nil {
 			n.Subnet = e.Subnet
 		}
 		if n.Subnet != "" && n.DeviceIndex < device {
@@ -94,6 +99,7 @@ func (s *Service) shareSubnet(account string, all []compute.InterfaceRequest) {
 			n.Subnet = subnet
 		}
 	}
+	return nil
 }
 
 func requireOptionalID(kind ids.Kind, id string) error {

@@ -4,35 +4,32 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
-	"sync/atomic"
-	"time"
 
+	"github.com/aureole-cloud/aureole/core/resource/accountcache"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// loadTimeout limits the reading of an account.
-const loadTimeout = 30 * time.Second
+// maxWeight is the most that an account counts for in Config.CachedRecords. The quota record-bytes limits the excess.
+const maxWeight = 8192
 
 // accountCache decides which accounts have their rows in a state. Once loaded, an account has all its rows there, as of
 // the same commit as the rest of the state. A peering is a row of both sides. Service.mu guards the cache.
 type accountCache struct {
-	st       *state
-	tables   map[byte]ownedTable
-	weight   int // of the records in tables, less the excess of each account
-	limit    int // of weight, interfaces and accounts together
-	accounts map[string]*cachedAccount
-	loading  map[*cachedAccount]map[string]bool // the names of the rows that were deleted since each load began
-	queue    []*cachedAccount                   // the loaded accounts, in the order in which evict visits them
+	accountcache.Cache[struct{}]
+	st     *state
+	tables map[byte]ownedTable
 }
+
+type cachedAccount = accountcache.Account[struct{}]
 
 // ownedTable is a table whose records belong to accounts.
 type ownedTable interface {
 	rowSink
 	weight(id string) int
 	idsOf(account string) []string
+	ownerOf(id string) string
 }
 
 // ownedTables returns the tables that are loaded by account, except for that of the interfaces.
@@ -59,20 +56,14 @@ func accountsOfRow(tag byte, id string, data []byte) [2]string {
 	return [2]string{controlstore.Field("a")(nil, data)}
 }
 
-type cachedAccount struct {
-	id     string
-	loaded bool
-	excess int           // see weigh
-	done   chan struct{} // closed when the load has ended
-	err    error         // of the load; valid once done is closed
-	used   atomic.Bool   // since the last visit of evict
-	pins   atomic.Int32  // the holds, and the callers that have asked for the load and have yet to lock the state
-}
-
 // newAccountCache makes an empty state ignore the rows of the accounts that are not loaded.
-func newAccountCache(st *state, limit int) *accountCache {
-	c := &accountCache{st: st, tables: ownedTables(st), limit: limit, accounts: map[string]*cachedAccount{},
-		loading: map[*cachedAccount]map[string]bool{}}
+func newAccountCache(s *Service, st *state) *accountCache {
+	c := &accountCache{st: st, tables: ownedTables(st)}
+	c.Lock, c.Limit, c.MaxWeight, c.Drop = s.mu, s.conf.CachedRecords, maxWeight, c.drop
+	c.Read = func(ctx context.Context, account string) (accountcache.Merge[struct{}], error) {
+		rows, err := readAccount(ctx, s, account)
+		return func(_ *cachedAccount, missed []kv.Event) (int, error) { return c.merge(account, rows, missed) }, err
+	}
 	st.byTag[tagInterface] = cachedKind{c, tagInterface}
 	for tag := range c.tables {
 		st.byTag[tag] = cachedKind{c, tag}
@@ -105,121 +96,113 @@ func (k cachedKind) put(id string, data []byte, rev kv.Index) error {
 	return k.c.put(k.tag, id, data, rev)
 }
 
-func (k cachedKind) remove(id string) {
-	for _, deleted := range k.c.loading {
-		deleted[rowName(k.tag, id)] = true
-	}
-	k.c.remove(k.tag, id)
-}
+func (k cachedKind) remove(id string) { k.c.remove(k.tag, id) }
 
 func (c *accountCache) follows(accounts [2]string) bool {
-	return c.accounts[accounts[0]] != nil || c.accounts[accounts[1]] != nil
+	return c.Follows(accounts[0]) || c.Follows(accounts[1])
 }
 
-func (c *accountCache) has(tag byte, id string) bool {
+// weigh returns the weight of a record and the accounts that it counts for. An absent record weighs nothing.
+func (c *accountCache) weigh(tag byte, id string) (int, [2]string) {
 	if tag == tagInterface {
-		return c.st.nics.find(id) != 0
+		if k := c.st.nics.find(id); k != 0 {
+			return 1, [2]string{c.st.nics.shared(k).Account}
+		}
+		return 0, [2]string{}
 	}
-	return c.tables[tag].weight(id) > 0
+	switch weight := c.tables[tag].weight(id); {
+	case weight == 0:
+		return 0, [2]string{}
+	case tag == tagDefaults:
+		return weight, [2]string{id}
+	case tag == tagPeering:
+		return weight, c.st.peerings.get(id).accounts()
+	default:
+		return weight, [2]string{c.tables[tag].ownerOf(id)}
+	}
+}
+
+// count adds the weight of a record to its accounts if sign is 1, and subtracts it if sign is -1.
+func (c *accountCache) count(tag byte, id string, sign int) {
+	weight, accounts := c.weigh(tag, id)
+	c.Grow(accounts[0], sign*weight)
+	c.Grow(accounts[1], sign*weight)
+}
+
+func (c *accountCache) sink(tag byte) rowSink {
+	if tag == tagInterface {
+		return c.st.nics
+	}
+	return c.tables[tag]
 }
 
 func (c *accountCache) put(tag byte, id string, data []byte, rev kv.Index) error {
-	if tag == tagInterface {
-		return c.st.nics.put(id, data, rev)
-	}
-	t := c.tables[tag]
-	before := t.weight(id)
-	err := t.put(id, data, rev)
-	c.weight += t.weight(id) - before
-	return err
+	c.count(tag, id, -1)
+	defer c.count(tag, id, 1)
+	return c.sink(tag).put(id, data, rev)
 }
 
 func (c *accountCache) remove(tag byte, id string) {
-	if tag == tagInterface {
-		c.st.nics.remove(id)
-		return
-	}
-	c.weight -= c.tables[tag].weight(id)
-	c.tables[tag].remove(id)
+	c.count(tag, id, -1)
+	c.sink(tag).remove(id)
 }
 
-func (c *accountCache) size() int { return c.weight + len(c.st.nics.byID) + len(c.queue) }
-
-// maxWeight is the most that an account counts for. Otherwise a large account would displace all others, and be
-// read again after each of their calls. The quota record-bytes limits the excess.
-const maxWeight = 8192
-
-// weigh brings the excess of an account over maxWeight up to date.
-func (c *accountCache) weigh(a *cachedAccount) {
-	weight := len(c.st.nics.ofAccount.of(a.id).slots)
-	for _, t := range c.tables {
-		for _, id := range t.idsOf(a.id) {
-			weight += t.weight(id)
-		}
+// idsOf returns the ids of an account's records in a table.
+func (c *accountCache) idsOf(tag byte, account string) []string {
+	switch ids := c.tables[tag].idsOf(account); tag {
+	case tagDefaults:
+		return []string{account}
+	case tagPeering:
+		return append(ids, c.st.offeredTo[account]...)
+	default:
+		return ids
 	}
-	excess := max(0, weight-maxWeight)
-	c.weight, a.excess = c.weight+a.excess-excess, excess
 }
 
 // lacks reports whether an account has yet to be loaded, and otherwise notes the use. A lock for reading is enough.
 func (c *accountCache) lacks(account string) bool {
-	a := c.accounts[account]
-	if a == nil || !a.loaded {
-		return account != ""
-	}
-	a.used.Store(true)
-	return false
-}
-
-// evict drops accounts by the clock algorithm until the cache is within its limit, or has a single account.
-func (c *accountCache) evict() {
-	for n := 2 * len(c.queue); n > 0 && len(c.queue) > 1 && c.size() > c.limit; n-- {
-		a := c.queue[0]
-		if c.queue = c.queue[1:]; a.used.Swap(false) || a.pins.Load() > 0 {
-			c.queue = append(c.queue, a)
-			c.weigh(a)
-		} else {
-			c.drop(a)
-		}
-	}
+	a := c.Get(account)
+	a.Touch()
+	return a == nil && account != ""
 }
 
 func (c *accountCache) drop(a *cachedAccount) {
-	for _, k := range slices.Backward(slices.Clone(c.st.nics.ofAccount.of(a.id).slots)) {
+	for _, k := range slices.Backward(slices.Clone(c.st.nics.ofAccount.of(a.ID).slots)) {
 		c.st.nics.removeSlot(k)
 	}
-	delete(c.accounts, a.id)
-	c.weight += a.excess
-	for tag, t := range c.tables {
-		ids := t.idsOf(a.id)
-		if tag == tagPeering {
-			ids = slices.DeleteFunc(append(ids, c.st.offeredTo[a.id]...), func(id string) bool {
-				return c.follows(c.st.peerings.get(id).accounts())
-			})
-		}
-		for _, id := range slices.Backward(ids) {
-			c.remove(tag, id)
+	for tag := range c.tables {
+		for _, id := range slices.Backward(c.idsOf(tag, a.ID)) {
+			if _, accounts := c.weigh(tag, id); !c.follows(accounts) { // the other side of a peering may stay
+				c.remove(tag, id)
+			}
 		}
 	}
-	c.remove(tagDefaults, a.id)
 }
 
-// finish ends a load with the result of readAccount. A commit that was applied meanwhile has precedence.
-func (c *accountCache) finish(a *cachedAccount, rows []storedRow, err error) {
-	for _, row := range rows {
-		if tag, id := row.name[0], row.name[1:]; err == nil && !c.loading[a][row.name] && !c.has(tag, id) {
-			err = c.put(tag, id, row.Data, row.Revision)
+// merge adds the result of readAccount, and returns the weight of the account. The state has followed the account since
+// the load began, and those commits have precedence.
+func (c *accountCache) merge(account string, rows []storedRow, missed []kv.Event) (int, error) {
+	deleted := map[string]bool{}
+	for _, ev := range missed {
+		for _, key := range ev.Deletes {
+			deleted[string(key)] = true
 		}
 	}
-	delete(c.loading, a)
-	if a.err, a.loaded = err, err == nil; a.loaded {
-		c.queue = append(c.queue, a)
-		c.weigh(a)
-		c.evict()
-	} else {
-		c.drop(a)
+	for _, row := range rows {
+		tag, id := row.name[0], row.name[1:]
+		if weight, _ := c.weigh(tag, id); weight == 0 && !deleted[RowPrefix+row.name] {
+			if err := c.put(tag, id, row.Data, row.Revision); err != nil {
+				return 0, err
+			}
+		}
 	}
-	close(a.done)
+	weight := 1 + len(c.st.nics.ofAccount.of(account).slots)
+	for tag, t := range c.tables {
+		for _, id := range c.idsOf(tag, account) {
+			weight += t.weight(id)
+		}
+	}
+	return weight, nil
 }
 
 // owners returns the accounts whose rows a call needs. Empty ids are ignored.
@@ -227,95 +210,28 @@ type owners func(*state) []string
 
 func only(account string) owners { return func(*state) []string { return []string{account} } }
 
-// ownerOf returns the account of a record. The id must be one that the caller may use, and not just any from a request.
-func ownerOf[T any](s *Service, id string, in func(*state) *table[T]) owners {
-	if s.index != nil {
-		if v := lookUp(s, id, in); v != nil {
-			return func(st *state) []string { return []string{in(st).owner(v)} }
-		}
-	}
-	return func(*state) []string { return nil }
-}
-
 // rlockLoaded locks s.mu for reading at a moment when the state has the rows of some accounts. The lock is held
 // after an error too.
 func (s *Service) rlockLoaded(needed owners) error {
 	for s.mu.RLock(); s.mu.state.cache != nil; {
-		accounts := needed(s.mu.state)
-		k := slices.IndexFunc(accounts, s.mu.state.cache.lacks)
+		c, accounts := s.mu.state.cache, needed(s.mu.state)
+		k := slices.IndexFunc(accounts, c.lacks)
 		if k < 0 {
 			break
 		}
 		s.mu.RUnlock()
-		a := loadAccount(s, accounts[k])
-		defer a.pins.Add(-1)
-		if s.mu.RLock(); a.err != nil {
-			return controlstore.Failed("network.LoadAccount", a.err)
+		a, err := c.Load(accounts[k])
+		if s.mu.RLock(); err != nil {
+			return controlstore.Failed("network.LoadAccount", err)
 		}
+		defer a.Unpin()
 	}
 	return nil
 }
 
-// rlockWith is like rlockLoaded, for reads that return no error. See [Service.Hold].
-func (s *Service) rlockWith(needed owners) {
-	if err := s.rlockLoaded(needed); err != nil {
-		s.log.Error("the networks of an account are unreadable", "err", err)
-	}
-}
-
-// Hold keeps an account in memory.
-type Hold struct{ account *cachedAccount }
-
-// Hold loads an account, unless it is in memory, and keeps it there until Release. Every read loads what it needs too,
-// but a read that returns no error only logs a failure of the store, and finds nothing. So whoever acts on such reads
-// holds the account meanwhile.
-func (s *Service) Hold(account string) (Hold, error) {
-	if s.index == nil || account == "" {
-		return Hold{}, nil
-	}
-	defer s.mu.RUnlock()
-	if err := s.rlockLoaded(only(account)); err != nil {
-		return Hold{}, err
-	}
-	a := s.mu.state.cache.accounts[account]
-	a.pins.Add(1)
-	return Hold{a}, nil
-}
-
-// Release ends the hold. Call it once. It does nothing for the zero value.
-func (h Hold) Release() {
-	if h.account != nil {
-		h.account.pins.Add(-1)
-	}
-}
-
-// loadAccount loads an account, or waits for the caller that does. The result is pinned.
-func loadAccount(s *Service, account string) *cachedAccount {
-	s.mu.Lock()
-	c := s.mu.state.cache
-	if a := c.accounts[account]; a != nil {
-		a.pins.Add(1)
-		s.mu.Unlock()
-		<-a.done
-		return a
-	}
-	a := &cachedAccount{id: strings.Clone(account), done: make(chan struct{})}
-	a.pins.Add(1)
-	c.accounts[a.id], c.loading[a] = a, map[string]bool{}
-	s.mu.Unlock()
-
-	rows, err := readAccount(s, a.id)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	c.finish(a, rows, err)
-	return a
-}
-
 // readAccount reads the rows that an account had when its load began, as far as they still exist; later rows come with
 // their commits. It returns once the state includes all that was read.
-func readAccount(s *Service, account string) ([]storedRow, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), loadTimeout)
-	defer cancel()
+func readAccount(ctx context.Context, s *Service, account string) ([]storedRow, error) {
 	defaults, err := s.conf.Replica.Get(ctx, kv.Control, rowKey(tagDefaults, account))
 	if errors.Is(err, kv.ErrNotFound) { // the first commit of an account writes this row, which is never deleted
 		return nil, nil

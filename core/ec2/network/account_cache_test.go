@@ -76,22 +76,25 @@ func TestEachReadLoadsItsAccountAtMostOnce(t *testing.T) {
 	nic := launch(t, full, InterfaceSpec{SecondaryN: 2})
 	testutil.MustGet(launchFor(t.Context(), full, bob))(t)
 	for name, read := range map[string]func(*Service) any{
-		"by id":       func(s *Service) any { return encodeAll(s.Interface(nic.ID)) },
-		"of account":  func(s *Service) any { return encodeAll(s.Interfaces(alice)...) },
-		"of instance": func(s *Service) any { return encodeAll(s.AttachedTo(alice, nic.Attachment.Instance)...) },
-		"in group":    func(s *Service) any { return s.InterfaceIDs(alice, InGroup, nic.Groups[0]) },
-		"in subnet":   func(s *Service) any { return s.InterfaceIDs(alice, InSubnet, nic.Subnet) },
-		"in VPC":      func(s *Service) any { return s.InterfaceIDs(alice, InVPC, nic.VPC) },
-		"holders":     func(s *Service) any { return s.Holders(nic.ID) },
-		"free":        func(s *Service) any { return s.FreeAddresses(s.Subnet(nic.Subnet)) },
-		"public":      func(s *Service) any { return s.VPCAt(nic.Addresses[0].Public) },
-		"route":       func(s *Service) any { return s.TargetExists(nic.VPC, &Route{Interface: nic.ID}) },
-		"desired":     func(s *Service) any { return s.Desired([]string{nic.ID}).VPCs[0].Groups[0].Members },
+		"by id":       func(s *Service) any { return encodeAll(must(s.AnyInterface(nic.ID))) },
+		"of account":  func(s *Service) any { return encodeAll(s.of(alice).InterfacesAfter("", 0)...) },
+		"of instance": func(s *Service) any { return encodeAll(s.of(alice).AttachedTo(nic.Attachment.Instance)...) },
+		"in group":    func(s *Service) any { return s.of(alice).InterfaceIDs(InGroup, nic.Groups[0]) },
+		"in subnet":   func(s *Service) any { return s.of(alice).InterfaceIDs(InSubnet, nic.Subnet) },
+		"in VPC":      func(s *Service) any { return s.of(alice).InterfaceIDs(InVPC, nic.VPC) },
+		"holders":     func(s *Service) any { return s.of(alice).Holders(nic.ID) },
+		"free": func(s *Service) any {
+			return s.of(alice).FreeAddresses(must(find(s, nic.Subnet,
+				subnetTable)))
+		},
+		"public":  func(s *Service) any { return must(s.VPCAt(nic.Addresses[0].Public)) },
+		"route":   func(s *Service) any { return s.of(alice).TargetExists(nic.VPC, &Route{Interface: nic.ID}) },
+		"desired": func(s *Service) any { return must(s.Desired([]string{nic.ID})).VPCs[0].Groups[0].Members },
 		"attachment": func(s *Service) any {
 			return encodeAll(testutil.MustGet(s.InterfaceOfAttachment(alice, nic.Attachment.ID))(t))
 		},
 		"private": func(s *Service) any {
-			_, found := s.Frontends.Locate(nic.VPC, nic.Addresses[1].Private)
+			_, found := s.of(alice).Locate(nic.VPC, nic.Addresses[1].Private)
 			return encodeAll(found)
 		},
 	} {
@@ -122,8 +125,8 @@ func TestCommitsDuringALoadAreKept(t *testing.T) {
 		stop := func(tx *Tx) error { return tx.StopInstance(changed.Attachment.Instance) }
 		return errors.Join(terminateHolder(ctx, full, deleted), full.inTx(ctx, alice, stop), s.CatchUp(ctx))
 	})
-	got := encodeAll(s.Interfaces(alice)...)
-	if want := encodeAll(full.Interfaces(alice)...); len(got) != 3 || !slices.Equal(got, want) {
+	got := encodeAll(s.of(alice).InterfacesAfter("", 0)...)
+	if want := encodeAll(full.of(alice).InterfacesAfter("", 0)...); len(got) != 3 || !slices.Equal(got, want) {
 		t.Errorf("after the load, the interfaces are %q, want %q", got, want)
 	}
 }
@@ -136,7 +139,7 @@ func TestAFailedLoadIsNotAnEmptyAccount(t *testing.T) {
 		t.Error("a call succeeded although the interfaces were unreadable")
 	}
 	for _, err := range []error{
-		errOf(s.Hold(alice)), errOf(s.FindGroup(alice, nic.Groups[0], "")), errOf(s.DefaultSubnet(alice, "")),
+		errOf(s.Account(alice)), errOf(s.FindGroup(alice, nic.Groups[0], "")), errOf(s.DefaultSubnet(alice, "")),
 	} {
 		if !errors.Is(err, failure) {
 			t.Errorf("a read of an unreadable account returned %v, want %v", err, failure)
@@ -144,7 +147,7 @@ func TestAFailedLoadIsNotAnEmptyAccount(t *testing.T) {
 	}
 	failure = nil
 	testutil.Must(t, terminateHolder(t.Context(), s, nic))
-	if audit(t, full); full.Interface(nic.ID) != nil {
+	if audit(t, full); must(full.AnyInterface(nic.ID)) != nil {
 		t.Error("the interface has outlasted its instance")
 	}
 }
@@ -156,12 +159,12 @@ func TestALargeAccountDisplacesNoOther(t *testing.T) {
 		list.Entries = append(list.Entries, PrefixListEntry{CIDR: cidr, Description: strings.Repeat("x", 255)})
 	}
 	for range 10 { // more than 20,000 units
-		testutil.MustGet(full.PrefixLists.Create(t.Context(), alice, list, nil, idempotency.Token{}))(t)
+		testutil.MustGet(full.CreatePrefixList(t.Context(), alice, list, nil, idempotency.Token{}))(t)
 	}
 	testutil.Must(t, full.Ensure(t.Context(), bob))
 	s := openCaching(t, full, 10_000, func() error { loads++; return nil })
 	for _, account := range []string{bob, alice, bob, alice, bob} {
-		testutil.MustGet(s.Hold(account))(t).Release()
+		testutil.MustGet(s.Account(account))(t).Release()
 	}
 	if loads != 2 {
 		t.Errorf("two accounts were loaded %d times", loads)
@@ -191,7 +194,8 @@ func TestConcurrentAccountsShareASmallCache(t *testing.T) {
 	clients.Wait()
 	audit(t, full)
 	for n := range accounts {
-		got, want := encodeAll(s.Interfaces(account(n))...), encodeAll(full.Interfaces(account(n))...)
+		got, want := encodeAll(s.of(account(n)).InterfacesAfter("", 0)...),
+			encodeAll(full.of(account(n)).InterfacesAfter("", 0)...)
 		if len(got) != 6 || !slices.Equal(got, want) {
 			t.Errorf("account %d has %q, want the 6 interfaces %q", n, got, want)
 		}
@@ -233,14 +237,7 @@ func (s hookedCommits) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) 
 func evictAll(s *Service) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c := s.mu.state.cache
-	c.queue = slices.DeleteFunc(c.queue, func(a *cachedAccount) bool {
-		idle := a.pins.Load() == 0
-		if idle {
-			c.drop(a)
-		}
-		return idle
-	})
+	s.mu.state.cache.Clear()
 }
 
 func putFrontend(ctx context.Context, s *Service, sub *Subnet, id string) error {
@@ -251,9 +248,9 @@ func putFrontend(ctx context.Context, s *Service, sub *Subnet, id string) error 
 func TestControllersAndForeignIDsLoadNoAccount(t *testing.T) {
 	full, ctx, none := openComplete(t), t.Context(), idempotency.Token{}
 	v, sub := dualStack(t, full, bob, 1)
-	own := full.DefaultVPC(alice)
-	gateway := testutil.MustGet(full.NAT.Create(ctx, bob, NATSpec{Subnet: sub.ID, Private: true}, none))(t)
-	endpoint := testutil.MustGet(full.Endpoints.Create(ctx, bob, v.ID, EndpointChange{}, nil, none))(t)
+	own := full.of(alice).DefaultVPC()
+	gateway := testutil.MustGet(full.CreateNATGateway(ctx, bob, NATSpec{Subnet: sub.ID, Private: true}, none))(t)
+	endpoint := testutil.MustGet(full.CreateEndpoint(ctx, bob, v.ID, EndpointChange{}, nil, none))(t)
 	testutil.Must(t, putFrontend(ctx, full, sub, "net/a/1"))
 	var failure error
 	s := openCaching(t, full, 1000, func() error { return failure })
@@ -261,68 +258,70 @@ func TestControllersAndForeignIDsLoadNoAccount(t *testing.T) {
 	p := request(t, s, own, v)
 	rule := []RuleSpec{{Protocol: "-1", Group: v.DefaultGroup}}
 	refused(t, errOf(s.Authorize(ctx, alice, own.DefaultGroup, false, rule, nil)), "InvalidGroup.NotFound")
-	refused(t, errOf(s.Peerings.Accept(ctx, alice, p.ID)), OperationDenied)
+	refused(t, errOf(s.AcceptPeering(ctx, alice, p.ID)), OperationDenied)
 	testutil.Must(t, s.Sweep(ctx, p.Expires().Add(time.Second)))
 	placed := func(p Placement) bool { return p.Host != "" }
 	for _, want := range []int{1, 0} {
-		gateways, _, err := s.NAT.Unsettled(ctx, placed)
-		frontends, _, err2 := s.Frontends.Unsettled(ctx, placed)
+		gateways, _, err := s.UnsettledNATGateways(ctx, placed)
+		frontends, _, err2 := s.UnsettledFrontends(ctx, placed)
 		if testutil.Must(t, errors.Join(err, err2)); len(gateways) != want || len(frontends) != want {
 			t.Fatalf("%d gateways and %d frontends lack a host, want %d of each", len(gateways), len(frontends), want)
 		}
 		for k := range want {
-			testutil.Must(t, errors.Join(s.NAT.Place(ctx, gateways[k], "h"), s.Frontends.Place(ctx, frontends[k], "h")))
+			testutil.Must(t, errors.Join(s.PlaceNATGateway(ctx, gateways[k], "h"),
+				s.PlaceFrontend(ctx, frontends[k], "h")))
 		}
 	}
-	testutil.Must(t, s.NAT.Place(ctx, gateway, "observed too early"))
-	name := full.Frontends.DNSName("net/a/1")
+	testutil.Must(t, s.PlaceNATGateway(ctx, gateway, "observed too early"))
+	name := full.Hosts.DNSName("net/a/1")
 	for what, ok := range map[string]bool{
-		"the request has expired": s.Peerings.Get(alice, p.ID).State == PeeringExpired,
-		"the gateway is placed":   len(testutil.MustGet(s.NAT.On(ctx, "h"))(t)) == 1,
-		"the frontend is placed":  testutil.MustGet(s.Frontends.CountOn(ctx, "h"))(t) == 1,
-		"the name resolves":       len(testutil.MustGet(s.Frontends.Resolve(ctx, name))(t)) == 1,
+		"the request has expired": s.of(alice).Peering(p.ID).State == PeeringExpired,
+		"the gateway is placed":   len(testutil.MustGet(s.NATGatewaysOn(ctx, "h"))(t)) == 1,
+		"the frontend is placed":  testutil.MustGet(s.CountFrontendsOn(ctx, "h"))(t) == 1,
+		"the name resolves":       len(testutil.MustGet(s.ResolveFrontend(ctx, name))(t)) == 1,
 		"the VNI is taken":        !testutil.MustGet(isFreeVNI(ctx, s, vniDigits(v.ID)))(t),
-		"records are found by id": s.VPC(v.ID) != nil && s.Endpoints.Get(endpoint.ID) != nil,
-		"filters match nothing":   len(s.GroupIDs(alice, v.ID))+len(s.InterfaceIDs(alice, InVPC, v.ID)) == 0,
+		"records are found by id": must(s.AnyVPC(v.ID)) != nil && must(s.AnyEndpoint(endpoint.ID)) != nil,
+		"filters match nothing":   len(s.of(alice).GroupIDs(v.ID))+len(s.of(alice).InterfaceIDs(InVPC, v.ID)) == 0,
 	} {
 		if !ok {
 			t.Errorf("not true: %s", what)
 		}
 	}
-	if n := len(s.mu.state.cache.accounts); n != 1 {
+	if n := s.mu.state.cache.Len(); n != 1 {
 		t.Errorf("%d accounts are loaded, want the caller alone", n)
 	}
 	failure = kv.ErrFailed // a new account needs no snapshot
 	testutil.MustGet(launchFor(ctx, s, "333333333333"))(t)
 	for _, failure = range []error{kv.ErrFailed, nil} {
-		if got := s.Endpoints.Policy(endpoint.ID); (got == nil) != (failure != nil) {
-			t.Errorf("after a load with the error %v, the policy is %v", failure, got)
+		if a, err := s.Account(bob); !errors.Is(err, failure) || err == nil && a.EndpointPolicy(endpoint.ID) == nil {
+			t.Errorf("a load with the error %v returned %v, or no policy", failure, err)
 		}
 	}
 }
 
 // crossingReads returns, as JSON, what an account sees of other accounts, and what controllers see.
 func crossingReads(t *testing.T, s *Service, account string) string {
-	seen := []any{s.VPCs(account), s.Peerings.List(account), s.NAT.List(account), s.Interfaces(account)}
-	for _, g := range s.Groups(account) {
-		seen = append(seen, g, s.Peerings.ReferringTo(g))
+	seen := []any{s.of(account).VPCs(), s.of(account).Peerings(), s.of(account).NATGateways(),
+		s.of(account).InterfacesAfter("", 0)}
+	for _, g := range s.of(account).Groups() {
+		seen = append(seen, g, must(s.PeeringsReferringTo(g)))
 		for k, r := range g.Rules {
-			seen = append(seen, s.Peerings.IsStale(g, &g.Rules[k]), s.Peerings.Between(g.VPC, r.GroupVPC))
+			seen = append(seen, must(s.IsStale(g, &g.Rules[k])), s.of(account).PeeringBetween(g.VPC, r.GroupVPC))
 		}
 	}
-	for _, nic := range s.Interfaces(account) {
-		v := s.Desired([]string{nic.ID}).VPCs[0]
+	for _, nic := range s.of(account).InterfacesAfter("", 0) {
+		v := must(s.Desired([]string{nic.ID})).VPCs[0]
 		// Like the share of a host, the cache may lack the group of a stale rule, which has no members.
 		v.Groups = slices.DeleteFunc(v.Groups, func(g DesiredGroup) bool {
-			return g.Group.VPC != nic.VPC && s.Peerings.Between(nic.VPC, g.Group.VPC) == nil
+			return g.Group.VPC != nic.VPC && s.of(account).PeeringBetween(nic.VPC, g.Group.VPC) == nil
 		})
 		seen = append(seen, v)
 	}
-	due, load, err := s.NAT.Unsettled(t.Context(), func(p Placement) bool { return p.Host == "h0" })
+	due, load, err := s.UnsettledNATGateways(t.Context(), func(p Placement) bool { return p.Host == "h0" })
 	if testutil.Must(t, err); len(due) > 0 {
 		seen = append(seen, len(due), load)
 	}
-	seen = append(seen, testutil.MustGet(s.NAT.On(t.Context(), "h1"))(t))
+	seen = append(seen, testutil.MustGet(s.NATGatewaysOn(t.Context(), "h1"))(t))
 	return string(testutil.MustGet(json.Marshal(seen))(t))
 }
 
@@ -343,28 +342,29 @@ func TestRandomCallsAcrossAccountsMatchACompleteState(t *testing.T) {
 	for n := range 4 {
 		_, sub := dualStack(t, s, fmt.Sprintf("%012d", n), n)
 		testutil.MustGet(s.CreateInterface(ctx, sub.Account, InterfaceSpec{Subnet: sub.ID}, idempotency.Token{}))(t)
-		testutil.MustGet(s.NAT.Create(ctx, sub.Account, NATSpec{Subnet: sub.ID, Private: true}, idempotency.Token{}))(t)
+		testutil.MustGet(s.CreateNATGateway(ctx, sub.Account, NATSpec{Subnet: sub.ID, Private: true},
+			idempotency.Token{}))(t)
 		subnets = append(subnets, sub)
 	}
 	testutil.Must(t, full.CatchUp(ctx))
 	for step := range 600 {
 		own, other := one(w, subnets), one(w, subnets)
 		a, n := own.Account, w.r.IntN(30)
-		p, g, nat := one(w, full.Peerings.List(a)), one(w, full.Groups(a)), one(w, full.NAT.List(a))
-		rule := []RuleSpec{{Protocol: "-1", Group: one(w, full.Groups(other.Account)).ID}}
+		p, g, nat := one(w, full.of(a).Peerings()), one(w, full.of(a).Groups()), one(w, full.of(a).NATGateways())
+		rule := []RuleSpec{{Protocol: "-1", Group: one(w, full.of(other.Account).Groups()).ID}}
 		peering := PeeringSpec{VPC: own.VPC, PeerVPC: other.VPC, PeerAccount: other.Account}
 		group := GroupSpec{VPC: own.VPC, Name: fmt.Sprint(n % 2), Description: "d"}
 		block := prefix(fmt.Sprintf("10.%d.0.0/24", n))
 		calls := []func(*Service) error{
-			func(s *Service) error { return errOf(s.Peerings.Create(ctx, a, peering)) },
-			func(s *Service) error { return errOf(s.Peerings.Accept(ctx, a, p.ID)) },
+			func(s *Service) error { return errOf(s.CreatePeering(ctx, a, peering)) },
+			func(s *Service) error { return errOf(s.AcceptPeering(ctx, a, p.ID)) },
 			func(s *Service) error { return errOf(s.Authorize(ctx, a, g.ID, false, rule, nil)) },
 			func(s *Service) error { return errOf(s.Revoke(ctx, a, g.ID, false, rule, nil)) },
 			func(s *Service) error { return errOf(s.CreateGroup(ctx, a, group)) },
 			func(s *Service) error { return s.DeleteGroup(ctx, a, g.ID) },
-			func(s *Service) error { return s.NAT.Place(ctx, nat, fmt.Sprint("h", n%3)) },
+			func(s *Service) error { return s.PlaceNATGateway(ctx, nat, fmt.Sprint("h", n%3)) },
 			func(s *Service) error { return s.Sweep(ctx, time.Now().Add(2*endedVisible)) },
-			func(s *Service) error { return s.Peerings.Delete(ctx, a, p.ID) },
+			func(s *Service) error { return s.DeletePeering(ctx, a, p.ID) },
 			func(s *Service) error { return errOf(s.AssociateCIDR(ctx, a, own.VPC, block)) },
 		}
 		k := min(w.r.IntN(len(calls)), w.r.IntN(2*len(calls))) // more peerings begin than end
@@ -382,7 +382,7 @@ func TestRandomCallsAcrossAccountsMatchACompleteState(t *testing.T) {
 	evictAll(s)
 	empty := newState()
 	empty.ipv6Blocks = s.mu.state.ipv6Blocks
-	if left, size := fingerprint(s.mu.state), s.mu.state.cache.size(); left != fingerprint(empty) || size != 0 {
+	if left, size := fingerprint(s.mu.state), s.mu.state.cache.Weight(); left != fingerprint(empty) || size != 0 {
 		t.Errorf("without accounts, the cache has the size %d and holds\n%s", size, left)
 	}
 }
@@ -412,5 +412,22 @@ func TestAStartReadsNoRowsOfAccounts(t *testing.T) {
 	}
 	if few, many := readAtStart(5), readAtStart(100); many > few {
 		t.Errorf("a start read %d rows with 5 accounts and %d with 100, want as many", few, many)
+	}
+}
+
+func TestAnAccountIsReadableUntilItsRelease(t *testing.T) {
+	full, failure := openComplete(t), error(nil)
+	nic := launch(t, full, InterfaceSpec{})
+	theirs := testutil.MustGet(launchFor(t.Context(), full, bob))(t)
+	s := openCaching(t, full, 1, func() error { return failure })
+	a := testutil.MustGet(s.Account(alice))(t)
+	defer testutil.MustGet(s.Account(bob))(t).Release()
+	failure = kv.ErrFailed
+	if evictAll(s); a.Interface(nic.ID) == nil || a.Interface(theirs.ID) != nil {
+		t.Error("the account has lost its interface, or sees that of another account")
+	}
+	a.Release()
+	if evictAll(s); !errors.Is(errOf(s.Account(alice)), failure) {
+		t.Error("the account stays in memory after its release")
 	}
 }

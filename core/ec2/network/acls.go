@@ -12,20 +12,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// ACLs returns the network ACLs of an account.
-func (s *Service) ACLs(account string) []*ACL {
-	s.rlockWith(only(account))
-	defer s.mu.RUnlock()
-	return s.mu.state.acls.of(account)
-}
-
-// ACLAssociations returns the subnets that an ACL is associated with.
-func (s *Service) ACLAssociations(acl string) []*Subnet {
-	s.rlockWith(ownerOf(s, acl, func(st *state) *table[ACL] { return st.acls }))
-	defer s.mu.RUnlock()
-	return s.mu.state.subnets.pick(s.mu.state.withACL.ids(acl))
-}
-
 // CreateACL creates an ACL without entries, which therefore denies all traffic.
 func (s *Service) CreateACL(
 	ctx context.Context, account, vpc string, tagged tags.Set, tok idempotency.Token,

@@ -21,7 +21,7 @@ func openSmallPool(t *testing.T) *Service {
 // gets.
 func claim(t *testing.T, s *Service, host string, nic *Interface) netip.Addr {
 	t.Helper()
-	defer testutil.MustGet(s.Hold(nic.Account))(t).Release() // a host has all that it needs in memory
+	defer testutil.MustGet(s.Account(nic.Account))(t).Release() // a host has all that it needs in memory
 	d, err := s.DesiredFor(t.Context(), host, slices.Values([]string{nic.Attachment.Instance}))
 	testutil.Must(t, err)
 	return d.VPCs[0].Interfaces[0].Addresses[0].Public
@@ -72,7 +72,7 @@ func TestVPCCannotUsePublicAddressInsideItsBlocks(t *testing.T) {
 
 	_, err = s.AssociateAddress(ctx, alice, AssociateSpec{Allocation: e.Allocation, Interface: nic.ID})
 	refused(t, err, InvalidValue)
-	_, err = s.AssociateCIDR(ctx, alice, s.DefaultVPC(alice).ID, block)
+	_, err = s.AssociateCIDR(ctx, alice, s.of(alice).DefaultVPC().ID, block)
 	refused(t, err, VPCRange)
 	refused(t, s.inTx(ctx, alice, func(tx *Tx) error {
 		_, err := tx.CreateInterface(InterfaceSpec{

@@ -27,7 +27,7 @@ func dualStack(t testing.TB, s *Service, account string, n int) (*VPC, *Subnet) 
 func request(t testing.TB, s *Service, from, to *VPC) *Peering {
 	t.Helper()
 	spec := PeeringSpec{VPC: from.ID, PeerVPC: to.ID, PeerAccount: to.Account}
-	return testutil.MustGet(s.Peerings.Create(t.Context(), from.Account, spec))(t)
+	return testutil.MustGet(s.CreatePeering(t.Context(), from.Account, spec))(t)
 }
 
 func errOf[T any](_ T, err error) error { return err }
@@ -39,23 +39,25 @@ func TestIPv6BlocksAreUniqueAndExtendOnlyDefaultRules(t *testing.T) {
 	other, sub := dualStack(t, s, bob, 0)
 	closed := testutil.MustGet(s.CreateGroup(ctx, alice, GroupSpec{Name: "a", Description: "a"}))(t)
 	testutil.MustGet(s.Revoke(ctx, alice, closed.ID, true, nil, []string{closed.Rules[0].ID}))(t)
-	v := s.DefaultVPC(alice)
+	v := s.of(alice).DefaultVPC()
 	testutil.Must(t, s.CreateACLEntry(ctx, alice, v.DefaultACL, ACLEntry{Number: 1, Protocol: Any, CIDR: anywhere4()}))
-	if got := testutil.MustGet(s.IPv6.AssociateVPC(ctx, alice, v.ID))(t); got.CIDR == other.IPv6[0].CIDR {
+	if got := testutil.MustGet(s.AssociateVPCIPv6(ctx, alice, v.ID))(t); got.CIDR == other.IPv6[0].CIDR {
 		t.Errorf("two VPCs have %s", got.CIDR)
 	}
 	for id, want := range map[string]int{closed.ID: 0, v.DefaultGroup: 1, other.DefaultGroup: 1} {
-		if got := countFunc(s.Group(id).Rules, func(r Rule) bool { return r.CIDR == anywhere6() }); got != want {
-			t.Errorf("%s has %d rules for ::/0, want %d", s.Group(id).Name, got, want)
+		if got := countFunc(must(s.AnyGroup(id)).Rules,
+			func(r Rule) bool { return r.CIDR == anywhere6() }); got != want {
+			t.Errorf("%s has %d rules for ::/0, want %d", must(s.AnyGroup(id)).Name, got, want)
 		}
 	}
-	if e := s.ACLs(alice)[0].Entries; len(e) != 4 || !e[3].Egress || e[3].Number != 101 || e[3].CIDR != anywhere6() {
+	if e := s.of(alice).ACLs()[0].Entries; len(e) != 4 || !e[3].Egress || e[3].Number != 101 ||
+		e[3].CIDR != anywhere6() {
 		t.Errorf("the default ACL has %v, want one more entry, outbound", e)
 	}
-	refused(t, errOf(s.IPv6.AssociateVPC(ctx, alice, v.ID)), NoPublicAddress)
+	refused(t, errOf(s.AssociateVPCIPv6(ctx, alice, v.ID)), NoPublicAddress)
 	testutil.Must(t, s.DeleteSubnet(ctx, bob, sub.ID))
 	testutil.Must(t, s.DeleteVPC(ctx, bob, other.ID))
-	testutil.MustGet(s.IPv6.AssociateVPC(ctx, alice, v.ID))(t)
+	testutil.MustGet(s.AssociateVPCIPv6(ctx, alice, v.ID))(t)
 	audit(t, s)
 }
 
@@ -66,7 +68,7 @@ func TestReservationsSteerAutomaticAssignment(t *testing.T) {
 	forPrefixes, free := prefix("10.0.0.128/26"), prefix("10.0.0.192/26")
 	for cidr, explicit := range map[netip.Prefix]bool{prefix("10.0.0.0/25"): true, forPrefixes: false, low6: true} {
 		r := Reservation{Subnet: sub.ID, CIDR: cidr, Explicit: explicit}
-		testutil.MustGet(s.Reservations.Create(ctx, alice, r, nil))(t)
+		testutil.MustGet(s.CreateReservation(ctx, alice, r, nil))(t)
 	}
 	testutil.Must(t, s.ModifySubnet(ctx, alice, sub.ID, SubnetChange{AssignIPv6: new(true)}))
 	for range 4 {
@@ -76,7 +78,7 @@ func TestReservationsSteerAutomaticAssignment(t *testing.T) {
 		}
 	}
 	launch(t, s, InterfaceSpec{Subnet: sub.ID, Private: addr("10.0.0.9")})
-	if got, want := s.FreeAddresses(sub), 251-4*17-1; got != want {
+	if got, want := s.of(alice).FreeAddresses(sub), 251-4*17-1; got != want {
 		t.Errorf("%d addresses are free, want %d", got, want)
 	}
 	audit(t, s)
@@ -89,24 +91,24 @@ func TestAStrangersRequestCostsItsTargetNothing(t *testing.T) {
 	victim, sub := dualStack(t, s, alice, 0)
 	stranger, _ := dualStack(t, s, bob, 0)
 	for range 2 * maxEndedPeerings {
-		testutil.Must(t, s.Peerings.Delete(ctx, bob, request(t, s, stranger, victim).ID))
+		testutil.Must(t, s.DeletePeering(ctx, bob, request(t, s, stranger, victim).ID))
 	}
 	p := request(t, s, stranger, victim)
-	if n := len(s.Peerings.List(alice)); p.State != PeeringPending || n > maxEndedPeerings+1 {
+	if n := len(s.of(alice).Peerings()); p.State != PeeringPending || n > maxEndedPeerings+1 {
 		t.Errorf("a request that overlaps is %s, and the target lists %d, want pending and a bounded list", p.State, n)
 	}
-	refused(t, errOf(s.Peerings.Accept(ctx, alice, p.ID)), "CidrConflict")
-	own := testutil.MustGet(s.Peerings.Accept(ctx, alice, request(t, s, victim, s.DefaultVPC(alice)).ID))(t)
+	refused(t, errOf(s.AcceptPeering(ctx, alice, p.ID)), "CidrConflict")
+	own := testutil.MustGet(s.AcceptPeering(ctx, alice, request(t, s, victim, s.of(alice).DefaultVPC()).ID))(t)
 	testutil.Must(t, s.DeleteSubnet(ctx, alice, sub.ID))
 	refused(t, s.DeleteVPC(ctx, alice, victim.ID), DependencyViolation)
-	testutil.Must(t, s.Peerings.Delete(ctx, alice, own.ID))
+	testutil.Must(t, s.DeletePeering(ctx, alice, own.ID))
 	testutil.Must(t, s.DeleteVPC(ctx, alice, victim.ID))
-	refused(t, errOf(s.Peerings.Accept(ctx, alice, p.ID)), "InvalidStateTransition")
+	refused(t, errOf(s.AcceptPeering(ctx, alice, p.ID)), "InvalidStateTransition")
 
 	testutil.Must(t, s.Sweep(ctx, time.Now())) // frees the stranger's quota
-	p = request(t, s, stranger, s.DefaultVPC(alice))
+	p = request(t, s, stranger, s.of(alice).DefaultVPC())
 	testutil.Must(t, s.Sweep(ctx, p.Expires().Add(time.Second)))
-	if all := s.Peerings.List(alice); len(all) != 1 || all[0].State != PeeringExpired {
+	if all := s.of(alice).Peerings(); len(all) != 1 || all[0].State != PeeringExpired {
 		t.Errorf("after a week the peerings are %v, want one that has expired", all)
 	}
 	audit(t, s)
@@ -118,7 +120,7 @@ func TestPeerCannotTakeTheAddressesOfOthers(t *testing.T) {
 	trusted, _ := dualStack(t, s, alice, 1)
 	hostile, _ := dualStack(t, s, bob, 2)
 	for _, v := range []*VPC{trusted, hostile} {
-		testutil.MustGet(s.Peerings.Accept(ctx, alice, request(t, s, v, victim).ID))(t)
+		testutil.MustGet(s.AcceptPeering(ctx, alice, request(t, s, v, victim).ID))(t)
 	}
 	for _, block := range []netip.Prefix{trusted.CIDRs[0].CIDR, netip.MustParsePrefix("192.0.2.0/24")} {
 		refused(t, errOf(s.AssociateCIDR(ctx, bob, hostile.ID, block)), "CidrConflict")
@@ -133,14 +135,14 @@ func TestRulesAcrossAPeeringGoStale(t *testing.T) {
 	theirs := testutil.MustGet(s.CreateGroup(ctx, bob, GroupSpec{VPC: b.ID, Name: "a", Description: "a"}))(t)
 	p, spec := request(t, s, a, b), []RuleSpec{{Protocol: "-1", Group: theirs.ID}}
 	refused(t, errOf(s.Authorize(ctx, alice, a.DefaultGroup, false, spec, nil)), "InvalidGroup.NotFound")
-	testutil.MustGet(s.Peerings.Accept(ctx, bob, p.ID))(t)
-	refused(t, s.Peerings.SetDNS(ctx, alice, p.ID, nil, new(true)), OperationDenied)
+	testutil.MustGet(s.AcceptPeering(ctx, bob, p.ID))(t)
+	refused(t, s.SetPeeringDNS(ctx, alice, p.ID, nil, new(true)), OperationDenied)
 	rule := testutil.MustGet(s.Authorize(ctx, alice, a.DefaultGroup, false, spec, nil))(t)[0]
-	if s.Peerings.IsStale(s.Group(a.DefaultGroup), &rule) || len(s.Peerings.ReferringTo(theirs)) != 1 {
+	if must(s.IsStale(must(s.AnyGroup(a.DefaultGroup)), &rule)) || len(must(s.PeeringsReferringTo(theirs))) != 1 {
 		t.Error("a rule across an active peering is stale or is not listed as a reference")
 	}
 	testutil.Must(t, s.DeleteGroup(ctx, bob, theirs.ID))
-	if !s.Peerings.IsStale(s.Group(a.DefaultGroup), &rule) {
+	if !must(s.IsStale(must(s.AnyGroup(a.DefaultGroup)), &rule)) {
 		t.Error("a rule whose group is deleted is not stale")
 	}
 	testutil.MustGet(s.Revoke(ctx, alice, a.DefaultGroup, false, spec, nil))(t)
@@ -150,10 +152,10 @@ func TestRulesAcrossAPeeringGoStale(t *testing.T) {
 func TestPrefixListsKeepVersionsAndCountTheirMaximum(t *testing.T) {
 	s, ctx := open(t), t.Context()
 	first := []PrefixListEntry{{CIDR: prefix("192.0.2.0/24")}}
-	l := testutil.MustGet(s.PrefixLists.Create(ctx, alice, PrefixList{Name: "a", MaxEntries: 59, Entries: first}, nil,
+	l := testutil.MustGet(s.CreatePrefixList(ctx, alice, PrefixList{Name: "a", MaxEntries: 59, Entries: first}, nil,
 		idempotency.Token{}))(t)
-	modify := func(c PrefixListChange) error { return errOf(s.PrefixLists.Modify(ctx, alice, l.ID, c)) }
-	group, spec := s.DefaultVPC(alice).DefaultGroup, []RuleSpec{{Protocol: "-1", PrefixList: l.ID}}
+	modify := func(c PrefixListChange) error { return errOf(s.ModifyPrefixList(ctx, alice, l.ID, c)) }
+	group, spec := s.of(alice).DefaultVPC().DefaultGroup, []RuleSpec{{Protocol: "-1", PrefixList: l.ID}}
 	testutil.MustGet(s.Authorize(ctx, alice, group, false, spec, nil))(t)
 	refused(t, errOf(s.Authorize(ctx, alice, group, false, []RuleSpec{{Protocol: "-1", IPv4: "1.0.0.0/8"}}, nil)),
 		LimitRules)
@@ -161,12 +163,12 @@ func TestPrefixListsKeepVersionsAndCountTheirMaximum(t *testing.T) {
 	testutil.Must(t, modify(PrefixListChange{CurrentVersion: &l.Version, Remove: []netip.Prefix{first[0].CIDR}}))
 	testutil.Must(t, modify(PrefixListChange{CurrentVersion: new(int64(2)), Restore: &l.Version}))
 	for version, want := range map[int64][]PrefixListEntry{1: first, 2: nil, 3: first} {
-		if got := testutil.MustGet(s.PrefixLists.Get(alice, l.ID, &version))(t).Entries; !slices.Equal(got, want) {
+		if got := testutil.MustGet(s.PrefixList(alice, l.ID, &version))(t).Entries; !slices.Equal(got, want) {
 			t.Errorf("version %d has %v, want %v", version, got, want)
 		}
 	}
 	testutil.MustGet(s.Revoke(ctx, alice, group, false, spec, nil))(t)
-	testutil.MustGet(s.PrefixLists.Delete(ctx, alice, l.ID))(t)
+	testutil.MustGet(s.DeletePrefixList(ctx, alice, l.ID))(t)
 	audit(t, s)
 }
 
@@ -179,7 +181,7 @@ func TestChangesThatExcludeEachOtherCannotBothCommit(t *testing.T) {
 		a, sub := dualStack(t, s, alice, 0)
 		b, _ := dualStack(t, s, bob, 1)
 		p, empty := request(t, s, a, b), testutil.MustGet(s.CreateVPC(ctx, alice, VPCSpec{CIDR: sub.CIDR}))(t)
-		l := testutil.MustGet(s.PrefixLists.Create(ctx, alice, PrefixList{Name: "a", MaxEntries: 1}, nil, none))(t)
+		l := testutil.MustGet(s.CreatePrefixList(ctx, alice, PrefixList{Name: "a", MaxEntries: 1}, nil, none))(t)
 		raw := sub.IPv6.CIDR.Addr().As16()
 		raw[9] = 1
 		ipv6 := netip.AddrFrom16(raw)
@@ -193,7 +195,7 @@ func TestChangesThatExcludeEachOtherCannotBothCommit(t *testing.T) {
 			spec := []RuleSpec{{Protocol: "-1", PrefixList: l.ID}}
 			return errOf(s.Authorize(ctx, alice, a.DefaultGroup, false, spec, nil))
 		}
-		accept := func() error { return errOf(s.Peerings.Accept(ctx, bob, p.ID)) }
+		accept := func() error { return errOf(s.AcceptPeering(ctx, bob, p.ID)) }
 		deleteVPC := func() error { return s.DeleteVPC(ctx, alice, empty.ID) }
 		x, y := addr("10.0.0.17"), addr("10.0.0.5")
 		all := [][2]func() error{
@@ -201,19 +203,21 @@ func TestChangesThatExcludeEachOtherCannotBothCommit(t *testing.T) {
 			{nic(x, ExtraAddresses{IPv6: []netip.Addr{ipv6}}),
 				nic(y, ExtraAddresses{IPv6Prefixes: []netip.Prefix{netip.PrefixFrom(ipv6, 80)}})},
 			{nic(x, ExtraAddresses{IPv6Count: new(1)}),
-				func() error { return errOf(s.IPv6.DisassociateSubnet(ctx, alice, sub.IPv6.ID)) }},
-			{rule, func() error { return errOf(s.PrefixLists.Delete(ctx, alice, l.ID)) }},
+				func() error { return errOf(s.DisassociateSubnetIPv6(ctx, alice, sub.IPv6.ID)) }},
+			{rule, func() error { return errOf(s.DeletePrefixList(ctx, alice, l.ID)) }},
 			{rule, func() error {
-				return errOf(s.PrefixLists.Modify(ctx, alice, l.ID, PrefixListChange{MaxEntries: new(99)}))
+				return errOf(s.ModifyPrefixList(ctx, alice, l.ID, PrefixListChange{MaxEntries: new(99)}))
 			}},
 			{accept, func() error { return errOf(s.AssociateCIDR(ctx, alice, a.ID, b.CIDRs[0].CIDR)) }},
-			{accept, func() error { return s.Peerings.Reject(ctx, bob, p.ID) }},
-			{deleteVPC, func() error { return errOf(s.IPv6.CreateGateway(ctx, alice, empty.ID, nil, none)) }},
+			{accept, func() error { return s.RejectPeering(ctx, bob, p.ID) }},
+			{deleteVPC, func() error { return errOf(s.CreateEgressOnlyGateway(ctx, alice, empty.ID, nil, none)) }},
 			{deleteVPC, func() error {
-				return errOf(s.Endpoints.Create(ctx, alice, empty.ID, EndpointChange{}, nil, none))
+				return errOf(s.CreateEndpoint(ctx, alice, empty.ID, EndpointChange{}, nil, none))
 			}},
 			{func() error { return s.DeleteSubnet(ctx, alice, sub.ID) },
-				func() error { return errOf(s.NAT.Create(ctx, alice, NATSpec{Subnet: sub.ID, Private: true}, none)) }},
+				func() error {
+					return errOf(s.CreateNATGateway(ctx, alice, NATSpec{Subnet: sub.ID, Private: true}, none))
+				}},
 		}
 		pairs = len(all)
 		store.by = func() { testutil.Must(t, all[n/2][1-n%2]()) }
@@ -241,20 +245,21 @@ func (o *overtaken) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv
 func TestDeletedNATGatewayReleasesEverythingAndIsListedForAnHour(t *testing.T) {
 	s, ctx := open(t), t.Context()
 	sub, eip := small(t, s), testutil.MustGet(s.AllocateAddress(ctx, alice, nil))(t).Allocation
-	g := testutil.MustGet(s.NAT.Create(ctx, alice, NATSpec{Subnet: sub.ID, Allocation: eip}, idempotency.Token{}))(t)
+	g := testutil.MustGet(s.CreateNATGateway(ctx, alice, NATSpec{Subnet: sub.ID, Allocation: eip},
+		idempotency.Token{}))(t)
 	more := NATAddresses{Allocations: []string{testutil.MustGet(s.AllocateAddress(ctx, alice, nil))(t).Allocation}}
-	_, added, err := s.NAT.AddAddresses(ctx, alice, g.ID, more)
+	_, added, err := s.AddNATAddresses(ctx, alice, g.ID, more)
 	testutil.Must(t, err)
 	audit(t, s)
-	_, _, err = s.NAT.RemoveAddresses(ctx, alice, g.ID, []string{added[0].Association})
+	_, _, err = s.RemoveNATAddresses(ctx, alice, g.ID, []string{added[0].Association})
 	testutil.Must(t, err)
 	for range 2 {
-		testutil.Must(t, s.NAT.Delete(ctx, alice, g.ID))
+		testutil.Must(t, s.DeleteNATGateway(ctx, alice, g.ID))
 	}
 	testutil.Must(t, errors.Join(s.ReleaseAddress(ctx, alice, eip), s.DeleteSubnet(ctx, alice, sub.ID)))
 	for gone, after := range []time.Duration{59 * time.Minute, 61 * time.Minute} {
-		if testutil.Must(t, s.Sweep(ctx, time.Now().Add(after))); len(s.NAT.List(alice)) != 1-gone {
-			t.Errorf("after %s the gateways are %v, want %d", after, s.NAT.List(alice), 1-gone)
+		if testutil.Must(t, s.Sweep(ctx, time.Now().Add(after))); len(s.of(alice).NATGateways()) != 1-gone {
+			t.Errorf("after %s the gateways are %v, want %d", after, s.of(alice).NATGateways(), 1-gone)
 		}
 	}
 	audit(t, s)

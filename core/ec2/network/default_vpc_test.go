@@ -11,25 +11,25 @@ import (
 
 func TestAccountGetsADefaultVPC(t *testing.T) {
 	s := open(t)
-	vpc := s.DefaultVPC(alice)
+	vpc := s.of(alice).DefaultVPC()
 	if vpc == nil || vpc.CIDRs[0].CIDR.String() != "172.31.0.0/16" || !vpc.Default || !vpc.DNSHostnames ||
 		!vpc.DNSSupport {
 		t.Fatalf("default VPC is %+v", vpc)
 	}
-	subs := s.Subnets(alice)
+	subs := s.of(alice).Subnets()
 	if len(subs) != 2 {
 		t.Fatalf("%d subnets", len(subs))
 	}
 	for _, sub := range subs {
-		if !sub.DefaultForZone || !sub.MapPublicIP || sub.CIDR.Bits() != 20 || s.FreeAddresses(sub) != 4091 {
-			t.Errorf("subnet %+v has %d free addresses", sub, s.FreeAddresses(sub))
+		if !sub.DefaultForZone || !sub.MapPublicIP || sub.CIDR.Bits() != 20 || s.of(alice).FreeAddresses(sub) != 4091 {
+			t.Errorf("subnet %+v has %d free addresses", sub, s.of(alice).FreeAddresses(sub))
 		}
 	}
 	nic := launch(t, s, InterfaceSpec{})
 	if nic.Groups[0] != vpc.DefaultGroup || !nic.Addresses[0].Public.IsValid() || nic.Zone != "us-east-1a" {
 		t.Errorf("interface %+v", nic)
 	}
-	d := s.Desired([]string{nic.ID, "eni-0"})
+	d := must(s.Desired([]string{nic.ID, "eni-0"}))
 	if len(d.VPCs) != 1 || len(d.VPCs[0].Subnets) != 2 || !reachesInternet(d) || len(d.VPCs[0].Groups) != 1 ||
 		len(d.VPCs[0].Groups[0].Members) != 1 || d.VPCs[0].DHCP == nil {
 		t.Errorf("desired: %+v", d)
@@ -52,7 +52,7 @@ func TestConcurrentFirstRequestsCreateOneDefaultVPC(t *testing.T) {
 	wg.Wait()
 	for _, s := range []*Service{a, b} {
 		testutil.Must(t, s.CatchUp(t.Context()))
-		if n := len(s.VPCs(alice)); n != 1 || s.DefaultVPC(alice) == nil {
+		if n := len(s.of(alice).VPCs()); n != 1 || s.of(alice).DefaultVPC() == nil {
 			t.Errorf("%d VPCs", n)
 		}
 		audit(t, s)
@@ -64,10 +64,10 @@ func TestDefaultVPCIsDeletedAndCreatedAgain(t *testing.T) {
 	ctx := t.Context()
 	_, err := s.CreateDefaultVPC(ctx, alice)
 	refused(t, err, DefaultVPCExists)
-	vpc := s.DefaultVPC(alice)
+	vpc := s.of(alice).DefaultVPC()
 	refused(t, s.DeleteVPC(ctx, alice, vpc.ID), DependencyViolation)
 	refused(t, s.DeleteVPC(ctx, bob, vpc.ID), "InvalidVpcID.NotFound")
-	for _, sub := range s.Subnets(alice) {
+	for _, sub := range s.of(alice).Subnets() {
 		testutil.Must(t, s.DeleteSubnet(ctx, alice, sub.ID))
 	}
 	_, err = s.CreateDefaultSubnet(ctx, alice, "us-east-1c")
@@ -80,14 +80,14 @@ func TestDefaultVPCIsDeletedAndCreatedAgain(t *testing.T) {
 	_, err = s.CreateDefaultSubnet(ctx, alice, "us-east-1b")
 	refused(t, err, DefaultSubnetExists)
 	testutil.Must(t, s.DeleteSubnet(ctx, alice, sub.ID))
-	for _, gw := range s.Gateways(alice) {
+	for _, gw := range s.of(alice).Gateways() {
 		testutil.Must(t, s.DetachGateway(ctx, alice, gw.ID, vpc.ID))
 		testutil.Must(t, s.DeleteGateway(ctx, alice, gw.ID))
 	}
 	testutil.Must(t, s.DeleteVPC(ctx, alice, vpc.ID))
 	audit(t, s)
 	testutil.Must(t, s.Ensure(ctx, alice)) // does not create the default VPC again
-	if s.DefaultVPC(alice) != nil {
+	if s.of(alice).DefaultVPC() != nil {
 		t.Fatal("the deleted default VPC is back")
 	}
 	_, err = s.CreateGroup(ctx, alice, GroupSpec{Name: "web", Description: "d"})
@@ -96,7 +96,7 @@ func TestDefaultVPCIsDeletedAndCreatedAgain(t *testing.T) {
 	refused(t, err, NoDefaultVPC)
 	again, err := s.CreateDefaultVPC(ctx, alice)
 	testutil.Must(t, err)
-	if again.ID == vpc.ID || len(s.Subnets(alice)) != 2 {
+	if again.ID == vpc.ID || len(s.of(alice).Subnets()) != 2 {
 		t.Errorf("the default VPC that was created again is %+v, want a new id and 2 subnets", again)
 	}
 	audit(t, s)
@@ -114,7 +114,7 @@ func TestStateSurvivesARestart(t *testing.T) {
 
 	again := openStore(t, fs)
 	s = openWith(t, config(again))
-	got := s.Interface(nic.ID)
+	got := must(s.AnyInterface(nic.ID))
 	if got == nil || got.MAC != nic.MAC || got.Addresses[0] != nic.Addresses[0] || !got.Created.Equal(nic.Created) {
 		t.Fatalf("after the restart: %+v, want %+v", got, nic)
 	}

@@ -55,15 +55,15 @@ type Delta struct {
 	ACLs   []*ACL
 	Routes map[string][]DesiredRoute // by route table
 
-	nets *Service
+	mu *memory
 }
 
 // NamedGroup returns a group that a rule of the Delta names, with the members that v has of it. It returns false if
 // there is no such group.
 func (d *Delta) NamedGroup(v *DesiredVPC, id string) (DesiredGroup, bool) {
-	d.nets.mu.RLock()
-	defer d.nets.mu.RUnlock()
-	st := d.nets.mu.state
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	st := d.mu.state
 	if g := st.groups.get(id); g != nil {
 		return st.desiredGroup(v, g), true
 	}
@@ -72,17 +72,17 @@ func (d *Delta) NamedGroup(v *DesiredVPC, id string) (DesiredGroup, bool) {
 
 // DeltasSince returns, by VPC, what has changed after a [Service.Version]. It returns false if anything else has
 // changed too, or if the version is too old. Its cost does not depend on the size of the VPCs.
-func (s *Service) DeltasSince(version uint64) (map[string]*Delta, bool) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	st, j := s.mu.state, &s.mu.journal
-	if version < j.base || version > s.mu.version {
+func (h HostView) DeltasSince(version uint64) (map[string]*Delta, bool) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	st, j := h.mu.state, &h.mu.journal
+	if version < j.base || version > h.mu.version {
 		return nil, false
 	}
 	all := map[string]*Delta{}
 	of := func(vpc string) *Delta {
 		if all[vpc] == nil {
-			all[vpc] = &Delta{Routes: map[string][]DesiredRoute{}, nets: s}
+			all[vpc] = &Delta{Routes: map[string][]DesiredRoute{}, mu: h.mu}
 		}
 		return all[vpc]
 	}

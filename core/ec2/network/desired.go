@@ -17,7 +17,7 @@ type Desired struct {
 	VPCs  []DesiredVPC
 	// Unchanged lists, in no order, the further VPCs of the host, which [Service.DesiredSince] has left out.
 	Unchanged []string
-	// Public maps the public addresses on other hosts, of all VPCs, to those hosts. [Service.AddRemote] sets it.
+	// Public maps the public addresses on other hosts, of all VPCs, to those hosts. [HostView.AddRemote] sets it.
 	Public map[netip.Addr]netip.Addr
 }
 
@@ -28,7 +28,7 @@ type DesiredVPC struct {
 	Subnets    []DesiredSubnet
 	Interfaces []*Interface // the interfaces on this host; those without an instance have no Attachment
 	Groups     []DesiredGroup
-	VNI        int      // identifies the VPC between hosts; 0 without [Service.AddRemote]
+	VNI        int      // identifies the VPC between hosts; 0 without [HostView.AddRemote]
 	Remote     []Remote // the interfaces on other hosts
 	Peerings   []DesiredPeering
 	FlowLogs   []*FlowLog // that cover any of Interfaces
@@ -39,7 +39,7 @@ type DesiredPeering struct {
 	Peering *Peering
 	Peer    *VPC
 	// VNI identifies the packets to this side between hosts, and PeerVNI those to the other. Both are 0 without
-	// [Service.AddRemote].
+	// [HostView.AddRemote].
 	VNI, PeerVNI int
 	// Interfaces are those of Peer that are on any host. Host is the zero value for those on this one.
 	Interfaces []Remote
@@ -110,27 +110,32 @@ func (d *DesiredVPC) Same(o *DesiredVPC) bool {
 
 // Desired returns the network that a host needs for the given interfaces. It ignores unknown ids.
 // It claims no public addresses: a host calls [Service.DesiredFor].
-func (s *Service) Desired(interfaces []string) Desired {
+func (s *Service) Desired(interfaces []string) (Desired, error) {
 	vpcs := map[string]string{}
 	for _, id := range interfaces {
-		if nic := s.Interface(id); nic != nil {
+		if nic, err := s.AnyInterface(id); err != nil {
+			return Desired{}, err
+		} else if nic != nil {
 			vpcs[nic.VPC] = nic.Account
 		}
 	}
-	s.rlockWith(func(st *state) (accounts []string) {
+	err := s.rlockLoaded(func(st *state) (accounts []string) {
 		for id, account := range vpcs { // a rule may name a group of a peer
 			accounts = append(append(accounts, account), st.peerAccounts(id)...)
 		}
 		return accounts
 	})
 	defer s.mu.RUnlock()
+	if err != nil {
+		return Desired{}, err
+	}
 	nics, byVPC := s.mu.state.nics, map[string][]slot{}
 	for _, id := range interfaces {
 		if k := nics.find(id); k != 0 {
 			byVPC[nics.shared(k).VPC] = append(byVPC[nics.shared(k).VPC], k)
 		}
 	}
-	return s.desired(byVPC, maps.Keys(byVPC), nics.record)
+	return s.desired(byVPC, maps.Keys(byVPC), nics.record), nil
 }
 
 // desired derives some VPCs. byVPC holds the host's interfaces in those VPCs and their peers. The caller holds s.mu.

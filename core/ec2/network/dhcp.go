@@ -26,13 +26,6 @@ const (
 	ProvidedDNS = "AmazonProvidedDNS"
 )
 
-// DHCPOptionSets returns the sets of DHCP options of an account.
-func (s *Service) DHCPOptionSets(account string) []*DHCPOptions {
-	s.rlockWith(only(account))
-	defer s.mu.RUnlock()
-	return s.mu.state.dhcps.of(account)
-}
-
 // CreateDHCPOptions creates a set of DHCP options.
 func (s *Service) CreateDHCPOptions(
 	ctx context.Context, account string, options []DHCPOption, tagged tags.Set,

@@ -17,9 +17,9 @@
 //     the call returns. The returned records are shared and must not be changed. Interfaces are kept in a compact form,
 //     so two reads return the same pointer only for an interface that [Service.DesiredFor] has returned.
 //   - With Config.CachedRecords, the copy has the accounts that were used lately, and the addresses from the pools. A
-//     call for another account first loads that account, and gives the same result; see [Service.Hold] for failures.
-//     A look-up by id, a sweep and a placement read single rows and load no account. A call loads a further account
-//     only across a peering that this account has requested or accepted.
+//     call for another account first loads that account, and gives the same result; [Service.Account] fails if it
+//     cannot. A look-up by id, a sweep and a placement read single rows and load no account. A call loads a further
+//     account only across a peering that this account has requested or accepted.
 //   - Quotas ([Limits]) are checked before a change, and by its commit if concurrent requests could exceed them.
 //
 // # For core/ec2/compute: interfaces in the commit of an instance
@@ -44,7 +44,7 @@
 // [Service.DesiredFor] returns the network that the interfaces on a host need: VPCs, subnets, routes, public addresses,
 // and the security groups with their rules and members. [Service.Changed] tells when to call it again. The host calls
 // [Service.DropClaims] for the public addresses that it has removed. [Service.DesiredSince] derives only the VPCs that
-// have changed.
+// have changed. [HostView] has the other reads of a host.
 //
 // # What it does not know
 //

@@ -11,13 +11,6 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
-// ElasticIPs returns the Elastic IPs of an account.
-func (s *Service) ElasticIPs(account string) []*ElasticIP {
-	s.rlockWith(only(account))
-	defer s.mu.RUnlock()
-	return s.mu.state.elasticIPs.of(account)
-}
-
 // AllocateAddress allocates a public address for an account.
 func (s *Service) AllocateAddress(ctx context.Context, account string, tagged tags.Set) (*ElasticIP, error) {
 	var e *ElasticIP

@@ -11,9 +11,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// EndpointService manages gateway endpoints for S3.
-type EndpointService struct{ net *Service }
-
 // FullAccessPolicy is the policy of an endpoint that was given none.
 const FullAccessPolicy = `{"Version":"2008-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":"*",` +
 	`"Resource":"*"}]}`
@@ -22,33 +19,10 @@ func parseEndpointPolicy(text string) (*policy.Document, error) {
 	return policy.Parse([]byte(text), policy.Resource)
 }
 
-// ServiceName returns the name of the only service that has endpoints, which is also that of its prefix list.
-func (s EndpointService) ServiceName() string { return "com.amazonaws." + s.net.conf.Region + ".s3" }
+// S3ServiceName returns the name of the only service that has endpoints, which is also that of its prefix list.
+func (s *Service) S3ServiceName() string { return "com.amazonaws." + s.conf.Region + ".s3" }
 
 func endpointTable(st *state) *table[Endpoint] { return st.endpoints }
-
-// List returns the gateway endpoints of an account.
-func (s EndpointService) List(account string) []*Endpoint {
-	return listOwned(s.net, account, endpointTable)
-}
-
-// Get returns an endpoint of any account, or nil if there is none.
-func (s EndpointService) Get(id string) *Endpoint { return lookUp(s.net, id, endpointTable) }
-
-// Policy returns the parsed policy of the endpoint that a request has come through. The result is nil, which allows
-// nothing, if the endpoint is absent or unreadable.
-func (s EndpointService) Policy(id string) *policy.Document {
-	s.net.rlockWith(ownerOf(s.net, id, endpointTable))
-	defer s.net.mu.RUnlock()
-	return s.net.mu.state.endpointPolicies[id]
-}
-
-// RouteTables returns the sorted ids of the route tables that have a route to an endpoint.
-func (s EndpointService) RouteTables(id string) []string {
-	s.net.rlockWith(ownerOf(s.net, id, endpointTable))
-	defer s.net.mu.RUnlock()
-	return slices.Sorted(s.net.mu.state.routedTo.ids(id))
-}
 
 // EndpointChange holds the settings of a new endpoint, or the changes of an existing one.
 type EndpointChange struct {
@@ -56,17 +30,17 @@ type EndpointChange struct {
 	AddTables, RemoveTables []string
 }
 
-// Create creates a gateway endpoint for S3, and a route to it in each of the tables.
-func (s EndpointService) Create(
+// CreateEndpoint creates a gateway endpoint for S3, and a route to it in each of the tables.
+func (s *Service) CreateEndpoint(
 	ctx context.Context, account, vpc string, c EndpointChange, tagged tags.Set, tok idempotency.Token,
 ) (*Endpoint, error) {
-	id, err := s.net.createIdempotent(ctx, "network.CreateEndpoint", account, tok, func(tx *Tx) (string, error) {
+	id, err := s.createIdempotent(ctx, "network.CreateEndpoint", account, tok, func(tx *Tx) (string, error) {
 		st := tx.state()
 		_, err := tx.inVPC(vpc)
 		if err != nil {
 			return "", err
 		}
-		if err := tx.quota(account, quotaEndpoints, st.endpoints.byAccount.count(account), s.net.limit.Endpoints,
+		if err := tx.quota(account, quotaEndpoints, st.endpoints.byAccount.count(account), s.limit.Endpoints,
 			"VpcEndpointLimitExceeded", "The maximum number of VPC endpoints has been reached."); err != nil {
 			return "", err
 		}
@@ -81,12 +55,12 @@ func (s EndpointService) Create(
 	if err != nil {
 		return nil, err
 	}
-	return created(s.net, id, endpointTable)
+	return created(s, id, endpointTable)
 }
 
-// Modify changes the policy and the route tables of an endpoint.
-func (s EndpointService) Modify(ctx context.Context, account, id string, c EndpointChange) error {
-	return s.net.change(ctx, "network.ModifyEndpoint", account, func(tx *Tx) error {
+// ModifyEndpoint changes the policy and the route tables of an endpoint.
+func (s *Service) ModifyEndpoint(ctx context.Context, account, id string, c EndpointChange) error {
+	return s.change(ctx, "network.ModifyEndpoint", account, func(tx *Tx) error {
 		e, err := getOwned(tx, tx.state().endpoints, id, read)
 		if err != nil {
 			return err
@@ -134,9 +108,9 @@ func (tx *Tx) changeEndpoint(e Endpoint, c EndpointChange) error {
 	return nil
 }
 
-// Delete deletes an endpoint and its routes.
-func (s EndpointService) Delete(ctx context.Context, account, id string) error {
-	return s.net.change(ctx, "network.DeleteEndpoint", account, func(tx *Tx) error {
+// DeleteEndpoint deletes an endpoint and its routes.
+func (s *Service) DeleteEndpoint(ctx context.Context, account, id string) error {
+	return s.change(ctx, "network.DeleteEndpoint", account, func(tx *Tx) error {
 		st := tx.state()
 		e, err := getOwned(tx, st.endpoints, id, read)
 		if err != nil {

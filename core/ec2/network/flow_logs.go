@@ -13,15 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// FlowLogService keeps the records of flow logs. Package flowlog checks their settings and delivers their files.
-type FlowLogService struct{ net *Service }
-
 const quotaFlowLogs = "flow-logs"
-
-// List returns the flow logs of an account, sorted by id.
-func (s FlowLogService) List(account string) []*FlowLog {
-	return listOwned(s.net, account, func(st *state) *table[FlowLog] { return st.flowLogs })
-}
 
 // FlowLogSpec asks for a flow log for each of some resources.
 type FlowLogSpec struct {
@@ -32,9 +24,9 @@ type FlowLogSpec struct {
 	Token     idempotency.Token
 }
 
-// Create creates all flow logs of a request or none, and returns their ids.
-func (s FlowLogService) Create(ctx context.Context, account string, spec FlowLogSpec) ([]string, error) {
-	list, err := s.net.createIdempotent(ctx, "network.CreateFlowLogs", account, spec.Token,
+// CreateFlowLogs creates all flow logs of a request or none, and returns their ids.
+func (s *Service) CreateFlowLogs(ctx context.Context, account string, spec FlowLogSpec) ([]string, error) {
+	list, err := s.createIdempotent(ctx, "network.CreateFlowLogs", account, spec.Token,
 		func(tx *Tx) (string, error) {
 			var made []string
 			for _, resource := range slices.Compact(slices.Sorted(slices.Values(spec.Resources))) {
@@ -85,9 +77,9 @@ func (tx *Tx) createFlowLog(kind ids.Kind, l *FlowLog) (err error) {
 		"The maximum number of flow logs has been reached.")
 }
 
-// Delete deletes all of some flow logs, or none.
-func (s FlowLogService) Delete(ctx context.Context, account string, list []string) error {
-	return s.net.change(ctx, "network.DeleteFlowLogs", account, func(tx *Tx) error {
+// DeleteFlowLogs deletes all of some flow logs, or none.
+func (s *Service) DeleteFlowLogs(ctx context.Context, account string, list []string) error {
+	return s.change(ctx, "network.DeleteFlowLogs", account, func(tx *Tx) error {
 		for _, id := range slices.Compact(slices.Sorted(slices.Values(list))) {
 			if _, err := getOwned(tx, tx.state().flowLogs, id, require); err != nil {
 				return err
@@ -113,10 +105,10 @@ func (tx *Tx) dropFlowLogsOf(resource string) {
 	}
 }
 
-// Report records why a file of a flow log was refused. An empty failure means that a file was stored. Report commits
-// nothing if the record says the same, or is gone.
-func (s FlowLogService) Report(ctx context.Context, id, failure string) error {
-	return commitRows(ctx, s.net, "network.ReportFlowLog", []string{rowName(tagFlowLog, id)}, func(tx *Tx) error {
+// ReportFlowLog records why a file of a flow log was refused. An empty failure means that a file was stored. Report
+// commits nothing if the record says the same, or is gone.
+func (s *Service) ReportFlowLog(ctx context.Context, id, failure string) error {
+	return commitRows(ctx, s, "network.ReportFlowLog", []string{rowName(tagFlowLog, id)}, func(tx *Tx) error {
 		if l := *cmp.Or(read(tx, tx.state().flowLogs, id), &FlowLog{}); l.ID != "" && l.Failure != failure {
 			l.Failure = failure
 			update(tx, tx.state().flowLogs, id, &l)

@@ -10,8 +10,8 @@ import (
 // load replaces the state with the rows of a snapshot.
 func (s *Service) load(it kv.Iterator, index kv.Index) error {
 	st, skipped := newState(), func(tag byte) bool { return tag == tagPrivate || tag == tagCounter }
-	if limit := s.conf.CachedRecords; limit > 0 {
-		st.cache = newAccountCache(st, limit)
+	if s.conf.CachedRecords > 0 {
+		st.cache = newAccountCache(s, st)
 		skipped = func(tag byte) bool { return tag != tagPublic && tag != tagIPv6Block } // the pools limit these
 	}
 	for ok := it.First(); ok; {
@@ -57,7 +57,7 @@ func (s *Service) apply(ev kv.Event) {
 		changed = ours || changed
 	}
 	if st.cache != nil {
-		st.cache.evict()
+		st.cache.Applied(ev)
 	}
 	if s.applied(ev.Index, changed); changed {
 		s.mu.journal.note(s.mu.version, replaced, further)

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/kvtest"
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
@@ -77,7 +78,7 @@ func TestFailedListKeepsTheNetworks(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Fatal("no second list")
 	}
-	if vpcs := s.VPCs(account); len(vpcs) != 1 {
+	if vpcs := testutil.MustGet(s.Account(account))(t).VPCs(); len(vpcs) != 1 {
 		t.Errorf("%d VPCs", len(vpcs))
 	}
 }

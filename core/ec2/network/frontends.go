@@ -3,7 +3,6 @@ package network
 import (
 	"cmp"
 	"context"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -11,9 +10,6 @@ import (
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
-
-// FrontendService manages the frontends of load balancers. core/services/balancer creates and deletes them with a [Tx].
-type FrontendService struct{ net *Service }
 
 // FrontendRowPrefix begins the keys of the rows of frontends. The ID of the balancer follows.
 const FrontendRowPrefix = RowPrefix + string(tagFrontend)
@@ -168,79 +164,40 @@ func (st *state) indexFrontend(f *Frontend, edit func(x index, key, id string)) 
 	edit(st.frontendNames, f.label(), f.ID)
 }
 
-// Get returns the frontend of a balancer of any account, or nil if there is none.
-func (s FrontendService) Get(id string) *Frontend {
-	return lookUp(s.net, id, frontendTable)
-}
-
-// All returns the frontends of all accounts, sorted by ID. Config.CachedRecords must be 0.
-func (s FrontendService) All() []*Frontend {
-	s.net.mu.RLock()
-	defer s.net.mu.RUnlock()
-	t := s.net.mu.state.frontends
-	return t.pick(maps.Keys(t.rows))
-}
-
-// On returns the frontends that a host is to serve, sorted by ID. Config.CachedRecords must be 0.
-func (s FrontendService) On(host string) []*Frontend {
-	s.net.mu.RLock()
-	defer s.net.mu.RUnlock()
-	return s.net.mu.state.frontends.pick(s.net.mu.state.frontendsOn.ids(host))
-}
-
-// CountOn returns the number of frontends that a host is to serve.
-func (s FrontendService) CountOn(ctx context.Context, host string) (int, error) {
-	found, err := listedAt(ctx, s.net, string(tagFrontend)+termOn, host, func(st *state) index {
+// CountFrontendsOn returns the number of frontends that a host is to serve.
+func (s *Service) CountFrontendsOn(ctx context.Context, host string) (int, error) {
+	found, err := listedAt(ctx, s, string(tagFrontend)+termOn, host, func(st *state) index {
 		return st.frontendsOn
 	})
 	return len(found), err
 }
 
-func (s FrontendService) domain() string {
-	return "elb." + cmp.Or(s.net.conf.PublicDomain, s.net.PrivateDomain())
+func (c *Config) frontendDomain() string {
+	return "elb." + cmp.Or(c.PublicDomain, c.privateDomain())
 }
 
-// InDomain reports whether a DNS name, in lower case and without a final dot, could be that of a balancer.
-func (s FrontendService) InDomain(name string) bool {
+// InFrontendDomain reports whether a DNS name, in lower case and without a final dot, could be that of a balancer.
+func (s *Service) InFrontendDomain(name string) bool {
 	_, domain, _ := strings.Cut(name, ".")
-	return domain == s.domain()
+	return domain == s.conf.frontendDomain()
 }
 
-// DNSName returns the DNS name of a balancer, or "" if there is no such balancer. Without Config.PublicDomain, no name
-// would resolve outside the VPCs, so the name of a public balancer is its first public address.
-func (s FrontendService) DNSName(id string) string {
-	s.net.rlockWith(ownerOf(s.net, id, frontendTable))
-	defer s.net.mu.RUnlock()
-	st := s.net.mu.state
-	switch f := st.frontends.get(id); {
-	case f == nil:
-		return ""
-	case !f.Internal && s.net.conf.PublicDomain == "":
-		if nic := st.interfaces.get(f.Interfaces[0]); nic != nil {
-			return nic.Addresses[0].Public.String()
-		}
-		return ""
-	default:
-		return f.label() + "." + s.domain()
-	}
-}
-
-// Resolve returns the addresses of the balancer with a DNS name, which is in lower case and has no final dot. As at
-// AWS, the name of an internal balancer resolves to its private addresses for everybody who knows the name. A host
-// that lacks some of the balancer's interfaces in its share gets no address.
-func (s FrontendService) Resolve(ctx context.Context, name string) (all []netip.Addr, _ error) {
+// ResolveFrontend returns the addresses of the balancer with a DNS name, which is in lower case and has no final dot.
+// As at AWS, the name of an internal balancer resolves to its private addresses for everybody who knows the name. A
+// host that lacks some of the balancer's interfaces in its share gets no address.
+func (s *Service) ResolveFrontend(ctx context.Context, name string) (all []netip.Addr, _ error) {
 	label, domain, _ := strings.Cut(name, ".")
-	if domain != s.domain() {
+	if domain != s.conf.frontendDomain() {
 		return nil, nil
 	}
-	named, err := listedAt(ctx, s.net, termLabel, label, func(st *state) index { return st.frontendNames })
+	named, err := listedAt(ctx, s, termLabel, label, func(st *state) index { return st.frontendNames })
 	if err != nil {
 		return nil, err
 	}
-	frontends, err := findAll(s.net, named, frontendTable)
+	frontends, err := findAll(s, named, frontendTable)
 	for _, f := range frontends {
-		nics, err := findAll(s.net, slices.Sorted(slices.Values(f.Interfaces)), interfaceTable)
-		if err != nil || len(nics) < len(f.Interfaces) && kv.ShareOf(s.net.store) != nil {
+		nics, err := findAll(s, slices.Sorted(slices.Values(f.Interfaces)), interfaceTable)
+		if err != nil || len(nics) < len(f.Interfaces) && kv.ShareOf(s.store) != nil {
 			return nil, err
 		}
 		for _, nic := range nics {
@@ -251,30 +208,17 @@ func (s FrontendService) Resolve(ctx context.Context, name string) (all []netip.
 	return all, err
 }
 
-// Locate returns the zone of a private IPv4 address of a VPC, and the interface that has the address, if any. The zone
-// is empty if the address is in no subnet, or is reserved there.
-func (s FrontendService) Locate(vpc string, a netip.Addr) (zone string, _ *Interface) {
-	s.net.rlockWith(ownerOf(s.net, vpc, vpcTable))
-	defer s.net.mu.RUnlock()
-	st := s.net.mu.state
-	for id := range st.inVPC.subnets.ids(vpc) {
-		if sub := st.subnets.get(id); sub.CIDR.Contains(a) && !reserved(sub.CIDR, a) {
-			return sub.Zone, st.nics.record(st.nics.holder(id, a))
-		}
-	}
-	return "", nil
-}
-
-// Place gives a frontend to a host, or to none. It does nothing if the frontend has changed since it was observed.
-func (s FrontendService) Place(ctx context.Context, observed *Frontend, host string) error {
+// PlaceFrontend gives a frontend to a host, or to none. It does nothing if the frontend has changed since it was
+// observed.
+func (s *Service) PlaceFrontend(ctx context.Context, observed *Frontend, host string) error {
 	f := *observed
 	f.Host, f.Failure = host, ""
-	return s.replace(ctx, "network.PlaceFrontend", observed, &f)
+	return s.replaceFrontend(ctx, "network.PlaceFrontend", observed, &f)
 }
 
-// Report records that the host of a frontend serves the balancer, or else the failure, in words for the owner. It does
-// nothing if that is known, or if the frontend has changed since it was observed.
-func (s FrontendService) Report(ctx context.Context, observed *Frontend, failure string) error {
+// ReportFrontend records that the host of a frontend serves the balancer, or else the failure, in words for the owner.
+// It does nothing if that is known, or if the frontend has changed since it was observed.
+func (s *Service) ReportFrontend(ctx context.Context, observed *Frontend, failure string) error {
 	f := *observed
 	if f.Failure = failure; failure == "" {
 		f.ServedBy = f.Host
@@ -282,15 +226,29 @@ func (s FrontendService) Report(ctx context.Context, observed *Frontend, failure
 	if f.Failure == observed.Failure && f.ServedBy == observed.ServedBy {
 		return nil
 	}
-	return s.replace(ctx, "network.ReportFrontend", observed, &f)
+	return s.replaceFrontend(ctx, "network.ReportFrontend", observed, &f)
 }
 
-func (s FrontendService) replace(ctx context.Context, op string, observed, f *Frontend) error {
-	return commitRows(ctx, s.net, op, []string{rowName(tagFrontend, f.ID)}, func(tx *Tx) error {
+func (s *Service) replaceFrontend(ctx context.Context, op string, observed, f *Frontend) error {
+	return commitRows(ctx, s, op, []string{rowName(tagFrontend, f.ID)}, func(tx *Tx) error {
 		if t := tx.state().frontends; unchanged(read(tx, t, f.ID), observed) {
 			update(tx, t, f.ID, f)
 			drop(tx, t, "") // a full store accepts small batches that delete a row
 		}
 		return nil
 	})
+}
+
+func (st *state) dnsName(c *Config, balancer string) string {
+	switch f := st.frontends.get(balancer); {
+	case f == nil:
+		return ""
+	case !f.Internal && c.PublicDomain == "":
+		if nic := st.interfaces.get(f.Interfaces[0]); nic != nil {
+			return nic.Addresses[0].Public.String()
+		}
+		return ""
+	default:
+		return f.label() + "." + c.frontendDomain()
+	}
 }

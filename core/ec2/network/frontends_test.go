@@ -24,15 +24,15 @@ func TestFrontendKeepsItsInterfacesAndLeavesNothing(t *testing.T) {
 		return all
 	}
 	before, after := put(0, 1), put(1)
-	name := s.Frontends.DNSName(id)
-	resolve := func() []netip.Addr { return testutil.MustGet(s.Frontends.Resolve(ctx, name))(t) }
+	name := s.of(alice).DNSName(id)
+	resolve := func() []netip.Addr { return testutil.MustGet(s.ResolveFrontend(ctx, name))(t) }
 	if got := resolve(); name != "web-0123.elb.cloud.test" || len(got) != 1 ||
-		got[0] != before[1].Addresses[0].Public || s.Interface(before[0].ID) != nil {
+		got[0] != before[1].Addresses[0].Public || must(s.AnyInterface(before[0].ID)) != nil {
 		t.Errorf("after the loss of a subnet, %s resolves to %v, want only the other subnet's address", name, got)
 	}
 	refused(t, s.DeleteInterface(ctx, owner, after[0].ID), OperationDenied)
 	testutil.Must(t, s.inTx(ctx, owner, func(tx *Tx) error { return tx.DeleteFrontend(id) }))
-	if audit(t, s); resolve() != nil || s.Interface(after[0].ID) != nil {
+	if audit(t, s); resolve() != nil || must(s.AnyInterface(after[0].ID)) != nil {
 		t.Error("the name or an interface has outlived the frontend")
 	}
 }

@@ -10,13 +10,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// Gateways returns the internet gateways of an account.
-func (s *Service) Gateways(account string) []*Gateway {
-	s.rlockWith(only(account))
-	defer s.mu.RUnlock()
-	return s.mu.state.gateways.of(account)
-}
-
 // CreateGateway creates an internet gateway that is not attached.
 func (s *Service) CreateGateway(ctx context.Context, account string, tagged tags.Set) (*Gateway, error) {
 	var gw *Gateway
@@ -123,21 +116,16 @@ func (s *Service) DeleteGateway(ctx context.Context, account, id string) error {
 
 func egressOnlyTable(st *state) *table[Gateway] { return st.egressOnly }
 
-// Gateways returns the egress-only internet gateways of an account.
-func (s IPv6Service) Gateways(account string) []*Gateway {
-	return listOwned(s.net, account, egressOnlyTable)
-}
-
 func (st *state) hasEgressOnlyGateway(v *VPC) bool {
 	return slices.ContainsFunc(st.egressOnly.of(v.Account), func(g *Gateway) bool { return g.VPC == v.ID })
 }
 
-// CreateGateway creates an egress-only internet gateway. A VPC has at most one.
-func (s IPv6Service) CreateGateway(
+// CreateEgressOnlyGateway creates an egress-only internet gateway. A VPC has at most one.
+func (s *Service) CreateEgressOnlyGateway(
 	ctx context.Context, account, vpc string, tagged tags.Set, tok idempotency.Token,
 ) (*Gateway, error) {
 	const op = "network.CreateEgressOnlyGateway"
-	id, err := s.net.createIdempotent(ctx, op, account, tok, func(tx *Tx) (string, error) {
+	id, err := s.createIdempotent(ctx, op, account, tok, func(tx *Tx) (string, error) {
 		st := tx.state()
 		v, err := tx.ownVPC(vpc)
 		if err != nil {
@@ -156,12 +144,12 @@ func (s IPv6Service) CreateGateway(
 	if err != nil {
 		return nil, err
 	}
-	return created(s.net, id, egressOnlyTable)
+	return created(s, id, egressOnlyTable)
 }
 
-// DeleteGateway deletes an egress-only internet gateway. Routes to the gateway become black holes.
-func (s IPv6Service) DeleteGateway(ctx context.Context, account, id string) error {
-	return s.net.change(ctx, "network.DeleteEgressOnlyGateway", account, func(tx *Tx) error {
+// DeleteEgressOnlyGateway deletes an egress-only internet gateway. Routes to the gateway become black holes.
+func (s *Service) DeleteEgressOnlyGateway(ctx context.Context, account, id string) error {
+	return s.change(ctx, "network.DeleteEgressOnlyGateway", account, func(tx *Tx) error {
 		_, err := getOwned(tx, tx.state().egressOnly, id, read)
 		drop(tx, tx.state().egressOnly, id)
 		tx.untag(id)

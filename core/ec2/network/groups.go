@@ -18,13 +18,6 @@ type GroupSpec struct {
 	Tags        tags.Set
 }
 
-// Groups returns the security groups of an account.
-func (s *Service) Groups(account string) []*Group {
-	s.rlockWith(only(account))
-	defer s.mu.RUnlock()
-	return s.mu.state.groups.of(account)
-}
-
 func (spec *GroupSpec) check() error {
 	switch {
 	case spec.Name == "" || !describable(spec.Name) || strings.TrimSpace(spec.Name) == "":

@@ -43,7 +43,7 @@ func TestGroupNamesAreValidatedAndUnique(t *testing.T) {
 		"malformed VPC":    {GroupSpec{VPC: "vpc-1", Name: "a", Description: "d"}, "InvalidVpcID.NotFound"},
 		"absent VPC": {GroupSpec{VPC: "vpc-00000000000000000", Name: "a", Description: "d"},
 			"InvalidVpcID.NotFound"},
-		"somebody else's": {GroupSpec{VPC: s.DefaultVPC(alice).ID, Name: "a", Description: "d"},
+		"somebody else's": {GroupSpec{VPC: s.of(alice).DefaultVPC().ID, Name: "a", Description: "d"},
 			"InvalidVpcID.NotFound"},
 		"fine in other VPCs": {GroupSpec{VPC: other.ID, Name: "web", Description: "d"}, ""},
 	} {
@@ -51,12 +51,12 @@ func TestGroupNamesAreValidatedAndUnique(t *testing.T) {
 		if name == "somebody else's" {
 			account = bob
 		}
-		before := len(s.Groups(alice))
+		before := len(s.of(alice).Groups())
 		_, err := s.CreateGroup(t.Context(), account, c.spec)
 		if errs.ReasonOf(err) != c.code || (err == nil) != (c.code == "") {
 			t.Errorf("%s: got %v, want %s", name, err, c.code)
 		}
-		if c.code != "" && len(s.Groups(alice)) != before {
+		if c.code != "" && len(s.of(alice).Groups()) != before {
 			t.Errorf("%s: there is a group more", name)
 		}
 	}
@@ -108,7 +108,7 @@ func TestInvalidRulesAreRefused(t *testing.T) {
 		"absent name":          {[]RuleSpec{{Protocol: "-1", GroupName: "nobody"}}, "InvalidGroup.NotFound"},
 		"group of another VPC": {[]RuleSpec{{Protocol: "-1", Group: other.DefaultGroup}}, "InvalidGroup.NotFound"},
 		"another's group": {[]RuleSpec{
-			{Protocol: "-1", Group: s.DefaultVPC(alice).DefaultGroup, Owner: bob},
+			{Protocol: "-1", Group: s.of(alice).DefaultVPC().DefaultGroup, Owner: bob},
 		}, "InvalidGroup.NotFound"},
 		"prefix list": {[]RuleSpec{{Protocol: "-1", PrefixList: "pl-00000000"}},
 			"InvalidPrefixListID.NotFound"},
@@ -119,12 +119,12 @@ func TestInvalidRulesAreRefused(t *testing.T) {
 			{Protocol: "-1", IPv4: "0.0.0.0/0", Description: text(strings.Repeat("x", 256))},
 		}, InvalidValue},
 	} {
-		before := fmt.Sprint(s.Group(g.ID).Rules)
+		before := fmt.Sprint(must(s.AnyGroup(g.ID)).Rules)
 		_, err := s.Authorize(t.Context(), alice, g.ID, false, c.specs, nil)
 		if got := errs.ReasonOf(err); err == nil || got != c.code {
 			t.Errorf("%s: got %v, want %s", name, err, c.code)
 		}
-		if fmt.Sprint(s.Group(g.ID).Rules) != before {
+		if fmt.Sprint(must(s.AnyGroup(g.ID)).Rules) != before {
 			t.Errorf("%s: the rules changed", name)
 		}
 	}
@@ -161,7 +161,7 @@ func TestRulesAreAuthorizedModifiedAndRevoked(t *testing.T) {
 
 	refused(t, s.DeleteGroup(ctx, alice, web.ID), DependencyViolation) // rules of db refer to it
 	refused(t, s.DeleteGroup(ctx, bob, web.ID), "InvalidGroup.NotFound")
-	refused(t, s.DeleteGroup(ctx, alice, s.DefaultVPC(alice).DefaultGroup), CannotDelete)
+	refused(t, s.DeleteGroup(ctx, alice, s.of(alice).DefaultVPC().DefaultGroup), CannotDelete)
 
 	// ModifyRules keeps ids and directions, and never creates a duplicate rule.
 	testutil.Must(t, s.ModifyRules(ctx, alice, db.ID, []RuleChange{{rules[0].ID, tcp(5433, 5433, "10.0.0.0/8")}}))
@@ -181,7 +181,7 @@ func TestRulesAreAuthorizedModifiedAndRevoked(t *testing.T) {
 	refused(t, s.DescribeRules(ctx, alice, db.ID, true, []RuleSpec{spec}, nil), PermissionNotFound)
 	refused(t, s.DescribeRules(ctx, alice, db.ID, true, nil, []RuleDescription{{rules[1].ID, "esp"}}),
 		"InvalidSecurityGroupRuleId.NotFound")
-	for _, r := range s.Group(db.ID).Rules {
+	for _, r := range must(s.AnyGroup(db.ID)).Rules {
 		if want := map[string]string{rules[0].ID: "moved", rules[1].ID: "esp"}[r.ID]; r.Description != want {
 			t.Errorf("%s is described as %q, want %q", r.ID, r.Description, want)
 		}
@@ -192,7 +192,7 @@ func TestRulesAreAuthorizedModifiedAndRevoked(t *testing.T) {
 	refused(t, err, PermissionNotFound)
 	_, err = s.Revoke(ctx, alice, db.ID, true, []RuleSpec{tcp(5433, 5433, "10.0.0.0/8")}, nil)
 	refused(t, err, PermissionNotFound) // it is not an egress rule
-	if n := len(s.Group(db.ID).Rules); n != 6 {
+	if n := len(must(s.AnyGroup(db.ID)).Rules); n != 6 {
 		t.Fatalf("%d rules are left", n)
 	}
 	_, err = s.Revoke(ctx, alice, db.ID, false, []RuleSpec{tcp(5433, 5433, "10.0.0.0/8")}, nil)

@@ -11,9 +11,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/idempotency"
 )
 
-// Interfaces returns the interfaces of an account.
-func (s *Service) Interfaces(account string) []*Interface { return s.InterfacesAfter(account, "", 0) }
-
 // InterfaceOfAttachment returns the interface of an attachment.
 func (s *Service) InterfaceOfAttachment(account, attachment string) (*Interface, error) {
 	if err := checkID(ids.InterfaceAttachment, attachment); err != nil {

@@ -42,7 +42,7 @@ func TestPrivateAddressesAreAssignedFromTheSubnet(t *testing.T) {
 		}
 		seen[a] = true
 	}
-	if n := s.FreeAddresses(sub); n != 0 {
+	if n := s.of(alice).FreeAddresses(sub); n != 0 {
 		t.Errorf("%d addresses are free", n)
 	}
 	err := s.inTx(t.Context(), alice, func(tx *Tx) error {
@@ -84,9 +84,9 @@ func TestConcurrentLaunchesGetDifferentAddresses(t *testing.T) {
 func TestInvalidInterfacesAreRefused(t *testing.T) {
 	s := open(t)
 	sub := small(t, s)
-	other := s.Subnets(alice)[0]
+	other := s.of(alice).Subnets()[0]
 	if other.ID == sub.ID {
-		other = s.Subnets(alice)[1]
+		other = s.of(alice).Subnets()[1]
 	}
 	launch(t, s, InterfaceSpec{Subnet: sub.ID, Private: addr("10.0.0.25")})
 	for name, c := range map[string]struct {
@@ -115,15 +115,15 @@ func TestInvalidInterfacesAreRefused(t *testing.T) {
 		"absent name": {InterfaceSpec{Subnet: sub.ID, GroupNames: []string{"nobody"}},
 			"InvalidGroup.NotFound"},
 		"group of another VPC": {InterfaceSpec{
-			Subnet: sub.ID, Groups: []string{s.VPC(other.VPC).DefaultGroup},
+			Subnet: sub.ID, Groups: []string{must(s.AnyVPC(other.VPC)).DefaultGroup},
 		}, "InvalidParameter"},
 	} {
-		before := len(s.Interfaces(alice))
+		before := len(s.of(alice).InterfacesAfter("", 0))
 		err := s.inTx(t.Context(), alice, func(tx *Tx) error { _, err := tx.CreateInterface(c.spec); return err })
 		if got := errs.ReasonOf(err); err == nil || got != c.code {
 			t.Errorf("%s: got %v, want %s", name, err, c.code)
 		}
-		if len(s.Interfaces(alice)) != before {
+		if len(s.of(alice).InterfacesAfter("", 0)) != before {
 			t.Errorf("%s: there is an interface more", name)
 		}
 	}
@@ -217,7 +217,7 @@ func TestPublicAddressesFollowTheInstanceState(t *testing.T) {
 	}
 	testutil.Must(t, stop(first))
 	testutil.Must(t, stop(first))
-	if s.Interface(first.ID).Addresses[0].Public.IsValid() {
+	if must(s.AnyInterface(first.ID)).Addresses[0].Public.IsValid() {
 		t.Error("a stopped instance has a public address")
 	}
 	e, err := s.AllocateAddress(ctx, alice, nil)
@@ -230,7 +230,7 @@ func TestPublicAddressesFollowTheInstanceState(t *testing.T) {
 	testutil.Must(t, err)
 	testutil.Must(t, start(first))
 	testutil.Must(t, stop(second))
-	if got := s.Interface(second.ID).Addresses[0]; got.Public != e.Public || got.Allocation != e.Allocation {
+	if got := must(s.AnyInterface(second.ID)).Addresses[0]; got.Public != e.Public || got.Allocation != e.Allocation {
 		t.Errorf("the stopped instance has %v, want its Elastic IP", got)
 	}
 	audit(t, s)
@@ -241,14 +241,14 @@ func TestPublicAddressesFollowTheInstanceState(t *testing.T) {
 	}
 	testutil.Must(t, s.ReleaseAddress(ctx, alice, e.Allocation))
 	refused(t, s.ReleaseAddress(ctx, alice, e.Allocation), "InvalidAllocationID.NotFound")
-	if s.Interface(second.ID) != nil {
+	if must(s.AnyInterface(second.ID)) != nil {
 		t.Error("the interface of a terminated instance is still there")
 	}
-	gw := s.Gateways(alice)[0]
+	gw := s.of(alice).Gateways()[0]
 	refused(t, s.DetachGateway(ctx, alice, gw.ID, gw.VPC), DependencyViolation) // first has a public address
 	testutil.Must(t, stop(first))
 	testutil.Must(t, s.DetachGateway(ctx, alice, gw.ID, gw.VPC))
-	if d := s.Desired([]string{first.ID}); reachesInternet(d) {
+	if d := must(s.Desired([]string{first.ID})); reachesInternet(d) {
 		t.Error("without a gateway there is a way out")
 	}
 	audit(t, s)
@@ -275,7 +275,7 @@ func TestElasticIPsAreAssociatedAndReleased(t *testing.T) {
 	to.Reassociate = true
 	moved, err := s.AssociateAddress(ctx, alice, to)
 	testutil.Must(t, err)
-	if got := s.Interface(one.ID).Addresses[1]; got.Public.IsValid() {
+	if got := must(s.AnyInterface(one.ID)).Addresses[1]; got.Public.IsValid() {
 		t.Errorf("the address is still at %v", got)
 	}
 	audit(t, s)
@@ -315,7 +315,7 @@ func TestElasticIPsAreAssociatedAndReleased(t *testing.T) {
 func TestInterfaceOperations(t *testing.T) {
 	s, ctx := open(t), t.Context()
 	sub := small(t, s)
-	vpc := s.VPC(sub.VPC)
+	vpc := must(s.AnyVPC(sub.VPC))
 	tok := idempotency.Token{Account: alice, Action: "CreateNetworkInterface", Token: "once", Hash: [32]byte{1}}
 	nic, err := s.CreateInterface(ctx, alice, InterfaceSpec{
 		Subnet: sub.ID, Private: addr("10.0.0.21"), Description: "d",
@@ -339,7 +339,7 @@ func TestInterfaceOperations(t *testing.T) {
 	}))
 	refused(t, s.DeleteGroup(ctx, alice, g.ID), DependencyViolation)
 	refused(t, s.ModifyInterface(ctx, alice, nic.ID,
-		InterfaceChange{Groups: []string{s.DefaultVPC(alice).DefaultGroup}}), "InvalidParameter")
+		InterfaceChange{Groups: []string{s.of(alice).DefaultVPC().DefaultGroup}}), "InvalidParameter")
 	refused(t, s.ModifyInterface(ctx, bob, nic.ID, InterfaceChange{Description: new("x")}),
 		"InvalidNetworkInterfaceID.NotFound")
 	audit(t, s)
@@ -352,10 +352,11 @@ func TestInterfaceOperations(t *testing.T) {
 	refused(t, err, AddressInUse)
 	_, err = s.AssignAddresses(ctx, alice, other.ID, added[:1], 0, true)
 	testutil.Must(t, err)
-	_, err = s.AssignAddresses(ctx, alice, other.ID, []netip.Addr{s.Interface(nic.ID).Addresses[0].Private}, 0, true)
+	_, err = s.AssignAddresses(ctx, alice, other.ID, []netip.Addr{must(s.AnyInterface(nic.ID)).Addresses[0].Private}, 0,
+		true)
 	refused(t, err, AddressInUse) // primary addresses do not move
 	refused(t, s.UnassignAddresses(ctx, alice, nic.ID, added[:1]), InvalidValue)
-	refused(t, s.UnassignAddresses(ctx, alice, nic.ID, []netip.Addr{s.Interface(nic.ID).Addresses[0].Private}),
+	refused(t, s.UnassignAddresses(ctx, alice, nic.ID, []netip.Addr{must(s.AnyInterface(nic.ID)).Addresses[0].Private}),
 		InvalidValue)
 	testutil.Must(t, s.UnassignAddresses(ctx, alice, nic.ID, added[1:]))
 	audit(t, s)
@@ -371,7 +372,7 @@ func TestInterfaceOperations(t *testing.T) {
 	refused(t, attach(nic.ID), InterfaceInUse)
 	refused(t, s.DeleteInterface(ctx, alice, nic.ID), InvalidValue)
 	testutil.Must(t, s.inTx(ctx, alice, func(tx *Tx) error { return tx.ReleaseInstance(instance) }))
-	if got := s.Interface(nic.ID); got == nil || got.Attachment != nil {
+	if got := must(s.AnyInterface(nic.ID)); got == nil || got.Attachment != nil {
 		t.Errorf("after its instance went: %+v", got)
 	}
 	testutil.Must(t, s.DeleteInterface(ctx, alice, nic.ID))

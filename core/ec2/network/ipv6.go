@@ -12,9 +12,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/ids"
 )
 
-// IPv6Service manages the IPv6 blocks of VPCs and subnets, and egress-only internet gateways.
-type IPv6Service struct{ net *Service }
-
 // The prefix lengths of a VPC's IPv6 block, and of the smallest block of a subnet.
 const (
 	vpcIPv6Bits    = 56
@@ -72,9 +69,9 @@ func pickBlock(r netip.Prefix, bits int, free func(netip.Prefix) bool) (netip.Pr
 	return netip.Prefix{}, false
 }
 
-// AssociateVPC adds a /56 from the pool to a VPC.
-func (s IPv6Service) AssociateVPC(ctx context.Context, account, id string) (added CIDRAssociation, err error) {
-	err = s.net.change(ctx, "network.AssociateIPv6", account, func(tx *Tx) error {
+// AssociateVPCIPv6 adds a /56 from the pool to a VPC.
+func (s *Service) AssociateVPCIPv6(ctx context.Context, account, id string) (added CIDRAssociation, err error) {
+	err = s.change(ctx, "network.AssociateIPv6", account, func(tx *Tx) error {
 		vpc, err := tx.ownVPC(id)
 		if err != nil {
 			return err
@@ -176,10 +173,10 @@ func (tx *Tx) newSubnetBlock(vpc *VPC, cidr netip.Prefix) (*CIDRAssociation, err
 	return &CIDRAssociation{ID: ids.New(ids.SubnetCIDRAssociation), CIDR: cidr}, nil
 }
 
-// AssociateSubnet gives a subnet its only IPv6 range, and returns the subnet.
-func (s IPv6Service) AssociateSubnet(ctx context.Context, account, id string, cidr netip.Prefix) (*Subnet, error) {
+// AssociateSubnetIPv6 gives a subnet its only IPv6 range, and returns the subnet.
+func (s *Service) AssociateSubnetIPv6(ctx context.Context, account, id string, cidr netip.Prefix) (*Subnet, error) {
 	var changed Subnet
-	return &changed, s.net.change(ctx, "network.AssociateSubnetIPv6", account, func(tx *Tx) error {
+	return &changed, s.change(ctx, "network.AssociateSubnetIPv6", account, func(tx *Tx) error {
 		st := tx.state()
 		sub, err := getOwned(tx, st.subnets, id, read)
 		if err != nil {
@@ -195,10 +192,10 @@ func (s IPv6Service) AssociateSubnet(ctx context.Context, account, id string, ci
 	})
 }
 
-// DisassociateSubnet removes the IPv6 range of a subnet, and returns the subnet as it was. It fails while an
+// DisassociateSubnetIPv6 removes the IPv6 range of a subnet, and returns the subnet as it was. It fails while an
 // interface, a reservation or a route uses the range.
-func (s IPv6Service) DisassociateSubnet(ctx context.Context, account, assoc string) (sub *Subnet, err error) {
-	err = s.net.change(ctx, "network.DisassociateSubnetIPv6", account, func(tx *Tx) error {
+func (s *Service) DisassociateSubnetIPv6(ctx context.Context, account, assoc string) (sub *Subnet, err error) {
+	err = s.change(ctx, "network.DisassociateSubnetIPv6", account, func(tx *Tx) error {
 		st := tx.state()
 		all := st.subnets.of(account)
 		at := slices.IndexFunc(all, func(sub *Subnet) bool { return sub.IPv6 != nil && sub.IPv6.ID == assoc })

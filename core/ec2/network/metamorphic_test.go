@@ -107,7 +107,7 @@ func (w *walker) step() (string, error) {
 func (w *walker) spec() RuleSpec {
 	port := w.r.IntN(3)
 	if w.r.IntN(2) == 0 {
-		return RuleSpec{Protocol: "tcp", From: &port, To: &port, Group: one(w, w.s.Groups(alice)).ID}
+		return RuleSpec{Protocol: "tcp", From: &port, To: &port, Group: one(w, w.s.of(alice).Groups()).ID}
 	}
 	return tcp(port, port, []string{"0.0.0.0/0", "10.0.0.0/8"}[w.r.IntN(2)])
 }
@@ -121,15 +121,16 @@ func (w *walker) tx(do func(*Tx) error) error {
 
 func (w *walker) steps() []step {
 	s, ctx := w.s, w.t.Context()
-	nic, sub, group, vpc := one(w, s.Interfaces(alice)), one(w, s.Subnets(alice)), one(w, s.Groups(alice)),
-		one(w, s.VPCs(alice))
-	gw, e, table := one(w, s.Gateways(alice)), one(w, s.ElasticIPs(alice)), one(w, s.RouteTables(alice))
+	nic, sub, group, vpc := one(w, s.of(alice).InterfacesAfter("", 0)), one(w, s.of(alice).Subnets()),
+		one(w, s.of(alice).Groups()),
+		one(w, s.of(alice).VPCs())
+	gw, e, table := one(w, s.of(alice).Gateways()), one(w, s.of(alice).ElasticIPs()), one(w, s.of(alice).RouteTables())
 	instance := ids.New(ids.Instance)
 	if nic.Attachment != nil {
 		instance = nic.Attachment.Instance
 	}
 	var groups []string // few, so that clients conflict
-	for _, g := range s.Groups(alice) {
+	for _, g := range s.of(alice).Groups() {
 		if g.VPC == sub.VPC && g.Name != defaultGroupName && w.r.IntN(2) == 0 {
 			groups = []string{g.ID}
 		}

@@ -12,9 +12,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// NATService manages NAT gateways.
-type NATService struct{ net *Service }
-
 // The most addresses that a NAT gateway can have, as at AWS.
 const (
 	maxPublicNATAddresses  = 8
@@ -82,12 +79,9 @@ func (n *Interface) checkUnmanaged() error {
 
 func natTable(st *state) *table[NATGateway] { return st.nats }
 
-// List returns the NAT gateways of an account, including those that have ended within the last hour.
-func (s NATService) List(account string) []*NATGateway { return listOwned(s.net, account, natTable) }
-
-// Create creates a NAT gateway with its interface. The gateway has no host yet: see
-// [NATService.Place].
-func (s NATService) Create(
+// CreateNATGateway creates a NAT gateway with its interface. The gateway has no host yet: see
+// [Service.PlaceNATGateway].
+func (s *Service) CreateNATGateway(
 	ctx context.Context, account string, spec NATSpec, tok idempotency.Token,
 ) (*NATGateway, error) {
 	unnamed, err := spec.Secondary.check(spec.Private, 1)
@@ -99,7 +93,7 @@ func (s NATService) Create(
 	case !spec.Private && spec.Allocation == "":
 		return nil, errs.New(errs.Invalid, MissingParameter, "AllocationId is required for a public NAT gateway.")
 	}
-	id, err := s.net.createIdempotent(ctx, "network.CreateNATGateway", account, tok, func(tx *Tx) (string, error) {
+	id, err := s.createIdempotent(ctx, "network.CreateNATGateway", account, tok, func(tx *Tx) (string, error) {
 		st := tx.state()
 		sub, err := getOwned(tx, st.subnets, spec.Subnet, require)
 		if err != nil {
@@ -108,7 +102,7 @@ func (s NATService) Create(
 		have := countFunc(st.nats.of(account), func(g *NATGateway) bool {
 			return g.Zone == sub.Zone && g.Ended.IsZero()
 		})
-		if err := tx.quota(account, quotaNATs+sub.Zone, have, s.net.limit.NATGatewaysPerZone, "NatGatewayLimitExceeded",
+		if err := tx.quota(account, quotaNATs+sub.Zone, have, s.limit.NATGatewaysPerZone, "NatGatewayLimitExceeded",
 			"The maximum number of NAT gateways in this availability zone has been reached."); err != nil {
 			return "", err
 		}
@@ -134,7 +128,7 @@ func (s NATService) Create(
 	if err != nil {
 		return nil, err
 	}
-	return created(s.net, id, natTable)
+	return created(s, id, natTable)
 }
 
 // mapLastAddresses associates free Elastic IPs with as many addresses at the end of an interface's list.
@@ -155,11 +149,11 @@ func (tx *Tx) mapLastAddresses(nic *Interface, allocations []string) error {
 	return nil
 }
 
-// editInterface calls edit with a gateway and a copy of its interface, and writes the copy.
-func (s NATService) editInterface(
+// editNATInterface calls edit with a gateway and a copy of its interface, and writes the copy.
+func (s *Service) editNATInterface(
 	ctx context.Context, op, account, id string, edit func(*Tx, *NATGateway, *Interface) error,
 ) error {
-	return s.net.change(ctx, op, account, func(tx *Tx) error {
+	return s.change(ctx, op, account, func(tx *Tx) error {
 		st := tx.state()
 		g, err := getOwned(tx, st.nats, id, require)
 		if err != nil {
@@ -174,8 +168,8 @@ func (s NATService) editInterface(
 	})
 }
 
-// AddAddresses adds secondary addresses to a NAT gateway. It returns the id of the interface and the new addresses.
-func (s NATService) AddAddresses(
+// AddNATAddresses adds secondary addresses to a NAT gateway. It returns the id of the interface and the new addresses.
+func (s *Service) AddNATAddresses(
 	ctx context.Context, account, id string, x NATAddresses,
 ) (eni string, added []Address, err error) {
 	add := func(tx *Tx, g *NATGateway, nic *Interface) error {
@@ -193,13 +187,13 @@ func (s NATService) AddAddresses(
 		eni, added = nic.ID, nic.Addresses[have:]
 		return tx.mapLastAddresses(nic, x.Allocations)
 	}
-	err = s.editInterface(ctx, "network.AddNATAddresses", account, id, add)
+	err = s.editNATInterface(ctx, "network.AddNATAddresses", account, id, add)
 	return eni, added, err
 }
 
-// RemoveAddresses removes secondary addresses at once. names are association ids for a public gateway, and private
+// RemoveNATAddresses removes secondary addresses at once. names are association ids for a public gateway, and private
 // addresses for a private gateway. It returns the id of the interface and the removed addresses.
-func (s NATService) RemoveAddresses(
+func (s *Service) RemoveNATAddresses(
 	ctx context.Context, account, id string, names []string,
 ) (eni string, removed []Address, err error) {
 	remove := func(tx *Tx, _ *NATGateway, nic *Interface) error {
@@ -221,14 +215,14 @@ func (s NATService) RemoveAddresses(
 		}
 		return nil
 	}
-	err = s.editInterface(ctx, "network.RemoveNATAddresses", account, id, remove)
+	err = s.editNATInterface(ctx, "network.RemoveNATAddresses", account, id, remove)
 	return eni, removed, err
 }
 
-// Delete deletes the interface of a NAT gateway. Its Elastic IPs stay allocated, routes to the gateway become
+// DeleteNATGateway deletes the interface of a NAT gateway. Its Elastic IPs stay allocated, routes to the gateway become
 // black holes, and its record stays for an hour. Calling it again has no effect.
-func (s NATService) Delete(ctx context.Context, account, id string) error {
-	return s.net.change(ctx, "network.DeleteNATGateway", account, func(tx *Tx) error {
+func (s *Service) DeleteNATGateway(ctx context.Context, account, id string) error {
+	return s.change(ctx, "network.DeleteNATGateway", account, func(tx *Tx) error {
 		g, err := getOwned(tx, tx.state().nats, id, read)
 		if err == nil {
 			tx.endNATGateway(*g, "")
@@ -251,34 +245,22 @@ func (tx *Tx) endNATGateway(g NATGateway, failure string) {
 // NATRowPrefix begins the keys of the rows of NAT gateways, for controllers that watch them.
 const NATRowPrefix = RowPrefix + string(tagNAT)
 
-// Live returns the NAT gateways of all accounts that have not ended, in no order. Config.CachedRecords must be 0.
-func (s NATService) Live() (all []*NATGateway) {
-	s.net.mu.RLock()
-	defer s.net.mu.RUnlock()
-	for _, row := range s.net.mu.state.nats.rows {
-		if row.v.Ended.IsZero() {
-			all = append(all, row.v)
-		}
-	}
-	return all
-}
-
-// On returns the gateways that have not ended and whose Host or ServedBy is a host, sorted by id.
-func (s NATService) On(ctx context.Context, host string) ([]*NATGateway, error) {
-	found, err := listedAt(ctx, s.net, string(tagNAT)+termOn, host, func(st *state) index { return st.natsOn })
+// NATGatewaysOn returns the gateways that have not ended and whose Host or ServedBy is a host, sorted by id.
+func (s *Service) NATGatewaysOn(ctx context.Context, host string) ([]*NATGateway, error) {
+	found, err := listedAt(ctx, s, string(tagNAT)+termOn, host, func(st *state) index { return st.natsOn })
 	if err != nil {
 		return nil, err
 	}
-	all, err := findAll(s.net, found, natTable)
+	all, err := findAll(s, found, natTable)
 	return slices.DeleteFunc(all, (*NATGateway).hasEnded), err
 }
 
 func (g *NATGateway) hasEnded() bool { return !g.Ended.IsZero() }
 
-// Place gives a gateway to a host, or to none. It does nothing if the gateway has changed since it was
+// PlaceNATGateway gives a gateway to a host, or to none. It does nothing if the gateway has changed since it was
 // observed.
-func (s NATService) Place(ctx context.Context, observed *NATGateway, host string) error {
-	return commitRows(ctx, s.net, "network.PlaceNAT", []string{rowName(tagNAT, observed.ID)}, func(tx *Tx) error {
+func (s *Service) PlaceNATGateway(ctx context.Context, observed *NATGateway, host string) error {
+	return commitRows(ctx, s, "network.PlaceNAT", []string{rowName(tagNAT, observed.ID)}, func(tx *Tx) error {
 		if g := *observed; unchanged(read(tx, tx.state().nats, g.ID), observed) {
 			g.Host = host
 			update(tx, tx.state().nats, g.ID, &g)
@@ -288,10 +270,10 @@ func (s NATService) Place(ctx context.Context, observed *NATGateway, host string
 	})
 }
 
-// Fail is like Delete, but leaves the gateway in the state failed with a message for its owner. It
+// FailNATGateway is like Delete, but leaves the gateway in the state failed with a message for its owner. It
 // does nothing if the gateway has changed since it was observed.
-func (s NATService) Fail(ctx context.Context, observed *NATGateway, message string) error {
-	return s.net.commit(ctx, "network.FailNATGateway", observed.Account, nil, func(tx *Tx) error {
+func (s *Service) FailNATGateway(ctx context.Context, observed *NATGateway, message string) error {
+	return s.commit(ctx, "network.FailNATGateway", observed.Account, nil, func(tx *Tx) error {
 		if unchanged(read(tx, tx.state().nats, observed.ID), observed) {
 			tx.endNATGateway(*observed, message)
 		}

@@ -38,7 +38,7 @@ func (r *Remote) HasResourceName() bool {
 // vniDigits returns the last six digits of a VPC's id, which are its VXLAN network identifier.
 func vniDigits(vpc string) string { return vpc[max(0, len(vpc)-6):] }
 
-// newOverlayID returns an id for a VPC or a peering whose VNIs are free. The caller must not hold s.mu.
+// newOverlayID returns an id for a VPC or a peering whose VNIs are free. The caller must not hold h.mu.
 func newOverlayID(ctx context.Context, s *Service, kind ids.Kind) (string, error) {
 	for {
 		id := ids.New(kind)
@@ -103,10 +103,10 @@ func (st *state) peeringVNI(p *Peering, vpc string) (own, peer int) {
 // AddRemote adds to d what a host of a cluster needs. elsewhere returns the address of the other host that has an
 // endpoint (see [Service.DesiredFor]), and hosts the address of another host by its id. Both return the zero value if
 // there is no such host, and must not call the Service.
-func (s *Service) AddRemote(d *Desired, elsewhere func(Key) netip.Addr, hosts func(id string) netip.Addr) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	st := s.mu.state
+func (h HostView) AddRemote(d *Desired, elsewhere func(Key) netip.Addr, hosts func(id string) netip.Addr) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	st := h.mu.state
 	locate := func(k slot) Remote {
 		r := Remote{nic: st.nics.compact(k)}
 		switch n := r.nic.template; {

@@ -13,9 +13,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// PeeringService manages VPC peering connections.
-type PeeringService struct{ net *Service }
-
 // Anybody may request a peering with any VPC. Until the owner accepts, the request therefore writes no row of that VPC,
 // counts only against the requester's quotas, and has an outcome that does not depend on the VPC's blocks.
 
@@ -57,29 +54,6 @@ func (p *Peering) accounts() [2]string {
 
 func peeringTable(st *state) *table[Peering] { return st.peerings }
 
-// List returns the peerings of which an account is the requester or the accepter.
-func (s PeeringService) List(account string) []*Peering {
-	s.net.rlockWith(only(account))
-	defer s.net.mu.RUnlock()
-	st := s.net.mu.state
-	return append(st.peerings.of(account), st.peerings.pick(st.offeredTo.ids(account))...)
-}
-
-// Get returns a peering of which an account is the requester or the accepter, or nil.
-func (s PeeringService) Get(account, id string) *Peering {
-	if p := lookUp(s.net, id, peeringTable); p.visibleTo(account) {
-		return p
-	}
-	return nil
-}
-
-// Between returns the active peering of two VPCs, or nil.
-func (s PeeringService) Between(a, b string) *Peering {
-	s.net.rlockWith(ownerOf(s.net, a, vpcTable))
-	defer s.net.mu.RUnlock()
-	return s.net.mu.state.peeringBetween(a, b)
-}
-
 func (st *state) peeringBetween(a, b string) *Peering {
 	for id := range st.inVPC.peerings.ids(a) {
 		if p := st.peerings.get(id); p.State == PeeringActive && p.OtherVPC(a) == b {
@@ -102,14 +76,16 @@ func (st *state) peerAccounts(vpc string) (all []string) {
 	return all
 }
 
-// ReferringTo returns the active peerings whose other VPC has a rule that refers to g.
-func (s PeeringService) ReferringTo(g *Group) []*Peering {
-	s.net.rlockWith(func(st *state) []string { return append(st.peerAccounts(g.VPC), g.Account) })
-	defer s.net.mu.RUnlock()
-	st := s.net.mu.state
+// PeeringsReferringTo returns the active peerings whose other VPC has a rule that refers to g.
+func (s *Service) PeeringsReferringTo(g *Group) ([]*Peering, error) {
+	defer s.mu.RUnlock()
+	if err := s.rlockLoaded(func(st *state) []string { return append(st.peerAccounts(g.VPC), g.Account) }); err != nil {
+		return nil, err
+	}
+	st := s.mu.state
 	return slices.DeleteFunc(st.acceptedPeerings(g.VPC), func(p *Peering) bool {
 		return st.peerReferrers.count(p.OtherVPC(g.VPC)+"/"+g.ID) == 0
-	})
+	}), nil
 }
 
 // visiblePeering returns a peering of the account. The commit fails if the peering changes meanwhile.
@@ -152,22 +128,22 @@ type PeeringSpec struct {
 	Tags         tags.Set
 }
 
-// Create requests a peering. As at AWS, the peering has the state PeeringFailed if the other account has no such
+// CreatePeering requests a peering. As at AWS, the peering has the state PeeringFailed if the other account has no such
 // VPC or if two VPCs of one account overlap, and a repeated request returns the peering that is pending or active.
-func (s PeeringService) Create(ctx context.Context, account string, spec PeeringSpec) (p *Peering, err error) {
+func (s *Service) CreatePeering(ctx context.Context, account string, spec PeeringSpec) (p *Peering, err error) {
 	peerAccount := cmp.Or(spec.PeerAccount, account)
 	if len(peerAccount) != 12 || strings.Trim(peerAccount, "0123456789") != "" {
 		return nil, invalid("Value (%s) for parameter peerOwnerId is invalid.", errs.Clip(peerAccount))
 	}
-	id, err := newOverlayID(ctx, s.net, ids.Peering)
+	id, err := newOverlayID(ctx, s, ids.Peering)
 	if err != nil {
 		return nil, err
 	}
-	peer, err := find(s.net, spec.PeerVPC, vpcTable)
+	peer, err := find(s, spec.PeerVPC, vpcTable)
 	if err != nil {
 		return nil, err
 	}
-	err = s.net.change(ctx, "network.CreatePeering", account, func(tx *Tx) error {
+	err = s.change(ctx, "network.CreatePeering", account, func(tx *Tx) error {
 		st := tx.state()
 		vpc, err := tx.ownVPC(spec.VPC)
 		if err := cmp.Or(err, checkID(ids.VPC, spec.PeerVPC)); err != nil {
@@ -202,7 +178,7 @@ func (s PeeringService) Create(ctx context.Context, account string, spec Peering
 		if err := st.checkNotPeered(p); err != nil {
 			return err
 		}
-		return tx.quota(account, quotaRequests, pending, s.net.limit.PeeringRequests,
+		return tx.quota(account, quotaRequests, pending, s.limit.PeeringRequests,
 			"OutstandingVpcPeeringConnectionLimitExceeded",
 			"The maximum number of outstanding VPC peering connection requests has been reached.")
 	})
@@ -273,15 +249,15 @@ func (tx *Tx) offeredPeering(id, verb string) (*Peering, error) {
 	return p, err
 }
 
-// Accept activates a peering and returns it. It fails if the VPCs overlap. Calling it again has no effect.
-func (s PeeringService) Accept(ctx context.Context, account, id string) (p *Peering, err error) {
+// AcceptPeering activates a peering and returns it. It fails if the VPCs overlap. Calling it again has no effect.
+func (s *Service) AcceptPeering(ctx context.Context, account, id string) (p *Peering, err error) {
 	requester := func(st *state) []string {
 		if p := st.peerings.get(id); p.visibleTo(account) && p.State == PeeringPending {
 			return []string{p.Account}
 		}
 		return nil
 	}
-	err = changeWithPeers(ctx, s.net, "network.AcceptPeering", account, requester, func(tx *Tx) (err error) {
+	err = changeWithPeers(ctx, s, "network.AcceptPeering", account, requester, func(tx *Tx) (err error) {
 		st := tx.state()
 		if p, err = tx.offeredPeering(id, "accept"); err != nil || p.State == PeeringActive {
 			return err
@@ -293,7 +269,7 @@ func (s PeeringService) Accept(ctx context.Context, account, id string) (p *Peer
 			return fail("CidrConflict", "The peering %s cannot be accepted: the CIDR blocks of the VPCs overlap.", id)
 		}
 		for _, vpc := range []string{p.VPC, p.PeerVPC} {
-			if len(st.acceptedPeerings(vpc)) >= s.net.limit.PeeringsPerVPC {
+			if len(st.acceptedPeerings(vpc)) >= s.limit.PeeringsPerVPC {
 				return exceeded("ActiveVpcPeeringConnectionPerVpcLimitExceeded",
 					"The VPC %s has the maximum number of active peering connections.", vpc)
 			}
@@ -305,9 +281,9 @@ func (s PeeringService) Accept(ctx context.Context, account, id string) (p *Peer
 	return p, err
 }
 
-// Reject rejects a pending request.
-func (s PeeringService) Reject(ctx context.Context, account, id string) error {
-	return s.net.change(ctx, "network.RejectPeering", account, func(tx *Tx) error {
+// RejectPeering rejects a pending request.
+func (s *Service) RejectPeering(ctx context.Context, account, id string) error {
+	return s.change(ctx, "network.RejectPeering", account, func(tx *Tx) error {
 		p, err := tx.offeredPeering(id, "reject")
 		if err != nil {
 			return err
@@ -317,10 +293,10 @@ func (s PeeringService) Reject(ctx context.Context, account, id string) error {
 	})
 }
 
-// Delete ends an active peering for either side, or withdraws the account's request. Routes to the peering
+// DeletePeering ends an active peering for either side, or withdraws the account's request. Routes to the peering
 // become black holes, and rules that refer to groups across it become stale. Calling it again has no effect.
-func (s PeeringService) Delete(ctx context.Context, account, id string) error {
-	return s.net.change(ctx, "network.DeletePeering", account, func(tx *Tx) error {
+func (s *Service) DeletePeering(ctx context.Context, account, id string) error {
+	return s.change(ctx, "network.DeletePeering", account, func(tx *Tx) error {
 		p, err := tx.visiblePeering(id)
 		switch {
 		case err != nil || p.State == PeeringDeleted:
@@ -335,10 +311,10 @@ func (s PeeringService) Delete(ctx context.Context, account, id string) error {
 	})
 }
 
-// SetDNS sets ResolveDNS and PeerResolveDNS of an active peering, unless they are nil. An account may set only
+// SetPeeringDNS sets ResolveDNS and PeerResolveDNS of an active peering, unless they are nil. An account may set only
 // the option of its own side.
-func (s PeeringService) SetDNS(ctx context.Context, account, id string, requester, accepter *bool) error {
-	return s.net.change(ctx, "network.SetPeeringDNS", account, func(tx *Tx) error {
+func (s *Service) SetPeeringDNS(ctx context.Context, account, id string, requester, accepter *bool) error {
+	return s.change(ctx, "network.SetPeeringDNS", account, func(tx *Tx) error {
 		p, err := tx.visiblePeering(id)
 		switch {
 		case err != nil:

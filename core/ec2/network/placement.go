@@ -41,26 +41,26 @@ func (p Placement) entries(tag byte, id string, hosts ...string) []controlstore.
 	return []controlstore.Entry{{ID: id, Terms: terms}, {ID: text, Terms: []string{string(tag) + termPlacements}}}
 }
 
-// Unsettled returns the gateways that have not ended and for whose placement settled returns false. If there are any,
-// load is the number of all gateways by host.
-func (s NATService) Unsettled(
+// UnsettledNATGateways returns the gateways that have not ended and for whose placement settled returns false. If there
+// are any, load is the number of all gateways by host.
+func (s *Service) UnsettledNATGateways(
 	ctx context.Context, settled func(Placement) bool,
 ) (due []*NATGateway, load map[string]int, err error) {
-	if s.net.index == nil {
-		return unsettledAmong(s.Live(), settled)
+	if s.index == nil {
+		return unsettledAmong(s.Hosts.NATGateways(), settled)
 	}
-	due, load, err = unsettledInIndex(ctx, s.net, tagNAT, natTable, settled)
+	due, load, err = unsettledInIndex(ctx, s, tagNAT, natTable, settled)
 	return slices.DeleteFunc(due, (*NATGateway).hasEnded), load, err
 }
 
-// Unsettled is like [NATService.Unsettled].
-func (s FrontendService) Unsettled(
+// UnsettledFrontends is like [Service.UnsettledNATGateways].
+func (s *Service) UnsettledFrontends(
 	ctx context.Context, settled func(Placement) bool,
 ) (due []*Frontend, load map[string]int, err error) {
-	if s.net.index == nil {
-		return unsettledAmong(s.All(), settled)
+	if s.index == nil {
+		return unsettledAmong(s.Hosts.Frontends(), settled)
 	}
-	return unsettledInIndex(ctx, s.net, tagFrontend, frontendTable, settled)
+	return unsettledInIndex(ctx, s, tagFrontend, frontendTable, settled)
 }
 
 func unsettledAmong[P interface{ Placement() Placement }](

@@ -14,9 +14,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// PrefixListService manages managed prefix lists.
-type PrefixListService struct{ net *Service }
-
 // The most entries of a prefix list, and the number of its versions that are kept, as at AWS.
 const (
 	maxListEntries  = 1000
@@ -71,18 +68,18 @@ func (tx *Tx) referToList(user, list string) {
 	}
 }
 
-// ofS3 returns the prefix list of S3, which has no row. The caller holds s.mu.
-func (s PrefixListService) ofS3() *PrefixList {
+// s3PrefixList returns the prefix list of S3, which has no row. The caller holds s.mu.
+func (s *Service) s3PrefixList() *PrefixList {
 	return &PrefixList{
-		ID: S3PrefixList, Account: "AWS", Name: s.net.Endpoints.ServiceName(), State: "create-complete",
-		Entries: s.net.mu.state.prefixListEntries(S3PrefixList),
+		ID: S3PrefixList, Account: "AWS", Name: s.S3ServiceName(), State: "create-complete",
+		Entries: s.mu.state.prefixListEntries(S3PrefixList),
 	}
 }
 
 // usableList returns a list that the account's rules and routes may refer to.
 func (tx *Tx) usableList(id string) (*PrefixList, error) {
 	if id == S3PrefixList {
-		return tx.s.PrefixLists.ofS3(), nil
+		return tx.s.s3PrefixList(), nil
 	}
 	return tx.ownList(id)
 }
@@ -94,26 +91,19 @@ func (tx *Tx) ownList(id string) (*PrefixList, error) {
 	return getOwned(tx, tx.state().prefixLists, id, read)
 }
 
-// List returns the prefix lists of an account and that of S3.
-func (s PrefixListService) List(account string) []*PrefixList {
-	s.net.rlockWith(only(account))
-	defer s.net.mu.RUnlock()
-	return append(s.net.mu.state.prefixLists.of(account), s.ofS3())
-}
-
-// Get returns a version of a list of the account or of S3's list. Nil means the current version.
-func (s PrefixListService) Get(account, id string, version *int64) (*PrefixList, error) {
-	defer s.net.mu.RUnlock()
-	if err := s.net.rlockLoaded(only(account)); err != nil {
+// PrefixList returns a version of a list of the account or of S3's list. Nil means the current version.
+func (s *Service) PrefixList(account, id string, version *int64) (*PrefixList, error) {
+	defer s.mu.RUnlock()
+	if err := s.rlockLoaded(only(account)); err != nil {
 		return nil, err
 	}
-	l := s.net.mu.state.prefixLists.get(id)
+	l := s.mu.state.prefixLists.get(id)
 	if id == S3PrefixList {
-		l = s.ofS3()
+		l = s.s3PrefixList()
 	} else if l == nil || l.Account != account {
 		return nil, cmp.Or(checkID(ids.PrefixList, id), ids.NotFound(ids.PrefixList, id))
 	}
-	return s.net.mu.state.listVersion(l, *cmp.Or(version, &l.Version))
+	return s.mu.state.listVersion(l, *cmp.Or(version, &l.Version))
 }
 
 func versionName(list string, version int64) string {
@@ -128,20 +118,6 @@ func (st *state) listVersion(l *PrefixList, version int64) (*PrefixList, error) 
 		return old, nil
 	}
 	return nil, invalid("The prefix list %s has no version %d.", l.ID, version)
-}
-
-// Users returns the ids of the account's groups and route tables that refer to a list.
-func (s PrefixListService) Users(account, id string) (users []string) {
-	s.net.rlockWith(only(account))
-	defer s.net.mu.RUnlock()
-	st := s.net.mu.state
-	for _, g := range st.groups.of(account) {
-		users = append(users, g.ID)
-	}
-	for _, t := range st.tables.of(account) {
-		users = append(users, t.ID)
-	}
-	return slices.DeleteFunc(users, func(user string) bool { return !st.listUsers.has(id, user) })
 }
 
 func (l *PrefixList) check() error {
@@ -170,11 +146,11 @@ func (l *PrefixList) check() error {
 	return nil
 }
 
-// Create creates a list with the Name, IPv6, MaxEntries and Entries of l.
-func (s PrefixListService) Create(
+// CreatePrefixList creates a list with the Name, IPv6, MaxEntries and Entries of l.
+func (s *Service) CreatePrefixList(
 	ctx context.Context, account string, l PrefixList, tagged tags.Set, tok idempotency.Token,
 ) (*PrefixList, error) {
-	id, err := s.net.createIdempotent(ctx, "network.CreatePrefixList", account, tok, func(tx *Tx) (string, error) {
+	id, err := s.createIdempotent(ctx, "network.CreatePrefixList", account, tok, func(tx *Tx) (string, error) {
 		lists := tx.state().prefixLists
 		l.ID, l.Account, l.Created, l.Version, l.State = ids.New(ids.PrefixList), account, tx.now, 1, "create-complete"
 		create(tx, lists, l.ID, &l)
@@ -182,13 +158,13 @@ func (s PrefixListService) Create(
 		if err := l.check(); err != nil {
 			return l.ID, err
 		}
-		return l.ID, tx.quota(account, quotaLists, lists.byAccount.count(account), s.net.limit.PrefixLists,
+		return l.ID, tx.quota(account, quotaLists, lists.byAccount.count(account), s.limit.PrefixLists,
 			"PrefixListLimitExceeded", "The maximum number of prefix lists has been reached.")
 	})
 	if err != nil {
 		return nil, err
 	}
-	return s.Get(account, id, nil)
+	return s.PrefixList(account, id, nil)
 }
 
 // PrefixListChange says what to change in a prefix list. Nil fields stay as they are.
@@ -202,11 +178,11 @@ type PrefixListChange struct {
 	Restore        *int64 // the version whose entries replace the current entries
 }
 
-// Modify changes a prefix list and returns it. It fails if a group or a route table that refers to the list
+// ModifyPrefixList changes a prefix list and returns it. It fails if a group or a route table that refers to the list
 // would exceed its quota, or if a route would get a destination that CreateRoute refuses.
-func (s PrefixListService) Modify(ctx context.Context, account, id string, c PrefixListChange) (*PrefixList, error) {
+func (s *Service) ModifyPrefixList(ctx context.Context, account, id string, c PrefixListChange) (*PrefixList, error) {
 	var l PrefixList
-	return &l, s.net.change(ctx, "network.ModifyPrefixList", account, func(tx *Tx) error {
+	return &l, s.change(ctx, "network.ModifyPrefixList", account, func(tx *Tx) error {
 		old, err := tx.ownList(id)
 		if err != nil {
 			return err
@@ -286,9 +262,9 @@ func (tx *Tx) checkListUsers(id string, grown bool) error {
 	return nil
 }
 
-// Delete deletes a list with all its versions and returns it. It fails if a rule or a route refers to it.
-func (s PrefixListService) Delete(ctx context.Context, account, id string) (l *PrefixList, err error) {
-	err = s.net.change(ctx, "network.DeletePrefixList", account, func(tx *Tx) (err error) {
+// DeletePrefixList deletes a list with all its versions and returns it. It fails if a rule or a route refers to it.
+func (s *Service) DeletePrefixList(ctx context.Context, account, id string) (l *PrefixList, err error) {
+	err = s.change(ctx, "network.DeletePrefixList", account, func(tx *Tx) (err error) {
 		st := tx.state()
 		if l, err = tx.ownList(id); err != nil {
 			return err

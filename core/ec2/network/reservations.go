@@ -9,9 +9,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// ReservationService manages CIDR reservations.
-type ReservationService struct{ net *Service }
-
 // reservations are those of one subnet. They do not overlap.
 type reservations []*Reservation
 
@@ -60,19 +57,12 @@ func (all reservations) pickPrefix(block netip.Prefix, bits int, free func(netip
 	return p
 }
 
-// List returns the CIDR reservations of a subnet of any account.
-func (s ReservationService) List(subnet string) []*Reservation {
-	s.net.rlockWith(ownerOf(s.net, subnet, subnetTable))
-	defer s.net.mu.RUnlock()
-	return s.net.mu.state.reservationsOf(subnet)
-}
-
-// Create stores r with a new ID. Addresses of the range that are assigned already stay assigned.
-func (s ReservationService) Create(
+// CreateReservation stores r with a new ID. Addresses of the range that are assigned already stay assigned.
+func (s *Service) CreateReservation(
 	ctx context.Context, account string, r Reservation, tagged tags.Set,
 ) (*Reservation, error) {
 	r.ID, r.Account = ids.New(ids.CIDRReservation), account
-	return &r, s.net.change(ctx, "network.CreateReservation", account, func(tx *Tx) error {
+	return &r, s.change(ctx, "network.CreateReservation", account, func(tx *Tx) error {
 		st := tx.state()
 		sub, err := getOwned(tx, st.subnets, r.Subnet, read)
 		if err != nil {
@@ -85,7 +75,7 @@ func (s ReservationService) Create(
 			return invalid("The CIDR '%s' does not fall within the subnet's address range", r.CIDR)
 		case others.overlap(r.CIDR):
 			return invalid("The CIDR '%s' conflicts with another reservation", r.CIDR)
-		case len(others) >= s.net.limit.ReservationsPerSubnet:
+		case len(others) >= s.limit.ReservationsPerSubnet:
 			return exceeded("SubnetCidrReservationLimitExceeded",
 				"The maximum number of subnet CIDR reservations has been reached.")
 		}
@@ -96,9 +86,9 @@ func (s ReservationService) Create(
 	})
 }
 
-// Delete deletes a CIDR reservation and returns it.
-func (s ReservationService) Delete(ctx context.Context, account, id string) (r *Reservation, err error) {
-	err = s.net.change(ctx, "network.DeleteReservation", account, func(tx *Tx) (err error) {
+// DeleteReservation deletes a CIDR reservation and returns it.
+func (s *Service) DeleteReservation(ctx context.Context, account, id string) (r *Reservation, err error) {
+	err = s.change(ctx, "network.DeleteReservation", account, func(tx *Tx) (err error) {
 		r, err = getOwned(tx, tx.state().reservations, id, read)
 		drop(tx, tx.state().reservations, id)
 		tx.untag(id)

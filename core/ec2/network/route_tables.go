@@ -8,27 +8,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// RouteTables returns the route tables of an account.
-func (s *Service) RouteTables(account string) []*RouteTable {
-	s.rlockWith(only(account))
-	defer s.mu.RUnlock()
-	return s.mu.state.tables.of(account)
-}
-
-// TableAssociations returns the subnets that are explicitly associated with a route table.
-func (s *Service) TableAssociations(id string) []*Subnet {
-	s.rlockWith(ownerOf(s, id, func(st *state) *table[RouteTable] { return st.tables }))
-	defer s.mu.RUnlock()
-	return s.mu.state.subnets.pick(s.mu.state.withTable.ids(id))
-}
-
-// TargetExists reports whether the target of a route exists. If not, the route is a black hole.
-func (s *Service) TargetExists(vpc string, r *Route) bool {
-	s.rlockWith(ownerOf(s, vpc, vpcTable))
-	defer s.mu.RUnlock()
-	return s.mu.state.resolveRoute(vpc, r).Kind != TargetBlackhole
-}
-
 // CreateRouteTable creates a route table that has only the local routes.
 func (s *Service) CreateRouteTable(
 	ctx context.Context, account, vpc string, tagged tags.Set, tok idempotency.Token,

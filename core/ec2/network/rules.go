@@ -228,15 +228,15 @@ func (tx *Tx) setPeerGroup(g *Group, r *Rule, spec *RuleSpec) error {
 }
 
 // IsStale reports whether a rule of g refers to a group of another VPC that is deleted or no longer peered.
-func (s PeeringService) IsStale(g *Group, r *Rule) bool {
-	s.net.rlockWith(func(st *state) []string {
+func (s *Service) IsStale(g *Group, r *Rule) (bool, error) {
+	err := s.rlockLoaded(func(st *state) []string {
 		if st.peeringBetween(g.VPC, r.GroupVPC) == nil {
 			return []string{g.Account}
 		}
 		return []string{g.Account, r.GroupAccount}
 	})
-	defer s.net.mu.RUnlock()
-	return s.net.mu.state.isStale(g, r)
+	defer s.mu.RUnlock()
+	return err == nil && s.mu.state.isStale(g, r), err
 }
 
 func (st *state) isStale(g *Group, r *Rule) bool {

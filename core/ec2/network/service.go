@@ -118,15 +118,8 @@ const maxZones = 16
 type Service struct {
 	Excluded Exclusions
 
-	NAT          NATService
-	Frontends    FrontendService
-	Relays       RelayConfig
-	Peerings     PeeringService
-	PrefixLists  PrefixListService
-	Endpoints    EndpointService
-	Reservations ReservationService
-	IPv6         IPv6Service
-	FlowLogs     FlowLogService
+	Relays RelayConfig
+	Hosts  HostView
 
 	store kv.Store
 	log   *slog.Logger
@@ -137,14 +130,17 @@ type Service struct {
 	index           *controlstore.Index // nil unless Config.CachedRecords is set
 	private, public *picker
 
-	mu struct {
-		sync.RWMutex
-		state   *state
-		applied kv.Index      // last commit that state includes
-		changed chan struct{} // closed and replaced when the network changes
-		version uint64        // number of changes of the network
-		journal journal
-	}
+	mu *memory
+}
+
+// memory is what a Service has in memory, with its lock.
+type memory struct {
+	sync.RWMutex
+	state   *state
+	applied kv.Index      // last commit that state includes
+	changed chan struct{} // closed and replaced when the network changes
+	version uint64        // number of changes of the network
+	journal journal
 }
 
 // Open reads the rows of the network and then follows the store.
@@ -156,9 +152,8 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	s := &Service{store: c.Store, log: c.Logger, conf: c, limit: c.Limits, private: newPicker(), public: newPicker()}
-	s.NAT.net, s.Peerings.net, s.PrefixLists.net, s.Endpoints.net, s.Reservations.net, s.IPv6.net = s, s, s, s, s, s
-	s.FlowLogs.net, s.Frontends.net, s.Relays = s, s, s.conf.relays()
-	s.mu.changed = make(chan struct{})
+	s.mu = &memory{changed: make(chan struct{})}
+	s.Hosts, s.Relays = HostView{s.mu, &s.conf}, c.relays()
 	var err error
 	s.rows, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{
 		Prefix: RowPrefix, What: "networks", Load: s.load, Apply: s.apply,
@@ -234,11 +229,13 @@ func (s *Service) Hostname(nic *Interface) string {
 }
 
 // PrivateDomain returns the domain of private host names.
-func (s *Service) PrivateDomain() string {
-	if s.conf.Region == "us-east-1" {
+func (s *Service) PrivateDomain() string { return s.conf.privateDomain() }
+
+func (c *Config) privateDomain() string {
+	if c.Region == "us-east-1" {
 		return "ec2.internal"
 	}
-	return s.conf.Region + ".compute.internal"
+	return c.Region + ".compute.internal"
 }
 
 // PublicName returns the host name of a public address in a VPC, or an empty string if it has none. As on EC2, the
@@ -252,56 +249,6 @@ func (s *Service) PublicName(v *VPC, a netip.Addr) string {
 		return a.String()
 	}
 	return ""
-}
-
-// lookUp is like find, for reads that return no error. See [Service.Hold].
-func lookUp[T any](s *Service, id string, in func(*state) *table[T]) *T {
-	v, err := find(s, id, in)
-	if err != nil {
-		s.log.Error("network row is unreadable", "err", err)
-	}
-	return v
-}
-
-// listOwned returns the records of an account, sorted by id.
-func listOwned[T any](s *Service, account string, t func(*state) *table[T]) []*T {
-	s.rlockWith(only(account))
-	defer s.mu.RUnlock()
-	return t(s.mu.state).of(account)
-}
-
-// Interface returns an interface of any account, or nil if there is none.
-func (s *Service) Interface(id string) *Interface {
-	return lookUp(s, id, interfaceTable)
-}
-
-// Group returns a security group of any account, or nil if there is none.
-func (s *Service) Group(id string) *Group {
-	return lookUp(s, id, groupTable)
-}
-
-// Subnet returns a subnet of any account, or nil if there is none.
-func (s *Service) Subnet(id string) *Subnet {
-	return lookUp(s, id, subnetTable)
-}
-
-// VPC returns a VPC of any account, or nil if there is none.
-func (s *Service) VPC(id string) *VPC {
-	return lookUp(s, id, vpcTable)
-}
-
-// AttachedTo returns the interfaces of an account's instance, sorted by device index.
-func (s *Service) AttachedTo(account, instance string) []*Interface {
-	s.rlockWith(only(account))
-	defer s.mu.RUnlock()
-	return slices.DeleteFunc(s.mu.state.interfacesOf(instance), func(n *Interface) bool { return n.Account != account })
-}
-
-// InterfacesOf is like AttachedTo, for the agent of a host: Config.CachedRecords must be 0.
-func (s *Service) InterfacesOf(instance string) []*Interface {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.state.interfacesOf(instance)
 }
 
 func (st *state) interfacesOf(instance string) []*Interface {

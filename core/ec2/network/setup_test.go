@@ -133,8 +133,8 @@ func audit(t testing.TB, s *Service) {
 		if _, err := st.put(it.Key(), it.Value(), it.Revision()); err != nil {
 			t.Fatal(err)
 		}
-		if tag == tagInterface && !slices.Equal(schema.Encode(s.Interface(id)), it.Value()) {
-			t.Errorf("the memory has %+v, want the row %q", s.Interface(id), it.Value())
+		if tag == tagInterface && !slices.Equal(schema.Encode(must(s.AnyInterface(id))), it.Value()) {
+			t.Errorf("the memory has %+v, want the row %q", must(s.AnyInterface(id)), it.Value())
 		}
 	}
 	testutil.Must(t, it.Close())
@@ -165,7 +165,7 @@ func audit(t testing.TB, s *Service) {
 		}
 	}
 	for account := range st.defaults.rows {
-		defer testutil.MustGet(s.Hold(account))(t).Release()
+		defer testutil.MustGet(s.Account(account))(t).Release()
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/core/resource/accountcache"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -72,7 +73,7 @@ func listed(ctx context.Context, s *Service, term string) ([]string, error) {
 	s.mu.RLock()
 	applied := s.mu.applied
 	s.mu.RUnlock()
-	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, accountcache.LoadTimeout)
 	defer cancel()
 	found, err := s.index.IDs(ctx, applied, term)
 	return found, controlstore.Failed("network.Index", err)
@@ -88,7 +89,7 @@ func find[T any](s *Service, id string, in func(*state) *table[T]) (*T, error) {
 	if v != nil || id == "" || s.index == nil {
 		return v, nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), loadTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), accountcache.LoadTimeout)
 	defer cancel()
 	row, err := s.conf.Replica.Get(ctx, kv.Control, rowKey(t.tag, id))
 	if errors.Is(err, kv.ErrNotFound) || errors.Is(err, kv.ErrTooLarge) {

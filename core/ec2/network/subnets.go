@@ -19,20 +19,6 @@ type SubnetSpec struct {
 	Tags   tags.Set
 }
 
-// Subnets returns the subnets of an account.
-func (s *Service) Subnets(account string) []*Subnet {
-	s.rlockWith(only(account))
-	defer s.mu.RUnlock()
-	return s.mu.state.subnets.of(account)
-}
-
-// FreeAddresses returns the number of free addresses in a subnet.
-func (s *Service) FreeAddresses(sub *Subnet) int {
-	s.rlockWith(only(sub.Account))
-	defer s.mu.RUnlock()
-	return usable(sub.CIDR) - len(s.mu.state.nics.inSubnet.of(sub.ID).addresses)
-}
-
 // Zone returns the zone of a new subnet, given by name or id.
 func (s *Service) Zone(name, id string) (Zone, error) {
 	var names []string

@@ -219,3 +219,6 @@ func countFunc[T any](items []T, match func(T) bool) (n int) {
 	}
 	return n
 }
+
+// ownerOf returns the account of a record that exists.
+func (t *table[T]) ownerOf(id string) string { return t.owner(t.get(id)) }

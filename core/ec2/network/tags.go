@@ -26,8 +26,11 @@ func (s *Service) TagRow(v kv.View, account, id string) ([]byte, bool, error) {
 	if err == nil && k == ids.SecurityGroupRule {
 		_, owner, err = st.groups.rowOf(v, owner)
 	}
-	if k == ids.Peering && s.Peerings.Get(account, id) != nil { // each side has tags of its own
-		owner = account
+	if err == nil && k == ids.Peering { // each side has tags of its own
+		var p *Peering
+		if p, err = find(s, id, peeringTable); p.visibleTo(account) {
+			owner = account
+		}
 	}
 	switch {
 	case errors.Is(err, kv.ErrNotFound), err == nil && owner != account:

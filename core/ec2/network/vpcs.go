@@ -60,24 +60,6 @@ func (v *VPC) Blocks() []netip.Prefix {
 	return blocks
 }
 
-// VPCs returns the VPCs of an account.
-func (s *Service) VPCs(account string) []*VPC {
-	s.rlockWith(only(account))
-	defer s.mu.RUnlock()
-	return s.mu.state.vpcs.of(account)
-}
-
-// DefaultVPC returns the default VPC of an account, or nil if it has none.
-func (s *Service) DefaultVPC(account string) *VPC {
-	s.rlockWith(only(account))
-	defer s.mu.RUnlock()
-	d := s.mu.state.defaults.get(account)
-	if d == nil {
-		return nil
-	}
-	return s.mu.state.vpcs.get(d.VPC)
-}
-
 // CreateVPC creates a VPC.
 func (s *Service) CreateVPC(ctx context.Context, account string, spec VPCSpec) (*VPC, error) {
 	if err := checkVPCRange(spec.CIDR); err != nil {

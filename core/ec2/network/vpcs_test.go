@@ -89,9 +89,9 @@ func TestInvalidSubnetsAreRefused(t *testing.T) {
 		"absent VPC": {SubnetSpec{VPC: "vpc-00000000000000000", CIDR: prefix("10.0.1.0/24")},
 			"InvalidVpcID.NotFound"},
 	} {
-		before := len(s.Subnets(alice))
+		before := len(s.of(alice).Subnets())
 		_, err := s.CreateSubnet(t.Context(), alice, c.spec)
-		if errs.ReasonOf(err) != c.code || len(s.Subnets(alice)) != before {
+		if errs.ReasonOf(err) != c.code || len(s.of(alice).Subnets()) != before {
 			t.Errorf("%s: got %v, want %s", name, err, c.code)
 		}
 	}
@@ -101,9 +101,9 @@ func TestInvalidSubnetsAreRefused(t *testing.T) {
 func TestRouteTableOperations(t *testing.T) {
 	s, ctx := open(t), t.Context()
 	sub := small(t, s)
-	vpc := s.VPC(sub.VPC)
+	vpc := must(s.AnyVPC(sub.VPC))
 	var gw *Gateway
-	for _, g := range s.Gateways(alice) {
+	for _, g := range s.of(alice).Gateways() {
 		if g.VPC == vpc.ID {
 			gw = g
 		}
@@ -116,9 +116,9 @@ func TestRouteTableOperations(t *testing.T) {
 	if same.ID != table.ID {
 		t.Errorf("the token made %s and %s", table.ID, same.ID)
 	}
-	other := s.Gateways(alice)[0]
+	other := s.of(alice).Gateways()[0]
 	if other.ID == gw.ID {
-		other = s.Gateways(alice)[1]
+		other = s.of(alice).Gateways()[1]
 	}
 	for name, c := range map[string]struct {
 		spec RouteSpec
@@ -141,7 +141,7 @@ func TestRouteTableOperations(t *testing.T) {
 	}
 	internet := func() bool {
 		nic := launch(t, s, InterfaceSpec{Subnet: sub.ID})
-		return reachesInternet(s.Desired([]string{nic.ID}))
+		return reachesInternet(must(s.Desired([]string{nic.ID})))
 	}
 	out := RouteSpec{Destination: anywhere4(), Gateway: gw.ID}
 	refused(t, s.ReplaceRoute(ctx, alice, table.ID, out), InvalidValue)
@@ -174,7 +174,7 @@ func TestRouteTableOperations(t *testing.T) {
 	refused(t, s.DeleteRouteTable(ctx, alice, table.ID), DependencyViolation)
 	testutil.Must(t, s.DeleteRouteTable(ctx, alice, vpc.MainTable))
 	audit(t, s)
-	if main == vpc.MainAssociate || s.VPC(vpc.ID).MainAssociate != main {
+	if main == vpc.MainAssociate || must(s.AnyVPC(vpc.ID)).MainAssociate != main {
 		t.Errorf("the association is %s", main)
 	}
 	testutil.Must(t, s.DeleteRoute(ctx, alice, table.ID, RouteSpec{Destination: anywhere4()}))
@@ -223,7 +223,7 @@ func TestDefaultACLIsAdopted(t *testing.T) {
 	s, ctx := open(t), t.Context()
 	sub := small(t, s)
 	closed := func() bool {
-		for _, a := range s.ACLs(alice) {
+		for _, a := range s.of(alice).ACLs() {
 			if a.ID == sub.ACL {
 				return countFunc(a.Entries, func(e ACLEntry) bool { return e.Allow && e.CIDR == anywhere4() }) < 2
 			}
@@ -280,12 +280,12 @@ func TestDHCPOptionsAreValidatedAndAssociated(t *testing.T) {
 	testutil.Must(t, err)
 	ntp, err := s.CreateDHCPOptions(ctx, alice, []DHCPOption{{"ntp-servers", []string{"10.0.0.1"}}}, nil)
 	testutil.Must(t, err)
-	vpc := s.DefaultVPC(alice)
+	vpc := s.of(alice).DefaultVPC()
 	testutil.Must(t, s.AssociateDHCPOptions(ctx, alice, ntp.ID, vpc.ID))
 	refused(t, s.AssociateDHCPOptions(ctx, alice, "dopt-00000000000000000", vpc.ID), "InvalidDhcpOptionID.NotFound")
 	testutil.Must(t, s.AssociateDHCPOptions(ctx, alice, own.ID, vpc.ID))
 	nic := launch(t, s, InterfaceSpec{})
-	if got := fmt.Sprint(s.Desired([]string{nic.ID}).VPCs[0].DHCP.Options); got !=
+	if got := fmt.Sprint(must(s.Desired([]string{nic.ID})).VPCs[0].DHCP.Options); got !=
 		"[{domain-name [example.com]} {domain-name-servers [AmazonProvidedDNS]}]" {
 		t.Errorf("the host is told %s", got)
 	}

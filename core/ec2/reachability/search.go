@@ -26,20 +26,24 @@ type search struct {
 	through, avoiding []string
 	home              *vpc // of the source, or of the destination if the source is a gateway
 	guest             Guest
-	unread            error // of an instance
 }
 
 func (s *Service) newSearch(ctx context.Context, account string, q *Query) (_ *search, err error) {
+	nets, err := s.cfg.Network.Account(account)
+	if err != nil {
+		return nil, err
+	}
+	defer nets.Release()
 	src, dst := q.addresses()
 	x := &search{query: q}
-	if x.from, err = s.terminal(ctx, account, q.Source, src); err == nil && q.Destination != "" {
-		x.to, err = s.terminal(ctx, account, q.Destination, dst)
+	if x.from, err = s.terminal(ctx, nets, account, q.Source, src); err == nil && q.Destination != "" {
+		x.to, err = s.terminal(ctx, nets, account, q.Destination, dst)
 	}
 	if err == nil && (x.from.kind == ids.VPCEndpoint || x.from.isGateway() && x.to.isGateway()) {
 		err = invalid("No connection can lead from %s to the destination.", q.Source)
 	}
 	running := map[string]bool{"": true} // as at AWS, an interface without an instance can be analyzed
-	for _, g := range s.cfg.Network.NAT.List(account) {
+	for _, g := range nets.NATGateways() {
 		running[g.ID] = g.Host != "" && g.ServedBy == g.Host
 	}
 	x.Tracer = New(Config{Network: s.cfg.Network, EndpointPort: s.cfg.EndpointPort, Account: account,
@@ -75,7 +79,7 @@ func (s *search) findHome(dst netip.Addr) bool {
 			}
 			return true
 		case s.from.isGateway() || s.to.isGateway():
-		case slices.Contains(s.to.vpcs, s.cfg.Network.VPCAt(dst)), slices.ContainsFunc(s.home.Network.Peerings,
+		case slices.Contains(s.to.vpcs, s.vpcAt(dst)), slices.ContainsFunc(s.home.Network.Peerings,
 			func(p netfw.Peering) bool { return slices.Contains(s.to.vpcs, p.Network) }):
 			return true
 		}
@@ -134,7 +138,8 @@ func (s *search) run(ctx context.Context) (Outcome, error) {
 					best = o
 				}
 				if work += 1 + o.hops(); work > maxHops {
-					return Outcome{Failure: "There are too many addresses to try. Specify the addresses in the path."}, nil
+					return Outcome{Failure: "There are too many addresses to try. Specify the addresses in the path."},
+						nil
 				}
 			}
 		}

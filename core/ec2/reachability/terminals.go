@@ -61,32 +61,34 @@ func (t *terminal) isGateway() bool {
 }
 
 // terminal looks up a resource of an account. Unless addr is the zero value, an instance or interface must have it.
-func (s *Service) terminal(ctx context.Context, account, id string, addr netip.Addr) (terminal, error) {
+func (s *Service) terminal(
+	ctx context.Context, nets *network.Account, account, id string, addr netip.Addr,
+) (terminal, error) {
 	kind, _ := ids.KindOf(id)
-	t, nets, found := terminal{id: id, kind: kind}, s.cfg.Network, false
+	t, found := terminal{id: id, kind: kind}, false
 	switch kind {
 	case ids.Instance:
 		if _, err := s.cfg.Instance(ctx, account, id); err != nil {
 			return t, err
 		}
-		t.interfaces, found = nets.AttachedTo(account, id), true
+		t.interfaces, found = nets.AttachedTo(id), true
 	case ids.NetworkInterface:
-		if n := nets.Interface(id); n != nil && n.Account == account {
+		if n := nets.Interface(id); n != nil {
 			t.interfaces, found = append(t.interfaces, n), true
 		}
 	case ids.InternetGateway:
-		for _, g := range nets.Gateways(account) {
+		for _, g := range nets.Gateways() {
 			if g.ID == id {
 				t.vpcs, found = strings.Fields(g.VPC), true
 			}
 		}
 	case ids.Peering:
-		p := nets.Peerings.Get(account, id)
+		p := nets.Peering(id)
 		if found = p != nil; found && p.State == network.PeeringActive {
 			t.vpcs = []string{p.VPC, p.PeerVPC}
 		}
 	case ids.VPCEndpoint:
-		if e := nets.Endpoints.Get(id); e != nil && e.Account == account {
+		if e := nets.Endpoint(id); e != nil {
 			t.vpcs, found = []string{e.VPC}, true
 		}
 	default:

@@ -1,6 +1,7 @@
 package reachability
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -39,6 +40,8 @@ type Tracer struct {
 	cfg  Config
 	vpcs map[string]*vpc
 	only string // unless empty, the one VPC that may be read
+
+	unread error // the first failure to read a record, which makes the results worthless
 }
 
 // New returns a Tracer.
@@ -68,14 +71,33 @@ func (t *Tracer) vpc(id string) *vpc {
 	if ok {
 		return v
 	}
-	nets := t.cfg.Network
-	if record := nets.VPC(id); record != nil && t.mayRead(record) {
-		if d := nets.Desired(nets.InterfaceIDs(record.Account, network.InVPC, id)); len(d.VPCs) > 0 {
-			v = indexVPC(dataplane.Translate(nets, &d.VPCs[0], nil))
-		}
+	record, err := t.cfg.Network.AnyVPC(id)
+	if record != nil && t.mayRead(record) {
+		v, err = t.readVPC(record)
 		t.vpcs[id] = v
 	}
+	t.unread = cmp.Or(t.unread, err)
 	return v
+}
+
+func (t *Tracer) readVPC(record *network.VPC) (*vpc, error) {
+	nets, err := t.cfg.Network.Account(record.Account)
+	if err != nil {
+		return nil, err
+	}
+	defer nets.Release()
+	d, err := t.cfg.Network.Desired(nets.InterfaceIDs(network.InVPC, record.ID))
+	if err != nil || len(d.VPCs) == 0 {
+		return nil, err
+	}
+	return indexVPC(dataplane.Translate(t.cfg.Network, &d.VPCs[0], nil)), nil
+}
+
+// vpcAt returns the id of the VPC that has a public address, or "".
+func (t *Tracer) vpcAt(a netip.Addr) string {
+	id, err := t.cfg.Network.VPCAt(a)
+	t.unread = cmp.Or(t.unread, err)
+	return id
 }
 
 func (t *Tracer) mayRead(v *network.VPC) bool {
@@ -118,7 +140,9 @@ func find[T any](m map[netip.Addr]T, a netip.Addr) T {
 }
 
 func (t *Tracer) nic(id string) *nic {
-	if record := t.cfg.Network.Interface(id); record != nil && t.vpc(record.VPC) != nil {
+	record, err := t.cfg.Network.AnyInterface(id)
+	t.unread = cmp.Or(t.unread, err)
+	if record != nil && t.vpc(record.VPC) != nil {
 		return t.vpc(record.VPC).byID[id]
 	}
 	return nil

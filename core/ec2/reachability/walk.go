@@ -275,7 +275,7 @@ func (w *walk) toInternet(n *nic, gateway Hop) {
 		if h.Src.Is4() {
 			h.Src = n.public(h.Src)
 		}
-		if w.pass(gateway); w.vpc(w.cfg.Network.VPCAt(h.Dst)) != nil {
+		if w.pass(gateway); w.vpc(w.vpcAt(h.Dst)) != nil {
 			w.fromInternet()
 		} else {
 			w.end(AtInternet, w.fromInternet)
@@ -285,7 +285,7 @@ func (w *walk) toInternet(n *nic, gateway Hop) {
 
 func (w *walk) fromInternet() {
 	h := &w.header
-	v := w.vpc(w.cfg.Network.VPCAt(h.Dst))
+	v := w.vpc(w.vpcAt(h.Dst))
 	if v == nil || find(v.byPublic, h.Dst) == nil {
 		w.drop(NoPublicDestination, Hop{})
 		return

@@ -94,7 +94,8 @@ func Open(ctx context.Context, cfg Config) (*Agent, error) {
 	counters, _ := driver.(usage.Counters)
 	context.AfterFunc(a.life, cfg.Recorder.Collect(a.whileOpen(usage.New(usage.Config{
 		Host: cfg.Host, Snapshot: a.inventory.Snapshot, Stats: cfg.Hypervisor.Stats, Counters: counters,
-		InterfacesOf: cfg.Network.InterfacesOf, Gateways: cfg.Network.NAT.Live, Record: cfg.Recorder.Record,
+		InterfacesOf: cfg.Network.Hosts.InterfacesOf, Gateways: cfg.Network.Hosts.NATGateways,
+		Record: cfg.Recorder.Record,
 		Logger: a.log,
 	}).Collect)))
 	return a, nil

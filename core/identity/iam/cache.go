@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/accountcache"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -25,7 +25,6 @@ const (
 	// DefaultCacheBytes is the default of Config.CacheBytes.
 	DefaultCacheBytes = 64 << 20
 
-	maxLoads    = 8                // accounts that are read at a time
 	readTimeout = 30 * time.Second // of a read of the replica, with the wait for the follower
 )
 
@@ -39,8 +38,6 @@ type cache struct {
 
 	rows       *controlstore.Follower
 	generation atomic.Uint64 // counts the changes of the directory; written under the lock
-	loaders    turns
-	slots      chan struct{} // has an element for each account that is being read
 	saveSoon   chan struct{} // asks for the times of last use to be stored
 
 	index struct {
@@ -73,11 +70,11 @@ func (c *cache) view(read func(context.Context, kv.View) error) error {
 func (c *cache) lock(account string) (*directory, error) {
 	c.RLock()
 	if d := c.dir; d.covers(account) {
-		d.residents[account].touch()
+		d.residents.Get(account).Touch()
 		return d, nil
 	}
 	c.RUnlock()
-	return c.loadAndLock(strings.Clone(account)) // the id may share memory with a request
+	return c.loadAndLock(account)
 }
 
 func (c *cache) loadAndLock(account string) (*directory, error) {
@@ -89,71 +86,61 @@ func (c *cache) loadAndLock(account string) (*directory, error) {
 	} else if err != nil {
 		return nil, unreadable(err)
 	}
-	done, err := c.loaders.take(ctx, account)
-	if err != nil {
-		return nil, unreadable(err)
-	}
-	defer done() // the account is not dropped before
-	for {
-		c.RLock()
-		if c.dir.covers(account) {
-			return c.dir, nil
-		}
+	for c.RLock(); !c.dir.covers(account); c.RLock() { // the follower may replace the directory meanwhile
+		d := c.dir
 		c.RUnlock()
-		if err := c.loadAccount(ctx, account); err != nil {
+		r, err := d.residents.Load(account)
+		if err != nil {
 			return nil, unreadable(err)
 		}
+		defer r.Unpin()
 	}
+	return c.dir, nil
 }
 
-// loadAccount adds an account to the directory, unless the follower replaces the directory meanwhile. The caller has
-// the account's turn among the loaders.
-func (c *cache) loadAccount(ctx context.Context, account string) error {
-	select {
-	case c.slots <- struct{}{}:
-		defer func() { <-c.slots }()
-	case <-ctx.Done():
-		return ctx.Err()
+// newDirectory returns a directory without accounts, which keeps itself within the limit of the cache.
+func (c *cache) newDirectory() *directory {
+	d := newDirectory(c.sealer)
+	d.residents = accountcache.Cache[rowSizes]{
+		Lock: c, Limit: c.limit, MaxWeight: min(max(c.limit/4, 1), 1<<20),
+		Keep: func(account string) bool { return account == d.root.Account },
+		Read: func(ctx context.Context, account string) (accountcache.Merge[rowSizes], error) {
+			return c.readAccount(ctx, d, account)
+		},
+		Drop: func(r *resident) { c.drop(d, r) },
 	}
-	c.Lock()
-	d := c.dir
-	d.missed[account] = nil
-	c.Unlock()
-	part, err := c.readAccount(account)
-	if err == nil {
-		err = c.rows.Await(ctx, part.since)
-	}
-	c.Lock()
-	defer c.Unlock()
-	for _, ev := range d.missed[account] {
-		if err == nil {
-			err = part.apply(ev)
-		}
-	}
-	if delete(d.missed, account); err == nil && d == c.dir && !d.covers(account) {
-		d.merge(part, account)
-		c.trim()
-	}
-	return err
+	return d
 }
 
-// readAccount returns a directory of one account, without AWS's policies and not compiled.
-func (c *cache) readAccount(account string) (*directory, error) {
+// readAccount reads an account into a directory of its own, without AWS's policies, for a merge into d.
+func (c *cache) readAccount(ctx context.Context, d *directory, account string) (accountcache.Merge[rowSizes], error) {
 	part := emptyDirectory(c.sealer)
-	part.limit, part.partial, part.detached = c.limit, true, true
-	return part, c.view(func(_ context.Context, v kv.View) error {
+	part.residents.Limit, part.partial, part.detached = c.limit, true, true
+	err := c.view(func(_ context.Context, v kv.View) error {
 		part.since = v.Index()
 		return part.readAccount(v, account)
 	})
+	if err != nil {
+		return nil, err
+	}
+	return func(r *resident, missed []kv.Event) (int, error) {
+		for _, ev := range missed {
+			if err := part.apply(ev); err != nil {
+				return 0, err
+			}
+		}
+		d.merge(part)
+		loaded := part.residents.Get(account)
+		r.Value = loaded.Value
+		return loaded.Weight(), nil
+	}, c.rows.Await(ctx, part.since)
 }
 
-// trim drops accounts while the directory is over its bound. The caller holds the lock.
-func (c *cache) trim() {
-	if !c.dir.trim(c.loaders.taken) {
-		return
-	}
+// drop removes an account from a directory. The caller holds the lock.
+func (c *cache) drop(d *directory, r *resident) {
+	d.drop(r)
 	c.generation.Add(1) // so that sessions let go of what was dropped
-	if len(c.dir.unsaved) >= maxUnsaved/2 {
+	if len(d.unsaved) >= maxUnsaved/2 {
 		select {
 		case c.saveSoon <- struct{}{}:
 		default:

@@ -93,14 +93,14 @@ func emptyDirectory(s *Sealer) *directory {
 		sealer: s, accounts: map[string]accountRecord{}, byCanon: map[string]string{}, owners: map[string]string{},
 		keys: map[string]keyRecord{}, creds: map[string]heldCredential{}, usage: map[string]*usage{},
 		byID: map[string]record{}, byARN: map[string]record{}, docs: map[Holder][]*policy.Document{},
-		stale: map[Holder]bool{}, residency: residency{residents: map[string]*resident{}},
+		stale: map[Holder]bool{},
 	}
 }
 
 // newDirectory returns a directory with the policies of AWS that are part of the program.
 func newDirectory(s *Sealer) *directory {
 	d := emptyDirectory(s)
-	d.missed, d.unsaved = map[string][]kv.Event{}, map[string]*usage{}
+	d.unsaved = map[string]*usage{}
 	for _, p := range awsPolicies() {
 		d.link(p)
 	}
@@ -392,7 +392,7 @@ func (d *directory) refresh(ids ...string) error {
 		}
 		p := d.principal(u)
 		p.AccessKeyID, p.usage = id, [2]*usage{d.usageOf(u.ID), d.usageOf(id)}
-		d.creds[id] = heldCredential{Credential{Secret: secret, Principal: p}, d.residents[k.Account]}
+		d.creds[id] = heldCredential{Credential{Secret: secret, Principal: p}, d.residents.Get(k.Account)}
 	}
 	return nil
 }

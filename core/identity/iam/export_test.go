@@ -7,6 +7,6 @@ func Entries(s *Service) int {
 	d := s.cache.dir
 	return len(d.accounts) + len(d.byCanon) + len(d.owners) + len(d.keys) + len(d.creds) + len(d.usage) +
 		len(d.signIns) + len(d.entities) + len(d.folded) + len(d.byID) + len(d.byARN) + len(d.policies) +
-		len(d.holders) + len(d.bounded) + len(d.docs) + len(d.residents) + len(d.queue) + len(d.missed) +
-		len(d.unsaved) + len(s.writers.byAccount) + len(s.cache.loaders.byAccount)
+		len(d.holders) + len(d.bounded) + len(d.docs) + d.residents.Len() +
+		len(d.unsaved) + len(s.writers.byAccount)
 }

@@ -35,8 +35,7 @@ func (c *cache) close() {
 // load replaces the directory with the rows of a snapshot. If the rows would fill more than a quarter of the cache, the
 // new directory has only the root's account.
 func (c *cache) load(it kv.Iterator, _ kv.Index) (err error) {
-	d, size := newDirectory(c.sealer), 0
-	d.limit = c.limit
+	d, size := c.newDirectory(), 0
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		if size += rowSize(it.Key(), it.Value()); c.limit > 0 && size > c.limit/4 {
 			d, err = c.readRoot()
@@ -57,8 +56,8 @@ func (c *cache) load(it kv.Iterator, _ kv.Index) (err error) {
 
 // readRoot returns a directory with the root's account and the rows of no account.
 func (c *cache) readRoot() (*directory, error) {
-	d := newDirectory(c.sealer)
-	d.limit, d.partial = c.limit, true
+	d := c.newDirectory()
+	d.partial = true
 	return d, c.view(func(_ context.Context, v kv.View) error {
 		d.since = v.Index()
 		err := errors.Join(d.readRow(v, rowRoot), d.readRow(v, rowVersion), d.readRows(v, rowAWSPolicy))
@@ -85,10 +84,7 @@ func (c *cache) apply(ev kv.Event) {
 		c.log.Error("account row is unreadable", "err", err)
 	}
 	d.compile()
-	for account, earlier := range d.missed {
-		d.missed[account] = append(earlier, ev)
-	}
-	c.trim()
+	d.residents.Applied(ev)
 }
 
 // update calls plan with the cache locked and commits the batch, unless the batch is empty. The directory has the

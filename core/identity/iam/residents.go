@@ -4,8 +4,8 @@ import (
 	"errors"
 	"maps"
 	"strings"
-	"sync/atomic"
 
+	"github.com/aureole-cloud/aureole/core/resource/accountcache"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -15,55 +15,35 @@ const maxUnsaved = 16384
 
 // residency says which accounts a directory has.
 type residency struct {
-	limit    int      // of size; with 0, the directory has all accounts and keeps no residents
 	partial  bool     // there may be other accounts than the residents
 	detached bool     // the directory is that of an account which is being loaded
 	since    kv.Index // the commit at which the rows were read
 
-	size      int
-	residents map[string]*resident
-	queue     []string              // the residents, in the order in which trim considers them
-	missed    map[string][]kv.Event // for each account that is being loaded, the commits since the load began
-	unsaved   map[string]*usage     // of dropped accounts, by id
+	residents accountcache.Cache[rowSizes] // without a limit, the directory has all accounts and keeps no residents
+	unsaved   map[string]*usage            // of dropped accounts, by id
 }
 
 // resident is an account that a directory has.
-type resident struct {
-	rows map[string]int // their sizes, by key
-	size int
-	used atomic.Bool // since trim last considered the account
-}
+type resident = accountcache.Account[rowSizes]
 
-// touch records a use. r may be nil.
-func (r *resident) touch() {
-	if r != nil && !r.used.Load() { // a write would make the cores contend for the cache line
-		r.used.Store(true)
-	}
-}
+// rowSizes has the results of rowSize for the rows of an account, by key.
+type rowSizes map[string]int
 
 // rowSize returns what a row counts for in Config.CacheBytes.
 func rowSize(row, value []byte) int { return len(row) + len(value) + 256 }
 
 // covers reports whether the directory has all rows of an account, which need not exist.
 func (d *directory) covers(account string) bool {
-	return !d.partial || d.residents[account] != nil || len(account) != accountLen
+	return !d.partial || d.residents.Get(account) != nil || len(account) != accountLen
 }
 
 // admit makes an account a resident.
 func (d *directory) admit(account string) *resident {
-	if d.residents[account] == nil {
-		account = strings.Clone(account)
-		d.residents[account], d.queue = &resident{rows: map[string]int{}}, append(d.queue, account)
+	r := d.residents.Admit(account)
+	if r.Value == nil {
+		r.Value = rowSizes{}
 	}
-	return d.residents[account]
-}
-
-// grow changes the size of a resident. An account counts for at most a quarter of the limit, and at most 1 MiB.
-// Otherwise a few large accounts would displace all others and each other, and be read again for each request.
-func (d *directory) grow(r *resident, by int) {
-	most := min(max(d.limit/4, 1), 1<<20)
-	d.size += min(r.size+by, most) - min(r.size, most)
-	r.size += by
+	return r
 }
 
 // accountOfRow returns the account that a row belongs to, or "". Without a value, the row is the one in the directory.
@@ -86,7 +66,7 @@ func (d *directory) accountOfRow(row, value []byte) string {
 
 // add is like put, but counts the row for its account, and skips the rows of accounts that the directory lacks.
 func (d *directory) add(row, value []byte, rev kv.Index) error {
-	if d.limit == 0 {
+	if d.residents.Limit == 0 {
 		return d.put(row, value, rev)
 	}
 	prefix, rest, _ := splitRow(row)
@@ -98,8 +78,8 @@ func (d *directory) add(row, value []byte, rev kv.Index) error {
 		return nil
 	case account != "":
 		r, size := d.admit(account), rowSize(row, value)
-		d.grow(r, size-r.rows[string(row)])
-		r.rows[string(row)] = size
+		d.residents.Grow(account, size-r.Value[string(row)])
+		r.Value[string(row)] = size
 	}
 	return d.put(row, value, rev)
 }
@@ -107,14 +87,14 @@ func (d *directory) add(row, value []byte, rev kv.Index) error {
 // discard undoes add.
 func (d *directory) discard(row []byte) {
 	prefix, rest, _ := splitRow(row)
-	switch r := d.residents[d.accountOfRow(row, nil)]; {
+	switch r := d.residents.Get(d.accountOfRow(row, nil)); {
 	case prefix == rowUsage:
 		delete(d.unsaved, rest)
 	case prefix == rowAWSPolicy && d.detached:
 		return
 	case r != nil:
-		d.grow(r, -r.rows[string(row)])
-		delete(r.rows, string(row))
+		d.residents.Grow(r.ID, -r.Value[string(row)])
+		delete(r.Value, string(row))
 	}
 	d.remove(row)
 }
@@ -139,7 +119,7 @@ func (d *directory) apply(ev kv.Event) (err error) {
 }
 
 // merge takes over a detached directory of one account, which shows the same commit.
-func (d *directory) merge(part *directory, account string) {
+func (d *directory) merge(part *directory) {
 	for id := range part.keys {
 		d.restoreUsage(part, id)
 	}
@@ -162,7 +142,6 @@ func (d *directory) merge(part *directory, account string) {
 	d.holders.merge(part.holders)
 	d.bounded.merge(part.bounded)
 	d.compile()
-	d.residents[account], d.queue, d.size = part.residents[account], append(d.queue, account), d.size+part.size
 }
 
 // restoreUsage moves times of last use that are not stored yet back to their account.
@@ -177,33 +156,20 @@ func (d *directory) restoreUsage(part *directory, id string) {
 	}
 }
 
-// trim drops accounts until the directory is within its limit, and reports whether it has dropped any. An account that
-// was used gets a second chance. The root's account stays, and so do those that are pinned.
-func (d *directory) trim(pinned func(account string) bool) (dropped bool) {
-	for n := 2 * len(d.queue); n > 0 && d.size > d.limit; n-- {
-		account := d.queue[0]
-		r := d.residents[account]
-		if d.queue = d.queue[1:]; r.used.Swap(false) || account == d.root.Account || pinned(account) {
-			d.queue = append(d.queue, account)
-			continue
+// drop removes the rows of an account, and keeps its times of last use until they are stored.
+func (d *directory) drop(r *resident) {
+	for row := range r.Value {
+		_, id, h := splitRow([]byte(row))
+		if e := d.entities[scope{h.Kind, r.ID}][h.Name]; e != nil {
+			id = e.common().ID
+		} else if !strings.HasPrefix(row, rowKey) {
+			id = ""
 		}
-		for row := range r.rows {
-			_, id, h := splitRow([]byte(row))
-			if e := d.entities[scope{h.Kind, account}][h.Name]; e != nil {
-				id = e.common().ID
-			} else if !strings.HasPrefix(row, rowKey) {
-				id = ""
-			}
-			if u := d.usage[id]; u != nil && u.latest.Load() > u.stored.Load() && len(d.unsaved) < maxUnsaved {
-				d.unsaved[id] = u
-			}
-			d.remove([]byte(row))
+		if u := d.usage[id]; u != nil && u.latest.Load() > u.stored.Load() && len(d.unsaved) < maxUnsaved {
+			d.unsaved[id] = u
 		}
-		d.compile()
-		d.grow(r, -r.size)
-		r.rows = nil // cached sessions may still refer to r
-		delete(d.residents, account)
-		d.partial, dropped = true, true
+		d.remove([]byte(row))
 	}
-	return dropped
+	d.compile()
+	d.partial = true
 }

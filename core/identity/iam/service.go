@@ -110,7 +110,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	s.Certificates, s.LinkedRoles, s.AddedPolicies = &Certificates{s}, &LinkedRoles{s}, &AddedPolicies{s}
 	s.cache = &cache{
 		store: c.Store, replica: cmp.Or(c.Replica, c.Store), sealer: c.Sealer, log: c.Logger,
-		slots: make(chan struct{}, maxLoads), saveSoon: make(chan struct{}, 1),
+		saveSoon: make(chan struct{}, 1),
 	}
 	if kv.ShareOf(c.Store) == nil && !c.Sealer.Keyless() {
 		s.cache.limit = cmp.Or(c.CacheBytes, DefaultCacheBytes)
@@ -155,7 +155,7 @@ func (s *Service) secret(accessKeyID string, load bool) (Credential, error) {
 	if !ok || s.sealer.Keyless() {
 		return Credential{}, unknownKey(accessKeyID)
 	}
-	c.account.touch()
+	c.account.Touch()
 	return c.Credential, nil
 }
 

@@ -116,7 +116,7 @@ func (s *Service) Credential(_ context.Context, accessKeyID, token string, now t
 		return Credential{}, ErrExpired
 	}
 	if r := s.resolved(ses); r != nil {
-		r.account.touch()
+		r.account.Touch()
 		return r.credential, nil
 	}
 	// The generation comes first, so that a change from now on makes the result stale.
@@ -132,7 +132,7 @@ func (s *Service) Credential(_ context.Context, accessKeyID, token string, now t
 	if r.docs, err = s.policiesOf(&p); err != nil {
 		return Credential{}, err
 	}
-	s.cache.ifCovered(ses.account, func(d *directory) { r.account = d.residents[ses.account] })
+	s.cache.ifCovered(ses.account, func(d *directory) { r.account = d.residents.Get(ses.account) })
 	ses.resolved.Store(r)
 	return r.credential, nil
 }

@@ -44,10 +44,3 @@ func (t *turns) take(ctx context.Context, account string) (done func(), err erro
 		return nil, ctx.Err()
 	}
 }
-
-// taken reports whether anybody has or awaits the turn of an account.
-func (t *turns) taken(account string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.byAccount[account] != nil
-}

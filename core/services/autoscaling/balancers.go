@@ -41,11 +41,11 @@ func (s *Service) Attach(ctx context.Context, ref Ref, names []string) error {
 }
 
 func (s *Service) attach(ctx context.Context, e *edit, names []string) error {
-	held, err := s.cfg.Records.Network().Hold(e.Account)
+	nets, err := s.cfg.Records.Network().Account(e.Account)
 	if err != nil {
 		return err
 	}
-	defer held.Release()
+	defer nets.Release()
 	for _, name := range sortedSet(names) {
 		a, prefix := Attachment{Name: name, State: adding}, "Provided Target Groups may not be valid. "
 		if a.IsClassic() {
@@ -58,7 +58,7 @@ func (s *Service) attach(ctx context.Context, e *edit, names []string) error {
 			return asInvalid(prefix, err)
 		case target.ByIP:
 			return Invalid("%s%s does not have the target type 'instance'.", prefix, name)
-		case target.VPC != cmp.Or(s.vpcOf(e.Group), target.VPC):
+		case target.VPC != cmp.Or(vpcOf(nets, e.Group), target.VPC):
 			return Invalid("%s%s is not in the VPC of the Auto Scaling group.", prefix, name)
 		}
 		a.TargetGroup = target.ID

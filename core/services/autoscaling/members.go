@@ -154,11 +154,11 @@ func (g *Group) requireLaunch() error {
 // AttachInstances makes running instances members, and raises the desired capacity. The caller must be allowed to
 // terminate the instances, because the group will.
 func (s *Service) AttachInstances(ctx context.Context, caller ec2policy.Caller, ref Ref, instances []string) error {
-	held, err := s.cfg.Records.Network().Hold(ref.Account)
+	nets, err := s.cfg.Records.Network().Account(ref.Account)
 	if err != nil {
 		return err
 	}
-	defer held.Release()
+	defer nets.Release()
 	return s.change(ctx, ref, func(e *edit) error {
 		err := cmp.Or(checkNamed(instances), e.requireLaunch())
 		for _, id := range sortedSet(instances) {
@@ -170,7 +170,8 @@ func (s *Service) AttachInstances(ctx context.Context, caller ec2policy.Caller, 
 				err = s.cfg.Policy.Authorize(ctx, caller, "TerminateInstances", resource...)
 			}
 			if err == nil {
-				err = e.tx.UpdateInstance(id, func(i *records.Instance) error { return e.adopt(i, s.vpcOf(e.Group)) })
+				err = e.tx.UpdateInstance(id,
+					func(i *records.Instance) error { return e.adopt(i, vpcOf(nets, e.Group)) })
 			}
 		}
 		return cmp.Or(asInvalid("", err), checkCount("instances", len(e.Members), e.maxMembers()))

@@ -15,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
 	"github.com/aureole-cloud/aureole/core/ec2/launchtemplate"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
@@ -198,29 +199,29 @@ const maxSubnets = 50
 
 // place sets where a group launches.
 func (s *Service) place(e *edit, zones, subnets []string) error {
-	held, err := s.cfg.Records.Network().Hold(e.Account)
+	nets, err := s.cfg.Records.Network().Account(e.Account)
 	if err != nil {
 		return err
 	}
-	defer held.Release()
-	network, zones := s.cfg.Records.Network(), sortedSet(zones)
+	defer nets.Release()
+	zones = sortedSet(zones)
 	if len(subnets) > 0 {
 		e.Subnets = nil
 	} else if len(zones) > 0 && (e.Subnets == nil || e.Subnets[0].ID == "") {
 		e.Subnets = nil
 		for _, zone := range zones {
-			if network.ZoneID(zone) == "" {
+			if s.cfg.Records.Network().ZoneID(zone) == "" {
 				return Invalid("The Availability Zone '%s' is not valid.", errs.Clip(zone))
 			}
 			e.Subnets = append(e.Subnets, Subnet{Zone: zone})
 		}
 	}
 	for _, id := range sortedSet(subnets) {
-		sub := network.Subnet(id)
-		if sub == nil || sub.Account != e.Account {
+		sub := nets.Subnet(id)
+		if sub == nil {
 			return Invalid("The subnet ID '%s' does not exist", errs.Clip(id))
 		}
-		if e.Subnets = append(e.Subnets, Subnet{id, sub.Zone}); sub.VPC != s.vpcOf(e.Group) {
+		if e.Subnets = append(e.Subnets, Subnet{id, sub.Zone}); sub.VPC != vpcOf(nets, e.Group) {
 			return Invalid("The subnets of an Auto Scaling group must belong to the same VPC.")
 		}
 	}
@@ -234,8 +235,8 @@ func (s *Service) place(e *edit, zones, subnets []string) error {
 }
 
 // vpcOf returns the VPC of a group's subnets, or "" if the group names only zones.
-func (s *Service) vpcOf(g *Group) string {
-	if sub := s.cfg.Records.Network().Subnet(g.Subnets[0].ID); sub != nil {
+func vpcOf(nets *network.Account, g *Group) string {
+	if sub := nets.Subnet(g.Subnets[0].ID); sub != nil {
 		return sub.VPC
 	}
 	return ""

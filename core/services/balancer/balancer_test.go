@@ -101,7 +101,7 @@ func TestHostGetsOnlyTheKeysOfItsBalancers(t *testing.T) {
 		used, unused := add("used"), add("unused")
 		b := f.create(name, used)
 		for _, host := range []string{"", "own", "other"} {
-			testutil.Must(t, f.Network.Frontends.Place(t.Context(), f.Network.Frontends.Get(b.ID), host))
+			testutil.Must(t, f.Network.PlaceFrontend(t.Context(), f.Network.Hosts.Frontend(b.ID), host))
 			for _, ref := range []string{used, unused} {
 				chain, key, _ := balancer.KeyPair(f.view(), sealer, b, ref)
 				_, err := tls.X509KeyPair([]byte(chain), []byte(key.Reveal()))

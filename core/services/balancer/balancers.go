@@ -102,7 +102,7 @@ func (tx *Tx) NewBalancer(t Type, name string, internal bool) (*Balancer, error)
 // CreateBalancer adds a balancer that has its subnets, and returns it. If the account has a balancer with the same name
 // and settings, CreateBalancer returns that balancer instead.
 func (tx *Tx) CreateBalancer(b *Balancer) (*Balancer, error) {
-	if vpc := tx.cfg.Network.VPC(b.VPC); len(b.Groups) == 0 && b.Type != Network && vpc != nil {
+	if vpc := tx.nets.VPC(b.VPC); len(b.Groups) == 0 && b.Type != Network && vpc != nil {
 		b.Groups = []string{vpc.DefaultGroup}
 	}
 	key := rowName(b.ID)
@@ -154,18 +154,18 @@ func (tx *Tx) DeleteBalancer(b *Balancer) error {
 
 // State returns what [network.Frontend.State] does.
 func (tx *Tx) State(b *Balancer) (code, reason string) {
-	if f := tx.cfg.Network.Frontends.Get(b.ID); f != nil {
+	if f := tx.nets.Frontend(b.ID); f != nil {
 		return f.State(tx.now)
 	}
 	return "provisioning", ""
 }
 
 // DNSName returns the DNS name of a balancer. A new balancer has a name only after the commit.
-func (tx *Tx) DNSName(b *Balancer) string { return tx.cfg.Network.Frontends.DNSName(b.ID) }
+func (tx *Tx) DNSName(b *Balancer) string { return tx.nets.DNSName(b.ID) }
 
 // hostOf returns the host that is to serve a balancer, or "".
 func (tx *Tx) hostOf(id string) string {
-	if f := tx.cfg.Network.Frontends.Get(id); f != nil {
+	if f := tx.nets.Frontend(id); f != nil {
 		return f.Host
 	}
 	return ""

@@ -46,7 +46,7 @@ func (tx *Tx) NewGroup(name, vpc string, protocol Protocol, port int) (*TargetGr
 		checkOneOf("The protocol", protocol, HTTP, HTTPS, TCP, TLS, UDP, TCPUDP)); err != nil {
 		return nil, err
 	}
-	if v := tx.cfg.Network.VPC(vpc); v == nil || v.Account != tx.account {
+	if v := tx.nets.VPC(vpc); v == nil {
 		return nil, Invalid("The VPC ID '%s' is not found", vpc)
 	}
 	g := &TargetGroup{

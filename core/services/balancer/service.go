@@ -47,26 +47,26 @@ func NewService(c Config) *Service { return &Service{c} }
 
 // View calls f with a snapshot of an account's resources. What f changes is dropped.
 func (s *Service) View(ctx context.Context, account string, f func(*Tx) error) error {
-	held, err := s.cfg.Network.Hold(account)
+	nets, err := s.cfg.Network.Account(account)
 	if err != nil {
 		return err
 	}
-	defer held.Release()
+	defer nets.Release()
 	return controlstore.View(ctx, s.cfg.Store, "balancer.View", func(v kv.View) error {
-		return f(s.begin(v, new(kv.Batch), account))
+		return f(s.begin(v, new(kv.Batch), account, nets))
 	})
 }
 
 // Update calls f, checks the records that f has changed, and commits all of them or none. After a conflict with another
 // change, Update calls f again.
 func (s *Service) Update(ctx context.Context, account string, f func(*Tx) error) error {
-	held, err := s.cfg.Network.Hold(account)
+	nets, err := s.cfg.Network.Account(account)
 	if err != nil {
 		return err
 	}
-	defer held.Release()
+	defer nets.Release()
 	return controlstore.UpdateView(ctx, s.cfg.Store, "balancer.Update", func(v kv.View, b *kv.Batch) error {
-		tx := s.begin(v, b, account)
+		tx := s.begin(v, b, account, nets)
 		if err := f(tx); err != nil {
 			return err
 		}

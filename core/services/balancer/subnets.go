@@ -15,8 +15,8 @@ import (
 func (tx *Tx) SetSubnets(b *Balancer, subnets []Subnet) error {
 	var all []Subnet
 	for _, s := range subnets {
-		stored := tx.cfg.Network.Subnet(s.ID)
-		if stored == nil || stored.Account != tx.account {
+		stored := tx.nets.Subnet(s.ID)
+		if stored == nil {
 			return Refuse("SubnetNotFound", "The subnet ID '%s' is not valid", s.ID)
 		}
 		s.Zone, b.VPC = stored.Zone, cmp.Or(b.VPC, stored.VPC)
@@ -70,8 +70,8 @@ func (tx *Tx) DefaultSubnets(zones []string) (all []Subnet, _ error) {
 // DefaultSecurityGroups returns the default security group of the VPC of some subnets, or nil if they do not exist.
 func (tx *Tx) DefaultSecurityGroups(subnets []string) []string {
 	for _, id := range subnets {
-		if s := tx.cfg.Network.Subnet(id); s != nil && s.Account == tx.account {
-			if vpc := tx.cfg.Network.VPC(s.VPC); vpc != nil {
+		if s := tx.nets.Subnet(id); s != nil {
+			if vpc := tx.nets.VPC(s.VPC); vpc != nil {
 				return []string{vpc.DefaultGroup}
 			}
 		}
@@ -83,7 +83,7 @@ func (tx *Tx) DefaultSecurityGroups(subnets []string) []string {
 func (tx *Tx) SetSecurityGroups(b *Balancer, ids []string) error {
 	b.Groups = slices.Compact(slices.Sorted(slices.Values(ids)))
 	for _, id := range b.Groups {
-		if g := tx.cfg.Network.Group(id); g == nil || g.VPC != b.VPC {
+		if g := tx.nets.Group(id); g == nil || g.VPC != b.VPC {
 			return Refuse("InvalidSecurityGroup", "The security group '%s' does not exist in the VPC '%s'", id, b.VPC)
 		}
 	}
@@ -93,7 +93,7 @@ func (tx *Tx) SetSecurityGroups(b *Balancer, ids []string) error {
 // SecurityGroupName returns the name of a balancer's first security group, or "".
 func (tx *Tx) SecurityGroupName(b *Balancer) string {
 	for _, id := range b.Groups {
-		if g := tx.cfg.Network.Group(id); g != nil {
+		if g := tx.nets.Group(id); g != nil {
 			return g.Name
 		}
 	}
@@ -130,7 +130,7 @@ func (tx *Tx) ElasticIP(s Subnet) string {
 	if s.Allocation == "" {
 		return ""
 	}
-	for _, e := range tx.cfg.Network.ElasticIPs(tx.account) {
+	for _, e := range tx.nets.ElasticIPs() {
 		if e.Allocation == s.Allocation {
 			return e.Public.String()
 		}

@@ -48,7 +48,7 @@ func (tx *Tx) locateAddress(vpc, text string) location {
 	if err != nil || !a.Is4() || !a.IsGlobalUnicast() {
 		return location{}
 	}
-	zone, nic := tx.cfg.Network.Frontends.Locate(vpc, a)
+	zone, nic := tx.nets.Locate(vpc, a)
 	if nic != nil && nic.Balancer != "" { // requests could circle
 		return location{}
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/resource/table"
@@ -19,6 +20,7 @@ type Tx struct {
 	view    kv.View
 	batch   *kv.Batch
 	account string
+	nets    *network.Account
 	now     time.Time
 
 	balancers map[string]*Balancer    // by rowName; nil for an absent or deleted one
@@ -28,9 +30,10 @@ type Tx struct {
 	addedTargets       int64                   // for their quota; may be negative
 }
 
-func (s *Service) begin(v kv.View, b *kv.Batch, account string) *Tx {
+func (s *Service) begin(v kv.View, b *kv.Batch, account string, nets *network.Account) *Tx {
 	return &Tx{
-		cfg: &s.cfg, view: v, batch: b, account: account, now: time.Now().UTC().Truncate(time.Millisecond),
+		cfg: &s.cfg, view: v, batch: b, account: account, nets: nets,
+		now:       time.Now().UTC().Truncate(time.Millisecond),
 		balancers: map[string]*Balancer{}, groups: map[string]*TargetGroup{},
 	}
 }

@@ -15,14 +15,14 @@ func (m *hostMonitor) placeBalancers(ctx context.Context) (err error) {
 	if err := nets.CatchUp(ctx); err != nil {
 		return err
 	}
-	all, load, err := nets.Frontends.Unsettled(ctx, m.stays)
+	all, load, err := nets.UnsettledFrontends(ctx, m.stays)
 	if err != nil {
 		return err
 	}
 	for _, f := range controller.InTurns(all, func(f *network.Frontend) string { return f.Account }) {
 		if host := m.chooseHost(served(f.Placement()), load); host != f.Host {
 			load[host]++
-			err = errors.Join(err, nets.Frontends.Place(ctx, f, host))
+			err = errors.Join(err, nets.PlaceFrontend(ctx, f, host))
 		}
 	}
 	return err
@@ -30,5 +30,5 @@ func (m *hostMonitor) placeBalancers(ctx context.Context) (err error) {
 
 // BalancersOn returns how many load balancers a host is to serve.
 func (s *Service) BalancersOn(ctx context.Context, host string) (int, error) {
-	return s.store.Network().Frontends.CountOn(ctx, host)
+	return s.store.Network().CountFrontendsOn(ctx, host)
 }

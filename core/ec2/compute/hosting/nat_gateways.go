@@ -23,7 +23,7 @@ func (m *hostMonitor) placeNATGateways(ctx context.Context, now time.Time) (resu
 	if err := nets.CatchUp(ctx); err != nil {
 		return result, err
 	}
-	gateways, load, err := nets.NAT.Unsettled(ctx, func(p network.Placement) bool {
+	gateways, load, err := nets.UnsettledNATGateways(ctx, func(p network.Placement) bool {
 		return p.ServedBy != "" && m.stays(p)
 	})
 	if err != nil {
@@ -34,13 +34,13 @@ func (m *hostMonitor) placeNATGateways(ctx context.Context, now time.Time) (resu
 		isNew, age := g.ServedBy == "", now.Sub(g.Created)
 		switch {
 		case isNew && host == "" && age > natHostTimeout:
-			err = errors.Join(err, nets.NAT.Fail(ctx, g,
+			err = errors.Join(err, nets.FailNATGateway(ctx, g,
 				"No host in "+g.Zone+" can serve a NAT gateway. A gateway needs a host that can run instances."))
 		case host != g.Host:
 			load[host]++
-			err = errors.Join(err, nets.NAT.Place(ctx, g, host))
+			err = errors.Join(err, nets.PlaceNATGateway(ctx, g, host))
 		case isNew && age > natReportTimeout:
-			err = errors.Join(err, nets.NAT.Fail(ctx, g, "The host of the NAT gateway could not set it up."))
+			err = errors.Join(err, nets.FailNATGateway(ctx, g, "The host of the NAT gateway could not set it up."))
 		}
 		if isNew || host == "" {
 			result.AgainAfter = time.Second
@@ -104,7 +104,7 @@ func (m *hostMonitor) chooseHost(g served, load map[string]int) string {
 // NATGatewaysOn returns how many NAT gateways a host serves or is about to serve. A gateway that moves counts until
 // its new host has reported it.
 func (s *Service) NATGatewaysOn(ctx context.Context, host string) (n int, _ error) {
-	gateways, err := s.store.Network().NAT.On(ctx, host)
+	gateways, err := s.store.Network().NATGatewaysOn(ctx, host)
 	for _, g := range gateways {
 		if g.Host == host || g.Host != "" && g.ServedBy == host {
 			n++

@@ -77,7 +77,7 @@ func startAgent(w *world) *agent {
 func (a *agent) plug(n *nic) port {
 	tap := openTap(a.t, nil, testutil.MustGet(a.PrepareTap(a.t.Context(), n.subnet.vpc.id, n.id, 1))(a.t))
 	testutil.Must(a.t, a.Plug(a.t.Context(), n.subnet.vpc.id, n.id))
-	return port{tap, testutil.MustGet(net.ParseMAC(a.nets.Interface(n.id).MAC))(a.t)}
+	return port{tap, testutil.MustGet(net.ParseMAC(a.nets.Hosts.Interface(n.id).MAC))(a.t)}
 }
 
 // boot makes a namespace the guest of an interface. A veth pair takes the place of the tap.
@@ -90,7 +90,7 @@ func (a *agent) boot(n *nic) *link.Namespace {
 func (w *world) guestNamespace(n *nic, prefix string) *link.Namespace {
 	ns := namespace(w.t, n.id)
 	shell(w.t, ns, `ip link add eth0 address %s up type veth peer name %s netns %s
-		ip addr add %s/20 dev eth0; ip route add default via %s`, w.nets.Interface(n.id).MAC,
+		ip addr add %s/20 dev eth0; ip route add default via %s`, w.nets.Hosts.Interface(n.id).MAC,
 		netfw.TapName(prefix, n.id), netfw.NamespaceName(prefix, n.subnet.vpc.id), n.primary(),
 		n.subnet.blocks[0].Addr().Next())
 	return ns
@@ -114,7 +114,7 @@ func (a *agent) addAvailableNAT(s *subnet) *nic {
 	n := a.addNAT(s, false)
 	for {
 		changed := a.nets.Changed()
-		if !slices.ContainsFunc(a.nets.NAT.Live(),
+		if !slices.ContainsFunc(a.nets.Hosts.NATGateways(),
 			func(g *network.NATGateway) bool { return g.State() != "available" }) {
 			return n
 		}

@@ -129,10 +129,10 @@ func (s *site) create(name string, protocol balancer.Protocol, port int, targets
 		_, err := tx.CreateBalancer(b.Balancer)
 		return err
 	})
-	f := s.nets.Frontends.Get(b.ID)
-	testutil.Must(t, s.nets.Frontends.Place(t.Context(), f, hostName(0)))
-	testutil.Eventually(t, "the balancer is active", func() bool { return s.nets.Frontends.Get(b.ID).ServedBy != "" })
-	a := s.nets.Interface(f.Interfaces[0]).Addresses[0]
+	f := s.nets.Hosts.Frontend(b.ID)
+	testutil.Must(t, s.nets.PlaceFrontend(t.Context(), f, hostName(0)))
+	testutil.Eventually(t, "the balancer is active", func() bool { return s.nets.Hosts.Frontend(b.ID).ServedBy != "" })
+	a := s.nets.Hosts.Interface(f.Interfaces[0]).Addresses[0]
 	return served{b.Balancer, a.Private, a.Public}
 }
 

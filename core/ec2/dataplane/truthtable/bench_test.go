@@ -140,8 +140,8 @@ func BenchmarkSize(b *testing.B) {
 		inTurns(b, "ms/available", "of-small", func(k int) float64 {
 			began := time.Now()
 			n := a.addAvailableNAT(vpcs[k].subnets[0])
-			took, allocation := time.Since(began), w.nets.Interface(n.id).Addresses[0].Allocation
-			testutil.Must(b, errors.Join(w.nets.NAT.Delete(b.Context(), account, n.gateway),
+			took, allocation := time.Since(began), w.nets.Hosts.Interface(n.id).Addresses[0].Allocation
+			testutil.Must(b, errors.Join(w.nets.DeleteNATGateway(b.Context(), account, n.gateway),
 				w.nets.ReleaseAddress(b.Context(), account, allocation), a.network.Join(b.Context())))
 			return took.Seconds() * 1000
 		})

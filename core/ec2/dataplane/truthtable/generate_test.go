@@ -94,7 +94,7 @@ func (w *world) addVPC(account string, second int) *vpc {
 	w.vpcs = append(w.vpcs, v)
 	v.gateway = testutil.MustGet(w.nets.CreateGateway(ctx, account, nil))(t).ID
 	testutil.Must(t, w.nets.AttachGateway(ctx, account, v.gateway, v.id))
-	v.egressOnly = testutil.MustGet(w.nets.IPv6.CreateGateway(ctx, account, v.id, nil, none))(t).ID
+	v.egressOnly = testutil.MustGet(w.nets.CreateEgressOnlyGateway(ctx, account, v.id, nil, none))(t).ID
 	for k := range byte(3) {
 		four, six := block.Addr().As4(), v.blocks[1].Addr().As16()
 		four[2], six[7] = 16*k, k
@@ -119,7 +119,7 @@ func (w *world) addVPC(account string, second int) *vpc {
 		p := netip.MustParsePrefix(text)
 		v.list.entries, list.Entries = append(v.list.entries, p), append(list.Entries, network.PrefixListEntry{CIDR: p})
 	}
-	v.list.id = testutil.MustGet(w.nets.PrefixLists.Create(ctx, account, list, nil, none))(t).ID
+	v.list.id = testutil.MustGet(w.nets.CreatePrefixList(ctx, account, list, nil, none))(t).ID
 	return v
 }
 
@@ -167,27 +167,27 @@ func (w *world) addNAT(s *subnet, private bool) *nic {
 	if !private {
 		spec.Allocation = testutil.MustGet(w.nets.AllocateAddress(t.Context(), account, nil))(t).Allocation
 	}
-	g := testutil.MustGet(w.nets.NAT.Create(t.Context(), account, spec, idempotency.Token{}))(t)
+	g := testutil.MustGet(w.nets.CreateNATGateway(t.Context(), account, spec, idempotency.Token{}))(t)
 	n := &nic{gateway: g.ID, subnet: s, noCheck: true}
-	w.addNIC(n, w.nets.Interface(g.Interface))
+	w.addNIC(n, w.nets.Hosts.Interface(g.Interface))
 	w.place(n)
 	return n
 }
 
 func (w *world) place(gateway *nic) {
 	gateway.host = w.r.IntN(w.hosts)
-	for _, g := range w.nets.NAT.Live() {
+	for _, g := range w.nets.Hosts.NATGateways() {
 		if g.ID == gateway.gateway {
-			testutil.Must(w.t, w.nets.NAT.Place(w.t.Context(), g, hostName(gateway.host)))
+			testutil.Must(w.t, w.nets.PlaceNATGateway(w.t.Context(), g, hostName(gateway.host)))
 		}
 	}
 }
 
 func (w *world) addPeering(a, b *vpc, accept bool) {
-	made := testutil.MustGet(w.nets.Peerings.Create(w.t.Context(), a.account,
+	made := testutil.MustGet(w.nets.CreatePeering(w.t.Context(), a.account,
 		network.PeeringSpec{VPC: a.id, PeerVPC: b.id, PeerAccount: b.account}))(w.t)
 	if accept {
-		testutil.MustGet(w.nets.Peerings.Accept(w.t.Context(), b.account, made.ID))(w.t)
+		testutil.MustGet(w.nets.AcceptPeering(w.t.Context(), b.account, made.ID))(w.t)
 	}
 	p := &peering{made.ID, [2]*vpc{a, b}, accept}
 	a.peerings, b.peerings = append(a.peerings, p), append(b.peerings, p)
@@ -210,7 +210,7 @@ func (w *world) shuffle(keepExits bool) {
 	}
 	if len(v.peerings) > 0 && v.peerings[0].active && w.chance(12) {
 		p := v.peerings[0]
-		testutil.Must(w.t, w.nets.Peerings.Delete(w.t.Context(), v.account, p.id))
+		testutil.Must(w.t, w.nets.DeletePeering(w.t.Context(), v.account, p.id))
 		p.active = false
 		for _, side := range p.sides {
 			side.peerings = slices.DeleteFunc(side.peerings, func(x *peering) bool { return x == p })
@@ -265,7 +265,7 @@ func (w *world) rules(open int) (rules []rule) {
 }
 
 func (w *world) revokeAll(g *group) {
-	for _, r := range w.nets.Group(g.id).Rules {
+	for _, r := range w.nets.Hosts.Group(g.id).Rules {
 		testutil.MustGet(w.nets.Revoke(w.t.Context(), g.vpc.account, g.id, r.Egress, nil, []string{r.ID}))(w.t)
 	}
 	g.rules = nil

@@ -200,7 +200,7 @@ func (w *world) desired(host int) (network.Desired, netfw.Cluster) {
 		}
 	}
 	if w.hosts > 1 {
-		w.nets.AddRemote(&d, func(k network.Key) netip.Addr { return elsewhere[k] },
+		w.nets.Hosts.AddRemote(&d, func(k network.Key) netip.Addr { return elsewhere[k] },
 			func(id string) netip.Addr { return others[id] })
 	}
 	c.Public = d.Public
@@ -220,7 +220,7 @@ func (w *world) guests(yield func(*nic) bool) {
 
 // apply gives the hosts the state of a world, as their agents would: by deltas where possible.
 func (r *region) apply(w *world) {
-	deltas, onlyRules := w.nets.DeltasSince(r.version)
+	deltas, onlyRules := w.nets.Hosts.DeltasSince(r.version)
 	for k, h := range r.hosts {
 		d, c := w.desired(k)
 		if len(c.Hosts) > 0 {
@@ -261,7 +261,7 @@ func (r *region) start(w *world) {
 	for n := range w.guests {
 		h, c := r.hosts[n.host], Call{Method: "PrepareTap", VPC: n.subnet.vpc.id, Interface: n.id}
 		h.do(w.t, c)
-		mac := testutil.MustGet(net.ParseMAC(w.nets.Interface(n.id).MAC))(w.t)
+		mac := testutil.MustGet(net.ParseMAC(w.nets.Hosts.Interface(n.id).MAC))(w.t)
 		r.connect(w.t, n, openTap(w.t, h.ns, netfw.TapName(h.ns.Name, n.id)), mac)
 		c.Method = "Plug"
 		h.do(w.t, c)

@@ -168,7 +168,7 @@ func TestNetworkBalancerAcrossHosts(t *testing.T) {
 	}
 
 	for _, host := range []int{1, 0} {
-		testutil.Must(t, w.nets.Frontends.Place(t.Context(), w.nets.Frontends.Get(id), hostName(host)))
+		testutil.Must(t, w.nets.PlaceFrontend(t.Context(), w.nets.Hosts.Frontend(id), hostName(host)))
 		shell(t, lan, "ip route replace %s via %s", public, hostAddr(host))
 		forwardTo(true, targets...)
 		for k := range 24 {

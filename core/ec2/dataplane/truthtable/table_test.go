@@ -175,7 +175,7 @@ func (w *world) parseRecord(nic string, f netfw.Flow) (r record, packets int) {
 		"${pkt-srcaddr} ${srcport} ${pkt-dstaddr} ${dstport} ${packets}"))(w.t)
 	var direction, action, src, dst string
 	var from, to uint16
-	testutil.MustGet(fmt.Sscan(format.Line(&flowlog.Record{Interface: w.nets.Interface(nic), Flow: f}),
+	testutil.MustGet(fmt.Sscan(format.Line(&flowlog.Record{Interface: w.nets.Hosts.Interface(nic), Flow: f}),
 		&r.nic, &direction, &action, &r.packet.protocol, &src, &from, &dst, &to, &packets))(w.t)
 	r.packet.src = netip.AddrPortFrom(netip.MustParseAddr(src), from)
 	r.packet.dst = netip.AddrPortFrom(netip.MustParseAddr(dst), to)

@@ -115,7 +115,7 @@ func New(life context.Context, cfg Config) *Controller {
 // Adopt gives the host's network the listeners that the store describes. Call it before the network is first applied,
 // which would otherwise end their connections.
 func (c *Controller) Adopt(ctx context.Context) error {
-	for _, f := range c.cfg.Network.Frontends.On(c.cfg.Host) {
+	for _, f := range c.cfg.Network.Hosts.FrontendsOn(c.cfg.Host) {
 		s := c.ensure(f)
 		if err := c.load(ctx, s); err != nil {
 			return err
@@ -169,7 +169,7 @@ func (c *Controller) EnqueueAll(missed bool) {
 func (c *Controller) watchNetwork(ctx context.Context, _ *controller.Controller[string]) {
 	for {
 		changed := c.cfg.Network.Changed()
-		for _, f := range c.cfg.Network.Frontends.On(c.cfg.Host) {
+		for _, f := range c.cfg.Network.Hosts.FrontendsOn(c.cfg.Host) {
 			c.ensure(f)
 		}
 		c.EnqueueAll(false)
@@ -222,7 +222,7 @@ func (c *Controller) forget(s *served) {
 
 // frontend returns nil unless the balancer is placed on this host.
 func (c *Controller) frontend(id string) *network.Frontend {
-	if f := c.cfg.Network.Frontends.Get(id); f != nil && f.Host == c.cfg.Host {
+	if f := c.cfg.Network.Hosts.Frontend(id); f != nil && f.Host == c.cfg.Host {
 		return f
 	}
 	return nil
@@ -254,9 +254,9 @@ func (c *Controller) reconcile(ctx context.Context, id string) (result controlle
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	if s.failures++; err == nil {
-		s.failures, err = 0, c.cfg.Network.Frontends.Report(ctx, f, "")
+		s.failures, err = 0, c.cfg.Network.ReportFrontend(ctx, f, "")
 	} else if s.failures > 2 {
-		err = errors.Join(err, c.cfg.Network.Frontends.Report(ctx, f,
+		err = errors.Join(err, c.cfg.Network.ReportFrontend(ctx, f,
 			"The host could not set up all of the load balancer. The log of the host has the cause."))
 	}
 	if result.AgainAfter = want.nextDrain(); s.inForce.Load() == want {

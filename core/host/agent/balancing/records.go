@@ -101,9 +101,9 @@ func (c *Controller) resolve(
 	s := &state{&proxy.Config{Region: c.cfg.Region, Balancer: r.balancer, Keys: r.keys,
 		Groups: map[string]*proxy.Group{}},
 		map[string]proxy.Result{}}
-	name, byZone := nets.Frontends.DNSName(f.ID), map[string]netip.Addr{}
+	name, byZone := nets.Hosts.DNSName(f.ID), map[string]netip.Addr{}
 	for _, id := range f.Interfaces {
-		if nic := nets.Interface(id); nic != nil {
+		if nic := nets.Hosts.Interface(id); nic != nil {
 			n := proxy.Node{Interface: id, Addr: nic.Addresses[0].Private}
 			// An address that is the balancer's name stands for all zones.
 			if !r.balancer.Attributes.CrossZone && name != nic.Addresses[0].Public.String() {
@@ -141,8 +141,8 @@ func (c *Controller) resolve(
 func (c *Controller) locate(g *balancer.TargetGroup, id string) (a netip.Addr, zone string, nic *network.Interface) {
 	if g.ByIP {
 		a, _ = netip.ParseAddr(id) // an invalid address is in no zone
-		zone, nic = c.cfg.Network.Frontends.Locate(g.VPC, a)
-	} else if all := c.cfg.Network.InterfacesOf(id); len(all) > 0 && all[0].VPC == g.VPC {
+		zone, nic = c.cfg.Network.Hosts.Locate(g.VPC, a)
+	} else if all := c.cfg.Network.Hosts.InterfacesOf(id); len(all) > 0 && all[0].VPC == g.VPC {
 		a, zone, nic = all[0].Addresses[0].Private, all[0].Zone, all[0]
 	}
 	return a, zone, nic

@@ -141,9 +141,9 @@ func TestHostThatFollowsChangesAgreesWithANewHost(t *testing.T) {
 				p.nets.ModifySubnet(ctx, account, sub.ID, network.SubnetChange{ResourceNameA: new(step%2 == 0)}))
 		}
 		if step == 100 {
-			peering := testutil.MustGet(p.nets.Peerings.Create(ctx, account,
+			peering := testutil.MustGet(p.nets.CreatePeering(ctx, account,
 				network.PeeringSpec{VPC: subnets[0].VPC, PeerVPC: subnets[1].VPC}))(t)
-			testutil.MustGet(p.nets.Peerings.Accept(ctx, account, peering.ID))(t)
+			testutil.MustGet(p.nets.AcceptPeering(ctx, account, peering.ID))(t)
 		}
 		testutil.Must(t, h.locations.CatchUp(ctx))
 		testutil.Must(t, h.apply(ctx, flip))

@@ -8,7 +8,7 @@ import (
 
 // Dial opens a TCP connection to a port of an instance's primary interface.
 func (h *Network) Dial(ctx context.Context, instance string, port uint16) (net.Conn, error) {
-	all := h.cfg.Network.InterfacesOf(instance)
+	all := h.cfg.Network.Hosts.InterfacesOf(instance)
 	if h.driver == nil || len(all) == 0 {
 		return nil, fmt.Errorf("%w: the instance has none", ErrFailed)
 	}

@@ -25,7 +25,7 @@ type Interfaces interface {
 
 // attachedTo returns the interfaces of an instance, without those that ChangeInterface has yet to add or remove.
 func (h *Network) attachedTo(id string) []*network.Interface {
-	return slices.DeleteFunc(h.cfg.Network.InterfacesOf(id), func(e *network.Interface) bool {
+	return slices.DeleteFunc(h.cfg.Network.Hosts.InterfacesOf(id), func(e *network.Interface) bool {
 		return e.Attachment.State != ""
 	})
 }
@@ -42,7 +42,7 @@ func (h *Network) ChangeInterface(
 	if err := h.cfg.Network.CatchUp(ctx); err != nil {
 		return err
 	}
-	e, applied := h.cfg.Network.Interface(change.Interface), h.apply(ctx, nil)
+	e, applied := h.cfg.Network.Hosts.Interface(change.Interface), h.apply(ctx, nil)
 	if failed, ok := errors.AsType[applyError](applied); ok && e != nil {
 		applied = failed[e.VPC]
 	}

@@ -208,7 +208,7 @@ func (h *Network) applyDeltas(ctx context.Context) bool {
 	if version == h.version && located == h.located {
 		return true
 	}
-	deltas, ok := h.cfg.Network.DeltasSince(h.version)
+	deltas, ok := h.cfg.Network.Hosts.DeltasSince(h.version)
 	if !ok || located != h.located {
 		return false
 	}

@@ -178,7 +178,7 @@ func TestEachChangeIsAppliedOnce(t *testing.T) {
 		t.Errorf("%d interfaces, groups %v", len(n.Interfaces), n.Groups)
 	}
 	// A change of the source check is applied to that interface only, and the addresses stay the same.
-	nic := p.nets.InterfacesOf(i[0])[0]
+	nic := p.nets.Hosts.InterfacesOf(i[0])[0]
 	before := r.last()
 	testutil.Must(p, p.nets.ModifyInterface(ctx, account, nic.ID, network.InterfaceChange{SourceDestCheck: new(false)}))
 	apply(nil, 1)
@@ -314,7 +314,8 @@ func BenchmarkRuleOfMany(b *testing.B) {
 			}
 			p := newPlan(b, host)
 			b.Cleanup(func() {
-				testutil.Must(p, host.Remove(context.Background(), p.nets.Groups(account)[0].VPC))
+				testutil.Must(p,
+					host.Remove(context.Background(), testutil.MustGet(p.nets.Account(account))(p).Groups()[0].VPC))
 				_, err := host.Sweep(context.Background())
 				testutil.Must(p, err)
 				testutil.Must(p, host.Close())
@@ -330,7 +331,7 @@ func BenchmarkRuleOfMany(b *testing.B) {
 			}
 			testutil.Must(p, p.apply(b.Context(), flip))
 			for id := range flip {
-				e := p.nets.InterfacesOf(id)[0]
+				e := p.nets.Hosts.InterfacesOf(id)[0]
 				_, err := host.PrepareTap(b.Context(), e.VPC, e.ID, 1)
 				testutil.Must(p, err)
 				testutil.Must(p, host.Plug(b.Context(), e.VPC, e.ID))
@@ -365,7 +366,7 @@ func BenchmarkRuleOfMany(b *testing.B) {
 					}
 				})
 			}
-			joins := p.nets.InterfacesOf(instances[0])[0]
+			joins := p.nets.Hosts.InterfacesOf(instances[0])[0]
 			b.Run("member", func(b *testing.B) {
 				for k := 0; b.Loop(); k++ {
 					groups := [][]string{{p.group, own.ID}, {p.group}}[k%2]
@@ -386,7 +387,7 @@ func TestUnplugIgnoresFailuresOfOtherVPCs(t *testing.T) {
 	testutil.Must(p, p.nets.Ensure(t.Context(), other))
 	mine, others := p.launch(2, "us-east-1a", p.group), p.launchFor(other, 1, "us-east-1a")
 	testutil.Must(p, p.apply(t.Context(), map[string]bool{mine[0]: true, mine[1]: true}))
-	r.fail, r.failFor = errors.New("busy"), p.nets.InterfacesOf(others[0])[0].VPC
+	r.fail, r.failFor = errors.New("busy"), p.nets.Hosts.InterfacesOf(others[0])[0].VPC
 	if err := p.apply(t.Context(), map[string]bool{others[0]: true}); !errors.Is(err, r.fail) {
 		t.Errorf("a failure is told as %v", err)
 	}
@@ -394,7 +395,7 @@ func TestUnplugIgnoresFailuresOfOtherVPCs(t *testing.T) {
 	if err := p.apply(t.Context(), map[string]bool{mine[0]: true}); !errors.Is(err, r.fail) {
 		t.Errorf("a failure is told as %v", err)
 	}
-	r.failFor = p.nets.InterfacesOf(mine[0])[0].VPC
+	r.failFor = p.nets.Hosts.InterfacesOf(mine[0])[0].VPC
 	if err := p.Unplug(t.Context(), mine[0]); !errors.Is(err, r.fail) {
 		t.Errorf("a failure of its own VPC is told as %v", err)
 	}
@@ -406,14 +407,15 @@ func TestHostGetsHostnamesAndSubnetACLs(t *testing.T) {
 	p := newPlan(t, r)
 	ctx := t.Context()
 	first := p.launch(1, "us-east-1a", p.group)[0]
-	sub := p.nets.InterfacesOf(first)[0].Subnet
+	sub := p.nets.Hosts.InterfacesOf(first)[0].Subnet
 	testutil.Must(p,
 		p.nets.ModifySubnet(ctx, account, sub, network.SubnetChange{HostnameType: new(network.ResourceName)}))
 	testutil.Must(p, p.nets.ModifySubnet(ctx, account, sub, network.SubnetChange{ResourceNameA: new(true)}))
 	second := p.launch(1, "us-east-1a", p.group)[0]
 	testutil.Must(p, p.apply(ctx, map[string]bool{first: true, second: true}))
 	for _, i := range r.last().Interfaces {
-		want := map[string]string{p.nets.InterfacesOf(first)[0].ID: "", p.nets.InterfacesOf(second)[0].ID: second}[i.ID]
+		want := map[string]string{p.nets.Hosts.InterfacesOf(first)[0].ID: "",
+			p.nets.Hosts.InterfacesOf(second)[0].ID: second}[i.ID]
 		if i.Hostname != want || len(i.Groups) != 1 {
 			t.Errorf("host name %q, want %q; groups %v", i.Hostname, want, i.Groups)
 		}
@@ -421,7 +423,7 @@ func TestHostGetsHostnamesAndSubnetACLs(t *testing.T) {
 	if names := r.last().Records; len(names) != 1 || names[0].Name != second+".ec2.internal" {
 		t.Errorf("records %v", names)
 	}
-	acl := p.nets.Subnet(sub).ACL
+	acl := p.nets.Hosts.Subnet(sub).ACL
 	ping := network.ACLEntry{Number: 50, Egress: true, Protocol: network.ICMP, ICMPType: 8,
 		CIDR: netip.MustParsePrefix("0.0.0.0/0")}
 	testutil.Must(p, p.nets.CreateACLEntry(ctx, account, acl, ping))
@@ -448,17 +450,17 @@ func TestHostGetsRoutesAndInterfacesWithoutAnInstance(t *testing.T) {
 		got[0].Addresses[0].IP != nic.Addresses[0].Private {
 		t.Fatalf("after an interface without an instance joined, the host has %+v, want %s", got, nic.ID)
 	}
-	gateway := p.nets.Gateways(account)[0].ID
+	gateway := testutil.MustGet(p.nets.Account(account))(p).Gateways()[0].ID
 	want := netfw.RouteTable{{
 		Destination: netip.MustParsePrefix("0.0.0.0/0"), Target: netfw.Target{Kind: netfw.InternetGateway, ID: gateway},
 	}}
-	if got := r.last().Routes[p.nets.VPC(nic.VPC).MainTable]; !slices.Equal(got, want) {
+	if got := r.last().Routes[p.nets.Hosts.VPC(nic.VPC).MainTable]; !slices.Equal(got, want) {
 		t.Errorf("the default subnet has the routes %v, want %v", got, want)
 	}
 	testutil.Must(p, p.nets.DetachGateway(ctx, account, gateway, nic.VPC))
 	testutil.Must(p, p.Join(ctx))
 	want[0].Target.Kind = netfw.Blackhole
-	if got := r.last().Routes[p.nets.VPC(nic.VPC).MainTable]; !slices.Equal(got, want) {
+	if got := r.last().Routes[p.nets.Hosts.VPC(nic.VPC).MainTable]; !slices.Equal(got, want) {
 		t.Errorf("after the gateway was detached, the subnet has the routes %v, want %v", got, want)
 	}
 	testutil.Must(p, p.Unplug(ctx, nic.ID))
@@ -487,7 +489,7 @@ func TestLossIsRepairedAndInstanceWithoutTapIsReported(t *testing.T) {
 	p.cfg.Unplugged = func(id string) { reported = append(reported, id) }
 	i := p.launch(2, "", p.group)
 	testutil.Must(t, errors.Join(p.Join(t.Context(), i...), p.repair(t.Context())))
-	nic := p.nets.InterfacesOf(i[1])[0]
+	nic := p.nets.Hosts.InterfacesOf(i[1])[0]
 	d.found = netfw.Findings{Losses: []netfw.Loss{{Network: nic.VPC}}, Unplugged: []string{nic.ID}}
 	testutil.Must(t, p.repair(t.Context()))
 	if len(d.applied) != 2 || !slices.Equal(reported, i[1:]) || p.NeedsReplug(i[0]) || !p.NeedsReplug(i[1]) {

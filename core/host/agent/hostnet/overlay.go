@@ -80,7 +80,7 @@ func (h *Network) applyCluster(ctx context.Context, d *network.Desired, hosts *h
 		}
 		return addresses[host]
 	}
-	h.cfg.Network.AddRemote(d, func(k network.Key) netip.Addr { return other(h.locations.HostOf(k)) }, other)
+	h.cfg.Network.Hosts.AddRemote(d, func(k network.Key) netip.Addr { return other(h.locations.HostOf(k)) }, other)
 	holders := map[netip.Addr]string{}
 	for _, id := range d.Unchanged {
 		maps.Copy(holders, h.applied[id].holders)

@@ -21,7 +21,7 @@ func (h *Network) Probe(ctx context.Context, instances []string) (map[string]boo
 	}
 	byVPC := map[string]map[string]string{} // VPC -> interface -> instance
 	for _, id := range instances {
-		if all := h.cfg.Network.InterfacesOf(id); len(all) > 0 {
+		if all := h.cfg.Network.Hosts.InterfacesOf(id); len(all) > 0 {
 			primary := all[0]
 			if byVPC[primary.VPC] == nil {
 				byVPC[primary.VPC] = map[string]string{}

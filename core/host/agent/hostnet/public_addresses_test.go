@@ -73,7 +73,7 @@ func TestReleasedAddressNeverReachesFormerOwner(t *testing.T) {
 		for len(tn.instances) > 0 {
 			w.terminate(tn, 0)
 		}
-		for _, e := range w.nets.ElasticIPs(tn.account) {
+		for _, e := range testutil.MustGet(w.nets.Account(tn.account))(w).ElasticIPs() {
 			testutil.Must(w, w.nets.ReleaseAddress(t.Context(), tn.account, e.Allocation))
 		}
 	}
@@ -244,7 +244,7 @@ func (w *addressWorld) tenantStep(tn *tenant) {
 		instance = tn.instances[i]
 	}
 	var eip *network.ElasticIP
-	if all := w.nets.ElasticIPs(tn.account); len(all) > 0 {
+	if all := testutil.MustGet(w.nets.Account(tn.account))(w).ElasticIPs(); len(all) > 0 {
 		eip = all[e%len(all)]
 	}
 	var what string
@@ -268,7 +268,7 @@ func (w *addressWorld) tenantStep(tn *tenant) {
 		cancel()
 		what, err = "allocates", w.nets.CatchUp(ctx)
 	case call <= 7 && eip != nil && instance != "":
-		nic := w.nets.InterfacesOf(instance)[0]
+		nic := w.nets.Hosts.InterfacesOf(instance)[0]
 		what = "associates"
 		_, err = w.nets.AssociateAddress(ctx, tn.account,
 			network.AssociateSpec{Allocation: eip.Allocation, Interface: nic.ID,
@@ -338,7 +338,7 @@ type addressEntry struct{ account, kind, public, private string }
 func (w *addressWorld) stored() map[addressEntry]bool {
 	all := map[addressEntry]bool{}
 	for _, tn := range w.tenants {
-		for _, nic := range w.nets.Interfaces(tn.account) {
+		for _, nic := range testutil.MustGet(w.nets.Account(tn.account))(w).InterfacesAfter("", 0) {
 			for _, a := range nic.Addresses {
 				if a.Public.IsValid() && w.running[nic.Attachment.Instance] {
 					all[addressEntry{tn.account, "route", a.Public.String(), ""}] = true
@@ -401,7 +401,7 @@ func (w *addressWorld) checkOwners() {
 		owners[entry.public] = entry.account
 	}
 	for _, tn := range w.tenants {
-		for _, e := range w.nets.ElasticIPs(tn.account) {
+		for _, e := range testutil.MustGet(w.nets.Account(tn.account))(w).ElasticIPs() {
 			owners[e.Public.String()] = tn.account
 		}
 	}

@@ -27,7 +27,7 @@ func (h *Network) repair(ctx context.Context) error {
 	err = errors.Join(err, h.apply(ctx, nil))
 	unplugged := map[string]bool{}
 	for _, id := range found.Unplugged {
-		if e := h.cfg.Network.Interface(id); e != nil && e.Attachment != nil {
+		if e := h.cfg.Network.Hosts.Interface(id); e != nil && e.Attachment != nil {
 			unplugged[e.Attachment.Instance] = true
 		}
 	}

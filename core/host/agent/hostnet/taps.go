@@ -67,7 +67,7 @@ func (h *Network) Unplug(ctx context.Context, id string) error {
 }
 
 // InterfaceCount returns how many network interfaces an instance has.
-func (h *Network) InterfaceCount(id string) int { return len(h.cfg.Network.InterfacesOf(id)) }
+func (h *Network) InterfaceCount(id string) int { return len(h.cfg.Network.Hosts.InterfacesOf(id)) }
 
 // maxFlows is how many tracked connections migrate with an instance; they take less than 8 MiB. The others go on only
 // when a side sends that the groups allow to begin a connection.

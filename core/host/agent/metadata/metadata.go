@@ -51,7 +51,7 @@ func New(cfg Config) *Source { return &Source{cfg: cfg} }
 
 // Instance finds the instance of a network interface and returns its metadata. It is an imds.Source.
 func (src *Source) Instance(ctx context.Context, vpc, iface string) (*imds.Instance, error) {
-	e := src.cfg.Network.Interface(iface)
+	e := src.cfg.Network.Hosts.Interface(iface)
 	if e == nil || e.VPC != vpc || e.Attachment == nil {
 		return nil, imds.ErrNotFound
 	}
@@ -93,7 +93,7 @@ func (src *Source) Instance(ctx context.Context, vpc, iface string) (*imds.Insta
 	if i.PublicKey != "" {
 		m.Keys = []imds.Key{{Name: i.KeyName, OpenSSH: i.PublicKey}}
 	}
-	for n, e := range slices.DeleteFunc(src.cfg.Network.InterfacesOf(i.ID), (*network.Interface).IsDetaching) {
+	for n, e := range slices.DeleteFunc(src.cfg.Network.Hosts.InterfacesOf(i.ID), (*network.Interface).IsDetaching) {
 		m.Interfaces = append(m.Interfaces, src.describeInterface(e))
 		if n > 0 {
 			continue
@@ -126,7 +126,7 @@ func (src *Source) describeInterface(e *network.Interface) imds.Interface {
 		}
 		if n == 0 {
 			out.LocalHostname = src.cfg.Network.Hostname(e)
-			out.PublicHostname = src.cfg.Network.PublicName(src.cfg.Network.VPC(e.VPC), ad.Public)
+			out.PublicHostname = src.cfg.Network.PublicName(src.cfg.Network.Hosts.VPC(e.VPC), ad.Public)
 		}
 	}
 	for _, p := range e.Prefixes {
@@ -137,16 +137,16 @@ func (src *Source) describeInterface(e *network.Interface) imds.Interface {
 		}
 	}
 	for _, id := range e.Groups {
-		if g := src.cfg.Network.Group(id); g != nil {
+		if g := src.cfg.Network.Hosts.Group(id); g != nil {
 			out.GroupNames = append(out.GroupNames, g.Name)
 		}
 	}
-	if s := src.cfg.Network.Subnet(e.Subnet); s != nil {
+	if s := src.cfg.Network.Hosts.Subnet(e.Subnet); s != nil {
 		if out.SubnetCIDR = s.CIDR; s.IPv6 != nil {
 			out.SubnetIPv6 = []netip.Prefix{s.IPv6.CIDR}
 		}
 	}
-	if v := src.cfg.Network.VPC(e.VPC); v != nil {
+	if v := src.cfg.Network.Hosts.VPC(e.VPC); v != nil {
 		for _, c := range v.IPv6 {
 			out.VPCIPv6 = append(out.VPCIPv6, c.CIDR)
 		}

@@ -1,0 +1,220 @@
+// Package accountcache decides which accounts a service has in memory.
+//
+// A service that follows the store cannot keep the rows of all accounts, so it reads an account when a call needs it.
+// Commits go on meanwhile, and the snapshot that was read may be older or newer than the state in memory. The Cache
+// runs one load for all callers, hands it the commits that have arrived since it began, keeps the account while a
+// caller has pinned it, and drops accounts by the clock algorithm when they weigh too much. The service keeps the rows.
+package accountcache
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+const (
+	maxLoads = 8 // accounts that are read at a time
+
+	// LoadTimeout limits a load. No request's context does, because other requests may wait for the same load.
+	LoadTimeout = 30 * time.Second
+)
+
+// Cache has the accounts that are loaded or being loaded. T is what the service keeps with each of them. Set the fields
+// before the first use. The service's lock guards the Cache: unless a method says otherwise, hold it for writing.
+type Cache[T any] struct {
+	// Lock locks the service's state for writing. The service applies commits under the same lock.
+	Lock sync.Locker
+	// Limit is the total weight above which Trim drops accounts.
+	Limit int
+	// MaxWeight is the most that an account counts for. Otherwise a few large accounts would displace all others and
+	// each other, and be read again for each request.
+	MaxWeight int
+	// Read reads a snapshot of an account without the lock, and returns once the service has applied all commits that
+	// the snapshot includes.
+	Read func(ctx context.Context, account string) (Merge[T], error)
+	// Drop removes the rows of an account from the service's state, also after a load that has failed.
+	Drop func(*Account[T])
+	// Keep, if not nil, reports whether an account must stay.
+	Keep func(account string) bool
+
+	accounts map[string]*Account[T]
+	loading  map[*Account[T]][]kv.Event // the commits since each load began
+	queue    []*Account[T]              // the loaded accounts, in the order in which Trim visits them
+	slots    chan struct{}              // has an element for each account that is being read
+	weight   int
+}
+
+// Merge adds a snapshot to the service's state, under the lock, and returns the weight of the account. missed has the
+// commits that the service has applied since the load began.
+type Merge[T any] func(a *Account[T], missed []kv.Event) (weight int, err error)
+
+// Account is an account that is loaded or being loaded.
+type Account[T any] struct {
+	ID    string
+	Value T
+
+	loaded bool
+	weight int
+	done   chan struct{} // closed when the load has ended
+	err    error         // of the load; valid once done is closed
+	used   atomic.Bool   // since the last visit of Trim
+	pins   atomic.Int32
+}
+
+// Touch records a use, which saves the account from the next visit of Trim. It needs no lock, and a may be nil.
+func (a *Account[T]) Touch() {
+	if a != nil && !a.used.Load() { // a write would make the cores contend for the cache line
+		a.used.Store(true)
+	}
+}
+
+// Pin keeps the account until Unpin. A lock for reading is enough.
+func (a *Account[T]) Pin() { a.pins.Add(1) }
+
+// Unpin undoes Pin or Load. It needs no lock.
+func (a *Account[T]) Unpin() { a.pins.Add(-1) }
+
+// Weight returns the weight of the account without regard to Cache.MaxWeight.
+func (a *Account[T]) Weight() int { return a.weight }
+
+// Get returns an account if it is loaded, or nil. A lock for reading is enough.
+func (c *Cache[T]) Get(account string) *Account[T] {
+	if a := c.accounts[account]; a != nil && a.loaded {
+		return a
+	}
+	return nil
+}
+
+// Follows reports whether an account is loaded or being loaded. A lock for reading is enough.
+func (c *Cache[T]) Follows(account string) bool { return c.accounts[account] != nil }
+
+// Len returns the number of accounts that are loaded or being loaded. A lock for reading is enough.
+func (c *Cache[T]) Len() int { return len(c.accounts) }
+
+// Weight returns what the accounts count for together. A lock for reading is enough.
+func (c *Cache[T]) Weight() int { return c.weight }
+
+// Admit returns an account, which counts as loaded from now on. It is for a service that reads the rows by itself.
+func (c *Cache[T]) Admit(account string) *Account[T] {
+	a := c.accounts[account]
+	if a == nil {
+		a = c.add(account)
+		a.loaded, c.queue = true, append(c.queue, a)
+		close(a.done)
+	}
+	return a
+}
+
+func (c *Cache[T]) add(account string) *Account[T] {
+	if c.accounts == nil {
+		c.accounts, c.loading = map[string]*Account[T]{}, map[*Account[T]][]kv.Event{}
+		c.slots = make(chan struct{}, maxLoads)
+	}
+	a := &Account[T]{ID: strings.Clone(account), done: make(chan struct{})} // the id may share memory with a request
+	c.accounts[a.ID] = a
+	return a
+}
+
+// Grow changes the weight of an account. It does nothing unless the account is loaded.
+func (c *Cache[T]) Grow(account string, by int) {
+	if a := c.Get(account); a != nil {
+		c.weight += min(a.weight+by, c.MaxWeight) - min(a.weight, c.MaxWeight)
+		a.weight += by
+	}
+}
+
+// Applied tells the loads in progress of a commit that the service has applied, and calls Trim.
+func (c *Cache[T]) Applied(ev kv.Event) {
+	for a, earlier := range c.loading {
+		c.loading[a] = append(earlier, ev)
+	}
+	c.Trim()
+}
+
+// Load loads an account, or waits for the caller that does, and returns the account pinned. The caller must not hold
+// the lock. After an error nothing is pinned, and the next call reads again.
+func (c *Cache[T]) Load(account string) (*Account[T], error) {
+	c.Lock.Lock()
+	a := c.accounts[account]
+	first := a == nil
+	if first {
+		a = c.add(account)
+		c.loading[a] = nil
+	}
+	a.Pin()
+	c.Lock.Unlock()
+	if first {
+		merge, err := c.read(a.ID)
+		c.finish(a, merge, err)
+	}
+	if <-a.done; a.err != nil {
+		return nil, a.err
+	}
+	return a, nil
+}
+
+func (c *Cache[T]) read(account string) (Merge[T], error) {
+	ctx, cancel := context.WithTimeout(context.Background(), LoadTimeout)
+	defer cancel()
+	select {
+	case c.slots <- struct{}{}:
+		defer func() { <-c.slots }()
+		return c.Read(ctx, account)
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// finish ends a load with the result of read.
+func (c *Cache[T]) finish(a *Account[T], merge Merge[T], err error) {
+	c.Lock.Lock()
+	defer c.Lock.Unlock()
+	defer close(a.done)
+	weight, missed := 0, c.loading[a]
+	delete(c.loading, a)
+	if err == nil {
+		weight, err = merge(a, missed)
+	}
+	if a.err = err; err != nil {
+		c.drop(a)
+		return
+	}
+	a.loaded, c.queue = true, append(c.queue, a)
+	c.Grow(a.ID, weight)
+	c.Trim()
+}
+
+// Trim drops accounts until the weight is within the limit, or a single account is left. An account that was used since
+// the last visit gets a second chance.
+func (c *Cache[T]) Trim() {
+	c.visit(func() bool { return len(c.queue) > 1 && c.weight > c.Limit })
+}
+
+// Clear drops all accounts that are neither pinned nor kept.
+func (c *Cache[T]) Clear() {
+	c.visit(func() bool { return len(c.queue) > 0 })
+}
+
+func (c *Cache[T]) visit(more func() bool) {
+	for n := 2 * len(c.queue); n > 0 && more(); n-- {
+		a := c.queue[0]
+		c.queue[0], c.queue = nil, c.queue[1:]
+		if a.used.Swap(false) || a.pins.Load() > 0 || c.Keep != nil && c.Keep(a.ID) {
+			c.queue = append(c.queue, a)
+		} else {
+			c.drop(a)
+		}
+	}
+}
+
+func (c *Cache[T]) drop(a *Account[T]) {
+	c.Grow(a.ID, -a.weight)
+	delete(c.accounts, a.ID)
+	c.Drop(a)
+	var zero T
+	a.Value = zero // whoever touches the account may still refer to it
+}
