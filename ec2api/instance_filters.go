@@ -37,8 +37,10 @@ var instanceFilters = filter.Set[instanceView]{
 		"hibernation-options.configured": func(i *instanceView) []string {
 			return []string{strconv.FormatBool(i.core.CanHibernate)}
 		},
-		"availability-zone-id": func(i *instanceView) []string { return nonEmpty(i.call.srv.network.ZoneID(i.core.Zone)) },
-		"boot-mode":            func(i *instanceView) []string { return nonEmpty(opt.Value(i.form().BootMode)) },
+		"availability-zone-id": func(i *instanceView) []string {
+			return nonEmpty(i.call.srv.network.ZoneID(i.core.Zone))
+		},
+		"boot-mode": func(i *instanceView) []string { return nonEmpty(opt.Value(i.form().BootMode)) },
 
 		"maintenance-options.auto-recovery": func(i *instanceView) []string { return []string{autoRecovery(i.core)} },
 		"operator.managed":                  constant[instanceView]("false"),

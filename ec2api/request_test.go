@@ -8,14 +8,18 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/awshttp/throttle"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
 
 func TestChangesInProgressAreLimitedAndShared(t *testing.T) {
@@ -28,7 +32,13 @@ func TestChangesInProgressAreLimitedAndShared(t *testing.T) {
 			<-finish
 			return nil, queryerr.Unsupported("The call has failed.")
 		}}
+		nets := testutil.MustGet(network.Open(t.Context(), network.Config{
+			Store: localtest.Open(t, vfs.NewMem()), Region: "us-east-1", Zones: []network.Zone{{}},
+			Limits: network.DefaultLimits(),
+		}))(t)
+		defer nets.Close()
 		s := &Server{
+			network: nets,
 			changes: throttle.NewPool[string](maxChanges), actions: table{"CreateVpc": slow, "DescribeVpcs": slow},
 		}
 		s.Server = testutil.MustGet(queryserver.New(awshttp.Config{IAM: new(iam.Service), Region: "us-east-1"},

@@ -47,7 +47,8 @@ func (d *Driver) defineProfile(s *hypervisor.Spec) error {
 	if s.MemoryFile != "" {
 		paths = append(paths, s.MemoryFile)
 	}
-	if d.host.accel == hypervisor.AccelKVM { // the daemon allows it only while a VM has an interface, which a warm VM lacks
+	if d.host.accel == hypervisor.AccelKVM {
+		// The daemon allows this only while a VM has an interface, which a warm VM lacks.
 		paths = append(paths, "/dev/vhost-net")
 	}
 	return apparmor.OfLibvirt.Set(s.UUID, paths...)

@@ -1,4 +1,4 @@
-//go:build system && long && automation
+//go:build automation
 
 package autoscaling
 

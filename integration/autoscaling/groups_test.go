@@ -240,11 +240,12 @@ func TestVersionThatAGroupFollowsGainsNoRole(t *testing.T) {
 	u.do(withRole)
 	isRefused("created", 3)
 
-	f.do(resize+"0", withRole, plain) // versions 4 and 5, by somebody who may pass the role
+	f.do(resize+"0", update+template, withRole, plain)          // versions 4 and 5, by somebody who may pass the role
+	f.do(update + template + " LaunchTemplate.Version=$Latest") // the group has never followed version 4
 	u.do("ec2:DeleteLaunchTemplateVersions LaunchTemplateVersion.1=5" + of)
 	isRefused("selected", 4)
 
-	f.do(resize+"0", withRole, update+template) // version 6; the group follows the default
+	f.do(resize+"0", update+template, withRole) // version 6; the group follows the default
 	u.do("ec2:ModifyLaunchTemplate SetDefaultVersion=6" + of)
 	isRefused("selected", 6)
 

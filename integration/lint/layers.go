@@ -89,11 +89,11 @@ var layers = map[string][]string{
 	"core/host/agent/usage":       {"hypervisor", "netfw"},
 	"core/host/agent/volume": {"hypervisor", "hypervisor/image", "hypervisor/nbd", "storage/kv",
 		"storage/peer", "storage/volumemirror"},
-	"core/host/hostaccess":  {"storage/cluster", "storage/keys", "storage/kv", "storage/kv/share"},
+	"core/host/hostaccess":  {"storage/cluster", "storage/keys", "storage/kv", "storage/kv/share", "storage/repair"},
 	"core/host/hostsecrets": {"netfw/imds", "storage/peer"},
 	"core/host/supervisor":  {"hypervisor", "netfw/imds", "storage/datadir", "storage/peer"},
 
-	"core/cluster": {"storage/blob", "storage/blobpool/...", "storage/blobref", "storage/cluster",
+	"core/cluster": {"storage/blob", "storage/blobpool/...", "storage/blobref", "storage/clock", "storage/cluster",
 		"storage/datadir", "storage/index", "storage/kv/...", "storage/peer", "storage/repair",
 		"storage/ring"},
 	"core/cluster/health": {"storage/blob", "storage/blobpool", "storage/blobref", "storage/clock",

@@ -67,6 +67,9 @@ var avoidInNames = map[string]string{
 // dnsPackage may say question and answer, which are the terms of RFC 1035.
 const dnsPackage = "netfw/dns"
 
+// awsName is a name of EC2's API, although it has a word to avoid.
+const awsName = "NetworkCard"
+
 var (
 	camel = regexp.MustCompile(`[A-Z]?[a-z]+|[A-Z]+`)
 	// word matches a word of a text, or code in backticks, which the check skips.
@@ -119,7 +122,8 @@ func checkWords(file *ast.File, dns bool, report func(at token.Pos, what string)
 	}
 	ast.Inspect(file, func(n ast.Node) bool {
 		for _, id := range declaredNames(n) {
-			check(id.Pos(), camel.FindAllString(id.Name, -1), avoidEverywhere, avoidInNames)
+			check(id.Pos(), camel.FindAllString(strings.ReplaceAll(id.Name, awsName, ""), -1), avoidEverywhere,
+				avoidInNames)
 		}
 		switch n := n.(type) {
 		case *ast.BasicLit:

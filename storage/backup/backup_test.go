@@ -225,6 +225,7 @@ func TestDamagedFilesAreFoundAndWrittenAgain(t *testing.T) {
 		testutil.Must(t, err)
 		flipped := bytes.Clone(content)
 		flipped[rand.IntN(len(content))] ^= 1 << rand.IntN(8)
+		needed := true // by the latest backup
 		for _, bad := range [][]byte{flipped, content[:len(content)-1], nil} {
 			testutil.Must(t, os.Remove(path))
 			if bad == nil && strings.Contains(path, "/backups/2") {
@@ -243,9 +244,12 @@ func TestDamagedFilesAreFoundAndWrittenAgain(t *testing.T) {
 				continue
 			}
 			again := r.backup()
-			if again.NewBytes < int64(len(content)) {
+			if needed && again.NewBytes < int64(len(content)) {
 				t.Errorf("a missing or damaged file was not written again: %d bytes", again.NewBytes)
 			}
+			// The random ids may divide the index. The blobs of a later chunk then move to another piece and chunk.
+			now, _ := os.ReadFile(path)
+			needed = bytes.Equal(now, content)
 			r.check(again, r.bodies)
 		}
 		testutil.Must(t, os.WriteFile(path, content, 0o600))

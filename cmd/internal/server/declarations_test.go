@@ -84,7 +84,8 @@ func (r *resident) useEveryService() {
 			testutil.MustGet(x509.CreateCertificate(rand.Reader, template, template, ecKey.Public(), ecKey))(r.t)),
 		block("PRIVATE KEY", testutil.MustGet(x509.MarshalPKCS8PrivateKey(ecKey))(r.t)), jsonTag))
 
-	query("elb", "CreateLoadBalancer", "LoadBalancerName=c&Scheme=internal&Subnets.member.1=%s&Listeners.member.1.Protocol=TCP&"+
+	query("elb", "CreateLoadBalancer", "LoadBalancerName=c&Scheme=internal&Subnets.member.1=%s&"+
+		"Listeners.member.1.Protocol=TCP&"+
 		"Listeners.member.1.LoadBalancerPort=1&Listeners.member.1.InstancePort=1&%s", r.Subnet, tag)
 	balancer := query("elbv2", "CreateLoadBalancer", "Name=n&Type=network&Scheme=internal&Subnets.member.1=%s&%s",
 		r.Subnet, tag).Text("LoadBalancerArn")
@@ -92,11 +93,13 @@ func (r *resident) useEveryService() {
 	query("elbv2", "AddTags", "ResourceArns.member.1=%s&%s", group, tag)
 	query("elbv2", "CreateListener", "LoadBalancerArn=%s&Protocol=TCP&Port=1&DefaultActions.member.1.Type=forward&"+
 		"DefaultActions.member.1.TargetGroupArn=%s&%s", balancer, group, tag)
-	r.must(tenant.JSON("monitoring", "GraniteServiceVersion20100801.PutMetricAlarm", `{"AlarmName":"a","Namespace":"N",`+
-		`"MetricName":"m","Statistic":"Sum","Period":60,"EvaluationPeriods":1,"Threshold":1,`+
-		`"ComparisonOperator":"GreaterThanThreshold",%s}`, jsonTag))
+	r.must(tenant.JSON("monitoring", "GraniteServiceVersion20100801.PutMetricAlarm",
+		`{"AlarmName":"a","Namespace":"N",`+
+			`"MetricName":"m","Statistic":"Sum","Period":60,"EvaluationPeriods":1,"Threshold":1,`+
+			`"ComparisonOperator":"GreaterThanThreshold",%s}`, jsonTag))
 	r.must(tenant.JSON("kms", "TrentService.CreateKey", `{"Tags":[{"TagKey":"team","TagValue":"blue"}]}`))
-	r.must(tenant.JSON("ssm", "AmazonSSM.PutParameter", `{"Name":"/a/b","Value":"v","Type":"SecureString",%s}`, jsonTag))
+	r.must(tenant.JSON("ssm", "AmazonSSM.PutParameter",
+		`{"Name":"/a/b","Value":"v","Type":"SecureString",%s}`, jsonTag))
 	r.must(tenant.REST("rbin", "POST", "/rules", []byte(`{"ResourceType":"EBS_SNAPSHOT",`+jsonTag+
 		`,"RetentionPeriod":{"RetentionPeriodValue":1,"RetentionPeriodUnit":"DAYS"}}`)))
 	r.must(tenant.REST("s3", "PUT", "/"+r.Bucket+"?tagging",
@@ -140,6 +143,7 @@ func TestEverythingFollowsFromTheDeclarations(t *testing.T) {
 	declared := services.Declaration(nil)
 
 	t.Run("rows", func(t *testing.T) {
+		s.setQuota(other, "parameters", 1)
 		rows := s.rows()
 		for key := range rows {
 			if !declared.Has(key) {
@@ -152,7 +156,8 @@ func TestEverythingFollowsFromTheDeclarations(t *testing.T) {
 			used := slices.ContainsFunc(slices.Collect(maps.Keys(rows)),
 				func(key string) bool { return strings.HasPrefix(key, prefix) })
 			if !used && !slices.Contains(strings.Fields(rare), prefix) {
-				t.Errorf("useEveryService makes no row with the prefix %s, so this test does not cover its service", prefix)
+				t.Errorf("useEveryService makes no row with the prefix %s, so this test does not cover its service",
+					prefix)
 			}
 		}
 	})
@@ -185,13 +190,16 @@ func TestEverythingFollowsFromTheDeclarations(t *testing.T) {
 			t.Fatalf("found %s, want %s", got, want)
 		}
 		list := testutil.MustGet(json.Marshal(arns))(t)
-		if failed := call(other, "TagResources", `{"ResourceARNList":%s,"Tags":{"new":"x"}}`, list).FailedResourcesMap; len(failed) != len(arns) || find(other, "team") != nil || find(r, "new") != nil {
+		failed := call(other, "TagResources", `{"ResourceARNList":%s,"Tags":{"new":"x"}}`, list).FailedResourcesMap
+		if len(failed) != len(arns) || find(other, "team") != nil || find(r, "new") != nil {
 			t.Errorf("another account finds or tags resources; it was refused only %v", failed)
 		}
-		failed := call(r, "TagResources", `{"ResourceARNList":%s,"Tags":{"new":"x"}}`, list).FailedResourcesMap
-		maps.Copy(failed, call(r, "UntagResources", `{"ResourceARNList":%s,"TagKeys":["team"]}`, list).FailedResourcesMap)
+		failed = call(r, "TagResources", `{"ResourceARNList":%s,"Tags":{"new":"x"}}`, list).FailedResourcesMap
+		maps.Copy(failed,
+			call(r, "UntagResources", `{"ResourceARNList":%s,"TagKeys":["team"]}`, list).FailedResourcesMap)
 		if got, left := find(r, "new"), find(r, "team"); len(failed) > 0 || !slices.Equal(got, arns) || left != nil {
-			t.Errorf("after changing the tags of all, %v have the new tag and %v the old one; failures: %v", got, left, failed)
+			t.Errorf("after changing the tags of all, %v have the new tag and %v the old one; failures: %v",
+				got, left, failed)
 		}
 	})
 
@@ -216,7 +224,8 @@ func TestEverythingFollowsFromTheDeclarations(t *testing.T) {
 			t.Errorf("the quota of parameters is listed as %+v, want 1 in use", got)
 		}
 		s.setQuota(r, "parameters", 1)
-		r.wantError(tenant.JSON("ssm", "AmazonSSM.PutParameter", `{"Name":"c","Value":"v","Type":"String"}`), 400, "ParameterLimitExceeded")
+		r.wantError(tenant.JSON("ssm", "AmazonSSM.PutParameter", `{"Name":"c","Value":"v","Type":"String"}`),
+			400, "ParameterLimitExceeded")
 	})
 }
 

@@ -146,7 +146,8 @@ func TestUnconvertedRecordsAreRefused(t *testing.T) {
 		age(testutil.MustGet(c.Run(ctx, c.who, c.input(1, 1)))(t).Instances[0], &b)
 		b.Delete([]byte(records.UsePrefix))
 		testutil.MustGet(c.store.Commit(ctx, kv.Control, &b))(t)
-		if _, err := compute.Open(ctx, compute.Config{Records: c.services.Records}); !errors.Is(err, kv.ErrOlderVersion) {
+		_, err := compute.Open(ctx, compute.Config{Records: c.services.Records})
+		if !errors.Is(err, kv.ErrOlderVersion) {
 			t.Errorf("opening a store with %s returned %v, want ErrOlderVersion", what, err)
 		}
 	}

@@ -106,7 +106,7 @@ func TestEachReadLoadsItsAccountAtMostOnce(t *testing.T) {
 			}
 		}
 		want := 1
-		if name == "by id" || name == "holders" || name == "public" { // any tenant can name these
+		if name == "by id" || name == "public" { // any tenant can name these
 			want = 0
 		}
 		if n := len(s.mu.state.nics.byID); loads != want || n != want {

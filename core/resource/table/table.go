@@ -141,9 +141,10 @@ func (t *Table[T]) Put(tx Tx, name string, record *T) error {
 		if err := tx.Charge(t.Quota, 1); err != nil {
 			return err
 		}
-		if t.EC2Tags != nil {
-			tags.Put(tx.Batch, tx.Account, name, *t.EC2Tags(record))
-		}
+	}
+	defer supersede(tx.Batch, len(tx.Batch.Ops))
+	if !exists && t.EC2Tags != nil {
+		tags.Put(tx.Batch, tx.Account, name, *t.EC2Tags(record))
 	}
 	tx.Batch.Put(t.Key(tx.Account, name), value)
 	return nil
@@ -174,11 +175,24 @@ func (t *Table[T]) Delete(tx Tx, name string) error {
 	if exists, err := t.exists(tx, name); err != nil || !exists {
 		return err
 	}
+	if err := tx.Charge(t.Quota, -1); err != nil {
+		return err
+	}
+	defer supersede(tx.Batch, len(tx.Batch.Ops))
 	tx.Batch.Delete(t.Key(tx.Account, name))
 	if t.EC2Tags != nil {
 		tags.Delete(tx.Batch, tx.Account, name)
 	}
-	return tx.Charge(t.Quota, -1)
+	return nil
+}
+
+// supersede removes those of a batch's first n operations whose keys the later operations have. A commit may change a
+// key only once.
+func supersede(b *kv.Batch, n int) {
+	later := b.Ops[n:]
+	b.Ops = append(slices.DeleteFunc(b.Ops[:n], func(old kv.Op) bool {
+		return slices.ContainsFunc(later, func(op kv.Op) bool { return bytes.Equal(op.Key, old.Key) })
+	}), later...)
 }
 
 // Range selects records of an account by their names. The zero value selects all.

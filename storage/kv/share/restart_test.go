@@ -42,7 +42,7 @@ func TestRestartedRouterReadsOnlyTheChanges(t *testing.T) {
 		r := NewRouter(store, Rules{{Prefix: "r", Route: func(key, value []byte, to *Routes) error {
 			others += strings.Count(string(key), "rest")
 			return route(key, value, to)
-		}}, rules[1]})
+		}}, rules[2]})
 		var running sync.WaitGroup
 		ctx, stop := context.WithCancel(t.Context())
 		running.Go(func() { r.Run(ctx, slog.New(slog.DiscardHandler)) })

@@ -99,7 +99,7 @@ type Instance struct {
 	InterfaceChanges []InterfaceChange `msg:"nc,omitempty"` // that its host has yet to make, in this order
 	Fleet            string            `msg:"fl,omitempty"` // the id of the fleet that watches over it
 	SpotRequest      string            `msg:"sr,omitempty"` // empty for an On-Demand Instance
-	OneTime          bool              `msg:"ot,omitempty"` // its Spot request is not persistent, so it cannot be stopped
+	OneTime          bool              `msg:"ot,omitempty"` // a one-time Spot instance, which cannot be stopped
 }
 
 // InterfaceChange asks a host to add the interface of a network interface to a VM, or to remove it.
