@@ -51,8 +51,9 @@ func (s *service) public(ctx context.Context) (map[string]*model.Parameter, erro
 func (s *service) getPublic(ctx context.Context, c call) (*model.Parameter, error) {
 	all, err := s.public(ctx)
 	if err == nil && (all[c.name] == nil || c.selector != "" && c.selector != "1") {
-		return nil, errs.New(errs.NotFound, "ParameterNotFound", "Parameter %s not found. The operator publishes one "+
-			"below /aws/service/ by giving a public image a tag with that key.", errs.Clip(c.given))
+		return nil, errs.New(errs.NotFound, "ParameterNotFound", "Parameter %s not found. Of the names below /aws, "+
+			"only those below /aws/service/ can exist. The operator publishes one "+
+			"by giving a public image a tag with that key.", errs.Clip(c.given))
 	}
 	return all[c.name], err
 }

@@ -92,6 +92,7 @@ const editLabels = ({ Name, Version: ParameterVersion, Labels: old = [] }: Param
         forMissing(labels, old, (Labels) =>
           ssm(LabelParameterVersionCommand, { Name, ParameterVersion, Labels }).map(({ InvalidLabels = [] }) => {
             if (InvalidLabels.length > 0) throw new Error(`These labels are not valid: ${InvalidLabels.join(', ')}.`);
+            return Labels;
           }),
         ),
       );
