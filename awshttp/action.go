@@ -58,7 +58,8 @@ func (n *Needs) needs() *Needs { return n }
 // Require adds a permission. The zero request is the call's own action on the resource "*".
 func (n *Needs) Require(q iam.Request) { n.RequireOr(q, nil) }
 
-// RequireOr is like Require. If the permission is denied, the call fails with the result of denied.
+// RequireOr is like Require. If the permission is denied, the call fails with the result of denied, unless
+// that is nil.
 func (n *Needs) RequireOr(q iam.Request, denied func(cause error) error) {
 	n.required = append(n.required, need{q, denied})
 }
@@ -106,7 +107,7 @@ func authorize(ctx context.Context, call Call, findErr error) error {
 	for _, n := range needs.required {
 		err := call.Authorize(ctx, n.request)
 		if n.denied != nil && errs.KindOf(err) == errs.Denied {
-			return n.denied(err)
+			err = n.denied(err)
 		}
 		if err != nil {
 			return err

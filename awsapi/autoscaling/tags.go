@@ -60,7 +60,7 @@ func deleteTags(ctx context.Context, c *call, in *model.DeleteTagsType) (*none, 
 	if err != nil {
 		return nil, err
 	}
-	return nil, c.Groups.Untag(ctx, c.Account(), given)
+	return nil, c.Groups.Untag(ctx, c.caller(), given)
 }
 
 // maxFilterValues limits the work of filters for each tag.

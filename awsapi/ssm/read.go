@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi/ssm/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/services/parameter"
@@ -117,6 +119,18 @@ func (s *service) findPath(
 ) (*awsjson.Request, error) {
 	keys := tags.Conditions{"ssm:recursive": {strconv.FormatBool(opt.Value(in.Recursive))}}
 	r.Require(s.parameters.Permission(owner(r, in.Path), r.Action, in.Path, nil, keys))
+	if in.Path != "/" { // a final slash makes no difference to the result, so it must not evade a Deny
+		other, hadSlash := strings.CutSuffix(in.Path, "/")
+		if !hadSlash {
+			other += "/"
+		}
+		r.RequireOr(s.parameters.Permission(owner(r, other), r.Action, other, nil, keys), func(err error) error {
+			if d := iam.DenialOf(err); d != nil && !d.Explicit {
+				return nil
+			}
+			return err
+		})
+	}
 	return r, parameter.CheckPath(in.Path)
 }
 

@@ -394,3 +394,19 @@ func TestLaunchConfigurationOutlivesTheMasterKey(t *testing.T) {
 	f.has("DescribeLaunchConfigurations", "UserData", "c2VjcmV0")
 	f.has("DescribeLaunchConfigurations", "ImageId", "{image}")
 }
+
+func TestTagsOfAGroupEvadeNoConditionOnLaunches(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	const tag = " Tags#1.ResourceId=web Tags#1.Key=team"
+	u := f.user("u", allow("autoscaling:* ec2:*"), statement("Deny", "ec2:RunInstances", "arn:aws:ec2:*:*:instance/*",
+		`"StringNotEquals":{"aws:RequestTag/team":"dev"}`))
+	u.do(create+tag+" Tags#1.Value=dev Tags#1.PropagateAtLaunch=true",
+		"CreateOrUpdateTags Tags#1.ResourceId=web Tags#1.Key=other Tags#1.PropagateAtLaunch=true")
+	for _, call := range []string{
+		"CreateOrUpdateTags" + tag + " Tags#1.Value=fin Tags#1.PropagateAtLaunch=true",
+		"CreateOrUpdateTags" + tag + " Tags#1.Value=dev Tags#1.PropagateAtLaunch=false", "DeleteTags" + tag,
+	} {
+		u.refuses(call, "AccessDenied", "ec2:RunInstances")
+	}
+}

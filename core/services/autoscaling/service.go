@@ -352,21 +352,14 @@ func (s *Service) Suspend(ctx context.Context, ref Ref, processes []string, susp
 	})
 }
 
-// Tag adds or replaces tags of groups in one commit. The caller must be allowed to give instances the tags that
-// propagate, because the group launches by its role.
+// Tag adds or replaces tags of groups in one commit.
 func (s *Service) Tag(ctx context.Context, caller ec2policy.Caller, given map[Ref][]Tag) error {
-	return s.changeTags(ctx, caller.AccountID, given, func(e *edit) error {
-		list := propagated(given[e.Ref])
-		if err := e.putTags(given[e.Ref]); err != nil || len(list) == 0 {
-			return err
-		}
-		return s.cfg.Policy.AuthorizeTagging(ctx, caller, "RunInstances", map[string][]tags.Tag{"instance": list})
-	})
+	return s.changeTags(ctx, caller, given, func(e *edit) error { return e.putTags(given[e.Ref]) })
 }
 
 // Untag removes tags of groups in one commit. An empty value matches any value.
-func (s *Service) Untag(ctx context.Context, account string, given map[Ref][]Tag) error {
-	return s.changeTags(ctx, account, given, func(e *edit) error {
+func (s *Service) Untag(ctx context.Context, caller ec2policy.Caller, given map[Ref][]Tag) error {
+	return s.changeTags(ctx, caller, given, func(e *edit) error {
 		for _, t := range given[e.Ref] {
 			e.Tags = slices.DeleteFunc(e.Tags, func(have Tag) bool {
 				return have.Key == t.Key && (t.Value == "" || t.Value == have.Value)
@@ -376,10 +369,25 @@ func (s *Service) Untag(ctx context.Context, account string, given map[Ref][]Tag
 	})
 }
 
-func (s *Service) changeTags(ctx context.Context, account string, given map[Ref][]Tag, f func(*edit) error) error {
-	return s.update(ctx, account, func(tx *records.Tx) error {
+// changeTags calls f for each group. The tags that propagate are part of a launch, and the group launches by its role.
+// So whoever changes those tags must be allowed the launch with them.
+func (s *Service) changeTags(
+	ctx context.Context, caller ec2policy.Caller, given map[Ref][]Tag, f func(*edit) error,
+) error {
+	checked := func(e *edit) error {
+		before := propagated(e.Tags)
+		if err := f(e); err != nil || slices.Equal(before, propagated(e.Tags)) {
+			return err
+		}
+		pinned, err := s.pin(ctx, e.Account, e.launcher().Source)
+		if err == nil {
+			err = s.dryRun(ctx, e.Group, caller, pinned)
+		}
+		return asInvalid("", err)
+	}
+	return s.update(ctx, caller.AccountID, func(tx *records.Tx) error {
 		for ref := range given {
-			if err := s.editIn(tx, ref, f); err != nil {
+			if err := s.editIn(tx, ref, checked); err != nil {
 				return err
 			}
 		}

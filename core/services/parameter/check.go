@@ -2,6 +2,7 @@ package parameter
 
 import (
 	"regexp"
+	"regexp/syntax"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
@@ -112,13 +113,30 @@ func (v *Version) checkValue(value string) error {
 	case v.AllowedPattern == "":
 		return nil
 	}
-	if _, err := regexp.Compile(v.AllowedPattern); err != nil {
+	return checkPattern(v.AllowedPattern, value)
+}
+
+// maxMatchSteps limits the product of the instructions of a pattern and the bytes of a value. The time of a match is
+// proportional to that product, and a match cannot be canceled.
+const maxMatchSteps = 1 << 22
+
+func checkPattern(pattern, value string) error {
+	var program *syntax.Prog
+	parsed, err := syntax.Parse(pattern, syntax.Perl)
+	if err == nil {
+		program, err = syntax.Compile(parsed.Simplify())
+	}
+	if err != nil {
 		return errs.New(errs.Invalid, "InvalidAllowedPatternException",
 			"The allowed pattern is not a regular expression in the syntax of RE2.")
 	}
-	if matches, _ := regexp.MatchString(`^(?:`+v.AllowedPattern+`)$`, value); !matches {
+	if len(program.Inst)*max(len(value), 256) > maxMatchSteps {
+		return errs.New(errs.Invalid, "InvalidAllowedPatternException",
+			"The allowed pattern is too complex for a value of this size. Use smaller counts of repetitions.")
+	}
+	if matches, _ := regexp.MatchString(`^(?:`+pattern+`)$`, value); !matches {
 		return errs.New(errs.Invalid, "ParameterPatternMismatchException",
-			"Parameter value, cannot be validated against allowedPattern: %s", v.AllowedPattern)
+			"Parameter value, cannot be validated against allowedPattern: %s", pattern)
 	}
 	return nil
 }

@@ -96,6 +96,10 @@ def test_conditions():
     ]:
         user = who.user(allow("ssm:*"), allow("ssm:*", Effect="Deny", Condition={"StringEquals": {key: denied}}))
         fails(DENIED, getattr(user.ssm, action), **parameters)
+    for named, other in [("/prod", "/prod/"), ("/prod/", "/prod")]:
+        arn = f"arn:aws:ssm:us-east-1:{who.id}:parameter{named}"
+        fails(DENIED, who.user(allow("ssm:*"), allow("ssm:*", Effect="Deny", Resource=arn)).ssm.get_parameters_by_path, Path=other)
+        assert len(who.user(allow("ssm:*", Resource=arn)).ssm.get_parameters_by_path(Path=named)["Parameters"]) == 1
 
 
 def test_bad_input_changes_nothing():
@@ -107,6 +111,7 @@ def test_bad_input_changes_nothing():
         ("ValidationException", dict(Value="v" * 8193, Tier="Advanced")), ("ValidationException", dict(Value="{{ssm:b}}")),
         ("ValidationException", dict(KeyId="alias/k")), ("InvalidKeyId", dict(KeyId="alias/k", Type="SecureString")),
         ("InvalidAllowedPatternException", dict(AllowedPattern="(")), ("ValidationException", dict(DataType="aws:ec2:image")),
+        ("InvalidAllowedPatternException", dict(AllowedPattern="a{1,1000}", Value="a" * 4096)),
         ("InvalidPolicyTypeException", dict(Policies='[{"Type":"Expiration"}]')),
         ("ValidationException", dict(Overwrite=True, Tags=[{"Key": "k", "Value": ""}])),
         ("TooManyTagsError", dict(Tags=[{"Key": str(n), "Value": ""} for n in range(51)])),
