@@ -23,7 +23,7 @@ test('a secret parameter is created, shown on request, labeled and deleted', asy
   await ui.select('1');
   await ui.act('Edit labels');
   await ui.fill('Labels', 'old');
-  await ui.submit('Edit labels', 'are saved');
+  await ui.submit('Save', 'are saved');
   expect([await stored('/app/password:old'), await stored('/app/password')]).toEqual([markup, 'second']);
 
   await ui.confirm('Delete', 'Deleted');
