@@ -53,6 +53,7 @@ type need struct {
 	denied  func(cause error) error
 }
 
+//lint:ignore U1000 The calls of other packages implement Call by this method.
 func (n *Needs) needs() *Needs { return n }
 
 // Require adds a permission. The zero request is the call's own action on the resource "*".

@@ -111,12 +111,3 @@ func (s *Service) DeleteVolume(ctx context.Context, account, id string) error {
 	})
 	return err
 }
-
-// volumeOf returns the volume for a root disk.
-func volumeOf(i *records.Instance, d *records.Disk) *records.Volume {
-	v := &records.Volume{ID: d.Volume, Account: i.Account, Zone: i.Zone, Host: i.Host, SizeGiB: d.SizeGiB, Type: d.Type,
-		Created: i.Created,
-		Origin:  records.Origin{Image: i.Image, Base: i.Source.Disk}, Instance: i.ID}
-	setPerformance(v, &DiskRequest{})
-	return v
-}
