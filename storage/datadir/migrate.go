@@ -20,13 +20,14 @@ type step struct {
 // it contains, increase schema and add a step.
 func current() layout {
 	nothing := func(string) error { return nil }
-	return layout{schema: 7, steps: []step{
+	return layout{schema: 8, steps: []step{
 		{1, "may be that of a node", nothing},
 		{2, "may have shared bodies, holes in segments and copies on several disks", nothing},
 		{3, "may have UEFI variables, nested virtualization and the tunnel keys of hosts", nothing},
 		{4, "may have parameters, and rows for the members of Auto Scaling groups", nothing},
 		{5, "may have MFA devices, MFA delete, accounts that are being deleted and a wrapped key", nothing},
 		{6, "may have a paired region, replicas, lifecycle policies and bodies in cold stores", nothing},
+		{7, "may have queues, topics, hosted zones, secrets, log groups and stacks", nothing},
 	}}
 }
 

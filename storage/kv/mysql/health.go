@@ -95,7 +95,7 @@ func (sh *shard) checkHead(head kv.Value, floor kv.Index) error {
 		return fmt.Errorf("%w: shard %d has no head row", ErrEmpty, sh.number)
 	case owner == strings.TrimSuffix(sh.store.identity, format)+formerFormat:
 		return errFormerFormat
-	case owner != sh.store.identity && owner != strings.TrimSuffix(sh.store.identity, format)+compatibleFormat:
+	case !sh.store.owns(owner):
 		return fmt.Errorf("%w: found %.200q, expected %q", ErrForeign, owner, sh.store.identity)
 	case head.Revision < floor:
 		return fmt.Errorf("%w: shard %d is at commit %d, but has been at %d", ErrRolledBack, sh.number, head.Revision,
