@@ -192,6 +192,9 @@ func (r *Router) serve(fctx *fasthttp.RequestCtx, s Service, byForm bool) {
 // service.
 func (r *Router) find(fctx *fasthttp.RequestCtx) (s Service, byForm bool) {
 	name := scope(fctx)
+	if name == "" && queryauth.IsV3(fctx) {
+		name = "route53"
+	}
 	if name == "s3" {
 		return nil, false
 	}

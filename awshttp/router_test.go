@@ -112,7 +112,7 @@ func TestRouterFindsTheService(t *testing.T) {
 func TestAbsentServicesRespondInTheirOwnProtocols(t *testing.T) {
 	for _, c := range [][4]string{
 		{"backup", "/backup-vaults/", "", "application/json"}, {"ses", "/", "", "text/xml"},
-		{"ses", "/v2/email/identities", "", "application/json"}, {"route53", "/2013-04-01/hostedzone", "", "text/xml"},
+		{"ses", "/v2/email/identities", "", "application/json"}, {"cloudfront", "/2020-05-31/function", "", "text/xml"},
 		{"gamelift", "/service/GameLift/operation/ListFleets", "rpc-v2-cbor", "application/cbor"},
 	} {
 		ctx := request("POST", c[1], "Authorization", signed(c[0]), "Smithy-Protocol", c[2])

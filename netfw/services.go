@@ -147,7 +147,7 @@ func hostLabel(a netip.Addr) string {
 func (n *Network) zone(interfaces map[string]Interface) *dns.Zone {
 	z := &dns.Zone{
 		Domain: n.domain(), Names: make(map[string][]netip.Addr, len(interfaces)),
-		Addrs: make(map[netip.Addr]string, len(interfaces)), Blocks: n.CIDRs, Network: n.ID,
+		Addrs: make(map[netip.Addr]string, len(interfaces)), Blocks: n.CIDRs, Network: n.ID, Account: n.Account,
 	}
 	add := func(name string, a netip.Addr) string {
 		name = strings.ToLower(strings.TrimSuffix(name, "."))

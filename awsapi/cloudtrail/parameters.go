@@ -41,7 +41,7 @@ const (
 func secret(name string) bool {
 	switch name = strings.ToLower(name); name {
 	case "clienttoken", "nexttoken", "httptokens", "subjectfromwebidentitytoken", "publickeymaterial",
-		"currentkeymaterialid", "includekeymaterial":
+		"currentkeymaterialid", "includekeymaterial", "secretid", "secretidlist", "forceoverwritereplicasecret":
 		return false
 	}
 	return strings.HasSuffix(name, "password") || slices.ContainsFunc([]string{

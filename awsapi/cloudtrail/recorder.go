@@ -215,7 +215,9 @@ func (c *Recorder) record(t *translator, e *awshttp.Event, name string, data boo
 			r.SourceIP, r.VPCEndpoint = from.Private.String(), from.Endpoint
 		}
 	}
-	if strings.Contains(e.Resource, ":key/") {
+	if e.Service == "secretsmanager" && e.Resource != "" {
+		r.Resources = []audit.Resource{{Type: "AWS::SecretsManager::Secret", ARN: e.Resource}}
+	} else if strings.Contains(e.Resource, ":key/") {
 		r.Resources = []audit.Resource{{Type: "AWS::KMS::Key", ARN: e.Resource}}
 	}
 	w := cleaner{record: r, refused: e.Code != "" && e.Status < 500} // after a server error the call may have an effect
@@ -291,7 +293,7 @@ func readOnly(action string) bool {
 	}
 	return slices.ContainsFunc([]string{
 		"Get", "List", "Describe", "Head", "Lookup", "Search", "Select", "Simulate", "Decode", "Encrypt", "Decrypt",
-		"ReEncrypt", "Generate", "Sign", "Verify",
+		"ReEncrypt", "Generate", "Sign", "Verify", "BatchGet",
 	}, func(verb string) bool { return strings.HasPrefix(action, verb) })
 }
 

@@ -21,7 +21,7 @@ func isPublic(name string) bool { return strings.HasPrefix(name, "/aws/") }
 
 // owner returns the account in the ARN of a parameter or a path, which is empty for a public one.
 func owner(r *awsjson.Request, name string) string {
-	if isPublic(name + "/") {
+	if isPublic(name+"/") && !strings.HasPrefix(name, secretPrefix) {
 		return ""
 	}
 	return r.Who.AccountID

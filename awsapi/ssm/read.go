@@ -44,6 +44,8 @@ func (s *service) read(
 // get is like read for the stored or public parameter of a call.
 func (s *service) get(ctx context.Context, c call, decrypt *bool) (*model.Parameter, error) {
 	switch {
+	case strings.HasPrefix(c.name, secretPrefix):
+		return s.getSecret(ctx, c, opt.Value(decrypt))
 	case isPublic(c.name):
 		return s.getPublic(ctx, c)
 	case c.parameter == nil:

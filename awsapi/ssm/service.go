@@ -25,10 +25,13 @@ func Service() awsapi.Service {
 type service struct {
 	parameters *parameter.Service
 	images     *image.Service
+	router     *awshttp.Router
 }
 
 func open(env awsapi.Environment) (awshttp.Service, error) {
-	s := &service{&parameter.Service{Region: env.Region, Tables: env.Tables, IAM: env.IAM, KMS: env.KMS}, env.Images}
+	s := &service{
+		&parameter.Service{Region: env.Region, Tables: env.Tables, IAM: env.IAM, KMS: env.KMS}, env.Images, env.Router,
+	}
 	actions := map[string]awsjson.Action{
 		"PutParameter":            awsjson.Do(s.findPut, s.putParameter),
 		"DeleteParameter":         onParameter(s, deleteParameter),

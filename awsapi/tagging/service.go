@@ -50,7 +50,7 @@ func invalid(format string, args ...any) error {
 func (s *service) arnOf(service, account, resource string) arn.ARN {
 	a := arn.ARN{Service: service, Region: s.Region, Account: account, Resource: resource}
 	switch kind, _, _ := strings.Cut(resource, "/"); {
-	case service == "s3":
+	case service == "s3", service == "route53":
 		a.Region, a.Account = "", ""
 	case service == "iam", service == "cloudwatch" && kind == "dashboard":
 		a.Region = ""

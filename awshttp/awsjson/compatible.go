@@ -32,6 +32,7 @@ const (
 	jsonProtocol protocol = iota
 	cborProtocol
 	queryProtocol
+	xmlProtocol // REST XML
 )
 
 func (s *Server) cborPath() string { return "/service/" + s.api.Target + "/operation/" }
@@ -39,6 +40,8 @@ func (s *Server) cborPath() string { return "/service/" + s.api.Target + "/opera
 // protocolOf prefers the parts of a request that every signature covers.
 func (s *Server) protocolOf(fctx *fasthttp.RequestCtx) protocol {
 	switch {
+	case s.api.Namespace != "":
+		return xmlProtocol
 	case s.api.Compatible == nil:
 		return jsonProtocol
 	case !fctx.IsPost() || fctx.QueryArgs().Has("Action"):
@@ -71,12 +74,11 @@ func (r *Request) inflate() error {
 	return nil
 }
 
-// writeCompatible is Server.write for a Compatible service.
-func (s *Server) writeCompatible(fctx *fasthttp.RequestCtx, id string, x *exception) []byte {
-	shape := cmp.Or(s.api.Compatible.Shapes[errs.Reason(x.code)], x.code)
+// toQuery gives x the code and the status that it has in the protocols of XML, and returns whose fault it is.
+func (x *exception) toQuery() (fault string) {
 	switch x.code {
 	case string(AccessDenied), string(iam.AccessDenied):
-		shape, x.code, x.status = string(AccessDenied), "AccessDenied", 403
+		x.code, x.status = "AccessDenied", 403
 	case "UnrecognizedClientException":
 		x.code, x.status = "InvalidClientTokenId", 403
 	case "InvalidSignatureException":
@@ -88,9 +90,18 @@ func (s *Server) writeCompatible(fctx *fasthttp.RequestCtx, id string, x *except
 	case "UnknownOperationException":
 		x.code = "InvalidAction"
 	}
-	fault, marshal := "Sender", json.Marshal
 	if x.status >= 500 {
-		fault = "Receiver"
+		return "Receiver"
+	}
+	return "Sender"
+}
+
+// writeCompatible is Server.write for a Compatible service.
+func (s *Server) writeCompatible(fctx *fasthttp.RequestCtx, id string, x *exception) []byte {
+	shape := cmp.Or(s.api.Compatible.Shapes[errs.Reason(x.code)], x.code)
+	fault, marshal := x.toQuery(), json.Marshal
+	if x.code == "AccessDenied" {
+		shape = string(AccessDenied)
 	}
 	switch s.protocolOf(fctx) {
 	case queryProtocol:
@@ -111,6 +122,8 @@ func (s *Server) writeCompatible(fctx *fasthttp.RequestCtx, id string, x *except
 // encode returns the body of a successful response.
 func (r *Request) encode(out any) ([]byte, error) {
 	switch r.protocol {
+	case xmlProtocol:
+		return r.encodeXML(out), nil
 	case cborProtocol:
 		return cbor.Marshal(out)
 	case queryProtocol:
@@ -127,6 +140,9 @@ func (r *Request) encode(out any) ([]byte, error) {
 func (r *Request) decode(in any, invalid errs.Reason) error {
 	if r.protocol == queryProtocol { // the parser has limited the number of parameters
 		return decodeForm(r.form, in, invalid)
+	}
+	if r.protocol == xmlProtocol {
+		return decodeXML(r.body, in, invalid)
 	}
 	if err := r.affordDecoding(invalid); err != nil {
 		return err

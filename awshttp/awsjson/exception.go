@@ -30,6 +30,9 @@ func (x *exception) Error() string { return x.code + ": " + x.message }
 
 // write gives x the service's form: it sets the status of x and the header of the response, and returns the body.
 func (s *Server) write(fctx *fasthttp.RequestCtx, id string, x *exception) []byte {
+	if s.api.Namespace != "" {
+		return s.writeXML(id, x)
+	}
 	if s.api.Compatible != nil {
 		return s.writeCompatible(fctx, id, x)
 	}

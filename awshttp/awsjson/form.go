@@ -112,10 +112,6 @@ func writeContent(w *queryxml.Writer, v reflect.Value) {
 			writeElement(w, "entry", reflect.ValueOf(map[string]any{"key": key.String(), "value": value.Interface()}))
 		}
 	default:
-		for f, member := range v.Fields() {
-			if !member.IsZero() {
-				writeElement(w, f.Name, member)
-			}
-		}
+		writeFields(w, v)
 	}
 }

@@ -18,7 +18,7 @@ import (
 // route returns the name of the REST action that a request asks for, or an empty string.
 func (m *Model) route(fctx *fasthttp.RequestCtx) string {
 	target := string(fctx.Path())
-	if m.SigningName == "dlm" { // older SDKs end the path of a policy with a slash
+	if m.SigningName == "dlm" || m.SigningName == "route53" { // some SDKs end some paths with a slash
 		target = strings.TrimSuffix(target, "/")
 	}
 	for name, op := range m.Operations {

@@ -1,6 +1,6 @@
 // Package awsjson serves AWS's JSON protocol (versions 1.0 and 1.1), where the header X-Amz-Target of a signed POST
 // names the action, and the REST JSON protocol, where the method and the path name the action. A [Compatible] service
-// also has the Query protocol and CBOR.
+// also has the Query protocol and CBOR. REST XML differs from REST JSON only in its bodies, and is served too.
 //
 // The command awshttp/gen generates the [Model] of a service and the types of its inputs and outputs. An action is an
 // awshttp.Action. Its functions are called only if the signature is valid and the input meets the constraints of the
@@ -14,6 +14,7 @@ package awsjson
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -66,6 +67,9 @@ type API struct {
 	// Own is set for a REST service that AWS does not have, and is its name in events. Its responses are plain JSON,
 	// and its errors have the members "code" and "message".
 	Own string
+	// Namespace is set for a service of the REST XML protocol. Such a service is global at AWS, so it always takes
+	// signatures for us-east-1. It also takes Version 3 signatures.
+	Namespace string
 
 	Compatible *Compatible // nil for most services
 }
@@ -77,6 +81,8 @@ type Server struct {
 	auth *queryauth.Authenticator
 	// formAuth is for the Query protocol, where SigV2 covers all parameters.
 	formAuth *queryauth.Authenticator
+	// globalAuth is for us-east-1.
+	globalAuth *queryauth.Authenticator
 }
 
 // New returns the server of a service. It returns an error if the actions are not those of the model.
@@ -92,6 +98,10 @@ func New(c awshttp.Config, api API) (*Server, error) {
 		return nil, fmt.Errorf("awsjson: %w", err)
 	}
 	s := &Server{cfg: c.WithDefaults(), api: api, auth: auth}
+	if api.Namespace != "" {
+		s.globalAuth, err = queryauth.New(c.IAM,
+			sigv4.Config{Region: "us-east-1", StrictRegion: true, DisableV2: true}, api.SigningName)
+	}
 	if api.Compatible != nil {
 		s.formAuth, err = queryauth.New(c.IAM,
 			sigv4.Config{Region: c.Region, StrictRegion: c.StrictRegion, DisableV2: c.DisableV2}, api.SigningName)
@@ -153,6 +163,8 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	}
 	if e.Input = r.input; r.protocol == cborProtocol {
 		e.Output = nil // observers read only XML and JSON
+	} else if r.protocol == xmlProtocol && err == nil && !fctx.IsGet() {
+		e.Output, _ = json.Marshal(out) // observers know only the lists of the Query protocol
 	}
 	awshttp.DelayResponse(fctx, r.Start)
 	e.Method, e.BytesIn, e.BytesOut = string(fctx.Method()), int64(len(body)), int64(len(fctx.Response.Body()))
@@ -222,7 +234,7 @@ func (s *Server) refuse(fctx *fasthttp.RequestCtx, x *exception) {
 func (s *Server) respond(fctx *fasthttp.RequestCtx, id string, status int, body []byte) {
 	fctx.SetStatusCode(status)
 	switch protocol := s.protocolOf(fctx); {
-	case protocol == queryProtocol:
+	case protocol == queryProtocol, protocol == xmlProtocol:
 		fctx.SetContentType("text/xml")
 	case protocol == cborProtocol:
 		fctx.SetContentType("application/cbor")
@@ -267,7 +279,7 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 	if r.form != nil {
 		auth, body.Kind = s.formAuth, queryauth.Form
 	}
-	caller, err := auth.Who(ctx, r.fctx, body, r.Start)
+	caller, err := s.authenticate(ctx, auth, r, body)
 	r.Who, e.Scheme, r.signed = caller.Principal, caller.Scheme, caller.Signed
 	r.Who.Budget = &iam.Budget{Client: httpd.ClientOf(r.fctx)}
 	if !httpd.Admit(r.fctx, r.Who.AccountID, throttle.BufferedFor(r.Who.Root)) {
@@ -287,7 +299,7 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 	}
 	if action == nil {
 		target := cmp.Or(string(r.fctx.Request.Header.Peek("X-Amz-Target")), name)
-		if s.api.Own != "" {
+		if s.api.Own != "" || r.protocol == xmlProtocol {
 			target = string(r.fctx.Method()) + " " + string(r.fctx.Path())
 		}
 		missing := "action"

@@ -125,7 +125,7 @@ func (g *generator) goType(name string) string {
 		}
 		return "[]" + strings.TrimPrefix(g.goType(s.Member.Shape), "*")
 	case "map":
-		return "map[string]" + g.goType(s.Value.Shape)[1:]
+		return "map[string]" + strings.TrimPrefix(g.goType(s.Value.Shape), "*")
 	case "blob":
 		return "[]byte"
 	}

@@ -29,12 +29,16 @@ func (g *generator) jsonTypes(overrides []string) (string, error) {
 		for i := range s.Members {
 			m := &s.Members[i]
 			located := m.Location != "" || m.name == s.Payload
-			if located && !g.in[name] || g.unread(name, m) {
+			inXML := g.Metadata.Protocol == "rest-xml"
+			if located && !g.in[name] && !inXML || g.unread(name, m) {
 				continue
 			}
 			tag := fmt.Sprintf(`json:"%s,omitzero"`, m.element())
 			if located {
 				tag = fmt.Sprintf(`json:"-" in:"%s"`, g.location(name, m))
+			}
+			if item := g.Shapes[m.Shape].Member; inXML && item != nil {
+				tag += fmt.Sprintf(` item:"%s"`, cmp.Or(item.LocationName, "member"))
 			}
 			constraints, ok := replaced[name+"."+m.name]
 			if delete(replaced, name+"."+m.name); !ok {
@@ -133,6 +137,9 @@ func (g *generator) jsonService() string {
 			continue
 		}
 		path := pathLabel.ReplaceAllString(strings.ReplaceAll(call.RequestURI, "{"+arnLabel+"}", "*/*"), "*")
+		if g.Metadata.Protocol == "rest-xml" {
+			path = strings.TrimSuffix(path, "/")
+		}
 		fmt.Fprintf(&b, "%q: {Route: %q, Status: %d", name, call.Method+" "+path, call.ResponseCode)
 		if g.Shapes[g.Operations[name].Input.Shape].Payload != "" {
 			b.WriteString(", Data: true")
@@ -140,7 +147,7 @@ func (g *generator) jsonService() string {
 		b.WriteString("},\n")
 	}
 	b.WriteString("},\n")
-	if g.Metadata.Protocol == "rest-json" {
+	if g.isREST() {
 		b.WriteString("Status: map[errs.Reason]int{\n")
 		if g.Shapes["AccessDeniedException"] == nil { // one of the errors that all services have
 			b.WriteString("awsjson.AccessDenied: 403,\n")

@@ -19,13 +19,16 @@ type apiModel struct {
 }
 
 type metadata struct {
-	Protocol       string `json:"protocol"` // "ec2", "query", "json" or "rest-json"
+	Protocol       string `json:"protocol"` // "ec2", "query", "json", "rest-json" or "rest-xml"
 	EndpointPrefix string `json:"endpointPrefix,omitempty"`
 	SigningName    string `json:"signingName,omitempty"` // if it differs from EndpointPrefix
 	TargetPrefix   string `json:"targetPrefix,omitempty"`
 }
 
-func (m *apiModel) isJSON() bool { return strings.HasSuffix(m.Metadata.Protocol, "json") }
+// isJSON reports whether package awsjson serves the protocol.
+func (m *apiModel) isJSON() bool { return m.Metadata.Protocol == "json" || m.isREST() }
+
+func (m *apiModel) isREST() bool { return strings.HasPrefix(m.Metadata.Protocol, "rest-") }
 
 func (m *apiModel) isEC2() bool { return m.Metadata.Protocol == "ec2" }
 

@@ -149,7 +149,7 @@ func download(service string) (*apiModel, error) {
 		m.Metadata.Protocol = "json"
 	}
 	for name, op := range m.Operations {
-		if m.Metadata.Protocol != "rest-json" { // always POST /
+		if !m.isREST() { // always POST /
 			op.HTTP = route{}
 		}
 		if op.Input == nil { // every handler takes a request

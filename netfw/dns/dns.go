@@ -35,8 +35,8 @@ type Zone struct {
 	Blocks []netip.Prefix
 	// Public resolves the names of public addresses that are not in Names.
 	Public PublicNames
-	// Network is the id of the network, for Public.
-	Network string
+	// Network and Account are the ids of the network and of its owner, for Public.
+	Network, Account string
 	// DNS64 reports whether a guest gets synthesized IPv6 addresses for forwarded names. It may be nil.
 	DNS64 func(guest netip.Addr) bool
 }
@@ -47,6 +47,8 @@ const (
 	ttl        = 60  // time to live of answers, in seconds
 	timeout    = 2 * time.Second
 	maxUDPSize = 4096
+	// maxPublicUDPSize limits what a question with a forged source can make a public server send.
+	maxPublicUDPSize = 1232
 
 	lookupRate, lookupBurst = 20, 100 // calls of PublicNames.Balancers that may ask another machine, per second
 )
@@ -95,6 +97,8 @@ type Server struct {
 	stop     context.CancelFunc
 	closeUDP func() error
 	closeTCP func() error
+
+	hostedSlots chan struct{}
 }
 
 // New returns a Server. zone returns the names of the network, and upstream the addresses, with ports, of the resolvers
@@ -109,6 +113,7 @@ func New(s Sockets, zone func() *Zone, upstream func() []string, limits Limits) 
 	srv := &Server{
 		limits: limits, zone: zone, upstream: upstream, slots: make(chan struct{}, inFlight), closeUDP: s.UDP.Close,
 		closeTCP: s.TCP.Close, lookups: rate.NewLimiter(lookupRate, lookupBurst),
+		hostedSlots: make(chan struct{}, inFlight),
 	}
 	srv.done, srv.stop = context.WithCancel(context.Background())
 	h := dns.HandlerFunc(srv.serve)
@@ -164,14 +169,10 @@ func (s *Server) serve(w dns.ResponseWriter, q *dns.Msg) {
 		return
 	}
 	from, _ := netip.ParseAddrPort(w.RemoteAddr().String()) // the kernel's
-	m := s.Respond(q, from.Addr())
-	if m == nil {
-		m = s.ask(q, w)
-		if applies := s.zone().DNS64; applies != nil && applies(from.Addr()) {
-			m = s.synthesize(q, m, w)
-		}
-	}
-	if udp {
+	m := s.resolve(q, w, from.Addr(), 0)
+	if udp && s.upstream == nil {
+		m.Truncate(min(maxResponseSize(q), maxPublicUDPSize))
+	} else if udp {
 		m.Truncate(maxResponseSize(q))
 	}
 	_ = w.WriteMsg(m)
@@ -216,6 +217,9 @@ func (s *Server) Respond(q *dns.Msg, from netip.Addr) *dns.Msg {
 				m.Answer = append(m.Answer, &dns.AAAA{Hdr: head, AAAA: a.AsSlice()})
 			}
 		}
+		return m
+	}
+	if s.hosted(m, z, name, from) {
 		return m
 	}
 	if a, ok := reverse(name); ok {

@@ -20,12 +20,14 @@ type PublicNames struct {
 	// Balancers returns the addresses of the load balancer with a name, if there is one. It may be nil. Before it
 	// asks another machine, it must call mayAsk, which limits the rate for each Server. An error becomes SERVFAIL.
 	Balancers func(ctx context.Context, name string, from Client, mayAsk func() bool) ([]netip.Addr, error)
+	Hosted    Hosted // may be nil
 }
 
 // Client says who asks. Network is empty for a client outside the networks.
 type Client struct {
 	Network string
 	Addr    netip.Addr
+	Account string // of the network
 }
 
 // address returns the address of a name.
@@ -48,7 +50,7 @@ func (s *Server) addresses(z *Zone, name string, from netip.Addr) ([]netip.Addr,
 		return []netip.Addr{a}, true, nil
 	}
 	if z.Public.Balancers != nil {
-		addrs, err := z.Public.Balancers(s.done, name, Client{z.Network, from}, s.lookups.Allow)
+		addrs, err := z.Public.Balancers(s.done, name, Client{z.Network, from, z.Account}, s.lookups.Allow)
 		if err != nil || len(addrs) > 0 {
 			rand.Shuffle(len(addrs), func(i, k int) { addrs[i], addrs[k] = addrs[k], addrs[i] })
 			return addrs, true, err
@@ -66,7 +68,7 @@ func (s *Server) addresses(z *Zone, name string, from netip.Addr) ([]netip.Addr,
 const publicConnections = 32
 
 // ListenPublic returns a server for clients outside the networks, at a UDP and a TCP port. It answers questions about
-// the domain of the public names, refuses all others, and forwards none.
+// the domain of the public names and the tenants' public zones, refuses all others, and forwards none.
 func ListenPublic(ctx context.Context, address string, names PublicNames) (*Server, error) {
 	var lc net.ListenConfig
 	udp, err := lc.ListenPacket(ctx, "udp", address)

@@ -41,6 +41,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/delivery"
 	"github.com/aureole-cloud/aureole/core/s3/migration"
 	"github.com/aureole-cloud/aureole/core/s3/object"
+	"github.com/aureole-cloud/aureole/core/services/hostedzone"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 	"github.com/aureole-cloud/aureole/storage/index"
@@ -65,6 +66,7 @@ type Services struct {
 	Compute *compute.Service
 	Images  *image.Service
 	Quotas  *quota.Service
+	Zones   *hostedzone.Service
 
 	Closures   *closure.Service
 	MasterKey  *masterkey.Rotator

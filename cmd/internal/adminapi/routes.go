@@ -48,6 +48,7 @@ func Routes() []Route {
 	return []Route{
 		route("GetAccountUsage", "GET usage", AnyAccount, h.usage),
 		route("GetDenial", "GET denials/{id}", AnyAccount, h.why),
+		route("GetOwnZoneStatus", "GET domains/own/zones/{id}", AnyAccount, h.zoneStatus),
 		route("GetOwnReplicationBacklogs", "GET replication/own/backlogs?bucket", AnyAccount, h.backlogs),
 		route("SyncOwnReplicas", "POST replication/own/sync", AnyAccount, h.syncReplicas),
 
@@ -86,6 +87,9 @@ func Routes() []Route {
 		route("CheckPolicies", "GET policies/findings", Operator, h.checkPolicies),
 		route("PutPolicy", "PUT policies", Operator, h.putPolicy),
 		route("DeletePolicy", "DELETE policies?arn", Operator, h.deletePolicy),
+		route("ListDomains", "GET domains", Operator, h.listDomains),
+		route("GrantDomain", "PUT domains", Operator, h.grantDomain),
+		route("RevokeDomain", "DELETE domains?name", Operator, h.revokeDomain),
 		route("ListReplicatedBuckets", "GET replication/buckets", Operator, h.listReplicated),
 		route("GetReplicationBacklogs", "GET replication/backlogs?bucket", Operator, h.backlogs),
 		route("SyncReplicas", "POST replication/sync", Operator, h.syncReplicas),
@@ -142,7 +146,7 @@ func (rt *Route) needsAllRecords() bool {
 	first, _, _ := strings.Cut(rt.Path, "/")
 	return slices.Contains([]string{
 		"accounts", "compute", "iam", "images", "import", "keys", "mfa", "migrations", "policies", "quotas",
-		"region", "replication", "targets", "usage", "backups", "cold",
+		"region", "replication", "targets", "usage", "backups", "cold", "domains",
 	}, first)
 }
 

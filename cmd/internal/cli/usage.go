@@ -29,7 +29,7 @@ func flagGroups() []flagGroup {
 			"cpu-model machine-type nested-virtualization share-warm-images role-rotation terminated-for"},
 		{"Connect instances", "public-addresses ipv6-addresses " +
 			"public-routed relay-above host-service host-firewall host-prefix host-connections " +
-			"encrypt-overlay guest-reach guest-endpoint public-domain dns-listen"},
+			"encrypt-overlay guest-reach guest-endpoint public-domain dns-listen dns-name website-address"},
 		{"Use several disks and machines", "replicas store-replicas store-dir region-listen " +
 			"join compute-only node-name node-zone host-zone " +
 			"cluster-address cluster-peers election-timeout host-lease device-timeout index-store erasure-code repair-share"},

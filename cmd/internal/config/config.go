@@ -82,11 +82,14 @@ type Config struct {
 	IPv6Addresses   string   // range of the IPv6 blocks of VPCs
 	PublicDomain    string   // domain of their names; empty if each address is its own name, or "off"
 	DNSListen       string   // host:port of a name server for that domain; "" for none
-	GuestEndpoint   string   // whether guests reach the endpoint in their VPC: on, off, or its host name there
-	HostConnections int      // size of the tables of tracked connections; 0 means the kernel's
-	ShareWarmImages bool     // instances of other accounts start from the saved memory of a warm image too
-	StoreReplicas   int      // 1 or 3; 0 keeps the last choice
-	StoreDirs       []string // have the store instead of Data
+
+	DNSNames         []string // of the name servers, for the NS records of hosted zones
+	WebsiteAddresses []string // for alias records that lead to websites
+	GuestEndpoint    string   // whether guests reach the endpoint in their VPC: on, off, or its host name there
+	HostConnections  int      // size of the tables of tracked connections; 0 means the kernel's
+	ShareWarmImages  bool     // instances of other accounts start from the saved memory of a warm image too
+	StoreReplicas    int      // 1 or 3; 0 keeps the last choice
+	StoreDirs        []string // have the store instead of Data
 
 	Join            string   // token of the cluster to join
 	ComputeOnly     bool     // join without a replica of the store and without devices

@@ -1,9 +1,10 @@
 package config
 
 import (
-	"errors"
 	"fmt"
+	"net/netip"
 	"regexp"
+	"slices"
 )
 
 // hostName matches a DNS name in lower case whose last label begins with a letter, so that it is no address.
@@ -22,10 +23,32 @@ func (c *Config) validateGuestNames() error {
 	case c.PublicDomain != "" && c.PublicDomain != "off" && !valid(c.PublicDomain):
 		return fmt.Errorf("public-domain: %q is not off or a domain in lower case such as compute.example.org",
 			c.PublicDomain)
+	case slices.ContainsFunc(c.DNSNames, func(name string) bool { return !valid(name) }):
+		return fmt.Errorf("dns-name: %q must be host names in lower case such as ns1.example.org", c.DNSNames)
+	case slices.Contains(c.AddressesOfWebsites(), netip.Addr{}):
+		return fmt.Errorf("website-address: %q must be IP addresses", c.WebsiteAddresses)
 	case c.DNSListen == "":
 		return nil
-	case c.PublicDomain == "" || c.PublicDomain == "off":
-		return errors.New("dns-listen: there are no names to serve unless public-domain names a domain")
 	}
 	return checkAddress("dns-listen", c.DNSListen)
+}
+
+// NameServers returns the name servers of new hosted zones. The default has four names, as templates expect.
+func (c *Config) NameServers() []string {
+	if len(c.DNSNames) > 0 {
+		return c.DNSNames
+	}
+	return []string{"ns-1.aureole.invalid", "ns-2.aureole.invalid", "ns-3.aureole.invalid", "ns-4.aureole.invalid"}
+}
+
+// AddressesOfWebsites returns the addresses at which clients reach the listener of websites, if they are known.
+func (c *Config) AddressesOfWebsites() (all []netip.Addr) {
+	for _, text := range c.WebsiteAddresses {
+		a, _ := netip.ParseAddr(text) // Validate refuses the zero address
+		all = append(all, a.Unmap().WithZone(""))
+	}
+	if at, err := netip.ParseAddrPort(c.WebsiteListen); all == nil && err == nil && !at.Addr().IsUnspecified() {
+		return []netip.Addr{at.Addr()}
+	}
+	return all
 }

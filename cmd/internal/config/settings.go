@@ -138,6 +138,9 @@ func Settings() []Setting {
 			field: func(c *Config) any { return &c.WebsiteDomains }},
 		{Name: "website-listen", Usage: "`host:port` where every host is a website; none when not given",
 			field: func(c *Config) any { return &c.WebsiteListen }},
+		{Name: "website-address",
+			Usage: "IP `address` for alias records that lead to websites; repeatable; by default that of website-listen",
+			field: func(c *Config) any { return &c.WebsiteAddresses }},
 		{Name: "default-encryption",
 			Usage: "`method` for objects whose request and bucket specify none: none or AES256 (SSE-S3)",
 			field: func(c *Config) any { return &c.DefaultEncryption }},
@@ -154,8 +157,10 @@ func Settings() []Setting {
 		{Name: "public-domain", Usage: "`domain` of the public DNS names of instances, ec2-A-B-C-D.DOMAIN, " +
 			"or off; if empty, the name is the public address",
 			field: func(c *Config) any { return &c.PublicDomain }},
-		{Name: "dns-listen", Usage: "`address` of a name server for the public DNS names, HOST:PORT; none if empty",
+		{Name: "dns-listen", Usage: "`address` of a name server for public names and zones, HOST:PORT; none if empty",
 			field: func(c *Config) any { return &c.DNSListen }},
+		{Name: "dns-name", Usage: "host `name` of such a name server, for the NS records of new zones; repeatable",
+			field: func(c *Config) any { return &c.DNSNames }},
 		{Name: "guest-endpoint", Usage: "whether instances reach the endpoint in their VPC: on, off, " +
 			"or the host `name` that it has there",
 			field: func(c *Config) any { return &c.GuestEndpoint }},

@@ -125,7 +125,7 @@ func (s *Server) withEndpoint(source imds.Source) imds.Source {
 
 // publicNames returns the settings for the names of public addresses.
 func (s *Server) publicNames() dns.PublicNames {
-	names := dns.PublicNames{Balancers: s.resolveBalancer}
+	names := dns.PublicNames{Balancers: s.resolveBalancer, Hosted: s.resolveHosted}
 	if s.cfg.PublicDomain != "off" {
 		names.Domain, names.Pool = s.cfg.PublicDomain, prefixes(s.cfg.PublicAddresses)
 	}

@@ -61,6 +61,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/audit"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
+	"github.com/aureole-cloud/aureole/core/services/hostedzone"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 	"github.com/aureole-cloud/aureole/hypervisor/cgroup"
 	"github.com/aureole-cloud/aureole/s3api"
@@ -121,6 +122,7 @@ type Server struct {
 	networks    *network.Service
 	flowLogs    *flowlog.Service
 	balancers   *balancer.Service
+	zones       *hostedzone.Service
 	types       *instancetype.Catalogue
 	compute     *controlplane.Services
 	ec2Policy   *ec2policy.Authorizer
@@ -221,7 +223,8 @@ func (s *Server) open(ctx context.Context) error {
 		s.openQuotas, s.followClosures, s.followPair, s.openIAM, s.openRegions,
 		s.openKeys, s.openTargets, s.openDevices, s.openObjects,
 		s.openRepair, s.openSeries,
-		s.openNetwork, s.openCompute, s.openCluster, s.followNodes, s.startHost, s.openAudit, s.limitAccounts,
+		s.openNetwork, s.openZones, s.startSecretSweeper,
+		s.openCompute, s.openCluster, s.followNodes, s.startHost, s.openAudit, s.limitAccounts,
 		s.openBackups, s.openFront, s.serveRegions,
 		s.openDNS, s.followMachines, s.activateNode, s.addSimulatedImage,
 	); err != nil {

@@ -78,6 +78,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		r.Add(kms.New(c, s.keys)),
 		r.Add(organizations.New(c)),
 		r.Add(rbin.New(c, s.compute.RecycleBin)),
+		r.Add(s.newRoute53(c)),
 		r.Add(signin.New(c, s.consoleFor)),
 		r.Add(sts.New(c)),
 		s.openListed(c, r),

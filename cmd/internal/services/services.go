@@ -6,6 +6,7 @@ package services
 import (
 	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/dlm"
+	"github.com/aureole-cloud/aureole/awsapi/secretsmanager"
 	"github.com/aureole-cloud/aureole/awsapi/ssm"
 	"github.com/aureole-cloud/aureole/awsapi/tagging"
 	"github.com/aureole-cloud/aureole/core/base/opt"
@@ -34,6 +35,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 	"github.com/aureole-cloud/aureole/core/services/dashboard"
+	"github.com/aureole-cloud/aureole/core/services/hostedzone"
 )
 
 // All returns the services. pool holds the addresses that the network hands out.
@@ -41,6 +43,7 @@ func All(pool network.Pool) []awsapi.Service {
 	return []awsapi.Service{
 		{Declaration: table.Join(table.Common(), closure.Declaration())},
 		dlm.Service(),
+		secretsmanager.Service(),
 		ssm.Service(),
 		tagging.Service(),
 
@@ -59,6 +62,7 @@ func All(pool network.Pool) []awsapi.Service {
 		{Declaration: fleet.Declaration()},
 		{Declaration: reachability.Declaration()},
 		{Declaration: balancer.Declaration()},
+		{Declaration: hostedzone.Declaration()},
 		{Declaration: alarm.Declaration()},
 		{Declaration: dashboard.Declaration()},
 		{Declaration: autoscaling.Declaration()},

@@ -180,6 +180,11 @@ func (c *Config) frontendDomain() string {
 	return "elb." + cmp.Or(c.PublicDomain, c.privateDomain())
 }
 
+// FrontendName returns the name of a balancer for [Service.ResolveFrontend].
+func (s *Service) FrontendName(f *Frontend) string {
+	return f.label() + "." + s.conf.frontendDomain()
+}
+
 // InFrontendDomain reports whether a DNS name, in lower case and without a final dot, could be that of a balancer.
 func (s *Service) InFrontendDomain(name string) bool {
 	_, domain, _ := strings.Cut(name, ".")

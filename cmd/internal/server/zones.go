@@ -1,0 +1,71 @@
+package server
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"github.com/aureole-cloud/aureole/awsapi/route53"
+	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/core/services/hostedzone"
+	"github.com/aureole-cloud/aureole/netfw/dns"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// openZones opens the hosted zones, which the resolvers of this node read.
+func (s *Server) openZones(context.Context) error {
+	s.zones = &hostedzone.Service{
+		Region: s.cfg.Region, Tables: s.tables(), Network: s.networks, Balancers: s.balancers, Egress: s.egress(),
+		Recorder: s.metricRecorder, NameServers: s.cfg.NameServers(), PublicDomain: s.publicNames().Domain,
+		WebsiteDomains: s.cfg.WebsiteDomains, WebsiteAddresses: s.cfg.AddressesOfWebsites(),
+		Local: s.localView, InSync: s.zonesInSync, Closed: s.closed.Closed,
+	}
+	s.metricRecorder.Collect(s.zones.CollectQueries)
+	s.node.ServeCatchUp(s.catchUpCopy)
+	return nil
+}
+
+// newRoute53 also starts the health checks. It needs the alarms.
+func (s *Server) newRoute53(c awshttp.Config) (awshttp.Service, error) {
+	s.background("health checks of Route 53", func(ctx context.Context) {
+		s.zones.RunChecks(ctx, s.alarms, s.log.With("part", "route53"), &s.controllers)
+	})
+	return route53.New(c, s.zones)
+}
+
+func (s *Server) localView(ctx context.Context) (kv.View, error) {
+	if s.hasShare() {
+		return s.store.Share().(interface{ LastView() kv.View }).LastView(), nil
+	}
+	return s.replica().View(ctx, kv.Control)
+}
+
+// catchUpCopy returns once localView has all commits before the call.
+func (s *Server) catchUpCopy(ctx context.Context) error {
+	if s.hasShare() {
+		_, err := s.store.Share().Sync(ctx)
+		return err
+	}
+	return s.store.CatchUp(ctx)
+}
+
+func (s *Server) zonesInSync(ctx context.Context, account string, private bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	return s.catchUpCopy(ctx) == nil && s.node.AwaitCopies(ctx, func(host string) (bool, error) {
+		if !private {
+			return false, nil
+		}
+		return s.hostServes(ctx, host, account)
+	}) == nil
+}
+
+// resolveHosted implements dns.Hosted.
+func (s *Server) resolveHosted(
+	ctx context.Context, name string, qtype uint16, from dns.Client, mayAsk func() bool,
+) (*dns.Message, error) {
+	return s.zones.Resolve(ctx, hostedzone.Query{
+		Name: name, Type: qtype, Account: from.Account, VPC: from.Network,
+		Balancer: func(name string) ([]netip.Addr, error) { return s.resolveBalancer(ctx, name, from, mayAsk) },
+	})
+}

@@ -1,0 +1,152 @@
+package hostedzone
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/table"
+	"github.com/aureole-cloud/aureole/core/services/alarm"
+	"github.com/aureole-cloud/aureole/core/services/metric"
+	"github.com/aureole-cloud/aureole/storage/keys"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// checker performs health checks. The keys of its controller are those of their rows.
+type checker struct {
+	*Service
+	alarms *alarm.Service
+}
+
+// RunChecks performs the health checks of all accounts on the coordinator, until ctx is done.
+func (s *Service) RunChecks(ctx context.Context, alarms *alarm.Service, log *slog.Logger, m *controller.Metrics) {
+	prefix := []byte(Checks.Prefix)
+	list := func(ctx context.Context, add func(string)) error {
+		return s.Tables.View(ctx, func(v kv.View) error {
+			it := v.Scan(kv.ScanOptions{Lower: prefix, Upper: keys.PrefixEnd(prefix)})
+			for ok := it.First(); ok; ok = it.Next() {
+				add(string(it.Key()))
+			}
+			return it.Close()
+		})
+	}
+	changed := func(commit kv.Event, add func(string)) {
+		for _, put := range commit.Puts {
+			if bytes.HasPrefix(put.Key, prefix) {
+				add(string(put.Key))
+			}
+		}
+	}
+	kv.Coordinate(ctx, s.Tables.KV, controller.New(controller.Config[string]{
+		Name: "dns-health-checks", Logger: log, Metrics: m, Workers: 256, Reconcile: checker{s, alarms}.reconcile,
+		Sources: []controller.Source[string]{controller.Watch(s.Tables.KV, list, changed)},
+		Account: func(_ context.Context, key string) (string, error) {
+			return controlstore.AccountInKey([]byte(key)), nil
+		},
+	}).Run)
+}
+
+// outcome is the result of one round of a check.
+type outcome struct {
+	failed  bool
+	unknown bool // the status stays
+	report  string
+	metrics []metric.Value
+}
+
+func (k checker) reconcile(ctx context.Context, key string) (controller.Result, error) {
+	account, began := controlstore.AccountInKey([]byte(key)), time.Now()
+	var c *Check
+	err := k.Tables.View(ctx, func(v kv.View) (err error) {
+		c, err = Checks.Get(v, account, key[len(Checks.Key(account, "")):])
+		return err
+	})
+	if c == nil || err != nil {
+		return controller.Result{}, err
+	}
+	o, err := k.observe(ctx, account, c)
+	if err = cmp.Or(err, ctx.Err()); err == nil {
+		err = k.note(ctx, account, c, o)
+	}
+	interval := time.Duration(cmp.Or(c.Interval, 10)) * time.Second
+	return controller.Result{AgainAfter: max(interval-time.Since(began), time.Second)}, err
+}
+
+func (k checker) observe(ctx context.Context, account string, c *Check) (outcome, error) {
+	switch {
+	case c.Disabled:
+		return outcome{unknown: true}, nil
+	case c.Connects():
+		return c.probe(ctx, k.Egress), nil
+	case c.Type == OfAlarm:
+		a, err := k.alarms.Get(ctx, account, c.Alarm)
+		if state := opt.Value(a).State; state == alarm.OK || state == alarm.InAlarm {
+			return outcome{failed: state == alarm.InAlarm, report: "The alarm has the state " + string(state) + "."}, nil
+		}
+		return outcome{
+			failed: c.WithoutData == "Unhealthy", unknown: c.WithoutData == "" || c.WithoutData == "LastKnownStatus",
+			report: "The alarm has too little data, or does not exist.",
+		}, err
+	}
+	healthy := 0
+	err := k.Tables.View(ctx, func(v kv.View) error {
+		for _, id := range c.Children {
+			if s, err := Statuses.Get(v, account, id); err != nil {
+				return err
+			} else if !opt.Value(s).Unhealthy {
+				healthy++
+			}
+		}
+		return nil
+	})
+	return outcome{
+		failed: healthy < c.HealthyChildren, report: fmt.Sprintf("%d children are healthy.", healthy),
+		metrics: []metric.Value{metric.One("ChildHealthCheckHealthyCount", "Count", float64(healthy))},
+	}, err
+}
+
+// after returns the status that follows s.
+func (c *Check) after(s Status, o outcome) Status {
+	if o.unknown {
+		return s
+	}
+	if s.Streak++; o.failed == s.Failing || s.Streak >= c.Threshold {
+		s.Failing, s.Streak = o.failed, 0
+	}
+	if s.Unhealthy, s.Report = c.unhealthy(s), "Success: "+o.report; o.failed {
+		s.Report = "Failure: " + o.report
+	}
+	return s
+}
+
+// note stores an outcome, unless the check has changed meanwhile, and records the metrics.
+func (k checker) note(ctx context.Context, account string, c *Check, o outcome) error {
+	var next *Status
+	err := k.Tables.Update(ctx, account, func(tx table.Tx) error {
+		if now, err := Checks.Load(tx, c.ID); now == nil || now.Version != c.Version {
+			return err
+		}
+		old, err := Statuses.Load(tx, c.ID)
+		if next = new(c.after(opt.Value(old), o)); err != nil || *next == opt.Value(old) {
+			return err
+		}
+		next.Since = time.Now()
+		return Statuses.Put(tx, c.ID, next)
+	})
+	if next != nil && err == nil {
+		healthy := 1.0
+		if next.Unhealthy {
+			healthy = 0
+		}
+		k.Recorder.Record(metric.SourceOf(account, namespace, "HealthCheckId", c.ID), time.Now(), append(o.metrics,
+			metric.One("HealthCheckStatus", "None", healthy),
+			metric.One("HealthCheckPercentageHealthy", "Percent", 100*healthy))...)
+	}
+	return err
+}

@@ -1,0 +1,94 @@
+package hostedzone
+
+import (
+	"context"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/resource/table"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Domain is the operator's statement that a domain, with the names below it, belongs to an account.
+type Domain struct {
+	Name    Name   `json:"name"`
+	Account string `json:"account"`
+}
+
+// Assign gives a domain to an account. The empty account takes the domain back.
+func (s *Service) Assign(ctx context.Context, text, account string) error {
+	name, ok := ParseName(text)
+	if !ok || strings.Contains(string(name), wildcard) {
+		return errs.New(errs.Invalid, "", "%q is not a domain", errs.Clip(text))
+	}
+	return s.Tables.Update(ctx, "", func(tx table.Tx) error {
+		switch old, err := domains.Load(tx, string(name)); {
+		case err != nil:
+			return err
+		case account == "" && old == nil:
+			return errs.New(errs.NotFound, "", "no account has the domain %s", name)
+		case account == "":
+			return domains.Delete(tx, string(name))
+		case old != nil && old.Account != account:
+			return errs.New(errs.Exists, "", "the account %s has the domain %s; revoke it first", old.Account, name)
+		case name.within(Name(s.PublicDomain + ".")):
+			return errs.New(errs.Invalid, "", "%s is within --public-domain, whose names are the server's", name)
+		}
+		return domains.Put(tx, string(name), &Domain{name, account})
+	})
+}
+
+// Domains returns the domains of all accounts.
+func (s *Service) Domains(ctx context.Context) (all []*Domain, err error) {
+	err = s.Tables.View(ctx, func(v kv.View) (err error) {
+		all, err = All(&domains, v, "", "")
+		return err
+	})
+	return append([]*Domain{}, all...), err
+}
+
+// ownerOf returns the account with the closest domain of a name, or "".
+func ownerOf(v kv.View, name Name) (string, error) {
+	for ; name != ""; name = name.parent() {
+		if d, err := domains.Get(v, "", string(name)); d != nil || err != nil {
+			return opt.Value(d).Account, err
+		}
+	}
+	return "", nil
+}
+
+// Served reports whether names are resolved from a zone.
+func (z *Zone) Served(v kv.View, account string) (bool, error) {
+	if z.Private() {
+		return true, nil
+	}
+	b, err := publicZone(v, z.Name)
+	return b != nil && b.Account == account && b.Zone == z.ID, err
+}
+
+// publicZone returns the zone that has the authority for a name, or nil.
+func publicZone(v kv.View, name Name) (*binding, error) {
+	account, err := ownerOf(v, name)
+	if account == "" {
+		return nil, err
+	}
+	b, err := closestZone(v, account, public, name)
+	if b == nil {
+		return nil, err
+	}
+	if owner, err := ownerOf(v, b.Name); owner != account {
+		return nil, err
+	}
+	return b, nil
+}
+
+// closestZone returns the zone with the longest name that contains a name, and of several such zones the oldest.
+func closestZone(v kv.View, account, vpc string, name Name) (*binding, error) {
+	for ; name != ""; name = name.parent() {
+		for row, err := range bindings.List(v, account, table.Range{Prefix: bindingPrefix(vpc, name)}) {
+			return row.Record, err
+		}
+	}
+	return nil, nil
+}

@@ -1,0 +1,267 @@
+package hostedzone
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/resource/table"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
+	"github.com/aureole-cloud/aureole/core/services/metric"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Query is a query of DNS.
+type Query struct {
+	Name         string // as in a zone file
+	Type         uint16
+	Account, VPC string // of the client; empty outside of the VPCs
+	// Balancer returns the addresses for a balancer.AliasTarget's name.
+	Balancer func(name string) ([]netip.Addr, error)
+}
+
+// Limits of a query. Its work is counted in bytes of rows.
+const (
+	maxWork       = 512 << 10
+	workOfSeek    = 256
+	maxAliases    = 8  // in a chain
+	maxMultivalue = 8  // records in a response
+	aliasTTL      = 60 // seconds, for balancers and websites
+)
+
+var errTooComplex = errors.New("hostedzone: the aliases of the name form a loop, or are too many")
+
+// lookup is a query within its zone. After an error, it reads nothing more.
+type lookup struct {
+	kv.View
+	service *Service
+	query   Query
+	zone    *binding
+	work    int
+	err     error
+}
+
+// Resolve returns the code, the flag for authority and the sections of the response to a query. It returns nil if no
+// zone that the client sees contains the name. It follows aliases, but no CNAME.
+func (s *Service) Resolve(ctx context.Context, q Query) (_ *dns.Msg, err error) {
+	name, _ := fromZoneFile(q.Name) // the root is in no zone
+	l := lookup{service: s, query: q}
+	if l.View, err = s.Local(ctx); err != nil {
+		return nil, err
+	}
+	defer l.Close()
+	if q.VPC == "" {
+		l.zone, err = publicZone(l.View, name)
+	} else {
+		l.zone, err = closestZone(l.View, q.Account, q.VPC, name)
+	}
+	if l.zone == nil || q.VPC == "" && s.Closed(l.zone.Account) {
+		return nil, err
+	}
+	if q.VPC == "" {
+		s.countQuery(l.zone)
+	}
+	m := l.respond(name)
+	return m, l.err
+}
+
+// respond follows RFC 1034, section 4.3.2, and RFC 4592 for wildcards.
+func (l *lookup) respond(name Name) *dns.Msg {
+	if m := l.referral(name); m != nil {
+		return m
+	}
+	m := &dns.Msg{MsgHdr: dns.MsgHdr{Authoritative: true}}
+	exists := func(n Name) bool { return l.sets(subtree(l.zone.Zone, n), 1) != nil }
+	for n := name; n != l.zone.Name && !exists(n); n = n.parent() {
+		name = wildcard + n.parent()
+	}
+	kind := dns.Type(l.query.Type).String()
+	if first := l.sets(subtree(l.zone.Zone, name)+" ", 1); first == nil && !exists(name) {
+		m.Rcode = dns.RcodeNameError
+	} else if first != nil && (first[0].Type == "CNAME" || l.query.Type == dns.TypeANY) { // RFC 8482
+		kind = first[0].Type
+	}
+	if m.Answer = l.records(l.query.Name, name, kind, 0); len(m.Answer) == 0 {
+		m.Ns = l.ownRecords(l.zone.Name, "SOA")
+		for _, rr := range m.Ns {
+			rr.Header().Ttl = min(rr.Header().Ttl, rr.(*dns.SOA).Minttl) // RFC 2308
+		}
+	}
+	return m
+}
+
+// referral returns the response for a name that the zone delegates, or nil.
+func (l *lookup) referral(name Name) *dns.Msg {
+	var cut Name
+	for n := name; n != l.zone.Name; n = n.parent() {
+		if (n != name || l.query.Type != dns.TypeDS) && l.sets(setsOf(l.zone.Zone, n, "NS"), 1) != nil {
+			cut = n
+		}
+	}
+	if cut == "" {
+		return nil
+	}
+	m := &dns.Msg{Ns: l.ownRecords(cut, "NS")}
+	for _, rr := range m.Ns[:min(len(m.Ns), 13)] {
+		server, _ := fromZoneFile(rr.(*dns.NS).Ns)
+		if owner, _ := ownerOf(l, server); owner == l.zone.Account { // glue for others' names would be forged
+			m.Extra = slices.Concat(m.Extra, l.ownRecords(server, "A"), l.ownRecords(server, "AAAA"))
+		}
+	}
+	return m
+}
+
+// spend counts work, and reports whether the lookup may go on.
+func (l *lookup) spend(work int, err error) bool {
+	if l.work += work; l.work > maxWork {
+		err = errTooComplex
+	}
+	l.err = cmp.Or(l.err, err)
+	return l.err == nil
+}
+
+// Get is that of the view, and counts the work.
+func (l *lookup) Get(key []byte) (kv.Value, error) {
+	v, err := l.View.Get(key)
+	l.spend(workOfSeek+len(v.Data), nil)
+	return v, cmp.Or(l.err, err)
+}
+
+// sets returns the first record sets with a prefix.
+func (l *lookup) sets(prefix string, limit int) (all []*RecordSet) {
+	if !l.spend(workOfSeek, nil) {
+		return nil
+	}
+	for row, err := range recordSets.List(l.View, l.zone.Account, table.Range{Prefix: prefix}) {
+		if !l.spend(row.Size, err) {
+			return nil
+		}
+		if all = append(all, row.Record); len(all) == limit {
+			break
+		}
+	}
+	return all
+}
+
+// siblings returns the sets of a name and a type, which depth aliases have led to.
+func (l *lookup) siblings(name Name, kind string, depth int) []*RecordSet {
+	if depth > maxAliases {
+		l.err = errTooComplex
+	}
+	return l.sets(setsOf(l.zone.Zone, name, kind), maxSiblings)
+}
+
+func (l *lookup) ownRecords(name Name, kind string) []dns.RR {
+	return l.records(decimalEscapes(string(name)), name, kind, 0)
+}
+
+// records returns the records that the routing policy of a name chooses, under the name owner.
+func (l *lookup) records(owner string, name Name, kind string, depth int) (all []dns.RR) {
+	chosen := l.choose(l.siblings(name, kind, depth), depth)
+	for _, r := range chosen {
+		if r.Alias != nil && r.Alias.Zone == l.zone.Zone {
+			return l.records(owner, r.Alias.Name, kind, depth+1)
+		}
+		for _, value := range l.values(r) {
+			if rr, err := parseValue(kind, value); l.spend(0, err) {
+				rr.Header().Name, rr.Header().Ttl = owner, uint32(opt.Or(chosen[0].TTL, aliasTTL))
+				all = append(all, rr)
+			}
+		}
+	}
+	return shuffled(dns.Dedup(all, nil))
+}
+
+func shuffled[T any](all []T) []T {
+	rand.Shuffle(len(all), func(i, k int) { all[i], all[k] = all[k], all[i] })
+	return all
+}
+
+// values returns the values of a set that is no alias within the zone.
+func (l *lookup) values(r *RecordSet) (all []string) {
+	if r.Alias == nil {
+		return r.Values
+	}
+	addresses := l.service.WebsiteAddresses
+	if name := r.Alias.Balancer.Name; name != "" {
+		found, err := l.query.Balancer(name)
+		addresses, l.err = found, cmp.Or(l.err, err)
+	}
+	for _, a := range addresses {
+		if a.Is4() == (r.Type == "A") {
+			all = append(all, a.String())
+		}
+	}
+	return all
+}
+
+// choose applies the routing policy of sets. As at AWS, all sets count as healthy if none is.
+func (l *lookup) choose(all []*RecordSet, depth int) []*RecordSet {
+	if len(all) < 2 {
+		return all
+	}
+	healthy := slices.DeleteFunc(slices.Clone(all), func(r *RecordSet) bool { return !l.healthy(r, depth) })
+	if len(healthy) > 0 {
+		all = healthy
+	}
+	if shuffled(all)[0].Multivalue {
+		return all[:min(len(all), maxMultivalue)]
+	}
+	chosen, total := all[0], int64(0)
+	for _, r := range all {
+		weight := opt.Value(r.Weight)
+		if total += weight; r.Failover == "PRIMARY" || weight > 0 && rand.Int64N(total) < weight {
+			chosen = r
+		}
+	}
+	return []*RecordSet{chosen}
+}
+
+func (l *lookup) healthy(r *RecordSet, depth int) bool {
+	if r.HealthCheck != "" {
+		status, err := Statuses.Get(l, l.zone.Account, r.HealthCheck)
+		if !l.spend(0, err) || opt.Value(status).Unhealthy {
+			return false
+		}
+	}
+	switch a := r.Alias; {
+	case a == nil || !a.EvaluateHealth:
+	case a.Zone == l.zone.Zone:
+		return slices.ContainsFunc(l.siblings(a.Name, r.Type, depth+1), func(target *RecordSet) bool {
+			return l.healthy(target, depth+1)
+		})
+	case a.Balancer.ID != "":
+		ok, err := balancer.HasHealthyTargets(l, l.zone.Account, a.Balancer.ID)
+		return l.spend(0, err) && ok
+	}
+	return true
+}
+
+const namespace = "AWS/Route53"
+
+func (s *Service) countQuery(b *binding) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.queries == nil {
+		s.queries = map[[2]string]int{}
+	}
+	s.queries[[2]string{b.Account, b.Zone}]++
+}
+
+// CollectQueries is the metric.Collector of the queries that this node has got for public zones.
+func (s *Service) CollectQueries(_ context.Context, minute time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for of, n := range s.queries {
+		s.Recorder.Record(metric.SourceOf(of[0], namespace, "HostedZoneId", of[1]), minute,
+			metric.One("DNSQueries", "Count", float64(n)))
+	}
+	s.queries = nil
+}
