@@ -192,7 +192,7 @@ vitess_tier() {
 
 system_tier() {
 	debian busybox curl iproute2 iptables isc-dhcp-client nftables nginx-light ntpsec-ntpdig oathtool openssh-client \
-		openssl pebble python3 python3-venv restic sqlite3
+		bind9-dnsutils openssl pebble python3 python3-venv restic sqlite3
 	sh "$here/../hypervisor/setup.sh"
 	requirements=$here/clients/python/requirements.txt
 	once py/bin/aws "$(checksum "$requirements")" venv py -r "$requirements"
@@ -215,6 +215,8 @@ long_tier() {
 	once bin/vault $vault_package vault_program
 	once bin/cosign $cosign_package cosign_program
 	once qemu-guest-agent/usr/sbin/qemu-ga 1 unpack qemu-guest-agent
+	once octodns/bin/octodns-sync 1.3.1 venv octodns octodns-route53==1.3.1
+	ln -sf ../octodns/bin/octodns-sync "$cache/bin/octodns-sync"
 	once bin/kopia $kopia_version kopia
 	lease=$here/clients/lease
 	once bin/litestream-lease "$(checksum "$lease/main.go" "$lease/go.sum")" go_build litestream-lease "$lease"

@@ -62,6 +62,7 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 	}
 	return awsjson.New(env.Config, awsjson.API{
 		Model: model.Service(), Actions: actions, Tagging: awshttp.Tagging{Service: name, Action: tagAction},
+		Message: "Message",
 	})
 }
 
@@ -124,7 +125,8 @@ func (s *service) conditions(ctx context.Context, c call, in any) (tags.Conditio
 		set("ForceDeleteWithoutRecovery", strconv.FormatBool(opt.Value(in.ForceDeleteWithoutRecovery)))
 		set("RecoveryWindowInDays", strconv.FormatInt(windowOf(in), 10))
 	}
-	if id := awshttp.Text(in, "KmsKeyId"); id != "" {
+	// Looking up a managed key would create it, and the caller is not authorized yet.
+	if id := awshttp.Text(in, "KmsKeyId"); id != "" && !strings.Contains(id, "alias/aws/") {
 		key, err := s.secrets.Key(ctx, c.Account, id)
 		if err != nil && errs.OfServer(err) {
 			return nil, err
@@ -151,7 +153,7 @@ func on[In, Out any](
 func checkToken(in any) error {
 	var needed bool
 	switch in := in.(type) {
-	case *model.PutSecretValueRequest, *model.RotateSecretRequest:
+	case *model.PutSecretValueRequest:
 		needed = true
 	case *model.CreateSecretRequest:
 		needed = in.SecretString != "" || in.SecretBinary != nil

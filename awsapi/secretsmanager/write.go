@@ -42,6 +42,8 @@ func (s *service) createSecret(
 	case c.Exists():
 		return nil, secret.Refuse(secret.Exists, "The operation failed because the secret %s already exists.", c.Name)
 	}
+	c.Suffix = secret.NewSuffix()
+	out.ARN = new(s.secrets.ARN(c.Secret))
 	if err := s.change(ctx, c, in.Description, in.KmsKeyId, v); err != nil {
 		return nil, err
 	}
@@ -127,7 +129,10 @@ func restoreSecret(_ context.Context, c call, _ *model.RestoreSecretRequest) (*m
 	return &model.RestoreSecretResponse{ARN: &c.arn, Name: &c.Name}, c.Restore(c.tx)
 }
 
-func rotateSecret(context.Context, call, *model.RotateSecretRequest) (*model.RotateSecretResponse, error) {
+func rotateSecret(_ context.Context, _ call, in *model.RotateSecretRequest) (*model.RotateSecretResponse, error) {
+	if in.RotationLambdaARN == nil {
+		return nil, secret.Refuse(secret.InvalidRequest, "No Lambda rotation function ARN is associated with this secret.")
+	}
 	return nil, secret.Refuse(secret.InvalidRequest,
 		"This server cannot rotate secrets, because it has no Lambda. Store a new value with PutSecretValue.")
 }
@@ -156,8 +161,9 @@ func untagResource(_ context.Context, c call, in *model.UntagResourceRequest) (a
 }
 
 func tagAction(change awshttp.TagChange) (string, any) {
+	id := change.Resource.String()
 	if len(change.Add) > 0 {
-		return "TagResource", &model.TagResourceRequest{SecretId: change.Resource.String(), Tags: encodeTags(change.Add)}
+		return "TagResource", &model.TagResourceRequest{SecretId: id, Tags: encodeTags(change.Add)}
 	}
-	return "UntagResource", &model.UntagResourceRequest{SecretId: change.Resource.String(), TagKeys: change.Remove}
+	return "UntagResource", &model.UntagResourceRequest{SecretId: id, TagKeys: change.Remove}
 }

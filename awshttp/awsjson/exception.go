@@ -1,6 +1,7 @@
 package awsjson
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -41,7 +42,7 @@ func (s *Server) write(fctx *fasthttp.RequestCtx, id string, x *exception) []byt
 	if s.api.Own != "" {
 		code, x.status = "code", ownStatus(x)
 	}
-	members := map[string]string{code: x.code, "message": x.message}
+	members := map[string]string{code: x.code, cmp.Or(s.api.Message, "message"): x.message}
 	maps.Copy(members, x.detail)
 	body, _ := json.Marshal(members) // strings cannot fail
 	return body

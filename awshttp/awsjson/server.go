@@ -60,6 +60,7 @@ type API struct {
 	Model
 	PolicyName string            // the prefix of the actions in policies, if it is not the signing name
 	Invalid    string            // exception for input that violates a constraint; "" means ValidationException
+	Message    string            // the member of an exception with its text; "" means "message"
 	Paths      []string          // of requests without a signature; see awshttp.Route.UnsignedPaths
 	Actions    map[string]Action // one for each of the model's Operations
 	Tagging    awshttp.Tagging
@@ -333,7 +334,7 @@ func (s *Server) recoverPanic(r *Request, err *error) {
 // action in r and e.
 func (s *Server) identify(r *Request, e *awshttp.Event) (name string, err error) {
 	switch {
-	case r.protocol == jsonProtocol:
+	case r.protocol == jsonProtocol, r.protocol == xmlProtocol:
 		name = s.actionName(r.fctx, string(r.fctx.Request.Header.Peek("X-Amz-Target")))
 	case r.protocol == cborProtocol:
 		_, name, _ = strings.Cut(string(r.fctx.Path()), s.cborPath())

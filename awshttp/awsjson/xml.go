@@ -29,7 +29,7 @@ func decodeXML(body string, in any, invalid errs.Reason) error {
 	if _, refused := errors.AsType[*errs.E](err); refused {
 		return err
 	} else if !errors.Is(err, io.EOF) || roots == 0 {
-		return errs.New(errs.Invalid, invalid, "Invalid XML ; the document is malformed, or a value has the wrong type.")
+		return errs.New(errs.Invalid, invalid, "Invalid XML ; the document is malformed.")
 	}
 	return nil
 }
@@ -69,7 +69,11 @@ func decodeElement(d *xml.Decoder, v reflect.Value, item string, invalid errs.Re
 		}
 		if v.Kind() == reflect.Struct {
 			if f, ok := v.Type().FieldByName(name); ok && f.Tag.Get("in") == "" {
-				return decodeElement(d, v.FieldByIndex(f.Index), f.Tag.Get("item"), invalid)
+				err := decodeElement(d, v.FieldByIndex(f.Index), f.Tag.Get("item"), invalid)
+				if _, refused := errors.AsType[*errs.E](err); err != nil && !refused {
+					return errs.New(errs.Invalid, invalid, "Invalid XML ; %s is malformed or out of range.", name)
+				}
+				return err
 			}
 		}
 		return unsupportedError(invalid, []string{errs.Clip(name)})

@@ -6,11 +6,25 @@ import { elb } from './elb';
 import { iam } from './iam';
 import { kms } from './kms';
 import { operator } from './operator';
+import { route53 } from './route53';
 import { s3 } from './s3';
+import { secrets } from './secrets';
 import { ssm } from './ssm';
 import { vpc } from './vpc';
 
 /** The sections in the order of the navigation. */
-export const sections = [s3, ec2, ebs, vpc, elb, autoscaling, cloudwatch, iam, kms, ssm, operator].filter(
-  (section) => section.views.length > 0,
-);
+export const sections = [
+  s3,
+  ec2,
+  ebs,
+  vpc,
+  elb,
+  route53,
+  autoscaling,
+  cloudwatch,
+  iam,
+  kms,
+  secrets,
+  ssm,
+  operator,
+].filter((section) => section.views.length > 0);

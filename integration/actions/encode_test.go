@@ -84,11 +84,16 @@ func (a action) encode(in object, noisy bool) *wire.Request {
 	}
 	var query []param
 	var members []string
+	inXML := a.Metadata.Protocol == "rest-xml"
 	for _, name := range a.members(a.input()) {
 		m, v := s.Members[name], in[name]
 		switch text, _ := json.Marshal(v); {
 		case v == nil && noisy && m.Location == "querystring" && a.Shapes[m.Shape].Type != "list":
 			query = append(query, param{m.LocationName, ""})
+		case inXML && m.Location == "":
+			if v != nil {
+				members = append(members, a.element(name, m.Shape, v))
+			}
 		case v == nil && noisy && m.Location == "":
 			members = append(members, fmt.Sprintf("%q:null", name))
 		case v == nil:
@@ -122,11 +127,32 @@ func (a action) encode(in object, noisy bool) *wire.Request {
 	}
 	if r.Query = encodeParams(query); s.Payload == "" && (members != nil || r.Method == "POST") {
 		r.Body = []byte("{" + strings.Join(members, ",") + "}")
+		if inXML {
+			r.Body = []byte(a.element(a.input(), "", strings.Join(members, "")))
+		}
 		if noisy {
 			r.Body = append(r.Body, strings.Repeat(" ", padding)...)
 		}
 	}
 	return r
+}
+
+// element returns a value in the REST XML protocol.
+func (s *service) element(name, shapeName string, value any) string {
+	var content strings.Builder
+	switch of := s.Shapes[shapeName]; v := value.(type) {
+	case object:
+		for _, m := range slices.Sorted(maps.Keys(v)) {
+			content.WriteString(s.element(m, of.Members[m].Shape, v[m]))
+		}
+	case []any:
+		for _, item := range v {
+			content.WriteString(s.element(of.Member.LocationName, of.Member.Shape, item))
+		}
+	default:
+		fmt.Fprint(&content, v)
+	}
+	return "<" + name + ">" + content.String() + "</" + name + ">"
 }
 
 // padding is more than the parameters of a record may have, in bytes.

@@ -87,7 +87,8 @@ func newFixtureWith(t *testing.T, nth int) *fixture {
 		"organizations.AccountId": "111122223333", "organizations.Email": "sample@example.com",
 		"tag.ResourceARNList": "arn:aws:sample:::sample",
 		"ssm.Name":            "/aws/service/sample", "ssm.Names": "/aws/service/sample",
-		"ssm.Path": "/aws/service/sample",
+		"ssm.Path":                  "/aws/service/sample",
+		"secretsmanager.PolicyName": "default",
 	}
 	for _, s := range f.services {
 		for i, name := range slices.Sorted(maps.Keys(s.Operations)) {

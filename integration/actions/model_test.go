@@ -50,7 +50,9 @@ func (a action) String() string { return a.service.name + ":" + a.name }
 
 func (a action) input() string { return a.Operations[a.name].Input.Shape }
 
-func (s *service) isQuery() bool { return !strings.HasSuffix(s.Metadata.Protocol, "json") }
+func (s *service) isQuery() bool {
+	return s.Metadata.Protocol == "query" || s.Metadata.Protocol == "ec2"
+}
 
 func readServices(t *testing.T) (all []*service) {
 	files := testutil.MustGet(filepath.Glob("../../awsapi/*/model/*.json"))(t)
@@ -133,7 +135,7 @@ func (f *fixture) value(a action, member, shapeName string, full bool) any {
 	}
 	switch s.Type {
 	case "structure":
-		o := f.structure(a, shapeName, full || shapeName == "Filter")
+		o := f.structure(a, shapeName, full || slices.Contains([]string{"Filter", "VPC"}, shapeName))
 		if names := a.Operations[a.name].Filters; shapeName == "Filter" && names != nil {
 			o["Name"] = names[len(names)-1]
 		}
@@ -142,7 +144,7 @@ func (f *fixture) value(a action, member, shapeName string, full bool) any {
 		}
 		return o
 	case "list":
-		return []any{f.value(a, member, s.Member.Shape, full)}
+		return slices.Repeat([]any{f.value(a, member, s.Member.Shape, full)}, max(int(s.Min), 1))
 	case "map":
 		return map[string]string{"sample": "sample"}
 	case "boolean":

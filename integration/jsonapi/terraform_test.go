@@ -26,3 +26,11 @@ func TestTerraformManagesParameters(t *testing.T) {
 	tf.Apply("Apply complete! Resources: 0 added, 2 changed, 0 destroyed.")
 	tf.Destroy()
 }
+
+func TestTerraformManagesZonesAndSecrets(t *testing.T) {
+	tf := harness.NewTerraform(t, start(t), "testdata/names.tf")
+	tf.Apply("Apply complete! Resources: 12 added, 0 changed, 0 destroyed.")
+	tf.Vars["changed"] = true
+	tf.Apply("Apply complete! Resources: 1 added, 4 changed, 1 destroyed.")
+	tf.Destroy()
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/miekg/dns"
@@ -20,6 +21,29 @@ func zone() *Zone {
 		},
 		Addrs:  map[netip.Addr]string{a: "ip-10-0-0-5.ec2.internal"},
 		Blocks: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/16")},
+		Public: PublicNames{Hosted: hostedCNAME},
+	}
+}
+
+// hostedCNAME makes NAME.hosted a CNAME for NAME.
+func hostedCNAME(_ context.Context, name string, _ uint16, _ Client, _ func() bool) (*Message, error) {
+	target, ok := strings.CutSuffix(name, "hosted.")
+	if !ok {
+		return nil, nil
+	}
+	rr, err := dns.NewRR(name + " CNAME " + target)
+	return &Message{Answer: []dns.RR{rr}}, err
+}
+
+func TestCNAMEsOfHostedZonesAreFollowed(t *testing.T) {
+	addr := start(t)
+	for name, want := range map[string]string{
+		"elsewhere.example.": "192.0.2.1", "both.example.hosted.": "10.0.0.5", "none.example.": "NXDOMAIN",
+	} {
+		m := testutil.MustGet(dns.Exchange(new(dns.Msg).SetQuestion(name+"hosted.", dns.TypeA), addr))(t)
+		if !strings.Contains(m.String(), want) {
+			t.Errorf("a CNAME for %s gives %v, want %s", name, m, want)
+		}
 	}
 }
 

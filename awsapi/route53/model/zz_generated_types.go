@@ -618,6 +618,6 @@ type UpdateHostedZoneCommentResponse struct {
 
 // VPC is the structure of that name in the API model.
 type VPC struct {
-	VPCRegion string  `json:"VPCRegion,omitzero" check:"required,max=64"`
+	VPCRegion string  `json:"VPCRegion,omitzero" check:"max=64"`
 	VPCId     *string `json:"VPCId,omitzero" check:"required,max=1024"`
 }

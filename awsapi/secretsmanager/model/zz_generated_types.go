@@ -136,8 +136,8 @@ type DescribeSecretResponse struct {
 
 // ExternalSecretRotationMetadataItem is the structure of that name in the API model.
 type ExternalSecretRotationMetadataItem struct {
-	Key   string `json:"Key,omitzero" check:"min=1,max=256"`
-	Value string `json:"Value,omitzero" check:"min=1,max=2048"`
+	Key   *string `json:"Key,omitzero"`
+	Value *string `json:"Value,omitzero"`
 }
 
 // Filter is the structure of that name in the API model.
@@ -281,13 +281,11 @@ type RestoreSecretResponse struct {
 
 // RotateSecretRequest is the structure of that name in the API model.
 type RotateSecretRequest struct {
-	SecretId                       string                               `json:"SecretId,omitzero" check:"required,min=1,max=2048"`
-	ClientRequestToken             string                               `json:"ClientRequestToken,omitzero" check:"min=32,max=64"`
-	RotationLambdaARN              *string                              `json:"RotationLambdaARN,omitzero" check:"max=2048"`
-	RotationRules                  *RotationRulesType                   `json:"RotationRules,omitzero"`
-	ExternalSecretRotationMetadata []ExternalSecretRotationMetadataItem `json:"ExternalSecretRotationMetadata,omitzero"`
-	ExternalSecretRotationRoleArn  string                               `json:"ExternalSecretRotationRoleArn,omitzero" check:"min=20,max=2048"`
-	RotateImmediately              *bool                                `json:"RotateImmediately,omitzero"`
+	SecretId           string             `json:"SecretId,omitzero" check:"required,min=1,max=2048"`
+	ClientRequestToken string             `json:"ClientRequestToken,omitzero" check:"min=32,max=64"`
+	RotationLambdaARN  *string            `json:"RotationLambdaARN,omitzero" check:"max=2048"`
+	RotationRules      *RotationRulesType `json:"RotationRules,omitzero"`
+	RotateImmediately  *bool              `json:"RotateImmediately,omitzero"`
 }
 
 // RotateSecretResponse is the structure of that name in the API model.

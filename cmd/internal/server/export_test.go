@@ -6,6 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/ec2/systembucket"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/netfw/dns"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -30,3 +31,6 @@ func (s *Server) ServeClients(l net.Listener) error { return s.front.Serve(l) }
 
 // SystemBucket returns the bucket with the files of images.
 func (s *Server) SystemBucket() *systembucket.Bucket { return s.images }
+
+// Hosted returns what the resolvers of the server ask about hosted zones.
+func (s *Server) Hosted() dns.Hosted { return s.publicNames().Hosted }

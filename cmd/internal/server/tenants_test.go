@@ -25,6 +25,7 @@ import (
 	iam "github.com/aureole-cloud/aureole/awsapi/iam/model"
 	kms "github.com/aureole-cloud/aureole/awsapi/kms/model"
 	organizations "github.com/aureole-cloud/aureole/awsapi/organizations/model"
+	secretsmanager "github.com/aureole-cloud/aureole/awsapi/secretsmanager/model"
 	ssm "github.com/aureole-cloud/aureole/awsapi/ssm/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
@@ -162,7 +163,7 @@ func readingCalls() (all []tenant.Call) {
 	}
 	for _, m := range []awsjson.Model{
 		acm.Service(), cloudtrail.Service(), cloudwatch.Service(), kms.Service(), organizations.Service(),
-		ssm.Service(), tagging.Service(),
+		secretsmanager.Service(), ssm.Service(), tagging.Service(),
 	} {
 		for _, action := range slices.Sorted(maps.Keys(m.Operations)) {
 			if reads(action) {
@@ -171,6 +172,7 @@ func readingCalls() (all []tenant.Call) {
 		}
 	}
 	return append(all, tenant.REST("s3", "GET", "/", nil), tenant.REST("dlm", "GET", "/policies", nil),
+		tenant.REST("route53", "GET", "/2013-04-01/hostedzone", nil),
 		tenant.REST("rbin", "POST", "/list-rules", []byte(`{"ResourceType":"EBS_SNAPSHOT"}`)))
 }
 

@@ -87,7 +87,7 @@ func (k checker) observe(ctx context.Context, account string, c *Check) (outcome
 	case c.Type == OfAlarm:
 		a, err := k.alarms.Get(ctx, account, c.Alarm)
 		if state := opt.Value(a).State; state == alarm.OK || state == alarm.InAlarm {
-			return outcome{failed: state == alarm.InAlarm, report: "The alarm has the state " + string(state) + "."}, nil
+			return outcome{failed: state == alarm.InAlarm, report: "The alarm is in " + string(state) + "."}, nil
 		}
 		return outcome{
 			failed: c.WithoutData == "Unhealthy", unknown: c.WithoutData == "" || c.WithoutData == "LastKnownStatus",

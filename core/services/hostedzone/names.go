@@ -29,8 +29,9 @@ func ParseName(text string) (Name, bool) {
 
 // fromZoneFile returns the name for a text with the decimal escapes of RFC 1035.
 func fromZoneFile(text string) (Name, bool) {
-	var wire [255]byte
-	if n, err := dns.PackDomainName(dns.Fqdn(text), wire[:], 0, nil, false); err != nil || n > len(wire) {
+	const maxLength = 255
+	var wire [maxLength + 1]byte
+	if n, err := dns.PackDomainName(dns.Fqdn(text), wire[:], 0, nil, false); err != nil || n > maxLength {
 		return "", false
 	}
 	var name []byte

@@ -86,7 +86,11 @@ type Service struct {
 	KMS    *kms.Service
 }
 
-const suffixLength = len("-AbCdEf")
+// noSuffix ends the ARN that policies see for a secret that does not exist.
+const noSuffix = "-XXXXXX"
+
+// NewSuffix returns the Suffix for a new secret.
+func NewSuffix() string { return "-" + rand.Text()[:len(noSuffix)-1] }
 
 func (s *Secret) resource() string { return "secret:" + s.Name + s.Suffix }
 
@@ -115,12 +119,17 @@ func CheckName(name string) error {
 // Find returns the secret with a name, an ARN, or an ARN without its suffix. If there is none, it returns a new secret
 // that is not stored. The commit depends on the secret staying as it is.
 func (svc *Service) Find(tx table.Tx, name string) (*Secret, error) {
+	suffix := noSuffix
 	if m := validARN.FindStringSubmatch(name); m != nil {
 		if m[1] != svc.Region {
 			return nil, Refuse(NotFound, "Secrets Manager can't find the specified secret.")
 		}
 		tx.Account, name = m[2], m[3]
-		s, err := secrets.Load(tx, name[:max(len(name)-suffixLength, 0)])
+		end := max(len(name)-len(noSuffix), 0)
+		if name[end] == '-' { // policies may name the whole ARN of a secret that is gone
+			suffix = ""
+		}
+		s, err := secrets.Load(tx, name[:end])
 		if err != nil || s != nil && s.Name+s.Suffix == name {
 			return s, err
 		}
@@ -130,7 +139,6 @@ func (svc *Service) Find(tx table.Tx, name string) (*Secret, error) {
 	}
 	s, err := secrets.Load(tx, name)
 	if s == nil {
-		suffix := "-" + rand.Text()[:suffixLength-1]
 		s = &Secret{Account: tx.Account, Name: name, Suffix: suffix, Stages: map[string]string{}}
 	}
 	return s, err

@@ -65,7 +65,7 @@ func (s *Secret) Select(id, stage string) (*Version, error) {
 	switch {
 	case v == nil && id != "":
 		return nil, Refuse(NotFound, missing+"VersionId: %s", id)
-	case stage != "" && s.Stages[stage] == "":
+	case v == nil:
 		return nil, Refuse(NotFound, missing+"staging label: %s", stage)
 	case stage != "" && s.Stages[stage] != v.ID:
 		return nil, Refuse(InvalidRequest,
