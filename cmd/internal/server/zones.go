@@ -37,6 +37,9 @@ func (s *Server) localView(ctx context.Context) (kv.View, error) {
 	if s.hasShare() {
 		return s.store.Share().(interface{ LastView() kv.View }).LastView(), nil
 	}
+	if s.node.ComputeOnly() { // has joined before there were shares, and has no copy
+		return s.store.View(ctx, kv.Control)
+	}
 	return s.replica().View(ctx, kv.Control)
 }
 

@@ -41,7 +41,7 @@ v1.get_waiter("instance_deregistered").wait(WaiterConfig=quick, **member)
 for service, action, code in [
     ("sns", "list_topics", "InvalidAction"),
     ("cloudformation", "list_stacks", "InvalidAction"),
-    ("route53", "list_hosted_zones", "InvalidAction"),
+    ("cloudfront", "list_distributions", "InvalidAction"),
     ("sqs", "list_queues", "UnknownOperationException"),
     ("eks", "list_clusters", "UnknownOperationException"),
 ]:
