@@ -1,0 +1,200 @@
+package template
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+)
+
+// The supported transforms.
+const (
+	LanguageExtensions = "AWS::LanguageExtensions"
+	Include            = "AWS::Include"
+)
+
+const maxIncludes = 100
+
+// Transforms returns the names of the transforms that the template uses, and a problem for each unsupported one.
+func (t *Template) Transforms() (names []string, problems []Problem) {
+	walk(t.Root, nil, func(v any, path []string) {
+		if len(path) == 0 || path[len(path)-1] != "Fn::Transform" && (len(path) > 1 || path[0] != "Transform") {
+			return
+		}
+		for _, transform := range List(v) {
+			name := transformName(transform)
+			if names = append(names, name); name != LanguageExtensions && name != Include {
+				problems = append(problems, Problem{slices.Clone(path),
+					"the transform " + errs.Clip(name) + " is not supported: SAM and macros need Lambda"})
+			}
+		}
+	})
+	slices.Sort(names)
+	return slices.Compact(names), problems[:min(len(problems), maxProblems+1)]
+}
+
+func transformName(transform any) string {
+	if name, ok := transform.(string); ok {
+		return name
+	}
+	return Text(Member(transform, "Name"))
+}
+
+// Expand returns the template with the snippets of AWS::Include and the loops of Fn::ForEach written out. read returns
+// the object at a URL of S3. The other functions of AWS::LanguageExtensions need no transform here.
+func (s *Scope) Expand(read func(url string) (string, error)) (*Template, error) {
+	root := maps.Clone(s.Root)
+	if delete(root, "Transform"); s.Root["Transform"] != nil {
+		root["Fn::Transform"] = append(slices.Clone(List(s.Root["Transform"])), List(root["Fn::Transform"])...)
+	}
+	e := expander{scope: NewScope(s.Template, s.Values), read: read, left: maxExpanded}
+	e.scope.Mask, e.scope.Secret = true, s.Secret // the result is shown by GetTemplate
+	v, err := e.expand(root, nil, 0)
+	if err != nil {
+		return nil, err
+	}
+	expanded, _ := v.(Object)
+	if len(Text(expanded)) > MaxBytes || !Equal(expanded["Parameters"], root["Parameters"]) {
+		return nil, formatError("Transforms may not change Parameters, or make more than %d bytes.", MaxBytes)
+	}
+	return &Template{Root: expanded, syntax: s.syntax}, nil
+}
+
+type expander struct {
+	scope    *Scope
+	read     func(string) (string, error)
+	left     allowance
+	includes int
+}
+
+var (
+	loopVariable    = regexp.MustCompile(`[$&]\{[A-Za-z0-9]+\}`)
+	notAlphanumeric = regexp.MustCompile(`[^A-Za-z0-9]`)
+)
+
+// bind replaces ${NAME} and &{NAME} by the values of the variables of loops.
+func (e *expander) bind(text string, variables map[string]string) string {
+	e.left -= allowance(len(text))
+	return loopVariable.ReplaceAllStringFunc(text, func(use string) string {
+		value, ok := variables[use[2:len(use)-1]]
+		if e.left -= allowance(len(value)); !ok || e.left < 0 { // the next spend fails
+			return use
+		} else if use[0] == '&' {
+			return notAlphanumeric.ReplaceAllString(value, "")
+		}
+		return value
+	})
+}
+
+func (e *expander) expand(v any, variables map[string]string, depth int) (any, error) {
+	if name, argument := callOf(v); name == "Ref" {
+		if _, ok := variables[Text(argument)]; ok {
+			v = "${" + Text(argument) + "}"
+		}
+	}
+	if text, ok := v.(string); ok {
+		v = e.bind(text, variables)
+	}
+	if err := e.left.spend(4, depth); err != nil {
+		return nil, err
+	}
+	o, isObject := v.(Object)
+	if !isObject {
+		return mapChildren(v, func(item any) (any, error) { return e.expand(item, variables, depth+1) })
+	}
+	out := Object{}
+	for _, name := range Names(o) {
+		parts, err := e.expandMember(name, o[name], variables, depth+1)
+		if err != nil {
+			return nil, err
+		}
+		for _, part := range parts {
+			members, ok := part.(Object)
+			if !ok && len(o) == 1 && len(parts) == 1 {
+				return part, nil
+			}
+			want := len(out) + len(members)
+			if maps.Copy(out, members); !ok || len(out) != want {
+				return nil, formatError("%s must make an object whose keys are unique.", errs.Clip(name))
+			}
+		}
+	}
+	return out, nil
+}
+
+// expandMember returns the objects whose members take the place of a member.
+func (e *expander) expandMember(name string, v any, variables map[string]string, depth int) (parts []any, _ error) {
+	if strings.HasPrefix(name, "Fn::ForEach::") {
+		return e.loop(List(v), variables, depth)
+	}
+	key := e.bind(name, variables)
+	v, err := e.expand(v, variables, depth)
+	if err != nil || name != "Fn::Transform" {
+		return []any{Object{key: v}}, err
+	}
+	for _, transform := range List(v) {
+		if transformName(transform) == LanguageExtensions {
+			continue
+		}
+		snippet, err := e.include(transform, depth)
+		if err != nil {
+			return nil, err
+		}
+		if snippet, err = e.expand(snippet, variables, depth); err != nil {
+			return nil, err
+		}
+		parts = append(parts, snippet)
+	}
+	return parts, nil
+}
+
+func (e *expander) include(transform any, depth int) (any, error) {
+	if e.includes++; e.includes > maxIncludes || transformName(transform) != Include {
+		return nil, formatError("A template may include %d snippets, which may use no other transform.", maxIncludes)
+	}
+	location, err := e.scope.Evaluate("Transform", Member(transform, "Parameters", "Location"))
+	if err != nil {
+		return nil, err
+	}
+	body, err := e.read(Text(location))
+	if err != nil {
+		return nil, err
+	}
+	syntax, err := parseSyntax(body)
+	if err != nil {
+		return nil, err
+	}
+	e.left -= allowance(len(body) / 2)
+	return e.left.decode(syntax, depth)
+}
+
+func (e *expander) loop(args []any, outer map[string]string, depth int) (parts []any, _ error) {
+	invalid := formatError("Fn::ForEach requires an identifier, a list of strings without NoEcho, and an object.")
+	if len(args) != 3 || !alphanumeric.MatchString(Text(args[0])) {
+		return nil, invalid
+	}
+	collection, err := e.expand(args[1], outer, depth)
+	if err != nil {
+		return nil, err
+	}
+	if collection, err = e.scope.Evaluate("Transform", collection); err != nil {
+		return nil, err
+	}
+	items, ok := collection.([]any)
+	if !ok || len(texts(items)) != len(items) {
+		return nil, invalid
+	}
+	variables := map[string]string{}
+	maps.Copy(variables, outer)
+	for _, item := range items {
+		variables[Text(args[0])] = Text(item)
+		part, err := e.expand(args[2], variables, depth)
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, part)
+	}
+	return parts, nil
+}
