@@ -217,7 +217,7 @@ func (e *evaluation) globalKey(key string) (value string, known bool) {
 	case "s3:resourceaccount":
 		return when(strings.HasPrefix(e.Action, "s3:"), e.ResourceAccount)
 	case "aws:viaawsservice":
-		return strconv.FormatBool(e.ViaService), true
+		return strconv.FormatBool(e.ViaService || len(e.requestKey("aws:calledvia")) > 0), true
 	case "aws:principalisawsservice":
 		return strconv.FormatBool(service != ""), true
 	case "aws:principalservicename":

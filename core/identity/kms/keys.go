@@ -220,6 +220,7 @@ func (s *Service) create(ctx context.Context, id string, rec keyRecord, alias st
 	}
 	data := rec.encode()
 	b.Put(keyRow(id), data)
+	controlstore.AddCondition(ctx, &b)
 	res, err := s.store.Commit(ctx, kv.Control, &b)
 	s.drop()
 	if failed, ok := errors.AsType[*kv.ConditionError](err); ok && failed.Kind == kv.CondAtMost {

@@ -44,6 +44,7 @@ func Update(ctx context.Context, store kv.Store, op string, plan func(*kv.Batch)
 		if err := plan(&b); err != nil || len(b.Ops) == 0 {
 			return Failed(op, err)
 		}
+		AddCondition(ctx, &b)
 		res, err := store.Commit(ctx, kv.Control, &b)
 		if !errors.Is(err, kv.ErrConditionFailed) {
 			for i := 0; err == nil && i < len(caches); i++ {
@@ -111,5 +112,20 @@ func backOff(ctx context.Context, attempt int) error {
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
+	}
+}
+
+type conditionKey struct{}
+
+// WithCondition returns a context under which [Update] commits only while a row has a value. A controller that calls
+// other services thereby changes nothing once its successor has taken over.
+func WithCondition(ctx context.Context, row, value []byte) context.Context {
+	return context.WithValue(ctx, conditionKey{}, kv.KV{Key: row, Value: value})
+}
+
+// AddCondition adds the condition of [WithCondition] to a batch that is committed without [Update].
+func AddCondition(ctx context.Context, b *kv.Batch) {
+	if c, ok := ctx.Value(conditionKey{}).(kv.KV); ok {
+		b.IfValue(c.Key, c.Value)
 	}
 }

@@ -1,0 +1,248 @@
+package stack
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/table"
+	"github.com/aureole-cloud/aureole/storage/keys"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// key names a stack to the controller.
+type key struct{ account, id string }
+
+const accountLength = 12
+
+// Run works on the stacks that have an operation, on one node of a cluster, until ctx is done.
+func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
+	kv.Coordinate(ctx, s.Tables.KV, func(term context.Context) {
+		var runs sync.Map // of *run, by key; a run that is lost is loaded again
+		controller.New(controller.Config[key]{
+			Name: "stacks", Logger: log, Metrics: metrics, Workers: 4, Sources: []controller.Source[key]{s.watch()},
+			Account: func(_ context.Context, k key) (string, error) { return k.account, nil },
+			Reconcile: func(ctx context.Context, k key) (result controller.Result, err error) {
+				kept, _ := runs.LoadAndDelete(k)
+				r, _ := kept.(*run)
+				if r == nil {
+					if r, err = s.claim(ctx, k, log); r == nil || err != nil {
+						return result, err
+					}
+				}
+				if result.AgainAfter, err = r.round(ctx); err == nil && !r.over {
+					runs.Store(k, r)
+				}
+				return result, err
+			},
+		}).Run(term)
+	})
+}
+
+func (s *Service) watch() controller.Source[key] {
+	prefix := []byte(wakeups.Prefix)
+	offer := func(row []byte, add func(key)) {
+		if rest, ok := bytes.CutPrefix(row, prefix); ok {
+			add(key{string(rest[:accountLength]), string(rest[accountLength:])})
+		}
+	}
+	list := func(ctx context.Context, add func(key)) error {
+		return s.Tables.View(ctx, func(v kv.View) error {
+			it := v.Scan(kv.ScanOptions{Lower: prefix, Upper: keys.PrefixEnd(prefix)})
+			for ok := it.First(); ok; ok = it.Next() {
+				offer(it.Key(), add)
+			}
+			return it.Close()
+		})
+	}
+	return controller.Watch(s.Tables.KV, list, func(commit kv.Event, add func(key)) {
+		for _, put := range commit.Puts {
+			offer(put.Key, add)
+		}
+	})
+}
+
+// run is the work on one phase of a stack. It keeps the stack's resources in memory, so that a round costs no more than
+// its steps.
+type run struct {
+	*Service
+	log     *slog.Logger
+	owner   work
+	stack   *Stack // as of the last commit
+	version *Version
+	eval    *evaluator
+	graph   *graph // nil unless the phase goes towards the version
+	tasks   map[string]*task
+	order   []*task
+
+	who     iam.Principal // of this round
+	noActor error
+
+	began, completed, alarmsRead time.Time
+	failure                      string // of the stack as a whole
+	wakeups, notified            int
+	more                         bool // further resources can be planned at once
+	over                         bool // the phase has ended, or another run has taken over
+
+	// to be committed, with the tasks that are dirty
+	events       []Event
+	abandoned    int
+	spentSignals []string // tokens
+}
+
+// claim makes a new run the owner of a stack. It returns nil if the stack has no work.
+func (s *Service) claim(ctx context.Context, k key, log *slog.Logger) (*run, error) {
+	r := &run{Service: s, log: log, owner: work{rand.Text()}, began: time.Now()}
+	err := s.Tables.Update(ctx, k.account, func(tx table.Tx) (err error) {
+		if r.stack, err = stacks.Load(tx, k.id); err != nil {
+			return err
+		}
+		if r.stack == nil || r.stack.idle() {
+			r.stack = nil
+			return endWork(tx, k.id)
+		}
+		if r.version, err = s.version(tx.View, r.stack, r.stack.Version, true); err != nil {
+			return err
+		}
+		return working.Put(tx, k.id, &r.owner)
+	})
+	if err != nil || r.stack == nil {
+		return nil, err
+	}
+	if !r.stack.Busy() {
+		return r, nil
+	}
+	return r, r.loadTasks(ctx)
+}
+
+func (st *Stack) idle() bool { return !st.Busy() && st.Notified == st.Events }
+
+func endWork(tx table.Tx, id string) error {
+	if err := wakeups.Delete(tx, id); err != nil {
+		return err
+	}
+	return working.Delete(tx, id)
+}
+
+// round performs the steps that are due, plans the next ones, and commits both. It returns the time until the next
+// round.
+func (r *run) round(ctx context.Context) (time.Duration, error) {
+	st := r.stack
+	owner, err := working.Encode(&r.owner)
+	if err != nil {
+		return 0, err
+	}
+	fenced := controlstore.WithCondition(ctx, working.Key(st.Account, st.ID), owner)
+	if r.who, r.noActor = r.Actor(ctx, st, st.Role, st.Operation.Author); transient(r.noActor) {
+		return 0, r.noActor
+	}
+	if err := r.notify(fenced); err != nil {
+		return 0, err
+	}
+	var end transition
+	if st.Busy() {
+		r.performSteps(fenced)
+		if end, err = r.advance(fenced); err != nil {
+			return 0, err
+		}
+	}
+	if err := ctx.Err(); err != nil { // what the steps have returned may not be their result
+		return 0, err
+	}
+	if err := r.commit(ctx, end); err != nil {
+		return 0, err
+	}
+	wait := longestPoll
+	for _, t := range r.order {
+		if t.Step != "" || t.retrying {
+			wait = min(wait, time.Until(t.due))
+		}
+	}
+	if r.over || r.more || r.stack.Notified < r.stack.Events {
+		wait = 0
+	}
+	return max(wait, time.Nanosecond), nil
+}
+
+// A transition ends a phase. It changes only its arguments.
+type transition func(table.Tx, *Stack) error
+
+// commit stores what the round has changed. If a request has ended the phase meanwhile, end is left out.
+func (r *run) commit(ctx context.Context, end transition) error {
+	var st *Stack
+	var woken *int
+	err := r.Tables.Update(ctx, r.stack.Account, func(tx table.Tx) error {
+		owner, err := working.Load(tx, r.stack.ID)
+		if st = nil; owner == nil || *owner != r.owner {
+			return err
+		}
+		if st, err = stacks.Load(tx, r.stack.ID); st == nil {
+			return err
+		}
+		if woken, err = wakeups.Get(tx.View, st.Account, st.ID); err != nil {
+			return err
+		}
+		return r.write(tx, st, end)
+	})
+	if r.over = st == nil || st.Phase != r.stack.Phase || !st.Busy() || !r.stack.Busy(); err != nil || r.over {
+		return err
+	}
+	for _, t := range r.order {
+		if t.dirty = false; opt.Value(woken) != r.wakeups && t.faults == 0 {
+			t.due = time.Time{}
+		}
+	}
+	r.stack, r.wakeups, r.events, r.spentSignals, r.abandoned = st, opt.Value(woken), nil, nil, 0
+	return nil
+}
+
+func (r *run) write(tx table.Tx, st *Stack, end transition) error {
+	for _, t := range r.order {
+		switch row := st.row(t.LogicalID); {
+		case !t.dirty:
+		case t.dropped:
+			tx.Batch.Delete(resources.Key(st.Account, row))
+			tx.Batch.Delete(drifts.Key(st.Account, row))
+		default:
+			if err := resources.put(r.Service, tx, row, t.Resource); err != nil {
+				return err
+			}
+		}
+	}
+	for _, token := range r.spentSignals {
+		if err := signals.Delete(tx, st.row(token)); err != nil {
+			return err
+		}
+	}
+	for _, e := range r.events {
+		if err := st.addEvent(tx, e); err != nil {
+			return err
+		}
+	}
+	if st.Abandoned += r.abandoned; end != nil && st.Phase == r.stack.Phase {
+		if err := end(tx, st); err != nil {
+			return err
+		}
+		if st.Parent != "" {
+			if err := wake(tx, idIn(st.Parent)); err != nil {
+				return err
+			}
+		}
+	}
+	if len(tx.Batch.Ops) == 0 && st.Notified >= r.notified {
+		return nil
+	}
+	if st.Notified = max(st.Notified, r.notified); st.idle() {
+		if err := endWork(tx, st.ID); err != nil {
+			return err
+		}
+	}
+	return stacks.Put(tx, st.ID, st)
+}

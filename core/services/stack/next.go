@@ -1,0 +1,250 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/services/stack/template"
+)
+
+// stepKind says what is being done to a resource.
+type stepKind string
+
+const (
+	stepCreate  stepKind = "create"
+	stepImport  stepKind = "import"
+	stepUpdate  stepKind = "update"
+	stepCleanup stepKind = "cleanup"
+	stepDelete  stepKind = "delete"  // Current
+	stepDiscard stepKind = "discard" // the first of Obsolete
+)
+
+// planStep gives a task its next step, or makes the task done. It calls nothing that changes a resource.
+func (r *run) planStep(ctx context.Context, t *task) error {
+	switch st := r.stack; {
+	case r.removing():
+		r.planRemoval(t)
+		return nil
+	case r.noActor != nil:
+		return r.noActor
+	case !st.advancing():
+		return r.planReturn(ctx, t)
+	case r.graph.specs[t.LogicalID] == nil: // the cleanup will delete it
+		err := st.permit("Update:Delete", t.Resource)
+		t.Done = err == nil
+		return err
+	case st.Status == ImportInProgress && t.Current != nil:
+		t.Done = true
+		return nil
+	}
+	spec, err := r.eval.spec(t.LogicalID)
+	if err != nil {
+		return err
+	}
+	if template.OpaqueIn(r.graph.specs[t.LogicalID].Properties) != "" { // not all values have been checked
+		if err := r.eval.Refuse(r.eval.check(t.LogicalID, spec)); err != nil {
+			return err
+		}
+	}
+	if id := r.version.Adopt[t.LogicalID]; id != "" && t.Current == nil {
+		t.Current = &Physical{State: State{ID: id}, Token: rand.Text(), Spec: *spec, Imported: true}
+		r.beginStep(t, stepImport, true, "Resource import started.")
+		return nil
+	}
+	// After an update has failed without a rollback, the next update may take its replacements back.
+	if t.Former != nil && t.kind.Replaces != nil && len(compare(t.kind, &t.Former.Spec, spec).replacing) == 0 {
+		if t.Current != nil {
+			t.Current.Disposal = spec.UpdateReplacePolicy
+		}
+		t.restore()
+	}
+	return r.planTowards(ctx, t, spec)
+}
+
+// planReturn plans the way back to the state before an update. The cleanup deletes what the update has added.
+func (r *run) planReturn(ctx context.Context, t *task) error {
+	if t.Former == nil {
+		t.Done = true
+		return nil
+	}
+	t.restore()
+	if slices.Contains(r.stack.Operation.Skip, t.LogicalID) {
+		if t.Done = true; t.Current != nil {
+			t.Current.Spec, t.Current.Previous = t.Former.Spec, nil
+		}
+		r.report(t, UpdateComplete, "Resource skipped during UpdateRollback")
+		return nil
+	}
+	return r.planTowards(ctx, t, &t.Former.Spec)
+}
+
+// restore makes the former resource current again, if it has been replaced and still exists.
+func (t *task) restore() {
+	if i := slices.IndexFunc(t.Obsolete, func(p *Physical) bool { return p.Token == t.Former.Token }); i >= 0 {
+		t.Current, t.Obsolete[i] = t.Obsolete[i], t.Current
+		t.Obsolete = slices.DeleteFunc(t.Obsolete, func(p *Physical) bool { return p == nil })
+		t.Current.Disposal, t.Status, t.dirty = "", UpdateInProgress, true
+	}
+}
+
+// remember keeps the state to which a rollback returns.
+func (r *run) remember(t *task) {
+	if t.Former == nil && t.Current != nil && !r.added(t) {
+		t.Former, t.dirty = new(*t.Current), true
+	}
+}
+
+// added reports whether a rollback removes the resource.
+func (r *run) added(t *task) bool { return t.Epoch == r.stack.Epoch }
+
+// planTowards plans the next step that brings a resource nearer to a declaration.
+func (r *run) planTowards(ctx context.Context, t *task, spec *Spec) error {
+	p := t.Current
+	switch {
+	case p == nil:
+		return r.planCreation(ctx, t, spec)
+	case !p.Ready && p.Imported: // an import has failed
+		t.Current, t.dirty = nil, true
+		return r.planStep(ctx, t)
+	case !p.Ready:
+		r.beginStep(t, stepDelete, false, "")
+		return nil
+	}
+	d := compare(t.kind, &p.Spec, spec)
+	switch {
+	case p.Previous != nil && d.physical() && !t.kind.AlwaysUpdate: // undo the update that has failed
+		p.Spec, p.Previous = *p.Previous, new(p.Spec)
+		r.beginStep(t, stepUpdate, false, "")
+	case len(d.replacing) > 0:
+		return r.planReplacement(ctx, t, spec)
+	case p.Previous != nil || d.physical() || t.kind.AlwaysUpdate:
+		if err := r.stack.permit("Update:Modify", t.Resource); err != nil && d.physical() {
+			return err
+		}
+		r.remember(t)
+		p.Spec, p.Previous = *spec, cmp.Or(p.Previous, new(p.Spec))
+		r.beginStep(t, stepUpdate, true, "")
+	default:
+		if template.Text(&p.Spec) != template.Text(spec) {
+			r.remember(t)
+			p.Spec, t.dirty = *spec, true
+		}
+		if t.Done = true; len(d.attributes) > 0 || !strings.HasSuffix(t.Status, "_COMPLETE") {
+			r.report(t, UpdateInProgress, "")
+			r.report(t, UpdateComplete, "")
+		}
+	}
+	return nil
+}
+
+func (r *run) planReplacement(ctx context.Context, t *task, spec *Spec) error {
+	if err := r.stack.permit("Update:Replace", t.Resource); err != nil {
+		return err
+	}
+	r.remember(t)
+	if t.kind.DeleteFirst && (spec.UpdateReplacePolicy != policyRetain || !r.stack.advancing()) {
+		r.beginStep(t, stepDelete, false, "")
+		return nil
+	}
+	before, name := t.Current.Spec.Properties[t.kind.NameProperty], spec.Shown()[t.kind.NameProperty]
+	err := r.planCreation(ctx, t, spec)
+	if errs.KindOf(err) == errs.Exists && name != nil && template.Equal(before, name) {
+		return template.Invalid("CloudFormation cannot update a stack when a custom-named resource requires replacing. "+
+			"Rename %s and update the stack again.", template.Text(name))
+	}
+	return err
+}
+
+func (r *run) planCreation(ctx context.Context, t *task, spec *Spec) error {
+	p := &Physical{Token: rand.Text(), Spec: *spec}
+	q := newRequest(r.who, r.stack, t.Resource, p)
+	err := r.resolveSecrets(ctx, q)
+	if err == nil {
+		err = t.kind.Prepare.call(ctx, q)
+	}
+	if transient(err) {
+		return err
+	} else if err != nil {
+		return errs.New(errs.KindOf(err), "", "%s", q.Redact(Message(err)))
+	}
+	p.Memo = q.Memo
+	reason := ""
+	if t.Current != nil {
+		t.Current.Disposal, t.Obsolete = spec.UpdateReplacePolicy, append(t.Obsolete, t.Current)
+		reason = "Requested update requires the creation of a new physical resource; hence creating one."
+	}
+	t.Current, t.unmade = p, true
+	r.beginStep(t, stepCreate, true, reason)
+	return nil
+}
+
+// unwanted reports whether a phase that is removing takes the logical resource away.
+func (r *run) unwanted(t *task) bool {
+	if r.stack.Status == UpdateCleanup {
+		return r.graph.specs[t.LogicalID] == nil
+	}
+	return r.stack.is(DeleteInProgress, RollbackInProgress) || r.added(t)
+}
+
+// planRemoval plans the next step of a cleanup, a deletion, or the rollback of a creation or an import.
+func (r *run) planRemoval(t *task) {
+	st, unwanted := r.stack, r.unwanted(t)
+	if !unwanted && !t.Cleaned && st.cleaning() && t.kind.Cleanup != nil && t.Current != nil {
+		r.beginStep(t, stepCleanup, false, "")
+		return
+	}
+	for len(t.Obsolete) > 0 || unwanted && t.Current != nil {
+		if t.Step = stepDelete; len(t.Obsolete) > 0 {
+			t.Step = stepDiscard
+		}
+		if r.disposal(t) != policyRetain {
+			r.beginStep(t, t.Step, false, "")
+			return
+		}
+		r.report(t, DeleteSkipped, "")
+		r.forget(t)
+	}
+	if unwanted && t.Status != DeleteSkipped && t.Status != DeleteComplete && t.Status != DeleteFailed {
+		r.report(t, DeleteComplete, "") // nothing was made
+	} else if !unwanted && t.Status == UpdateFailed { // refused before any change
+		r.report(t, UpdateComplete, "")
+	}
+	t.Done, t.dropped = true, unwanted && !st.is(DeleteInProgress, RollbackInProgress)
+	t.Former, t.dirty = nil, t.dirty || t.dropped || t.Former != nil
+}
+
+// disposal returns the policy for the subject of a deletion: Delete, Retain or Snapshot.
+func (r *run) disposal(t *task) string {
+	st, p := r.stack, t.subject()
+	if !r.removing() {
+		return policyDelete
+	}
+	// The operation that has added the resource is being undone, also by OnFailure DELETE.
+	undoing := r.added(t) && (strings.Contains(st.Status, "ROLLBACK") ||
+		st.Status == DeleteInProgress && st.Operation.OnFailure == OnFailureDelete)
+	chosen := p.Spec.DeletionPolicy
+	if t.Step == stepDiscard && (st.cleaning() || chosen == "" || chosen == policyDelete) {
+		chosen = p.Disposal
+	}
+	switch {
+	case p.Imported && r.added(t), st.Status == DeleteInProgress && slices.Contains(st.Operation.Skip, t.LogicalID):
+		return policyRetain
+	case st.cleaning() && r.stillUsed(t, p):
+		return policyRetain
+	case p.ID == "", undoing && (chosen == policyRetainExceptOnCreate || st.Operation.RetainExceptOnCreate):
+		return policyDelete
+	}
+	return strings.TrimSuffix(cmp.Or(chosen, policyDelete), "ExceptOnCreate")
+}
+
+// stillUsed reports whether a resource that stays has the same physical resource, as after the logical id of a policy
+// has changed.
+func (r *run) stillUsed(t *task, p *Physical) bool {
+	return p.ID != "" && slices.ContainsFunc(r.order, func(other *task) bool {
+		return other.Type == t.Type && other.Current != nil && other.Current != p && other.Current.ID == p.ID
+	})
+}

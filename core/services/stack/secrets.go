@@ -1,0 +1,135 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/services/stack/template"
+)
+
+// maxSecretReferences is how many dynamic references to secrets a resource may have.
+const maxSecretReferences = 60
+
+// newRequest returns the request for a step on a physical resource. The request shares no map with the resource.
+func newRequest(who iam.Principal, st *Stack, r *Resource, p *Physical) *Request {
+	who.Budget = new(iam.Budget)
+	q := &Request{
+		State: State{ID: p.ID, Attributes: template.Object{}, Memo: map[string]string{}},
+		Who:   who, Stack: st, LogicalID: r.LogicalID, Type: r.Type, Token: p.Token, StepID: r.StepID, Spec: p.Spec,
+		RollingBack: strings.Contains(st.Status, "ROLLBACK"),
+	}
+	q.Confidential = slices.Clone(p.Confidential)
+	maps.Copy(q.Attributes, p.Attributes)
+	maps.Copy(q.Memo, p.Memo)
+	q.addMasked(q.Properties, q.Shown())
+	if p.Previous != nil {
+		q.Previous = new(*p.Previous)
+		q.addMasked(q.Previous.Properties, q.Previous.Shown())
+	}
+	return q
+}
+
+// addMasked takes the scalars of a value for secrets where its masked form differs.
+func (r *Request) addMasked(v, masked any) {
+	switch v := v.(type) {
+	case template.Object:
+		for name, member := range v {
+			r.addMasked(member, template.Member(masked, name))
+		}
+	case []any:
+		others := template.List(masked)
+		for i, item := range v {
+			if len(others) == len(v) {
+				masked = others[i]
+			}
+			r.addMasked(item, masked)
+		}
+	default:
+		if !template.Equal(v, masked) {
+			r.AddSecret(template.Text(v))
+		}
+	}
+}
+
+// AddSecret makes [Request.Redact] hide a text, also within JSON.
+func (r *Request) AddSecret(text string) {
+	quoted := template.Text([]any{text})
+	for _, form := range []string{text, quoted[2 : len(quoted)-2]} {
+		if form != "" && len(r.secrets) <= maxSecrets && !slices.Contains(r.secrets, form) {
+			r.secrets = append(r.secrets, form)
+		}
+	}
+}
+
+const (
+	// maxSecrets is how many secrets Redact looks for. With more, it hides the whole text.
+	maxSecrets = 500
+	// recognizable is the length from which the beginning of a secret is hidden too, because messages clip values.
+	recognizable = 16
+)
+
+// Redact returns a text without the secrets of the request.
+func (r *Request) Redact(text string) string {
+	if len(r.secrets) > maxSecrets {
+		return string(template.Hidden)
+	}
+	var out strings.Builder
+	for i, hiddenUntil := 0, 0; i < len(text); i++ {
+		hiding := i < hiddenUntil
+		for _, secret := range r.secrets {
+			n := 0
+			for !hiding && n < len(secret) && i+n < len(text) && text[i+n] == secret[n] {
+				n++
+			}
+			if n >= min(len(secret), recognizable) {
+				hiddenUntil = max(hiddenUntil, i+n)
+			}
+		}
+		if i >= hiddenUntil {
+			out.WriteByte(text[i])
+		} else if !hiding {
+			out.WriteString(string(template.Hidden))
+		}
+	}
+	return out.String()
+}
+
+// resolveSecrets replaces the dynamic references in the properties of a request. Previous gets the same values for the
+// same references, and keeps the others: their secrets may be gone.
+func (s *Service) resolveSecrets(ctx context.Context, r *Request) error {
+	found, uses := map[string]any{}, 0
+	resolved, err := template.Resolve(r.Properties, func(service, key string) (any, error) {
+		if uses++; uses > maxSecretReferences || service != "ssm-secure" && service != "secretsmanager" {
+			return nil, template.Invalid("A resource may have %d dynamic references to ssm-secure and secretsmanager.",
+				maxSecretReferences)
+		}
+		v, err := s.Cloud.Lookup(ctx, r.Who, service, key)
+		r.AddSecret(template.Text(v))
+		found[service+key] = v
+		return v, err
+	})
+	if err != nil || uses == 0 {
+		return err
+	}
+	r.Masked, r.Properties = r.Shown(), resolved.(template.Object)
+	if r.Previous != nil {
+		resolved, _ = template.Resolve(r.Previous.Properties, func(service, key string) (any, error) {
+			return found[service+key], nil
+		})
+		r.Previous.Properties = resolved.(template.Object)
+	}
+	return nil
+}
+
+// Message returns what a tenant may read of an error.
+func Message(err error) string {
+	if e, ok := errors.AsType[*errs.E](err); ok && e.Msg != "" {
+		return e.Msg
+	}
+	return "Internal failure. The server's log has the cause."
+}

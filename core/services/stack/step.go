@@ -1,0 +1,227 @@
+package stack
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/services/stack/template"
+)
+
+const (
+	parallelSteps = 16
+	// A pending step is called again after a fifth of the time that it has taken so far, within these bounds.
+	shortestPoll, longestPoll = 10 * time.Millisecond, 5 * time.Second
+	// maxFaults is how often in a row the server may fail at a step. The pauses add up to about ten minutes.
+	maxFaults = 28
+)
+
+// subject returns the physical resource that the step is about, or nil.
+func (t *task) subject() *Physical {
+	if t.Step == stepDiscard {
+		return t.Obsolete[0]
+	}
+	return t.Current
+}
+
+func (t *task) deleting() bool { return t.Step == stepDelete || t.Step == stepDiscard }
+
+// progress returns the status that a task has while it is worked on.
+func (r *run) progress(t *task) string {
+	switch {
+	case t.deleting() && r.removing():
+		return DeleteInProgress
+	case t.Step == stepImport:
+		return ImportInProgress
+	case r.added(t) && t.Step != stepUpdate && t.Step != stepCleanup:
+		return CreateInProgress
+	}
+	return UpdateInProgress
+}
+
+// report adds an event about the subject of a task.
+func (r *run) report(t *task, status, reason string) {
+	e := Event{LogicalID: t.LogicalID, Type: t.Type, Status: status, Reason: clipReason(reason)}
+	e.Time = time.Now().UTC()
+	e.ID, t.Updated = t.LogicalID+"-"+status+"-"+e.Time.Format(time.RFC3339Nano), e.Time
+	if p := t.subject(); p != nil {
+		e.PhysicalID = p.ID
+		if shown := p.Spec.Shown(); shown != nil && template.Size(shown) <= maxEventProperties {
+			e.Properties = template.Text(shown)
+		}
+	}
+	if e.PhysicalID == "" && !t.deleting() {
+		e.PhysicalID = t.PhysicalID // of the resource that is being replaced
+	}
+	if t.Step != stepDiscard || !r.stack.cleaning() {
+		t.Status, t.Reason, t.PhysicalID = status, e.Reason, e.PhysicalID
+	}
+	r.events, t.dirty = append(r.events, e), true
+}
+
+func (r *run) beginStep(t *task, step stepKind, last bool, reason string) {
+	t.Step, t.StepID, t.Last = step, rand.Text(), last
+	t.began, t.due, t.faults, t.dirty = time.Now(), time.Time{}, 0, true
+	if step != stepCleanup {
+		r.report(t, r.progress(t), reason)
+	}
+}
+
+func (r *run) endStep(t *task) {
+	if p := t.subject(); p != nil && t.Step != "" {
+		r.spentSignals = append(r.spentSignals, p.Token)
+	}
+	t.Cleaned = t.Cleaned || t.Step == stepCleanup
+	t.Step, t.StepID, t.due, t.faults, t.dirty = "", "", time.Time{}, 0, true
+}
+
+// forget ends a step, and removes its subject from the stack.
+func (r *run) forget(t *task) {
+	obsolete := t.Step == stepDiscard
+	if r.endStep(t); obsolete {
+		t.Obsolete = t.Obsolete[1:]
+	} else {
+		t.Current = nil
+	}
+}
+
+// fail ends a task, with its step if it has one. As at AWS, a cleanup leaves behind what it cannot delete.
+func (r *run) fail(t *task, reason string) {
+	r.report(t, ended(r.progress(t), "FAILED"), reason)
+	switch {
+	case t.deleting() && (r.stack.cleaning() || r.stack.Operation.Force):
+		r.abandoned++
+		r.forget(t)
+	case t.Step == stepCleanup:
+		r.endStep(t)
+	case t.Step == stepCreate && t.unmade:
+		r.forget(t)
+		t.Failed = true
+	default:
+		r.endStep(t)
+		t.Failed = true
+	}
+}
+
+// cancel ends the step of a task whose phase is over.
+func (r *run) cancel(t *task) {
+	switch {
+	case t.Step == "":
+	case t.deleting() || t.Step == stepCleanup: // the resource may be half gone
+		t.subject().Ready = t.Step == stepCleanup
+		r.endStep(t)
+	case r.progress(t) == CreateInProgress:
+		r.fail(t, "Resource creation cancelled")
+	default:
+		r.fail(t, "Resource update cancelled")
+	}
+}
+
+// retry reports whether an error may pass, and then sets the time of the next attempt.
+func (r *run) retry(t *task, err error) bool {
+	if !transient(err) {
+		return false
+	}
+	if t.faults++; t.faults == 3 {
+		r.log.Warn("a step of a stack keeps failing", "stack", r.stack.ARN, "resource", t.LogicalID, "err", err)
+	}
+	t.due = time.Now().Add(min(50*time.Millisecond<<t.faults, 30*time.Second))
+	return t.faults < maxFaults
+}
+
+// performSteps calls the steps that are due. Their intents have been committed.
+func (r *run) performSteps(ctx context.Context) {
+	due := slices.DeleteFunc(slices.Clone(r.order), func(t *task) bool { return t.Step == "" || time.Until(t.due) > 0 })
+	requests, results := make([]*Request, len(due)), make([]error, len(due))
+	var calls sync.WaitGroup
+	slots := make(chan struct{}, parallelSteps)
+	for i, t := range due {
+		q := newRequest(r.who, r.stack, t.Resource, t.subject())
+		q.Elapsed, q.Snapshot = time.Since(t.began), t.deleting() && r.disposal(t) == policySnapshot
+		requests[i] = q
+		slots <- struct{}{}
+		calls.Go(func() {
+			results[i] = r.perform(ctx, t, q)
+			<-slots
+		})
+	}
+	calls.Wait()
+	for i, t := range due {
+		r.record(t, requests[i], results[i])
+	}
+}
+
+// perform calls the functions of a type. Several calls run at a time, so it changes only q and t.unmade.
+func (r *run) perform(ctx context.Context, t *task, q *Request) error {
+	if r.noActor != nil {
+		return r.noActor
+	}
+	if q.ID == "" && !t.unmade {
+		if err := t.kind.Find.call(ctx, q); err != nil {
+			return err
+		}
+	}
+	switch {
+	case t.deleting() && q.ID == "":
+		return nil
+	case t.deleting():
+		return t.kind.Delete.call(ctx, q)
+	case t.Step == stepCleanup:
+		return t.kind.Cleanup.call(ctx, q)
+	case t.Step == stepImport:
+		return Step(func(ctx context.Context, q *Request) error {
+			_, err := t.kind.Read(ctx, q)
+			return err
+		}).call(ctx, q)
+	}
+	if err := r.resolveSecrets(ctx, q); err != nil {
+		return err
+	}
+	if q.ID == "" {
+		err := t.kind.Create.call(ctx, q)
+		if t.unmade = q.ID == "" && (errors.Is(err, ErrPending) || !transient(err)); err != nil {
+			return err
+		}
+	}
+	return t.kind.Apply.call(ctx, q)
+}
+
+// record takes the result of perform.
+func (r *run) record(t *task, q *Request, err error) {
+	p, status := t.subject(), r.progress(t)
+	if q.Replaced && t.Step == stepUpdate {
+		old := *p
+		old.Spec, old.Previous, old.Disposal = *p.Previous, nil, p.Spec.UpdateReplacePolicy
+		t.Obsolete, p.Token, p.Imported = append(t.Obsolete, &old), rand.Text(), false
+	}
+	if p.ID == "" && q.ID != "" && t.Step == stepCreate {
+		q.Notes = slices.Insert(q.Notes, 0, "Resource creation Initiated")
+	}
+	t.dirty = t.dirty || template.Text(&p.State) != template.Text(&q.State)
+	p.State = q.State
+	for _, note := range q.Notes {
+		r.report(t, status, q.Redact(note))
+	}
+	switch {
+	case errors.Is(err, ErrPending):
+		t.faults, t.due = 0, time.Now().Add(min(max(q.Elapsed/5, shortestPoll), longestPoll))
+	case err != nil:
+		if !r.retry(t, err) {
+			r.fail(t, q.Redact(Message(err)))
+		}
+	case t.Step == stepCleanup:
+		r.endStep(t)
+	case t.deleting() && !r.removing():
+		r.forget(t)
+	case t.deleting():
+		r.report(t, DeleteComplete, q.Redact(q.Remark))
+		r.forget(t)
+	default:
+		p.Ready, p.Previous, t.Done = true, nil, t.Last
+		r.report(t, ended(status, "COMPLETE"), q.Redact(q.Remark))
+		r.endStep(t)
+	}
+}

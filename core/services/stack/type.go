@@ -1,0 +1,155 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/services/stack/template"
+)
+
+// Principal is the name of the service in trust policies and in aws:CalledVia.
+const Principal = "cloudformation.amazonaws.com"
+
+// Cloud is what stacks need from other services. Calls are made as who. An error of the server, or of the kind
+// errs.Unavailable, may pass; the message of any other error is shown to the tenant.
+type Cloud interface {
+	// Type returns a resource type, or nil if the server lacks the type.
+	Type(name string) *Type
+	// Lookup is template.Scope.Lookup, except for exports and outputs. It has these further functions:
+	//
+	//	ssm-secure, secretsmanager  key of a dynamic reference
+	//	exists                      type of parameters, value; fails if there is no such resource
+	//	object                      URL of S3; returns at most template.MaxBytes of text
+	//	alarm                       ARN; returns the alarm's state
+	Lookup(ctx context.Context, who iam.Principal, function string, args ...string) (any, error)
+	// Publish sends a message to a topic.
+	Publish(ctx context.Context, who iam.Principal, topic, subject, message string) error
+}
+
+// A Step works on a resource. It may be repeated from its start at any time, and then has only the changes to the
+// request that an earlier, finished call has made. It returns [ErrPending] to be called again later. Its other errors
+// are those of a [Cloud].
+type Step func(context.Context, *Request) error
+
+// ErrPending means that a [Step] waits for something. The step must fail by itself when Request.Elapsed gets too long.
+var ErrPending = errors.New("the resource is not ready")
+
+// Type is a resource type. A function that is nil does nothing.
+type Type struct {
+	// Check returns what the server does not support in the declaration of a resource. Values may be opaque. The paths
+	// are relative to the declaration.
+	Check func(t *template.Template, logicalID string, spec *Spec) []template.Problem
+	// HasAttribute reports whether Fn::GetAtt can ask for an attribute.
+	HasAttribute func(name string) bool
+	// Replaces reports whether the change of a property needs a new resource. Values may be opaque.
+	Replaces func(property string, before, after *Spec) bool
+
+	// Prepare runs before the intent to create is committed, and changes nothing but the request. It fails with the
+	// kind errs.Exists if Find could later take an existing resource for the new one.
+	Prepare Step
+	// Create makes the resource by one call, and sets the ID. If it fails without an ID, and not by the server's
+	// fault, it has made nothing.
+	Create Step
+	// Find sets the ID if Create has made the resource.
+	Find Step
+	// Apply completes a new resource, or changes a resource from Previous to Spec. It waits until the resource works,
+	// and sets the attributes. In a rollback, Previous may have been applied only in part.
+	Apply Step
+	// Cleanup runs after each update of the stack and after its rollback, for a resource that stays.
+	Cleanup Step
+	// Delete waits until the resource is gone. It succeeds if the resource was gone before.
+	Delete Step
+	// Read sets the attributes, and returns the properties that it can observe, in the form of Spec.Properties. A
+	// property without a value is nil. The error has the kind errs.NotFound if the resource is gone. A type without
+	// Read has neither drift nor import.
+	Read func(context.Context, *Request) (template.Object, error)
+
+	// Identifier names the properties by which an import names a resource. Identify sets the ID from their values.
+	Identifier []string
+	Identify   func(ctx context.Context, r *Request, identifier map[string]string) error
+
+	NameProperty string   // gives the resource a custom name
+	Volatile     []string // attributes that an update in place may change; "" is the Ref, and "*" stands for all
+	Tagged       bool     // gets the tags of the stack
+	DeleteFirst  bool     // a replacement deletes the old resource before it creates the new one
+	AlwaysUpdate bool     // every update of the stack calls Apply
+	Snapshots    bool     // supports the policy Snapshot
+	// Capability returns the capability that a declaration needs, or "". Its functions have not been evaluated.
+	Capability func(properties any) string
+}
+
+// Spec is the evaluated declaration of a resource. Its values must not be changed.
+type Spec struct {
+	Properties template.Object `json:",omitempty"`
+	// Masked has the properties with secrets Hidden. It is nil if they have none.
+	Masked                                 template.Object   `json:",omitempty"`
+	Metadata, CreationPolicy, UpdatePolicy any               `json:",omitempty"`
+	DeletionPolicy, UpdateReplacePolicy    string            `json:",omitempty"`
+	Tags                                   map[string]string `json:",omitempty"` // of the stack
+	DependsOn                              []string          `json:",omitempty"` // also by functions
+	Imports                                []string          `json:",omitempty"` // names of exports
+}
+
+// Shown returns the properties without secrets.
+func (s *Spec) Shown() template.Object {
+	if s.Masked != nil {
+		return s.Masked
+	}
+	return s.Properties
+}
+
+// State is what steps keep about a physical resource.
+type State struct {
+	ID         string          // the physical id
+	Attributes template.Object `json:",omitempty"` // the attribute "" replaces the ID as the Ref
+	// Confidential names the attributes that are secrets.
+	Confidential []string          `json:",omitempty"`
+	Memo         map[string]string `json:",omitempty"` // for the type's own use
+}
+
+// Request is the argument of a [Step].
+type Request struct {
+	State // the step may change this; its maps are not nil
+
+	Who             iam.Principal
+	Stack           *Stack
+	LogicalID, Type string
+	// Token is random, and the same for the life of the physical resource. StepID is random, and the same for all
+	// calls of one creation, update or deletion. Each has 26 capital letters and digits.
+	Token, StepID string
+	Spec                // with the secrets of dynamic references, except in Delete, Find and Read
+	Previous      *Spec // nil unless the resource is being updated
+	RollingBack   bool
+	Snapshot      bool          // Delete must take a snapshot first
+	Elapsed       time.Duration // since the first call with this StepID, or since a restart
+
+	// Replaced is set by an Apply that has made a new resource. The old resource is deleted in the cleanup.
+	Replaced bool
+	// Notes become events. Remark becomes the reason of the event that ends the step.
+	Notes  []string
+	Remark string
+
+	secrets []string
+}
+
+func (step Step) call(ctx context.Context, r *Request) (err error) {
+	if step == nil {
+		return nil
+	}
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("%s panicked: %v\n%s", r.Type, p, debug.Stack())
+		}
+	}()
+	return step(ctx, r)
+}
+
+// transient reports whether an error may pass. The call that has failed may have had its effect.
+func transient(err error) bool {
+	return errs.OfServer(err) || errs.KindOf(err) == errs.Unavailable || errs.KindOf(err) == errs.Canceled
+}
