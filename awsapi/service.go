@@ -3,7 +3,11 @@
 package awsapi
 
 import (
+	"context"
+	"log/slog"
+
 	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/egress"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
@@ -33,4 +37,6 @@ type Environment struct {
 	Egress  egress.Guard    // for every connection to an address that a tenant chooses
 	Router  *awshttp.Router // for calls of other services, which exist once requests are served
 	Tagged  []table.Tagged  // of all services
+	// Background runs a job from the time when the router has all services until the server closes.
+	Background func(name string, run func(context.Context, *slog.Logger, *controller.Metrics))
 }

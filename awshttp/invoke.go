@@ -3,6 +3,7 @@ package awshttp
 import (
 	"context"
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 
@@ -17,10 +18,31 @@ type Caller struct {
 	Who       iam.Principal
 	Origin    httpd.Origin
 	UserAgent string
+
+	// A service that calls for a principal sets Keys, the condition keys of the principal's own request, and Secrets.
+	Keys    map[string][]string
+	Secrets Redactor
+}
+
+// Redactor knows secrets that may be anywhere in a request. The Facts of a request's principal implement Redactor.
+type Redactor interface {
+	// Redact returns a text without the secrets.
+	Redact(text string) string
+}
+
+// Redact implements Redactor.
+func (c *Caller) Redact(text string) string {
+	if c.Secrets == nil {
+		return text
+	}
+	return c.Secrets.Redact(text)
 }
 
 // ConditionKeys returns the condition keys that every request has.
 func (c *Caller) ConditionKeys(region string) map[string][]string {
+	if c.Keys != nil {
+		return maps.Clone(c.Keys)
+	}
 	keys := map[string][]string{
 		"aws:requestedregion": {region}, "aws:securetransport": {strconv.FormatBool(c.Origin.Secure)},
 	}

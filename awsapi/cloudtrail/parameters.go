@@ -69,7 +69,8 @@ func redactURL(text string) string {
 
 // cleaner gives members the form that they have in a record.
 type cleaner struct {
-	record  *audit.Record // gets the resources that the members name
+	record  *audit.Record    // gets the resources that the members name
+	secrets awshttp.Redactor // may be nil
 	refused bool
 	hid     bool // there was a secret
 	longest int  // bytes of a value
@@ -113,6 +114,7 @@ func (c *cleaner) clean(name string, value any) any {
 	}
 	// In other services, a message is the text of a status.
 	if secret(name) || c.record.Source == "kms.amazonaws.com" && (name == "Message" || name == "Mac") ||
+		c.record.Source == "cloudformation.amazonaws.com" && (name == "ParameterValue" || name == "TemplateBody") ||
 		c.record.Source == "signin.amazonaws.com" && slices.Contains(signInSecrets, strings.ToLower(name)) {
 		c.hid = true
 		return hidden
@@ -121,6 +123,10 @@ func (c *cleaner) clean(name string, value any) any {
 	case []byte:
 		return c.text(base64.StdEncoding.EncodeToString(v))
 	case string:
+		if c.secrets != nil {
+			redacted := c.secrets.Redact(v)
+			v, c.hid = redacted, c.hid || redacted != v
+		}
 		if redacted := redactURL(v); redacted != v && mayBeURL.MatchString(name) {
 			v, c.hid = redacted, true
 		}

@@ -221,6 +221,9 @@ func (c *Recorder) record(t *translator, e *awshttp.Event, name string, data boo
 		r.Resources = []audit.Resource{{Type: "AWS::KMS::Key", ARN: e.Resource}}
 	}
 	w := cleaner{record: r, refused: e.Code != "" && e.Status < 500} // after a server error the call may have an effect
+	if e.Principal != nil {
+		w.secrets, _ = e.Principal.Facts.(awshttp.Redactor)
+	}
 	var request map[string]any
 	if e.Input != nil && name != "Unknown" { // nobody knows which parameters of an unknown call are secret
 		request = w.document(e.Input.Members())

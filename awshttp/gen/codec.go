@@ -34,6 +34,8 @@ func (g *generator) constraint(name string) string {
 	switch name {
 	case "accessKeyIdType": // the operator may choose ids that AWS has not
 		s.Min, s.Pattern = new(3.0), `[\w.-]+`
+	case "TemplateBody": // the model has no maximum
+		s.Max = new(51200.0)
 	case "PolicyIncrement": // the model has no minimum for these
 		s.Min = new(float64(math.MinInt32))
 	case "DefaultInstanceWarmup":
@@ -86,11 +88,17 @@ func (g *generator) decodeMember(b *strings.Builder, name string, m *member) {
 	t := g.Shapes[m.Shape]
 	if !g.isEC2() { // other services report all broken constraints together, and in other words
 		fmt.Fprintf(b, "d.Check(n, %q, %t, %s)\n", q, g.Shapes[name].requires(m.name), g.constraint(m.Shape))
-		t = &shape{Type: t.Type, Member: t.Member}
+		t = &shape{Type: t.Type, Member: t.Member, Value: t.Value}
 	}
 	switch t.Type {
 	case "structure":
 		fmt.Fprintf(b, "%s = query.Object[%s](d, n, %q)\n", field, m.Shape, q)
+	case "map":
+		if g.Shapes[t.Value.Shape].Type == "structure" {
+			fmt.Fprintf(b, "%s = query.ObjectMap[%s](d, n, %q)\n", field, t.Value.Shape, q)
+		} else {
+			fmt.Fprintf(b, "%s = d.Map(n, %q)\n", field, q)
+		}
 	case "list":
 		e := g.Shapes[t.Member.Shape]
 		switch {

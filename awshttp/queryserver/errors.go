@@ -97,7 +97,7 @@ func actionError(err error) *queryerr.Error {
 
 // asBadRequest converts an error of actionError for a service with [Service.BadRequest].
 func asBadRequest(e queryerr.Error) *queryerr.Error {
-	if e.Status == 404 || e.Status == 409 {
+	if e.Status == 404 && e.Code != "ChangeSetNotFound" || e.Status == 409 {
 		e.Status = 400
 	}
 	if e.Code == "InvalidInput" {

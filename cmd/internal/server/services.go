@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 
@@ -26,6 +27,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 	"github.com/aureole-cloud/aureole/cmd/internal/services"
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/ec2/connect"
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
 	"github.com/aureole-cloud/aureole/core/ec2/fleet"
@@ -59,6 +61,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 	s.denials.Connect(s.node)
 	s.tasks = adminapi.NewTasks()
 	s.background("tasks of the operator", s.tasks.Run)
+	complete := make(chan struct{})
 	err = errors.Join(
 		s.registry.Register(requests),
 		r.Add(s.identity, err),
@@ -81,11 +84,12 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		r.Add(s.newRoute53(c)),
 		r.Add(signin.New(c, s.consoleFor)),
 		r.Add(sts.New(c)),
-		s.openListed(c, r),
+		s.openListed(c, r, complete),
 		r.Add(adminapi.NewService(c, s.adminServices())),
 		r.Add(awsjson.NewFallback(c)),
 	)
 	if err == nil {
+		close(complete)
 		s.openLifecycle(r)
 	}
 	return r, err
@@ -93,11 +97,20 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 
 func (s *Server) tables() table.Store { return table.Store{KV: s.store, Quotas: s.quotas} }
 
-// openListed adds the services that need no wiring of their own.
-func (s *Server) openListed(c awshttp.Config, r *awshttp.Router) error {
+// openListed adds the services that need no wiring of their own. Their jobs wait until complete is closed.
+func (s *Server) openListed(c awshttp.Config, r *awshttp.Router, complete <-chan struct{}) error {
 	env := awsapi.Environment{
 		Config: c, Tables: s.tables(), KMS: s.keys, Images: s.compute.Images, Buckets: s.objects.Buckets, Router: r,
 		Tagged: append(slices.Clip(s.declared.Tagged), s.keys.Tagged()), Regions: s.regions, Egress: s.egress(),
+	}
+	env.Background = func(name string, run func(context.Context, *slog.Logger, *controller.Metrics)) {
+		s.background(name, func(ctx context.Context) {
+			select {
+			case <-complete:
+				run(ctx, s.log.With("part", name), &s.controllers)
+			case <-ctx.Done():
+			}
+		})
 	}
 	s.openClosures(env)
 	for _, service := range services.All(s.addressPool()) {

@@ -5,6 +5,7 @@ package services
 
 import (
 	"github.com/aureole-cloud/aureole/awsapi"
+	"github.com/aureole-cloud/aureole/awsapi/cloudformation"
 	"github.com/aureole-cloud/aureole/awsapi/dlm"
 	"github.com/aureole-cloud/aureole/awsapi/secretsmanager"
 	"github.com/aureole-cloud/aureole/awsapi/ssm"
@@ -42,6 +43,7 @@ import (
 func All(pool network.Pool) []awsapi.Service {
 	return []awsapi.Service{
 		{Declaration: table.Join(table.Common(), closure.Declaration())},
+		cloudformation.Service(),
 		dlm.Service(),
 		secretsmanager.Service(),
 		ssm.Service(),

@@ -1,0 +1,129 @@
+// Package cloudformation is the front end of CloudFormation (Query protocol, version 2010-05-15). It decides the
+// permissions of that API, and converts between its model and package stack. Package provider has the resource types.
+package cloudformation
+
+import (
+	"context"
+	"sync"
+
+	"github.com/aureole-cloud/aureole/awsapi"
+	"github.com/aureole-cloud/aureole/awsapi/cloudformation/model"
+	"github.com/aureole-cloud/aureole/awsapi/cloudformation/provider"
+	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/awshttp/query"
+	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/awshttp/queryserver"
+	"github.com/aureole-cloud/aureole/awshttp/queryxml"
+	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/core/services/stack"
+	"github.com/aureole-cloud/aureole/core/services/stack/template"
+)
+
+// pageSize is how many items a page of a listing has.
+const pageSize = 100
+
+// Service returns the service.
+func Service() awsapi.Service {
+	return awsapi.Service{Declaration: stack.Declaration(), Open: open}
+}
+
+// service implements stack.Cloud, with nested stacks besides the provider's types.
+type service struct {
+	*provider.Provider
+	stacks *stack.Service
+}
+
+// call is one request.
+type call struct {
+	*queryserver.Request
+	*service
+	stack     *stack.Stack     // on which the action is authorized; may be one that is not stored
+	changeSet *stack.ChangeSet // may be nil
+	keys      tags.Conditions
+	emptied   map[string]bool // lists that are given without items, which differs from leaving them out
+}
+
+func (c *call) noteEmpty(name, value string) (string, string) {
+	c.emptied[name] = value == ""
+	return name, value
+}
+
+type action = awshttp.Action[*call]
+
+// none is the result of an action that has no result.
+type none struct{}
+
+func (*none) EncodeXML(*queryxml.Writer) {}
+
+func do[In query.Decodable, Out queryserver.Result](
+	find func(context.Context, *call, In) (*call, error), perform func(context.Context, *call, In) (Out, error),
+) action {
+	return awshttp.NewAction(find, perform)
+}
+
+func open(env awsapi.Environment) (awshttp.Service, error) {
+	s := &service{stacks: &stack.Service{Region: env.Region, Tables: env.Tables, IAM: env.IAM}}
+	s.Provider, s.stacks.Cloud = provider.New(env, s.stacks), s
+	env.Background("stacks", s.stacks.Run)
+	all := sync.OnceValue(actions)
+	return queryserver.New(env.Config, queryserver.Service{
+		Name: "CloudFormation", Version: "2010-05-15", Actions: model.Actions(), BadRequest: true,
+		Namespace: "http://cloudformation.amazonaws.com/doc/2010-05-15/",
+		Paths:     []string{"/services/CloudFormation"}, // of Eucalyptus
+		Run: func(ctx context.Context, r *queryserver.Request) (queryserver.Result, error) {
+			if run, ok := all()[r.Action]; ok {
+				c := &call{Request: r, service: s, keys: tags.Conditions{}, emptied: map[string]bool{}}
+				if err := r.Translate(c.noteEmpty); err != nil {
+					return nil, err
+				}
+				return queryserver.ResultOf(run(ctx, c))
+			}
+			return nil, queryerr.New(queryerr.InvalidAction,
+				"The action %s is not supported by this server, which has "+
+					"no stack sets, registry, hooks, refactoring, generated templates or estimates.", r.Action)
+		},
+	})
+}
+
+func actions() map[string]action {
+	return map[string]action{
+		"CancelUpdateStack":                 do(onStack, cancelUpdateStack),
+		"ContinueUpdateRollback":            do(onStack, continueUpdateRollback),
+		"CreateChangeSet":                   do(findChangeSetTarget, createChangeSet),
+		"CreateStack":                       do(findNewStack, createStack),
+		"DeleteChangeSet":                   do(onAnyChangeSet, deleteChangeSet),
+		"DeleteStack":                       do(onAnyStack, deleteStack),
+		"DescribeAccountLimits":             do(onAccount, describeAccountLimits),
+		"DescribeChangeSet":                 do(onChangeSet, describeChangeSet),
+		"DescribeEvents":                    do(onStackOrChangeSet, describeEvents),
+		"DescribeStackDriftDetectionStatus": do(onAccount, describeStackDriftDetectionStatus),
+		"DescribeStackEvents":               do(onStack, describeStackEvents),
+		"DescribeStackResource":             do(onStack, describeStackResource),
+		"DescribeStackResourceDrifts":       do(onStack, describeStackResourceDrifts),
+		"DescribeStackResources":            do(findStackOfResource, describeStackResources),
+		"DescribeStacks":                    do(onStackIfNamed, describeStacks),
+		"DetectStackDrift":                  do(onStack, detectStackDrift),
+		"DetectStackResourceDrift":          do(onStack, detectStackResourceDrift),
+		"ExecuteChangeSet":                  do(onChangeSet, executeChangeSet),
+		"GetStackPolicy":                    do(onStack, getStackPolicy),
+		"GetTemplate":                       do(onStackOrChangeSet, getTemplate),
+		"GetTemplateSummary":                do(onStackIfNamed, getTemplateSummary),
+		"ListChangeSets":                    do(onStack, listChangeSets),
+		"ListExports":                       do(onAccount, listExports),
+		"ListHookResults":                   do(onAccount, listHookResults),
+		"ListImports":                       do(onAccount, listImports),
+		"ListStackResources":                do(onStack, listStackResources),
+		"ListStacks":                        do(onAccount, listStacks),
+		"RollbackStack":                     do(onStack, rollbackStack),
+		"SetStackPolicy":                    do(onStack, setStackPolicy),
+		"SignalResource":                    do(onStack, signalResource),
+		"UpdateStack":                       do(findUpdatedStack, updateStack),
+		"UpdateTerminationProtection":       do(onStack, updateTerminationProtection),
+		"ValidateTemplate":                  do(onAccount, validateTemplate),
+	}
+}
+
+func newPager[T any](token *string, size int) (*awshttp.Pager[T], error) {
+	return awshttp.NewPager[T]("", opt.Value(token), size, template.Invalid("The NextToken is invalid."))
+}
