@@ -100,11 +100,12 @@ setup/%:
 console: ## bundle the web console, or fail without Node.js; "make build" embeds the bundle
 	sh console/make.sh build
 
-# The architectures of "make dist".
-ARCHS ?= amd64 arm64
+# The architectures and systems of "make dist".
+ARCHS   ?= amd64 arm64
+SYSTEMS ?= linux darwin
 
-dist: ## archives, .deb, .rpm and container images in ./dist; ARCHS=amd64 builds for one architecture
-	GO='$(GO)' sh packaging/build.sh $(ARCHS)
+dist: ## archives, .deb, .rpm and container images in ./dist; ARCHS=amd64 SYSTEMS=linux builds for one target
+	GO='$(GO)' SYSTEMS='$(SYSTEMS)' sh packaging/build.sh $(ARCHS)
 
 lint: ## formatting, vet, staticcheck and the house rules; with Node.js also the console
 	sh console/make.sh lint

@@ -1,3 +1,5 @@
+//go:build linux
+
 package netfw
 
 import (
@@ -31,28 +33,6 @@ const publicVNI = 0
 
 // maxClosed is the number of addresses in Cluster.Closed.
 const maxClosed = 1 << 20
-
-// Cluster describes the other hosts of the cluster. Self and Hosts are IPv4 addresses.
-type Cluster struct {
-	// Self is the address at which the other hosts reach this host. It cannot change while the Host is open.
-	Self netip.Addr
-	// Hosts are the addresses of the other hosts with which this host exchanges packets.
-	Hosts []netip.Addr
-	// Keys has the public keys of Hosts. With Config.TunnelKey, no packet passes to or from a host without a key.
-	Keys map[netip.Addr]tunnel.PublicKey
-	// Closed has the first and the last address of ranges with further addresses of hosts, at most 1<<20 in all. Guests
-	// can reach only the same services there as on this host.
-	Closed [][2]netip.Addr
-	// Public maps the public addresses on other hosts to those hosts.
-	Public map[netip.Addr]netip.Addr
-	// Relays maps blocks of public addresses to Self or to one of Hosts. That host has all addresses of the block in
-	// its Public, and gets the packets for those that this host lacks. A block that overlaps a subnet of this host is
-	// ignored.
-	Relays map[netip.Prefix]netip.Addr
-	// MayHaveMoved is called before each ARP reply for a public address of this host. It reports that the address may
-	// have moved without this host's knowledge. Nil means never.
-	MayHaveMoved link.MovedFunc
-}
 
 // cluster is the applied Cluster. Its lock is taken before those of the Host.
 type cluster struct {

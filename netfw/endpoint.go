@@ -1,3 +1,5 @@
+//go:build linux
+
 package netfw
 
 import (
@@ -12,19 +14,6 @@ import (
 
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
-
-// EndpointConfig holds the settings of an Endpoint.
-type EndpointConfig struct {
-	// Port is the TCP port at EndpointAddr.
-	Port uint16
-	// Names resolve to EndpointAddr in all networks. "*.NAME" stands for the names with one more label.
-	Names []string
-	// Connections is the number of connections that all guests together may have.
-	Connections int
-}
-
-// EndpointAddr returns the address at which guests find the Endpoint.
-func EndpointAddr() netip.Addr { return nft.EndpointAddr }
 
 // Endpoint is a listener for the connections that guests make to EndpointAddr. Its sockets are inside the networks, so
 // it opens nothing of the host.
@@ -80,17 +69,6 @@ func (e *Endpoint) port() int {
 type endpointClients struct {
 	mu    sync.Mutex
 	conns map[*endpointConn]bool
-}
-
-// Origin says where a connection to the Endpoint comes from. It has an Endpoint, a Public address, or both.
-type Origin struct {
-	Network, Interface string
-	Private            netip.Addr
-	// Endpoint is the id of the gateway endpoint that the guest's subnet has a route to, or else
-	// Network.InterfaceEndpoint.
-	Endpoint string
-	// Public is the guest's public address, or else that of its NAT gateway.
-	Public netip.Addr
 }
 
 func (o Origin) connects() bool { return o.Endpoint != "" || o.Public.IsValid() }

@@ -1,23 +1,12 @@
+//go:build linux
+
 package netfw
 
 import (
 	"cmp"
 	"context"
 	"slices"
-
-	"github.com/aureole-cloud/aureole/netfw/nft"
 )
-
-// Flow counts the packets of one direction of a connection that got the same verdict at one interface. A packet is
-// rejected if a group or an ACL drops it. One that they let leave is accepted, even if no route takes it.
-type Flow = nft.Flow
-
-// InterfaceFlows holds the flows of an interface.
-type InterfaceFlows struct {
-	Flows []Flow
-	// Skipped says that some packets were not counted, because the network had more than 65,536 flows.
-	Skipped bool
-}
 
 // Flows returns what the firewall has counted since the last call, also while no process ran. The result has the id of
 // each interface that has had FlowLog since then, even without flows. Remove discards the counts.

@@ -1,8 +1,9 @@
+//go:build linux
+
 package netfw
 
 import (
 	"crypto/ecdh"
-	"errors"
 	"log/slog"
 	"net/netip"
 
@@ -10,28 +11,6 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/hostfw"
 	"github.com/aureole-cloud/aureole/netfw/imds"
 	"github.com/aureole-cloud/aureole/netfw/nft"
-)
-
-// Errors of a Host. Returned errors wrap them.
-var (
-	// ErrPrivilege means that the process lacks the privileges to configure the network. The message names everything
-	// that is missing.
-	ErrPrivilege = errors.New("this process may not administer the network of the host")
-	// ErrUnsupported means that the kernel lacks a feature, which the message names.
-	ErrUnsupported = errors.New("the kernel lacks what the network needs")
-	// ErrInvalid means that the desired state is invalid. The message names the network, interface or group, which now
-	// allows nothing.
-	ErrInvalid = errors.New("invalid network")
-	// ErrNotFound means that no network or interface with that id was applied.
-	ErrNotFound = errors.New("no such network or interface")
-	// ErrInUse means that a guest has the tap open.
-	ErrInUse = errors.New("a guest holds the tap")
-	// ErrNoTap means that there is no tap to plug. Call PrepareTap and start the guest first.
-	ErrNoTap = errors.New("the interface has no tap")
-	// ErrForeign means that another server uses the prefix, or has guests that run with it.
-	ErrForeign = errors.New("the network of this host belongs to another server")
-	// ErrClosed means that the host was closed.
-	ErrClosed = errors.New("network is closed")
 )
 
 // Config holds the settings of a Host.
@@ -91,12 +70,6 @@ type Config struct {
 	tableFlags nft.Flags // replaces nft.Owned in tests
 }
 
-// Service is a port of the host, at one of its addresses or at all of them.
-type Service = nft.Service
-
-// Barrier keeps guests out of the operator's networks.
-type Barrier = nft.Barrier
-
 // State says how far an interface has been connected.
 type State string
 
@@ -127,11 +100,4 @@ type Counters struct {
 	// Spoofed counts the packets, and SpoofedARP the ARP messages, that the guest sent with addresses that are not its
 	// own.
 	Spoofed, SpoofedARP uint64
-}
-
-// Leftover is an object that a Host has created and that belongs to no applied network.
-type Leftover struct {
-	// Kind is namespace, tap, uplink, overlay, tunnel or table.
-	Kind string
-	Name string
 }

@@ -1,3 +1,5 @@
+//go:build linux
+
 package netfw
 
 import (
@@ -11,21 +13,6 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
-
-// Listener is a port of a balancer's interface whose connections the kernel passes to targets, with the address of the
-// client. Targets have IPv4 addresses of the network, on any host. Their replies return through the balancer, whatever
-// their routes say.
-type Listener struct {
-	Interface      string
-	Protocol, Port int              // TCP or UDP
-	Targets        []netip.AddrPort // get the new connections; without any, those are dropped
-	BySource       bool             // the client's address chooses the target; otherwise the targets take turns
-	// Keep says of further targets whether their connections go on, and KeepOthers says so for all the rest.
-	Keep       map[netip.AddrPort]bool
-	KeepOthers bool
-	// IdleSeconds is the time without a packet after which Host.Balanced ends a TCP connection. 0 means never.
-	IdleSeconds int
-}
 
 func (l *Listener) keeps(target netip.AddrPort) bool {
 	keep, named := l.Keep[target]
@@ -171,12 +158,6 @@ func (n *network) endBalancedFlows() error {
 	})
 	b.checked = err == nil
 	return err
-}
-
-// Balanced counts what the listeners of a balancer have forwarded.
-type Balanced struct {
-	nft.Balanced
-	Active int // tracked connections that are not closed
 }
 
 // Balanced returns the counters of the balancers of an applied network, by Interface.Balancer. It reads all tracked

@@ -1,3 +1,5 @@
+//go:build linux
+
 package netfw
 
 import (
@@ -10,20 +12,6 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
-
-// Peering is the connection with another network, whose blocks overlap none of this network. Packets pass it only
-// from an address of an interface on one side to an address of an interface on the other.
-type Peering struct {
-	ID string
-	// Network is the id of the other network, which must have the peering too.
-	Network string
-	// VNI identifies the packets from other hosts to this side, and PeerVNI those to the other side. They differ from
-	// all other VNIs. 0 means that the peering is on this host alone.
-	VNI, PeerVNI int
-	// Interfaces are those of the other network. Their Host is the zero value if they are on this host. Their public
-	// names resolve to their private addresses.
-	Interfaces []Remote
-}
 
 // peering is an applied Peering. It has a veth pair to the other network on this host, and a VXLAN device to that
 // network on other hosts. Both put their routes into the table of the peering's mark.

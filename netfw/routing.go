@@ -1,3 +1,5 @@
+//go:build linux
+
 package netfw
 
 import (
@@ -216,13 +218,6 @@ func (n *network) ensureNextHops() error {
 
 func (n *Network) hasIPv6() bool {
 	return slices.ContainsFunc(n.CIDRs, func(p netip.Prefix) bool { return p.Addr().Is6() })
-}
-
-// Delta holds new rules and routes for groups, ACLs and route tables that an applied network has.
-type Delta struct {
-	Groups []Group // their members stay as they are; a new group has only Remote members
-	ACLs   map[string]ACL
-	Routes map[string]RouteTable
 }
 
 // ErrNeedsApply means that a Delta has further effects, or that the network is not as it should be.

@@ -1,3 +1,5 @@
+//go:build linux
+
 package netfw
 
 import (
@@ -6,18 +8,7 @@ import (
 	"fmt"
 
 	"github.com/aureole-cloud/aureole/netfw/link"
-	"github.com/aureole-cloud/aureole/netfw/nft"
 )
-
-// Traffic counts what the guest of an interface has received and sent since its device was made. Bytes include the
-// headers of Ethernet. A packet that is segmented later counts once.
-type Traffic struct {
-	BytesIn, BytesOut, PacketsIn, PacketsOut uint64
-
-	// Only for a NAT gateway.
-	NAT         nft.NATCounters
-	Connections int // that are tracked now
-}
 
 // Traffic returns the counters of a network's plugged interfaces by their ids. After an error, the result has the
 // interfaces that could be read.

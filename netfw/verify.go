@@ -1,3 +1,5 @@
+//go:build linux
+
 package netfw
 
 import (
@@ -13,24 +15,6 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
-
-// Findings is the result of Verify.
-type Findings struct {
-	Losses []Loss
-	// Unplugged lists the ids of the interfaces for which Connected reports false. Their guests may be starting or
-	// stopping. A guest that runs needs a new tap.
-	Unplugged []string
-	// Blocked says which packets of guests a firewall of another program stops, and how to cure that. It may be empty.
-	Blocked string
-}
-
-// Loss is something that was in force and that another program has removed or changed.
-type Loss struct {
-	// Network is the id of the network whose next Apply repairs the loss. It is empty for an object of the host as a
-	// whole, which Verify repairs.
-	Network string
-	What    string
-}
 
 // Verify compares the kernel with what was applied: tables, names of namespaces, links, addresses, routes and
 // neighbours. It also follows changes of the host's interfaces. After an error the findings are incomplete, but valid.

@@ -15,6 +15,13 @@ for arch; do
 	*) fail "there are no packages for $arch; choose ARCHS from amd64 and arm64" ;;
 	esac
 done
+systems=${SYSTEMS:-linux}
+for system in $systems; do
+	case $system in
+	linux | darwin) ;;
+	*) fail "there are no packages for $system; choose SYSTEMS from linux and darwin" ;;
+	esac
+done
 go=${GO:-go}
 version=${DIST_VERSION:-$(sh packaging/version.sh)} || fail "git knows no version; set DIST_VERSION"
 time=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)} || fail "git knows no time; set SOURCE_DATE_EPOCH"
@@ -35,17 +42,24 @@ sh console/make.sh build || fail "packages always have the console"
 
 export CGO_ENABLED=0 GOAMD64=v1 GOARM64=v8.0
 info=$($go list -m)/cmd/internal/buildinfo
-for arch; do
-	echo "building aureole $version for $arch"
-	GOOS=linux GOARCH=$arch $go build -trimpath -buildvcs=false -o "$work/$arch/aureole" \
+build() {
+	echo "building aureole $version for $1 on $2"
+	GOOS=$1 GOARCH=$2 $go build -trimpath -buildvcs=false -o "$work/$1/$2/aureole" \
 		-ldflags "-s -w -X $info.version=$version -X $info.commit=$commit" ./cmd/aureole
-	GOOS=linux GOARCH=$arch $go list -buildvcs=false -deps \
-		-f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}' ./cmd/aureole >"$work/$arch/modules"
+	GOOS=$1 GOARCH=$2 $go list -buildvcs=false -deps \
+		-f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}' ./cmd/aureole >"$work/$1/$2/modules"
+}
+targets=
+for system in $systems; do
+	for arch; do
+		build "$system" "$arch"
+		targets="$targets $system/$arch"
+	done
 done
 echo "packing"
 $go run ./cmd/internal/manual -version "$version" -time "$time" "$work/manual"
 $go -C packaging run . -source "$PWD" -built "$work" -out "$work/out" \
-	-version "$version" -commit "$commit" -time "$time" "$@"
+	-version "$version" -commit "$commit" -time "$time" $targets
 rm -rf dist
 mv "$work/out" dist
 ls -1 dist/*

@@ -15,17 +15,18 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 	"time"
 )
 
-// release is what all files of one architecture are made from.
+// release is what all files of one target are made from.
 type release struct {
 	source string // the repository
-	built  string // has manual/, console.json, and ARCH/aureole and ARCH/modules for each architecture
+	built  string // has manual/, console.json, and aureole and modules in SYSTEM/ARCH for each target
 	out    string
 
-	version, commit, arch string
-	time                  time.Time
+	version, commit, system, arch string
+	time                          time.Time
 }
 
 // file is a file of a package or an archive.
@@ -53,10 +54,11 @@ func main() {
 	}
 }
 
-func run(r release, architectures []string) error {
-	for _, r.arch = range architectures {
+func run(r release, targets []string) error {
+	for _, target := range targets {
+		r.system, r.arch, _ = strings.Cut(target, "/")
 		if err := r.writeAll(); err != nil {
-			return fmt.Errorf("%s: %w", r.arch, err)
+			return fmt.Errorf("%s: %w", target, err)
 		}
 	}
 	return r.writeChecksums()
@@ -69,6 +71,9 @@ func (r release) writeAll() error {
 	if err := r.write(r.name(".cdx.json"), r.sbom); err != nil {
 		return err
 	}
+	if r.system != "linux" {
+		return r.write(r.name(".tar.gz"), r.archive)
+	}
 	return errors.Join(
 		r.write(r.name(".tar.gz"), r.archive),
 		r.write(r.name(".image.tar"), r.image),
@@ -77,10 +82,10 @@ func (r release) writeAll() error {
 }
 
 func (r release) name(suffix string) string {
-	return fmt.Sprintf("aureole_%s_linux_%s%s", r.version, r.arch, suffix)
+	return fmt.Sprintf("aureole_%s_%s_%s%s", r.version, r.system, r.arch, suffix)
 }
 
-func (r release) program() string { return filepath.Join(r.built, r.arch, "aureole") }
+func (r release) program() string { return filepath.Join(r.built, r.system, r.arch, "aureole") }
 
 func (r release) write(name string, content func(io.Writer) error) error {
 	f, err := os.Create(filepath.Join(r.out, name))

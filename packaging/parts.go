@@ -82,14 +82,14 @@ func library(ecosystem, path, version string) cdx.Component {
 	return cdx.Component{BOMRef: url, PackageURL: url, Type: cdx.ComponentTypeLibrary, Name: path, Version: version}
 }
 
-func (r release) licenses() string { return filepath.Join(r.built, r.arch, "licenses") }
+func (r release) licenses() string { return filepath.Join(r.built, r.system, r.arch, "licenses") }
 
 var licenseName = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|patents)([-_.]|$)`)
 
 // writeLicenses collects the licenses of the libraries, which must accompany the program. Each line of the file
 // "modules" has the name and the directory of a library.
 func (r release) writeLicenses() error {
-	list, err := os.ReadFile(filepath.Join(r.built, r.arch, "modules"))
+	list, err := os.ReadFile(filepath.Join(r.built, r.system, r.arch, "modules"))
 	if err != nil {
 		return err
 	}

@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/platform"
 )
 
 // Profiles is libvirt's directory of profiles.
@@ -126,7 +128,7 @@ func (p Profiles) Unfreeze(uuid string, paths ...string) error {
 		return fmt.Errorf("lease %s: %w", f.Name(), err)
 	}
 	// Closing is not enough while a child process between fork and exec shares the descriptor.
-	defer func() { _, _ = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK) }()
+	defer func() { _, _ = unix.FcntlInt(f.Fd(), platform.SetLease, unix.F_UNLCK) }()
 	text, err := io.ReadAll(f)
 	if err != nil {
 		return fmt.Errorf("read the AppArmor rules: %w", err)
@@ -145,7 +147,7 @@ func (p Profiles) Unfreeze(uuid string, paths ...string) error {
 // any time, as when a guest ejects a disk.
 func lease(f *os.File) error {
 	for tries := 0; ; tries++ {
-		_, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_WRLCK)
+		_, err := unix.FcntlInt(f.Fd(), platform.SetLease, unix.F_WRLCK)
 		if !errors.Is(err, unix.EAGAIN) || tries == 200 { // EAGAIN: another process has the file open
 			return err
 		}

@@ -58,7 +58,7 @@ func Open(owner string) (*Tree, error) {
 	if exists("/run/systemd/system") && exists("/usr/share/dbus-1/system-services/org.freedesktop.machine1.service") {
 		return t, nil
 	}
-	if t.unified = kindOf(root) == unix.CGROUP2_SUPER_MAGIC; t.unified {
+	if t.unified = kindOf(root) == version2; t.unified {
 		t.hierarchies, t.cpu = []string{root}, root
 	} else {
 		t.findHierarchies()
@@ -89,7 +89,7 @@ func (t *Tree) findHierarchies() {
 	for _, e := range entries {
 		dir := filepath.Join(root, e.Name())
 		kind := kindOf(dir)
-		if !e.IsDir() || e.Name() == "systemd" || kind != unix.CGROUP_SUPER_MAGIC && kind != unix.CGROUP2_SUPER_MAGIC {
+		if !e.IsDir() || e.Name() == "systemd" || kind != version1 && kind != version2 {
 			continue
 		}
 		if t.hierarchies = append(t.hierarchies, dir); slices.Contains(strings.Split(e.Name(), ","), "cpu") {
@@ -128,7 +128,7 @@ func (t *Tree) inherit(dir string) error {
 	}
 	for _, name := range []string{"cpuset.cpus", "cpuset.mems"} {
 		if own, err := os.ReadFile(filepath.Join(dir, name)); err != nil || len(bytes.TrimSpace(own)) > 0 ||
-			kindOf(dir) != unix.CGROUP_SUPER_MAGIC {
+			kindOf(dir) != version1 {
 			continue
 		}
 		value, err := os.ReadFile(filepath.Join(filepath.Dir(dir), name))
@@ -213,3 +213,6 @@ func (t *Tree) Tidy() {
 		}
 	}
 }
+
+// The types of file systems: CGROUP_SUPER_MAGIC and CGROUP2_SUPER_MAGIC.
+const version1, version2 = 0x27e0eb, 0x63677270

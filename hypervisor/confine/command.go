@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/aureole-cloud/aureole/platform"
 )
 
 // ErrUnavailable means that this host cannot confine a program. The error says what the operator can do.
@@ -65,6 +67,9 @@ func procPath(fd int) string { return "/proc/self/fd/" + strconv.Itoa(fd) }
 func (c *Command) Run(ctx context.Context, program string, args ...string) (err error) {
 	if c.Listener != nil {
 		defer c.Listener.Close()
+	}
+	if !platform.Linux {
+		return fmt.Errorf("%s was not started: %w: it needs Linux", program, ErrUnavailable)
 	}
 	p := policy{MemoryLimit: c.MemoryLimit, Parent: os.Getpid(), Listens: c.Listener != nil, Env: c.Env}
 	if p.Program, err = exec.LookPath(program); err != nil {
@@ -151,4 +156,28 @@ type headBuffer []byte
 func (b *headBuffer) Write(p []byte) (int, error) {
 	*b = append(*b, p[:min(len(p), 4096-len(*b))]...)
 	return len(p), nil
+}
+
+const (
+	// launcherFlag is the first argument of a launcher. It has the form of a flag, so that an executable that does not
+	// call Main refuses it.
+	launcherFlag = "--confine-program"
+	// exitUnavailable is the exit status of a launcher that could not confine or start its program.
+	exitUnavailable = 125
+)
+
+// policy is what a launcher is told. It is the launcher's second argument; the program's arguments follow.
+type policy struct {
+	Program     string // an absolute path without symbolic links
+	Env         []string
+	Files       []fileRule
+	Groups      []int
+	MemoryLimit uint64
+	Listens     bool
+	Parent      int // the id of the process that started the launcher
+}
+
+type fileRule struct {
+	FD       int
+	Writable bool
 }

@@ -1,3 +1,5 @@
+//go:build linux
+
 package confine
 
 import (
@@ -12,30 +14,6 @@ import (
 
 	"golang.org/x/sys/unix"
 )
-
-const (
-	// launcherFlag is the first argument of a launcher. It has the form of a flag, so that an executable that does not
-	// call Main refuses it.
-	launcherFlag = "--confine-program"
-	// exitUnavailable is the exit status of a launcher that could not confine or start its program.
-	exitUnavailable = 125
-)
-
-// policy is what a launcher is told. It is the launcher's second argument; the program's arguments follow.
-type policy struct {
-	Program     string // an absolute path without symbolic links
-	Env         []string
-	Files       []fileRule
-	Groups      []int
-	MemoryLimit uint64
-	Listens     bool
-	Parent      int // the id of the process that started the launcher
-}
-
-type fileRule struct {
-	FD       int
-	Writable bool
-}
 
 // Main returns at once, unless [Command.Run] started this process as a launcher. Then it never returns.
 func Main() {

@@ -33,6 +33,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/platform"
 )
 
 // ErrExpired means that the deadline has passed.
@@ -44,7 +46,7 @@ const callLimit = 5 * time.Second
 // Now returns the time since the boot of this host.
 func Now() time.Duration {
 	var t unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &t) // fails only for unknown clocks
+	_ = unix.ClockGettime(platform.ClockBoottime, &t) // fails only for unknown clocks
 	return time.Duration(t.Nano())
 }
 
@@ -177,4 +179,12 @@ func call(c net.Conn, r request) error {
 func Stopped(pid int) bool {
 	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	return bytes.HasPrefix(stat[bytes.LastIndexByte(stat, ')')+1:], []byte(" T"))
+}
+
+// request has exactly one field set. The response is a JSON string with the error, or an empty string. A keeper
+// outlives upgrades of the server, so neither format may change.
+type request struct {
+	Deadline time.Duration `json:"deadline,omitempty"`
+	Guard    int           `json:"guard,omitempty"`
+	Continue int           `json:"continue,omitempty"`
 }

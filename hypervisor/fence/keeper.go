@@ -1,3 +1,5 @@
+//go:build linux
+
 package fence
 
 import (
@@ -13,14 +15,6 @@ import (
 
 	"golang.org/x/sys/unix"
 )
-
-// request has exactly one field set. The response is a JSON string with the error, or an empty string. A keeper
-// outlives upgrades of the server, so neither format may change.
-type request struct {
-	Deadline time.Duration `json:"deadline,omitempty"`
-	Guard    int           `json:"guard,omitempty"`
-	Continue int           `json:"continue,omitempty"`
-}
 
 type keeper struct {
 	mu    sync.Mutex

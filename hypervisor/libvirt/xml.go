@@ -12,6 +12,7 @@ import (
 	lx "libvirt.org/go/libvirtxml"
 
 	"github.com/aureole-cloud/aureole/hypervisor"
+	"github.com/aureole-cloud/aureole/platform"
 )
 
 // markNamespace is the XML namespace of the metadata element that identifies the driver's domains.
@@ -277,7 +278,7 @@ func hasDirectIO(d *hypervisor.Disk) bool {
 		files = append(files, b.Path)
 	}
 	for _, path := range files {
-		fd, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECT|unix.O_CLOEXEC, 0)
+		fd, err := unix.Open(path, unix.O_RDONLY|platform.OpenDirect|unix.O_CLOEXEC, 0)
 		if err != nil {
 			return false
 		}

@@ -75,7 +75,7 @@ func TestTwoBuildsGiveEqualBytes(t *testing.T) {
 
 func TestFailedBuildKeepsTheFormerFiles(t *testing.T) {
 	got := sh(t, `cd "$1"; mkdir dist; touch dist/former
-		for wrong in ARCHS=mips ARCHS= DIST_VERSION=v1-2 GO=false; do
+		for wrong in ARCHS=mips SYSTEMS=plan9 ARCHS= DIST_VERSION=v1-2 GO=false; do
 			if make dist $wrong >/dev/null 2>&1; then echo "$wrong was accepted"; fi
 		done
 		find dist bin -mindepth 1`, clone(t))
@@ -109,7 +109,7 @@ func TestAllFilesHaveTheProgramThatTheSBOMDescribes(t *testing.T) {
 		sh(t, `cd "$1"; mkdir tar rpm
 			tar -xzf "$2" -C tar --strip-components=1; dpkg-deb -x "$3" deb; rpm2archive - <"$4" | tar -xz -C rpm
 			for other in deb rpm "$5"; do cmp tar/bin/aureole "$other/usr/bin/aureole"; done`,
-			dir, built(t, "*_"+arch+".tar.gz"), built(t, "*_"+arch+".deb"), rpm, unpackImage(t, arch).root)
+			dir, built(t, "*_linux_"+arch+".tar.gz"), built(t, "*_"+arch+".deb"), rpm, unpackImage(t, arch).root)
 		equal(t, "the architecture of the RPM package", sh(t, `rpm -qp --qf '%{ARCH}' "$1"`, rpm), rpmArch)
 
 		program := filepath.Join(dir, "tar/bin/aureole")
@@ -125,7 +125,7 @@ func TestAllFilesHaveTheProgramThatTheSBOMDescribes(t *testing.T) {
 			}
 			Components []struct{ Name, Version string }
 		}
-		testutil.Must(t, json.Unmarshal([]byte(read(t, built(t, "*_"+arch+".cdx.json"))), &bom))
+		testutil.Must(t, json.Unmarshal([]byte(read(t, built(t, "*_linux_"+arch+".cdx.json"))), &bom))
 		equal(t, "the hash in the SBOM", fmt.Sprint(bom.Metadata.Component.Hashes),
 			fmt.Sprintf("[{%x}]", sha256.Sum256([]byte(read(t, program)))))
 		licenses := read(t, filepath.Join(dir, "tar/share/doc/aureole/THIRD-PARTY-LICENSES"))

@@ -14,6 +14,8 @@ var layers = map[string][]string{
 
 	"console": {"awshttp/httpd"},
 
+	"platform": {}, // every package may import it
+
 	"s3api":  {"s3api/...", "awshttp/...", "core/..."},
 	"ec2api": {"ec2api/...", "awshttp/...", "core/..."},
 	"awsapi": {"awsapi/...", "awshttp/...", "core/..."},
@@ -235,6 +237,7 @@ func Imports(pkgs []*Package) []Finding {
 		for _, imp := range p.Imports {
 			to, own := strings.CutPrefix(imp, Module+"/")
 			switch {
+			case own && to == "platform":
 			case own && groupOf(to) >= 0 && groupOf(to) <= groupOf(from):
 			case own && to != from && !matches(to, allowed):
 				found = append(found, Finding{p.ImportPath, "may not import " + to})

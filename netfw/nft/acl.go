@@ -1,3 +1,5 @@
+//go:build linux
+
 package nft
 
 import (
@@ -7,16 +9,6 @@ import (
 
 	"github.com/google/nftables/expr"
 )
-
-// ACL filters the packets that enter or leave a subnet, replies too. The first entry that matches decides, and a packet
-// that matches none is dropped.
-type ACL struct{ Ingress, Egress []ACLEntry }
-
-// ACLEntry allows or denies the packets of a rule, whose peer must be a block.
-type ACLEntry struct {
-	Rule
-	Allow bool
-}
 
 // Validate returns an error if an entry is invalid.
 func (a ACL) Validate() error {

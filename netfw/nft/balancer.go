@@ -1,3 +1,5 @@
+//go:build linux
+
 package nft
 
 import (
@@ -261,9 +263,6 @@ func (l Listener) compile() (rules []rule) {
 	}
 	return append(rules, drops("all else"))
 }
-
-// Balanced counts what an interface of a balancer has forwarded in both directions since it came to the host.
-type Balanced struct{ Flows, Packets, Bytes uint64 }
 
 // Balanced returns the counters of the balancers on this host, by Balancer.Addr.
 func (t *Table) Balanced() (map[netip.Addr]Balanced, error) {

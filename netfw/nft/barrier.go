@@ -1,3 +1,5 @@
+//go:build linux
+
 package nft
 
 import (
@@ -7,43 +9,6 @@ import (
 
 	"github.com/google/nftables/expr"
 )
-
-// PrivateBlocks returns the ranges that are not routed on the internet, and so may be those of the operator's networks.
-func PrivateBlocks() []netip.Prefix {
-	var all []netip.Prefix
-	for _, p := range []string{
-		"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7", "fec0::/10",
-	} {
-		all = append(all, netip.MustParsePrefix(p))
-	}
-	return all
-}
-
-// Barrier keeps guests from beginning connections to [PrivateBlocks] and to the nodes of the cluster. A nil Barrier
-// closes nothing. A Barrier must not be changed once it is in use.
-type Barrier struct {
-	// Open are the ranges that the operator has opened. They precede all that follows.
-	Open []netip.Prefix
-	// Services pass at their own address, and at Nodes and Hosts. The table of the host decides about those of hosts.
-	Services []Service
-	// Nodes are closed, also in Pool and at a public address. Hosts are further addresses of this host and of others.
-	Nodes, Hosts []netip.Addr
-	// Pool has the public addresses of guests, which are open.
-	Pool []netip.Prefix
-}
-
-func anyContains(blocks []netip.Prefix, a netip.Addr) bool {
-	return slices.ContainsFunc(blocks, func(p netip.Prefix) bool { return p.Contains(a) })
-}
-
-// Closes reports whether the barrier closes an address, except for its Services.
-func (b *Barrier) Closes(a netip.Addr) bool {
-	return b != nil && !anyContains(b.Open, a) && (slices.Contains(b.Nodes, a) || b.closesRangeOf(a))
-}
-
-func (b *Barrier) closesRangeOf(a netip.Addr) bool {
-	return !anyContains(b.Pool, a) && anyContains(PrivateBlocks(), a)
-}
 
 // Equal reports whether two barriers have the same rules.
 func (b *Barrier) Equal(o *Barrier) bool { return b == o || reflect.DeepEqual(b, o) }

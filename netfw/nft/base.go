@@ -1,3 +1,5 @@
+//go:build linux
+
 package nft
 
 import (
@@ -8,24 +10,6 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 )
-
-// HostOnlyBlocks returns the addresses at which a host reaches itself or the agents of the cloud that it runs in. Some
-// of these agents hand out credentials, so packets to these addresses must not leave a network.
-func HostOnlyBlocks() []netip.Prefix {
-	var all []netip.Prefix
-	for _, p := range []string{
-		"127.0.0.0/8", "169.254.0.0/16",
-		"168.63.129.16/32",   // Azure's WireServer
-		"100.100.100.200/32", // Alibaba Cloud's metadata service
-		"192.0.0.192/32",     // Oracle Cloud's metadata service, besides the link-local address
-		"fd00:ec2::/32",      // the services of EC2
-		"fd20:ce::254/128",   // Google Cloud's metadata service
-		"fd00:c1::/32",       // Oracle Cloud's
-	} {
-		all = append(all, netip.MustParsePrefix(p))
-	}
-	return all
-}
 
 // forged is the chain that counts and drops packets whose source is not an address of their interface.
 const forged = "forged"

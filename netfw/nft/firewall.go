@@ -1,3 +1,5 @@
+//go:build linux
+
 package nft
 
 import (
@@ -15,31 +17,6 @@ var ErrInvalid = errors.New("invalid firewall")
 
 // ErrNeedsApply means that Update cannot make a change, and has changed nothing.
 var ErrNeedsApply = errors.New("the change needs the whole network")
-
-// Any means all protocols, all ICMP types or all ICMP codes.
-const Any = constraint.Any
-
-// Protocols whose rules have ports, or ICMP types and codes.
-const (
-	ICMP   = 1
-	TCP    = 6
-	UDP    = 17
-	ICMPv6 = 58
-)
-
-// Rule allows packets of one protocol from or to one peer: the source for an ingress rule, the destination for an
-// egress rule.
-type Rule struct {
-	// Protocol is the number in the IP header, or Any.
-	Protocol int
-	// From and To are the range of destination ports for TCP and UDP. For ICMP and ICMPv6 they are the type and the
-	// code, or Any. For other protocols they are ignored.
-	From, To int
-	// CIDR is the peer's block. 0.0.0.0/0 means all IPv4 addresses and no IPv6 address. It is not set if Group is.
-	CIDR netip.Prefix
-	// Group is the id of a group. Its members, with their private addresses, are the peer.
-	Group string
-}
 
 // Firewall is the desired state of one namespace.
 type Firewall struct {
@@ -72,17 +49,6 @@ const Uplink = "uplink"
 
 // MetadataAddr is the address of the metadata service.
 var MetadataAddr = netip.AddrFrom4([4]byte{169, 254, 169, 254})
-
-// Group is a security group: its rules and its members.
-type Group struct {
-	ID      string
-	Ingress []Rule
-	Egress  []Rule
-	// Remote lists members other than the taps that are in the group.
-	Remote []netip.Addr
-	// Peered says that the group belongs to a peered network. Only a peering may then send from its addresses.
-	Peered bool
-}
 
 // Tap is the interface of one guest.
 type Tap struct {

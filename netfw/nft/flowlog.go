@@ -1,3 +1,5 @@
+//go:build linux
+
 package nft
 
 import (
@@ -33,18 +35,6 @@ const (
 	flowIngress = 1 << iota
 	flowRejected
 )
-
-// Flow counts the packets of one direction of a connection that got the same verdict at one tap.
-type Flow struct {
-	Tap               string
-	Ingress, Rejected bool
-	Protocol          int
-	Src, Dst          netip.AddrPort // the ports are 0 except for TCP and UDP
-	// TCPFlags has FIN, SYN and RST of all packets, and ACK if it came with SYN.
-	TCPFlags uint8
-	// Packets counts a segment that a network interface is to divide as one packet. Bytes includes IP headers.
-	Packets, Bytes uint64
-}
 
 // generationSets returns the sets of a generation: for IPv4, for IPv6, and of the taps whose flows found no space.
 func generationSets(generation string) []object {

@@ -1,3 +1,5 @@
+//go:build linux
+
 package nft
 
 import (
@@ -67,14 +69,6 @@ const (
 	natAttempts = "counted, first packets"
 	natDrops    = "counted, all else"
 )
-
-// NATCounters counts what a NAT gateway has done. Bytes include the headers of IP.
-type NATCounters struct {
-	Packets, Bytes           uint64 // forwarded from the side that began the connection
-	ReplyPackets, ReplyBytes uint64 // forwarded to that side
-	Attempts                 uint64 // to begin a connection
-	Dropped                  uint64 // packets
-}
 
 // NATCounters reads the counters of the rules of ApplyNAT.
 func (t *Table) NATCounters() (sum NATCounters, _ error) {

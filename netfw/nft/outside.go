@@ -1,3 +1,5 @@
+//go:build linux
+
 package nft
 
 import (
@@ -48,15 +50,6 @@ type Interface struct {
 type LAN struct {
 	Interface string
 	Subnet    netip.Prefix
-}
-
-// Service is a port of the host.
-type Service struct {
-	// Protocol is TCP or UDP.
-	Protocol int
-	// Addr is the address of the host that the service listens on. The unspecified address means any.
-	Addr netip.Addr
-	Port uint16
 }
 
 // match matches packets to the service.

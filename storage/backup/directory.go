@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/platform"
 )
 
 // Directory is a target on a file system:
@@ -80,9 +82,8 @@ func (f *Directory) Put(_ context.Context, name string, data []byte) (err error)
 // readBack compares the data on disk with the data that was written. It drops the pages from the page cache first, so
 // that the disk is really read. It drops them afterwards too, because other work needs the memory more.
 func readBack(f *os.File, want []byte) error {
-	drop := func() { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) } // only a hint, so errors do not matter
-	drop()
-	defer drop()
+	platform.DropCache(f)
+	defer platform.DropCache(f)
 	buf := make([]byte, 256<<10)
 	for off := 0; off < len(want); {
 		n, err := f.ReadAt(buf, int64(off))
@@ -105,7 +106,7 @@ func (f *Directory) Get(_ context.Context, name string) ([]byte, error) {
 	if err == nil && len(data) > maxPiece {
 		err = fmt.Errorf("it has more than %d bytes", maxPiece)
 	}
-	_ = unix.Fadvise(int(r.Fd()), 0, 0, unix.FADV_DONTNEED) // only a hint, so errors do not matter
+	platform.DropCache(r)
 	return data, err
 }
 

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/platform"
 )
 
 // Machine has the clocks of a computer.
@@ -34,7 +36,7 @@ func (s system) Clocks() (time.Time, time.Duration) {
 
 func (s system) Boot() (string, time.Duration) {
 	var since unix.Timespec
-	if unix.ClockGettime(unix.CLOCK_BOOTTIME, &since) != nil {
+	if unix.ClockGettime(platform.ClockBoottime, &since) != nil {
 		return "", 0
 	}
 	return s.boot, time.Duration(since.Nano())

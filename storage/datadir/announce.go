@@ -10,8 +10,7 @@ import (
 	"os"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/aureole-cloud/aureole/platform"
 	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
 )
 
@@ -26,16 +25,10 @@ func announcement(path string) *net.UnixAddr {
 	return &net.UnixAddr{Net: "unix", Name: fmt.Sprintf("@aureole/%x", sha256.Sum256([]byte(path)))}
 }
 
-func trusted(c *net.UnixConn) (ok bool) {
-	raw, err := c.SyscallConn()
-	if err != nil || c.SetDeadline(time.Now().Add(2*mirrorfs.Deadline)) != nil {
-		return false
-	}
-	_ = raw.Control(func(fd uintptr) {
-		peer, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
-		ok = err == nil && (peer.Uid == 0 || int(peer.Uid) == os.Geteuid())
-	})
-	return ok
+func trusted(c *net.UnixConn) bool {
+	user, err := platform.PeerUser(c)
+	return err == nil && (user == 0 || int(user) == os.Geteuid()) &&
+		c.SetDeadline(time.Now().Add(2*mirrorfs.Deadline)) == nil
 }
 
 // announce listens for the directories that have no abstract socket yet. The caller must hold d.mu.

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/platform"
 )
 
 // originalFile is a file that contains its own creation time. No program that copies files can preserve that time, but
@@ -16,9 +18,8 @@ const originalFile = "original"
 
 // birth returns the time at which a file was created, or its inode if the file system does not record that time.
 func birth(name string) (string, error) {
-	var x unix.Statx_t
-	if unix.Statx(unix.AT_FDCWD, name, 0, unix.STATX_BTIME, &x) == nil && x.Mask&unix.STATX_BTIME != 0 {
-		return fmt.Sprintf("born %d.%09d\n", x.Btime.Sec, x.Btime.Nsec), nil
+	if t, known := platform.Birth(name); known {
+		return fmt.Sprintf("born %d.%09d\n", t.Unix(), t.Nanosecond()), nil
 	}
 	var s unix.Stat_t
 	if err := unix.Stat(name, &s); err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/aureole-cloud/aureole/platform"
 	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
 )
 
@@ -182,6 +183,9 @@ func withSocketPath(dataDir string, f func(path string) error) error {
 	path := filepath.Join(dataDir, adminSocket)
 	if len(path) <= maxSocketPath {
 		return f(path)
+	}
+	if !platform.Linux {
+		return fmt.Errorf("the path of a socket may have %d bytes; choose a shorter TMPDIR", maxSocketPath)
 	}
 	dir, err := os.Open(dataDir)
 	if err != nil {

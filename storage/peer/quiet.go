@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/platform"
 )
 
 // Thousands of nodes may call one server. Their calls stand in for pings in both directions, and they keep their
@@ -92,7 +94,7 @@ func limitUnacknowledged(c net.Conn, d time.Duration) {
 	if tcp, ok := c.(*net.TCPConn); ok {
 		if raw, err := tcp.SyscallConn(); err == nil {
 			_ = raw.Control(func(fd uintptr) { // without the option, idleTimeout ends the connection
-				_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(d.Milliseconds()))
+				_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, platform.TCPUserTimeout, int(d.Milliseconds()))
 			})
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/aureole-cloud/aureole/platform"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
@@ -121,8 +122,7 @@ func (f Files) do(r request) (response peer.Message, err error) {
 		})
 	case opZero:
 		return nil, with(path, os.O_WRONLY, func(file *os.File) error {
-			return unix.Fallocate(int(file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, r.offset,
-				r.length)
+			return platform.PunchHole(file, r.offset, r.length)
 		})
 	case opFlush:
 		return nil, with(path, os.O_WRONLY, flushData)
@@ -166,9 +166,9 @@ func with(path string, flag int, use func(*os.File) error) error {
 var errFlush = errors.New("volumemirror: flush")
 
 func flushData(file *os.File) error {
-	if err := unix.Fdatasync(int(file.Fd())); err != nil {
+	if err := platform.SyncData(file); err != nil {
 		// Linux keeps the pages that it could not write, and marks them clean. The next comparison must not read them.
-		_ = unix.Fadvise(int(file.Fd()), 0, 0, unix.FADV_DONTNEED)
+		platform.DropCache(file)
 		return fmt.Errorf("%w %s: %w", errFlush, file.Name(), err)
 	}
 	return nil

@@ -17,6 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/core/cluster/backups"
+	"github.com/aureole-cloud/aureole/platform"
 	"github.com/aureole-cloud/aureole/storage/backup"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 	"github.com/aureole-cloud/aureole/storage/recovery"
@@ -191,7 +192,7 @@ or they are left out (--keys none; keep node.key elsewhere, no restore is of use
 		}
 		var m *backup.Manifest
 		if err == nil {
-			yieldToOthers()
+			platform.YieldToOthers()
 			m, err = recovery.Backup(ctx, repo, &s, o)
 		}
 		if cause := context.Cause(ctx); errors.Is(cause, adminapi.ErrSnapshotEnded) {

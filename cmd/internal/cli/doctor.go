@@ -1,3 +1,5 @@
+//go:build linux
+
 package cli
 
 import (
@@ -8,7 +10,6 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"syscall"
 
@@ -131,15 +132,6 @@ func checkPorts(ctx context.Context, dir string, cfg config.Config) (all []findi
 		}
 	}
 	return all
-}
-
-// nearestExisting returns path or, if it cannot be seen, the nearest directory above it that can.
-func nearestExisting(path string) (string, unix.Stat_t) {
-	var st unix.Stat_t
-	for unix.Stat(path, &st) != nil && path != filepath.Dir(path) {
-		path = filepath.Dir(path)
-	}
-	return path, st
 }
 
 func checkDisks(cfg config.Config) (all []finding) {

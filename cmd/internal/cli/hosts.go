@@ -5,20 +5,8 @@ import (
 	"io"
 	"text/tabwriter"
 
-	"github.com/spf13/cobra"
-
 	"github.com/aureole-cloud/aureole/core/cluster"
-	"github.com/aureole-cloud/aureole/hypervisor/fence"
 )
-
-// fence returns the command for the process that a server starts to fence the VMs that other hosts may take over.
-func (p *program) fence() *cobra.Command {
-	return &cobra.Command{
-		Use: "fence", Hidden: true, Args: args(0, ""), RunE: func(*cobra.Command, []string) error {
-			return fence.Keep(p.in)
-		},
-	}
-}
 
 func printHosts(w io.Writer, hosts []cluster.HostStatus) {
 	if len(hosts) == 0 {

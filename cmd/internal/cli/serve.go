@@ -13,11 +13,12 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/cmd/internal/server"
+	"github.com/aureole-cloud/aureole/platform"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
@@ -59,6 +60,9 @@ remembers the addresses, the hypervisor and the region of its last start.
 }
 
 func (p *program) serveUntilSignal(ctx context.Context, cfg config.Config, memory config.Memory) error {
+	if !platform.Linux {
+		return errors.New(`only on Linux does a server keep data; use "aureole serve --ephemeral" or "aureole exec"`)
+	}
 	defer limitMemory(cfg, p.environ)()
 	log, endQuiet := p.startLogger(cfg)
 	defer endQuiet()
@@ -115,7 +119,7 @@ func signals(parent context.Context) (ctx context.Context, force <-chan struct{}
 	ctx, cancel := context.WithCancelCause(parent)
 	forced := make(chan struct{})
 	caught := make(chan os.Signal, 3)
-	signal.Notify(caught, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPWR)
+	signal.Notify(caught, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, platform.SignalPower)
 	done := make(chan struct{})
 	go func() {
 		for stopping := false; ; {
@@ -124,7 +128,7 @@ func signals(parent context.Context) (ctx context.Context, force <-chan struct{}
 				return
 			case sig := <-caught:
 				switch {
-				case sig == syscall.SIGPWR:
+				case sig == platform.SignalPower:
 					cancel(server.ErrHostGoesDown)
 				case !stopping:
 					stopping = true
@@ -149,9 +153,5 @@ func orOff(s string) string {
 
 func isTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
-	if !ok {
-		return false
-	}
-	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
-	return err == nil
+	return ok && term.IsTerminal(int(f.Fd()))
 }

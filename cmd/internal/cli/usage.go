@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"golang.org/x/sys/unix"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 )
@@ -143,4 +145,13 @@ func shellWord(s string) string {
 		return s
 	}
 	return quote(s, `'\''`)
+}
+
+// nearestExisting returns path or, if it cannot be seen, the nearest directory above it that can.
+func nearestExisting(path string) (string, unix.Stat_t) {
+	var st unix.Stat_t
+	for unix.Stat(path, &st) != nil && path != filepath.Dir(path) {
+		path = filepath.Dir(path)
+	}
+	return path, st
 }

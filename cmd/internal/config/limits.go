@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/aureole-cloud/aureole/platform"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
@@ -88,11 +89,7 @@ func heapLimit(configured, memory int64) int64 {
 // memory returns the number of bytes that the process may use: the memory of the machine, or the limit of its control
 // groups if that is lower.
 func memory() int64 {
-	total := int64(8 << 30)
-	var info unix.Sysinfo_t
-	if err := unix.Sysinfo(&info); err == nil {
-		total = int64(info.Totalram) * int64(info.Unit)
-	}
+	total := cmp.Or(platform.Memory(), 8<<30)
 	groups, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
 		return total

@@ -14,6 +14,8 @@ import (
 	"github.com/knadh/koanf/providers/rawbytes"
 	"github.com/knadh/koanf/v2"
 	"github.com/spf13/pflag"
+
+	"github.com/aureole-cloud/aureole/platform"
 )
 
 // ErrInvalid is wrapped by all errors of Load.
@@ -40,6 +42,8 @@ func LoadEphemeral(fs *pflag.FlagSet, environ []string, dir string) (Config, err
 	case err != nil:
 	case fs.Changed("data") || fs.Changed("instance-dir"):
 		err = errors.New("an ephemeral server takes neither --data nor --instance-dir; TMPDIR chooses its place")
+	case c.Hypervisor == "libvirt" && !platform.Linux:
+		err = errors.New("real guests need Linux; leave out the setting hypervisor to simulate them")
 	case c.Join != "":
 		err = errors.New("an ephemeral server cannot join a cluster; leave out the setting join")
 	default:

@@ -13,15 +13,12 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/host/agent"
-	"github.com/aureole-cloud/aureole/core/host/agent/hostnet"
 	"github.com/aureole-cloud/aureole/core/host/supervisor"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/cgroup"
 	"github.com/aureole-cloud/aureole/hypervisor/libvirt"
 	"github.com/aureole-cloud/aureole/hypervisor/memory"
 	"github.com/aureole-cloud/aureole/netfw"
-	"github.com/aureole-cloud/aureole/netfw/hostfw"
-	"github.com/aureole-cloud/aureole/netfw/imds"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
@@ -189,30 +186,6 @@ func (s *Server) openAgent(ctx context.Context) (_ supervisor.Agent, _ superviso
 	}
 	a, err := agent.Open(ctx, c)
 	return a, driver, err
-}
-
-// openHostNetwork returns a function that opens the host's network for the agent.
-func (s *Server) openHostNetwork(
-	ctx context.Context, tunnelKey *ecdh.PrivateKey,
-) func(imds.Source, bool) (hostnet.Driver, error) {
-	return func(metadata imds.Source, hasGuests bool) (hostnet.Driver, error) {
-		var signer *imds.Identity
-		var err error
-		if s.node.ComputeOnly() {
-			metadata = s.node.Secrets().WithKeys(metadata)
-		} else if signer, err = s.hostKeys.Identity(); err != nil {
-			return nil, fmt.Errorf("the key that signs instance identity documents: %w", err)
-		}
-		return netfw.Open(ctx, netfw.Config{
-			Owner: s.dir.ID(), HasGuests: hasGuests,
-			Prefix: s.cfg.HostPrefix, Metadata: s.withEndpoint(metadata), Identity: signer,
-			TokenKey: s.node.Keyring().TokenKey(),
-			Endpoint: s.guests.listener, PublicNames: s.publicNames(),
-			Masquerade: !s.cfg.PublicRouted, Services: s.hostServices(), Sockets: s.limits.GuestSockets,
-			TunnelKey: tunnelKey, Connections: s.cfg.HostConnections, Firewalls: hostfw.Mode(s.cfg.HostFirewall),
-			Pool: s.addressPool(), Barrier: s.barrier, Log: s.log.With("part", "netfw"),
-		})
-	}
 }
 
 // hostServices returns the ports of this host that guests may reach: the endpoint, websites, and those in the settings.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
-	"github.com/aureole-cloud/aureole/netfw/link"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -36,10 +35,8 @@ func (s *Server) excludeMachines(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var taken []netip.Addr
-	if t, err := link.ReadTopology(); err == nil {
-		taken = t.Taken()
-	} else if s.RunsVMs() { // any other server may be in a sandbox without netlink
+	taken, err := takenAddresses()
+	if err != nil && s.RunsVMs() { // any other server may be in a sandbox without netlink
 		return err
 	}
 	for _, h := range hosts {

@@ -13,13 +13,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/ec2/chunk"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/hypervisor/nbd"
+	"github.com/aureole-cloud/aureole/platform"
 	"github.com/aureole-cloud/aureole/storage/volumemirror"
 )
 
@@ -73,7 +72,7 @@ func (st *Store) StartExports() error {
 
 // serveExport serves a connection. An emulator may open only the volumes that are attached to its instance.
 func (st *Store) serveExport(ctx context.Context, conn *net.UnixConn) error {
-	uid, err := peerUser(conn)
+	uid, err := platform.PeerUser(conn)
 	if err != nil {
 		return errors.Join(err, conn.Close())
 	}
@@ -91,23 +90,6 @@ func (st *Store) serveExport(ctx context.Context, conn *net.UnixConn) error {
 		}
 		return st.openExport(ctx, name)
 	})
-}
-
-// peerUser returns the user id of the process that has made a connection.
-func peerUser(conn *net.UnixConn) (uint32, error) {
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return 0, err
-	}
-	var peer *unix.Ucred
-	var failed error
-	err = raw.Control(func(fd uintptr) {
-		peer, failed = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
-	})
-	if err := errors.Join(err, failed); err != nil {
-		return 0, fmt.Errorf("user of a connection: %w", err)
-	}
-	return peer.Uid, nil
 }
 
 func (st *Store) openExport(ctx context.Context, volume string) (nbd.Export, error) {

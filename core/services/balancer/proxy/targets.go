@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/aureole-cloud/aureole/core/services/balancer"
+	"github.com/aureole-cloud/aureole/platform"
 )
 
 // target is a member of a group. It keeps its connections from one Config to the next.
@@ -102,7 +103,7 @@ func (p *Proxy) connect(ctx context.Context, to *target, address string) (net.Co
 func (t *target) dial(ctx context.Context, address string) (net.Conn, error) {
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: t.from.Load().AsSlice()}, KeepAlive: -1,
 		// Each target has all source ports, and none of them stands in the way of a new listener.
-		Control: enable([2]int{unix.SOL_IP, unix.IP_BIND_ADDRESS_NO_PORT}, [2]int{unix.SOL_SOCKET, unix.SO_REUSEADDR})}
+		Control: enable(append(platform.LatePortOptions(), [2]int{unix.SOL_SOCKET, unix.SO_REUSEADDR})...)}
 	return d.DialContext(ctx, "tcp", address)
 }
 

@@ -1,0 +1,9 @@
+//go:build !linux
+
+package confine
+
+// Main returns at once, because only Linux has launchers.
+func Main() {}
+
+// ToTCP fails.
+func ToTCP(descriptors, memory uint64) error { return ErrUnavailable }

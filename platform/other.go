@@ -1,0 +1,48 @@
+//go:build !linux || portable
+
+package platform
+
+import (
+	"errors"
+	"net"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Linux is false: the program runs only ephemeral servers and clients.
+const Linux = false
+
+// What takes the place of the constants of Linux. The kernel refuses the number -1.
+const (
+	ClockBoottime  = unix.CLOCK_MONOTONIC // which on macOS goes on during sleep
+	TCPUserTimeout = -1
+	SetLease       = -1
+	OpenDirect     = 0
+	SignalPower    = unix.SIGUSR2
+)
+
+// LatePortOptions returns no options.
+func LatePortOptions() [][2]int { return nil }
+
+// DropCache does nothing.
+func DropCache(*os.File) {}
+
+// SyncData makes a file durable. On macOS, Go uses F_FULLFSYNC.
+func SyncData(f *os.File) error { return f.Sync() }
+
+// PunchHole fails.
+func PunchHole(*os.File, int64, int64) error { return errors.ErrUnsupported }
+
+// Birth knows no time.
+func Birth(string) (_ time.Time, known bool) { return time.Time{}, false }
+
+// Memory returns 0, for an unknown size.
+func Memory() int64 { return 0 }
+
+// PeerUser fails.
+func PeerUser(*net.UnixConn) (uint32, error) { return 0, errors.ErrUnsupported }
+
+// YieldToOthers asks for the lowest priority for processors.
+func YieldToOthers() { _ = unix.Setpriority(unix.PRIO_PROCESS, 0, 19) }
