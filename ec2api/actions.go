@@ -1,8 +1,6 @@
 package ec2api
 
-import (
-	"strings"
-)
+import "strings"
 
 // basicActions returns the actions for regions, zones, the account, tags, key pairs and instance types.
 func (s *Server) basicActions() []action {
@@ -13,6 +11,7 @@ func (s *Server) basicActions() []action {
 		handle("DeleteTags", s.deleteTags),
 		handle("DescribeAccountAttributes", s.describeAccountAttributes),
 		handle("DescribeInstanceTypeOfferings", s.describeInstanceTypeOfferings),
+		handle("GetInstanceTypesFromInstanceRequirements", s.getInstanceTypesFromRequirements),
 		handle("DescribeInstanceTypes", s.describeTypesInDialect),
 		handle("DescribeKeyPairs", s.describeKeyPairs),
 		handle("DescribeTags", s.describeTags),

@@ -163,19 +163,18 @@ func (s *Server) registerImage(
 ) (*model.RegisterImageResult, error) {
 	isBundle := strings.HasSuffix(opt.Value(in.ImageLocation), bundle.Suffix)
 	paravirtual := opt.Value(in.VirtualizationType) == "paravirtual" && (isBundle || in.KernelId != nil)
+	var refused queryerr.Refusals
+	refused.Add(in.ImageLocation != nil && !isBundle && (in.KernelId != nil || in.RamdiskId != nil),
+		"Only an image of snapshots or of a bundle can name a kernel. Import the disk as a snapshot first.")
+	refused.Add(opt.Or(in.VirtualizationType, "hvm") != "hvm" && !paravirtual,
+		"The virtualization type %s is not built; hvm is.", errs.Clip(opt.Value(in.VirtualizationType)))
+	refused.Add(in.TpmSupport != nil || in.UefiData != nil, "TPM and UEFI data of images are not built.")
+	refused.Add(len(in.BillingProducts) > 0, "Billing products are not built.")
 	switch {
 	case in.Name == nil:
 		return nil, queryerr.Missing("Name")
-	case in.ImageLocation != nil && !isBundle && (in.KernelId != nil || in.RamdiskId != nil):
-		return nil, queryerr.Unsupported(
-			"Only an image of snapshots or of a bundle can name a kernel. Import the disk as a snapshot first.")
-	case in.VirtualizationType != nil && *in.VirtualizationType != "hvm" && !paravirtual:
-		return nil, queryerr.Unsupported("The virtualization type %s is not built; hvm is.",
-			errs.Clip(*in.VirtualizationType))
-	case in.TpmSupport != nil || in.UefiData != nil:
-		return nil, queryerr.Unsupported("TPM and UEFI data of images are not built.")
-	case len(in.BillingProducts) > 0:
-		return nil, queryerr.Unsupported("Billing products are not built.")
+	case len(refused) > 0:
+		return nil, refused.Err()
 	case in.SriovNetSupport != nil && *in.SriovNetSupport != "simple":
 		return nil, queryerr.Value("sriovNetSupport", *in.SriovNetSupport)
 	}

@@ -20,13 +20,16 @@ import (
 func (s *Server) importImage(
 	ctx context.Context, c *Call, in *model.ImportImageRequest,
 ) (*model.ImportImageResult, error) {
+	var refused queryerr.Refusals
+	system := opt.Or(in.Platform, "Linux")
+	refused.Add(!strings.EqualFold(system, "Linux"), "The platform %s is not built.", errs.Clip(system))
+	refused.Add(opt.Or(in.LicenseType, "BYOL") != "BYOL" || len(in.LicenseSpecifications) > 0,
+		"Licenses are not built.")
 	switch {
 	case len(in.DiskContainers) == 0:
 		return nil, queryerr.New(queryerr.InvalidParameterValue, "At least one disk container must be specified.")
-	case in.Platform != nil && !strings.EqualFold(*in.Platform, "Linux"):
-		return nil, queryerr.Unsupported("The platform %s is not built.", errs.Clip(*in.Platform))
-	case in.LicenseType != nil && *in.LicenseType != "BYOL", len(in.LicenseSpecifications) > 0:
-		return nil, queryerr.Unsupported("Licenses are not built.")
+	case len(refused) > 0:
+		return nil, refused.Err()
 	}
 	var locations []string
 	for _, d := range in.DiskContainers {

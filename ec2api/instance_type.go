@@ -2,6 +2,7 @@ package ec2api
 
 import (
 	"context"
+	"slices"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/errs"
@@ -145,4 +146,25 @@ func (s *Server) describeInstanceTypeOfferings(
 		return nil, err
 	}
 	return &model.DescribeInstanceTypeOfferingsResult{InstanceTypeOfferings: page, NextToken: next}, nil
+}
+
+// getInstanceTypesFromRequirements lists the types of the catalogue that meet some requirements.
+func (s *Server) getInstanceTypesFromRequirements(
+	_ context.Context, c *Call, in *model.GetInstanceTypesFromInstanceRequirementsRequest,
+) (*model.GetInstanceTypesFromInstanceRequirementsResult, error) {
+	type item = model.InstanceTypeInfoFromInstanceRequirements
+	p, seen := c.params(), map[string]bool{}
+	if err := p.CheckRequirements(); err != nil {
+		return nil, err
+	}
+	l := listing[item]{id: func(t *item) string { return *t.InstanceType }}
+	for _, architecture := range slices.Compact(slices.Sorted(slices.Values(in.ArchitectureTypes))) {
+		for _, t := range s.cfg.Types.Matching(p.Requirements(), architecture) {
+			if !seen[t.Name] && slices.Contains(in.VirtualizationTypes, "hvm") {
+				seen[t.Name], l.items = true, append(l.items, item{InstanceType: &t.Name})
+			}
+		}
+	}
+	page, next, err := l.page(c)
+	return &model.GetInstanceTypesFromInstanceRequirementsResult{InstanceTypes: page, NextToken: next}, err
 }

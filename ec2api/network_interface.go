@@ -47,7 +47,7 @@ func (c *Call) encodeInterface(n *network.Interface, t tags.Set) model.NetworkIn
 		out.Ipv6Addresses = append(out.Ipv6Addresses,
 			model.NetworkInterfaceIpv6Address{Ipv6Address: a.Ipv6Address, IsPrimaryIpv6: a.IsPrimaryIpv6})
 	}
-	out.Ipv6Address = primaryIPv6
+	out.Ipv6Address, out.ConnectionTrackingConfiguration = primaryIPv6, encodeTracking(n.Tracking)
 	encodePrefixes(n.Prefixes, &out.Ipv4Prefixes, &out.Ipv6Prefixes)
 	if n.Requester == network.EndpointRequester {
 		out.InterfaceType = new("vpc_endpoint")
@@ -69,6 +69,20 @@ func (c *Call) encodeInterface(n *network.Interface, t tags.Set) model.NetworkIn
 		out.Status, out.Attachment = new("in-use"), encodeAttachment(n.Attachment)
 	}
 	return out
+}
+
+func decodeTracking(in *model.ConnectionTrackingSpecificationRequest) (network.Tracking, error) {
+	t := opt.Value(in)
+	return network.NewTracking(t.TcpEstablishedTimeout, t.UdpTimeout, t.UdpStreamTimeout)
+}
+
+func encodeTracking(t network.Tracking) *model.ConnectionTrackingConfiguration {
+	if t = t.InForce(); t.IsZero() {
+		return nil
+	}
+	return &model.ConnectionTrackingConfiguration{
+		TcpEstablishedTimeout: &t.TCP, UdpTimeout: &t.UDP, UdpStreamTimeout: &t.UDPStream,
+	}
 }
 
 // privateName returns the private DNS name of an address, or nil if DNS hostnames are disabled in its VPC.
@@ -141,6 +155,9 @@ func (s *Server) createNetworkInterface(
 		Subnet: opt.Value(in.SubnetId), Groups: in.Groups, Description: opt.Value(in.Description),
 		SecondaryN: opt.Value(in.SecondaryPrivateIpAddressCount), Tags: tagged,
 		Requester: c.Who.UserID, Extra: extra, PrimaryIPv6: opt.Value(in.EnablePrimaryIpv6),
+	}
+	if spec.Tracking, err = decodeTracking(in.ConnectionTrackingSpecification); err != nil {
+		return nil, err
 	}
 	if spec.SecondaryN < 0 {
 		return nil, queryerr.Value("secondaryPrivateIpAddressCount", strconv.Itoa(spec.SecondaryN))

@@ -48,8 +48,14 @@ func (s *Server) describeNetworkInterfaceAttribute(
 func (s *Server) modifyNetworkInterfaceAttribute(
 	ctx context.Context, c *Call, in *model.ModifyNetworkInterfaceAttributeRequest,
 ) (*model.Done, error) {
-	var change network.InterfaceChange
-	n := 0
+	tracking, err := decodeTracking(in.ConnectionTrackingSpecification)
+	if err != nil {
+		return nil, err
+	}
+	change, n := network.InterfaceChange{Tracking: tracking}, 0
+	if !tracking.IsZero() {
+		n++
+	}
 	if len(in.Groups) > 0 {
 		change.Groups = in.Groups
 		n++

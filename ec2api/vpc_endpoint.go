@@ -18,6 +18,9 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
+// hostedZone is a placeholder, as for load balancers.
+const hostedZone = "Z00000000AUREOLE"
+
 func (c *Call) encodeEndpoint(e *network.Endpoint, t tags.Set) *model.VpcEndpoint {
 	out := &model.VpcEndpoint{
 		VpcEndpointId: &e.ID, VpcEndpointType: new("Gateway"), VpcId: &e.VPC, OwnerId: &e.Account,
@@ -29,7 +32,8 @@ func (c *Call) encodeEndpoint(e *network.Endpoint, t tags.Set) *model.VpcEndpoin
 		PrivateDnsEnabled: new(false), RequesterManaged: new(false), CreationTimestamp: &e.Created, Tags: allTags(t),
 	}
 	if e.Service != "" {
-		out.VpcEndpointType, out.PrivateDnsEnabled = new("Interface"), new(true)
+		out.VpcEndpointType, out.PrivateDnsEnabled = new("Interface"), new(!e.NoPrivateDNS)
+		out.DnsEntries = []model.DnsEntry{{DnsName: new(e.ID + network.EndpointDomain), HostedZoneId: new(hostedZone)}}
 		out.DnsOptions.DnsRecordIpType = new("ipv4")
 	}
 	if e.RecordType != "" {

@@ -63,7 +63,7 @@ func (h *Host) ApplyCluster(ctx context.Context, want Cluster) error {
 	if u := h.underlay.Load(); u != nil && u.Self != want.Self {
 		return fmt.Errorf("%w: the address of the host changed from %s to %s", ErrInvalid, u.Self, want.Self)
 	}
-	c.mayHaveMoved.Store(&want.MayHaveMoved)
+	c.mayHaveMoved.Store(new(link.MovedFunc(want.MayHaveMoved)))
 	if c.public == nil || !slices.Equal(c.hosts, want.Hosts) || !slices.Equal(c.closed, want.Closed) ||
 		c.hasRelays != (len(want.Relays) > 0) || !maps.Equal(c.keys, want.Keys) {
 		if err := h.admit(ctx, want); err != nil {

@@ -71,13 +71,16 @@ type endpointClients struct {
 	conns map[*endpointConn]bool
 }
 
-func (o Origin) connects() bool { return o.Endpoint != "" || o.Public.IsValid() }
+func (o Origin) connects() bool { return o.Endpoint != "" || o.Public.IsValid() && !o.Direct }
 
-// origin returns the origin of the connections from a private address.
-func (v *view) origin(private netip.Addr) Origin {
+// origin returns the origin of the connections from a private address to an address of the Endpoint.
+func (v *view) origin(private, to netip.Addr) Origin {
 	i := v.interfaces[v.byAddr[private]]
 	o := v.origins[i.Subnet]
 	o.Network, o.Interface, o.Private = v.network.ID, i.ID, private
+	if to != EndpointAddr() {
+		o.Endpoint, o.Direct = v.network.Endpoints[to], true
+	}
 	for _, a := range i.Addresses {
 		if a.IP == private && a.Public.IsValid() {
 			o.Public = a.Public
@@ -157,7 +160,7 @@ func (n *network) addEndpointClient(accepted *guestConn) *endpointConn {
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	c.origin = n.view.Load().origin(c.private.Addr())
+	c.origin = n.view.Load().origin(c.private.Addr(), guestAddr(c.LocalAddr()))
 	if all.conns == nil {
 		all.conns = map[*endpointConn]bool{}
 	}
@@ -172,7 +175,7 @@ func (n *network) cutEndpointClients(v *view) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for c := range all.conns {
-		if v == nil || v.origin(c.private.Addr()) != c.origin {
+		if v == nil || v.origin(c.private.Addr(), guestAddr(c.LocalAddr())) != c.origin {
 			_ = c.SetLinger(0)
 			_ = c.guestConn.Close()
 			delete(all.conns, c)

@@ -122,6 +122,28 @@ func TestInterfaceEndpointLetsPrivateGuestsConnect(t *testing.T) {
 	g.reachesNone(endpointAt)
 }
 
+func TestInterfaceEndpointRespondsAtItsOwnAddresses(t *testing.T) {
+	c := withEndpoint(t, netfw.EndpointConfig{})
+	n := c.network("vpc-e6", "10.0.0.0/16")
+	n.Groups = []netfw.Group{{ID: "sg-1", Egress: []netfw.Rule{cidr(netfw.TCP, 1, 999, "10.0.0.0/25")}}}
+	g := c.guest(n, "10.0.0.10", "sg-1").static()
+	n.Endpoints = map[netip.Addr]string{
+		netip.MustParseAddr("10.0.0.20"): "vpce-1", netip.MustParseAddr("10.0.0.200"): "vpce-2",
+	}
+	c.apply(n)
+	open := g.flow("10.0.0.20:80")
+	g.reachesNone(endpointAt, "10.0.0.200:80", "10.0.0.20:53", "10.0.0.1:80")
+	n.Endpoints = map[netip.Addr]string{netip.MustParseAddr("10.0.0.20"): "vpce-3"}
+	c.apply(n)
+	if _, ok := ask(open); ok {
+		t.Error("a connection goes on after its address has passed to another endpoint")
+	}
+	g.mustReach("10.0.0.20:80")
+	n.Endpoints = nil
+	c.apply(n)
+	g.reachesNone("10.0.0.20:80")
+}
+
 func TestAccountCannotTakeAllConnectionsOfTheEndpoint(t *testing.T) {
 	const total = 8
 	c := withEndpoint(t, netfw.EndpointConfig{Connections: total})

@@ -3,6 +3,7 @@
 package netfw
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -24,6 +25,7 @@ func (n *network) firewall(want *Network) nft.Firewall {
 		Taps:     n.taps,
 	}
 	f.EndpointPort, f.Balancers = n.host.cfg.Endpoint.port(), n.firewallBalancers()
+	f.Endpoints = slices.SortedFunc(maps.Keys(want.Endpoints), netip.Addr.Compare)
 	for _, p := range n.peerings {
 		f.Peers = append(f.Peers, p.peers...)
 	}
@@ -44,7 +46,7 @@ func (n *network) translate(want *Network, desired map[string]Interface) []nft.T
 			n.logged[i.ID] = true
 		}
 		t := nft.Tap{Name: TapName(n.host.cfg.Prefix, i.ID), MAC: i.MAC, Groups: i.Groups, AnySource: i.AnySource,
-			Subnet: i.Subnet, FlowLog: i.FlowLog, NATGateway: i.NATGateway,
+			Subnet: i.Subnet, FlowLog: i.FlowLog, NATGateway: i.NATGateway, Timeouts: i.Timeouts,
 			Addrs: make([]nft.Translation, 0, len(i.Addresses))}
 		for _, a := range i.Addresses {
 			tr := nft.Translation{IP: a.IP}
@@ -82,7 +84,7 @@ func (n *Network) mtu() int {
 func (i *Interface) equal(o *Interface) bool {
 	return i.ID == o.ID && i.Subnet == o.Subnet && i.AnySource == o.AnySource && i.Hostname == o.Hostname &&
 		i.Standby == o.Standby && i.Instance == o.Instance && i.NATGateway == o.NATGateway && i.FlowLog == o.FlowLog &&
-		i.Mbps == o.Mbps && i.Balancer == o.Balancer && slices.Equal(i.MAC, o.MAC) &&
+		i.Mbps == o.Mbps && i.Balancer == o.Balancer && slices.Equal(i.MAC, o.MAC) && i.Timeouts == o.Timeouts &&
 		slices.Equal(i.Addresses, o.Addresses) && slices.Equal(i.Groups, o.Groups)
 }
 

@@ -129,7 +129,7 @@ func (n *network) local(want *Network) []netip.Addr {
 		local = append(local, nft.MetadataAddr6, nft.TimeAddr6)
 	}
 	if n.host.cfg.Endpoint != nil {
-		local = append(local, nft.EndpointAddr)
+		local = slices.AppendSeq(append(local, nft.EndpointAddr), maps.Keys(want.Endpoints))
 	}
 	for _, s := range want.Subnets {
 		if local = append(local, gateway(s.CIDR)); s.IPv6.IsValid() {

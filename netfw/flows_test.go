@@ -197,3 +197,54 @@ func TestPublicAddressIsRoutedBackToItsFirstNetwork(t *testing.T) {
 		t.Error("the address leads nowhere")
 	}
 }
+
+func TestIdleConnectionIsForgottenAfterTheTimeOfItsInterface(t *testing.T) {
+	c := newCloud(t, netfw.Config{})
+	n := c.network("vpc-t1", "10.0.0.0/16")
+	n.Groups = []netfw.Group{openGroup("sg-1"), openGroup("sg-2")}
+	server := c.guest(n, "10.0.0.9", "sg-2").static()
+	server.listen(80)
+	brief, usual := c.guest(n, "10.0.0.10", "sg-1").static(), c.guest(n, "10.0.0.11", "sg-1").static()
+	for _, seconds := range []int{600, 1} {
+		brief.set(n, func(i *netfw.Interface) { i.Timeouts = netfw.Timeouts{TCP: seconds, UDP: 30, UDPStream: 60} })
+	}
+	forgotten, kept := brief.flow("10.0.0.9:80"), usual.flow("10.0.0.9:80")
+	n.Groups[1] = netfw.Group{ID: "sg-2"} // only tracked connections pass from here on
+	c.apply(n)
+	testutil.Eventually(t, "the idle connection is forgotten", func() bool {
+		return len(testutil.MustGet(c.host.Connections(t.Context(), n.ID, brief.iface.ID))(t)) == 0
+	})
+	if _, ok := ask(forgotten); ok {
+		t.Error("a connection passes a closed group after the time of its interface")
+	}
+	if _, ok := ask(kept); !ok {
+		t.Error("the connection of another interface has ended too")
+	}
+	brief.set(n, func(i *netfw.Interface) { i.Timeouts = netfw.Timeouts{} })
+}
+
+func TestListenerFollowsTheWeightsOfItsTargets(t *testing.T) {
+	c := newCloud(t, netfw.Config{})
+	n := c.network("vpc-t2", "10.0.0.0/16")
+	n.Groups = []netfw.Group{openGroup("sg-1")}
+	client, target := c.guest(n, "10.0.0.10", "sg-1").static(), c.guest(n, "10.0.0.11", "sg-1").static()
+	target.listen(81) // and refuses the connections to the other port
+	n.Interfaces = append(n.Interfaces, netfw.Interface{
+		ID: "eni-b1", MAC: []byte{2, 9, 9, 9, 9, 9}, Subnet: "subnet-1", Groups: []string{"sg-1"}, Balancer: "net/b/12",
+		Addresses: []netfw.Address{{IP: netip.MustParseAddr("10.0.0.20")}},
+	})
+	n.Listeners = []netfw.Listener{{
+		Interface: "eni-b1", Protocol: netfw.TCP, Port: 80, Weights: []int{2000, 8000},
+		Targets: []netip.AddrPort{netip.MustParseAddrPort("10.0.0.11:81"), netip.MustParseAddrPort("10.0.0.11:82")},
+	}}
+	c.apply(n)
+	reached := 0
+	for range 400 {
+		if _, ok := client.reaches("10.0.0.20:80"); ok {
+			reached++
+		}
+	}
+	if reached < 25 || reached > 140 {
+		t.Errorf("a target with a fifth of the weight got %d of 400 connections", reached)
+	}
+}

@@ -97,6 +97,8 @@ type Listener struct {
 	Protocol, Port int              // TCP or UDP
 	Targets        []netip.AddrPort // get the new connections; without any, those are dropped
 	BySource       bool             // the client's address chooses the target; otherwise the targets take turns
+	// Weights has a positive number for each of Targets. If it is set, a target is drawn, and takes no turns.
+	Weights []int
 	// Keep says of further targets whether their connections go on, and KeepOthers says so for all the rest.
 	Keep       map[netip.AddrPort]bool
 	KeepOthers bool
@@ -169,6 +171,8 @@ type Origin struct {
 	// Endpoint is the id of the gateway endpoint that the guest's subnet has a route to, or else
 	// Network.InterfaceEndpoint.
 	Endpoint string
+	// Direct says that the guest has connected to one of Network.Endpoints, whose id Endpoint is instead.
+	Direct bool
 	// Public is the guest's public address, or else that of its NAT gateway.
 	Public netip.Addr
 }

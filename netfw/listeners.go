@@ -116,8 +116,9 @@ func (n *network) firewallBalancers() map[string]nft.Balancer {
 		b := nft.Balancer{Addr: a, Public: i.Addresses[0].Public, Tap: TapName(n.host.cfg.Prefix, i.ID),
 			Subnet: i.Subnet, Groups: i.Groups, Hops: map[netip.Addr]uint32{}}
 		for _, l := range listeners {
-			b.Listeners = append(b.Listeners,
-				nft.Listener{Protocol: l.Protocol, Port: l.Port, Targets: l.Targets, BySource: l.BySource})
+			b.Listeners = append(b.Listeners, nft.Listener{
+				Protocol: l.Protocol, Port: l.Port, Targets: l.Targets, BySource: l.BySource, Weights: l.Weights,
+			})
 		}
 		all[a.String()] = b
 	}

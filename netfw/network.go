@@ -276,7 +276,7 @@ func (n *network) unplug(desired map[string]Interface) error {
 // routerCurrent reports whether the router has the desired settings.
 func (n *network) routerCurrent(want *Network) bool {
 	return n.router != nil && !n.damaged && n.router.MTU == want.MTU && n.router.NoDNS == want.NoDNS &&
-		slices.Equal(n.router.CIDRs, want.CIDRs) &&
+		slices.Equal(n.router.CIDRs, want.CIDRs) && maps.Equal(n.router.Endpoints, want.Endpoints) &&
 		slices.Equal(n.router.Subnets, want.Subnets)
 }
 
@@ -301,6 +301,7 @@ func (n *network) ensureRouter(want *Network) error {
 	n.damaged = false
 	n.router = &Network{
 		MTU: want.MTU, NoDNS: want.NoDNS, CIDRs: slices.Clone(want.CIDRs), Subnets: slices.Clone(want.Subnets),
+		Endpoints: want.Endpoints,
 	}
 	return nil
 }

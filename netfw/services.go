@@ -4,12 +4,16 @@ package netfw
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
 	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/aureole-cloud/aureole/netfw/constraint"
 	"github.com/aureole-cloud/aureole/netfw/dhcp"
@@ -49,7 +53,7 @@ func (n *network) serveFamily(ipv6 bool) error {
 			return fmt.Errorf("DNS: %w", err)
 		}
 		if n.host.cfg.Metadata != nil {
-			if meta, err = imds.Listen(ctx, metadataAddr); err != nil {
+			if meta, err = listenShared(ctx, metadataAddr, 80); err != nil {
 				return fmt.Errorf("metadata: %w", err)
 			}
 		}
@@ -64,7 +68,7 @@ func (n *network) serveFamily(ipv6 bool) error {
 			return fmt.Errorf("DHCP: %w", err)
 		}
 		if e := n.host.cfg.Endpoint; e != nil {
-			if endpoint, err = new(net.ListenConfig).Listen(ctx, "tcp4", e.Addr().String()); err != nil {
+			if endpoint, err = listenShared(ctx, netip.IPv4Unspecified(), e.cfg.Port); err != nil {
 				return fmt.Errorf("endpoint: %w", err)
 			}
 		}
@@ -106,6 +110,22 @@ func (n *network) serveFamily(ipv6 bool) error {
 		})
 	}
 	return nil
+}
+
+// listenShared lets the Endpoint have a port at all addresses, and the metadata service the same port at its own. The
+// kernel prefers the socket with an address, and the firewall decides which addresses guests reach.
+func listenShared(ctx context.Context, at netip.Addr, port uint16) (net.Listener, error) {
+	lc := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) (err error) {
+		failed := c.Control(func(fd uintptr) {
+			err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1)
+		})
+		return errors.Join(err, failed)
+	}}
+	family := "tcp4"
+	if at.Is6() {
+		family = "tcp6"
+	}
+	return lc.Listen(ctx, family, netip.AddrPortFrom(at, port).String())
 }
 
 // run runs a service in a goroutine. stopServices calls stop to end it.

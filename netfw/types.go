@@ -27,6 +27,9 @@ type Network struct {
 	Routes map[string]RouteTable
 	// InterfaceEndpoint is the id of any interface endpoint. With one, all subnets may connect to the Endpoint.
 	InterfaceEndpoint string
+	// Endpoints has the ids of the interface endpoints by their IPv4 addresses, at which the Endpoint responds too. It
+	// must not be changed after Apply.
+	Endpoints map[netip.Addr]string
 	// Peerings are the active peering connections.
 	Peerings []Peering
 	// Domain is the domain of the instances' names, such as ec2.internal. Empty means internal.
@@ -113,6 +116,8 @@ type Interface struct {
 	Mbps int
 	// FlowLog says that the packets of the interface are counted for Host.Flows.
 	FlowLog bool
+	// Timeouts apply to the connections that begin from now on.
+	Timeouts Timeouts
 	// Hostname is the host name that DHCP gives the guest. Empty means a name made of the address, such as ip-10-0-0-5.
 	Hostname string
 	// Standby says that the guest runs, or may run, on another host. The interface has its tap and its rules here, but
@@ -153,6 +158,9 @@ type Group = nft.Group
 // ACL filters the packets that enter or leave a subnet, replies too. The first entry that matches decides, and a packet
 // that matches none is dropped.
 type ACL = nft.ACL
+
+// Timeouts says for how long idle connections are tracked.
+type Timeouts = nft.Timeouts
 
 // ACLEntry allows or denies the packets of a rule.
 type ACLEntry = nft.ACLEntry

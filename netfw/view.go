@@ -84,7 +84,7 @@ func (n *network) setView(v *view) {
 func (n *network) published(want *Network) bool {
 	v := n.view.Load()
 	return v != nil && v.network.Account == want.Account && v.network.MTU == want.MTU &&
-		reflect.DeepEqual(v.network.DHCP, want.DHCP) &&
+		reflect.DeepEqual(v.network.DHCP, want.DHCP) && maps.Equal(v.network.Endpoints, want.Endpoints) &&
 		v.network.NoDNS == want.NoDNS && v.network.Domain == want.Domain && maps.Equal(v.origins, n.routing.origins) &&
 		slices.Equal(v.network.CIDRs, want.CIDRs) && slices.Equal(v.network.Subnets, want.Subnets) &&
 		slices.EqualFunc(v.network.Records, want.Records, func(a, b Record) bool {

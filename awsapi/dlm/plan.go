@@ -2,6 +2,7 @@ package dlm
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,8 +36,11 @@ func refuseIf(condition bool, message string) error {
 	return nil
 }
 
-func unsupported(given bool, what string) error {
-	return refuseIf(given, "This server does not support "+what+".")
+// unsupported returns an error that names all features that are given, or nil if none is.
+func unsupported(given map[string]bool) error {
+	maps.DeleteFunc(given, func(_ string, is bool) bool { return !is })
+	names := slices.Sorted(maps.Keys(given))
+	return refuseIf(len(names) > 0, "This server does not support "+strings.Join(names, "; ")+".")
 }
 
 func decodeTags(list []model.Tag) []tags.Tag {
@@ -46,12 +50,12 @@ func decodeTags(list []model.Tag) []tags.Tag {
 }
 
 func (pl planner) plan(d *model.PolicyDetails) (lifecycle.Plan, error) {
-	if err := cmp.Or(
-		unsupported(d.PolicyType == "EVENT_BASED_POLICY" || d.EventSource != nil || len(d.Actions) > 0,
-			"event-based policies"),
-		unsupported(d.CrossRegionCopyConfiguration != nil, "CrossRegionCopyConfiguration"),
-		unsupported(len(d.ResourceLocations) > 0 && d.ResourceLocations[0] != cloud, "locations other than CLOUD"),
-	); err != nil {
+	if err := unsupported(map[string]bool{
+		"event-based policies": d.PolicyType == "EVENT_BASED_POLICY" || d.EventSource != nil || len(d.Actions) > 0,
+
+		"CrossRegionCopyConfiguration": d.CrossRegionCopyConfiguration != nil,
+		"locations other than CLOUD":   len(d.ResourceLocations) > 0 && d.ResourceLocations[0] != cloud,
+	}); err != nil {
 		return lifecycle.Plan{}, err
 	}
 	if d.ResourceType != "" {
@@ -152,10 +156,12 @@ func (pl planner) schedule(in *model.Schedule, p *lifecycle.Plan) (s lifecycle.S
 		return !p.Instances || t.Value != lifecycle.InstanceVariable && t.Value != lifecycle.TimeVariable
 	}
 	if err := cmp.Or(
-		unsupported(in.FastRestoreRule != nil, "FastRestoreRule"), unsupported(in.ArchiveRule != nil, "ArchiveRule"),
-		unsupported(in.DeprecateRule != nil, "DeprecateRule"), unsupported(len(in.ShareRules) > 0, "ShareRules"),
-		unsupported(len(create.Scripts) > 0, "Scripts. The hooks of qemu-guest-agent can run them"),
-		unsupported(cmp.Or(create.Location, cloud) != cloud, "locations other than CLOUD"),
+		unsupported(map[string]bool{
+			"FastRestoreRule": in.FastRestoreRule != nil, "ArchiveRule": in.ArchiveRule != nil,
+			"DeprecateRule": in.DeprecateRule != nil, "ShareRules": len(in.ShareRules) > 0,
+			"Scripts, which the hooks of qemu-guest-agent can run": len(create.Scripts) > 0,
+			"locations other than CLOUD":                           cmp.Or(create.Location, cloud) != cloud,
+		}),
 		refuseIf(!lifecycle.ValidName(s.Name),
 			"The name of a schedule consists of letters, digits, spaces, hyphens and underscores."),
 		refuseIf(slices.ContainsFunc(p.Schedules, func(other lifecycle.Schedule) bool { return other.Name == s.Name }),
@@ -208,6 +214,6 @@ func (pl planner) copyRule(rules []model.CrossRegionCopyRule) (_ *lifecycle.Copy
 		refuseIf(cmp.Or(opt.Value(in.TargetRegion), r.Region) != r.Region, "Target and TargetRegion differ."),
 		refuseIf(r.Key != "" && (!r.Encrypted || !strings.HasPrefix(r.Key, "arn:aws:kms:"+pl.peer+":")),
 			"CmkArn needs Encrypted, and must be the ARN of a key in "+pl.peer+"."),
-		unsupported(in.DeprecateRule != nil, "DeprecateRule"),
+		unsupported(map[string]bool{"DeprecateRule": in.DeprecateRule != nil}),
 		err)
 }

@@ -81,3 +81,21 @@ func Combination(format string, args ...any) *Error {
 func Unsupported(format string, args ...any) *Error {
 	return New(UnsupportedOperation, format, args...)
 }
+
+// Refusals collects the unsupported settings of a call, so that one error names all.
+type Refusals []string
+
+// Add adds a sentence if refused is true.
+func (r *Refusals) Add(refused bool, format string, args ...any) {
+	if refused {
+		*r = append(*r, fmt.Sprintf(format, args...))
+	}
+}
+
+// Err returns the error of [Unsupported] with all sentences, or nil if there are none.
+func (r Refusals) Err() error {
+	if len(r) == 0 {
+		return nil
+	}
+	return Unsupported("%s", strings.Join(r, " "))
+}

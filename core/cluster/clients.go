@@ -158,7 +158,8 @@ func (l *passingListener) open(client net.Addr, state *tls.ConnectionState) *pee
 		Uint(uint64(state.Version), uint64(state.CipherSuite))
 	if guest, ok := client.(*iam.VPCClient); ok {
 		request = request.Bytes([]byte(guest.VPC)).Bytes([]byte(guest.Endpoint)).Bytes([]byte(guest.Interface)).
-			Bytes(strconv.AppendBool(nil, guest.HasPublic)).Bytes(guest.Private.AsSlice())
+			Bytes(strconv.AppendBool(nil, guest.HasPublic)).Bytes(strconv.AppendBool(nil, guest.Direct)).
+			Bytes(guest.Private.AsSlice())
 	}
 	for _, m := range l.node.Servers() {
 		call, err := l.node.Open(l.life, m.ID, methodClient, request)
@@ -240,7 +241,7 @@ func (n *Node) serveClient(ctx context.Context, c *peer.Conn, request []byte) ([
 	if len(d.Rest) > 0 {
 		guest = &iam.VPCClient{
 			TCPAddr: net.TCPAddrFromAddrPort(client), VPC: string(d.Bytes()), Endpoint: string(d.Bytes()),
-			Interface: string(d.Bytes()), HasPublic: string(d.Bytes()) == "true",
+			Interface: string(d.Bytes()), HasPublic: string(d.Bytes()) == "true", Direct: string(d.Bytes()) == "true",
 		}
 		guest.Private, _ = netip.AddrFromSlice(d.Bytes())
 		conn.client = guest

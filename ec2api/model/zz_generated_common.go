@@ -1321,3 +1321,8 @@ func (v *ModifyCapacityReservationRequest) Common() Common {
 func (v *ModifyInstanceCapacityReservationAttributesRequest) Common() Common {
 	return Common{DryRun: v.DryRun}
 }
+
+// Common returns the parameters that mean the same in every action.
+func (v *GetInstanceTypesFromInstanceRequirementsRequest) Common() Common {
+	return Common{DryRun: v.DryRun, MaxResults: v.MaxResults, NextToken: v.NextToken}
+}

@@ -7,7 +7,19 @@ import (
 )
 
 // DecodeQuery reads the structure from a form.
+func (v *AcceleratorCount) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.Min = d.Int(n, "Min")
+	v.Max = d.Int(n, "Max")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *AcceleratorCountRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.Min = d.Int(n, "Min")
+	v.Max = d.Int(n, "Max")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *AcceleratorTotalMemoryMiB) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.Min = d.Int(n, "Min")
 	v.Max = d.Int(n, "Max")
 }
@@ -224,9 +236,20 @@ func (v *AuthorizeSecurityGroupIngressRequest) DecodeQuery(d *query.Decoder, n *
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *BaselineEbsBandwidthMbps) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.Min = d.Int(n, "Min")
+	v.Max = d.Int(n, "Max")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *BaselineEbsBandwidthMbpsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.Min = d.Int(n, "Min")
 	v.Max = d.Int(n, "Max")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *BaselinePerformanceFactors) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.Cpu = query.Object[CpuPerformanceFactor](d, n, "Cpu")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -381,6 +404,11 @@ func (v *CpuOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.ThreadsPerCore = d.Int(n, "ThreadsPerCore")
 	v.AmdSevSnp = d.Enum(n, "AmdSevSnp", isAmdSevSnpSpecification)
 	v.NestedVirtualization = d.Enum(n, "NestedVirtualization", isNestedVirtualizationSpecification)
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *CpuPerformanceFactor) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.References = query.Objects[PerformanceFactorReference](d, n, "ReferenceSet")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -632,7 +660,7 @@ func (v *CreateNetworkInterfaceRequest) DecodeQuery(d *query.Decoder, n *query.N
 	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
 	v.ClientToken = d.String(n, "ClientToken")
 	v.EnablePrimaryIpv6 = d.Bool(n, "EnablePrimaryIpv6")
-	d.Unsupported(n, "ConnectionTrackingSpecification")
+	v.ConnectionTrackingSpecification = query.Object[ConnectionTrackingSpecificationRequest](d, n, "ConnectionTrackingSpecification")
 	d.Unsupported(n, "Operator")
 	v.SubnetId = d.String(n, "SubnetId")
 	d.Required(n, "SubnetId", v.SubnetId != nil && *v.SubnetId != "")
@@ -2076,7 +2104,7 @@ func (v *FleetLaunchTemplateOverridesRequest) DecodeQuery(d *query.Decoder, n *q
 	v.BlockDeviceMappings = query.Objects[FleetBlockDeviceMappingRequest](d, n, "BlockDeviceMapping")
 	v.IamInstanceProfile = query.Object[FleetIamInstanceProfileSpecificationRequest](d, n, "IamInstanceProfile")
 	v.MetadataOptions = query.Object[FleetInstanceMetadataOptionsRequest](d, n, "MetadataOptions")
-	d.Unsupported(n, "InstanceRequirements")
+	v.InstanceRequirements = query.Object[InstanceRequirementsRequest](d, n, "InstanceRequirements")
 	v.ImageId = d.String(n, "ImageId")
 	v.AvailabilityZoneId = d.String(n, "AvailabilityZoneId")
 }
@@ -2141,6 +2169,22 @@ func (v *GetImageBlockPublicAccessStateRequest) DecodeQuery(d *query.Decoder, n 
 // DecodeQuery reads the structure from a form.
 func (v *GetInstanceMetadataDefaultsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *GetInstanceTypesFromInstanceRequirementsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.ArchitectureTypes = d.Enums(n, "ArchitectureType", isArchitectureType)
+	d.AtMost(n, "ArchitectureType", len(v.ArchitectureTypes), 3)
+	d.Required(n, "ArchitectureType", v.ArchitectureTypes != nil)
+	v.VirtualizationTypes = d.Enums(n, "VirtualizationType", isVirtualizationType)
+	d.AtMost(n, "VirtualizationType", len(v.VirtualizationTypes), 2)
+	d.Required(n, "VirtualizationType", v.VirtualizationTypes != nil)
+	v.InstanceRequirements = query.Object[InstanceRequirementsRequest](d, n, "InstanceRequirements")
+	d.Required(n, "InstanceRequirements", v.InstanceRequirements != nil)
+	v.MaxResults = d.Int(n, "MaxResults")
+	v.NextToken = d.String(n, "NextToken")
+	d.Unsupported(n, "Context")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -2355,6 +2399,38 @@ func (v *InstanceNetworkInterfaceSpecification) DecodeQuery(d *query.Decoder, n 
 	v.EnaSrdSpecification = query.Object[EnaSrdSpecificationRequest](d, n, "EnaSrdSpecification")
 	v.ConnectionTrackingSpecification = query.Object[ConnectionTrackingSpecificationRequest](d, n, "ConnectionTrackingSpecification")
 	d.Unsupported(n, "EnaQueueCount")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *InstanceRequirements) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.VCpuCount = query.Object[VCpuCountRange](d, n, "VCpuCount")
+	v.MemoryMiB = query.Object[MemoryMiB](d, n, "MemoryMiB")
+	v.CpuManufacturers = d.Enums(n, "CpuManufacturerSet", isCpuManufacturer)
+	v.MemoryGiBPerVCpu = query.Object[MemoryGiBPerVCpu](d, n, "MemoryGiBPerVCpu")
+	v.ExcludedInstanceTypes = d.Strings(n, "ExcludedInstanceTypeSet")
+	d.AtMost(n, "ExcludedInstanceTypeSet", len(v.ExcludedInstanceTypes), 400)
+	v.InstanceGenerations = d.Enums(n, "InstanceGenerationSet", isInstanceGeneration)
+	v.SpotMaxPricePercentageOverLowestPrice = d.Int(n, "SpotMaxPricePercentageOverLowestPrice")
+	v.OnDemandMaxPricePercentageOverLowestPrice = d.Int(n, "OnDemandMaxPricePercentageOverLowestPrice")
+	v.BareMetal = d.Enum(n, "BareMetal", isBareMetal)
+	v.BurstablePerformance = d.Enum(n, "BurstablePerformance", isBurstablePerformance)
+	v.RequireHibernateSupport = d.Bool(n, "RequireHibernateSupport")
+	v.NetworkInterfaceCount = query.Object[NetworkInterfaceCount](d, n, "NetworkInterfaceCount")
+	v.LocalStorage = d.Enum(n, "LocalStorage", isLocalStorage)
+	v.LocalStorageTypes = d.Enums(n, "LocalStorageTypeSet", isLocalStorageType)
+	v.TotalLocalStorageGB = query.Object[TotalLocalStorageGB](d, n, "TotalLocalStorageGB")
+	v.BaselineEbsBandwidthMbps = query.Object[BaselineEbsBandwidthMbps](d, n, "BaselineEbsBandwidthMbps")
+	v.AcceleratorTypes = d.Enums(n, "AcceleratorTypeSet", isAcceleratorType)
+	v.AcceleratorCount = query.Object[AcceleratorCount](d, n, "AcceleratorCount")
+	v.AcceleratorManufacturers = d.Enums(n, "AcceleratorManufacturerSet", isAcceleratorManufacturer)
+	v.AcceleratorNames = d.Enums(n, "AcceleratorNameSet", isAcceleratorName)
+	v.AcceleratorTotalMemoryMiB = query.Object[AcceleratorTotalMemoryMiB](d, n, "AcceleratorTotalMemoryMiB")
+	v.NetworkBandwidthGbps = query.Object[NetworkBandwidthGbps](d, n, "NetworkBandwidthGbps")
+	v.AllowedInstanceTypes = d.Strings(n, "AllowedInstanceTypeSet")
+	d.AtMost(n, "AllowedInstanceTypeSet", len(v.AllowedInstanceTypes), 400)
+	v.MaxSpotPriceAsPercentageOfOptimalOnDemandPrice = d.Int(n, "MaxSpotPriceAsPercentageOfOptimalOnDemandPrice")
+	v.BaselinePerformanceFactors = query.Object[BaselinePerformanceFactors](d, n, "BaselinePerformanceFactors")
+	v.RequireEncryptionInTransit = d.Bool(n, "RequireEncryptionInTransit")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -2577,7 +2653,7 @@ func (v *LaunchTemplateOverrides) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.AvailabilityZone = d.String(n, "AvailabilityZone")
 	v.WeightedCapacity = d.Float(n, "WeightedCapacity")
 	v.Priority = d.Float(n, "Priority")
-	d.Unsupported(n, "InstanceRequirements")
+	v.InstanceRequirements = query.Object[InstanceRequirements](d, n, "InstanceRequirements")
 	v.AvailabilityZoneId = d.String(n, "AvailabilityZoneId")
 }
 
@@ -2672,9 +2748,21 @@ func (v *LockSnapshotRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *MemoryGiBPerVCpu) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.Min = d.Float(n, "Min")
+	v.Max = d.Float(n, "Max")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *MemoryGiBPerVCpuRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.Min = d.Float(n, "Min")
 	v.Max = d.Float(n, "Max")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *MemoryMiB) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.Min = d.Int(n, "Min")
+	v.Max = d.Int(n, "Max")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -2859,7 +2947,7 @@ func (v *ModifyManagedPrefixListRequest) DecodeQuery(d *query.Decoder, n *query.
 func (v *ModifyNetworkInterfaceAttributeRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	d.Unsupported(n, "EnaSrdSpecification")
 	v.EnablePrimaryIpv6 = d.Bool(n, "EnablePrimaryIpv6")
-	d.Unsupported(n, "ConnectionTrackingSpecification")
+	v.ConnectionTrackingSpecification = query.Object[ConnectionTrackingSpecificationRequest](d, n, "ConnectionTrackingSpecification")
 	d.Unsupported(n, "AssociatePublicIpAddress")
 	d.Unsupported(n, "AssociatedSubnetId")
 	v.DryRun = d.Bool(n, "DryRun")
@@ -3010,6 +3098,12 @@ func (v *MultiAvailabilityZoneVolumeConfigurationRequest) DecodeQuery(d *query.D
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *NetworkBandwidthGbps) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.Min = d.Float(n, "Min")
+	v.Max = d.Float(n, "Max")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *NetworkBandwidthGbpsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.Min = d.Float(n, "Min")
 	v.Max = d.Float(n, "Max")
@@ -3021,6 +3115,12 @@ func (v *NetworkInterfaceAttachmentChanges) DecodeQuery(d *query.Decoder, n *que
 	d.Unsupported(n, "EnaQueueCount")
 	v.AttachmentId = d.String(n, "AttachmentId")
 	v.DeleteOnTermination = d.Bool(n, "DeleteOnTermination")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *NetworkInterfaceCount) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.Min = d.Int(n, "Min")
+	v.Max = d.Int(n, "Max")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -3065,6 +3165,11 @@ func (v *PeeringConnectionOptionsRequest) DecodeQuery(d *query.Decoder, n *query
 	d.Unsupported(n, "AllowEgressFromLocalVpcToRemoteClassicLink", "false")
 	d.Unsupported(n, "AllowMultipathResilience", "false")
 	d.Unsupported(n, "MultipathResilienceMode")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *PerformanceFactorReference) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.InstanceFamily = d.String(n, "InstanceFamily")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -3562,7 +3667,7 @@ func (v *SpotFleetLaunchSpecification) DecodeQuery(d *query.Decoder, n *query.No
 	v.UserData = d.Sized(n, "UserData", 0, query.MaxBlob)
 	v.WeightedCapacity = d.Float(n, "WeightedCapacity")
 	v.TagSpecifications = query.Objects[SpotFleetTagSpecification](d, n, "TagSpecificationSet")
-	d.Unsupported(n, "InstanceRequirements")
+	v.InstanceRequirements = query.Object[InstanceRequirements](d, n, "InstanceRequirements")
 	v.SecurityGroups = query.Objects[GroupIdentifier](d, n, "GroupSet")
 }
 
@@ -3721,6 +3826,12 @@ func (v *TerminateInstancesRequest) DecodeQuery(d *query.Decoder, n *query.Node)
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *TotalLocalStorageGB) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.Min = d.Float(n, "Min")
+	v.Max = d.Float(n, "Max")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *TotalLocalStorageGBRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.Min = d.Float(n, "Min")
 	v.Max = d.Float(n, "Max")
@@ -3799,6 +3910,12 @@ func (v *UserIdGroupPair) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.VpcId = d.String(n, "VpcId")
 	v.VpcPeeringConnectionId = d.String(n, "VpcPeeringConnectionId")
 	v.PeeringStatus = d.String(n, "PeeringStatus")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *VCpuCountRange) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.Min = d.Int(n, "Min")
+	v.Max = d.Int(n, "Max")
 }
 
 // DecodeQuery reads the structure from a form.

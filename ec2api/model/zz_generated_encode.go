@@ -2799,6 +2799,12 @@ func (v *GetInstanceMetadataDefaultsResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *GetInstanceTypesFromInstanceRequirementsResult) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "instanceTypeSet", "item", v.InstanceTypes)
+	w.Str("nextToken", v.NextToken)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *GetLaunchTemplateDataResult) EncodeXML(w *queryxml.Writer) {
 	if v.LaunchTemplateData != nil {
 		w.Open("launchTemplateData")
@@ -3920,6 +3926,11 @@ func (v *InstanceTypeInfo) EncodeXML(w *queryxml.Writer) {
 	w.Str("phcSupport", v.PhcSupport)
 	w.Str("rebootMigrationSupport", v.RebootMigrationSupport)
 	w.Bool("supportedInRegion", v.SupportedInRegion)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *InstanceTypeInfoFromInstanceRequirements) EncodeXML(w *queryxml.Writer) {
+	w.Str("instanceType", v.InstanceType)
 }
 
 // EncodeXML writes the members of the structure.

@@ -1836,6 +1836,14 @@ func isAmdSevSnpSpecification(s string) bool {
 	return false
 }
 
+func isArchitectureType(s string) bool {
+	switch s {
+	case "i386", "x86_64", "arm64", "x86_64_mac", "arm64_mac":
+		return true
+	}
+	return false
+}
+
 func isArchitectureValues(s string) bool {
 	switch s {
 	case "i386", "x86_64", "arm64", "x86_64_mac", "arm64_mac":
@@ -2455,6 +2463,14 @@ func isTpmSupportValues(s string) bool {
 func isTrafficType(s string) bool {
 	switch s {
 	case "ACCEPT", "REJECT", "ALL":
+		return true
+	}
+	return false
+}
+
+func isVirtualizationType(s string) bool {
+	switch s {
+	case "hvm", "paravirtual":
 		return true
 	}
 	return false

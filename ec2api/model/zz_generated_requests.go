@@ -6,8 +6,20 @@ import (
 	"time"
 )
 
+// AcceleratorCount is the structure of that name in the API model.
+type AcceleratorCount struct {
+	Min *int
+	Max *int
+}
+
 // AcceleratorCountRequest is the structure of that name in the API model.
 type AcceleratorCountRequest struct {
+	Min *int
+	Max *int
+}
+
+// AcceleratorTotalMemoryMiB is the structure of that name in the API model.
+type AcceleratorTotalMemoryMiB struct {
 	Min *int
 	Max *int
 }
@@ -184,10 +196,21 @@ type AuthorizeSecurityGroupIngressRequest struct {
 	DryRun                     *bool
 }
 
+// BaselineEbsBandwidthMbps is the structure of that name in the API model.
+type BaselineEbsBandwidthMbps struct {
+	Min *int
+	Max *int
+}
+
 // BaselineEbsBandwidthMbpsRequest is the structure of that name in the API model.
 type BaselineEbsBandwidthMbpsRequest struct {
 	Min *int
 	Max *int
+}
+
+// BaselinePerformanceFactors is the structure of that name in the API model.
+type BaselinePerformanceFactors struct {
+	Cpu *CpuPerformanceFactor
 }
 
 // BaselinePerformanceFactorsRequest is the structure of that name in the API model.
@@ -318,6 +341,11 @@ type CpuOptionsRequest struct {
 	ThreadsPerCore       *int
 	AmdSevSnp            *string
 	NestedVirtualization *string
+}
+
+// CpuPerformanceFactor is the structure of that name in the API model.
+type CpuPerformanceFactor struct {
+	References []PerformanceFactorReference
 }
 
 // CpuPerformanceFactorRequest is the structure of that name in the API model.
@@ -512,23 +540,24 @@ type CreateNetworkInsightsPathRequest struct {
 
 // CreateNetworkInterfaceRequest is the structure of that name in the API model.
 type CreateNetworkInterfaceRequest struct {
-	Ipv4Prefixes                   []Ipv4PrefixSpecificationRequest
-	Ipv4PrefixCount                *int
-	Ipv6Prefixes                   []Ipv6PrefixSpecificationRequest
-	Ipv6PrefixCount                *int
-	InterfaceType                  *string
-	TagSpecifications              []TagSpecification
-	ClientToken                    *string
-	EnablePrimaryIpv6              *bool
-	SubnetId                       *string
-	Description                    *string
-	PrivateIpAddress               *string
-	Groups                         []string
-	PrivateIpAddresses             []PrivateIpAddressSpecification
-	SecondaryPrivateIpAddressCount *int
-	Ipv6Addresses                  []InstanceIpv6Address
-	Ipv6AddressCount               *int
-	DryRun                         *bool
+	Ipv4Prefixes                    []Ipv4PrefixSpecificationRequest
+	Ipv4PrefixCount                 *int
+	Ipv6Prefixes                    []Ipv6PrefixSpecificationRequest
+	Ipv6PrefixCount                 *int
+	InterfaceType                   *string
+	TagSpecifications               []TagSpecification
+	ClientToken                     *string
+	EnablePrimaryIpv6               *bool
+	ConnectionTrackingSpecification *ConnectionTrackingSpecificationRequest
+	SubnetId                        *string
+	Description                     *string
+	PrivateIpAddress                *string
+	Groups                          []string
+	PrivateIpAddresses              []PrivateIpAddressSpecification
+	SecondaryPrivateIpAddressCount  *int
+	Ipv6Addresses                   []InstanceIpv6Address
+	Ipv6AddressCount                *int
+	DryRun                          *bool
 }
 
 // CreatePlacementGroupRequest is the structure of that name in the API model.
@@ -1804,19 +1833,20 @@ type FleetLaunchTemplateConfigRequest struct {
 
 // FleetLaunchTemplateOverridesRequest is the structure of that name in the API model.
 type FleetLaunchTemplateOverridesRequest struct {
-	InstanceType        *string
-	MaxPrice            *string
-	SubnetId            *string
-	AvailabilityZone    *string
-	WeightedCapacity    *float64
-	Priority            *float64
-	Placement           *Placement
-	KeyName             *string
-	BlockDeviceMappings []FleetBlockDeviceMappingRequest
-	IamInstanceProfile  *FleetIamInstanceProfileSpecificationRequest
-	MetadataOptions     *FleetInstanceMetadataOptionsRequest
-	ImageId             *string
-	AvailabilityZoneId  *string
+	InstanceType         *string
+	MaxPrice             *string
+	SubnetId             *string
+	AvailabilityZone     *string
+	WeightedCapacity     *float64
+	Priority             *float64
+	Placement            *Placement
+	KeyName              *string
+	BlockDeviceMappings  []FleetBlockDeviceMappingRequest
+	IamInstanceProfile   *FleetIamInstanceProfileSpecificationRequest
+	MetadataOptions      *FleetInstanceMetadataOptionsRequest
+	InstanceRequirements *InstanceRequirementsRequest
+	ImageId              *string
+	AvailabilityZoneId   *string
 }
 
 // FleetLaunchTemplateSpecification is the structure of that name in the API model.
@@ -1876,6 +1906,16 @@ type GetImageBlockPublicAccessStateRequest struct {
 // GetInstanceMetadataDefaultsRequest is the structure of that name in the API model.
 type GetInstanceMetadataDefaultsRequest struct {
 	DryRun *bool
+}
+
+// GetInstanceTypesFromInstanceRequirementsRequest is the structure of that name in the API model.
+type GetInstanceTypesFromInstanceRequirementsRequest struct {
+	DryRun               *bool
+	ArchitectureTypes    []string
+	VirtualizationTypes  []string
+	InstanceRequirements *InstanceRequirementsRequest
+	MaxResults           *int
+	NextToken            *string
 }
 
 // GetLaunchTemplateDataRequest is the structure of that name in the API model.
@@ -2080,6 +2120,36 @@ type InstanceNetworkInterfaceSpecification struct {
 	EnaSrdSpecification             *EnaSrdSpecificationRequest
 	ConnectionTrackingSpecification *ConnectionTrackingSpecificationRequest
 	EnaQueueCount                   *int
+}
+
+// InstanceRequirements is the structure of that name in the API model.
+type InstanceRequirements struct {
+	VCpuCount                                      *VCpuCountRange
+	MemoryMiB                                      *MemoryMiB
+	CpuManufacturers                               []string
+	MemoryGiBPerVCpu                               *MemoryGiBPerVCpu
+	ExcludedInstanceTypes                          []string
+	InstanceGenerations                            []string
+	SpotMaxPricePercentageOverLowestPrice          *int
+	OnDemandMaxPricePercentageOverLowestPrice      *int
+	BareMetal                                      *string
+	BurstablePerformance                           *string
+	RequireHibernateSupport                        *bool
+	NetworkInterfaceCount                          *NetworkInterfaceCount
+	LocalStorage                                   *string
+	LocalStorageTypes                              []string
+	TotalLocalStorageGB                            *TotalLocalStorageGB
+	BaselineEbsBandwidthMbps                       *BaselineEbsBandwidthMbps
+	AcceleratorTypes                               []string
+	AcceleratorCount                               *AcceleratorCount
+	AcceleratorManufacturers                       []string
+	AcceleratorNames                               []string
+	AcceleratorTotalMemoryMiB                      *AcceleratorTotalMemoryMiB
+	NetworkBandwidthGbps                           *NetworkBandwidthGbps
+	AllowedInstanceTypes                           []string
+	MaxSpotPriceAsPercentageOfOptimalOnDemandPrice *int
+	BaselinePerformanceFactors                     *BaselinePerformanceFactors
+	RequireEncryptionInTransit                     *bool
 }
 
 // InstanceRequirementsRequest is the structure of that name in the API model.
@@ -2388,10 +2458,22 @@ type LockSnapshotRequest struct {
 	ExpirationDate *time.Time
 }
 
+// MemoryGiBPerVCpu is the structure of that name in the API model.
+type MemoryGiBPerVCpu struct {
+	Min *float64
+	Max *float64
+}
+
 // MemoryGiBPerVCpuRequest is the structure of that name in the API model.
 type MemoryGiBPerVCpuRequest struct {
 	Min *float64
 	Max *float64
+}
+
+// MemoryMiB is the structure of that name in the API model.
+type MemoryMiB struct {
+	Min *int
+	Max *int
 }
 
 // MemoryMiBRequest is the structure of that name in the API model.
@@ -2549,13 +2631,14 @@ type ModifyManagedPrefixListRequest struct {
 
 // ModifyNetworkInterfaceAttributeRequest is the structure of that name in the API model.
 type ModifyNetworkInterfaceAttributeRequest struct {
-	EnablePrimaryIpv6  *bool
-	DryRun             *bool
-	NetworkInterfaceId *string
-	Description        *AttributeValue
-	SourceDestCheck    *AttributeBooleanValue
-	Groups             []string
-	Attachment         *NetworkInterfaceAttachmentChanges
+	EnablePrimaryIpv6               *bool
+	ConnectionTrackingSpecification *ConnectionTrackingSpecificationRequest
+	DryRun                          *bool
+	NetworkInterfaceId              *string
+	Description                     *AttributeValue
+	SourceDestCheck                 *AttributeBooleanValue
+	Groups                          []string
+	Attachment                      *NetworkInterfaceAttachmentChanges
 }
 
 // ModifyPrivateDnsNameOptionsRequest is the structure of that name in the API model.
@@ -2679,6 +2762,12 @@ type MultiAvailabilityZoneVolumeConfigurationRequest struct {
 	StandbyAvailabilityZones []StandbyVolumeAvailabilityZoneRequest
 }
 
+// NetworkBandwidthGbps is the structure of that name in the API model.
+type NetworkBandwidthGbps struct {
+	Min *float64
+	Max *float64
+}
+
 // NetworkBandwidthGbpsRequest is the structure of that name in the API model.
 type NetworkBandwidthGbpsRequest struct {
 	Min *float64
@@ -2689,6 +2778,12 @@ type NetworkBandwidthGbpsRequest struct {
 type NetworkInterfaceAttachmentChanges struct {
 	AttachmentId        *string
 	DeleteOnTermination *bool
+}
+
+// NetworkInterfaceCount is the structure of that name in the API model.
+type NetworkInterfaceCount struct {
+	Min *int
+	Max *int
 }
 
 // NetworkInterfaceCountRequest is the structure of that name in the API model.
@@ -2728,6 +2823,11 @@ type PathRequestFilter struct {
 // PeeringConnectionOptionsRequest is the structure of that name in the API model.
 type PeeringConnectionOptionsRequest struct {
 	AllowDnsResolutionFromRemoteVpc *bool
+}
+
+// PerformanceFactorReference is the structure of that name in the API model.
+type PerformanceFactorReference struct {
+	InstanceFamily *string
 }
 
 // PerformanceFactorReferenceRequest is the structure of that name in the API model.
@@ -3325,6 +3425,12 @@ type TerminateInstancesRequest struct {
 	DryRun         *bool
 }
 
+// TotalLocalStorageGB is the structure of that name in the API model.
+type TotalLocalStorageGB struct {
+	Min *float64
+	Max *float64
+}
+
 // TotalLocalStorageGBRequest is the structure of that name in the API model.
 type TotalLocalStorageGBRequest struct {
 	Min *float64
@@ -3398,6 +3504,12 @@ type UserIdGroupPair struct {
 	VpcId                  *string
 	VpcPeeringConnectionId *string
 	PeeringStatus          *string
+}
+
+// VCpuCountRange is the structure of that name in the API model.
+type VCpuCountRange struct {
+	Min *int
+	Max *int
 }
 
 // VCpuCountRangeRequest is the structure of that name in the API model.

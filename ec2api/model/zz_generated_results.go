@@ -6,18 +6,6 @@ import (
 	"time"
 )
 
-// AcceleratorCount is the structure of that name in the API model.
-type AcceleratorCount struct {
-	Min *int
-	Max *int
-}
-
-// AcceleratorTotalMemoryMiB is the structure of that name in the API model.
-type AcceleratorTotalMemoryMiB struct {
-	Min *int
-	Max *int
-}
-
 // AcceptVpcPeeringConnectionResult is the structure of that name in the API model.
 type AcceptVpcPeeringConnectionResult struct {
 	VpcPeeringConnection *VpcPeeringConnection
@@ -313,17 +301,6 @@ type AvailabilityZoneSubGeography struct {
 	Name *string
 }
 
-// BaselineEbsBandwidthMbps is the structure of that name in the API model.
-type BaselineEbsBandwidthMbps struct {
-	Min *int
-	Max *int
-}
-
-// BaselinePerformanceFactors is the structure of that name in the API model.
-type BaselinePerformanceFactors struct {
-	Cpu *CpuPerformanceFactor
-}
-
 // BlockDeviceMappingResponse is the structure of that name in the API model.
 type BlockDeviceMappingResponse struct {
 	DeviceName  *string
@@ -563,11 +540,6 @@ type CpuOptions struct {
 	ThreadsPerCore       *int
 	AmdSevSnp            *string
 	NestedVirtualization *string
-}
-
-// CpuPerformanceFactor is the structure of that name in the API model.
-type CpuPerformanceFactor struct {
-	References []PerformanceFactorReference
 }
 
 // CreateCapacityReservationResult is the structure of that name in the API model.
@@ -1954,6 +1926,12 @@ type GetInstanceMetadataDefaultsResult struct {
 	AccountLevel *InstanceMetadataDefaultsResponse
 }
 
+// GetInstanceTypesFromInstanceRequirementsResult is the structure of that name in the API model.
+type GetInstanceTypesFromInstanceRequirementsResult struct {
+	InstanceTypes []InstanceTypeInfoFromInstanceRequirements
+	NextToken     *string
+}
+
 // GetLaunchTemplateDataResult is the structure of that name in the API model.
 type GetLaunchTemplateDataResult struct {
 	LaunchTemplateData *ResponseLaunchTemplateData
@@ -2476,36 +2454,6 @@ type InstancePrivateIpAddress struct {
 	PrivateIpAddress *string
 }
 
-// InstanceRequirements is the structure of that name in the API model.
-type InstanceRequirements struct {
-	VCpuCount                                      *VCpuCountRange
-	MemoryMiB                                      *MemoryMiB
-	CpuManufacturers                               []string
-	MemoryGiBPerVCpu                               *MemoryGiBPerVCpu
-	ExcludedInstanceTypes                          []string
-	InstanceGenerations                            []string
-	SpotMaxPricePercentageOverLowestPrice          *int
-	OnDemandMaxPricePercentageOverLowestPrice      *int
-	BareMetal                                      *string
-	BurstablePerformance                           *string
-	RequireHibernateSupport                        *bool
-	NetworkInterfaceCount                          *NetworkInterfaceCount
-	LocalStorage                                   *string
-	LocalStorageTypes                              []string
-	TotalLocalStorageGB                            *TotalLocalStorageGB
-	BaselineEbsBandwidthMbps                       *BaselineEbsBandwidthMbps
-	AcceleratorTypes                               []string
-	AcceleratorCount                               *AcceleratorCount
-	AcceleratorManufacturers                       []string
-	AcceleratorNames                               []string
-	AcceleratorTotalMemoryMiB                      *AcceleratorTotalMemoryMiB
-	NetworkBandwidthGbps                           *NetworkBandwidthGbps
-	AllowedInstanceTypes                           []string
-	MaxSpotPriceAsPercentageOfOptimalOnDemandPrice *int
-	BaselinePerformanceFactors                     *BaselinePerformanceFactors
-	RequireEncryptionInTransit                     *bool
-}
-
 // InstanceSecondaryInterface is the structure of that name in the API model.
 type InstanceSecondaryInterface struct {
 	Attachment           *InstanceSecondaryInterfaceAttachment
@@ -2637,6 +2585,11 @@ type InstanceTypeInfo struct {
 	PhcSupport                    *string
 	RebootMigrationSupport        *string
 	SupportedInRegion             *bool
+}
+
+// InstanceTypeInfoFromInstanceRequirements is the structure of that name in the API model.
+type InstanceTypeInfoFromInstanceRequirements struct {
+	InstanceType *string
 }
 
 // InstanceTypeItem is the structure of that name in the API model.
@@ -3074,21 +3027,9 @@ type MediaDeviceMemoryInfo struct {
 	SizeInMiB *int
 }
 
-// MemoryGiBPerVCpu is the structure of that name in the API model.
-type MemoryGiBPerVCpu struct {
-	Min *float64
-	Max *float64
-}
-
 // MemoryInfo is the structure of that name in the API model.
 type MemoryInfo struct {
 	SizeInMiB *int64
-}
-
-// MemoryMiB is the structure of that name in the API model.
-type MemoryMiB struct {
-	Min *int
-	Max *int
 }
 
 // ModifyCapacityReservationResult is the structure of that name in the API model.
@@ -3298,12 +3239,6 @@ type NetworkAclEntry struct {
 	RuleNumber    *int
 }
 
-// NetworkBandwidthGbps is the structure of that name in the API model.
-type NetworkBandwidthGbps struct {
-	Min *float64
-	Max *float64
-}
-
 // NetworkCardInfo is the structure of that name in the API model.
 type NetworkCardInfo struct {
 	NetworkCardIndex                    *int
@@ -3448,12 +3383,6 @@ type NetworkInterfaceAttachment struct {
 	EnaQueueCount       *int
 }
 
-// NetworkInterfaceCount is the structure of that name in the API model.
-type NetworkInterfaceCount struct {
-	Min *int
-	Max *int
-}
-
 // NetworkInterfaceIpv6Address is the structure of that name in the API model.
 type NetworkInterfaceIpv6Address struct {
 	Ipv6Address       *string
@@ -3567,11 +3496,6 @@ type PeeringConnectionOptions struct {
 	AllowEgressFromLocalVpcToRemoteClassicLink *bool
 	AllowMultipathResilience                   *bool
 	MultipathResilienceMode                    *string
-}
-
-// PerformanceFactorReference is the structure of that name in the API model.
-type PerformanceFactorReference struct {
-	InstanceFamily *string
 }
 
 // PerformanceStatusSummary is the structure of that name in the API model.
@@ -4369,12 +4293,6 @@ type TerminateInstancesResult struct {
 	TerminatingInstances []InstanceStateChange
 }
 
-// TotalLocalStorageGB is the structure of that name in the API model.
-type TotalLocalStorageGB struct {
-	Min *float64
-	Max *float64
-}
-
 // TransitGatewayRouteTableRoute is the structure of that name in the API model.
 type TransitGatewayRouteTableRoute struct {
 	DestinationCidr *string
@@ -4447,12 +4365,6 @@ type UpdateSecurityGroupRuleDescriptionsIngressResult struct {
 type UserBucketDetails struct {
 	S3Bucket *string
 	S3Key    *string
-}
-
-// VCpuCountRange is the structure of that name in the API model.
-type VCpuCountRange struct {
-	Min *int
-	Max *int
 }
 
 // VCpuInfo is the structure of that name in the API model.

@@ -97,6 +97,11 @@ var basicRefusals = map[string]refusals{
 	"DescribeInstanceTypeOfferings": {
 		rows: rows(badPages("4", "1001"), []bad{{"LocationType=moon", "InvalidParameterValue", ""}}),
 	},
+	"GetInstanceTypesFromInstanceRequirements": {
+		good: "ArchitectureType.1=x86_64&VirtualizationType.1=hvm&InstanceRequirements.VCpuCount.Min=1&" +
+			"InstanceRequirements.MemoryMiB.Min=1",
+		rows: []bad{{"ArchitectureType.1=x86_64&VirtualizationType.1=hvm", "MissingParameter", ""}},
+	},
 	"DescribeTags": {rows: badPages("4", "1001")},
 	"DescribeVolumes": {good: "?VolumeId.1={volume}", rows: rows(badPages("4", "1001"), []bad{
 		{"VolumeId.1={volume}&MaxResults=5", "InvalidParameterCombination", ""},

@@ -185,7 +185,6 @@ var gatewayRefusals = map[string]refusals{
 		rows: rows(badTags("VpcId={vpc}&ServiceName={s3}&RouteTableId.1={rtb2}",
 			"vpc-endpoint"), []bad{
 			{"VpcId={vpc}&ServiceName={s3}x", "InvalidServiceName", ""},
-			{"VpcId={vpc}&ServiceName={s3}&VpcEndpointType=Interface&PrivateDnsEnabled=false", "UnsupportedOperation", "PrivateDnsEnabled"},
 			{"VpcId={vpc}&ServiceName={s3}&VpcEndpointType=Interface&SubnetId.1={isolated}", "InvalidParameterValue", "different networks"},
 			{"VpcId={vpc}&ServiceName={s3}&VpcEndpointType=Interface&SubnetId.1={eve.subnet}", "InvalidSubnetID.NotFound", ""},
 			{"VpcId={vpc}&ServiceName=com.amazonaws.iam&VpcEndpointType=Interface", "InvalidParameter", "already"},

@@ -264,7 +264,7 @@ var networkRefusals = map[string]refusals{
 				"The specified subnet does not have enough free addresses to satisfy the request."},
 			{"SubnetId={subnet}&PrivateIpAddress=10.50.1.60&PrivateIpAddresses.1.PrivateIpAddress=10.50.1.61&PrivateIpAddresses.1.Primary=true", "InvalidParameterCombination", ""},
 			{"SubnetId={subnet}&Ipv6AddressCount=1", "InvalidParameterValue", "IPv6"},
-			{"SubnetId={subnet}&ConnectionTrackingSpecification.UdpTimeout=40", "UnsupportedOperation", "Tracking"},
+			{"SubnetId={subnet}&ConnectionTrackingSpecification.UdpTimeout=4", "InvalidParameterValue", "udp"},
 			{"SubnetId={subnet}&Description=" + strings.Repeat("d", 256), "InvalidParameterValue", ""},
 			{"SubnetId={subnet}&ClientToken=" + strings.Repeat("c", 65), "InvalidParameterValue", ""},
 		})},

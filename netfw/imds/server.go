@@ -70,12 +70,6 @@ func New(cfg Config) *Server {
 
 type connKey struct{}
 
-// Listen returns the socket of a server. Call it inside the network's namespace.
-func Listen(ctx context.Context, at netip.Addr) (net.Listener, error) {
-	var lc net.ListenConfig
-	return lc.Listen(ctx, "tcp", netip.AddrPortFrom(at, 80).String())
-}
-
 // Serve handles requests until Close is called. The listener must limit the number of connections of each guest.
 func (s *Server) Serve(l net.Listener) error {
 	err := s.http.Serve(l)

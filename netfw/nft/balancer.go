@@ -3,6 +3,7 @@
 package nft
 
 import (
+	"encoding/binary"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -36,6 +37,8 @@ type Listener struct {
 	Protocol, Port int // TCP or UDP
 	Targets        []netip.AddrPort
 	BySource       bool // the client's address decides; otherwise the targets take turns
+	// Weights has a positive number for each of Targets. If it is set, a target is drawn, and takes no turns.
+	Weights []int
 }
 
 // Maps to the chains of a balancer. The name of such a chain begins with the letter that follows balancerMaps.
@@ -244,9 +247,19 @@ func (l Listener) compile() (rules []rule) {
 			maskedEqual(load(expr.PayloadBaseTransportHeader, 13, 1), syn, 0),
 			one(&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}))}}
 	}
-	if n := uint32(len(l.Targets)); n > 0 {
+	n, ends := uint32(0), make([]uint32, len(l.Targets)) // a target gets the numbers below its end
+	for k := range ends {
+		if n++; l.Weights != nil {
+			n += uint32(l.Weights[k] - 1)
+		}
+		ends[k] = n
+	}
+	if n > 0 {
 		var number expr.Any = &expr.Numgen{Register: reg, Modulus: n, Type: unix.NFT_NG_INCREMENTAL}
 		text, source := "in turn", ipv4()
+		if l.Weights != nil {
+			text, number = "at random", &expr.Numgen{Register: reg, Modulus: n, Type: unix.NFT_NG_RANDOM}
+		}
 		if l.BySource { // without a seed, the kernel would take a new one at each change
 			number = &expr.Hash{SourceRegister: reg, DestRegister: reg, Length: 4, Modulus: n, Seed: 1}
 			text, source = "by source", append(source, loadAddr(true, true))
@@ -255,8 +268,10 @@ func (l Listener) compile() (rules []rule) {
 			rule{text: fmt.Sprintf("one of %d, %s", n, text), exprs: append(source, number, storeMark())})
 	}
 	for k, to := range l.Targets {
-		rules = append(rules, rule{text: fmt.Sprintf("%d to %s", k, to), exprs: match{
-			loadMeta(expr.MetaKeyMARK), equal(native32(uint32(k))),
+		rules = append(rules, rule{text: fmt.Sprintf("below %d to %s", ends[k], to), exprs: match{
+			loadMeta(expr.MetaKeyMARK),
+			&expr.Byteorder{SourceRegister: reg, DestRegister: reg, Op: expr.ByteorderHton, Len: 4, Size: 4},
+			&expr.Cmp{Op: expr.CmpOpLt, Register: reg, Data: binary.BigEndian.AppendUint32(nil, ends[k])},
 			&expr.Immediate{Register: 1, Data: to.Addr().AsSlice()},
 			&expr.Immediate{Register: 2, Data: port(int(to.Port()))},
 			&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: 1, RegProtoMin: 2}}})

@@ -67,6 +67,10 @@ func compileBase(f Firewall, slots int) desiredObjects {
 		forwardChains(slots), senderChains(f, slots), gatewayChains(f), []chain{localChain(f), routerICMPChain()})}
 	if f.EndpointPort != 0 {
 		u.chains = append(u.chains, endpointChains(f.EndpointPort)...)
+		u.sets = append(u.sets, object{inet, endpointAddrs})
+		for _, a := range f.Endpoints {
+			u.elements = append(u.elements, element{object{inet, endpointAddrs}, string(a.AsSlice()), ""})
+		}
 	}
 	if f.hasIPv6() {
 		u.chains = append(u.chains, onLinkChains()...)
@@ -231,7 +235,8 @@ func localChain(f Firewall) chain {
 		tooFast("UDP", protocol(UDP)), tooFast("new TCP", protocol(TCP), tracked(expr.CtStateBitNEW)),
 	}
 	if f.EndpointPort != 0 {
-		local = append(local, verdict("to the endpoint", jump("endpoint"), ofEndpoint(false)))
+		local = append(local, verdict("to the endpoint", jump("endpoint"), ofEndpoint(false)),
+			verdict("to @"+endpointAddrs, jump("endpoint"), inSet(endpointAddrs, true, false)))
 	}
 	local = append(local,
 		accepts("DHCP", ipv4(), toPort(UDP, 67), fromPort(68)),

@@ -145,6 +145,9 @@ func (b *batch) send(t *Table) error {
 	}
 
 	for _, o := range b.newSets {
+		if kindOf(o.name) == timeoutSets {
+			addTimeout(conn, tables[o.family], o.name)
+		}
 		if err := conn.AddSet(set(o), nil); err != nil {
 			return fmt.Errorf("set %s: %w", o.name, err)
 		}
@@ -192,6 +195,9 @@ func (b *batch) send(t *Table) error {
 	}
 	for _, o := range b.delSets {
 		conn.DelSet(set(o))
+		if kindOf(o.name) == timeoutSets {
+			conn.DeleteObject(timeoutObject(tables[o.family], o.name))
+		}
 	}
 	for _, o := range b.delChains {
 		conn.DelChain(ref(o))
@@ -231,7 +237,7 @@ func eachSlice(o object, elements map[string]string, f func([]nftables.SetElemen
 
 // kindOf returns the name of a set without the number or generation at its end, if it has one.
 func kindOf(set string) string {
-	for _, kind := range []string{groupsOf, outgoing, incoming, flowSets, balancerMaps, offloadMaps} {
+	for _, kind := range []string{groupsOf, outgoing, incoming, flowSets, balancerMaps, offloadMaps, timeoutSets} {
 		if strings.HasPrefix(set, kind) {
 			return kind
 		}
@@ -253,7 +259,7 @@ func shape(o object) *nftables.Set {
 		s.IsMap, s.KeyType, s.DataType = true, nftables.TypeEtherAddr, nftables.TypeMark
 	case endpointSubnets:
 		s.KeyType = nftables.TypeMark
-	case routers, logged:
+	case routers, logged, timeoutSets:
 		s.KeyType = nftables.TypeIFName
 	case flowSets:
 		s.KeyType, s.Dynamic, s.Size = nftables.TypeIFName, true, MaxFlows

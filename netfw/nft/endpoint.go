@@ -18,6 +18,9 @@ var (
 	TimeAddr     = netip.AddrFrom4([4]byte{169, 254, 169, 123})
 )
 
+// endpointAddrs is the set of Firewall.Endpoints.
+const endpointAddrs = "endpoint_addresses"
+
 func ofEndpoint(source bool) match { return within(netip.PrefixFrom(EndpointAddr, 32), source) }
 
 // endpointChains returns the chains for packets to the endpoint. The router itself receives them, so the forward hook
@@ -29,6 +32,7 @@ func endpointChains(port int) []chain {
 			drops("broken", tracked(expr.CtStateBitINVALID)), overLimit(expr.MetaKeyIIFNAME),
 			verdict("the sender first", jump("sender"), tracked(expr.CtStateBitNEW)),
 			verdict("count for the sender", jump(acceptOut)),
+			verdict("to @"+endpointAddrs, jump("endpoint_port"), inSet(endpointAddrs, true, false)),
 			verdict("with an address to leave as", jump("endpoint_port"), ipv4(),
 				match{loadAddr(true, true), mapped(sourceNAT)}),
 			verdict("in one of @"+endpointSubnets, jump("endpoint_port"), match{
@@ -38,7 +42,8 @@ func endpointChains(port int) []chain {
 		regular("endpoint_port", accepts("replies", established()),
 			accepts("port "+strconv.Itoa(port), toPort(TCP, port))),
 		filter("from_router", nftables.ChainHookOutput, 0, nftables.ChainPolicyAccept,
-			verdict("from the endpoint", jump("from_endpoint"), ofEndpoint(true))),
+			verdict("from the endpoint", jump("from_endpoint"), ofEndpoint(true)),
+			verdict("from @"+endpointAddrs, jump("from_endpoint"), inSet(endpointAddrs, true, true))),
 		regular("from_endpoint", bySubnet(expr.MetaKeyOIFNAME, subnetIn),
 			verdict("count for the receiver", jump(acceptIn))),
 	}

@@ -33,6 +33,7 @@ type Firewall struct {
 	Metadata bool
 	// EndpointPort is the TCP port of the API endpoint at EndpointAddr. 0 means that there is none.
 	EndpointPort int
+	Endpoints    []netip.Addr // further addresses of the API endpoint, in Blocks; they need no route
 	Groups       []Group
 	Taps         []Tap
 	Policy
@@ -61,6 +62,7 @@ type Tap struct {
 	FlowLog   bool   // count its packets for Flows
 	// NATGateway says that the guest is a NAT gateway, whose connections may be offloaded.
 	NATGateway bool
+	Timeouts   Timeouts // for the connections that begin from now on
 }
 
 // Translation is an address of a tap and its translation.

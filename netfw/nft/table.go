@@ -161,11 +161,12 @@ func (t *Table) changes(f Firewall) (*plan, []error) {
 	if b := t.mu.base; b == nil || b.Uplink != f.Uplink || b.Overlay != f.Overlay || b.Metadata != f.Metadata ||
 		b.EndpointPort != f.EndpointPort || (len(b.Balancers) > 0) != (len(f.Balancers) > 0) ||
 		!slices.Equal(b.DNS, f.DNS) || !slices.Equal(b.Blocks, f.Blocks) || t.mu.slots != slots ||
-		!slices.Equal(t.mu.gateways, gateways) {
+		!slices.Equal(t.mu.gateways, gateways) || !slices.Equal(b.Endpoints, f.Endpoints) {
 		u := compileBase(f, slots)
 		base := Firewall{
 			Uplink: f.Uplink, Overlay: f.Overlay, Metadata: f.Metadata, DNS: slices.Clone(f.DNS),
 			Blocks: slices.Clone(f.Blocks), EndpointPort: f.EndpointPort, Balancers: f.Balancers,
+			Endpoints: slices.Clone(f.Endpoints),
 		}
 		p.changes = append(p.changes, change{"base", &u, func() {
 			t.mu.base, t.mu.slots, t.mu.gateways = &base, slots, gateways
@@ -174,6 +175,7 @@ func (t *Table) changes(f Firewall) (*plan, []error) {
 	removals := t.policyChanges(p, f.Policy)
 	errs := t.groupChanges(p, f.Groups)
 	errs = append(errs, t.tapChanges(p, f.Taps)...)
+	t.timeoutChanges(p, f.Taps)
 	t.peerChanges(p, f.Peers)
 	t.balancerChanges(p, f.Balancers)
 	// Delete taps before groups, because their elements refer to the groups' chains.

@@ -141,3 +141,9 @@ type NATCounters struct {
 	Attempts                 uint64 // to begin a connection
 	Dropped                  uint64 // packets
 }
+
+// Timeouts holds the seconds after which an idle connection is no longer tracked. Zeros mean the kernel's times.
+type Timeouts struct {
+	TCP            int // of an established connection
+	UDP, UDPStream int // without and with packets in both directions; both are set, or neither
+}

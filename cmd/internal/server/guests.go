@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/dns"
 	"github.com/aureole-cloud/aureole/netfw/imds"
@@ -49,7 +50,7 @@ func (s *Server) guestEndpointPort() uint16 {
 // certificateNames returns the further names for a self-signed certificate.
 func (s *Server) certificateNames() []string {
 	if host := s.guestEndpointHost(); host != "" {
-		return append(slices.Clone(s.cfg.TLSNames), host)
+		return append(slices.Clone(s.cfg.TLSNames), host, "*"+network.EndpointDomain)
 	}
 	return s.cfg.TLSNames
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/tlscert"
 	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/host/agent"
 	"github.com/aureole-cloud/aureole/core/host/hostaccess"
 	"github.com/aureole-cloud/aureole/core/host/hostapi"
@@ -70,7 +71,7 @@ func (s *Server) serveHosts(ctx context.Context) error {
 
 // issueCertificate certifies only names that lead to the calling host, or to the host of the client itself.
 func (s *Server) issueCertificate(from netip.Addr, r *cluster.CertificateRequest) (c cluster.Certificate, err error) {
-	allowed := []string{"localhost", "*.localhost", netfw.EndpointAddr().String()}
+	allowed := []string{"localhost", "*.localhost", netfw.EndpointAddr().String(), "*" + network.EndpointDomain}
 	if name := s.cfg.GuestEndpoint; name != "on" && name != "off" {
 		allowed = append(allowed, name, "*."+name)
 	}

@@ -63,6 +63,14 @@ func TestInterfaceEndpointLeadsOnlyToItsService(t *testing.T) {
 		check("with a closed group", public, 403)
 		r.ec2("ModifyVpcEndpoint", "VpcEndpointId=%s&AddSecurityGroupId.1=%s", id, group)
 		check("with an open group", private, 200)
+		r.ec2("ModifyVpcEndpoint", "VpcEndpointId=%s&PrivateDnsEnabled=false", id)
+		check("without private DNS", private, 403)
+		for at, want := range map[string]int{id: 200, origin.Endpoint: 403} {
+			direct := origin
+			direct.Endpoint, direct.Direct = at, true
+			check("at the address of "+at, fromGuest(t, s.running, r.Target, direct), want)
+		}
+		r.ec2("ModifyVpcEndpoint", "VpcEndpointId=%s&PrivateDnsEnabled=true", id)
 		r.ec2("CreateNetworkAclEntry",
 			"NetworkAclId=%s&RuleNumber=1&Egress=true&Protocol=-1&RuleAction=deny&CidrBlock=%s/32", acl, address)
 		check("with a closed ACL", private, 403)
@@ -84,4 +92,36 @@ func TestInterfaceEndpointLeadsOnlyToItsService(t *testing.T) {
 	r.ec2("DeleteVpcEndpoints", "VpcEndpointId.1=%s", origin.Endpoint)
 	r.ec2("DeleteSecurityGroup", "GroupId=%s", closed)
 	r.ec2("DeleteSubnet", "SubnetId=%s", subnet)
+}
+
+func TestEndpointPolicyLimitsWebIdentities(t *testing.T) {
+	c := settings(t.TempDir())
+	c.EgressAddresses = []string{"127.0.0.0/8"}
+	s := startCloud(t, c)
+	r := s.newResident("alice", 1)
+	issuer, idToken := startProvider(t)
+	provider := r.must(tenant.Query("iam", "CreateOpenIDConnectProvider", "Url=%s&ClientIDList.member.1=console",
+		issuer)).Text("OpenIDConnectProviderArn")
+	role := r.must(tenant.Query("iam", "CreateRole", `RoleName=federated&AssumeRolePolicyDocument={"Statement":`+
+		`{"Effect":"Allow","Action":"sts:*","Principal":{"Federated":%q}}}`, provider)).Text("Arn")
+	i := r.must(tenant.Query("ec2", "DescribeInstances", ""))
+	origin := netfw.Origin{Network: i.Text("vpcId"), Interface: i.Text("networkInterfaceId"),
+		Private: netip.MustParseAddr(i.Text("privateIpAddress"))}
+	group := r.must(tenant.Query("ec2", "CreateSecurityGroup", "VpcId=%s&GroupName=https&GroupDescription=d",
+		origin.Network)).Text("groupId")
+	r.ec2("AuthorizeSecurityGroupIngress", "GroupId=%s&IpProtocol=-1&CidrIp=0.0.0.0/0", group)
+	origin.Endpoint = r.must(tenant.Query("ec2", "CreateVpcEndpoint",
+		"VpcEndpointType=Interface&ServiceName=com.amazonaws.us-east-1.sts&VpcId=%s&SubnetId.1=%s&SecurityGroupId.1=%s",
+		origin.Network, i.Text("subnetId"), group)).Text("vpcEndpointId")
+	guest := fromGuest(t, s.running, r.Target, origin)
+	for allowed, want := range map[string]int{role: 200, role + "2": 403} {
+		r.ec2("ModifyVpcEndpoint", `VpcEndpointId=%s&PolicyDocument={"Statement":`+
+			`{"Effect":"Allow","Principal":"*","Action":"sts:*","Resource":%q}}`, origin.Endpoint, allowed)
+		unsigned := tenant.Query("sts", "AssumeRoleWithWebIdentity",
+			"RoleArn=%s&RoleSessionName=ann&WebIdentityToken=%s", role, idToken("")).Request
+		unsigned.Host = guest.Host()
+		if got := testutil.MustGet(guest.Send(&unsigned))(t); got.Status != want {
+			t.Errorf("with a policy for %s, the call returned %d %.300s, want %d", allowed, got.Status, got.Body, want)
+		}
+	}
 }

@@ -31,7 +31,7 @@ func (l vpcListener) Accept() (net.Conn, error) {
 	from := c.(interface{ Origin() netfw.Origin }).Origin()
 	return vpcConn{c, &iam.VPCClient{
 		TCPAddr: c.RemoteAddr().(*net.TCPAddr), HasPublic: from.Public.IsValid(), VPC: from.Network,
-		Endpoint: from.Endpoint, Interface: from.Interface, Private: from.Private,
+		Endpoint: from.Endpoint, Interface: from.Interface, Private: from.Private, Direct: from.Direct,
 	}}, nil
 }
 
@@ -49,13 +49,19 @@ func (s *Server) routeGuest(guest iam.VPCClient, service string) (_ *iam.VPCClie
 		return &guest, "The network interface of this connection cannot be found."
 	}
 	defer nets.Release()
-	id, admitted := nets.InterfaceEndpoint(nic, netip.AddrPortFrom(guest.Private, uint16(guest.Port)), service)
+	direct := ""
+	if guest.Direct {
+		direct = guest.Endpoint
+	}
+	id, admitted := nets.InterfaceEndpoint(nic, netip.AddrPortFrom(guest.Private, uint16(guest.Port)), service, direct)
 	switch ofSubnet := nets.Endpoint(guest.Endpoint); {
 	case id != "":
 		if guest.Endpoint = id; !admitted {
 			return &guest, "The security groups or the network ACLs of the VPC endpoint " + id +
 				" do not admit this address to port 443."
 		}
+	case guest.Direct:
+		return &guest, "The VPC endpoint at this address does not lead to this service."
 	case service == "s3" && (ofSubnet == nil || ofSubnet.Service == ""): // a deleted gateway endpoint allows nothing
 	case guest.HasPublic:
 		guest.Endpoint = ""

@@ -52,8 +52,12 @@ func Translate(nets *network.Service, d *network.DesiredVPC, old *Plan) *Plan {
 	p := &Plan{Desired: *d, Network: netfw.Network{
 		ID: d.VPC.ID, Account: d.VPC.Account, Domain: nets.PrivateDomain(), NoDNS: !d.VPC.DNSSupport, VNI: d.VNI,
 		CIDRs: d.VPC.Blocks(), ACLs: map[string]netfw.ACL{}, Routes: map[string]netfw.RouteTable{},
-		DHCP: translateDHCP(d.DHCP), InterfaceEndpoint: d.InterfaceEndpoint,
+		DHCP: translateDHCP(d.DHCP), InterfaceEndpoint: d.InterfaceEndpoint, Endpoints: d.Endpoints,
 	}}
+	for _, a := range slices.SortedFunc(maps.Keys(d.Endpoints), netip.Addr.Compare) {
+		p.Network.Records = append(p.Network.Records,
+			netfw.Record{Name: d.Endpoints[a] + network.EndpointDomain, Addresses: []netip.Addr{a}})
+	}
 	for _, c := range d.VPC.IPv6 {
 		p.Network.CIDRs = append(p.Network.CIDRs, c.CIDR)
 	}
@@ -354,7 +358,7 @@ func addResourceName(n *netfw.Network, e *network.Interface) {
 func translateInterface(nets *network.Service, e *network.Interface, v *network.VPC) netfw.Interface {
 	mac, _ := net.ParseMAC(e.MAC) // Apply refuses an interface without one
 	i := netfw.Interface{ID: e.ID, MAC: mac, Subnet: e.Subnet, Groups: e.Groups, AnySource: !e.SourceDestCheck,
-		Addresses: translateAddresses(nets, e, v)}
+		Addresses: translateAddresses(nets, e, v), Timeouts: netfw.Timeouts(e.Tracking.InForce())}
 	if e.NATGateway != "" {
 		i.NATGateway, i.Instance, i.Groups = true, e.NATGateway, []string{natGroup}
 	}

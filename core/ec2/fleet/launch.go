@@ -56,7 +56,7 @@ func (s *Service) tryChoices(ctx context.Context, f *Fleet) (failure error) {
 	if err := s.pin(ctx, f.Account, &plan, f); err != nil {
 		return err
 	}
-	choices, err := s.cfg.Launch.Choices(ctx, f.Account, plan)
+	choices, err := s.cfg.Launch.Choices(ctx, caller.Principal, plan)
 	if err != nil {
 		return err
 	}

@@ -93,7 +93,7 @@ func (s *Service) check(ctx context.Context, caller ec2policy.Caller, spec *Spec
 	if spec.ReplaceUnhealthy && !spec.Maintain {
 		return records.InvalidCombinationf("ReplaceUnhealthyInstances needs a fleet of the type maintain.")
 	}
-	choices, err := s.cfg.Launch.Choices(ctx, caller.AccountID, spec.Plan)
+	choices, err := s.cfg.Launch.Choices(ctx, caller.Principal, spec.Plan)
 	if err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ type Fleet struct {
 // failure is a refusal by policies, or one that no other choice would avoid. The caller stores the fleet.
 func (s *Service) RunFleet(ctx context.Context, r FleetRequest) (*Fleet, error) {
 	account := r.Caller.AccountID
-	choices, err := s.Choices(ctx, account, r.Plan)
+	choices, err := s.Choices(ctx, r.Caller.Principal, r.Plan)
 	if err != nil {
 		return nil, err
 	}

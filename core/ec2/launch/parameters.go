@@ -76,7 +76,8 @@ func merge(base, over Parameters, keys map[string]string) Parameters {
 		switch items := member.Items(); {
 		case keys[name] != "" && items != nil:
 			member = mergeItems(members[name].Items(), items, keys[name], keys)
-		case !scalar && items == nil && name != "IamInstanceProfile": // a profile's name replaces another profile's ARN
+		case name == "IamInstanceProfile", name == "CapacityReservationSpecification": // their members are alternatives
+		case !scalar && items == nil:
 			member = merge(members[name], member, keys)
 		}
 		members[name] = member

@@ -99,6 +99,7 @@ func readInterface(r *reader, total int) compute.InterfaceRequest {
 			Subnet: r.text("SubnetId"), Groups: r.texts("SecurityGroupId"), Description: r.text("Description"),
 			AutoPublic: r.optionalBool("AssociatePublicIpAddress"), SecondaryN: r.int("SecondaryPrivateIpAddressCount"),
 			Extra: readExtraAddresses(r, "Ipv6Addresses"), PrimaryIPv6: r.bool("PrimaryIpv6"),
+			Tracking: readTracking(r.member("ConnectionTrackingSpecification")),
 		},
 	}
 	if n.AutoPublic != nil && (n.Existing != "" || total > 1) {
@@ -107,7 +108,7 @@ func readInterface(r *reader, total int) compute.InterfaceRequest {
 	}
 	if n.Existing != "" {
 		if r.has("PrivateIpAddress", "PrivateIpAddresses") || n.Subnet != "" || len(n.Groups) > 0 ||
-			!n.Extra.Empty() || n.PrimaryIPv6 {
+			!n.Extra.Empty() || n.PrimaryIPv6 || !n.Tracking.IsZero() {
 			r.fail(invalidCombination(
 				"A network interface may not specify both a network interface ID and a subnet, a group or an address"))
 		}
@@ -150,15 +151,19 @@ func readExtraAddresses(r *reader, addresses string) network.ExtraAddresses {
 	return x
 }
 
+func readTracking(r *reader) network.Tracking {
+	t, err := network.NewTracking(r.optionalInt("TcpEstablishedTimeout"), r.optionalInt("UdpTimeout"),
+		r.optionalInt("UdpStreamTimeout"))
+	r.fail(err)
+	return t
+}
+
 func refuseUnsupportedInterface(r *reader) {
 	r.allow("NetworkCardIndex", "0")
 	r.allow("AssociateCarrierIpAddress", "false")
 	express := r.member("EnaSrdSpecification")
 	express.allow("EnaSrdEnabled", "false")
 	express.member("EnaSrdUdpSpecification").allow("EnaSrdUdpEnabled", "false")
-	if r.has("ConnectionTrackingSpecification") {
-		r.fail(unsupported("A ConnectionTrackingSpecification is not supported: the times of the host apply."))
-	}
 	if kind := cmp.Or(r.text("InterfaceType"), "interface"); kind != "interface" {
 		r.fail(unsupported("Interfaces of type %s are not built.", errs.Clip(kind)))
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/ec2/compute"
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
 const (
@@ -116,9 +117,11 @@ type Choice struct {
 }
 
 // Choices returns each template of a plan with each of its overrides, for the versions that the plan names now.
-func (s *Service) Choices(ctx context.Context, account string, plan Plan) (all []Choice, _ error) {
+func (s *Service) Choices(ctx context.Context, who iam.Principal, plan Plan) (all []Choice, _ error) {
+	account := who.AccountID
 	for _, t := range plan.Templates {
 		base := Choice{common: plan.Common}
+		var template Parameters
 		if t.ID != "" {
 			t.Specification = Parameters{"LaunchTemplateId": t.ID, "Version": t.Specification["Version"]}
 		}
@@ -128,7 +131,7 @@ func (s *Service) Choices(ctx context.Context, account string, plan Plan) (all [
 				return nil, err
 			}
 			base.TemplateID, base.Version = id, strconv.FormatInt(version.Number, 10)
-			base.instanceType = version.Parameters["InstanceType"]
+			template, base.instanceType = version.Parameters, version.Parameters["InstanceType"]
 		}
 		if len(t.Overrides) == 0 {
 			t.Overrides = []Parameters{{}}
@@ -137,7 +140,11 @@ func (s *Service) Choices(ctx context.Context, account string, plan Plan) (all [
 			return nil, invalidValue(
 				"Value ( %d ) for parameter overrides is invalid. Expecting a value less than %d.", n, MaxChoices)
 		}
-		for _, overrides := range t.Overrides {
+		typed, err := s.selectTypes(ctx, who, template, t.Overrides, MaxChoices-len(all))
+		if err != nil {
+			return nil, err
+		}
+		for _, overrides := range typed {
 			base.Pool = len(all)
 			c, err := s.withOverrides(base, overrides)
 			if err != nil {

@@ -1,6 +1,7 @@
 package launch
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 
@@ -8,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// Requirements returns the InstanceRequirements among the parameters of a template, or nil.
+// Requirements returns the InstanceRequirements among the parameters of a template or an override, or nil.
 func (p Parameters) Requirements() *instancetype.Requirements {
 	r := newReader(p).member("InstanceRequirements")
 	if r.members == nil {
@@ -23,6 +24,7 @@ func (p Parameters) Requirements() *instancetype.Requirements {
 		}
 		return b
 	}
+	texts := func(name string) []string { return append(r.texts(name), r.texts(name+"Set")...) } // as in Spot Fleets
 	return &instancetype.Requirements{
 		VCpuCount:                 bounds("VCpuCount"),
 		MemoryMiB:                 bounds("MemoryMiB"),
@@ -32,13 +34,13 @@ func (p Parameters) Requirements() *instancetype.Requirements {
 		TotalLocalStorageGB:       bounds("TotalLocalStorageGB"),
 		AcceleratorCount:          bounds("AcceleratorCount"),
 		AcceleratorTotalMemoryMiB: bounds("AcceleratorTotalMemoryMiB"),
-		AllowedInstanceTypes:      r.texts("AllowedInstanceType"),
-		ExcludedInstanceTypes:     r.texts("ExcludedInstanceType"),
-		CPUManufacturers:          r.texts("CpuManufacturer"),
-		InstanceGenerations:       r.texts("InstanceGeneration"),
-		AcceleratorTypes:          r.texts("AcceleratorType"),
-		AcceleratorManufacturers:  r.texts("AcceleratorManufacturer"),
-		AcceleratorNames:          r.texts("AcceleratorName"),
+		AllowedInstanceTypes:      texts("AllowedInstanceType"),
+		ExcludedInstanceTypes:     texts("ExcludedInstanceType"),
+		CPUManufacturers:          texts("CpuManufacturer"),
+		InstanceGenerations:       texts("InstanceGeneration"),
+		AcceleratorTypes:          texts("AcceleratorType"),
+		AcceleratorManufacturers:  texts("AcceleratorManufacturer"),
+		AcceleratorNames:          texts("AcceleratorName"),
 		BurstablePerformance:      r.text("BurstablePerformance"),
 		BareMetal:                 r.text("BareMetal"),
 		LocalStorage:              r.text("LocalStorage"),
@@ -61,4 +63,46 @@ func (s *Service) MatchingTypes(
 		return nil, err
 	}
 	return s.cfg.Types.Matching(r, found.Architecture), nil
+}
+
+// CheckRequirements refuses the InstanceRequirements by which no type can be chosen here.
+func (p Parameters) CheckRequirements() error {
+	r := newReader(p).member("InstanceRequirements")
+	if r.has("BaselinePerformanceFactors") || r.bool("RequireEncryptionInTransit") {
+		return unsupported("BaselinePerformanceFactors and RequireEncryptionInTransit are not supported.")
+	}
+	return nil
+}
+
+// maxSelected is how many types a fleet tries for one set of requirements.
+const maxSelected = 8
+
+// selectTypes replaces each override that has requirements, or whose template has, by overrides with the smallest types
+// that meet them. room is the number of overrides that the result may have.
+func (s *Service) selectTypes(
+	ctx context.Context, who iam.Principal, template Parameters, overrides []Parameters, room int,
+) (all []Parameters, _ error) {
+	ofTemplate := template.Requirements()
+	for _, o := range overrides {
+		wanted, source := o.Requirements(), o
+		switch {
+		case wanted != nil && o["InstanceType"] != "":
+			return nil, invalidCombination("Specify either InstanceType or InstanceRequirements.")
+		case o["InstanceType"] != "" || wanted == nil && ofTemplate == nil:
+			all = append(all, o)
+			continue
+		case wanted == nil:
+			wanted, source = ofTemplate, template
+		}
+		types, err := s.MatchingTypes(ctx, who, cmp.Or(o["ImageId"], template["ImageId"]), wanted)
+		if err = cmp.Or(source.CheckRequirements(), err); err != nil || len(types) == 0 {
+			return nil, cmp.Or(err, invalidValue("No instance type meets the InstanceRequirements."))
+		}
+		for _, t := range types[:min(len(types), maxSelected, room/len(overrides))] {
+			typed := o.Override(Parameters{"InstanceType": t.Name})
+			typed.Take("InstanceRequirements")
+			all = append(all, typed)
+		}
+	}
+	return all, nil
 }

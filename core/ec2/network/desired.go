@@ -33,7 +33,8 @@ type DesiredVPC struct {
 	Peerings   []DesiredPeering
 	FlowLogs   []*FlowLog // that cover any of Interfaces
 
-	InterfaceEndpoint string // the id of the oldest one that has an interface, if any
+	InterfaceEndpoint string                // the id of the oldest one that has an interface, if any
+	Endpoints         map[netip.Addr]string // the ids of all interface endpoints, by their addresses
 }
 
 // DesiredPeering is an active peering, as one of its VPCs sees it.
@@ -103,6 +104,7 @@ func (d *DesiredVPC) SameShape(o *DesiredVPC) bool {
 // Same reports whether d and o are equal: they were derived from the same records.
 func (d *DesiredVPC) Same(o *DesiredVPC) bool {
 	return d.SameShape(o) && slices.Equal(d.Interfaces, o.Interfaces) && d.VNI == o.VNI &&
+		maps.Equal(d.Endpoints, o.Endpoints) &&
 		slices.Equal(d.FlowLogs, o.FlowLogs) && d.InterfaceEndpoint == o.InterfaceEndpoint &&
 		slices.Equal(d.Remote, o.Remote) && slices.EqualFunc(d.Peerings, o.Peerings, DesiredPeering.Same) &&
 		slices.EqualFunc(d.Groups, o.Groups, func(a, b DesiredGroup) bool {
@@ -160,7 +162,7 @@ func (s *Service) desired(byVPC map[string][]slot, vpcs iter.Seq[string], record
 		}
 		v.Subnets, v.Peerings = st.desiredSubnets(vpc), st.desiredPeerings(vpc.ID, byVPC)
 		v.Groups, v.FlowLogs = st.desiredGroups(&v), st.desiredFlowLogs(&v)
-		v.InterfaceEndpoint = st.oldestInterfaceEndpoint(vpc)
+		v.InterfaceEndpoint, v.Endpoints = st.oldestInterfaceEndpoint(vpc), st.endpointAddresses(vpc)
 		d.VPCs = append(d.VPCs, v)
 	}
 	return d

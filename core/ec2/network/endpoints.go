@@ -66,9 +66,6 @@ func (s *Service) CreateEndpoint(
 			ID: ids.New(ids.VPCEndpoint), Account: account, VPC: vpc, Policy: FullAccessPolicy, Created: tx.now,
 			Service: c.Service,
 		}
-		if err := tx.checkOnlyEndpoint(e); err != nil {
-			return "", err
-		}
 		tx.use(vpc, 1)
 		create(tx, st.endpoints, e.ID, e)
 		tx.tag(e.ID, tagged)

@@ -5,10 +5,15 @@ import (
 	"slices"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 )
 
-// All services have one address in a VPC, so only a request tells which interface endpoint it is for. Hosts therefore
-// let all guests connect, and the node that serves a request applies the groups and ACLs of the endpoint's interfaces.
+// With private DNS, all services have one address in a VPC, so only a request tells which interface endpoint it is for.
+// Hosts therefore let all guests connect, there and at the addresses of the endpoints' interfaces. The node that serves
+// a request applies the groups and ACLs of those interfaces.
+
+// EndpointDomain follows the id in the DNS name of an interface endpoint.
+const EndpointDomain = ".vpce.internal"
 
 // EndpointRequester is the requester of the interfaces of endpoints.
 const EndpointRequester = "amazon-vpce"
@@ -19,20 +24,22 @@ const endpointPort = 443
 // EndpointServices returns the signing names of the services that can have interface endpoints.
 func EndpointServices() []string {
 	return []string{
+		"ec2messages", "ssmmessages", // lead nowhere, but modules create them beside that of ssm
+
 		"acm", "autoscaling", "cloudtrail", "dlm", "ebs", "ec2", "elasticloadbalancing", "iam", "kms", "monitoring",
 		"organizations", "rbin", "s3", "ssm", "sts", "tagging",
 	}
 }
 
-// checkOnlyEndpoint refuses a new interface endpoint whose VPC has one for the same service.
+// checkOnlyEndpoint refuses an interface endpoint with private DNS whose VPC has another for the same service.
 func (tx *Tx) checkOnlyEndpoint(e *Endpoint) error {
-	if e.Service == "" {
+	if e.NoPrivateDNS {
 		return nil
 	}
 	st := tx.state()
 	update(tx, st.vpcs, e.VPC, new(*read(tx, st.vpcs, e.VPC))) // so that two such commits conflict
 	for _, other := range recordsOf(st.endpoints, e.Account) {
-		if other.VPC == e.VPC && other.Service == e.Service {
+		if other.VPC == e.VPC && other.Service == e.Service && other.ID != e.ID && !other.NoPrivateDNS {
 			return errs.New(errs.Invalid, "InvalidParameter",
 				"private-dns-enabled cannot be set because %s already has the DNS domain in the VPC.", other.ID)
 		}
@@ -44,8 +51,9 @@ func (tx *Tx) changeInterfaceEndpoint(e Endpoint, c EndpointChange) error {
 	if len(c.AddTables)+len(c.RemoveTables) > 0 {
 		return errs.New(errs.Invalid, "InvalidParameter", "Only a gateway endpoint has route tables.")
 	}
-	if c.PrivateDNS != nil && !*c.PrivateDNS {
-		return unsupported("An interface endpoint needs PrivateDnsEnabled, because it has no DNS name of its own here.")
+	e.NoPrivateDNS = !opt.Or(c.PrivateDNS, !e.NoPrivateDNS)
+	if err := tx.checkOnlyEndpoint(&e); err != nil {
+		return err
 	}
 	kept := slices.DeleteFunc(slices.Clone(e.Groups), func(g string) bool { return slices.Contains(c.RemoveGroups, g) })
 	groups, err := tx.groupsFor(&Subnet{ID: "of " + e.ID, VPC: e.VPC}, append(kept, c.AddGroups...), nil)
@@ -126,13 +134,30 @@ func (st *state) oldestInterfaceEndpoint(vpc *VPC) string {
 	return oldest.ID
 }
 
+// endpointAddresses returns the ids of a VPC's interface endpoints by their addresses.
+func (st *state) endpointAddresses(vpc *VPC) map[netip.Addr]string {
+	all := map[netip.Addr]string{}
+	for _, e := range recordsOf(st.endpoints, vpc.Account) {
+		for _, id := range e.Interfaces {
+			if nic := orZero(st.interfaces, id); nic.VPC == vpc.ID {
+				all[nic.Addresses[0].Private] = e.ID
+			}
+		}
+	}
+	return all
+}
+
 // InterfaceEndpoint returns the id of the endpoint that takes a guest's requests to a service, or "". admitted reports
-// whether the groups and the ACL of one of the endpoint's interfaces let the guest's connection pass.
-func (a *Account) InterfaceEndpoint(guest *Interface, from netip.AddrPort, service string) (id string, admitted bool) {
+// whether the groups and the ACL of one of the endpoint's interfaces let the guest's connection pass. direct is the
+// endpoint to whose own address the guest has connected, or "".
+func (a *Account) InterfaceEndpoint(
+	guest *Interface, from netip.AddrPort, service, direct string,
+) (id string, admitted bool) {
 	st := a.rlock()
 	defer a.runlock()
 	for _, e := range recordsOf(st.endpoints, a.id) {
-		if e.VPC != guest.VPC || e.Service != service || len(e.Interfaces) == 0 {
+		chosen := e.ID == direct || direct == "" && !e.NoPrivateDNS
+		if !chosen || e.VPC != guest.VPC || e.Service != service || len(e.Interfaces) == 0 {
 			continue
 		}
 		return e.ID, st.groupsAdmit(e, guest, from.Addr()) && slices.ContainsFunc(e.Interfaces, func(id string) bool {

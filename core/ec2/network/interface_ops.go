@@ -66,7 +66,8 @@ type InterfaceChange struct {
 	Description         *string
 	SourceDestCheck     *bool
 	PrimaryIPv6         *bool
-	Attachment          string // required with DeleteOnTermination
+	Tracking            Tracking // zeros change nothing
+	Attachment          string   // required with DeleteOnTermination
 	DeleteOnTermination *bool
 }
 
@@ -90,6 +91,7 @@ func (s *Service) ModifyInterface(ctx context.Context, account, id string, ch In
 			c.Description = *ch.Description
 		}
 		set(&c.SourceDestCheck, ch.SourceDestCheck)
+		c.Tracking = ch.Tracking.Or(c.Tracking)
 		if err := c.setPrimaryIPv6(*cmp.Or(ch.PrimaryIPv6, &c.PrimaryIPv6)); err != nil {
 			return err
 		}

@@ -20,6 +20,7 @@ type InterfaceSpec struct {
 	SecondaryN  int          // number of secondary addresses to choose
 	Extra       ExtraAddresses
 	PrimaryIPv6 bool
+	Tracking    Tracking
 	Description string
 	Requester   string // the requester id; empty for the interfaces that a launch makes
 	// AutoPublic says whether the interface gets a public address while its instance runs. Nil means that the subnet's

@@ -43,6 +43,7 @@ func (tx *Tx) createInterfaceRows(sub *Subnet, groups []string, spec InterfaceSp
 	nic := &Interface{
 		ID: ids.New(ids.NetworkInterface), Account: tx.account, VPC: sub.VPC, Subnet: sub.ID, Zone: sub.Zone,
 		MAC: newMAC(), Description: spec.Description, Groups: groups, SourceDestCheck: !spec.NoSrcCheck,
+		Tracking:   spec.Tracking,
 		AutoPublic: sub.MapPublicIP, Created: tx.now,
 		Requester: spec.Requester,
 	}

@@ -84,7 +84,15 @@ type Interface struct {
 	Attachment       *Attachment    `msg:"at"` // nil if it is not attached
 	Created          time.Time      `msg:"t"`
 
-	PrimaryIPv6 bool `msg:"k6,omitempty"` // the first IPv6 address cannot be unassigned
+	PrimaryIPv6 bool     `msg:"k6,omitempty"` // the first IPv6 address cannot be unassigned
+	Tracking    Tracking `msg:"ct,omitzero"`
+}
+
+// Tracking holds the seconds after which security groups forget an idle connection. 0 means the default.
+type Tracking struct {
+	TCP       int `msg:"t,omitempty"`
+	UDP       int `msg:"u,omitempty"`
+	UDPStream int `msg:"s,omitempty"`
 }
 
 // Address is a private address of an interface and the public address that it is translated to.
@@ -246,6 +254,8 @@ type Endpoint struct {
 	Interfaces []string `msg:"e,omitempty"` // at most one in each zone
 	Groups     []string `msg:"g,omitempty"`
 	RecordType string   `msg:"r,omitempty"` // DnsRecordIpType, if it was given
+
+	NoPrivateDNS bool `msg:"n,omitempty"` // guests reach the interface endpoint only at its own name and addresses
 }
 
 // PrefixList is the current version of a managed prefix list.

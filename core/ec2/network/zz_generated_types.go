@@ -1206,8 +1206,8 @@ func (z *ElasticIP) Msgsize() (s int) {
 func (z *Endpoint) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(9)
-	var zb0001Mask uint16 /* 9 bits */
+	zb0001Len := uint32(10)
+	var zb0001Mask uint16 /* 10 bits */
 	_ = zb0001Mask
 	if z.Service == "" {
 		zb0001Len--
@@ -1224,6 +1224,10 @@ func (z *Endpoint) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.RecordType == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100
+	}
+	if z.NoPrivateDNS == false {
+		zb0001Len--
+		zb0001Mask |= 0x200
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1270,6 +1274,11 @@ func (z *Endpoint) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendString(o, z.RecordType)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "n"
+			o = append(o, 0xa1, 0x6e)
+			o = msgp.AppendBool(o, z.NoPrivateDNS)
 		}
 	}
 	return
@@ -1385,6 +1394,12 @@ func (z *Endpoint) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "RecordType")
 				return
 			}
+		case "n":
+			z.NoPrivateDNS, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "NoPrivateDNS")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1407,7 +1422,7 @@ func (z *Endpoint) Msgsize() (s int) {
 	for za0002 := range z.Groups {
 		s += msgp.StringPrefixSize + len(z.Groups[za0002])
 	}
-	s += 2 + msgp.StringPrefixSize + len(z.RecordType)
+	s += 2 + msgp.StringPrefixSize + len(z.RecordType) + 2 + msgp.BoolSize
 	return
 }
 
@@ -2294,8 +2309,8 @@ func (z *Group) Msgsize() (s int) {
 func (z *Interface) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(20)
-	var zb0001Mask uint32 /* 20 bits */
+	zb0001Len := uint32(21)
+	var zb0001Mask uint32 /* 21 bits */
 	_ = zb0001Mask
 	if z.Description == "" {
 		zb0001Len--
@@ -2336,6 +2351,10 @@ func (z *Interface) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.PrimaryIPv6 == false {
 		zb0001Len--
 		zb0001Mask |= 0x80000
+	}
+	if z.Tracking.IsZero() {
+		zb0001Len--
+		zb0001Mask |= 0x100000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2457,6 +2476,47 @@ func (z *Interface) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "k6"
 			o = append(o, 0xa2, 0x6b, 0x36)
 			o = msgp.AppendBool(o, z.PrimaryIPv6)
+		}
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+			// string "ct"
+			o = append(o, 0xa2, 0x63, 0x74)
+			// check for omitted fields
+			zb0004Len := uint32(3)
+			var zb0004Mask uint8 /* 3 bits */
+			_ = zb0004Mask
+			if z.Tracking.TCP == 0 {
+				zb0004Len--
+				zb0004Mask |= 0x1
+			}
+			if z.Tracking.UDP == 0 {
+				zb0004Len--
+				zb0004Mask |= 0x2
+			}
+			if z.Tracking.UDPStream == 0 {
+				zb0004Len--
+				zb0004Mask |= 0x4
+			}
+			// variable map header, size zb0004Len
+			o = append(o, 0x80|uint8(zb0004Len))
+
+			// skip if no fields are to be emitted
+			if zb0004Len != 0 {
+				if (zb0004Mask & 0x1) == 0 { // if not omitted
+					// string "t"
+					o = append(o, 0xa1, 0x74)
+					o = msgp.AppendInt(o, z.Tracking.TCP)
+				}
+				if (zb0004Mask & 0x2) == 0 { // if not omitted
+					// string "u"
+					o = append(o, 0xa1, 0x75)
+					o = msgp.AppendInt(o, z.Tracking.UDP)
+				}
+				if (zb0004Mask & 0x4) == 0 { // if not omitted
+					// string "s"
+					o = append(o, 0xa1, 0x73)
+					o = msgp.AppendInt(o, z.Tracking.UDPStream)
+				}
+			}
 		}
 	}
 	return
@@ -2701,6 +2761,51 @@ func (z *Interface) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "PrimaryIPv6")
 				return
 			}
+		case "ct":
+			var zb0008 uint32
+			zb0008, bts, err = msgp.ReadMapHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Tracking")
+				return
+			}
+			if zb0008 > zd897306dlimitMaps {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			for zb0008 > 0 {
+				zb0008--
+				field, bts, err = msgp.ReadMapKeyZC(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Tracking")
+					return
+				}
+				switch msgp.UnsafeString(field) {
+				case "t":
+					z.Tracking.TCP, bts, err = msgp.ReadIntBytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Tracking", "TCP")
+						return
+					}
+				case "u":
+					z.Tracking.UDP, bts, err = msgp.ReadIntBytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Tracking", "UDP")
+						return
+					}
+				case "s":
+					z.Tracking.UDPStream, bts, err = msgp.ReadIntBytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Tracking", "UDPStream")
+						return
+					}
+				default:
+					bts, err = msgp.Skip(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Tracking")
+						return
+					}
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -2741,7 +2846,7 @@ func (z *Interface) Msgsize() (s int) {
 	} else {
 		s += z.Attachment.Msgsize()
 	}
-	s += 2 + msgp.TimeSize + 3 + msgp.BoolSize
+	s += 2 + msgp.TimeSize + 3 + msgp.BoolSize + 3 + 1 + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.IntSize
 	return
 }
 
@@ -4540,6 +4645,107 @@ func (z *Subnet) Msgsize() (s int) {
 		s += msgp.StringPrefixSize + len(zb0002)
 	}
 	s += 2 + msgp.TimeSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z Tracking) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if z.TCP == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.UDP == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.UDPStream == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "t"
+			o = append(o, 0xa1, 0x74)
+			o = msgp.AppendInt(o, z.TCP)
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "u"
+			o = append(o, 0xa1, 0x75)
+			o = msgp.AppendInt(o, z.UDP)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendInt(o, z.UDPStream)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *Tracking) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > zd897306dlimitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "t":
+			z.TCP, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "TCP")
+				return
+			}
+		case "u":
+			z.UDP, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "UDP")
+				return
+			}
+		case "s":
+			z.UDPStream, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "UDPStream")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z Tracking) Msgsize() (s int) {
+	s = 1 + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.IntSize
 	return
 }
 

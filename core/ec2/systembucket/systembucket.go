@@ -205,8 +205,15 @@ func (s *Bucket) ReadRange(ctx context.Context, key string, offset, length int64
 
 // Open implements diskfile.Objects.
 func (s *Bucket) Open(ctx context.Context, who iam.Principal, bucket, key string) (io.ReadCloser, int64, error) {
+	return s.OpenVersion(ctx, who, bucket, key, "")
+}
+
+// OpenVersion is like Open, for a version of the object unless that is empty.
+func (s *Bucket) OpenVersion(
+	ctx context.Context, who iam.Principal, bucket, key, version string,
+) (io.ReadCloser, int64, error) {
 	call := beginCall(ctx, &who, "s3:GetObject")
-	res, err := s.objects.Get(ctx, who, &object.GetInput{Bucket: bucket, Key: key})
+	res, err := s.objects.Get(ctx, who, &object.GetInput{Bucket: bucket, Key: key, VersionID: version})
 	if call.End(objectMembers(bucket, key), nil, err); err != nil {
 		return nil, 0, err
 	}

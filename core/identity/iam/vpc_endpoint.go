@@ -17,6 +17,7 @@ type VPCClient struct {
 
 	HasPublic                bool   // of its own or of a NAT gateway, so that it also reaches the other services
 	VPC, Endpoint, Interface string // ids
+	Direct                   bool   // the guest has connected to an address of Endpoint itself
 	Private                  netip.Addr
 	Policy                   *EndpointPolicy
 }
