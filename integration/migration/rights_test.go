@@ -61,6 +61,9 @@ func comparedPolicies() (all []string) {
 	}
 	all = append(all, everything+"Deny Action * Resource data/k3 StringEquals s3:ExistingObjectTag/a b",
 		everything+"Deny Action * Resource data/* Bool aws:SecureTransport false",
+		"Allow Action * Resource data/* StringEquals s3:ExistingObjectTag/a b",
+		"Allow Action * Resource data/kept StringEquals s3:ExistingObjectTag/c d;Allow Action * Resource data/k3",
+		everything+"Deny Action * Resource data/kept StringNotEquals s3:ExistingObjectTag/c d",
 		"Allow Action ListBucket Resource data/* StringLike s3:prefix k*",
 		"Allow Action * Resource data/* IpAddress aws:SourceIp 10.0.0.0/8",
 		"Allow Action GetObject Resource data/*;Allow Action PutObject Resource data/*")
@@ -86,6 +89,7 @@ func comparedRequests(version string) []string {
 		source = "|x-amz-copy-source: /data/kept"
 	)
 	all := []string{
+		"GET /data/kept", "GET /data/kept?acl", "GET /data/kept?legal-hold", "GET /data/kept?tagging",
 		"GET /", "HEAD /data", "DELETE /data", "PUT /data", "PUT /data/k3 x", "PUT /data/key/", "GET /data/k4",
 		"POST /data/key?uploads", "PUT /data/k3 x|x-amz-tagging: a=b", "POST /data/key?uploads|x-amz-tagging: a=b",
 		`PUT /data/key x|If-Match: "0"`, "PUT /data/k3" + source, "GET" + upload, "DELETE" + upload,
@@ -159,7 +163,7 @@ func (s *store) send(t *testing.T, key, request string) int {
 func (r report) names(key, request string) bool {
 	for pattern, words := range map[string]string{
 		`^GET /$`: "ListBuckets", "If-Match": "If-Match", `\?versions`: "ListObjectVersions", "/k4": "missing key",
-		"&attributes": "GetObjectAttributes", "/key.*acl": "ObjectAcl", "amz-tagging|k3.x-amz-copy": "with tags",
+		"&attributes": "GetObjectAttributes", "/ke.*acl": "ObjectAcl", "amz-tagging|k3.x-amz-copy": "with tags",
 		"/key.upload": "multipart",
 	} {
 		if regexp.MustCompile(pattern).MatchString(request) && slices.ContainsFunc(r.Findings, func(f finding) bool {

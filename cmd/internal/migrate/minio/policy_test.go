@@ -74,3 +74,29 @@ func TestKeysThatMinIORefusesGetNoRights(t *testing.T) {
 		t.Errorf("the users %v have rights, want %v", active, want)
 	}
 }
+
+func TestExistingTagsAllowOnlyWhereMinIOSawThem(t *testing.T) {
+	const all, tag = `"Action":"s3:*","Resource":"arn:aws:s3:::*"`, `{"s3:ExistingObjectTag/a":"b"}`
+	for _, statements := range []string{
+		`{"Effect":"Allow",` + all + `,"Condition":{"StringEquals":` + tag + `}}`,
+		`{"Effect":"Allow",` + all + `},{"Effect":"Deny",` + all + `,"Condition":{"StringNotEquals":` + tag + `}}`,
+	} {
+		text := Identities(migrate.NewRun(migrate.Options{}), map[string][]byte{
+			"policies.json": []byte(`{"p":{"Statement":[` + statements + `]}}`),
+		}, "", "").Policies["p"]
+		document := testutil.MustGet(policy.Parse([]byte(text), policy.Identity))(t)
+		for request, want := range map[string]bool{
+			"GetObject": true, "DeleteObjectTagging": true, "PutObjectTagging s3:requestobjecttag/a": true,
+			"PutObjectTagging": false, "PutObjectAcl": false, "PutObjectRetention": false,
+			"GetObjectAttributes": false, "GetObject s3:objectcreationoperation": false,
+		} {
+			name, key, _ := strings.Cut(request, " ")
+			if got := document.Evaluate(&policy.Request{
+				Action: "s3:" + name, Resource: "arn:aws:s3:::b/k",
+				Context: map[string][]string{"s3:existingobjecttag/a": {"b"}, key: {"b"}},
+			}); (got == policy.Allowed) != want {
+				t.Errorf("%s has become %s, want %s allowed=%t", statements, text, request, want)
+			}
+		}
+	}
+}

@@ -27,7 +27,6 @@ const (
 	onContents     // ACLs of objects
 	onEverything   // the same in a Deny with ambiguous resources
 	outsideUploads // a Deny of actions on tags
-	byNewTags      // PutObject, for which MinIO takes the request's tags for the existing ones
 	leftOut
 )
 
@@ -45,8 +44,6 @@ func (s *statement) partOf(a action, ofBucket bool) part {
 		return leftOut
 	case a.isObjectACL() && !resources.wholeBuckets():
 		return onContents
-	case a.name == "s3:PutObject" && s.hasKey(existingTag):
-		return byNewTags
 	case s.Effect == deny && slices.Contains(uploadTagging[:], a.name) &&
 		!s.covers(strings.TrimSuffix(a.asked, "Tagging")):
 		return outsideUploads
@@ -58,10 +55,10 @@ func (s *statement) partOf(a action, ofBucket bool) part {
 	return onObjects
 }
 
-// translate returns statements that mean in the target what s means in MinIO, and their actions.
-func (s *statement) translate(all []action, ofBucket bool) (out []statement, with []string) {
+// translateFor is like translate, for some of the actions, and leaves conditions on tags as they are.
+func (s *statement) translateFor(some, all []action, ofBucket bool) (out []statement, with []string) {
 	var parts [leftOut + 1][]string
-	for _, a := range all {
+	for _, a := range some {
 		p := s.partOf(a, ofBucket)
 		parts[p] = append(parts[p], a.name)
 	}
@@ -82,8 +79,6 @@ func (s *statement) translate(all []action, ofBucket bool) (out []statement, wit
 			t.Resource, t.NotResource = list{everything}, nil
 		case outsideUploads:
 			t.requireAbsent(inUpload)
-		case byNewTags:
-			t.Condition = s.conditionOnNewTags()
 		}
 		t.Resource, t.NotResource = t.Resource.mapped(resources), t.NotResource.mapped(resources)
 		if len(s.Resource) > 0 && len(t.Resource) == 0 {
@@ -97,10 +92,12 @@ func (s *statement) translate(all []action, ofBucket bool) (out []statement, wit
 }
 
 // requireAbsent restricts the statement to requests without a condition key.
-func (s *statement) requireAbsent(key string) {
+func (s *statement) requireAbsent(key string) { s.requireNull(key, "true") }
+
+func (s *statement) requireNull(key, value string) {
 	condition := map[string]map[string]list{}
 	maps.Copy(condition, s.Condition)
-	condition["Null"] = map[string]list{key: {"true"}}
+	condition["Null"] = map[string]list{key: {value}}
 	maps.Copy(condition["Null"], s.Condition["Null"])
 	s.Condition = condition
 }
@@ -135,17 +132,6 @@ func (s *statement) hasKey(prefix string) bool {
 		}
 	}
 	return false
-}
-
-func (s *statement) conditionOnNewTags() map[string]map[string]list {
-	out := map[string]map[string]list{}
-	for operator, keys := range s.Condition {
-		out[operator] = map[string]list{}
-		for key, values := range keys {
-			out[operator][strings.Replace(key, existingTag, requestTag, 1)] = values
-		}
-	}
-	return out
 }
 
 // separates reports whether the statement may leave a key with the first action and without the second.
@@ -184,7 +170,8 @@ func (s *statement) differences(ofBucket bool) (notes []string) {
 	note(!ofBucket && slices.ContainsFunc(slices.Concat(s.Resource, s.NotResource), ambiguous) &&
 		(s.covers("s3:GetBucketPolicy") || s.covers("s3:PutBucketPolicy")),
 		"GetObjectAcl and PutObjectAcl are lost, because the name of a bucket has a wildcard before its end")
-	note(s.hasKey(existingTag), "s3:ExistingObjectTag applies to more calls than in MinIO, and to no delete")
+	note(s.hasKey(existingTag), "by s3:ExistingObjectTag, SelectObjectContent and GetObjectAttributes are "+
+		"decided like GetObject, and a copy may be lost; MinIO saw no tags of the object there")
 	note(ofBucket && (s.separates("s3:PutObject", "s3:PutObjectTagging") ||
 		denies && s.separates("s3:GetObject", "s3:GetObjectTagging")),
 		"an upload or a copy with tags also needs the actions on tags")
