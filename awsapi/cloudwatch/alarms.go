@@ -48,7 +48,7 @@ func queriesOf(account string, in *model.PutMetricAlarmInput) ([]metric.Query, e
 		problem = "The parameters Namespace, MetricName and Period are required unless Metrics is specified."
 	case (in.Statistic == "") == (extended == ""):
 		problem = "Exactly one of the parameters Statistic and ExtendedStatistic must be specified."
-	case extended != "" && !metric.IsPercentile(extended):
+	case extended != "" && !metric.IsExtended(extended):
 		problem = "The value " + errs.Clip(extended) + " for parameter ExtendedStatistic is not supported."
 	default:
 		return []metric.Query{{ID: "m1", Stat: &metric.Stat{
@@ -79,7 +79,7 @@ func (s *service) encodeAlarm(a *alarm.Alarm) model.MetricAlarm {
 		return out
 	}
 	out.Namespace, out.MetricName, out.Dimensions = &stat.Namespace, &stat.Name, encodeDimensions(stat.Dimensions)
-	if out.Period, out.Unit = &stat.Period, opt.NonZero(stat.Unit); metric.IsPercentile(stat.Statistic) {
+	if out.Period, out.Unit = &stat.Period, opt.NonZero(stat.Unit); metric.IsExtended(stat.Statistic) {
 		out.ExtendedStatistic = &stat.Statistic
 	} else {
 		out.Statistic = &stat.Statistic

@@ -113,7 +113,7 @@ func (s *service) getMetricStatistics(
 		Statistic: "Sum", Period: *in.Period,
 	}
 	for _, q.Statistic = range in.ExtendedStatistics {
-		if !metric.IsPercentile(q.Statistic) {
+		if !metric.IsExtended(q.Statistic) {
 			return nil, invalid(metric.InvalidValue, "The value %s for parameter ExtendedStatistics is not supported.",
 				errs.Clip(q.Statistic))
 		}

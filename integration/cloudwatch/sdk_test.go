@@ -87,7 +87,7 @@ func TestBadAlarmsAreRefusedByName(t *testing.T) {
 		"ThresholdMetricId":      func(in *input) { in.ThresholdMetricId = new("band") },
 		"LessThanLowerThreshold": func(in *input) { in.ComparisonOperator = "LessThanLowerThreshold" },
 		"DatapointsToAlarm":      func(in *input) { in.DatapointsToAlarm = aws.Int32(4) },
-		"tm99":                   func(in *input) { in.Statistic, in.ExtendedStatistic = "", new("tm99") },
+		"tm999":                  func(in *input) { in.Statistic, in.ExtendedStatistic = "", new("tm999") },
 		"AWS/":                   func(in *input) { in.Period = aws.Int32(10) },
 		"multiple of 60":         func(in *input) { in.Period = aws.Int32(90) },
 		"86400":                  func(in *input) { in.EvaluationPeriods = aws.Int32(1441) },

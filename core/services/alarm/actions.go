@@ -284,7 +284,7 @@ func (s *Service) notification(a *Alarm, p pending) object {
 			dimensions = append(dimensions, object{"name": d.Name, "value": d.Value})
 		}
 		trigger["Namespace"], trigger["MetricName"], trigger["Dimensions"] = stat.Namespace, stat.Name, dimensions
-		if metric.IsPercentile(stat.Statistic) {
+		if metric.IsExtended(stat.Statistic) {
 			trigger["StatisticType"], trigger["ExtendedStatistic"] = "ExtendedStatistic", stat.Statistic
 		} else {
 			trigger["StatisticType"], trigger["Statistic"] = "Statistic", strings.ToUpper(stat.Statistic)

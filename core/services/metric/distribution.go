@@ -105,8 +105,8 @@ func roundBits(x float64, lowBits uint8) float64 {
 	return math.Float64frombits(math.Float64bits(x)>>lowBits<<lowBits | 1<<(lowBits-1))
 }
 
-// Statistic returns SampleCount, Sum, Average, Minimum, Maximum, or a percentile such as p99.9. ok is false without
-// samples. As at AWS, there is no percentile of samples that include a negative value or a set of statistics.
+// Statistic returns SampleCount, Sum, Average, Minimum, Maximum, or an extended statistic. ok is false without
+// samples. As at AWS, there is no extended one of samples that include a negative value or a set of statistics.
 func (d *Distribution) Statistic(name string) (_ float64, ok bool) {
 	switch ok = d.Count > 0; name {
 	case "SampleCount":
@@ -119,6 +119,9 @@ func (d *Distribution) Statistic(name string) (_ float64, ok bool) {
 		return d.Min, ok
 	case "Maximum":
 		return d.Max, ok
+	}
+	if t, valid := parseTrimmed(name); valid && ok && d.Min >= 0 && d.hasValues() {
+		return t.of(d)
 	}
 	percent, valid := percentile(name)
 	if !ok || !valid || d.Min < 0 || !d.hasValues() {

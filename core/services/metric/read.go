@@ -24,9 +24,9 @@ type Stat struct {
 
 // Check returns an error of the kind errs.Invalid if a field is not valid.
 func (q *Stat) Check() error {
-	if _, ok := (&Distribution{Count: 1}).Statistic(q.Statistic); !ok {
+	if _, ok := (&Distribution{Count: 1}).Statistic(q.Statistic); !ok && !IsExtended(q.Statistic) {
 		return invalid(InvalidValue, "The statistic %s is not supported. This server has SampleCount, Sum, Average, "+
-			"Minimum, Maximum and the percentiles p0 to p100.", errs.Clip(q.Statistic))
+			"Minimum, Maximum, p0 to p100, and trimmed statistics such as tm99.", errs.Clip(q.Statistic))
 	}
 	return cmp.Or(checkPeriod(q.Period), checkSeries("", q.Namespace, q.Name, q.Dimensions))
 }
@@ -49,7 +49,7 @@ type Point struct {
 type visitor func(at int64, unit string, d Distribution)
 
 // Read returns the data from start to before end, both in seconds since 1970, sorted by time. The first period begins
-// at start. Periods without data are left out. The points have percentiles only if the statistic of q is a percentile.
+// at start. Periods without data are left out. The points have percentiles only if the statistic of q is extended.
 func (s *Store) Read(ctx context.Context, account string, q *Stat, start, end int64) ([]Point, error) {
 	return (&reader{Store: s}).read(ctx, account, q, start, end)
 }
@@ -75,7 +75,7 @@ func (s *reader) read(ctx context.Context, account string, q *Stat, start, end i
 	}
 	var points []Point
 	index, merge := map[slot]int{}, (*Distribution).mergeTotals
-	if IsPercentile(q.Statistic) {
+	if IsExtended(q.Statistic) {
 		merge = (*Distribution).Merge
 	}
 	add := func(at int64, unit string, d Distribution) {
@@ -112,7 +112,7 @@ func (s *reader) read(ctx context.Context, account string, q *Stat, start, end i
 func (s *reader) readSeconds(ctx context.Context, source *Source, q *Stat, start, end int64, visit visitor) error {
 	var minutes []Point // read first, so that the seconds of a concurrent Put are known if its minute is
 	err := s.readCustom(ctx, minuteRows, source, q.Name, start, end, func(at int64, unit string, d Distribution) {
-		if !IsPercentile(q.Statistic) {
+		if !IsExtended(q.Statistic) {
 			d.Bins = nil
 		}
 		minutes, s.held = append(minutes, Point{at, unit, d}), s.held+pointBins+len(d.Bins)
