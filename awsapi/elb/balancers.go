@@ -153,7 +153,7 @@ func removeSubnets(c *call, unwanted func(balancer.Subnet) bool) error {
 	return nil
 }
 
-// The only additional attribute, and its only value.
+// The only additional attribute, and its default.
 const desyncKey, desyncMode = "elb.http.desyncmitigationmode", "defensive"
 
 func modifyLoadBalancerAttributes(
@@ -162,7 +162,9 @@ func modifyLoadBalancerAttributes(
 	a, g, given := &c.Resource.Balancer.Attributes, c.Resource.Group, opt.Value(in.LoadBalancerAttributes)
 	var refusals []error
 	for _, other := range given.AdditionalAttributes {
-		if key, value := opt.Value(other.Key), opt.Value(other.Value); key != desyncKey || value != desyncMode {
+		if key, value := opt.Value(other.Key), opt.Value(other.Value); key == desyncKey {
+			a.Desync = value
+		} else {
 			refusals = append(refusals,
 				balancer.Invalid("The value '%s' of %s is not supported by this server", value, key))
 		}
@@ -198,8 +200,10 @@ func encodeAttributes(r balancer.Resource) *model.LoadBalancerAttributes {
 	}
 	return &model.LoadBalancerAttributes{
 		CrossZoneLoadBalancing: &model.CrossZoneLoadBalancing{Enabled: &a.CrossZone}, AccessLog: log,
-		ConnectionDraining:   &model.ConnectionDraining{Enabled: new(!g.SkipDraining), Timeout: &g.DrainSeconds},
-		ConnectionSettings:   &model.ConnectionSettings{IdleTimeout: &a.IdleSeconds},
-		AdditionalAttributes: []model.AdditionalAttribute{{Key: new(desyncKey), Value: new(desyncMode)}},
+		ConnectionDraining: &model.ConnectionDraining{Enabled: new(!g.SkipDraining), Timeout: &g.DrainSeconds},
+		ConnectionSettings: &model.ConnectionSettings{IdleTimeout: &a.IdleSeconds},
+		AdditionalAttributes: []model.AdditionalAttribute{
+			{Key: new(desyncKey), Value: new(cmp.Or(a.Desync, desyncMode))},
+		},
 	}
 }

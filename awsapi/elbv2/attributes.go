@@ -22,7 +22,7 @@ func balancerAttributes(b *balancer.Balancer) attributes {
 			"load_balancing.cross_zone.enabled": fixed("true"),
 			"waf.fail_open.enabled":             boolean(&a.WAFFailOpen),
 
-			"routing.http.desync_mitigation_mode":                      fixed("defensive"),
+			"routing.http.desync_mitigation_mode":                      text(&a.Desync, "defensive"),
 			"routing.http.drop_invalid_header_fields.enabled":          boolean(&a.DropInvalidHeaders),
 			"routing.http.preserve_host_header.enabled":                boolean(&a.PreserveHost),
 			"routing.http.x_amzn_tls_version_and_cipher_suite.enabled": boolean(&a.TLSHeaders),

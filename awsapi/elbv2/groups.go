@@ -16,7 +16,7 @@ const trafficPort = "traffic-port"
 func createTargetGroup(c *call, in *model.CreateTargetGroupInput, out *model.CreateTargetGroupOutput) error {
 	targetType := opt.Or(in.TargetType, "instance")
 	switch {
-	case targetType != "instance" && targetType != "ip":
+	case targetType == "lambda":
 		return unsupported("TargetType", targetType)
 	case in.Protocol == nil || in.Port == nil || in.VpcId == nil:
 		return balancer.Invalid("A protocol, a port and a VPC ID must be specified")
@@ -31,7 +31,12 @@ func createTargetGroup(c *call, in *model.CreateTargetGroupInput, out *model.Cre
 	}
 	g.ByIP, g.HTTP2, g.GRPC = targetType == "ip", version == "HTTP2", version == "GRPC"
 	g.IPv6 = opt.Value(in.IpAddressType) == ipv6
-	g.HideClient = (g.ByIP || g.IPv6) && (g.Protocol == balancer.TCP || g.Protocol == balancer.TLS)
+	g.HideClient = (g.ByIP || g.IPv6) && g.Protocol == balancer.TCP || g.Protocol == balancer.TLS
+	if g.ToBalancer = targetType == "alb"; g.ToBalancer {
+		if g.SetCheckProtocol(balancer.HTTP); g.Protocol != balancer.TCP {
+			return balancer.Invalid("The target type alb needs the protocol TCP")
+		}
+	}
 	if g.GRPC { // every server responds to an unknown method with UNIMPLEMENTED
 		g.HTTP2, g.Check.Path, g.Check.Codes = true, "/AWS.ALB/healthcheck", "12"
 	}
@@ -138,6 +143,8 @@ func encodeGroups(c *call, all ...*balancer.TargetGroup) []model.TargetGroup {
 		}
 		if g.ByIP {
 			out.TargetType = new("ip")
+		} else if g.ToBalancer {
+			out.TargetType = new("alb")
 		}
 		if g.GRPC {
 			out.ProtocolVersion, out.Matcher = new("GRPC"), &model.Matcher{GrpcCode: &check.Codes}

@@ -23,7 +23,7 @@ func createListener(c *call, in *model.CreateListenerInput, out *model.CreateLis
 	}
 	if err := applyListener(c, l, &model.ModifyListenerInput{
 		Port: in.Port, Protocol: in.Protocol, SslPolicy: in.SslPolicy, Certificates: in.Certificates,
-		DefaultActions: in.DefaultActions, AlpnPolicy: in.AlpnPolicy,
+		DefaultActions: in.DefaultActions, AlpnPolicy: in.AlpnPolicy, MutualAuthentication: in.MutualAuthentication,
 	}); err != nil {
 		return err
 	}
@@ -53,6 +53,9 @@ func applyListener(c *call, l *balancer.Listener, in *model.ModifyListenerInput)
 		return balancer.Refuse("TooManyCertificates", "Only one default certificate can be specified")
 	case len(refs) == 1:
 		l.Certificate = refs[0]
+	}
+	if err := applyMutualTLS(c, l, in.MutualAuthentication); err != nil {
+		return err
 	}
 	return applyActions(c, l.DefaultRule(), in.DefaultActions)
 }
@@ -103,7 +106,7 @@ func encodeListeners(c *call, all ...balancer.Resource) ([]model.Listener, error
 			return out, nil
 		}
 		if l.Protocol == balancer.HTTPS {
-			out.MutualAuthentication = &model.MutualAuthenticationAttributes{Mode: new("off")}
+			out.MutualAuthentication = encodeMutualTLS(c, l.Mutual)
 		}
 		arn, err := c.CertificateARN(l.Certificate)
 		out.Certificates = []model.Certificate{{CertificateArn: &arn}}

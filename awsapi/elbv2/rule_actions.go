@@ -13,9 +13,16 @@ import (
 
 // applyActions replaces the action of a rule, if the request has one.
 func applyActions(c *call, rule *balancer.Rule, all []model.Action) (err error) {
+	if len(all) == 0 {
+		return nil
+	}
+	first, all, err := takeAuthentication(c, rule, all)
+	if err != nil {
+		return err
+	}
 	for i, in := range all {
 		forwards := opt.Value(in.TargetGroupArn) != "" || in.ForwardConfig != nil
-		a := balancer.Action{Order: opt.Value(in.Order)}
+		a := balancer.Action{Order: opt.Value(in.Order), OIDC: first.OIDC, JWT: first.JWT}
 		switch t := *in.Type; {
 		case t != "forward" && t != "redirect" && t != "fixed-response":
 			return unsupported("an action's Type", t)
@@ -103,5 +110,5 @@ func encodeAction(c *call, a balancer.Action) []model.Action {
 			out.TargetGroupArn = new(c.ARN(a.Forward[0].Group))
 		}
 	}
-	return []model.Action{out}
+	return append(encodeAuthentication(a), out)
 }

@@ -57,6 +57,15 @@ func New(cfg awshttp.Config, balancers *balancer.Service) (*queryserver.Server, 
 		"SetRulePriorities":              elbserver.Do(elbserver.OnNamed, setRulePriorities),
 		"SetSecurityGroups":              elbserver.Do(elbserver.OnNamed, setSecurityGroups),
 		"SetSubnets":                     elbserver.Do(elbserver.OnNamed, setSubnets),
+
+		"CreateTrustStore":               elbserver.Do(findNewTrustStore, createTrustStore),
+		"ModifyTrustStore":               elbserver.Do(elbserver.OnNamed, modifyTrustStore),
+		"DeleteTrustStore":               elbserver.Do(elbserver.OnNamed, deleteTrustStore),
+		"AddTrustStoreRevocations":       elbserver.Do(elbserver.OnNamed, addTrustStoreRevocations),
+		"RemoveTrustStoreRevocations":    elbserver.Do(elbserver.OnNamed, removeTrustStoreRevocations),
+		"DescribeTrustStores":            elbserver.Describe(describeTrustStores),
+		"DescribeTrustStoreAssociations": elbserver.Describe(describeTrustStoreAssociations),
+		"DescribeTrustStoreRevocations":  elbserver.Describe(describeTrustStoreRevocations),
 	}
 	return elbserver.New(cfg, balancers, elbserver.API{Version: "2015-12-01", Names: model.Actions(), Actions: actions,
 		TagAction: tagAction})
@@ -105,7 +114,7 @@ func describeAccountLimits(
 		limit("condition-wildcards-per-alb-rule", balancer.MaxWildcards),
 		limit("target-groups-per-application-load-balancer", balancer.MaxGroups),
 		limit("target-groups-per-action-on-application-load-balancer", balancer.MaxGroupsPerAction),
-		limit("target-groups-per-action-on-network-load-balancer", 1),
+		limit("target-groups-per-action-on-network-load-balancer", balancer.MaxGroupsPerAction),
 	}, func(l model.Limit) string { return *l.Name })
 	return err
 }

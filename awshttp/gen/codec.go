@@ -86,11 +86,17 @@ func (g *generator) decodeMember(b *strings.Builder, name string, m *member) {
 	t := g.Shapes[m.Shape]
 	if !g.isEC2() { // other services report all broken constraints together, and in other words
 		fmt.Fprintf(b, "d.Check(n, %q, %t, %s)\n", q, g.Shapes[name].requires(m.name), g.constraint(m.Shape))
-		t = &shape{Type: t.Type, Member: t.Member}
+		t = &shape{Type: t.Type, Member: t.Member, Value: t.Value}
 	}
 	switch t.Type {
 	case "structure":
 		fmt.Fprintf(b, "%s = query.Object[%s](d, n, %q)\n", field, m.Shape, q)
+	case "map":
+		if g.Shapes[t.Value.Shape].Type == "structure" {
+			fmt.Fprintf(b, "%s = query.ObjectMap[%s](d, n, %q)\n", field, t.Value.Shape, q)
+		} else {
+			fmt.Fprintf(b, "%s = d.Map(n, %q)\n", field, q)
+		}
 	case "list":
 		e := g.Shapes[t.Member.Shape]
 		switch {
@@ -98,6 +104,8 @@ func (g *generator) decodeMember(b *strings.Builder, name string, m *member) {
 			fmt.Fprintf(b, "%s = query.Objects[%s](d, n, %q)\n", field, t.Member.Shape, q)
 		case e.Type == "integer":
 			fmt.Fprintf(b, "%s = d.Ints(n, %q, -1<<31, 1<<31-1)\n", field, q)
+		case e.Type == "long":
+			fmt.Fprintf(b, "%s = d.Longs(n, %q)\n", field, q)
 		case len(e.Enum) > 0 && !openEnums[t.Member.Shape] && g.isEC2():
 			fmt.Fprintf(b, "%s = d.Enums(n, %q, is%s)\n", field, q, t.Member.Shape)
 		default:

@@ -346,6 +346,16 @@ func (d *Decoder) Ints(n *Node, name string, least, most int) []int {
 	return out
 }
 
+// Longs reads a list of 64-bit integers.
+func (d *Decoder) Longs(n *Node, name string) (out []int64) {
+	for _, kid := range d.List(n, name) {
+		if v := d.Long(kid.up, kid.name); v != nil {
+			out = append(out, *v)
+		}
+	}
+	return out
+}
+
 // Struct returns the node of a structure, or nil if the request has none of its members.
 func (d *Decoder) Struct(n *Node, name string) *Node {
 	kid := n.kids[name]

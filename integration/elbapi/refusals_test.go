@@ -67,7 +67,7 @@ func (c client) refuseBalancers() {
 		SubnetMappings#1.SubnetId=$a SubnetMappings#1.PrivateIPv4Address=10.0.0.200 Scheme=internal ! ResourceInUse`)
 	c.each("v2 ModifyLoadBalancerAttributes LoadBalancerArn=$alb Attributes#1.Key=routing.http2.enabled "+
 		"Attributes#1.Value=false",
-		`Attributes#2.Key=routing.http.desync_mitigation_mode Attributes#2.Value=monitor Attributes#3.Key=other \
+		`Attributes#2.Key=routing.http.desync_mitigation_mode Attributes#2.Value=lax Attributes#3.Key=other \
 			Attributes#4.Key=client_keep_alive.seconds Attributes#4.Value=1 ! ValidationError desync other keep-alive
 		Attributes#2.Key=connection_logs.s3.enabled Attributes#2.Value=true \
 			Attributes#3.Key=connection_logs.s3.bucket Attributes#3.Value=absent ! InvalidConfigurationRequest

@@ -202,7 +202,7 @@ var libraries = map[string][]string{
 		"integration/..."},
 	"github.com/go-sql-driver/":    {"storage/kv/mysql", "integration/..."},
 	"github.com/ProtonMail/":       {"cmd/internal/distribution"},
-	"github.com/go-jose/":          {"core/identity/iam/oidc"},
+	"github.com/go-jose/":          {"core/identity/iam/oidc", "core/services/balancer/proxy"},
 	"github.com/nats-io/":          {"core/s3/delivery"},
 	"github.com/hanwen/":           {"integration/faultfs"},
 	"github.com/vishvananda/":      {"netfw/..."},

@@ -12,7 +12,8 @@ func (v *Action) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.Type = d.String(n, "Type")
 	d.Check(n, "TargetGroupArn", false, validTargetGroupArn)
 	v.TargetGroupArn = d.String(n, "TargetGroupArn")
-	d.Unsupported(n, "AuthenticateOidcConfig")
+	d.Check(n, "AuthenticateOidcConfig", false, validAuthenticateOidcActionConfig)
+	v.AuthenticateOidcConfig = query.Object[AuthenticateOidcActionConfig](d, n, "AuthenticateOidcConfig")
 	d.Unsupported(n, "AuthenticateCognitoConfig")
 	d.Check(n, "Order", false, validActionOrder)
 	v.Order = d.Int(n, "Order")
@@ -22,7 +23,8 @@ func (v *Action) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.FixedResponseConfig = query.Object[FixedResponseActionConfig](d, n, "FixedResponseConfig")
 	d.Check(n, "ForwardConfig", false, validForwardActionConfig)
 	v.ForwardConfig = query.Object[ForwardActionConfig](d, n, "ForwardConfig")
-	d.Unsupported(n, "JwtValidationConfig")
+	d.Check(n, "JwtValidationConfig", false, validJwtValidationActionConfig)
+	v.JwtValidationConfig = query.Object[JwtValidationActionConfig](d, n, "JwtValidationConfig")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -42,11 +44,59 @@ func (v *AddTagsInput) DecodeQuery(d *query.Decoder, n *query.Node) {
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *AddTrustStoreRevocationsInput) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Check(n, "TrustStoreArn", true, validTrustStoreArn)
+	v.TrustStoreArn = d.String(n, "TrustStoreArn")
+	d.Check(n, "RevocationContents", false, validRevocationContents)
+	v.RevocationContents = query.Objects[RevocationContent](d, n, "RevocationContents")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *AuthenticateOidcActionConfig) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Check(n, "Issuer", true, validAuthenticateOidcActionIssuer)
+	v.Issuer = d.String(n, "Issuer")
+	d.Check(n, "AuthorizationEndpoint", true, validAuthenticateOidcActionAuthorizationEndpoint)
+	v.AuthorizationEndpoint = d.String(n, "AuthorizationEndpoint")
+	d.Check(n, "TokenEndpoint", true, validAuthenticateOidcActionTokenEndpoint)
+	v.TokenEndpoint = d.String(n, "TokenEndpoint")
+	d.Check(n, "UserInfoEndpoint", true, validAuthenticateOidcActionUserInfoEndpoint)
+	v.UserInfoEndpoint = d.String(n, "UserInfoEndpoint")
+	d.Check(n, "ClientId", true, validAuthenticateOidcActionClientId)
+	v.ClientId = d.String(n, "ClientId")
+	d.Check(n, "ClientSecret", false, validAuthenticateOidcActionClientSecret)
+	v.ClientSecret = d.String(n, "ClientSecret")
+	d.Check(n, "SessionCookieName", false, validAuthenticateOidcActionSessionCookieName)
+	v.SessionCookieName = d.String(n, "SessionCookieName")
+	d.Check(n, "Scope", false, validAuthenticateOidcActionScope)
+	v.Scope = d.String(n, "Scope")
+	d.Check(n, "SessionTimeout", false, validAuthenticateOidcActionSessionTimeout)
+	v.SessionTimeout = d.Long(n, "SessionTimeout")
+	d.Check(n, "AuthenticationRequestExtraParams", false, validAuthenticateOidcActionAuthenticationRequestExtraParams)
+	v.AuthenticationRequestExtraParams = d.Map(n, "AuthenticationRequestExtraParams")
+	d.Check(n, "OnUnauthenticatedRequest", false, validAuthenticateOidcActionConditionalBehaviorEnum)
+	v.OnUnauthenticatedRequest = d.String(n, "OnUnauthenticatedRequest")
+	d.Check(n, "UseExistingClientSecret", false, validAuthenticateOidcActionUseExistingClientSecret)
+	v.UseExistingClientSecret = d.Bool(n, "UseExistingClientSecret")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *Certificate) DecodeQuery(d *query.Decoder, n *query.Node) {
 	d.Check(n, "CertificateArn", false, validCertificateArn)
 	v.CertificateArn = d.String(n, "CertificateArn")
 	d.Check(n, "IsDefault", false, validDefault)
 	v.IsDefault = d.Bool(n, "IsDefault")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *ClientCertificateIdentityFilter) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Check(n, "Field", true, validClientCertificateIdentityFilterField)
+	v.Field = d.String(n, "Field")
+	d.Check(n, "Action", true, validClientCertificateIdentityFilterAction)
+	v.Action = d.String(n, "Action")
+	d.Check(n, "MatchType", true, validClientCertificateIdentityFilterMatchType)
+	v.MatchType = d.String(n, "MatchType")
+	d.Check(n, "Value", true, validClientCertificateIdentityFilterValue)
+	v.Value = d.String(n, "Value")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -67,7 +117,8 @@ func (v *CreateListenerInput) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.AlpnPolicy = d.Strings(n, "AlpnPolicy")
 	d.Check(n, "Tags", false, validTagList)
 	v.Tags = query.Objects[Tag](d, n, "Tags")
-	d.Unsupported(n, "MutualAuthentication", "off", "false")
+	d.Check(n, "MutualAuthentication", false, validMutualAuthenticationAttributes)
+	v.MutualAuthentication = query.Object[MutualAuthenticationAttributes](d, n, "MutualAuthentication")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -149,6 +200,20 @@ func (v *CreateTargetGroupInput) DecodeQuery(d *query.Decoder, n *query.Node) {
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *CreateTrustStoreInput) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Check(n, "Name", true, validTrustStoreName)
+	v.Name = d.String(n, "Name")
+	d.Check(n, "CaCertificatesBundleS3Bucket", true, validS3Bucket)
+	v.CaCertificatesBundleS3Bucket = d.String(n, "CaCertificatesBundleS3Bucket")
+	d.Check(n, "CaCertificatesBundleS3Key", true, validS3Key)
+	v.CaCertificatesBundleS3Key = d.String(n, "CaCertificatesBundleS3Key")
+	d.Check(n, "CaCertificatesBundleS3ObjectVersion", false, validS3ObjectVersion)
+	v.CaCertificatesBundleS3ObjectVersion = d.String(n, "CaCertificatesBundleS3ObjectVersion")
+	d.Check(n, "Tags", false, validTagList)
+	v.Tags = query.Objects[Tag](d, n, "Tags")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *DeleteListenerInput) DecodeQuery(d *query.Decoder, n *query.Node) {
 	d.Check(n, "ListenerArn", true, validListenerArn)
 	v.ListenerArn = d.String(n, "ListenerArn")
@@ -170,6 +235,12 @@ func (v *DeleteRuleInput) DecodeQuery(d *query.Decoder, n *query.Node) {
 func (v *DeleteTargetGroupInput) DecodeQuery(d *query.Decoder, n *query.Node) {
 	d.Check(n, "TargetGroupArn", true, validTargetGroupArn)
 	v.TargetGroupArn = d.String(n, "TargetGroupArn")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DeleteTrustStoreInput) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Check(n, "TrustStoreArn", true, validTrustStoreArn)
+	v.TrustStoreArn = d.String(n, "TrustStoreArn")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -300,6 +371,40 @@ func (v *DescribeTargetHealthInput) DecodeQuery(d *query.Decoder, n *query.Node)
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *DescribeTrustStoreAssociationsInput) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Check(n, "TrustStoreArn", true, validTrustStoreArn)
+	v.TrustStoreArn = d.String(n, "TrustStoreArn")
+	d.Check(n, "Marker", false, validMarker)
+	v.Marker = d.String(n, "Marker")
+	d.Check(n, "PageSize", false, validPageSize)
+	v.PageSize = d.Int(n, "PageSize")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DescribeTrustStoreRevocationsInput) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Check(n, "TrustStoreArn", true, validTrustStoreArn)
+	v.TrustStoreArn = d.String(n, "TrustStoreArn")
+	d.Check(n, "RevocationIds", false, validRevocationIds)
+	v.RevocationIds = d.Longs(n, "RevocationIds")
+	d.Check(n, "Marker", false, validMarker)
+	v.Marker = d.String(n, "Marker")
+	d.Check(n, "PageSize", false, validPageSize)
+	v.PageSize = d.Int(n, "PageSize")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DescribeTrustStoresInput) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Check(n, "TrustStoreArns", false, validTrustStoreArns)
+	v.TrustStoreArns = d.Strings(n, "TrustStoreArns")
+	d.Check(n, "Names", false, validTrustStoreNames)
+	v.Names = d.Strings(n, "Names")
+	d.Check(n, "Marker", false, validMarker)
+	v.Marker = d.String(n, "Marker")
+	d.Check(n, "PageSize", false, validPageSize)
+	v.PageSize = d.Int(n, "PageSize")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *FixedResponseActionConfig) DecodeQuery(d *query.Decoder, n *query.Node) {
 	d.Check(n, "MessageBody", false, validFixedResponseActionMessage)
 	v.MessageBody = d.String(n, "MessageBody")
@@ -345,6 +450,26 @@ func (v *HttpHeaderConditionConfig) DecodeQuery(d *query.Decoder, n *query.Node)
 func (v *HttpRequestMethodConditionConfig) DecodeQuery(d *query.Decoder, n *query.Node) {
 	d.Check(n, "Values", false, validListOfString)
 	v.Values = d.Strings(n, "Values")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *JwtValidationActionAdditionalClaim) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Check(n, "Format", true, validJwtValidationActionAdditionalClaimFormatEnum)
+	v.Format = d.String(n, "Format")
+	d.Check(n, "Name", true, validJwtValidationActionAdditionalClaimName)
+	v.Name = d.String(n, "Name")
+	d.Check(n, "Values", true, validJwtValidationActionAdditionalClaimValues)
+	v.Values = d.Strings(n, "Values")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *JwtValidationActionConfig) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Check(n, "JwksEndpoint", true, validJwtValidationActionJwksEndpoint)
+	v.JwksEndpoint = d.String(n, "JwksEndpoint")
+	d.Check(n, "Issuer", true, validJwtValidationActionIssuer)
+	v.Issuer = d.String(n, "Issuer")
+	d.Check(n, "AdditionalClaims", false, validJwtValidationActionAdditionalClaims)
+	v.AdditionalClaims = query.Objects[JwtValidationActionAdditionalClaim](d, n, "AdditionalClaims")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -395,7 +520,8 @@ func (v *ModifyListenerInput) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DefaultActions = query.Objects[Action](d, n, "DefaultActions")
 	d.Check(n, "AlpnPolicy", false, validAlpnPolicyName)
 	v.AlpnPolicy = d.Strings(n, "AlpnPolicy")
-	d.Unsupported(n, "MutualAuthentication", "off", "false")
+	d.Check(n, "MutualAuthentication", false, validMutualAuthenticationAttributes)
+	v.MutualAuthentication = query.Object[MutualAuthenticationAttributes](d, n, "MutualAuthentication")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -449,6 +575,34 @@ func (v *ModifyTargetGroupInput) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.UnhealthyThresholdCount = d.Int(n, "UnhealthyThresholdCount")
 	d.Check(n, "Matcher", false, validMatcher)
 	v.Matcher = query.Object[Matcher](d, n, "Matcher")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *ModifyTrustStoreInput) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Check(n, "TrustStoreArn", true, validTrustStoreArn)
+	v.TrustStoreArn = d.String(n, "TrustStoreArn")
+	d.Check(n, "CaCertificatesBundleS3Bucket", true, validS3Bucket)
+	v.CaCertificatesBundleS3Bucket = d.String(n, "CaCertificatesBundleS3Bucket")
+	d.Check(n, "CaCertificatesBundleS3Key", true, validS3Key)
+	v.CaCertificatesBundleS3Key = d.String(n, "CaCertificatesBundleS3Key")
+	d.Check(n, "CaCertificatesBundleS3ObjectVersion", false, validS3ObjectVersion)
+	v.CaCertificatesBundleS3ObjectVersion = d.String(n, "CaCertificatesBundleS3ObjectVersion")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *MutualAuthenticationAttributes) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Check(n, "Mode", false, validMode)
+	v.Mode = d.String(n, "Mode")
+	d.Check(n, "TrustStoreArn", false, validTrustStoreArn)
+	v.TrustStoreArn = d.String(n, "TrustStoreArn")
+	d.Check(n, "IgnoreClientCertificateExpiry", false, validIgnoreClientCertificateExpiry)
+	v.IgnoreClientCertificateExpiry = d.Bool(n, "IgnoreClientCertificateExpiry")
+	d.Check(n, "TrustStoreAssociationStatus", false, validTrustStoreAssociationStatusEnum)
+	v.TrustStoreAssociationStatus = d.String(n, "TrustStoreAssociationStatus")
+	d.Check(n, "AdvertiseTrustStoreCaNames", false, validAdvertiseTrustStoreCaNamesEnum)
+	v.AdvertiseTrustStoreCaNames = d.String(n, "AdvertiseTrustStoreCaNames")
+	d.Check(n, "ClientCertificateIdentityFilters", false, validClientCertificateIdentityFilters)
+	v.ClientCertificateIdentityFilters = query.Objects[ClientCertificateIdentityFilter](d, n, "ClientCertificateIdentityFilters")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -511,6 +665,26 @@ func (v *RemoveTagsInput) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.ResourceArns = d.Strings(n, "ResourceArns")
 	d.Check(n, "TagKeys", true, validTagKeys)
 	v.TagKeys = d.Strings(n, "TagKeys")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *RemoveTrustStoreRevocationsInput) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Check(n, "TrustStoreArn", true, validTrustStoreArn)
+	v.TrustStoreArn = d.String(n, "TrustStoreArn")
+	d.Check(n, "RevocationIds", true, validRevocationIds)
+	v.RevocationIds = d.Longs(n, "RevocationIds")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *RevocationContent) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Check(n, "S3Bucket", false, validS3Bucket)
+	v.S3Bucket = d.String(n, "S3Bucket")
+	d.Check(n, "S3Key", false, validS3Key)
+	v.S3Key = d.String(n, "S3Key")
+	d.Check(n, "S3ObjectVersion", false, validS3ObjectVersion)
+	v.S3ObjectVersion = d.String(n, "S3ObjectVersion")
+	d.Check(n, "RevocationType", false, validRevocationType)
+	v.RevocationType = d.String(n, "RevocationType")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -671,12 +845,32 @@ var validAction = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, 
 var validActionOrder = &query.Constraint{Type: "integer", Min: 1, Max: 50000, Sensitive: false}
 var validActionTypeEnum = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"forward", "authenticate-oidc", "authenticate-cognito", "redirect", "fixed-response", "jwt-validation"}}
 var validActions = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validAction}
+var validAdvertiseTrustStoreCaNamesEnum = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"on", "off"}}
 var validAllocationId = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
 var validAlpnPolicyName = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validAlpnPolicyValue}
 var validAlpnPolicyValue = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
+var validAuthenticateOidcActionAuthenticationRequestExtraParams = &query.Constraint{Type: "map", Min: 0, Max: 2147483647, Sensitive: false}
+var validAuthenticateOidcActionAuthorizationEndpoint = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
+var validAuthenticateOidcActionClientId = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
+var validAuthenticateOidcActionClientSecret = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
+var validAuthenticateOidcActionConditionalBehaviorEnum = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"deny", "allow", "authenticate"}}
+var validAuthenticateOidcActionConfig = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
+var validAuthenticateOidcActionIssuer = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
+var validAuthenticateOidcActionScope = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
+var validAuthenticateOidcActionSessionCookieName = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
+var validAuthenticateOidcActionSessionTimeout = &query.Constraint{Type: "long", Min: 0, Max: 2147483647, Sensitive: false}
+var validAuthenticateOidcActionTokenEndpoint = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
+var validAuthenticateOidcActionUseExistingClientSecret = &query.Constraint{Type: "boolean", Min: 0, Max: 2147483647, Sensitive: false}
+var validAuthenticateOidcActionUserInfoEndpoint = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
 var validCertificate = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
 var validCertificateArn = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
 var validCertificateList = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validCertificate}
+var validClientCertificateIdentityFilter = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
+var validClientCertificateIdentityFilterAction = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"accept"}}
+var validClientCertificateIdentityFilterField = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"subject-cn", "subject-ou", "san-dns", "san-uri"}}
+var validClientCertificateIdentityFilterMatchType = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"exact", "prefix"}}
+var validClientCertificateIdentityFilterValue = &query.Constraint{Type: "string", Min: 1, Max: 256, Sensitive: false}
+var validClientCertificateIdentityFilters = &query.Constraint{Type: "list", Min: 0, Max: 100, Sensitive: false, Member: validClientCertificateIdentityFilter}
 var validConditionFieldName = &query.Constraint{Type: "string", Min: 0, Max: 64, Sensitive: false}
 var validDefault = &query.Constraint{Type: "boolean", Min: 0, Max: 2147483647, Sensitive: false}
 var validEnforceSecurityGroupInboundRulesOnPrivateLinkTrafficEnum = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"on", "off"}}
@@ -697,7 +891,17 @@ var validHttpHeaderConditionConfig = &query.Constraint{Type: "structure", Min: 0
 var validHttpHeaderConditionName = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
 var validHttpRequestMethodConditionConfig = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
 var validIPv6Address = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
+var validIgnoreClientCertificateExpiry = &query.Constraint{Type: "boolean", Min: 0, Max: 2147483647, Sensitive: false}
 var validIpAddressType = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"ipv4", "dualstack", "dualstack-without-public-ipv4"}}
+var validJwtValidationActionAdditionalClaim = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
+var validJwtValidationActionAdditionalClaimFormatEnum = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"single-string", "string-array", "space-separated-values"}}
+var validJwtValidationActionAdditionalClaimName = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
+var validJwtValidationActionAdditionalClaimValue = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
+var validJwtValidationActionAdditionalClaimValues = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validJwtValidationActionAdditionalClaimValue}
+var validJwtValidationActionAdditionalClaims = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validJwtValidationActionAdditionalClaim}
+var validJwtValidationActionConfig = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
+var validJwtValidationActionIssuer = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
+var validJwtValidationActionJwksEndpoint = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
 var validListOfString = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validStringValue}
 var validListenerArn = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
 var validListenerArns = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validListenerArn}
@@ -717,6 +921,8 @@ var validLoadBalancerSchemeEnum = &query.Constraint{Type: "string", Min: 0, Max:
 var validLoadBalancerTypeEnum = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"application", "network", "gateway"}}
 var validMarker = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
 var validMatcher = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
+var validMode = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
+var validMutualAuthenticationAttributes = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
 var validPageSize = &query.Constraint{Type: "integer", Min: 1, Max: 400, Sensitive: false}
 var validPath = &query.Constraint{Type: "string", Min: 1, Max: 1024, Sensitive: false}
 var validPathPatternConditionConfig = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
@@ -737,6 +943,11 @@ var validRedirectActionStatusCodeEnum = &query.Constraint{Type: "string", Min: 0
 var validResetTransforms = &query.Constraint{Type: "boolean", Min: 0, Max: 2147483647, Sensitive: false}
 var validResourceArn = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
 var validResourceArns = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validResourceArn}
+var validRevocationContent = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
+var validRevocationContents = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validRevocationContent}
+var validRevocationId = &query.Constraint{Type: "long", Min: 0, Max: 2147483647, Sensitive: false}
+var validRevocationIds = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validRevocationId}
+var validRevocationType = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"CRL"}}
 var validRewriteConfig = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
 var validRewriteConfigList = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validRewriteConfig}
 var validRuleArn = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
@@ -748,6 +959,9 @@ var validRulePriorityList = &query.Constraint{Type: "list", Min: 0, Max: query.M
 var validRulePriorityPair = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
 var validRuleTransform = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
 var validRuleTransformList = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validRuleTransform}
+var validS3Bucket = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
+var validS3Key = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
+var validS3ObjectVersion = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
 var validSecurityGroupId = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
 var validSecurityGroups = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validSecurityGroupId}
 var validSourceIpConditionConfig = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
@@ -783,6 +997,11 @@ var validTargetGroupWeight = &query.Constraint{Type: "integer", Min: 0, Max: 214
 var validTargetId = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
 var validTargetTypeEnum = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"instance", "ip", "lambda", "alb"}}
 var validTransformTypeEnum = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"host-header-rewrite", "url-rewrite"}}
+var validTrustStoreArn = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
+var validTrustStoreArns = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validTrustStoreArn}
+var validTrustStoreAssociationStatusEnum = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"active", "removed"}}
+var validTrustStoreName = &query.Constraint{Type: "string", Min: 1, Max: 32, Sensitive: false, Pattern: query.NewPattern(`^([a-zA-Z0-9]+-)*[a-zA-Z0-9]+$`)}
+var validTrustStoreNames = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validTrustStoreName}
 var validUrlRewriteConfig = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
 var validVpcId = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}
 var validZoneName = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false}

@@ -53,6 +53,11 @@ func (v *AddTagsOutput) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *AddTrustStoreRevocationsOutput) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "TrustStoreRevocations", "member", v.TrustStoreRevocations)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *AdministrativeOverride) EncodeXML(w *queryxml.Writer) {
 	w.Str("State", v.State)
 	w.Str("Reason", v.Reason)
@@ -149,6 +154,11 @@ func (v *CreateTargetGroupOutput) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *CreateTrustStoreOutput) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "TrustStores", "member", v.TrustStores)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *DeleteListenerOutput) EncodeXML(w *queryxml.Writer) {
 }
 
@@ -162,6 +172,10 @@ func (v *DeleteRuleOutput) EncodeXML(w *queryxml.Writer) {
 
 // EncodeXML writes the members of the structure.
 func (v *DeleteTargetGroupOutput) EncodeXML(w *queryxml.Writer) {
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DeleteTrustStoreOutput) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
@@ -245,6 +259,32 @@ func (v *DescribeTargetGroupsOutput) EncodeXML(w *queryxml.Writer) {
 // EncodeXML writes the members of the structure.
 func (v *DescribeTargetHealthOutput) EncodeXML(w *queryxml.Writer) {
 	queryxml.List(w, "TargetHealthDescriptions", "member", v.TargetHealthDescriptions)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeTrustStoreAssociationsOutput) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "TrustStoreAssociations", "member", v.TrustStoreAssociations)
+	w.Str("NextMarker", v.NextMarker)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeTrustStoreRevocation) EncodeXML(w *queryxml.Writer) {
+	w.Str("TrustStoreArn", v.TrustStoreArn)
+	w.Long("RevocationId", v.RevocationId)
+	w.Str("RevocationType", v.RevocationType)
+	w.Long("NumberOfRevokedEntries", v.NumberOfRevokedEntries)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeTrustStoreRevocationsOutput) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "TrustStoreRevocations", "member", v.TrustStoreRevocations)
+	w.Str("NextMarker", v.NextMarker)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeTrustStoresOutput) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "TrustStores", "member", v.TrustStores)
+	w.Str("NextMarker", v.NextMarker)
 }
 
 // EncodeXML writes the members of the structure.
@@ -425,6 +465,11 @@ func (v *ModifyTargetGroupOutput) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *ModifyTrustStoreOutput) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "TrustStores", "member", v.TrustStores)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *MutualAuthenticationAttributes) EncodeXML(w *queryxml.Writer) {
 	w.Str("Mode", v.Mode)
 	w.Str("TrustStoreArn", v.TrustStoreArn)
@@ -478,6 +523,10 @@ func (v *RemoveListenerCertificatesOutput) EncodeXML(w *queryxml.Writer) {
 
 // EncodeXML writes the members of the structure.
 func (v *RemoveTagsOutput) EncodeXML(w *queryxml.Writer) {
+}
+
+// EncodeXML writes the members of the structure.
+func (v *RemoveTrustStoreRevocationsOutput) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
@@ -685,6 +734,28 @@ func (v *TargetHealthDescription) EncodeXML(w *queryxml.Writer) {
 		v.AdministrativeOverride.EncodeXML(w)
 		w.Close("AdministrativeOverride")
 	}
+}
+
+// EncodeXML writes the members of the structure.
+func (v *TrustStore) EncodeXML(w *queryxml.Writer) {
+	w.Str("Name", v.Name)
+	w.Str("TrustStoreArn", v.TrustStoreArn)
+	w.Str("Status", v.Status)
+	w.Int("NumberOfCaCertificates", v.NumberOfCaCertificates)
+	w.Long("TotalRevokedEntries", v.TotalRevokedEntries)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *TrustStoreAssociation) EncodeXML(w *queryxml.Writer) {
+	w.Str("ResourceArn", v.ResourceArn)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *TrustStoreRevocation) EncodeXML(w *queryxml.Writer) {
+	w.Str("TrustStoreArn", v.TrustStoreArn)
+	w.Long("RevocationId", v.RevocationId)
+	w.Str("RevocationType", v.RevocationType)
+	w.Long("NumberOfRevokedEntries", v.NumberOfRevokedEntries)
 }
 
 // EncodeXML writes the members of the structure.

@@ -149,6 +149,11 @@ const (
 	RedirectActionStatusCodeEnumHTTP302 = "HTTP_302"
 )
 
+// Values of RevocationType.
+const (
+	RevocationTypeCRL = "CRL"
+)
+
 // Values of SourceIpAddressTypeEnum.
 const (
 	SourceIpAddressTypeEnumIpv4 = "ipv4"
@@ -222,4 +227,10 @@ const (
 const (
 	TrustStoreAssociationStatusEnumActive  = "active"
 	TrustStoreAssociationStatusEnumRemoved = "removed"
+)
+
+// Values of TrustStoreStatus.
+const (
+	TrustStoreStatusACTIVE   = "ACTIVE"
+	TrustStoreStatusCREATING = "CREATING"
 )

@@ -29,22 +29,53 @@ type AddTagsInput struct {
 	Tags         []Tag
 }
 
+// AddTrustStoreRevocationsInput is the structure of that name in the API model.
+type AddTrustStoreRevocationsInput struct {
+	TrustStoreArn      *string
+	RevocationContents []RevocationContent
+}
+
+// AuthenticateOidcActionConfig is the structure of that name in the API model.
+type AuthenticateOidcActionConfig struct {
+	Issuer                           *string
+	AuthorizationEndpoint            *string
+	TokenEndpoint                    *string
+	UserInfoEndpoint                 *string
+	ClientId                         *string
+	ClientSecret                     *string
+	SessionCookieName                *string
+	Scope                            *string
+	SessionTimeout                   *int64
+	AuthenticationRequestExtraParams map[string]string
+	OnUnauthenticatedRequest         *string
+	UseExistingClientSecret          *bool
+}
+
 // Certificate is the structure of that name in the API model.
 type Certificate struct {
 	CertificateArn *string
 	IsDefault      *bool
 }
 
+// ClientCertificateIdentityFilter is the structure of that name in the API model.
+type ClientCertificateIdentityFilter struct {
+	Field     *string
+	Action    *string
+	MatchType *string
+	Value     *string
+}
+
 // CreateListenerInput is the structure of that name in the API model.
 type CreateListenerInput struct {
-	LoadBalancerArn *string
-	Protocol        *string
-	Port            *int
-	SslPolicy       *string
-	Certificates    []Certificate
-	DefaultActions  []Action
-	AlpnPolicy      []string
-	Tags            []Tag
+	LoadBalancerArn      *string
+	Protocol             *string
+	Port                 *int
+	SslPolicy            *string
+	Certificates         []Certificate
+	DefaultActions       []Action
+	AlpnPolicy           []string
+	Tags                 []Tag
+	MutualAuthentication *MutualAuthenticationAttributes
 }
 
 // CreateLoadBalancerInput is the structure of that name in the API model.
@@ -89,6 +120,15 @@ type CreateTargetGroupInput struct {
 	IpAddressType              *string
 }
 
+// CreateTrustStoreInput is the structure of that name in the API model.
+type CreateTrustStoreInput struct {
+	Name                                *string
+	CaCertificatesBundleS3Bucket        *string
+	CaCertificatesBundleS3Key           *string
+	CaCertificatesBundleS3ObjectVersion *string
+	Tags                                []Tag
+}
+
 // DeleteListenerInput is the structure of that name in the API model.
 type DeleteListenerInput struct {
 	ListenerArn *string
@@ -107,6 +147,11 @@ type DeleteRuleInput struct {
 // DeleteTargetGroupInput is the structure of that name in the API model.
 type DeleteTargetGroupInput struct {
 	TargetGroupArn *string
+}
+
+// DeleteTrustStoreInput is the structure of that name in the API model.
+type DeleteTrustStoreInput struct {
+	TrustStoreArn *string
 }
 
 // DeregisterTargetsInput is the structure of that name in the API model.
@@ -200,6 +245,29 @@ type DescribeTargetHealthInput struct {
 	Targets        []TargetDescription
 }
 
+// DescribeTrustStoreAssociationsInput is the structure of that name in the API model.
+type DescribeTrustStoreAssociationsInput struct {
+	TrustStoreArn *string
+	Marker        *string
+	PageSize      *int
+}
+
+// DescribeTrustStoreRevocationsInput is the structure of that name in the API model.
+type DescribeTrustStoreRevocationsInput struct {
+	TrustStoreArn *string
+	RevocationIds []int64
+	Marker        *string
+	PageSize      *int
+}
+
+// DescribeTrustStoresInput is the structure of that name in the API model.
+type DescribeTrustStoresInput struct {
+	TrustStoreArns []string
+	Names          []string
+	Marker         *string
+	PageSize       *int
+}
+
 // FixedResponseActionConfig is the structure of that name in the API model.
 type FixedResponseActionConfig struct {
 	MessageBody *string
@@ -236,6 +304,20 @@ type HttpRequestMethodConditionConfig struct {
 	Values []string
 }
 
+// JwtValidationActionAdditionalClaim is the structure of that name in the API model.
+type JwtValidationActionAdditionalClaim struct {
+	Format *string
+	Name   *string
+	Values []string
+}
+
+// JwtValidationActionConfig is the structure of that name in the API model.
+type JwtValidationActionConfig struct {
+	JwksEndpoint     *string
+	Issuer           *string
+	AdditionalClaims []JwtValidationActionAdditionalClaim
+}
+
 // ListenerAttribute is the structure of that name in the API model.
 type ListenerAttribute struct {
 	Key   *string
@@ -262,13 +344,14 @@ type ModifyListenerAttributesInput struct {
 
 // ModifyListenerInput is the structure of that name in the API model.
 type ModifyListenerInput struct {
-	ListenerArn    *string
-	Port           *int
-	Protocol       *string
-	SslPolicy      *string
-	Certificates   []Certificate
-	DefaultActions []Action
-	AlpnPolicy     []string
+	ListenerArn          *string
+	Port                 *int
+	Protocol             *string
+	SslPolicy            *string
+	Certificates         []Certificate
+	DefaultActions       []Action
+	AlpnPolicy           []string
+	MutualAuthentication *MutualAuthenticationAttributes
 }
 
 // ModifyLoadBalancerAttributesInput is the structure of that name in the API model.
@@ -303,6 +386,24 @@ type ModifyTargetGroupInput struct {
 	HealthyThresholdCount      *int
 	UnhealthyThresholdCount    *int
 	Matcher                    *Matcher
+}
+
+// ModifyTrustStoreInput is the structure of that name in the API model.
+type ModifyTrustStoreInput struct {
+	TrustStoreArn                       *string
+	CaCertificatesBundleS3Bucket        *string
+	CaCertificatesBundleS3Key           *string
+	CaCertificatesBundleS3ObjectVersion *string
+}
+
+// MutualAuthenticationAttributes is the structure of that name in the API model.
+type MutualAuthenticationAttributes struct {
+	Mode                             *string
+	TrustStoreArn                    *string
+	IgnoreClientCertificateExpiry    *bool
+	TrustStoreAssociationStatus      *string
+	AdvertiseTrustStoreCaNames       *string
+	ClientCertificateIdentityFilters []ClientCertificateIdentityFilter
 }
 
 // PathPatternConditionConfig is the structure of that name in the API model.
@@ -348,6 +449,20 @@ type RemoveListenerCertificatesInput struct {
 type RemoveTagsInput struct {
 	ResourceArns []string
 	TagKeys      []string
+}
+
+// RemoveTrustStoreRevocationsInput is the structure of that name in the API model.
+type RemoveTrustStoreRevocationsInput struct {
+	TrustStoreArn *string
+	RevocationIds []int64
+}
+
+// RevocationContent is the structure of that name in the API model.
+type RevocationContent struct {
+	S3Bucket        *string
+	S3Key           *string
+	S3ObjectVersion *string
+	RevocationType  *string
 }
 
 // RewriteConfig is the structure of that name in the API model.

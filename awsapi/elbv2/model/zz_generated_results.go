@@ -15,6 +15,11 @@ type AddListenerCertificatesOutput struct {
 type AddTagsOutput struct {
 }
 
+// AddTrustStoreRevocationsOutput is the structure of that name in the API model.
+type AddTrustStoreRevocationsOutput struct {
+	TrustStoreRevocations []TrustStoreRevocation
+}
+
 // AdministrativeOverride is the structure of that name in the API model.
 type AdministrativeOverride struct {
 	State       *string
@@ -40,22 +45,6 @@ type AuthenticateCognitoActionConfig struct {
 	OnUnauthenticatedRequest         *string
 }
 
-// AuthenticateOidcActionConfig is the structure of that name in the API model.
-type AuthenticateOidcActionConfig struct {
-	Issuer                           *string
-	AuthorizationEndpoint            *string
-	TokenEndpoint                    *string
-	UserInfoEndpoint                 *string
-	ClientId                         *string
-	ClientSecret                     *string
-	SessionCookieName                *string
-	Scope                            *string
-	SessionTimeout                   *int64
-	AuthenticationRequestExtraParams map[string]string
-	OnUnauthenticatedRequest         *string
-	UseExistingClientSecret          *bool
-}
-
 // AvailabilityZone is the structure of that name in the API model.
 type AvailabilityZone struct {
 	ZoneName              *string
@@ -75,14 +64,6 @@ type CapacityReservationStatus struct {
 type Cipher struct {
 	Name     *string
 	Priority *int
-}
-
-// ClientCertificateIdentityFilter is the structure of that name in the API model.
-type ClientCertificateIdentityFilter struct {
-	Field     *string
-	Action    *string
-	MatchType *string
-	Value     *string
 }
 
 // CreateListenerOutput is the structure of that name in the API model.
@@ -105,6 +86,11 @@ type CreateTargetGroupOutput struct {
 	TargetGroups []TargetGroup
 }
 
+// CreateTrustStoreOutput is the structure of that name in the API model.
+type CreateTrustStoreOutput struct {
+	TrustStores []TrustStore
+}
+
 // DeleteListenerOutput is the structure of that name in the API model.
 type DeleteListenerOutput struct {
 }
@@ -119,6 +105,10 @@ type DeleteRuleOutput struct {
 
 // DeleteTargetGroupOutput is the structure of that name in the API model.
 type DeleteTargetGroupOutput struct {
+}
+
+// DeleteTrustStoreOutput is the structure of that name in the API model.
+type DeleteTrustStoreOutput struct {
 }
 
 // DeregisterTargetsOutput is the structure of that name in the API model.
@@ -200,23 +190,35 @@ type DescribeTargetHealthOutput struct {
 	TargetHealthDescriptions []TargetHealthDescription
 }
 
+// DescribeTrustStoreAssociationsOutput is the structure of that name in the API model.
+type DescribeTrustStoreAssociationsOutput struct {
+	TrustStoreAssociations []TrustStoreAssociation
+	NextMarker             *string
+}
+
+// DescribeTrustStoreRevocation is the structure of that name in the API model.
+type DescribeTrustStoreRevocation struct {
+	TrustStoreArn          *string
+	RevocationId           *int64
+	RevocationType         *string
+	NumberOfRevokedEntries *int64
+}
+
+// DescribeTrustStoreRevocationsOutput is the structure of that name in the API model.
+type DescribeTrustStoreRevocationsOutput struct {
+	TrustStoreRevocations []DescribeTrustStoreRevocation
+	NextMarker            *string
+}
+
+// DescribeTrustStoresOutput is the structure of that name in the API model.
+type DescribeTrustStoresOutput struct {
+	TrustStores []TrustStore
+	NextMarker  *string
+}
+
 // IpamPools is the structure of that name in the API model.
 type IpamPools struct {
 	Ipv4IpamPoolId *string
-}
-
-// JwtValidationActionAdditionalClaim is the structure of that name in the API model.
-type JwtValidationActionAdditionalClaim struct {
-	Format *string
-	Name   *string
-	Values []string
-}
-
-// JwtValidationActionConfig is the structure of that name in the API model.
-type JwtValidationActionConfig struct {
-	JwksEndpoint     *string
-	Issuer           *string
-	AdditionalClaims []JwtValidationActionAdditionalClaim
 }
 
 // Limit is the structure of that name in the API model.
@@ -307,14 +309,9 @@ type ModifyTargetGroupOutput struct {
 	TargetGroups []TargetGroup
 }
 
-// MutualAuthenticationAttributes is the structure of that name in the API model.
-type MutualAuthenticationAttributes struct {
-	Mode                             *string
-	TrustStoreArn                    *string
-	IgnoreClientCertificateExpiry    *bool
-	TrustStoreAssociationStatus      *string
-	AdvertiseTrustStoreCaNames       *string
-	ClientCertificateIdentityFilters []ClientCertificateIdentityFilter
+// ModifyTrustStoreOutput is the structure of that name in the API model.
+type ModifyTrustStoreOutput struct {
+	TrustStores []TrustStore
 }
 
 // QuicCidEncryption is the structure of that name in the API model.
@@ -334,6 +331,10 @@ type RemoveListenerCertificatesOutput struct {
 
 // RemoveTagsOutput is the structure of that name in the API model.
 type RemoveTagsOutput struct {
+}
+
+// RemoveTrustStoreRevocationsOutput is the structure of that name in the API model.
+type RemoveTrustStoreRevocationsOutput struct {
 }
 
 // Rule is the structure of that name in the API model.
@@ -421,6 +422,28 @@ type TargetHealthDescription struct {
 	TargetHealth           *TargetHealth
 	AnomalyDetection       *AnomalyDetection
 	AdministrativeOverride *AdministrativeOverride
+}
+
+// TrustStore is the structure of that name in the API model.
+type TrustStore struct {
+	Name                   *string
+	TrustStoreArn          *string
+	Status                 *string
+	NumberOfCaCertificates *int
+	TotalRevokedEntries    *int64
+}
+
+// TrustStoreAssociation is the structure of that name in the API model.
+type TrustStoreAssociation struct {
+	ResourceArn *string
+}
+
+// TrustStoreRevocation is the structure of that name in the API model.
+type TrustStoreRevocation struct {
+	TrustStoreArn          *string
+	RevocationId           *int64
+	RevocationType         *string
+	NumberOfRevokedEntries *int64
 }
 
 // ZonalCapacityReservationState is the structure of that name in the API model.

@@ -30,6 +30,7 @@ var resourceParameters = [...]resourceParameter{
 	{"LoadBalancerArn", balancer.KindBalancer}, {"ListenerArn", balancer.KindListener}, {"RuleArn", balancer.KindRule},
 	{"TargetGroupArn", balancer.KindGroup}, {"LoadBalancerName", classic}, {"LoadBalancerNames.member.*", classic},
 	{"ResourceArns.member.*", ""}, {"RulePriorities.member.*.RuleArn", balancer.KindRule},
+	{"TrustStoreArn", balancer.KindTrustStore},
 }
 
 // Named holds the tags of the resources that a request names, by their ARNs. A resource that does not exist has none.

@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
+	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
@@ -39,6 +40,8 @@ type Call struct {
 	Resource balancer.Resource
 	// AfterCommit, if the action sets it, completes the result.
 	AfterCommit func()
+	// ReadFile is [balancer.Service.ReadFile] for the caller.
+	ReadFile func(f balancer.File, missing errs.Reason) ([]byte, error)
 
 	reads     bool // the action changes nothing
 	gone      bool // the resource to delete does not exist
@@ -106,6 +109,9 @@ func Describe[In query.Decodable, Out queryserver.Result](f func(*Call, In, Out)
 
 // Within implements awshttp.Call.
 func (c *Call) Within(ctx context.Context, attempt func() error) error {
+	c.ReadFile = func(f balancer.File, missing errs.Reason) ([]byte, error) {
+		return c.balancers.ReadFile(ctx, c.Who, f, missing)
+	}
 	transact := c.balancers.Update
 	if c.reads {
 		transact = c.balancers.View

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
@@ -14,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/systembucket"
 	"github.com/aureole-cloud/aureole/core/host/agent/balancing"
 	"github.com/aureole-cloud/aureole/core/host/hostapi"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
@@ -59,6 +61,9 @@ func (s *Server) openNetwork(ctx context.Context) (err error) {
 	s.balancers = balancer.NewService(balancer.Config{
 		Store: s.store, Region: s.cfg.Region, Network: s.networks, Quotas: s.quotas, Sealer: s.sealer,
 		CheckLogBucket: balancing.CheckLogBucket(s.flowLogs),
+		OpenObject: func(ctx context.Context, who iam.Principal, bucket, key, id string) (io.ReadCloser, int64, error) {
+			return s.images.OpenVersion(ctx, who, bucket, key, id) // which is opened later
+		},
 	})
 	if s.hasShare() {
 		return nil

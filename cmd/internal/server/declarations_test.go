@@ -159,7 +159,8 @@ func TestEverythingFollowsFromTheDeclarations(t *testing.T) {
 			}
 		}
 		// These prefixes need hosts, other nodes, the operator's commands, or a failure.
-		const rare = "scale.t elb.h elb.u alarm.p chunk. rm.t migration.r/ migration.b/ repair.held. clock. server.age " +
+		const rare = "scale.t elb.h elb.t elb.u " +
+			"alarm.p chunk. rm.t migration.r/ migration.b/ repair.held. clock. server.age " +
 			"closure.a region.p region.a dlm.e backup.s cold.s"
 		for _, prefix := range declared.Prefixes {
 			used := slices.ContainsFunc(slices.Collect(maps.Keys(rows)),

@@ -83,7 +83,7 @@ func Open(ctx context.Context, cfg Config) (*Agent, error) {
 	a.balancers = balancing.New(a.life, balancing.Config{
 		Host: cfg.Host, Region: cfg.Region, Store: cfg.Store, Network: cfg.Network, IAM: cfg.IAM,
 		HostNetwork: a.network, Driver: driver, Deliver: cfg.FlowLogs, Recorder: cfg.Recorder, Logger: a.log,
-		Metrics: cfg.Controllers, Group: cfg.GroupProxy,
+		Metrics: cfg.Controllers, Group: cfg.GroupProxy, Egress: cfg.Egress,
 	})
 	if err = a.compose(ctx); err == nil {
 		err = a.start(ctx)

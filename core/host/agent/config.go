@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/egress"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/hosting"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
@@ -55,7 +56,9 @@ type Config struct {
 	FlowLogs     flowlog.Deliver   // stores the files of flow logs
 	// GroupProxy moves the proxy of a load balancer into the control group of its account. It may be nil.
 	GroupProxy func(ctx context.Context, account string, pid int) error
-	Recorder   *metric.Recorder // for CloudWatch; may be nil
+	// Egress guards the connections to the identity providers of load balancers.
+	Egress   egress.Guard
+	Recorder *metric.Recorder // for CloudWatch; may be nil
 
 	Host       string   // its id
 	Zones      []string // the availability zones of the host

@@ -54,6 +54,7 @@ func families() (all []family) {
 	add(oneRow, rows.CtlShards, rows.CtlSpread)
 	add(byAccount, records.RulePrefix, records.GroupPrefix, tags.RowPrefix, membership.RowPrefix,
 		balancer.BalancerRowPrefix, balancer.GroupRowPrefix, balancer.ObservedRowPrefix, balancer.CertificateRowPrefix,
+		balancer.TrustStoreRowPrefix,
 		iam.CertificateRowPrefix)
 	return all
 }

@@ -12,23 +12,27 @@ type Kind string
 
 // The kinds.
 const (
-	KindBalancer Kind = "loadbalancer"
-	KindListener Kind = "listener"
-	KindRule     Kind = "listener-rule"
-	KindGroup    Kind = "targetgroup"
+	KindBalancer   Kind = "loadbalancer"
+	KindListener   Kind = "listener"
+	KindRule       Kind = "listener-rule"
+	KindGroup      Kind = "targetgroup"
+	KindTrustStore Kind = "truststore"
 )
 
-// Resource is a target group, a balancer, a listener with its balancer, or a rule with both.
+// Resource is a trust store, a target group, a balancer, a listener with its balancer, or a rule with both.
 type Resource struct {
-	Group    *TargetGroup
-	Balancer *Balancer
-	Listener *Listener
-	Rule     *Rule
+	Group      *TargetGroup
+	Balancer   *Balancer
+	Listener   *Listener
+	Rule       *Rule
+	TrustStore *TrustStore
 }
 
 // Tags returns the tags of the resource, for reading and changing.
 func (r Resource) Tags() *Tags {
 	switch {
+	case r.TrustStore != nil:
+		return &r.TrustStore.Tags
 	case r.Rule != nil:
 		return &r.Rule.Tags
 	case r.Listener != nil:
@@ -64,6 +68,8 @@ func (tx *Tx) Find(kind Kind, arn string) (r Resource, err error) {
 	switch kind {
 	case KindGroup:
 		title, length, missing = "target group", 3, GroupNotFound
+	case KindTrustStore:
+		title, length, missing = "trust store", 3, "TrustStoreNotFound"
 	case KindListener:
 		title, length, missing = "listener", 5, ListenerNotFound
 	case KindRule:
@@ -72,12 +78,15 @@ func (tx *Tx) Find(kind Kind, arn string) (r Resource, err error) {
 		kind = KindBalancer
 	}
 	if arn != tx.ARN(path) || Kind(parts[0]) != kind || len(parts) != length || len(path) > 128 ||
-		kind != KindGroup && parts[1] != "app" && parts[1] != "net" {
+		length > 3 && parts[1] != "app" && parts[1] != "net" {
 		return r, Invalid("'%s' is not a valid %s ARN", arn, title)
 	}
-	if kind == KindGroup {
+	switch kind {
+	case KindGroup:
 		r.Group, err = tx.group(path)
-	} else {
+	case KindTrustStore:
+		r.TrustStore, err = tx.trustStore(path)
+	default:
 		r.Balancer, err = tx.balancer(strings.Join(parts[1:4], "/"))
 	}
 	found := r != Resource{}

@@ -39,6 +39,7 @@ func (b *Balancer) CheckAttributes() error {
 		checkRange("The idle timeout", a.IdleSeconds, 1, 4000),
 		checkRange("The client keep-alive", cmp.Or(a.KeepAliveSeconds, DefaultKeepAliveSeconds), 60, week),
 		checkOneOf("ipv6.deny_all_igw_traffic", cmp.Or(a.DenyGateway, "true"), "true", "false"),
+		checkOneOf("The desync mitigation mode", cmp.Or(a.Desync, "defensive"), "monitor", "defensive", "strictest"),
 		checkOneOf("The mode for X-Forwarded-For", a.ForwardedFor, "append", "preserve", "remove"))
 }
 
@@ -75,6 +76,8 @@ func (g *TargetGroup) CheckAttributes() error {
 			checkRange("The unhealthy draining interval", g.UnhealthySeconds, 0, 360_000),
 			refuseIf(hasUDP && (g.ProxyProtocol || g.HideClient),
 				"Only TCP and TLS target groups can use the proxy protocol or turn off client IP preservation"),
+			refuseIf(g.ToBalancer && (g.HideClient || !g.Check.Protocol.IsHTTP()),
+				"The target type alb needs IPv4, client IP preservation, and health checks by HTTP or HTTPS"),
 			refuseIf(hasUDP && g.IPv6, "This server does not support UDP in IPv6 target groups"),
 			refuseIf(hasUDP && g.KeepUnhealthy,
 				"Only TCP and TLS target groups can keep the connections of unhealthy targets"))

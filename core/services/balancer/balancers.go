@@ -186,6 +186,9 @@ func (tx *Tx) planBalancer(ctx context.Context, old, b *Balancer) error {
 	if err := tx.linkCertificates(before, after); err != nil {
 		return err
 	}
+	if err := tx.linkTrustStores(before, after); err != nil {
+		return err
+	}
 	if err := tx.planInterfaces(before, after); err != nil {
 		return err
 	}

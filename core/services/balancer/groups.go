@@ -79,8 +79,8 @@ func (g *TargetGroup) SetCheckProtocol(p Protocol) {
 // CreateGroup adds a target group and returns it. If the account has a group with the same name and settings,
 // CreateGroup returns that group instead.
 func (tx *Tx) CreateGroup(g *TargetGroup) (*TargetGroup, error) {
-	settings := func(g *TargetGroup) [8]any {
-		return [...]any{g.VPC, g.Protocol, g.Port, g.HTTP2, g.GRPC, g.ByIP, g.IPv6, g.Check}
+	settings := func(g *TargetGroup) [9]any {
+		return [...]any{g.VPC, g.Protocol, g.Port, g.HTTP2, g.GRPC, g.ByIP, g.ToBalancer, g.IPv6, g.Check}
 	}
 	key := rowName(g.ID)
 	old, err := load(tx, &groupTable, tx.groups, key)

@@ -118,13 +118,19 @@ func KeyPair(v kv.View, sealer *iam.Sealer, b *Balancer, ref string) (chain stri
 	return c.Body + "\n" + c.Chain, key, err
 }
 
-// HostNeedsKey reports whether a sealed secret is the private key of a certificate that a balancer on a host uses.
+// HostNeedsKey reports whether a sealed secret belongs to a balancer on a host, or to one of its certificates.
 func (s *Service) HostNeedsKey(ctx context.Context, host, sealContext string, sealed []byte) (needs bool, err error) {
 	account := controlstore.AccountInKey([]byte(sealContext))
 	if account == "" || host == "" {
 		return false, nil
 	}
 	err = s.View(ctx, account, func(tx *Tx) error {
+		if name, ok := strings.CutPrefix(sealContext, BalancerRowPrefix+account); ok {
+			b, err := balancerTable.Get(tx.view, account, name)
+			needs = b != nil && slices.Contains(tx.hostsOf(b.ID), host) &&
+				slices.ContainsFunc(b.secrets(), func(own *[]byte) bool { return bytes.Equal(*own, sealed) })
+			return err
+		}
 		ref, imported := strings.CutPrefix(sealContext, CertificateRowPrefix+account)
 		if !imported { // all server certificates of an account have the same context
 			c, err := tx.serverCertificate(func(c iam.StoredCertificate) bool {

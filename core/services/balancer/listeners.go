@@ -33,7 +33,7 @@ func (l *Listener) creationSettings() []any {
 	if l.Backend != nil {
 		return []any{l.Protocol, l.Port, l.Certificate, l.Backend.Protocol, l.Backend.Port}
 	}
-	return []any{l.Protocol, l.Port, l.Certificate, l.TLS, l.ALPN, l.DefaultRule().Action}
+	return []any{l.Protocol, l.Port, l.Certificate, l.TLS, l.ALPN, l.Mutual, l.DefaultRule().Action}
 }
 
 // RemoveListeners removes the listeners on some ports, if there are any.
@@ -93,6 +93,8 @@ func (l *Listener) check(t Type) error {
 		return Invalid("A certificate must be specified for %s listeners", l.Protocol)
 	case !secure && (l.Certificate != "" || len(l.SNICertificates) > 0):
 		return Invalid("A certificate cannot be specified for %s listeners", l.Protocol)
+	case l.Mutual.Mode != "" && l.Protocol != HTTPS:
+		return Invalid("MutualAuthentication cannot be specified for %s listeners", l.Protocol)
 	case !secure && l.TLS.Name != "":
 		return Invalid("An SSL policy cannot be specified for %s listeners", l.Protocol)
 	case l.ALPN != "" && l.ALPN != "None" && (l.Protocol != TLS || l.NextProtocols() == nil):
@@ -114,7 +116,7 @@ func (tx *Tx) checkGroupsOf(l *Listener) error {
 			case err != nil:
 				return err
 			case l.Backend != nil:
-			case !l.Protocol.forwardsTo(g.Protocol):
+			case !l.Protocol.forwardsTo(g.Protocol), g.ToBalancer && l.Protocol != TCP:
 				return Refuse("IncompatibleProtocols",
 					"The listener and the following target groups have incompatible protocols: %s", g.ID)
 			case g.HTTP2 && l.Protocol != HTTPS:

@@ -53,6 +53,9 @@ type Balancer struct {
 	Reimports  int  `json:",omitempty"` // grows when a certificate of a listener gets new content
 	Tags       Tags `json:",omitempty"`
 
+	// SealedSeed is the secret from which the keys of sign-ins follow. It is made for the first action with OIDC.
+	SealedSeed []byte `json:",omitempty"`
+
 	// The policies of a classic load balancer. Their effects are copied to the listeners.
 	Policies        []Policy         `json:",omitempty"`
 	BackendPolicies map[int][]string `json:",omitempty"` // names, by the port of the instances
@@ -114,6 +117,7 @@ type Attributes struct {
 	DropInvalidHeaders bool   // headers whose names have other characters than letters, digits and hyphens
 	ForwardedFor       string // what happens to X-Forwarded-For: append, preserve or remove
 	ForwardedForPort   bool   // the appended address has the client's port
+	Desync             string `json:",omitempty"` // the mitigation mode: monitor or strictest; empty means defensive
 
 	// For the application type.
 	KeepAliveSeconds int       `json:",omitempty"` // the age at which a client is asked to reconnect; 0 means an hour
@@ -165,6 +169,7 @@ type Listener struct {
 	SNICertificates []string  `json:",omitempty"`
 	TLS             TLSPolicy `json:",omitzero"`
 	ALPN            string    `json:",omitempty"` // the name of a policy, for TLS: see [Listener.NextProtocols]
+	Mutual          MutualTLS `json:",omitzero"`
 
 	IdleSeconds int `json:",omitempty"` // for TCP of the network type; 0 means DefaultIdleSeconds
 
@@ -209,7 +214,9 @@ type Rule struct {
 	Conditions []Condition
 	Action     Action
 	Transforms []Transform `json:",omitempty"`
-	Tags       Tags        `json:",omitempty"`
+	// SealedSecret is the client secret for Action.OIDC. Like the seed, its context is the key of the balancer's row.
+	SealedSecret []byte `json:",omitempty"`
+	Tags         Tags   `json:",omitempty"`
 }
 
 // The fields of conditions. In the values for hosts, paths, headers and queries, * stands for any text and ? for any
@@ -234,11 +241,15 @@ type Condition struct {
 
 // Action has one of Forward, Redirect and Response.
 type Action struct {
-	Forward       []WeightedGroup `json:",omitempty"` // several only for the application type
+	Forward       []WeightedGroup `json:",omitempty"`
 	StickySeconds int             `json:",omitempty"` // how long a cookie keeps a client with one of the groups
 	Redirect      *Redirect       `json:",omitempty"`
 	Response      *FixedResponse  `json:",omitempty"`
 	Order         int             `json:",omitempty"` // as the owner gave it
+
+	// A request must first pass at most one of these.
+	OIDC *OIDC `json:",omitempty"`
+	JWT  *JWT  `json:",omitempty"`
 
 	UnusedStickySeconds int `json:",omitempty"` // what the owner gave with stickiness turned off
 }
@@ -279,6 +290,8 @@ type TargetGroup struct {
 	IPv6     bool     `json:",omitempty"` // the targets are reached by IPv6, and so through the proxy
 	Check    HealthCheck
 	Targets  []Target
+
+	ToBalancer bool `json:",omitempty"` // the only target is an application load balancer, by its ARN
 
 	DrainSeconds     int  // the deregistration delay
 	SkipDraining     bool // a classic load balancer has draining turned off

@@ -16,6 +16,7 @@ const (
 	BalancerRowPrefix    = "elb.b"
 	GroupRowPrefix       = "elb.g"
 	CertificateRowPrefix = "elb.c"
+	TrustStoreRowPrefix  = "elb.t"
 )
 
 // The quotas of this package.
@@ -36,7 +37,7 @@ const service = "elasticloadbalancing"
 var (
 	balancerTable = table.Table[Balancer]{ // by rowName
 		Prefix: BalancerRowPrefix, Quota: BalancerQuota, Hosts: true, Service: service,
-		Resources: (*Balancer).resources,
+		Resources: (*Balancer).resources, Secrets: (*Balancer).secrets,
 	}
 	groupTable = table.Table[TargetGroup]{ // by rowName
 		Prefix: GroupRowPrefix, Quota: GroupQuota, Hosts: true, Service: service,
@@ -47,6 +48,11 @@ var (
 		Resources: func(c *Certificate, found func(string, tags.Set)) { found("certificate/"+c.ID, c.Tags.Sorted()) },
 		Secrets:   func(c *Certificate) []*[]byte { return []*[]byte{&c.SealedKey} },
 	}
+	trustTable = table.Table[TrustStore]{ // by name
+		Prefix: TrustStoreRowPrefix, Quota: defineQuota("trust-stores", 20, "TooManyTrustStores"), Hosts: true,
+		Service:   service,
+		Resources: func(s *TrustStore, found func(string, tags.Set)) { found(s.ID, s.Tags.Sorted()) },
+	}
 	// The IDs of the balancers that use a certificate, by the ID of that certificate.
 	userTable = table.Table[[]string]{Prefix: iam.CertificateUsersPrefix}
 )
@@ -54,7 +60,7 @@ var (
 // Declaration declares the rows of this package.
 func Declaration() table.Declaration {
 	return table.Join(balancerTable.Declaration(), groupTable.Declaration(), table.Quotas(TargetQuota),
-		certificateTable.Declaration(), userTable.Declaration(), observedTable.Declaration())
+		certificateTable.Declaration(), userTable.Declaration(), observedTable.Declaration(), trustTable.Declaration())
 }
 
 // resources reports a balancer, its listeners and their rules.

@@ -29,15 +29,16 @@ func (l *Listener) checkRules(t Type) error {
 		switch {
 		case t != Application && r.Priority != 0:
 			return Refuse(NotPermitted, "Only application load balancers have rules")
-		case t != Application && (len(r.Action.Forward) != 1 || r.Action.StickySeconds != 0):
+		case t != Application && (len(r.Action.Forward) == 0 || r.Action.StickySeconds != 0):
 			return Refuse("InvalidLoadBalancerAction",
-				"A network load balancer supports only forwarding to one target group, without group stickiness")
+				"A network load balancer supports only forwarding to target groups, without group stickiness")
 		case i > 0 && l.Rules[i-1].Priority == r.Priority:
 			return Refuse("PriorityInUse", "Priority '%d' is currently in use", r.Priority)
 		case r.Priority != 0 && len(r.Conditions) == 0:
 			return Invalid("A condition must be specified")
 		}
-		if err := cmp.Or(checkConditions(r.Conditions), checkTransforms(r.Transforms), r.Action.check(l)); err != nil {
+		if err := cmp.Or(checkConditions(r.Conditions), checkTransforms(r.Transforms), r.Action.check(l),
+			r.Action.checkAuthentication(l)); err != nil {
 			return err
 		}
 	}

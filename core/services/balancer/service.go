@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"io"
 
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
@@ -37,6 +38,8 @@ type Config struct {
 	Sealer  *iam.Sealer
 	// CheckLogBucket returns an error unless the balancer can deliver a kind of logs. nil refuses all logs.
 	CheckLogBucket func(_ context.Context, _ *Balancer, kind int) error
+	// OpenObject returns the content and the size of an object in S3.
+	OpenObject func(_ context.Context, who iam.Principal, bucket, key, version string) (io.ReadCloser, int64, error)
 }
 
 // Service manages load balancers and their certificates. It is safe for concurrent use.

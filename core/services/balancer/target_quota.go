@@ -1,11 +1,14 @@
 package balancer
 
+import "slices"
+
 import ()
 
 // networkListeners returns how many listeners of a network load balancer forward to a group, and 0 for other types.
 func (b *Balancer) networkListeners(group string) (n int) {
+	named := func(w WeightedGroup) bool { return w.Group == group }
 	for _, l := range b.Listeners {
-		if b.Type == Network && l.DefaultRule().Action.Forward[0].Group == group {
+		if b.Type == Network && slices.ContainsFunc(l.DefaultRule().Action.Forward, named) {
 			n++
 		}
 	}

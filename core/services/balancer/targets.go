@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -29,6 +30,9 @@ func (tx *Tx) locate(g *TargetGroup, id string) (location, error) {
 	if g.ByIP {
 		return tx.locateAddress(g, id), nil
 	}
+	if g.ToBalancer {
+		return tx.locateBalancer(g, id)
+	}
 	if ids.Check(ids.Instance, id) != nil {
 		return location{}, nil
 	}
@@ -39,6 +43,21 @@ func (tx *Tx) locate(g *TargetGroup, id string) (location, error) {
 		return location{}, err
 	}
 	return location{i.Zone, i.State == records.Running, i.State == records.Pending}, nil
+}
+
+// locateBalancer finds an application load balancer, in a zone that the group's own balancer has too if there is one.
+func (tx *Tx) locateBalancer(g *TargetGroup, arn string) (location, error) {
+	r, err := tx.Find(KindBalancer, arn)
+	if err != nil && errs.KindOf(err) != errs.Invalid && errs.KindOf(err) != errs.NotFound {
+		return location{}, err
+	} else if err != nil || r.Balancer.Type != Application || r.Balancer.VPC != g.VPC {
+		return location{}, nil
+	}
+	front, err := tx.balancer(g.Balancer)
+	shared := first(r.Balancer.Subnets, func(s Subnet) bool {
+		return front != nil && slices.ContainsFunc(front.Subnets, func(o Subnet) bool { return o.Zone == s.Zone })
+	})
+	return location{zone: cmp.Or(shared, r.Balancer.Subnets[0]).Zone, running: true}, err
 }
 
 // locateAddress finds only addresses that an interface can have. The host responds at the first addresses of a subnet,
@@ -99,6 +118,8 @@ func (g *TargetGroup) invalidTarget(id string) error {
 	switch {
 	case isClassic(g.ID):
 		return Refuse("InvalidInstance", "The instance '%s' does not exist in the VPC '%s'", id, g.VPC)
+	case g.ToBalancer:
+		return Refuse("InvalidTarget", "'%s' is no application load balancer in the VPC '%s'", id, g.VPC)
 	case g.ByIP:
 		return Refuse("InvalidTarget", "The IP address '%s' is not a usable address in a subnet of the VPC '%s'", id,
 			g.VPC)
@@ -122,6 +143,10 @@ func (tx *Tx) Register(g *TargetGroup, targets []TargetID) (err error) {
 			g.Targets[i] = Target{TargetID: id, Registered: tx.now}
 		}
 	}
+	staying := slices.DeleteFunc(slices.Clone(g.Targets), func(t Target) bool { return !t.DrainUntil.IsZero() })
+	if g.ToBalancer && len(staying) > 1 {
+		return Refuse("TooManyTargets", "A target group of the type alb can have only one target")
+	}
 	return checkCount("TooManyTargets", "targets of a group", len(g.Targets), MaxTargets)
 }
 
@@ -132,7 +157,8 @@ func (tx *Tx) Deregister(g *TargetGroup, targets []TargetID) (err error) {
 		until = until.Add(time.Duration(g.DrainSeconds) * time.Second)
 	}
 	for _, id := range targets {
-		if _, err := netip.ParseAddr(id.ID); g.ByIP && err != nil || !g.ByIP && ids.Check(ids.Instance, id.ID) != nil {
+		_, err := netip.ParseAddr(id.ID)
+		if g.ByIP && err != nil || !g.ByIP && !g.ToBalancer && ids.Check(ids.Instance, id.ID) != nil {
 			return g.invalidTarget(id.ID)
 		}
 		if i := g.indexOf(id); i >= 0 && g.Targets[i].DrainUntil.IsZero() {

@@ -23,8 +23,9 @@ type Tx struct {
 	nets    *network.Account
 	now     time.Time
 
-	balancers map[string]*Balancer    // by rowName; nil for an absent or deleted one
-	groups    map[string]*TargetGroup // likewise
+	balancers   map[string]*Balancer    // by rowName; nil for an absent or deleted one
+	groups      map[string]*TargetGroup // likewise
+	trustStores map[string]*TrustStore  // likewise, by name
 
 	serverCertificates []iam.StoredCertificate // nil until they are needed
 	addedTargets       int64                   // for their quota; may be negative
@@ -34,7 +35,7 @@ func (s *Service) begin(v kv.View, b *kv.Batch, account string, nets *network.Ac
 	return &Tx{
 		cfg: &s.cfg, view: v, batch: b, account: account, nets: nets,
 		now:       time.Now().UTC().Truncate(time.Millisecond),
-		balancers: map[string]*Balancer{}, groups: map[string]*TargetGroup{},
+		balancers: map[string]*Balancer{}, groups: map[string]*TargetGroup{}, trustStores: map[string]*TrustStore{},
 	}
 }
 
@@ -87,7 +88,13 @@ func (tx *Tx) flush(ctx context.Context) error {
 	if err := tx.hideClients(); err != nil {
 		return err
 	}
+	if err := tx.checkWeightedGroups(); err != nil {
+		return err
+	}
 	if err := flushAll(tx, &groupTable, tx.groups, tx.planGroup); err != nil {
+		return err
+	}
+	if err := flushAll(tx, &trustTable, tx.trustStores, func(_, _ *TrustStore) error { return nil }); err != nil {
 		return err
 	}
 	return tx.tables().Charge(TargetQuota, tx.addedTargets)

@@ -24,6 +24,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/egress"
 	"github.com/aureole-cloud/aureole/core/ec2/flowlog"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/host/agent/hostnet"
@@ -47,6 +48,7 @@ type Config struct {
 	Store        kv.Store
 	Network      *network.Service
 	IAM          *iam.Service // opens private keys
+	Egress       egress.Guard // for identity providers
 	HostNetwork  *hostnet.Network
 	Driver       hostnet.Driver // of HostNetwork; nil if the host has no network
 	Deliver      flowlog.Deliver
@@ -84,7 +86,8 @@ type served struct {
 	// Only for reconcile.
 	configured *proxy.Config
 	listeners  []netfw.Listener
-	failures   int // in a row
+	failures   int  // in a row
+	answered   bool // answerProxy runs
 
 	counted *netfw.Balanced // at the last collection; nil if unknown. Only for collect
 }
@@ -299,6 +302,10 @@ func (c *Controller) serve(ctx context.Context, s *served, f *network.Frontend, 
 	}
 	if !s.watched.Swap(true) {
 		c.watchers.Go(func() { c.watchProxy(s) })
+	}
+	if !s.answered && len(s.records.Load().authenticating) > 0 {
+		s.answered = true
+		c.watchers.Go(func() { c.answerProxy(s) })
 	}
 	status, statusErr := s.proxy.Status(ctx)
 	if statusErr == nil {

@@ -5,13 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/time/rate"
 
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 	"github.com/aureole-cloud/aureole/core/services/balancer/proxy"
@@ -25,7 +29,11 @@ type records struct {
 	groups   []*balancer.TargetGroup
 	observed map[string][]balancer.Observation // by group
 	keys     map[string]proxy.KeyPair
-	keyErr   error // why keys is incomplete or out of date
+	keyErr   error // why keys or secrets is incomplete or out of date
+
+	trustStores    map[string]*balancer.TrustStore // by ID
+	authenticating map[string]*balancer.Rule       // by ID
+	secrets        map[string]iam.Secret           // by their sealed form
 }
 
 // mayUse reports whether a row of the balancer's account may be among its records.
@@ -60,7 +68,15 @@ func (c *Controller) load(ctx context.Context, s *served) error {
 				return err
 			}
 		}
+		r.trustStores = map[string]*balancer.TrustStore{}
+		for _, id := range r.balancer.TrustStores() {
+			rows[string(balancer.TrustStoreRow(s.account, id))] = true
+			if r.trustStores[id], err = balancer.ReadTrustStore(v, s.account, id); err != nil {
+				return err
+			}
+		}
 		c.loadKeys(v, r, cmp.Or(s.records.Load(), r))
+		c.loadSecrets(r, cmp.Or(s.records.Load(), r))
 		return nil
 	})
 	if s.stale.CompareAndSwap(false, err != nil || r.keyErr != nil); err == nil && r.balancer != nil {
@@ -100,8 +116,8 @@ func (c *Controller) resolve(
 	r *records, f *network.Frontend, now time.Time,
 ) (_ *state, unusable map[string][]balancer.Target) {
 	nets, unusable := c.cfg.Network, map[string][]balancer.Target{}
-	s := &state{&proxy.Config{Region: c.cfg.Region, Balancer: r.balancer, Keys: r.keys,
-		Groups: map[string]*proxy.Group{}},
+	s := &state{&proxy.Config{Region: c.cfg.Region, Balancer: r.balancer, Keys: r.keys, TrustStores: r.trustStores,
+		Groups: map[string]*proxy.Group{}, Seed: r.secrets[string(r.balancer.SealedSeed)].Reveal()},
 		map[string]proxy.Result{}}
 	if v := nets.Hosts.VPC(f.VPC); v != nil {
 		for _, block := range v.IPv6 {
@@ -130,15 +146,15 @@ func (c *Controller) resolve(
 		for _, o := range r.observed[g.ID] {
 			known[o.TargetID] = o
 		}
-		for _, t := range g.Targets {
-			addr, zone, nic := c.locate(g, t.ID)
+		for t, place := range c.places(g) {
+			addr, zone, nic := c.locate(g, place)
 			from := byZone[zone].Addr
 			if g.IPv6 {
 				from = byZone[zone].IPv6
 			}
 			switch {
 			case !from.IsValid(), !addr.IsValid(), !t.DrainUntil.IsZero() && !now.Before(t.DrainUntil):
-			case nic != nil && nic.Balancer != "":
+			case nic != nil && nic.Balancer != "" && !g.ToBalancer:
 				unusable[g.ID] = append(unusable[g.ID], t)
 			default:
 				m := proxy.Member{Target: t, Key: proxy.Key(g.ID, t.TargetID, addr), Addr: addr, From: from, Zone: zone}
@@ -152,9 +168,28 @@ func (c *Controller) resolve(
 	return s, unusable
 }
 
-// locate returns the address of a target. The zone is empty if the target is not in the group's VPC.
+// places returns the targets of a group with their IDs. A load balancer comes with each of its addresses instead.
+func (c *Controller) places(g *balancer.TargetGroup) iter.Seq2[balancer.Target, string] {
+	return func(yield func(balancer.Target, string) bool) {
+		for _, t := range g.Targets {
+			if !g.ToBalancer && !yield(t, t.ID) {
+				return
+			}
+			if _, id, ok := strings.Cut(t.ID, ":loadbalancer/"); ok {
+				for _, id := range opt.Value(c.cfg.Network.Hosts.Frontend(id)).Interfaces {
+					nic := c.cfg.Network.Hosts.Interface(id)
+					if nic != nil && !yield(t, nic.Addresses[0].Private.String()) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
+
+// locate returns the address of a place. The zone is empty if the target is not in the group's VPC.
 func (c *Controller) locate(g *balancer.TargetGroup, id string) (a netip.Addr, zone string, nic *network.Interface) {
-	if g.ByIP {
+	if g.ByIP || g.ToBalancer {
 		a, _ = netip.ParseAddr(id) // an invalid address is in no zone
 		zone, nic = c.cfg.Network.Hosts.Locate(g.VPC, a)
 	} else if all := c.cfg.Network.Hosts.InterfacesOf(id); len(all) > 0 && all[0].VPC == g.VPC {
@@ -172,7 +207,7 @@ func (c *Controller) simulate(s *state) {
 	for _, g := range s.Groups {
 		for _, m := range g.Members {
 			s.results[m.Key] = proxy.Result{Healthy: true}
-			if _, _, nic := c.locate(&g.TargetGroup, m.ID); nic == nil || nic.Attachment == nil {
+			if _, _, nic := c.locate(&g.TargetGroup, m.ID); !g.ToBalancer && (nic == nil || nic.Attachment == nil) {
 				s.results[m.Key] = proxy.Result{Failure: proxy.Failed}
 			}
 		}
@@ -193,31 +228,47 @@ func (s *state) nextDrain() (wait time.Duration) {
 
 // listeners returns the listeners for the kernel.
 func (s *state) listeners() (all []netfw.Listener) {
-	at := func(m proxy.Member) netip.AddrPort { return netip.AddrPortFrom(m.Addr, uint16(m.Port)) }
 	for _, l := range s.Balancer.Listeners {
 		if !s.InKernel(l) {
 			continue
 		}
-		g, keep := s.DefaultGroup(l), map[netip.AddrPort]bool{}
-		for _, m := range g.Members {
-			keep[at(m)] = g.Keeps(s.results[m.Key]) || !m.DrainUntil.IsZero()
-		}
 		for _, n := range s.Nodes {
-			out := netfw.Listener{Interface: n.Interface, Port: l.Port, BySource: g.Stickiness.Enabled, Keep: keep,
-				IdleSeconds: cmp.Or(l.IdleSeconds, balancer.DefaultIdleSeconds)}
-			for _, m := range s.Usable(g, n, s.results) {
-				out.Targets = append(out.Targets, at(m))
-			}
+			out, closes := s.listenerAt(l, n)
 			// A flow of UDP has no end of its own, and would stay with a former target for as long as the client sends.
 			if out.Protocol = netfw.UDP; l.Protocol != balancer.TCP {
 				all = append(all, out)
 			}
-			if out.Protocol, out.KeepOthers = netfw.TCP, !g.CloseAfterDrain; l.Protocol != balancer.UDP {
+			if out.Protocol, out.KeepOthers = netfw.TCP, !closes; l.Protocol != balancer.UDP {
 				all = append(all, out)
 			}
 		}
 	}
 	return all
+}
+
+// listenerAt returns a listener without its protocol, and whether the connections to former targets are to end.
+func (s *state) listenerAt(l *balancer.Listener, n proxy.Node) (out netfw.Listener, closes bool) {
+	at := func(m proxy.Member) netip.AddrPort { return netip.AddrPortFrom(m.Addr, uint16(m.Port)) }
+	out = netfw.Listener{Interface: n.Interface, Port: l.Port, Keep: map[netip.AddrPort]bool{},
+		IdleSeconds: cmp.Or(l.IdleSeconds, balancer.DefaultIdleSeconds)}
+	groups := l.DefaultRule().Action.Forward
+	for _, w := range groups {
+		g := cmp.Or(s.Groups[w.Group], new(proxy.Group))
+		out.BySource, closes = out.BySource || g.Stickiness.Enabled, closes || g.CloseAfterDrain
+		for _, m := range g.Members {
+			out.Keep[at(m)] = out.Keep[at(m)] || g.Keeps(s.results[m.Key]) || !m.DrainUntil.IsZero()
+		}
+		if len(groups) > 1 && w.Weight == 0 {
+			continue
+		}
+		usable := s.Usable(g, n, s.results)
+		for _, m := range usable {
+			if out.Targets = append(out.Targets, at(m)); len(groups) > 1 {
+				out.Weights = append(out.Weights, w.Weight*100*balancer.MaxTargets/len(usable))
+			}
+		}
+	}
+	return out, closes
 }
 
 const mismatch = "Health checks failed with these codes: [%d]"
@@ -287,7 +338,12 @@ func (c *Controller) report(
 		var all []balancer.Observation
 		for _, m := range g.Members {
 			if result := s.results[m.Key]; result != (proxy.Result{}) {
-				all = append(all, balancer.Observation{Health: healthOf(m.TargetID, result), Registered: m.Registered})
+				o := balancer.Observation{Health: healthOf(m.TargetID, result), Registered: m.Registered}
+				if last := len(all) - 1; last < 0 || !g.ToBalancer || all[last].TargetID != o.TargetID {
+					all = append(all, o)
+				} else if result.Healthy { // a load balancer is healthy if one of its addresses is
+					all[last] = o
+				}
 			}
 		}
 		for _, t := range unusable[id] {

@@ -115,8 +115,9 @@ func (x *exchange) logLine() (line string, compress bool) {
 			x.forwarded.Sub(x.began).Seconds(), x.responded.Sub(x.forwarded).Seconds(), 0.0)
 	}
 	if r := x.request; r != nil {
+		uri := either(r.URL.Path == callbackPath, callbackPath, r.URL.RequestURI()) // without an authorization code
 		request, agent = fmt.Sprintf("%s %s://%s:%d%s %s", r.Method, scheme(x.listener.Protocol), x.hostname(),
-			x.listener.Port, r.URL.RequestURI(), r.Proto), r.UserAgent()
+			x.listener.Port, uri, r.Proto), r.UserAgent()
 		if !x.classic() {
 			received, sent = received+int64(len(request))+headerSize(r.Header), sent+headerSize(x.Header())
 		}

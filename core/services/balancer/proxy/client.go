@@ -139,6 +139,18 @@ func (c Client) Await(ctx context.Context) error {
 	return err
 }
 
+// Question waits a few seconds for a question of the proxy, and returns nil if there is none.
+func (c Client) Question(ctx context.Context) (*Question, error) {
+	out, err := c.call(ctx, request{Op: opQuestion})
+	return out.Question, err
+}
+
+// Answer gives the proxy the answer to a question.
+func (c Client) Answer(ctx context.Context, a Answer) error {
+	_, err := c.call(ctx, request{Op: opAnswer, Answer: a})
+	return err
+}
+
 // Collect calls [Proxy.Collect].
 func (c Client) Collect(ctx context.Context) (map[string]*Metrics, error) {
 	out, err := c.call(ctx, request{Op: opCollect})

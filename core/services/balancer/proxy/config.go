@@ -18,6 +18,9 @@ type Config struct {
 	Groups   map[string]*Group  // by ID
 	Keys     map[string]KeyPair // by the reference of the certificate
 	Blocks   []netip.Prefix     // the IPv6 blocks of the VPC
+
+	TrustStores map[string]*balancer.TrustStore // by ID
+	Seed        string                          // the opened Balancer.SealedSeed
 }
 
 // Node is an interface of the balancer on this host.

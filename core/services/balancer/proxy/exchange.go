@@ -36,9 +36,11 @@ type exchange struct {
 	request              *http.Request
 	trace                string
 	status, targetStatus int
-	matchSteps           int      // see maxMatchSteps
-	newHost              string   // what the transforms have made, if anything
-	newURL               *url.URL // likewise
+	matchSteps           int         // see maxMatchSteps
+	newHost              string      // what the transforms have made, if anything
+	newURL               *url.URL    // likewise
+	identity             http.Header // of a user who has signed in
+	ambiguous            bool        // neither connection may carry another request
 }
 
 func (s *socket) begin(t *table, l *listener, client string) *exchange {

@@ -18,7 +18,7 @@ import (
 )
 
 // The statuses that AWS has added to those of HTTP.
-const statusClientLeft, statusTooManyHops, statusWrongVersion = 460, 463, 464
+const statusClientLeft, statusTooManyHops, statusWrongVersion, statusProviderRefused = 460, 463, 464, 561
 
 const forwardedFor, traceID = "X-Forwarded-For", "X-Amzn-Trace-Id"
 
@@ -30,12 +30,16 @@ func (s *socket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	x, p := s.begin(t, l, r.RemoteAddr), s.proxy
 	x.ResponseWriter, x.request, x.tls = w, r, r.TLS
+	if !x.trustsClient() {
+		_ = x.conn().Close()
+		panic(http.ErrAbortHandler)
+	}
 	defer x.end()
 	defer p.requests.Add(-1)
 	switch {
 	case p.requests.Add(1) > maxRequests || p.busy.Load():
 		x.fail(http.StatusServiceUnavailable)
-	case r.Method == http.MethodConnect || r.URL.Opaque != "" || x.isAmbiguous():
+	case r.Method == http.MethodConnect || r.URL.Opaque != "" || x.isAmbiguous() || !x.mitigateDesync():
 		x.fail(http.StatusBadRequest)
 	case r.Method == http.MethodTrace:
 		x.fail(http.StatusMethodNotAllowed)
@@ -43,6 +47,10 @@ func (s *socket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		x.fail(http.StatusRequestURITooLong)
 	case strings.Count(strings.Join(r.Header[forwardedFor], ","), ",") >= maxForwardedFor:
 		x.fail(statusTooManyHops)
+	case t.sessions != nil && r.TLS != nil && r.URL.Path == callbackPath:
+		x.fail(x.finishSignIn())
+	case t.sessions != nil && r.TLS != nil && r.URL.Path == publicKeyPath+t.sessions.id:
+		x.respond(http.StatusOK, "text/plain", t.sessions.publicPEM)
 	default:
 		x.applyRules()
 	}
@@ -57,6 +65,7 @@ func (x *exchange) applyRules() {
 		x.trace = trace(x.request.Header.Get(traceID), x.began)
 	}
 	switch a := &x.rule.Action; {
+	case !x.authenticate():
 	case a.Response != nil:
 		x.respond(a.Response.Status, cmp.Or(a.Response.ContentType, "text/plain")+"; charset=utf-8", a.Response.Body)
 	case a.Redirect != nil:
@@ -145,6 +154,8 @@ func (x *exchange) rewrite(r *httputil.ProxyRequest) {
 			}
 		}
 	}
+	x.setIdentity(h)
+	r.Out.Close = x.ambiguous
 	if settings.TLSHeaders {
 		x.setTLSHeaders(h)
 	}
@@ -227,7 +238,7 @@ func (x *exchange) WriteHeader(status int) {
 	}
 	keepAlive := cmp.Or(x.table.Balancer.Attributes.KeepAliveSeconds, balancer.DefaultKeepAliveSeconds)
 	aged := !x.classic() && time.Since(x.conn().opened) > time.Duration(keepAlive)*time.Second
-	if x.status = status; aged || x.proxy.retired.Load() {
+	if x.status = status; aged || x.ambiguous || x.proxy.retired.Load() {
 		x.Header().Set("Connection", "close")
 	}
 	x.ResponseWriter.WriteHeader(status)

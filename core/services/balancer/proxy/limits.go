@@ -48,6 +48,8 @@ type conn struct {
 	port   atomic.Int32 // of the listener, if the connection has only one
 	trace  string       // names the connection of a client in the connection log, if that is enabled
 	logged atomic.Bool
+
+	verified atomic.Int64 // the number of the last table that has trusted the client's certificate
 }
 
 // connKey is the key of the client's *conn in the context of a request.

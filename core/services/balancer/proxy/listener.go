@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -22,6 +23,10 @@ import (
 type listener struct {
 	*balancer.Listener
 	tls *tls.Config // nil without TLS
+
+	// nil unless the certificates of clients are verified
+	trust       *balancer.TrustStore
+	authorities *x509.CertPool
 }
 
 // newListener returns a listener even with an error. The listener then lacks a certificate.
@@ -52,7 +57,11 @@ func newListener(c *Config, l *balancer.Listener) (_ *listener, err error) {
 		}
 		return best, nil
 	}
-	return &listener{l, conf}, err
+	out := &listener{Listener: l, tls: conf}
+	if l.Mutual.Mode != "" {
+		out.askForCertificates(c.TrustStores[l.Mutual.TrustStore])
+	}
+	return out, err
 }
 
 // socket accepts the connections to a port of a node, for whatever listener has the port.

@@ -31,6 +31,7 @@ type request struct {
 	Config    *Config `json:",omitempty"`
 	Delivered uint32
 	Flush     bool
+	Answer    Answer `json:",omitzero"`
 }
 
 // The operations. Servers of later versions use opBuild, opCollect, opLog and opRetire on a running proxy.
@@ -41,6 +42,8 @@ const (
 	opAwait     = "await" // responds when the status has changed
 	opCollect   = "collect"
 	opLog       = "log"
+	opQuestion  = "question" // responds when the proxy has one, or after questionWait
+	opAnswer    = "answer"
 	opRetire    = "retire" // frees controlSocket at once, and retires when the caller closes the connection
 )
 
@@ -49,6 +52,7 @@ type response struct {
 	Status       Status
 	Metrics      map[string]*Metrics
 	File         *LogFile
+	Question     *Question
 }
 
 // build identifies the executable of this process.
@@ -151,6 +155,14 @@ func (c *controller) serve(conn net.Conn) {
 		case <-c.changed:
 		case <-left:
 		}
+	case opQuestion:
+		select {
+		case out.Question = <-c.questions:
+		case <-time.After(questionWait):
+		case <-left:
+		}
+	case opAnswer:
+		c.takeAnswer(r.Answer)
 	case opCollect:
 		out.Metrics = c.Collect()
 	case opLog:

@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
@@ -30,6 +32,10 @@ type Proxy struct {
 	logs              [balancer.LogKinds]accessLog
 	changed           chan struct{} // has a value if the Status has changed
 
+	questions chan *Question
+	asked     sync.Map // by Question.ID, a channel for the Answer
+	renewals  singleflight.Group
+
 	mu      sync.Mutex
 	sockets map[netip.AddrPort]*socket
 	targets map[string]*target // by Member.Key
@@ -43,11 +49,18 @@ type table struct {
 	regexes   map[balancer.Pattern]balancer.Regex
 	listeners map[int]*listener // by port
 	pools     map[string]*pool  // by the ID of the group
+
+	number         int64                     // counts the tables of the process
+	authenticating map[string]*balancer.Rule // by ID
+	keySets        map[string]*keySet        // by URL
+	sessions       *sessionKeys              // nil without OIDC, or without the seed
+	reserved       []string                  // the beginnings of the headers that clients may not send, by plainName
 }
 
 // New returns a Proxy without listeners. Close it after use.
 func New() *Proxy {
 	p := &Proxy{changed: make(chan struct{}, 1), sockets: map[netip.AddrPort]*socket{}, results: map[string]Result{}}
+	p.questions = make(chan *Question)
 	p.life, p.stop = context.WithCancel(context.Background())
 	for kind := range p.logs {
 		p.logs[kind].kind, p.logs[kind].finished = kind, p.notify
@@ -84,6 +97,7 @@ func (p *Proxy) Configure(c *Config) (err error) {
 		return err
 	}
 	before, old := p.targets, cmp.Or(p.table.Load(), &table{Config: c})
+	t.number, err = old.number+1, t.prepareAuthentication(old)
 	p.targets = map[string]*target{}
 	for id, g := range c.Groups {
 		t.pools[id] = &pool{Group: g, token: token(id)}

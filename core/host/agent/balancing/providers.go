@@ -1,0 +1,54 @@
+package balancing
+
+import (
+	"errors"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/time/rate"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/services/balancer/proxy"
+)
+
+// Anybody who reaches a balancer can make its proxy ask, so the calls to identity providers have limits.
+const questionsAtOnce, questionsPerSecond = 8, 50
+
+// loadSecrets opens the seed and the client secrets of a balancer, unless the former records have them.
+func (c *Controller) loadSecrets(r, old *records) {
+	r.authenticating, r.secrets = r.balancer.AuthenticatingRules(), map[string]iam.Secret{}
+	all := [][]byte{r.balancer.SealedSeed}
+	for _, rule := range r.authenticating {
+		all = append(all, rule.SealedSecret)
+	}
+	for _, sealed := range all {
+		if secret, known := old.secrets[string(sealed)]; known || sealed == nil {
+			r.secrets[string(sealed)] = secret
+		} else if secret, err := r.balancer.Open(c.cfg.IAM.Sealer(), sealed); err == nil {
+			r.secrets[string(sealed)] = secret
+		} else {
+			r.keyErr = errors.Join(r.keyErr, err)
+		}
+	}
+}
+
+// answerProxy calls identity providers for a proxy, until its balancer leaves the host.
+func (c *Controller) answerProxy(s *served) {
+	providers, pace := proxy.NewProviders(c.cfg.Egress), rate.NewLimiter(questionsPerSecond, questionsPerSecond)
+	var calls errgroup.Group
+	calls.SetLimit(questionsAtOnce)
+	for c.find(s.id) == s && pace.Wait(c.life) == nil {
+		q, err := s.proxy.Question(c.life)
+		if r := s.records.Load(); err != nil { // reconcile starts the proxy again
+			controller.Sleep(c.life, time.Second)
+		} else if rule := r.authenticating[opt.Value(q).Rule]; rule != nil {
+			calls.Go(func() error {
+				secret := r.secrets[string(rule.SealedSecret)].Reveal()
+				return s.proxy.Answer(c.life, providers.Answer(c.life, q, &rule.Action, secret))
+			})
+		}
+	}
+	_ = calls.Wait() // the proxy tells its client of a lost answer
+}

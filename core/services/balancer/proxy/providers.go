@@ -1,0 +1,124 @@
+package proxy
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/egress"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
+)
+
+const (
+	providerTimeout = 10 * time.Second // for all calls of one Question
+	questionWait    = 3 * time.Second  // after which the server asks again, so that it finds a proxy's successor
+	maxProviderBody = 150 << 10
+)
+
+// Question is what a proxy needs from the identity provider of a rule: the keys of a JWT, or a user of an OIDC. It
+// names no address, so a proxy that was taken over cannot choose what the server calls.
+type Question struct {
+	ID   uint64
+	Rule string
+	// For OIDC: the first two, or the third.
+	Code, RedirectURI, RefreshToken string
+}
+
+// Answer is the response to a Question.
+type Answer struct {
+	ID       uint64
+	Failure  int             // 0, or the status for the client
+	Document json.RawMessage `json:",omitempty"` // the keys, or the claims of the user
+	Tokens   tokens
+}
+
+type tokens struct {
+	Access  string      `json:"access_token"`
+	Refresh string      `json:"refresh_token"`
+	ID      string      `json:"id_token"`
+	Seconds json.Number `json:"expires_in"`
+}
+
+// ask waits until the server has answered a question.
+func (p *Proxy) ask(q Question) Answer {
+	ctx, cancel := context.WithTimeout(p.life, questionWait+providerTimeout)
+	defer cancel()
+	answered := make(chan Answer, 1)
+	q.ID = rand.Uint64()
+	p.asked.Store(q.ID, answered)
+	defer p.asked.Delete(q.ID)
+	for questions := p.questions; ; questions = nil {
+		select {
+		case questions <- &q:
+		case a := <-answered:
+			return a
+		case <-ctx.Done():
+			return Answer{Failure: http.StatusInternalServerError}
+		}
+	}
+}
+
+func (p *Proxy) takeAnswer(a Answer) {
+	if answered, ok := p.asked.LoadAndDelete(a.ID); ok {
+		answered.(chan Answer) <- a
+	}
+}
+
+// Providers calls identity providers, in the server's process. It follows no redirects.
+type Providers struct{ transport *http.Transport }
+
+// NewProviders returns a Providers that connects only to what a guard allows.
+func NewProviders(guard egress.Guard) Providers {
+	return Providers{&http.Transport{
+		DialContext: guard.DialContext, DisableKeepAlives: true, MaxResponseHeaderBytes: maxResponseHeader,
+		TLSHandshakeTimeout: providerTimeout,
+	}}
+}
+
+// Answer answers a question about an action that has JWT, or OIDC with the given client secret.
+func (p Providers) Answer(ctx context.Context, q *Question, action *balancer.Action, secret string) (a Answer) {
+	ctx, cancel := context.WithTimeout(ctx, providerTimeout)
+	defer cancel()
+	if a.ID = q.ID; action.JWT != nil {
+		a.Failure = p.call(ctx, action.JWT.KeysURL, nil, "", &a.Document)
+		return a
+	}
+	form := url.Values{"grant_type": {"authorization_code"}, "code": {q.Code}, "redirect_uri": {q.RedirectURI}}
+	if q.RefreshToken != "" {
+		form = url.Values{"grant_type": {"refresh_token"}, "refresh_token": {q.RefreshToken}}
+	}
+	form["client_id"], form["client_secret"] = []string{action.OIDC.ClientID}, []string{secret}
+	if a.Failure = p.call(ctx, action.OIDC.TokenURL, form, "", &a.Tokens); a.Failure == 0 {
+		a.Failure = p.call(ctx, action.OIDC.UserInfoURL, nil, a.Tokens.Access, &a.Document)
+	}
+	return a
+}
+
+// call reads a document in JSON, by a POST if there is a form. It returns an Answer.Failure.
+func (p Providers) call(ctx context.Context, address string, form url.Values, bearer string, into any) int {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, address, strings.NewReader(form.Encode()))
+	if err != nil {
+		return http.StatusInternalServerError
+	}
+	if r.Header.Set("Accept", "application/json"); form != nil {
+		r.Method = http.MethodPost
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	} else if bearer != "" {
+		r.Header.Set("Authorization", "Bearer "+bearer)
+	}
+	response, err := p.transport.RoundTrip(r)
+	if err != nil {
+		return http.StatusInternalServerError
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return statusProviderRefused
+	}
+	err = json.NewDecoder(io.LimitReader(response.Body, maxProviderBody)).Decode(into)
+	return either(err == nil, 0, http.StatusInternalServerError)
+}
