@@ -97,14 +97,19 @@ func getPredictiveScalingForecast(
 		return nil, err
 	}
 	now, hours, loads, capacities := time.Now(), []time.Time{}, []float64{}, []float64{}
+	var asked []time.Time
 	for hour := now.Truncate(time.Hour); hour.Sub(now) < 48*time.Hour; hour = hour.Add(time.Hour) {
-		if hour.Before(*in.StartTime) || !hour.Before(*in.EndTime) {
-			continue
+		if !hour.Before(*in.StartTime) && hour.Before(*in.EndTime) {
+			asked = append(asked, hour)
 		}
-		if f, err := c.Groups.Forecast(ctx, g.Account, g.Policies[n].Prediction, hour); err != nil {
-			return nil, err
-		} else if f != nil {
-			hours, loads, capacities = append(hours, hour), append(loads, f.Load), append(capacities, f.Capacity)
+	}
+	all, err := c.Groups.Forecasts(ctx, g.Account, g.Policies[n].Prediction, asked)
+	if err != nil {
+		return nil, err
+	}
+	for k, f := range all {
+		if f != nil {
+			hours, loads, capacities = append(hours, asked[k]), append(loads, f.Load), append(capacities, f.Capacity)
 		}
 	}
 	return &model.GetPredictiveScalingForecastAnswer{

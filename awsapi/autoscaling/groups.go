@@ -31,6 +31,14 @@ func decodeSource(configuration *string, t *model.LaunchTemplateSpecification) (
 	return s, nil
 }
 
+func encodeReservations(r autoscaling.Reservations) *model.CapacityReservationSpecification {
+	out := &model.CapacityReservationSpecification{CapacityReservationPreference: new(cmp.Or(r.Preference, "default"))}
+	if len(r.IDs) > 0 {
+		out.CapacityReservationTarget = &model.CapacityReservationTarget{CapacityReservationIds: r.IDs}
+	}
+	return out
+}
+
 func encodeTemplate(s autoscaling.Source) *model.LaunchTemplateSpecification {
 	return opt.NonZero(model.LaunchTemplateSpecification{
 		LaunchTemplateId: opt.NonZero(s.TemplateID), LaunchTemplateName: opt.NonZero(s.TemplateName),
@@ -42,6 +50,10 @@ func (c *call) decodeUpdate(in *model.UpdateAutoScalingGroupType) (u autoscaling
 	distribution := opt.Value(opt.Value(in.AvailabilityZoneDistribution).CapacityDistributionStrategy)
 	if distribution == "reservations-then-balanced" {
 		return u, autoscaling.Invalid("The CapacityDistributionStrategy %s is not supported.", distribution)
+	}
+	if r := in.CapacityReservationSpecification; r != nil {
+		u.Reservations = &autoscaling.Reservations{Preference: opt.Or(r.CapacityReservationPreference, "default"),
+			IDs: opt.Value(r.CapacityReservationTarget).CapacityReservationIds}
 	}
 	u.Role = opt.Value(in.ServiceLinkedRoleARN)
 	u.Sizes = autoscaling.Sizes{Min: in.MinSize, Max: in.MaxSize, Desired: in.DesiredCapacity}
@@ -108,6 +120,7 @@ func createAutoScalingGroup(ctx context.Context, c *call, in *model.CreateAutoSc
 		DeletionProtection:               in.DeletionProtection, MixedInstancesPolicy: in.MixedInstancesPolicy,
 		DesiredCapacityType: in.DesiredCapacityType, MaxInstanceLifetime: in.MaxInstanceLifetime,
 		CapacityRebalance: in.CapacityRebalance, InstanceMaintenancePolicy: in.InstanceMaintenancePolicy,
+		CapacityReservationSpecification: in.CapacityReservationSpecification,
 		AvailabilityZoneDistribution:     in.AvailabilityZoneDistribution,
 		AvailabilityZoneImpairmentPolicy: in.AvailabilityZoneImpairmentPolicy,
 	})
@@ -192,15 +205,13 @@ func (c *call) encodeGroup(g *autoscaling.Group, withMembers bool) model.AutoSca
 		DeletionProtection: &g.DeletionProtection, Instances: []model.Instance{}, Tags: encodeTags(g),
 		DesiredCapacityType: opt.NonZero(g.CapacityType), MaxInstanceLifetime: opt.NonZero(g.MaxLifetime),
 		CapacityRebalance: g.CapacityRebalance, WarmPoolConfiguration: encodePool(g.Pool),
+		CapacityReservationSpecification: encodeReservations(g.Reservations),
 		AvailabilityZoneImpairmentPolicy: opt.NonZero(model.AvailabilityZoneImpairmentPolicy{
 			ZonalShiftEnabled: g.ZonalShift, ImpairedZoneHealthCheckBehavior: g.ImpairedZone,
 		}),
 		LoadBalancerNames: []string{}, TargetGroupARNs: []string{}, TrafficSources: []model.TrafficSourceIdentifier{},
 		AvailabilityZoneDistribution: &model.AvailabilityZoneDistribution{
 			CapacityDistributionStrategy: new("balanced-best-effort"),
-		},
-		CapacityReservationSpecification: &model.CapacityReservationSpecification{
-			CapacityReservationPreference: new("default"),
 		},
 		EnabledMetrics: opt.Map(g.Metrics, func(name string) model.EnabledMetric {
 			return model.EnabledMetric{Metric: &name, Granularity: new(granularity)}

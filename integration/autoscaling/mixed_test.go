@@ -2,6 +2,7 @@ package autoscaling
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/aureole-cloud/aureole/integration/testutil"
@@ -155,4 +156,49 @@ func TestBalancedOnlyWaitsForAZoneThatRefuses(t *testing.T) {
 	f.has(launched, "instanceType", "t3.nano( t3.nano)?")
 	f.do(update + strategy + "best-effort DesiredCapacity=3")
 	f.settles(3)
+}
+
+func TestGroupUsesItsReservationOnlyOrFirst(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.do(createMixed + override + "1.InstanceType=t3.micro DesiredCapacity=0")
+	f.keep("cr", "ec2:CreateCapacityReservation InstanceType=t3.micro InstancePlatform=Linux/UNIX InstanceCount=1 "+
+		"InstanceMatchCriteria=targeted AvailabilityZone=us-east-1a", "capacityReservationId")
+	const (
+		setting = " CapacityReservationSpecification.CapacityReservation"
+		reserve = update + setting + "Target.CapacityReservationIds#1={cr}" + setting + "Preference="
+	)
+	f.refuses(reserve+"none", "ValidationError", "needs the preference")
+	f.do(reserve + "capacity-reservations-only DesiredCapacity=2")
+	f.await(history, "StatusMessage", ".*eservation.*")
+	f.await(running, "instanceType", "t3.micro")
+	f.has("ec2:DescribeCapacityReservations", "availableInstanceCount", "0")
+	f.do(reserve + "capacity-reservations-first")
+	f.await(running, "instanceType", "t3.micro t3.micro")
+}
+
+func TestFleetsSelectTypesByRequirements(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	needs := func(prefix, suffix string) string {
+		return strings.ReplaceAll(" VCpuCount.Min=2 VCpuCount.Max=4 MemoryMiB.Min=1 AllowedInstanceType"+suffix+
+			".1=c5.*", " ", " "+prefix+"InstanceRequirements.")
+	}
+	f.has("ec2:GetInstanceTypesFromInstanceRequirements ArchitectureType.1=x86_64 VirtualizationType.1=hvm"+
+		needs("", ""), "instanceType", "c5.large c5.xlarge")
+	f.do("ec2:CreateLaunchTemplate LaunchTemplateName=any LaunchTemplateData.ImageId={image} " +
+		"LaunchTemplateData.NetworkInterface.1.DeviceIndex=0 " +
+		"LaunchTemplateData.NetworkInterface.1.ConnectionTrackingSpecification.TcpEstablishedTimeout=77")
+	const config, spot = "LaunchTemplateConfigs.1.", "SpotFleetRequestConfig."
+	const template = config + "LaunchTemplateSpecification.LaunchTemplateName=any"
+	for _, kind := range []string{"instant", "maintain"} {
+		f.do("ec2:CreateFleet TargetCapacitySpecification.TotalTargetCapacity=1 Type=" + kind + " " + template +
+			needs(config+"Overrides.1.", ""))
+	}
+	f.do("ec2:RequestSpotFleet " + spot + "TargetCapacity=1 " + spot +
+		"IamFleetRole=arn:aws:iam::123456789012:role/f " +
+		spot + template + needs(spot+config+"Overrides.1.", "Set"))
+	f.await("ec2:DescribeInstances", "instanceType", "c5.large c5.large c5.large")
+	f.has("ec2:DescribeNetworkInterfaces", "tcpEstablishedTimeout", "77 77 77")
+	f.has("ec2:DescribeFleets Filter.1.Name=type Filter.1.Value.1=maintain", "max", "4")
 }

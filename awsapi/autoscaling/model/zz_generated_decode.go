@@ -135,6 +135,21 @@ func (v *CancelInstanceRefreshType) DecodeQuery(d *query.Decoder, n *query.Node)
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *CapacityReservationSpecification) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Check(n, "CapacityReservationPreference", false, validCapacityReservationPreference)
+	v.CapacityReservationPreference = d.String(n, "CapacityReservationPreference")
+	d.Check(n, "CapacityReservationTarget", false, validCapacityReservationTarget)
+	v.CapacityReservationTarget = query.Object[CapacityReservationTarget](d, n, "CapacityReservationTarget")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *CapacityReservationTarget) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Check(n, "CapacityReservationIds", false, validCapacityReservationIds)
+	v.CapacityReservationIds = d.Strings(n, "CapacityReservationIds")
+	d.Unsupported(n, "CapacityReservationResourceGroupArns")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *CompleteLifecycleActionType) DecodeQuery(d *query.Decoder, n *query.Node) {
 	d.Check(n, "LifecycleHookName", true, validAsciiStringMaxLen255)
 	v.LifecycleHookName = d.String(n, "LifecycleHookName")
@@ -214,7 +229,8 @@ func (v *CreateAutoScalingGroupType) DecodeQuery(d *query.Decoder, n *query.Node
 	d.Check(n, "AvailabilityZoneImpairmentPolicy", false, validAvailabilityZoneImpairmentPolicy)
 	v.AvailabilityZoneImpairmentPolicy = query.Object[AvailabilityZoneImpairmentPolicy](d, n, "AvailabilityZoneImpairmentPolicy")
 	d.Unsupported(n, "SkipZonalShiftValidation", "true", "false")
-	d.Unsupported(n, "CapacityReservationSpecification", "default")
+	d.Check(n, "CapacityReservationSpecification", false, validCapacityReservationSpecification)
+	v.CapacityReservationSpecification = query.Object[CapacityReservationSpecification](d, n, "CapacityReservationSpecification")
 	d.Unsupported(n, "InstanceLifecyclePolicy", "terminate")
 	d.Unsupported(n, "Operator")
 }
@@ -1296,7 +1312,8 @@ func (v *UpdateAutoScalingGroupType) DecodeQuery(d *query.Decoder, n *query.Node
 	d.Check(n, "AvailabilityZoneImpairmentPolicy", false, validAvailabilityZoneImpairmentPolicy)
 	v.AvailabilityZoneImpairmentPolicy = query.Object[AvailabilityZoneImpairmentPolicy](d, n, "AvailabilityZoneImpairmentPolicy")
 	d.Unsupported(n, "SkipZonalShiftValidation", "true", "false")
-	d.Unsupported(n, "CapacityReservationSpecification", "default")
+	d.Check(n, "CapacityReservationSpecification", false, validCapacityReservationSpecification)
+	v.CapacityReservationSpecification = query.Object[CapacityReservationSpecification](d, n, "CapacityReservationSpecification")
 	d.Unsupported(n, "InstanceLifecyclePolicy", "terminate")
 	d.Check(n, "DeletionProtection", false, validDeletionProtection)
 	v.DeletionProtection = d.String(n, "DeletionProtection")
@@ -1350,6 +1367,10 @@ var validBooleanType = &query.Constraint{Type: "boolean", Min: 0, Max: 214748364
 var validBurstablePerformance = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"included", "excluded", "required"}}
 var validCapacityDistributionStrategy = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"balanced-only", "balanced-best-effort", "reservations-then-balanced"}}
 var validCapacityRebalanceEnabled = &query.Constraint{Type: "boolean", Min: 0, Max: 2147483647, Sensitive: false}
+var validCapacityReservationIds = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validAsciiStringMaxLen255}
+var validCapacityReservationPreference = &query.Constraint{Type: "string", Min: 0, Max: query.MaxText, Sensitive: false, Enum: []string{"capacity-reservations-only", "capacity-reservations-first", "none", "default"}}
+var validCapacityReservationSpecification = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
+var validCapacityReservationTarget = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
 var validCheckpointDelay = &query.Constraint{Type: "integer", Min: 0, Max: 172800, Sensitive: false}
 var validCheckpointPercentages = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validNonZeroIntPercent}
 var validCooldown = &query.Constraint{Type: "integer", Min: 0, Max: 2147483647, Sensitive: false}

@@ -99,6 +99,18 @@ type CancelInstanceRefreshType struct {
 	WaitForTransitioningInstances *bool
 }
 
+// CapacityReservationSpecification is the structure of that name in the API model.
+type CapacityReservationSpecification struct {
+	CapacityReservationPreference *string
+	CapacityReservationTarget     *CapacityReservationTarget
+}
+
+// CapacityReservationTarget is the structure of that name in the API model.
+type CapacityReservationTarget struct {
+	CapacityReservationIds               []string
+	CapacityReservationResourceGroupArns []string
+}
+
 // CompleteLifecycleActionType is the structure of that name in the API model.
 type CompleteLifecycleActionType struct {
 	LifecycleHookName     *string
@@ -141,6 +153,7 @@ type CreateAutoScalingGroupType struct {
 	InstanceMaintenancePolicy        *InstanceMaintenancePolicy
 	AvailabilityZoneDistribution     *AvailabilityZoneDistribution
 	AvailabilityZoneImpairmentPolicy *AvailabilityZoneImpairmentPolicy
+	CapacityReservationSpecification *CapacityReservationSpecification
 }
 
 // CreateLaunchConfigurationType is the structure of that name in the API model.
@@ -856,6 +869,7 @@ type UpdateAutoScalingGroupType struct {
 	InstanceMaintenancePolicy        *InstanceMaintenancePolicy
 	AvailabilityZoneDistribution     *AvailabilityZoneDistribution
 	AvailabilityZoneImpairmentPolicy *AvailabilityZoneImpairmentPolicy
+	CapacityReservationSpecification *CapacityReservationSpecification
 	DeletionProtection               *string
 }
 

@@ -157,18 +157,6 @@ type CapacityForecast struct {
 	Values     []float64
 }
 
-// CapacityReservationSpecification is the structure of that name in the API model.
-type CapacityReservationSpecification struct {
-	CapacityReservationPreference *string
-	CapacityReservationTarget     *CapacityReservationTarget
-}
-
-// CapacityReservationTarget is the structure of that name in the API model.
-type CapacityReservationTarget struct {
-	CapacityReservationIds               []string
-	CapacityReservationResourceGroupArns []string
-}
-
 // CompleteLifecycleActionAnswer is the structure of that name in the API model.
 type CompleteLifecycleActionAnswer struct {
 }

@@ -56,7 +56,7 @@ func (s *Service) attach(ctx context.Context, e *edit, names []string) error {
 		switch {
 		case err != nil:
 			return asInvalid(prefix, err)
-		case target.ByIP:
+		case target.ByIP, target.ToBalancer:
 			return Invalid("%s%s does not have the target type 'instance'.", prefix, name)
 		case target.VPC != cmp.Or(vpcOf(nets, e.Group), target.VPC):
 			return Invalid("%s%s is not in the VPC of the Auto Scaling group.", prefix, name)

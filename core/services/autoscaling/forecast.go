@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"math"
 	"slices"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
@@ -66,9 +68,33 @@ func (g *Group) prediction() *Prediction {
 // Forecast is what is expected in an hour.
 type Forecast struct{ Load, Capacity float64 }
 
-// Forecast returns the mean of an hour on the same weekday of the last two weeks, or else on the six days before. It
+// forecastTimeout limits a call of Forecasts, whose many queries wait for their account's turn.
+const forecastTimeout = 20 * time.Second
+
+var errSlowForecast = errors.New("autoscaling: the forecast has taken too long")
+
+// Forecasts returns a forecast for each of some hours, or nil for an hour without data.
+func (s *Service) Forecasts(
+	ctx context.Context, account string, p *Prediction, hours []time.Time,
+) ([]*Forecast, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, forecastTimeout, errSlowForecast)
+	defer cancel()
+	var all []*Forecast
+	for _, hour := range hours {
+		f, err := s.forecast(ctx, account, p, hour)
+		if errors.Is(context.Cause(ctx), errSlowForecast) {
+			return nil, Invalid("The metrics of the forecast could not be read in %v.", forecastTimeout)
+		} else if err != nil {
+			return nil, err
+		}
+		all = append(all, f)
+	}
+	return all, nil
+}
+
+// forecast returns the mean of an hour on the same weekday of the last two weeks, or else on the six days before. It
 // returns nil if there is no such data.
-func (s *Service) Forecast(ctx context.Context, account string, p *Prediction, hour time.Time) (*Forecast, error) {
+func (s *Service) forecast(ctx context.Context, account string, p *Prediction, hour time.Time) (*Forecast, error) {
 	for _, days := range [][]int{{7, 14}, {1, 2, 3, 4, 5, 6}} {
 		var load, capacity, n float64
 		for _, day := range days {
@@ -111,16 +137,22 @@ func (s *Service) predict(ctx context.Context, g *Group) error {
 		return nil
 	}
 	present, coming := now.Truncate(time.Hour), now.Add(seconds(p.Ahead)).Truncate(time.Hour)
-	for _, hour := range slices.Compact([]time.Time{present, coming}) {
-		f, err := s.Forecast(ctx, g.Account, p, hour)
-		if err != nil {
-			return err
-		}
+	all, failure := s.Forecasts(ctx, g.Account, p, slices.Compact([]time.Time{present, coming}))
+	if failure != nil && errs.KindOf(failure) != errs.Invalid {
+		return failure
+	} else if failure != nil { // the group must not wait for its forecast again and again
+		floor = p.Floor
+	}
+	for _, f := range all {
 		floor = max(floor, int(opt.Value(f).Capacity))
 	}
 	return cmp.Or(s.update(ctx, g.Account, func(tx *records.Tx) error {
 		return s.editUnchanged(tx, g, func(e *edit) error {
 			p := e.prediction()
+			if failure != nil {
+				e.reportFailure("Computing a forecast", "a predictive scaling policy was due",
+					"Its metrics could not be read in time. The last forecast stays.")
+			}
 			if p.Floor, p.Until = floor, present.Add(time.Hour); coming.Equal(present) {
 				p.Until = p.Until.Add(-seconds(p.Ahead))
 			}

@@ -31,8 +31,9 @@ type Group struct {
 	Launcher       Launcher
 	Subnets        []Subnet
 	PlacementGroup string
-	RoleSuffix     string    `json:",omitempty"` // of the service-linked role
-	Pool           *WarmPool `json:",omitempty"`
+	Reservations   Reservations `json:",omitzero"`
+	RoleSuffix     string       `json:",omitempty"` // of the service-linked role
+	Pool           *WarmPool    `json:",omitempty"`
 
 	Tags      []Tag                // sorted by key
 	Suspended map[string]time.Time // since when, by process

@@ -71,6 +71,7 @@ func (s *Service) request(
 	}
 	p["Placement.AvailabilityZone"], p["Placement.GroupName"] = in.Zone, g.PlacementGroup
 	p["MinCount"], p["MaxCount"] = "1", "1"
+	p.Put("CapacityReservationSpecification", src.reservation)
 	maps.DeleteFunc(p, func(_, value string) bool { return value == "" })
 	for n, t := range propagated(g.Tags) {
 		p["TagSpecification.1.ResourceType"] = "instance"
@@ -153,7 +154,7 @@ func (s *Service) trySubnets(ctx context.Context, g *Group, want growth) (failur
 			return err
 		}
 	}
-	choices = s.prefer(g, choices, &want)
+	choices = g.withReservations(s.prefer(g, choices, &want))
 	role, err := s.linkedRole(ctx, g.Account, g.RoleSuffix)
 	if err != nil {
 		return err

@@ -94,6 +94,7 @@ type choice struct {
 	from        *Launcher         // one of Launcher.templates
 	kind, image string            // the instance type and the image, unless they are those of the source
 	market      launch.Parameters // nil for that of the source
+	reservation launch.Parameters // likewise
 }
 
 func (c choice) spot() bool { return len(c.market) > 0 }

@@ -115,6 +115,9 @@ func (s *Service) admitTemplates(ctx context.Context, g *Group, caller ec2policy
 
 // dryRun returns an error unless a caller could launch each choice in each of a group's subnets.
 func (s *Service) dryRun(ctx context.Context, g *Group, caller ec2policy.Caller, all []choice) error {
+	if len(g.Reservations.IDs) > 0 { // the others need no right of their own
+		all = slices.Concat(all, g.withReservations(all))
+	}
 	err := checkCount("combinations of override, market and subnet", len(all)*len(g.Subnets), maxDryRuns)
 	if err != nil {
 		return err
@@ -125,7 +128,7 @@ func (s *Service) dryRun(ctx context.Context, g *Group, caller ec2policy.Caller,
 			if err != nil {
 				return err
 			}
-			if err := s.cfg.Launch.Check(ctx, r); err != nil {
+			if err := s.cfg.Launch.Check(ctx, r); err != nil && !(c.targeted() && errs.KindOf(err) == errs.Invalid) {
 				return err
 			}
 		}

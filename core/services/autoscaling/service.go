@@ -114,6 +114,7 @@ type Update struct {
 	Launch         func(old Launcher) (Launcher, error) // sets Source and Mixed; must not change what old points to
 	Zones, Subnets []string
 	PlacementGroup *string
+	Reservations   *Reservations
 }
 
 // Creation describes a new group.
@@ -195,7 +196,8 @@ func (s *Service) apply(ctx context.Context, e *edit, caller ec2policy.Caller, u
 		checkAmong("HealthCheckType", []string{"EC2", "ELB", "EBS"}, strings.Split(e.HealthCheckType, ",")...),
 		checkAmong("TerminationPolicies", TerminationPolicies(), e.TerminationPolicies...),
 		checkCount("termination policies", len(e.TerminationPolicies), len(TerminationPolicies())))
-	if err == nil && (u.Launch != nil || len(u.Zones)+len(u.Subnets) > 0 || u.PlacementGroup != nil) {
+	if err == nil && (u.Launch != nil || len(u.Zones)+len(u.Subnets) > 0 || u.PlacementGroup != nil ||
+		u.Reservations != nil) {
 		err = s.applyLaunch(ctx, e, caller, u)
 	}
 	if err != nil {
@@ -214,6 +216,10 @@ func (s *Service) applyLaunch(ctx context.Context, e *edit, caller ec2policy.Cal
 		return err
 	}
 	e.PlacementGroup = *cmp.Or(u.PlacementGroup, &e.PlacementGroup)
+	e.Reservations = *cmp.Or(u.Reservations, &e.Reservations)
+	if err := e.Reservations.check(); err != nil {
+		return err
+	}
 	e.Retry.NotBefore, e.RebalanceAfter = time.Time{}, time.Time{}
 	if u.Launch != nil {
 		if e.Launcher, err = u.Launch(e.Launcher); err != nil {
