@@ -18,6 +18,7 @@ export const elb: Section = {
     { path: '/elb/certificates', label: 'Certificates', page: lazy(() => import('./certificates'), 'Certificates') },
     { path: '/elb/certificates/:id', page: lazy(() => import('./certificates'), 'CertificatePage') },
     { path: '/elb/certificates/iam/:name', page: lazy(() => import('./certificates'), 'ServerCertificatePage') },
+    { path: '/elb/trust-stores', label: 'Trust stores', page: lazy(() => import('./trust-stores'), 'TrustStores') },
   ],
   search: () => import('./search'),
 };

@@ -12,10 +12,12 @@ const stickiness = numbers({ DurationSeconds: 'Seconds for which a client stays 
 const newGroup = { arn: '', Weight: '1' };
 
 /** Returns the values of the form for the actions of a listener or rule, which has only one. */
-export function routingOf([old]: Action[] = []) {
+export function routingOf(actions: Action[] = []) {
+  const old = actions.at(-1);
   const { TargetGroups, TargetGroupStickinessConfig: sticky } = old?.ForwardConfig ?? {};
   const { RedirectConfig: redirect, FixedResponseConfig: response } = old ?? {};
   return {
+    authentication: actions.slice(0, -1),
     Type: old?.Type ?? 'forward',
     groups: TargetGroups?.map((g) => ({ arn: g.TargetGroupArn ?? '', ...weight.initial(g) })) ?? [newGroup],
     ...stickiness.initial(sticky?.Enabled ? sticky : {}),
@@ -33,7 +35,16 @@ export function routingOf([old]: Action[] = []) {
 
 type Routing = ReturnType<typeof routingOf>;
 
-export function readRouting({ Type, ...v }: Routing): Action[] {
+export function readRouting(v: Routing): Action[] {
+  // The form has no fields for an action that authenticates, and must not remove it.
+  const kept = v.authentication.map(({ AuthenticateOidcConfig: oidc, ...rest }) => ({
+    ...rest,
+    ...(oidc && { AuthenticateOidcConfig: { ...oidc, UseExistingClientSecret: true } }),
+  }));
+  return [...kept, ...readLastAction(v)];
+}
+
+function readLastAction({ Type, ...v }: Routing): Action[] {
   if (Type === 'redirect') {
     const { toProtocol: Protocol, toHost: Host, toPort: Port, toPath: Path, toQuery: Query } = v;
     return [{ Type, RedirectConfig: { Protocol, Host, Port, Path, Query, StatusCode: v.redirectStatus } }];
@@ -130,6 +141,7 @@ export function routingSummary(actions: Action[] | undefined) {
     <div key={g.arn}>
       Forward to {targetGroupLink(g.arn)}
       {v.groups.length > 1 && ` with weight ${g.Weight}`}
+      {v.authentication.map((a) => `, after ${a.Type}`)}
     </div>
   ));
 }
