@@ -162,8 +162,9 @@ func (c *Call) encodeInstanceInterface(e *network.Interface, state records.State
 	out := model.InstanceNetworkInterface{
 		Description: &e.Description, Groups: []model.GroupIdentifier{},
 		MacAddress: &e.MAC, NetworkInterfaceId: &e.ID, OwnerId: &e.Account, SourceDestCheck: &e.SourceDestCheck,
-		ConnectionTrackingConfiguration: (*model.ConnectionTrackingSpecificationResponse)(encodeTracking(e.Tracking)),
-		Status:                          new("in-use"), SubnetId: &e.Subnet, VpcId: &e.VPC, InterfaceType: new("interface"),
+		ConnectionTrackingConfiguration: (*model.ConnectionTrackingSpecificationResponse)(
+			encodeTracking(e.Tracking)),
+		Status: new("in-use"), SubnetId: &e.Subnet, VpcId: &e.VPC, InterfaceType: new("interface"),
 		Operator: c.srv.anyInstance.Operator,
 	}
 	out.Ipv6Addresses, _ = encodeIPv6Addresses(e)

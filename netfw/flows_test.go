@@ -200,7 +200,7 @@ func TestPublicAddressIsRoutedBackToItsFirstNetwork(t *testing.T) {
 
 func TestIdleConnectionIsForgottenAfterTheTimeOfItsInterface(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
-	n := c.network("vpc-t1", "10.0.0.0/16")
+	n := c.network("vpc-7a1", "10.0.0.0/16")
 	n.Groups = []netfw.Group{openGroup("sg-1"), openGroup("sg-2")}
 	server := c.guest(n, "10.0.0.9", "sg-2").static()
 	server.listen(80)
@@ -225,7 +225,7 @@ func TestIdleConnectionIsForgottenAfterTheTimeOfItsInterface(t *testing.T) {
 
 func TestListenerFollowsTheWeightsOfItsTargets(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
-	n := c.network("vpc-t2", "10.0.0.0/16")
+	n := c.network("vpc-7a2", "10.0.0.0/16")
 	n.Groups = []netfw.Group{openGroup("sg-1")}
 	client, target := c.guest(n, "10.0.0.10", "sg-1").static(), c.guest(n, "10.0.0.11", "sg-1").static()
 	target.listen(81) // and refuses the connections to the other port

@@ -196,7 +196,7 @@ func TestFleetsSelectTypesByRequirements(t *testing.T) {
 			needs(config+"Overrides.1.", ""))
 	}
 	f.do("ec2:RequestSpotFleet " + spot + "TargetCapacity=1 " + spot +
-		"IamFleetRole=arn:aws:iam::123456789012:role/f " +
+		"IamFleetRole=arn:aws:iam::{account}:role/f " +
 		spot + template + needs(spot+config+"Overrides.1.", "Set"))
 	f.await("ec2:DescribeInstances", "instanceType", "c5.large c5.large c5.large")
 	f.has("ec2:DescribeNetworkInterfaces", "tcpEstablishedTimeout", "77 77 77")

@@ -78,9 +78,9 @@ func (p Parameters) CheckRequirements() error {
 const maxSelected = 8
 
 // selectTypes replaces each override that has requirements, or whose template has, by overrides with the smallest types
-// that meet them. room is the number of overrides that the result may have.
+// that meet them. limit is the number of overrides that the result may have.
 func (s *Service) selectTypes(
-	ctx context.Context, who iam.Principal, template Parameters, overrides []Parameters, room int,
+	ctx context.Context, who iam.Principal, template Parameters, overrides []Parameters, limit int,
 ) (all []Parameters, _ error) {
 	ofTemplate := template.Requirements()
 	for _, o := range overrides {
@@ -98,7 +98,7 @@ func (s *Service) selectTypes(
 		if err = cmp.Or(source.CheckRequirements(), err); err != nil || len(types) == 0 {
 			return nil, cmp.Or(err, invalidValue("No instance type meets the InstanceRequirements."))
 		}
-		for _, t := range types[:min(len(types), maxSelected, room/len(overrides))] {
+		for _, t := range types[:min(len(types), maxSelected, limit/len(overrides))] {
 			typed := o.Override(Parameters{"InstanceType": t.Name})
 			typed.Take("InstanceRequirements")
 			all = append(all, typed)

@@ -38,7 +38,9 @@ func (e *evaluation) limitByEndpoint(decision policy.Decision, by policy.Type) (
 	if p == nil || decision == policy.ExplicitDeny || !strings.HasPrefix(e.Action, p.Service) {
 		return decision, by
 	}
-	limit := cmp.Or(p.Document, &policy.Document{}).Evaluate(&e.query)
+	query := e.query
+	query.Principal.ByName = false // unlike in a trust policy, "*" includes web identities
+	limit := cmp.Or(p.Document, &policy.Document{}).Evaluate(&query)
 	if limit == policy.ExplicitDeny || limit == policy.ImplicitDeny && decision == policy.Allowed {
 		return limit, policy.VPCEndpoint
 	}

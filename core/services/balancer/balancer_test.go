@@ -114,7 +114,7 @@ func TestHostGetsOnlyTheKeysOfItsBalancers(t *testing.T) {
 
 func TestImportedKeySurvivesARotationOfTheMasterKey(t *testing.T) {
 	f := open(t)
-	ref, rows := f.importInACM(""), balancer.Declaration().Sealed[0]
+	ref, rows := f.importInACM(""), balancer.Declaration().Sealed[1]
 	versions := []iam.MasterKey{{Key: make([]byte, iam.KeySize)}, {Key: bytes.Repeat([]byte{1}, iam.KeySize)}}
 	testutil.Must(t, f.Sealer.SetKeys(versions))
 	row, batch := []byte(rows.Prefix+f.account+ref), new(kv.Batch)

@@ -87,7 +87,7 @@ type served struct {
 	configured *proxy.Config
 	listeners  []netfw.Listener
 	failures   int  // in a row
-	answered   bool // answerProxy runs
+	looksUp    bool // serveLookups runs
 
 	counted *netfw.Balanced // at the last collection; nil if unknown. Only for collect
 }
@@ -303,9 +303,9 @@ func (c *Controller) serve(ctx context.Context, s *served, f *network.Frontend, 
 	if !s.watched.Swap(true) {
 		c.watchers.Go(func() { c.watchProxy(s) })
 	}
-	if !s.answered && len(s.records.Load().authenticating) > 0 {
-		s.answered = true
-		c.watchers.Go(func() { c.answerProxy(s) })
+	if !s.looksUp && len(s.records.Load().authenticating) > 0 {
+		s.looksUp = true
+		c.watchers.Go(func() { c.serveLookups(s) })
 	}
 	status, statusErr := s.proxy.Status(ctx)
 	if statusErr == nil {

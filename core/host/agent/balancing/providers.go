@@ -14,7 +14,7 @@ import (
 )
 
 // Anybody who reaches a balancer can make its proxy ask, so the calls to identity providers have limits.
-const questionsAtOnce, questionsPerSecond = 8, 50
+const lookupsAtOnce, lookupsPerSecond = 8, 50
 
 // loadSecrets opens the seed and the client secrets of a balancer, unless the former records have them.
 func (c *Controller) loadSecrets(r, old *records) {
@@ -34,21 +34,21 @@ func (c *Controller) loadSecrets(r, old *records) {
 	}
 }
 
-// answerProxy calls identity providers for a proxy, until its balancer leaves the host.
-func (c *Controller) answerProxy(s *served) {
-	providers, pace := proxy.NewProviders(c.cfg.Egress), rate.NewLimiter(questionsPerSecond, questionsPerSecond)
+// serveLookups calls identity providers for a proxy, until its balancer leaves the host.
+func (c *Controller) serveLookups(s *served) {
+	providers, pace := proxy.NewProviders(c.cfg.Egress), rate.NewLimiter(lookupsPerSecond, lookupsPerSecond)
 	var calls errgroup.Group
-	calls.SetLimit(questionsAtOnce)
+	calls.SetLimit(lookupsAtOnce)
 	for c.find(s.id) == s && pace.Wait(c.life) == nil {
-		q, err := s.proxy.Question(c.life)
+		q, err := s.proxy.Lookup(c.life)
 		if r := s.records.Load(); err != nil { // reconcile starts the proxy again
 			controller.Sleep(c.life, time.Second)
 		} else if rule := r.authenticating[opt.Value(q).Rule]; rule != nil {
 			calls.Go(func() error {
 				secret := r.secrets[string(rule.SealedSecret)].Reveal()
-				return s.proxy.Answer(c.life, providers.Answer(c.life, q, &rule.Action, secret))
+				return s.proxy.Reply(c.life, providers.Reply(c.life, q, &rule.Action, secret))
 			})
 		}
 	}
-	_ = calls.Wait() // the proxy tells its client of a lost answer
+	_ = calls.Wait() // the proxy tells its client of a lost reply
 }

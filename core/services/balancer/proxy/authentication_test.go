@@ -29,7 +29,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// provide starts an identity provider, and answers the proxy's questions as the server does.
+// provide starts an identity provider, and makes the proxy's lookups as the server does.
 func (r *rig) provide(handler http.HandlerFunc) string {
 	s := httptest.NewTLSServer(handler)
 	r.t.Cleanup(s.Close)
@@ -38,8 +38,8 @@ func (r *rig) provide(handler http.HandlerFunc) string {
 	r.work.Go(func() {
 		for {
 			select {
-			case q := <-r.questions:
-				r.takeAnswer(p.Answer(r.life, q, &r.table.Load().authenticating[q.Rule].Action, "secret"))
+			case q := <-r.lookups:
+				r.takeReply(p.Reply(r.life, q, &r.table.Load().authenticating[q.Rule].Action, "secret"))
 			case <-r.life.Done():
 				return
 			}
@@ -91,7 +91,7 @@ func TestUsersSignInAtTheProvider(t *testing.T) {
 
 	guarded := NewProviders(egress.Guard{})
 	guarded.transport.TLSClientConfig = targetTLS()
-	if a := guarded.Answer(t.Context(), &Question{Code: "good"}, &balancer.Action{OIDC: o}, "secret"); a.Failure == 0 {
+	if a := guarded.Reply(t.Context(), &Lookup{Code: "good"}, &balancer.Action{OIDC: o}, "secret"); a.Failure == 0 {
 		t.Error("the server has called a provider on its own machine")
 	}
 }

@@ -139,15 +139,15 @@ func (c Client) Await(ctx context.Context) error {
 	return err
 }
 
-// Question waits a few seconds for a question of the proxy, and returns nil if there is none.
-func (c Client) Question(ctx context.Context) (*Question, error) {
-	out, err := c.call(ctx, request{Op: opQuestion})
-	return out.Question, err
+// Lookup waits a few seconds for a lookup of the proxy, and returns nil if there is none.
+func (c Client) Lookup(ctx context.Context) (*Lookup, error) {
+	out, err := c.call(ctx, request{Op: opLookup})
+	return out.Lookup, err
 }
 
-// Answer gives the proxy the answer to a question.
-func (c Client) Answer(ctx context.Context, a Answer) error {
-	_, err := c.call(ctx, request{Op: opAnswer, Answer: a})
+// Reply gives the proxy the reply to a lookup.
+func (c Client) Reply(ctx context.Context, a Reply) error {
+	_, err := c.call(ctx, request{Op: opReply, Reply: a})
 	return err
 }
 

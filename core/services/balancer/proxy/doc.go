@@ -8,7 +8,7 @@
 //     counters and access logs until a server collects them.
 //   - A new [Config] applies to the next request. A connection ends only with its listener or its target.
 //   - Connections, requests, headers, memory, idle time and waiting access logs have limits: see limits.go.
-//   - The process reaches no identity provider and has no client secret. The server makes those calls: see [Question].
+//   - The process reaches no identity provider and has no client secret. The server makes those calls: see [Lookup].
 //   - A [Client] does not trust the process: its responses are limited in size and time.
 //
 // # Needs

@@ -33,7 +33,7 @@ type fetchedKeys struct {
 }
 
 // find returns the keys with an ID, or all for an empty ID. ok is false if the issuer's keys are unknown.
-func (s *keySet) find(id string, fetch func() Answer) (_ []jose.JSONWebKey, ok bool) {
+func (s *keySet) find(id string, fetch func() Reply) (_ []jose.JSONWebKey, ok bool) {
 	within := func(age time.Duration) ([]jose.JSONWebKey, bool) {
 		if f := s.last.Load(); f != nil && time.Since(f.at) < age {
 			return either(id == "", f.Keys, f.Key(id)), true
@@ -74,8 +74,8 @@ func (x *exchange) validateToken(want *balancer.JWT) int {
 	if err != nil || !strings.EqualFold(kind, "Bearer") || len(x.request.Header["Authorization"]) != 1 {
 		return http.StatusUnauthorized
 	}
-	keys, ok := x.table.keySets[want.KeysURL].find(token.Headers[0].KeyID, func() Answer {
-		return x.proxy.ask(Question{Rule: x.rule.ID})
+	keys, ok := x.table.keySets[want.KeysURL].find(token.Headers[0].KeyID, func() Reply {
+		return x.proxy.ask(Lookup{Rule: x.rule.ID})
 	})
 	if !ok {
 		return http.StatusInternalServerError

@@ -86,9 +86,9 @@ func (x *exchange) checkSession(o *balancer.OIDC) int {
 	valid := known && now < s.Began+o.SessionSeconds
 	if valid && s.Renew != 0 && now >= s.Renew { // a provider may take a refresh token only once
 		a, _, _ := x.proxy.renewals.Do(purpose(o)+s.Refresh, func() (any, error) {
-			return x.proxy.ask(Question{Rule: x.rule.ID, RefreshToken: s.Refresh}), nil
+			return x.proxy.ask(Lookup{Rule: x.rule.ID, RefreshToken: s.Refresh}), nil
 		})
-		valid = x.keepSession(o, &s, a.(Answer)) == 0
+		valid = x.keepSession(o, &s, a.(Reply)) == 0
 	}
 	switch {
 	case valid:
@@ -140,7 +140,7 @@ func (x *exchange) finishSignIn() int {
 		return http.StatusUnauthorized
 	}
 	origin := "https://" + state.Host
-	a := x.proxy.ask(Question{Rule: state.Rule, Code: query.Get("code"), RedirectURI: origin + callbackPath})
+	a := x.proxy.ask(Lookup{Rule: state.Rule, Code: query.Get("code"), RedirectURI: origin + callbackPath})
 	if status := x.keepSession(o, &session{Began: x.began.Unix()}, a); status != 0 {
 		return status
 	}
@@ -149,7 +149,7 @@ func (x *exchange) finishSignIn() int {
 }
 
 // keepSession puts what the provider has said into a session and its cookies. It returns 0, or the status of a failure.
-func (x *exchange) keepSession(o *balancer.OIDC, s *session, a Answer) int {
+func (x *exchange) keepSession(o *balancer.OIDC, s *session, a Reply) int {
 	var claims map[string]any
 	_ = json.Unmarshal(a.Document, &claims) // a malformed document has no subject
 	subject, _ := claims["sub"].(string)

@@ -31,7 +31,7 @@ type request struct {
 	Config    *Config `json:",omitempty"`
 	Delivered uint32
 	Flush     bool
-	Answer    Answer `json:",omitzero"`
+	Reply     Reply `json:",omitzero"`
 }
 
 // The operations. Servers of later versions use opBuild, opCollect, opLog and opRetire on a running proxy.
@@ -42,8 +42,8 @@ const (
 	opAwait     = "await" // responds when the status has changed
 	opCollect   = "collect"
 	opLog       = "log"
-	opQuestion  = "question" // responds when the proxy has one, or after questionWait
-	opAnswer    = "answer"
+	opLookup    = "lookup" // responds when the proxy has one, or after lookupWait
+	opReply     = "reply"
 	opRetire    = "retire" // frees controlSocket at once, and retires when the caller closes the connection
 )
 
@@ -52,7 +52,7 @@ type response struct {
 	Status       Status
 	Metrics      map[string]*Metrics
 	File         *LogFile
-	Question     *Question
+	Lookup       *Lookup
 }
 
 // build identifies the executable of this process.
@@ -155,14 +155,14 @@ func (c *controller) serve(conn net.Conn) {
 		case <-c.changed:
 		case <-left:
 		}
-	case opQuestion:
+	case opLookup:
 		select {
-		case out.Question = <-c.questions:
-		case <-time.After(questionWait):
+		case out.Lookup = <-c.lookups:
+		case <-time.After(lookupWait):
 		case <-left:
 		}
-	case opAnswer:
-		c.takeAnswer(r.Answer)
+	case opReply:
+		c.takeReply(r.Reply)
 	case opCollect:
 		out.Metrics = c.Collect()
 	case opLog:

@@ -1,36 +1,37 @@
 package proxy
 
 import (
-	"context"
-	"encoding/json"
-	"io"
-	"math/rand/v2"
-	"net/http"
-	"net/url"
 	"strings"
+	"io"
+	"net/http"
+	"math/rand/v2"
 	"time"
+	"encoding/json"
+	"context"
+	"net/url"
 
 	"github.com/aureole-cloud/aureole/core/base/egress"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
+
 const (
-	providerTimeout = 10 * time.Second // for all calls of one Question
-	questionWait    = 3 * time.Second  // after which the server asks again, so that it finds a proxy's successor
+	providerTimeout = 10 * time.Second // for all calls of one Lookup
+	lookupWait    = 3 * time.Second  // after which the server asks again, so that it finds a proxy's successor
 	maxProviderBody = 150 << 10
 )
 
-// Question is what a proxy needs from the identity provider of a rule: the keys of a JWT, or a user of an OIDC. It
+// Lookup is what a proxy needs from the identity provider of a rule: the keys of a JWT, or a user of an OIDC. It
 // names no address, so a proxy that was taken over cannot choose what the server calls.
-type Question struct {
+type Lookup struct {
 	ID   uint64
 	Rule string
 	// For OIDC: the first two, or the third.
 	Code, RedirectURI, RefreshToken string
 }
 
-// Answer is the response to a Question.
-type Answer struct {
+// Reply is the response to a Lookup.
+type Reply struct {
 	ID       uint64
 	Failure  int             // 0, or the status for the client
 	Document json.RawMessage `json:",omitempty"` // the keys, or the claims of the user
@@ -44,28 +45,28 @@ type tokens struct {
 	Seconds json.Number `json:"expires_in"`
 }
 
-// ask waits until the server has answered a question.
-func (p *Proxy) ask(q Question) Answer {
-	ctx, cancel := context.WithTimeout(p.life, questionWait+providerTimeout)
+// ask waits until the server has made a lookup.
+func (p *Proxy) ask(q Lookup) Reply {
+	ctx, cancel := context.WithTimeout(p.life, lookupWait+providerTimeout)
 	defer cancel()
-	answered := make(chan Answer, 1)
+	replied := make(cha Reply, 1)
 	q.ID = rand.Uint64()
-	p.asked.Store(q.ID, answered)
+	p.asked.Store(q.ID, replied)
 	defer p.asked.Delete(q.ID)
-	for questions := p.questions; ; questions = nil {
+	for lookups := p.lookups; ; lookups = nil {
 		select {
-		case questions <- &q:
-		case a := <-answered:
+		case lookups <- &q:
+		case a := <-replied:
 			return a
 		case <-ctx.Done():
-			return Answer{Failure: http.StatusInternalServerError}
+			return Reply{Failure: http.StatusInternalServerError}
 		}
 	}
 }
 
-func (p *Proxy) takeAnswer(a Answer) {
-	if answered, ok := p.asked.LoadAndDelete(a.ID); ok {
-		answered.(chan Answer) <- a
+func (p *Proxy) takeReply(a Reply) {
+	if replied, ok := p.asked.LoadAndDelete(a.ID); ok {
+		replied.(cha Reply) <- a
 	}
 }
 
@@ -80,8 +81,8 @@ func NewProviders(guard egress.Guard) Providers {
 	}}
 }
 
-// Answer answers a question about an action that has JWT, or OIDC with the given client secret.
-func (p Providers) Answer(ctx context.Context, q *Question, action *balancer.Action, secret string) (a Answer) {
+// Reply makes a lookup for an action that has JWT, or OIDC with the given client secret.
+func (p Providers) Reply(ctx context.Context, q *Lookup, action *balancer.Action, secret string) (a Reply) {
 	ctx, cancel := context.WithTimeout(ctx, providerTimeout)
 	defer cancel()
 	if a.ID = q.ID; action.JWT != nil {
@@ -99,7 +100,7 @@ func (p Providers) Answer(ctx context.Context, q *Question, action *balancer.Act
 	return a
 }
 
-// call reads a document in JSON, by a POST if there is a form. It returns an Answer.Failure.
+// call reads a document in JSON, by a POST if there is a form. It returns a Reply.Failure.
 func (p Providers) call(ctx context.Context, address string, form url.Values, bearer string, into any) int {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, address, strings.NewReader(form.Encode()))
 	if err != nil {

@@ -32,9 +32,9 @@ type Proxy struct {
 	logs              [balancer.LogKinds]accessLog
 	changed           chan struct{} // has a value if the Status has changed
 
-	questions chan *Question
-	asked     sync.Map // by Question.ID, a channel for the Answer
-	renewals  singleflight.Group
+	lookups  chan *Lookup
+	asked    sync.Map // by Lookup.ID, a channel for the Reply
+	renewals singleflight.Group
 
 	mu      sync.Mutex
 	sockets map[netip.AddrPort]*socket
@@ -60,7 +60,7 @@ type table struct {
 // New returns a Proxy without listeners. Close it after use.
 func New() *Proxy {
 	p := &Proxy{changed: make(chan struct{}, 1), sockets: map[netip.AddrPort]*socket{}, results: map[string]Result{}}
-	p.questions = make(chan *Question)
+	p.lookups = make(chan *Lookup)
 	p.life, p.stop = context.WithCancel(context.Background())
 	for kind := range p.logs {
 		p.logs[kind].kind, p.logs[kind].finished = kind, p.notify
