@@ -1,23 +1,22 @@
 package proxy
 
 import (
-	"strings"
-	"io"
-	"net/http"
-	"math/rand/v2"
-	"time"
-	"encoding/json"
 	"context"
+	"encoding/json"
+	"io"
+	"math/rand/v2"
+	"net/http"
 	"net/url"
+	"strings"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/egress"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
-
 const (
 	providerTimeout = 10 * time.Second // for all calls of one Lookup
-	lookupWait    = 3 * time.Second  // after which the server asks again, so that it finds a proxy's successor
+	lookupWait      = 3 * time.Second  // after which the server asks again, so that it finds a proxy's successor
 	maxProviderBody = 150 << 10
 )
 
@@ -49,7 +48,7 @@ type tokens struct {
 func (p *Proxy) ask(q Lookup) Reply {
 	ctx, cancel := context.WithTimeout(p.life, lookupWait+providerTimeout)
 	defer cancel()
-	replied := make(cha Reply, 1)
+	replied := make(chan Reply, 1)
 	q.ID = rand.Uint64()
 	p.asked.Store(q.ID, replied)
 	defer p.asked.Delete(q.ID)
@@ -66,7 +65,7 @@ func (p *Proxy) ask(q Lookup) Reply {
 
 func (p *Proxy) takeReply(a Reply) {
 	if replied, ok := p.asked.LoadAndDelete(a.ID); ok {
-		replied.(cha Reply) <- a
+		replied.(chan Reply) <- a
 	}
 }
 
