@@ -98,9 +98,10 @@ var basicRefusals = map[string]refusals{
 		rows: rows(badPages("4", "1001"), []bad{{"LocationType=moon", "InvalidParameterValue", ""}}),
 	},
 	"GetInstanceTypesFromInstanceRequirements": {
-		good: "ArchitectureType.1=x86_64&VirtualizationType.1=hvm&InstanceRequirements.VCpuCount.Min=1&" +
-			"InstanceRequirements.MemoryMiB.Min=1",
-		rows: []bad{{"ArchitectureType.1=x86_64&VirtualizationType.1=hvm", "MissingParameter", ""}},
+		good: requirements, rows: []bad{
+			{requirements + "&MaxResults=-1", "InvalidParameterValue", ""},
+			{requirements + "&NextToken=x", "InvalidNextToken", ""},
+		},
 	},
 	"DescribeTags": {rows: badPages("4", "1001")},
 	"DescribeVolumes": {good: "?VolumeId.1={volume}", rows: rows(badPages("4", "1001"), []bad{
@@ -170,3 +171,6 @@ var basicRefusals = map[string]refusals{
 
 // publicKey is a public key in OpenSSH's format, encoded for the wire.
 const publicKey = "c3NoLWVkMjU1MTkgQUFBQUMzTnphQzFsWkRJMU5URTVBQUFBSUo5ejRYTDR5VC9sc2d3dEVydFVKN0EwdDVvaDBHcklXejUra3AwWFlkWjAgeEB5Cg%3D%3D"
+
+const requirements = "ArchitectureType.1=x86_64&VirtualizationType.1=hvm&InstanceRequirements.VCpuCount.Min=1&" +
+	"InstanceRequirements.MemoryMiB.Min=1"
