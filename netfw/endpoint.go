@@ -1,3 +1,5 @@
+//go:build linux
+
 package netfw
 
 import (
@@ -12,19 +14,6 @@ import (
 
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
-
-// EndpointConfig holds the settings of an Endpoint.
-type EndpointConfig struct {
-	// Port is the TCP port at EndpointAddr.
-	Port uint16
-	// Names resolve to EndpointAddr in all networks. "*.NAME" stands for the names with one more label.
-	Names []string
-	// Connections is the number of connections that all guests together may have.
-	Connections int
-}
-
-// EndpointAddr returns the address at which guests find the Endpoint.
-func EndpointAddr() netip.Addr { return nft.EndpointAddr }
 
 // Endpoint is a listener for the connections that guests make to EndpointAddr. Its sockets are inside the networks, so
 // it opens nothing of the host.
@@ -82,24 +71,16 @@ type endpointClients struct {
 	conns map[*endpointConn]bool
 }
 
-// Origin says where a connection to the Endpoint comes from. It has an Endpoint, a Public address, or both.
-type Origin struct {
-	Network, Interface string
-	Private            netip.Addr
-	// Endpoint is the id of the gateway endpoint that the guest's subnet has a route to, or else
-	// Network.InterfaceEndpoint.
-	Endpoint string
-	// Public is the guest's public address, or else that of its NAT gateway.
-	Public netip.Addr
-}
+func (o Origin) connects() bool { return o.Endpoint != "" || o.Public.IsValid() && !o.Direct }
 
-func (o Origin) connects() bool { return o.Endpoint != "" || o.Public.IsValid() }
-
-// origin returns the origin of the connections from a private address.
-func (v *view) origin(private netip.Addr) Origin {
+// origin returns the origin of the connections from a private address to an address of the Endpoint.
+func (v *view) origin(private, to netip.Addr) Origin {
 	i := v.interfaces[v.byAddr[private]]
 	o := v.origins[i.Subnet]
 	o.Network, o.Interface, o.Private = v.network.ID, i.ID, private
+	if to != EndpointAddr() {
+		o.Endpoint, o.Direct = v.network.Endpoints[to], true
+	}
 	for _, a := range i.Addresses {
 		if a.IP == private && a.Public.IsValid() {
 			o.Public = a.Public
@@ -179,7 +160,7 @@ func (n *network) addEndpointClient(accepted *guestConn) *endpointConn {
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	c.origin = n.view.Load().origin(c.private.Addr())
+	c.origin = n.view.Load().origin(c.private.Addr(), guestAddr(c.LocalAddr()))
 	if all.conns == nil {
 		all.conns = map[*endpointConn]bool{}
 	}
@@ -194,7 +175,7 @@ func (n *network) cutEndpointClients(v *view) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for c := range all.conns {
-		if v == nil || v.origin(c.private.Addr()) != c.origin {
+		if v == nil || v.origin(c.private.Addr(), guestAddr(c.LocalAddr())) != c.origin {
 			_ = c.SetLinger(0)
 			_ = c.guestConn.Close()
 			delete(all.conns, c)

@@ -106,6 +106,8 @@ func (g *generator) decodeMember(b *strings.Builder, name string, m *member) {
 			fmt.Fprintf(b, "%s = query.Objects[%s](d, n, %q)\n", field, t.Member.Shape, q)
 		case e.Type == "integer":
 			fmt.Fprintf(b, "%s = d.Ints(n, %q, -1<<31, 1<<31-1)\n", field, q)
+		case e.Type == "long":
+			fmt.Fprintf(b, "%s = d.Longs(n, %q)\n", field, q)
 		case len(e.Enum) > 0 && !openEnums[t.Member.Shape] && g.isEC2():
 			fmt.Fprintf(b, "%s = d.Enums(n, %q, is%s)\n", field, q, t.Member.Shape)
 		default:

@@ -139,6 +139,18 @@ func (c Client) Await(ctx context.Context) error {
 	return err
 }
 
+// Lookup waits a few seconds for a lookup of the proxy, and returns nil if there is none.
+func (c Client) Lookup(ctx context.Context) (*Lookup, error) {
+	out, err := c.call(ctx, request{Op: opLookup})
+	return out.Lookup, err
+}
+
+// Reply gives the proxy the reply to a lookup.
+func (c Client) Reply(ctx context.Context, a Reply) error {
+	_, err := c.call(ctx, request{Op: opReply, Reply: a})
+	return err
+}
+
 // Collect calls [Proxy.Collect].
 func (c Client) Collect(ctx context.Context) (map[string]*Metrics, error) {
 	out, err := c.call(ctx, request{Op: opCollect})
