@@ -4,6 +4,7 @@ package awsapi
 
 import (
 	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/core/base/egress"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/identity/region"
@@ -29,6 +30,7 @@ type Environment struct {
 	Images  *image.Service
 	Buckets *object.BucketService
 	Regions *region.Service
+	Egress  egress.Guard    // for every connection to an address that a tenant chooses
 	Router  *awshttp.Router // for calls of other services, which exist once requests are served
 	Tagged  []table.Tagged  // of all services
 }

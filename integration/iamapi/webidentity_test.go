@@ -84,7 +84,7 @@ func TestWebIdentity(t *testing.T) {
 			"anonymous sts.AssumeRoleWithWebIdentity RoleArn=$arn:role/web RoleSessionName=web WebIdentityToken="))
 	}
 	run(string(testutil.MustGet(os.ReadFile("testdata/webidentity.txt"))(t)))
-	allowed := newScript(t, "AUREOLE_OIDC_ADDRESSES=127.0.0.0/8")
+	allowed := newScript(t, "AUREOLE_EGRESS_ADDRESSES=127.0.0.0/8")
 	allowed.vars["name"], allowed.vars["thumb"], allowed.vars["arn"] =
 		name, c.vars["thumb"], "arn:aws:iam::222222222222"
 	allowed.run(`other CreateOpenIDConnectProvider Url=https://$name ClientIDList=app ThumbprintList=$thumb

@@ -35,7 +35,7 @@ func flagGroups() []flagGroup {
 			"cluster-address cluster-peers election-timeout host-lease device-timeout index-store erasure-code repair-share"},
 		{"Choose how S3 behaves", "s3-dialect default-encryption default-object-ownership block-public-access " +
 			"default-transition-size"},
-		{"Restrict and limit accounts", "sigv4-only strict-region sse-c-tls-only oidc-addresses oidc-plain-http " +
+		{"Restrict and limit accounts", "sigv4-only strict-region sse-c-tls-only egress-addresses oidc-plain-http " +
 			"require-mfa remote-admin remote-join-tokens delegate-accounts " +
 			"quota quota-instances quota-vcpus quota-volumes"},
 		{"Protect the keys", "key-command"},

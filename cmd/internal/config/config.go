@@ -121,8 +121,8 @@ type Config struct {
 	MachineType          string // the board of guests; "" means the emulator's newest
 	NestedVirtualization bool   // owners may ask for it
 
-	OIDCPlainHTTP bool     // identity providers on other hosts may be reached without TLS
-	OIDCAddresses []string // ranges that identity providers of all accounts may be in, besides public addresses
+	OIDCPlainHTTP   bool     // identity providers on other hosts may be reached without TLS
+	EgressAddresses []string // ranges that tenants may make the server connect to, besides public addresses
 
 	TLSCert       string   // PEM file with the certificate chain
 	TLSKey        string   // PEM file with the certificate's key
@@ -273,7 +273,8 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("max-connections: %d is outside 0 (automatic) to %d", c.MaxConnections, 1<<20)
 	}
 	if err := errors.Join(checkRanges("shared-addresses", c.SharedAddresses),
-		checkRanges("oidc-addresses", c.OIDCAddresses), checkRanges("trusted-proxy", c.TrustedProxies)); err != nil {
+		checkRanges("egress-addresses", c.EgressAddresses),
+		checkRanges("trusted-proxy", c.TrustedProxies)); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(c.TrustedProxies, func(r string) bool { return strings.HasSuffix(r, "/0") }) {

@@ -236,9 +236,10 @@ func Settings() []Setting {
 		{Name: "log-level", Usage: "debug, info, warn or error", field: func(c *Config) any { return &c.LogLevel }},
 		{Name: "access-log", Usage: "requests to log: all, errors (failures of the server) or off",
 			field: func(c *Config) any { return &c.AccessLog }},
-		{Name: "oidc-addresses",
-			Usage: "`range` of private addresses that OpenID Connect providers of all accounts may have; repeatable",
-			field: func(c *Config) any { return &c.OIDCAddresses }},
+		{Name: "egress-addresses",
+			Usage: "`range` of private addresses that all accounts may make the server connect to: " +
+				"identity providers, subscribers and health checks; repeatable",
+			field: func(c *Config) any { return &c.EgressAddresses }},
 		{Name: "oidc-plain-http",
 			Usage: "accept OpenID Connect providers at http:// URLs on other hosts; " +
 				"their keys can be forged on the way",

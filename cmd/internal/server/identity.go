@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/aureole-cloud/aureole/core/base/egress"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/identity/masterkey"
@@ -15,7 +16,7 @@ func (s *Server) openIAM(ctx context.Context) error {
 	s.sealer = s.node.Keyring().Sealer()
 	s.iam, err = iam.Open(ctx, iam.Config{
 		Store: s.store, Sealer: s.sealer, Logger: s.log.With("part", "iam"), PlainHTTP: s.cfg.OIDCPlainHTTP,
-		ProviderAddresses: prefixes(s.cfg.OIDCAddresses), Replica: s.replica(), DemandMFA: iam.Demand(s.cfg.RequireMFA),
+		Egress: s.egress(), Replica: s.replica(), DemandMFA: iam.Demand(s.cfg.RequireMFA),
 		Closures: s.closed, Sharing: s.pair.Sharing,
 		Root: iam.RootOptions{
 			AccessKeyID: s.cfg.RootAccessKeyID, Secret: iam.NewSecret(s.cfg.RootSecretAccessKey),
@@ -77,3 +78,5 @@ func (s *Server) rotateExposedKey(ctx context.Context) error {
 	}
 	return s.dir.SetRotated()
 }
+
+func (s *Server) egress() egress.Guard { return egress.Guard{Allowed: prefixes(s.cfg.EgressAddresses)} }

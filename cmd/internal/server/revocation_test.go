@@ -297,7 +297,7 @@ func TestConnectionsEndWithTheirCredentials(t *testing.T) {
 		ofSessions = "token token-mfa federated key-sign-in link " + ofPassword + ofRole
 	)
 	c := settings(t.TempDir())
-	c.OIDCAddresses = []string{"127.0.0.0/8"}
+	c.EgressAddresses = []string{"127.0.0.0/8"}
 	s, ctx := startCloud(t, c), t.Context()
 	id := s.IAM()
 	key := func(p *person) string { return p.credentials["key"].Principal.AccessKeyID }

@@ -96,7 +96,7 @@ func (s *Server) tables() table.Store { return table.Store{KV: s.store, Quotas: 
 func (s *Server) openListed(c awshttp.Config, r *awshttp.Router) error {
 	env := awsapi.Environment{
 		Config: c, Tables: s.tables(), KMS: s.keys, Images: s.compute.Images, Buckets: s.objects.Buckets, Router: r,
-		Tagged: append(slices.Clip(s.declared.Tagged), s.keys.Tagged()), Regions: s.regions,
+		Tagged: append(slices.Clip(s.declared.Tagged), s.keys.Tagged()), Regions: s.regions, Egress: s.egress(),
 	}
 	s.openClosures(env)
 	for _, service := range services.All(s.addressPool()) {

@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net/netip"
 	"sync"
 	"sync/atomic"
 
+	"github.com/aureole-cloud/aureole/core/base/egress"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam/attempts"
 	"github.com/aureole-cloud/aureole/core/identity/iam/oidc"
@@ -40,9 +40,8 @@ type Config struct {
 
 	DemandMFA Demand // whose sign-ins need MFA; "" means nobody's
 
-	PlainHTTP bool // also allow identity providers on other hosts without TLS
-	// ranges that providers of all accounts may use besides public addresses; the root's providers may use any address
-	ProviderAddresses []netip.Prefix
+	PlainHTTP bool         // also allow identity providers on other hosts without TLS
+	Egress    egress.Guard // for identity providers, except those of the root
 }
 
 // RootOptions holds the root's access key and account id, if the operator sets them.
@@ -124,7 +123,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 		demand: c.DemandMFA, closures: c.Closures, sharing: c.Sharing,
 	}
 	s.MFA = &MFADevices{s}
-	s.Sessions = &SessionIssuer{s, &oidc.Verifier{PlainHTTP: c.PlainHTTP, Allowed: c.ProviderAddresses}}
+	s.Sessions = &SessionIssuer{s, &oidc.Verifier{PlainHTTP: c.PlainHTTP, Egress: c.Egress}}
 	s.SignIns = &SignIns{s, attempts.NewLimiter(), attempts.NewLimiter()}
 	s.Certificates, s.LinkedRoles, s.AddedPolicies = &Certificates{s}, &LinkedRoles{s}, &AddedPolicies{s}
 	s.cache = &cache{

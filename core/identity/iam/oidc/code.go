@@ -42,7 +42,7 @@ func unreachable(cause error, message string) error {
 
 // discover returns the endpoints of a provider, which are cached with its keys.
 func (v *Verifier) discover(ctx context.Context, p *Provider) (endpoints, error) {
-	p.allowed = v.Allowed
+	p.egress = v.Egress
 	set, now := v.keySet(p), time.Now()
 	f := set.last.Load()
 	if f.err != nil || now.Sub(f.began) >= keyLifetime {

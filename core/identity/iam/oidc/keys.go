@@ -12,17 +12,16 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/aureole-cloud/aureole/core/base/egress"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
@@ -38,8 +37,8 @@ const (
 
 // Verifier verifies tokens and keeps the keys of their providers. The zero value is ready for use.
 type Verifier struct {
-	PlainHTTP bool           // allow http:// for all hosts, not only for the local host
-	Allowed   []netip.Prefix // addresses that all providers may have, besides public ones
+	PlainHTTP bool         // allow http:// for all hosts, not only for the local host
+	Egress    egress.Guard // for providers that are not local
 
 	mu   sync.Mutex
 	sets map[string]*keySet
@@ -184,7 +183,7 @@ func (p *Provider) call(ctx context.Context, address string, form url.Values, in
 			},
 		}}
 	if !p.Local {
-		transport.DialContext = (&net.Dialer{Control: p.checkAddress}).DialContext
+		transport.DialContext = p.egress.DialContext
 	}
 	res, err := transport.RoundTrip(req)
 	if err != nil {
@@ -195,25 +194,6 @@ func (p *Provider) call(ctx context.Context, address string, form url.Values, in
 		return fmt.Errorf("oidc: %.255s: status %d", address, res.StatusCode)
 	}
 	return json.NewDecoder(io.LimitReader(res.Body, maxDocument)).Decode(into)
-}
-
-// special holds the ranges that package netip considers public, but that lead into the networks of a site (RFC 6890).
-var special = []string{
-	"0.0.0.0/8", "100.64.0.0/10", "192.0.0.0/24", "198.18.0.0/15", "240.0.0.0/4", "::/96", "64:ff9b::/32", "2002::/16",
-	"fec0::/10",
-}
-
-// checkAddress prevents connections to services that only this host or its site should reach. It checks the address
-// that a name resolved to.
-func (p *Provider) checkAddress(_, address string, _ syscall.RawConn) error {
-	to, err := netip.ParseAddrPort(address)
-	a := to.Addr().Unmap().WithZone("")
-	public := a.IsGlobalUnicast() && !a.IsPrivate() &&
-		!slices.ContainsFunc(special, func(s string) bool { return netip.MustParsePrefix(s).Contains(a) })
-	if err != nil || !public && !slices.ContainsFunc(p.allowed, func(r netip.Prefix) bool { return r.Contains(a) }) {
-		return fmt.Errorf("%s is not public, and not one of --oidc-addresses", a)
-	}
-	return nil
 }
 
 var errThumbprint = errors.New("the certificate is not trusted")

@@ -11,7 +11,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +19,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"github.com/aureole-cloud/aureole/core/base/egress"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
@@ -30,7 +30,7 @@ type Provider struct {
 	Thumbprints []string // SHA-1 of certificates to trust besides the system's, in hex
 	Local       bool     // it may have any address, not only a public one
 
-	allowed []netip.Prefix // of the Verifier
+	egress egress.Guard // of the Verifier
 }
 
 // Identity is the content of a verified token.
@@ -79,7 +79,7 @@ func (v *Verifier) Verify(
 	if !ok {
 		return nil, invalid("No OpenIDConnect provider found in your account for %.255s", c.Issuer)
 	}
-	p.allowed = v.Allowed
+	p.egress = v.Egress
 	err = v.withKeys(ctx, &p, func(k jose.JSONWebKey) bool {
 		h := &t.Headers[0]
 		return (h.KeyID == "" || h.KeyID == k.KeyID) && (k.Algorithm == "" || k.Algorithm == h.Algorithm) &&

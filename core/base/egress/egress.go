@@ -1,0 +1,63 @@
+// Package egress guards the connections that tenants make the server open: to identity providers, to subscribers and to
+// the targets of health checks. Such a connection reaches the server's machine or the networks of its site only where
+// the operator allows. The package checks the address that is dialed, so no name and no redirect gets around it.
+package egress
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"syscall"
+)
+
+// ErrRefused is the cause of the error for an address that tenants may not reach.
+var ErrRefused = errors.New("the address is private or the server's own, and not one of --egress-addresses")
+
+// Guard decides which addresses tenants may reach. The zero value allows the public addresses of other machines.
+type Guard struct {
+	Allowed []netip.Prefix // further addresses
+}
+
+// DialContext is like that of [net.Dialer], but connects only to addresses that pass [Guard.Check].
+func (g Guard) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	d := net.Dialer{Control: func(_, resolved string, _ syscall.RawConn) error {
+		to, err := netip.ParseAddrPort(resolved)
+		if err != nil {
+			return ErrRefused
+		}
+		return g.Check(to.Addr())
+	}}
+	return d.DialContext(ctx, network, address)
+}
+
+// special holds the ranges that package netip considers public, but that lead into the networks of a site (RFC 6890).
+var special = []string{
+	"0.0.0.0/8", "100.64.0.0/10", "192.0.0.0/24", "198.18.0.0/15", "240.0.0.0/4", "::/96", "64:ff9b::/32", "2002::/16",
+	"fec0::/10",
+}
+
+// Check returns [ErrRefused] if tenants may not reach the address. A service calls it to refuse a setting early, and
+// still connects by [Guard.DialContext].
+func (g Guard) Check(a netip.Addr) error {
+	a = a.Unmap().WithZone("")
+	if slices.ContainsFunc(g.Allowed, func(r netip.Prefix) bool { return r.Contains(a) }) {
+		return nil
+	}
+	if !a.IsGlobalUnicast() || a.IsPrivate() ||
+		slices.ContainsFunc(special, func(s string) bool { return netip.MustParsePrefix(s).Contains(a) }) {
+		return ErrRefused
+	}
+	own, err := net.InterfaceAddrs()
+	if err != nil {
+		return fmt.Errorf("egress: %w", err)
+	}
+	for _, o := range own {
+		if n, ok := o.(*net.IPNet); ok && n.IP.Equal(a.AsSlice()) {
+			return ErrRefused
+		}
+	}
+	return nil
+}
