@@ -23,7 +23,7 @@ type absent struct {
 // closed, because AWS's newer services use JSON or CBOR.
 func absentXMLService(fctx *fasthttp.RequestCtx, name string) Service {
 	switch name {
-	case "sns", "sqs", "route53", "cloudformation", "cloudfront", "rds", "elasticache", "redshift", "elasticbeanstalk":
+	case "route53", "cloudformation", "cloudfront", "rds", "elasticache", "redshift", "elasticbeanstalk":
 		if len(fctx.Request.Header.Peek("X-Amz-Target")) == 0 {
 			return absent{name: name}
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
 )
 
-// maxBody is the maximum size of a request body in bytes, as at AWS.
-const maxBody = 1 << 20
+// usualBody is the maximum size of a request body in bytes, as at AWS, unless the route has its own.
+const usualBody = 1 << 20
 
 // errBusy means that requests of unauthenticated callers use too much memory.
 var errBusy = errors.New("awshttp: too many requests are being read")
@@ -21,7 +21,7 @@ const bodyTimeout = time.Minute
 
 // readBody reads the body of a request in the Query or JSON protocol. tooLarge says that the body is larger than
 // maxBody, and was not read to its end. The error may be errBusy.
-func readBody(ctx *fasthttp.RequestCtx) (body []byte, tooLarge bool, err error) {
+func readBody(ctx *fasthttp.RequestCtx, maxBody int) (body []byte, tooLarge bool, err error) {
 	length := ctx.Request.Header.ContentLength()
 	switch {
 	case length > maxBody:

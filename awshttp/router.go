@@ -34,7 +34,7 @@ type Router struct {
 	catchUp func(context.Context) error
 	keys    *queryauth.Authenticator
 
-	bySigningName, byPath, byTarget, byVersion map[string]Service
+	bySigningName, byPath, byTarget, byVersion, byLink map[string]Service
 
 	versioned map[Service]bool     // shares its signing name with a service of another version
 	tagging   map[string][]Service // by the service in ARNs
@@ -51,7 +51,7 @@ func NewRouter(c Config, s3 S3, catchUp func(context.Context) error) (*Router, e
 	return &Router{
 		s3: s3, catchUp: catchUp, keys: keys, versioned: map[Service]bool{}, tagging: map[string][]Service{},
 		bySigningName: map[string]Service{}, byPath: map[string]Service{},
-		byTarget: map[string]Service{}, byVersion: map[string]Service{},
+		byTarget: map[string]Service{}, byVersion: map[string]Service{}, byLink: map[string]Service{},
 	}, nil
 }
 
@@ -80,6 +80,9 @@ func (r *Router) Add(s Service, err error) error {
 	}
 	claim(r.byTarget, route.Target)
 	claim(r.byVersion, route.Version)
+	for _, action := range route.Links {
+		claim(r.byLink, action)
+	}
 	for _, path := range slices.Concat(route.Paths, route.UnsignedPaths) {
 		claim(r.byPath, path)
 	}
@@ -168,7 +171,7 @@ func (r *Router) serve(fctx *fasthttp.RequestCtx, s Service, byForm bool) {
 		r.pass(fctx, s, nil, false) // refuses the unknown access key, so the body need not be read
 		return
 	}
-	body, tooLarge, err := readBody(fctx)
+	body, tooLarge, err := readBody(fctx, cmp.Or(s.Route().MaxBody, usualBody))
 	incomplete := tooLarge || err != nil
 	if incomplete {
 		httpd.WillClose(fctx)
@@ -220,6 +223,9 @@ func (r *Router) find(fctx *fasthttp.RequestCtx) (s Service, byForm bool) {
 		return lookUp(r.byTarget, string(target[bytes.LastIndexByte(target, '.')+1:])), false
 	}
 	if raw := fctx.URI().QueryString(); bytes.Contains(raw, []byte("Action=")) && fctx.QueryArgs().Has("Action") {
+		if s := r.byLink[string(fctx.QueryArgs().Peek("Action"))]; s != nil {
+			return s, false
+		}
 		return lookUp(r.byVersion, string(fctx.QueryArgs().Peek("Version"))), false
 	}
 	if fctx.IsPost() &&

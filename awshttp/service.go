@@ -40,6 +40,10 @@ type Route struct {
 	Target        string // JSON protocol: what the header X-Amz-Target has before the action: "TrentService"
 	Version       string // Query protocol: the value of the parameter Version: "2010-05-08"
 
+	// Links are actions of the Query protocol that may come in a URL without a version.
+	Links []string
+
+	MaxBody int     // bytes of a request's body; 0 means 1 MiB
 	Tagging Tagging // for changes of tags that come by the tagging API; zero if the service has no tags
 }
 

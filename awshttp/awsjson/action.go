@@ -31,6 +31,7 @@ type Action = awshttp.Action[*Request]
 //	required     the member is present and not empty
 //	min=N max=N  bounds of a number, or of the length of anything else
 //	enum=A|B     the allowed values of a string, or of the strings in a list
+//	large        the limits below do not apply, because the action checks the size
 //	secret       as the last constraint: the audit does not get the value
 //
 // A zero value counts as absent; a pointer tells the two apart. Without max, a string or a blob may have query.MaxText
@@ -141,7 +142,7 @@ func check(v reflect.Value, tag string) (at, must string) {
 			return "", must
 		}
 	}
-	if must = exceedsDefault(v, strings.Contains(tag, "max=")); must != "" {
+	if must = exceedsDefault(v, strings.Contains(tag, "max=")); must != "" && !isLarge(tag) {
 		return "", must
 	}
 	switch {
@@ -161,6 +162,8 @@ func check(v reflect.Value, tag string) (at, must string) {
 	}
 	return "", ""
 }
+
+func isLarge(tag string) bool { return slices.Contains(strings.Split(tag, ","), "large") }
 
 // exceedsDefault returns AWS's words for a limit that the API model does not have, if v exceeds that limit.
 func exceedsDefault(v reflect.Value, hasMax bool) string {

@@ -24,6 +24,13 @@ type Compatible struct {
 	Paths   []string // see awshttp.Route
 	// Shapes has the names of the exceptions that differ from their codes.
 	Shapes map[errs.Reason]string
+	// Codes has the codes of the errors whose reason is the name of the exception instead.
+	Codes map[errs.Reason]string
+
+	// The rest is for the Query protocol of SQS.
+	Namespace  string // of responses, if it does not follow from the signing name
+	Flat       Flattening
+	PathMember string // the member whose default is the path of the request
 }
 
 type protocol uint8
@@ -74,7 +81,7 @@ func (r *Request) inflate() error {
 // writeCompatible is Server.write for a Compatible service.
 func (s *Server) writeCompatible(fctx *fasthttp.RequestCtx, id string, x *exception) []byte {
 	shape := cmp.Or(s.api.Compatible.Shapes[errs.Reason(x.code)], x.code)
-	switch x.code {
+	switch x.code = cmp.Or(s.api.Compatible.Codes[errs.Reason(x.code)], x.code); x.code {
 	case string(AccessDenied), string(iam.AccessDenied):
 		shape, x.code, x.status = string(AccessDenied), "AccessDenied", 403
 	case "UnrecognizedClientException":
@@ -126,7 +133,7 @@ func (r *Request) encode(out any) ([]byte, error) {
 // decode sets the structure that in points to. invalid is the exception for a member that the structure lacks.
 func (r *Request) decode(in any, invalid errs.Reason) error {
 	if r.protocol == queryProtocol { // the parser has limited the number of parameters
-		return decodeForm(r.form, in, invalid)
+		return r.decodeForm(in, invalid)
 	}
 	if err := r.affordDecoding(invalid); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package awsjson
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"reflect"
@@ -13,10 +14,21 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/opt"
 )
 
+// Flattening describes a Query protocol whose lists and maps have no element of their own. It returns the name of the
+// items of a member, and for a map the name of their keys. It is nil for the usual form.
+type Flattening func(member reflect.StructField) (item, key string)
+
+func (flat Flattening) applies(t reflect.Type) bool {
+	return flat != nil && (t.Kind() == reflect.Map || t.Kind() == reflect.Slice && t.Elem().Kind() != reflect.Uint8)
+}
+
 // decodeForm is like decodeJSON for the Query protocol.
-func decodeForm(form *query.Form, in any, invalid errs.Reason) error {
-	d := query.NewDecoder(form)
-	decodeMembers(d, d.Root(), reflect.ValueOf(in).Elem())
+func (r *Request) decodeForm(in any, invalid errs.Reason) error {
+	d, c, structure := query.NewDecoder(r.form), r.server.api.Compatible, reflect.ValueOf(in).Elem()
+	c.Flat.decodeMembers(d, d.Root(), structure)
+	if member := structure.FieldByName(c.PathMember); member.IsValid() && member.IsNil() && len(r.fctx.Path()) > 1 {
+		member.Set(reflect.ValueOf(new(string(r.fctx.Path()))))
+	}
 	err := d.Err()
 	if e, ok := errors.AsType[*queryerr.Error](err); ok && e.Code == queryerr.UnknownParameter {
 		return unsupportedError(invalid, d.Unread())
@@ -24,13 +36,19 @@ func decodeForm(form *query.Form, in any, invalid errs.Reason) error {
 	return err
 }
 
-func decodeMembers(d *query.Decoder, n *query.Node, structure reflect.Value) {
+func (flat Flattening) decodeMembers(d *query.Decoder, n *query.Node, structure reflect.Value) {
 	for f, member := range structure.Fields() {
+		if flat.applies(f.Type) {
+			flat.decodeItems(d, n, f, member)
+			continue
+		}
 		switch to := member.Addr().Interface().(type) {
 		case *string:
 			*to = opt.Value(d.String(n, f.Name))
 		case **string:
 			*to = d.String(n, f.Name)
+		case *[]byte:
+			*to = d.Blob(n, f.Name)
 		case **bool:
 			*to = d.Bool(n, f.Name)
 		case **int:
@@ -53,35 +71,72 @@ func decodeMembers(d *query.Decoder, n *query.Node, structure reflect.Value) {
 			if f.Type.Kind() == reflect.Slice {
 				for i, item := range d.List(n, f.Name) {
 					member.Set(reflect.Append(member, reflect.Zero(f.Type.Elem())))
-					decodeMembers(d, item, member.Index(i))
+					flat.decodeMembers(d, item, member.Index(i))
 				}
 			} else if inner := d.Struct(n, f.Name); inner != nil {
 				member.Set(reflect.New(f.Type.Elem()))
-				decodeMembers(d, inner, member.Elem())
+				flat.decodeMembers(d, inner, member.Elem())
 			}
 		}
 	}
 }
 
+// decodeItems sets a flat list or map of strings or structures.
+func (flat Flattening) decodeItems(d *query.Decoder, n *query.Node, f reflect.StructField, member reflect.Value) {
+	decode := func(parent *query.Node, name string) reflect.Value {
+		value := reflect.New(f.Type.Elem()).Elem()
+		if value.Kind() == reflect.String {
+			value.SetString(opt.Value(d.String(parent, name)))
+		} else if inner := d.Struct(parent, name); inner != nil && value.Kind() == reflect.Struct {
+			flat.decodeMembers(d, inner, value)
+		}
+		return value
+	}
+	name, key := flat(f)
+	d.Struct(n, f.Name) // some clients send an empty list under the name of the member
+	for _, item := range d.FlatList(n, name) {
+		if f.Type.Kind() == reflect.Slice {
+			member.Set(reflect.Append(member, decode(item.Place())))
+			continue
+		}
+		if member.IsNil() {
+			member.Set(reflect.MakeMap(f.Type))
+		}
+		member.SetMapIndex(reflect.ValueOf(opt.Value(d.String(item, key))), decode(item, "Value"))
+	}
+}
+
+func (flat Flattening) writeItems(w *queryxml.Writer, f reflect.StructField, member reflect.Value) {
+	name, key := flat(f)
+	for at, item := range member.Seq2() {
+		if member.Kind() == reflect.Map {
+			item = reflect.ValueOf(map[string]any{key: at.String(), "Value": item.Interface()})
+		}
+		flat.writeElement(w, name, item)
+	}
+}
+
 // xmlDocument returns a response of the Query protocol.
 func (s *Server) xmlDocument(root string, members map[string]any) []byte {
-	w := queryxml.NewWriter(nil)
-	w.OpenRoot(root, "http://"+s.api.SigningName+".amazonaws.com/doc/"+s.api.Compatible.Version+"/")
-	writeMembers(w, members)
+	w, c := queryxml.NewWriter(nil), s.api.Compatible
+	w.OpenRoot(root, cmp.Or(c.Namespace, "http://"+s.api.SigningName+".amazonaws.com/doc/"+c.Version+"/"))
+	c.Flat.writeMembers(w, members)
 	w.Close(root)
 	return w.Bytes()
 }
 
-func writeMembers(w *queryxml.Writer, members map[string]any) {
+func (flat Flattening) writeMembers(w *queryxml.Writer, members map[string]any) {
 	for _, name := range slices.Sorted(maps.Keys(members)) {
-		writeElement(w, name, reflect.ValueOf(members[name]))
+		flat.writeElement(w, name, reflect.ValueOf(members[name]))
 	}
 }
 
-func writeElement(w *queryxml.Writer, name string, v reflect.Value) {
+func (flat Flattening) writeElement(w *queryxml.Writer, name string, v reflect.Value) {
 	switch v = reflect.Indirect(v); value := v.Interface().(type) {
 	case string:
 		w.Text(name, value)
+	case []byte:
+		w.Blob(name, value)
 	case bool:
 		w.Bool(name, &value)
 	case int:
@@ -93,28 +148,35 @@ func writeElement(w *queryxml.Writer, name string, v reflect.Value) {
 	case Time:
 		w.Time(name, &value.Time)
 	default:
+		if v.IsZero() {
+			w.Empty(name)
+			return
+		}
 		w.Open(name)
-		writeContent(w, v)
+		flat.writeContent(w, v)
 		w.Close(name)
 	}
 }
 
-func writeContent(w *queryxml.Writer, v reflect.Value) {
+func (flat Flattening) writeContent(w *queryxml.Writer, v reflect.Value) {
 	switch members, plain := reflect.TypeAssert[map[string]any](v); {
 	case plain:
-		writeMembers(w, members)
+		flat.writeMembers(w, members)
 	case v.Kind() == reflect.Slice:
 		for i := range v.Len() {
-			writeElement(w, "member", v.Index(i))
+			flat.writeElement(w, "member", v.Index(i))
 		}
 	case v.Kind() == reflect.Map:
 		for key, value := range v.Seq2() {
-			writeElement(w, "entry", reflect.ValueOf(map[string]any{"key": key.String(), "value": value.Interface()}))
+			entry := map[string]any{"key": key.String(), "value": value.Interface()}
+			flat.writeElement(w, "entry", reflect.ValueOf(entry))
 		}
 	default:
 		for f, member := range v.Fields() {
-			if !member.IsZero() {
-				writeElement(w, f.Name, member)
+			if flat.applies(f.Type) {
+				flat.writeItems(w, f, member)
+			} else if !member.IsZero() {
+				flat.writeElement(w, f.Name, member)
 			}
 		}
 	}

@@ -13,8 +13,10 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
+	"github.com/aureole-cloud/aureole/awshttp/throttle"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/table"
@@ -56,6 +58,42 @@ func (r *Request) FromGuest() bool { return r.Origin.Guest }
 
 // Host returns the host and the port by which the client has reached the server.
 func (r *Request) Host() string { return string(r.fctx.Host()) }
+
+// Endpoint returns the URL at which the client has reached the server, or "" for a call of Invoke.
+func (r *Request) Endpoint() string {
+	switch {
+	case r.fctx == nil:
+		return ""
+	case r.Origin.Secure:
+		return "https://" + r.Host()
+	}
+	return "http://" + r.Host()
+}
+
+// IsQuery reports whether the request has the Query protocol.
+func (r *Request) IsQuery() bool { return r.protocol == queryProtocol }
+
+// Park lets the other calls of the account go on while a long poll waits. The channel is closed when the server stops.
+func (r *Request) Park() (stopping <-chan struct{}) {
+	if r.fctx == nil {
+		return nil
+	}
+	httpd.Park(r.fctx)
+	return r.fctx.Done()
+}
+
+// Unpark reports whether a long poll may go on: its client is still there, has valid credentials, and has a turn.
+func (r *Request) Unpark(ctx context.Context) bool {
+	if r.fctx == nil {
+		return true
+	}
+	live, err := r.server.cfg.IAM.Follow(ctx, r.Who)
+	if err == nil {
+		_, err = live.Principal(ctx)
+	}
+	return err == nil && httpd.Admit(r.fctx, r.Who.AccountID, throttle.BufferedFor(r.Who.Root)) &&
+		!httpd.ClientOf(r.fctx).HasLeft()
+}
 
 // Authorize returns AccessDeniedException unless the caller may do what q asks. The action of q is by default that of
 // the request, and its resource "*".

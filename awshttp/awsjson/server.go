@@ -62,6 +62,7 @@ type API struct {
 	Paths      []string          // of requests without a signature; see awshttp.Route.UnsignedPaths
 	Actions    map[string]Action // one for each of the model's Operations
 	Tagging    awshttp.Tagging
+	MaxBody    int // see awshttp.Route
 
 	// Own is set for a REST service that AWS does not have, and is its name in events. Its responses are plain JSON,
 	// and its errors have the members "code" and "message".
@@ -108,7 +109,7 @@ func NewFallback(c awshttp.Config) (*Server, error) {
 // Route implements awshttp.Service.
 func (s *Server) Route() awshttp.Route {
 	route := awshttp.Route{SigningName: s.api.SigningName, Target: s.api.Target, UnsignedPaths: s.api.Paths}
-	route.Tagging = s.api.Tagging
+	route.Tagging, route.MaxBody = s.api.Tagging, s.api.MaxBody
 	if c := s.api.Compatible; c != nil {
 		route.Version, route.Paths = c.Version, c.Paths
 	}

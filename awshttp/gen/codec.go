@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 )
 
@@ -28,6 +29,9 @@ func (g *generator) decoders() string {
 	return withImports(b.String(), "math", "github.com/aureole-cloud/aureole/awshttp/query")
 }
 
+// longInSNS are the shapes of messages and documents, whose sizes the handlers check.
+var longInSNS = []string{"message", "attributeValue", "String", "Binary"}
+
 // constraint returns the name of the variable that holds the constraints of a shape.
 func (g *generator) constraint(name string) string {
 	s := *g.Shapes[name]
@@ -40,6 +44,9 @@ func (g *generator) constraint(name string) string {
 		s.Min = new(-1.0)
 	case "accountAliasType": // Go's expressions cannot look ahead
 		s.Pattern = `[a-z0-9](-?[a-z0-9])+`
+	}
+	if g.Metadata.EndpointPrefix == "sns" && slices.Contains(longInSNS, name) {
+		s.Max = new(float64(4 << 20))
 	}
 	s.Pattern = strings.ReplaceAll(s.Pattern, `\uD800\uDC00-\uDBFF\uDFFF`, `\x{10000}-\x{10FFFF}`) // from UTF-16
 	most := fmt.Sprint(math.MaxInt32)
@@ -86,11 +93,17 @@ func (g *generator) decodeMember(b *strings.Builder, name string, m *member) {
 	t := g.Shapes[m.Shape]
 	if !g.isEC2() { // other services report all broken constraints together, and in other words
 		fmt.Fprintf(b, "d.Check(n, %q, %t, %s)\n", q, g.Shapes[name].requires(m.name), g.constraint(m.Shape))
-		t = &shape{Type: t.Type, Member: t.Member}
+		t = &shape{Type: t.Type, Member: t.Member, Value: t.Value}
 	}
 	switch t.Type {
 	case "structure":
 		fmt.Fprintf(b, "%s = query.Object[%s](d, n, %q)\n", field, m.Shape, q)
+	case "map":
+		if g.Shapes[t.Value.Shape].Type == "structure" {
+			fmt.Fprintf(b, "%s = query.ObjectMap[%s](d, n, %q)\n", field, t.Value.Shape, q)
+		} else {
+			fmt.Fprintf(b, "%s = d.Map(n, %q)\n", field, q)
+		}
 	case "list":
 		e := g.Shapes[t.Member.Shape]
 		switch {

@@ -134,6 +134,21 @@ func GiveUpTurn(ctx *fasthttp.RequestCtx) {
 	}
 }
 
+// smallRequest is the memory that a parked request may keep without being counted, like the buffers of its connection.
+const smallRequest = 8 << 10
+
+// Park is like [GiveUpTurn], and also lets another call of the account build a response. So any number of requests can
+// be parked. Call [Admit] again before building a large response.
+func Park(ctx *fasthttp.RequestCtx) {
+	if c := connOf(ctx); c != nil {
+		c.call.Complete(0)
+		c.busy.stop()
+		if c.held.Load() <= smallRequest {
+			c.release()
+		}
+	}
+}
+
 // Competing reports whether the request's account has to share the server at the moment. A request has one turn, so it
 // should then not keep many goroutines busy. Any goroutine of the request may call Competing.
 func Competing(ctx *fasthttp.RequestCtx) bool {

@@ -268,7 +268,9 @@ func (d *Decoder) Blob(n *Node, name string) []byte {
 	if !ok {
 		return nil
 	}
-	d.limit(kid, MaxBlob)
+	if d.form.dialect == EC2 {
+		d.limit(kid, MaxBlob)
+	}
 	b, err := base64.StdEncoding.DecodeString(kid.value) // line breaks are ignored
 	if err != nil {
 		d.fail(queryerr.New(queryerr.InvalidParameterValue, "The value of parameter %s is not valid base64.",
@@ -281,7 +283,12 @@ func (d *Decoder) Blob(n *Node, name string) []byte {
 
 // List returns the members of a list, sorted by their numbers, or nil if the request has no such list. In EC2 the
 // only member of a list needs no number, and gets the number 1 in the input.
-func (d *Decoder) List(n *Node, name string) []*Node {
+func (d *Decoder) List(n *Node, name string) []*Node { return d.list(n, name, d.form.dialect == EC2) }
+
+// FlatList is like List for a list that has EC2's form in any dialect.
+func (d *Decoder) FlatList(n *Node, name string) []*Node { return d.list(n, name, true) }
+
+func (d *Decoder) list(n *Node, name string, flat bool) []*Node {
 	kid := n.kids[name]
 	if kid == nil {
 		return nil
@@ -289,15 +296,15 @@ func (d *Decoder) List(n *Node, name string) []*Node {
 	if kid.set && kid.value == "" {
 		kid.read = true // some clients send this for an empty list
 	}
-	if d.form.dialect == AWS {
+	if !flat {
 		kid = cmp.Or(kid.kids["member"], &Node{})
 	}
-	if d.form.dialect == EC2 && kid.unnumbered() {
+	if flat && kid.unnumbered() {
 		kid.rename(kid.as + ".1")
 		return []*Node{kid}
 	}
 	list, _ := kid.members() // a member without a number stays unread, so Err reports it
-	if len(list) > MaxList && d.form.dialect == EC2 {
+	if len(list) > MaxList && flat {
 		d.long = cmp.Or(d.long, tooMany(kid.path(), len(list), MaxList))
 		return nil
 	}
@@ -426,6 +433,19 @@ func (d *Decoder) Map(n *Node, name string) map[string]string {
 	all := map[string]string{}
 	for _, entry := range kid.kids["entry"].order {
 		all[opt.Value(d.String(entry, "key"))] = opt.Value(d.String(entry, "value"))
+	}
+	return all
+}
+
+// ObjectMap decodes a map of structures, whose entries have a Name and a Value.
+func ObjectMap[T any, P Decodes[T]](d *Decoder, n *Node, name string) map[string]T {
+	kid := d.Struct(n, name)
+	if kid == nil {
+		return nil
+	}
+	all := map[string]T{}
+	for _, entry := range d.FlatList(kid, "entry") {
+		all[opt.Value(d.String(entry, "Name"))] = opt.Value(Object[T, P](d, entry, "Value"))
 	}
 	return all
 }

@@ -52,6 +52,7 @@ const (
 type Form struct {
 	Action  string
 	Version string
+	JSON    bool // the client wants the response in JSON, as boto 2 and cfn-signal do
 	dialect Dialect
 	root    Node
 	params  []param
@@ -154,6 +155,8 @@ func (f *Form) parse(raw string) error {
 				return malformed("two versions")
 			}
 			f.Version = value
+		case name == "ContentType" && value == "JSON" && f.dialect == AWS:
+			f.JSON = true
 		case ofSignature(name):
 		default:
 			if len(f.params) == MaxParams {

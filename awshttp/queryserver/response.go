@@ -29,7 +29,7 @@ func (r *exchange) respond(out Result, err error) {
 	res.SetStatusCode(failure.Status)
 	output := res.Body()
 	asJSON := !r.isEC2() && bytes.HasPrefix(r.fctx.Request.Header.Peek("Accept"), []byte("application/json"))
-	if asJSON { // observers get the XML nevertheless
+	if asJSON || r.form != nil && r.form.JSON { // observers get the XML nevertheless
 		res.Header.SetContentType("application/json")
 		res.SetBodyRaw(r.jsonDocument(out, failure))
 	}

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"reflect"
 	"runtime/debug"
 	"slices"
@@ -50,6 +51,12 @@ type Service struct {
 	// ValidationError instead of InvalidInput.
 	BadRequest bool
 
+	// Links are actions that need neither a version nor a signature. Without a signature, the principal is zero.
+	Links []string
+	// Files returns public documents by their paths.
+	Files map[string]func(context.Context) ([]byte, error)
+
+	MaxBody int // see awshttp.Route
 	Tagging awshttp.Tagging
 }
 
@@ -121,6 +128,7 @@ type Server struct {
 // New returns a Server.
 func New(c awshttp.Config, s Service) (*Server, error) {
 	route := awshttp.Route{SigningName: strings.ToLower(s.Name), Paths: s.Paths, Version: s.Version, Tagging: s.Tagging}
+	route.Links, route.MaxBody, route.UnsignedPaths = s.Links, s.MaxBody, slices.Collect(maps.Keys(s.Files))
 	if s.Name == "EC2" { // EC2 has had many versions
 		route.Version = awshttp.Any
 	}
@@ -200,8 +208,22 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	// a change that was allowed is committed even if the client disconnects
 	ctx, cancel := context.WithTimeout(context.Background(), maxDuration)
 	defer cancel()
+	if read := s.service.Files[string(fctx.Path())]; read != nil {
+		s.serveFile(ctx, fctx, read)
+		return
+	}
 	// copied, because decoded strings may be used longer than the connection's buffer
 	r.respond(r.run(ctx, string(body), tooLarge))
+}
+
+func (s *Server) serveFile(ctx context.Context, fctx *fasthttp.RequestCtx, read func(context.Context) ([]byte, error)) {
+	if !httpd.Admit(fctx, throttle.Anonymous, throttle.Streamed) {
+		s.Throttle(fctx)
+	} else if text, err := read(ctx); err != nil {
+		s.refuse(fctx, actionError(err))
+	} else {
+		fctx.Success("text/plain", text)
+	}
 }
 
 // onPanic must be deferred. It turns a panic into a call of failed.
@@ -244,6 +266,9 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 		r.Who.Owners = &iam.Owners{Service: r.route.SigningName}
 		r.Who.Budget = &iam.Budget{Client: httpd.ClientOf(r.fctx)}
 		r.Who.MarkUsed(r.route.SigningName, r.Time)
+	}
+	if errors.Is(err, queryauth.ErrUnsigned) && slices.Contains(r.service.Links, r.Action) {
+		err = nil
 	}
 	if m, ok := errors.AsType[*queryauth.Mismatch](err); ok && m.OtherService && !known {
 		err = nil // the client of a service that this server lacks learns more from InvalidAction

@@ -44,6 +44,32 @@ func Watch[Key comparable](store kv.Store, list Lister[Key], changed func(commit
 	}
 }
 
+// Rows returns a source that adds each row of the control shard with a prefix, at the start and whenever the row is
+// written. The key is what follows the prefix, and must be text.
+func Rows(store kv.Store, prefix string) Source[string] {
+	list := func(ctx context.Context, add func(string)) error {
+		return kv.Read(ctx, store, kv.Control, func(v kv.View) error {
+			it := v.Scan(kv.ScanOptions{Lower: []byte(prefix), Upper: []byte(prefix + "\xff")})
+			for ok := it.First(); ok; ok = it.Next() {
+				add(string(it.Key()[len(prefix):]))
+			}
+			return it.Close()
+		})
+	}
+	return Watch(store, list, Written(prefix))
+}
+
+// Written returns the last argument of [Watch] that adds the written rows with a prefix, as [Rows] does.
+func Written(prefix string) func(kv.Event, func(string)) {
+	return func(commit kv.Event, add func(string)) {
+		for _, put := range commit.Puts {
+			if key, ok := bytes.CutPrefix(put.Key, []byte(prefix)); ok {
+				add(string(key))
+			}
+		}
+	}
+}
+
 // Singleton is the key of a job that finds all of its work by itself.
 type Singleton struct{}
 

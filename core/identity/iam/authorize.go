@@ -102,6 +102,7 @@ func (s *Service) evaluate(r *Request) *evaluation {
 		Principal: p.namedIn(r.Named), Action: r.Action, Resource: r.Resource, ResourceAccount: r.ResourceAccount,
 		Keys: e,
 	}
+	e.query.Principal.ByName = e.query.Principal.ByName && !r.ServicesAreAnybody
 	e.query.Principal.Bounded = e.docs.Boundary != nil
 	return e
 }
@@ -110,7 +111,7 @@ func (e *evaluation) decide() error {
 	if e.err != nil {
 		return e.err
 	}
-	if q := &e.query.Principal; q.AccountID == "" && !q.Anonymous && !q.ByName {
+	if q := &e.query.Principal; q.AccountID == "" && !q.Anonymous && !q.ByName && q.Service == "" {
 		return e.denied(policy.ImplicitDeny, policy.IdentityBased)
 	}
 	if e.Principal.confined != free && !e.admitEnrolment() {
@@ -230,7 +231,7 @@ func (e *evaluation) globalKey(key string) (value string, known bool) {
 	case "aws:principalaccount":
 		return p.AccountID, true
 	case "aws:principaltype":
-		return when(!e.query.Principal.ByName, p.Type())
+		return when(!e.query.Principal.ByName && service == "", p.Type())
 	case "aws:userid":
 		return p.UserID, true
 	case "aws:username":

@@ -122,6 +122,8 @@ type Request struct {
 	// PolicyRequired says that Policy or Granted must allow the request in the resource's own account too, even to its
 	// root.
 	PolicyRequired bool
+	// ServicesAreAnybody says that the statements of Policy for everybody apply to services too, as in SQS and SNS.
+	ServicesAreAnybody bool
 	// ViaService says that a service makes the request for the principal.
 	ViaService bool
 	// Weakens says that the request removes a lock, although its action need not. See [Sharing].

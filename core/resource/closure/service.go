@@ -1,7 +1,6 @@
 package closure
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +14,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/resource/table"
-	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -131,26 +129,10 @@ func (s *Service) Delete(ctx context.Context, account string) error {
 
 // Run carries out the states until ctx is done. One node of a cluster does the work for all.
 func (s *Service) Run(ctx context.Context, metrics *controller.Metrics) {
-	list := func(ctx context.Context, add func(string)) error {
-		return controlstore.View(ctx, s.Store, "closure.Run", func(v kv.View) error {
-			it := v.Scan(kv.ScanOptions{Lower: []byte(rowPrefix), Upper: keys.PrefixEnd([]byte(rowPrefix))})
-			for ok := it.First(); ok; ok = it.Next() {
-				add(string(it.Key()[len(rowPrefix):]))
-			}
-			return it.Close()
-		})
-	}
-	changed := func(commit kv.Event, add func(string)) {
-		for _, put := range commit.Puts {
-			if account, ok := bytes.CutPrefix(put.Key, []byte(rowPrefix)); ok {
-				add(string(account))
-			}
-		}
-	}
 	kv.Coordinate(ctx, s.Store, controller.New(controller.Config[string]{
 		Name: "closed-accounts", Reconcile: s.reconcile, Workers: 4, MaxBackoff: maxPoll, Logger: s.Logger,
 		Metrics: metrics,
-		Sources: []controller.Source[string]{controller.Watch(s.Store, list, changed)},
+		Sources: []controller.Source[string]{controller.Rows(s.Store, rowPrefix)},
 	}).Run)
 }
 
