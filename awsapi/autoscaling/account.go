@@ -63,11 +63,3 @@ func describeTerminationPolicyTypes(
 ) (*model.DescribeTerminationPolicyTypesAnswer, error) {
 	return &model.DescribeTerminationPolicyTypesAnswer{TerminationPolicyTypes: autoscaling.TerminationPolicies()}, nil
 }
-
-// describeNotificationConfigurations finds none, because none can be created.
-func describeNotificationConfigurations(
-	_ context.Context, _ *call, _ *model.DescribeNotificationConfigurationsType,
-) (*model.DescribeNotificationConfigurationsAnswer, error) {
-	empty := []model.NotificationConfiguration{}
-	return &model.DescribeNotificationConfigurationsAnswer{NotificationConfigurations: empty}, nil
-}

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
-	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
@@ -13,7 +12,7 @@ import (
 func decodeHook(h model.LifecycleHookSpecification) autoscaling.Hook {
 	return autoscaling.Hook{Name: *h.LifecycleHookName, Transition: opt.Value(h.LifecycleTransition),
 		Metadata: opt.Value(h.NotificationMetadata), Timeout: h.HeartbeatTimeout,
-		DefaultResult: opt.Value(h.DefaultResult)}
+		DefaultResult: opt.Value(h.DefaultResult), Target: h.NotificationTargetARN, Role: opt.Value(h.RoleARN)}
 }
 
 func putLifecycleHook(
@@ -21,8 +20,8 @@ func putLifecycleHook(
 ) (*model.PutLifecycleHookAnswer, error) {
 	h := autoscaling.Hook{Name: *in.LifecycleHookName, Transition: opt.Value(in.LifecycleTransition),
 		Metadata: opt.Value(in.NotificationMetadata), Timeout: in.HeartbeatTimeout,
-		DefaultResult: opt.Value(in.DefaultResult)}
-	return &model.PutLifecycleHookAnswer{}, c.Groups.PutHook(ctx, c.group, h)
+		DefaultResult: opt.Value(in.DefaultResult), Target: in.NotificationTargetARN, Role: opt.Value(in.RoleARN)}
+	return &model.PutLifecycleHookAnswer{}, c.Groups.PutHook(ctx, c.caller(), c.group, h)
 }
 
 func deleteLifecycleHook(
@@ -45,33 +44,28 @@ func describeLifecycleHooks(
 			AutoScalingGroupName: &g.Name, LifecycleHookName: &h.Name, LifecycleTransition: &h.Transition,
 			NotificationMetadata: opt.NonZero(h.Metadata), DefaultResult: &h.DefaultResult,
 			HeartbeatTimeout: h.Timeout, GlobalTimeout: new(h.GlobalTimeout()),
+			NotificationTargetARN: h.Target, RoleARN: opt.NonZero(h.Role),
 		}
 	}
 	return &model.DescribeLifecycleHooksAnswer{LifecycleHooks: opt.Map(hooks, encode)}, nil
 }
 
-// unknownToken is the error for any token, because only notifications have tokens.
-func unknownToken(token string) error {
-	return autoscaling.Invalid("No active Lifecycle Action found with token %s", errs.Clip(token))
+func decodeAction(hook, instance, token *string) autoscaling.Action {
+	return autoscaling.Action{Hook: *hook, Instance: opt.Value(instance), Token: opt.Value(token)}
 }
 
 func completeLifecycleAction(
 	ctx context.Context, c *call, in *model.CompleteLifecycleActionType,
 ) (*model.CompleteLifecycleActionAnswer, error) {
-	if in.LifecycleActionToken != nil {
-		return nil, unknownToken(*in.LifecycleActionToken)
-	}
-	err := c.Groups.CompleteAction(ctx, c.group, *in.LifecycleHookName, opt.Value(in.InstanceId),
-		*in.LifecycleActionResult)
+	a := decodeAction(in.LifecycleHookName, in.InstanceId, in.LifecycleActionToken)
+	err := c.Groups.CompleteAction(ctx, c.group, a, *in.LifecycleActionResult)
 	return &model.CompleteLifecycleActionAnswer{}, err
 }
 
 func recordLifecycleActionHeartbeat(
 	ctx context.Context, c *call, in *model.RecordLifecycleActionHeartbeatType,
 ) (*model.RecordLifecycleActionHeartbeatAnswer, error) {
-	if in.LifecycleActionToken != nil {
-		return nil, unknownToken(*in.LifecycleActionToken)
-	}
-	err := c.Groups.Heartbeat(ctx, c.group, *in.LifecycleHookName, opt.Value(in.InstanceId))
+	a := decodeAction(in.LifecycleHookName, in.InstanceId, in.LifecycleActionToken)
+	err := c.Groups.Heartbeat(ctx, c.group, a)
 	return &model.RecordLifecycleActionHeartbeatAnswer{}, err
 }

@@ -104,6 +104,11 @@ func (c *call) translate(ctx context.Context) (err error) {
 
 func actions() map[string]action {
 	return map[string]action{
+		"DeleteNotificationConfiguration":      do(onGroup, deleteNotificationConfiguration),
+		"DescribeAutoScalingNotificationTypes": do(onAccount, describeNotificationTypes),
+		"DescribeNotificationConfigurations":   do(onAccount, describeNotificationConfigurations),
+		"PutNotificationConfiguration":         do(onGroup, putNotificationConfiguration),
+
 		"AttachInstances":                     do(onGroup, attachInstances),
 		"AttachLoadBalancerTargetGroups":      do(onGroup, attachLoadBalancerTargetGroups),
 		"AttachLoadBalancers":                 do(onGroup, attachLoadBalancers),
@@ -133,7 +138,6 @@ func actions() map[string]action {
 		"DescribeLoadBalancerTargetGroups":    do(onAccount, describeLoadBalancerTargetGroups),
 		"DescribeLoadBalancers":               do(onAccount, describeLoadBalancers),
 		"DescribeMetricCollectionTypes":       do(onAccount, describeMetricCollectionTypes),
-		"DescribeNotificationConfigurations":  do(onAccount, describeNotificationConfigurations),
 		"DescribePolicies":                    do(onAccount, describePolicies),
 		"DescribeScalingActivities":           do(onAccount, describeScalingActivities),
 		"DescribeScalingProcessTypes":         do(onAccount, describeScalingProcessTypes),

@@ -53,6 +53,9 @@ func secret(name string) bool {
 // signInSecrets are the members that hold secrets only in calls for signing in.
 var signInSecrets = []string{"code", "codeverifier", "dpop"}
 
+// topicSecrets are the same for SNS. The URL of an endpoint may contain a password or a token.
+var topicSecrets = []string{"Message", "Subject", "MessageAttributes", "Endpoint"}
+
 // mayBeURL matches the names of the members of requests that take URLs. Other members are never redacted for their
 // content, because a caller could then hide a name or a policy.
 var mayBeURL = regexp.MustCompile(`(?i)url|location`)
@@ -113,6 +116,7 @@ func (c *cleaner) clean(name string, value any) any {
 	}
 	// In other services, a message is the text of a status.
 	if secret(name) || c.record.Source == "kms.amazonaws.com" && (name == "Message" || name == "Mac") ||
+		c.record.Source == "sns.amazonaws.com" && slices.Contains(topicSecrets, name) ||
 		c.record.Source == "signin.amazonaws.com" && slices.Contains(signInSecrets, strings.ToLower(name)) {
 		c.hid = true
 		return hidden

@@ -171,6 +171,9 @@ func aboutObjects(e *awshttp.Event) bool {
 		"PostObject",
 		"cloudwatch:PutMetricData", "cloudwatch:GetMetricData", "cloudwatch:GetMetricStatistics",
 		"cloudwatch:ListMetrics",
+		"sqs:SendMessage", "sqs:SendMessageBatch", "sqs:ReceiveMessage", "sqs:DeleteMessage", "sqs:DeleteMessageBatch",
+		"sqs:ChangeMessageVisibility", "sqs:ChangeMessageVisibilityBatch", "sqs:GetQueueAttributes", "sqs:GetQueueUrl",
+		"SNS:Publish", "SNS:PublishBatch",
 		"ebs:PutSnapshotBlock", "ebs:GetSnapshotBlock", "ebs:ListSnapshotBlocks", "ebs:ListChangedBlocks":
 		return true
 	}
@@ -291,7 +294,7 @@ func readOnly(action string) bool {
 	}
 	return slices.ContainsFunc([]string{
 		"Get", "List", "Describe", "Head", "Lookup", "Search", "Select", "Simulate", "Decode", "Encrypt", "Decrypt",
-		"ReEncrypt", "Generate", "Sign", "Verify",
+		"ReEncrypt", "Generate", "Sign", "Verify", "Receive",
 	}, func(verb string) bool { return strings.HasPrefix(action, verb) })
 }
 

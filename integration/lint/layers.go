@@ -213,7 +213,7 @@ var libraries = map[string][]string{
 	"log": {},
 	"net/http": {"core/s3/delivery", "core/identity/iam/oidc", "cmd/...", "s3api/...", "netfw/imds",
 		"core/services/balancer/proxy", "integration/...", "storage/recovery", "awshttp/websocket",
-		"core/identity/region"},
+		"core/identity/region", "core/services/topic"},
 	"github.com/coder/websocket":         {"awshttp/websocket", "cmd/internal/remote", "integration/..."},
 	"github.com/digitalocean/go-libvirt": {"hypervisor/libvirt"},
 	"libvirt.org/go/libvirtxml":          {"hypervisor/libvirt"},

@@ -61,6 +61,15 @@ func (s *Store) Assigned(ctx context.Context, outer kv.Store) ([]kv.Shard, error
 	return nil, nil
 }
 
+// WorkerOf returns the id of the worker of an index shard, or "" if the coordinator has not listed the workers.
+func (s *Store) WorkerOf(ctx context.Context, shard kv.Shard) (string, error) {
+	workers, _, err := s.workers(ctx)
+	if len(workers) == 0 {
+		return "", err
+	}
+	return workerOf(shard, workers), nil
+}
+
 func workerOf(shard kv.Shard, workers []string) string {
 	return slices.MaxFunc(workers, func(a, b string) int {
 		return cmp.Compare(xxh3.HashStringSeed(a, uint64(shard)), xxh3.HashStringSeed(b, uint64(shard)))

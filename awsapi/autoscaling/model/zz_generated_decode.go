@@ -298,6 +298,14 @@ func (v *DeleteLifecycleHookType) DecodeQuery(d *query.Decoder, n *query.Node) {
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *DeleteNotificationConfigurationType) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Check(n, "AutoScalingGroupName", true, validXmlStringMaxLen255)
+	v.AutoScalingGroupName = d.String(n, "AutoScalingGroupName")
+	d.Check(n, "TopicARN", true, validXmlStringMaxLen255)
+	v.TopicARN = d.String(n, "TopicARN")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *DeletePolicyType) DecodeQuery(d *query.Decoder, n *query.Node) {
 	d.Check(n, "AutoScalingGroupName", false, validXmlStringMaxLen255)
 	v.AutoScalingGroupName = d.String(n, "AutoScalingGroupName")
@@ -344,6 +352,10 @@ func (v *DescribeAutoScalingInstancesType) DecodeQuery(d *query.Decoder, n *quer
 	v.MaxRecords = d.Int(n, "MaxRecords")
 	d.Check(n, "NextToken", false, validXmlString)
 	v.NextToken = d.String(n, "NextToken")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DescribeAutoScalingNotificationTypesRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 }
 
 // DecodeQuery reads the structure from a form.
@@ -783,8 +795,10 @@ func (v *LifecycleHookSpecification) DecodeQuery(d *query.Decoder, n *query.Node
 	v.HeartbeatTimeout = d.Int(n, "HeartbeatTimeout")
 	d.Check(n, "DefaultResult", false, validLifecycleActionResult)
 	v.DefaultResult = d.String(n, "DefaultResult")
-	d.Unsupported(n, "NotificationTargetARN")
-	d.Unsupported(n, "RoleARN")
+	d.Check(n, "NotificationTargetARN", false, validNotificationTargetResourceName)
+	v.NotificationTargetARN = d.String(n, "NotificationTargetARN")
+	d.Check(n, "RoleARN", false, validXmlStringMaxLen255)
+	v.RoleARN = d.String(n, "RoleARN")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -959,14 +973,26 @@ func (v *PutLifecycleHookType) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.AutoScalingGroupName = d.String(n, "AutoScalingGroupName")
 	d.Check(n, "LifecycleTransition", false, validLifecycleTransition)
 	v.LifecycleTransition = d.String(n, "LifecycleTransition")
-	d.Unsupported(n, "RoleARN")
-	d.Unsupported(n, "NotificationTargetARN")
+	d.Check(n, "RoleARN", false, validXmlStringMaxLen255)
+	v.RoleARN = d.String(n, "RoleARN")
+	d.Check(n, "NotificationTargetARN", false, validNotificationTargetResourceName)
+	v.NotificationTargetARN = d.String(n, "NotificationTargetARN")
 	d.Check(n, "NotificationMetadata", false, validAnyPrintableAsciiStringMaxLen4000)
 	v.NotificationMetadata = d.String(n, "NotificationMetadata")
 	d.Check(n, "HeartbeatTimeout", false, validHeartbeatTimeout)
 	v.HeartbeatTimeout = d.Int(n, "HeartbeatTimeout")
 	d.Check(n, "DefaultResult", false, validLifecycleActionResult)
 	v.DefaultResult = d.String(n, "DefaultResult")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *PutNotificationConfigurationType) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.Check(n, "AutoScalingGroupName", true, validXmlStringMaxLen255)
+	v.AutoScalingGroupName = d.String(n, "AutoScalingGroupName")
+	d.Check(n, "TopicARN", true, validXmlStringMaxLen255)
+	v.TopicARN = d.String(n, "TopicARN")
+	d.Check(n, "NotificationTypes", true, validAutoScalingNotificationTypes)
+	v.NotificationTypes = d.Strings(n, "NotificationTypes")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -1331,6 +1357,7 @@ var validAutoScalingGroupDesiredCapacity = &query.Constraint{Type: "integer", Mi
 var validAutoScalingGroupMaxSize = &query.Constraint{Type: "integer", Min: 0, Max: 2147483647, Sensitive: false}
 var validAutoScalingGroupMinSize = &query.Constraint{Type: "integer", Min: 0, Max: 2147483647, Sensitive: false}
 var validAutoScalingGroupNames = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validXmlStringMaxLen255}
+var validAutoScalingNotificationTypes = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validXmlStringMaxLen255}
 var validAvailabilityZoneDistribution = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
 var validAvailabilityZoneIds = &query.Constraint{Type: "list", Min: 0, Max: query.MaxList, Sensitive: false, Member: validXmlStringMaxLen255}
 var validAvailabilityZoneImpairmentPolicy = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
@@ -1437,6 +1464,7 @@ var validNetworkBandwidthGbpsRequest = &query.Constraint{Type: "structure", Min:
 var validNetworkInterfaceCountRequest = &query.Constraint{Type: "structure", Min: 0, Max: 2147483647, Sensitive: false}
 var validNoDevice = &query.Constraint{Type: "boolean", Min: 0, Max: 2147483647, Sensitive: false}
 var validNonZeroIntPercent = &query.Constraint{Type: "integer", Min: 1, Max: 100, Sensitive: false}
+var validNotificationTargetResourceName = &query.Constraint{Type: "string", Min: 0, Max: 255, Sensitive: false, Pattern: query.NewPattern(`[\u0020-\uD7FF\uE000-\uFFFD\x{10000}-\x{10FFFF}\r\n\t]*`)}
 var validNullableBoolean = &query.Constraint{Type: "boolean", Min: 0, Max: 2147483647, Sensitive: false}
 var validNullablePositiveDouble = &query.Constraint{Type: "double", Min: 0, Max: 2147483647, Sensitive: false}
 var validNullablePositiveInteger = &query.Constraint{Type: "integer", Min: 0, Max: 2147483647, Sensitive: false}

@@ -309,6 +309,11 @@ func (v *DescribeAdjustmentTypesAnswer) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *DescribeAutoScalingNotificationTypesAnswer) EncodeXML(w *queryxml.Writer) {
+	w.Strings("AutoScalingNotificationTypes", "member", v.AutoScalingNotificationTypes)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *DescribeInstanceRefreshesAnswer) EncodeXML(w *queryxml.Writer) {
 	queryxml.List(w, "InstanceRefreshes", "member", v.InstanceRefreshes)
 	w.Str("NextToken", v.NextToken)

@@ -190,6 +190,12 @@ type DeleteLifecycleHookType struct {
 	AutoScalingGroupName *string
 }
 
+// DeleteNotificationConfigurationType is the structure of that name in the API model.
+type DeleteNotificationConfigurationType struct {
+	AutoScalingGroupName *string
+	TopicARN             *string
+}
+
 // DeletePolicyType is the structure of that name in the API model.
 type DeletePolicyType struct {
 	AutoScalingGroupName *string
@@ -226,6 +232,10 @@ type DescribeAutoScalingInstancesType struct {
 	InstanceIds []string
 	MaxRecords  *int
 	NextToken   *string
+}
+
+// DescribeAutoScalingNotificationTypesRequest is the structure of that name in the API model.
+type DescribeAutoScalingNotificationTypesRequest struct {
 }
 
 // DescribeInstanceRefreshesType is the structure of that name in the API model.
@@ -518,11 +528,13 @@ type LaunchTemplateSpecification struct {
 
 // LifecycleHookSpecification is the structure of that name in the API model.
 type LifecycleHookSpecification struct {
-	LifecycleHookName    *string
-	LifecycleTransition  *string
-	NotificationMetadata *string
-	HeartbeatTimeout     *int
-	DefaultResult        *string
+	LifecycleHookName     *string
+	LifecycleTransition   *string
+	NotificationMetadata  *string
+	HeartbeatTimeout      *int
+	DefaultResult         *string
+	NotificationTargetARN *string
+	RoleARN               *string
 }
 
 // MemoryGiBPerVCpuRequest is the structure of that name in the API model.
@@ -645,12 +657,21 @@ type PredictiveScalingPredefinedScalingMetric struct {
 
 // PutLifecycleHookType is the structure of that name in the API model.
 type PutLifecycleHookType struct {
-	LifecycleHookName    *string
+	LifecycleHookName     *string
+	AutoScalingGroupName  *string
+	LifecycleTransition   *string
+	RoleARN               *string
+	NotificationTargetARN *string
+	NotificationMetadata  *string
+	HeartbeatTimeout      *int
+	DefaultResult         *string
+}
+
+// PutNotificationConfigurationType is the structure of that name in the API model.
+type PutNotificationConfigurationType struct {
 	AutoScalingGroupName *string
-	LifecycleTransition  *string
-	NotificationMetadata *string
-	HeartbeatTimeout     *int
-	DefaultResult        *string
+	TopicARN             *string
+	NotificationTypes    []string
 }
 
 // PutScalingPolicyType is the structure of that name in the API model.

@@ -199,6 +199,11 @@ type DescribeAdjustmentTypesAnswer struct {
 	AdjustmentTypes []AdjustmentType
 }
 
+// DescribeAutoScalingNotificationTypesAnswer is the structure of that name in the API model.
+type DescribeAutoScalingNotificationTypesAnswer struct {
+	AutoScalingNotificationTypes []string
+}
+
 // DescribeInstanceRefreshesAnswer is the structure of that name in the API model.
 type DescribeInstanceRefreshesAnswer struct {
 	InstanceRefreshes []InstanceRefresh

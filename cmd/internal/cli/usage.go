@@ -35,6 +35,7 @@ func flagGroups() []flagGroup {
 			"cluster-address cluster-peers election-timeout host-lease device-timeout index-store erasure-code repair-share"},
 		{"Choose how S3 behaves", "s3-dialect default-encryption default-object-ownership block-public-access " +
 			"default-transition-size"},
+		{"Deliver notifications", "public-url smtp-url smtp-from"},
 		{"Restrict and limit accounts", "sigv4-only strict-region sse-c-tls-only egress-addresses oidc-plain-http " +
 			"require-mfa remote-admin remote-join-tokens delegate-accounts " +
 			"quota quota-instances quota-vcpus quota-volumes"},

@@ -21,13 +21,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aureole-cloud/aureole/storage/repair"
-	"github.com/aureole-cloud/aureole/storage/ring"
-
 	"github.com/aureole-cloud/aureole/core/base/compat"
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/core/services/topic"
 	"github.com/aureole-cloud/aureole/storage/kv/mysql"
+	"github.com/aureole-cloud/aureole/storage/repair"
+	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
 // maxInlineLimit is the largest body size that the caches and logs of the store are designed for.
@@ -123,6 +123,9 @@ type Config struct {
 
 	OIDCPlainHTTP   bool     // identity providers on other hosts may be reached without TLS
 	EgressAddresses []string // ranges that tenants may make the server connect to, besides public addresses
+
+	PublicURL string // of the endpoint, for links in notifications
+	Mail      topic.Mail
 
 	TLSCert       string   // PEM file with the certificate chain
 	TLSKey        string   // PEM file with the certificate's key
@@ -265,6 +268,9 @@ func (c *Config) Validate() error {
 		if err := checkAddress("admin-listen", c.AdminListen); err != nil {
 			return err
 		}
+	}
+	if err := errors.Join(normalizeOrigin("public-url", &c.PublicURL), c.Mail.Validate()); err != nil {
+		return err
 	}
 	if err := c.validateConsole(); err != nil {
 		return err

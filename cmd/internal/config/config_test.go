@@ -202,7 +202,7 @@ func TestSettingsAreDocumented(t *testing.T) {
 			want = strings.Trim(f.DefValue, "[]")
 		} else if s.Name == "lifecycle-day" {
 			want = "24h"
-		} else if s.Name == "index-password" || strings.HasSuffix(s.Name, "recovery-passphrase") {
+		} else if strings.HasSuffix(s.Name, "-password") || strings.HasSuffix(s.Name, "recovery-passphrase") {
 			want = ""
 		}
 		for _, name := range names {

@@ -38,7 +38,7 @@ func (s *Server) openAlarms() {
 	}
 	s.background("recorder of metrics", s.metricRecorder.Run)
 	s.alarms = alarm.NewService(alarm.Config{
-		Store: s.store, Region: s.cfg.Region, Metrics: s.series, Quotas: s.quotas, Targets: s.publisher,
+		Store: s.store, Region: s.cfg.Region, Metrics: s.series, Quotas: s.quotas, Targets: s.sources(),
 		Instances: ec2action.Instances{Policy: s.ec2Policy, Compute: s.compute.Instances, Hosts: s.compute.Hosting},
 		Account:   s.iam.Account,
 	})

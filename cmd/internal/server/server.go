@@ -62,6 +62,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 	"github.com/aureole-cloud/aureole/core/services/metric"
+	"github.com/aureole-cloud/aureole/core/services/queue"
+	"github.com/aureole-cloud/aureole/core/services/topic"
 	"github.com/aureole-cloud/aureole/hypervisor/cgroup"
 	"github.com/aureole-cloud/aureole/s3api"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
@@ -112,6 +114,8 @@ type Server struct {
 	series         *metric.Store
 	metricRecorder *metric.Recorder
 	alarms         *alarm.Service
+	queues         *queue.Service
+	topics         *topic.Service
 	groups         *autoscaling.Service
 
 	targets     *delivery.Targets
@@ -219,8 +223,7 @@ func (s *Server) open(ctx context.Context) error {
 	if err := runSteps(ctx,
 		s.openStore, s.resumeNode, s.certifyHost, s.openGuestEndpoint, s.guardClock, s.openIndex,
 		s.openQuotas, s.followClosures, s.followPair, s.openIAM, s.openRegions,
-		s.openKeys, s.openTargets, s.openDevices, s.openObjects,
-		s.openRepair, s.openSeries,
+		s.openKeys, s.openTargets, s.openSeries, s.openMessages, s.openDevices, s.openObjects, s.openRepair,
 		s.openNetwork, s.openCompute, s.openCluster, s.followNodes, s.startHost, s.openAudit, s.limitAccounts,
 		s.openBackups, s.openFront, s.serveRegions,
 		s.openDNS, s.followMachines, s.activateNode, s.addSimulatedImage,

@@ -20,6 +20,8 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/organizations"
 	"github.com/aureole-cloud/aureole/awsapi/rbin"
 	"github.com/aureole-cloud/aureole/awsapi/signin"
+	"github.com/aureole-cloud/aureole/awsapi/sns"
+	"github.com/aureole-cloud/aureole/awsapi/sqs"
 	"github.com/aureole-cloud/aureole/awsapi/sts"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
@@ -79,6 +81,8 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		r.Add(organizations.New(c)),
 		r.Add(rbin.New(c, s.compute.RecycleBin)),
 		r.Add(signin.New(c, s.consoleFor)),
+		r.Add(sns.New(c, s.topics)),
+		r.Add(sqs.New(c, s.queues, s.publicURL())),
 		r.Add(sts.New(c)),
 		s.openListed(c, r),
 		r.Add(adminapi.NewService(c, s.adminServices())),
@@ -146,6 +150,7 @@ func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
 		Region: c.Region, Store: s.store, Records: s.compute.Records, IAM: c.IAM, Policy: policy, Templates: templates,
 		Launch: launcher, RecordSpot: fleets.RecordSpot, Balancers: s.balancers, Alarms: s.alarms,
 		Recorder: s.metricRecorder, Metrics: s.series, Compute: s.compute.Instances, Types: s.types,
+		Notify: s.topics.Notify,
 	})
 	s.background("Auto Scaling", func(ctx context.Context) {
 		s.groups.Run(s.actingAs(ctx, "autoscaling"), c.Logger, &s.controllers)

@@ -118,7 +118,7 @@ func (s *Server) openObjects(ctx context.Context) (err error) {
 		Store: s.index, Blobs: s.devices.Manager.Pool(), IAM: s.iam, Region: s.cfg.Region, Grace: s.cfg.DeleteGrace,
 		InlineLimit:    cmp.Or(int(s.cfg.InlineLimit), -1),
 		EmbeddedShards: s.store.Shards(), ExternalIndex: s.index.External,
-		Publisher: s.publisher, Replicator: s.replicas, Peer: paired, Workers: !s.node.ComputeOnly(),
+		Publisher: s.sources(), Replicator: s.replicas, Peer: paired, Workers: !s.node.ComputeOnly(),
 		LifecycleDay: s.cfg.LifecycleDay,
 		MaxUploads:   s.limits.Uploads, Node: node, Quotas: s.quotas, Closures: s.closed,
 		MinimumTransition: s.cfg.DefaultTransition,

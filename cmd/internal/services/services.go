@@ -34,6 +34,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 	"github.com/aureole-cloud/aureole/core/services/dashboard"
+	"github.com/aureole-cloud/aureole/core/services/queue"
+	"github.com/aureole-cloud/aureole/core/services/topic"
 )
 
 // All returns the services. pool holds the addresses that the network hands out.
@@ -60,6 +62,7 @@ func All(pool network.Pool) []awsapi.Service {
 		{Declaration: reachability.Declaration()},
 		{Declaration: balancer.Declaration()},
 		{Declaration: alarm.Declaration()},
+		{Declaration: table.Join(queue.Declaration(), topic.Declaration())},
 		{Declaration: dashboard.Declaration()},
 		{Declaration: autoscaling.Declaration()},
 	}

@@ -20,7 +20,7 @@ const endpointPort = 443
 func EndpointServices() []string {
 	return []string{
 		"acm", "autoscaling", "cloudtrail", "dlm", "ebs", "ec2", "elasticloadbalancing", "iam", "kms", "monitoring",
-		"organizations", "rbin", "s3", "ssm", "sts", "tagging",
+		"organizations", "rbin", "s3", "sns", "sqs", "ssm", "sts", "tagging",
 	}
 }
 

@@ -17,11 +17,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/s3/delivery"
+	"github.com/aureole-cloud/aureole/core/s3/object/notify"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 )
+
+var source = notify.Source{Account: account}
 
 func TestMain(m *testing.M) {
 	// Goroutines that the embedded NATS server leaves running.
@@ -89,7 +92,7 @@ func TestTargetsAreStoredAndValidated(t *testing.T) {
 	testutil.Must(t, ts.Delete(ctx, "queue"))
 	for _, err := range []error{
 		ts.Delete(ctx, "queue"), p.Find(ctx, account, "arn:aureole:sqs:::queue"),
-		p.Publish(ctx, account, "arn:aureole:sqs:::queue", nil),
+		p.Publish(ctx, notify.Source{Account: account}, "arn:aureole:sqs:::queue", nil),
 	} {
 		if errs.KindOf(err) != errs.NotFound {
 			t.Errorf("unexpected result for a deleted target: %v", err)
@@ -132,12 +135,12 @@ func TestPublishToWebhook(t *testing.T) {
 		Accounts: []string{account}, Name: "hook", Kind: delivery.Webhook, URL: hook.URL + "/events",
 		Secret: iam.NewSecret("token"),
 	}))
-	testutil.Must(t, p.Publish(ctx, account, "arn:aureole:webhook:::hook", []byte(`{"a":1}`)))
+	testutil.Must(t, p.Publish(ctx, source, "arn:aureole:webhook:::hook", []byte(`{"a":1}`)))
 	if len(got) != 1 || got[0] != `POST /events application/json Bearer token {"a":1}` {
 		t.Errorf("the webhook received %q, want one JSON POST to /events with the bearer token", got)
 	}
 	for _, status = range []int{500, 404, http.StatusFound} {
-		if err := p.Publish(ctx, account, "arn:aureole:webhook:::hook", nil); err == nil {
+		if err := p.Publish(ctx, source, "arn:aureole:webhook:::hook", nil); err == nil {
 			t.Errorf("Publish succeeded on status %d, want an error", status)
 		}
 	}
@@ -167,7 +170,7 @@ func TestPublishToSQS(t *testing.T) {
 		Accounts: []string{account}, Name: "q", Kind: delivery.SQS, URL: url, AccessKey: "AK",
 		Secret: iam.NewSecret("s"),
 	}))
-	testutil.Must(t, p.Publish(ctx, account, "arn:aws:sqs:us-east-1:123456789012:q", []byte("message")))
+	testutil.Must(t, p.Publish(ctx, source, "arn:aws:sqs:us-east-1:123456789012:q", []byte("message")))
 	if len(seen) != 1 || seen[0] != "AmazonSQS.SendMessage "+url+" message" {
 		t.Errorf("the queue received %q, want one SendMessage with the published message", seen)
 	}

@@ -37,7 +37,7 @@ func TestPublishToNATS(t *testing.T) {
 		AccessKey: "u", Secret: iam.NewSecret("p"),
 	}
 	testutil.Must(t, ts.Put(ctx, target))
-	testutil.Must(t, p.Publish(ctx, account, "arn:aureole:nats:::bus", []byte("one")))
+	testutil.Must(t, p.Publish(ctx, source, "arn:aureole:nats:::bus", []byte("one")))
 	m, err := sub.NextMsg(5 * time.Second)
 	if err != nil || string(m.Data) != "one" {
 		t.Fatalf("NextMsg = %v %v, want the message one", m, err)
@@ -48,19 +48,19 @@ func TestPublishToNATS(t *testing.T) {
 	testutil.Must(t, ts.Put(ctx, target))
 	soon, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	if err := p.Publish(soon, account, "arn:aureole:nats:::bus", []byte("lost")); err == nil {
+	if err := p.Publish(soon, source, "arn:aureole:nats:::bus", []byte("lost")); err == nil {
 		t.Error("Publish succeeded without a stream, want an error")
 	}
 	js := testutil.MustGet(jetstream.New(conn))(t)
 	stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "kept", Subjects: []string{"kept.>"}})
 	testutil.Must(t, err)
-	testutil.Must(t, p.Publish(ctx, account, "arn:aureole:nats:::bus", []byte("two")))
+	testutil.Must(t, p.Publish(ctx, source, "arn:aureole:nats:::bus", []byte("two")))
 	if kept, err := stream.GetLastMsgForSubject(ctx, "kept.events"); err != nil || string(kept.Data) != "two" {
 		t.Errorf("last message of the stream = %v %v, want two", kept, err)
 	}
 	target.Secret = iam.NewSecret("wrong")
 	testutil.Must(t, ts.Put(ctx, target))
-	if err := p.Publish(ctx, account, "arn:aureole:nats:::bus", []byte("x")); err == nil {
+	if err := p.Publish(ctx, source, "arn:aureole:nats:::bus", []byte("x")); err == nil {
 		t.Error("Publish succeeded with a wrong password, want an error")
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/s3/object/notify"
 )
 
 // Publisher sends messages to targets. The last part of an ARN is the name of the target, and the rest is ignored:
@@ -80,8 +81,8 @@ func (p *Publisher) Find(ctx context.Context, account, arn string) error {
 const confirmTimeout = 30 * time.Second
 
 // Publish sends a message and returns once the receiver has confirmed it.
-func (p *Publisher) Publish(ctx context.Context, account, arn string, message []byte) error {
-	t, err := p.targetOf(ctx, account, arn)
+func (p *Publisher) Publish(ctx context.Context, from notify.Source, arn string, message []byte) error {
+	t, err := p.targetOf(ctx, from.Account, arn)
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
+	"github.com/aureole-cloud/aureole/core/s3/object/notify"
 	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
@@ -38,7 +39,7 @@ func (p *publisher) Find(_ context.Context, _, arn string) error {
 
 var errDown = errors.New("the receiver is down")
 
-func (p *publisher) Publish(_ context.Context, _, arn string, message []byte) error {
+func (p *publisher) Publish(_ context.Context, _ notify.Source, arn string, message []byte) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.down {

@@ -19,6 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/table"
+	"github.com/aureole-cloud/aureole/core/s3/object/notify"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -30,10 +31,10 @@ const (
 	retryFor = time.Hour
 )
 
-// Targets sends notifications. *delivery.Publisher implements it and documents the methods.
+// Targets sends notifications. notify.Publisher documents the methods.
 type Targets interface {
 	Find(ctx context.Context, account, arn string) error
-	Publish(ctx context.Context, account, arn string, message []byte) error
+	Publish(ctx context.Context, from notify.Source, arn string, message []byte) error
 }
 
 // Instances acts on the instances of an author's account. An action is StopInstances, TerminateInstances,
@@ -252,7 +253,11 @@ func (s *Service) perform(ctx context.Context, a *Alarm, p pending) error {
 		}
 		return s.cfg.Instances.Perform(ctx, *a.Author, action, instance)
 	}
-	return s.cfg.Targets.Publish(ctx, a.Account, p.Action, []byte(toJSON(s.notification(a, p))))
+	from := notify.Source{
+		Account: a.Account, ARN: s.ARN(a.Account, a.Name),
+		Subject: fmt.Sprintf("%s: %q in %s", p.State, a.Name, s.cfg.Region),
+	}
+	return s.cfg.Targets.Publish(ctx, from, p.Action, []byte(toJSON(s.notification(a, p))))
 }
 
 func (s *Service) executePolicy(ctx context.Context, a *Alarm, policy string, status Status, at time.Time) error {
@@ -271,7 +276,7 @@ func (s *Service) executePolicy(ctx context.Context, a *Alarm, policy string, st
 // timeLayout is that of times in notifications and in the data of a state.
 const timeLayout = "2006-01-02T15:04:05.000-0700"
 
-// notification returns the message that CloudWatch would publish to an SNS topic.
+// notification returns the message that CloudWatch publishes to an SNS topic.
 func (s *Service) notification(a *Alarm, p pending) object {
 	trigger := object{
 		"Period": metric.PeriodOf(a.Queries), "EvaluationPeriods": a.EvaluationPeriods, "Threshold": a.Threshold,

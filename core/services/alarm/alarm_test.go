@@ -19,6 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/resource/table"
+	"github.com/aureole-cloud/aureole/core/s3/object/notify"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
@@ -80,7 +81,7 @@ func (f *fixture) start() {
 
 func (f *fixture) Find(context.Context, string, string) error { return nil }
 
-func (f *fixture) Publish(_ context.Context, _, _ string, message []byte) error {
+func (f *fixture) Publish(_ context.Context, _ notify.Source, _ string, message []byte) error {
 	if f.down.Load() {
 		return errors.New("http://secret.example does not respond")
 	}

@@ -29,7 +29,7 @@ type Activity struct {
 	ID                 string
 	Group              Ref
 	Description, Cause string
-	Zone               string
+	Zone, Instance     string
 	Status, Message    string
 	Start, End         time.Time // End is zero while the activity lasts
 }
@@ -51,7 +51,7 @@ func (e *edit) startActivity(m *Member, description, cause string) {
 	e.Activities++
 	m.Activity = e.Activities
 	e.added = append(e.added, &Activity{ID: uuid.NewString(), Group: e.Ref, Description: description + m.ID,
-		Cause: strings.TrimSpace(cause), Zone: m.Zone, Status: inProgress, Start: e.now})
+		Cause: strings.TrimSpace(cause), Zone: m.Zone, Instance: m.ID, Status: inProgress, Start: e.now})
 }
 
 // report sets the status of a member's unfinished activity, if there is one.

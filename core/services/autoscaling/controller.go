@@ -21,9 +21,10 @@ import (
 // Run keeps the groups at their desired capacities until ctx is done. One node of a cluster does the work for all.
 func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
 	// A key is an account followed by the name of a group.
+	accountOf := func(_ context.Context, key string) (string, error) { return key[:records.AccountIDLength], nil }
 	groups := controller.New(controller.Config[string]{
 		Name: "auto-scaling-groups", Logger: log, Metrics: metrics, Workers: 4, Reconcile: s.reconcile,
-		Account: func(_ context.Context, key string) (string, error) { return key[:records.AccountIDLength], nil },
+		Account: accountOf,
 		Sources: []controller.Source[string]{func(ctx context.Context, c *controller.Controller[string]) {
 			sub := kv.Subscription{
 				Store: s.cfg.Store, Logger: log,
@@ -33,9 +34,13 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 			sub.Run(ctx)
 		}},
 	})
+	notices := controller.New(controller.Config[string]{
+		Name: "auto-scaling-notifications", Logger: log, Metrics: metrics, Workers: 4, Reconcile: s.sendNotice,
+		Account: accountOf, Sources: []controller.Source[string]{controller.Rows(s.cfg.Store, noticeTable.Prefix)},
+	})
 	kv.Coordinate(ctx, s.cfg.Store, func(ctx context.Context) {
 		s.began = time.Now()
-		groups.Run(ctx)
+		controller.RunTogether(ctx, groups, notices)
 		s.gauges.clear()
 		s.health.clear()
 	})

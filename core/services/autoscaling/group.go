@@ -43,6 +43,8 @@ type Group struct {
 	Schedules []Schedule // sorted by name
 	Refreshes []*Refresh // the newest first; only that one can be active
 
+	Notifications []Notification `json:",omitempty"` // sorted by topic
+
 	// Members has the oldest first. They have rows of their own, unless MembersVersion is empty.
 	Members        []*Member `json:",omitempty"`
 	MembersVersion string    // random; changes with any member
@@ -151,6 +153,7 @@ type memberFields struct {
 	Spot     bool   `json:",omitempty"`
 	Warm     string `json:",omitempty"` // if it belongs to the warm pool, the WarmPool.State that it gets
 	Reused   bool   `json:",omitempty"` // it enters the warm pool instead of being terminated
+	FromPool bool   `json:",omitempty"` // its present activity takes it out of the warm pool
 	Starting bool   `json:",omitempty"` // it has left the warm pool, and its instance may still be stopped
 }
 

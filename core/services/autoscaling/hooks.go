@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
 )
 
 // The transitions that a hook can hold up.
@@ -28,20 +30,46 @@ type Hook struct {
 	Metadata         string
 	Timeout          *int // seconds after the last heartbeat
 	DefaultResult    string
+	// Target is the ARN of the topic or the queue to which Role sends a message. An empty one removes the target.
+	Target *string `json:",omitempty"`
+	Role   string  `json:",omitempty"`
 }
 
 // GlobalTimeout returns the seconds after which heartbeats do not keep a member waiting.
 func (h *Hook) GlobalTimeout() int { return min(100**h.Timeout, 48*3600) }
 
 // PutHook creates or changes a hook.
-func (s *Service) PutHook(ctx context.Context, ref Ref, h Hook) error {
-	return s.change(ctx, ref, func(e *edit) error { return e.putHook(h) })
+func (s *Service) PutHook(ctx context.Context, caller ec2policy.Caller, ref Ref, h Hook) error {
+	return s.change(ctx, ref, func(e *edit) error {
+		if err := e.putHook(h); err != nil {
+			return err
+		}
+		return s.admitTarget(ctx, e, caller, find(e.Hooks, h.Name))
+	})
+}
+
+// admitTarget returns an error unless the caller may pass the role of a hook, and the role can reach the target.
+func (s *Service) admitTarget(ctx context.Context, e *edit, caller ec2policy.Caller, h *Hook) error {
+	if h.Target == nil {
+		return nil
+	}
+	if err := s.cfg.Policy.PassRole(ctx, caller, h.Role, ServiceName, nil); err != nil {
+		return err
+	}
+	return s.sendTest(ctx, e.Group, *h.Target, h.Role)
 }
 
 func (e *edit) putHook(h Hook) error {
 	old := cmp.Or(find(e.Hooks, h.Name), &Hook{Timeout: new(3600), DefaultResult: resultAbandon})
 	h = Hook{h.Name, cmp.Or(h.Transition, old.Transition), cmp.Or(h.Metadata, old.Metadata),
-		cmp.Or(h.Timeout, old.Timeout), cmp.Or(h.DefaultResult, old.DefaultResult)}
+		cmp.Or(h.Timeout, old.Timeout), cmp.Or(h.DefaultResult, old.DefaultResult),
+		opt.NonZero(opt.Value(cmp.Or(h.Target, old.Target))), h.Role}
+	if h.Target != nil {
+		h.Role = cmp.Or(h.Role, old.Role)
+	}
+	if (h.Target == nil) != (h.Role == "") {
+		return Invalid("'NotificationTargetARN' and 'RoleARN' must be specified together.")
+	}
 	if *h.Timeout < 30 || *h.Timeout > 7200 {
 		return Invalid("'HeartbeatTimeout' must be between 30 and 7200 seconds.")
 	}
@@ -75,29 +103,38 @@ func (s *Service) DeleteHook(ctx context.Context, ref Ref, name string) error {
 	})
 }
 
+// Action names a member's wait for a hook, by the instance, by the token of its message, or by both.
+type Action struct{ Hook, Instance, Token string }
+
 // CompleteAction ends a member's wait for a hook with the result CONTINUE or ABANDON.
-func (s *Service) CompleteAction(ctx context.Context, ref Ref, hook, instance, result string) error {
+func (s *Service) CompleteAction(ctx context.Context, ref Ref, a Action, result string) error {
 	if err := checkAmong("LifecycleActionResult", []string{resultContinue, resultAbandon}, result); err != nil {
 		return err
 	}
-	return s.changeAction(ctx, ref, hook, instance, func(e *edit, m *Member) {
-		e.complete(m, hook, result, "Lifecycle Action Completed with ABANDON Result")
+	return s.changeAction(ctx, ref, a, func(e *edit, m *Member) {
+		e.complete(m, a.Hook, result, "Lifecycle Action Completed with ABANDON Result")
 	})
 }
 
 // Heartbeat extends a member's wait for a hook.
-func (s *Service) Heartbeat(ctx context.Context, ref Ref, hook, instance string) error {
-	return s.changeAction(ctx, ref, hook, instance, func(e *edit, m *Member) {
-		h := find(e.Hooks, hook)
-		m.Waits[hook] = m.Since.Add(min(e.now.Sub(m.Since)+seconds(*h.Timeout), seconds(h.GlobalTimeout())))
+func (s *Service) Heartbeat(ctx context.Context, ref Ref, a Action) error {
+	return s.changeAction(ctx, ref, a, func(e *edit, m *Member) {
+		h := find(e.Hooks, a.Hook)
+		m.Waits[a.Hook] = m.Since.Add(min(e.now.Sub(m.Since)+seconds(*h.Timeout), seconds(h.GlobalTimeout())))
 	})
 }
 
-func (s *Service) changeAction(ctx context.Context, ref Ref, hook, instance string, f func(*edit, *Member)) error {
+func (s *Service) changeAction(ctx context.Context, ref Ref, a Action, f func(*edit, *Member)) error {
 	return s.change(ctx, ref, func(e *edit) error {
-		waiting := e.members(func(m *Member) bool { return m.ID == instance && !m.Waits[hook].IsZero() })
+		waiting := e.members(func(m *Member) bool {
+			return !m.Waits[a.Hook].IsZero() && (m.ID == a.Instance || a.Instance == "" && a.Token != "") &&
+				(a.Token == "" || a.Token == e.actionToken(m, a.Hook))
+		})
+		if len(waiting) == 0 && a.Token != "" {
+			return Invalid("No active Lifecycle Action found with token %s", errs.Clip(a.Token))
+		}
 		if len(waiting) == 0 {
-			return Invalid("No active Lifecycle Action found with instance ID %s", errs.Clip(instance))
+			return Invalid("No active Lifecycle Action found with instance ID %s", errs.Clip(a.Instance))
 		}
 		f(e, waiting[0])
 		return nil
@@ -128,6 +165,11 @@ func (e *edit) startHooks(m *Member, transition string, waiting State) bool {
 		e.enter(m, waiting)
 		e.report(m, "MidLifecycleAction", "")
 		m.Waits = waits
+	}
+	for _, h := range e.Hooks {
+		if h.Transition == transition && h.Target != nil {
+			e.announceAction(m, h)
+		}
 	}
 	return len(waits) > 0
 }

@@ -30,8 +30,9 @@ const (
 	// has a failed activity.
 	startupTime = 30 * time.Second
 
-	groupTag  = "aws:autoscaling:groupName"
-	launching = "Launching a new EC2 instance"
+	groupTag    = "aws:autoscaling:groupName"
+	terminating = "Terminating EC2 instance: "
+	launching   = "Launching a new EC2 instance"
 )
 
 // errChanged means that a group was written after the controller had read it. That commit causes another review.

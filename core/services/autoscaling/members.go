@@ -32,7 +32,7 @@ func (e *edit) enter(m *Member, s State) { m.State, m.Since, m.Waits = s, e.now,
 func (e *edit) move(m *Member, s State, description, cause string) {
 	e.enter(m, s)
 	e.startActivity(m, description, cause)
-	if m.Extra, m.Reused, m.Starting = false, false, false; s == Pending {
+	if m.Extra, m.Reused, m.Starting, m.FromPool = false, false, false, false; s == Pending {
 		e.report(m, "PreInService", "")
 	} else if len(e.Balancers) > 0 {
 		e.report(m, "WaitingForELBConnectionDraining", "")
@@ -40,7 +40,7 @@ func (e *edit) move(m *Member, s State, description, cause string) {
 }
 
 func (e *edit) terminate(m *Member, cause string) {
-	e.move(m, Terminating, "Terminating EC2 instance: ", cause)
+	e.move(m, Terminating, terminating, cause)
 }
 
 // abandon gives up on a member that has not come into service.

@@ -124,6 +124,7 @@ func (r *review) takeFromPool(n int, cause string) int {
 		m := slices.MinFunc(ready, func(a, b *Member) int { return counts[a.Zone] - counts[b.Zone] })
 		ready = slices.DeleteFunc(ready, func(other *Member) bool { return other == m })
 		r.move(m, Pending, launching+" from warm pool: ", cause)
+		m.FromPool = true
 		m.Warm, m.Starting, m.Launched, m.Protected = "", true, r.now, r.ProtectNew
 		counts[m.Zone]++
 	}

@@ -49,7 +49,8 @@ var (
 // Declaration declares the rows of this package.
 func Declaration() table.Declaration {
 	return table.Join(groupTable.Declaration(), memberTable.Declaration(), activityTable.Declaration(),
-		configurationTable.Declaration(), table.Declaration{Prefixes: []string{membership.RowPrefix}})
+		configurationTable.Declaration(), noticeTable.Declaration(),
+		table.Declaration{Prefixes: []string{membership.RowPrefix}})
 }
 
 // readGroup returns a group with its members, or an error of the kind errs.NotFound.
@@ -131,6 +132,9 @@ func (g Group) withoutMembers() *Group {
 // nothing.
 func (e *edit) save() error {
 	if err := e.saveMembers(); err != nil {
+		return err
+	}
+	if err := e.announceActivities(); err != nil {
 		return err
 	}
 	if e.removed {

@@ -45,6 +45,8 @@ type Config struct {
 	Alarms     *alarm.Service
 	Recorder   *metric.Recorder
 	Metrics    *metric.Store
+	// Notify sends a message to a topic or a queue, if a principal may do that.
+	Notify func(ctx context.Context, who iam.Principal, arn, subject, body string) error
 }
 
 // Service keeps the groups and launch configurations of all accounts. It is safe for concurrent use. Its errors have
@@ -172,6 +174,11 @@ func (s *Service) create(ctx context.Context, tx *records.Tx, caller ec2policy.C
 	}
 	if err := s.attach(ctx, e, c.Balancers); err != nil {
 		return err
+	}
+	for _, h := range e.Hooks {
+		if err := s.admitTarget(ctx, e, caller, &h); err != nil {
+			return err
+		}
 	}
 	return e.save()
 }

@@ -33,7 +33,17 @@ type Publisher interface {
 	// Find returns an error if there is no target with that ARN that the account may use.
 	Find(ctx context.Context, account, arn string) error
 	// Publish sends one message. It returns when the target has received it.
-	Publish(ctx context.Context, account, arn string, message []byte) error
+	Publish(ctx context.Context, from Source, arn string, message []byte) error
+}
+
+// Source is the resource that a message is about. The policy of a queue or a topic may ask for it.
+type Source struct {
+	Account, ARN string
+	Subject      string // of the message, for a topic
+}
+
+func (b *Bucket) source() Source {
+	return Source{b.Account, "arn:aws:s3:::" + b.Name, "Amazon S3 Notification"}
 }
 
 // Bucket is what messages need to know about a bucket.
@@ -90,7 +100,7 @@ func (s *Sender) Deliver(ctx context.Context, e *outbox.Entry) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
-	return s.publisher.Publish(ctx, b.Account, b.Targets[i].ARN, message)
+	return s.publisher.Publish(ctx, b.source(), b.Targets[i].ARN, message)
 }
 
 // TestTargets sends a test message to each target of n, as Amazon does. It returns an error if a target cannot be
@@ -120,9 +130,12 @@ func (s *Sender) TestTargets(
 			continue
 		}
 		ctx, cancel := context.WithTimeout(ctx, publishTimeout)
-		err := s.publisher.Publish(ctx, b.Account, t.ARN, data)
+		err := s.publisher.Publish(ctx, b.source(), t.ARN, data)
 		cancel()
-		if err != nil {
+		if errs.KindOf(err) == errs.Denied {
+			refuse(t.ARN, "Permissions on the destination "+what+" do not allow S3 to publish notifications from "+
+				"this bucket")
+		} else if err != nil {
 			s.log.Warn("testing a notification target", "bucket", b.Name, "arn", t.ARN, "err", err)
 			refuse(t.ARN, "The destination "+what+" could not be reached")
 		}

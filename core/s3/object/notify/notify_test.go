@@ -31,7 +31,8 @@ func (*target) BucketByID(_ context.Context, id rows.BucketID) (*notify.Bucket, 
 
 func (*target) Find(context.Context, string, string) error { return nil }
 
-func (p *target) Publish(_ context.Context, account, arn string, message []byte) error {
+func (p *target) Publish(_ context.Context, from notify.Source, arn string, message []byte) error {
+	account := from.Account
 	p.messages = append(p.messages, account+" "+arn+" "+string(message))
 	return nil
 }

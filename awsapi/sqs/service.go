@@ -1,0 +1,192 @@
+// Package sqs serves Amazon SQS (https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/) in the JSON
+// and Query protocols. It finds what a request needs permission for, and translates; core/services/queue has the rules.
+package sqs
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/awsapi/sqs/model"
+	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/core/services/queue"
+)
+
+type service struct {
+	queues   *queue.Service
+	endpoint string
+}
+
+// New returns the front end. endpoint begins the URLs of queues that other services get.
+func New(c awshttp.Config, queues *queue.Service, endpoint string) (*awsjson.Server, error) {
+	s := &service{queues, endpoint}
+	actions := map[string]awsjson.Action{
+		"CreateQueue":                awsjson.Do(s.findNew, createQueue),
+		"DeleteQueue":                onQueue(s, deleteQueue),
+		"PurgeQueue":                 onQueue(s, purgeQueue),
+		"SetQueueAttributes":         onQueue(s, setQueueAttributes),
+		"AddPermission":              onQueue(s, addPermission),
+		"RemovePermission":           onQueue(s, removePermission),
+		"ListQueues":                 awsjson.Do(s.findAll, listQueues),
+		"ListDeadLetterSourceQueues": onQueue(s, listDeadLetterSourceQueues),
+		"TagQueue":                   awsjson.Do(s.findTagged, tagQueue),
+		"UntagQueue":                 awsjson.Do(s.findUntagged, untagQueue),
+		"StartMessageMoveTask":       awsjson.Do(s.findMoved, startMessageMoveTask),
+		"CancelMessageMoveTask":      awsjson.Do(s.findTask, cancelMessageMoveTask),
+		"ListMessageMoveTasks":       awsjson.Do(s.findTasks, listMessageMoveTasks),
+	}
+	for name, action := range actions {
+		actions[name] = awsjson.InTransaction(queues.Tables, action)
+	}
+	maps.Copy(actions, map[string]awsjson.Action{
+		"GetQueueUrl":                  awsjson.Do(s.findNamed, getQueueURL),
+		"GetQueueAttributes":           onQueue(s, getQueueAttributes),
+		"ListQueueTags":                onQueue(s, listQueueTags),
+		"SendMessage":                  onQueue(s, sendMessage),
+		"SendMessageBatch":             onQueue(s, sendMessageBatch),
+		"ReceiveMessage":               onQueue(s, receiveMessage),
+		"DeleteMessage":                onQueue(s, deleteMessage),
+		"DeleteMessageBatch":           onQueue(s, deleteMessageBatch),
+		"ChangeMessageVisibility":      onQueue(s, changeMessageVisibility),
+		"ChangeMessageVisibilityBatch": onQueue(s, changeMessageVisibilityBatch),
+	})
+	m := model.Service()
+	m.Status = map[errs.Reason]int{
+		"PurgeQueueInProgress": 403, "OverLimit": 403, "ResourceNotFoundException": 404, "ReceiptHandleIsInvalid": 404,
+	}
+	return awsjson.New(c, awsjson.API{
+		Model: m, Actions: actions, Invalid: string(queue.InvalidValue), Compatible: compatible(),
+		MaxBody: 4 * queue.MaxMessage, Tagging: awshttp.Tagging{Service: "sqs", Action: tagAction},
+	})
+}
+
+func compatible() *awsjson.Compatible {
+	const prefix = "AWS.SimpleQueueService."
+	c := &awsjson.Compatible{
+		Name: "sqs", Version: "2012-11-05", Namespace: "http://queue.amazonaws.com/doc/2012-11-05/",
+		Flat: flatName, PathMember: "QueueUrl",
+		Codes: map[errs.Reason]string{
+			queue.NotFound: prefix + "NonExistentQueue", "QueueNameExists": "QueueAlreadyExists",
+			queue.KeyDenied: "KMS.AccessDeniedException",
+		},
+		Shapes: map[errs.Reason]string{
+			queue.InvalidValue: "InvalidParameterValueException",
+			"MissingParameter": "MissingRequiredParameterException",
+		},
+	}
+	for _, name := range []errs.Reason{"BatchEntryIdsNotDistinct", "BatchRequestTooLong", "EmptyBatchRequest",
+		"InvalidBatchEntryId", "PurgeQueueInProgress", "TooManyEntriesInBatchRequest"} {
+		c.Codes[name] = prefix + string(name)
+	}
+	for reason, shape := range map[errs.Reason]string{
+		"DisabledException": "KmsDisabled", "NotFoundException": "KmsNotFound",
+		"KMSInvalidStateException": "KmsInvalidState", "InvalidKeyUsageException": "KmsInvalidKeyUsage",
+	} {
+		c.Shapes[reason], c.Codes[reason] = shape, "KMS."+string(reason)
+	}
+	return c
+}
+
+// flatName implements awsjson.Flattening. The API model has lost these names with the Query protocol.
+func flatName(member reflect.StructField) (item, key string) {
+	switch member.Name {
+	case "Entries", "Successful", "Failed", "Results":
+		return member.Type.Elem().Name(), ""
+	case "Actions":
+		return "ActionName", ""
+	case "Tags":
+		return "Tag", "Key"
+	}
+	return strings.TrimSuffix(member.Name, "s"), "Name"
+}
+
+// call is a request with the queue that it names. Its transaction, if it has one, is for the account of the queue.
+type call struct {
+	*awsjson.Request
+	*service
+	ref queue.Ref
+	q   *queue.Queue // nil if it does not exist
+}
+
+// sharedActions are those that a queue's policy can allow to other accounts.
+var sharedActions = []string{"SendMessage", "ReceiveMessage", "DeleteMessage", "ChangeMessageVisibility",
+	"GetQueueAttributes", "GetQueueUrl", "ListDeadLetterSourceQueues", "PurgeQueue"}
+
+// find requires the request's action, and further ones, on a queue.
+func (s *service) find(
+	ctx context.Context, r *awsjson.Request, ref queue.Ref, given tags.Conditions, further ...string,
+) (c call, err error) {
+	if iam.CheckAccountID(ref.Account) != nil {
+		ref = queue.Ref{Account: r.Who.AccountID} // no queue has that name
+	}
+	c = call{Request: r, service: s, ref: ref}
+	if r.Tx.Account = ref.Account; r.Tx.View != nil {
+		c.q, err = queue.Load(r.Tx, ref.Name)
+	} else {
+		c.q, err = s.queues.Get(ctx, ref)
+	}
+	if err != nil {
+		return c, err
+	}
+	need, err := s.queues.Permission(strings.TrimSuffix(r.Action, "Batch"), ref, c.q, given)
+	own := ref.Account == r.Who.AccountID
+	if !own && !slices.Contains(sharedActions, need.Action[len("sqs:"):]) ||
+		own && r.Who.Root && strings.HasSuffix(r.Action, "etQueueAttributes") { // the root can always repair a policy
+		need.Policy = nil
+	}
+	r.Require(need)
+	for _, need.Action = range further {
+		r.Require(need)
+	}
+	return c, err
+}
+
+// existing adds the error for a missing queue to the results of find.
+func existing(c call, err error) (call, error) {
+	switch {
+	case err != nil || c.q != nil:
+		return c, err
+	case c.IsQuery():
+		return c, errs.New(errs.NotFound, queue.NotFound, "The specified queue does not exist for this wsdl version.")
+	}
+	return c, queue.ErrNotFound
+}
+
+// parseURL returns the queue that the last two parts of a URL name, whatever its host is. A name alone is accepted too.
+func parseURL(r *awsjson.Request, text string) queue.Ref {
+	text = strings.TrimSuffix(text, "/")
+	end := strings.LastIndexByte(text, '/')
+	if end < 0 {
+		return queue.Ref{Account: r.Who.AccountID, Name: text}
+	}
+	return queue.Ref{Account: text[strings.LastIndexByte(text[:end], '/')+1 : end], Name: text[end+1:]}
+}
+
+// urlOf returns the URL of a queue. It has the host of the request, because some clients send their calls there.
+func (c call) urlOf(ref queue.Ref) string {
+	return cmp.Or(c.Endpoint(), c.endpoint) + "/" + ref.Account + "/" + ref.Name
+}
+
+// onQueue makes an action on the queue that the member QueueUrl names, which must exist.
+func onQueue[In, Out any](s *service, perform func(context.Context, call, In) (Out, error)) awsjson.Action {
+	return awsjson.Do(func(ctx context.Context, r *awsjson.Request, in In) (call, error) {
+		return existing(s.find(ctx, r, parseURL(r, awshttp.Text(in, "QueueUrl")), nil))
+	}, perform)
+}
+
+type none = awsjson.None
+
+// nonEmpty returns nil for an empty map, which SQS leaves out of its responses.
+func nonEmpty[V any](m map[string]V) map[string]V {
+	if len(m) == 0 {
+		return nil
+	}
+	return m
+}

@@ -1,0 +1,38 @@
+package server
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/aureole-cloud/aureole/core/services/queue"
+	"github.com/aureole-cloud/aureole/core/services/queue/spool"
+	"github.com/aureole-cloud/aureole/core/services/topic"
+)
+
+// openMessages opens the queues and the topics. They come before the services that send messages to them.
+func (s *Server) openMessages(context.Context) error {
+	log, spools := s.log.With("part", "messages"), &spool.Store{KV: s.index, Shards: s.store.Shards()}
+	s.queues = queue.NewService(queue.Config{
+		Region: s.cfg.Region, Tables: s.tables(), Spools: spools, IAM: s.iam, KMS: s.keys, Recorder: s.metricRecorder,
+		Logger: log, Metrics: &s.controllers,
+	})
+	s.topics = topic.NewService(s.queues, topic.Config{URL: s.publicURL(), Egress: s.egress(), Mail: s.cfg.Mail})
+	if s.node.ComputeOnly() {
+		return nil
+	}
+	spools.OnReady = s.topics.OnReady
+	s.background("long polls", s.node.ShareSpools(s.store, spools))
+	s.background("discarded messages", func(ctx context.Context) { spools.Run(ctx, log, &s.controllers) })
+	s.background("queues", s.queues.Run)
+	s.background("topics", s.topics.Run)
+	return nil
+}
+
+// publicURL returns the endpoint for links that follow from no request.
+func (s *Server) publicURL() string {
+	return cmp.Or(s.cfg.PublicURL, s.cfg.ConsoleEndpoint, s.info.Endpoint)
+}
+
+func (s *Server) sources() topic.Sources {
+	return topic.Sources{Topics: s.topics, Operator: s.publisher}
+}

@@ -1,0 +1,138 @@
+package queue
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/base/arn"
+	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+)
+
+// Policy is the resource policy of a queue or a topic. The zero value is no policy.
+type Policy struct {
+	Text  string
+	Named map[string]string `json:",omitempty"` // see iam.Service.Named
+}
+
+func parsePolicy(text string) (*policy.Document, error) {
+	return policy.ParseLeniently([]byte(text), policy.Resource, policy.Lenience{NoResource: true, SameSids: true})
+}
+
+// NewPolicy checks a document, which may be empty. The error for a bad one wraps policy.ErrMalformed.
+func NewPolicy(ctx context.Context, users *iam.Service, text string) (Policy, error) {
+	if text == "" {
+		return Policy{}, nil
+	}
+	doc, err := parsePolicy(text)
+	if err != nil {
+		return Policy{}, err
+	}
+	_, statements := Policy{Text: text}.split()
+	for _, s := range statements { // such a statement applies to nothing, which is safe only for an Allow
+		if s["Effect"] == "Deny" && s["Resource"] == nil && s["NotResource"] == nil {
+			return Policy{}, fmt.Errorf("%w: a Deny needs a Resource", policy.ErrMalformed)
+		}
+	}
+	named, err := users.Named(ctx, doc)
+	return Policy{text, named}, err
+}
+
+// Permission returns the request to IAM for an action on a resource with this policy and some tags.
+func (p Policy) Permission(
+	action, resource string, have map[string]string, given tags.Conditions,
+) (r iam.Request, err error) {
+	r = iam.Request{Action: action, Resource: resource, Named: p.Named, Context: given, ServicesAreAnybody: true}
+	if r.ResourceAccount, _ = iam.SplitARN(resource); len(have) > 0 {
+		r.Context = maps.Collect(maps.All(given))
+		tags.AddResource(r.Context, tags.FromMap(have))
+	}
+	if p.Text != "" {
+		r.Policy, err = parsePolicy(p.Text)
+	}
+	return r, err
+}
+
+// ServicePrincipal returns the principal of a service that sends a message about its resource in an account.
+func ServicePrincipal(account, source string) iam.Principal {
+	a, _ := arn.Parse(source)
+	name := a.Service + ".amazonaws.com"
+	facts := iam.RequestKeys{"aws:sourcearn": {source}, "aws:sourceaccount": {account}, "aws:securetransport": {"true"}}
+	if a.Account != "" { // so the default policy of a topic admits alarms, but not buckets, as at AWS
+		facts["aws:sourceowner"] = []string{account}
+	}
+	return iam.Principal{Service: name, UserID: name, Facts: facts, Budget: new(iam.Budget)}
+}
+
+type object = map[string]any
+
+// split returns the members of the document, and its statements apart.
+func (p Policy) split() (document object, statements []object) {
+	d := json.NewDecoder(strings.NewReader(p.Text))
+	d.UseNumber()
+	_ = d.Decode(&document) // the text is valid or empty
+	for name, value := range document {
+		if !strings.EqualFold(name, "Statement") {
+			continue
+		}
+		delete(document, name)
+		list, isList := value.([]any)
+		if !isList {
+			list = []any{value}
+		}
+		statements = opt.Map(list, func(item any) object { s, _ := item.(object); return s })
+	}
+	return document, statements
+}
+
+// Grant is a statement that AddPermission adds.
+type Grant struct {
+	Resource          string
+	Accounts, Actions []string // the actions have no prefix
+}
+
+// Edit adds the statement with a label, or removes it if g is nil. It reports false, and changes nothing, if the label
+// is already there or absent. The other statements keep the principals that they have named.
+func (p *Policy) Edit(label string, g *Grant) (bool, error) {
+	document, statements := p.split()
+	before := len(statements)
+	statements = slices.DeleteFunc(statements, func(s object) bool { return s["Sid"] == label })
+	if (len(statements) < before) != (g == nil) {
+		return false, nil
+	}
+	if g != nil {
+		a, _ := arn.Parse(g.Resource)
+		statements = append(statements, object{
+			"Sid": label, "Effect": "Allow", "Principal": object{"AWS": oneOrList("arn:aws:iam::%s:root", g.Accounts)},
+			"Action": oneOrList(strings.ToUpper(a.Service)+":%s", g.Actions), "Resource": g.Resource,
+		})
+		if document == nil {
+			document = object{"Version": policy.Version2008, "Id": g.Resource + "/SQSDefaultPolicy"}
+		}
+	}
+	if len(statements) == 0 {
+		*p = Policy{}
+		return true, nil
+	}
+	document["Statement"] = statements
+	text, _ := json.Marshal(document) // it was decoded from JSON
+	_, err := parsePolicy(string(text))
+	if err == nil {
+		p.Text = string(text)
+	}
+	return true, err
+}
+
+func oneOrList(format string, values []string) any {
+	list := opt.Map(values, func(v string) string { return fmt.Sprintf(format, v) })
+	if len(list) == 1 {
+		return list[0]
+	}
+	return list
+}

@@ -1,0 +1,183 @@
+package spool
+
+import (
+	"context"
+	"errors"
+	"hash/crc32"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+const (
+	// A commit takes no further request once it has groupBytes, or has been planned for groupTime.
+	groupBytes, groupTime = 1 << 20, time.Second
+	// timeout limits the wait of a request for its commit, and again the commit.
+	timeout = 15 * time.Second
+)
+
+// Peers are the other nodes of a cluster.
+type Peers interface {
+	// Forward has the node that serves a shard call [Store.Apply]. It returns nil and nil if this node is to do that.
+	Forward(context.Context, kv.Shard, *Request) (*Response, error)
+	// Wake has the other nodes call [Store.Wake] soon, if they can be reached. It does not block.
+	Wake(arns []string)
+}
+
+// Store holds the spools of all accounts. It is safe for concurrent use once its fields are set.
+type Store struct {
+	KV     kv.Store
+	Shards int   // of the embedded store, so that a move to a database changes the shard of no account
+	Peers  Peers // may be nil
+	// OnReady, if set, learns of this node's commits after which a message may be due earlier. It must not block.
+	OnReady func(arn string)
+
+	mu      sync.Mutex
+	lanes   map[string]*lane   // by service and account
+	lounges map[string]*lounge // by ARN
+}
+
+// lane has the requests of an account that are in progress. The caller of the first one commits for all.
+type lane struct{ calls []*call }
+
+type call struct {
+	*Request
+	began    time.Time
+	lead     chan bool // receives true if the call has become the first, and false if it is done
+	response *Response
+	err      error
+}
+
+func (s *Store) shardOf(account string) kv.Shard {
+	return kv.Shard(1 + crc32.ChecksumIEEE([]byte(account))%uint32(s.Shards-1))
+}
+
+// ErrDropped means that the spool has been discarded meanwhile.
+var ErrDropped = errs.New(errs.Unavailable, "ServiceUnavailable", "The queue has just been purged or deleted.")
+
+// Do performs a request. After an error of the kind errs.Unavailable, the request may have had its effect.
+func (s *Store) Do(ctx context.Context, r *Request) (out *Response, err error) {
+	if err = ctx.Err(); err == nil && s.Peers != nil {
+		out, err = s.Peers.Forward(ctx, s.shardOf(r.ID.account()), r)
+	}
+	if out == nil && err == nil {
+		out, err = s.Apply(r)
+	}
+	if err != nil {
+		return nil, controlstore.Failed("spool.Do", err)
+	}
+	if out.Dropped {
+		return nil, ErrDropped
+	}
+	return out, nil
+}
+
+// Apply performs a request on this node. It cannot be canceled, because the request shares its commit with others.
+func (s *Store) Apply(r *Request) (*Response, error) {
+	c, owner := &call{Request: r, began: time.Now(), lead: make(chan bool, 1)}, r.ID.owner()
+	s.mu.Lock()
+	if s.lanes == nil {
+		s.lanes = map[string]*lane{}
+	}
+	l := s.lanes[owner]
+	if l == nil {
+		l = new(lane)
+		s.lanes[owner] = l
+		c.lead <- true
+	}
+	l.calls = append(l.calls, c)
+	s.mu.Unlock()
+	if <-c.lead {
+		s.lead(owner, l)
+	}
+	return c.response, c.err
+}
+
+// lead completes the first calls of a lane, and passes the lane on, even after a panic.
+func (s *Store) lead(owner string, l *lane) {
+	s.mu.Lock()
+	group, done := l.calls, 1
+	s.mu.Unlock()
+	defer func() {
+		for _, c := range group[1:done] {
+			c.lead <- false
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if l.calls = slices.Delete(l.calls, 0, done); len(l.calls) > 0 {
+			l.calls[0].lead <- true
+		} else {
+			delete(s.lanes, owner)
+		}
+	}()
+	if time.Since(group[0].began) > timeout {
+		group[0].err = kv.ErrUnavailable
+		return
+	}
+	n, err := s.commit(group)
+	if n > 1 && (errors.Is(err, kv.ErrNoSpace) || errors.Is(err, controlstore.ErrMalformed)) {
+		n, err = s.commit(group[:1]) // a full disk still takes deletions, and damage concerns one spool
+	}
+	done = max(n, 1)
+	for _, c := range group[:done] {
+		c.err = err
+	}
+}
+
+// commit performs the first n calls of a group in one commit.
+func (s *Store) commit(group []*call) (n int, _ error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	id := group[0].ID
+	for attempt := 1; ; attempt++ {
+		tx := &transaction{writes: make(map[string][]byte, 3*len(group)), spools: map[ID]*spool{}}
+		err := kv.Read(ctx, s.KV, s.shardOf(id.account()), func(v kv.View) error {
+			tx.view, tx.clock = v, kv.TimeOf(s.KV)
+			tx.now = tx.clock.Steady.UnixMilli()
+			began := time.Now()
+			for n = 0; n == 0 || n < len(group) && tx.size < groupBytes && time.Since(began) < groupTime; n++ {
+				group[n].response = tx.apply(group[n].Request)
+			}
+			return tx.err
+		})
+		b, ready := tx.batch(id.owner())
+		if err != nil || len(b.Ops) == 0 {
+			return n, err
+		}
+		if _, err = s.KV.Commit(ctx, s.shardOf(id.account()), b); !errors.Is(err, kv.ErrConditionFailed) {
+			s.announce(ready) // also after an unknown outcome
+			return n, err
+		}
+		if !controller.Sleep(ctx, rand.N(time.Duration(attempt)*time.Millisecond)) {
+			return n, kv.ErrUnavailable
+		}
+	}
+}
+
+func (s *Store) announce(arns []string) {
+	s.Wake(arns)
+	if s.Peers != nil && len(arns) > 0 {
+		s.Peers.Wake(arns)
+	}
+	for i := 0; s.OnReady != nil && i < len(arns); i++ {
+		s.OnReady(arns[i])
+	}
+}
+
+// Meter returns the meter of the bytes that an account has in a service.
+func (s *Store) Meter(service Service) quota.Meter {
+	return func(ctx context.Context, account string) (used int64, err error) {
+		err = kv.Read(ctx, s.KV, s.shardOf(account), func(v kv.View) error {
+			used, err = controlstore.Counter(v, []byte(usedPrefix+string(service)+account))
+			return err
+		})
+		return used, controlstore.Failed("spool.Meter", err)
+	}
+}

@@ -1,0 +1,129 @@
+package spool
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// recheck is how long a node of a cluster trusts that it would have been woken. The call may have been lost.
+const recheck = 3 * time.Second
+
+// lounge has the long polls of a queue on this node. Only the poll with the turn is woken, so a message causes one
+// or two receives however many polls wait.
+type lounge struct {
+	turn, woken chan struct{}
+
+	// Guarded by Store.mu:
+	polls      int
+	wakes      uint64
+	quietUntil time.Time // a receive would find nothing before
+}
+
+// Wake makes the long polls of some queues look again.
+func (s *Store) Wake(arns []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, name := range arns {
+		if l := s.lounges[name]; l != nil {
+			l.wakes, l.quietUntil = l.wakes+1, time.Time{}
+			select {
+			case l.woken <- struct{}{}:
+			default:
+			}
+		}
+	}
+}
+
+// count adds to the polls of a queue.
+func (s *Store) count(arn string, polls int) *lounge {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.lounges == nil {
+		s.lounges = map[string]*lounge{}
+	}
+	l := s.lounges[arn]
+	if l == nil {
+		l = &lounge{turn: make(chan struct{}, 1), woken: make(chan struct{}, 1)}
+		s.lounges[arn] = l
+	}
+	if l.polls += polls; l.polls == 0 {
+		delete(s.lounges, arn)
+	}
+	return l
+}
+
+// Poll is a receive that waits for messages.
+type Poll struct {
+	ARN  string
+	Wait time.Duration
+	// Receive performs a request. It may return nil and nil to end the poll.
+	Receive func() (*Response, error)
+	// Park is called before each wait. The poll ends when the channel is closed.
+	Park func() <-chan struct{}
+}
+
+// Poll calls p.Receive whenever that may find a message, until it does or the time is up.
+func (s *Store) Poll(ctx context.Context, p Poll) ([]Message, error) {
+	l, hasTurn := s.count(p.ARN, 1), false
+	defer s.count(p.ARN, -1)
+	defer func() {
+		if hasTurn {
+			<-l.turn
+		}
+	}()
+	for began := time.Now(); ; {
+		s.mu.Lock()
+		wakes, quiet := l.wakes, time.Until(l.quietUntil)
+		s.mu.Unlock()
+		if quiet <= 0 || p.Wait == 0 {
+			out, err := p.Receive()
+			if out == nil || len(out.Messages) > 0 {
+				return opt.Value(out).Messages, err
+			}
+			if out.More && time.Since(began) < max(p.Wait, time.Second) {
+				continue
+			}
+			quiet = s.noteQuiet(l, wakes, out)
+		}
+		left := p.Wait - time.Since(began)
+		if left <= 0 {
+			return nil, nil
+		}
+		turn, woken := l.turn, l.woken
+		if hasTurn {
+			turn, left = nil, min(left, quiet)
+		} else {
+			woken = nil
+		}
+		select {
+		case turn <- struct{}{}:
+			hasTurn = true
+		case <-woken:
+		case <-time.After(left):
+		case <-p.Park():
+			return nil, nil
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// noteQuiet notes how long the result of an empty receive holds, unless a wake has come since the receive began.
+func (s *Store) noteQuiet(l *lounge, wakes uint64, out *Response) time.Duration {
+	quiet := time.Minute
+	if !kv.Alone(s.KV) {
+		quiet = recheck
+	}
+	quiet = min(quiet, cmp.Or(out.Next, quiet))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l.wakes != wakes || out.More {
+		return 0
+	}
+	l.quietUntil = time.Now().Add(quiet)
+	return quiet
+}

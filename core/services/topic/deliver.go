@@ -1,0 +1,202 @@
+package topic
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/table"
+	"github.com/aureole-cloud/aureole/core/services/queue"
+	"github.com/aureole-cloud/aureole/core/services/queue/spool"
+)
+
+const (
+	attemptTimeout = 15 * time.Second
+	// lease is how long a message is hidden during its delivery. If the node dies, another one takes over after that.
+	lease = 40 * time.Second
+	// searchInterval is how often a node looks for messages that it has not committed itself.
+	searchInterval = 15 * time.Second
+)
+
+func (s *Service) newController() *controller.Controller[string] {
+	search := func(ctx context.Context, add func(string)) error {
+		return s.Spools.Each(ctx, spool.Topics, func(spec spool.Spec, empty bool) {
+			if !empty {
+				add(spec.ARN)
+			}
+		})
+	}
+	return controller.New(controller.Config[string]{
+		Name: "topic-deliveries", Logger: s.Logger, Metrics: s.Metrics, Workers: 16, Reconcile: s.reconcile,
+		Sources: []controller.Source[string]{controller.Resync(searchInterval, search)},
+		Account: func(_ context.Context, name string) (string, error) {
+			account, _ := iam.SplitARN(name)
+			return account, nil
+		},
+	})
+}
+
+// OnReady is for spool.Store.OnReady.
+func (s *Service) OnReady(name string) {
+	if strings.HasPrefix(name, "arn:aws:sns:") {
+		s.deliveries.Add(name)
+	}
+}
+
+// Run delivers messages until ctx is done.
+func (s *Service) Run(ctx context.Context) {
+	defer s.client.CloseIdleConnections()
+	s.deliveries.Run(ctx)
+}
+
+// reconcile delivers some messages of a subscription, or deletes the expired deduplication IDs of a topic.
+func (s *Service) reconcile(ctx context.Context, name string) (result controller.Result, _ error) {
+	ref, id, _ := s.ParseARN(name)
+	d := delivery{Service: s}
+	err := s.withTopic(ctx, s.ARN(ref), func(tx table.Tx, t *Topic) (err error) {
+		d.topic = t
+		d.to, err = t.Subscription(tx, id)
+		return err
+	})
+	var out *spool.Response
+	if err == nil && d.to != nil {
+		d.policy = d.topic.policyOf(d.to)
+		out, err = d.run(ctx)
+	} else if err == nil {
+		out, err = s.Spools.Do(ctx, &spool.Request{Spec: s.spec(d.topic), Sweep: true})
+	}
+	switch {
+	case errors.Is(err, ErrNotFound), errors.Is(err, spool.ErrDropped):
+		return result, nil
+	case err != nil:
+	case out.More || len(out.Messages) > 0:
+		result.AgainAfter = time.Nanosecond
+	default:
+		result.AgainAfter = out.Next
+	}
+	return result, err
+}
+
+// delivery is one round for a subscription.
+type delivery struct {
+	*Service
+	topic  *Topic
+	to     *Subscription
+	policy subscriptionPolicy
+}
+
+// run receives some messages, attempts them, and deletes or postpones each.
+func (d *delivery) run(ctx context.Context) (*spool.Response, error) {
+	most, perSecond := 10, opt.Or(d.policy.Throttle, throttlePolicy{math.MaxInt}).Rate
+	if d.to.isMail() {
+		most = 1
+		if wait := d.mailDelay(); wait > 0 {
+			return &spool.Response{Next: wait}, nil
+		}
+	}
+	if d.to.Protocol != toQueue { // endpoints that hang must not delay queues
+		if _, err := controller.AcquireSlow(ctx); err != nil {
+			return nil, err
+		}
+	}
+	spec := d.specOf(d.to)
+	want := &spool.Receive{Max: min(most, perSecond), Hide: lease}
+	out, err := d.Spools.Do(ctx, &spool.Request{Spec: spec, Receive: want})
+	if err != nil || len(out.Messages) == 0 {
+		return out, err
+	}
+	_, err = d.Spools.Do(ctx, &spool.Request{Spec: spec, Change: d.settleAll(ctx, out.Messages)})
+	return out, controller.Idle(ctx, func() error {
+		controller.Sleep(ctx, time.Duration(len(out.Messages))*time.Second/time.Duration(perSecond))
+		return err
+	})
+}
+
+// settleAll attempts messages at once, except that those of a FIFO group go in order, up to the first that must wait.
+func (d *delivery) settleAll(ctx context.Context, messages []spool.Message) []spool.Change {
+	ctx, cancel := context.WithTimeout(ctx, lease-10*time.Second)
+	defer cancel()
+	changes, groups := make([]spool.Change, len(messages)), map[string][]int{}
+	for i, m := range messages {
+		if changes[i].Receipt = m.Receipt; !d.topic.FIFO() {
+			m.Group = strconv.Itoa(i)
+		}
+		groups[m.Group] = append(groups[m.Group], i)
+	}
+	var running sync.WaitGroup
+	for _, group := range groups {
+		running.Go(func() {
+			for _, i := range group {
+				if changes[i].Hide, changes[i].Delete = d.settle(ctx, messages[i]); !changes[i].Delete {
+					return
+				}
+			}
+		})
+	}
+	running.Wait()
+	return changes
+}
+
+// settle attempts a message, and says whether it is done or when it is due again.
+func (d *delivery) settle(ctx context.Context, m spool.Message) (wait time.Duration, done bool) {
+	n, err := d.render(ctx, m)
+	if d.Metrics.NoteRound("topic-messages", err); err != nil { // for example, its key is disabled
+		return time.Minute, false
+	}
+	if d.to.Pending && n.Token == "" {
+		return 0, true
+	}
+	if err = d.attempt(ctx, n); err == nil {
+		d.count(d.topic, "NumberOfNotificationsDelivered", 1)
+		return 0, true
+	}
+	if wait, again := d.policy.Retry.delay(int(m.Receives)); again && queue.IsTemporary(err) {
+		return wait, false
+	}
+	var r redrive
+	if n.Token == "" && queue.DecodeStrictly(d.to.Settings[redrivePolicy], &r) {
+		if err := d.enqueue(ctx, r.Target, n); queue.IsTemporary(err) {
+			return time.Minute, false
+		} else if err != nil {
+			d.count(d.topic, "NumberOfNotificationsFailedToRedriveToDlq", 1)
+		} else {
+			d.count(d.topic, "NumberOfNotificationsRedrivenToDlq", 1)
+		}
+	}
+	d.count(d.topic, "NumberOfNotificationsFailed", 1)
+	d.Logger.Debug("a notification was given up", "topic", d.ARN(d.topic.Ref), "message", m.ID, "err", err)
+	return 0, true
+}
+
+func (d *delivery) attempt(ctx context.Context, n *notification) error {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	switch {
+	case d.to.isHTTP():
+		return d.post(ctx, n)
+	case d.to.isMail():
+		return d.sendMail(ctx, n)
+	}
+	return d.enqueue(ctx, d.to.Endpoint, n)
+}
+
+func (d *delivery) enqueue(ctx context.Context, to string, n *notification) error {
+	m := &queue.Outgoing{Content: queue.Content{Body: n.text()}}
+	if n.raw {
+		m.Attributes = n.content.Attributes
+	}
+	if strings.HasSuffix(to, ".fifo") {
+		m.Group, m.Deduplication = &n.group, new(cmp.Or(n.content.System["MessageDeduplicationId"], n.MessageID))
+	} else if !d.topic.FIFO() {
+		m.Group = opt.NonZero(n.group)
+	}
+	return d.queues.Deliver(ctx, queue.ServicePrincipal(d.topic.Account, n.TopicArn), to, m)
+}

@@ -1,0 +1,91 @@
+package topic
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/egress"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+)
+
+// maxResponse limits the headers of a subscriber's response, and again what is read of its body.
+const maxResponse = 64 << 10
+
+// newClient returns a client that uses no proxy and follows no redirect.
+func newClient(guard egress.Guard) *http.Client {
+	return &http.Client{
+		Transport: &http.Transport{
+			DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+				ctx, cancel := context.WithTimeout(ctx, attemptTimeout) // a dial outlasts its request
+				defer cancel()
+				return guard.DialContext(ctx, network, address)
+			},
+			TLSHandshakeTimeout: attemptTimeout, MaxIdleConns: 100, MaxIdleConnsPerHost: 10,
+			IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: maxResponse, DisableCompression: true,
+		},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+}
+
+// setURL checks the endpoint of a new subscription, and hides its password.
+func (s *Service) setURL(sub *Subscription) error {
+	u, err := url.Parse(sub.Endpoint)
+	if err != nil || u.Scheme != sub.Protocol || u.Hostname() == "" {
+		return Invalid("Endpoint must match the specified protocol")
+	}
+	if a, err := netip.ParseAddr(u.Hostname()); err == nil && errors.Is(s.own.Egress.Check(a), egress.ErrRefused) {
+		return errs.New(errs.Denied, "AuthorizationError", "Not authorized to subscribe internal endpoints: %s",
+			egress.ErrRefused)
+	}
+	if u.User != nil && u.Scheme == "http" {
+		return Invalid("Endpoint Reason: Using inline credentials is only supported with HTTPS")
+	}
+	if _, has := u.User.Password(); has {
+		sub.Endpoint = strings.Replace(u.Redacted(), ":xxxxx@", ":****@", 1)
+	}
+	return nil
+}
+
+// post sends a notification. Its errors do not contain the URL.
+func (d *delivery) post(ctx context.Context, n *notification) error {
+	_, endpoint, err := d.secretsOf(d.to)
+	if err != nil {
+		return err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader(n.text()))
+	if err != nil {
+		return Invalid("Endpoint")
+	}
+	req.Header = http.Header{
+		"Content-Type": {"text/plain; charset=UTF-8"}, "User-Agent": {"Amazon Simple Notification Service Agent"},
+		"x-amz-sns-message-type": {n.Type}, "x-amz-sns-message-id": {n.MessageID}, "x-amz-sns-topic-arn": {n.TopicArn},
+	}
+	if n.Token == "" {
+		req.Header.Set("Content-Type", d.policy.Request.ContentType)
+		req.Header.Set("x-amz-sns-subscription-arn", d.SubscriptionARN(d.to))
+	}
+	if n.raw {
+		req.Header.Set("x-amz-sns-rawdelivery", "true")
+	}
+	resp, err := d.client.Do(req)
+	if err != nil {
+		return fmt.Errorf("posting: %w", errors.Unwrap(err))
+	}
+	defer resp.Body.Close()
+	_, _ = io.CopyN(io.Discard, resp.Body, maxResponse) // so that the connection can be used again
+	switch status := resp.StatusCode; {
+	case status >= 500 || status == http.StatusTooManyRequests:
+		return errs.New(errs.Unavailable, "", "status %d", status)
+	case status/100 != 2:
+		return errs.New(errs.Invalid, "", "status %d", status)
+	}
+	return nil
+}
