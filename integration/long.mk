@@ -52,7 +52,7 @@ long/mirrors: setup/long ## mirrored volumes on three simulated hosts: snapshots
 
 long/terraform: setup/long ## version PROVIDER of Terraform's AWS provider against S3, IAM and EC2, with real guests too
 	sh integration/provider.sh $(PROVIDER)
-	$(GO) test -tags system,long,terraform -count=1 -timeout 1h -run 'TestTerraform' -v ./integration/autoscaling ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/elbapi ./integration/jsonapi ./integration/cloudwatch
+	$(GO) test -tags system,long,terraform -count=1 -timeout 1h -run 'TestTerraform' -v ./integration/autoscaling ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/elbapi ./integration/jsonapi ./integration/messaging ./integration/cloudwatch
 
 long/automation: setup/long ## Cloud Custodian, Ansible's collection, salt-cloud and Packer's builder for AWS against EC2, with real guests too
 	sh integration/setup.sh automation
@@ -83,7 +83,7 @@ long/migration: ## migrations from the real programs, with kills, and their how-
 long/mysql: build setup/system ## the tests of S3 with the index in a real MySQL; as root, ten minutes
 	AUREOLE_TEST_INDEX=mysql AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) test -count=1 -p 1 -timeout 30m \
 		-skip 'PowerCuts$$|^TestFilesContainNoPlaintextOrKeys$$|^TestEncryptedAtRest$$|^TestAllocations' \
-		./core/s3/object ./s3api ./integration/clients $(TESTFLAGS)
+		./core/s3/object ./core/services/queue/spool ./s3api ./integration/clients $(TESTFLAGS)
 
 long/vitess: setup/vitess ## kvtest, fault histories and their mutants on a real Vitess; as root, up to an hour, 8 GB of memory
 	$(GO) test -tags system,vitess -count=1 -p 1 -timeout 2h -v -run TestVitess ./storage/kv/mysql ./integration/linear
@@ -142,6 +142,10 @@ bench/minio: build ## "make bench" with three nodes beside three of MinIO, in a 
 bench/moto: build ## the start and 500 calls of an ephemeral server beside moto_server; needs Python with venv
 	python3 -m venv bin/moto && bin/moto/bin/pip install --quiet -r integration/bench/moto/requirements.txt
 	bin/moto/bin/python integration/bench/moto/compare.py $(BIN) $(ARGS)
+
+bench/queues: build ## SQS beside moto and ElasticMQ, with a million messages, and with 5,000 long polls; as root, 5 minutes
+	sh integration/setup.sh queues
+	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) test -tags system,long $(MIGRATION) -run '^$$' -bench . -benchtime 1x ./integration/messaging $(ARGS)
 
 bench/groups: ## the processor time of 1,000 idle Auto Scaling groups with 10,000 simulated instances; takes 25 minutes
 	$(GO) test -tags system,long -timeout 1h -run '^$$' -bench IdleGroups -benchtime 5x ./integration/autoscaling $(ARGS)

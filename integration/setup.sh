@@ -200,6 +200,20 @@ system_tier() {
 	mysql_server
 }
 
+# Installs the libraries that a pom.xml of integration/messaging names.
+jars() {
+	command -v mvn >/dev/null && command -v javac >/dev/null || debian default-jdk-headless maven
+	rm -rf "$cache/jars-$1"
+	retry mvn -q -B -f "$here/messaging/testdata/$1/pom.xml" dependency:copy-dependencies -DoutputDirectory="$cache/jars-$1"
+}
+
+# The servers that bench/queues compares with.
+queues_tier() {
+	debian iproute2 python3-venv
+	once moto/bin/moto_server 5.2.7 venv moto moto==5.2.7 flask flask-cors
+	once jars-elasticmq "$(checksum "$here/messaging/testdata/elasticmq/pom.xml")" jars elasticmq
+}
+
 long_tier() {
 	# python3-boto is the old SDK, which signs with Signature Version 2.
 	debian awscli chromium-headless-shell debootstrap jq pgbackrest postgresql python3-boto rclone s3cmd s3fs strace
@@ -215,6 +229,8 @@ long_tier() {
 	once bin/vault $vault_package vault_program
 	once bin/cosign $cosign_package cosign_program
 	once qemu-guest-agent/usr/sbin/qemu-ga 1 unpack qemu-guest-agent
+	once celery/bin/celery 5.7.0 venv celery 'celery[sqs]==5.7.0'
+	once jars-java "$(checksum "$here/messaging/testdata/java/pom.xml")" jars java
 	once bin/kopia $kopia_version kopia
 	lease=$here/clients/lease
 	once bin/litestream-lease "$(checksum "$lease/main.go" "$lease/go.sum")" go_build litestream-lease "$lease"
@@ -313,14 +329,14 @@ console_tier() {
 }
 
 case $tier in
-system | long | automation | dist | console | vitess | migration | server) ;;
-*) fail "usage: setup.sh system|long|automation|dist|console|vitess|migration|server" ;;
+system | long | automation | dist | console | vitess | migration | queues | server) ;;
+*) fail "usage: setup.sh system|long|automation|dist|console|vitess|migration|queues|server" ;;
 esac
 [ "$(id -u)" = 0 ] || fail "the $tier tests need root; \"make test\" does not"
 mkdir -p "$cache/bin" "$cache/stamps"
 
 case $tier in
-dist | console | vitess | migration | server)
+dist | console | vitess | migration | queues | server)
 	"${tier}_tier"
 	exit
 	;;

@@ -75,6 +75,8 @@ func decodeMessage(e model.PublishBatchRequestEntry) (m *queue.Outgoing, err err
 
 func findTarget(_ context.Context, c *call, in *model.PublishInput) (*call, error) {
 	switch {
+	case in.TargetArn == nil && in.TopicArn != nil && *in.TopicArn == "":
+		return c, topic.Invalid("TopicArn Reason: An ARN must have at least 6 elements, not 1")
 	case in.TargetArn == nil:
 		return c.find("TopicArn", opt.Value(in.TopicArn), nil)
 	case in.TopicArn != nil:

@@ -57,6 +57,9 @@ func getTopicAttributes(
 }
 
 func setTopicAttributes(ctx context.Context, c *call, in *model.SetTopicAttributesInput) (*none, error) {
+	if *in.AttributeName == "FifoTopic" {
+		return nil, topic.Invalid("AttributeName")
+	}
 	if err := c.topics.Set(ctx, c.t, *in.AttributeName, opt.Value(in.AttributeValue)); err != nil {
 		return nil, err
 	}

@@ -42,6 +42,15 @@ func (s *service) flatten(prefix, shapeName string, value any, odd bool) (params
 				s.Shapes[shapeName].Members[name].Shape, v[name], odd)...)
 		}
 		return params
+	case entries:
+		m := s.Shapes[shapeName]
+		for i, key := range slices.Sorted(maps.Keys(v)) {
+			entry := fmt.Sprint(prefix, ".entry.", i+1, ".")
+			params = append(params, param{entry + cmp.Or(m.Key.LocationName, "key"), key})
+			params = append(params, s.flatten(entry+cmp.Or(m.Value.LocationName, "value"),
+				m.Value.Shape, v[key], odd)...)
+		}
+		return params
 	case []any:
 		if s.Metadata.Protocol == "query" {
 			prefix += ".member"
@@ -153,7 +162,7 @@ func (a action) encodeForm(in object, noisy bool) *wire.Request {
 			params = append(params, param{"X-Amz-Pad", strings.Repeat("x", padding)})
 		}
 	}
-	version := map[string]string{"iam": "2010-05-08", "sts": "2011-06-15"}[a.service.name]
+	version := map[string]string{"iam": "2010-05-08", "sts": "2011-06-15", "sns": "2010-03-31"}[a.service.name]
 	params = append(params, param{"Action", a.name}, param{"Version", cmp.Or(a.version, version, "2016-11-15")})
 	r := &wire.Request{Method: "POST", Path: "/", Body: []byte(encodeParams(params)), NoHash: true}
 	r.Set("Content-Type", "application/x-www-form-urlencoded")

@@ -65,6 +65,9 @@ func newFixtureWith(t *testing.T, nth int) *fixture {
 	blob := f.must(f.root, "kms:Encrypt", object{"KeyId": key, "Plaintext": []byte("x")}).field("CiphertextBlob")
 	grant := f.must(f.root, "kms:CreateGrant",
 		object{"KeyId": key, "GranteePrincipal": iam + "root", "Operations": []any{"Encrypt"}}).field("GrantId")
+	queue := f.must(f.root, "sqs:CreateQueue", object{"QueueName": "sample"}).field("QueueUrl")
+	topic := f.must(f.root, "sns:CreateTopic", object{"Name": "sample"}).field("TopicArn")
+	queueARN := strings.Replace(topic, ":sns:", ":sqs:", 1)
 	const snapshot = "snap-0123456789abcdef0"
 	f.samples = map[string]any{
 		"DryRun": false, "ec2.MaxResults": 20, "ec2.ResourceType": "instance", "ec2.InstanceType": "t3.nano",
@@ -85,6 +88,9 @@ func newFixtureWith(t *testing.T, nth int) *fixture {
 		"rbin.ResourceArn":        "arn:aws:rbin:" + f.server.Region + ":" + f.account + ":rule/sample",
 		"dlm.ResourceArn":         "arn:aws:dlm:" + f.server.Region + ":" + f.account + ":policy/sample",
 		"organizations.AccountId": "111122223333", "organizations.Email": "sample@example.com",
+		"sqs.QueueUrl": queue, "sqs.SourceArn": queueARN, "sqs.DestinationArn": queueARN,
+		"sqs.QueueOwnerAWSAccountId": f.account, "sns.TopicArn": topic, "sns.ResourceArn": topic,
+		"sns.SubscriptionArn": topic + ":00000000-0000-4000-8000-000000000000",
 		"tag.ResourceARNList": "arn:aws:sample:::sample",
 		"ssm.Name":            "/aws/service/sample", "ssm.Names": "/aws/service/sample",
 		"ssm.Path": "/aws/service/sample",

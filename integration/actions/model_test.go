@@ -35,6 +35,7 @@ type shape struct {
 	Required, Enum []string
 	Members        map[string]member
 	Member         member // of a list
+	Key, Value     member // of a map
 	Min, Max       float64
 }
 
@@ -94,6 +95,9 @@ func (s *service) members(structure string) []string {
 // map[string]string, a []byte, a string, an int, a json.Number or a bool.
 type object map[string]any
 
+// entries is a map in a request that is more than texts by texts in JSON.
+type entries map[string]any
+
 // request returns the input of an action with its required members, or with all members.
 func (f *fixture) request(a action, full bool) object {
 	in := f.structure(a, a.input(), full)
@@ -110,6 +114,7 @@ var needed = map[string][]string{
 	"kms:Decrypt": {"CiphertextBlob"}, "kms:ReEncrypt": {"CiphertextBlob"}, "kms:GenerateRandom": {"NumberOfBytes"},
 	"kms:GenerateDataKey": {"KeySpec"}, "kms:GenerateDataKeyWithoutPlaintext": {"KeySpec"},
 	"kms:ListRetirableGrants": {"RetiringPrincipal"}, "kms:RetireGrant": {"KeyId", "GrantId"},
+	"sns:Publish": {"TopicArn"},
 }
 
 func (f *fixture) structure(a action, name string, full bool) object {
@@ -144,6 +149,12 @@ func (f *fixture) value(a action, member, shapeName string, full bool) any {
 	case "list":
 		return []any{f.value(a, member, s.Member.Shape, full)}
 	case "map":
+		if v := a.Shapes[s.Value.Shape]; v != nil && v.Type == "structure" {
+			return entries{"sample": f.value(a, "", s.Value.Shape, full)}
+		}
+		if a.isQuery() {
+			return entries{"sample": "sample"}
+		}
 		return map[string]string{"sample": "sample"}
 	case "boolean":
 		return true

@@ -150,7 +150,7 @@ func TestSignatureHoldsForOneServiceAndItsBody(t *testing.T) {
 		}
 		in := f.request(a, false)
 		requests := map[string]*wire.Request{"": f.sign(f.user, a.service.name, a.encode(in, false))}
-		others := []string{"s3", "sqs"}
+		others := []string{"s3", "eks"}
 		for n := range testutil.Size(1, len(f.services)) {
 			others = append(others, f.services[(i+n)%len(f.services)].name)
 		}
@@ -187,7 +187,7 @@ func TestSignatureHoldsForOneServiceAndItsBody(t *testing.T) {
 	}
 
 	bucket := func(method string) *wire.Request { return &wire.Request{Method: method, Path: "/bucket"} }
-	for _, s := range append(f.services, &service{name: "sqs"}) {
+	for _, s := range append(f.services, &service{name: "eks"}) {
 		if r := f.send(f.sign(f.root, s.name, bucket("PUT"))); r.Status < 400 {
 			t.Errorf("CreateBucket with a signature for %s returned %d, want an error", s.name, r.Status)
 		}

@@ -124,6 +124,7 @@ func (f *fixture) try(line string) (tenant.Body, error) {
 	form := url.Values{"Action": {action}, "Version": {map[string]string{
 		"autoscaling": "2011-01-01", "ec2": "2016-11-15", "iam": "2010-05-08", "sts": "2011-06-15",
 		"elb": "2012-06-01", "elbv2": "2015-12-01", "monitoring": "2010-08-01",
+		"sqs": "2012-11-05", "sns": "2010-03-31",
 	}[service]}}
 	for _, word := range words[1:] {
 		name, value, _ := strings.Cut(word, "=")

@@ -22,7 +22,7 @@ type Call struct {
 // Query returns a call of the Query protocol. The parameters are formatted as by fmt.Sprintf, and must be escaped.
 func Query(service, action, params string, args ...any) Call {
 	version := map[string]string{
-		"autoscaling": "2011-01-01", "ec2": "2016-11-15", "iam": "2010-05-08", "sts": "2011-06-15",
+		"autoscaling": "2011-01-01", "sns": "2010-03-31", "ec2": "2016-11-15", "iam": "2010-05-08", "sts": "2011-06-15",
 	}[service]
 	if v, ok := map[string]string{"elb": "2012-06-01", "elbv2": "2015-12-01"}[service]; ok {
 		service, version = "elasticloadbalancing", v

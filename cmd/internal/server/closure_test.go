@@ -157,6 +157,7 @@ func TestAccountIsClosedReopenedAndDeleted(t *testing.T) {
 	s := startCloud(t, c)
 	other := s.newResident("B", 1)
 	other.ec2("DescribeVpcs", "")
+	s.anonymous("", signingCertificate)
 	before := s.rowsOfAllShards()
 	r := s.newResident("A", 1)
 	r.useEveryService()

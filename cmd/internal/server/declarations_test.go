@@ -33,6 +33,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
+// signingCertificate is the path whose first use makes the key of SNS.
+const signingCertificate = "/SimpleNotificationService-signing.pem"
+
 // useEveryService gives an account rows of the kinds that newResident does not, with secrets and the tag team=blue.
 func (r *resident) useEveryService() {
 	const secret, tag = "UserData=c2VjcmV0", "Tags.member.1.Key=team&Tags.member.1.Value=blue"
@@ -106,6 +109,12 @@ func (r *resident) useEveryService() {
 	r.must(tenant.JSON("kms", "TrentService.CreateKey", `{"Tags":[{"TagKey":"team","TagValue":"blue"}]}`))
 	r.must(tenant.JSON("ssm", "AmazonSSM.PutParameter",
 		`{"Name":"/a/b","Value":"v","Type":"SecureString",%s}`, jsonTag))
+	r.must(tenant.JSON("sqs", "AmazonSQS.SendMessage", `{"MessageBody":"m","QueueUrl":%q}`,
+		r.must(tenant.JSON("sqs", "AmazonSQS.CreateQueue",
+			`{"QueueName":"q","tags":{"team":"blue"}}`)).Text("QueueUrl")))
+	topic := query("sns", "CreateTopic", "Name=t&%s", tag).Text("TopicArn")
+	query("sns", "Subscribe", "TopicArn=%s&Protocol=sqs&Endpoint=arn:aws:sqs:us-east-1:%s:q", topic, r.Account)
+	query("sns", "Publish", "TopicArn=%s&Message=m", topic)
 	r.must(tenant.REST("dlm", "POST", "/policies", []byte(`{"DefaultPolicy":"VOLUME","State":"DISABLED",`+
 		`"Description":"d","Tags":{"team":"blue"},"ExecutionRoleArn":"arn:aws:iam::`+r.Account+`:role/dlm"}`)))
 	r.must(tenant.REST("rbin", "POST", "/rules", []byte(`{"ResourceType":"EBS_SNAPSHOT",`+jsonTag+
@@ -160,7 +169,7 @@ func TestEverythingFollowsFromTheDeclarations(t *testing.T) {
 		}
 		// These prefixes need hosts, other nodes, the operator's commands, or a failure.
 		const rare = "scale.t elb.h elb.u alarm.p chunk. rm.t migration.r/ migration.b/ repair.held. clock. server.age " +
-			"closure.a region.p region.a dlm.e backup.s cold.s"
+			"closure.a region.p region.a dlm.e backup.s cold.s queue.m spool.d scale.n topic.k"
 		for _, prefix := range declared.Prefixes {
 			used := slices.ContainsFunc(slices.Collect(maps.Keys(rows)),
 				func(key string) bool { return strings.HasPrefix(key, prefix) })
@@ -195,7 +204,7 @@ func TestEverythingFollowsFromTheDeclarations(t *testing.T) {
 			"dlm:policy ec2:instance " +
 			"ec2:launch-template ec2:network-insights-path ec2:subnet ec2:image elasticloadbalancing:listener " +
 			"elasticloadbalancing:loadbalancer elasticloadbalancing:loadbalancer elasticloadbalancing:targetgroup " +
-			"iam:mfa iam:policy iam:user kms:key rbin:rule s3:b ssm:parameter"
+			"iam:mfa iam:policy iam:user kms:key rbin:rule s3:b sns:t sqs:q ssm:parameter"
 		if got := strings.Join(types, " "); got != want {
 			t.Fatalf("found %s, want %s", got, want)
 		}
@@ -219,8 +228,9 @@ func TestEverythingFollowsFromTheDeclarations(t *testing.T) {
 	})
 
 	t.Run("rotation", func(t *testing.T) {
+		s.anonymous("", signingCertificate)
 		head := s.Sealer().Seal("", iam.Secret{})[:5] // names the version of the master key
-		const want = "compute.i elb.c fleet.f iam.d iam.e iam.k kms.k launch.v param.v scale.l"
+		const want = "compute.i elb.c fleet.f iam.d iam.e iam.k kms.k launch.v param.v scale.l topic.k topic.s"
 		if got := strings.Join(sealedIn(s.rows(), head), " "); got != want {
 			t.Errorf("the rows with secrets have the prefixes %s, want %s", got, want)
 		}

@@ -25,6 +25,8 @@ import (
 	iam "github.com/aureole-cloud/aureole/awsapi/iam/model"
 	kms "github.com/aureole-cloud/aureole/awsapi/kms/model"
 	organizations "github.com/aureole-cloud/aureole/awsapi/organizations/model"
+	sns "github.com/aureole-cloud/aureole/awsapi/sns/model"
+	sqs "github.com/aureole-cloud/aureole/awsapi/sqs/model"
 	ssm "github.com/aureole-cloud/aureole/awsapi/ssm/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
@@ -152,7 +154,7 @@ func readingCalls() (all []tenant.Call) {
 	}
 	for service, actions := range map[string][]string{
 		"ec2": ec2.Actions(), "iam": iam.Actions(), "elb": elb.Actions(), "elbv2": elbv2.Actions(),
-		"autoscaling": autoscaling.Actions(),
+		"autoscaling": autoscaling.Actions(), "sns": sns.Actions(),
 	} {
 		for _, action := range actions {
 			if reads(action) {
@@ -162,7 +164,7 @@ func readingCalls() (all []tenant.Call) {
 	}
 	for _, m := range []awsjson.Model{
 		acm.Service(), cloudtrail.Service(), cloudwatch.Service(), kms.Service(), organizations.Service(),
-		ssm.Service(), tagging.Service(),
+		sqs.Service(), ssm.Service(), tagging.Service(),
 	} {
 		for _, action := range slices.Sorted(maps.Keys(m.Operations)) {
 			if reads(action) {

@@ -159,7 +159,7 @@ func (s *Service) Create(
 	t.Settings, t.Policy.Text = map[string]string{}, s.defaultPolicy(t)
 	different := Invalid("Attributes Reason: Topic already exists with different attributes")
 	switch fifo := strings.EqualFold(attributes["FifoTopic"], "true"); {
-	case old != nil && fifo != t.FIFO():
+	case old != nil && t.FIFO() && !fifo:
 		return different
 	case !validName.MatchString(name) || len(name) > 256 || fifo != t.FIFO():
 		return Invalid("Topic Name")

@@ -39,10 +39,8 @@ v1.get_waiter("instance_deregistered").wait(WaiterConfig=quick, **member)
 
 # The client of a service that the server lacks can read the refusal.
 for service, action, code in [
-    ("sns", "list_topics", "InvalidAction"),
     ("cloudformation", "list_stacks", "InvalidAction"),
     ("route53", "list_hosted_zones", "InvalidAction"),
-    ("sqs", "list_queues", "UnknownOperationException"),
     ("eks", "list_clusters", "UnknownOperationException"),
 ]:
     try:

@@ -167,7 +167,7 @@ func (s *spool) change(c Change) Outcome {
 	switch m := s.load(c.Number); {
 	case m == nil || m.Nonce != c.Nonce:
 		return Missing
-	case (s.FIFO || !c.Delete) && m.Receives != c.Receives, s.FIFO && m.HiddenUntil <= s.tx.now:
+	case s.FIFO && (m.Receives != c.Receives || m.HiddenUntil <= s.tx.now):
 		return Outdated
 	case c.Delete:
 		s.remove(m)
