@@ -98,22 +98,24 @@ func (r *Request) encodeXML(out any) []byte {
 	}
 	w.Header()
 	w.OpenRoot(v.Type().Name(), r.server.api.Namespace)
-	writeFields(w, v)
+	Flattening(nil).writeFields(w, v)
 	w.Close(v.Type().Name())
 	return w.Bytes()
 }
 
 // writeFields writes the members of a structure. The tag "item" names the items of a list.
-func writeFields(w *queryxml.Writer, structure reflect.Value) {
+func (flat Flattening) writeFields(w *queryxml.Writer, structure reflect.Value) {
 	for f, member := range structure.Fields() {
 		switch item := f.Tag.Get("item"); {
 		case member.IsZero() || f.Tag.Get("in") != "":
+		case flat.applies(f.Type):
+			flat.writeItems(w, f, member)
 		case item == "":
-			writeElement(w, f.Name, member)
+			flat.writeElement(w, f.Name, member)
 		default:
 			w.Open(f.Name)
 			for i := range member.Len() {
-				writeElement(w, item, member.Index(i))
+				flat.writeElement(w, item, member.Index(i))
 			}
 			w.Close(f.Name)
 		}
@@ -124,7 +126,7 @@ func writeFields(w *queryxml.Writer, structure reflect.Value) {
 func (s *Server) writeXML(id string, x *exception) []byte {
 	fault, w := x.toQuery(), queryxml.NewWriter(nil)
 	w.OpenRoot("ErrorResponse", s.api.Namespace)
-	writeMembers(w, map[string]any{
+	Flattening(nil).writeMembers(w, map[string]any{
 		"Error": map[string]any{"Type": fault, "Code": x.code, "Message": x.message}, "RequestId": id,
 	})
 	w.Close("ErrorResponse")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 )
 
@@ -28,6 +29,9 @@ func (g *generator) decoders() string {
 	return withImports(b.String(), "math", "github.com/aureole-cloud/aureole/awshttp/query")
 }
 
+// longInSNS are the shapes of messages and documents, whose sizes the handlers check.
+var longInSNS = []string{"message", "attributeValue", "String", "Binary"}
+
 // constraint returns the name of the variable that holds the constraints of a shape.
 func (g *generator) constraint(name string) string {
 	s := *g.Shapes[name]
@@ -42,6 +46,9 @@ func (g *generator) constraint(name string) string {
 		s.Min = new(-1.0)
 	case "accountAliasType": // Go's expressions cannot look ahead
 		s.Pattern = `[a-z0-9](-?[a-z0-9])+`
+	}
+	if g.Metadata.EndpointPrefix == "sns" && slices.Contains(longInSNS, name) {
+		s.Max = new(float64(4 << 20))
 	}
 	s.Pattern = strings.ReplaceAll(s.Pattern, `\uD800\uDC00-\uDBFF\uDFFF`, `\x{10000}-\x{10FFFF}`) // from UTF-16
 	most := fmt.Sprint(math.MaxInt32)

@@ -33,6 +33,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
+// signingCertificate is the path whose first use makes the key of SNS.
+const signingCertificate = "/SimpleNotificationService-signing.pem"
+
 // useEveryService gives an account rows of the kinds that newResident does not, with secrets and the tag team=blue.
 func (r *resident) useEveryService() {
 	const secret, tag = "UserData=c2VjcmV0", "Tags.member.1.Key=team&Tags.member.1.Value=blue"
@@ -108,6 +111,12 @@ func (r *resident) useEveryService() {
 		`{"Name":"/a/b","Value":"v","Type":"SecureString",%s}`, jsonTag))
 	r.useSecrets()
 	r.useZones()
+	r.must(tenant.JSON("sqs", "AmazonSQS.SendMessage", `{"MessageBody":"m","QueueUrl":%q}`,
+		r.must(tenant.JSON("sqs", "AmazonSQS.CreateQueue",
+			`{"QueueName":"q","tags":{"team":"blue"}}`)).Text("QueueUrl")))
+	topic := query("sns", "CreateTopic", "Name=t&%s", tag).Text("TopicArn")
+	query("sns", "Subscribe", "TopicArn=%s&Protocol=sqs&Endpoint=arn:aws:sqs:us-east-1:%s:q", topic, r.Account)
+	query("sns", "Publish", "TopicArn=%s&Message=m", topic)
 	r.must(tenant.REST("dlm", "POST", "/policies", []byte(`{"DefaultPolicy":"VOLUME","State":"DISABLED",`+
 		`"Description":"d","Tags":{"team":"blue"},"ExecutionRoleArn":"arn:aws:iam::`+r.Account+`:role/dlm"}`)))
 	r.must(tenant.REST("rbin", "POST", "/rules", []byte(`{"ResourceType":"EBS_SNAPSHOT",`+jsonTag+
@@ -163,7 +172,7 @@ func TestEverythingFollowsFromTheDeclarations(t *testing.T) {
 		// These prefixes need hosts, other nodes, the operator's commands, or a failure.
 		const rare = "scale.t elb.h elb.t elb.u " +
 			"alarm.p chunk. rm.t migration.r/ migration.b/ repair.held. clock. server.age " +
-			"closure.a region.p region.a dlm.e backup.s cold.s dns.d"
+			"closure.a region.p region.a dlm.e backup.s cold.s dns.d queue.m spool.d scale.n topic.k"
 		for _, prefix := range declared.Prefixes {
 			used := slices.ContainsFunc(slices.Collect(maps.Keys(rows)),
 				func(key string) bool { return strings.HasPrefix(key, prefix) })
@@ -199,7 +208,7 @@ func TestEverythingFollowsFromTheDeclarations(t *testing.T) {
 			"ec2:launch-template ec2:network-insights-path ec2:subnet ec2:image elasticloadbalancing:listener " +
 			"elasticloadbalancing:loadbalancer elasticloadbalancing:loadbalancer elasticloadbalancing:targetgroup " +
 			"iam:mfa iam:policy iam:user kms:key rbin:rule route53:healthcheck route53:hostedzone s3:b " +
-			"secretsmanager:secret ssm:parameter"
+			"secretsmanager:secret sns:t sqs:q ssm:parameter"
 		if got := strings.Join(types, " "); got != want {
 			t.Fatalf("found %s, want %s", got, want)
 		}
@@ -223,8 +232,9 @@ func TestEverythingFollowsFromTheDeclarations(t *testing.T) {
 	})
 
 	t.Run("rotation", func(t *testing.T) {
+		s.anonymous("", signingCertificate)
 		head := s.Sealer().Seal("", iam.Secret{})[:5] // names the version of the master key
-		const want = "compute.i elb.c fleet.f iam.d iam.e iam.k kms.k launch.v param.v scale.l secret.v"
+		const want = "compute.i elb.c fleet.f iam.d iam.e iam.k kms.k launch.v param.v scale.l secret.v topic.k topic.s"
 		if got := strings.Join(sealedIn(s.rows(), head), " "); got != want {
 			t.Errorf("the rows with secrets have the prefixes %s, want %s", got, want)
 		}

@@ -26,6 +26,8 @@ import (
 	kms "github.com/aureole-cloud/aureole/awsapi/kms/model"
 	organizations "github.com/aureole-cloud/aureole/awsapi/organizations/model"
 	secretsmanager "github.com/aureole-cloud/aureole/awsapi/secretsmanager/model"
+	sns "github.com/aureole-cloud/aureole/awsapi/sns/model"
+	sqs "github.com/aureole-cloud/aureole/awsapi/sqs/model"
 	ssm "github.com/aureole-cloud/aureole/awsapi/ssm/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
@@ -153,7 +155,7 @@ func readingCalls() (all []tenant.Call) {
 	}
 	for service, actions := range map[string][]string{
 		"ec2": ec2.Actions(), "iam": iam.Actions(), "elb": elb.Actions(), "elbv2": elbv2.Actions(),
-		"autoscaling": autoscaling.Actions(),
+		"autoscaling": autoscaling.Actions(), "sns": sns.Actions(),
 	} {
 		for _, action := range actions {
 			if reads(action) {
@@ -163,7 +165,7 @@ func readingCalls() (all []tenant.Call) {
 	}
 	for _, m := range []awsjson.Model{
 		acm.Service(), cloudtrail.Service(), cloudwatch.Service(), kms.Service(), organizations.Service(),
-		secretsmanager.Service(), ssm.Service(), tagging.Service(),
+		secretsmanager.Service(), sqs.Service(), ssm.Service(), tagging.Service(),
 	} {
 		for _, action := range slices.Sorted(maps.Keys(m.Operations)) {
 			if reads(action) {

@@ -27,7 +27,7 @@ func EndpointServices() []string {
 		"ec2messages", "ssmmessages", // lead nowhere, but modules create them beside that of ssm
 
 		"acm", "autoscaling", "cloudtrail", "dlm", "ebs", "ec2", "elasticloadbalancing", "iam", "kms", "monitoring",
-		"organizations", "rbin", "route53", "s3", "secretsmanager", "ssm", "sts", "tagging",
+		"organizations", "rbin", "route53", "s3", "secretsmanager", "sns", "sqs", "ssm", "sts", "tagging",
 	}
 }
 
