@@ -23,7 +23,7 @@ func TestPortableProgramServesOnlyEphemerally(t *testing.T) {
 	s3() { call s3 "$@" -H x-amz-content-sha256:UNSIGNED-PAYLOAD; }
 	ec2() { call ec2 "" -d "Version=2016-11-15&Action=$1"; }
 	s3 bucket -X PUT; s3 bucket/key -T aureole; s3 bucket/key | cmp - aureole; s3 bucket/key -X DELETE
-	ec2 "RunInstances&MinCount=1&MaxCount=1&ImageId=$(ec2 DescribeImages | grep -o 'ami-[0-9a-f]*' | head -1)"
+	ec2 "RunInstances&MinCount=1&MaxCount=1&ImageId=$(ec2 DescribeImages | grep -Eo 'ami-[0-9a-f]{17}' | head -1)"
 	while all=$(ec2 DescribeInstances) && echo "$all" | grep -q '<name>pending'; do sleep 0.1; done
 	./aureole env; echo "$all"`
 	for want, args := range map[string][]string{
