@@ -5,6 +5,7 @@ import { ec2 } from './ec2';
 import { elb } from './elb';
 import { iam } from './iam';
 import { kms } from './kms';
+import { messaging } from './messaging';
 import { operator } from './operator';
 import { route53 } from './route53';
 import { s3 } from './s3';
@@ -22,6 +23,7 @@ export const sections = [
   route53,
   autoscaling,
   cloudwatch,
+  messaging,
   iam,
   kms,
   secrets,

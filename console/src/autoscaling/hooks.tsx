@@ -37,6 +37,8 @@ const put = (AutoScalingGroupName: string, old?: LifecycleHook) =>
       name: old?.LifecycleHookName ?? '',
       LifecycleTransition: old?.LifecycleTransition ?? atLaunch,
       DefaultResult: old?.DefaultResult ?? 'ABANDON',
+      target: old?.NotificationTargetARN ?? '',
+      role: old?.RoleARN ?? '',
       ...timeout.initial(old ?? { HeartbeatTimeout: 3600 }),
     },
     fields: (form) => (
@@ -45,15 +47,19 @@ const put = (AutoScalingGroupName: string, old?: LifecycleHook) =>
         <SelectField label="Transition" choices={transitions} {...form.bind('LifecycleTransition')} />
         {timeout.fields(form)}
         <SelectField label="Result after the timeout" choices={hookResults} {...form.bind('DefaultResult')} />
+        <TextField label="Topic or queue to notify" placeholder="ARN" {...form.bind('target')} />
+        {form.values.target && <TextField label="Role that may send to it" placeholder="ARN" {...form.bind('role')} />}
       </>
     ),
-    calls: ({ name, ...v }) => {
+    calls: ({ name, target, role, ...v }) => {
       required(name, 'Give a name.');
       const call = autoscaling(PutLifecycleHookCommand, {
         AutoScalingGroupName,
         LifecycleHookName: name,
         ...v,
         ...timeout.read(v),
+        NotificationTargetARN: target || old?.NotificationTargetARN ? target : undefined,
+        RoleARN: target ? role : undefined,
         NotificationMetadata: old?.NotificationMetadata,
       });
       const exists = hooksOf(AutoScalingGroupName).map((all) => all.some((h) => h.LifecycleHookName === name));
@@ -65,7 +71,7 @@ const put = (AutoScalingGroupName: string, old?: LifecycleHook) =>
 export const Hooks = ({ name }: { name: string }) => (
   <ResourceTable<LifecycleHook>
     title="Lifecycle hooks"
-    description="A hook holds an instance at its launch or termination until the lifecycle action is completed. No notification is sent."
+    description="A hook holds an instance at its launch or termination until the lifecycle action is completed."
     rows={hooksOf(name)}
     id={(h) => h.LifecycleHookName ?? ''}
     columns={{

@@ -62,7 +62,7 @@ export const putAlarm = (old: MetricAlarm, statistic = 'Average') =>
         <SelectField label="Missing data" choices={missingData} {...form.bind('missing')} />
         <TextField
           label="Actions in the state ALARM"
-          description={`One ARN on each line: a scaling policy, arn:aureole:webhook:::TARGET, or arn:aws:automate:${settings.region}:ec2:stop (or reboot, terminate).`}
+          description={`One ARN on each line: a topic, a scaling policy, arn:aureole:webhook:::TARGET, or arn:aws:automate:${settings.region}:ec2:stop (or reboot, terminate).`}
           rows={2}
           {...form.bind('onAlarm')}
         />

@@ -1,0 +1,13 @@
+import { lazy } from '../parts/lazy';
+import type { Section } from '../section';
+
+export const messaging: Section = {
+  title: 'Messaging',
+  views: [
+    { path: '/sqs/queues', label: 'Queues', page: lazy(() => import('./queues'), 'Queues') },
+    { path: '/sqs/queues/:name', page: lazy(() => import('./queues'), 'Queue') },
+    { path: '/sns/topics', label: 'Topics', page: lazy(() => import('./topics'), 'Topics') },
+    { path: '/sns/topics/:arn', page: lazy(() => import('./topics'), 'Topic') },
+  ],
+  search: () => import('./search'),
+};
