@@ -68,6 +68,8 @@ func newFixtureWith(t *testing.T, nth int) *fixture {
 	queue := f.must(f.root, "sqs:CreateQueue", object{"QueueName": "sample"}).field("QueueUrl")
 	topic := f.must(f.root, "sns:CreateTopic", object{"Name": "sample"}).field("TopicArn")
 	queueARN := strings.Replace(topic, ":sns:", ":sqs:", 1)
+	subscription := f.must(f.root, "sns:Subscribe",
+		object{"TopicArn": topic, "Protocol": "sqs", "Endpoint": queueARN}).field("SubscriptionArn")
 	const snapshot = "snap-0123456789abcdef0"
 	f.samples = map[string]any{
 		"DryRun": false, "ec2.MaxResults": 20, "ec2.ResourceType": "instance", "ec2.InstanceType": "t3.nano",
@@ -90,7 +92,9 @@ func newFixtureWith(t *testing.T, nth int) *fixture {
 		"organizations.AccountId": "111122223333", "organizations.Email": "sample@example.com",
 		"sqs.QueueUrl": queue, "sqs.SourceArn": queueARN, "sqs.DestinationArn": queueARN,
 		"sqs.QueueOwnerAWSAccountId": f.account, "sns.TopicArn": topic, "sns.ResourceArn": topic,
-		"sns.SubscriptionArn": topic + ":00000000-0000-4000-8000-000000000000",
+		"sns.SubscriptionArn": subscription, "sns:SetTopicAttributes.AttributeName": "DisplayName",
+		"sns:SetSubscriptionAttributes.AttributeName": "FilterPolicy",
+
 		"tag.ResourceARNList": "arn:aws:sample:::sample",
 		"ssm.Name":            "/aws/service/sample", "ssm.Names": "/aws/service/sample",
 		"ssm.Path":                  "/aws/service/sample",

@@ -22,7 +22,8 @@ func newCloud(t *testing.T) *cloud {
 	c.user, c.zone = c.newUser(c.root, "walker"), c.server.Region+"a"
 	c.key = c.must(c.root, "kms:CreateKey", nil).field("Arn")
 	c.must(c.root, "iam:CreateRole", object{"RoleName": "passed", "AssumeRolePolicyDocument": `{"Statement":{
-		"Effect":"Allow","Action":"sts:AssumeRole","Principal":{"Service":["ec2.amazonaws.com","vmie.amazonaws.com"]}}}`})
+		"Effect":"Allow","Action":"sts:AssumeRole",
+		"Principal":{"Service":["autoscaling.amazonaws.com","ec2.amazonaws.com","vmie.amazonaws.com"]}}}`})
 	c.must(c.root, "iam:AttachRolePolicy",
 		object{"RoleName": "passed", "PolicyArn": "arn:aws:iam::aws:policy/AdministratorAccess"})
 	c.must(c.root, "iam:CreateInstanceProfile", object{"InstanceProfileName": "passed"})
@@ -219,6 +220,13 @@ func (c *cloud) input(action, when string) object {
 		group := c.input("autoscaling:UpdateAutoScalingGroup", when)
 		return object{"AutoScalingGroupName": group["AutoScalingGroupName"],
 			"DesiredConfiguration": object{"LaunchTemplate": group["LaunchTemplate"]}}
+	case "autoscaling:PutLifecycleHook":
+		return object{
+			"AutoScalingGroupName": c.input("autoscaling:UpdateAutoScalingGroup", when)["AutoScalingGroupName"],
+			"LifecycleHookName":    "h", "LifecycleTransition": "autoscaling:EC2_INSTANCE_LAUNCHING",
+			"NotificationTargetARN": c.must(c.root, "sns:CreateTopic", object{"Name": "t"}).field("TopicArn"),
+			"RoleARN":               c.must(c.root, "iam:GetRole", object{"RoleName": "passed"}).field("Arn"),
+		}
 	case "autoscaling:AttachInstances":
 		group := c.input("autoscaling:UpdateAutoScalingGroup", when)
 		return object{"AutoScalingGroupName": group["AutoScalingGroupName"], "InstanceIds": []any{c.instance(false)}}
