@@ -255,6 +255,12 @@ func TestEverythingFollowsFromTheDeclarations(t *testing.T) {
 		s.setQuota(r, "parameters", 1)
 		r.wantError(tenant.JSON("ssm", "AmazonSSM.PutParameter", `{"Name":"c","Value":"v","Type":"String"}`),
 			400, "ParameterLimitExceeded")
+		for _, name := range []string{"queues", "queue-bytes", "topics"} {
+			s.setQuota(r, name, 1)
+		}
+		r.wantError(tenant.JSON("sqs", "AmazonSQS.CreateQueue", `{"QueueName":"r"}`), 403, "OverLimit")
+		r.wantError(tenant.JSON("sqs", "AmazonSQS.SendMessage", `{"QueueUrl":"q","MessageBody":"m"}`), 403, "OverLimit")
+		r.wantError(tenant.Query("sns", "CreateTopic", "Name=u"), 403, "TopicLimitExceeded")
 	})
 }
 

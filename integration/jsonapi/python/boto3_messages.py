@@ -1,4 +1,4 @@
-"""SQS and SNS: rights across accounts, keys, quotas, endpoints and sources."""
+"""SQS and SNS: rights across accounts, keys, endpoints and sources."""
 import base64
 import email
 import http.server
