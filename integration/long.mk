@@ -143,7 +143,7 @@ bench/moto: build ## the start and 500 calls of an ephemeral server beside moto_
 	python3 -m venv bin/moto && bin/moto/bin/pip install --quiet -r integration/bench/moto/requirements.txt
 	bin/moto/bin/python integration/bench/moto/compare.py $(BIN) $(ARGS)
 
-bench/queues: build ## SQS beside moto and ElasticMQ, with a million messages, and with 5,000 long polls; as root, 5 minutes
+bench/queues: build ## SQS beside moto and ElasticMQ, with a million messages, and with 5,000 long polls; as root, 9 minutes
 	sh integration/setup.sh queues
 	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) test -tags system,long $(MIGRATION) -run '^$$' -bench . -benchtime 1x ./integration/messaging $(ARGS)
 

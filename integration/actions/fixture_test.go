@@ -91,6 +91,8 @@ func newFixtureWith(t *testing.T, nth int) *fixture {
 		"dlm.ResourceArn":         "arn:aws:dlm:" + f.server.Region + ":" + f.account + ":policy/sample",
 		"organizations.AccountId": "111122223333", "organizations.Email": "sample@example.com",
 		"sqs.QueueUrl": queue, "sqs.SourceArn": queueARN, "sqs.DestinationArn": queueARN,
+		"sqs:CreateQueue.QueueName": "new", // an existing queue ignores the tags
+
 		"sqs.QueueOwnerAWSAccountId": f.account, "sns.TopicArn": topic, "sns.ResourceArn": topic,
 		"sns.SubscriptionArn": subscription, "sns:SetTopicAttributes.AttributeName": "DisplayName",
 		"sns:SetSubscriptionAttributes.AttributeName": "FilterPolicy",

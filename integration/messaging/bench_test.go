@@ -23,7 +23,7 @@ import (
 )
 
 var (
-	length = flag.Duration("queues.length", 20*time.Second, "of a measurement, and of the warm-up before it")
+	length = flag.Duration("queues.length", time.Minute, "of a measurement, and of the warm-up that a JVM needs")
 	depth  = flag.Int("queues.depth", 1_000_000, "messages in the deep queue")
 )
 

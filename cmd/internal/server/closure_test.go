@@ -157,7 +157,10 @@ func TestAccountIsClosedReopenedAndDeleted(t *testing.T) {
 	s := startCloud(t, c)
 	other := s.newResident("B", 1)
 	other.ec2("DescribeVpcs", "")
+	// The server creates its own keys at their first use.
 	s.anonymous("", signingCertificate)
+	other.must(tenant.JSON("sqs", "AmazonSQS.CreateQueue", `{"QueueName":"q"}`))
+	other.must(tenant.JSON("sqs", "AmazonSQS.SendMessage", `{"QueueUrl":"q","MessageBody":"m"}`))
 	before := s.rowsOfAllShards()
 	r := s.newResident("A", 1)
 	r.useEveryService()

@@ -258,8 +258,9 @@ func TestEverythingFollowsFromTheDeclarations(t *testing.T) {
 		for _, name := range []string{"queues", "queue-bytes", "topics"} {
 			s.setQuota(r, name, 1)
 		}
-		r.wantError(tenant.JSON("sqs", "AmazonSQS.CreateQueue", `{"QueueName":"r"}`), 403, "OverLimit")
-		r.wantError(tenant.JSON("sqs", "AmazonSQS.SendMessage", `{"QueueUrl":"q","MessageBody":"m"}`), 403, "OverLimit")
+		const overLimit = "com.amazonaws.sqs#OverLimit"
+		r.wantError(tenant.JSON("sqs", "AmazonSQS.CreateQueue", `{"QueueName":"r"}`), 403, overLimit)
+		r.wantError(tenant.JSON("sqs", "AmazonSQS.SendMessage", `{"QueueUrl":"q","MessageBody":"m"}`), 403, overLimit)
 		r.wantError(tenant.Query("sns", "CreateTopic", "Name=u"), 403, "TopicLimitExceeded")
 	})
 }
