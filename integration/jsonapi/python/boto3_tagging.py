@@ -36,7 +36,7 @@ def test_caller_needs_the_permission_of_the_service():
         assert failures(allow("*"), allow(["kms:*", "s3:*"], Effect="Deny", Condition=condition)) == [DENIED, "AccessDenied"]
     assert who.kms.list_resource_tags(KeyId=key)["Tags"] == []
     assert failures(allow(["tag:TagResources", "kms:TagResource", "s3:TagResource"])) == [None, None]
-    assert failures(allow("*"), arns=[key.replace("us-east-1", "eu-west-1"), f"arn:aws:sqs:us-east-1:{who.id}:q"]) == ["InvalidParameterException"] * 2
+    assert failures(allow("*"), arns=[key.replace("us-east-1", "eu-west-1"), f"arn:aws:eks:us-east-1:{who.id}:q"]) == ["InvalidParameterException"] * 2
     until(lambda: len(who.cloudtrail.lookup_events(LookupAttributes=[{"AttributeKey": "EventName", "AttributeValue": "TagResource"}])["Events"]) == 4)
 
 
