@@ -91,7 +91,7 @@ func (th *thief) passClient(m peer.Method) {
 	client := peer.Message{}.Bytes([]byte("api")).Bytes([]byte("192.0.2.7:1")).Uint(0, 0)
 	guest := func(i *records.Instance) peer.Message {
 		return slices.Clone(client).Bytes([]byte(i.VPC)).Bytes(nil).Bytes([]byte(i.Interface)).Bytes([]byte("true")).
-			Bytes(netip.MustParseAddr(i.PrivateIP).AsSlice())
+			Bytes([]byte("false")).Bytes(netip.MustParseAddr(i.PrivateIP).AsSlice())
 	}
 	for _, request := range []peer.Message{client, guest(th.own), guest(th.foreign)} {
 		c := testutil.MustGet(th.node.Open(th.Context(), th.serverID, m, request))(th)

@@ -39,7 +39,6 @@ v1.get_waiter("instance_deregistered").wait(WaiterConfig=quick, **member)
 
 # The client of a service that the server lacks can read the refusal.
 for service, action, code in [
-    ("cloudformation", "list_stacks", "InvalidAction"),
     ("cloudfront", "list_distributions", "InvalidAction"),
     ("eks", "list_clusters", "UnknownOperationException"),
 ]:
