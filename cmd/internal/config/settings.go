@@ -249,7 +249,7 @@ func Settings() []Setting {
 			field: func(c *Config) any { return &c.Mail.From }},
 		{Name: "smtp-password", Usage: "password of the user in smtp-url", NoFlag: true, Secret: true,
 			field: func(c *Config) any { return &c.Mail.Password }},
-		{Name: "egress-addresses",
+		{Name: "egress-addresses", OldName: "oidc-addresses",
 			Usage: "`range` of private addresses that all accounts may make the server connect to: " +
 				"identity providers, subscribers and health checks; repeatable",
 			field: func(c *Config) any { return &c.EgressAddresses }},
