@@ -267,7 +267,7 @@ func (s *Server) networkActions() []action {
 		handle("DescribeVpcEndpoints", s.describeVpcEndpoints),
 		handle("ModifyVpcEndpoint", s.modifyVpcEndpoint),
 
-		handle("CreateFlowLogs", s.createFlowLogs).partly("plain text to a bucket"),
+		handle("CreateFlowLogs", s.createFlowLogs).partly("plain text to a bucket or a log group"),
 		handle("DeleteFlowLogs", s.deleteFlowLogs),
 		handle("DescribeFlowLogs", s.describeFlowLogs),
 		handle("CreateNetworkInsightsPath", s.createNetworkInsightsPath),

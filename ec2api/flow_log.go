@@ -21,15 +21,44 @@ func encodeFlowLog(l *network.FlowLog, t tags.Set) model.FlowLog {
 	if l.Failure != "" {
 		status = "FAILED"
 	}
-	return model.FlowLog{
+	out := model.FlowLog{
 		FlowLogId: &l.ID, ResourceId: &l.Resource, CreationTime: &l.Created, FlowLogStatus: new("ACTIVE"),
 		DeliverLogsStatus: &status, DeliverLogsErrorMessage: optional(l.Failure), TrafficType: &c.Traffic,
-		LogDestinationType: new("s3"), LogDestination: &c.Destination, LogFormat: &c.Format,
+		LogDestinationType: new("s3"), LogDestination: optional(c.Destination), LogFormat: &c.Format,
 		MaxAggregationInterval: &c.Interval, Tags: allTags(t),
 		DestinationOptions: &model.DestinationOptionsResponse{
 			FileFormat: new("plain-text"), HiveCompatiblePartitions: &c.Hive, PerHourPartition: &c.Hourly,
 		},
 	}
+	if c.Group != "" {
+		out.LogDestinationType, out.DestinationOptions = new(model.LogDestinationTypeCloudWatchLogs), nil
+		out.LogGroupName, out.DeliverLogsPermissionArn = &c.Group, &c.Role
+	}
+	return out
+}
+
+// checkFlowDestination checks that a request has the parameters of its type of destination, and may pass its role.
+func (s *Server) checkFlowDestination(ctx context.Context, c *Call, in *model.CreateFlowLogsRequest) error {
+	invalid := func(message string) error { return errs.New(errs.Invalid, "InvalidParameter", "%s", message) }
+	role, named := opt.Value(in.DeliverLogsPermissionArn), opt.Value(in.LogGroupName) != ""
+	switch kind := cmp.Or(opt.Value(in.LogDestinationType), model.LogDestinationTypeCloudWatchLogs); {
+	case kind == "s3" && in.LogDestination == nil:
+		return queryerr.Missing("LogDestination")
+	case kind == "s3" && (named || role != ""):
+		return invalid("LogGroupName and DeliverLogsPermissionArn are not applicable for s3 delivery.")
+	case kind == "s3":
+		return nil
+	case kind != model.LogDestinationTypeCloudWatchLogs:
+		return queryerr.Unsupported("The value %s of the parameter LogDestinationType is not supported.",
+			errs.Clip(kind))
+	case role == "":
+		return invalid("DeliverLogsPermissionArn can't be empty if LogDestinationType is cloud-watch-logs.")
+	case named == (opt.Value(in.LogDestination) != ""):
+		return invalid("Please only provide LogGroupName or only provide LogDestination.")
+	case in.DestinationOptions != nil:
+		return invalid("DestinationOptions are applicable only for s3 delivery.")
+	}
+	return s.cfg.Policy.PassRole(ctx, s.caller(c), role, flowlog.RoleService, nil)
 }
 
 var flowLogFilters = filter.Set[model.FlowLog]{
@@ -47,26 +76,25 @@ func (s *Server) createFlowLogs(
 		"VPC": ids.VPC, "Subnet": ids.Subnet, "NetworkInterface": ids.NetworkInterface,
 	}[*in.ResourceType]
 	tagged, err := tagsFor(in.TagSpecifications, "vpc-flow-log")
-	switch destination := cmp.Or(opt.Value(in.LogDestinationType), "cloud-watch-logs"); {
+	switch {
 	case err != nil:
 		return nil, err
 	case kind == "":
 		return nil, queryerr.Unsupported("The value %s of the parameter ResourceType is not supported.",
 			errs.Clip(*in.ResourceType))
-	case destination != "s3":
-		return nil, queryerr.Unsupported("The value %s of the parameter LogDestinationType is not supported. Use s3.",
-			errs.Clip(destination))
 	case in.TrafficType == nil:
 		return nil, queryerr.Missing("TrafficType")
-	case in.LogDestination == nil:
-		return nil, queryerr.Missing("LogDestination")
+	}
+	if err := s.checkFlowDestination(ctx, c, in); err != nil {
+		return nil, err
 	}
 	options := opt.Value(in.DestinationOptions)
 	out := &model.CreateFlowLogsResult{ClientToken: in.ClientToken, Unsuccessful: []model.UnsuccessfulItem{}}
 	out.FlowLogIds, err = s.cfg.FlowLogs.Create(ctx, c.Who, network.FlowLogSpec{
 		Kind: kind, Resources: in.ResourceIds, Tags: tagged, Token: c.Token(),
 		FlowLogSettings: network.FlowLogSettings{
-			Traffic: *in.TrafficType, Destination: *in.LogDestination,
+			Traffic: *in.TrafficType, Destination: opt.Value(in.LogDestination),
+			Group: opt.Value(in.LogGroupName), Role: opt.Value(in.DeliverLogsPermissionArn),
 			Format:   cmp.Or(opt.Value(in.LogFormat), flowlog.DefaultFormat),
 			Interval: *cmp.Or(in.MaxAggregationInterval, new(600)),
 			Hive:     opt.Value(options.HiveCompatiblePartitions), Hourly: opt.Value(options.PerHourPartition),

@@ -173,7 +173,7 @@ func aboutObjects(e *awshttp.Event) bool {
 		"cloudwatch:ListMetrics",
 		"sqs:SendMessage", "sqs:SendMessageBatch", "sqs:ReceiveMessage", "sqs:DeleteMessage", "sqs:DeleteMessageBatch",
 		"sqs:ChangeMessageVisibility", "sqs:ChangeMessageVisibilityBatch", "sqs:GetQueueAttributes", "sqs:GetQueueUrl",
-		"SNS:Publish", "SNS:PublishBatch",
+		"SNS:Publish", "SNS:PublishBatch", "logs:PutLogEvents", "logs:GetLogEvents", "logs:FilterLogEvents",
 		"ebs:PutSnapshotBlock", "ebs:GetSnapshotBlock", "ebs:ListSnapshotBlocks", "ebs:ListChangedBlocks":
 		return true
 	}
@@ -299,7 +299,7 @@ func readOnly(action string) bool {
 	}
 	return slices.ContainsFunc([]string{
 		"Get", "List", "Describe", "Head", "Lookup", "Search", "Select", "Simulate", "Decode", "Encrypt", "Decrypt",
-		"ReEncrypt", "Generate", "Sign", "Verify", "BatchGet", "Receive",
+		"ReEncrypt", "Generate", "Sign", "Verify", "BatchGet", "Receive", "Filter", "TestMetricFilter",
 	}, func(verb string) bool { return strings.HasPrefix(action, verb) })
 }
 

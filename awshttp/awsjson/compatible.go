@@ -67,14 +67,15 @@ const maxInflated = 2 << 20
 // inflate decompresses the body. The signature covers the compressed bytes, so only known callers cause this work.
 func (r *Request) inflate() error {
 	var body strings.Builder
+	limit := max(maxInflated, r.server.api.MaxBody)
 	z, err := gzip.NewReader(strings.NewReader(r.body))
 	if err == nil {
-		_, err = io.Copy(&body, io.LimitReader(z, maxInflated+1))
+		_, err = io.Copy(&body, io.LimitReader(z, int64(limit)+1))
 	}
 	switch {
 	case err != nil:
 		return errs.New(errs.Invalid, "SerializationException", "The body of the request is not valid gzip.")
-	case body.Len() > maxInflated:
+	case body.Len() > limit:
 		return bodyTooLarge()
 	}
 	r.body, r.compressed = body.String(), false

@@ -64,7 +64,8 @@ type API struct {
 	Paths      []string          // of requests without a signature; see awshttp.Route.UnsignedPaths
 	Actions    map[string]Action // one for each of the model's Operations
 	Tagging    awshttp.Tagging
-	MaxBody    int // see awshttp.Route
+	MaxBody    int  // see awshttp.Route
+	Gzip       bool // requests may be compressed, as those of a Compatible service may
 
 	// Own is set for a REST service that AWS does not have, and is its name in events. Its responses are plain JSON,
 	// and its errors have the members "code" and "message".
@@ -249,7 +250,7 @@ func (s *Server) respond(fctx *fasthttp.RequestCtx, id string, status int, body 
 		fctx.SetContentType("application/json")
 		fctx.Response.Header.Set("Cache-Control", "no-store")
 	}
-	fctx.Response.Header.Set("x-amzn-RequestId", id)
+	fctx.Response.Header.SetCanonical([]byte("x-amzn-RequestId"), []byte(id)) // Fluent Bit looks for this spelling
 	fctx.SetBody(body)
 }
 
@@ -257,7 +258,7 @@ func (s *Server) respond(fctx *fasthttp.RequestCtx, id string, status int, body 
 func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err error) {
 	defer s.recoverPanic(r, &err)
 	r.protocol = s.protocolOf(r.fctx)
-	r.compressed = s.api.Compatible != nil && string(r.fctx.Request.Header.ContentEncoding()) == "gzip"
+	r.compressed = (s.api.Gzip || s.api.Compatible != nil) && string(r.fctx.Request.Header.ContentEncoding()) == "gzip"
 	name, err := s.identify(r, e)
 	if tooLarge {
 		return nil, bodyTooLarge()

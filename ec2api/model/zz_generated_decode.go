@@ -498,9 +498,9 @@ func (v *CreateFleetRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 func (v *CreateFlowLogsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DryRun = d.Bool(n, "DryRun")
 	v.ClientToken = d.String(n, "ClientToken")
-	d.Unsupported(n, "DeliverLogsPermissionArn")
+	v.DeliverLogsPermissionArn = d.String(n, "DeliverLogsPermissionArn")
 	d.Unsupported(n, "DeliverCrossAccountRole")
-	d.Unsupported(n, "LogGroupName")
+	v.LogGroupName = d.String(n, "LogGroupName")
 	v.ResourceIds = d.Strings(n, "ResourceId")
 	d.Required(n, "ResourceId", v.ResourceIds != nil)
 	v.ResourceType = d.Enum(n, "ResourceType", isFlowLogsResourceType)

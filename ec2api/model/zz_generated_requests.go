@@ -415,17 +415,19 @@ type CreateFleetRequest struct {
 
 // CreateFlowLogsRequest is the structure of that name in the API model.
 type CreateFlowLogsRequest struct {
-	DryRun                 *bool
-	ClientToken            *string
-	ResourceIds            []string
-	ResourceType           *string
-	TrafficType            *string
-	LogDestinationType     *string
-	LogDestination         *string
-	LogFormat              *string
-	TagSpecifications      []TagSpecification
-	MaxAggregationInterval *int
-	DestinationOptions     *DestinationOptionsRequest
+	DryRun                   *bool
+	ClientToken              *string
+	DeliverLogsPermissionArn *string
+	LogGroupName             *string
+	ResourceIds              []string
+	ResourceType             *string
+	TrafficType              *string
+	LogDestinationType       *string
+	LogDestination           *string
+	LogFormat                *string
+	TagSpecifications        []TagSpecification
+	MaxAggregationInterval   *int
+	DestinationOptions       *DestinationOptionsRequest
 }
 
 // CreateImageRequest is the structure of that name in the API model.

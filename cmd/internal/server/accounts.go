@@ -77,7 +77,7 @@ func (s *Server) followClosures(ctx context.Context) (err error) {
 
 // openClosures starts the work that suspends, reopens and deletes accounts.
 func (s *Server) openClosures(env awsapi.Environment) {
-	hooks := []closure.Hooks{s.objects.AccountHooks(), s.queues.Spools.AccountHooks()}
+	hooks := []closure.Hooks{s.objects.AccountHooks(), s.queues.Spools.AccountHooks(), s.logGroups.AccountHooks()}
 	for _, service := range services.All(s.addressPool()) {
 		if service.Hooks != nil {
 			hooks = append(hooks, service.Hooks(env))

@@ -57,7 +57,9 @@ func (s *Server) openNetwork(ctx context.Context) (err error) {
 		return err
 	}
 	s.onClose("networks", func() error { s.networks.Close(); return nil })
-	s.flowLogs = &flowlog.Service{Region: s.cfg.Region, Network: s.networks, Objects: s.objects}
+	s.flowLogs = &flowlog.Service{
+		Region: s.cfg.Region, Network: s.networks, Objects: s.objects, ToGroup: s.logGroups.DeliverFlows,
+	}
 	s.balancers = balancer.NewService(balancer.Config{
 		Store: s.store, Region: s.cfg.Region, Network: s.networks, Quotas: s.quotas, Sealer: s.sealer,
 		CheckLogBucket: balancing.CheckLogBucket(s.flowLogs),

@@ -5,6 +5,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/services/alarm"
 	"github.com/aureole-cloud/aureole/core/services/alarm/ec2action"
+	"github.com/aureole-cloud/aureole/core/services/loggroup"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 	"github.com/aureole-cloud/aureole/core/services/metric/survey"
 )
@@ -15,6 +16,17 @@ func (s *Server) openSeries(context.Context) error {
 	s.series = metric.NewStore(metric.Config{Store: s.index, Shards: s.store.Shards(), Quotas: s.quotas})
 	s.openRecorder()
 	s.background("retention of metrics", func(ctx context.Context) { s.series.RunSweeper(ctx, log, &s.controllers) })
+	return nil
+}
+
+func (s *Server) openLogGroups(context.Context) error {
+	s.logGroups = loggroup.NewService(loggroup.Config{
+		Region: s.cfg.Region, Tables: s.tables(), Index: s.index, IAM: s.iam, KMS: s.keys, Series: s.series,
+		Recorder: s.metricRecorder, Logger: s.log.With("part", "logs"), Metrics: &s.controllers,
+	})
+	if !s.node.ComputeOnly() {
+		s.background("log groups", s.logGroups.Run)
+	}
 	return nil
 }
 

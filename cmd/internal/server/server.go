@@ -62,6 +62,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 	"github.com/aureole-cloud/aureole/core/services/hostedzone"
+	"github.com/aureole-cloud/aureole/core/services/loggroup"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 	"github.com/aureole-cloud/aureole/core/services/queue"
 	"github.com/aureole-cloud/aureole/core/services/topic"
@@ -117,6 +118,7 @@ type Server struct {
 	alarms         *alarm.Service
 	queues         *queue.Service
 	topics         *topic.Service
+	logGroups      *loggroup.Service
 	groups         *autoscaling.Service
 
 	targets     *delivery.Targets
@@ -226,7 +228,7 @@ func (s *Server) open(ctx context.Context) error {
 		s.openStore, s.resumeNode, s.certifyHost, s.openGuestEndpoint, s.guardClock, s.openIndex,
 		s.openQuotas, s.followClosures, s.followPair, s.openIAM, s.openRegions,
 		s.openKeys, s.openTargets, s.openSeries, s.openMessages, s.openDevices, s.openObjects, s.openRepair,
-		s.openNetwork, s.openZones, s.startSecretSweeper,
+		s.openLogGroups, s.openNetwork, s.openZones, s.startSecretSweeper,
 		s.openCompute, s.openCluster, s.followNodes, s.startHost, s.openAudit, s.limitAccounts,
 		s.openBackups, s.openFront, s.serveRegions,
 		s.openDNS, s.followMachines, s.activateNode, s.addSimulatedImage,

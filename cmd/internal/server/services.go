@@ -18,6 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/iam"
 	"github.com/aureole-cloud/aureole/awsapi/instanceconnect"
 	"github.com/aureole-cloud/aureole/awsapi/kms"
+	"github.com/aureole-cloud/aureole/awsapi/logs"
 	"github.com/aureole-cloud/aureole/awsapi/organizations"
 	"github.com/aureole-cloud/aureole/awsapi/rbin"
 	"github.com/aureole-cloud/aureole/awsapi/signin"
@@ -81,6 +82,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		r.Add(acm.New(c, s.balancers)),
 		r.Add(instanceconnect.New(c, s.ec2Policy, connect.NewService(s.compute.Instances, s.hostCalls))),
 		r.Add(kms.New(c, s.keys)),
+		r.Add(logs.New(c, s.logGroups)),
 		r.Add(organizations.New(c)),
 		r.Add(rbin.New(c, s.compute.RecycleBin)),
 		r.Add(s.newRoute53(c)),

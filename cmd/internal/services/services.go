@@ -37,6 +37,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 	"github.com/aureole-cloud/aureole/core/services/dashboard"
 	"github.com/aureole-cloud/aureole/core/services/hostedzone"
+	"github.com/aureole-cloud/aureole/core/services/loggroup"
 	"github.com/aureole-cloud/aureole/core/services/queue"
 	"github.com/aureole-cloud/aureole/core/services/topic"
 )
@@ -70,6 +71,7 @@ func All(pool network.Pool) []awsapi.Service {
 		{Declaration: alarm.Declaration()},
 		{Declaration: table.Join(queue.Declaration(), topic.Declaration())},
 		{Declaration: dashboard.Declaration()},
+		{Declaration: loggroup.Declaration()},
 		{Declaration: autoscaling.Declaration()},
 	}
 }

@@ -1,4 +1,4 @@
-// Package flowlog writes what the firewall of a host has counted to buckets, in the format of AWS's VPC flow logs.
+// Package flowlog writes what the firewall of a host has counted to buckets and log groups, as AWS's VPC flow logs.
 //
 // It guarantees that its memory is bounded, and that a gap is marked by SKIPDATA. It needs the counts from netfw, and a
 // way to put objects. It may not know the kernel, or how objects are stored.

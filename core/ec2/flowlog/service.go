@@ -38,6 +38,8 @@ type Service struct {
 	Region  string
 	Network *network.Service
 	Objects *object.Service
+	// ToGroup writes records, by the names of their streams, to the log group of a file with the rights of its role.
+	ToGroup func(context.Context, *File, map[string][]Line) error
 }
 
 // Create checks a request and creates its flow logs. As at AWS, if the bucket does not let the delivery service write,
@@ -45,12 +47,15 @@ type Service struct {
 func (s *Service) Create(
 	ctx context.Context, who iam.Principal, spec network.FlowLogSpec, dryRun bool,
 ) ([]string, error) {
-	if err := check(&spec.FlowLogSettings); err != nil {
+	if err := s.check(who.AccountID, &spec.FlowLogSettings); err != nil {
 		return nil, err
 	}
 	made, err := s.Network.CreateFlowLogs(controlstore.WithDryRun(ctx), who.AccountID, spec)
 	if dryRun || !controlstore.IsDryRun(err) { // nil for a repeated client token
 		return made, err
+	}
+	if spec.Group != "" { // as at AWS, only a delivery tries the role
+		return s.Network.CreateFlowLogs(ctx, who.AccountID, spec)
 	}
 	l := &network.FlowLog{ID: "fl-0", Account: who.AccountID, Settings: spec.FlowLogSettings}
 	bucket, _ := location(l)
@@ -64,8 +69,11 @@ func (s *Service) Create(
 		"Access Denied for LogDestination: %s. Please check LogDestination permission", bucket)
 }
 
-func check(c *network.FlowLogSettings) error {
-	invalid := func(msg string, args ...any) error { return errs.New(errs.Invalid, "InvalidParameter", msg, args...) }
+func invalid(msg string, args ...any) error {
+	return errs.New(errs.Invalid, "InvalidParameter", msg, args...)
+}
+
+func (s *Service) check(account string, c *network.FlowLogSettings) error {
 	path, isBucket := strings.CutPrefix(c.Destination, bucketARN)
 	switch _, err := ParseFormat(c.Format); {
 	case max(len(c.Format), len(c.Destination)) > maxText:
@@ -74,6 +82,8 @@ func check(c *network.FlowLogSettings) error {
 		return invalid("Invalid LogFormat: %v.", err)
 	case c.Interval != 60 && c.Interval != 600:
 		return invalid("Invalid Flow Log Max Aggregation Interval: MaxAggregationInterval must be 60 or 600.")
+	case c.Role != "":
+		return s.resolveGroup(account, c)
 	case !isBucket || path == "" || path[0] == '/' || strings.ContainsAny(path, "*?$") ||
 		strings.ContainsFunc(path, unicode.IsControl):
 		return invalid("LogDestination must be the ARN of a bucket, with an optional prefix and without *, ? or $.")
@@ -145,6 +155,7 @@ type File struct {
 	// Balancer is set instead of FlowLog for the access log of a load balancer. It is the end of the balancer's ARN.
 	Balancer    string `json:",omitempty"`
 	Bucket, Key string
+	Group, Role string `json:",omitempty"` // instead of Bucket and Key; see linePrefix
 	Body        []byte
 }
 
@@ -157,7 +168,7 @@ func isRefusal(err error) bool {
 	return !slices.Contains([]errs.Kind{errs.Internal, errs.Unavailable, errs.Corrupt, errs.Canceled}, errs.KindOf(err))
 }
 
-// Deliver stores a file with the rights of the delivery service, and records the outcome in the flow log.
+// Deliver stores a file with the rights of the delivery service or its role, and records the outcome in the flow log.
 func (s *Service) Deliver(ctx context.Context, f *File) (stored bool, _ error) {
 	if f.Balancer != "" {
 		return s.deliverAccessLog(ctx, f)
@@ -165,10 +176,15 @@ func (s *Service) Deliver(ctx context.Context, f *File) (stored bool, _ error) {
 	if l, err := s.Network.AnyFlowLog(f.FlowLog); err != nil || l != nil && l.Account != f.Account {
 		return false, err
 	}
-	_, err := s.Objects.Put(ctx, s.principal(f.Account), &object.PutInput{
-		Bucket: f.Bucket, Key: f.Key, Body: bytes.NewReader(f.Body), Size: int64(len(f.Body)),
-		Headers: object.Headers{ContentType: "text/plain", ContentEncoding: "gzip"},
-	})
+	var err error
+	if f.Group != "" {
+		err = s.deliverToGroup(ctx, f)
+	} else {
+		_, err = s.Objects.Put(ctx, s.principal(f.Account), &object.PutInput{
+			Bucket: f.Bucket, Key: f.Key, Body: bytes.NewReader(f.Body), Size: int64(len(f.Body)),
+			Headers: object.Headers{ContentType: "text/plain", ContentEncoding: "gzip"},
+		})
+	}
 	if err == nil {
 		return true, s.Network.ReportFlowLog(ctx, f.FlowLog, "")
 	}

@@ -138,7 +138,7 @@ func (p *spool) add(s *stream, r *Record) {
 	if s.end = r.End; s.text == nil || r.Start.Before(s.start) {
 		s.start = r.Start
 	}
-	line := s.format.Line(r)
+	line := linePrefix(&s.log.Settings, r) + s.format.Line(r)
 	s.text = append(append(s.text, line...), '\n')
 	if p.charge(s, len(line)+1); len(s.text) >= maxFile || p.isFull(s) {
 		p.finish(s)
@@ -152,10 +152,13 @@ func (p *spool) finish(s *stream) {
 	_, _ = w.Write([]byte(s.format.Header + "\n"))
 	_, _ = w.Write(s.text)
 	_ = w.Close()
-	bucket, _ := location(s.log)
-	s.files = append(s.files, finished{
-		File{FlowLog: s.log.ID, Account: s.log.Account, Bucket: bucket, Key: key(s.log, p.cfg.Region, s.end),
-			Body: bytes.Clone(body.Bytes())}, s.start})
+	f := File{FlowLog: s.log.ID, Account: s.log.Account, Group: s.log.Settings.Group, Role: s.log.Settings.Role,
+		Body: bytes.Clone(body.Bytes())}
+	if f.Group == "" {
+		f.Bucket, _ = location(s.log)
+		f.Key = key(s.log, p.cfg.Region, s.end)
+	}
+	s.files = append(s.files, finished{f, s.start})
 	p.charge(s, body.Len()+fileOverhead-len(s.text))
 	s.text = nil
 }

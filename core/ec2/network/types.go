@@ -301,11 +301,13 @@ type FlowLog struct {
 // FlowLogSettings says what a flow log records, and where.
 type FlowLogSettings struct {
 	Traffic     string `msg:"t"` // ACCEPT, REJECT or ALL
-	Destination string `msg:"d"` // the ARN of a bucket, with an optional prefix
+	Destination string `msg:"d"` // the ARN of a bucket, with an optional prefix, or of a log group; may be empty
 	Format      string `msg:"f"`
 	Interval    int    `msg:"n"`           // in seconds
 	Hive        bool   `msg:"v,omitempty"` // the parts of keys have the form name=value
 	Hourly      bool   `msg:"h,omitempty"` // keys have a part for the hour
+	Group       string `msg:"g,omitempty"` // the name of a log group; empty for a bucket
+	Role        string `msg:"r,omitempty"` // the ARN of the role that writes to Group
 }
 
 // Gateway is an internet gateway or an egress-only internet gateway.

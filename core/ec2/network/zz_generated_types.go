@@ -1550,8 +1550,8 @@ func (z *FlowLog) Msgsize() (s int) {
 func (z *FlowLogSettings) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(8)
+	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
 	if z.Hive == false {
 		zb0001Len--
@@ -1560,6 +1560,14 @@ func (z *FlowLogSettings) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Hourly == false {
 		zb0001Len--
 		zb0001Mask |= 0x20
+	}
+	if z.Group == "" {
+		zb0001Len--
+		zb0001Mask |= 0x40
+	}
+	if z.Role == "" {
+		zb0001Len--
+		zb0001Mask |= 0x80
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1587,6 +1595,16 @@ func (z *FlowLogSettings) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "h"
 			o = append(o, 0xa1, 0x68)
 			o = msgp.AppendBool(o, z.Hourly)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "g"
+			o = append(o, 0xa1, 0x67)
+			o = msgp.AppendString(o, z.Group)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "r"
+			o = append(o, 0xa1, 0x72)
+			o = msgp.AppendString(o, z.Role)
 		}
 	}
 	return
@@ -1650,6 +1668,18 @@ func (z *FlowLogSettings) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Hourly")
 				return
 			}
+		case "g":
+			z.Group, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Group")
+				return
+			}
+		case "r":
+			z.Role, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Role")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1664,7 +1694,7 @@ func (z *FlowLogSettings) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *FlowLogSettings) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Traffic) + 2 + msgp.StringPrefixSize + len(z.Destination) + 2 + msgp.StringPrefixSize + len(z.Format) + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.BoolSize
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Traffic) + 2 + msgp.StringPrefixSize + len(z.Destination) + 2 + msgp.StringPrefixSize + len(z.Format) + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Group) + 2 + msgp.StringPrefixSize + len(z.Role)
 	return
 }
 
