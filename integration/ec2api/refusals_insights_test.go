@@ -43,7 +43,7 @@ var badInsightPages = []bad{{"MaxResults=0", "InvalidParameterValue", ""}, {"Nex
 var insightRefusals = map[string]refusals{
 	"CreateFlowLogs": {
 		good:    logVPC3,
-		missing: map[string]string{"LogDestinationType": "UnsupportedOperation"},
+		missing: map[string]string{"LogDestinationType": "InvalidParameter"},
 		rows: rows(badTags(logVPC3, "vpc-flow-log"), []bad{
 			{logVPC3 + "&ResourceId.2={vpc}", "FlowLogAlreadyExists", ""},
 			{logVPC3 + "&ResourceId.2={subnet}", "InvalidVpcID.NotFound", ""},
@@ -54,7 +54,7 @@ var insightRefusals = map[string]refusals{
 			{logVPC3 + "&LogFormat=version", "InvalidParameter", "LogFormat"},
 			{logVPC3 + "&MaxAggregationInterval=61", "InvalidParameter", "MaxAggregationInterval"},
 			{logVPC3 + "&DestinationOptions.FileFormat=parquet", "UnsupportedOperation", "FileFormat"},
-			{logVPC3 + "&LogGroupName=g", "UnsupportedOperation", "LogGroupName"},
+			{logVPC3 + "&LogGroupName=g", "InvalidParameter", "LogGroupName"},
 			{strings.Replace(logVPC3, "=s3", "=kinesis-data-firehose", 1), "UnsupportedOperation", "kinesis"},
 			{strings.Replace(logVPC3, "=VPC", "=TransitGateway", 1), "UnsupportedOperation", "TransitGateway"},
 		}),

@@ -34,3 +34,11 @@ func TestTerraformManagesZonesAndSecrets(t *testing.T) {
 	tf.Apply("Apply complete! Resources: 1 added, 4 changed, 1 destroyed.")
 	tf.Destroy()
 }
+
+func TestTerraformManagesLogs(t *testing.T) {
+	tf := harness.NewTerraform(t, start(t), "testdata/logs.tf")
+	tf.Apply("Apply complete! Resources: 7 added, 0 changed, 0 destroyed.")
+	tf.Vars["changed"] = true
+	tf.Apply("Apply complete! Resources: 0 added, 2 changed, 0 destroyed.")
+	tf.Destroy()
+}

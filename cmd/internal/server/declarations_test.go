@@ -114,6 +114,7 @@ func (r *resident) useEveryService() {
 	r.must(tenant.JSON("sqs", "AmazonSQS.SendMessage", `{"MessageBody":"m","QueueUrl":%q}`,
 		r.must(tenant.JSON("sqs", "AmazonSQS.CreateQueue",
 			`{"QueueName":"q","tags":{"team":"blue"}}`)).Text("QueueUrl")))
+	r.useLogGroups()
 	topic := query("sns", "CreateTopic", "Name=t&%s", tag).Text("TopicArn")
 	query("sns", "Subscribe", "TopicArn=%s&Protocol=sqs&Endpoint=arn:aws:sqs:us-east-1:%s:q", topic, r.Account)
 	query("sns", "Publish", "TopicArn=%s&Message=m", topic)
@@ -207,7 +208,8 @@ func TestEverythingFollowsFromTheDeclarations(t *testing.T) {
 			"dlm:policy ec2:instance " +
 			"ec2:launch-template ec2:network-insights-path ec2:subnet ec2:image elasticloadbalancing:listener " +
 			"elasticloadbalancing:loadbalancer elasticloadbalancing:loadbalancer elasticloadbalancing:targetgroup " +
-			"iam:mfa iam:policy iam:user kms:key rbin:rule route53:healthcheck route53:hostedzone s3:b " +
+			"iam:mfa iam:policy iam:user kms:key logs:log-group " +
+			"rbin:rule route53:healthcheck route53:hostedzone s3:b " +
 			"secretsmanager:secret sns:t sqs:q ssm:parameter"
 		if got := strings.Join(types, " "); got != want {
 			t.Fatalf("found %s, want %s", got, want)

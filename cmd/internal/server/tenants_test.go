@@ -24,6 +24,7 @@ import (
 	elbv2 "github.com/aureole-cloud/aureole/awsapi/elbv2/model"
 	iam "github.com/aureole-cloud/aureole/awsapi/iam/model"
 	kms "github.com/aureole-cloud/aureole/awsapi/kms/model"
+	logs "github.com/aureole-cloud/aureole/awsapi/logs/model"
 	organizations "github.com/aureole-cloud/aureole/awsapi/organizations/model"
 	secretsmanager "github.com/aureole-cloud/aureole/awsapi/secretsmanager/model"
 	sns "github.com/aureole-cloud/aureole/awsapi/sns/model"
@@ -165,7 +166,7 @@ func readingCalls() (all []tenant.Call) {
 	}
 	for _, m := range []awsjson.Model{
 		acm.Service(), cloudtrail.Service(), cloudwatch.Service(), kms.Service(), organizations.Service(),
-		secretsmanager.Service(), sqs.Service(), ssm.Service(), tagging.Service(),
+		logs.Service(), secretsmanager.Service(), sqs.Service(), ssm.Service(), tagging.Service(),
 	} {
 		for _, action := range slices.Sorted(maps.Keys(m.Operations)) {
 			if reads(action) {
