@@ -26,7 +26,8 @@ func TestLogsTailFollows(t *testing.T) {
 	call("CreateLogGroup", "")
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	tail := exec.CommandContext(ctx, harness.Tool(t, "aws2"), "logs", "tail", "g", "--follow")
+	tail := exec.CommandContext(ctx, harness.Tool(t, "aws2"), "logs", "tail", "g", "--follow",
+		"--endpoint-url", s.Endpoint)
 	tail.Env, tail.Stderr = append(s.AWSEnv(), "PYTHONUNBUFFERED=1"), t.Output()
 	lines := bufio.NewScanner(testutil.MustGet(tail.StdoutPipe())(t))
 	testutil.Must(t, tail.Start())

@@ -10,6 +10,8 @@ export const cloudwatch: Section = {
     { path: '/cloudwatch/alarms/details', page: lazy(() => import('./alarms'), 'AlarmPage') },
     { path: '/cloudwatch/metrics', label: 'Metrics', page: lazy(() => import('./metrics'), 'Metrics') },
     { path: '/cloudwatch/metrics/details', page: lazy(() => import('./metrics'), 'MetricPage') },
+    { path: '/cloudwatch/log-groups', label: 'Log groups', page: lazy(() => import('./log-groups'), 'LogGroups') },
+    { path: '/cloudwatch/log-groups/:name', page: lazy(() => import('./log-groups'), 'LogGroupPage') },
   ],
   search: () => import('./search'),
 };

@@ -25,3 +25,5 @@ export const metricOf = (query: URLSearchParams) => ({
 });
 
 export const dimensionsOf = (metric: Metric) => metric.Dimensions?.map((d) => `${d.Name}=${d.Value}`).join(', ');
+
+export const logGroupURL = (name = '') => `/cloudwatch/log-groups/${encodeURIComponent(name)}`;

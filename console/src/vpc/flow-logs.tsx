@@ -2,6 +2,7 @@ import { CreateFlowLogsCommand, DeleteFlowLogsCommand, type FlowLog, type Traffi
 import Link from '@cloudscape-design/components/link';
 import { useParams } from 'wouter';
 import { ec2 } from '../aws/ec2';
+import { logGroupURL } from '../cloudwatch/urls';
 import { required, throwFirst } from '../ec2/kind';
 import { EC2Tags, named } from '../ec2/tags';
 import { action } from '../parts/action';
@@ -103,6 +104,7 @@ const deleteLogs = (rows: FlowLog[]) =>
   );
 
 function destination(log: FlowLog) {
+  if (log.LogGroupName) return <Link href={logGroupURL(log.LogGroupName)}>{log.LogGroupName}</Link>;
   const path = log.LogDestination?.replace(bucketARN, '').replace(/\/$/, '') ?? '';
   const [bucket = '', ...folders] = path.split('/');
   return <Link href={bucketURL(bucket, { prefix: [...folders, ''].join('/') })}>{path}</Link>;
@@ -114,7 +116,7 @@ export function FlowLogTable({ of }: { of?: Resource }) {
     <ResourceTable
       page={!of}
       title="Flow logs"
-      description="A flow log writes the accepted and rejected connections of network interfaces to a bucket."
+      description="A flow log writes the accepted and rejected connections of network interfaces to a bucket or a log group."
       rows={flowLogs.pages(of && { 'resource-id': of.id })}
       filter={!of && flowLogs.hint}
       id={flowLogs.id}

@@ -22,7 +22,7 @@ type clockedStore struct {
 func (s *clockedStore) Time() kv.Time { return s.clock }
 
 func TestEventsExpireOnlyByATrustedClock(t *testing.T) {
-	ctx, store, now := t.Context(), &clockedStore{Store: localtest.Open(t, vfs.NewMem())}, time.Now()
+	ctx, store, now := t.Context(), &clockedStore{Store: localtest.OpenShards(t, vfs.NewMem(), 2)}, time.Now()
 	s := Service{Config: Config{Tables: table.Store{KV: store}}, Events: logstore.New(store, store.Shards(), nil)}
 	g := Group{GroupID: logstore.GroupID{Account: "111122223333"}, Name: "g"}
 	testutil.Must(t, s.Tables.Update(ctx, g.Account, func(tx table.Tx) error { return g.SetRetention(tx, new(3)) }))

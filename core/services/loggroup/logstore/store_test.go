@@ -25,7 +25,7 @@ var (
 func same(b []byte) ([]byte, error) { return b, nil }
 
 func newStore(t *testing.T, streams ...string) *Store {
-	index := localtest.Open(t, vfs.NewMem())
+	index := localtest.OpenShards(t, vfs.NewMem(), 2)
 	s := New(index, index.Shards(), nil)
 	for _, name := range streams {
 		testutil.Must(t, s.CreateStream(t.Context(), group, name))

@@ -139,17 +139,17 @@ func (p *parser) literal(ends string) string {
 	return p.word(ends)
 }
 
-// regex consumes a regular expression after its first percent sign.
+// regex consumes a regular expression after its first percent sign. As at AWS, it may have no groups.
 func (p *parser) regex() func(string) bool {
 	text := p.until('%')
 	p.Regexes++
-	if tree, err := syntax.Parse(text, syntax.Perl); err == nil && p.Regexes <= 2 {
+	if tree, err := syntax.Parse(text, syntax.Perl); err == nil && p.Regexes <= 2 && !strings.Contains(text, "(") {
 		if program, err := syntax.Compile(tree.Simplify()); err == nil && len(program.Inst) <= maxInstructions {
 			return regexp.MustCompile(text).MatchString
 		}
 	}
 	p.rest = text
-	p.fail("at most two valid and short regular expressions")
+	p.fail("at most two valid and short regular expressions without parentheses")
 	return nil
 }
 
