@@ -86,15 +86,28 @@ func format(direction string, p logstore.Position) *string {
 	return new(fmt.Sprintf("%s%016d%020d%020d", direction, p.Time, p.Stream, p.Number))
 }
 
+const maxLimit = 10_000
+
+// checkLimit replaces a constraint of the model, because AWS's message has the value.
+func checkLimit(in any) error {
+	var limit int
+	switch in := in.(type) {
+	case *model.GetLogEventsRequest:
+		limit = opt.Value(in.Limit)
+	case *model.FilterLogEventsRequest:
+		limit = opt.Value(in.Limit)
+	}
+	if limit > maxLimit {
+		return loggroup.Invalid("1 validation error detected: Value '%d' at 'limit' failed to satisfy constraint: "+
+			"Member must have value less than or equal to %d", limit, maxLimit)
+	}
+	return nil
+}
+
 // newQuery returns the query for the events from start to before end. A token has its own direction.
 func newQuery(start, end int64, fromHead bool, token string, limit *int) (logstore.Query, error) {
-	const maxLimit = 10_000
 	q := logstore.Query{Backward: !fromHead, Limit: opt.Or(limit, maxLimit)}
 	q.From.Time, q.To.Time = min(start, logstore.EndOfTime), min(end, logstore.EndOfTime)
-	if q.Limit > maxLimit {
-		return q, loggroup.Invalid("1 validation error detected: Value '%d' at 'limit' failed to satisfy constraint: "+
-			"Member must have value less than or equal to %d", q.Limit, maxLimit)
-	}
 	if token == "" {
 		return q, nil
 	}

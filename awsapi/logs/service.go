@@ -97,7 +97,7 @@ func on[In, Out any](
 		if err := c.find(r, in); err != nil {
 			return c, err
 		}
-		return c, check(c.g)
+		return c, cmp.Or(checkLimit(in), check(c.g))
 	}
 	return awsjson.InTransaction(s.Tables, awsjson.Do(find, perform))
 }

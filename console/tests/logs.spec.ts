@@ -18,5 +18,6 @@ test('a log group is created, searched and deleted', async ({ ui, page, server }
   await page.getByPlaceholder('Find by a filter pattern').fill('ERROR');
   await expect(page.getByText('all is well')).toBeHidden();
   await expect(page.getByText(markup)).toBeVisible();
+  await ui.inspect('log-group');
   await ui.confirm('Delete', 'Deleted');
 });

@@ -170,6 +170,12 @@ func (c *cloud) input(action, when string) object {
 	case "ec2:ExportImage":
 		return with(role, "RoleName", "passed",
 			object{"ImageId": c.image(), "DiskImageFormat": "RAW", "S3ExportLocation": object{"S3Bucket": "disks"}})
+	case "ec2:CreateFlowLogs":
+		return object{
+			"ResourceType": "VPC", "ResourceIds": []any{c.must(c.root, "ec2:DescribeVpcs", object{}).field("vpcId")},
+			"TrafficType": "ALL", "LogGroupName": "flows",
+			"DeliverLogsPermissionArn": "arn:aws:iam::" + c.account + ":role/passed",
+		}
 	case "ec2:BundleInstance":
 		return object{"InstanceId": c.instance(false),
 			"Storage": object{"S3": object{"Bucket": "disks", "Prefix": "a"}}}

@@ -287,6 +287,9 @@ func TestEveryValueHasABound(t *testing.T) {
 				if !ok && a.Shapes[a.input()].Members[name].Location == "querystring" { // must fit into a URL
 					ok = refused(shown, with(slices.Repeat([]any{item}, 101)))
 				}
+				if !ok && name == "logEvents" { // so long a list is refused before it is decoded
+					ok = refused("10000 members", with(slices.Repeat([]any{item}, size)))
+				}
 				walk(name, shown, s.Member.Shape, func(v any) object { return with([]any{v}) })
 			case "map":
 				pairs := map[string]string{}

@@ -25,7 +25,7 @@ type BearerTokenAuthentication struct {
 type CreateLogGroupRequest struct {
 	LogGroupName              string            `json:"logGroupName,omitzero" check:"required,min=1,max=512"`
 	KmsKeyId                  *string           `json:"kmsKeyId,omitzero" check:"max=256"`
-	Tags                      map[string]string `json:"tags,omitzero" check:"max=50,large"`
+	Tags                      map[string]string `json:"tags,omitzero" check:"max=50"`
 	LogGroupClass             string            `json:"logGroupClass,omitzero" check:"enum=STANDARD|INFREQUENT_ACCESS"`
 	DeletionProtectionEnabled *bool             `json:"deletionProtectionEnabled,omitzero"`
 }
@@ -150,8 +150,8 @@ type DisassociateKmsKeyRequest struct {
 
 // Entity is the structure of that name in the API model.
 type Entity struct {
-	KeyAttributes map[string]string `json:"keyAttributes,omitzero" check:"large"`
-	Attributes    map[string]string `json:"attributes,omitzero" check:"large"`
+	KeyAttributes map[string]string `json:"keyAttributes,omitzero" check:"max=10"`
+	Attributes    map[string]string `json:"attributes,omitzero" check:"max=10"`
 }
 
 // FilterLogEventsRequest is the structure of that name in the API model.
@@ -440,13 +440,13 @@ type SubscriptionFilter struct {
 // TagLogGroupRequest is the structure of that name in the API model.
 type TagLogGroupRequest struct {
 	LogGroupName string            `json:"logGroupName,omitzero" check:"required,min=1,max=512"`
-	Tags         map[string]string `json:"tags,omitzero" check:"required,min=1,max=50,large"`
+	Tags         map[string]string `json:"tags,omitzero" check:"required,min=1,max=50"`
 }
 
 // TagResourceRequest is the structure of that name in the API model.
 type TagResourceRequest struct {
 	ResourceArn string            `json:"resourceArn,omitzero" check:"required,min=1,max=1011"`
-	Tags        map[string]string `json:"tags,omitzero" check:"required,min=1,max=50,large"`
+	Tags        map[string]string `json:"tags,omitzero" check:"required,min=1,max=50"`
 }
 
 // TestMetricFilterRequest is the structure of that name in the API model.
