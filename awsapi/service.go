@@ -37,6 +37,8 @@ type Environment struct {
 	Egress  egress.Guard    // for every connection to an address that a tenant chooses
 	Router  *awshttp.Router // for calls of other services, which exist once requests are served
 	Tagged  []table.Tagged  // of all services
+	// Domains and WebsiteDomains are those under which buckets and their websites have host names.
+	Domains, WebsiteDomains []string
 	// Background runs a job from the time when the router has all services until the server closes.
 	Background func(name string, run func(context.Context, *slog.Logger, *controller.Metrics))
 }

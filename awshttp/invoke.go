@@ -66,6 +66,19 @@ type Invoker interface {
 	Invoke(ctx context.Context, caller Caller, action string, input any) (any, error)
 }
 
+// S3Input is the input of all actions of S3. The action gives the method and the sub-resource.
+type S3Input struct {
+	Bucket, Key, Body string
+	Query, Headers    map[string]string
+}
+
+// S3Output is the output of all actions of S3.
+type S3Output struct {
+	Body string
+	// Document has the elements of an XML body by name: a text, a map of children, or a list if the element is repeated.
+	Document map[string]any
+}
+
 // Failure is the error response that a client would have got.
 type Failure struct {
 	Status        int
@@ -82,6 +95,9 @@ func (r *Router) Invoke(ctx context.Context, caller Caller, service, action stri
 		s = r.byVersion[version]
 	}
 	invoker, ok := s.(Invoker)
+	if service == "s3" {
+		invoker, ok = r.s3.(Invoker)
+	}
 	if !ok {
 		return nil, &Failure{400, "InvalidAction", fmt.Sprintf("This server does not have the service %.64s.", service)}
 	}

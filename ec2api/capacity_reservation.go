@@ -71,7 +71,7 @@ func (s *Server) createCapacityReservation(
 	zone, zoneErr := launch.ZoneName(s.network.Zones(), opt.Value(in.AvailabilityZone),
 		opt.Value(in.AvailabilityZoneId))
 	change, changeErr := reservationChange(in.InstanceCount, in.InstanceMatchCriteria, in.EndDateType, in.EndDate)
-	tagged, err := tagsFor(in.TagSpecifications, "capacity-reservation")
+	tagged, err := newTags(ctx, in.TagSpecifications, "capacity-reservation")
 	switch err := cmp.Or(zoneErr, changeErr, err); {
 	case err != nil:
 		return nil, err

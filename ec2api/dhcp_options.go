@@ -38,7 +38,7 @@ var dhcpFilters = filter.Set[model.DhcpOptions]{
 func (s *Server) createDhcpOptions(
 	ctx context.Context, c *Call, in *model.CreateDhcpOptionsRequest,
 ) (*model.CreateDhcpOptionsResult, error) {
-	tagged, err := tagsFor(in.TagSpecifications, "dhcp-options")
+	tagged, err := newTags(ctx, in.TagSpecifications, "dhcp-options")
 	if err != nil {
 		return nil, err
 	}

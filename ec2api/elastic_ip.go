@@ -65,7 +65,7 @@ func (s *Server) allocateAddress(
 	case in.NetworkBorderGroup != nil && *in.NetworkBorderGroup != s.cfg.Region:
 		return nil, queryerr.Value("networkBorderGroup", *in.NetworkBorderGroup)
 	}
-	tagged, err := tagsFor(in.TagSpecifications, "elastic-ip")
+	tagged, err := newTags(ctx, in.TagSpecifications, "elastic-ip")
 	if err != nil {
 		return nil, err
 	}

@@ -25,7 +25,7 @@ import (
 func (s *Server) createLastingFleet(
 	ctx context.Context, c *Call, kind ids.Kind, spec fleet.Spec, taggable ...string,
 ) (*string, error) {
-	set, err := tagsFor(c.common.TagSpecifications, kind.Names().Type, taggable...)
+	set, err := newTags(ctx, c.common.TagSpecifications, kind.Names().Type, taggable...)
 	if err != nil {
 		return nil, err
 	}

@@ -46,7 +46,7 @@ func (s *Server) storeFleet(
 	if f.Description, err = json.Marshal(shown); err != nil {
 		return err
 	}
-	if f.Tags, err = tagsFor(in.TagSpecifications, "fleet", fleetTagKinds...); err != nil {
+	if f.Tags, err = newTags(ctx, in.TagSpecifications, "fleet", fleetTagKinds...); err != nil {
 		return err
 	}
 	return s.cfg.Templates.PutFleet(ctx, c.Account(), f)

@@ -46,7 +46,7 @@ func (s *Server) createFlowLogs(
 	kind := map[string]ids.Kind{
 		"VPC": ids.VPC, "Subnet": ids.Subnet, "NetworkInterface": ids.NetworkInterface,
 	}[*in.ResourceType]
-	tagged, err := tagsFor(in.TagSpecifications, "vpc-flow-log")
+	tagged, err := newTags(ctx, in.TagSpecifications, "vpc-flow-log")
 	switch destination := cmp.Or(opt.Value(in.LogDestinationType), "cloud-watch-logs"); {
 	case err != nil:
 		return nil, err

@@ -345,6 +345,18 @@ func (r *reservations) EncodeXML(w *queryxml.Writer) {
 	w.Str("nextToken", r.next)
 }
 
+// Model returns the result for a caller of Invoke.
+func (r *reservations) Model() result {
+	out := &model.DescribeInstancesResult{NextToken: r.next}
+	for _, instances := range r.list {
+		out.Reservations = append(out.Reservations, model.Reservation{
+			OwnerId: &instances[0].core.Account, ReservationId: &instances[0].core.Reservation,
+			Instances: opt.Map(instances, func(i *instanceView) model.Instance { return *i.form() }),
+		})
+	}
+	return out
+}
+
 // instanceSource returns a source of the account's instances.
 func (s *Server) instanceSource(ctx context.Context, c *Call) *source[instanceView] {
 	show := func(yield func(instanceView) bool) func(*records.Instance, tags.Set) bool {

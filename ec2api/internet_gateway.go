@@ -32,7 +32,7 @@ var gatewayFilters = filter.Set[model.InternetGateway]{
 func (s *Server) createInternetGateway(
 	ctx context.Context, c *Call, in *model.CreateInternetGatewayRequest,
 ) (*model.CreateInternetGatewayResult, error) {
-	tagged, err := tagsFor(in.TagSpecifications, "internet-gateway")
+	tagged, err := newTags(ctx, in.TagSpecifications, "internet-gateway")
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ var egressOnlyFilters = filter.Set[model.EgressOnlyInternetGateway]{
 func (s *Server) createEgressOnlyInternetGateway(
 	ctx context.Context, c *Call, in *model.CreateEgressOnlyInternetGatewayRequest,
 ) (*model.CreateEgressOnlyInternetGatewayResult, error) {
-	tagged, err := tagsFor(in.TagSpecifications, "egress-only-internet-gateway")
+	tagged, err := newTags(ctx, in.TagSpecifications, "egress-only-internet-gateway")
 	if err != nil {
 		return nil, err
 	}

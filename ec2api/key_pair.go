@@ -23,7 +23,7 @@ var keyPairFilters = filter.Set[keypair.Tagged]{
 
 // createKeyPair creates a key pair and returns its private key. The server does not store the private key.
 func (s *Server) createKeyPair(ctx context.Context, c *Call, in *model.CreateKeyPairRequest) (*model.KeyPair, error) {
-	set, err := tagsFor(in.TagSpecifications, "key-pair")
+	set, err := newTags(ctx, in.TagSpecifications, "key-pair")
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func (s *Server) createKeyPair(ctx context.Context, c *Call, in *model.CreateKey
 func (s *Server) importKeyPair(
 	ctx context.Context, c *Call, in *model.ImportKeyPairRequest,
 ) (*model.ImportKeyPairResult, error) {
-	set, err := tagsFor(in.TagSpecifications, "key-pair")
+	set, err := newTags(ctx, in.TagSpecifications, "key-pair")
 	if err != nil {
 		return nil, err
 	}

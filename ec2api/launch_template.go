@@ -120,7 +120,7 @@ func (s *Server) createLaunchTemplate(
 	if err != nil {
 		return nil, err
 	}
-	set, err := tagsFor(in.TagSpecifications, "launch-template")
+	set, err := newTags(ctx, in.TagSpecifications, "launch-template")
 	if err != nil {
 		return nil, err
 	}

@@ -61,7 +61,7 @@ func (s *Server) createNatGateway(
 	if in.SubnetId == nil {
 		return nil, queryerr.Missing("SubnetId")
 	}
-	tagged, err := tagsFor(in.TagSpecifications, "natgateway")
+	tagged, err := newTags(ctx, in.TagSpecifications, "natgateway")
 	if err != nil {
 		return nil, err
 	}

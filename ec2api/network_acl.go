@@ -109,7 +109,7 @@ func entry(
 func (s *Server) createNetworkACL(
 	ctx context.Context, c *Call, in *model.CreateNetworkAclRequest,
 ) (*model.CreateNetworkAclResult, error) {
-	tagged, err := tagsFor(in.TagSpecifications, "network-acl")
+	tagged, err := newTags(ctx, in.TagSpecifications, "network-acl")
 	if err != nil {
 		return nil, err
 	}

@@ -99,7 +99,7 @@ func (s *Server) createNetworkInsightsPath(
 		AtSource:      x.decodeFilter("FilterAtSource", opt.Value(in.FilterAtSource)),
 		AtDestination: x.decodeFilter("FilterAtDestination", opt.Value(in.FilterAtDestination)),
 	}
-	if q.Tags, err = tagsFor(in.TagSpecifications, "network-insights-path"); err != nil || x.err != nil {
+	if q.Tags, err = newTags(ctx, in.TagSpecifications, "network-insights-path"); err != nil || x.err != nil {
 		return nil, cmp.Or(err, x.err)
 	}
 	if q, err = s.cfg.Reachability.CreateQuery(ctx, c.Account(), *q, c.Token()); err != nil {
@@ -115,7 +115,7 @@ func (s *Server) startNetworkInsightsAnalysis(
 	x := s.insights(c)
 	a := &reachability.Analysis{Query: *in.NetworkInsightsPathId,
 		Through: x.decodeARNs("FilterInArn", in.FilterInArns), Avoiding: x.decodeARNs("FilterOutArn", in.FilterOutArns)}
-	if a.Tags, err = tagsFor(in.TagSpecifications, "network-insights-analysis"); err != nil || x.err != nil {
+	if a.Tags, err = newTags(ctx, in.TagSpecifications, "network-insights-analysis"); err != nil || x.err != nil {
 		return nil, cmp.Or(err, x.err)
 	}
 	if a, err = s.cfg.Reachability.Analyze(ctx, c.Account(), *a, c.Token()); err != nil {

@@ -147,7 +147,7 @@ func (s *Server) createNetworkInterface(
 	if t := opt.Value(in.InterfaceType); t != "" && t != "interface" {
 		return nil, queryerr.Unsupported("Network interfaces of type '%s' are not supported.", errs.Clip(t))
 	}
-	tagged, err := tagsFor(in.TagSpecifications, "network-interface")
+	tagged, err := newTags(ctx, in.TagSpecifications, "network-interface")
 	if err != nil {
 		return nil, err
 	}

@@ -68,7 +68,7 @@ func (s *Server) createPlacementGroup(
 	case g.Strategy == "spread":
 		g.Level = cmp.Or(opt.Value(in.SpreadLevel), "rack")
 	}
-	tagged, err := tagsFor(in.TagSpecifications, "placement-group")
+	tagged, err := newTags(ctx, in.TagSpecifications, "placement-group")
 	if err != nil {
 		return nil, err
 	}

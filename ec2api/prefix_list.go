@@ -45,7 +45,7 @@ func (s *Server) createManagedPrefixList(
 	if f := *in.AddressFamily; f != "IPv4" && f != "IPv6" {
 		return nil, queryerr.Value("addressFamily", f)
 	}
-	tagged, err := tagsFor(in.TagSpecifications, "prefix-list")
+	tagged, err := newTags(ctx, in.TagSpecifications, "prefix-list")
 	if err != nil {
 		return nil, err
 	}

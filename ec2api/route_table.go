@@ -150,7 +150,7 @@ func requestedRoute(c *Call) (spec network.RouteSpec, err error) {
 func (s *Server) createRouteTable(
 	ctx context.Context, c *Call, in *model.CreateRouteTableRequest,
 ) (*model.CreateRouteTableResult, error) {
-	tagged, err := tagsFor(in.TagSpecifications, "route-table")
+	tagged, err := newTags(ctx, in.TagSpecifications, "route-table")
 	if err != nil {
 		return nil, err
 	}

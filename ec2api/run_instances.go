@@ -7,6 +7,8 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
+	"github.com/aureole-cloud/aureole/core/resource/preset"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
@@ -15,6 +17,7 @@ import (
 func (s *Server) runInstances(ctx context.Context, c *Call, _ *model.RunInstancesRequest) (*model.Reservation, error) {
 	res, err := s.cfg.Launch.Run(ctx, launch.Request{
 		Caller: s.caller(c), Parameters: c.params(), Token: c.Token(), Record: s.cfg.Fleets.RecordSpot,
+		SystemTags: tags.FromMap(preset.Of(ctx).Tags),
 	})
 	// A server without a hypervisor has no images, so a script that looks one up passes no valid id. Name the cause.
 	if strings.HasPrefix(string(errs.ReasonOf(err)), "InvalidAMIID.") && s.cfg.CheckHypervisor != nil {

@@ -234,7 +234,7 @@ func (p plainRule) specs(perms []model.IpPermission) ([]network.RuleSpec, error)
 func (s *Server) createSecurityGroup(
 	ctx context.Context, c *Call, in *model.CreateSecurityGroupRequest,
 ) (*model.CreateSecurityGroupResult, error) {
-	tagged, err := tagsFor(in.TagSpecifications, "security-group")
+	tagged, err := newTags(ctx, in.TagSpecifications, "security-group")
 	if err != nil {
 		return nil, err
 	}

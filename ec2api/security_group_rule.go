@@ -32,7 +32,7 @@ func (s *Server) authorizeRules(
 	if len(specs) == 0 {
 		return nil, queryerr.Missing("ipPermissions")
 	}
-	set, err := tagsFor(tagged, "security-group-rule")
+	set, err := newTags(ctx, tagged, "security-group-rule")
 	if err != nil {
 		return nil, err
 	}

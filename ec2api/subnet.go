@@ -63,7 +63,7 @@ func (s *Server) createSubnet(
 			return nil, err
 		}
 	}
-	tagged, err := tagsFor(in.TagSpecifications, "subnet")
+	tagged, err := newTags(ctx, in.TagSpecifications, "subnet")
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/base/ids"
 	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/resource/preset"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -148,6 +149,12 @@ func describeSet(id string, set tags.Set, after string, yield func(model.TagDesc
 // if there are tags for other types, except for those in also.
 func tagsFor(specs []model.TagSpecification, want string, also ...string) (tags.Set, error) {
 	return decodeTagSpecifications(specs).For(want, also...)
+}
+
+// newTags is like tagsFor, with the preset tags, for the resources that stacks can create.
+func newTags(ctx context.Context, specs []model.TagSpecification, want string, also ...string) (tags.Set, error) {
+	given, err := tagsFor(specs, want, also...)
+	return given.WithReserved(tags.FromMap(preset.Of(ctx).Tags)), err
 }
 
 func decodeTagSpecifications(specs []model.TagSpecification) tags.Specifications {

@@ -177,7 +177,7 @@ func (s *Server) createVolume(ctx context.Context, c *Call, in *model.CreateVolu
 	if err := ids.Require(ids.Snapshot, nonEmpty(opt.Value(in.SnapshotId))...); err != nil {
 		return nil, err
 	}
-	tagged, err := tagsFor(in.TagSpecifications, "volume")
+	tagged, err := newTags(ctx, in.TagSpecifications, "volume")
 	if err != nil {
 		return nil, err
 	}

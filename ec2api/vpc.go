@@ -88,7 +88,7 @@ func (s *Server) createVpc(ctx context.Context, c *Call, in *model.CreateVpcRequ
 	if err != nil {
 		return nil, err
 	}
-	tagged, err := tagsFor(in.TagSpecifications, "vpc")
+	tagged, err := newTags(ctx, in.TagSpecifications, "vpc")
 	if err != nil {
 		return nil, err
 	}

@@ -106,7 +106,7 @@ func (s *Server) createVpcEndpoint(
 	case kind != "Interface":
 		return nil, queryerr.New("InvalidParameter", "Endpoint type (%s) does not match available service types.", kind)
 	}
-	tagged, err := tagsFor(in.TagSpecifications, "vpc-endpoint")
+	tagged, err := newTags(ctx, in.TagSpecifications, "vpc-endpoint")
 	if err != nil {
 		return nil, err
 	}

@@ -74,7 +74,7 @@ func (s *Server) createVpcPeeringConnection(
 	if err := s.onlyThisRegion("PeerRegion", in.PeerRegion); err != nil {
 		return nil, err
 	}
-	tagged, err := tagsFor(in.TagSpecifications, "vpc-peering-connection")
+	tagged, err := newTags(ctx, in.TagSpecifications, "vpc-peering-connection")
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package s3api
 import (
 	"cmp"
 	"crypto/tls"
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -38,7 +39,7 @@ func (f conditionKeys) Conditions() map[string][]string {
 		set("aws:sourcevpce", guest.Endpoint)
 		set("aws:sourcevpc", guest.VPC)
 		set("aws:vpcsourceip", guest.Private.String())
-	} else {
+	} else if r.caller == nil {
 		set("aws:sourceip", r.origin.IP().String())
 	}
 	set("aws:securetransport", strconv.FormatBool(r.origin.Secure))
@@ -69,6 +70,9 @@ func (f conditionKeys) Conditions() map[string][]string {
 	if until := c["s3:object-lock-retain-until-date"]; until != nil {
 		t, _ := lockTime(until[0])
 		set("s3:object-lock-remaining-retention-days", strconv.FormatInt(int64(t.Sub(r.start)/(24*time.Hour)), 10))
+	}
+	if r.caller != nil {
+		maps.Copy(c, r.caller.ConditionKeys(r.srv.cfg.Region))
 	}
 	r.signatureConditionKeys(c)
 	return c

@@ -59,6 +59,7 @@ var opUnknown = operation{name: "Unknown"}
 type routes struct {
 	plain map[routeKey][]*operation
 	subs  map[subKey][]*operation
+	named map[string]*operation
 	known map[string]bool // all sub-resources of the table
 }
 
@@ -80,9 +81,11 @@ func newRoutes(ops []operation) routes {
 		}
 		return append(list, op)
 	}
+	t.named = make(map[string]*operation, len(ops))
 	table := rightsTable()
 	for i := range ops {
 		op := &ops[i]
+		t.named[op.name] = op
 		var listed bool
 		if op.rights, listed = table[op.name]; !listed {
 			op.handler = nil // an operation is not served before its rights are known

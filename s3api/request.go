@@ -9,6 +9,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/core/base/sigv4"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
@@ -43,6 +44,7 @@ type request struct {
 	toDelete []s3xml.DeleteObject
 
 	who      iam.Principal
+	caller   *awshttp.Caller // nil unless the request comes by Invoke
 	owners   iam.Owners
 	work     iam.Budget
 	auth     sigv4.Auth

@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/preset"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/services/lifecycle"
 )
@@ -86,7 +87,7 @@ func (s *service) createLifecyclePolicy(
 	ctx context.Context, r *awsjson.Request, in *model.CreateLifecyclePolicyRequest,
 ) (*model.CreateLifecyclePolicyResponse, error) {
 	p := &lifecycle.Policy{Description: *in.Description, Role: *in.ExecutionRoleArn, Enabled: in.State == enabled,
-		Created: r.Start, Modified: r.Start, Tags: map[string]string{}}
+		Created: r.Start, Modified: r.Start, Tags: map[string]string{}, ID: preset.Of(ctx).ID}
 	if err := s.checkPolicy(ctx, r, p); err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ func createLoadBalancer(c *call, in *model.CreateAccessPointInput, out *model.Cr
 	if err := c.SetSecurityGroups(b, in.SecurityGroups); err != nil {
 		return err
 	}
-	if err := b.Tags.Add(c.RequestTags()); err != nil {
+	if err := c.TagNew(&b.Tags); err != nil {
 		return err
 	}
 	if err := addListeners(c, b, in.Listeners); err != nil {

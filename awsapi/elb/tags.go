@@ -28,7 +28,7 @@ func removeTags(c *call, in *model.RemoveTagsInput, _ *model.RemoveTagsOutput) e
 	all, err := elbserver.Try(in.LoadBalancerNames, c.Classic)
 	for _, r := range all {
 		for _, t := range in.Tags {
-			delete(*r.Tags(), opt.Value(t.Key))
+			tags.Remove(*r.Tags(), opt.Value(t.Key))
 		}
 	}
 	return err

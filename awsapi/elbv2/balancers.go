@@ -27,7 +27,7 @@ func createLoadBalancer(c *call, in *model.CreateLoadBalancerInput, out *model.C
 	if err := c.SetSecurityGroups(b, in.SecurityGroups); err != nil {
 		return err
 	}
-	if err := b.Tags.Add(c.RequestTags()); err != nil {
+	if err := c.TagNew(&b.Tags); err != nil {
 		return err
 	}
 	b, err = c.CreateBalancer(b)

@@ -43,7 +43,7 @@ func createTargetGroup(c *call, in *model.CreateTargetGroupInput, out *model.Cre
 	if interval := in.HealthCheckIntervalSeconds; interval != nil && *interval <= g.Check.TimeoutSeconds {
 		g.Check.TimeoutSeconds = *interval - 1
 	}
-	if err := g.Tags.Add(c.RequestTags()); err != nil {
+	if err := c.TagNew(&g.Tags); err != nil {
 		return err
 	}
 	if err := applyHealthCheck(g, &model.ModifyTargetGroupInput{

@@ -18,7 +18,7 @@ func createListener(c *call, in *model.CreateListenerInput, out *model.CreateLis
 		return balancer.Invalid("A listener protocol, a port and a default action must be specified")
 	}
 	r, l := c.Resource, balancer.NewListener()
-	if err := l.Tags.Add(c.RequestTags()); err != nil {
+	if err := c.TagNew(&l.Tags); err != nil {
 		return err
 	}
 	if err := applyListener(c, l, &model.ModifyListenerInput{

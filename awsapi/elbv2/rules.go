@@ -25,7 +25,7 @@ func createRule(c *call, in *model.CreateRuleInput, out *model.CreateRuleOutput)
 	if err := applyActions(c, r.Rule, in.Actions); err != nil {
 		return err
 	}
-	if err := r.Rule.Tags.Add(c.RequestTags()); err != nil {
+	if err := c.TagNew(&r.Rule.Tags); err != nil {
 		return err
 	}
 	r.Listener.Rules = append(r.Listener.Rules, r.Rule)

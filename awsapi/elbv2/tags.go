@@ -26,7 +26,7 @@ func removeTags(c *call, in *model.RemoveTagsInput, _ *model.RemoveTagsOutput) e
 	all, err := findAll(c, "", in.ResourceArns)
 	for _, r := range all {
 		for _, key := range in.TagKeys {
-			delete(*r.Tags(), key)
+			tags.Remove(*r.Tags(), key)
 		}
 	}
 	return err

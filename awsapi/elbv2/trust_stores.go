@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/aureole-cloud/aureole/awsapi/elbv2/model"
 	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
@@ -55,7 +56,7 @@ func createTrustStore(c *call, in *model.CreateTrustStoreInput, out *model.Creat
 	if c.Resource.TrustStore, err = c.CreateTrustStore(*in.Name); err != nil {
 		return err
 	}
-	if err := c.Resource.Tags().Add(c.RequestTags()); err != nil {
+	if err := c.TagNew(c.Resource.Tags()); err != nil {
 		return err
 	}
 	out.TrustStores, err = readBundle(c, in.CaCertificatesBundleS3Bucket, in.CaCertificatesBundleS3Key,
@@ -153,6 +154,9 @@ func addTrustStoreRevocations(
 		}
 		if err := s.AddRevocations(text); err != nil {
 			return err
+		}
+		if id, err := strconv.ParseInt(c.Preset.ID, 10, 64); err == nil {
+			s.Revocations[len(s.Revocations)-1].ID = id
 		}
 		added := s.Revocations[len(s.Revocations)-1]
 		out.TrustStoreRevocations = append(out.TrustStoreRevocations, encodeRevocations(c, added))

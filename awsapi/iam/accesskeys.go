@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/preset"
 )
 
 // createAccessKeyRequest has two parameters more than AWS's, by which the operator imports keys that clients already
@@ -29,7 +30,8 @@ func (s *server) createAccessKey(
 	if cmp.Or(in.id, in.secret) != nil && !c.Operator {
 		return nil, invalidInput("Only the operator can choose an access key.")
 	}
-	k, err := s.iam.CreateAccessKey(ctx, c.Account(), c.on.Name, val(in.id), iam.NewSecret(val(in.secret)))
+	id, secret := cmp.Or(val(in.id), preset.Of(ctx).ID), cmp.Or(val(in.secret), preset.Of(ctx).Secret)
+	k, err := s.iam.CreateAccessKey(ctx, c.Account(), c.on.Name, id, iam.NewSecret(secret))
 	return &model.CreateAccessKeyResponse{AccessKey: &model.AccessKey{
 		UserName: &k.UserName, AccessKeyId: &k.ID, Status: encodeStatus(k.Off), SecretAccessKey: new(k.Secret.Reveal()),
 		CreateDate: &k.Created,

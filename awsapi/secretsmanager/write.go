@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/resource/preset"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/services/secret"
 )
@@ -42,7 +43,7 @@ func (s *service) createSecret(
 	case c.Exists():
 		return nil, secret.Refuse(secret.Exists, "The operation failed because the secret %s already exists.", c.Name)
 	}
-	c.Suffix = secret.NewSuffix()
+	c.Suffix, c.Tags = secret.NewSuffix(), preset.Of(ctx).Tags
 	out.ARN = new(s.secrets.ARN(c.Secret))
 	if err := s.change(ctx, c, in.Description, in.KmsKeyId, v); err != nil {
 		return nil, err

@@ -127,7 +127,7 @@ func tagResource(_ context.Context, c *call, in *model.TagResourceRequest) (*mod
 
 func untagResource(_ context.Context, c *call, in *model.UntagResourceRequest) (*model.UntagResourceResponse, error) {
 	for _, key := range in.TagKeys {
-		delete(c.t.Tags, key)
+		tags.Remove(c.t.Tags, key)
 	}
 	return &model.UntagResourceResponse{}, c.t.Save(c.tx)
 }

@@ -82,11 +82,11 @@ func (g *generator) files(here string) (map[string]string, error) {
 			return nil, err
 		}
 		types, err := g.jsonTypes(overrides)
-		return map[string]string{"types": types, "service": g.jsonService()}, err
+		return map[string]string{"types": types, "service": g.jsonService(), "inputs": g.inputs()}, err
 	}
 	files := map[string]string{
 		"requests": g.requests(), "results": g.results(), "decode": g.decoders(), "encode": g.encoders(),
-		"enums": g.enums(), "actions": g.actions(),
+		"enums": g.enums(), "actions": g.actions(), "inputs": g.inputs(),
 	}
 	if g.isEC2() {
 		files["common"], files["queries"] = g.common(), g.queries()

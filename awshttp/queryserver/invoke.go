@@ -52,5 +52,8 @@ func (r *exchange) invoke(ctx context.Context, parse func() (*query.Form, error)
 	}()
 	document, failure := r.render(nil, out, err)
 	r.observe(fasthttp.MethodPost, document, len(document), failure)
+	if lazy, ok := out.(interface{ Model() Result }); ok && err == nil && !r.Operator {
+		out = lazy.Model()
+	}
 	return out, document, failure
 }

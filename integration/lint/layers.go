@@ -19,6 +19,8 @@ var layers = map[string][]string{
 	"s3api":  {"s3api/...", "awshttp/...", "core/..."},
 	"ec2api": {"ec2api/...", "awshttp/...", "core/..."},
 	"awsapi": {"awsapi/...", "awshttp/...", "core/..."},
+	// Resource types are clients of all services.
+	"awsapi/cloudformation/provider": {"awsapi/...", "awshttp/...", "core/...", "ec2api/model"},
 	// Shared by the front ends: the HTTP server, signatures, and the Query protocol.
 	"awshttp": {"awshttp/...", "core/base/...", "core/resource/...", "core/identity/iam"},
 

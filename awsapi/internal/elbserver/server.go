@@ -15,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/preset"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
@@ -38,6 +39,7 @@ type Call struct {
 	// Resource is what the parameter LoadBalancerArn, ListenerArn, RuleArn, TargetGroupArn or LoadBalancerName names.
 	// It is the zero value if the request has none of them, and for CreateLoadBalancer.
 	Resource balancer.Resource
+	Preset   preset.Values
 	// AfterCommit, if the action sets it, completes the result.
 	AfterCommit func()
 	// ReadFile is [balancer.Service.ReadFile] for the caller.
@@ -61,7 +63,7 @@ func New(cfg awshttp.Config, balancers *balancer.Service, api API) (*queryserver
 		if err := r.Translate(dropEmpty); err != nil {
 			return nil, err
 		}
-		return queryserver.ResultOf(action(ctx, &Call{Request: r, balancers: balancers}))
+		return queryserver.ResultOf(action(ctx, &Call{Request: r, Preset: preset.Of(ctx), balancers: balancers}))
 	}
 	return queryserver.New(cfg, queryserver.Service{
 		Name: "ElasticLoadBalancing", Version: api.Version, Paths: api.Paths, Actions: api.Names, Run: run,
@@ -126,4 +128,10 @@ func (c *Call) Within(ctx context.Context, attempt func() error) error {
 		c.AfterCommit()
 	}
 	return err
+}
+
+// TagNew gives a new resource its preset tags and those of the request.
+func (c *Call) TagNew(t *balancer.Tags) error {
+	*t = c.Preset.Tags
+	return t.Add(c.RequestTags())
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/preset"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -168,7 +169,7 @@ func (s *Service) CreateKey(ctx context.Context, n NewKey) (Key, error) {
 	if err != nil {
 		return Key{}, err
 	}
-	k, err := s.create(ctx, newID(), rec, n.Alias, material)
+	k, err := s.create(ctx, cmp.Or(preset.Of(ctx).ID, newID()), rec, n.Alias, material)
 	if errors.Is(err, kv.ErrConditionFailed) {
 		return Key{}, errs.New(errs.Exists, AlreadyExists, "An alias with the name %s already exists", n.Alias)
 	}

@@ -33,7 +33,7 @@ func (r *Rules) Add(have map[string]string, given []Tag) (map[string]string, err
 		if _, twice := all[t.Key]; twice {
 			return have, r.Duplicate.of(t.Key)
 		}
-		if t.isReserved() {
+		if IsReserved(t.Key) {
 			return have, r.Reserved.of(t.Key)
 		}
 		all[t.Key] = t.Value
@@ -43,10 +43,17 @@ func (r *Rules) Add(have map[string]string, given []Tag) (map[string]string, err
 			all[key] = value
 		}
 	}
-	if len(all) > MaxTags {
+	if FromMap(all).checkCount() != nil {
 		return have, r.TooMany.of("")
 	}
 	return all, nil
+}
+
+// Remove removes a tag from a map, unless its key is reserved.
+func Remove(have map[string]string, key string) {
+	if !IsReserved(key) {
+		delete(have, key)
+	}
 }
 
 // FromMap returns the tags in a map.

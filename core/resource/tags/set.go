@@ -59,7 +59,7 @@ func check(t Tag) error {
 	case utf8.RuneCountInString(t.Value) > MaxValueLen:
 		return errs.New(errs.Invalid, InvalidParameterValue, "Tag value exceeds the maximum length of %d characters",
 			MaxValueLen)
-	case t.isReserved():
+	case IsReserved(t.Key):
 		return errs.New(errs.Invalid, InvalidParameterValue,
 			"Tag keys starting with 'aws:' are reserved for internal use")
 	case !utf8.ValidString(t.Key), !utf8.ValidString(t.Value):
@@ -68,7 +68,8 @@ func check(t Tag) error {
 	return nil
 }
 
-func (t Tag) isReserved() bool { return len(t.Key) >= 4 && strings.EqualFold(t.Key[:4], "aws:") }
+// IsReserved reports whether only the server can give and remove the tags with a key.
+func IsReserved(key string) bool { return len(key) >= 4 && strings.EqualFold(key[:4], "aws:") }
 
 // WithReserved returns s with tags that the server gives, whose keys begin with aws:. They do not count against MaxTags
 // and cannot be removed. It may change s.
@@ -80,7 +81,7 @@ func (s Set) WithReserved(list []Tag) Set {
 }
 
 func (s Set) reserved() Set {
-	return slices.DeleteFunc(slices.Clone(s), func(t Tag) bool { return !t.isReserved() })
+	return slices.DeleteFunc(slices.Clone(s), func(t Tag) bool { return !IsReserved(t.Key) })
 }
 
 // Get returns the value of a key.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -48,11 +49,14 @@ func (s *BucketService) setBucketTags(
 	if err != nil {
 		return err
 	}
+	// The tags of a stack stay. A client may send them back as it has read them.
+	system := slices.DeleteFunc(slices.Clone(b.Tags), func(t tagging.Tag) bool { return !isSystemTag(t) })
+	tags = slices.DeleteFunc(slices.Clone(tags), func(t tagging.Tag) bool { return slices.Contains(system, t) })
 	if err := checkTags(s.dialect, tags, tagging.MaxOfBucket); err != nil {
 		return err
 	}
 	return s.catalog.changeBucketRecord(ctx, b, func(rec *rows.Bucket, batch *kv.Batch) error {
-		rec.Tags = tagging.Pairs(tags)
+		rec.Tags = tagging.Pairs(slices.Concat(tags, system))
 		return s.withoutABAC(ctx, b, removal, batch)
 	})
 }
@@ -92,7 +96,7 @@ func (s *BucketService) TagResource(ctx context.Context, who iam.Principal, buck
 				now[i] = t
 			}
 		}
-		return now, checkTags(s.dialect, now, tagging.MaxOfBucket)
+		return now, checkTags(s.dialect, slices.DeleteFunc(slices.Clone(now), isSystemTag), tagging.MaxOfBucket)
 	})
 	return failed("object.TagResource", bucket, err)
 }
@@ -101,7 +105,9 @@ func (s *BucketService) TagResource(ctx context.Context, who iam.Principal, buck
 func (s *BucketService) UntagResource(ctx context.Context, who iam.Principal, bucket string, names []string) error {
 	q := accessRequest{action: actUntagResource, context: tagContext(nil, names)}
 	err := s.updateBucketTags(ctx, &who, bucket, q, func(now []tagging.Tag) ([]tagging.Tag, error) {
-		return slices.DeleteFunc(now, func(t tagging.Tag) bool { return slices.Contains(names, t.Key) }), nil
+		return slices.DeleteFunc(now, func(t tagging.Tag) bool {
+			return slices.Contains(names, t.Key) && !isSystemTag(t)
+		}), nil
 	})
 	return failed("object.UntagResource", bucket, err)
 }
@@ -133,3 +139,5 @@ func tagContext(tags []tagging.Tag, names []string) map[string][]string {
 	c["aws:tagkeys"] = names
 	return c
 }
+
+func isSystemTag(t tagging.Tag) bool { return tags.IsReserved(t.Key) }

@@ -12,6 +12,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/compat"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/preset"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/s3/object/bloblease"
 	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
@@ -65,6 +68,9 @@ func (s *BucketService) createBucket(ctx context.Context, who *iam.Principal, in
 	}
 	if err := checkTags(s.dialect, in.Tags, tagging.MaxOfBucket); err != nil {
 		return Bucket{}, err
+	}
+	for _, t := range tags.FromMap(preset.Of(ctx).Tags) {
+		in.Tags = append(slices.Clip(in.Tags), tagging.Tag(t))
 	}
 	rec := rows.Bucket{
 		Region: in.Region, Account: who.AccountID, CanonicalID: who.CanonicalID, DisplayName: who.DisplayName,
@@ -317,6 +323,7 @@ func (s *BucketService) nameBucket(
 	var b kv.Batch
 	b.IfAbsent(rows.NameKey(name))
 	b.IfRevision(rows.IntentKey(name), intent)
+	controlstore.AddCondition(ctx, &b)
 	b.IfCounterAtMost(rows.AccountCountKey(rec.Account), int64(s.maxBuckets))
 	b.Put(rows.NameKey(name), data)
 	b.Put(rows.AccountKey(rec.Account, name), data)

@@ -11,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/preset"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
@@ -67,7 +68,7 @@ func (s *Service) Get(ctx context.Context, account, name string) (a *Alarm, err 
 // Put creates an alarm or replaces its definition. As at AWS, an alarm that exists keeps its state and its tags.
 func (s *Service) Put(ctx context.Context, tx table.Tx, by iam.Author, d Definition, given []tags.Tag) (err error) {
 	a := &Alarm{Definition: d, Account: tx.Account}
-	if a.Tags, err = tagRules.Add(nil, given); err != nil {
+	if a.Tags, err = tagRules.Add(preset.Of(ctx).Tags, given); err != nil {
 		return err
 	}
 	if err := d.check(); err != nil {
@@ -148,7 +149,7 @@ func (a *Alarm) Tag(tx table.Tx, set []tags.Tag, remove []string) (err error) {
 		return err
 	}
 	for _, key := range remove {
-		delete(a.Tags, key)
+		tags.Remove(a.Tags, key)
 	}
 	return alarms.Put(tx, a.Name, a)
 }

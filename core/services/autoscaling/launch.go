@@ -74,12 +74,18 @@ func (s *Service) request(
 	p["MinCount"], p["MaxCount"] = "1", "1"
 	p.Put("CapacityReservationSpecification", src.reservation)
 	maps.DeleteFunc(p, func(_, value string) bool { return value == "" })
+	system := []tags.Tag{{Key: groupTag, Value: g.Name}}
+	for _, t := range g.Tags {
+		if t.isReserved() {
+			system = append(system, t.Tag)
+		}
+	}
 	for n, t := range propagated(g.Tags) {
 		p["TagSpecification.1.ResourceType"] = "instance"
 		p.Put("TagSpecification.1.Tag."+strconv.Itoa(n+1), launch.Parameters{"Key": t.Key, "Value": t.Value})
 	}
 	return launch.Request{Caller: caller, Parameters: p, Owner: membership.Owner(g.Name), Record: s.recordSpot,
-		SystemTags: []tags.Tag{{Key: groupTag, Value: g.Name}}, Market: src.market}, nil
+		SystemTags: system, Market: src.market}, nil
 }
 
 func (s *Service) recordSpot(tx *records.Tx, l *launch.Launch, made []*records.Instance) error {

@@ -20,6 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/preset"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/services/alarm"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling/membership"
@@ -161,6 +162,9 @@ func (s *Service) create(ctx context.Context, tx *records.Tx, caller ec2policy.C
 		if err := s.putConfiguration(ctx, tx, caller, *e.draft); err != nil {
 			return err
 		}
+	}
+	for _, t := range tags.FromMap(preset.Of(ctx).Tags) {
+		e.Tags = append(e.Tags, Tag{Tag: t, Propagate: true})
 	}
 	if err := e.putTags(c.Tags); err != nil {
 		return err
@@ -405,7 +409,7 @@ func (s *Service) Untag(ctx context.Context, caller ec2policy.Caller, given map[
 	return s.changeTags(ctx, caller, given, func(e *edit) error {
 		for _, t := range given[e.Ref] {
 			e.Tags = slices.DeleteFunc(e.Tags, func(have Tag) bool {
-				return have.Key == t.Key && (t.Value == "" || t.Value == have.Value)
+				return have.Key == t.Key && (t.Value == "" || t.Value == have.Value) && !have.isReserved()
 			})
 		}
 		return nil
@@ -445,12 +449,14 @@ func (e *edit) putTags(list []Tag) error {
 		}
 		e.Tags = put(e.Tags, t)
 	}
-	return checkCount("tags", len(e.Tags), tags.MaxTags)
+	return checkCount("tags", len(slices.DeleteFunc(slices.Clone(e.Tags), Tag.isReserved)), tags.MaxTags)
 }
+
+func (t Tag) isReserved() bool { return tags.IsReserved(t.Key) }
 
 func propagated(all []Tag) (list []tags.Tag) {
 	for _, t := range all {
-		if t.Propagate {
+		if t.Propagate && !t.isReserved() {
 			list = append(list, t.Tag)
 		}
 	}

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"time"
@@ -163,7 +164,7 @@ func (p *Plan) defaultName() string {
 
 // Create gives a policy its id, and stores it.
 func Create(tx table.Tx, p *Policy) error {
-	p.ID = ids.New(policyKind)
+	p.ID = cmp.Or(p.ID, ids.New(policyKind))
 	if p.Default {
 		if other, err := defaults.Load(tx, p.defaultName()); err != nil {
 			return err

@@ -138,7 +138,7 @@ func (p *Parameter) Tag(tx table.Tx, set []tags.Tag, remove []string) (err error
 		return err
 	}
 	for _, key := range remove {
-		delete(p.Tags, key)
+		tags.Remove(p.Tags, key)
 	}
 	return parameters.Put(tx, Path(p.Name), p)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
+	"github.com/aureole-cloud/aureole/core/resource/preset"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
@@ -67,7 +68,7 @@ func (s *Service) Put(
 		return nil, err
 	}
 	if p == nil {
-		p = &Parameter{Name: c.Name, Oldest: 1}
+		p = &Parameter{Name: c.Name, Oldest: 1, Tags: preset.Of(ctx).Tags}
 	}
 	if p.Tags, err = tagRules.Add(p.Tags, c.Tags); err != nil {
 		return nil, err

@@ -172,7 +172,7 @@ func (s *Secret) Tag(tx table.Tx, set []tags.Tag, remove []string) (err error) {
 		}
 	}
 	for _, key := range remove {
-		delete(s.Tags, key)
+		tags.Remove(s.Tags, key)
 	}
 	return s.Save(tx)
 }

@@ -120,6 +120,12 @@ func driftOf(ctx context.Context, kind *Type, r *Request) *Drift {
 	return d
 }
 
+// Covers reports whether an actual value has no drift from an expected one.
+func Covers(expected, actual any) bool {
+	c := comparison{steps: 1 << 20}
+	return c.covers("", expected, actual, false) && c.steps >= 0
+}
+
 type comparison struct {
 	found []Difference
 	steps int // that are left

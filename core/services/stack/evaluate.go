@@ -62,6 +62,7 @@ func (f *finder) lookup(ctx context.Context, who iam.Principal, function string,
 type evaluator struct {
 	*template.Scope
 	find    *finder
+	stack   *Stack
 	version *Version
 	spent   map[string]int // bytes of each evaluated declaration
 	total   int
@@ -85,7 +86,7 @@ func (s *Service) newEvaluator(st *Stack, v *Version) *evaluator {
 		values[name] = v.parsed.Parameter(name).Value(cmp.Or(a.Resolved, a.Value))
 	}
 	e := &evaluator{Scope: template.NewScope(v.parsed, values), find: s.newFinder(), version: v,
-		spent: map[string]int{}}
+		stack: st, spent: map[string]int{}}
 	e.reset()
 	e.Secret = func(name string) bool { return v.Parameters[name].NoEcho }
 	e.Used = func(name, attribute string) {
@@ -106,15 +107,25 @@ func (e *evaluator) connect(ctx context.Context, who iam.Principal, physical fun
 		}
 		return e.find.lookup(ctx, who, function, args...)
 	}
+	live := map[string]template.Object{}
 	e.Attribute = func(name, attribute string) (any, error) {
 		p := physical(use{name, attribute})
 		if p == nil {
 			return template.Unknown, nil
 		}
+		if kind := e.typeOf(name); slices.Contains(kind.Live, attribute) && live[name] == nil {
+			r := newRequest(who, e.stack, &Resource{LogicalID: name, Type: e.TypeOf(name)}, &Physical{State: p.State})
+			if _, err := kind.Read(ctx, r); transient(err) { // after other errors, the stored value counts
+				return nil, err
+			}
+			live[name] = r.Attributes
+		}
 		secret := slices.Contains(p.Confidential, attribute)
 		switch e.secret = e.secret || secret; {
 		case secret && e.Mask:
 			return template.Hidden, nil
+		case live[name][attribute] != nil:
+			return live[name][attribute], nil
 		case p.Attributes[attribute] != nil:
 			return p.Attributes[attribute], nil
 		case attribute == "":

@@ -75,6 +75,7 @@ type Type struct {
 
 	NameProperty string   // gives the resource a custom name
 	Volatile     []string // attributes that an update in place may change; "" is the Ref, and "*" stands for all
+	Live         []string // attributes that other resources change, and that Fn::GetAtt therefore gets by Read
 	Tagged       bool     // gets the tags of the stack
 	DeleteFirst  bool     // a replacement deletes the old resource before it creates the new one
 	AlwaysUpdate bool     // every update of the stack calls Apply

@@ -37,6 +37,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/preset"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
@@ -157,6 +158,7 @@ func (s *Service) Create(
 ) error {
 	t := &Topic{Ref: queue.Ref{Account: tx.Account, Name: name}, Spool: spool.NewID(spool.Topics, tx.Account)}
 	t.Settings, t.Policy.Text = map[string]string{}, s.defaultPolicy(t)
+	t.Tags = preset.Of(ctx).Tags
 	different := Invalid("Attributes Reason: Topic already exists with different attributes")
 	switch fifo := strings.EqualFold(attributes["FifoTopic"], "true"); {
 	case old != nil && t.FIFO() && !fifo:

@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/ids"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/preset"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -42,7 +43,7 @@ func (s *Service) Time() kv.Time { return s.store.Time() }
 
 // CreateRule stores a rule and sets its ID.
 func (s *Service) CreateRule(ctx context.Context, account string, r *records.Rule) error {
-	r.ID = rand.Text()[:ruleIDLen]
+	r.ID = cmp.Or(preset.Of(ctx).ID, rand.Text()[:ruleIDLen])
 	return s.store.Update(ctx, "compute.CreateRule", func(v kv.View, b *kv.Batch) error {
 		all, err := records.ListRules(v, account)
 		if len(all) >= maxRules {

@@ -1,0 +1,28 @@
+// Package preset carries what a stack decides about a new resource, and what no request can ask for. A service applies
+// the values in the commit that creates the resource, so a stack that has lost the response can find the resource. The
+// values need no permission, and policies do not see them in the request.
+package preset
+
+import (
+	"context"
+	"maps"
+)
+
+// Values are the presets of one call.
+type Values struct {
+	Tags map[string]string // with reserved keys
+	// ID replaces a random id, for resources that have neither names nor reserved tags. Secret is that of an access key.
+	ID, Secret string
+}
+
+type key struct{}
+
+// With returns the context for a call that creates a resource.
+func With(ctx context.Context, v Values) context.Context { return context.WithValue(ctx, key{}, v) }
+
+// Of returns a copy of the presets. They are zero for the request of a client.
+func Of(ctx context.Context) Values {
+	v, _ := ctx.Value(key{}).(Values)
+	v.Tags = maps.Clone(v.Tags)
+	return v
+}
