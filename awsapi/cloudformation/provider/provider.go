@@ -1,12 +1,12 @@
-// Package provider has the resource types of CloudFormation. They are clients of the server's own API: each call is
-// checked, authorized and audited as if the stack's caller or role had sent it. The package knows neither how a service
-// stores its resources nor how stacks are stored.
 package provider
 
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"strings"
+	"sync"
 
 	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awshttp"
@@ -14,25 +14,55 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/services/stack"
-	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
 // Provider implements stack.Cloud.
 type Provider struct {
 	env    awsapi.Environment
 	stacks *stack.Service // for signals
+
+	// These are made at their first use.
+	models func() map[string]*model
+	types  func() map[string]*stack.Type
 }
 
 // New returns a Provider.
-func New(env awsapi.Environment, stacks *stack.Service) *Provider { return &Provider{env, stacks} }
+func New(env awsapi.Environment, stacks *stack.Service) *Provider {
+	p := &Provider{env: env, stacks: stacks, models: sync.OnceValue(models)}
+	p.types = sync.OnceValue(p.allTypes)
+	return p
+}
+
+// declarations returns the types that have a schema.
+func (p *Provider) declarations() resources {
+	all, schemas := resources{}, readSchemas()
+	for _, some := range []resources{
+		vpcTypes(), gatewayTypes(), securityGroupTypes(), interfaceTypes(), instanceTypes(), fleetTypes(),
+		volumeTypes(), identityTypes(), policyTypes(), scalingTypes(), balancerTypes(), classicTypes(), bucketTypes(),
+		messagingTypes(), secretTypes(), zoneTypes(), monitoringTypes(),
+	} {
+		maps.Copy(all, some)
+	}
+	for name, r := range all {
+		r.bind(schemas[name], p.models())
+	}
+	return all
+}
+
+func (p *Provider) allTypes() map[string]*stack.Type {
+	name := func(_ context.Context, r *stack.Request) error {
+		r.ID = generatedName(r, 128)
+		return nil
+	}
+	all := map[string]*stack.Type{"AWS::CDK::Metadata": {Create: name}} // at AWS, only statistics read it
+	for name, r := range p.declarations() {
+		all[name] = p.typeOf(r)
+	}
+	return all
+}
 
 // Type implements stack.Cloud.
-func (p *Provider) Type(name string) *stack.Type { return nil }
-
-// Lookup implements stack.Cloud.
-func (p *Provider) Lookup(ctx context.Context, who iam.Principal, function string, args ...string) (any, error) {
-	return nil, template.Invalid("%s is not supported.", function)
-}
+func (p *Provider) Type(name string) *stack.Type { return p.types()[name] }
 
 // Publish implements stack.Cloud.
 func (p *Provider) Publish(ctx context.Context, who iam.Principal, topic, subject, message string) error {
@@ -53,11 +83,22 @@ func (p *Provider) Invoke(ctx context.Context, r *stack.Request, service, action
 	if !failed {
 		return out, err
 	}
-	kind := errs.Invalid
-	if f.Status >= 500 && !strings.HasPrefix(f.Code, "Insufficient") || strings.HasPrefix(f.Code, "Throttling") ||
-		strings.HasPrefix(f.Code, "ConcurrentModification") {
-		kind = errs.Unavailable
-	}
 	message, _, _ := strings.Cut(f.Message, " Encoded authorization")
-	return nil, errs.New(kind, errs.Reason(f.Code), "%s (%s: %s)", r.Redact(message), action, f.Code)
+	return nil, errs.New(kindOf(f), errs.Reason(f.Code), "%s (%s: %s)", r.Redact(message), action, f.Code)
+}
+
+func kindOf(f *awshttp.Failure) errs.Kind {
+	switch {
+	case containsAny(f.Code, "Insufficient,NotImplemented"):
+	case f.Status >= 500, containsAny(f.Code, "Throttling,RequestLimitExceeded,ConcurrentModification,OperationAborted"):
+		return errs.Unavailable
+	case containsAny(f.Code, "NotFound,NoSuch,DoesNotExist,NonExistent,.Unknown"):
+		return errs.NotFound
+	}
+	return errs.Invalid
+}
+
+// containsAny reports whether a text contains one of the words of a list.
+func containsAny(s, list string) bool {
+	return slices.ContainsFunc(words(list), func(word string) bool { return strings.Contains(s, word) })
 }

@@ -1,0 +1,106 @@
+package provider
+
+import (
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/services/stack"
+	"github.com/aureole-cloud/aureole/core/services/stack/template"
+)
+
+// attachment declares a type that is no resource of its own, but puts values in places of other resources, such as a
+// policy on several roles. What each place held before is committed first, so that a rollback can put it back.
+type attachment struct {
+	// places returns the values by their places. A place is an object, in JSON.
+	places func(*job) object
+	get    func(j *job, place object) any
+	put    func(j *job, place object, value any) // nil empties the place
+	// exclusive refuses a place that is not empty.
+	exclusive bool
+}
+
+// maxFormerBytes limits what an attachment keeps for a rollback.
+const maxFormerBytes = 256 << 10
+
+func (a attachment) resource(service, properties string) *resource {
+	return &resource{
+		service: service, id: "{token}", handled: properties, apply: a.apply,
+		deleting: func(j *job) { a.release(j, nil) },
+		adjust:   func(t *stack.Type) { t.Volatile, t.DeleteFirst = []string{"", "Id"}, a.exclusive },
+	}
+}
+
+func (a attachment) apply(j *job) {
+	wanted, noted, size := a.places(j), false, len(text(j.Memo))
+	for _, place := range template.Names(wanted) {
+		if _, known := j.Memo[place]; known {
+			continue
+		}
+		var former string
+		j.try("NotFound", func() { former = text(a.get(j, copyOf(document(place)))) })
+		if size += len(place) + len(former); size > maxFormerBytes {
+			j.fail("The resource would replace more than %d bytes.", maxFormerBytes)
+		} else if former != "" && a.exclusive {
+			j.fail("%s already exists.", place)
+		}
+		if j.err == nil {
+			j.Memo[place], noted = former, true
+		}
+	}
+	if noted {
+		j.wait("the commit")
+	}
+	a.release(j, wanted)
+	for _, aliases := range []bool{false, true} { // an alias record needs its target
+		for _, place := range template.Names(wanted) {
+			if isSet(get(wanted[place], "AliasTarget")) == aliases {
+				a.put(j, copyOf(document(place)), wanted[place])
+			}
+		}
+	}
+	if j.err == nil { // by the same id, the cleanup knows that another logical resource has taken the places over
+		j.ID = j.Stack.Name + "-" + hash(template.Names(wanted))
+	}
+}
+
+// release gives up all places but some.
+func (a attachment) release(j *job, keep object) {
+	for _, name := range template.Names(j.Memo) {
+		if !strings.HasPrefix(name, "{") || keep[name] != nil {
+			continue
+		}
+		place, former := copyOf(document(name)), ""
+		if j.undoing() {
+			former = j.Memo[name]
+		}
+		j.try("NotFound", func() {
+			if text(a.get(j, place)) != former { // a put that was denied needs no undoing
+				a.put(j, place, either(former))
+			}
+		})
+		if j.err == nil {
+			delete(j.Memo, name)
+		}
+	}
+}
+
+// byCalls returns an attachment with a place for each item of a list. Its calls have that item as {item.Name}, and the
+// values of the texts parent and value as {item.Parent} and {item.Value}.
+func byCalls(items, parent, value, read, add, remove string) attachment {
+	return attachment{
+		places: func(j *job) object {
+			all := object{}
+			for _, item := range list(j.value(items)) {
+				all[text(compact(object{"Name": item, "Parent": j.value(parent)}))] = j.value(value)
+			}
+			return all
+		},
+		get: func(j *job, place object) any { return first(j.with(place, read)) },
+		put: func(j *job, place object, value any) {
+			if place["Value"] = value; value == nil {
+				j.with(place, remove)
+			} else {
+				j.with(place, add)
+			}
+		},
+	}
+}

@@ -1,0 +1,121 @@
+package provider
+
+import (
+	"slices"
+	"strings"
+)
+
+const classic = " LoadBalancerName={id} "
+
+func classicTypes() resources {
+	const (
+		modify     = "ModifyLoadBalancerAttributes" + classic + "LoadBalancerAttributes."
+		attributes = "DescribeLoadBalancerAttributes" + classic + "as="
+	)
+	return resources{"AWS::ElasticLoadBalancing::LoadBalancer": {
+		service: "elb", name: "LoadBalancerName", length: 32, id: "{LoadBalancerName}",
+		handled: "Listeners Policies AppCookieStickinessPolicy LBCookieStickinessPolicy",
+		derive:  deriveClassic, apply: applyPolicies,
+		create: calls{"CreateLoadBalancer *"},
+		update: calls{
+			"RemoveTags LoadBalancerNames={id} Tags={items.Key} removed=Tags key=Key",
+			"AddTags LoadBalancerNames={id} Tags={items} added=Tags",
+			"EnableAvailabilityZonesForLoadBalancer" + classic + "AvailabilityZones={items} added=AvailabilityZones",
+			"AttachLoadBalancerToSubnets" + classic + "Subnets={item} added=Subnets ignore=InvalidConfigurationRequest",
+			"DisableAvailabilityZonesForLoadBalancer" + classic + "AvailabilityZones={items} removed=AvailabilityZones",
+			"DetachLoadBalancerFromSubnets" + classic + "Subnets={items} removed=Subnets have={now.Subnets}",
+			// again, for a subnet whose zone was taken
+			"AttachLoadBalancerToSubnets" + classic + "Subnets={items} added=Subnets have={now.Subnets}",
+			"ec2:" + defaultGroup("{now.VPCId} unless={SecurityGroups}"),
+			"ApplySecurityGroupsToLoadBalancer" + classic + "SecurityGroups={result} SecurityGroups",
+			"DeleteLoadBalancerListeners" + classic + "LoadBalancerPorts={items.LoadBalancerPort} removed=Listeners " +
+				"have={now.ListenerDescriptions.Listener}",
+			"CreateLoadBalancerListeners" + classic + "Listeners={items} added=Listeners",
+			"ConfigureHealthCheck" + classic + `HealthCheck.Target=TCP:{now.ListenerDescriptions.Listener.InstancePort}
+				HealthCheck.Interval=30 HealthCheck.Timeout=5 HealthCheck.HealthyThreshold=10
+				HealthCheck.UnhealthyThreshold=2 HealthCheck`,
+			modify + "CrossZoneLoadBalancing={CrossZone|false}",
+			modify + "ConnectionSettings={ConnectionSettings|60}",
+			modify + "ConnectionDraining.Enabled=false LoadBalancerAttributes.ConnectionDraining={ConnectionDrainingPolicy}",
+			modify + "AccessLog.Enabled=false LoadBalancerAttributes.AccessLog={AccessLoggingPolicy} " +
+				"retry=InvalidConfigurationRequest",
+			"RegisterInstancesWithLoadBalancer" + classic + "Instances={items} added=Instances",
+			"DeregisterInstancesFromLoadBalancer" + classic + "Instances={items} removed=Instances " +
+				"have={now.Instances.InstanceId}",
+		},
+		read: calls{"DescribeLoadBalancers LoadBalancerNames={id} > LoadBalancerDescriptions"},
+		details: calls{
+			"DescribeTags LoadBalancerNames={id} as=Tags > TagDescriptions.Tags",
+			attributes + "CrossZone > LoadBalancerAttributes.CrossZoneLoadBalancing.Enabled",
+			attributes + "ConnectionSettings > LoadBalancerAttributes.ConnectionSettings",
+			attributes + "ConnectionDrainingPolicy > LoadBalancerAttributes.ConnectionDraining",
+			attributes + "AccessLoggingPolicy > LoadBalancerAttributes.AccessLog",
+		},
+		view: `Listeners={ListenerDescriptions.Listener} Instances={Instances.InstanceId} -Policies
+			CanonicalHostedZoneName={DNSName}`,
+		remove: calls{"DeleteLoadBalancer" + classic},
+	}}
+}
+
+// deriveClassic makes AllPolicies of the three kinds of policies, and Bindings of their uses at ports.
+func deriveClassic(_ *job, p object) {
+	bindings := object{}
+	bind := func(member string, port, names any) {
+		key := text(object{member: text(port)})
+		bindings[key] = slices.Concat(list(bindings[key]), without(names, bindings[key], ""))
+	}
+	p["Listeners"] = mapItems(p["Listeners"], func(l object) any {
+		bind("LoadBalancerPort", l["LoadBalancerPort"], l["PolicyNames"])
+		delete(l, "PolicyNames")
+		for _, name := range words("Protocol InstanceProtocol LoadBalancerPort InstancePort") {
+			l[name] = strings.ToUpper(text(l[name]))
+		}
+		return compact(l)
+	})
+	general := mapItems(p["Policies"], func(policy object) any {
+		for _, member := range words("LoadBalancerPort InstancePort") {
+			for _, port := range list(policy[member+"s"]) {
+				bind(member, port, policy["PolicyName"])
+			}
+		}
+		return object{"PolicyName": policy["PolicyName"], "PolicyTypeName": text(policy["PolicyType"]),
+			"PolicyAttributes": list(mapItems(policy["Attributes"], renaming("Name=AttributeName Value=AttributeValue")))}
+	})
+	p["AllPolicies"] = slices.Concat(list(general), list(p["AppCookieStickinessPolicy"]),
+		list(p["LBCookieStickinessPolicy"]))
+	p["Bindings"] = pairs(compact(bindings))
+}
+
+// applyPolicies makes a policy again if it has changed. No port may use the policy meanwhile.
+func applyPolicies(j *job) {
+	bind := func(binding, names any, options string) {
+		in, action := copyOf(document(get(binding, "Key"))), "SetLoadBalancerPoliciesOfListener"
+		if in["PolicyNames"] = names; in["InstancePort"] != nil {
+			action = "SetLoadBalancerPoliciesForBackendServer"
+		}
+		j.with(in, action+classic+"*=item "+options)
+	}
+	stale := without(j.old["AllPolicies"], j.given["AllPolicies"], "")
+	unbound := without(j.old["Bindings"], j.given["Bindings"], "Key")
+	if len(stale) > 0 {
+		unbound = slices.Concat(unbound, list(j.given["Bindings"]))
+	}
+	for _, binding := range unbound {
+		bind(binding, []any{}, "ignore=NotFound")
+	}
+	j.do("DeleteLoadBalancerPolicy" + classic + "*=item removed=AllPolicies")
+	for _, policy := range without(j.given["AllPolicies"], j.old["AllPolicies"], "") {
+		action := "CreateLBCookieStickinessPolicy"
+		if get(policy, "PolicyTypeName") != nil {
+			action = "CreateLoadBalancerPolicy"
+		} else if get(policy, "CookieName") != nil {
+			action = "CreateAppCookieStickinessPolicy"
+		}
+		j.with(policy, action+classic+"*=item ignore=DuplicatePolicyName")
+	}
+	if j.changed("AllPolicies", "Bindings", "Listeners") {
+		for _, binding := range list(j.given["Bindings"]) {
+			bind(binding, get(binding, "Value"), "")
+		}
+	}
+}

@@ -1,0 +1,48 @@
+// Package provider has the resource types of CloudFormation. They are clients of the server's own API: each call is
+// checked, authorized and audited as if the stack's caller or role had sent it. The package knows neither how a service
+// stores its resources nor how stacks are stored.
+//
+// # Declaring a type
+//
+// A type is a resource (resource.go), which lists calls. AWS's schema of the type (schemas.txt) says which properties
+// exist, and which need a replacement. A property that reaches no call is refused.
+//
+//	"AWS::KMS::Alias": {
+//		service: "kms", id: "{AliasName}",
+//		create: calls{"CreateAlias *"},
+//		read:   calls{"ListAliases > Aliases.AliasName={id}"},
+//		update: calls{"UpdateAlias *"},
+//		remove: calls{"DeleteAlias AliasName={id}"},
+//	},
+//
+// A call is an action, perhaps after a service and a colon, and then words. Later words replace earlier ones, and a
+// word without a value is left out. Values are converted to the types of the request (model.go).
+//
+//	A.B=TEXT     sets a member; the text may have expressions in braces
+//	A.B          short for A.B={B}; A.B|1 is short for A.B={B|1}
+//	*  *=P       all properties, or all members of the property P, for which the request has a member
+//	-A           removes a member
+//	> PATH       at the end: the part of the response that is the call's result
+//
+//	if=TEXT      call only if the value is present and not false; unless=TEXT is the opposite
+//	each=TEXT    call for each {item} of a list
+//	added=P      call for each {item} that the list P has gained, or once for all {items}; likewise removed=P
+//	key=K        an item is not removed while another has the same member K
+//	have=TEXT    the items that the resource has: these are not added, and no others are removed
+//	uses=P,Q     the call depends on these properties too
+//	as=A         the result becomes the member A of the resource's description
+//	until=S      after the call, wait for the state S
+//	ignore=E,F   errors whose codes contain E or F count as success; with retry=E,F the step waits for a moment
+//
+// An expression is a path, and perhaps a bar and a default. A path goes through all items of lists. Its part A=B keeps
+// the items whose member A is B, and its part 0 keeps the first. A path begins with a property or with a variable:
+//
+//	id, 1, 2, 3, 4   the physical id, and its parts between bars
+//	basename         the end of the id, after all colons and slashes
+//	now              the resource's description, from resource.read
+//	given, changed   the properties, and those that the update changes
+//	result           of the call before
+//	former           the result of resource.former, only while the creation is being undone
+//	token, step      stack.Request.Token and StepID
+//	account, region
+package provider

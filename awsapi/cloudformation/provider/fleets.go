@@ -1,0 +1,54 @@
+package provider
+
+import "slices"
+
+func fleetTypes() resources {
+	const config = "SpotFleetRequestConfigData"
+	return resources{
+		"AWS::EC2::EC2Fleet": ec2Resource("Fleet", "fleet", resource{
+			state: "FleetState", view: "-LaunchTemplateConfigs", settle: awaitFleet,
+			create: calls{"CreateFleet * ClientToken={token} > FleetId"},
+			update: calls{`ModifyFleet FleetId={id} ExcessCapacityTerminationPolicy|termination
+				TargetCapacitySpecification`},
+			remove: calls{"DeleteFleets FleetIds={id} TerminateInstances=true"},
+		}),
+		"AWS::EC2::SpotFleet": ec2Resource("SpotFleetRequest", "spot-fleet-request", resource{
+			state: "SpotFleetRequestState", settle: awaitFleet,
+			derive: func(_ *job, p object) {
+				const own = "ResourceType=spot-fleet-request.Tags"
+				nested := get(p, config+".TagSpecifications."+own)
+				if all := slices.Concat(without(p["Tags"], nested, "Key"), list(nested)); all != nil {
+					set(p, config+".TagSpecifications", object{"ResourceType": "spot-fleet-request", "Tags": all})
+				}
+			},
+			observe: func(j *job, d object) {
+				d[config] = j.given[config]
+				set(d, config+".TargetCapacity", get(d, "SpotFleetRequestConfig.TargetCapacity"))
+			},
+			create: calls{"RequestSpotFleet SpotFleetRequestConfig={" + config + "} > SpotFleetRequestId"},
+			update: calls{"ModifySpotFleetRequest SpotFleetRequestId={id} ExcessCapacityTerminationPolicy=default " +
+				"OnDemandTargetCapacity=0 *=" + config},
+			read:   calls{"DescribeSpotFleetRequests SpotFleetRequestIds={id} > SpotFleetRequestConfigs"},
+			remove: calls{"CancelSpotFleetRequests SpotFleetRequestIds={id} TerminateInstances=true"},
+		}),
+		"AWS::EC2::CapacityReservation": ec2Resource("CapacityReservation", "capacity-reservation", resource{
+			state: "State", attributes: "AvailabilityZone InstanceType Tenancy", view: "InstanceCount={TotalInstanceCount}",
+			volatile: "AvailableInstanceCount TotalInstanceCount",
+			refused:  "CapacityAllocationSet CommitmentInfo DeliveryPreference CapacityReservationFleetId",
+			update: calls{
+				"ModifyCapacityReservation CapacityReservationId={id} InstanceCount EndDate EndDateType|unlimited",
+				"ModifyCapacityReservation CapacityReservationId={id} InstanceMatchCriteria|open",
+			},
+			remove: calls{"CancelCapacityReservation CapacityReservationId={id}"},
+		}),
+	}
+}
+
+func awaitFleet(j *job) {
+	switch d := j.now(); {
+	case d["Type"] == "instant" && isEmpty(d["Instances"]), d["ActivityStatus"] == "error":
+		j.fail("The fleet %s cannot launch its instances. %s", j.ID, text(get(d, "Errors.0.ErrorMessage")))
+	case d["ActivityStatus"] == "pending_fulfillment" && d["Type"] != "instant":
+		j.wait("the instances of the fleet")
+	}
+}

@@ -1,0 +1,202 @@
+package provider
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/services/stack"
+	"github.com/aureole-cloud/aureole/core/services/stack/template"
+)
+
+type resources map[string]*resource
+
+// resource declares a type. Strings that hold lists have spaces between their items.
+type resource struct {
+	service string
+	name    string // the property that is generated if it is absent
+	length  int    // of a generated name; 0 means 128
+	tags    string // the property with the tags, if it is not Tags
+
+	// A type has one of these, by which a resource is found if the result of its creation is lost.
+	id     string         // the physical id, as a text with expressions
+	newID  func() string  // makes an id for package preset
+	find   string         // a call whose result is the id
+	locate func(*job) any // like find
+	tagged string         // EC2's name of the type; the resource is found by the tags of its stack
+
+	unchecked bool   // nothing that existed before can be found, or else a rollback restores it
+	former    string // a call before the creation, whose result a rollback restores
+	create    calls  // the last result is the id, unless that is known before
+	// An update is called if it uses a property that has changed. It is called after the creation too, if it uses a
+	// property that create does not. It must be safe to repeat.
+	update  calls
+	remove  calls
+	read    calls  // the first result is the description, whose members are the attributes and the observed properties
+	details calls  // like read, but only for drift, and only if the template has the property after as=
+	view    string // members of the description, as in a call; expressions begin in the description; Ref is the Ref
+	state   string // the path of the state in the description
+
+	imported   string // makes the id from the identifier of an import; "-" if there is no import
+	attributes string // besides the read-only properties
+	volatile   string // see stack.Type
+	live       string
+	replaces   string // properties that need a replacement although they are not create-only
+	handled    string // properties that the functions below use, also in updates
+	hints      string // properties that are accepted without an effect
+	refused    string // paths, each perhaps with = and the value that is allowed; also attributes
+
+	// What calls cannot express. Each function may be nil.
+	derive   func(*job, object) // changes a copy of the properties to the form that the calls need; makes no call
+	prepare  func(*job)         // before the id is chosen
+	created  func(*job)         // after create, with its result
+	apply    func(*job)         // after update
+	settle   func(*job)         // waits until the resource works
+	deleting func(*job)         // before remove
+	describe func(*job) any     // in place of the first of read
+	observe  func(*job, object) // completes the description for drift
+	adjust   func(*stack.Type)
+
+	coverage
+}
+
+// Keys of stack.State.Memo.
+const (
+	memoID      = "id"      // that the resource will have
+	memoSecret  = "secret"  // of a new access key or key pair
+	memoOthers  = "others"  // ids of earlier resources with the same tags
+	memoFormer  = "former"  // see resource.former
+	memoApplied = "applied" // the step that has made all its changes, and only waits
+	memoDeleted = "deleted" // the same, for a deletion
+	memoFixed   = "fixed"   // hash of the properties that cannot change, after an update has tried that
+)
+
+func (p *Provider) typeOf(kind *resource) *stack.Type {
+	step := func(f func(*job)) stack.Step {
+		return func(ctx context.Context, r *stack.Request) error {
+			j := p.newJob(ctx, r)
+			j.kind = kind
+			j.old, j.given = j.properties(cmp.Or(r.Previous, &stack.Spec{})), j.properties(&r.Spec)
+			f(j)
+			return j.err
+		}
+	}
+	t := &stack.Type{
+		Check: kind.check, Replaces: kind.needsReplacement,
+		HasAttribute: func(name string) bool { return slices.Contains(kind.attributeNames, name) },
+		Prepare:      step((*job).prepare), Create: step((*job).create), Apply: step((*job).apply),
+		Find: step(func(j *job) { j.ID = j.find() }), Delete: step((*job).delete),
+		NameProperty: kind.name, Volatile: words(kind.volatile), Live: words(kind.live),
+		Tagged: kind.tags != "", DeleteFirst: slices.Contains(kind.schema["replacement"], "delete_then_create"),
+	}
+	if kind.readable() {
+		t.Read = func(ctx context.Context, r *stack.Request) (observed object, err error) {
+			err = step(func(j *job) { observed = j.observed() })(ctx, r)
+			return observed, err
+		}
+	}
+	if kind.readable() && kind.imported != "-" {
+		t.Identifier = kind.schema["identifier"]
+		t.Identify = func(ctx context.Context, r *stack.Request, identifier map[string]string) error {
+			return step(func(j *job) { j.identify(identifier) })(ctx, r)
+		}
+	}
+	if kind.service == "iam" {
+		t.Capability = func(properties any) string {
+			if template.Member(properties, kind.name) != nil {
+				return stack.CapabilityNamedIAM
+			}
+			return stack.CapabilityIAM
+		}
+	}
+	if kind.adjust != nil {
+		kind.adjust(t)
+	}
+	return t
+}
+
+func deleteFirst(t *stack.Type) { t.DeleteFirst = true }
+
+func (kind *resource) readable() bool { return kind.read != nil || kind.describe != nil }
+
+// generatedName returns a name of AWS's form, which is the same for the life of a physical resource.
+func generatedName(r *stack.Request, length int) string {
+	left := length - 14
+	prefix := r.Stack.Name[:min(len(r.Stack.Name), max(left/2, left-len(r.LogicalID)))]
+	return fmt.Sprintf("%s-%.*s-%.12s", strings.TrimRight(prefix, "-"), left-len(prefix), r.LogicalID, r.Token)
+}
+
+// properties returns the properties as the calls see them: with a name and the stack's tags, and without empty ones.
+func (j *job) properties(spec *stack.Spec) object {
+	kind, p := j.kind, compact(copyOf(spec.Properties))
+	if kind.name != "" && p[kind.name] == nil {
+		p[kind.name] = generatedName(j.Request, cmp.Or(kind.length, 128))
+	}
+	if kind.tags != "" {
+		own := pairs(p[kind.tags])
+		if kind.tagged != "" {
+			own = slices.Concat(own, list(get(p, "TagSpecifications.ResourceType="+kind.tagged+".Tags")))
+		}
+		p[kind.tags] = mapItems(append(without(stackTags(spec), own, "Key"), own...), func(tag object) any {
+			tag["Value"] = text(tag["Value"])
+			return tag
+		})
+	}
+	if kind.tagged != "" && p["Tags"] != nil {
+		own := object{"ResourceType": kind.tagged, "Tags": p["Tags"]}
+		p["TagSpecifications"] = append(without(p["TagSpecifications"], own, "ResourceType"), own)
+	}
+	if kind.derive != nil {
+		kind.derive(j, p)
+	}
+	return compact(p)
+}
+
+func stackTags(spec *stack.Spec) (all []any) {
+	for _, key := range template.Names(spec.Tags) {
+		all = append(all, object{"Key": key, "Value": spec.Tags[key]})
+	}
+	return all
+}
+
+// reset gives their defaults to the properties that an update has removed. Each word of defaults is PATH=VALUE. It is
+// for defaults that a request must not have in other cases.
+func (j *job) reset(p object, defaults string) {
+	for _, word := range words(defaults) {
+		path, value, _ := strings.Cut(word, "=")
+		if j.Previous != nil && get(j.Previous.Properties, path) != nil && get(p, path) == nil {
+			set(p, path, j.value("{absent|"+value+"}"))
+		}
+	}
+}
+
+// tagCalls returns the updates for a service whose actions take Tags and TagKeys. subject names the resource.
+func tagCalls(tag, untag, subject string) calls {
+	return calls{
+		untag + " " + subject + " TagKeys={items.Key} removed=Tags key=Key",
+		tag + " " + subject + " Tags={items} added=Tags",
+	}
+}
+
+// ec2Resource completes a type of EC2 that has tags. The calls that it lacks are named after noun.
+func ec2Resource(noun, tagged string, r resource) *resource {
+	usual := func(given calls, line string) calls {
+		if given != nil {
+			return given
+		}
+		return calls{strings.ReplaceAll(line, "%", noun)}
+	}
+	r.service, r.tagged, r.tags = "ec2", tagged, "Tags"
+	r.create = usual(r.create, "Create% * > %.%Id")
+	r.read = usual(r.read, "Describe%s %Ids={id} > %s")
+	r.remove = usual(r.remove, "Delete% %Id={id}")
+	subject := "Resources={id}"
+	if r.id != "" { // the id is a name
+		subject = "Resources={now." + noun + "Id}"
+	}
+	r.update = append(r.update, "DeleteTags "+subject+" Tags.Key={item.Key} removed=Tags key=Key",
+		"CreateTags "+subject+" Tags={items} added=Tags uses=TagSpecifications")
+	return &r
+}

@@ -1,0 +1,226 @@
+package provider
+
+import (
+	"cmp"
+	_ "embed"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/services/stack"
+	"github.com/aureole-cloud/aureole/core/services/stack/template"
+)
+
+//go:embed schemas.txt
+var schemaText string
+
+// schema has the lines of a type in schemas.txt, by their first words.
+type schema map[string][]string
+
+func readSchemas() map[string]schema {
+	all := map[string]schema{}
+	for _, block := range strings.Split(schemaText, "\n\n")[1:] {
+		name, lines, _ := strings.Cut(block, "\n")
+		all[name] = schema{}
+		for line := range strings.Lines(lines) {
+			fields := strings.Fields(line)
+			all[name][fields[0]] = fields[1:]
+		}
+	}
+	return all
+}
+
+// members returns the names at a path, which is empty for the properties themselves.
+func (s schema) members(path string) []string { return s[cmp.Or(path, "properties")] }
+
+func join(path, name string) string { return strings.TrimPrefix(path+"."+name, ".") }
+
+// propertyOf returns the first part of a path.
+func propertyOf(path string) string {
+	name, _, _ := strings.Cut(path, ".")
+	return name
+}
+
+// coverage says what becomes of each property. It follows from the schema, the calls and the API models.
+type coverage struct {
+	schema         schema
+	supported      map[string]bool     // paths
+	harmless       map[string][]string // values that an unsupported path may have
+	createUses     []string            // properties
+	updateUses     [][]string          // for each call of resource.update
+	replacing      []string            // paths
+	fixed          []string            // properties that no update can change
+	attributeNames []string
+}
+
+func (kind *resource) bind(s schema, models map[string]*model) {
+	kind.coverage = coverage{schema: s, supported: map[string]bool{}, harmless: map[string][]string{}}
+	if slices.Contains(s.members(""), "Tags") {
+		kind.tags = "Tags"
+	}
+	for _, line := range kind.create {
+		kind.createUses = append(kind.createUses, kind.bindCall(line, models)...)
+	}
+	if kind.tagged != "" {
+		kind.createUses = append(kind.createUses, "Tags", "TagSpecifications")
+	}
+	for _, line := range kind.update {
+		kind.updateUses = append(kind.updateUses, kind.bindCall(line, models))
+	}
+	changeable := slices.Concat(kind.updateUses...)
+	for _, path := range words(kind.handled + " " + kind.hints) {
+		kind.support(path, nil, nil)
+		changeable = append(changeable, propertyOf(path))
+	}
+	kind.attributeNames = slices.Concat(s["read-only"], words(kind.attributes))
+	for _, word := range words(kind.refused) {
+		path, value, _ := strings.Cut(word, "=")
+		kind.supported[path], kind.harmless[path] = false, words(value)
+		kind.attributeNames = slices.DeleteFunc(kind.attributeNames, func(name string) bool {
+			return strings.HasPrefix(name+".", path+".")
+		})
+	}
+	kind.replacing = slices.Concat(s["create-only"], words(kind.replaces))
+	for _, name := range s.members("") {
+		if kind.supported[name] && !slices.Contains(changeable, name) && !slices.Contains(kind.replacing, name) {
+			kind.fixed = append(kind.fixed, name)
+		}
+	}
+}
+
+// bindCall marks the paths that reach a call as supported, and returns the properties that the call uses.
+func (kind *resource) bindCall(line string, models map[string]*model) (uses []string) {
+	c := parseCall(kind.service, line)
+	m, items := models[c.service], c.options["added"]+c.options["removed"]
+	use := func(path string, t reflect.Type) {
+		kind.support(path, m, t)
+		uses = append(uses, propertyOf(path))
+	}
+	for _, member := range c.members {
+		t := m.request(c.action)
+		if member[0] == "*" {
+			for _, name := range kind.schema.members(member[1]) {
+				if f, harmless := m.field(t, name); f.Type != nil {
+					use(join(member[1], name), f.Type)
+				} else if harmless != nil {
+					kind.harmless[join(member[1], name)] = harmless
+				}
+			}
+			continue
+		}
+		for _, path := range pathsIn(member[1], items) {
+			use(path, m.typeAt(t, member[0]))
+		}
+	}
+	for _, path := range words(c.options["uses"]) {
+		use(path, nil)
+	}
+	for _, path := range append(pathsIn(c.options["if"]+c.options["unless"], ""), words(items)...) {
+		use(path, reflect.TypeFor[struct{}]())
+	}
+	return uses
+}
+
+// pathsIn returns the paths of the expressions in a text. items is the property for which {item} stands.
+func pathsIn(s, items string) (paths []string) {
+	for _, e := range expression.FindAllString(s, -1) {
+		path, _, _ := strings.Cut(strings.TrimPrefix(e[1:len(e)-1], "changed."), "|")
+		if root := propertyOf(path); among(root, "item items") {
+			path = items + path[len(root):]
+		}
+		paths = append(paths, path)
+	}
+	return paths
+}
+
+// structIn returns the structure that a type points to or lists, or nil.
+func structIn(t reflect.Type) reflect.Type {
+	for t != nil && (t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice) {
+		t = t.Elem()
+	}
+	if t == nil || t.Kind() != reflect.Struct {
+		return nil
+	}
+	return t
+}
+
+// typeAt returns the type at a path of a request, or nil if the request lacks the path. Maps and texts take any path.
+func (m *model) typeAt(t reflect.Type, path string) reflect.Type {
+	for name := range strings.SplitSeq(path, ".") {
+		if structIn(t) != nil {
+			f, _ := m.field(structIn(t), name)
+			t = f.Type
+		}
+	}
+	return t
+}
+
+// support marks a path, and the paths below it for which a type has members. Any type but a structure takes all.
+func (c *coverage) support(path string, m *model, t reflect.Type) {
+	for i, letter := range path + "." {
+		if letter == '.' {
+			c.supported[path[:i]] = true
+		}
+	}
+	for _, name := range c.schema[path] {
+		if structIn(t) == nil {
+			c.support(path+"."+name, nil, nil)
+		} else if f, harmless := m.field(structIn(t), name); f.Type != nil {
+			c.support(path+"."+name, m, f.Type)
+		} else if harmless != nil {
+			c.harmless[path+"."+name] = harmless
+		}
+	}
+}
+
+// maxItems limits the lists in properties, and so the calls of one step.
+const maxItems = 1000
+
+func (c *coverage) check(_ *template.Template, _ string, spec *stack.Spec) (problems []template.Problem) {
+	refuse := func(at []string, message string) {
+		problems = append(problems, template.Problem{Path: slices.Clone(at), Message: message})
+	}
+	var visit func(v any, path string, at []string)
+	visit = func(v any, path string, at []string) {
+		known := c.schema.members(path)
+		members, isObject := v.(object)
+		_, isScalar := template.Scalar(document(v))
+		switch items, isList := v.([]any); {
+		case len(items) > maxItems:
+			refuse(at, "a list may have "+strconv.Itoa(maxItems)+" items")
+		case known == nil:
+		case isList:
+			for i, item := range items {
+				visit(item, path, append(at, strconv.Itoa(i)))
+			}
+		case isScalar && v != "":
+			refuse(at, "the value must have members")
+		case isObject && (path != "Tags" || len(at) > 2): // tags may also be a map
+			for _, name := range template.Names(members) {
+				switch path, at := join(path, name), append(at, name); {
+				case !slices.Contains(known, name):
+					refuse(at, "the type has no such property")
+				case c.supported[path]:
+					visit(members[name], path, at)
+				case !isHarmless(members[name], c.harmless[path]):
+					refuse(at, "the property is not supported")
+				}
+			}
+		}
+	}
+	visit(spec.Properties, "", []string{"Properties"})
+	for _, name := range c.schema["required"] {
+		if spec.Properties[name] == nil {
+			refuse([]string{"Properties", name}, "the property is required")
+		}
+	}
+	return problems
+}
+
+func (c *coverage) needsReplacement(property string, before, after *stack.Spec) bool {
+	return slices.ContainsFunc(c.replacing, func(path string) bool {
+		return propertyOf(path) == property && c.supported[path] && (after.Properties[property] == template.Unknown ||
+			!template.Equal(either(get(before.Properties, path)), either(get(after.Properties, path))))
+	})
+}

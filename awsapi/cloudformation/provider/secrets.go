@@ -1,0 +1,140 @@
+package provider
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+)
+
+func secretTypes() resources {
+	const parameter = "ResourceType=Parameter ResourceId={id}"
+	return resources{
+		"AWS::KMS::Key": {
+			service: "kms", newID: uuid.NewString, state: "KeyState", handled: "PendingWindowInDays",
+			refused: "MultiRegion=false Origin=AWS_KMS",
+			prepare: func(j *job) { // or else the key could not be deleted
+				if days := number(j.value("{PendingWindowInDays|30}")); days < 7 || days > 30 {
+					j.fail("PendingWindowInDays must be between 7 and 30.")
+				}
+			},
+			derive: func(j *job, p object) {
+				p["Disabled"] = p["Enabled"] != nil && !isSet(p["Enabled"])
+				p["Rotated"] = isSet(p["EnableKeyRotation"])
+				p["DefaultPolicy"] = object{"Version": "2012-10-17", "Id": "key-default-1", "Statement": []any{object{
+					"Sid": "Enable IAM User Permissions", "Effect": "Allow", "Action": "kms:*", "Resource": "*",
+					"Principal": object{"AWS": j.value("arn:aws:iam::{account}:root")},
+				}}}
+			},
+			create: calls{"CreateKey * Policy={KeyPolicy}"},
+			update: append(tagCalls("TagResource", "UntagResource", "KeyId={id}"),
+				"UpdateKeyDescription KeyId={id} Description|",
+				"EnableKey KeyId={id} unless={now.Enabled} uses=Enabled,EnableKeyRotation,RotationPeriodInDays",
+				"EnableKeyRotation KeyId={id} RotationPeriodInDays|365 if={Rotated}",
+				"DisableKeyRotation KeyId={id} unless={Rotated}",
+				"DisableKey KeyId={id} if={Disabled} uses=EnableKeyRotation,RotationPeriodInDays",
+				"PutKeyPolicy KeyId={id} Policy={DefaultPolicy} Policy={KeyPolicy} BypassPolicyLockoutSafetyCheck"),
+			read: calls{"DescribeKey KeyId={id} > KeyMetadata"},
+			details: calls{
+				"GetKeyPolicy KeyId={id} as=KeyPolicy > Policy", "ListResourceTags KeyId={id} as=Tags > Tags",
+				"GetKeyRotationStatus KeyId={id} as=EnableKeyRotation > KeyRotationEnabled",
+			},
+			remove: calls{"ScheduleKeyDeletion KeyId={id} PendingWindowInDays"},
+		},
+		"AWS::KMS::Alias": {
+			service: "kms", id: "{AliasName}",
+			create:  calls{"CreateAlias *"},
+			read:    calls{"ListAliases > Aliases.AliasName={id}"},
+			update:  calls{"UpdateAlias *"},
+			remove:  calls{"DeleteAlias AliasName={id}"},
+			observe: func(j *job, _ object) { j.given["TargetKeyId"] = after(j.given["TargetKeyId"], ":key/") },
+		},
+		"AWS::SSM::Parameter": {
+			service: "ssm", name: "Name", id: "{Name}", attributes: "Type Value", view: "Arn={ARN}",
+			derive: func(j *job, p object) {
+				if isEmpty(j.Properties["Name"]) { // a name must not begin with aws or ssm, as that of a stack may
+					p["Name"] = "CFN-" + j.LogicalID + "-" + after(p["Name"], "-")
+				}
+			},
+			prepare: func(j *job) {
+				if j.given["Type"] == "SecureString" {
+					j.fail("SSM Parameters of type SecureString cannot be created using CloudFormation")
+				}
+			},
+			settle: func(j *job) {
+				if j.Confidential = nil; text(j.Shown()["Value"]) != text(j.given["Value"]) {
+					j.Confidential = []string{"Value"}
+				}
+			},
+			create: calls{"PutParameter *"},
+			update: append(tagCalls("AddTagsToResource", "RemoveTagsFromResource", parameter),
+				"PutParameter Name={id} Overwrite=true Type Value Description| AllowedPattern| DataType|text Tier Policies"),
+			read: calls{"GetParameters Names={id} > Parameters"},
+			details: calls{
+				"ListTagsForResource " + parameter + " as=Tags > TagList",
+				"DescribeParameters ParameterFilters.Key=Name ParameterFilters.Values={id} as=Description" +
+					" > Parameters.0.Description",
+			},
+			remove: calls{"DeleteParameter Name={id}"},
+		},
+		"AWS::SecretsManager::Secret": {
+			service: "secretsmanager", name: "Name", handled: "GenerateSecretString", apply: generateSecret,
+			find:   "DescribeSecret SecretId={Name} > ARN",
+			create: calls{"CreateSecret * ClientRequestToken=stack-{step} > ARN"},
+			update: append(tagCalls("TagResource", "UntagResource", "SecretId={id}"),
+				"UpdateSecret SecretId={id} Description|", "UpdateSecret SecretId={id} KmsKeyId|",
+				"UpdateSecret SecretId={id} ClientRequestToken=stack-{step} SecretString if={SecretString}"),
+			read:   calls{"DescribeSecret SecretId={id}"},
+			remove: calls{"DeleteSecret SecretId={id} ForceDeleteWithoutRecovery=true"},
+		},
+		"AWS::SecretsManager::ResourcePolicy": {
+			service: "secretsmanager", id: "{SecretId}",
+			create: calls{"PutResourcePolicy *"},
+			update: calls{"PutResourcePolicy *"},
+			remove: calls{"DeleteResourcePolicy SecretId={id}"},
+			describe: func(j *job) any {
+				return without(j.do("GetResourcePolicy SecretId={id}"), object{}, "ResourcePolicy")
+			},
+		},
+	}
+}
+
+// generateSecret makes a version with a random password. The version's id begins with the hash of the options, so that
+// a rollback finds the password that it had, instead of making a third one.
+func generateSecret(j *job) {
+	options := j.given["GenerateSecretString"]
+	if options == nil || !j.changed("GenerateSecretString") {
+		return
+	}
+	version, current, previous := hash(j.Shown()["GenerateSecretString"])+"-"+j.StepID, "", ""
+	for id, stages := range copyOf(j.now()["VersionIdsToStages"]) {
+		if slices.Contains(list(stages), "AWSCURRENT") {
+			current = id
+		} else if slices.Contains(list(stages), "AWSPREVIOUS") {
+			previous = id
+		}
+	}
+	if j.RollingBack && j.Previous != nil {
+		if old := j.Previous.Shown()["GenerateSecretString"]; old != nil && strings.HasPrefix(current, hash(old)) ||
+			j.old["SecretString"] != nil && strings.HasPrefix(current, "stack-") {
+			j.with(object{"MoveToVersionId": previous, "RemoveFromVersionId": current},
+				"UpdateSecretVersionStage SecretId={id} VersionStage=AWSCURRENT *=item")
+		}
+		return
+	}
+	if current == version {
+		return
+	}
+	secret := j.do("GetRandomPassword *=GenerateSecretString > RandomPassword")
+	key, pattern := text(get(options, "GenerateStringKey")), get(options, "SecretStringTemplate")
+	switch _, isObject := document(pattern).(object); {
+	case j.given["SecretString"] != nil:
+		j.fail("A secret can have only one of SecretString and GenerateSecretString.")
+	case key != "" && isObject:
+		members := copyOf(document(pattern))
+		members[key], secret = secret, members
+	case key != "" || pattern != nil:
+		j.fail("GenerateStringKey and SecretStringTemplate need each other, and the template must be a JSON object.")
+	}
+	j.with(object{"SecretString": secret, "ClientRequestToken": version}, "PutSecretValue SecretId={id} *=item")
+}

@@ -1,0 +1,235 @@
+package provider
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/preset"
+	"github.com/aureole-cloud/aureole/core/services/stack"
+	ec2 "github.com/aureole-cloud/aureole/ec2api/model"
+)
+
+// The reserved tags.
+const (
+	stackIDTag   = "aws:cloudformation:stack-id"
+	stackNameTag = "aws:cloudformation:stack-name"
+	logicalIDTag = "aws:cloudformation:logical-id"
+)
+
+// The states of all services, in lower case. In any other state a resource is ready.
+const (
+	busyStates = "pending creating provisioning attaching associating modifying submitted initiating-request " +
+		"stopping create-in-progress modify-in-progress"
+	failedStates = "failed error shutting-down deleting rejected create-failed"
+	goneStates   = "deleted terminated detached disassociated cancelled expired delete-complete pendingdeletion"
+)
+
+func (j *job) state(description object) string {
+	return strings.ToLower(text(first(get(description, j.kind.state))))
+}
+
+// undoing reports whether a deletion takes back a creation.
+func (j *job) undoing() bool {
+	return j.RollingBack || j.Memo[memoApplied] == "" ||
+		j.Stack.Status == stack.DeleteInProgress && j.Stack.Operation.OnFailure == stack.OnFailureDelete
+}
+
+func (j *job) prepare() {
+	kind := j.kind
+	if kind.prepare != nil {
+		kind.prepare(j)
+	}
+	if kind.former != "" {
+		j.Memo[memoFormer] = text(first(j.do(kind.former)))
+	}
+	switch {
+	case kind.newID != nil:
+		j.Memo[memoID] = kind.newID() + text(j.value(kind.id))
+		return
+	case kind.id != "":
+		j.Memo[memoID] = text(j.value(kind.id))
+		if bars := strings.Count(kind.id, "|{"); bars > 0 && strings.Count(j.Memo[memoID], "|") != bars {
+			j.fail("The names of this resource must not contain '|'.")
+		}
+	case kind.tagged != "":
+		if j.Stack.Status != stack.CreateInProgress { // nothing has the tags of a new stack
+			j.Memo[memoOthers] = strings.Join(j.withTags(), " ")
+		}
+		return
+	}
+	generated := kind.name != "" && strings.Contains(strings.ToUpper(text(j.given[kind.name])), j.Token[:12])
+	if generated || kind.unchecked || !kind.readable() {
+		return
+	}
+	if id := j.find(); id != "" {
+		j.err = errs.New(errs.Exists, "AlreadyExists", "Resource of type '%s' with identifier '%s' already exists.",
+			j.Type, id)
+	}
+}
+
+// find returns the id of the resource that create makes, if that exists.
+func (j *job) find() (id string) {
+	switch kind := j.kind; {
+	case kind.find != "":
+		j.try(absentCodes, func() { id = text(first(j.do(kind.find))) })
+	case kind.locate != nil:
+		j.try(absentCodes, func() { id = text(first(kind.locate(j))) })
+	case j.Memo[memoID] != "":
+		j.try(absentCodes, func() {
+			if j.describe() != nil {
+				id = j.Memo[memoID]
+			}
+		})
+	case kind.tagged != "":
+		for _, other := range j.withTags() {
+			if !among(other, j.Memo[memoOthers]) {
+				id = other
+			}
+		}
+	}
+	return id
+}
+
+// absentCodes are the errors of a search for something that does not exist, or whose name cannot exist.
+const absentCodes = "NotFound,Malformed,Validation,InvalidParameter"
+
+// withTags returns the ids of the resources of EC2 that have the reserved tags of the job.
+func (j *job) withTags() (ids []string) {
+	read, created := parseCall("ec2", j.kind.read[0]), j.kind.create[len(j.kind.create)-1]
+	member := strings.TrimSuffix(created[strings.LastIndexAny(created, ". ")+1:], "s")
+	in, m := object{}, j.provider.models()["ec2"]
+	for _, name := range words("Filter Filters") {
+		f, _ := m.field(m.request(read.action), name)
+		if f.Type != nil && slices.Contains(ec2.FilterNames(read.action), "tag") {
+			in[name] = []any{
+				object{"Name": "tag:" + stackIDTag, "Values": j.Stack.ARN},
+				object{"Name": "tag:" + logicalIDTag, "Values": j.LogicalID},
+			}
+		}
+	}
+	for _, found := range list(get(j.send("ec2", read.action, in), read.result)) {
+		all := either(get(found, "Tags"), get(found, "TagSet"))
+		if get(all, "Key="+stackIDTag+".0.Value") == j.Stack.ARN &&
+			get(all, "Key="+logicalIDTag+".0.Value") == j.LogicalID {
+			ids = append(ids, text(get(found, member)))
+		}
+	}
+	return ids
+}
+
+func (j *job) create() {
+	values := preset.Values{Tags: map[string]string{
+		stackIDTag: j.Stack.ARN, stackNameTag: j.Stack.Name, logicalIDTag: j.LogicalID,
+	}}
+	if j.kind.newID != nil {
+		values.ID, values.Secret = text(j.value("{1}")), j.Memo[memoSecret]
+	}
+	j.ctx = preset.With(j.ctx, values)
+	result := text(first(j.do(j.kind.create...)))
+	if j.err != nil {
+		return
+	}
+	j.ID = cmp.Or(j.Memo[memoID], result)
+	if j.kind.created != nil {
+		j.kind.created(j)
+	}
+	if j.ID == "" {
+		j.fail("The properties do not describe a resource.")
+	}
+}
+
+func (j *job) apply() {
+	if j.Memo[memoApplied] != j.StepID {
+		j.checkFixed()
+		if j.kind.state != "" && among(j.state(j.now()), busyStates) {
+			j.wait("the resource")
+		}
+		for i, line := range j.kind.update {
+			if slices.ContainsFunc(j.kind.updateUses[i], func(name string) bool {
+				return j.changed(name) && (j.Previous != nil || !slices.Contains(j.kind.createUses, name))
+			}) {
+				j.do(line)
+			}
+		}
+		if j.kind.apply != nil && j.err == nil {
+			j.kind.apply(j)
+		}
+		if j.err != nil {
+			return
+		}
+		j.Memo[memoApplied] = j.StepID
+	}
+	if state := j.state(j.now()); among(state, busyStates) {
+		j.wait("the resource")
+	} else if among(state, failedStates) {
+		j.fail("%s has the state %s. %s", j.ID, state, stateReason(j.now()))
+	}
+	if j.kind.settle != nil && j.err == nil {
+		j.kind.settle(j)
+	}
+	j.setAttributes()
+}
+
+func stateReason(d object) string {
+	return text(either(get(d, "StateReason.Message"), get(d, "State.Reason"), get(d, "Status.Message"),
+		d["FailureMessage"], d["StatusMessage"], d["StateMessage"]))
+}
+
+// checkFixed refuses an update of properties that can neither change nor replace the resource. The way back from such
+// an update passes.
+func (j *job) checkFixed() {
+	fixed := func(p object) string {
+		values := object{}
+		for _, name := range j.kind.fixed {
+			values[name] = p[name]
+		}
+		return hash(values)
+	}
+	for _, name := range j.kind.fixed {
+		if j.Previous != nil && j.changed(name) && j.Memo[memoFixed] != fixed(j.given) {
+			j.Memo[memoFixed] = fixed(j.old)
+			j.fail("The property %s of %s cannot be changed.", name, j.Type)
+		}
+	}
+}
+
+func hash(v any) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text(v)))) }
+
+func (j *job) delete() {
+	// Whoever may delete a resource, but not read it, can still undo its creation.
+	exists := func(unreadable bool) (found bool) {
+		denied := j.try("AccessDenied,Unauthorized,AuthorizationError", func() { found = j.describe() != nil })
+		return found || denied && unreadable
+	}
+	if j.Memo[memoDeleted] != j.StepID && exists(true) {
+		j.retry("DependencyViolation,InUse,IncorrectState,ScalingActivityInProgress", inUseTime, func() {
+			if j.kind.deleting != nil {
+				j.kind.deleting(j)
+			}
+			for _, line := range j.kind.remove {
+				j.try("NotFound", func() { j.do(line) })
+			}
+		})
+		if j.err == nil {
+			j.Memo[memoDeleted] = j.StepID
+		}
+	}
+	if j.kind.state != "" && exists(false) && !among(j.state(j.now()), "failed rejected") {
+		j.wait("the deletion")
+	}
+}
+
+func (j *job) identify(identifier map[string]string) {
+	values := object{}
+	for name, value := range identifier {
+		values[name] = value
+	}
+	pattern := cmp.Or(j.kind.imported, "{"+strings.Join(j.kind.schema["identifier"], "}|{")+"}")
+	if j.ID = text(j.expand(pattern, values)); j.ID == "" || j.ID[0] == '|' {
+		j.fail("The identifier is empty.")
+	}
+}
