@@ -75,7 +75,7 @@ func (s *Server) createFlowLogs(
 	kind := map[string]ids.Kind{
 		"VPC": ids.VPC, "Subnet": ids.Subnet, "NetworkInterface": ids.NetworkInterface,
 	}[*in.ResourceType]
-	tagged, err := tagsFor(in.TagSpecifications, "vpc-flow-log")
+	tagged, err := newTags(ctx, in.TagSpecifications, "vpc-flow-log")
 	switch {
 	case err != nil:
 		return nil, err
