@@ -11,6 +11,7 @@ import { route53 } from './route53';
 import { s3 } from './s3';
 import { secrets } from './secrets';
 import { ssm } from './ssm';
+import { stacks } from './stacks';
 import { vpc } from './vpc';
 
 /** The sections in the order of the navigation. */
@@ -22,6 +23,7 @@ export const sections = [
   elb,
   route53,
   autoscaling,
+  stacks,
   cloudwatch,
   messaging,
   iam,

@@ -19,6 +19,10 @@ export const yesNo = (value: boolean | undefined) => (value ? 'Yes' : 'No');
 const states: [RegExp, StatusIndicatorProps.Type][] = [
   [/^(running|available|in-use|attached|completed|active|enabled|ok|passed|associated|healthy|ready)$/i, 'success'],
   [/^(success|succeeded|fulfilled|reachable)$/i, 'success'],
+  [/_IN_PROGRESS$/, 'in-progress'],
+  [/_FAILED$/, 'error'],
+  [/ROLLBACK_COMPLETE$|^MODIFIED$/, 'warning'],
+  [/^(CREATE|UPDATE|IMPORT|EXECUTE)_COMPLETE$|^IN_SYNC$/, 'success'],
   [/^(pending[-_]\w+|open|submitted)$/, 'pending'],
   [/^(deleted|cancelled)_running$/, 'stopped'],
   [/^(failed|error|impaired|blackhole|unreachable|broken)$/i, 'error'],

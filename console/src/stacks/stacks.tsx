@@ -1,0 +1,220 @@
+import {
+  CancelUpdateStackCommand,
+  ContinueUpdateRollbackCommand,
+  DeleteStackCommand,
+  DescribeStackResourceDriftsCommand,
+  DescribeStacksCommand,
+  DetectStackDriftCommand,
+  GetTemplateCommand,
+  ListExportsCommand,
+  ListStackResourcesCommand,
+  RollbackStackCommand,
+  type Stack,
+  UpdateTerminationProtectionCommand,
+} from '@aws-sdk/client-cloudformation';
+import { allPages, type Call } from '../aws/call';
+import { cloudformation } from '../aws/cloudformation';
+import { action } from '../parts/action';
+import { Code, State, time, Wrapped, yesNo } from '../parts/format';
+import { Load } from '../parts/load';
+import { links, useName } from '../parts/named';
+import { DetailPage, Panel } from '../parts/page';
+import { ResourceTable } from '../parts/table';
+import { ChangeSets, Differences } from './change-sets';
+import { deploy, update } from './deploy';
+import { Events, following, refreshOf } from './events';
+import { Graph } from './graph';
+import { busy, listStacks, nameIn, stackURL } from './search';
+
+const remove = (rows: Pick<Stack, 'StackName' | 'StackId'>[]) =>
+  action({
+    label: 'Delete',
+    disabled: rows.length === 0,
+    destroys: rows.map((s) => `stack ${s.StackName}`),
+    fields: () => 'All resources are deleted too, unless their DeletionPolicy retains them.',
+    calls: () => rows.map((s) => cloudformation(DeleteStackCommand, { StackName: s.StackId })),
+    done: 'The deletion has been requested.',
+  });
+
+export const Stacks = () => (
+  <ResourceTable
+    page
+    title="Stacks"
+    rows={listStacks()}
+    refresh={(all) => (all?.some((s) => busy(s.StackStatus)) ? 2000 : 0)}
+    id={(s) => s.StackName ?? ''}
+    href={(s) => stackURL(s.StackId)}
+    columns={{
+      Name: (s) => s.StackName,
+      Status: (s) => <State value={s.StackStatus} />,
+      Changed: (s) => time(s.LastUpdatedTime ?? s.CreationTime),
+      Description: (s) => <Wrapped>{s.TemplateDescription}</Wrapped>,
+    }}
+    empty="There are no stacks yet. A stack makes, changes and deletes the resources of a template together."
+    actions={(rows) => [remove(rows), deploy()]}
+  />
+);
+
+function actions(stack: Stack) {
+  const of = { StackName: stack.StackId };
+  const when = (statuses: RegExp, label: string, call: Call<unknown>, done = 'The rollback has begun.') =>
+    statuses.test(stack.StackStatus ?? '') ? [action({ label, calls: () => call, done })] : [];
+  const protect = !stack.EnableTerminationProtection;
+  return [
+    ...when(/^UPDATE_IN_PROGRESS/, 'Cancel update', cloudformation(CancelUpdateStackCommand, of)),
+    ...when(/^UPDATE_ROLLBACK_FAILED/, 'Continue rollback', cloudformation(ContinueUpdateRollbackCommand, of)),
+    ...when(/^(CREATE|UPDATE)_FAILED/, 'Roll back', cloudformation(RollbackStackCommand, of)),
+    ...when(
+      /^(CREATE|UPDATE|IMPORT)\w+COMPLETE$/,
+      'Detect drift',
+      cloudformation(DetectStackDriftCommand, of),
+      'The tab Drift has the result.',
+    ),
+    ...when(
+      /^(?!DELETE)/,
+      protect ? 'Protect from deletion' : 'Allow deletion',
+      cloudformation(UpdateTerminationProtectionCommand, { ...of, EnableTerminationProtection: protect }),
+      'The protection is changed.',
+    ),
+    remove([stack]),
+    update(stack),
+  ];
+}
+
+const Drift = ({ StackName }: { StackName?: string }) => (
+  <ResourceTable
+    title="Drift"
+    description="A minus marks what the template says, and a plus what the resource has."
+    rows={allPages((NextToken) =>
+      cloudformation(DescribeStackResourceDriftsCommand, { StackName, NextToken }).map((out) => ({
+        items: out.StackResourceDrifts ?? [],
+        next: out.NextToken,
+      })),
+    )}
+    id={(d) => d.LogicalResourceId ?? ''}
+    columns={{
+      'Logical ID': (d) => d.LogicalResourceId,
+      Status: (d) => <State value={d.StackResourceDriftStatus} />,
+      Difference: ({ DriftStatusReason, PropertyDifferences = [] }) =>
+        DriftStatusReason ?? (
+          <Differences
+            of={PropertyDifferences.map((p) => ({
+              name: p.PropertyPath,
+              before: p.ExpectedValue,
+              after: p.ActualValue,
+            }))}
+          />
+        ),
+    }}
+    empty="Drift has not been detected yet."
+  />
+);
+
+function pairs(title: string, rows: (string | undefined)[][] = []) {
+  return (
+    <ResourceTable
+      title={title}
+      rows={rows}
+      id={([key = '']) => key}
+      columns={{ Key: ([key]) => key, Value: ([, value]) => <Wrapped>{value}</Wrapped> }}
+    />
+  );
+}
+
+function tabs(stack: Stack) {
+  const of = { StackName: stack.StackId };
+  const resources = following(stack, cloudformation(ListStackResourcesCommand, of)).map(
+    (out) => out.StackResourceSummaries ?? [],
+  );
+  const template = following(stack, cloudformation(GetTemplateCommand, of)).map((out) => out.TemplateBody ?? '');
+  return {
+    Events: <Events stack={stack} />,
+    Resources: (
+      <ResourceTable
+        title="Resources"
+        rows={resources}
+        refresh={refreshOf(stack)}
+        id={(r) => r.LogicalResourceId ?? ''}
+        href={(r) => (r.ResourceType === 'AWS::CloudFormation::Stack' ? stackURL(r.PhysicalResourceId) : undefined)}
+        columns={{
+          'Logical ID': (r) => r.LogicalResourceId,
+          Type: (r) => r.ResourceType,
+          Status: (r) => <State value={r.ResourceStatus} />,
+          'Physical ID': (r) => <Wrapped>{r.PhysicalResourceId}</Wrapped>,
+        }}
+      />
+    ),
+    Graph: (
+      <Panel title="Graph" description="An arrow leads to what a resource depends on.">
+        <Load call={template}>
+          {(body) => (
+            <Load call={resources} refresh={refreshOf(stack)}>
+              {(all) => <Graph resources={all} body={body} />}
+            </Load>
+          )}
+        </Load>
+      </Panel>
+    ),
+    Outputs: pairs(
+      'Outputs',
+      stack.Outputs?.map((o) => [o.OutputKey, o.OutputValue]),
+    ),
+    Parameters: pairs(
+      'Parameters',
+      stack.Parameters?.map((p) => [p.ParameterKey, p.ResolvedValue ?? p.ParameterValue]),
+    ),
+    Template: (
+      <Panel title="Template">
+        <Load call={template}>{(body) => <Code name="template" text={body} />}</Load>
+      </Panel>
+    ),
+    'Change sets': <ChangeSets {...of} />,
+    Drift: <Drift {...of} />,
+    Tags: pairs(
+      'Tags',
+      stack.Tags?.map((t) => [t.Key, t.Value]),
+    ),
+  };
+}
+
+export function StackPage() {
+  const StackName = useName();
+  return (
+    <DetailPage
+      title={nameIn(StackName)}
+      call={cloudformation(DescribeStacksCommand, { StackName }).map((out) => out.Stacks?.[0])}
+      refresh={refreshOf}
+      properties={(s) => ({
+        Status: <State value={s.StackStatus} />,
+        Changed: time(s.LastUpdatedTime ?? s.CreationTime),
+        Description: s.Description,
+        Role: s.RoleARN,
+        'Protected from deletion': yesNo(s.EnableTerminationProtection),
+        Parent: links([s.ParentId], stackURL, nameIn),
+      })}
+      actions={actions}
+      tabs={tabs}
+    />
+  );
+}
+
+export const Exports = () => (
+  <ResourceTable
+    page
+    title="Exports"
+    filter={false}
+    rows={(_, NextToken) =>
+      cloudformation(ListExportsCommand, { NextToken }).map((out) => ({
+        items: out.Exports ?? [],
+        next: out.NextToken,
+      }))
+    }
+    id={(x) => x.Name ?? ''}
+    columns={{
+      Name: (x) => x.Name,
+      Value: (x) => <Wrapped>{x.Value}</Wrapped>,
+      Stack: (x) => links([x.ExportingStackId], stackURL, nameIn),
+    }}
+    empty="No stack exports an output yet. Other stacks read an export by Fn::ImportValue."
+  />
+);
