@@ -75,7 +75,7 @@ type S3Input struct {
 // S3Output is the output of all actions of S3.
 type S3Output struct {
 	Body string
-	// Document has the elements of an XML body by name: a text, a map of children, or a list if the element is repeated.
+	// Document has the elements of an XML body by name: a text, a map of children, or a list for a repeated element.
 	Document map[string]any
 }
 

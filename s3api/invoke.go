@@ -57,10 +57,11 @@ func (r *request) invoke(op *operation, in *awshttp.S3Input) (_ *response, err e
 	}
 	maps.Copy(headers, in.Headers)
 	r.fctx.Request.SetBodyStream(strings.NewReader(in.Body), len(in.Body))
+	path := "/" + url.PathEscape(in.Bucket) + "/" + url.PathEscape(in.Key)
 	if op.level == onControl {
 		r.target = target{rawPath: controlPrefix + "tags/" + url.PathEscape(bucketARN(in.Bucket)), control: true}
 		headers[hdrAccountID] = r.who.AccountID
-	} else if r.target, err = parseTarget("", "/"+url.PathEscape(in.Bucket)+"/"+url.PathEscape(in.Key), nil); err != nil {
+	} else if r.target, err = parseTarget("", path, nil); err != nil {
 		return nil, err
 	}
 	for _, name := range slices.Sorted(maps.Keys(headers)) {

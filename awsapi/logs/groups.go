@@ -12,6 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/resource/preset"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/services/loggroup"
 )
@@ -25,6 +26,7 @@ func createLogGroup(ctx context.Context, c call, in *model.CreateLogGroupRequest
 			return none{}, err
 		}
 	}
+	c.g.Tags = preset.Of(ctx).Tags
 	c.g.Class, c.g.Protected = cmp.Or(in.LogGroupClass, c.g.Class), opt.Value(in.DeletionProtectionEnabled)
 	return changeTags(ctx, c, in)
 }

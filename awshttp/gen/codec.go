@@ -40,6 +40,8 @@ func (g *generator) constraint(name string) string {
 		s.Min, s.Pattern = new(3.0), `[\w.-]+`
 	case "TemplateBody": // the model has no maximum
 		s.Max = new(51200.0)
+	case "ResourceIdentifierProperties": // a map, whose entries the handler counts
+		s.Min = nil
 	case "PolicyIncrement": // the model has no minimum for these
 		s.Min = new(float64(math.MinInt32))
 	case "DefaultInstanceWarmup":

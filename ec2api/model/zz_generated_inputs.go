@@ -618,8 +618,6 @@ func Inputs() (requests map[string]any, names map[string]string, unsupported map
 		"CreateFleetRequest.Context":                                                  {},
 		"CreateFleetRequest.ReservedCapacityOptions":                                  {},
 		"CreateFlowLogsRequest.DeliverCrossAccountRole":                               {},
-		"CreateFlowLogsRequest.DeliverLogsPermissionArn":                              {},
-		"CreateFlowLogsRequest.LogGroupName":                                          {},
 		"CreateFlowLogsRequest.TagFieldSpecifications":                                {},
 		"CreateImageRequest.BootModeOverride":                                         {},
 		"CreateImageRequest.SnapshotLocation":                                         {"regional"},

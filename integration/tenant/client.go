@@ -23,6 +23,7 @@ type Call struct {
 func Query(service, action, params string, args ...any) Call {
 	version := map[string]string{
 		"autoscaling": "2011-01-01", "sns": "2010-03-31", "ec2": "2016-11-15", "iam": "2010-05-08", "sts": "2011-06-15",
+		"cloudformation": "2010-05-15",
 	}[service]
 	if v, ok := map[string]string{"elb": "2012-06-01", "elbv2": "2015-12-01"}[service]; ok {
 		service, version = "elasticloadbalancing", v

@@ -121,7 +121,8 @@ func deriveBucket(j *job, p object) {
 	acl := strings.ToLower(innerCapital.ReplaceAllString(text(p["AccessControl"]), "-$0"))
 	if p["AccessControl"] = nil; acl != "" && !among(acl, "private bucket-owner-full-control bucket-owner-read") {
 		p["AccessControl"] = acl
-		p["OwnershipControls"] = either(p["OwnershipControls"], object{"Rules": object{"ObjectOwnership": "ObjectWriter"}})
+		p["OwnershipControls"] = either(p["OwnershipControls"],
+			object{"Rules": object{"ObjectOwnership": "ObjectWriter"}})
 	}
 	p["MinimumSize"] = get(p, "LifecycleConfiguration.TransitionDefaultMinimumObjectSize")
 	for _, step := range bucketForms {

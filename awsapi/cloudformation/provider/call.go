@@ -270,7 +270,8 @@ func (j *job) members(c call) object {
 }
 
 func onlyReads(action string) bool {
-	return strings.HasPrefix(action, "Describe") || strings.HasPrefix(action, "Get") || strings.HasPrefix(action, "List")
+	return strings.HasPrefix(action, "Describe") || strings.HasPrefix(action, "Get") ||
+		strings.HasPrefix(action, "List")
 }
 
 // send makes one request. Unless that limits its results, send joins all pages of the response.
@@ -297,7 +298,7 @@ func (j *job) send(service, action string, in object) any {
 		if e := get(failed, "0.Error"); e != nil {
 			j.fail("%s (%s: %s)", get(e, "Message"), action, get(e, "Code"))
 		}
-		switch paged := in["MaxItems"] == nil && in["MaxRecords"] == nil; {
+		switch paged := either(in["MaxItems"], in["MaxRecords"], in["Limit"]) == nil; {
 		case paged && !isEmpty(page["NextToken"]):
 			in["NextToken"] = page["NextToken"]
 		case paged && (!isEmpty(page["NextMarker"]) || isSet(page["IsTruncated"])):

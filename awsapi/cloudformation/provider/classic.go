@@ -79,7 +79,8 @@ func deriveClassic(_ *job, p object) {
 			}
 		}
 		return object{"PolicyName": policy["PolicyName"], "PolicyTypeName": text(policy["PolicyType"]),
-			"PolicyAttributes": list(mapItems(policy["Attributes"], renaming("Name=AttributeName Value=AttributeValue")))}
+			"PolicyAttributes": list(mapItems(policy["Attributes"],
+				renaming("Name=AttributeName Value=AttributeValue")))}
 	})
 	p["AllPolicies"] = slices.Concat(list(general), list(p["AppCookieStickinessPolicy"]),
 		list(p["LBCookieStickinessPolicy"]))

@@ -32,7 +32,8 @@ func fleetTypes() resources {
 			remove: calls{"CancelSpotFleetRequests SpotFleetRequestIds={id} TerminateInstances=true"},
 		}),
 		"AWS::EC2::CapacityReservation": ec2Resource("CapacityReservation", "capacity-reservation", resource{
-			state: "State", attributes: "AvailabilityZone InstanceType Tenancy", view: "InstanceCount={TotalInstanceCount}",
+			state: "State", attributes: "AvailabilityZone InstanceType Tenancy",
+			view:     "InstanceCount={TotalInstanceCount}",
 			volatile: "AvailableInstanceCount TotalInstanceCount",
 			refused:  "CapacityAllocationSet CommitmentInfo DeliveryPreference CapacityReservationFleetId",
 			update: calls{

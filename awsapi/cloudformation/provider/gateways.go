@@ -11,7 +11,8 @@ func gatewayTypes() resources {
 		"AWS::EC2::VPCGatewayAttachment": {
 			service: "ec2", id: "IGW|{VpcId}", replaces: "InternetGatewayId", view: "AttachmentType=IGW VpcId={2}",
 			create: calls{"AttachInternetGateway *"},
-			read:   calls{"DescribeInternetGateways if={2} " + filter("attachment.vpc-id", "{2}") + " > InternetGateways"},
+			read: calls{"DescribeInternetGateways if={2} " + filter("attachment.vpc-id", "{2}") +
+				" > InternetGateways"},
 			remove: calls{"DetachInternetGateway VpcId={2} InternetGatewayId ignore=NotAttached"},
 		},
 		"AWS::EC2::NatGateway": ec2Resource("NatGateway", "natgateway", resource{

@@ -76,7 +76,8 @@ func identityTypes() resources {
 			},
 			details: calls{"ListGroupsForUser UserName={id} as=Groups > Groups.GroupName"},
 			remove: calls{
-				"DeleteLoginProfile UserName={id} if={LoginProfile}", "ListGroupsForUser UserName={id} > Groups.GroupName",
+				"DeleteLoginProfile UserName={id} if={LoginProfile}",
+				"ListGroupsForUser UserName={id} > Groups.GroupName",
 				"RemoveUserFromGroup UserName={id} GroupName={item} each={result}",
 			},
 		}),
@@ -216,7 +217,8 @@ func unescape(v any) string {
 }
 
 func inlinePolicy(j *job, place object) any {
-	return unescape(j.with(place, naming(text(place["Kind"]), "Get%Policy *=item %Name={item.Name} > PolicyDocument")[0]))
+	return unescape(j.with(place, naming(text(place["Kind"]),
+		"Get%Policy *=item %Name={item.Name} > PolicyDocument")[0]))
 }
 
 func putInlinePolicy(j *job, place object, policy any) {

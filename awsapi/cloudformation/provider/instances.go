@@ -5,11 +5,13 @@ import (
 	"strings"
 )
 
+// needsStop are the properties that only a stopped instance can change.
+const needsStop = "InstanceType,UserData,EbsOptimized,PrivateDnsNameOptions"
+
 func instanceTypes() resources {
 	const (
 		modify    = "ModifyInstanceAttribute InstanceId={id} "
 		attribute = "DescribeInstanceAttribute InstanceId={id} Attribute="
-		needsStop = " InstanceIds={id} uses=InstanceType,UserData,EbsOptimized,PrivateDnsNameOptions"
 	)
 	return resources{
 		"AWS::EC2::Instance": ec2Resource("Instance", "instance", resource{
@@ -18,12 +20,12 @@ func instanceTypes() resources {
 			replaces: "BlockDeviceMappings KernelId RamdiskId", refused: "Tenancy=default Affinity=default " +
 				"ElasticInferenceAccelerators LicenseSpecifications",
 			handled: "IamInstanceProfile Volumes PropagateTagsToVolumeOnCreation",
-			derive:  deriveInstance, apply: applyProfile, settle: settleVolumes,
+			derive:  deriveInstance, apply: applyInstance, settle: settleVolumes,
 			create: calls{`RunInstances * -AdditionalInfo MinCount=1 MaxCount=1 ClientToken={token}
 				IamInstanceProfile={Profile} Placement.AvailabilityZone Placement.AvailabilityZoneId
-				Placement.GroupName={PlacementGroupName} > Instances.InstanceId`},
+				Placement.GroupName={PlacementGroupName} Monitoring.Enabled={Monitoring} > Instances.InstanceId`},
 			update: calls{
-				"StopInstances until=stopped" + needsStop,
+				"StopInstances InstanceIds={id} until=stopped uses=" + needsStop,
 				modify + "InstanceType|m1.small", modify + "UserData|", modify + "EbsOptimized|false",
 				`ModifyPrivateDnsNameOptions InstanceId={id} EnableResourceNameDnsARecord=false
 					EnableResourceNameDnsAAAARecord=false *=PrivateDnsNameOptions
@@ -31,13 +33,13 @@ func instanceTypes() resources {
 				modify + "DisableApiTermination|false", modify + "InstanceInitiatedShutdownBehavior|stop",
 				"ModifyNetworkInterfaceAttribute NetworkInterfaceId={now.NetworkInterfaces.0.NetworkInterfaceId} " +
 					"SourceDestCheck|true",
-				defaultGroup("{now.VpcId} unless={SecurityGroupIds}"), modify + "Groups={result} Groups={SecurityGroupIds}",
-				"MonitorInstances InstanceIds={id} if={Monitoring}", "UnmonitorInstances InstanceIds={id} unless={Monitoring}",
+				defaultGroup("{now.VpcId} unless={SecurityGroupIds}"),
+				modify + "Groups={result} Groups={SecurityGroupIds}",
+				"MonitorInstances InstanceIds={id} if={Monitoring}",
+				"UnmonitorInstances InstanceIds={id} unless={Monitoring}",
 				`ModifyInstanceCreditSpecification InstanceCreditSpecifications.InstanceId={id}
 					InstanceCreditSpecifications.CpuCredits={CreditSpecification.CPUCredits|standard}`,
-				`ModifyInstanceMetadataOptions InstanceId={id} HttpTokens=optional HttpPutResponseHopLimit=1
-					HttpEndpoint=enabled HttpProtocolIpv6=disabled InstanceMetadataTags=disabled *=MetadataOptions`,
-				"StartInstances" + needsStop,
+				"ModifyInstanceMetadataOptions InstanceId={id} *=MetadataOptions",
 			},
 			read: calls{"DescribeInstances InstanceIds={id} > Reservations.Instances"},
 			details: calls{
@@ -96,7 +98,9 @@ func sortGroups(p object) object {
 	return compact(p)
 }
 
-func deriveInstance(_ *job, p object) {
+func deriveInstance(j *job, p object) {
+	j.reset(p, naming("MetadataOptions", `%.HttpTokens=optional %.HttpPutResponseHopLimit=1 %.HttpEndpoint=enabled
+		%.HttpProtocolIpv6=disabled %.InstanceMetadataTags=disabled`)[0])
 	sortGroups(p)
 	if profile := p["IamInstanceProfile"]; strings.HasPrefix(text(profile), "arn:") {
 		set(p, "Profile.Arn", profile)
@@ -104,11 +108,12 @@ func deriveInstance(_ *job, p object) {
 		set(p, "Profile.Name", profile)
 	}
 	if isSet(p["PropagateTagsToVolumeOnCreation"]) && p["Tags"] != nil {
-		p["TagSpecifications"] = append(list(p["TagSpecifications"]), object{"ResourceType": "volume", "Tags": p["Tags"]})
+		p["TagSpecifications"] = append(list(p["TagSpecifications"]),
+			object{"ResourceType": "volume", "Tags": p["Tags"]})
 	}
 }
 
-func applyProfile(j *job) {
+func applyInstance(j *job) {
 	if j.Previous != nil && j.changed("Profile") {
 		current := j.do("DescribeIamInstanceProfileAssociations " + filter("instance-id", "{id}") +
 			" > IamInstanceProfileAssociations.State=associated.0.AssociationId")
@@ -119,6 +124,9 @@ func applyProfile(j *job) {
 		} else {
 			j.with(current, "ReplaceIamInstanceProfileAssociation AssociationId={item} IamInstanceProfile={Profile}")
 		}
+	}
+	if j.Previous != nil && j.changed(words(needsStop)...) {
+		j.do("StartInstances InstanceIds={id}")
 	}
 }
 

@@ -1,6 +1,9 @@
 package provider
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // eachAttribute returns a call for each attribute, which is a name with a default. % stands for the name.
 func eachAttribute(line, attributes string) (all calls) {
@@ -63,15 +66,17 @@ func messagingTypes() resources {
 			view:   "Arn={QueueArn} QueueUrl={id} QueueName={basename} " + ofQueues,
 			find:   "GetQueueUrl QueueName > QueueUrl",
 			create: calls{"CreateQueue * Attributes.FifoQueue" + allAttributes(ofQueues) + " > QueueUrl"},
-			update: append(eachAttribute("SetQueueAttributes QueueUrl={id} Attributes.%", ofQueues),
-				tagCalls("TagQueue", "UntagQueue", "QueueUrl={id}")...),
+			update: slices.Concat(eachAttribute("SetQueueAttributes QueueUrl={id} Attributes.%", ofQueues),
+				calls{"SetQueueAttributes QueueUrl={id} Attributes.SqsManagedSseEnabled|true unless={KmsMasterKeyId}"},
+				tagCalls("TagQueue", "UntagQueue", "QueueUrl={id}")),
 			read:    calls{"GetQueueAttributes QueueUrl={id} AttributeNames=All > Attributes"},
 			details: calls{"ListQueueTags QueueUrl={id} as=Tags > Tags"},
 			remove:  calls{"DeleteQueue QueueUrl={id}"},
 		},
 		"AWS::SNS::Topic": {
-			service: "sns", name: "TopicName", id: "arn:aws:sns:{region}:{account}:{TopicName}", attributes: "TopicName",
-			view: "TopicName={basename} " + ofTopics, derive: deriveFIFO("FifoTopic"), handled: "Subscription",
+			service: "sns", name: "TopicName", id: "arn:aws:sns:{region}:{account}:{TopicName}",
+			attributes: "TopicName",
+			view:       "TopicName={basename} " + ofTopics, derive: deriveFIFO("FifoTopic"), handled: "Subscription",
 			create: calls{"CreateTopic Name={TopicName} Tags Attributes.FifoTopic" + allAttributes(ofTopics)},
 			update: append(eachAttribute("SetTopicAttributes TopicArn={id} AttributeName=% AttributeValue", ofTopics),
 				tagCalls("TagResource", "UntagResource", "ResourceArn={id}")...),
@@ -98,7 +103,8 @@ func messagingTypes() resources {
 				j.try("AuthorizationError", func() { found = confirmed(j.do(subscription)) }) // of another account
 				return found
 			},
-			create: calls{"Subscribe * ReturnSubscriptionArn=true" + allAttributes(ofSubscriptions) + " > SubscriptionArn"},
+			create: calls{"Subscribe * ReturnSubscriptionArn=true" + allAttributes(ofSubscriptions) +
+				" > SubscriptionArn"},
 			update: eachAttribute("SetSubscriptionAttributes SubscriptionArn={id} AttributeName=% AttributeValue",
 				ofSubscriptions),
 			read:   calls{"GetSubscriptionAttributes SubscriptionArn={id} > Attributes"},

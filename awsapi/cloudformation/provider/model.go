@@ -19,6 +19,7 @@ import (
 	elbv2 "github.com/aureole-cloud/aureole/awsapi/elbv2/model"
 	iam "github.com/aureole-cloud/aureole/awsapi/iam/model"
 	kms "github.com/aureole-cloud/aureole/awsapi/kms/model"
+	logs "github.com/aureole-cloud/aureole/awsapi/logs/model"
 	rbin "github.com/aureole-cloud/aureole/awsapi/rbin/model"
 	route53 "github.com/aureole-cloud/aureole/awsapi/route53/model"
 	secretsmanager "github.com/aureole-cloud/aureole/awsapi/secretsmanager/model"
@@ -47,7 +48,7 @@ func models() map[string]*model {
 		"autoscaling": autoscaling.Inputs, "dlm": dlm.Inputs, "ec2": ec2.Inputs, "elb": elb.Inputs,
 		"elbv2": elbv2.Inputs, "iam": iam.Inputs, "kms": kms.Inputs, "monitoring": cloudwatch.Inputs,
 		"rbin": rbin.Inputs, "route53": route53.Inputs, "secretsmanager": secretsmanager.Inputs, "sns": sns.Inputs,
-		"sqs": sqs.Inputs, "ssm": ssm.Inputs, "sts": sts.Inputs,
+		"sqs": sqs.Inputs, "ssm": ssm.Inputs, "sts": sts.Inputs, "logs": logs.Inputs,
 	} {
 		m := &model{route: name}
 		m.requests, m.names, m.unsupported = inputs()

@@ -39,7 +39,7 @@ func (p *Provider) declarations() resources {
 	for _, some := range []resources{
 		vpcTypes(), gatewayTypes(), securityGroupTypes(), interfaceTypes(), instanceTypes(), fleetTypes(),
 		volumeTypes(), identityTypes(), policyTypes(), scalingTypes(), balancerTypes(), classicTypes(), bucketTypes(),
-		messagingTypes(), secretTypes(), zoneTypes(), monitoringTypes(),
+		messagingTypes(), secretTypes(), zoneTypes(), monitoringTypes(), logTypes(),
 	} {
 		maps.Copy(all, some)
 	}

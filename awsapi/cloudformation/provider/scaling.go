@@ -66,7 +66,8 @@ func scalingTypes() resources {
 			remove: calls{"DeletePolicy AutoScalingGroupName={now.AutoScalingGroupName} PolicyName={now.PolicyName}"},
 			describe: func(j *job) any {
 				name, _, _ := strings.Cut(after(j.ID, ":autoScalingGroupName/"), ":policyName/")
-				return j.with(name, "DescribePolicies AutoScalingGroupName={item}"+absent+"> ScalingPolicies.PolicyARN={id}")
+				return j.with(name, "DescribePolicies AutoScalingGroupName={item}"+absent+
+					"> ScalingPolicies.PolicyARN={id}")
 			},
 		},
 		"AWS::AutoScaling::ScheduledAction": {

@@ -174,21 +174,23 @@ func (c *coverage) support(path string, m *model, t reflect.Type) {
 	}
 }
 
-// maxItems limits the lists in properties, and so the calls of one step.
-const maxItems = 1000
+// maxItems limits all lists of a resource together, and so the calls of one step.
+const maxItems = 2000
 
 func (c *coverage) check(_ *template.Template, _ string, spec *stack.Spec) (problems []template.Problem) {
 	refuse := func(at []string, message string) {
 		problems = append(problems, template.Problem{Path: slices.Clone(at), Message: message})
 	}
+	count := 0
 	var visit func(v any, path string, at []string)
 	visit = func(v any, path string, at []string) {
 		known := c.schema.members(path)
 		members, isObject := v.(object)
 		_, isScalar := template.Scalar(document(v))
-		switch items, isList := v.([]any); {
-		case len(items) > maxItems:
-			refuse(at, "a list may have "+strconv.Itoa(maxItems)+" items")
+		items, isList := v.([]any)
+		switch count += len(items); {
+		case isList && count > maxItems:
+			refuse(at, "the lists of a resource may have "+strconv.Itoa(maxItems)+" items")
 		case known == nil:
 		case isList:
 			for i, item := range items {

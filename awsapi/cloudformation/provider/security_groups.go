@@ -71,8 +71,9 @@ func ruleType(direction, properties string) *resource {
 			rule := canonicalRule(copyOf(p)).(object)
 			p["Permission"], p["Restricts"] = permission(rule), rule["IpProtocol"] != "-1" || p["CidrIp"] != "0.0.0.0/0"
 			sortGroup(p, "GroupId", "GroupName")
+			set(p, "Named.GroupName", p["GroupName"]) // only the request for ingress has this member
 		},
-		create: calls{"AuthorizeSecurityGroup" + direction + " GroupId GroupName IpPermissions={Permission} " +
+		create: calls{"AuthorizeSecurityGroup" + direction + " GroupId *=Named IpPermissions={Permission} " +
 			"uses=Description > SecurityGroupRules.SecurityGroupRuleId"},
 		update: calls{"UpdateSecurityGroupRuleDescriptions" + direction + ` GroupId={now.GroupId}
 			SecurityGroupRuleDescriptions.SecurityGroupRuleId={id} SecurityGroupRuleDescriptions.Description`},
@@ -151,7 +152,8 @@ func observeRules(j *job, d object) {
 				return nil
 			}
 			rule := canonicalRule(object{
-				"IpProtocol": r["IpProtocol"], "FromPort": r["FromPort"], "ToPort": r["ToPort"], "CidrIp": r["CidrIpv4"],
+				"IpProtocol": r["IpProtocol"], "FromPort": r["FromPort"], "ToPort": r["ToPort"],
+				"CidrIp":   r["CidrIpv4"],
 				"CidrIpv6": r["CidrIpv6"], "SourcePrefixListId": r["PrefixListId"], "Description": r["Description"],
 				"SourceSecurityGroupId":      get(r, "ReferencedGroupInfo.GroupId"),
 				"SourceSecurityGroupOwnerId": get(r, "ReferencedGroupInfo.UserId"),

@@ -93,7 +93,8 @@ func takeSnapshot(j *job) {
 		j.wait("the volume")
 	}
 	description := "Final snapshot of " + j.LogicalID + " (" + j.StepID + ")"
-	snapshot := j.with(description, "DescribeSnapshots "+filter("volume-id", "{id}")+" > Snapshots.Description={item}.0")
+	snapshot := j.with(description, "DescribeSnapshots "+filter("volume-id", "{id}")+
+		" > Snapshots.Description={item}.0")
 	if snapshot == nil {
 		snapshot = j.with(description, "CreateSnapshot VolumeId={id} Description={item}")
 	}

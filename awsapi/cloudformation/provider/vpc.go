@@ -185,13 +185,14 @@ func vpcTypes() resources {
 		"AWS::EC2::NetworkInsightsPath": ec2Resource("NetworkInsightsPath", "network-insights-path", resource{
 			create: calls{"CreateNetworkInsightsPath * ClientToken={token} > NetworkInsightsPath.NetworkInsightsPathId"},
 		}),
-		"AWS::EC2::NetworkInsightsAnalysis": ec2Resource("NetworkInsightsAnalysis", "network-insights-analysis", resource{
-			state: "Status", view: `StatusMessage| ForwardPathComponents|[] ReturnPathComponents|[] Explanations|[]
+		"AWS::EC2::NetworkInsightsAnalysis": ec2Resource("NetworkInsightsAnalysis", "network-insights-analysis",
+			resource{
+				state: "Status", view: `StatusMessage| ForwardPathComponents|[] ReturnPathComponents|[] Explanations|[]
 				AlternatePathHints|[] SuggestedAccounts|[]`,
-			create: calls{"StartNetworkInsightsAnalysis * ClientToken={token}" +
-				" > NetworkInsightsAnalysis.NetworkInsightsAnalysisId"},
-			read: calls{"DescribeNetworkInsightsAnalyses NetworkInsightsAnalysisIds={id} > NetworkInsightsAnalyses"},
-		}),
+				create: calls{"StartNetworkInsightsAnalysis * ClientToken={token}" +
+					" > NetworkInsightsAnalysis.NetworkInsightsAnalysisId"},
+				read: calls{"DescribeNetworkInsightsAnalyses NetworkInsightsAnalysisIds={id} > NetworkInsightsAnalyses"},
+			}),
 	}
 }
 

@@ -88,7 +88,8 @@ func replaceForPrivacy(t *stack.Type) {
 
 func resetZoneCheck(j *job, p object) {
 	const config = "HealthCheckConfig."
-	j.reset(p, config+"FailureThreshold=3 "+config+"Inverted=false "+config+"InsufficientDataHealthStatus=LastKnownStatus")
+	j.reset(p, config+"FailureThreshold=3 "+config+"Inverted=false "+config+
+		"InsufficientDataHealthStatus=LastKnownStatus")
 	for _, name := range words("FullyQualifiedDomainName Regions ResourcePath ChildHealthChecks") {
 		if j.Previous != nil && get(j.Previous.Properties, config+name) != nil && get(p, config+name) == nil {
 			p["ResetElements"] = append(list(p["ResetElements"]), name)

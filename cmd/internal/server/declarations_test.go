@@ -110,6 +110,13 @@ func (r *resident) useEveryService() {
 	r.must(tenant.JSON("ssm", "AmazonSSM.PutParameter",
 		`{"Name":"/a/b","Value":"v","Type":"SecureString",%s}`, jsonTag))
 	r.useSecrets()
+	body := url.QueryEscape(`{"Resources":{"M":{"Type":"AWS::CDK::Metadata"}},
+		"Outputs":{"O":{"Value":"v","Export":{"Name":"e"}}}}`)
+	query("cloudformation", "CreateStack", "StackName=s&TemplateBody=%s", body)
+	query("cloudformation", "CreateChangeSet", "StackName=c&ChangeSetName=c&ChangeSetType=CREATE&TemplateBody=%s", body)
+	testutil.Eventually(r.t, "the stack", func() bool {
+		return query("cloudformation", "DescribeStacks", "StackName=s").Text("StackStatus") == "CREATE_COMPLETE"
+	})
 	r.useZones()
 	r.must(tenant.JSON("sqs", "AmazonSQS.SendMessage", `{"MessageBody":"m","QueueUrl":%q}`,
 		r.must(tenant.JSON("sqs", "AmazonSQS.CreateQueue",
@@ -171,7 +178,7 @@ func TestEverythingFollowsFromTheDeclarations(t *testing.T) {
 			}
 		}
 		// These prefixes need hosts, other nodes, the operator's commands, or a failure.
-		const rare = "scale.t elb.h elb.t elb.u " +
+		const rare = "scale.t elb.h elb.t elb.u stack.d stack.w stack.u stack.f stack.g " +
 			"alarm.p chunk. rm.t migration.r/ migration.b/ repair.held. clock. server.age " +
 			"closure.a region.p region.a dlm.e backup.s cold.s dns.d queue.m spool.d scale.n topic.k"
 		for _, prefix := range declared.Prefixes {

@@ -18,6 +18,7 @@ import (
 
 	acm "github.com/aureole-cloud/aureole/awsapi/acm/model"
 	autoscaling "github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
+	cloudformation "github.com/aureole-cloud/aureole/awsapi/cloudformation/model"
 	cloudtrail "github.com/aureole-cloud/aureole/awsapi/cloudtrail/model"
 	cloudwatch "github.com/aureole-cloud/aureole/awsapi/cloudwatch/model"
 	elb "github.com/aureole-cloud/aureole/awsapi/elb/model"
@@ -156,7 +157,7 @@ func readingCalls() (all []tenant.Call) {
 	}
 	for service, actions := range map[string][]string{
 		"ec2": ec2.Actions(), "iam": iam.Actions(), "elb": elb.Actions(), "elbv2": elbv2.Actions(),
-		"autoscaling": autoscaling.Actions(), "sns": sns.Actions(),
+		"autoscaling": autoscaling.Actions(), "sns": sns.Actions(), "cloudformation": cloudformation.Actions(),
 	} {
 		for _, action := range actions {
 			if reads(action) {

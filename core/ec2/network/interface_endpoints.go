@@ -26,8 +26,9 @@ func EndpointServices() []string {
 	return []string{
 		"ec2messages", "ssmmessages", // lead nowhere, but modules create them beside that of ssm
 
-		"acm", "autoscaling", "cloudtrail", "dlm", "ebs", "ec2", "elasticloadbalancing", "iam", "kms", "logs",
-		"monitoring", "organizations", "rbin", "route53", "s3", "secretsmanager", "sns", "sqs", "ssm", "sts", "tagging",
+		"acm", "autoscaling", "cloudformation", "cloudtrail", "dlm", "ebs", "ec2", "elasticloadbalancing", "iam", "kms",
+		"logs", "monitoring", "organizations", "rbin", "route53", "s3", "secretsmanager", "sns", "sqs", "ssm", "sts",
+		"tagging",
 	}
 }
 

@@ -160,7 +160,7 @@ func (g *Group) Tag(tx table.Tx, set map[string]string, remove []string) (err er
 		return err
 	}
 	for _, key := range remove {
-		delete(g.Tags, key)
+		tags.Remove(g.Tags, key)
 	}
 	return g.Save(tx)
 }

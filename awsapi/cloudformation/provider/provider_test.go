@@ -1,0 +1,89 @@
+package provider
+
+import (
+	"flag"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/aureole-cloud/aureole/awsapi"
+	"github.com/aureole-cloud/aureole/core/services/stack"
+	"github.com/aureole-cloud/aureole/core/services/stack/template"
+	"github.com/aureole-cloud/aureole/integration/testutil"
+)
+
+var rewrite = flag.Bool("rewrite", false, "write the list of types in the reference")
+
+func TestCallsFitTheModels(t *testing.T) {
+	p := New(awsapi.Environment{}, nil)
+	for name, r := range p.declarations() {
+		for _, line := range slices.Concat(r.create, r.update, r.remove, r.read, r.details, calls{r.find, r.former}) {
+			c := parseCall(r.service, line)
+			m := p.models()[c.service]
+			for _, member := range c.members {
+				if !strings.ContainsAny(member[0][:1], "*-") && m.typeAt(m.request(c.action), member[0]) == nil {
+					t.Errorf("%s: %s has no member %s", name, c.action, member[0])
+				}
+			}
+			for option := range c.options {
+				if !among(option, "if unless each added removed key have uses as until ignore retry") {
+					t.Errorf("%s: %s has the unknown word %s", name, c.action, option)
+				}
+			}
+		}
+	}
+}
+
+// refusedPaths tries all properties below a path.
+func refusedPaths(t *testing.T, r *resource, parent string) (refused []string) {
+	for _, name := range r.schema.members(parent) {
+		path, properties := join(parent, name), object{}
+		set(properties, path, template.Hidden)
+		isRefused := slices.ContainsFunc(r.check(nil, "", &stack.Spec{Properties: properties}),
+			func(p template.Problem) bool { return strings.Contains(p.Message, "not supported") })
+		switch {
+		case isRefused == r.supported[path]:
+			t.Errorf("%s: refused is %t, and so is handled", path, isRefused)
+		case isRefused && len(r.harmless[path]) > 0:
+			refused = append(refused, path+" ≠ "+strings.Join(r.harmless[path], ", "))
+		case isRefused:
+			refused = append(refused, path)
+		default:
+			refused = append(refused, refusedPaths(t, r, path)...)
+		}
+	}
+	return refused
+}
+
+func TestEachPropertyIsHandledOrRefusedAsDocumented(t *testing.T) {
+	const file, heading = "../../../docs/reference/cloudformation-types.md", "\n## The types\n"
+	page, p := string(testutil.MustGet(os.ReadFile(file))(t)), New(awsapi.Environment{}, nil)
+	want, _, _ := strings.Cut(page, heading)
+	want += heading
+	line := func(title string, names []string) {
+		if len(names) > 0 {
+			want += "* " + title + ": `" + strings.Join(names, "`, `") + "`\n"
+		}
+	}
+	all := p.declarations()
+	for _, name := range template.Names(readSchemas()) {
+		r := all[name]
+		want += "\n### " + name + "\n\n"
+		line("Attributes", r.attributeNames)
+		line("Updated in place", slices.DeleteFunc(slices.Clone(r.schema.members("")), func(name string) bool {
+			return !r.supported[name] || slices.Contains(slices.Concat(r.replacing, r.fixed, words(r.hints)), name)
+		}))
+		line("Updated by replacement",
+			slices.DeleteFunc(slices.Clone(r.replacing), func(path string) bool { return !r.supported[path] }))
+		line("Cannot be updated", r.fixed)
+		line("Without effect", words(r.hints))
+		line("Refused", refusedPaths(t, r, ""))
+		line("Imported by", p.Type(name).Identifier)
+	}
+	if *rewrite {
+		testutil.Must(t, os.WriteFile(file, []byte(want), 0o644))
+	} else if page != want {
+		t.Errorf("%s is out of date; run this test with -rewrite", file)
+	}
+}
