@@ -62,7 +62,11 @@ func (c *call) requireOn(ctx context.Context, name string) error {
 
 // requireAlso requires another action on the stack.
 func (c *call) requireAlso(action string) {
-	c.Require(iam.Request{Action: action, Resource: c.stack.ARN, Context: c.keys})
+	resource := c.stack.ARN
+	if !c.stored() { // as at AWS
+		resource = strings.TrimSuffix(resource, c.stack.ID) + "*"
+	}
+	c.Require(iam.Request{Action: action, Resource: resource, Context: c.keys})
 }
 
 // requireOnStored is like requireOn for a stack that must exist. Tools match the messages.

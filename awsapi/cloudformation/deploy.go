@@ -182,14 +182,12 @@ func createStack(ctx context.Context, c *call, in *model.CreateStackInput) (*mod
 }
 
 func findUpdatedStack(ctx context.Context, c *call, in *model.UpdateStackInput) (*call, error) {
-	if _, err := onStack(ctx, c, in); err != nil {
-		return nil, err
-	}
-	if cmp.Or(in.StackPolicyBody, in.StackPolicyURL, in.StackPolicyDuringUpdateBody,
+	_, err := onStack(ctx, c, in)
+	if c.stack != nil && cmp.Or(in.StackPolicyBody, in.StackPolicyURL, in.StackPolicyDuringUpdateBody,
 		in.StackPolicyDuringUpdateURL) != nil {
 		c.requireAlso("cloudformation:SetStackPolicy")
 	}
-	return c, nil
+	return c, err
 }
 
 func updateStack(ctx context.Context, c *call, in *model.UpdateStackInput) (*model.UpdateStackOutput, error) {

@@ -23,7 +23,8 @@ func newCloud(t *testing.T) *cloud {
 	c.key = c.must(c.root, "kms:CreateKey", nil).field("Arn")
 	c.must(c.root, "iam:CreateRole", object{"RoleName": "passed", "AssumeRolePolicyDocument": `{"Statement":{
 		"Effect":"Allow","Action":"sts:AssumeRole",
-		"Principal":{"Service":["autoscaling.amazonaws.com","ec2.amazonaws.com","vmie.amazonaws.com"]}}}`})
+		"Principal":{"Service":["autoscaling.amazonaws.com","cloudformation.amazonaws.com",
+		"ec2.amazonaws.com","vmie.amazonaws.com"]}}}`})
 	c.must(c.root, "iam:AttachRolePolicy",
 		object{"RoleName": "passed", "PolicyArn": "arn:aws:iam::aws:policy/AdministratorAccess"})
 	c.must(c.root, "iam:CreateInstanceProfile", object{"InstanceProfileName": "passed"})
@@ -139,6 +140,9 @@ func (c *cloud) stored(image any) (ok bool) {
 // succeeds with the rights of that row. when is the second cell of the row.
 func (c *cloud) input(action, when string) object {
 	c.t.Helper()
+	if name, ok := strings.CutPrefix(action, "cloudformation:"); ok {
+		return c.stackInput(name)
+	}
 	role, key, source := when == "with a role", when == "with a key", when == "from an encrypted snapshot"
 	encrypted, tagged := when == "with an encrypted volume", when == "with the tags of the source"
 	profile, disk := object{"Name": "passed"}, object{"UserBucket": object{"S3Bucket": "disks", "S3Key": "raw"}}
@@ -280,4 +284,32 @@ func (c *cloud) input(action, when string) object {
 	}
 	c.t.Fatalf("docs/reference/permissions.md lists %s %s, but cloud.input has no request for that", action, when)
 	return nil
+}
+
+// stackInput returns a request with a role, for a stack whose status allows the action.
+func (c *cloud) stackInput(action string) object {
+	name := c.name()
+	body := func(value string) string {
+		return "Resources: {P: {Type: 'AWS::SSM::Parameter', Properties: {Type: String, Name: " + name + ", Value: " +
+			value + "}}}"
+	}
+	in := object{"StackName": name, "RoleARN": "arn:aws:iam::" + c.account + ":role/passed"}
+	await := func(status string) { c.await("cloudformation:DescribeStacks", object{"StackName": name}, status) }
+	if action != "CreateStack" {
+		c.must(c.root, "cloudformation:CreateStack", object{"StackName": name, "TemplateBody": body("a")})
+		await("CREATE_COMPLETE")
+	}
+	switch action {
+	case "CreateStack", "UpdateStack":
+		in["TemplateBody"] = body("b")
+	case "CreateChangeSet":
+		in["TemplateBody"], in["ChangeSetName"] = body("b"), name
+	case "RollbackStack", "ContinueUpdateRollback": // a parameter that is gone fails the update and its rollback
+		c.must(c.root, "ssm:DeleteParameter", object{"Name": name})
+		c.must(c.root, "cloudformation:UpdateStack", object{
+			"StackName": name, "TemplateBody": body("a, Tags: {a: b}"), "DisableRollback": action == "RollbackStack",
+		})
+		await("_FAILED<")
+	}
+	return in
 }

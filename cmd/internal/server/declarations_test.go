@@ -243,7 +243,8 @@ func TestEverythingFollowsFromTheDeclarations(t *testing.T) {
 	t.Run("rotation", func(t *testing.T) {
 		s.anonymous("", signingCertificate)
 		head := s.Sealer().Seal("", iam.Secret{})[:5] // names the version of the master key
-		const want = "compute.i elb.c fleet.f iam.d iam.e iam.k kms.k launch.v param.v scale.l secret.v topic.k topic.s"
+		const want = "compute.i elb.c fleet.f iam.d iam.e iam.k kms.k launch.v param.v scale.l secret.v " +
+			"stack.r stack.t stack.v topic.k topic.s"
 		if got := strings.Join(sealedIn(s.rows(), head), " "); got != want {
 			t.Errorf("the rows with secrets have the prefixes %s, want %s", got, want)
 		}
