@@ -76,6 +76,7 @@ type cleaner struct {
 	secrets awshttp.Redactor // may be nil
 	refused bool
 	hid     bool // there was a secret
+	echoes  bool // the request had one of secrets, which the response may repeat in any encoding
 	longest int  // bytes of a value
 	spent   int  // about the bytes of the members so far
 	types   map[ids.Kind]string
@@ -109,6 +110,18 @@ func clipValue(text string, most int) string {
 	return fmt.Sprintf("%s... (%d bytes)", strings.ToValidUTF8(text[:most], ""), size)
 }
 
+// redact hides the secrets of a service that calls for a principal.
+func (c *cleaner) redact(text string) string {
+	if c.secrets == nil {
+		return text
+	}
+	redacted := c.secrets.Redact(text)
+	if redacted != text {
+		c.hid, c.echoes = true, true
+	}
+	return redacted
+}
+
 // clean returns the value of a member without secrets, and with names that begin in lower case. It returns nil for a
 // value that is absent or has no members.
 func (c *cleaner) clean(name string, value any) any {
@@ -127,10 +140,7 @@ func (c *cleaner) clean(name string, value any) any {
 	case []byte:
 		return c.text(base64.StdEncoding.EncodeToString(v))
 	case string:
-		if c.secrets != nil {
-			redacted := c.secrets.Redact(v)
-			v, c.hid = redacted, c.hid || redacted != v
-		}
+		v = c.redact(v)
 		if redacted := redactURL(v); redacted != v && mayBeURL.MatchString(name) {
 			v, c.hid = redacted, true
 		}
@@ -170,7 +180,7 @@ func (c *cleaner) structure(name string, members map[string]any) any {
 		}
 		// The names in an encryption context are the client's, and its values are not secret.
 		if text, ok := members[member].(string); ok && strings.Contains(name, "EncryptionContext") {
-			out[c.text(member)] = c.text(text)
+			out[c.text(member)] = c.text(c.redact(text))
 		} else if value := c.clean(member, members[member]); value != nil {
 			out[c.text(queryerr.Name(member))] = value
 		}

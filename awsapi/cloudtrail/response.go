@@ -33,7 +33,8 @@ func (c *cleaner) response(t *translator, output []byte) any {
 		return nil
 	}
 	t.content(&t.root)
-	if len(t.out) > maxDocument { // the record still has the resources that the response names
+	// Without the response, the record still has the resources that the response names.
+	if len(t.out) > maxDocument || c.echoes || c.redact(string(t.out)) != string(t.out) {
 		return map[string]any{"omitted": true}
 	}
 	return audit.Compact(t.out)

@@ -56,7 +56,8 @@ func TestStackKeepsSecretsOutOfTheAudit(t *testing.T) {
 	a.create(short(`T SNS::Topic: DisplayName: "{{resolve:ssm:p}}"`), "ROLLBACK_COMPLETE")
 	stack := a.create(short(`K EC2::KeyPair: KeyName: k, KeyType: ed25519
 U IAM::User: Tags: [{Key: a, Value: "{{resolve:ssm-secure:p}}"}]
-B S3::Bucket after=K,U: WebsiteConfiguration: {IndexDocument: "{{resolve:ssm-secure:p}}"}`), "CREATE_COMPLETE")
+Q SQS::Queue: Tags: [{Key: a, Value: "{{resolve:ssm-secure:p}}"}]
+B S3::Bucket after=K,U,Q: WebsiteConfiguration: {IndexDocument: "{{resolve:ssm-secure:p}}"}`), "CREATE_COMPLETE")
 	if got := a.must(tenant.REST("s3", "GET", "/"+a.ids(stack)["B"]+"?website", nil)).Text("Suffix"); got != secret {
 		t.Errorf("the reference has become %q, want %q", got, secret)
 	}
