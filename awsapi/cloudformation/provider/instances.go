@@ -114,7 +114,8 @@ func deriveInstance(j *job, p object) {
 }
 
 func applyInstance(j *job) {
-	if j.Previous != nil && j.changed("Profile") {
+	have, wanted := get(j.now(), "IamInstanceProfile.Arn"), j.given["IamInstanceProfile"]
+	if j.Previous != nil && j.changed("Profile") && after(have, "/") != after(wanted, "/") {
 		current := j.do("DescribeIamInstanceProfileAssociations " + filter("instance-id", "{id}") +
 			" > IamInstanceProfileAssociations.State=associated.0.AssociationId")
 		if current == nil {

@@ -138,7 +138,8 @@ func applyRules(j *job, direction string) {
 		return permission(rule)
 	}
 	for _, rule := range without(mapItems(old, bare), mapItems(given, bare), "") {
-		j.with(rule, "RevokeSecurityGroup"+request+" ignore="+absentCodes)
+		// A rollback may revoke a rule that was never valid.
+		j.with(rule, "RevokeSecurityGroup"+request+" ignore=NotFound,Malformed,InvalidParameter,MissingParameter")
 	}
 }
 
