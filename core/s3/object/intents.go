@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
@@ -41,12 +42,18 @@ func (s *BucketService) resumeIntents(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range names {
-		if err := s.resumeIntent(ctx, name); err != nil {
-			return fmt.Errorf("bucket %s: %w", name, err)
-		}
+	// All at once: in a cluster each waits for two seconds, and a stack leaves many.
+	var resuming sync.WaitGroup
+	failures := make([]error, len(names))
+	for i, name := range names {
+		resuming.Go(func() {
+			if err := s.resumeIntent(ctx, name); err != nil {
+				failures[i] = fmt.Errorf("bucket %s: %w", name, err)
+			}
+		})
 	}
-	return nil
+	resuming.Wait()
+	return errors.Join(failures...)
 }
 
 // resumeIntent completes or undoes the interrupted creation or deletion of a bucket, if there is one. The caller must
