@@ -5,10 +5,13 @@ package awsapi
 import (
 	"context"
 	"log/slog"
+	"net"
 
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/egress"
+	"github.com/aureole-cloud/aureole/core/ec2/compute"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/hosting"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/identity/region"
@@ -39,6 +42,13 @@ type Environment struct {
 	Tagged  []table.Tagged  // of all services
 	// Domains and WebsiteDomains are those under which buckets and their websites have host names.
 	Domains, WebsiteDomains []string
+	// PublicURL is the endpoint for clients, and GuestURL that for guests.
+	PublicURL, GuestURL string
+	Instances           *compute.Service
+	Hosting             *hosting.Service
+	// IdentifyGuest returns the instance that a connection comes from, if a signed identity document is that
+	// instance's. Otherwise the results are empty.
+	IdentifyGuest func(ctx context.Context, from net.Addr, document, signature []byte) (account, id string, _ error)
 	// Background runs a job from the time when the router has all services until the server closes.
 	Background func(name string, run func(context.Context, *slog.Logger, *controller.Metrics))
 }

@@ -31,6 +31,7 @@ func Service() awsapi.Service {
 // service implements stack.Cloud, with nested stacks besides the provider's types.
 type service struct {
 	*provider.Provider
+	env    awsapi.Environment
 	stacks *stack.Service
 }
 
@@ -63,7 +64,7 @@ func do[In query.Decodable, Out queryserver.Result](
 }
 
 func open(env awsapi.Environment) (awshttp.Service, error) {
-	s := &service{stacks: &stack.Service{Region: env.Region, Tables: env.Tables, IAM: env.IAM}}
+	s := &service{env: env, stacks: &stack.Service{Region: env.Region, Tables: env.Tables, IAM: env.IAM}}
 	s.Provider, s.stacks.Cloud = provider.New(env, s.stacks), s
 	env.Background("stacks", s.stacks.Run)
 	all := sync.OnceValue(actions)
@@ -71,6 +72,7 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 		Name: "CloudFormation", Version: "2010-05-15", Actions: model.Actions(), BadRequest: true,
 		Namespace: "http://cloudformation.amazonaws.com/doc/2010-05-15/",
 		Paths:     []string{"/services/CloudFormation"}, // of Eucalyptus
+		Put:       s.PutSignal, Scheme: instanceScheme, Identify: s.identifyInstance,
 		Run: func(ctx context.Context, r *queryserver.Request) (queryserver.Result, error) {
 			if run, ok := all()[r.Action]; ok {
 				c := &call{Request: r, service: s, keys: tags.Conditions{}, emptied: map[string]bool{}}
@@ -99,7 +101,7 @@ func actions() map[string]action {
 		"DescribeEvents":                    do(onStackOrChangeSet, describeEvents),
 		"DescribeStackDriftDetectionStatus": do(onAccount, describeStackDriftDetectionStatus),
 		"DescribeStackEvents":               do(onStack, describeStackEvents),
-		"DescribeStackResource":             do(onStack, describeStackResource),
+		"DescribeStackResource":             do(onStackOrOwn, describeStackResource),
 		"DescribeStackResourceDrifts":       do(onStack, describeStackResourceDrifts),
 		"DescribeStackResources":            do(findStackOfResource, describeStackResources),
 		"DescribeStacks":                    do(onStackIfNamed, describeStacks),
@@ -117,7 +119,7 @@ func actions() map[string]action {
 		"ListStacks":                        do(onAccount, listStacks),
 		"RollbackStack":                     do(onStack, rollbackStack),
 		"SetStackPolicy":                    do(onStack, setStackPolicy),
-		"SignalResource":                    do(onStack, signalResource),
+		"SignalResource":                    do(onStackOrOwn, signalResource),
 		"UpdateStack":                       do(findUpdatedStack, updateStack),
 		"UpdateTerminationProtection":       do(onStack, updateTerminationProtection),
 		"ValidateTemplate":                  do(onAccount, validateTemplate),

@@ -297,7 +297,7 @@ func readOnly(action string) bool {
 	if action == "GetSessionToken" || action == "GetFederationToken" { // their responses say whose an access key is
 		return false
 	}
-	return slices.ContainsFunc([]string{
+	return action != "SignalResource" && slices.ContainsFunc([]string{
 		"Get", "List", "Describe", "Head", "Lookup", "Search", "Select", "Simulate", "Decode", "Encrypt", "Decrypt",
 		"ReEncrypt", "Generate", "Sign", "Verify", "BatchGet", "Receive", "Filter", "TestMetricFilter",
 	}, func(verb string) bool { return strings.HasPrefix(action, verb) })

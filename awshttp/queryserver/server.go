@@ -4,6 +4,7 @@
 package queryserver
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -55,6 +56,11 @@ type Service struct {
 	Links []string
 	// Files returns public documents by their paths.
 	Files map[string]func(context.Context) ([]byte, error)
+	// Put takes the PUTs below Paths, as the action Put. Nothing but the path authenticates them.
+	Put func(ctx context.Context, path, body string) error
+	// Identify authenticates the requests whose header Authorization has the Scheme. It gets the rest of the header.
+	Scheme   string
+	Identify func(ctx context.Context, from httpd.Origin, action, credentials string) (iam.Principal, error)
 
 	MaxBody int // see awshttp.Route
 	Tagging awshttp.Tagging
@@ -250,6 +256,12 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 	if tooLarge {
 		return nil, queryerr.New(queryerr.RequestEntityTooLarge, "The request is larger than this server takes.")
 	}
+	if r.fctx.IsPut() && r.service.Put != nil {
+		if r.Action = "Put"; !httpd.Admit(r.fctx, throttle.Anonymous, throttle.BufferedFor(false)) {
+			return nil, r.throttled()
+		}
+		return nil, r.service.Put(ctx, string(r.fctx.Path()), body)
+	}
 	if !r.fctx.IsGet() && !r.fctx.IsPost() {
 		return nil, queryerr.New("InvalidRequest", "The %s API is called by GET or POST.", r.service.Name)
 	}
@@ -259,7 +271,12 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 		return nil, err
 	}
 	known := r.accept(form)
-	if !slices.Contains(r.service.Unsigned, r.Action) {
+	scheme, credentials, _ := bytes.Cut(r.fctx.Request.Header.Peek("Authorization"), []byte(" "))
+	ownScheme := r.service.Identify != nil && string(scheme) == r.service.Scheme
+	if ownScheme {
+		r.scheme = r.service.Scheme
+		r.Who, err = r.service.Identify(ctx, r.Origin, r.Action, string(credentials))
+	} else if !slices.Contains(r.service.Unsigned, r.Action) {
 		var caller queryauth.Caller
 		caller, err = r.auth.Who(ctx, r.fctx, queryauth.Body{Text: body, Kind: queryauth.Form}, r.Time)
 		r.Who, r.scheme, r.SignedV2 = caller.Principal, caller.Scheme, caller.Scheme == sigv4.V2Query.String()
@@ -276,6 +293,8 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 	switch {
 	case !httpd.Admit(r.fctx, r.Who.AccountID, throttle.BufferedFor(r.Who.Root)):
 		return nil, r.throttled()
+	case err != nil && ownScheme:
+		return nil, err
 	case err != nil && r.isEC2():
 		return nil, ec2AuthError(err)
 	case err != nil:

@@ -262,6 +262,9 @@ func (n *Node) serveClient(ctx context.Context, c *peer.Conn, request []byte) ([
 		standIn := net.TCPAddrFromAddrPort(netip.AddrPortFrom(standInAddress(from.ID), client.Port()))
 		if conn.client = standIn; guest != nil {
 			guest.TCPAddr, conn.client = standIn, guest
+			if guest.Endpoint == "" { // nothing shows that the node has this interface
+				guest.Interface = ""
+			}
 		}
 	}
 	if err := c.Send(nil); err != nil {

@@ -71,6 +71,7 @@ func (b *build) root(ctx context.Context, modules string) (*tree, error) {
 	t.dir("root", 0o700)
 	t.dir("home/ec2-user", 0o755)
 	t.link("var/run", "../run")
+	t.link("bin/cfn-signal", "../opt/aws/bin/cfn-signal")
 	t.link("sbin", "bin")
 	t.link("usr/bin", "../bin")
 	t.link("usr/sbin", "../bin")
@@ -94,6 +95,7 @@ func (b *build) root(ctx context.Context, modules string) (*tree, error) {
 		{"etc/disks", "disks", 0o755},
 		{"etc/disk-names", "disk-names", 0o755},
 		{"bin/aws-call", "aws-call", 0o755},
+		{"opt/aws/bin/cfn-signal", "cfn-signal", 0o755},
 		{"etc/udhcpc", "udhcpc", 0o755},
 		{"bin/imds", "imds", 0o755},
 		{"etc/sshd", "sshd", 0o755},

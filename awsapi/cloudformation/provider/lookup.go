@@ -77,6 +77,9 @@ func (j *job) ofType(kind string, value any) any {
 }
 
 func (j *job) named(kind, value string) (found any) {
+	if kind == "AWS::EC2::Image::Id" {
+		value = j.ownImage(value)
+	}
 	if value != "" {
 		j.try("NotFound,Malformed,InvalidParameterValue", func() { found = first(j.ofType(kind, value)) })
 	}
@@ -104,6 +107,9 @@ func (j *job) attributeOf(described any, attribute string) string {
 
 func (j *job) parameter(name string, secure bool) any {
 	found := get(j.send("ssm", "GetParameters", object{"Names": name, "WithDecryption": secure}), "Parameters.0")
+	if found == nil && imageParameter.MatchString(name) && j.published(name) != "" {
+		return j.published(name)
+	}
 	if found == nil {
 		j.fail("Unable to fetch parameters [%s] from parameter store for this account.", errs.Clip(name))
 	} else if !secure && get(found, "Type") == "SecureString" {

@@ -56,13 +56,21 @@ func (p *Provider) allTypes() map[string]*stack.Type {
 	}
 	all := map[string]*stack.Type{"AWS::CDK::Metadata": {Create: name}} // at AWS, only statistics read it
 	for name, r := range p.declarations() {
-		all[name] = p.typeOf(r)
+		all[name] = p.withPolicies(name, r, p.typeOf(r))
 	}
+	maps.Copy(all, p.waitTypes())
+	maps.Copy(all, p.cdkTypes())
+	all[customType] = p.customResource()
 	return all
 }
 
 // Type implements stack.Cloud.
-func (p *Provider) Type(name string) *stack.Type { return p.types()[name] }
+func (p *Provider) Type(name string) *stack.Type {
+	if t := p.types()[name]; t != nil || !isCustom(name) {
+		return t
+	}
+	return p.types()[customType]
+}
 
 // Publish implements stack.Cloud.
 func (p *Provider) Publish(ctx context.Context, who iam.Principal, topic, subject, message string) error {

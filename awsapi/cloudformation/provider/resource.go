@@ -148,6 +148,7 @@ func (j *job) properties(spec *stack.Spec) object {
 		own := object{"ResourceType": kind.tagged, "Tags": p["Tags"]}
 		p["TagSpecifications"] = append(without(p["TagSpecifications"], own, "ResourceType"), own)
 	}
+	j.mapImages(p)
 	if kind.derive != nil {
 		kind.derive(j, p)
 	}

@@ -44,6 +44,7 @@ func (p *program) writeEucalyptus(ctx context.Context, dir string, keys credenti
 		{"AWS_AUTO_SCALING_URL", "autoscaling-url", s.Endpoint + "/services/AutoScaling"},
 		{"TOKEN_URL", "sts-url", s.Endpoint + "/services/Tokens"},
 		{"AWS_CLOUDWATCH_URL", "monitoring-url", s.Endpoint + "/services/CloudWatch"},
+		{"AWS_CLOUDFORMATION_URL", "cloudformation-url", s.Endpoint + "/services/CloudFormation"},
 		{"EUCA_BOOTSTRAP_URL", "bootstrap-url", s.Endpoint + "/services/Empyrean"},
 		{"EUCALYPTUS_CERT", "certificate", certificateFile},
 		{"EC2_ACCESS_KEY AWS_ACCESS_KEY AWS_ACCESS_KEY_ID", "", keys.accessKey},

@@ -2,7 +2,10 @@ package server
 
 import (
 	"context"
+	"crypto/x509"
+	"encoding/json"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"slices"
@@ -10,6 +13,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/dns"
 	"github.com/aureole-cloud/aureole/netfw/imds"
@@ -47,6 +51,42 @@ func (s *Server) guestEndpointPort() uint16 {
 	return 80
 }
 
+// guestURL returns the URL by which the guests of hosts with this node's settings reach the API. A simulated instance
+// has no guest, so a client speaks for it.
+func (s *Server) guestURL() string {
+	host := s.cfg.GuestEndpoint
+	if host == "on" {
+		host = netfw.EndpointAddr().String()
+	}
+	switch port := s.guestEndpointPort(); {
+	case port == 0 || s.cfg.Hypervisor == "test":
+		return s.publicURL()
+	case port == 443:
+		return "https://" + host
+	}
+	return "http://" + host
+}
+
+// identifyGuest implements awsapi.Environment.IdentifyGuest.
+func (s *Server) identifyGuest(
+	_ context.Context, from net.Addr, document, signature []byte,
+) (account, id string, _ error) {
+	var claimed struct{ InstanceID string }
+	guest, ok := from.(*iam.VPCClient)
+	if !ok || guest.Interface == "" || json.Unmarshal(document, &claimed) != nil {
+		return "", "", nil
+	}
+	nic, err := s.networks.AnyInterface(guest.Interface)
+	if nic == nil || nic.Attachment == nil || nic.Attachment.Instance != claimed.InstanceID {
+		return "", "", err
+	}
+	identity, err := s.hostKeys.Identity()
+	if err != nil || identity.Certificate.CheckSignature(x509.SHA256WithRSA, document, signature) != nil {
+		return "", "", err
+	}
+	return nic.Account, claimed.InstanceID, nil
+}
+
 // certificateNames returns the further names for a self-signed certificate.
 func (s *Server) certificateNames() []string {
 	if host := s.guestEndpointHost(); host != "" {
@@ -67,9 +107,8 @@ func (s *Server) openGuestEndpoint(context.Context) error {
 			c.Names = append(c.Names, "*."+host)
 		}
 	}
-	s.guests = guestEndpoint{url: "http://" + host, tls: c.Port == 443}
+	s.guests = guestEndpoint{url: s.guestURL(), tls: c.Port == 443}
 	if s.guests.tls {
-		s.guests.url = "https://" + host
 		if err := s.checkCertified(host); err != nil {
 			return fmt.Errorf("guest-endpoint: give a name that the certificate has: %w", err)
 		}

@@ -24,7 +24,6 @@ const (
 	maxEvents          = 5000 // of a stack; older ones are deleted
 	maxEventProperties = 8 << 10
 	maxReason          = 4 << 10
-	maxSignals         = 1000 // of a resource
 	maxSignalBytes     = 256 << 10
 )
 
@@ -104,6 +103,9 @@ func (r *run) notify(ctx context.Context) error {
 
 const milliseconds = "2006-01-02T15:04:05.000Z"
 
+// MaxSignals is how many signals a resource takes in one step.
+const MaxSignals = 1000
+
 // Signal is a message from a guest, or from the provider of a custom resource.
 type Signal struct {
 	UniqueID     string
@@ -134,7 +136,7 @@ func (s *Service) Signal(
 			func(other Signal) bool { return other.UniqueID == signal.UniqueID }) {
 			return err
 		}
-		if all = append(all, signal); len(all) > maxSignals || template.Size(all) > maxSignalBytes {
+		if all = append(all, signal); len(all) > MaxSignals || template.Size(all) > maxSignalBytes {
 			return template.Invalid("Resource %s has got too many signals.", logicalID)
 		}
 		if err := signals.put(s, tx, st.row(p.Token), &all); err != nil {

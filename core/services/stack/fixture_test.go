@@ -211,3 +211,5 @@ func (f *fixture) expect(values ...string) {
 		f.t.Fatalf("the things have the values %q, want %q", got, values)
 	}
 }
+
+func (f *fixture) CheckPolicies(string, *stack.Spec) []template.Problem { return nil }

@@ -56,6 +56,7 @@ func (e *evaluator) check(name string, spec *Spec) (problems []template.Problem)
 		shown.Properties = spec.Shown()
 		problems = kind.Check(e.Template, name, &shown)
 	}
+	problems = append(problems, e.find.Cloud.CheckPolicies(e.TypeOf(name), spec)...)
 	checkPolicy := func(attribute, value string, allowed ...string) {
 		if value != "" && !slices.Contains(allowed, value) && (value != policySnapshot || !kind.Snapshots) {
 			problems = append(problems, template.Problem{

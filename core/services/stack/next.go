@@ -45,7 +45,8 @@ func (r *run) planStep(ctx context.Context, t *task) error {
 	if err != nil {
 		return err
 	}
-	if template.OpaqueIn(r.graph.specs[t.LogicalID].Properties) != "" { // not all values have been checked
+	early := r.graph.specs[t.LogicalID]
+	if template.OpaqueIn([]any{early.Properties, early.CreationPolicy, early.UpdatePolicy}) != "" { // not all checked
 		if err := r.eval.Refuse(r.eval.check(t.LogicalID, spec)); err != nil {
 			return err
 		}
@@ -219,7 +220,7 @@ func (r *run) planRemoval(t *task) {
 
 // disposal returns the policy for the subject of a deletion: Delete, Retain or Snapshot.
 func (r *run) disposal(t *task) string {
-	st, p := r.stack, t.subject()
+	st, p := r.stack, t.Subject()
 	if !r.removing() {
 		return policyDelete
 	}

@@ -19,12 +19,12 @@ const (
 	maxFaults = 28
 )
 
-// subject returns the physical resource that the step is about, or nil.
-func (t *task) subject() *Physical {
-	if t.Step == stepDiscard {
-		return t.Obsolete[0]
+// Subject returns the physical resource that the step is about, or nil.
+func (r *Resource) Subject() *Physical {
+	if r.Step == stepDiscard {
+		return r.Obsolete[0]
 	}
-	return t.Current
+	return r.Current
 }
 
 func (t *task) deleting() bool { return t.Step == stepDelete || t.Step == stepDiscard }
@@ -47,7 +47,7 @@ func (r *run) report(t *task, status, reason string) {
 	e := Event{LogicalID: t.LogicalID, Type: t.Type, Status: status, Reason: clipReason(reason)}
 	e.Time = time.Now().UTC()
 	e.ID, t.Updated = t.LogicalID+"-"+status+"-"+e.Time.Format(time.RFC3339Nano), e.Time
-	if p := t.subject(); p != nil {
+	if p := t.Subject(); p != nil {
 		e.PhysicalID = p.ID
 		if shown := p.Spec.Shown(); shown != nil && template.Size(shown) <= maxEventProperties {
 			e.Properties = template.Text(shown)
@@ -71,7 +71,7 @@ func (r *run) beginStep(t *task, step stepKind, last bool, reason string) {
 }
 
 func (r *run) endStep(t *task) {
-	if p := t.subject(); p != nil && t.Step != "" {
+	if p := t.Subject(); p != nil && t.Step != "" {
 		r.spentSignals = append(r.spentSignals, p.Token)
 	}
 	t.Cleaned = t.Cleaned || t.Step == stepCleanup
@@ -111,7 +111,7 @@ func (r *run) cancel(t *task) {
 	switch {
 	case t.Step == "":
 	case t.deleting() || t.Step == stepCleanup: // the resource may be half gone
-		t.subject().Ready = t.Step == stepCleanup
+		t.Subject().Ready = t.Step == stepCleanup
 		r.endStep(t)
 	case r.progress(t) == CreateInProgress:
 		r.fail(t, "Resource creation cancelled")
@@ -139,7 +139,7 @@ func (r *run) performSteps(ctx context.Context) {
 	var calls sync.WaitGroup
 	slots := make(chan struct{}, parallelSteps)
 	for i, t := range due {
-		q := newRequest(r.who, r.stack, t.Resource, t.subject())
+		q := newRequest(r.who, r.stack, t.Resource, t.Subject())
 		q.Elapsed, q.Snapshot = time.Since(t.began), t.deleting() && r.disposal(t) == policySnapshot
 		requests[i] = q
 		slots <- struct{}{}
@@ -191,7 +191,7 @@ func (r *run) perform(ctx context.Context, t *task, q *Request) error {
 
 // record takes the result of perform.
 func (r *run) record(t *task, q *Request, err error) {
-	p, status := t.subject(), r.progress(t)
+	p, status := t.Subject(), r.progress(t)
 	if q.Replaced && t.Step == stepUpdate {
 		old := *p
 		old.Spec, old.Previous, old.Disposal = *p.Previous, nil, p.Spec.UpdateReplacePolicy

@@ -20,6 +20,8 @@ const Principal = "cloudformation.amazonaws.com"
 type Cloud interface {
 	// Type returns a resource type, or nil if the server lacks the type.
 	Type(name string) *Type
+	// CheckPolicies is like Type.Check for the CreationPolicy and the UpdatePolicy of any type.
+	CheckPolicies(kind string, spec *Spec) []template.Problem
 	// Lookup is template.Scope.Lookup, except for exports and outputs. It has these further functions:
 	//
 	//	ssm-secure, secretsmanager  key of a dynamic reference

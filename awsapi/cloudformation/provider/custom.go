@@ -1,0 +1,137 @@
+package provider
+
+import (
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/services/stack"
+	"github.com/aureole-cloud/aureole/core/services/stack/template"
+)
+
+const (
+	customType = "AWS::CloudFormation::CustomResource"
+	memoTopic  = "topic" // the ServiceToken of the creation
+	memoSent   = "sent"  // the step whose request has been published
+	// maxServiceTimeout is also the default, in seconds.
+	maxServiceTimeout = 3600
+)
+
+var customName = regexp.MustCompile(`^Custom::[\w@-]{1,60}$`)
+
+func isCustom(kind string) bool { return kind == customType || customName.MatchString(kind) }
+
+// customResource returns the type whose work a subscriber of a topic does. A request is published at least once.
+func (p *Provider) customResource() *stack.Type {
+	// The id stands in until the provider names one. A request may have gone out, so Find always finds it.
+	name := func(j *job) { j.ID = generatedName(j.Request, 128) }
+	return &stack.Type{
+		Check: checkCustom, HasAttribute: func(string) bool { return true }, Volatile: []string{"", "*"},
+		Prepare: p.step(nil, func(j *job) { j.Memo[memoTopic] = text(j.given["ServiceToken"]) }),
+		Create: p.step(nil, func(j *job) {
+			if j.request("Create"); j.err == nil {
+				name(j)
+			}
+		}),
+		Find: p.step(nil, name), Apply: p.step(nil, (*job).applyCustom),
+		Delete: p.step(nil, func(j *job) { j.ask("Delete") }),
+	}
+}
+
+func checkCustom(_ *template.Template, _ string, spec *stack.Spec) []template.Problem {
+	topic := form{required: true, want: "the ARN of a topic, because this cloud has no Lambda", fits: func(v any) bool {
+		return strings.HasPrefix(text(v), "arn:aws:sns:")
+	}}
+	return append(topic.check(spec.Properties["ServiceToken"], "Properties", "ServiceToken"),
+		between(1, maxServiceTimeout).check(spec.Properties["ServiceTimeout"], "Properties", "ServiceTimeout")...)
+}
+
+// asStrings returns a value whose scalars are all strings, as providers expect them.
+func asStrings(v any) any {
+	switch v := v.(type) {
+	case object:
+		out := object{}
+		for name, member := range v {
+			out[name] = asStrings(member)
+		}
+		return out
+	case []any:
+		return append([]any{}, opt.Map(v, asStrings)...)
+	}
+	return text(v)
+}
+
+// request publishes the request of the step, unless that has been done.
+func (j *job) request(kind string) {
+	if j.AddSecret(j.StepID); j.Memo[memoSent] == j.StepID {
+		return
+	}
+	message := object{
+		"RequestType": kind, "RequestId": uuid.NewSHA1(uuid.Nil, []byte(j.StepID)).String(),
+		"ServiceToken": j.Memo[memoTopic], "ResponseURL": j.signalURL(j.provider.env.PublicURL, j.StepID),
+		"StackId": j.Stack.ARN, "LogicalResourceId": j.LogicalID, "ResourceType": j.Type,
+		"ResourceProperties": asStrings(j.given),
+	}
+	if kind != "Create" {
+		message["PhysicalResourceId"] = j.ID
+	}
+	if kind == "Update" {
+		message["OldResourceProperties"] = asStrings(j.old)
+	}
+	j.send("sns", "Publish", object{
+		"TopicArn": j.Memo[memoTopic], "Subject": "AWS CloudFormation custom resource request", "Message": text(message),
+	})
+	if j.err == nil {
+		j.Memo[memoSent] = j.StepID
+	}
+}
+
+// ask returns the provider's response, also if that reports a failure.
+func (j *job) ask(kind string) any {
+	var all []stack.Signal
+	if j.request(kind); j.err == nil {
+		all, j.err = j.provider.stacks.Signals(j.ctx, j.Stack, j.Token)
+	}
+	if s := signalOf(all, j.StepID); s != nil {
+		if !s.Success {
+			j.fail("Received response status [FAILED] from custom resource. Message returned: %s", s.Reason)
+		}
+		return document(s.Data)
+	}
+	if seconds := number(either(j.given["ServiceTimeout"], maxServiceTimeout)); j.Elapsed > time.Duration(seconds)*time.Second {
+		j.fail("CloudFormation did not receive a response from your Custom Resource within %d seconds.", seconds)
+	}
+	j.pend()
+	return nil
+}
+
+func (j *job) applyCustom() {
+	kind := "Update"
+	switch {
+	case j.Previous == nil:
+		kind = "Create"
+	case text(j.given["ServiceToken"]) != j.Memo[memoTopic]:
+		j.fail("Modifying service token is not allowed.")
+		return
+	case j.changed("ServiceToken"): // the way back from that failure
+		return
+	}
+	response := j.ask(kind)
+	id, _ := get(response, "PhysicalResourceId").(string)
+	if id == "" || len(id) > 1024 {
+		j.fail("Invalid PhysicalResourceId")
+	} else if kind == "Create" { // after a failure, the request to delete has this id
+		j.ID = id
+	}
+	if j.err != nil {
+		return
+	}
+	j.Replaced, j.ID = id != j.ID, id
+	j.Attributes, j.Confidential = copyOf(get(response, "Data")), nil
+	if delete(j.Attributes, ""); isSet(get(response, "NoEcho")) {
+		j.Confidential = template.Names(j.Attributes)
+	}
+}

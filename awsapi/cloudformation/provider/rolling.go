@@ -1,0 +1,331 @@
+package provider
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/services/stack"
+)
+
+const (
+	// launchProperties are the properties of a group that only new instances get.
+	launchProperties = "LaunchConfigurationName LaunchTemplate MixedInstancesPolicy PlacementGroup VPCZoneIdentifier"
+	memoRollout      = "rollout"
+	thisGroup        = " AutoScalingGroupName={id} "
+)
+
+// rollout is the state of a group's update.
+//
+// The server may die between a call and the commit of this state. So a change is first noted here, and made only when
+// the step is called again. Making it twice does no harm.
+type rollout struct {
+	remnants
+	Step string
+
+	Old    []string // instances to replace
+	Known  []string // instances that the update does not wait for, or no longer
+	Judged int      // new instances
+	Failed int      // those of them without a signal of success
+
+	// of the present batch
+	Grow    int           // the desired capacity to set
+	Batch   []string      // instances to terminate
+	Awaited []string      // new instances, once they are in service
+	Since   time.Duration // Request.Elapsed at the beginning of the wait
+
+	Begun, Simulated bool
+}
+
+// remnants are what a rollback needs of the update before it.
+type remnants struct {
+	Launch    string   // the hash of the launch properties before the update
+	Former    []string // the instances before the update
+	Suspects  []string // new instances that have not signaled success
+	Suspended []string // processes to resume
+	Desired   *int     // the capacity to return to, if the update has raised it
+}
+
+// roller is a job that updates a group.
+type roller struct {
+	*job
+	rollout
+	policy any // AutoScalingRollingUpdate; in a rollback that of the former template, as at AWS
+}
+
+// updateGroup applies the UpdatePolicy. settle updates the group itself, and reports whether that is done.
+func (j *job) updateGroup(settle func() bool) {
+	r := roller{job: j, policy: get(j.UpdatePolicy, "AutoScalingRollingUpdate")}
+	_ = json.Unmarshal([]byte(j.Memo[memoRollout]), &r.rollout) // absent before the first update
+	defer func() { j.Memo[memoRollout] = text(r.rollout) }()
+	if r.Step != j.StepID {
+		r.plan()
+		j.pend()
+		return
+	}
+	if !r.Begun {
+		r.onProcesses("SuspendProcesses")
+		if settle() {
+			r.begin()
+		}
+	}
+	if r.policy != nil && j.err == nil {
+		r.roll()
+	}
+	if j.err == nil {
+		r.finish()
+	} else if failure := j.err; !errors.Is(failure, stack.ErrPending) && errs.KindOf(failure) == errs.Invalid {
+		j.err = nil // no rollback may follow
+		r.onProcesses("ResumeProcesses")
+		j.err = failure
+	}
+}
+
+func (r *roller) onProcesses(action string) {
+	for _, process := range r.Suspended {
+		r.with(process, action+thisGroup+"ScalingProcesses={item}")
+	}
+}
+
+// members returns the instances that are in service or on their way there.
+func (r *roller) members() []any {
+	return slices.DeleteFunc(slices.Clone(list(r.now()["Instances"])), func(m any) bool {
+		return !inService(m) && !strings.HasPrefix(text(get(m, "LifecycleState")), "Pending")
+	})
+}
+
+func inService(member any) bool { return get(member, "LifecycleState") == "InService" }
+func idOf(member any) string    { return text(get(member, "InstanceId")) }
+func weightOf(member any) int   { return max(1, number(get(member, "WeightedCapacity"))) }
+
+// obsolete returns the members that are still to be replaced.
+func (r *roller) obsolete() []any {
+	return slices.DeleteFunc(r.members(), func(m any) bool { return !slices.Contains(r.Old, idOf(m)) })
+}
+
+func launchHash(properties object) string {
+	var values []any
+	for _, name := range words(launchProperties) {
+		values = append(values, properties[name])
+	}
+	return hash(values)
+}
+
+func (r *roller) relaunches() bool { return r.changed(words(launchProperties)...) }
+
+// plan notes the instances and the processes before anything changes.
+func (r *roller) plan() {
+	ids := texts(get(r.members(), "InstanceId"))
+	least, most := number(get(r.policy, "MinInstancesInService")), number(r.given["MaxSize"])
+	if r.relaunches() && !r.RollingBack && len(ids) > 0 && least > 0 && least >= most {
+		r.fail("MinInstancesInService (%d) must be less than the autoscaling group's MaxSize (%d)", least, most)
+	}
+	if r.err != nil {
+		return
+	}
+	r.rollout = rollout{remnants: r.remnants, Step: r.StepID, Known: ids}
+	switch {
+	case !r.relaunches():
+	case r.Launch == launchHash(r.given): // the way back
+		r.Old = except(ids, r.Former)
+	case !r.RollingBack: // otherwise the update has failed before it changed anything
+		r.Old, r.Former, r.Launch = ids, ids, launchHash(r.old)
+	}
+	if len(r.Old) > 0 {
+		already := slices.Concat(r.Suspended, texts(get(r.now(), "SuspendedProcesses.ProcessName")))
+		r.Suspended = append(r.Suspended, except(texts(get(r.policy, "SuspendProcesses")), already)...)
+	}
+	if r.changed("DesiredCapacity") && r.given["DesiredCapacity"] != nil {
+		r.Desired = nil
+	}
+}
+
+// begin runs once the group has its new settings.
+func (r *roller) begin() {
+	if !isSet(get(r.UpdatePolicy, "AutoScalingScheduledAction.IgnoreUnmodifiedGroupSizeProperties")) {
+		r.do("DescribeScheduledActions MaxRecords=1"+thisGroup+"> ScheduledUpdateGroupActions",
+			"UpdateAutoScalingGroup"+thisGroup+"MinSize MaxSize DesiredCapacity if={result}")
+	}
+	for _, m := range r.members() { // launched between the plan and the new settings
+		if !slices.Contains(r.Known, idOf(m)) && r.relaunches() && outdated(m, r.now()) {
+			r.Old, r.Known = append(r.Old, idOf(m)), append(r.Known, idOf(m))
+		}
+	}
+	if r.Begun, r.Since = r.err == nil, r.Elapsed; r.Begun && r.policy != nil && len(r.Old) > 0 {
+		r.note("Rolling update initiated. Terminating %d obsolete instance(s) in batches of %d, while keeping at "+
+			"least %d instance(s) in service.", len(r.Old), r.batchSize(), number(get(r.policy, "MinInstancesInService")))
+	}
+}
+
+func outdated(member, group any) bool {
+	differs := func(path string) bool { return get(member, path) != get(group, path) }
+	return differs("LaunchConfigurationName") || number(get(group, "LaunchTemplate.Version")) > 0 &&
+		(differs("LaunchTemplate.LaunchTemplateId") || differs("LaunchTemplate.Version"))
+}
+
+func (r *roller) batchSize() int { return max(1, number(get(r.policy, "MaxBatchSize"))) }
+func (r *roller) desired() int   { return number(r.now()["DesiredCapacity"]) }
+
+// roll makes the changes of the present batch, waits for its instances, and plans the next batch.
+func (r *roller) roll() {
+	r.Since = min(r.Since, r.Elapsed) // after a restart
+	r.changeMembers()
+	if r.err == nil && len(r.Awaited) == 0 {
+		r.awaitMembers()
+	}
+	if r.err == nil && len(r.Awaited) > 0 {
+		r.judgeBatch()
+	}
+	if old := r.obsolete(); r.err == nil && len(old) > 0 {
+		r.planBatch(old)
+		r.pend()
+	}
+}
+
+func (r *roller) changeMembers() {
+	if r.Grow > 0 {
+		r.with(r.Grow, "UpdateAutoScalingGroup"+thisGroup+"DesiredCapacity={item}")
+	}
+	old, left := r.obsolete(), 0
+	for _, m := range old {
+		left += weightOf(m)
+	}
+	for _, m := range old {
+		if slices.Contains(r.Batch, idOf(m)) {
+			// The instances that the update has added are the replacements of the last ones.
+			last := r.Desired != nil && r.desired()-left >= r.usualCapacity()
+			r.with(object{"InstanceId": idOf(m), "ShouldDecrementDesiredCapacity": last},
+				"TerminateInstanceInAutoScalingGroup *=item")
+			left -= weightOf(m)
+		}
+	}
+	if r.err == nil {
+		r.Grow, r.Batch = 0, nil
+	}
+}
+
+func (r *roller) usualCapacity() int {
+	return min(max(*r.Desired, number(r.now()["MinSize"])), number(r.now()["MaxSize"]))
+}
+
+// awaitMembers waits until the group has its capacity again, or MinActiveInstancesPercent of it.
+func (r *roller) awaitMembers() {
+	launched, active := 0, 0
+	for _, m := range r.members() {
+		if launched += weightOf(m); inService(m) || slices.Contains(r.Known, idOf(m)) {
+			active += weightOf(m)
+		}
+	}
+	fresh := except(texts(get(r.members(), "InstanceId")), r.Known)
+	r.Suspects = append(r.Suspects, except(fresh, r.Suspects)...)
+	waited, missing, obstacle := r.Elapsed-r.Since, launched < r.desired(), ""
+	switch {
+	case len(r.Old) == 0 && !r.waitsOnSignals():
+		return
+	case waited > readyTime:
+		obstacle = "The time is over."
+	case missing && get(r.now(), "SuspendedProcesses.ProcessName=Launch") != nil:
+		obstacle = "The process Launch is suspended."
+	case missing && waited > retryTime:
+		obstacle = text(r.do("DescribeScalingActivities MaxRecords=1" + thisGroup +
+			"> Activities.StatusCode=Failed.0.StatusMessage"))
+	}
+	switch enough := active >= share(r.desired(), get(r.policy, "MinActiveInstancesPercent")); {
+	case r.err != nil:
+	case obstacle == "" && (missing || !enough):
+		r.pend()
+	case !enough:
+		r.fail("Group did not stabilize: %d of %d are in service. %s", active, r.desired(), obstacle)
+	case len(fresh) > 0 && r.waitsOnSignals():
+		r.note("New instance(s) added to autoscaling group - Waiting on %d resource signal(s) with a timeout of %s.",
+			len(fresh), either(get(r.policy, "PauseTime"), "PT5M"))
+		fallthrough
+	default:
+		r.Awaited, r.Since = fresh, r.Elapsed
+	}
+}
+
+func (r *roller) waitsOnSignals() bool { return isSet(get(r.policy, "WaitOnResourceSignals")) }
+
+// judgeBatch waits for the signals of the new instances, or for the PauseTime.
+func (r *roller) judgeBatch() {
+	passed, failed, pause := r.Awaited, 0, duration(get(r.policy, "PauseTime"), 0)
+	if r.waitsOnSignals() {
+		passed, pause = nil, duration(get(r.policy, "PauseTime"), signalTime)
+		all := r.signals(r.Stack, r.Token)
+		for _, id := range r.Awaited {
+			if s := signalOf(all, id); s != nil && !s.Success {
+				failed++
+			} else if s != nil || r.simulated(id) {
+				passed, r.Simulated = append(passed, id), r.Simulated || s == nil
+			}
+		}
+	}
+	silent, over := len(r.Awaited)-len(passed)-failed, r.Elapsed-r.Since >= pause
+	if r.Suspects = except(r.Suspects, passed); silent > 0 && over && r.err == nil {
+		r.note("Failed to receive %d resource signal(s) for the current batch. Each resource signal timeout is "+
+			"counted as a FAILURE.", silent)
+		failed += silent
+	}
+	percent := either(get(r.policy, "MinSuccessfulInstancesPercent"), 100)
+	switch total := max(len(r.Old), r.Judged+len(r.Awaited)); {
+	case r.err != nil:
+	case r.Failed+failed > total-share(total, percent):
+		r.failShare(r.Failed+failed, "FAILURE", total, percent)
+	case !over && (silent > 0 || !r.waitsOnSignals()):
+		r.pend()
+	default:
+		r.Failed, r.Judged = r.Failed+failed, r.Judged+len(r.Awaited)
+		r.Known, r.Awaited = append(r.Known, r.Awaited...), nil
+	}
+}
+
+// planBatch chooses the next instances, or raises the capacity if MinInstancesInService would not be left. A rollback
+// first takes the instances that have failed.
+func (r *roller) planBatch(old []any) {
+	suspects := slices.DeleteFunc(slices.Clone(old), func(m any) bool {
+		return inService(m) && !slices.Contains(r.Suspects, idOf(m))
+	})
+	spare := len(list(get(r.members(), "LifecycleState=InService"))) - number(get(r.policy, "MinInstancesInService"))
+	if len(suspects) > 0 {
+		old, spare = suspects, max(spare, len(suspects)-len(list(get(suspects, "LifecycleState=InService"))))
+	}
+	n, most := min(r.batchSize(), len(old)), number(r.now()["MaxSize"])
+	switch {
+	case spare < n && len(r.members()) > len(list(get(r.members(), "LifecycleState=InService"))) &&
+		r.Elapsed-r.Since < readyTime:
+		return // more instances are on their way
+	case spare < n && r.desired() < most:
+		if r.Grow = min(most, r.desired()+n-spare); r.Desired == nil {
+			r.Desired = new(r.desired())
+		}
+		r.note("Temporarily setting autoscaling group DesiredCapacity to %d.", r.Grow)
+	case spare <= 0:
+		r.fail("The group cannot keep MinInstancesInService within its MaxSize (%d).", most)
+	default:
+		r.Batch = texts(get(old[:min(n, spare)], "InstanceId"))
+		r.note("Terminating instance(s) [%s].", strings.Join(r.Batch, ", "))
+	}
+	r.Since = r.Elapsed
+}
+
+// finish takes back what the update has changed for its own sake.
+func (r *roller) finish() {
+	if r.Desired != nil {
+		r.with(r.usualCapacity(), "UpdateAutoScalingGroup"+thisGroup+"DesiredCapacity={item}")
+	}
+	if r.onProcesses("ResumeProcesses"); r.err != nil {
+		return
+	}
+	if r.Simulated {
+		r.remark(simulatedRemark)
+	}
+	kept := remnants{Launch: r.Launch, Former: r.Former} // another resource may still fail
+	if r.Launch == launchHash(r.given) {
+		kept = remnants{}
+	}
+	r.rollout = rollout{remnants: kept}
+}

@@ -1,0 +1,249 @@
+package provider
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/subtle"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/services/stack"
+	"github.com/aureole-cloud/aureole/core/services/stack/template"
+)
+
+const (
+	// signalPath is followed by an account, the id of a stack, a logical id and a secret.
+	signalPath = "/services/CloudFormation/signals/"
+	// maxSignalBody is AWS's limit for the response of a custom resource.
+	maxSignalBody = 4096
+	// signalTime is how long a policy waits by default.
+	signalTime = 5 * time.Minute
+
+	// manualTag, with the value manual, keeps a simulated instance from counting as a signal.
+	manualTag       = "aureole:signals"
+	simulatedRemark = "No signal was received: a simulated instance has no guest, and counts as a signal once it runs."
+	memoNoted       = "noted" // the step, and how many of its signals have events
+)
+
+func (p *Provider) waitTypes() map[string]*stack.Type {
+	return map[string]*stack.Type{
+		handleType: {
+			Check: having(forms{}), Create: p.step(nil, func(j *job) { j.ID = j.signalURL(p.env.GuestURL, rand.Text()) }),
+		},
+		conditionType: {
+			Check: having(forms{
+				"Handle": anything, "Count": between(0, stack.MaxSignals), "Timeout": between(1, int(longestWait.Seconds())),
+			}),
+			HasAttribute: func(name string) bool { return name == "Data" },
+			Replaces:     func(property string, _, _ *stack.Spec) bool { return property != "Timeout" },
+			Create:       p.step(nil, func(j *job) { j.ID = generatedName(j.Request, 128) }),
+			Apply:        p.step(nil, (*job).awaitCondition),
+		},
+	}
+}
+
+func (j *job) signalURL(endpoint, secret string) string {
+	return endpoint + signalPath + strings.Join([]string{j.Stack.Account, j.Stack.ID, j.LogicalID, secret}, "/")
+}
+
+// recipient is what the URL of a signal names.
+type recipient struct {
+	stack             *stack.Stack
+	logicalID, secret string
+}
+
+func errNoRecipient() error {
+	return errs.New(errs.Denied, "AccessDenied", "Nothing waits for a signal at this URL.")
+}
+
+// accept returns the physical resource if the secret is that of a handle, or of a custom resource's present step.
+func (to recipient) accept(r *stack.Resource) (*stack.Physical, error) {
+	var secret string
+	switch {
+	case r == nil || r.Subject() == nil:
+	case r.Type == handleType:
+		secret = after(r.Subject().ID, "/")
+	case isCustom(r.Type):
+		secret = r.StepID
+	}
+	if secret == "" || subtle.ConstantTimeCompare([]byte(secret), []byte(to.secret)) != 1 {
+		return nil, errNoRecipient()
+	}
+	return r.Subject(), nil
+}
+
+// recipientAt returns the resource that takes the signals for a URL.
+func (p *Provider) recipientAt(ctx context.Context, url string) (to recipient, r *stack.Resource, err error) {
+	_, rest, _ := strings.Cut(url, signalPath)
+	parts := strings.Split(rest, "/")
+	if len(parts) != 4 || len(parts[0]) != 12 || len(rest) > 400 {
+		return to, nil, errNoRecipient()
+	}
+	to.logicalID, to.secret = parts[2], parts[3]
+	if to.stack, err = p.stacks.Get(ctx, parts[0], parts[1]); to.stack == nil {
+		return to, nil, cmp.Or(err, errNoRecipient())
+	}
+	if r, err = p.stacks.Resource(ctx, to.stack, to.logicalID); err == nil {
+		_, err = to.accept(r)
+	}
+	return to, r, err
+}
+
+// PutSignal takes a PUT to the URL of a wait handle, or to the ResponseURL of a custom resource.
+func (p *Provider) PutSignal(ctx context.Context, path, body string) error {
+	to, r, err := p.recipientAt(ctx, path)
+	if err != nil {
+		return err
+	}
+	if len(body) > maxSignalBody {
+		return template.Invalid("The body may have %d bytes.", maxSignalBody)
+	}
+	d, failure := document(body), "FAILURE"
+	signal := stack.Signal{
+		UniqueID: text(get(d, "UniqueId")), Success: get(d, "Status") == "SUCCESS", Reason: text(get(d, "Reason")),
+		Data: text(get(d, "Data")),
+	}
+	if r.Type != handleType {
+		signal.UniqueID, signal.Data, failure = to.secret, body, "FAILED"
+	}
+	switch {
+	case !signal.Success && get(d, "Status") != failure:
+		err = template.Invalid("The body must be a JSON object whose Status is SUCCESS or %s.", failure)
+	case signal.UniqueID == "":
+		err = template.Invalid("The signal must have a UniqueId.")
+	default:
+		err = p.stacks.Signal(ctx, to.stack, to.logicalID, signal, to.accept)
+	}
+	return err
+}
+
+// signals returns the signals of a physical resource, and makes events of those that are new to the step.
+func (j *job) signals(st *stack.Stack, token string) (all []stack.Signal) {
+	if j.err != nil {
+		return nil
+	}
+	all, j.err = j.provider.stacks.Signals(j.ctx, st, token)
+	for n := number(strings.TrimPrefix(j.Memo[memoNoted], j.StepID)); n < len(all); n++ {
+		j.note("Received %s signal with UniqueId %s", map[bool]string{true: "SUCCESS", false: "FAILURE"}[all[n].Success],
+			all[n].UniqueID)
+		j.Memo[memoNoted] = j.StepID + text(n+1)
+	}
+	return all
+}
+
+func (j *job) note(format string, args ...any) {
+	j.Notes = append(j.Notes, fmt.Sprintf(format, args...))
+}
+
+// pend makes the step pending without a limit of time.
+func (j *job) pend() { j.err = cmp.Or(j.err, stack.ErrPending) }
+
+// simulated reports whether an instance runs on a host without guests, and so counts as a signal.
+func (j *job) simulated(id string) bool {
+	env := j.provider.env
+	i, err := env.Instances.Instance(j.ctx, j.Stack.Account, id)
+	if err != nil || i.State != records.Running {
+		return false // the step asks again
+	}
+	if host, err := env.Hosting.HostRecord(j.ctx, i.Host); err != nil || host.Hypervisor != "test" {
+		return false
+	}
+	tagged, err := env.Instances.Tags(j.ctx, j.Stack.Account, id)
+	value, _ := tagged.Get(manualTag)
+	return err == nil && value != "manual"
+}
+
+// share returns a percentage of a number, rounded up. The default is all.
+func share(n int, percent any) int { return (n*number(either(percent, 100)) + 99) / 100 }
+
+// awaitCreationSignals waits for the signals that the CreationPolicy of an instance or a group demands.
+func (j *job) awaitCreationSignals() {
+	policy, all := get(j.CreationPolicy, "ResourceSignal"), j.signals(j.Stack, j.Token)
+	count := number(either(get(policy, "Count"), 1))
+	instances := slices.Repeat([]string{j.ID}, count) // a guest may signal several times
+	if j.Type == groupType {
+		instances = texts(get(j.now(), "Instances.InstanceId"))
+	}
+	j.judgeSignals(all, instances, count, duration(get(policy, "Timeout"), signalTime))
+}
+
+// judgeSignals lets the step pass when count signals have come or the time is over, and enough of them are successes.
+// It returns the signals, with one for each simulated instance that was needed.
+func (j *job) judgeSignals(got []stack.Signal, instances []string, count int, timeout time.Duration) []stack.Signal {
+	all := slices.Clone(got)
+	for _, id := range instances {
+		if len(all) < count && signalOf(got, id) == nil && j.simulated(id) {
+			all = append(all, stack.Signal{UniqueID: id, Success: true, Data: "simulated"})
+			j.remark(simulatedRemark)
+		}
+	}
+	percent := either(get(j.CreationPolicy, "AutoScalingCreationPolicy.MinSuccessfulInstancesPercent"), 100)
+	failed := slices.DeleteFunc(slices.Clone(all), func(s stack.Signal) bool { return s.Success })
+	needed, successes := share(count, percent), len(all)-len(failed)
+	switch hopeless := len(failed) > count-needed; {
+	case !hopeless && len(all) < count && j.Elapsed < timeout:
+		j.pend()
+	case !hopeless && successes >= needed:
+	case hopeless && j.Type == groupType:
+		j.failShare(len(failed), "FAILURE", count, percent)
+	case j.Type == groupType:
+		j.failShare(successes, "SUCCESS", count, percent)
+	case hopeless && j.given["Handle"] != nil:
+		j.fail("WaitCondition received failed message: '%s' for uniqueId: %s", failed[0].Reason, failed[0].UniqueID)
+	case hopeless:
+		j.fail("Received FAILURE signal with UniqueId %s", failed[0].UniqueID)
+	case j.given["Handle"] != nil:
+		j.fail("WaitCondition timed out. Received %d conditions when expecting %d", successes, count)
+	default:
+		j.fail("Failed to receive %d resource signal(s) within the specified duration", count-successes)
+	}
+	return all
+}
+
+func (j *job) failShare(n int, status string, of int, percent any) {
+	j.fail("Received %d %s signal(s) out of %d. Unable to satisfy %s%% MinSuccessfulInstancesPercent requirement", n,
+		status, of, text(percent))
+}
+
+func signalOf(all []stack.Signal, id string) *stack.Signal {
+	if i := slices.IndexFunc(all, func(s stack.Signal) bool { return s.UniqueID == id }); i >= 0 {
+		return &all[i]
+	}
+	return nil
+}
+
+// awaitCondition waits for the signals of the condition's handle, or else for those of SignalResource.
+func (j *job) awaitCondition() {
+	if j.Previous != nil {
+		return
+	}
+	policy, st, token := get(j.CreationPolicy, "ResourceSignal"), j.Stack, j.Token
+	count := number(either(j.given["Count"], get(policy, "Count"), 1))
+	timeout := cmp.Or(time.Duration(number(j.given["Timeout"]))*time.Second, duration(get(policy, "Timeout"), signalTime))
+	if handle := j.given["Handle"]; handle != nil {
+		to, r, err := j.provider.recipientAt(j.ctx, text(handle))
+		if errs.KindOf(err) == errs.Denied || err == nil && (r.Type != handleType || to.stack.Account != st.Account) {
+			err = template.Invalid("The Handle must be a WaitConditionHandle of this account.")
+		}
+		if j.err = err; err != nil {
+			return
+		}
+		st, token = to.stack, r.Subject().Token
+	}
+	// Nothing says which instance will signal, or how often.
+	instances := texts(j.with([]any{j.Stack.ARN, st.ARN}, "ec2:DescribeInstances ignore=Unauthorized Filters.Name=tag:"+
+		stackIDTag+" Filters.Values={item} > Reservations.Instances.InstanceId"))
+	instances = slices.DeleteFunc(instances, func(id string) bool { return !j.simulated(id) })
+	data := object{}
+	for _, s := range j.judgeSignals(j.signals(st, token), slices.Repeat(instances, count), count, timeout) {
+		data[s.UniqueID] = s.Data
+	}
+	if j.err == nil {
+		j.Attributes["Data"] = text(data)
+	}
+}

@@ -1,0 +1,118 @@
+package stacks
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/tenant"
+)
+
+func TestOperatorMapsForeignImages(t *testing.T) {
+	s := harness.Start(t, options())
+	a, operator := newAccount(t, s), &account{Client: &tenant.Client{Target: s.Target()}, t: t}
+	defer operator.Close()
+	own := a.values.Replace("%image%")
+	publish := func(by *account, name string) {
+		by.query("ec2", "CreateTags", "ResourceId.1", own, "Tag.1.Key", "/aws/service/aureole/image-map/"+name)
+	}
+	body := func(kind, value string) string {
+		return fmt.Sprintf(`Parameters: {Image: {Type: %q, Default: %q}}
+Resources:
+  Server: {Type: "AWS::EC2::Instance", Properties: {ImageId: !Ref Image, InstanceType: t2.nano}}
+  Launch: {Type: "AWS::EC2::LaunchTemplate", Properties: {LaunchTemplateData: {ImageId: !Ref Image}}}`, kind, value)
+	}
+	publish(a, "default") // a tenant's tag maps nothing
+	publish(operator, "ami-12345678")
+	a.wantEvents(a.create(body("String", "ami-87654321"), "ROLLBACK_COMPLETE"), "InvalidAMIID.NotFound")
+	stack := a.create(body("AWS::EC2::Image::Id", "ami-12345678"), "CREATE_COMPLETE")
+	a.wantEvents(stack, "Server CREATE_COMPLETE The image "+own+" stands for ami-12345678", "Launch CREATE_COMPLETE The")
+	a.wantInSync(stack)
+
+	publish(operator, "default")
+	const ubuntu = "/aws/service/canonical/ubuntu/server/20.04/stable/current/amd64/hvm/ebs-gp2/ami-id"
+	a.create(body("AWS::SSM::Parameter::Value<AWS::EC2::Image::Id>", ubuntu), "CREATE_COMPLETE")
+	for _, name := range []string{"emi-8765ABCD", "resolve:ssm:" + ubuntu} {
+		a.create(body("String", name), "CREATE_COMPLETE")
+	}
+}
+
+// cdkHelpers has the custom resources as the CDK declares them.
+const cdkHelpers = `Resources:
+  Role:
+    Type: AWS::IAM::Role
+    Properties:
+      AssumeRolePolicyDocument:
+        Statement: [{Effect: Allow, Action: "sts:AssumeRole", Principal: {Service: lambda.amazonaws.com}}]
+      Policies:
+        - {PolicyName: p, PolicyDocument: {Statement: [{Effect: Allow, Action: ["s3:*", "ec2:*"], Resource: "*"}]}}
+  CustomVpcRestrictDefaultSGCustomResourceProviderHandler1: &function
+    {Type: "AWS::Lambda::Function", Properties: {Role: !GetAtt Role.Arn}}
+  CustomS3AutoDeleteObjectsCustomResourceProviderHandler1: *function
+  BucketNotificationsHandler050a0587b7544547bf325f094a3db8341: *function
+  Vpc: {Type: "AWS::EC2::VPC", Properties: {CidrBlock: 10.0.0.0/16}}
+  Bucket:
+    Type: AWS::S3::Bucket
+    Properties: {VersioningConfiguration: {Status: Enabled}, Tags: [{Key: "aws-cdk:auto-delete-objects", Value: true}]}
+  Topic: {Type: "AWS::SNS::Topic"}
+  Restrict:
+    Type: Custom::VpcRestrictDefaultSG
+    Properties:
+      ServiceToken: !GetAtt CustomVpcRestrictDefaultSGCustomResourceProviderHandler1.Arn
+      DefaultSecurityGroupId: !GetAtt Vpc.DefaultSecurityGroup
+  Notify:
+    Type: Custom::S3BucketNotifications
+    Properties:
+      ServiceToken: !GetAtt BucketNotificationsHandler050a0587b7544547bf325f094a3db8341.Arn
+      BucketName: files%account%
+      Managed: false
+      SkipDestinationValidation: true
+      NotificationConfiguration:
+        TopicConfigurations:
+          - {TopicArn: !Ref Topic, Events: ["s3:ObjectCreated:*"], Filter: {Key: {FilterRules: [{Name: prefix, Value: in/}]}}}
+  Empty:
+    Type: Custom::S3AutoDeleteObjects
+    Properties: {ServiceToken: !GetAtt CustomS3AutoDeleteObjectsCustomResourceProviderHandler1.Arn, BucketName: !Ref Bucket}`
+
+func TestServerDoesTheWorkOfTheCDKsFunctions(t *testing.T) {
+	together(t, map[string]func(*account){"work": func(a *account) {
+		stack := a.create(cdkHelpers, "CREATE_COMPLETE")
+		ids := a.ids(stack)
+		a.wantEvents(stack, "No function was made", "Restrict CREATE_COMPLETE The server itself")
+		if group := a.query("ec2", "DescribeSecurityGroups", "GroupId.1", ids["Restrict"]); group.Text("ipProtocol") != "" {
+			a.t.Errorf("the default group has rules: %s", group)
+		}
+		a.delete(a.create(strings.Replace(cdkHelpers, "in/", "other/", 1), "CREATE_COMPLETE"))
+		got := string(a.must(tenant.REST("s3", "GET", "/files"+a.id+"?notification", nil)))
+		if !strings.Contains(got, ">in/<") || strings.Contains(got, "other/") {
+			a.t.Errorf("got %s, want only the notification of the stack that is left", got)
+		}
+		for _, key := range []string{"a", "a", "%20b%2B%3Cc%3E%20", "d%01"} {
+			a.must(tenant.REST("s3", "PUT", "/"+ids["Bucket"]+"/"+key, []byte("x")))
+		}
+		a.must(tenant.REST("s3", "DELETE", "/"+ids["Bucket"]+"/a", nil))
+		a.delete(stack)
+	}, "turned off": func(a *account) {
+		stack := a.create(cdkHelpers, "CREATE_COMPLETE")
+		path := "/" + a.ids(stack)["Bucket"] + "/kept"
+		a.must(tenant.REST("s3", "PUT", path, []byte("x")))
+		rest, _, _ := strings.Cut(strings.Replace(cdkHelpers, "aws-cdk:auto", "no", 1), "  Empty:")
+		a.update(stack, rest, "UPDATE_COMPLETE")
+		a.must(tenant.REST("s3", "GET", path, nil))
+	}, "rights": func(a *account) {
+		fails := func(from, to, want string) {
+			a.wantEvents(a.create(strings.Replace(cdkHelpers, from, to, 1), "CREATE_FAILED", "DisableRollback", "true"), want)
+		}
+		fails(`"s3:*", "ec2:*"`, `"sns:*"`, "UnauthorizedOperation")
+		fails("lambda.amazonaws", "ec2.amazonaws", "cannot be assumed by Lambda")
+		a.query("iam", "CreateUser", "UserName", "ann")
+		a.query("iam", "PutUserPolicy", "UserName", "ann", "PolicyName", "p", "PolicyDocument",
+			`{"Statement":{"Effect":"Allow","NotAction":"iam:PassRole","Resource":"*"}}`)
+		key := a.query("iam", "CreateAccessKey", "UserName", "ann")
+		a.Client = &tenant.Client{Target: a.Target}
+		defer a.Close()
+		a.Target.Access, a.Target.Secret = key.Text("AccessKeyId"), key.Text("SecretAccessKey")
+		fails("", "", "iam:PassRole")
+	}})
+}
