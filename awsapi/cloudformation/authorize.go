@@ -115,7 +115,7 @@ func onAnyChangeSet[In any](ctx context.Context, c *call, _ In) (_ *call, err er
 		}
 		return c, c.requireOn(ctx, cmp.Or(opt.Value(c.changeSet).Stack, owner, "*"))
 	}
-	if err := c.requireOnStored(ctx, owner); owner == "" {
+	if err := c.requireOnStored(ctx, owner); owner == "" && c.Action != "GetTemplate" {
 		return nil, template.Invalid("StackName must be specified if ChangeSetName is not specified as an ARN.")
 	} else if err != nil {
 		return nil, err

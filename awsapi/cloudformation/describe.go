@@ -59,6 +59,9 @@ func (c *call) describe(ctx context.Context, st *stack.Stack) (model.Stack, erro
 		ParentId: opt.NonZero(st.Parent), RootId: opt.NonZero(st.Root), DriftInformation: stackDrift(st),
 		RetainExceptOnCreate: opt.NonZero(op.RetainExceptOnCreate),
 	}
+	if strings.Contains(st.Status, "ROLLBACK") {
+		out.ChangeSetId = nil
+	}
 	if st.Status != stack.DeleteComplete {
 		out.EnableTerminationProtection = &st.Protected
 	}

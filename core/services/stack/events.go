@@ -54,6 +54,12 @@ func (st *Stack) addEvent(tx table.Tx, e Event) error {
 	if st.Events++; len(st.Topics) == 0 {
 		st.Notified = st.Events
 	}
+	// Clients sort events by their times, which have only milliseconds.
+	e.Time = time.Now().UTC().Truncate(time.Millisecond)
+	if ahead := st.LastEvent.Sub(e.Time); ahead >= 0 && ahead < time.Minute {
+		e.Time = st.LastEvent.Add(time.Millisecond)
+	}
+	st.LastEvent, e.ID = e.Time, cmp.Or(e.ID, e.LogicalID+"-"+e.Status+"-"+e.Time.Format(milliseconds))
 	e.Operation, e.Token = st.Operation.ID, st.Operation.Token
 	value, err := events.Encode(&e)
 	tx.Batch.Put(events.Key(st.Account, st.eventRow(st.Events)), value)
@@ -68,7 +74,7 @@ func (st *Stack) setStatus(tx table.Tx, status, reason string) error {
 	st.Status, st.Reason, st.Abandoned = status, clipReason(reason), 0
 	st.Phase++
 	return st.addEvent(tx, Event{
-		ID: uuid.NewString(), Time: time.Now().UTC(), LogicalID: st.Name, PhysicalID: st.ARN, Type: StackType,
+		ID: uuid.NewString(), LogicalID: st.Name, PhysicalID: st.ARN, Type: StackType,
 		Status: status, Reason: st.Reason,
 	})
 }

@@ -254,6 +254,7 @@ func (st *Stack) failAdvance(tx table.Tx, reason string) error {
 		st.Deleted = time.Now().UTC()
 		return st.setStatus(tx, DeleteInProgress, sentence+"Delete requested by user.")
 	}
+	st.Deleted = time.Now().UTC() // as at AWS
 	return st.setStatus(tx, RollbackInProgress, sentence+"Rollback requested by user.")
 }
 

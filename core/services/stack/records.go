@@ -51,7 +51,7 @@ type Stack struct {
 	Abandoned              int `json:",omitempty"` // resources that this phase could not delete
 	Epoch                  int // 1, plus the operations that can no longer be rolled back
 
-	Created, Updated, Deleted time.Time `json:",omitzero"`
+	Created, Updated, Deleted, LastEvent time.Time `json:",omitzero"`
 
 	Role         string `json:",omitempty"`
 	Protected    bool   `json:",omitempty"` // from termination

@@ -45,8 +45,7 @@ func (r *run) progress(t *task) string {
 // report adds an event about the subject of a task.
 func (r *run) report(t *task, status, reason string) {
 	e := Event{LogicalID: t.LogicalID, Type: t.Type, Status: status, Reason: clipReason(reason)}
-	e.Time = time.Now().UTC()
-	e.ID, t.Updated = t.LogicalID+"-"+status+"-"+e.Time.Format(time.RFC3339Nano), e.Time
+	t.Updated = time.Now().UTC()
 	if p := t.Subject(); p != nil {
 		e.PhysicalID = p.ID
 		if shown := p.Spec.Shown(); shown != nil && template.Size(shown) <= maxEventProperties {
