@@ -75,7 +75,7 @@ func messagingTypes() resources {
 		},
 		"AWS::SNS::Topic": {
 			service: "sns", name: "TopicName", id: "arn:aws:sns:{region}:{account}:{TopicName}",
-			attributes: "TopicName",
+			attributes: "TopicName DisplayName",
 			view:       "TopicName={basename} " + ofTopics, derive: deriveFIFO("FifoTopic"), handled: "Subscription",
 			create: calls{"CreateTopic Name={TopicName} Tags Attributes.FifoTopic" + allAttributes(ofTopics)},
 			update: append(eachAttribute("SetTopicAttributes TopicArn={id} AttributeName=% AttributeValue", ofTopics),
