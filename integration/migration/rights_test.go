@@ -44,6 +44,16 @@ func policyFile(t *testing.T, statements, principal string) string {
 	return file
 }
 
+// besideReads allows what a copy and GetObjectAttributes need beside s3:GetObject.
+const besideReads = "Allow Action PutObject Resource data/*;Allow Action GetObjectAttributes Resource data/*;"
+
+// tagConditions are met by the object "kept", by objects without tags, or by both.
+var tagConditions = [...]string{
+	"StringEquals s3:ExistingObjectTag/c d", "StringNotEquals s3:ExistingObjectTag/c d",
+	"StringLike s3:ExistingObjectTag/c *", "StringNotLike s3:ExistingObjectTag/c x*",
+	"Null s3:ExistingObjectTag/c true", "Null s3:ExistingObjectTag/c false",
+}
+
 // comparedPolicies has no NotAction: this release of MinIO accepts such a policy, and then cannot export any.
 func comparedPolicies() (all []string) {
 	const everything = "Allow Action * Resource *;"
@@ -73,6 +83,14 @@ func comparedPolicies() (all []string) {
 		return effect + " Action " + pick("*", pick(names...), pick(names...)) +
 			pick(" Resource ", " Resource ", " NotResource ") + pick(resources...)
 	}
+	onTags := func(effect string) string {
+		return effect + " Action " + pick("*", "Get*", "GetObject", "GetObject", "*Object", "GetObjectTagging") +
+			" Resource " + pick("*", "data/*", "data/kept") + " " + pick(tagConditions[:]...)
+	}
+	for range 10 {
+		all = append(all, everything+onTags("Deny"), onTags("Allow")+";"+onTags("Deny")+";"+statement("Allow"),
+			besideReads+onTags("Allow"))
+	}
 	for len(all) < 200 {
 		all = append(all, statement("Allow")+";"+statement("Allow")+";"+statement(pick("Allow", "Deny", "Deny")))
 	}
@@ -87,6 +105,9 @@ func comparedRequests(version string) []string {
 		absent = "11111111-2222-4333-8444-555555555555"
 		upload = " /data/key?uploadId=" + absent
 		source = "|x-amz-copy-source: /data/kept"
+		sql    = "?select&select-type=2 <SelectObjectContentRequest><Expression>select * from s3object" +
+			"</Expression><ExpressionType>SQL</ExpressionType><InputSerialization><CSV/></InputSerialization>" +
+			"<OutputSerialization><CSV/></OutputSerialization></SelectObjectContentRequest>"
 	)
 	all := []string{
 		"GET /data/kept", "GET /data/kept?acl", "GET /data/kept?legal-hold", "GET /data/kept?tagging",
@@ -111,9 +132,8 @@ func comparedRequests(version string) []string {
 			"</ServerSideEncryptionConfiguration>",
 		"PUT /data?replication <ReplicationConfiguration><Role>r</Role><Rule><Status>Enabled</Status><Prefix/>" +
 			"<Destination><Bucket>arn:aws:s3:::none</Bucket></Destination></Rule></ReplicationConfiguration>",
-		"POST /data/key?select&select-type=2 <SelectObjectContentRequest><Expression>select * from s3object" +
-			"</Expression><ExpressionType>SQL</ExpressionType><InputSerialization><CSV/></InputSerialization>" +
-			"<OutputSerialization><CSV/></OutputSerialization></SelectObjectContentRequest>",
+		"POST /data/key" + sql, "POST /data/kept" + sql, "HEAD /data/kept",
+		"GET /data/kept?attributes|x-amz-object-attributes: ETag",
 	}
 	for query := range strings.FieldsSeq(`list-type=2 prefix=key versions uploads location policy policyStatus acl cors
 		tagging lifecycle encryption versioning notification replication object-lock website logging accelerate
@@ -164,7 +184,7 @@ func (r report) names(key, request string) bool {
 	for pattern, words := range map[string]string{
 		`^GET /$`: "ListBuckets", "If-Match": "If-Match", `\?versions`: "ListObjectVersions", "/k4": "missing key",
 		"&attributes": "GetObjectAttributes", "/ke.*acl": "ObjectAcl", "amz-tagging|k3.x-amz-copy": "with tags",
-		"/key.upload": "multipart",
+		"/key.upload": "multipart", "copy-source|kept.(select|attributes)": "ExistingObjectTag",
 	} {
 		if regexp.MustCompile(pattern).MatchString(request) && slices.ContainsFunc(r.Findings, func(f finding) bool {
 			name := strings.TrimPrefix(f.Name, "service-account-")
@@ -249,8 +269,15 @@ func TestKeysGainNoRightAndLoseOnlyWhatTheReportNames(t *testing.T) {
 	connect(to.url, "parent", "parent-secret").put(t, "data", "named", 1, func(in *s3.PutObjectInput) {
 		in.ServerSideEncryption, in.SSEKMSKeyId = "aws:kms", new("key")
 	})
+	var public []string
 	for _, name := range []string{"DeleteObject", "PutObjectTagging", "GetObjectVersion"} {
-		policy := "Allow Action * Resource data/*;Deny Action " + name + " Resource data/*"
+		public = append(public, "Allow Action * Resource data/*;Deny Action "+name+" Resource data/*")
+	}
+	for _, condition := range tagConditions[:2] {
+		public = append(public, besideReads+"Allow Action GetObject Resource data/* "+condition,
+			"Allow Action * Resource data/*;Deny Action GetObject Resource data/* "+condition)
+	}
+	for _, policy := range public {
 		m.mc(t, "anonymous set-json "+policyFile(t, policy, `"Principal":"*",`)+" old/data")
 		r = migrate(t, server, m.variables, "minio", trusted, m.url)
 		if compare("", "everybody: "+policy); to.send(t, "", "PUT /data/k3 x") != http.StatusOK {

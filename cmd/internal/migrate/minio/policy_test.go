@@ -88,12 +88,13 @@ func TestExistingTagsAllowOnlyWhereMinIOSawThem(t *testing.T) {
 		for request, want := range map[string]bool{
 			"GetObject": true, "DeleteObjectTagging": true, "PutObjectTagging s3:requestobjecttag/a": true,
 			"PutObjectTagging": false, "PutObjectAcl": false, "PutObjectRetention": false,
-			"GetObjectAttributes": false, "GetObject s3:objectcreationoperation": false,
+			"GetObjectAttributes": false, "GetObject CopyObject": false, "GetObject SelectObjectContent": false,
+			"GetObject GetObjectAttributes": false, "GetObject HeadObject": true,
 		} {
 			name, key, _ := strings.Cut(request, " ")
 			if got := document.Evaluate(&policy.Request{
 				Action: "s3:" + name, Resource: "arn:aws:s3:::b/k",
-				Context: map[string][]string{"s3:existingobjecttag/a": {"b"}, key: {"b"}},
+				Context: map[string][]string{"s3:existingobjecttag/a": {"b"}, key: {"b"}, "aureole:s3operation": {key}},
 			}); (got == policy.Allowed) != want {
 				t.Errorf("%s has become %s, want %s allowed=%t", statements, text, request, want)
 			}

@@ -12,6 +12,8 @@ const (
 	requestTag  = "s3:RequestObjectTag/"
 	// inUpload is a condition key that only uploads and copies have.
 	inUpload = "s3:ObjectCreationOperation"
+	// operation is the target's own condition key for the name of the call.
+	operation = "aureole:S3Operation"
 )
 
 // uploadTagging has the actions on tags that uploads and copies need in the target, but not in MinIO.
@@ -92,13 +94,13 @@ func (s *statement) translateFor(some, all []action, ofBucket bool) (out []state
 }
 
 // requireAbsent restricts the statement to requests without a condition key.
-func (s *statement) requireAbsent(key string) { s.requireNull(key, "true") }
+func (s *statement) requireAbsent(key string) { s.require("Null", key, "true") }
 
-func (s *statement) requireNull(key, value string) {
+func (s *statement) require(operator, key string, values ...string) {
 	condition := map[string]map[string]list{}
 	maps.Copy(condition, s.Condition)
-	condition["Null"] = map[string]list{key: {value}}
-	maps.Copy(condition["Null"], s.Condition["Null"])
+	condition[operator] = map[string]list{key: values}
+	maps.Copy(condition[operator], s.Condition[operator])
 	s.Condition = condition
 }
 
@@ -170,8 +172,8 @@ func (s *statement) differences(ofBucket bool) (notes []string) {
 	note(!ofBucket && slices.ContainsFunc(slices.Concat(s.Resource, s.NotResource), ambiguous) &&
 		(s.covers("s3:GetBucketPolicy") || s.covers("s3:PutBucketPolicy")),
 		"GetObjectAcl and PutObjectAcl are lost, because the name of a bucket has a wildcard before its end")
-	note(s.hasKey(existingTag), "by s3:ExistingObjectTag, SelectObjectContent and GetObjectAttributes are "+
-		"decided like GetObject, and a copy may be lost; MinIO saw no tags of the object there")
+	note(s.hasKey(existingTag), "a copy, a write with If-Match, SelectObjectContent and GetObjectAttributes are "+
+		"lost where s3:ExistingObjectTag refuses GetObject; MinIO saw no tags of the object there")
 	note(ofBucket && (s.separates("s3:PutObject", "s3:PutObjectTagging") ||
 		denies && s.separates("s3:GetObject", "s3:GetObjectTagging")),
 		"an upload or a copy with tags also needs the actions on tags")

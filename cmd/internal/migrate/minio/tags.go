@@ -7,10 +7,17 @@ import (
 	"strings"
 )
 
+// readsWithoutTags are the calls for which MinIO asks for s3:GetObject without the object's tags. A rename counts as a
+// copy.
+var readsWithoutTags = [...]string{
+	"CopyObject", "GetObjectAttributes", "RenameObject", "SelectObjectContent", "UploadPartCopy",
+}
+
 // translate returns statements that mean in the target what s means in MinIO, and their actions.
 //
-// In MinIO, s3:ExistingObjectTag has the object's tags only for reads of the object and for reading and deleting its
-// tags. For uploads and PutObjectTagging it has the new tags, and otherwise none, not even for the source of a copy.
+// In MinIO, s3:ExistingObjectTag has the object's tags only for GetObject and HeadObject, and for reading and deleting
+// the tags. For uploads and PutObjectTagging it has the new tags, and otherwise none. The other calls that need
+// s3:GetObject are therefore allowed only if the statement allows them both with the object's tags and without.
 func (s *statement) translate(all []action, ofBucket bool) (out []statement, with []string) {
 	if !s.hasKey(existingTag) {
 		return s.translateFor(all, all, ofBucket)
@@ -36,12 +43,16 @@ func (s *statement) translate(all []action, ofBucket bool) (out []statement, wit
 	}
 	reading := *s
 	switch {
-	case ofBucket: // whose policy may not combine inUpload with reads
 	case s.Effect != deny && !applies:
-		reading.requireAbsent(inUpload)
+		reading.require("StringNotEquals", operation, readsWithoutTags[:]...)
 	case s.Effect == deny && applies:
-		untagged.requireNull(inUpload, "false")
+		untagged.require("StringEquals", operation, readsWithoutTags[:]...)
 		add(untagged, reads)
+	}
+	if ofBucket { // whose policy may not combine tags with these actions. They give an unsigned request nothing
+		reads = slices.DeleteFunc(reads, func(a action) bool {
+			return a.name == "s3:GetIncompleteUpload" || strings.HasSuffix(a.name, "ForReplication")
+		})
 	}
 	add(reading, reads)
 	return out, with
