@@ -6,18 +6,16 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 	"github.com/aureole-cloud/aureole/core/s3/object"
 )
-
-// accessLogService is the principal that writes the access logs of load balancers, as policies name it.
-const accessLogService = "logdelivery.elasticloadbalancing.amazonaws.com"
 
 func (s *Service) accessLogPrincipal(f *File) iam.Principal {
 	who := s.principal(f.Account)
 	if strings.HasPrefix(f.Balancer, "net/") { // as at AWS, these come from the service that delivers flow logs
 		return who
 	}
-	who.Service, who.UserID = accessLogService, accessLogService
+	who.Service, who.UserID = policy.AccessLogService, policy.AccessLogService
 	who.Facts.(iam.RequestKeys)["aws:sourcearn"] = []string{
 		"arn:aws:elasticloadbalancing:" + s.Region + ":" + f.Account + ":loadbalancer/" + f.Balancer,
 	}

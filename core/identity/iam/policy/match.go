@@ -230,12 +230,7 @@ func (ps *PrincipalSet) matches(p *Principal) bool {
 		return true
 	}
 	if p.Service != "" {
-		for _, s := range ps.Service {
-			if s == p.Service || s == "*" {
-				return true
-			}
-		}
-		return false
+		return ps.namesService(p.Service) || slices.Contains(ps.Service, "*")
 	}
 	if p.Provider != "" {
 		return slices.Contains(ps.Federated, p.Provider)

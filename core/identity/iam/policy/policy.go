@@ -242,7 +242,7 @@ func (s *Statement) hasPrincipal(r *Request) bool {
 	}
 	if p.ByName && s.Effect == Allow {
 		return s.Principal != nil && !s.NotPrincipal &&
-			(p.Service != "" && slices.Contains(s.Principal.Service, p.Service) ||
+			(p.Service != "" && s.Principal.namesService(p.Service) ||
 				p.Provider != "" && slices.Contains(s.Principal.Federated, p.Provider))
 	}
 	return s.Principal == nil || s.appliesTo(p)
