@@ -44,7 +44,8 @@ func run(t *testing.T, p page, cache string) {
 	harness.CopyTree(t, filepath.Join(work, "examples"), filepath.Join(root, "examples"))
 	testutil.Must(t, os.Mkdir(bin, 0o755))
 	cli := "aws2"
-	if strings.Contains(p.script, "--default-policy") { // the page says that Debian's is too old
+	// These pages say that Debian's is too old.
+	if strings.Contains(p.script, "--default-policy") || strings.Contains(p.script, "trust-store") {
 		cli = "aws-current"
 	}
 	for name, program := range map[string]string{
