@@ -77,8 +77,6 @@ func (s *Server) createCapacityReservation(
 		return nil, err
 	case zone == "":
 		return nil, queryerr.Missing("AvailabilityZone")
-	case *in.InstancePlatform != linuxPlatform:
-		return nil, queryerr.Unsupported("All instances have the InstancePlatform %s.", linuxPlatform)
 	}
 	spec := records.CapacityReservation{Type: *in.InstanceType, Zone: zone, EBSOptimized: opt.Value(in.EbsOptimized)}
 	r, err := s.cfg.Compute.CreateReservation(ctx, c.Account(), spec, change, tagged, c.Token())

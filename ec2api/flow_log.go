@@ -48,9 +48,6 @@ func (s *Server) checkFlowDestination(ctx context.Context, c *Call, in *model.Cr
 		return invalid("LogGroupName and DeliverLogsPermissionArn are not applicable for s3 delivery.")
 	case kind == "s3":
 		return nil
-	case kind != model.LogDestinationTypeCloudWatchLogs:
-		return queryerr.Unsupported("The value %s of the parameter LogDestinationType is not supported.",
-			errs.Clip(kind))
 	case role == "":
 		return invalid("DeliverLogsPermissionArn can't be empty if LogDestinationType is cloud-watch-logs.")
 	case named == (opt.Value(in.LogDestination) != ""):
@@ -79,9 +76,6 @@ func (s *Server) createFlowLogs(
 	switch {
 	case err != nil:
 		return nil, err
-	case kind == "":
-		return nil, queryerr.Unsupported("The value %s of the parameter ResourceType is not supported.",
-			errs.Clip(*in.ResourceType))
 	case in.TrafficType == nil:
 		return nil, queryerr.Missing("TrafficType")
 	}

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
@@ -143,9 +142,6 @@ func (s *Server) createNetworkInterface(
 	extra, err := extraAddresses(in)
 	if err != nil {
 		return nil, err
-	}
-	if t := opt.Value(in.InterfaceType); t != "" && t != "interface" {
-		return nil, queryerr.Unsupported("Network interfaces of type '%s' are not supported.", errs.Clip(t))
 	}
 	tagged, err := newTags(ctx, in.TagSpecifications, "network-interface")
 	if err != nil {

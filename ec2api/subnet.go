@@ -47,9 +47,6 @@ var subnetFilters = filter.Set[model.Subnet]{
 func (s *Server) createSubnet(
 	ctx context.Context, c *Call, in *model.CreateSubnetRequest,
 ) (*model.CreateSubnetResult, error) {
-	if in.OutpostArn != nil {
-		return nil, queryerr.Unsupported("Outposts are not supported.")
-	}
 	if in.CidrBlock == nil {
 		return nil, queryerr.Missing("cidrBlock")
 	}

@@ -5,7 +5,6 @@ import (
 	"net/netip"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
@@ -73,12 +72,8 @@ func (s *Server) createVpc(ctx context.Context, c *Call, in *model.CreateVpcRequ
 	if err := s.onlyThisRegion("Ipv6CidrBlockNetworkBorderGroup", in.Ipv6CidrBlockNetworkBorderGroup); err != nil {
 		return nil, err
 	}
-	switch t := opt.Value(in.InstanceTenancy); t {
-	case "", "default":
-	case "host": // only valid for instances
+	if t := opt.Value(in.InstanceTenancy); t == "host" { // only valid for instances
 		return nil, queryerr.Value("instanceTenancy", t)
-	default:
-		return nil, queryerr.Unsupported("The tenancy '%s' is not supported.", errs.Clip(t))
 	}
 	if in.CidrBlock == nil {
 		return nil, queryerr.New(queryerr.MissingParameter,

@@ -56,9 +56,6 @@ func addEndpointOptions(
 	c *network.EndpointChange, dns *model.DnsOptionsSpecification, subnets []model.SubnetConfiguration,
 ) error {
 	c.RecordType, c.Addresses = opt.Value(opt.Value(dns).DnsRecordIpType), map[string]netip.Addr{}
-	if c.RecordType == "ipv6" || c.RecordType == "dualstack" {
-		return queryerr.Unsupported("The DnsRecordIpType %s is not supported: endpoints have only IPv4.", c.RecordType)
-	}
 	for _, s := range subnets {
 		a, _ := netip.ParseAddr(opt.Value(s.Ipv4))
 		if s.Ipv4 != nil && !a.Is4() {

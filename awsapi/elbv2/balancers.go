@@ -18,9 +18,7 @@ func createLoadBalancer(c *call, in *model.CreateLoadBalancerInput, out *model.C
 	if err != nil {
 		return err
 	}
-	if err := applyAddressType(b, in.IpAddressType); err != nil {
-		return err
-	}
+	applyAddressType(b, in.IpAddressType)
 	if err := applySubnets(c, b, in.Subnets, in.SubnetMappings); err != nil {
 		return err
 	}
@@ -117,9 +115,7 @@ func encodeZones(c *call, b *balancer.Balancer) []model.AvailabilityZone {
 }
 
 func setSubnets(c *call, in *model.SetSubnetsInput, out *model.SetSubnetsOutput) error {
-	if err := applyAddressType(c.Resource.Balancer, in.IpAddressType); err != nil {
-		return err
-	}
+	applyAddressType(c.Resource.Balancer, in.IpAddressType)
 	err := applySubnets(c, c.Resource.Balancer, in.Subnets, in.SubnetMappings)
 	out.AvailabilityZones, out.IpAddressType = encodeZones(c, c.Resource.Balancer), addressType(c.Resource.Balancer)
 	return err
@@ -135,12 +131,12 @@ func setSecurityGroups(c *call, in *model.SetSecurityGroupsInput, out *model.Set
 
 func setIPAddressType(c *call, in *model.SetIpAddressTypeInput, out *model.SetIpAddressTypeOutput) error {
 	out.IpAddressType = in.IpAddressType
-	return applyAddressType(c.Resource.Balancer, in.IpAddressType)
+	applyAddressType(c.Resource.Balancer, in.IpAddressType)
+	return nil
 }
 
-func applyAddressType(b *balancer.Balancer, given *string) error {
-	switch name := opt.Value(given); name {
-	case "":
+func applyAddressType(b *balancer.Balancer, given *string) {
+	switch opt.Value(given) {
 	case dualstack:
 		b.Dualstack = true
 	case ipv4:
@@ -148,10 +144,7 @@ func applyAddressType(b *balancer.Balancer, given *string) error {
 		for k := range b.Subnets {
 			b.Subnets[k].IPv6 = netip.Addr{}
 		}
-	default:
-		return unsupported("IpAddressType", name)
 	}
-	return nil
 }
 
 func addressType(b *balancer.Balancer) *string {

@@ -15,10 +15,7 @@ const trafficPort = "traffic-port"
 
 func createTargetGroup(c *call, in *model.CreateTargetGroupInput, out *model.CreateTargetGroupOutput) error {
 	targetType := opt.Or(in.TargetType, "instance")
-	switch {
-	case targetType == "lambda":
-		return unsupported("TargetType", targetType)
-	case in.Protocol == nil || in.Port == nil || in.VpcId == nil:
+	if in.Protocol == nil || in.Port == nil || in.VpcId == nil {
 		return balancer.Invalid("A protocol, a port and a VPC ID must be specified")
 	}
 	g, err := c.NewGroup(*in.Name, *in.VpcId, balancer.Protocol(*in.Protocol), *in.Port)

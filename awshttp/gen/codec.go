@@ -95,6 +95,15 @@ func (g *generator) decodeMember(b *strings.Builder, name string, m *member) {
 		return
 	}
 	t := g.Shapes[m.Shape]
+	if supported, ok := g.only[name+"."+m.name]; ok {
+		fmt.Fprintf(b, "d.UnsupportedValues(n, %q", q)
+		for _, v := range t.Enum {
+			if !slices.Contains(supported, v) {
+				fmt.Fprintf(b, ", %q", v)
+			}
+		}
+		b.WriteString(")\n")
+	}
 	if !g.isEC2() { // other services report all broken constraints together, and in other words
 		fmt.Fprintf(b, "d.Check(n, %q, %t, %s)\n", q, g.Shapes[name].requires(m.name), g.constraint(m.Shape))
 		t = &shape{Type: t.Type, Member: t.Member, Value: t.Value}

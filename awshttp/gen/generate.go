@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -42,6 +43,7 @@ type generator struct {
 	*apiModel
 	built       []string
 	unsupported map[string][]string // members of requests that no handler uses, with the values that change nothing
+	only        map[string][]string // members of requests that support only these values of their enumerations
 	in, out     map[string]bool     // structures to decode; to encode
 	structs     []string            // all, sorted
 	enumNames   []string            // enumerations that requests are checked against
@@ -51,11 +53,15 @@ type generator struct {
 func newGenerator(m *apiModel, built, unsupported []string) (*generator, error) {
 	g := &generator{
 		apiModel: m, built: built, unsupported: map[string][]string{}, in: map[string]bool{}, out: map[string]bool{},
-		constraints: map[string]string{},
+		constraints: map[string]string{}, only: map[string][]string{},
 	}
 	for _, line := range unsupported {
 		f := strings.Fields(line)
-		g.unsupported[f[0]] = f[1:]
+		if f[0] == "only" {
+			g.only[f[1]] = f[2:]
+		} else {
+			g.unsupported[f[0]] = f[1:]
+		}
 	}
 	for _, a := range built {
 		op, ok := m.Operations[a]
@@ -67,7 +73,7 @@ func newGenerator(m *apiModel, built, unsupported []string) (*generator, error) 
 			g.reach(op.Output.Shape, g.out, false)
 		}
 	}
-	for name := range g.unsupported {
+	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(g.only)), maps.Keys(g.unsupported)) {
 		of, field, _ := strings.Cut(name, ".")
 		if s := m.Shapes[of]; !g.in[of] ||
 			!slices.ContainsFunc(s.Members, func(m member) bool { return m.name == field }) {

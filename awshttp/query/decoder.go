@@ -417,9 +417,19 @@ func (d *Decoder) Unsupported(n *Node, name string, harmless ...string) {
 			d.refused = append(d.refused, "The parameter "+kid.path()+" is not supported with any value.")
 			return
 		}
-		d.refused = append(d.refused,
-			"The value "+errs.Clip(bad.value)+" of the parameter "+bad.path()+" is not supported.")
+		d.refuseValue(bad)
 	}
+}
+
+// UnsupportedValues refuses some values of a parameter, in the same error as [Decoder.Unsupported].
+func (d *Decoder) UnsupportedValues(n *Node, name string, values ...string) {
+	if kid := n.kids[name]; kid != nil && len(d.refused) < MaxNamed && slices.Contains(values, kid.value) {
+		d.refuseValue(kid)
+	}
+}
+
+func (d *Decoder) refuseValue(n *Node) {
+	d.refused = append(d.refused, "The value "+errs.Clip(n.value)+" of the parameter "+n.path()+" is not supported.")
 }
 
 // appendRefused marks n and all below it as read, and appends those whose values are not harmless.

@@ -114,6 +114,16 @@ func TestUnsupportedParametersAreRefused(t *testing.T) {
 	}
 }
 
+func TestRefusalNamesUnsupportedValuesAndParametersTogether(t *testing.T) {
+	_, err := decode[model.CreateFlowLogsRequest]("", "ResourceId.1=tgw-1&ResourceType=TransitGateway&"+
+		"LogDestinationType=kinesis-data-firehose&DeliverCrossAccountRole=r&DestinationOptions.FileFormat=parquet")
+	for _, want := range []string{"TransitGateway", "kinesis", "DeliverCrossAccountRole", "parquet"} {
+		if code(err) != "UnsupportedOperation" || !strings.Contains(err.Error(), want) {
+			t.Errorf("CreateFlowLogs fails with %v, want a refusal that names %s", err, want)
+		}
+	}
+}
+
 func TestInvalidParametersAreRefused(t *testing.T) {
 	long := strings.Repeat("A.", query.MaxDepth) + "A"
 	var many strings.Builder

@@ -421,6 +421,7 @@ func (v *CreateCapacityReservationRequest) DecodeQuery(d *query.Decoder, n *quer
 	v.ClientToken = d.String(n, "ClientToken")
 	v.InstanceType = d.String(n, "InstanceType")
 	d.Required(n, "InstanceType", v.InstanceType != nil && *v.InstanceType != "")
+	d.UnsupportedValues(n, "InstancePlatform", "Red Hat Enterprise Linux", "SUSE Linux", "Windows", "Windows with SQL Server", "Windows with SQL Server Enterprise", "Windows with SQL Server Standard", "Windows with SQL Server Web", "Linux with SQL Server Standard", "Linux with SQL Server Web", "Linux with SQL Server Enterprise", "RHEL with SQL Server Standard", "RHEL with SQL Server Enterprise", "RHEL with SQL Server Web", "RHEL with HA", "RHEL with HA and SQL Server Standard", "RHEL with HA and SQL Server Enterprise", "Ubuntu Pro")
 	v.InstancePlatform = d.Enum(n, "InstancePlatform", isCapacityReservationInstancePlatform)
 	d.Required(n, "InstancePlatform", v.InstancePlatform != nil && *v.InstancePlatform != "")
 	v.AvailabilityZone = d.String(n, "AvailabilityZone")
@@ -503,9 +504,11 @@ func (v *CreateFlowLogsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.LogGroupName = d.String(n, "LogGroupName")
 	v.ResourceIds = d.Strings(n, "ResourceId")
 	d.Required(n, "ResourceId", v.ResourceIds != nil)
+	d.UnsupportedValues(n, "ResourceType", "TransitGateway", "TransitGatewayAttachment", "RegionalNatGateway", "CoreNetwork", "CoreNetworkEdge", "CoreNetworkAttachment")
 	v.ResourceType = d.Enum(n, "ResourceType", isFlowLogsResourceType)
 	d.Required(n, "ResourceType", v.ResourceType != nil && *v.ResourceType != "")
 	v.TrafficType = d.Enum(n, "TrafficType", isTrafficType)
+	d.UnsupportedValues(n, "LogDestinationType", "kinesis-data-firehose")
 	v.LogDestinationType = d.Enum(n, "LogDestinationType", isLogDestinationType)
 	v.LogDestination = d.String(n, "LogDestination")
 	v.LogFormat = d.String(n, "LogFormat")
@@ -656,7 +659,7 @@ func (v *CreateNetworkInterfaceRequest) DecodeQuery(d *query.Decoder, n *query.N
 	v.Ipv4PrefixCount = d.Int(n, "Ipv4PrefixCount")
 	v.Ipv6Prefixes = query.Objects[Ipv6PrefixSpecificationRequest](d, n, "Ipv6Prefix")
 	v.Ipv6PrefixCount = d.Int(n, "Ipv6PrefixCount")
-	v.InterfaceType = d.Enum(n, "InterfaceType", isNetworkInterfaceCreationType)
+	d.Unsupported(n, "InterfaceType", "interface")
 	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
 	v.ClientToken = d.String(n, "ClientToken")
 	v.EnablePrimaryIpv6 = d.Bool(n, "EnablePrimaryIpv6")
@@ -794,7 +797,7 @@ func (v *CreateSubnetRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.AvailabilityZoneId = d.String(n, "AvailabilityZoneId")
 	v.CidrBlock = d.String(n, "CidrBlock")
 	v.Ipv6CidrBlock = d.String(n, "Ipv6CidrBlock")
-	v.OutpostArn = d.String(n, "OutpostArn")
+	d.Unsupported(n, "OutpostArn")
 	v.VpcId = d.String(n, "VpcId")
 	d.Required(n, "VpcId", v.VpcId != nil && *v.VpcId != "")
 	d.Unsupported(n, "Ipv6Native", "false")
@@ -896,6 +899,7 @@ func (v *CreateVpcRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	d.Unsupported(n, "VpcEncryptionControl")
 	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
 	v.DryRun = d.Bool(n, "DryRun")
+	d.UnsupportedValues(n, "InstanceTenancy", "dedicated")
 	v.InstanceTenancy = d.Enum(n, "InstanceTenancy", isTenancy)
 	v.AmazonProvidedIpv6CidrBlock = d.Bool(n, "AmazonProvidedIpv6CidrBlock")
 }
@@ -1880,6 +1884,7 @@ func (v *DiskImageDetail) DecodeQuery(d *query.Decoder, n *query.Node) {
 
 // DecodeQuery reads the structure from a form.
 func (v *DnsOptionsSpecification) DecodeQuery(d *query.Decoder, n *query.Node) {
+	d.UnsupportedValues(n, "DnsRecordIpType", "dualstack", "ipv6")
 	v.DnsRecordIpType = d.Enum(n, "DnsRecordIpType", isDnsRecordIpType)
 	d.Unsupported(n, "PrivateDnsOnlyForInboundResolverEndpoint", "false")
 	d.Unsupported(n, "PrivateDnsPreference")

@@ -1120,14 +1120,6 @@ const (
 	NetworkInterfaceAttributeAssociatePublicIpAddress = "associatePublicIpAddress"
 )
 
-// Values of NetworkInterfaceCreationType.
-const (
-	NetworkInterfaceCreationTypeEfa     = "efa"
-	NetworkInterfaceCreationTypeEfaOnly = "efa-only"
-	NetworkInterfaceCreationTypeBranch  = "branch"
-	NetworkInterfaceCreationTypeTrunk   = "trunk"
-)
-
 // Values of NetworkInterfaceStatus.
 const (
 	NetworkInterfaceStatusAvailable  = "available"
@@ -2311,14 +2303,6 @@ func isNestedVirtualizationSpecification(s string) bool {
 func isNetworkInterfaceAttribute(s string) bool {
 	switch s {
 	case "description", "groupSet", "sourceDestCheck", "attachment", "associatePublicIpAddress":
-		return true
-	}
-	return false
-}
-
-func isNetworkInterfaceCreationType(s string) bool {
-	switch s {
-	case "efa", "efa-only", "branch", "trunk":
 		return true
 	}
 	return false

@@ -546,7 +546,6 @@ type CreateNetworkInterfaceRequest struct {
 	Ipv4PrefixCount                 *int
 	Ipv6Prefixes                    []Ipv6PrefixSpecificationRequest
 	Ipv6PrefixCount                 *int
-	InterfaceType                   *string
 	TagSpecifications               []TagSpecification
 	ClientToken                     *string
 	EnablePrimaryIpv6               *bool
@@ -659,7 +658,6 @@ type CreateSubnetRequest struct {
 	AvailabilityZoneId *string
 	CidrBlock          *string
 	Ipv6CidrBlock      *string
-	OutpostArn         *string
 	VpcId              *string
 	DryRun             *bool
 }

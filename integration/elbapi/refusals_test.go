@@ -97,6 +97,8 @@ func (c client) refuseTargets() {
 		Targets#1.AvailabilityZone=all ! ValidationError Zone`)
 	c.each("v2 CreateTargetGroup Protocol=HTTP Port=81 VpcId=$vpc", `Name=web ! DuplicateTargetGroupName
 		Name=x TargetType=lambda ! ValidationError lambda
+		Name=x TargetType=lambda TargetControlPort=1 ! ValidationError lambda
+		Name=x TargetType=lambda Protocol=GENEVE ! ValidationError GENEVE
 		Name=x ProtocolVersion=GRPC Matcher.HttpCode=200 ! ValidationError GRPC`)
 	c.vars["injection"] = "/a\r\nX: y"
 	c.each("v2 ModifyTargetGroup TargetGroupArn=$web", `HealthCheckPath=$injection ! ValidationError path

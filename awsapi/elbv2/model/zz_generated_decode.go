@@ -135,8 +135,10 @@ func (v *CreateLoadBalancerInput) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.Scheme = d.String(n, "Scheme")
 	d.Check(n, "Tags", false, validTagList)
 	v.Tags = query.Objects[Tag](d, n, "Tags")
+	d.UnsupportedValues(n, "Type", "gateway")
 	d.Check(n, "Type", false, validLoadBalancerTypeEnum)
 	v.Type = d.String(n, "Type")
+	d.UnsupportedValues(n, "IpAddressType", "dualstack-without-public-ipv4")
 	d.Check(n, "IpAddressType", false, validIpAddressType)
 	v.IpAddressType = d.String(n, "IpAddressType")
 	d.Unsupported(n, "CustomerOwnedIpv4Pool")
@@ -164,6 +166,7 @@ func (v *CreateRuleInput) DecodeQuery(d *query.Decoder, n *query.Node) {
 func (v *CreateTargetGroupInput) DecodeQuery(d *query.Decoder, n *query.Node) {
 	d.Check(n, "Name", true, validTargetGroupName)
 	v.Name = d.String(n, "Name")
+	d.UnsupportedValues(n, "Protocol", "GENEVE", "QUIC", "TCP_QUIC")
 	d.Check(n, "Protocol", false, validProtocolEnum)
 	v.Protocol = d.String(n, "Protocol")
 	d.Check(n, "ProtocolVersion", false, validProtocolVersion)
@@ -189,6 +192,7 @@ func (v *CreateTargetGroupInput) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.UnhealthyThresholdCount = d.Int(n, "UnhealthyThresholdCount")
 	d.Check(n, "Matcher", false, validMatcher)
 	v.Matcher = query.Object[Matcher](d, n, "Matcher")
+	d.UnsupportedValues(n, "TargetType", "lambda")
 	d.Check(n, "TargetType", false, validTargetTypeEnum)
 	v.TargetType = d.String(n, "TargetType")
 	d.Check(n, "Tags", false, validTagList)
@@ -739,6 +743,7 @@ func (v *RuleTransform) DecodeQuery(d *query.Decoder, n *query.Node) {
 func (v *SetIpAddressTypeInput) DecodeQuery(d *query.Decoder, n *query.Node) {
 	d.Check(n, "LoadBalancerArn", true, validLoadBalancerArn)
 	v.LoadBalancerArn = d.String(n, "LoadBalancerArn")
+	d.UnsupportedValues(n, "IpAddressType", "dualstack-without-public-ipv4")
 	d.Check(n, "IpAddressType", true, validIpAddressType)
 	v.IpAddressType = d.String(n, "IpAddressType")
 }
@@ -767,6 +772,7 @@ func (v *SetSubnetsInput) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.Subnets = d.Strings(n, "Subnets")
 	d.Check(n, "SubnetMappings", false, validSubnetMappings)
 	v.SubnetMappings = query.Objects[SubnetMapping](d, n, "SubnetMappings")
+	d.UnsupportedValues(n, "IpAddressType", "dualstack-without-public-ipv4")
 	d.Check(n, "IpAddressType", false, validIpAddressType)
 	v.IpAddressType = d.String(n, "IpAddressType")
 	d.Unsupported(n, "EnablePrefixForIpv6SourceNat", "off")
