@@ -4,6 +4,7 @@ package cloudformation
 
 import (
 	"context"
+	"strings"
 	"sync"
 
 	"github.com/aureole-cloud/aureole/awsapi"
@@ -45,7 +46,9 @@ type call struct {
 	emptied   map[string]bool // lists that are given without items, which differs from leaving them out
 }
 
-func (c *call) noteEmpty(name, value string) (string, string) {
+// translate notes the empty lists, and flattens the list of lists that euform-create-stack sends.
+func (c *call) translate(name, value string) (string, string) {
+	name = strings.Replace(name, "NotificationARNs.member.1.", "NotificationARNs.member.", 1)
 	c.emptied[name] = value == ""
 	return name, value
 }
@@ -76,7 +79,7 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 		Run: func(ctx context.Context, r *queryserver.Request) (queryserver.Result, error) {
 			if run, ok := all()[r.Action]; ok {
 				c := &call{Request: r, service: s, keys: tags.Conditions{}, emptied: map[string]bool{}}
-				if err := r.Translate(c.noteEmpty); err != nil {
+				if err := r.Translate(c.translate); err != nil {
 					return nil, err
 				}
 				return queryserver.ResultOf(run(ctx, c))

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/tenant"
@@ -74,7 +75,7 @@ func TestSignals(t *testing.T) {
 	together(t, map[string]func(*account){
 		"simulated": simulatedInstancesSignal, "instance": instanceWaits, "handle": handleTakesSignals,
 		"percent": groupNeedsItsShare, "refusals": unknownPoliciesAreRefused, "custom": topicServesCustomResource,
-		"replacing": groupIsReplaced, "schedule": scheduleKeepsSizes,
+		"replacing": groupIsReplaced, "schedule": scheduleKeepsSizes, "silence": silenceFailsABatch,
 		"rolling": func(a *account) { groupRollsAndReturns(a, func() {}) },
 	})
 }
@@ -136,6 +137,11 @@ func handleTakesSignals(a *account) {
 	a.put(a.awaitID(stack, "Handle"), `{"Status":"FAILURE","UniqueId":"a","Reason":"no disk"}`, 200)
 	a.await(stack, "ROLLBACK_COMPLETE")
 	a.wantEvents(stack, "'no disk' for uniqueId: a")
+
+	stack = a.begin("sly", "Resources:"+waitCondition)
+	a.put(a.awaitID(stack, "Handle"), one, 200)
+	a.put(a.awaitID(stack, "Handle"), strings.Replace(two, "2", "{{resolve:secretsmanager:db}}", 1), 200)
+	a.await(stack, "ROLLBACK_COMPLETE")
 }
 
 func unknownPoliciesAreRefused(a *account) {
@@ -230,6 +236,23 @@ func groupRollsAndReturns(a *account, disturb func()) {
 	update(4, "UPDATE_ROLLBACK_COMPLETE", "SUCCESS", "FAILURE", "SUCCESS")
 	if got := a.serving(); len(got) != 2 || slices.Contains(got, seen[5]) || slices.Contains(got, seen[6]) {
 		a.t.Errorf("after a late rollback %v serve, want two that are not %v", got, seen[5:7])
+	}
+}
+
+func silenceFailsABatch(a *account) {
+	body := func(release int, more string) string {
+		return groupTemplate(release, "manual", "UpdatePolicy: {AutoScalingRollingUpdate: {PauseTime: PT1S, "+more+"}}")
+	}
+	stack := a.create(body(1, ""), "CREATE_COMPLETE")
+	a.update(stack, body(2, "MinInstancesInService: 3"), "UPDATE_ROLLBACK_COMPLETE")
+	a.update(stack, body(2, "MinInstancesInService: 2, WaitOnResourceSignals: true"), "UPDATE_ROLLBACK_COMPLETE")
+	a.wantEvents(stack, "must be less than", "Failed to receive 1 resource signal(s) for the current batch")
+	for n, more := range []string{"", "WaitOnResourceSignals: true, MinSuccessfulInstancesPercent: 0"} {
+		before, began := a.serving(), time.Now()
+		a.update(stack, body(3+n, "MaxBatchSize: 2, "+more), "UPDATE_COMPLETE")
+		if got := a.serving(); len(got) != 2 || slices.Contains(got, before[0]) || time.Since(began) < time.Second {
+			a.t.Errorf("%v have replaced %v in %v, want two new instances and a pause", got, before, time.Since(began))
+		}
 	}
 }
 

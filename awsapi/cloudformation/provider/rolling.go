@@ -68,6 +68,7 @@ func (j *job) updateGroup(settle func() bool) {
 	}
 	if !r.Begun {
 		r.onProcesses("SuspendProcesses")
+		r.dropUnmetCapacity()
 		if settle() {
 			r.begin()
 		}
@@ -100,6 +101,16 @@ func (r *roller) members() []any {
 func inService(member any) bool { return get(member, "LifecycleState") == "InService" }
 func idOf(member any) string    { return text(get(member, "InstanceId")) }
 func weightOf(member any) int   { return max(1, number(get(member, "WeightedCapacity"))) }
+
+func capacityOf(members []any) (sum int) {
+	for _, m := range members {
+		sum += weightOf(m)
+	}
+	return sum
+}
+
+// pendingIn counts the members that are not yet in service.
+func pendingIn(members []any) int { return len(slices.DeleteFunc(slices.Clone(members), inService)) }
 
 // obsolete returns the members that are still to be replaced.
 func (r *roller) obsolete() []any {
@@ -141,6 +152,20 @@ func (r *roller) plan() {
 	if r.changed("DesiredCapacity") && r.given["DesiredCapacity"] != nil {
 		r.Desired = nil
 	}
+}
+
+// dropUnmetCapacity keeps a rollback from waiting for the extra instances that the update could not launch.
+func (r *roller) dropUnmetCapacity() {
+	if r.Desired == nil {
+		return
+	}
+	if enough := max(r.usualCapacity(), capacityOf(r.members())); enough < r.desired() {
+		r.setCapacity(enough)
+	}
+}
+
+func (r *roller) setCapacity(n int) {
+	r.with(n, "UpdateAutoScalingGroup"+thisGroup+"DesiredCapacity={item}")
 }
 
 // begin runs once the group has its new settings.
@@ -187,12 +212,10 @@ func (r *roller) roll() {
 
 func (r *roller) changeMembers() {
 	if r.Grow > 0 {
-		r.with(r.Grow, "UpdateAutoScalingGroup"+thisGroup+"DesiredCapacity={item}")
+		r.setCapacity(r.Grow)
 	}
-	old, left := r.obsolete(), 0
-	for _, m := range old {
-		left += weightOf(m)
-	}
+	old := r.obsolete()
+	left := capacityOf(old)
 	for _, m := range old {
 		if slices.Contains(r.Batch, idOf(m)) {
 			// The instances that the update has added are the replacements of the last ones.
@@ -289,14 +312,13 @@ func (r *roller) planBatch(old []any) {
 	suspects := slices.DeleteFunc(slices.Clone(old), func(m any) bool {
 		return inService(m) && !slices.Contains(r.Suspects, idOf(m))
 	})
-	spare := len(list(get(r.members(), "LifecycleState=InService"))) - number(get(r.policy, "MinInstancesInService"))
+	spare := len(r.members()) - pendingIn(r.members()) - number(get(r.policy, "MinInstancesInService"))
 	if len(suspects) > 0 {
-		old, spare = suspects, max(spare, len(suspects)-len(list(get(suspects, "LifecycleState=InService"))))
+		old, spare = suspects, max(spare, pendingIn(suspects))
 	}
 	n, most := min(r.batchSize(), len(old)), number(r.now()["MaxSize"])
 	switch {
-	case spare < n && len(r.members()) > len(list(get(r.members(), "LifecycleState=InService"))) &&
-		r.Elapsed-r.Since < readyTime:
+	case spare < n && pendingIn(r.members()) > 0 && r.Elapsed-r.Since < readyTime:
 		return // more instances are on their way
 	case spare < n && r.desired() < most:
 		if r.Grow = min(most, r.desired()+n-spare); r.Desired == nil {
@@ -315,7 +337,7 @@ func (r *roller) planBatch(old []any) {
 // finish takes back what the update has changed for its own sake.
 func (r *roller) finish() {
 	if r.Desired != nil {
-		r.with(r.usualCapacity(), "UpdateAutoScalingGroup"+thisGroup+"DesiredCapacity={item}")
+		r.setCapacity(r.usualCapacity())
 	}
 	if r.onProcesses("ResumeProcesses"); r.err != nil {
 		return

@@ -158,6 +158,10 @@ func (j *job) simulated(id string) bool {
 	return err == nil && value != "manual"
 }
 
+func (j *job) onlySimulated(ids any) []string {
+	return slices.DeleteFunc(texts(ids), func(id string) bool { return !j.simulated(id) })
+}
+
 // share returns a percentage of a number, rounded up. The default is all.
 func share(n int, percent any) int { return (n*number(either(percent, 100)) + 99) / 100 }
 
@@ -165,19 +169,19 @@ func share(n int, percent any) int { return (n*number(either(percent, 100)) + 99
 func (j *job) awaitCreationSignals() {
 	policy, all := get(j.CreationPolicy, "ResourceSignal"), j.signals(j.Stack, j.Token)
 	count := number(either(get(policy, "Count"), 1))
-	instances := slices.Repeat([]string{j.ID}, count) // a guest may signal several times
+	instances := slices.Repeat(j.onlySimulated(j.ID), count) // a guest may signal several times
 	if j.Type == groupType {
-		instances = texts(get(j.now(), "Instances.InstanceId"))
+		instances = j.onlySimulated(get(j.now(), "Instances.InstanceId"))
 	}
 	j.judgeSignals(all, instances, count, duration(get(policy, "Timeout"), signalTime))
 }
 
 // judgeSignals lets the step pass when count signals have come or the time is over, and enough of them are successes.
 // It returns the signals, with one for each simulated instance that was needed.
-func (j *job) judgeSignals(got []stack.Signal, instances []string, count int, timeout time.Duration) []stack.Signal {
+func (j *job) judgeSignals(got []stack.Signal, simulated []string, count int, timeout time.Duration) []stack.Signal {
 	all := slices.Clone(got)
-	for _, id := range instances {
-		if len(all) < count && signalOf(got, id) == nil && j.simulated(id) {
+	for _, id := range simulated {
+		if len(all) < count && signalOf(got, id) == nil {
 			all = append(all, stack.Signal{UniqueID: id, Success: true, Data: "simulated"})
 			j.remark(simulatedRemark)
 		}
@@ -185,17 +189,17 @@ func (j *job) judgeSignals(got []stack.Signal, instances []string, count int, ti
 	percent := either(get(j.CreationPolicy, "AutoScalingCreationPolicy.MinSuccessfulInstancesPercent"), 100)
 	failed := slices.DeleteFunc(slices.Clone(all), func(s stack.Signal) bool { return s.Success })
 	needed, successes := share(count, percent), len(all)-len(failed)
-	switch hopeless := len(failed) > count-needed; {
-	case !hopeless && len(all) < count && j.Elapsed < timeout:
+	switch lost := len(failed) > count-needed; {
+	case !lost && len(all) < count && j.Elapsed < timeout:
 		j.pend()
-	case !hopeless && successes >= needed:
-	case hopeless && j.Type == groupType:
+	case !lost && successes >= needed:
+	case lost && j.Type == groupType:
 		j.failShare(len(failed), "FAILURE", count, percent)
 	case j.Type == groupType:
 		j.failShare(successes, "SUCCESS", count, percent)
-	case hopeless && j.given["Handle"] != nil:
+	case lost && j.given["Handle"] != nil:
 		j.fail("WaitCondition received failed message: '%s' for uniqueId: %s", failed[0].Reason, failed[0].UniqueID)
-	case hopeless:
+	case lost:
 		j.fail("Received FAILURE signal with UniqueId %s", failed[0].UniqueID)
 	case j.given["Handle"] != nil:
 		j.fail("WaitCondition timed out. Received %d conditions when expecting %d", successes, count)
@@ -236,12 +240,15 @@ func (j *job) awaitCondition() {
 		st, token = to.stack, r.Subject().Token
 	}
 	// Nothing says which instance will signal, or how often.
-	instances := texts(j.with([]any{j.Stack.ARN, st.ARN}, "ec2:DescribeInstances ignore=Unauthorized Filters.Name=tag:"+
-		stackIDTag+" Filters.Values={item} > Reservations.Instances.InstanceId"))
-	instances = slices.DeleteFunc(instances, func(id string) bool { return !j.simulated(id) })
+	instances := j.onlySimulated(j.with([]any{j.Stack.ARN, st.ARN}, "ec2:DescribeInstances ignore=Unauthorized "+
+		"Filters.Name=tag:"+stackIDTag+" Filters.Values={item} > Reservations.Instances.InstanceId"))
+	instances = slices.Repeat(instances, count/max(1, len(instances))+1)
 	data := object{}
-	for _, s := range j.judgeSignals(j.signals(st, token), slices.Repeat(instances, count), count, timeout) {
+	for _, s := range j.judgeSignals(j.signals(st, token), instances, count, timeout) {
 		data[s.UniqueID] = s.Data
+	}
+	if strings.Contains(text(data), "{{resolve:") { // would read a secret with the rights of the stack
+		j.fail("The data of a signal must not have a dynamic reference.")
 	}
 	if j.err == nil {
 		j.Attributes["Data"] = text(data)
