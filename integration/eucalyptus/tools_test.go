@@ -172,3 +172,22 @@ func TestMigratedUsersEnterTheOperatorsAccountOnlyOnRequest(t *testing.T) {
 	migrate("--operator-account")
 	to.must("iam", "GetUser", "UserName=ann")
 }
+
+func TestMigrationSavesTemplatesAndParameters(t *testing.T) {
+	from, to, dir := start(t), start(t), filepath.Join(t.TempDir(), "stacks")
+	const body = "# <kept>\nParameters: {Size: {Type: Number}, Password: {Type: String, NoEcho: true, Default: x}}\n" +
+		"Resources: {Topic: {Type: 'AWS::SNS::Topic'}}\n"
+	from.must("cloudformation", "CreateStack", "StackName=shop", "TemplateBody="+body,
+		"Parameters.member.1.ParameterKey=Size", "Parameters.member.1.ParameterValue=7")
+	migrate := func(flags ...string) response {
+		cmd := to.Command(append([]string{"migrate", "ec2", from.Endpoint, "--no-users"}, flags...)...)
+		cmd.Env = append(cmd.Env, "EC2_ACCESS_KEY="+from.AccessKey, "EC2_SECRET_KEY="+from.SecretKey)
+		out, _ := cmd.CombinedOutput() // the simulated image is skipped
+		return response{body: string(out)}
+	}
+	to.has(migrate(), "save its template by --stacks")
+	to.has(migrate("--stacks", dir), "1 stacks", "does not show the parameter Password")
+	for name, want := range map[string]string{"shop.template": body, "shop.parameters.json": `"ParameterValue": "7"`} {
+		to.has(response{body: string(testutil.MustGet(os.ReadFile(filepath.Join(dir, name)))(t))}, want)
+	}
+}

@@ -41,6 +41,7 @@ func (p *program) migrateEC2(f *migrateFlags) *cobra.Command {
 			if a[0] == os.Getenv("EC2_URL") { // the loaded eucarc is that of the source
 				source.IAM = cmp.Or(source.IAM, os.Getenv("AWS_IAM_URL"), os.Getenv("EUARE_URL"))
 				source.S3 = cmp.Or(source.S3, os.Getenv("S3_URL"))
+				source.CloudFormation = cmp.Or(source.CloudFormation, os.Getenv("AWS_CLOUDFORMATION_URL"))
 			}
 			source.NoUsers = f.selection.NoUsers
 			return p.runMigration(c, f, migrate.Options{Source: a[0]},
@@ -53,9 +54,11 @@ func (p *program) migrateEC2(f *migrateFlags) *cobra.Command {
 	s := c.Flags()
 	s.BoolVar(&source.AllowSnapshots, "allow-snapshots", false, "read volumes by temporary snapshots in the source")
 	s.StringVar(&files, "files", "", "`directory` with ID.raw for volumes and snapshots, and NAME.pub for key pairs")
+	s.StringVar(&source.Stacks, "stacks", "", "save the templates and parameters of stacks in this `directory`")
 	s.StringArrayVar(&keyFiles, "bundle-key", nil, bundleKeyUsage)
 	s.StringVar(&source.IAM, "iam-url", "", "`URL` of the source's IAM, if it does not follow from that of EC2")
 	s.StringVar(&source.S3, "s3-url", "", "`URL` of the source's S3, likewise")
 	s.StringVar(&source.EBS, "ebs-url", "", "`URL` of the source's EBS direct APIs, likewise")
+	s.StringVar(&source.CloudFormation, "cloudformation-url", "", "`URL` of the source's CloudFormation, likewise")
 	return c
 }

@@ -38,6 +38,8 @@ import (
 type Config struct {
 	EC2            aws.Config // the endpoint of EC2, and the keys for all services
 	IAM, S3, EBS   string     // URLs; "" derives the URL from that of EC2
+	CloudFormation string     // likewise
+	Stacks         string     // the directory for the templates and parameters of stacks; may be ""
 	Files          *os.Root   // has ID.raw for volumes and snapshots, and NAME.pub for key pairs; may be nil
 	BundleKeys     []*rsa.PrivateKey
 	AllowSnapshots bool // temporary snapshots may be created in the source
@@ -59,8 +61,8 @@ const (
 
 // cloud has the clients of one side.
 type cloud struct {
-	ec2, iam, s3, ebs *queryclient.Client
-	account           string
+	ec2, iam, s3, ebs, cloudFormation *queryclient.Client
+	account                           string
 }
 
 func newCloud(c Config, account string) cloud {
@@ -82,7 +84,7 @@ func newCloud(c Config, account string) cloud {
 	}
 	return cloud{
 		client("ec2", "2016-11-15", *c.EC2.BaseEndpoint), client("iam", "2010-05-08", c.IAM), client("s3", "", c.S3),
-		client("ebs", "", c.EBS), account,
+		client("ebs", "", c.EBS), client("cloudformation", "2010-05-15", c.CloudFormation), account,
 	}
 }
 
@@ -93,7 +95,9 @@ func serviceURL(ec2, service string) string {
 	base, _, hasPath := strings.Cut(strings.TrimSuffix(ec2, "/"), "/services/")
 	switch amazon := strings.HasSuffix(base, ".amazonaws.com"); {
 	case hasPath:
-		return base + map[string]string{"iam": "/services/Euare", "s3": "/services/objectstorage"}[service]
+		return base + map[string]string{
+			"iam": "/services/Euare", "s3": "/services/objectstorage", "cloudformation": "/services/CloudFormation",
+		}[service]
 	case amazon && service == "iam":
 		return amazonIAM
 	case !amazon && service == "ebs": // Eucalyptus has no such host name
@@ -132,7 +136,7 @@ func Copy(ctx context.Context, run *migrate.Run, c Config, target aws.Config, ac
 	}
 	for _, step := range []func(context.Context){
 		m.removeLeftovers, m.keyPairs, m.vpcs, m.subnets, m.gateways, m.routeTables, m.networkACLs, m.securityGroups,
-		m.snapshots, m.images, m.volumes, m.stoppedInstances, m.identities, m.reportRest, m.removeLeftovers,
+		m.snapshots, m.images, m.volumes, m.stoppedInstances, m.identities, m.stacks, m.reportRest, m.removeLeftovers,
 	} {
 		if step(ctx); m.failure != nil {
 			break

@@ -102,7 +102,7 @@ func (c *Client) List(ctx context.Context, action, path string, p Params) (all [
 			return nil, err
 		}
 		all, size = append(all, n.List(path)...), size+n.size()
-		if page["NextToken"] = n.Text("nextToken"); n.Is("IsTruncated") {
+		if page["NextToken"] = cmp.Or(n.Text("nextToken"), n.Text("NextToken")); n.Is("IsTruncated") {
 			page["Marker"] = n.Text("Marker")
 		} else if page["NextToken"] == "" {
 			return all, nil
