@@ -122,6 +122,21 @@ javascript_sdk() {
 	(cd "$cache/js" && retry npm install --silent --no-audit --no-fund --no-package-lock $node >/dev/null)
 }
 
+cdk_packages() {
+	rm -rf "$cache/cdk"
+	mkdir -p "$cache/cdk"
+	cp "$here/../examples/cdk/package.json" "$cache/cdk/"
+	(cd "$cache/cdk" && retry npm install --silent --no-audit --no-fund --no-package-lock >/dev/null)
+}
+
+# The last aws-cfn-bootstrap on PyPI needs Python 2.
+cfn_bootstrap() {
+	rm -rf "$cache/python2"
+	retry micromamba create --quiet --yes --root-prefix "$cache/mamba" --prefix "$cache/python2" \
+		--override-channels --channel conda-forge python=2.7 pip >/dev/null
+	retry "$cache/python2/bin/pip" install --quiet pystache==0.5.4 "aws-cfn-bootstrap==$1"
+}
+
 # go_build NAME DIRECTORY FLAG... builds the main package of a separate Go module.
 go_build() {
 	name=$1 dir=$2
@@ -231,6 +246,9 @@ long_tier() {
 	once qemu-guest-agent/usr/sbin/qemu-ga 1 unpack qemu-guest-agent
 	once octodns/bin/octodns-sync 1.3.1 venv octodns octodns-route53==1.3.1
 	ln -sf ../octodns/bin/octodns-sync "$cache/bin/octodns-sync"
+	once cdk/node_modules/aws-cdk "$(checksum "$here/../examples/cdk/package.json")" cdk_packages
+	once python2/bin/cfn-init 1.4.post31 cfn_bootstrap 1.4.post31
+	once sceptre/bin/sceptre 4.7.0 venv sceptre sceptre==4.7.0
 	once celery/bin/celery 5.7.0 venv celery 'celery[sqs]==5.7.0'
 	once jars-java "$(checksum "$here/messaging/testdata/java/pom.xml")" jars java
 	once bin/kopia $kopia_version kopia
