@@ -233,6 +233,8 @@ func groupRollsAndReturns(a *account, disturb func()) {
 	if got := a.serving(); !slices.Equal(got, second) {
 		a.t.Errorf("after a rollback %v serve, want %v", got, second)
 	}
+	_, err := a.Do(a.operation("UpdateStack", stack, groupTemplate(2, "manual", policy)))
+	a.wantIn(fmt.Sprint(err), "No updates are to be performed")
 	update(4, "UPDATE_ROLLBACK_COMPLETE", "SUCCESS", "FAILURE", "SUCCESS")
 	if got := a.serving(); len(got) != 2 || slices.Contains(got, seen[5]) || slices.Contains(got, seen[6]) {
 		a.t.Errorf("after a late rollback %v serve, want two that are not %v", got, seen[5:7])

@@ -60,7 +60,7 @@ func instanceTypes() resources {
 			remove: calls{"TerminateInstances InstanceIds={id}"},
 		}),
 		"AWS::EC2::LaunchTemplate": ec2Resource("LaunchTemplate", "launch-template", resource{
-			name: "LaunchTemplateName", volatile: "LatestVersionNumber",
+			name: "LaunchTemplateName", volatile: "LatestVersionNumber", adjust: restoreVersion,
 			derive: func(_ *job, p object) { p["LaunchTemplateData"] = sortGroups(copyOf(p["LaunchTemplateData"])) },
 			update: calls{
 				"CreateLaunchTemplateVersion LaunchTemplateId={id} ClientToken={step} LaunchTemplateData VersionDescription",

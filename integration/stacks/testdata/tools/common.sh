@@ -4,8 +4,8 @@ set -eEu -o pipefail
 aws() { "$CACHE/py/bin/aws" --output text "$@"; }
 events() {
 	aws cloudformation describe-stack-events --stack-name web \
-		--query 'reverse(StackEvents)[?ResourceStatusReason].[Timestamp,LogicalResourceId,ResourceStatus,ResourceStatusReason]' |
-		grep -v 'creation Initiated'
+		--query 'StackEvents[?ResourceStatusReason].[Timestamp,LogicalResourceId,ResourceStatus,ResourceStatusReason]' |
+		grep -v 'creation Initiated' | tac
 }
 output() { aws cloudformation describe-stacks --stack-name web --query "Stacks[0].Outputs[?OutputKey=='$1'].OutputValue"; }
 explain() {
@@ -14,7 +14,7 @@ explain() {
 		aws ec2 get-console-output --instance-id "$id" | tail -n 30
 	done
 }
-trap 'echo "failed: $BASH_COMMAND" >&2; trap - ERR; explain >&2 || true' ERR
+trap 'echo "failed: $BASH_COMMAND" >&2; trap - ERR; explain || true' ERR
 
 "$AUREOLE" serve --hypervisor "$HYPERVISOR" --domain cloud.example.org >server.log 2>&1 &
 until curl -fs -o /dev/null http://127.0.0.1:9001/readyz; do kill -0 $!; sleep 0.5; done
