@@ -27,7 +27,8 @@ Resources:
 	publish(operator, "ami-12345678")
 	a.wantEvents(a.create(body("String", "ami-87654321"), "ROLLBACK_COMPLETE"), "InvalidAMIID.NotFound")
 	stack := a.create(body("AWS::EC2::Image::Id", "ami-12345678"), "CREATE_COMPLETE")
-	a.wantEvents(stack, "Server CREATE_COMPLETE The image "+own+" stands for ami-12345678", "Launch CREATE_COMPLETE The")
+	a.wantEvents(stack, "Server CREATE_COMPLETE The image "+own+" stands for ami-12345678",
+		"Launch CREATE_COMPLETE The")
 	a.wantInSync(stack)
 
 	publish(operator, "default")
@@ -80,7 +81,8 @@ func TestServerDoesTheWorkOfTheCDKsFunctions(t *testing.T) {
 		stack := a.create(cdkHelpers, "CREATE_COMPLETE")
 		ids := a.ids(stack)
 		a.wantEvents(stack, "No function was made", "Restrict CREATE_COMPLETE The server itself")
-		if group := a.query("ec2", "DescribeSecurityGroups", "GroupId.1", ids["Restrict"]); group.Text("ipProtocol") != "" {
+		group := a.query("ec2", "DescribeSecurityGroups", "GroupId.1", ids["Restrict"])
+		if group.Text("ipProtocol") != "" {
 			a.t.Errorf("the default group has rules: %s", group)
 		}
 		a.delete(a.create(strings.Replace(cdkHelpers, "in/", "other/", 1), "CREATE_COMPLETE"))
@@ -102,7 +104,8 @@ func TestServerDoesTheWorkOfTheCDKsFunctions(t *testing.T) {
 		a.must(tenant.REST("s3", "GET", path, nil))
 	}, "rights": func(a *account) {
 		fails := func(from, to, want string) {
-			a.wantEvents(a.create(strings.Replace(cdkHelpers, from, to, 1), "CREATE_FAILED", "DisableRollback", "true"), want)
+			body := strings.Replace(cdkHelpers, from, to, 1)
+			a.wantEvents(a.create(body, "CREATE_FAILED", "DisableRollback", "true"), want)
 		}
 		fails(`"s3:*", "ec2:*"`, `"sns:*"`, "UnauthorizedOperation")
 		fails("lambda.amazonaws", "ec2.amazonaws", "cannot be assumed by Lambda")

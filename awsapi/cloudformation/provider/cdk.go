@@ -48,7 +48,9 @@ func cdkResources() map[string]cdkResource {
 			function: "BucketNotificationsHandler050a0587b7544547bf325f094a3db834", subject: "BucketName",
 			properties: forms{
 				"Managed": boolean, "SkipDestinationValidation": boolean,
-				"NotificationConfiguration": {members: forms{"QueueConfigurations": anything, "TopicConfigurations": anything}},
+				"NotificationConfiguration": {members: forms{
+					"QueueConfigurations": anything, "TopicConfigurations": anything,
+				}},
 			},
 			apply:  func(j *job) { putNotifications(j, j.given["NotificationConfiguration"]) },
 			remove: func(j *job) { putNotifications(j, nil) },
@@ -141,7 +143,8 @@ func emptyBucket(j *job) {
 	const pagesAtOnce = 10
 	for range pagesAtOnce {
 		page := j.do("s3:ListObjectVersions Bucket={id} Query.encoding-type=url > Document.ListVersionsResult")
-		batch := mapItems(slices.Concat(list(get(page, "Version")), list(get(page, "DeleteMarker"))), func(o object) any {
+		versions := slices.Concat(list(get(page, "Version")), list(get(page, "DeleteMarker")))
+		batch := mapItems(versions, func(o object) any {
 			key, _ := url.QueryUnescape(text(o["Key"]))
 			version := object{"Key": key, "VersionId": o["VersionId"]}
 			if strings.ContainsFunc(key, func(r rune) bool { return !unicode.IsPrint(r) }) { // XML cannot have all keys
@@ -169,7 +172,9 @@ func putNotifications(j *job, wanted any) {
 	}
 	all, own := copyOf(present), j.Stack.ID+"-"
 	for _, name := range words("QueueConfiguration TopicConfiguration") {
-		others := slices.DeleteFunc(list(all[name]), func(c any) bool { return strings.HasPrefix(text(get(c, "Id")), own) })
+		others := slices.DeleteFunc(list(all[name]), func(c any) bool {
+			return strings.HasPrefix(text(get(c, "Id")), own)
+		})
 		all[name] = append(others, list(mapItems(get(wanted, name+"s"), func(c object) any {
 			rules := get(c, "Filter.Key.FilterRules")
 			c["Id"] = own + hash(c)

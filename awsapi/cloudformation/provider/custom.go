@@ -82,7 +82,8 @@ func (j *job) request(kind string) {
 		message["OldResourceProperties"] = asStrings(j.old)
 	}
 	j.send("sns", "Publish", object{
-		"TopicArn": j.Memo[memoTopic], "Subject": "AWS CloudFormation custom resource request", "Message": text(message),
+		"TopicArn": j.Memo[memoTopic], "Subject": "AWS CloudFormation custom resource request",
+		"Message": text(message),
 	})
 	if j.err == nil {
 		j.Memo[memoSent] = j.StepID
@@ -101,7 +102,8 @@ func (j *job) ask(kind string) any {
 		}
 		return document(s.Data)
 	}
-	if seconds := number(either(j.given["ServiceTimeout"], maxServiceTimeout)); j.Elapsed > time.Duration(seconds)*time.Second {
+	seconds := number(either(j.given["ServiceTimeout"], maxServiceTimeout))
+	if j.Elapsed > time.Duration(seconds)*time.Second {
 		j.fail("CloudFormation did not receive a response from your Custom Resource within %d seconds.", seconds)
 	}
 	j.pend()

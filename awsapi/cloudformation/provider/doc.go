@@ -2,6 +2,9 @@
 // checked, authorized and audited as if the stack's caller or role had sent it. The package knows neither how a service
 // stores its resources nor how stacks are stored.
 //
+// A few types are code: wait conditions (signals.go), custom resources (custom.go), and those of the CDK (cdk.go).
+// policies.go adds signals and rolling updates (rolling.go) to the declared types.
+//
 // # Declaring a type
 //
 // A type is a resource (resource.go), which lists calls. AWS's schema of the type (schemas.txt) says which properties

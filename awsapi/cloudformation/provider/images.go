@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 )
 
-// imageMap begins the public parameters by which the operator maps the images of other clouds to his own. The id of
-// an image follows, or the word default.
+// imageMap begins the public parameters by which the operator maps the images of other clouds to images of this cloud.
+// The id of an image follows, or the word default.
 const imageMap = "/aws/service/aureole/image-map/"
 
 // imageHolders are the paths below the properties that may have an ImageId.

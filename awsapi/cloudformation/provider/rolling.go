@@ -182,7 +182,8 @@ func (r *roller) begin() {
 	}
 	if r.Begun, r.Since = r.err == nil, r.Elapsed; r.Begun && r.policy != nil && len(r.Old) > 0 {
 		r.note("Rolling update initiated. Terminating %d obsolete instance(s) in batches of %d, while keeping at "+
-			"least %d instance(s) in service.", len(r.Old), r.batchSize(), number(get(r.policy, "MinInstancesInService")))
+			"least %d instance(s) in service.", len(r.Old), r.batchSize(),
+			number(get(r.policy, "MinInstancesInService")))
 	}
 }
 

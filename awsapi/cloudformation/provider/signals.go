@@ -33,11 +33,13 @@ const (
 func (p *Provider) waitTypes() map[string]*stack.Type {
 	return map[string]*stack.Type{
 		handleType: {
-			Check: having(forms{}), Create: p.step(nil, func(j *job) { j.ID = j.signalURL(p.env.GuestURL, rand.Text()) }),
+			Check:  having(forms{}),
+			Create: p.step(nil, func(j *job) { j.ID = j.signalURL(p.env.GuestURL, rand.Text()) }),
 		},
 		conditionType: {
 			Check: having(forms{
-				"Handle": anything, "Count": between(0, stack.MaxSignals), "Timeout": between(1, int(longestWait.Seconds())),
+				"Handle": anything, "Count": between(0, stack.MaxSignals),
+				"Timeout": between(1, int(longestWait.Seconds())),
 			}),
 			HasAttribute: func(name string) bool { return name == "Data" },
 			Replaces:     func(property string, _, _ *stack.Spec) bool { return property != "Timeout" },
@@ -129,8 +131,11 @@ func (j *job) signals(st *stack.Stack, token string) (all []stack.Signal) {
 	}
 	all, j.err = j.provider.stacks.Signals(j.ctx, st, token)
 	for n := number(strings.TrimPrefix(j.Memo[memoNoted], j.StepID)); n < len(all); n++ {
-		j.note("Received %s signal with UniqueId %s", map[bool]string{true: "SUCCESS", false: "FAILURE"}[all[n].Success],
-			all[n].UniqueID)
+		status := "FAILURE"
+		if all[n].Success {
+			status = "SUCCESS"
+		}
+		j.note("Received %s signal with UniqueId %s", status, all[n].UniqueID)
 		j.Memo[memoNoted] = j.StepID + text(n+1)
 	}
 	return all
@@ -228,7 +233,8 @@ func (j *job) awaitCondition() {
 	}
 	policy, st, token := get(j.CreationPolicy, "ResourceSignal"), j.Stack, j.Token
 	count := number(either(j.given["Count"], get(policy, "Count"), 1))
-	timeout := cmp.Or(time.Duration(number(j.given["Timeout"]))*time.Second, duration(get(policy, "Timeout"), signalTime))
+	timeout := cmp.Or(time.Duration(number(j.given["Timeout"]))*time.Second,
+		duration(get(policy, "Timeout"), signalTime))
 	if handle := j.given["Handle"]; handle != nil {
 		to, r, err := j.provider.recipientAt(j.ctx, text(handle))
 		if errs.KindOf(err) == errs.Denied || err == nil && (r.Type != handleType || to.stack.Account != st.Account) {

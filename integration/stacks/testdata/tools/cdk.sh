@@ -1,6 +1,6 @@
 cd examples/cdk
 ln -s "$CACHE/cdk/node_modules" .
-PATH=$PWD/node_modules/.bin:$PATH
+PATH=$PWD/node_modules/.bin:$CACHE/js/node_modules/.bin:$PATH
 cdk synth --quiet --context size=1
 cdk --app cdk.out bootstrap --template bootstrap.yaml
 
@@ -17,7 +17,7 @@ as_ann diff --fail
 aws s3 cp app.js "s3://$(output Bucket)/"
 queue=$(output Queue)
 for _ in 1 2 3 4 5 6; do
-	if aws sqs receive-message --queue-url "$queue" --wait-time-seconds 20 | grep app.js >notified; then break; fi
+	if aws sqs receive-message --endpoint-url "$AWS_ENDPOINT_URL" --queue-url "$queue" --wait-time-seconds 20 | grep app.js >notified; then break; fi
 done
 [ -s notified ]
 as_ann destroy --force
