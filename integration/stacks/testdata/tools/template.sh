@@ -1,6 +1,6 @@
 deploy() {
 	aws cloudformation deploy --stack-name web --template-file examples/stack/web.yaml --capabilities CAPABILITY_IAM \
-		--parameter-overrides Image="$image" Release="$1" Size=1
+		--no-fail-on-empty-changeset --parameter-overrides Image="$image" Release="$1" Size=1
 }
 roll
 deploy 2 | grep 'No changes to deploy'
