@@ -126,7 +126,8 @@ func (tx *Tx) destinationsOf(r *Route) (all []netip.Prefix) {
 }
 
 // checkDestinations refuses the addresses of the VPC's services, and ranges inside the VPC unless the route sends a
-// whole subnet through a middlebox.
+// whole subnet through a middlebox. Unlike at AWS, an interface can also get a range that no subnet uses: templates
+// for Eucalyptus have such routes.
 func (tx *Tx) checkDestinations(vpc string, r *Route) error {
 	st := tx.state()
 	v := read(tx, st.vpcs, vpc)
@@ -143,6 +144,10 @@ func (tx *Tx) checkDestinations(vpc string, r *Route) error {
 				"blocks. This route can target only an interface, an instance or a NAT gateway.", d)
 		}
 		subnets := pick(st.subnets, st.inVPC.subnets.ids(vpc))
+		overlaps := func(sub *Subnet) bool { return sub.CIDR.Overlaps(d) || sub.ipv6Block().Overlaps(d) }
+		if r.Interface != "" && !slices.ContainsFunc(subnets, overlaps) && !tx.isLocalRoute(vpc, d) {
+			continue
+		}
 		at := slices.IndexFunc(subnets, func(sub *Subnet) bool { return sub.CIDR == d || sub.ipv6Block() == d })
 		if at < 0 || tx.isLocalRoute(vpc, d) {
 			return invalid("Route destination %s doesn't match any subnet CIDR blocks.", d)

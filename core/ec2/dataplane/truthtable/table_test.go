@@ -323,3 +323,21 @@ func TestRuleThatNamesAGroupOfAnotherHostIsADelta(t *testing.T) {
 		t.Error("the packet of the group's member did not arrive")
 	}
 }
+
+func TestInterfaceGetsARangeThatNoSubnetUses(t *testing.T) {
+	r, w := newRegion(t, 1), newWorld(t, rand.New(rand.NewPCG(1, 1)), 1)
+	v := w.open(w.addVPC(account, 1))
+	client, router := w.guest(v.subnets[0], false), &nic{subnet: v.subnets[1], groups: v.groups[:1], noCheck: true}
+	w.launch(router, network.InterfaceSpec{})
+	w.addRoute(client.subnet, route{blocks: []netip.Prefix{netip.MustParsePrefix("10.1.200.0/24")}, target: router})
+	r.start(w)
+	r.apply(w)
+	p := datagram(client, "10.1.200.7:53")
+	there := predict(w.vpcs, client, p, nil)
+	back := predict(w.vpcs, router, p.reversed(), there)
+	if there.receiver != router || !there.delivered || !back.delivered {
+		t.Fatalf("the model has %q and %q, want a way to the router and back", there.steps, back.steps)
+	}
+	r.exchange(w, []probe{{from: client, packet: p, want: there}})
+	r.exchange(w, []probe{{from: router, packet: p.reversed(), want: back}})
+}
