@@ -67,7 +67,7 @@ func bucketTypes() resources {
 	}
 	return resources{"AWS::S3::Bucket": bucket, "AWS::S3::BucketPolicy": {
 		service: "s3", id: "{Bucket}", view: "PolicyDocument={Body}",
-		create: calls{"PutBucketPolicy Bucket Body={PolicyDocument}"},
+		create: calls{"PutBucketPolicy Bucket Body={PolicyDocument} retry=NoSuchBucket"},
 		update: calls{"PutBucketPolicy Bucket={id} Body={PolicyDocument}"},
 		read:   calls{"GetBucketPolicy Bucket={id}"},
 		remove: calls{"DeleteBucketPolicy Bucket={id}"},
@@ -127,6 +127,12 @@ func deriveBucket(j *job, p object) {
 	p["MinimumSize"] = get(p, "LifecycleConfiguration.TransitionDefaultMinimumObjectSize")
 	for _, step := range bucketForms {
 		edit(p, step[0], renaming(step[1]))
+	}
+	for _, target := range words("Queue Topic") { // as responses spell the names
+		edit(p, "NotificationConfiguration."+target+"Configuration.Filter.S3Key.FilterRule", func(rule object) any {
+			rule["Name"] = either(object{"prefix": "Prefix", "suffix": "Suffix"}[text(rule["Name"])], rule["Name"])
+			return rule
+		})
 	}
 	edit(p, "LoggingConfiguration", func(o object) any {
 		o["TargetBucket"], o["TargetPrefix"] = either(o["TargetBucket"], j.ID), text(o["TargetPrefix"])

@@ -3,6 +3,7 @@ package provider
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
@@ -62,6 +63,7 @@ func (j *job) mapImages(p object) (changes []string) {
 			if o["ImageId"] = j.ownImage(given); o["ImageId"] != given {
 				changes = append(changes, "The image "+text(o["ImageId"])+" stands for "+given+".")
 			}
+			changes = append(changes, j.mapRootDevice(o)...)
 		}
 		return o
 	}
@@ -72,4 +74,28 @@ func (j *job) mapImages(p object) (changes []string) {
 		}
 	}
 	return changes
+}
+
+// mapRootDevice renames the root device of a launch whose image is in the operator's map. Otherwise the size and the
+// encryption that the template gives to the root of the foreign image would go to a second disk.
+func (j *job) mapRootDevice(launch object) (changes []string) {
+	devices := texts(get(launch, "BlockDeviceMappings.DeviceName"))
+	roots := slices.DeleteFunc(slices.Clone(devices), func(d string) bool { return !among(d, "/dev/sda1 /dev/xvda") })
+	if len(roots) != 1 {
+		return nil
+	}
+	all, err := j.provider.env.Images.ImageParameters(j.ctx)
+	j.err = cmp.Or(j.err, err)
+	for name, own := range all {
+		if strings.HasPrefix(name, imageMap) && own.ID == launch["ImageId"] && !slices.Contains(devices, own.RootName) {
+			edit(launch, "BlockDeviceMappings", func(mapping object) any {
+				if mapping["DeviceName"] == roots[0] {
+					mapping["DeviceName"] = own.RootName
+				}
+				return mapping
+			})
+			return []string{"The root device " + own.RootName + " stands for " + roots[0] + "."}
+		}
+	}
+	return nil
 }

@@ -3,6 +3,8 @@ package provider
 import (
 	"slices"
 	"strings"
+
+	"github.com/aureole-cloud/aureole/core/base/opt"
 )
 
 // needsStop are the properties that only a stopped instance can change.
@@ -20,7 +22,7 @@ func instanceTypes() resources {
 			replaces: "BlockDeviceMappings KernelId RamdiskId", refused: "Tenancy=default Affinity=default " +
 				"ElasticInferenceAccelerators LicenseSpecifications",
 			handled: "IamInstanceProfile Volumes PropagateTagsToVolumeOnCreation",
-			derive:  deriveInstance, apply: applyInstance, settle: settleVolumes,
+			prepare: findNamedGroups, derive: deriveInstance, apply: applyInstance, settle: settleVolumes,
 			create: calls{`RunInstances * -AdditionalInfo MinCount=1 MaxCount=1 ClientToken={token}
 				IamInstanceProfile={Profile} Placement.AvailabilityZone Placement.AvailabilityZoneId
 				Placement.GroupName={PlacementGroupName} Monitoring.Enabled={Monitoring} > Instances.InstanceId`},
@@ -98,9 +100,28 @@ func sortGroups(p object) object {
 	return compact(p)
 }
 
+// findNamedGroups looks up the groups that an instance with a SubnetId has by name, because RunInstances then takes
+// only ids. The Ref of a group without a VpcId is such a name.
+func findNamedGroups(j *job) {
+	if j.given["SubnetId"] == nil || j.given["SecurityGroups"] == nil {
+		return
+	}
+	all := j.do("DescribeSubnets SubnetIds={SubnetId} > Subnets.VpcId",
+		"DescribeSecurityGroups "+filter("vpc-id", "{result}")+" > SecurityGroups")
+	for _, name := range texts(j.given["SecurityGroups"]) {
+		id := text(walk(all, []string{"GroupName=" + name, "0", "GroupId"}))
+		if j.Memo[memoGroup+name] = id; id == "" {
+			j.fail("The security group '%s' does not exist in the VPC of the subnet.", name)
+		}
+	}
+}
+
 func deriveInstance(j *job, p object) {
 	j.reset(p, naming("MetadataOptions", `%.HttpTokens=optional %.HttpPutResponseHopLimit=1 %.HttpEndpoint=enabled
 		%.HttpProtocolIpv6=disabled %.InstanceMetadataTags=disabled`)[0])
+	p["SecurityGroups"] = opt.Map(list(sortGroups(p)["SecurityGroups"]), func(name any) any {
+		return either(j.Memo[memoGroup+text(name)], name)
+	})
 	sortGroups(p)
 	if profile := p["IamInstanceProfile"]; strings.HasPrefix(text(profile), "arn:") {
 		set(p, "Profile.Arn", profile)

@@ -70,6 +70,8 @@ const (
 	memoFormer  = "former"  // see resource.former
 	memoApplied = "applied" // the step that has made all its changes, and only waits
 	memoDeleted = "deleted" // the same, for a deletion
+	memoGroup   = "group "  // before the name of a security group: its id
+	memoShared  = "shared"  // present if the resource belongs to another, and so is not deleted
 	memoFixed   = "fixed"   // hash of the properties that cannot change, after an update has tried that
 )
 

@@ -10,6 +10,8 @@ func securityGroupTypes() resources {
 	const allTraffic = " IpPermissions.IpProtocol=-1 IpPermissions.IpRanges.CidrIp=0.0.0.0/0"
 	ingress := ruleType("Ingress", "SourcePrefixListId SourceSecurityGroupId SourceSecurityGroupName "+
 		"SourceSecurityGroupOwnerId GroupName")
+	ingress.create[0] = strings.Replace(ingress.create[0], " > ", " ignore=Duplicate > ", 1)
+	ingress.created = shareInlineRule
 
 	// As at AWS, a group loses its default rule to the first egress rule. A rollback puts the default rule back.
 	egress := ruleType("Egress", "DestinationPrefixListId DestinationSecurityGroupId")
@@ -65,7 +67,8 @@ func setGroupRef(j *job) {
 
 func ruleType(direction, properties string) *resource {
 	return &resource{
-		service: "ec2", tagged: "security-group-rule", view: "CidrIp={CidrIpv4} -IpProtocol -FromPort -ToPort",
+		service: "ec2", tagged: "security-group-rule",
+		view:    "CidrIp={CidrIpv4} -IpProtocol -FromPort -ToPort -GroupId",
 		handled: "CidrIp CidrIpv6 FromPort ToPort IpProtocol " + properties,
 		derive: func(_ *job, p object) {
 			rule := canonicalRule(copyOf(p)).(object)
@@ -152,13 +155,7 @@ func observeRules(j *job, d object) {
 			if get(r, "Tags.Key="+stackIDTag) != nil {
 				return nil
 			}
-			rule := canonicalRule(object{
-				"IpProtocol": r["IpProtocol"], "FromPort": r["FromPort"], "ToPort": r["ToPort"],
-				"CidrIp":   r["CidrIpv4"],
-				"CidrIpv6": r["CidrIpv6"], "SourcePrefixListId": r["PrefixListId"], "Description": r["Description"],
-				"SourceSecurityGroupId":      get(r, "ReferencedGroupInfo.GroupId"),
-				"SourceSecurityGroupOwnerId": get(r, "ReferencedGroupInfo.UserId"),
-			}).(object)
+			rule := describedRule(r)
 			if get(j.given[name], "SourceSecurityGroupName") != nil {
 				rule["SourceSecurityGroupName"] = j.with(rule["SourceSecurityGroupId"],
 					"DescribeSecurityGroups GroupIds={item} if={item} ignore=NotFound > SecurityGroups.0.GroupName")
@@ -166,4 +163,38 @@ func observeRules(j *job, d object) {
 			return rule
 		})
 	}
+}
+
+// describedRule returns the canonical form of a result of DescribeSecurityGroupRules.
+func describedRule(r object) object {
+	return canonicalRule(object{
+		"IpProtocol": r["IpProtocol"], "FromPort": r["FromPort"], "ToPort": r["ToPort"],
+		"CidrIp":   r["CidrIpv4"],
+		"CidrIpv6": r["CidrIpv6"], "SourcePrefixListId": r["PrefixListId"], "Description": r["Description"],
+		"SourceSecurityGroupId":      get(r, "ReferencedGroupInfo.GroupId"),
+		"SourceSecurityGroupOwnerId": get(r, "ReferencedGroupInfo.UserId"),
+	}).(object)
+}
+
+// shareInlineRule lets an ingress rule repeat one that a group of the same stack has inline, as AWS does. Any other
+// duplicate fails, because its owner could remove the rule at any time.
+func shareInlineRule(j *job) {
+	if j.ID != "" {
+		return
+	}
+	identity := func(rule any) string {
+		return text(permission(rename(copyOf(rule), "Description= SourceSecurityGroupOwnerId=")))
+	}
+	group := j.do("DescribeSecurityGroups GroupIds={GroupId} GroupNames={GroupName} > SecurityGroups.0")
+	own := get(group, "Tags.Key="+stackIDTag+".0.Value") == j.Stack.ARN
+	rules := j.with(group, "DescribeSecurityGroupRules "+filter("group-id", "{item.GroupId}")+" > SecurityGroupRules")
+	for _, r := range list(get(rules, "IsEgress=false")) {
+		if own && get(r, "Tags.Key="+stackIDTag) == nil &&
+			identity(describedRule(copyOf(r))) == identity(canonicalRule(copyOf(j.given))) {
+			j.ID, j.Memo[memoShared] = text(get(r, "SecurityGroupRuleId")), "true"
+			j.note("The group has this rule already, and keeps it when this resource is deleted.")
+			return
+		}
+	}
+	j.fail("The rule already exists. (AuthorizeSecurityGroupIngress: InvalidPermission.Duplicate)")
 }

@@ -200,6 +200,9 @@ func (j *job) checkFixed() {
 func hash(v any) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text(v)))) }
 
 func (j *job) delete() {
+	if j.Memo[memoShared] != "" {
+		return
+	}
 	// Whoever may delete a resource, but not read it, can still undo its creation.
 	exists := func(unreadable bool) (found bool) {
 		denied := j.try("AccessDenied,Unauthorized,AuthorizationError", func() { found = j.describe() != nil })

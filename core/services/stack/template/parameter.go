@@ -2,9 +2,6 @@ package template
 
 import (
 	"math"
-	"regexp"
-	"regexp/syntax"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -12,12 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-const (
-	maxParameterBytes = 4096
-	maxPatternBytes   = 2048
-	// maxPatternSteps limits the instructions of a compiled pattern times the length of the value.
-	maxPatternSteps = 8 << 20
-)
+const maxParameterBytes = 4096
 
 // Parameter is the declaration of a parameter.
 type Parameter Object
@@ -82,7 +74,7 @@ func (p Parameter) Check(name, text string) error {
 	if len(text) > maxParameterBytes {
 		return Invalid("Parameter '%s' must contain at most %d bytes", name, maxParameterBytes)
 	}
-	pattern, err := compilePattern(Text(p["AllowedPattern"]), len(text))
+	pattern, err := compilePattern(Text(p["AllowedPattern"]))
 	if err != nil {
 		return formatError("The AllowedPattern of parameter '%s' is not supported: %s", name, errs.Clip(err.Error()))
 	}
@@ -96,6 +88,9 @@ func (p Parameter) Check(name, text string) error {
 			must = "be one of AllowedValues"
 		} else if !pattern.matches(Text(item)) {
 			must = "match pattern " + Text(p["AllowedPattern"])
+		}
+		if pattern.exhausted() {
+			return formatError("The AllowedPattern of parameter '%s' takes too many steps for this value.", name)
 		}
 		if description := Text(p["ConstraintDescription"]); must != "" && description != "" {
 			return Invalid("Parameter %s failed to satisfy constraint: %.4000s", name, description)
@@ -131,62 +126,4 @@ func number(text string) float64 {
 		}
 	}
 	return math.NaN()
-}
-
-// pattern is an AllowedPattern. AWS has Java's expressions, and rules for passwords often begin with lookaheads, which
-// Go lacks. So each leading lookahead becomes an expression of its own.
-type pattern []assertion
-
-type assertion struct {
-	*regexp.Regexp
-	negated bool
-}
-
-var (
-	leadingLookahead = regexp.MustCompile(`^\^?\(\?([=!])((?:\\.|\[(?:\\.|[^\]\\])*\]|\([^()]*\)|[^()\\\[])*)\)`)
-	javaCodePoint    = regexp.MustCompile(`\\u([0-9A-Fa-f]{4})`)
-)
-
-// compilePattern returns the pattern for values of at most some length. The empty pattern matches all values.
-func compilePattern(text string, length int) (p pattern, _ error) {
-	tooLarge := &syntax.Error{Code: syntax.ErrLarge, Expr: text}
-	if len(text) > maxPatternBytes {
-		return nil, tooLarge
-	}
-	text = javaCodePoint.ReplaceAllString(text, `\x{$1}`)
-	for steps := 0; text != ""; {
-		expression, rest, negated := "^(?:"+text+")$", "", false
-		if m := leadingLookahead.FindStringSubmatch(text); m != nil {
-			expression, rest, negated = "^(?:"+m[2]+")", text[len(m[0]):], m[1] == "!"
-		}
-		tree, err := syntax.Parse(expression, syntax.Perl)
-		if err != nil {
-			return nil, err
-		}
-		if steps += instructions(tree) * max(length, 512); steps > maxPatternSteps {
-			return nil, tooLarge
-		}
-		compiled, err := regexp.Compile(expression)
-		if err != nil {
-			return nil, err
-		}
-		p, text = append(p, assertion{compiled, negated}), rest
-	}
-	return p, nil
-}
-
-// instructions estimates the size of a compiled expression.
-func instructions(e *syntax.Regexp) int {
-	n := 1
-	if e.Op == syntax.OpLiteral {
-		n = len(e.Rune)
-	}
-	for _, sub := range e.Sub {
-		n += instructions(sub)
-	}
-	return n * max(1, e.Min, e.Max)
-}
-
-func (p pattern) matches(value string) bool {
-	return !slices.ContainsFunc(p, func(a assertion) bool { return a.MatchString(value) == a.negated })
 }

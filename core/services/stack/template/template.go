@@ -189,7 +189,8 @@ func walk(v any, path []string, visit func(v any, path []string)) {
 
 func checkNoNull(section Object, name string) (err error) {
 	walk(section, []string{name}, func(v any, path []string) {
-		if v == nil && err == nil {
+		// AWS's formatter, rain, has written null for the empty region in many of AWS's samples.
+		if v == nil && err == nil && path[len(path)-1] != "Fn::GetAZs" {
 			err = Invalid("[/%.256s] 'null' values are not allowed in templates", strings.Join(path, "/"))
 		}
 	})

@@ -2,6 +2,7 @@ package template_test
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -111,6 +112,10 @@ func TestParameterConstraints(t *testing.T) {
 		{`Type: CommaDelimitedList, AllowedPattern: "a|b"`, "a,b", "a,ab"},
 		{`Type: String, AllowedPattern: '^(?=.*\d)(?!.*[ )]).{3,}$'`, "ab1", "a)1"},
 		{`Type: String, AllowedPattern: '(?=.*\d)[\u0020-\u007E]+'`, "ab1", "abc"},
+		{`Type: String, AllowedPattern: '((?=.*\d)|(?=.*[A-Z]))^.*'`, "aB", "ab"},
+		{`Type: String, AllowedPattern: '^$|(?!(\d(\.(?!$)|$)){2}$).+'`, "1.2.", "1.2"},
+		{`Type: String, AllowedPattern: '(?i)[(?=]\(?!a\b'`, "=!A", "P!A"},
+		{`Type: String, AllowedPattern: '((?!((?!((?!.*b).)*b).)*b).)*'`, "aaa", strings.Repeat("a", 4000)}, // too costly
 	} {
 		parsed, err := template.Parse("Parameters: {P: {" + c.declaration + "}}")
 		testutil.Must(t, err)
@@ -146,4 +151,19 @@ func FuzzTemplate(f *testing.F) {
 			t.Errorf("two evaluations differ: %.200s and %.200s", first, second)
 		}
 	})
+}
+
+func TestPatternsAgreeWithPackageRegexp(t *testing.T) {
+	parts := strings.Fields(`a . [^a] (a|b)* (a*)+? \b ^ $ b{1,2} (?i:Ä) (?s:.) | ()`)
+	for _, first := range parts {
+		for _, second := range parts {
+			p := template.Parameter{"Type": "String", "AllowedPattern": first + second}
+			for _, value := range []string{"", "a", "ab", "bb", "ä", "a\n", "aab"} {
+				want := regexp.MustCompile("^(?:" + first + second + ")$").MatchString(value)
+				if err := p.Check("P", value); (err == nil) != want {
+					t.Errorf("%s for %q: got %v, want a match: %t", first+second, value, err, want)
+				}
+			}
+		}
+	}
 }

@@ -1,0 +1,129 @@
+package template
+
+import (
+	"cmp"
+	"regexp"
+	"regexp/syntax"
+)
+
+const (
+	maxPatternBytes        = 2048
+	maxPatternInstructions = 16 << 10
+	// maxPatternSteps limits the work of matching the value of one parameter.
+	maxPatternSteps = 8 << 20
+)
+
+// pattern is an AllowedPattern. AWS has Java's expressions, and rules for passwords and names often have lookaheads,
+// which package regexp lacks. So a lookahead is parsed as a group, and gets a program of its own.
+type pattern struct {
+	program    *syntax.Prog
+	lookaheads map[uint32]lookahead // by the argument of the instruction that opens the group
+	steps      int
+}
+
+type lookahead struct {
+	program *syntax.Prog
+	negated bool
+}
+
+var (
+	// patternToken also matches escapes and classes, because no lookahead begins within these.
+	patternToken    = regexp.MustCompile(`\\Q.*?\\E|\\.|\[(?:\\.|[^\]\\])*\]|\(\?[=!]`)
+	lookaheadGroups = map[string]string{"(?=": "(?P<_is>", "(?!": "(?P<_not>"} // Java has no such names
+	javaCodePoint   = regexp.MustCompile(`\\u([0-9A-Fa-f]{4})`)
+)
+
+// compilePattern returns a pattern for whole values. The empty pattern matches all values.
+func compilePattern(text string) (*pattern, error) {
+	tooLarge := &syntax.Error{Code: syntax.ErrLarge, Expr: text}
+	if len(text) > maxPatternBytes {
+		return nil, tooLarge
+	}
+	if text != "" {
+		text = "(?:" + javaCodePoint.ReplaceAllString(text, `\x{$1}`) + ")$"
+	}
+	text = patternToken.ReplaceAllStringFunc(text, func(s string) string { return cmp.Or(lookaheadGroups[s], s) })
+	tree, err := syntax.Parse(text, syntax.Perl)
+	if err != nil {
+		return nil, err
+	}
+	if instructions(tree) > maxPatternInstructions {
+		return nil, tooLarge
+	}
+	p := &pattern{lookaheads: map[uint32]lookahead{}}
+	if err := p.takeLookaheads(tree); err != nil {
+		return nil, err
+	}
+	p.program, err = syntax.Compile(tree.Simplify())
+	return p, err
+}
+
+// instructions estimates the size of a compiled expression.
+func instructions(e *syntax.Regexp) int {
+	n := 1
+	if e.Op == syntax.OpLiteral {
+		n = len(e.Rune)
+	}
+	for _, sub := range e.Sub {
+		n += instructions(sub)
+	}
+	return n * max(1, e.Min, e.Max)
+}
+
+// takeLookaheads compiles the lookaheads of an expression, and leaves their groups empty.
+func (p *pattern) takeLookaheads(e *syntax.Regexp) error {
+	for _, sub := range e.Sub {
+		if err := p.takeLookaheads(sub); err != nil {
+			return err
+		}
+	}
+	if e.Name != "_is" && e.Name != "_not" {
+		return nil
+	}
+	program, err := syntax.Compile(e.Sub[0].Simplify())
+	p.lookaheads[uint32(2*e.Cap)] = lookahead{program, e.Name == "_not"}
+	e.Sub[0] = &syntax.Regexp{Op: syntax.OpEmptyMatch}
+	return err
+}
+
+func (p *pattern) exhausted() bool { return p.steps > maxPatternSteps }
+
+// matches has no meaning once the pattern is exhausted.
+func (p *pattern) matches(value string) bool {
+	return p.run(p.program, append(append([]rune{-1}, []rune(value)...), -1), 1)
+}
+
+// run reports whether a program matches from a position on. The text has -1 at both ends. It follows all alternatives
+// together, as package regexp does.
+func (p *pattern) run(program *syntax.Prog, text []rune, at int) bool {
+	p.steps += len(program.Inst)
+	seenAt := make([]int, len(program.Inst))
+	now, next := []uint32{uint32(program.Start)}, []uint32{}
+	for ; at < len(text) && len(now) > 0; at, now, next = at+1, next, now[:0] {
+		for n := 0; n < len(now) && !p.exhausted(); n++ {
+			if p.steps++; seenAt[now[n]] == at {
+				continue
+			}
+			seenAt[now[n]] = at
+			switch i := &program.Inst[now[n]]; i.Op {
+			case syntax.InstMatch:
+				return true
+			case syntax.InstAlt:
+				now = append(now, i.Out, i.Arg)
+			case syntax.InstNop, syntax.InstCapture:
+				if l, ok := p.lookaheads[i.Arg]; !ok || p.run(l.program, text, at) != l.negated {
+					now = append(now, i.Out)
+				}
+			case syntax.InstEmptyWidth:
+				if i.MatchEmptyWidth(text[at-1], text[at]) {
+					now = append(now, i.Out)
+				}
+			default:
+				if i.MatchRune(text[at]) {
+					next = append(next, i.Out)
+				}
+			}
+		}
+	}
+	return false
+}
