@@ -147,6 +147,10 @@ bench/queues: build ## SQS beside moto and ElasticMQ, with a million messages, a
 	sh integration/setup.sh queues
 	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) test -tags system,long $(MIGRATION) -run '^$$' -bench . -benchtime 1x ./integration/messaging $(ARGS)
 
+bench/stacks: setup/system ## a web stack beside OpenTofu, stacks of 20 and 500 resources, and idle stacks; as root, 5 minutes
+	sh integration/provider.sh $(PROVIDER)
+	$(GO) test -timeout 30m -run '^$$' -bench . -benchtime 1x ./integration/stacks $(ARGS)
+
 bench/groups: ## the processor time of 1,000 idle Auto Scaling groups with 10,000 simulated instances; takes 25 minutes
 	$(GO) test -tags system,long -timeout 1h -run '^$$' -bench IdleGroups -benchtime 5x ./integration/autoscaling $(ARGS)
 

@@ -78,7 +78,8 @@ func (tf *Terraform) try(args ...string) (string, error) {
 	return stdout + stderr, err
 }
 
-func (tf *Terraform) run(args ...string) string {
+// Run runs a command of the tool, which must succeed, and returns its output.
+func (tf *Terraform) Run(args ...string) string {
 	tf.t.Helper()
 	out, err := tf.try(args...)
 	if err != nil {
@@ -90,7 +91,7 @@ func (tf *Terraform) run(args ...string) string {
 // Apply applies the configuration. The summary of changes must contain want, and the next plan must be empty.
 func (tf *Terraform) Apply(want string) {
 	tf.t.Helper()
-	if out := tf.run("apply", "-auto-approve", "-input=false", "-compact-warnings"); !strings.Contains(out, want) {
+	if out := tf.Run("apply", "-auto-approve", "-input=false", "-compact-warnings"); !strings.Contains(out, want) {
 		tf.t.Errorf("apply: not %q:\n%s", want, out)
 	}
 	if out, err := tf.try("plan", "-input=false", "-detailed-exitcode", "-compact-warnings"); err != nil {
@@ -101,7 +102,7 @@ func (tf *Terraform) Apply(want string) {
 // Output returns an output of the configuration.
 func (tf *Terraform) Output(name string) string {
 	tf.t.Helper()
-	return strings.TrimSpace(tf.run("output", "-raw", name))
+	return strings.TrimSpace(tf.Run("output", "-raw", name))
 }
 
 // Import removes all resources from the state and imports them again, except for the given types, which the provider
@@ -149,7 +150,7 @@ func (tf *Terraform) Import(rest string, except ...string) {
 			fmt.Fprintf(&imports, "import {\n  to = %s\n  id = %q\n}\n", at, id)
 		}
 	}
-	tf.run(forget...)
+	tf.Run(forget...)
 	tf.file("imports.tf", imports.String())
 	tf.Apply(fmt.Sprintf("Apply complete! Resources: %d imported, %s.", len(forget)-2, rest))
 }
@@ -157,5 +158,5 @@ func (tf *Terraform) Import(rest string, except ...string) {
 // Destroy destroys all resources.
 func (tf *Terraform) Destroy() {
 	tf.t.Helper()
-	tf.run("destroy", "-auto-approve", "-input=false", "-compact-warnings")
+	tf.Run("destroy", "-auto-approve", "-input=false", "-compact-warnings")
 }

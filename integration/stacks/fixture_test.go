@@ -30,7 +30,7 @@ func options() harness.Options { return harness.Options{Args: []string{"--hyperv
 // account is an account of a server, with the files that templates need.
 type account struct {
 	*tenant.Client
-	t      *testing.T
+	t      testing.TB
 	id     string
 	fault  string // begins the ClientRequestToken; see testdata/faults.go.txt
 	values *strings.Replacer
@@ -57,7 +57,7 @@ var files = sync.OnceValue(func() map[string]string {
 	}
 })
 
-func newAccount(t *testing.T, s *harness.Server) *account {
+func newAccount(t testing.TB, s *harness.Server) *account {
 	var keys struct{ AccessKey, SecretKey string }
 	out := testutil.MustGet(s.CLI("admin", "account", "create", "a"+strings.ToLower(rand.Text())))(t)
 	testutil.Must(t, json.Unmarshal([]byte(out), &keys))

@@ -12,7 +12,7 @@ import (
 )
 
 // documented returns the attributes of each type on the reference page.
-func documented(t *testing.T) map[string][]string {
+func documented(t testing.TB) map[string][]string {
 	page := testutil.MustGet(os.ReadFile("../../docs/reference/cloudformation-types.md"))(t)
 	types := map[string][]string{}
 	section := regexp.MustCompile(`### (\S+)\n\n(?:\* Attributes: (.*))?`)
