@@ -27,7 +27,9 @@ func BenchmarkWebStack(b *testing.B) {
 	var stack string
 	ours := seconds("stack-create", func() { stack = a.create(all.template(1), "CREATE_COMPLETE") })
 	ours += seconds("stack-delete", func() { a.delete(stack) })
-	theirs := seconds("tofu-apply", func() { a.wantIn(tf.Run("apply", "-auto-approve"), fmt.Sprint(len(all), " added")) })
+	theirs := seconds("tofu-apply", func() {
+		a.wantIn(tf.Run("apply", "-auto-approve"), fmt.Sprint(len(all), " added"))
+	})
 	theirs += seconds("tofu-destroy", tf.Destroy)
 	b.ReportMetric(theirs/ours, "times-as-fast")
 }
@@ -73,7 +75,8 @@ func BenchmarkStackSize(b *testing.B) {
 			url := a.upload(all.template(1))
 			cpu, written := cost(b, s, func() {
 				for range total / size {
-					stack := a.create("", "CREATE_COMPLETE", "TemplateURL", url, "Capabilities.member.1", "CAPABILITY_IAM")
+					stack := a.create("", "CREATE_COMPLETE", "TemplateURL", url,
+						"Capabilities.member.1", "CAPABILITY_IAM")
 					a.must(a.operation("DeleteStack", stack, ""))
 					a.await(stack, "DELETE_COMPLETE")
 				}
@@ -94,9 +97,15 @@ func BenchmarkIdleStacks(b *testing.B) {
 	for _, stack := range stacks {
 		a.await(stack, "CREATE_COMPLETE")
 	}
+	rounds := func() float64 {
+		return testutil.MustGet(full.Metric(`aureole_controller_reconciles_total{controller="stacks"}`))(b)
+	}
+	time.Sleep(10 * time.Second) // for the store to finish its work
+	before := rounds()
 	without, _ := cost(b, empty, func() {
 		with, _ := cost(b, full, func() { time.Sleep(30 * time.Second) })
 		b.ReportMetric(with, "cpu-ms-with-stacks")
 	})
 	b.ReportMetric(without, "cpu-ms-without")
+	b.ReportMetric(rounds()-before, "rounds")
 }

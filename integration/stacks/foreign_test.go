@@ -33,7 +33,8 @@ Resources:
 	stack = a.create(parse(`Server EC2::Instance: ImageId: ami-12345678,
   BlockDeviceMappings: [{DeviceName: /dev/xvda, Ebs: {Encrypted: true}}]`).template(1), "CREATE_COMPLETE")
 	a.wantEvents(stack, "The root device /dev/sda1 stands for /dev/xvda")
-	a.wantIn(string(a.query("ec2", "DescribeVolumes", "Filter.1.Name", "encrypted", "Filter.1.Value.1", "true")), "/dev/sda1")
+	a.wantIn(string(a.query("ec2", "DescribeVolumes", "Filter.1.Name", "encrypted", "Filter.1.Value.1", "true")),
+		"/dev/sda1")
 
 	publish(operator, "default")
 	const ubuntu = "/aws/service/canonical/ubuntu/server/20.04/stable/current/amd64/hvm/ebs-gp2/ami-id"

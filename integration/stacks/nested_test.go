@@ -39,7 +39,8 @@ func nestedStackFollowsItsParent(a *account) {
 	empty := a.inventory()
 	stack := a.create(parent(1).template(1), "CREATE_COMPLETE")
 	child := a.ids(stack)["Child"]
-	a.wantIn(string(a.query("cloudformation", "DescribeStacks", "StackName", child)), "<ParentId>"+stack, "<RootId>"+stack)
+	a.wantIn(string(a.query("cloudformation", "DescribeStacks", "StackName", child)),
+		"<ParentId>"+stack, "<RootId>"+stack)
 	before, full := a.ids(child), a.inventory()
 
 	a.update(stack, parent(2).failing().template(1), "UPDATE_ROLLBACK_COMPLETE")
@@ -80,7 +81,8 @@ func failedChildLeavesNothing(a *account) {
 
 // The child does not declare NoEcho, and gives the secret back as an output.
 func secretIsPassedDown(a *account) {
-	body := parse("Inner SSM::Parameter: Type: String, Value: $Word").template(1) + "Parameters: {Word: {Type: String}}\n"
+	body := parse("Inner SSM::Parameter: Type: String, Value: $Word").template(1) +
+		"Parameters: {Word: {Type: String}}\n"
 	stack := a.create(parse(a.nested("Child", body+"Outputs: {Word: {Value: !Ref Word}}")+`, Parameters: {Word: $Word}
 Value SSM::Parameter: Name: value, Type: String, Value: $Child.Outputs.Word`).template(1)+
 		"Parameters: {Word: {Type: String, NoEcho: true}}", "CREATE_COMPLETE",

@@ -108,7 +108,8 @@ Topic%d SNS::Topic:`, version)).template(version) + "Parameters: {Word: {Type: S
 	if fmt.Sprint(set.Changes) != fmt.Sprint(want) {
 		a.t.Errorf("got the changes\n%v, want\n%v", set.Changes, want)
 	}
-	a.wantIn(string(a.query("cloudformation", "DescribeChangeSet", "ChangeSetName", id, "IncludePropertyValues", "true")),
+	a.wantIn(string(a.query("cloudformation", "DescribeChangeSet", "ChangeSetName", id,
+		"IncludePropertyValues", "true")),
 		"<BeforeValue>old<", "<AfterValue>new<")
 	a.wantValue("old")
 	a.must(a.operation("ExecuteChangeSet", stack, "", "ChangeSetName", id))
@@ -135,7 +136,8 @@ func rollbackSkipsResource(a *account) {
 	a.wantRefusal(a.operation("UpdateStack", stack, parse(value).template(2)), "can not be updated")
 	a.must(a.operation("ContinueUpdateRollback", stack, ""))
 	a.await(stack, "UPDATE_ROLLBACK_FAILED")
-	a.wantRefusal(a.operation("ContinueUpdateRollback", stack, "", "ResourcesToSkip.member.1", "Value"), "UPDATE_FAILED")
+	a.wantRefusal(a.operation("ContinueUpdateRollback", stack, "", "ResourcesToSkip.member.1", "Value"),
+		"UPDATE_FAILED")
 	a.must(a.operation("ContinueUpdateRollback", stack, "", "ResourcesToSkip.member.1", "Queue"))
 	a.await(stack, "UPDATE_ROLLBACK_COMPLETE")
 	a.wantEvents(stack, "Queue UPDATE_COMPLETE Resource skipped")
@@ -187,7 +189,8 @@ func alarmRollsBack(a *account) {
 	}
 	stack := a.create(parse(value).template(1), "CREATE_COMPLETE", watch("0")...)
 	a.must(a.operation("UpdateStack", stack, parse(value).template(2), watch("60")...))
-	testutil.Eventually(a.t, "the update of the value", func() bool { return a.failures(stack, "UPDATE_COMPLETE") != "" })
+	testutil.Eventually(a.t, "the update of the value",
+		func() bool { return a.failures(stack, "UPDATE_COMPLETE") != "" })
 	a.wantValue("new")
 	a.must(tenant.JSON("monitoring", "GraniteServiceVersion20100801.SetAlarmState",
 		`{"AlarmName":"errors","StateValue":"ALARM","StateReason":"test"}`))

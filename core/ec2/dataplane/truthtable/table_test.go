@@ -327,8 +327,11 @@ func TestRuleThatNamesAGroupOfAnotherHostIsADelta(t *testing.T) {
 func TestInterfaceGetsARangeThatNoSubnetUses(t *testing.T) {
 	r, w := newRegion(t, 1), newWorld(t, rand.New(rand.NewPCG(1, 1)), 1)
 	v := w.open(w.addVPC(account, 1))
+	v.groups[0].rules = append(v.groups[0].rules, // a new group has this rule
+		rule{egress: true, protocol: all, blocks: []netip.Prefix{anywhere(0)}})
 	client, router := w.guest(v.subnets[0], false), &nic{subnet: v.subnets[1], groups: v.groups[:1], noCheck: true}
 	w.launch(router, network.InterfaceSpec{})
+	router.addresses = append(router.addresses, netip.MustParsePrefix("10.1.200.7/32")) // known only to the guest
 	w.addRoute(client.subnet, route{blocks: []netip.Prefix{netip.MustParsePrefix("10.1.200.0/24")}, target: router})
 	r.start(w)
 	r.apply(w)
