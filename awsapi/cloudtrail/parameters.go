@@ -110,6 +110,10 @@ func clipValue(text string, most int) string {
 	return fmt.Sprintf("%s... (%d bytes)", strings.ToValidUTF8(text[:most], ""), size)
 }
 
+// neverSecret matches the members that say what a call has reached, and who has got access. The author of a template
+// chooses what counts as a secret, and must not hide these.
+var neverSecret = regexp.MustCompile(`(Name|Arn|ARN|Id)s?$|Policy$|PolicyDocument$|Boundary$|Cidr|^IpProtocol$`)
+
 // redact hides the secrets of a service that calls for a principal.
 func (c *cleaner) redact(text string) string {
 	if c.secrets == nil {
@@ -140,7 +144,9 @@ func (c *cleaner) clean(name string, value any) any {
 	case []byte:
 		return c.text(base64.StdEncoding.EncodeToString(v))
 	case string:
-		v = c.redact(v)
+		if redacted := c.redact(v); redacted != v && !neverSecret.MatchString(name) {
+			v = redacted
+		}
 		if redacted := redactURL(v); redacted != v && mayBeURL.MatchString(name) {
 			v, c.hid = redacted, true
 		}

@@ -114,5 +114,10 @@ func TestServerDoesTheWorkOfTheCDKsFunctions(t *testing.T) {
 		defer a.Close()
 		a.Target.Access, a.Target.Secret = key.Text("AccessKeyId"), key.Text("SecretAccessKey")
 		fails("", "", "iam:PassRole")
+		for _, action := range []string{"lambda:CreateFunction", "lambda:InvokeFunction"} {
+			a.query("iam", "PutUserPolicy", "UserName", "ann", "PolicyName", "p", "PolicyDocument",
+				`{"Statement":{"Effect":"Allow","NotAction":"`+action+`","Resource":"*"}}`)
+			a.delete(a.create(cdkHelpers, "ROLLBACK_COMPLETE"))
+		}
 	}})
 }

@@ -61,7 +61,7 @@ func (p *Provider) cdkTypes() map[string]*stack.Type {
 		Check: checkFunction, HasAttribute: func(name string) bool { return name == "Arn" },
 		Create: p.step(nil, func(j *job) { j.ID = j.Stack.Name + "-" + j.LogicalID }),
 		Apply: p.step(nil, func(j *job) {
-			j.asRole(j.given["Role"], func(*job) {})
+			j.asRole("lambda:CreateFunction", j.ID, j.given["Role"], func(*job) {})
 			j.Attributes["Arn"] = j.value("arn:aws:lambda:{region}:{account}:function:{id}")
 			j.remark("No function was made: the server itself does the work of this function of the CDK, with its role.")
 		}),
@@ -106,15 +106,25 @@ func (j *job) asFunction(f func(*job)) {
 		j.fail("The function of the ServiceToken does not exist.")
 		return
 	}
-	j.asRole(function.Current.Spec.Shown()["Role"], f)
+	j.asRole("lambda:InvokeFunction", function.Current.ID, function.Current.Spec.Shown()["Role"], f)
 	j.remark("The server itself has done the work of the CDK's function, with that function's role.")
 }
 
 // asRole calls f with a role that trusts Lambda. The stack's principal must be allowed to pass the role each time,
-// because whoever changes the properties chooses what the role does.
-func (j *job) asRole(role any, f func(*job)) {
+// because whoever changes the properties chooses what the role does. As at AWS, the principal also needs an action on
+// the function: many may pass any role, for the sake of instances.
+func (j *job) asRole(action, function string, role any, f func(*job)) {
 	env, caller := j.provider.env, j.Who
 	if j.err = env.IAM.PassRole(j.ctx, caller, text(role), lambdaPrincipal, nil); j.err != nil {
+		return
+	}
+	function = "arn:aws:lambda:" + env.Region + ":" + j.Stack.Account + ":function:" + function
+	j.err = env.IAM.Authorize(j.ctx, iam.Request{Principal: caller, Action: action, Resource: function})
+	if j.err != nil {
+		if errs.KindOf(j.err) == errs.Denied {
+			j.err = template.Invalid("User: %s is not authorized to perform: %s on resource: %s", caller.ARN, action,
+				function)
+		}
 		return
 	}
 	session, err := env.IAM.AssumeServiceRole(j.ctx, iam.ServiceRole{

@@ -55,6 +55,13 @@ type position struct {
 // the following page, or empty.
 func (s *Store) List(ctx context.Context, account string, f Filter, token string) (page []Metric, next string,
 	_ error) {
+	return s.list(ctx, account, f, token, new(int))
+}
+
+// list is like List, and adds its work to steps, also for the rows that do not match.
+func (s *Store) list(
+	ctx context.Context, account string, f Filter, token string, steps *int,
+) (page []Metric, next string, _ error) {
 	bounds := below(keys.AppendString([]byte(listingPrefix), account))
 	if f.Namespace != "" {
 		bounds = below(namespaceKey(account, f.Namespace))
@@ -70,7 +77,7 @@ func (s *Store) List(ctx context.Context, account string, f Filter, token string
 	err := s.view(ctx, s.shardOf(account), func(v kv.View) (err error) {
 		it := v.Scan(bounds)
 		var rest *position
-		if page, rest, err = listPage(it, &f, from); rest != nil {
+		if page, rest, err = listPage(it, &f, from, steps); rest != nil {
 			text, _ := json.Marshal(rest) // bytes and strings cannot fail
 			next = base64.RawURLEncoding.EncodeToString(text)
 		}
@@ -92,13 +99,14 @@ func (s *Store) List(ctx context.Context, account string, f Filter, token string
 	return recent, next, nil
 }
 
-func listPage(it kv.Iterator, f *Filter, from position) (page []Metric, rest *position, _ error) {
+func listPage(it kv.Iterator, f *Filter, from position, steps *int) (page []Metric, rest *position, _ error) {
 	oldest := time.Now().Add(-maxAge).Unix()
 	for ok, rows := it.First(), 0; ok; {
 		var source Source
 		var prefix []byte
 		var names []string
 		for ; ok && bytes.HasPrefix(it.Key(), prefix); ok = it.Next() {
+			*steps += 1 + len(it.Value())/128
 			l, err := decodeListing(it.Value())
 			if err != nil {
 				return nil, nil, err

@@ -80,7 +80,9 @@ func (s *Store) evaluate(
 ) (all []Series, steps int, err error) {
 	e, r := evaluation{queries: queries, start: start, end: end}, reader{Store: s}
 	e.read = func(q *Stat) ([]Point, error) { return r.read(ctx, account, q, start, end) }
-	e.listMetrics = func(f Filter, token string) ([]Metric, string, error) { return s.List(ctx, account, f, token) }
+	e.listMetrics = func(f Filter, token string) ([]Metric, string, error) {
+		return s.list(ctx, account, f, token, &e.steps)
+	}
 	all, err = e.run()
 	return all, e.steps + r.steps, err
 }

@@ -26,7 +26,7 @@ func (p *parser) search(args []operand) operand {
 	var found []*Stat
 	for token, more := "", p.check(stat.Check()); more; more = token != "" && p.err == nil {
 		page, next, err := p.listMetrics(s.filter, token)
-		token = next
+		token, err = next, cmp.Or(err, p.spend(0))
 		for i := 0; p.check(err) && i < len(page); i++ {
 			if m := &page[i]; matches(m) {
 				stat.Namespace, stat.Name, stat.Dimensions = m.Namespace, m.Name, m.Dimensions

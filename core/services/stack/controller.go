@@ -36,6 +36,7 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 					if r, err = s.claim(ctx, k, log); r == nil || err != nil {
 						return result, err
 					}
+					r.limitMemory(&runs)
 				}
 				if result.AgainAfter, err = r.round(ctx); err == nil && !r.over {
 					runs.Store(k, r)
@@ -81,6 +82,7 @@ type run struct {
 	graph   *graph // nil unless the phase goes towards the version
 	tasks   map[string]*task
 	order   []*task
+	memory  int // estimated bytes of eval and graph
 
 	who     iam.Principal // of this round
 	noActor error

@@ -143,7 +143,7 @@ func (e *evaluator) evaluate(section string, expression any) (v, masked any, err
 		return masked, masked, err
 	}
 	if v, err = e.Evaluate(section, expression); err != nil && !transient(err) {
-		err = template.Invalid("Template error: a function has failed on a value with NoEcho.")
+		err = template.SecretFailure()
 	}
 	return v, masked, err
 }
@@ -156,6 +156,9 @@ func (e *evaluator) spec(name string) (*Spec, error) {
 		return nil, err
 	}
 	size := template.Size(v)
+	if e.secret { // both forms are stored
+		size += template.Size(masked)
+	}
 	if e.total, e.spent[name] = e.total+size-e.spent[name], size; e.total > maxStackBytes {
 		return nil, template.Invalid("The resources of a stack may have %d bytes of properties.", maxStackBytes)
 	}

@@ -55,6 +55,9 @@ func (e *evaluator) check(name string, spec *Spec) (problems []template.Problem)
 		shown := *spec
 		shown.Properties = spec.Shown()
 		problems = kind.Check(e.Template, name, &shown)
+		if len(problems) == 0 && spec.Masked != nil && len(kind.Check(e.Template, name, spec)) > 0 {
+			problems = []template.Problem{{Path: []string{"Properties"}, Message: "a value with NoEcho is not valid"}}
+		}
 	}
 	problems = append(problems, e.find.Cloud.CheckPolicies(e.TypeOf(name), spec)...)
 	checkPolicy := func(attribute, value string, allowed ...string) {

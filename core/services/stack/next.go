@@ -45,6 +45,9 @@ func (r *run) planStep(ctx context.Context, t *task) error {
 	if err != nil {
 		return err
 	}
+	if template.Size(t.Resource)+template.Size(spec) > maxStoredResource {
+		return template.Invalid(tooMuchHistory)
+	}
 	early := r.graph.specs[t.LogicalID]
 	if template.OpaqueIn([]any{early.Properties, early.CreationPolicy, early.UpdatePolicy}) != "" { // not all checked
 		if err := r.eval.Refuse(r.eval.check(t.LogicalID, spec)); err != nil {

@@ -47,6 +47,9 @@ func (r *run) loadTasks(ctx context.Context) error {
 			r.failure = Message(err)
 		}
 	}
+	if st.advancing() && template.Size(all) > maxStoredStack {
+		r.failure = tooMuchHistory
+	}
 	r.tasks = map[string]*task{}
 	for _, name := range template.Names(all) {
 		t := &task{Resource: all[name], kind: r.Cloud.Type(all[name].Type), began: time.Now()}
@@ -133,7 +136,7 @@ func (r *run) sortTasks() {
 // advance plans the steps that can begin. It returns the transition if the phase is over.
 func (r *run) advance(ctx context.Context) (transition, error) {
 	if r.stack.advancing() && r.failure == "" {
-		if err := r.watchTriggers(ctx); err != nil {
+		if err := cmp.Or(r.watchTriggers(ctx), r.watchQuota(ctx)); err != nil {
 			return nil, err
 		}
 		r.eval.connect(ctx, r.who, func(u use) *Physical { return r.tasks[u.name].Current })

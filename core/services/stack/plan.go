@@ -72,7 +72,7 @@ func (s *Service) newPlanner(ctx context.Context, who iam.Principal, st *Stack, 
 func (p *planner) plan(ctx context.Context, precise bool) ([]*Change, error) {
 	p.eval, p.changes, p.changed = p.newEvaluator(p.stack, p.next), map[string]*Change{}, map[use]bool{}
 	p.eval.connect(ctx, p.who, func(u use) *Physical {
-		if p.mayChange(u, precise) {
+		if p.mayChange(u, precise) || p.have[u.name] == nil { // the graph lacks names that are looked up
 			return nil
 		}
 		return p.have[u.name].Current

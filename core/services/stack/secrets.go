@@ -118,7 +118,11 @@ func (s *Service) resolveSecrets(ctx context.Context, r *Request) error {
 	}
 	r.Masked, r.Properties = r.Shown(), resolved.(template.Object)
 	if r.Previous != nil {
+		uses = 0
 		resolved, _ = template.Resolve(r.Previous.Properties, func(service, key string) (any, error) {
+			if uses++; uses > maxSecretReferences { // the update that is being undone has failed for that
+				return nil, nil
+			}
 			return found[service+key], nil
 		})
 		r.Previous.Properties = resolved.(template.Object)

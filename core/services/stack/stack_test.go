@@ -158,3 +158,23 @@ func TestOnlyTheLastDeletedStacksAreKept(t *testing.T) {
 		}
 	})
 }
+
+func TestReferenceToANameThatIsLookedUp(t *testing.T) {
+	simulate(t, func(t *testing.T, f *fixture) {
+		f.deploy("source", one("", "")+"Outputs: {O: {Value: Z, Export: {Name: e}}}", stack.CreateComplete)
+		f.deploy("s", "Resources: {A: {Type: Thing}}", stack.CreateComplete)
+		f.deploy("s", "Resources: {A: {Type: Thing, Metadata: {Ref: !ImportValue e}}, Z: {Type: Thing}}",
+			stack.UpdateComplete)
+	})
+}
+
+func TestOperationsOfAnAccountShareItsMemory(t *testing.T) {
+	simulate(t, func(t *testing.T, f *fixture) {
+		body := one("", "Value: slow") +
+			fmt.Sprintf("Metadata: [&a [%s], %s]", strings.Repeat("x,", 1000), strings.Repeat("*a,", 340))
+		for n := range 5 {
+			f.deploy(fmt.Sprint("s", n), body, stack.CreateInProgress)
+		}
+		f.deploy("more", body, "ROLLBACK_COMPLETE")
+	})
+}

@@ -202,14 +202,14 @@ func (s *Service) arguments(
 	} else if len(unknown) > 0 {
 		return nil, template.Invalid("Parameters: [%.1024s] do not exist in the template", strings.Join(unknown, ", "))
 	}
-	all, find := map[string]Argument{}, s.newFinder()
+	all, find, spent := map[string]Argument{}, s.newFinder(), 0
 	for _, name := range declared {
 		p := t.Parameter(name)
 		a := Argument{Value: template.Text(p["Default"]), NoEcho: p.NoEcho() || slices.Contains(secret, name)}
 		if value, ok := given[name]; ok {
 			a.Value = value
 		}
-		if err := p.Check(name, a.Value); err != nil {
+		if err := p.Check(name, a.Value, &spent); err != nil {
 			return nil, err
 		}
 		if err := a.resolve(ctx, who, find, p); transient(err) {

@@ -201,22 +201,32 @@ func (s *Scope) selectItem(args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	items, err := s.eval(args[1])
+	items, err := s.evalInPlace(args[1])
 	if _, opaque := items.(Opaque); err != nil || opaque || OpaqueIn(index) != "" {
 		return OpaqueIn([]any{index, items}), err
 	}
 	list, isList := items.([]any)
-	written, _ := args[1].([]any)
 	switch n, err := strconv.Atoi(Text(index)); {
 	case err != nil || !isList:
 		return nil, misused("Fn::Select")
-	case n < 0 || n >= max(len(list), len(written)):
+	case n < 0 || n >= len(list):
 		return nil, Invalid("Template error: Fn::Select cannot select nonexistent value at index %d", n)
-	case len(written) > len(list): // AWS::NoValue keeps its place
-		return s.eval(written[n])
 	default:
 		return list[n], nil
 	}
+}
+
+// evalInPlace is like eval, but AWS::NoValue keeps its place in a list that is written out.
+func (s *Scope) evalInPlace(v any) (_ any, err error) {
+	written, ok := v.([]any)
+	if !ok {
+		return s.eval(v)
+	}
+	list := make([]any, len(written))
+	for i := 0; i < len(list) && err == nil; i++ {
+		list[i], err = s.eval(written[i])
+	}
+	return list, err
 }
 
 func (s *Scope) split(delimiter, text string) (any, error) {

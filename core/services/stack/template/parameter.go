@@ -17,6 +17,10 @@ const (
 	maxPatternBytes   = 2048
 	// maxPatternSteps limits the instructions of a compiled pattern times the length of the value.
 	maxPatternSteps = 8 << 20
+	// maxTemplateSteps is the same for all patterns of a template.
+	maxTemplateSteps = 4 * maxPatternSteps
+	// wideClassSteps is what it costs to fold the case of a class beyond ASCII. Parsing \p costs a tenth.
+	wideClassSteps = 200_000
 )
 
 // Parameter is the declaration of a parameter.
@@ -71,22 +75,28 @@ func checkParameter(_ string, p Object) error {
 		"AllowedPattern", "MinLength", "MaxLength", "MinValue", "MaxValue"); member != "" {
 		return Invalid("Invalid template parameter property '%s'", member)
 	}
+	for _, name := range []string{"Type", "NoEcho", "MinLength", "MaxLength", "MinValue", "MaxValue"} {
+		if !isShortScalar(p[name]) {
+			return formatError("Every %s member must be a string of at most 255 bytes.", name)
+		}
+	}
 	if _, ok := Scalar(p["Default"]); !ok && p["Default"] != nil {
 		return formatError("Every Default member must be a string.")
 	}
 	return nil
 }
 
-// Check returns an error if a given value breaks a constraint. The error does not show the value.
-func (p Parameter) Check(name, text string) error {
+// Check returns an error if a given value breaks a constraint. The error does not show the value. spent counts the
+// work for all parameters of the template.
+func (p Parameter) Check(name, text string, spent *int) error {
 	if len(text) > maxParameterBytes {
 		return Invalid("Parameter '%s' must contain at most %d bytes", name, maxParameterBytes)
 	}
-	pattern, err := compilePattern(Text(p["AllowedPattern"]), len(text))
+	pattern, err := compilePattern(Text(p["AllowedPattern"]), len(text), spent)
 	if err != nil {
 		return formatError("The AllowedPattern of parameter '%s' is not supported: %s", name, errs.Clip(err.Error()))
 	}
-	allowed := map[string]bool{}
+	allowed, description := map[string]bool{}, Text(p["ConstraintDescription"])
 	for _, v := range List(p["AllowedValues"]) {
 		allowed[Text(v)] = true
 	}
@@ -97,7 +107,7 @@ func (p Parameter) Check(name, text string) error {
 		} else if !pattern.matches(Text(item)) {
 			must = "match pattern " + Text(p["AllowedPattern"])
 		}
-		if description := Text(p["ConstraintDescription"]); must != "" && description != "" {
+		if must != "" && description != "" {
 			return Invalid("Parameter %s failed to satisfy constraint: %.4000s", name, description)
 		} else if must != "" {
 			return Invalid("Parameter '%s' must %.4000s", name, must)
@@ -144,17 +154,27 @@ type assertion struct {
 
 var (
 	leadingLookahead = regexp.MustCompile(`^\^?\(\?([=!])((?:\\.|\[(?:\\.|[^\]\\])*\]|\([^()]*\)|[^()\\\[])*)\)`)
+	ignoresCase      = regexp.MustCompile(`\(\?[msU]*i`)
+	wideClass        = regexp.MustCompile(`\\[pP]|-\\x\{|-[^\x00-\x7f]`)
 	javaCodePoint    = regexp.MustCompile(`\\u([0-9A-Fa-f]{4})`)
 )
 
 // compilePattern returns the pattern for values of at most some length. The empty pattern matches all values.
-func compilePattern(text string, length int) (p pattern, _ error) {
+func compilePattern(text string, length int, spent *int) (p pattern, _ error) {
 	tooLarge := &syntax.Error{Code: syntax.ErrLarge, Expr: text}
 	if len(text) > maxPatternBytes {
 		return nil, tooLarge
 	}
 	text = javaCodePoint.ReplaceAllString(text, `\x{$1}`)
-	for steps := 0; text != ""; {
+	most := min(*spent+maxPatternSteps, maxTemplateSteps)
+	*spent += strings.Count(strings.ToLower(text), `\p`) * wideClassSteps / 10
+	if ignoresCase.MatchString(text) {
+		*spent += len(wideClass.FindAllString(text, -1)) * wideClassSteps
+	}
+	if *spent > most {
+		return nil, tooLarge
+	}
+	for text != "" {
 		expression, rest, negated := "^(?:"+text+")$", "", false
 		if m := leadingLookahead.FindStringSubmatch(text); m != nil {
 			expression, rest, negated = "^(?:"+m[2]+")", text[len(m[0]):], m[1] == "!"
@@ -163,7 +183,7 @@ func compilePattern(text string, length int) (p pattern, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		if steps += instructions(tree) * max(length, 512); steps > maxPatternSteps {
+		if *spent += instructions(tree) * max(length, 512); *spent > most {
 			return nil, tooLarge
 		}
 		compiled, err := regexp.Compile(expression)

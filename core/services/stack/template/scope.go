@@ -40,6 +40,7 @@ type Scope struct {
 	conditions map[string]*bool
 	left       allowance
 	depth      int
+	readSecret bool // in the condition or the assertion that is being evaluated
 }
 
 // NewScope returns a scope with the values of the parameters and pseudo parameters.
@@ -94,8 +95,17 @@ func (s *Scope) Condition(name string) (bool, error) {
 	return value, nil
 }
 
+// SecretFailure returns the error that replaces one which may quote a secret.
+func SecretFailure() error {
+	return Invalid("Template error: a function has failed on a value with NoEcho.")
+}
+
 func (s *Scope) truth(expression any) (bool, error) {
+	s.readSecret = false
 	v, err := s.eval(expression)
+	if err != nil && s.readSecret && errs.KindOf(err) == errs.Invalid {
+		return false, SecretFailure()
+	}
 	if text := Text(v); err != nil || text == "true" || text == "false" {
 		return text == "true", err
 	}
@@ -168,7 +178,7 @@ func (s *Scope) reference(name, attribute string) (any, error) {
 		s.Used(name, attribute)
 	}
 	if v, ok := s.Values[name]; ok && attribute == "" {
-		if s.Mask && s.Secret(name) {
+		if s.readSecret = s.readSecret || s.Secret(name); s.Mask && s.Secret(name) {
 			return Hidden, nil
 		}
 		return v, nil
@@ -193,6 +203,9 @@ func (s *Scope) reference(name, attribute string) (any, error) {
 func (s *Scope) lookup(function string, args ...string) (any, error) {
 	if s.Lookup == nil {
 		return Unknown, nil
+	}
+	if err := s.left.spend(Size(args), 0); err != nil {
+		return nil, err
 	}
 	return s.Lookup(function, args...)
 }

@@ -177,3 +177,22 @@ func (t *Template) Line(path ...string) int {
 	}
 	return line
 }
+
+// valueMemory is about the memory of a node or a small object.
+const valueMemory = 200
+
+// Memory estimates the bytes of memory that the template and some further values take.
+func (t *Template) Memory(values ...any) int {
+	all := []any{t.Root, values}
+	n := countNodes(t.syntax)
+	walk(all, nil, func(any, []string) { n++ })
+	return n*valueMemory + Size(all)
+}
+
+func countNodes(n *yaml.Node) int {
+	count := 1
+	for _, child := range n.Content {
+		count += countNodes(child)
+	}
+	return count
+}

@@ -126,6 +126,9 @@ func (t *Template) checkResource(name string, r Object) error {
 		"DeletionPolicy", "UpdatePolicy", "UpdateReplacePolicy", "Description", "Version"); member != "" {
 		return Invalid("Invalid template resource property '%s'", member)
 	}
+	if !isShortScalar(r["Condition"]) {
+		return formatError("[/Resources/%s] Every Condition member must be the name of a condition.", name)
+	}
 	if t.Section("Parameters")[name] != nil {
 		return Invalid("Template error: all parameters and resources must have unique names: %s", name)
 	}
@@ -135,6 +138,12 @@ func (t *Template) checkResource(name string, r Object) error {
 		}
 	}
 	return nil
+}
+
+// isShortScalar is for the members that are read again at each use of their declaration. It accepts nil.
+func isShortScalar(v any) bool {
+	text, ok := Scalar(v)
+	return v == nil || ok && len(text) <= 255
 }
 
 func unresolved(name, section string) error {

@@ -16,6 +16,7 @@ Conditions:
   Prod: !Equals [!Ref Env, prod]
   Test: !And [!Not [!Condition Prod], !Or [true, false]]
   HasPassword: !Not [!Equals [!Ref Password, ""]]
+  Quoting: !Equals [!FindInMap [Sizes, !Ref Password, Web], x]
   Loop: !Not [!Condition Loop]
 Resources: {Made: {Type: T}, Later: {Type: T}, Absent: {Type: T, Condition: Test}}
 Metadata: `
@@ -73,6 +74,7 @@ var expressions = [][2]string{
 	{`{A: 1, Fn::Transform: {Name: AWS::Include, Parameters: {Location: !Sub "s3://b/${Env}"}}}`,
 		`{"A":1,"Included":"prod"}`},
 
+	{`!If [Quoting, a, b]`, `error a value with NoEcho`},
 	{`!Ref Absent`, `error Unresolved resource dependencies [Absent]`},
 	{`!If [Loop, a, b]`, `error Circular dependency`},
 	{`!Cidr [10.0.0.0/24, 3, 7]`, `error Fn::Cidr requires`},
@@ -102,6 +104,33 @@ func TestAliasesCountForTheSize(t *testing.T) {
 	}
 }
 
+func TestWorkDoesNotMultiply(t *testing.T) {
+	long := strings.Repeat("0", 100_000)
+	loop := preamble + `{"Fn::ForEach::L": [Z, !Split ["-", ` + strings.Repeat("a-", 25) + `a], {%s}]}`
+	selects := strings.Repeat("!Select [0, [", 10) + "x" + long + strings.Repeat(", !Ref AWS::NoValue]]", 10)
+	for body, want := range map[string]string{
+		preamble + selects:                                          "x000",
+		fmt.Sprintf(loop, "N: 1."+long):                             "too large",
+		fmt.Sprintf(loop, `? "Fn::ForEach::`+long+`": [Y, [], {}]`): "too large",
+		preamble + `"` + strings.Repeat(`\x01`, 100_000) + `"`:      "larger than",
+		"Parameters: {P: {Type: String, MinLength: [1]}}":           "Every MinLength",
+		"Resources: {R: {Type: T, Condition: [1]}}":                 "Every Condition",
+	} {
+		if got := evaluate(body); !strings.Contains(got, want) {
+			t.Errorf("got %.200s, want %s", got, want)
+		}
+	}
+	for _, pattern := range []string{"a{0,1000}", `(?i)[\u00e0-\u00ff]*`} {
+		var err error
+		for n, spent := 0, new(int); n < template.MaxOutputs && err == nil; n++ {
+			err = template.Parameter{"AllowedPattern": pattern}.Check("P", "", spent)
+		}
+		if !strings.Contains(fmt.Sprint(err), "too large") {
+			t.Errorf("%s on every parameter: %v, want a refusal", pattern, err)
+		}
+	}
+}
+
 func TestParameterConstraints(t *testing.T) {
 	for _, c := range []struct{ declaration, good, bad string }{
 		{`Type: Number, MinValue: 1, MaxValue: "10"`, "10", "11"},
@@ -114,8 +143,8 @@ func TestParameterConstraints(t *testing.T) {
 	} {
 		parsed, err := template.Parse("Parameters: {P: {" + c.declaration + "}}")
 		testutil.Must(t, err)
-		if good, bad := parsed.Parameter("P").Check("P", c.good),
-			parsed.Parameter("P").Check("P", c.bad); good != nil ||
+		if good, bad := parsed.Parameter("P").Check("P", c.good, new(int)),
+			parsed.Parameter("P").Check("P", c.bad, new(int)); good != nil ||
 			bad == nil {
 			t.Errorf("%s: %q gives %v and %q gives %v, want only the second refused", c.declaration, c.good, good,
 				c.bad, bad)

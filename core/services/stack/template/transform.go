@@ -25,14 +25,15 @@ func (t *Template) Transforms() (names []string, problems []Problem) {
 		}
 		for _, transform := range List(v) {
 			name := transformName(transform)
-			if names = append(names, name); name != LanguageExtensions && name != Include {
+			if names = append(names, name); name != LanguageExtensions && name != Include &&
+				len(problems) <= maxProblems {
 				problems = append(problems, Problem{slices.Clone(path),
 					"the transform " + errs.Clip(name) + " is not supported: SAM and macros need Lambda"})
 			}
 		}
 	})
 	slices.Sort(names)
-	return slices.Compact(names), problems[:min(len(problems), maxProblems+1)]
+	return slices.Compact(names), problems
 }
 
 func transformName(transform any) string {
@@ -90,12 +91,15 @@ func (e *expander) bind(text string, variables map[string]string) string {
 
 func (e *expander) expand(v any, variables map[string]string, depth int) (any, error) {
 	if name, argument := callOf(v); name == "Ref" {
-		if _, ok := variables[Text(argument)]; ok {
-			v = "${" + Text(argument) + "}"
+		variable, _ := Scalar(argument)
+		if _, ok := variables[variable]; ok {
+			v = "${" + variable + "}"
 		}
 	}
 	if text, ok := v.(string); ok {
 		v = e.bind(text, variables)
+	} else if text, ok := Scalar(v); ok {
+		e.left -= allowance(len(text))
 	}
 	if err := e.left.spend(4, depth); err != nil {
 		return nil, err
@@ -127,6 +131,7 @@ func (e *expander) expand(v any, variables map[string]string, depth int) (any, e
 // expandMember returns the objects whose members take the place of a member.
 func (e *expander) expandMember(name string, v any, variables map[string]string, depth int) (parts []any, _ error) {
 	if strings.HasPrefix(name, "Fn::ForEach::") {
+		e.left -= allowance(len(name) + Size(v))
 		return e.loop(List(v), variables, depth)
 	}
 	key := e.bind(name, variables)

@@ -18,6 +18,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"unicode/utf8"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
@@ -128,16 +129,30 @@ func Size(v any) int {
 	switch v := v.(type) {
 	case Object:
 		for name, member := range v {
-			size += len(name) + Size(member)
+			size += escapedLength(name) + Size(member)
 		}
 	case []any:
 		for _, item := range v {
 			size += Size(item)
 		}
+	case string:
+		size += escapedLength(v)
 	default:
 		size += len(Text(v))
 	}
 	return size
+}
+
+func escapedLength(text string) int {
+	n := len(text)
+	for _, c := range text {
+		if c == '"' || c == '\\' || c == '\n' || c == '\t' {
+			n++
+		} else if c < ' ' || c == '\u2028' || c == '\u2029' || c == utf8.RuneError {
+			n += len("u0000")
+		}
+	}
+	return n
 }
 
 // Names returns the sorted keys of some maps, each once.

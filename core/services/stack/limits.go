@@ -1,0 +1,52 @@
+package stack
+
+import (
+	"context"
+	"sync"
+
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+)
+
+// These limits fail an operation. They never hold up a rollback or a deletion, which make room.
+const (
+	// maxAccountMemory is for the parsed templates of an account's operations, which may wait for hours.
+	maxAccountMemory = 384 << 20
+	// Updates that fail without a rollback pile up former states. These must still fit in a row and in a commit.
+	maxStoredResource, maxStoredStack = 3 << 20, 8 << 20
+	tooMuchHistory                    = "The present and former properties of the resources are too large. Roll the stack back first."
+)
+
+// limitMemory fails the operation of a new run if its account's other runs leave no room for it.
+func (r *run) limitMemory(others *sync.Map) {
+	if r.graph == nil {
+		return
+	}
+	var values []any
+	for _, spec := range r.graph.specs {
+		values = append(values, spec.Properties, spec.Masked, spec.Metadata)
+	}
+	r.memory = r.version.parsed.Memory(values...)
+	total := r.memory
+	for k, other := range others.Range {
+		if k.(key).account == r.stack.Account {
+			total += other.(*run).memory
+		}
+	}
+	if total > maxAccountMemory && r.stack.advancing() {
+		r.failure = "The account has too many operations with large templates in progress. Try again later."
+	}
+}
+
+// watchQuota fails the operation once the account's records exceed their quota. The commits of a run are not subject
+// to that quota, because they record what has happened already.
+func (r *run) watchQuota(ctx context.Context) error {
+	quotas, account := r.Tables.Quotas, r.stack.Account
+	if quotas == nil {
+		return nil
+	}
+	used, err := quotas.Used(ctx, account, quota.RecordBytes)
+	if err == nil && used > quotas.Limit(account, quota.RecordBytes) {
+		r.failure = Message(quotas.Exceeded(account, quota.RecordBytes))
+	}
+	return err
+}
