@@ -24,6 +24,15 @@ func TestTemplateEvadesNeitherChecksNorAuditNorQuota(t *testing.T) {
 		return strings.Contains(string(audit), `userName\":\"backdoor`)
 	})
 
+	child := short("M CDK::Metadata:") + "Outputs: {O: {Value: " + strings.Repeat("x", 450_000) + "}}"
+	a.must(tenant.REST("s3", "PUT", "/files"+a.id+"/t", []byte(child)))
+	nested := ""
+	for n := range 5 {
+		nested += fmt.Sprintf("N%d CloudFormation::Stack: TemplateURL: 's3://files%s/t'\n", n, a.id)
+	}
+	a.wantEvents(a.create(short(nested), "ROLLBACK_COMPLETE"), "too large")
+
+	a = newAccount(t, s)
 	testutil.MustGet(s.CLI("admin", "quota", "set", "--account", a.id, "record-bytes=300000"))(t)
 	stack := a.create(short(fmt.Sprintf("M CDK::Metadata: Analytics: [&a %s%s]", strings.Repeat("x", 10_000),
 		strings.Repeat(", *a", 40))), "ROLLBACK_COMPLETE")

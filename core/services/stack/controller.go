@@ -87,6 +87,7 @@ type run struct {
 	who     iam.Principal // of this round
 	noActor error
 
+	attributeBytes               int // that the steps have added
 	began, completed, alarmsRead time.Time
 	failure                      string // of the stack as a whole
 	wakeups, notified            int

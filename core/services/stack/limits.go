@@ -5,12 +5,15 @@ import (
 	"sync"
 
 	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
 // These limits fail an operation. They never hold up a rollback or a deletion, which make room.
 const (
 	// maxAccountMemory is for the parsed templates of an account's operations, which may wait for hours.
 	maxAccountMemory = 384 << 20
+	// maxAttributeBytes is what one operation may add. The outputs of nested stacks are attributes too.
+	maxAttributeBytes = 2 << 20
 	// Updates that fail without a rollback pile up former states. These must still fit in a row and in a commit.
 	maxStoredResource, maxStoredStack = 3 << 20, 8 << 20
 	tooMuchHistory                    = "The present and former properties of the resources are too large. Roll the stack back first."
@@ -49,4 +52,11 @@ func (r *run) watchQuota(ctx context.Context) error {
 		r.failure = Message(quotas.Exceeded(account, quota.RecordBytes))
 	}
 	return err
+}
+
+// admitAttributes reports whether the stack has room for the attributes that a step has set.
+func (r *run) admitAttributes(p *Physical, q *Request) bool {
+	more := template.Size(q.Attributes) - template.Size(p.Attributes)
+	r.attributeBytes += more
+	return more <= 0 || r.attributeBytes <= maxAttributeBytes || !r.stack.advancing()
 }

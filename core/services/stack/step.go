@@ -191,6 +191,9 @@ func (r *run) perform(ctx context.Context, t *task, q *Request) error {
 // record takes the result of perform.
 func (r *run) record(t *task, q *Request, err error) {
 	p, status := t.Subject(), r.progress(t)
+	if !r.admitAttributes(p, q) {
+		q.Attributes, err = p.Attributes, template.Invalid("The attributes of the resources are too large.")
+	}
 	if q.Replaced && t.Step == stepUpdate {
 		old := *p
 		old.Spec, old.Previous, old.Disposal = *p.Previous, nil, p.Spec.UpdateReplacePolicy
