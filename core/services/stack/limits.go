@@ -16,7 +16,8 @@ const (
 	maxAttributeBytes = 2 << 20
 	// Updates that fail without a rollback pile up former states. These must still fit in a row and in a commit.
 	maxStoredResource, maxStoredStack = 3 << 20, 8 << 20
-	tooMuchHistory                    = "The present and former properties of the resources are too large. Roll the stack back first."
+
+	tooMuchHistory = "The present and former properties of the resources are too large. Roll the stack back first."
 )
 
 // limitMemory fails the operation of a new run if its account's other runs leave no room for it.
