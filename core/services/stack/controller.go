@@ -36,6 +36,7 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 					if r, err = s.claim(ctx, k, log); r == nil || err != nil {
 						return result, err
 					}
+					r.limitMemory(&runs)
 				}
 				if result.AgainAfter, err = r.round(ctx); err == nil && !r.over {
 					runs.Store(k, r)
@@ -81,10 +82,12 @@ type run struct {
 	graph   *graph // nil unless the phase goes towards the version
 	tasks   map[string]*task
 	order   []*task
+	memory  int // estimated bytes of eval and graph
 
 	who     iam.Principal // of this round
 	noActor error
 
+	attributeBytes               int // that the steps have added
 	began, completed, alarmsRead time.Time
 	failure                      string // of the stack as a whole
 	wakeups, notified            int

@@ -63,22 +63,28 @@ func checkParameter(_ string, p Object) error {
 		"AllowedPattern", "MinLength", "MaxLength", "MinValue", "MaxValue"); member != "" {
 		return Invalid("Invalid template parameter property '%s'", member)
 	}
+	for _, name := range []string{"Type", "NoEcho", "MinLength", "MaxLength", "MinValue", "MaxValue"} {
+		if !isShortScalar(p[name]) {
+			return formatError("Every %s member must be a string of at most 255 bytes.", name)
+		}
+	}
 	if _, ok := Scalar(p["Default"]); !ok && p["Default"] != nil {
 		return formatError("Every Default member must be a string.")
 	}
 	return nil
 }
 
-// Check returns an error if a given value breaks a constraint. The error does not show the value.
-func (p Parameter) Check(name, text string) error {
+// Check returns an error if a given value breaks a constraint. The error does not show the value. steps counts the
+// work of the patterns of all parameters of a template.
+func (p Parameter) Check(name, text string, steps *int) error {
 	if len(text) > maxParameterBytes {
 		return Invalid("Parameter '%s' must contain at most %d bytes", name, maxParameterBytes)
 	}
-	pattern, err := compilePattern(Text(p["AllowedPattern"]))
+	pattern, err := compilePattern(Text(p["AllowedPattern"]), steps)
 	if err != nil {
 		return formatError("The AllowedPattern of parameter '%s' is not supported: %s", name, errs.Clip(err.Error()))
 	}
-	allowed := map[string]bool{}
+	allowed, description := map[string]bool{}, Text(p["ConstraintDescription"])
 	for _, v := range List(p["AllowedValues"]) {
 		allowed[Text(v)] = true
 	}
@@ -92,7 +98,7 @@ func (p Parameter) Check(name, text string) error {
 		if pattern.exhausted() {
 			return formatError("The AllowedPattern of parameter '%s' takes too many steps for this value.", name)
 		}
-		if description := Text(p["ConstraintDescription"]); must != "" && description != "" {
+		if must != "" && description != "" {
 			return Invalid("Parameter %s failed to satisfy constraint: %.4000s", name, description)
 		} else if must != "" {
 			return Invalid("Parameter '%s' must %.4000s", name, must)

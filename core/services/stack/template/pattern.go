@@ -4,13 +4,16 @@ import (
 	"cmp"
 	"regexp"
 	"regexp/syntax"
+	"strings"
 )
 
 const (
 	maxPatternBytes        = 2048
 	maxPatternInstructions = 16 << 10
-	// maxPatternSteps limits the work of matching the value of one parameter.
-	maxPatternSteps = 8 << 20
+	// maxPatternSteps limits the work of compiling and matching all patterns of a template.
+	maxPatternSteps = 16 << 20
+	// These are the costs of compiling an instruction, of parsing \p, and of folding the case of a class beyond ASCII.
+	instructionSteps, propertySteps, wideClassSteps = 64, 10_000, 100_000
 )
 
 // pattern is an AllowedPattern. AWS has Java's expressions, and rules for passwords and names often have lookaheads,
@@ -18,7 +21,7 @@ const (
 type pattern struct {
 	program    *syntax.Prog
 	lookaheads map[uint32]lookahead // by the argument of the instruction that opens the group
-	steps      int
+	steps      *int
 }
 
 type lookahead struct {
@@ -30,11 +33,13 @@ var (
 	// patternToken also matches escapes and classes, because no lookahead begins within these.
 	patternToken    = regexp.MustCompile(`\\Q.*?\\E|\\.|\[(?:\\.|[^\]\\])*\]|\(\?[=!]`)
 	lookaheadGroups = map[string]string{"(?=": "(?P<_is>", "(?!": "(?P<_not>"} // Java has no such names
+	ignoresCase     = regexp.MustCompile(`\(\?[msU]*i`)
+	wideClass       = regexp.MustCompile(`\\[pP]|-\\x\{|-[^\x00-\x7f]`)
 	javaCodePoint   = regexp.MustCompile(`\\u([0-9A-Fa-f]{4})`)
 )
 
 // compilePattern returns a pattern for whole values. The empty pattern matches all values.
-func compilePattern(text string) (*pattern, error) {
+func compilePattern(text string, steps *int) (*pattern, error) {
 	tooLarge := &syntax.Error{Code: syntax.ErrLarge, Expr: text}
 	if len(text) > maxPatternBytes {
 		return nil, tooLarge
@@ -43,14 +48,22 @@ func compilePattern(text string) (*pattern, error) {
 		text = "(?:" + javaCodePoint.ReplaceAllString(text, `\x{$1}`) + ")$"
 	}
 	text = patternToken.ReplaceAllStringFunc(text, func(s string) string { return cmp.Or(lookaheadGroups[s], s) })
+	p := &pattern{lookaheads: map[uint32]lookahead{}, steps: steps}
+	*steps += strings.Count(strings.ToLower(text), `\p`) * propertySteps
+	if ignoresCase.MatchString(text) {
+		*steps += len(wideClass.FindAllString(text, -1)) * wideClassSteps
+	}
+	if p.exhausted() {
+		return nil, tooLarge
+	}
 	tree, err := syntax.Parse(text, syntax.Perl)
 	if err != nil {
 		return nil, err
 	}
-	if instructions(tree) > maxPatternInstructions {
+	size := instructions(tree)
+	if *steps += size * instructionSteps; size > maxPatternInstructions || p.exhausted() {
 		return nil, tooLarge
 	}
-	p := &pattern{lookaheads: map[uint32]lookahead{}}
 	if err := p.takeLookaheads(tree); err != nil {
 		return nil, err
 	}
@@ -86,7 +99,7 @@ func (p *pattern) takeLookaheads(e *syntax.Regexp) error {
 	return err
 }
 
-func (p *pattern) exhausted() bool { return p.steps > maxPatternSteps }
+func (p *pattern) exhausted() bool { return *p.steps > maxPatternSteps }
 
 // matches has no meaning once the pattern is exhausted.
 func (p *pattern) matches(value string) bool {
@@ -96,12 +109,12 @@ func (p *pattern) matches(value string) bool {
 // run reports whether a program matches from a position on. The text has -1 at both ends. It follows all alternatives
 // together, as package regexp does.
 func (p *pattern) run(program *syntax.Prog, text []rune, at int) bool {
-	p.steps += len(program.Inst)
+	*p.steps += len(program.Inst)
 	seenAt := make([]int, len(program.Inst))
 	now, next := []uint32{uint32(program.Start)}, []uint32{}
 	for ; at < len(text) && len(now) > 0; at, now, next = at+1, next, now[:0] {
 		for n := 0; n < len(now) && !p.exhausted(); n++ {
-			if p.steps++; seenAt[now[n]] == at {
+			if *p.steps++; seenAt[now[n]] == at {
 				continue
 			}
 			seenAt[now[n]] = at
