@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aureole-cloud/aureole/platform"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // ErrUnavailable means that this host cannot confine a program. The error says what the operator can do.

@@ -12,7 +12,7 @@ import (
 	lx "libvirt.org/go/libvirtxml"
 
 	"github.com/aureole-cloud/aureole/hypervisor"
-	"github.com/aureole-cloud/aureole/platform"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // markNamespace is the XML namespace of the metadata element that identifies the driver's domains.

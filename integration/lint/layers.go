@@ -14,7 +14,7 @@ var layers = map[string][]string{
 
 	"console": {"awshttp/httpd"},
 
-	"platform": {}, // every package may import it
+	"storage/platform": {}, // every package may import it
 
 	"s3api":  {"s3api/...", "awshttp/...", "core/..."},
 	"ec2api": {"ec2api/...", "awshttp/...", "core/..."},
@@ -241,7 +241,7 @@ func Imports(pkgs []*Package) []Finding {
 		for _, imp := range p.Imports {
 			to, own := strings.CutPrefix(imp, Module+"/")
 			switch {
-			case own && to == "platform":
+			case own && to == "storage/platform":
 			case own && groupOf(to) >= 0 && groupOf(to) <= groupOf(from):
 			case own && to != from && !matches(to, allowed):
 				found = append(found, Finding{p.ImportPath, "may not import " + to})

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/aureole-cloud/aureole/platform"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // Machine has the clocks of a computer.

@@ -10,8 +10,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/aureole-cloud/aureole/platform"
 	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // A command may name only a directory whose disk has failed. So a server with several directories has an abstract

@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/aureole-cloud/aureole/platform"
 	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // adminSocket is the UNIX socket of the admin API in the data directory. Only root and the user of the server can

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/aureole-cloud/aureole/platform"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // Thousands of nodes may call one server. Their calls stand in for pings in both directions, and they keep their

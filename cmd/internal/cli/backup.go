@@ -17,9 +17,9 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/core/cluster/backups"
-	"github.com/aureole-cloud/aureole/platform"
 	"github.com/aureole-cloud/aureole/storage/backup"
 	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/platform"
 	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 

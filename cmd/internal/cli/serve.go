@@ -18,8 +18,8 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/cmd/internal/server"
-	"github.com/aureole-cloud/aureole/platform"
 	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 func (p *program) serve() *cobra.Command {

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/aureole-cloud/aureole/platform"
 	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // The resources that each part of a server uses when enough are available, and the reserve for listeners, locks, logs

@@ -15,7 +15,7 @@ import (
 	"github.com/knadh/koanf/v2"
 	"github.com/spf13/pflag"
 
-	"github.com/aureole-cloud/aureole/platform"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // ErrInvalid is wrapped by all errors of Load.

@@ -18,7 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/hypervisor/nbd"
-	"github.com/aureole-cloud/aureole/platform"
+	"github.com/aureole-cloud/aureole/storage/platform"
 	"github.com/aureole-cloud/aureole/storage/volumemirror"
 )
 

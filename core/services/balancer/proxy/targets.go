@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/aureole-cloud/aureole/core/services/balancer"
-	"github.com/aureole-cloud/aureole/platform"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // target is a member of a group. It keeps its connections from one Config to the next.
