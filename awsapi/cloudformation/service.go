@@ -15,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/services/stack"
@@ -32,8 +33,9 @@ func Service() awsapi.Service {
 // service implements stack.Cloud, with nested stacks besides the provider's types.
 type service struct {
 	*provider.Provider
-	env    awsapi.Environment
-	stacks *stack.Service
+	env     awsapi.Environment
+	stacks  *stack.Service
+	parsers *controller.Turns
 }
 
 // call is one request.
@@ -66,9 +68,22 @@ func do[In query.Decodable, Out queryserver.Result](
 	return awshttp.NewAction(find, perform)
 }
 
+// inTurn is for the actions that evaluate a template, which can take a processor and about 100 MB. None of these
+// actions invokes another.
+func inTurn(run action) action {
+	return func(ctx context.Context, c *call) (out any, _ error) {
+		err := c.parsers.Do(controller.ForAccount(ctx, c.Who.AccountID), func() (err error) {
+			out, err = run(ctx, c)
+			return err
+		})
+		return out, err
+	}
+}
+
 func open(env awsapi.Environment) (awshttp.Service, error) {
 	s := &service{env: env, stacks: &stack.Service{Region: env.Region, Tables: env.Tables, IAM: env.IAM}}
 	s.Provider, s.stacks.Cloud = provider.New(env, s.stacks), s
+	s.parsers = controller.NewTurns(2, controller.SpareSlots)
 	env.Background("stacks", s.stacks.Run)
 	all := sync.OnceValue(actions)
 	return queryserver.New(env.Config, queryserver.Service{
@@ -95,8 +110,8 @@ func actions() map[string]action {
 	return map[string]action{
 		"CancelUpdateStack":                 do(onStack, cancelUpdateStack),
 		"ContinueUpdateRollback":            do(onStack, continueUpdateRollback),
-		"CreateChangeSet":                   do(findChangeSetTarget, createChangeSet),
-		"CreateStack":                       do(findNewStack, createStack),
+		"CreateChangeSet":                   inTurn(do(findChangeSetTarget, createChangeSet)),
+		"CreateStack":                       inTurn(do(findNewStack, createStack)),
 		"DeleteChangeSet":                   do(onAnyChangeSet, deleteChangeSet),
 		"DeleteStack":                       do(onAnyStack, deleteStack),
 		"DescribeAccountLimits":             do(onAccount, describeAccountLimits),
@@ -110,10 +125,10 @@ func actions() map[string]action {
 		"DescribeStacks":                    do(onStackIfNamed, describeStacks),
 		"DetectStackDrift":                  do(onStack, detectStackDrift),
 		"DetectStackResourceDrift":          do(onStack, detectStackResourceDrift),
-		"ExecuteChangeSet":                  do(onChangeSet, executeChangeSet),
+		"ExecuteChangeSet":                  inTurn(do(onChangeSet, executeChangeSet)),
 		"GetStackPolicy":                    do(onStack, getStackPolicy),
 		"GetTemplate":                       do(onStackOrChangeSet, getTemplate),
-		"GetTemplateSummary":                do(onStackIfNamed, getTemplateSummary),
+		"GetTemplateSummary":                inTurn(do(onStackIfNamed, getTemplateSummary)),
 		"ListChangeSets":                    do(onStack, listChangeSets),
 		"ListExports":                       do(onAccount, listExports),
 		"ListHookResults":                   do(onAccount, listHookResults),
@@ -123,9 +138,9 @@ func actions() map[string]action {
 		"RollbackStack":                     do(onStack, rollbackStack),
 		"SetStackPolicy":                    do(onStack, setStackPolicy),
 		"SignalResource":                    do(onStackOrOwn, signalResource),
-		"UpdateStack":                       do(findUpdatedStack, updateStack),
+		"UpdateStack":                       inTurn(do(findUpdatedStack, updateStack)),
 		"UpdateTerminationProtection":       do(onStack, updateTerminationProtection),
-		"ValidateTemplate":                  do(onAccount, validateTemplate),
+		"ValidateTemplate":                  inTurn(do(onAccount, validateTemplate)),
 	}
 }
 
