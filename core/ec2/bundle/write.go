@@ -3,6 +3,7 @@ package bundle
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"crypto/aes"
 	"crypto/cipher"
@@ -33,7 +34,7 @@ func Write(m Manifest, image io.Reader, key *rsa.PublicKey, put func(name string
 	if err == nil {
 		_, err = io.Copy(archive, image)
 	}
-	if err := errors.Join(err, archive.Close(), z.Close()); err != nil {
+	if err := cmp.Or(err, archive.Close(), z.Close()); err != nil {
 		return err
 	}
 	padding := aes.BlockSize - out.buffer.Len()%aes.BlockSize
