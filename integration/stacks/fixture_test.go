@@ -94,8 +94,11 @@ func (a *account) query(service, action string, params ...string) tenant.Body {
 
 // item is a resource, an event, a drift or an identifier in a response.
 type item struct {
-	LogicalResourceId, PhysicalResourceId, ResourceType, ResourceStatus, ResourceStatusReason string
-	StackResourceDriftStatus, DriftStatusReason                                               string
+	LogicalID  string `xml:"LogicalResourceId"`
+	PhysicalID string `xml:"PhysicalResourceId"`
+
+	ResourceType, ResourceStatus, ResourceStatusReason string
+	StackResourceDriftStatus, DriftStatusReason        string
 
 	Differences []struct{ PropertyPath, ExpectedValue, ActualValue string } `xml:"PropertyDifferences>member"`
 	Identifiers []string                                                    `xml:"ResourceIdentifiers>member"`
@@ -152,7 +155,7 @@ func (a *account) await(stack string, want ...string) (status string) {
 func (a *account) failures(stack, status string) (text string) {
 	for _, e := range a.list("DescribeStackEvents", "StackName", stack) {
 		if strings.HasSuffix(e.ResourceStatus, status) && !strings.HasSuffix(e.ResourceStatusReason, "cancelled") {
-			text += "\n" + e.LogicalResourceId + " " + e.ResourceStatus + " " + e.ResourceStatusReason
+			text += "\n" + e.LogicalID + " " + e.ResourceStatus + " " + e.ResourceStatusReason
 		}
 	}
 	return text
@@ -183,7 +186,7 @@ func (a *account) delete(stack string) {
 func (a *account) ids(stack string) map[string]string {
 	ids := map[string]string{}
 	for _, r := range a.list("ListStackResources", "StackName", stack) {
-		ids[r.LogicalResourceId] = r.PhysicalResourceId
+		ids[r.LogicalID] = r.PhysicalID
 	}
 	return ids
 }

@@ -89,7 +89,8 @@ Topic%d SNS::Topic:`, version)).template(version) + "Parameters: {Word: {Type: S
 	a.must(a.operation("CreateChangeSet", stack, body(2, "other"), "ChangeSetName", "stale"))
 	var set struct {
 		Changes []struct {
-			LogicalResourceId, Action, Replacement string
+			LogicalID           string `xml:"LogicalResourceId"`
+			Action, Replacement string
 
 			Details []struct {
 				Target                                  struct{ Name, RequiresRecreation string }

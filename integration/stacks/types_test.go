@@ -99,7 +99,7 @@ func TestImportedResourcesShowTheirDrift(t *testing.T) {
 		a.await(stack, "IMPORT_COMPLETE")
 		drifts := a.drifts(stack)
 		for _, r := range all {
-			d := drifts[slices.IndexFunc(drifts, func(d item) bool { return d.LogicalResourceId == r.name })]
+			d := drifts[slices.IndexFunc(drifts, func(d item) bool { return d.LogicalID == r.name })]
 			differs := r.version(1) != r.version(2) && !strings.Contains(r.options, "unobserved")
 			if differs && d.StackResourceDriftStatus != "MODIFIED" {
 				a.t.Errorf("got the drift %v, want MODIFIED", d)
