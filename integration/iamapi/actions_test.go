@@ -89,7 +89,7 @@ func (c *script) checkPages(action string, members []string) {
 		slices.Sort(lines)
 		return slices.Compact(lines)
 	}
-	whole, _ := c.call("root", action, members) // the script reports an error
+	whole, _ := c.call("root", action, slices.Concat(members, []string{"MaxItems=1000"})) // the script reports an error
 	var paged, marker []string
 	for range 200 {
 		page, _ := c.call("root", action, slices.Concat(members, marker, []string{"MaxItems=1"}))
