@@ -62,15 +62,17 @@ func vpcTypes() resources {
 		"AWS::EC2::Subnet": ec2Resource("Subnet", "subnet", resource{
 			state: "State", attributes: "AvailabilityZone AvailabilityZoneId CidrBlock VpcId",
 			live: "Ipv6CidrBlocks NetworkAclAssociationId", volatile: "Ipv6CidrBlocks",
-			refused: "OutpostArn BlockPublicAccessStates EnableDns64=false",
+			refused: "OutpostArn BlockPublicAccessStates",
 			derive:  func(_ *job, p object) { p["Ipv6CidrBlock"] = network(p["Ipv6CidrBlock"]) },
 			update: calls{
 				"ModifySubnetAttribute SubnetId={id} AssignIpv6AddressOnCreation=false unless={AssignIpv6AddressOnCreation}",
+				"ModifySubnetAttribute SubnetId={id} EnableDns64=false unless={EnableDns64}",
 				`DisassociateSubnetCidrBlock AssociationId={now.Ipv6CidrBlockAssociationSet.0.AssociationId}
 					removed=Ipv6CidrBlock have={now.Ipv6CidrBlockAssociationSet.Ipv6CidrBlock}`,
 				`AssociateSubnetCidrBlock SubnetId={id} Ipv6CidrBlock
 					added=Ipv6CidrBlock have={now.Ipv6CidrBlockAssociationSet.Ipv6CidrBlock}`,
 				"ModifySubnetAttribute SubnetId={id} AssignIpv6AddressOnCreation if={AssignIpv6AddressOnCreation}",
+				"ModifySubnetAttribute SubnetId={id} EnableDns64 if={EnableDns64}",
 				"ModifySubnetAttribute SubnetId={id} MapPublicIpOnLaunch|false",
 				`ModifySubnetAttribute SubnetId={id}
 					PrivateDnsHostnameTypeOnLaunch={PrivateDnsNameOptionsOnLaunch.HostnameType|ip-name}`,
