@@ -9,7 +9,8 @@ interface ServiceError extends Error {
   $metadata?: { httpStatusCode?: number; requestId?: string };
 }
 
-export const isDenied = (error: Error) => /^(AccessDenied|UnauthorizedOperation|Forbidden)/.test(error.name);
+export const isDenied = (error: Error) =>
+  /^(AccessDenied|AuthorizationError|UnauthorizedOperation|Forbidden)/.test(error.name);
 
 export const isGone = (error: Error) => /NotFound|^NoSuch/.test(error.name);
 
