@@ -1,4 +1,5 @@
 """CloudWatch Logs."""
+import base64
 import gzip
 import os
 import time
@@ -112,7 +113,7 @@ def test_key():
 
 def test_quota():
     client = account().logs
-    large = batch(group(client=client), os.urandom(300000).hex())
+    large = batch(group(client=client), base64.b64encode(os.urandom(300000)).decode())  # 300 to 400 kB when stored
     client.put_log_events(**large)
     fails("LimitExceededException", client.put_log_events, **large)
 
