@@ -84,6 +84,15 @@ func TestReservationsSteerAutomaticAssignment(t *testing.T) {
 	audit(t, s)
 }
 
+func TestPickBlockAlwaysFindsTheFreeHalfOfASubnet(t *testing.T) {
+	block, free := prefix("fd00::/64"), prefix("fd00::/65")
+	for range 20_000 {
+		if _, ok := pickBlock(block, 128, free.Overlaps); !ok {
+			t.Fatalf("found no address of %s in %s", free, block)
+		}
+	}
+}
+
 func TestAStrangersRequestCostsItsTargetNothing(t *testing.T) {
 	c, ctx := config(openStore(t, newFS())), t.Context()
 	c.Limits.PeeringRequests, c.Limits.PeeringsPerVPC = 1, 1

@@ -50,12 +50,14 @@ func pickBlock(r netip.Prefix, bits int, free func(netip.Prefix) bool) (netip.Pr
 		return netip.Prefix{}, false
 	}
 	width, n, stride := min(bits-r.Bits(), 64), rand.Uint64(), rand.Uint64()|1
-	tries := 256
-	if width <= 12 {
+	tries, exhaustive := 256, width <= 12
+	if exhaustive {
 		tries = 1 << width
 	}
 	for range tries {
-		n += stride
+		if n += stride; !exhaustive {
+			n = rand.Uint64() // with a short stride, all tries could lie in one reservation
+		}
 		raw := r.Addr().AsSlice()
 		for k := range width {
 			at := bits - 1 - k
