@@ -46,7 +46,8 @@ type Store struct {
 
 	switching sync.RWMutex // commits to the local engine hold a read lock
 	engine    atomic.Pointer[replicated.Store]
-	remote    atomic.Pointer[remote.Store]     // instead of engine on a compute-only node
+	remote    atomic.Pointer[remote.Store] // instead of engine on a compute-only node
+	journal   atomic.Pointer[func(*kv.Batch) *kv.Batch]
 	joint     atomic.Pointer[remote.Committer] // for Delegations
 
 	program kv.Version   // kv.ProgramVersion, except in tests
@@ -97,8 +98,15 @@ type Guard func(ctx context.Context, b *kv.Batch, commit func() (kv.Result, erro
 // SetGuard makes all later commits of this node to the control shard pass g.
 func (s *Store) SetGuard(g Guard) { s.guard.Store(&g) }
 
+// SetJournal makes this node commit the result of extend instead of each later batch for the control shard. extend may
+// only add operations, and must not modify its argument.
+func (s *Store) SetJournal(extend func(*kv.Batch) *kv.Batch) { s.journal.Store(&extend) }
+
 // Commit implements kv.Store.
 func (s *Store) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Result, error) {
+	if extend := s.journal.Load(); shard == kv.Control && extend != nil {
+		b = (*extend)(b)
+	}
 	if d, ok := ctx.Value(delegationKey{}).(*Delegation); ok && shard == kv.Control {
 		return d.commit(ctx, s, b)
 	}

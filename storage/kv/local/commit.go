@@ -144,7 +144,8 @@ func (sh *shard) refuse(ctx context.Context, b *kv.Batch, err error) error {
 	return &refusal.ConditionError
 }
 
-// spareLen is how many bytes a batch may put while the device is short of space, if it also deletes something.
+// spareLen is how many bytes a batch may put while the device is short of space, if it also deletes something. It may
+// put more to name what it deletes.
 const spareLen = 16 << 10
 
 // Admit returns an error if the store has failed, or if there is not enough space for the batch.
@@ -169,10 +170,10 @@ func frees(b *kv.Batch) bool {
 	for i := range b.Ops {
 		switch o := &b.Ops[i]; o.Kind {
 		case kv.OpDelete, kv.OpDeleteRange:
-			deletes++
+			deletes += len(o.Key)
 		case kv.OpPut:
 			puts += len(o.Key) + len(o.Value)
 		}
 	}
-	return deletes > 0 && puts <= spareLen || puts == 0
+	return deletes > 0 && puts <= spareLen+2*deletes || puts == 0
 }
