@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/idempotency"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -22,6 +23,8 @@ type Declaration struct {
 	Sealed   []SealedRows
 	Quotas   quota.Names
 	Tagged   []Tagged
+	Meters   []meter.Meter
+	Products meter.Products // with the usage types of the meters, and of what the service counts
 }
 
 // SealedRows describes rows that contain secrets which are sealed with the master key.
@@ -51,6 +54,8 @@ func Join(parts ...Declaration) (all Declaration) {
 		all.Sealed = append(all.Sealed, d.Sealed...)
 		all.Quotas = append(all.Quotas, d.Quotas...)
 		all.Tagged = append(all.Tagged, d.Tagged...)
+		all.Meters = append(all.Meters, d.Meters...)
+		all.Products = append(all.Products, d.Products...)
 	}
 	return all
 }
@@ -81,5 +86,6 @@ func Common() Declaration {
 			}),
 		Quotas: quota.Common(),
 		Tagged: []Tagged{{Service: "ec2", Each: tags.EachResource}},
+		Meters: []meter.Meter{{Prefix: tags.RowPrefix, Read: readEC2Tags}},
 	}
 }

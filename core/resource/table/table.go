@@ -11,6 +11,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/idempotency"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/storage/keys"
@@ -32,6 +33,8 @@ type Table[T any] struct {
 	// Service and Resources are for records that contain their tags. Resources calls found as [Tagged] describes.
 	Service   string
 	Resources func(record *T, found func(resource string, tags tags.Set))
+	// Usage returns the levels of the first of the record's Resources, for the bill. [Billed] declares their types.
+	Usage func(*T) []meter.Level
 }
 
 // Reader reads a row of the control shard. kv.View implements Reader.
@@ -253,6 +256,9 @@ func (t *Table[T]) Declaration() Declaration {
 	}
 	if t.Resources != nil {
 		d.Tagged = []Tagged{{Service: t.Service, Each: t.eachResource}}
+	}
+	if t.Usage != nil {
+		d.Meters = []meter.Meter{{Prefix: t.Prefix, Read: t.readUsage}}
 	}
 	return d
 }

@@ -35,7 +35,7 @@ func (c *Cursor) Of(id string) (Set, error) {
 	for step := 0; c.it.Valid(); step++ {
 		switch order := bytes.Compare(c.it.Key(), c.row); {
 		case order == 0:
-			return decode(c.it.Value())
+			return Decode(c.it.Value())
 		case order > 0:
 			return nil, nil
 		case step < near:
@@ -52,7 +52,7 @@ func (c *Cursor) Of(id string) (Set, error) {
 func (c *Cursor) Each(from string, f func(id string, s Set) bool) error {
 	c.begun = true
 	for ok := c.it.SeekGE(append(c.row[:c.skip], from...)); ok; ok = c.it.Next() {
-		s, err := decode(c.it.Value())
+		s, err := Decode(c.it.Value())
 		if err != nil || !f(string(c.it.Key()[c.skip:]), s) {
 			return err
 		}

@@ -50,7 +50,7 @@ func read(v Reader, account, id string) (Set, kv.Index, error) {
 	case err != nil:
 		return nil, 0, err
 	}
-	s, err := decode(val.Data)
+	s, err := Decode(val.Data)
 	return s, val.Revision, err
 }
 
@@ -63,7 +63,7 @@ func All(v kv.View, account, prefix string) (_ map[string]Set, err error) {
 	all := make(map[string]Set)
 	skip := len(RowPrefix) + len(account)
 	for ok := it.First(); ok; ok = it.Next() {
-		s, err := decode(it.Value())
+		s, err := Decode(it.Value())
 		if err != nil {
 			return nil, err
 		}
@@ -94,7 +94,8 @@ func encode(s Set) []byte {
 
 var errRecord = errors.New("tags: malformed record")
 
-func decode(data []byte) (Set, error) {
+// Decode returns the tags in the value of a row.
+func Decode(data []byte) (Set, error) {
 	if len(data) == 0 || data[0] != schema {
 		return nil, fmt.Errorf("%w: schema", errRecord)
 	}

@@ -1,0 +1,128 @@
+package meter
+
+import (
+	"bytes"
+	"encoding/json"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/storage/keys"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+const (
+	// InboxPrefix begins the keys of records.
+	InboxPrefix = "meter.i"
+	// Schema is that of records and readings.
+	Schema controlstore.Schema = 1
+	// MaxEntries is how many entries a Record has at most, so that the ledger can take it in one commit.
+	MaxEntries = 100
+	// maxTagBytes limits the tags that are kept with the usage of a resource.
+	maxTagBytes = 8 << 10
+)
+
+// Meter reads the rows with a prefix. The prefixes of meters must not overlap.
+type Meter struct {
+	Prefix string
+	// Read depends only on its arguments. name is the key without the prefix. A row has the same Resource, or none, for
+	// all its life.
+	Read func(name string, value []byte) (Reading, error)
+}
+
+// One returns the level of a resource that counts once for a usage type.
+func One(usageType string) []Level { return []Level{{usageType, 1}} }
+
+// Add adds a level to the reading, if the level is positive.
+func (r *Reading) Add(usageType string, n int64) {
+	if n > 0 {
+		r.Levels = append(r.Levels, Level{usageType, n})
+	}
+}
+
+// EncodeTags returns a JSON object with those tags that fit into 8 KiB.
+func EncodeTags(set tags.Set) string {
+	var members [][]byte
+	size := 0
+	for _, t := range set {
+		key, _ := json.Marshal(t.Key) // strings cannot fail
+		value, _ := json.Marshal(t.Value)
+		if member := slices.Concat(key, []byte(":"), value); size+len(member) <= maxTagBytes {
+			members, size = append(members, member), size+len(member)
+		}
+	}
+	return "{" + string(bytes.Join(members, []byte(","))) + "}"
+}
+
+// Encode returns the stored form of a reading, which is empty if the reading concerns no tenant.
+func (r *Reading) Encode() []byte {
+	if r.Resource.Account == quota.SystemAccount || r.Resource.Account == "" && r.Host == "" {
+		return nil
+	}
+	return Schema.Encode(r)
+}
+
+// Journal records the changes of metered rows.
+type Journal struct {
+	Store  kv.Store // for the time
+	Meters []Meter
+}
+
+func (j Journal) meterOf(key []byte) *Meter {
+	for i := range j.Meters {
+		if prefix := j.Meters[i].Prefix; len(key) > len(prefix) && string(key[:len(prefix)]) == prefix {
+			return &j.Meters[i]
+		}
+	}
+	return nil
+}
+
+// Extend returns a batch for the control shard that has all of b, and the readings of the rows that b changes. It does
+// not modify b. Metering never refuses a commit: the ledger's daily survey reports a row that cannot be read, and
+// notices those that a range has deleted.
+func (j Journal) Extend(b *kv.Batch) *kv.Batch {
+	var changes, ofTags []Change
+	for _, op := range b.Ops {
+		m := j.meterOf(op.Key)
+		if m == nil || op.Kind != kv.OpPut && op.Kind != kv.OpDelete {
+			continue
+		}
+		c := Change{Row: op.Key}
+		if op.Kind == kv.OpPut {
+			reading, err := m.Read(string(op.Key[len(m.Prefix):]), op.Value)
+			if err != nil {
+				continue
+			}
+			c.Reading = reading.Encode()
+		}
+		if m.Prefix == tags.RowPrefix {
+			ofTags = append(ofTags, c)
+		} else {
+			changes = append(changes, c)
+		}
+	}
+	// Tags come last, so that the ledger knows whether they were removed from a resource or deleted with it.
+	if changes = append(changes, ofTags...); len(changes) == 0 {
+		return b
+	}
+	extended := kv.BatchOf(slices.Clip(b.Conds), slices.Clip(b.Ops))
+	PutChanges(&extended, kv.TimeOf(j.Store).Steady.Unix(), changes)
+	return &extended
+}
+
+// PutChanges adds records with changes to a batch for the control shard.
+func PutChanges(b *kv.Batch, at int64, changes []Change) {
+	id := rand.Uint64() >> 1
+	for part := range slices.Chunk(changes, MaxEntries) {
+		(&Record{At: at, Changes: part}).Put(b, id)
+		id++
+	}
+}
+
+// Put adds the record to the inbox. Records of the same sender and time need different ids, and are sorted by them.
+func (r *Record) Put(b *kv.Batch, id uint64) {
+	key := keys.AppendString([]byte(InboxPrefix), r.Sender)
+	b.Put(keys.AppendUint64(keys.AppendUint64(key, uint64(r.At)), id), Schema.Encode(r))
+}

@@ -1,0 +1,86 @@
+package meter
+
+import (
+	"strings"
+	"time"
+)
+
+// Unit is what quantities and prices of a usage type are in. The ledger itself has counts, and levels times seconds.
+type Unit struct {
+	Name    string // in Cost Explorer
+	FOCUS   string // in the export
+	Size    int64  // how much of the ledger's amounts makes one unit
+	Monthly bool   // Size is to be multiplied by the seconds of the month
+}
+
+// GiB is what AWS's bills call a GB.
+const GiB = 1 << 30
+
+// The units of several services.
+var (
+	Hours     = Unit{Name: "Hrs", FOCUS: "Hours", Size: int64(time.Hour / time.Second)}
+	GiBMonths = Unit{Name: "GB-Month", FOCUS: "GiB-Months", Size: GiB, Monthly: true}
+	GiBs      = Unit{Name: "GB", FOCUS: "GiB", Size: GiB}
+	Requests  = Unit{Name: "Requests", FOCUS: "Requests", Size: 1}
+)
+
+// MonthsOf returns the unit for things that have a price by the month. thing is a noun in the singular.
+func MonthsOf(thing string) Unit {
+	return Unit{Name: thing + "-Month", FOCUS: thing + "-Months", Size: 1, Monthly: true}
+}
+
+// Product is a service as a bill names it. Closed months need their usage types, so none may ever be removed.
+type Product struct {
+	Service               string // of its resources
+	Code                  string // in price lists: "AmazonS3"
+	Name                  string // in Cost Explorer: "Amazon Simple Storage Service"
+	Category, Subcategory string // in FOCUS
+	// Types has the usage types. A name that ends in a colon stands for all names that begin with it.
+	Types map[string]Unit
+	// Each successful call of the service with the signing name Signing counts once for the usage type Calls.
+	Signing, Calls string
+}
+
+// Unit returns the unit of a usage type, and whether the product has the type.
+func (p *Product) Unit(usageType string) (Unit, bool) {
+	unit, ok := p.Types[usageType]
+	if !ok {
+		unit, ok = p.Types[usageType[:strings.IndexByte(usageType, ':')+1]]
+	}
+	return unit, ok
+}
+
+// Products are those of all services.
+type Products []Product
+
+// Find returns the product that has a usage type of a service's resources, or nil.
+func (all Products) Find(service, usageType string) (*Product, Unit) {
+	for i := range all {
+		if all[i].Service != service {
+			continue
+		}
+		if unit, ok := all[i].Unit(usageType); ok {
+			return &all[i], unit
+		}
+	}
+	return nil, Unit{}
+}
+
+// EC2 returns a resource of EC2.
+func EC2(account, id string) Resource { return Resource{account, "ec2", id} }
+
+// EC2Other returns a part of the product that has volumes, snapshots and NAT gateways.
+func EC2Other(types map[string]Unit) Product {
+	return Product{
+		Service: "ec2", Code: "AmazonEC2", Name: "EC2 - Other", Category: "Compute", Subcategory: "Other (Compute)",
+		Types: types,
+	}
+}
+
+// CloudWatch returns a part of the product that has metrics, alarms, dashboards and logs.
+func CloudWatch(service string, types map[string]Unit) Product {
+	return Product{
+		Service: service, Code: "AmazonCloudWatch", Name: "AmazonCloudWatch",
+		Category: "Management and Governance", Subcategory: "Observability", Types: types,
+	}
+}

@@ -1,0 +1,98 @@
+package meter
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/aureole-cloud/aureole/core/resource/quota"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+const (
+	// MaxDelivery is how many records a Tally delivers at once.
+	MaxDelivery = 16
+	// maxResources limits the memory of a Tally. Further counts go to their accounts as a whole.
+	maxResources = 100_000
+	// MaxID is the length of the longest Resource.ID.
+	MaxID = 600
+)
+
+// Tally counts requests and traffic. It is safe for concurrent use. Add does nothing on a nil *Tally.
+type Tally struct {
+	Store kv.Store // for the time
+
+	flushing sync.Mutex
+	waiting  []Record
+
+	mu     sync.Mutex
+	counts map[Resource]*[]Amount
+}
+
+// Add counts for a usage type of a resource. It does no I/O, and retains no string of r.
+func (t *Tally) Add(r Resource, usageType string, n int64) {
+	if t == nil || n <= 0 || r.Account == "" || r.Account == quota.SystemAccount {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	counts := t.counts[r]
+	if counts == nil && (len(t.counts) >= maxResources || len(r.ID) > MaxID) {
+		r.ID = ""
+		counts = t.counts[r]
+	}
+	if counts == nil {
+		if t.counts == nil {
+			t.counts = map[Resource]*[]Amount{}
+		}
+		counts = new([]Amount)
+		t.counts[Resource{strings.Clone(r.Account), strings.Clone(r.Service), strings.Clone(r.ID)}] = counts
+	}
+	for i := range *counts {
+		if c := &(*counts)[i]; c.Type == usageType {
+			c.N += n
+			return
+		}
+	}
+	*counts = append(*counts, Amount{Type: usageType, N: n, At: kv.TimeOf(t.Store).Steady.Unix()})
+}
+
+// Flush delivers all counts. After an error, the next call first delivers the same records again.
+func (t *Tally) Flush(ctx context.Context, deliver func(context.Context, []Record) error) error {
+	t.flushing.Lock()
+	defer t.flushing.Unlock()
+	if err := t.deliverWaiting(ctx, deliver); err != nil {
+		return err
+	}
+	t.mu.Lock()
+	counts := t.counts
+	t.counts = nil
+	t.mu.Unlock()
+	var all []Amount
+	for r, amounts := range counts {
+		for _, a := range *amounts {
+			a.Resource = r
+			all = append(all, a)
+		}
+	}
+	at, id := kv.TimeOf(t.Store).Steady.Unix(), rand.Uint64()>>1
+	for part := range slices.Chunk(all, MaxEntries) {
+		t.waiting = append(t.waiting, Record{At: at, ID: id, Counts: part})
+		id++
+	}
+	return t.deliverWaiting(ctx, deliver)
+}
+
+func (t *Tally) deliverWaiting(ctx context.Context, deliver func(context.Context, []Record) error) error {
+	for len(t.waiting) > 0 {
+		n := min(len(t.waiting), MaxDelivery)
+		if err := deliver(ctx, t.waiting[:n]); err != nil {
+			return err
+		}
+		t.waiting = t.waiting[n:]
+	}
+	t.waiting = nil
+	return nil
+}
