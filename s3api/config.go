@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/core/base/compat"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
@@ -30,6 +31,7 @@ type Config struct {
 	LogInterval         time.Duration // between deliveries of access logs; 0 is one minute
 
 	Observer awshttp.Observer // may be nil
+	Tally    *meter.Tally     // counts requests for the bill; may be nil
 	Logger   *slog.Logger
 
 	Limits Limits

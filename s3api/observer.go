@@ -44,6 +44,7 @@ func (r *request) finish() {
 		e.Code, e.Message = string(r.failure.Code), r.failure.Message
 		e.Err = r.failure.Cause
 	}
+	r.meter(e)
 	r.srv.observer.Observe(e)
 	r.logAccess()
 }

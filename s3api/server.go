@@ -23,6 +23,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/sigv4"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/budget"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/s3api/accesslog"
 	"github.com/aureole-cloud/aureole/s3api/s3err"
@@ -46,6 +47,7 @@ type Server struct {
 	ids       *ids
 	routes    routes
 	observer  awshttp.Observer
+	tally     *meter.Tally
 	log       *slog.Logger
 	buffers   sync.Pool // *requestBuffer
 	listings  sync.Pool // *listBuffer
@@ -79,7 +81,7 @@ func New(cfg Config) (*Server, error) {
 		websites: cleanDomains(cfg.WebsiteDomains),
 		ids:      newIDs(), selects: newSelects(cfg.Limits.Selects), routes: newRoutes(operations()),
 		documents: throttle.NewPool[string](cfg.Limits.Documents),
-		observer:  cfg.Observer, log: cfg.Logger,
+		observer:  cfg.Observer, tally: cfg.Tally, log: cfg.Logger,
 	}
 	s.accessLog = accesslog.New(accesslog.Config{
 		Deliver: s.objects.DeliverLog, Interval: cfg.LogInterval, Logger: cfg.Logger,

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/peer"
@@ -74,18 +75,23 @@ func (n *Node) ForwardMetrics(local metric.Deliver, serves Serves) metric.Delive
 	return local
 }
 
-// dropForeign removes the listings of the accounts that a node does not serve.
+// dropForeign removes the listings and the counts of the accounts that a node does not serve.
 func dropForeign(ctx context.Context, node string, r *metric.Report, serves Serves) (err error) {
 	served := map[string]bool{}
-	for _, l := range r.Listings {
-		if _, known := served[l.Account]; !known {
-			if served[l.Account], err = serves(ctx, node, l.Account); err != nil {
-				return err
-			}
+	foreign := func(account string) bool {
+		if _, known := served[account]; !known && err == nil {
+			served[account], err = serves(ctx, node, account)
 		}
+		return !served[account]
 	}
-	r.Listings = slices.DeleteFunc(r.Listings, func(l metric.Listing) bool { return !served[l.Account] })
-	return nil
+	r.Listings = slices.DeleteFunc(r.Listings, func(l metric.Listing) bool { return foreign(l.Account) })
+	for i := range r.Usage {
+		r.Usage[i].Counts = slices.DeleteFunc(r.Usage[i].Counts, func(a meter.Amount) bool {
+			measured := a.Resource.Service == "ec2" || a.Resource.Service == "elasticloadbalancing" // by hosts
+			return !measured || foreign(a.Resource.Account)
+		})
+	}
+	return err
 }
 
 func (n *Node) passMetrics(ctx context.Context, _ string, r *metric.Report) error {

@@ -28,7 +28,7 @@ func EndpointServices() []string {
 
 		"acm", "autoscaling", "cloudformation", "cloudtrail", "dlm", "ebs", "ec2", "elasticloadbalancing", "iam", "kms",
 		"logs", "monitoring", "organizations", "rbin", "route53", "s3", "secretsmanager", "sns", "sqs", "ssm", "sts",
-		"tagging",
+		"tagging", "ce",
 	}
 }
 

@@ -95,7 +95,7 @@ func Open(ctx context.Context, cfg Config) (*Agent, error) {
 	context.AfterFunc(a.life, cfg.Recorder.Collect(a.whileOpen(usage.New(usage.Config{
 		Host: cfg.Host, Snapshot: a.inventory.Snapshot, Stats: cfg.Hypervisor.Stats, Counters: counters,
 		InterfacesOf: cfg.Network.Hosts.InterfacesOf, Gateways: cfg.Network.Hosts.NATGateways,
-		Record: cfg.Recorder.Record,
+		Record: cfg.Recorder.Record, Tally: cfg.Recorder.Usage(),
 		Logger: a.log,
 	}).Collect)))
 	return a, nil

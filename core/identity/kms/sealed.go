@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -28,7 +29,10 @@ func sealedRows() []table.SealedRows {
 
 // Declaration declares the rows of this package.
 func Declaration() table.Declaration {
-	return table.Declaration{Prefixes: []string{RowPrefix}, Families: families(), Sealed: sealedRows()}
+	return table.Join(billed(), table.Declaration{
+		Prefixes: []string{RowPrefix}, Families: families(), Sealed: sealedRows(),
+		Meters: []meter.Meter{{Prefix: rowKey, Read: meterKey}},
+	})
 }
 
 // Tagged lists the keys of accounts. It is not part of the Declaration, because it needs the index of a Service.

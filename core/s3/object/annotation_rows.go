@@ -90,7 +90,7 @@ func (tx *keyTx) putAnnotation(r *record, name string, a *annotation) {
 	set.ID = bytes.Clone(set.ID)
 	set.Count++
 	set.Bytes += a.usage()
-	tx.bytes += a.usage()
+	tx.addBytes(r, a.usage())
 	r.Detail.Annotations = &set
 	tx.putAnnotationRows(r, name, a)
 }
@@ -111,7 +111,7 @@ func (tx *keyTx) endAnnotation(r *record, a *annotation) error {
 	set := *r.Detail.Annotations
 	set.Count--
 	set.Bytes -= a.usage()
-	tx.bytes -= a.usage()
+	tx.addBytes(r, -a.usage())
 	r.Detail.Annotations = &set
 	if a.Is(rows.FlagInRecord) {
 		return nil

@@ -172,7 +172,7 @@ func (tx *keyTx) complete(
 	}
 	tx.assignVersionID(rec, id)
 	tx.released = bytes
-	tx.writer.endUpload(&tx.batch, tx.b, tx.key, u, bytes)
+	tx.writer.endUpload(&tx.batch, tx.now, tx.b, tx.key, u, bytes)
 	enqueueGC(&tx.batch, tx.writer.kv, tx.writer.grace, left)
 	tx.putBody(rec, nil, rows.EncodeManifest(chosen))
 	tx.batch.Put(rows.DoneKey(tx.b.ID, tx.key, u.id),

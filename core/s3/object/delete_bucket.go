@@ -126,6 +126,13 @@ func (s *BucketService) removeBucketState(ctx context.Context, b *bucket, intent
 		batch.IfRevision(b.stateRow, state.Revision)
 		batch.IfCounterAtMost(rows.CounterKey(b.ID, rows.CntVersions), 0)
 		batch.Delete(b.stateRow)
+		parts, err := s.kv.Get(ctx, b.shards.Home(), b.counter(rows.CntUploadBytes))
+		if err != nil && !errors.Is(err, kv.ErrNotFound) {
+			return err
+		}
+		aborted, _ := kv.DecodeCounter(parts.Data) // 0 without the row
+		batch.IfRevision(b.counter(rows.CntUploadBytes), parts.Revision)
+		b.addPartBytes(&batch, kv.TimeOf(s.kv), -aborted)
 		_, err = s.kv.Commit(ctx, b.shards.Home(), &batch)
 		if !errors.Is(err, kv.ErrConditionFailed) {
 			return err

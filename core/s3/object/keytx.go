@@ -6,6 +6,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
+	"github.com/aureole-cloud/aureole/core/s3/object/storageclass"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -59,8 +60,8 @@ type keyTx struct {
 
 	// Changes of the counters. They are added to the batch before the commit.
 	versions, markers, bytes int64
-	uploads, uploadBytes     int64
-	released                 int64 // bytes of parts that the batch itself subtracts from their counter
+	byClass                  [storageclass.Count]int64 // the parts of bytes
+	released                 int64                     // bytes of parts that the batch itself subtracts from their counter
 }
 
 // readCurrent reads the current version.
@@ -95,7 +96,7 @@ func (tx *keyTx) commit() error {
 	}
 	tx.addCounters()
 	done, err := tx.writer.quotas.reserve(tx.ctx, tx.b, &tx.batch, growth{
-		objects: tx.versions - tx.markers, bytes: tx.bytes, parts: tx.uploadBytes - tx.released,
+		objects: tx.versions - tx.markers, bytes: tx.bytes, parts: -tx.released,
 	})
 	if err != nil {
 		return err
@@ -114,21 +115,28 @@ func (tx *keyTx) addCounters() {
 		delta   int64
 	}{
 		{rows.CntVersions, tx.versions}, {rows.CntMarkers, tx.markers}, {rows.CntBytes, tx.bytes},
-		{rows.CntUploads, tx.uploads}, {rows.CntUploadBytes, tx.uploadBytes},
 	} {
 		if c.delta != 0 {
 			tx.batch.Add(tx.b.counter(c.counter), c.delta)
 		}
 	}
+	for class, n := range tx.byClass {
+		if n != 0 {
+			tx.b.meterBytes(&tx.batch, tx.now, uint8(class), n)
+		}
+	}
+}
+
+// addBytes adds bytes in the storage class of a version to the changes of the counters.
+func (tx *keyTx) addBytes(r *record, n int64) {
+	tx.bytes += n
+	tx.byClass[min(int(r.Class), storageclass.Count-1)] += n
 }
 
 // count adds a version n times to the changes of the counters; n is negative for a version that is deleted.
 func (tx *keyTx) count(r *record, n int64) {
 	tx.versions += n
-	tx.bytes += n * r.Size
-	if r.Detail.Annotations != nil {
-		tx.bytes += n * r.Detail.Annotations.Bytes
-	}
+	tx.addBytes(r, n*storedBytes(&r.Version))
 	if r.Is(rows.FlagMarker) {
 		tx.markers += n
 	}

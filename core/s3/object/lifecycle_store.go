@@ -200,7 +200,9 @@ func (tx *keyTx) applyLifecycle(item lifecycle.Item) (lifecycle.Result, error) {
 		}
 		return lifecycle.Result{Expired: 1}, nil
 	case action.Move:
+		tx.count(r, -1)
 		r.Class = action.Class
+		tx.count(r, 1)
 		tx.emit(eventCause{bucketconfig.EventTransition, nil}, r)
 		tx.batch.Put(row, r.Encode())
 		return lifecycle.Result{Transitioned: 1}, nil

@@ -165,7 +165,7 @@ func (s *UploadService) storePart(
 		batch.IfRevision(row, v.Revision)
 		batch.Put(row, data)
 		batch.Put(rows.EpochKey(b.ID, key, u.id), p.WriteID[:])
-		batch.Add(rows.CounterKey(b.ID, rows.CntUploadBytes), grown)
+		b.addPartBytes(batch, kv.TimeOf(s.kv), grown)
 		reserved, err := s.quotas.reserve(ctx, b, batch, growth{parts: grown})
 		if err == nil {
 			done = reserved

@@ -278,20 +278,20 @@ func (wr *writer) dropUpload(ctx context.Context, b *bucket, key, uploadID strin
 			bytes += parts[i].Size
 		}
 		batch.IfRevision(rows.EpochKey(b.ID, key, u.id), epoch)
-		wr.endUpload(batch, b, key, u, bytes)
+		wr.endUpload(batch, kv.TimeOf(wr.kv), b, key, u, bytes)
 		enqueueGC(batch, wr.kv, wr.grace, refs)
 		return nil
 	})
 }
 
 // endUpload deletes the rows of an upload. bytes is the total size of its parts.
-func (wr *writer) endUpload(batch *kv.Batch, b *bucket, key string, u *upload, bytes int64) {
+func (wr *writer) endUpload(batch *kv.Batch, now kv.Time, b *bucket, key string, u *upload, bytes int64) {
 	batch.IfRevision(rows.UploadKey(b.ID, key, u.id), u.revision)
 	batch.Delete(rows.UploadKey(b.ID, key, u.id))
 	batch.Delete(rows.EpochKey(b.ID, key, u.id))
 	batch.DeleteRange(rows.PartKey(b.ID, key, u.id, 0), partsEnd(b.ID, key, u.id))
 	batch.Add(rows.CounterKey(b.ID, rows.CntUploads), -1)
-	batch.Add(rows.CounterKey(b.ID, rows.CntUploadBytes), -bytes)
+	b.addPartBytes(batch, now, -bytes)
 }
 
 // enqueuePartGC enqueues the blobs of a part for the collector.

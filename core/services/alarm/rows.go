@@ -28,6 +28,7 @@ var (
 	alarms = table.Table[Alarm]{
 		Prefix: alarmPrefix, Quota: Quota, Service: "cloudwatch",
 		Resources: func(a *Alarm, found func(string, tags.Set)) { found("alarm:"+a.Name, tags.FromMap(a.Tags)) },
+		Usage:     (*Alarm).usage,
 	}
 	queues     = table.Table[[]pending]{Prefix: pendingPrefix}
 	events     = table.Table[Event]{Prefix: historyPrefix}
@@ -36,7 +37,8 @@ var (
 
 // Declaration declares the rows of this package.
 func Declaration() table.Declaration {
-	return table.Join(alarms.Declaration(), queues.Declaration(), events.Declaration(), references.Declaration())
+	return table.Join(billed(),
+		alarms.Declaration(), queues.Declaration(), events.Declaration(), references.Declaration())
 }
 
 const accountLength = 12

@@ -38,6 +38,7 @@ var (
 	balancerTable = table.Table[Balancer]{ // by rowName
 		Prefix: BalancerRowPrefix, Quota: BalancerQuota, Hosts: true, Service: service,
 		Resources: (*Balancer).resources, Secrets: (*Balancer).secrets,
+		Usage: table.OnePerRecord[Balancer](balancerHours),
 	}
 	groupTable = table.Table[TargetGroup]{ // by rowName
 		Prefix: GroupRowPrefix, Quota: GroupQuota, Hosts: true, Service: service,
@@ -59,7 +60,8 @@ var (
 
 // Declaration declares the rows of this package.
 func Declaration() table.Declaration {
-	return table.Join(balancerTable.Declaration(), groupTable.Declaration(), table.Quotas(TargetQuota),
+	return table.Join(billed(),
+		balancerTable.Declaration(), groupTable.Declaration(), table.Quotas(TargetQuota),
 		certificateTable.Declaration(), userTable.Declaration(), observedTable.Declaration(), trustTable.Declaration())
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
@@ -34,6 +35,7 @@ var (
 	dashboards = table.Table[Dashboard]{
 		Prefix: "dash.d", Service: "cloudwatch",
 		Quota: quota.Define(quota.Spec{Name: "dashboards", Default: 500, Reason: "LimitExceeded"}),
+		Usage: table.OnePerRecord[Dashboard](usageType),
 		Resources: func(d *Dashboard, found func(string, tags.Set)) {
 			found("dashboard/"+d.Name, tags.FromMap(d.Tags))
 		},
@@ -47,7 +49,12 @@ var (
 )
 
 // Declaration declares the rows of this package.
-func Declaration() table.Declaration { return dashboards.Declaration() }
+func Declaration() table.Declaration {
+	types := map[string]meter.Unit{usageType: meter.MonthsOf("Dashboard")}
+	return table.Join(dashboards.Declaration(), table.Billed(meter.CloudWatch(dashboards.Service, types)))
+}
+
+const usageType = "DashboardsUsageHour"
 
 // ARN returns the ARN of a dashboard, which has no region.
 func ARN(account, name string) string { return "arn:aws:cloudwatch::" + account + ":dashboard/" + name }

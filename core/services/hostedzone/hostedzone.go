@@ -42,6 +42,7 @@ var (
 		Quota:     quota.Define(quota.Spec{Name: "hosted-zones", Default: 500, Reason: "TooManyHostedZones"}),
 		Service:   "route53",
 		Resources: func(z *Zone, found func(string, tags.Set)) { found("hostedzone/"+z.ID, tags.FromMap(z.Tags)) },
+		Usage:     table.OnePerRecord[Zone](zoneUsage),
 	}
 	// Checks has the health checks by their IDs.
 	Checks = table.Table[Check]{
@@ -49,6 +50,7 @@ var (
 		Quota:     quota.Define(quota.Spec{Name: "health-checks", Default: 200, Reason: "TooManyHealthChecks"}),
 		Service:   "route53",
 		Resources: func(c *Check, found func(string, tags.Set)) { found("healthcheck/"+c.ID, tags.FromMap(c.Tags)) },
+		Usage:     table.OnePerRecord[Check](checkUsage),
 	}
 	// Statuses has the results of the health checks, by their IDs.
 	Statuses = table.Table[Status]{Prefix: "dns.s"}
@@ -70,7 +72,8 @@ func Declaration() table.Declaration {
 		d, _ := domains.Decode(value) // an unreadable row has no owner
 		return opt.Value(d).Account
 	}
-	return table.Join(Zones.Declaration(), Checks.Declaration(), Statuses.Declaration(), DelegationSets.Declaration(),
+	return table.Join(billed(),
+		Zones.Declaration(), Checks.Declaration(), Statuses.Declaration(), DelegationSets.Declaration(),
 		recordSets.Declaration(), bindings.Declaration(), domains.Declaration(), references.Declaration(),
 		table.Declaration{
 			Families: []controlstore.Family{{Prefix: domains.Prefix, Unowned: true, Owner: ownerOfDomain}},

@@ -12,6 +12,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 	"github.com/aureole-cloud/aureole/core/services/metric"
@@ -262,6 +263,8 @@ func (s *Service) CollectQueries(_ context.Context, minute time.Time) {
 	for of, n := range s.queries {
 		s.Recorder.Record(metric.SourceOf(of[0], namespace, "HostedZoneId", of[1]), minute,
 			metric.One("DNSQueries", "Count", float64(n)))
+		zone := meter.Resource{Account: of[0], Service: Zones.Service, ID: "hostedzone/" + of[1]}
+		s.Recorder.Usage().Add(zone, queryUsage, int64(n))
 	}
 	s.queries = nil
 }

@@ -67,6 +67,7 @@ func (s *Service) Put(
 	}
 	s.tally.Add(g.Account, g.Name, "IncomingLogEvents", "None", len(events))
 	s.tally.Add(g.Account, g.Name, "IncomingBytes", "Bytes", sizeOf(events))
+	s.Recorder.Usage().Add(g.metered(), ingestedBytes, int64(sizeOf(events)))
 	s.publish(ctx, g.Account, found)
 	return r, nil
 }

@@ -56,11 +56,13 @@ var groups = table.Table[Group]{
 	Quota:     quota.Define(quota.Spec{Name: "log-groups", Default: 10_000, Reason: limitExceeded}),
 	Service:   "logs",
 	Resources: func(g *Group, found func(string, tags.Set)) { found("log-group:"+g.Name, tags.FromMap(g.Tags)) },
+	Usage:     table.OnlyCounts[Group],
 }
 
 // Declaration declares the rows of this package.
 func Declaration() table.Declaration {
-	return table.Join(groups.Declaration(), filters.Declaration(), policies.Declaration(), expiring.Declaration(),
+	return table.Join(billed(),
+		groups.Declaration(), filters.Declaration(), policies.Declaration(), expiring.Declaration(),
 		discards.Declaration(), table.Quotas(logstore.Bytes))
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -35,6 +36,8 @@ type Block struct {
 type Report struct {
 	Listings []Listing `json:",omitempty"`
 	Blocks   []Block   `json:",omitempty"`
+	// Usage has counts for the bill, which take the same way. A report with Usage has nothing else.
+	Usage []meter.Record `json:",omitempty"`
 }
 
 // Deliver stores the report of a node, as [Store.Accept] does.

@@ -2,6 +2,7 @@ package metric
 
 import (
 	"context"
+	"errors"
 	"hash/crc32"
 	"log/slog"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -32,7 +34,7 @@ const (
 // RecorderConfig holds what a Recorder needs.
 type RecorderConfig struct {
 	Node    string
-	Store   kv.Store // only to know whether the server is a node of a cluster
+	Store   kv.Store // only for the time, and to know whether the server is a node of a cluster
 	Deliver Deliver
 	Logger  *slog.Logger
 	Metrics *controller.Metrics // may be nil
@@ -44,6 +46,7 @@ type Recorder struct {
 	cfg RecorderConfig
 	// phase shifts the periodic work of this node against that of other nodes.
 	phase time.Duration
+	usage meter.Tally
 
 	mu         sync.Mutex
 	collectors map[*Collector]bool
@@ -70,7 +73,23 @@ func NewRecorder(cfg RecorderConfig) *Recorder {
 	return &Recorder{
 		cfg: cfg, phase: time.Duration(crc32.ChecksumIEEE([]byte(cfg.Node))) * time.Millisecond % day,
 		collectors: map[*Collector]bool{}, open: map[blockSlot]*blockBuilder{}, listings: map[hash]Listing{},
+		usage: meter.Tally{Store: cfg.Store},
 	}
+}
+
+// Usage returns the counts for the bill, which the Recorder delivers with its metrics. A nil *Recorder returns nil.
+func (r *Recorder) Usage() *meter.Tally {
+	if r == nil {
+		return nil
+	}
+	return &r.usage
+}
+
+// FlushUsage is like Flush for the counts of Usage.
+func (r *Recorder) FlushUsage(ctx context.Context) error {
+	return r.usage.Flush(ctx, func(ctx context.Context, records []meter.Record) error {
+		return r.cfg.Deliver(ctx, r.cfg.Node, &Report{Usage: records})
+	})
 }
 
 // Record notes values of a source for the minute that includes at, which must not be in the future. The namespace must
@@ -156,7 +175,7 @@ func (r *Recorder) Run(ctx context.Context) {
 func (r *Recorder) flushWithin(ctx context.Context, timeout time.Duration) {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := r.Flush(limited)
+	err := errors.Join(r.FlushUsage(limited), r.Flush(limited))
 	r.cfg.Metrics.NoteRound("metric-recorder", err)
 	if err != nil && ctx.Err() == nil {
 		r.cfg.Logger.Warn("metrics cannot be stored now", "err", err)

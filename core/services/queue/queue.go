@@ -46,13 +46,15 @@ var (
 		Quota:     quota.Define(quota.Spec{Name: "queues", Default: 1000, Reason: overLimit}),
 		Service:   "sqs",
 		Resources: func(q *Queue, found func(string, tags.Set)) { found(q.Name, tags.FromMap(q.Tags)) },
+		Usage:     table.OnlyCounts[Queue],
 	}
 	bytesQuota = quota.Define(quota.Spec{Name: "queue-bytes", Default: 10 << 30, Reason: overLimit})
 )
 
 // Declaration declares the rows of this package and of package spool.
 func Declaration() table.Declaration {
-	return table.Join(queues.Declaration(), moves.Declaration(), table.Quotas(bytesQuota), spool.Declaration())
+	return table.Join(billed(),
+		queues.Declaration(), moves.Declaration(), table.Quotas(bytesQuota), spool.Declaration())
 }
 
 // Reasons of errors, which are the names of the exceptions of SQS.

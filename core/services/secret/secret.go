@@ -49,6 +49,7 @@ var (
 		Quota:     quota.Define(quota.Spec{Name: "secrets", Default: 10_000, Reason: limitExceeded}),
 		Service:   "secretsmanager",
 		Resources: func(s *Secret, found func(string, tags.Set)) { found(s.resource(), tags.FromMap(s.Tags)) },
+		Usage:     (*Secret).usage,
 	}
 	values = table.Table[[]byte]{ // by Secret.valueName
 		Prefix:  "secret.v",
@@ -59,7 +60,8 @@ var (
 
 // Declaration declares the rows of this package.
 func Declaration() table.Declaration {
-	return table.Join(secrets.Declaration(), values.Declaration(), deletions.Declaration())
+	return table.Join(billed(),
+		secrets.Declaration(), values.Declaration(), deletions.Declaration())
 }
 
 // Secret is a secret without its values.

@@ -155,7 +155,7 @@ func (d *delivery) settle(ctx context.Context, m spool.Message) (wait time.Durat
 		return 0, true
 	}
 	if err = d.attempt(ctx, n); err == nil {
-		d.count(d.topic, "NumberOfNotificationsDelivered", 1)
+		d.countDelivery(d.topic, d.to)
 		return 0, true
 	}
 	if wait, again := d.policy.Retry.delay(int(m.Receives)); again && queue.IsTemporary(err) {

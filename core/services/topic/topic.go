@@ -52,13 +52,15 @@ var (
 		Quota:     quota.Define(quota.Spec{Name: "topics", Default: 1000, Reason: "TopicLimitExceeded"}),
 		Service:   "sns",
 		Resources: func(t *Topic, found func(string, tags.Set)) { found(t.Name, tags.FromMap(t.Tags)) },
+		Usage:     table.OnlyCounts[Topic],
 	}
 	bytesQuota = quota.Define(quota.Spec{Name: "topic-bytes", Default: 1 << 30, Reason: "Throttled"})
 )
 
 // Declaration declares the rows of this package.
 func Declaration() table.Declaration {
-	return table.Join(topics.Declaration(), subscriptions.Declaration(), listings.Declaration(), signers.Declaration(),
+	return table.Join(billed(),
+		topics.Declaration(), subscriptions.Declaration(), listings.Declaration(), signers.Declaration(),
 		table.Quotas(bytesQuota), table.Declaration{Families: controlstore.Unowned(signers.Prefix)})
 }
 

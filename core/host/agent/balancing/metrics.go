@@ -107,6 +107,7 @@ func (c *Controller) recordTraffic(ctx context.Context, s *served, now *state, a
 	b, total, record := now.Balancer, byGroup[""], c.cfg.Recorder.Record
 	count := func(name string, n int64) metric.Value { return metric.One(name, "Count", float64(n)) }
 	n, bytes := &total.Counts, float64(total.Counts[proxy.ClientBytes])+float64(kernel.Bytes)
+	b.CountBytes(c.cfg.Recorder.Usage(), int64(bytes))
 	if b.Type == balancer.Network {
 		record(source(b, ""), at, metric.One("ProcessedBytes", "Bytes", bytes),
 			count("ProcessedPackets", int64(kernel.Packets)),

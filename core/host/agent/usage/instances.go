@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/host/agent/internal/vm"
 	"github.com/aureole-cloud/aureole/core/host/agent/inventory"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling/membership"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 	"github.com/aureole-cloud/aureole/hypervisor"
@@ -30,6 +31,7 @@ type instanceState struct {
 	at      time.Time // of stats.CPUTime; zero if that was never read
 	stats   hypervisor.Stats
 	traffic map[string]netfw.Traffic // by interface
+	sent    map[string]uint64        // the bytes that the bill has, by interface
 	failing bool                     // the last status that was recorded
 }
 
@@ -95,6 +97,7 @@ func (r *round) collectInstances(ctx context.Context) {
 	r.read(ctx, readings)
 	for _, s := range r.instances {
 		r.recordStatus(s)
+		r.countTraffic(ctx, s)
 	}
 	for _, now := range readings {
 		switch s := now.state; {
@@ -214,6 +217,26 @@ func volumeValues(a, b hypervisor.DiskStats, elapsed time.Duration) []metric.Val
 		metric.One("VolumeTotalWriteTime", "Seconds", writing/float64(time.Second)),
 		metric.One("VolumeQueueLength", "Count", (reading+writing)/float64(elapsed)), // by Little's law
 	}
+}
+
+// countTraffic counts for the bill what an instance has sent since the last minute. An interface counts from its first
+// reading on, because an earlier process may have counted the bytes before.
+func (r *round) countTraffic(ctx context.Context, s *instanceState) {
+	if r.cfg.Counters == nil || r.cfg.Tally == nil {
+		return
+	}
+	sent := map[string]uint64{}
+	for _, e := range r.cfg.InterfacesOf(s.ID) {
+		before, known := s.sent[e.ID]
+		if now, ok := r.trafficOf(ctx, e.VPC, e.ID); ok {
+			if sent[e.ID] = now.BytesOut; known {
+				r.cfg.Tally.Add(meter.EC2(s.Account, s.ID), records.TrafficOut, int64(growth(before, now.BytesOut)))
+			}
+		} else if known {
+			sent[e.ID] = before
+		}
+	}
+	s.sent = sent
 }
 
 // appendTraffic adds the traffic of an instance since the readings in s, and replaces those.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/host/agent/inventory"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/netfw"
@@ -38,7 +39,8 @@ type Config struct {
 	Record       func(metric.Source, time.Time, ...metric.Value)
 	// Gateways returns NAT gateways, which include those of this host.
 	Gateways func() []*network.NATGateway
-	Counters Counters // nil if VMs have no network
+	Counters Counters     // nil if VMs have no network
+	Tally    *meter.Tally // may be nil
 	Logger   *slog.Logger
 }
 
@@ -111,6 +113,8 @@ func (r *round) collectGateways(ctx context.Context) {
 			if r.gateways[g.ID] = t; known || g.Created.After(r.started) {
 				r.cfg.Record(metric.SourceOf(g.Account, "AWS/NATGateway", "NatGatewayId", g.ID), r.minute,
 					gatewayValues(last, t)...)
+				r.cfg.Tally.Add(meter.EC2(g.Account, g.ID), network.NATTraffic,
+					int64(growth(last.NAT.Bytes, t.NAT.Bytes)+growth(last.NAT.ReplyBytes, t.NAT.ReplyBytes)))
 			}
 		} else if known {
 			r.gateways[g.ID] = last

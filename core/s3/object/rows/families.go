@@ -5,11 +5,10 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
-	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/share"
@@ -34,6 +33,7 @@ func Declaration() table.Declaration {
 	return table.Declaration{
 		Prefixes: []string{"s3."}, Families: families(), Hosts: share.Broadcast(CtlShards, CtlSpread),
 		Tagged: []table.Tagged{{Service: "s3", Each: eachBucket}},
+		Meters: []meter.Meter{{Prefix: CtlName, Read: meterBucket}}, Products: meter.Products{product()},
 	}
 }
 
@@ -47,7 +47,7 @@ func eachBucket(_ context.Context, v kv.View, account string, found func(string,
 		if value, err = v.Get(NameKey(name)); err == nil { // the row of the account does not follow changes
 			err = Decode(value.Data, &b)
 		}
-		found(name, opt.Map(tagging.FromPairs(b.Tags), func(t tagging.Tag) tags.Tag { return tags.Tag(t) }))
+		found(name, b.tagSet())
 	}
 	return errors.Join(err, it.Close())
 }

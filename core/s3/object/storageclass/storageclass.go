@@ -54,3 +54,19 @@ func Order(class uint8) int {
 func Archived(class uint8) bool {
 	return Order(class) >= 5 // GLACIER and DEEP_ARCHIVE
 }
+
+// Count is the number of storage classes.
+const Count = len(names)
+
+var usageTypes = [Count]string{
+	"TimedStorage-ByteHrs", "TimedStorage-RRS-ByteHrs", "TimedStorage-SIA-ByteHrs", "TimedStorage-ZIA-ByteHrs",
+	"TimedStorage-INT-FA-ByteHrs", "TimedStorage-GlacierByteHrs", "TimedStorage-GDA-ByteHrs", 8: "TimedStorage-GIR-ByteHrs",
+}
+
+// UsageType returns what AWS's bills call the bytes of a storage class.
+func UsageType(class uint8) string {
+	if int(class) < Count && usageTypes[class] != "" {
+		return usageTypes[class]
+	}
+	return usageTypes[0]
+}

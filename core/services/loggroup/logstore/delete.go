@@ -97,8 +97,16 @@ func (s *Store) DeleteGroup(ctx context.Context, g GroupID) (done bool, _ error)
 
 // DeleteAccount deletes all rows of an account.
 func (s *Store) DeleteAccount(ctx context.Context, account string) (done bool, err error) {
+	counter := accountKey(account)
+	plan := func(c *change, it kv.Iterator) error {
+		if used, err := kv.DecodeCounter(it.Value()); err == nil && bytes.Equal(it.Key(), counter) {
+			c.batch.IfRevision(counter, it.Revision())
+			s.meter(c, -used)
+		}
+		return planRow(c, it)
+	}
 	for !done && err == nil {
-		done, err = s.step(ctx, GroupID{Account: account}, below(accountKey(account)), planRow)
+		done, err = s.step(ctx, GroupID{Account: account}, below(counter), plan)
 	}
 	return done, err
 }

@@ -42,6 +42,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -140,6 +141,7 @@ func (s *Store) update(ctx context.Context, g GroupID, plan func(*change) error)
 
 func (s *Store) charge(c *change) error {
 	counter, limit := accountKey(c.Account), s.quotas.Limit(c.Account, Bytes)
+	s.meter(c, c.grown)
 	if c.batch.Add(counter, c.grown); c.grown < 0 {
 		return nil
 	}
@@ -149,6 +151,23 @@ func (s *Store) charge(c *change) error {
 	}
 	c.batch.IfCounterAtMost(counter, limit)
 	return err
+}
+
+// UsageType is what bills call the bytes that count for the quota. They belong to the account as a whole.
+const UsageType = "TimedStorage-ByteHrs"
+
+func (s *Store) meter(c *change, n int64) {
+	meter.AddDelta(&c.batch, kv.TimeOf(s.index), meter.Resource{Account: c.Account, Service: "logs"}, UsageType, n)
+}
+
+// Stock is the meter.Locate of logs.
+func (s *Store) Stock(_ context.Context, r meter.Resource) (*meter.Stock, error) {
+	if r.ID != "" {
+		return nil, nil
+	}
+	return &meter.Stock{Shard: s.shardOf(r.Account), Type: UsageType, Total: func(v kv.View) (int64, error) {
+		return controlstore.Counter(v, accountKey(r.Account))
+	}}, nil
 }
 
 func (s *Store) counter(ctx context.Context, account string, key []byte) (n int64, err error) {

@@ -1,0 +1,16 @@
+package queue
+
+import (
+	"github.com/aureole-cloud/aureole/core/resource/meter"
+	"github.com/aureole-cloud/aureole/core/resource/table"
+)
+
+const callUsage = "Requests-Tier1"
+
+func billed() table.Declaration {
+	return table.Billed(meter.Product{
+		Service: "sqs", Code: "AWSQueueService", Name: "Amazon Simple Queue Service",
+		Category: "Integration", Subcategory: "Messaging", Signing: "sqs", Calls: callUsage,
+		Types: map[string]meter.Unit{callUsage: meter.Requests},
+	})
+}

@@ -1,0 +1,34 @@
+package s3api
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/core/s3/object/rows"
+)
+
+// meter counts a request for the bill. Deletions are free, as at AWS, and so is whatever was refused: a stranger cannot
+// raise the bill of a private bucket.
+func (r *request) meter(e *awshttp.Event) {
+	served := e.Status < http.StatusMultipleChoices && e.Code == ""
+	answered := served || e.Status == http.StatusNotModified || e.Code == "NoSuchKey"
+	free := e.Method == http.MethodDelete || e.Method == http.MethodOptions || e.Operation == "DeleteObjects"
+	if r.srv.tally == nil || !answered || free || e.Cut {
+		return
+	}
+	payer := rows.Metered(e.Account, "")
+	if e.Bucket != "" {
+		payer = r.srv.objects.Configs.PayerOf(r.ctx, e.Bucket, e.Account)
+	}
+	if e.Method == http.MethodPut || e.Method == http.MethodPost && e.Operation != "SelectObjectContent" ||
+		strings.HasPrefix(e.Operation, "List") {
+		r.srv.tally.Add(payer, rows.WritesAndLists, 1)
+	} else {
+		r.srv.tally.Add(payer, rows.OtherRequests, 1)
+	}
+	if served {
+		r.srv.tally.Add(payer, rows.TrafficIn, e.BytesIn)
+		r.srv.tally.Add(payer, rows.TrafficOut, e.BytesOut)
+	}
+}
