@@ -1,0 +1,176 @@
+package ledger
+
+import (
+	"bytes"
+	"math"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/resource/meter"
+)
+
+// rememberedIDs is how many records of a sender are recognized when they come again. A sender repeats only its last
+// delivery.
+const rememberedIDs = 16 * meter.MaxDelivery
+
+// apply enters a record of the inbox.
+func (t *tx) apply(r *meter.Record) error {
+	for _, c := range r.Changes {
+		if err := t.applyChange(c, t.within(r.At)); err != nil {
+			return err
+		}
+	}
+	for _, a := range r.Deltas {
+		t.applyDelta(a)
+	}
+	if len(r.Counts) == 0 {
+		return nil
+	}
+	key := []byte(senderPrefix + r.Sender)
+	seen, _ := load[recordIDs](t, key)
+	if slices.Contains(*seen, r.ID) {
+		return nil
+	}
+	*seen = append((*seen)[max(len(*seen)-rememberedIDs, 0):], r.ID)
+	t.set(key, seen)
+	for _, a := range r.Counts {
+		t.applyCount(a)
+	}
+	return nil
+}
+
+// within returns the nearest time that is neither in a closed month nor in the future.
+func (t *tx) within(at int64) int64 { return max(min(at, t.now), t.head.Closed) }
+
+// settle writes the usage of a resource before a time to its sheets, and returns the state for changes.
+func (t *tx) settle(r meter.Resource, at int64) *state {
+	key := stateKey(r)
+	s, _ := load[state](t, key)
+	if at > s.Since {
+		s.accrue(max(s.Since, t.head.Closed), at, t.lost[s.Host], t.writer(r, s))
+		s.Since = at
+	}
+	t.set(key, s)
+	return s
+}
+
+func (s *state) addLevel(usageType string, n int64) {
+	if s.Levels == nil {
+		s.Levels = map[string]int64{}
+	}
+	if s.Levels[usageType] += n; s.Levels[usageType] == 0 {
+		delete(s.Levels, usageType)
+	}
+}
+
+// unused reports whether the resource is gone. Its state stays for some time, for the counts that are on their way.
+func (s *state) unused() bool { return s.Rows == 0 && len(s.Levels) == 0 }
+
+// applyChange replaces the reading of a row.
+func (t *tx) applyChange(c meter.Change, at int64) error {
+	key := append([]byte(readingPrefix), c.Row...)
+	old, existed := load[meter.Reading](t, key)
+	if bytes.Equal(old.Encode(), c.Reading) {
+		return nil
+	}
+	next := new(meter.Reading)
+	if len(c.Reading) == 0 {
+		t.set(key, nil)
+	} else if err := meter.Schema.Decode(c.Reading, next); err != nil {
+		return err
+	} else {
+		t.set(key, next)
+	}
+	if existed {
+		t.removeReading(old, at, old.Resource == next.Resource)
+	}
+	if len(c.Reading) > 0 {
+		t.addReading(next, at)
+	}
+	return nil
+}
+
+func (t *tx) removeReading(r *meter.Reading, at int64, replaced bool) {
+	if r.Resource.Account == "" { // the host is back
+		if times := t.lost[r.Host]; len(times) > 0 {
+			last := &times[len(times)-1]
+			last.To = max(at, last.From)
+			t.setOutages(r.Host, times)
+		}
+		return
+	}
+	s := t.settle(r.Resource, at)
+	s.Rows--
+	for _, l := range r.Levels {
+		s.addLevel(l.Type, -l.N)
+	}
+	switch size := rowOverhead + len(r.Resource.ID) + len(s.Tags) + len(s.FormerTags); {
+	case replaced:
+	case r.Tags != "" && s.Rows > 0:
+		t.setTags(r.Resource, s, "")
+	case s.unused() && !t.charge(r.Resource.Account, at, size):
+		t.set(stateKey(r.Resource), nil)
+	}
+}
+
+func (t *tx) addReading(r *meter.Reading, at int64) {
+	if r.Resource.Account == "" {
+		t.setOutages(r.Host, append(t.lost[r.Host], outage{at, math.MaxInt64}))
+		return
+	}
+	s := t.settle(r.Resource, at)
+	if r.Tags != "" || s.Rows == 0 {
+		t.setTags(r.Resource, s, r.Tags)
+	}
+	s.Rows++
+	for _, l := range r.Levels {
+		s.addLevel(l.Type, l.N)
+		s.Host = r.Host
+	}
+}
+
+func (t *tx) setOutages(host string, times outages) {
+	if t.lost[host] = times; len(times) == 0 {
+		t.set([]byte(outagePrefix+host), nil)
+	} else {
+		t.set([]byte(outagePrefix+host), &times)
+	}
+}
+
+// setTags changes the tags of a resource that has just been settled, for that whole day.
+func (t *tx) setTags(r meter.Resource, s *state, tags string) {
+	if tags == "{}" {
+		tags = ""
+	}
+	if tags == s.Tags {
+		return
+	}
+	day := DayOf(s.Since)
+	if s.Tagged != day {
+		s.Tagged, s.FormerTags = day, s.Tags
+	}
+	s.Tags = tags
+	t.bytes += 2 * len(tags)
+	key := sheetKey(r, day)
+	if today, exists := load[sheet](t, key); exists && t.charge(r.Account, day, len(tags)-len(today.Tags)) {
+		today.Tags = tags
+		t.set(key, today)
+	}
+}
+
+// applyDelta changes a level from a time on. Deltas may come in any order.
+func (t *tx) applyDelta(a meter.Amount) {
+	at := t.within(a.At)
+	s := t.settle(a.Resource, at)
+	s.spread(a.Type, a.N, at, s.Since, t.writer(a.Resource, s))
+	s.addLevel(a.Type, a.N)
+}
+
+// applyCount gives a count to the account as a whole unless the account has the resource.
+func (t *tx) applyCount(a meter.Amount) {
+	s, exists := load[state](t, stateKey(a.Resource))
+	if !exists {
+		a.Resource.ID = ""
+	}
+	at := t.within(a.At)
+	t.writer(a.Resource, s)(DayOf(at), a.Type, line{at % Day / Hour, 1, a.N})
+}

@@ -1,0 +1,35 @@
+// Package ledger turns the inbox of package meter into the usage of each resource and hour, and keeps that.
+//
+// # An example
+//
+// An instance starts at 10:20. The ledger notes its level and the time in the instance's state, and writes nothing more
+// while the instance runs: a reader adds the time since then. The instance stops two days later. The ledger now writes
+// that time to sheets, as five lines: the rest of the first hour, the rest of the first day, the whole day, the hours
+// of the last day, and the last minutes. So the work and the space follow the changes, and not the number of resources.
+//
+// # Guarantees
+//
+//   - Each record of the inbox counts exactly once. A commit names the records that it has taken in the head, and the
+//     next step deletes them before it reads further ones. Every commit depends on the head, so of two coordinators
+//     only one succeeds.
+//   - The changes of the control shard apply in the order of their commits, whatever the clocks of the nodes say.
+//   - No amount before [Head.Closed] changes. What arrives later counts from that time on.
+//   - Once a day, the states are compared with the rows that they follow. That adds the resources which are older than
+//     the ledger, and corrects what a restore or a repair has changed.
+//
+// # Rows
+//
+// All rows are in one index shard. Times are seconds since 1970, and days and months are those of UTC.
+//
+//	uh                                 the Head
+//	ur <key>                           the last reading of a row of the control shard
+//	us <resource>                      a state
+//	ud <month> <resource> <day>        a sheet
+//	ub <month> <account>               the bytes that count for Quota
+//	uo <host>                          the times in which a host was lost
+//	ui <node>                          the ids of a node's last records with counts
+//
+// # What it may not know
+//
+// What a usage type means, any price, and who may see what.
+package ledger

@@ -1,0 +1,221 @@
+package ledger
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/resource/meter"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// survey makes the states agree with the rows that they follow.
+func (p *pass) survey(ctx context.Context) (err error) {
+	for _, m := range p.Meters {
+		for from := []byte(m.Prefix); from != nil; {
+			if from, err = p.surveyRows(ctx, m, from); err != nil {
+				return err
+			}
+		}
+	}
+	if err := p.collect(ctx); err != nil {
+		return err
+	}
+	stocked := map[meter.Resource]bool{}
+	err = p.rewrite(ctx, below(statePrefix), func(_ *tx, it kv.Iterator) error {
+		r, err := decodeResource(it.Key()[len(statePrefix):])
+		if p.Stocks[r.Service] != nil {
+			stocked[r], stocked[meter.Resource{Account: r.Account, Service: r.Service}] = true, true
+		}
+		return err
+	})
+	for r := range stocked {
+		if err == nil && p.now() > p.head.Through+60 {
+			err = p.collect(ctx)
+		}
+		if err == nil {
+			err = p.surveyStock(ctx, r)
+		}
+	}
+	return err
+}
+
+// surveyRows journals those rows of a page whose readings differ from the ledger's, and returns the next page. A
+// reading that is already on its way does no harm by coming twice.
+func (p *pass) surveyRows(ctx context.Context, m meter.Meter, from []byte) (next []byte, err error) {
+	const page = pageRows / 4
+	bounds := kv.ScanOptions{Lower: from, Upper: below(m.Prefix).Upper}
+	rows := map[string]kv.Value{} // their readings and revisions
+	err = kv.Read(ctx, p.Store, kv.Control, func(v kv.View) error {
+		next, err = scan(v, bounds, func(it kv.Iterator) (bool, error) {
+			reading, err := m.Read(string(it.Key()[len(m.Prefix):]), it.Value())
+			if err != nil {
+				return false, fmt.Errorf("ledger: row %q: %w", it.Key(), err)
+			}
+			rows[string(it.Key())] = kv.Value{Data: reading.Encode(), Revision: it.Revision()}
+			return len(rows) < page, nil
+		})
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if next != nil {
+		bounds.Upper = next
+	}
+	known := map[string][]byte{}
+	bounds.Lower, bounds.Upper = append([]byte(readingPrefix), from...), append([]byte(readingPrefix), bounds.Upper...)
+	err = p.rewrite(ctx, bounds, func(_ *tx, it kv.Iterator) error {
+		key := string(it.Key()[len(readingPrefix):])
+		if known[key] = bytes.Clone(it.Value()); rows[key].Revision == 0 {
+			rows[key] = kv.Value{}
+		}
+		return nil
+	})
+	maps.DeleteFunc(rows, func(key string, v kv.Value) bool { return bytes.Equal(v.Data, known[key]) })
+	for part := range slices.Chunk(slices.Sorted(maps.Keys(rows)), page) {
+		if err == nil {
+			err = p.journal(ctx, part, rows)
+		}
+	}
+	return next, err
+}
+
+// journal puts the readings of some rows into the inbox, but for the rows that have changed, and so are there anyway.
+func (p *pass) journal(ctx context.Context, names []string, rows map[string]kv.Value) error {
+	for len(names) > 0 {
+		var b kv.Batch
+		var changes []meter.Change
+		for _, key := range names {
+			b.IfRevision([]byte(key), rows[key].Revision)
+			changes = append(changes, meter.Change{Row: []byte(key), Reading: rows[key].Data})
+		}
+		meter.PutChanges(&b, p.now(), changes)
+		_, err := p.Store.Commit(ctx, kv.Control, &b)
+		failed, ok := errors.AsType[*kv.ConditionError](err)
+		if !ok {
+			return err
+		}
+		names = slices.Delete(names, failed.Cond, failed.Cond+1)
+	}
+	return nil
+}
+
+// surveyStock corrects the levels that deltas change, unless they agree with what the resource holds.
+func (p *pass) surveyStock(ctx context.Context, r meter.Resource) error {
+	stock, err := p.Stocks[r.Service](ctx, r)
+	if err != nil {
+		return err
+	}
+	var s state
+	err = kv.Read(ctx, p.Store, Shard, func(v kv.View) error { _, err := get(v, stateKey(r), &s); return err })
+	if err == nil && stock != nil {
+		err = p.subtractStock(ctx, r, stock, &s)
+	}
+	if errors.Is(err, kv.ErrNotFound) {
+		return nil
+	} else if err != nil || len(s.Levels) == 0 {
+		return err
+	}
+	for _, shard := range kv.IndexShards(p.Store) { // a deleted resource of that name may have left deltas anywhere
+		if stock != nil && shard == stock.Shard {
+			continue
+		}
+		var others state
+		err := kv.Read(ctx, p.Store, shard, func(v kv.View) error { return addWaiting(v, r, &others) })
+		if err != nil || others.Levels != nil {
+			return err
+		}
+	}
+	at := p.now()
+	if p.head.Surveyed == 0 {
+		at = p.head.Began
+	}
+	err = p.commit(ctx, func(t *tx) error {
+		for usageType, excess := range s.Levels {
+			t.applyDelta(meter.Amount{Resource: r, Type: usageType, N: -excess, At: at})
+		}
+		return nil
+	})
+	if err == nil && p.head.Surveyed != 0 {
+		p.Logger.Warn("the metered bytes differed from the stored ones, as after a restore, and are corrected",
+			"account", r.Account, "service", r.Service, "resource", r.ID, "excess", s.Levels)
+	}
+	return err
+}
+
+// subtractStock leaves in s what the ledger has too much. It counts the stock's rows only if the totals differ.
+func (p *pass) subtractStock(ctx context.Context, r meter.Resource, stock *meter.Stock, s *state) (err error) {
+	var next []byte
+	found := map[string]int64{}
+	count := func(v kv.View) (err error) {
+		deadline := time.Now().AddDate(1, 0, 0)
+		if kv.DatabaseOf(p.Store) != nil { // what changes between its views may end up in the wrong type
+			deadline = time.Now().Add(kv.ReadBudget)
+		}
+		next, err = stock.Count(ctx, v, next, deadline, found)
+		return err
+	}
+	err = kv.Read(ctx, p.Store, stock.Shard, func(v kv.View) error {
+		total, err := stock.Total(v)
+		if err == nil && !s.addsUpTo(total) {
+			err = addWaiting(v, r, s)
+		}
+		if err != nil || s.addsUpTo(total) {
+			clear(s.Levels)
+			return err
+		}
+		if s.addLevel(stock.Type, -total); stock.Count == nil {
+			return nil
+		}
+		return count(v)
+	})
+	for next != nil && err == nil {
+		err = kv.Read(ctx, p.Store, stock.Shard, count)
+	}
+	for usageType, n := range found {
+		s.addLevel(usageType, -n)
+		s.addLevel(stock.Type, n)
+	}
+	return err
+}
+
+// addsUpTo reports whether the levels are a possible division of a total.
+func (s *state) addsUpTo(total int64) bool {
+	for _, n := range s.Levels {
+		if total -= n; n < 0 {
+			return false
+		}
+	}
+	return total == 0
+}
+
+// addWaiting adds the deltas of a resource that wait in a shard to a state.
+func addWaiting(v kv.View, r meter.Resource, to *state) error {
+	add := func(deltas ...meter.Amount) {
+		for _, a := range deltas {
+			if a.Resource == r {
+				to.addLevel(a.Type, a.N)
+			}
+		}
+	}
+	_, err := scan(v, below(meter.DeltaPrefix), func(it kv.Iterator) (bool, error) {
+		a, err := meter.DecodeDelta(it.Key(), it.Value())
+		add(a)
+		return true, err
+	})
+	if err != nil {
+		return err
+	}
+	_, err = scan(v, below(meter.InboxPrefix), func(it kv.Iterator) (bool, error) {
+		var record meter.Record
+		err := meter.Schema.Decode(it.Value(), &record)
+		add(record.Deltas...)
+		return true, err
+	})
+	return err
+}

@@ -1,0 +1,243 @@
+// Package usage says who has used what, and what that costs. It joins the ledger with the operator's price lists, and
+// runs the work that follows: the ledger's own, the metric EstimatedCharges, and the export.
+//
+// # Guarantees
+//
+//   - A quantity has ten decimal places, and a cost is exactly the quantity times the price. However usage is divided
+//     into periods and groups, the parts add up to the same total.
+//   - Neither the quantities nor the prices of a closed month change, and they outlast their account.
+//
+// # Rows
+//
+// They are beside those of the ledger, so that a commit can depend on which months are closed.
+//
+//	up <date>      a price.List
+//	uc             the Settings
+//	ux             how far the export has come
+//	un <account>   what is kept about a deleted account
+//
+// # What it may not know
+//
+// Any protocol, and who may see what.
+package usage
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/closure"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
+	"github.com/aureole-cloud/aureole/core/resource/table"
+	"github.com/aureole-cloud/aureole/core/s3/object"
+	"github.com/aureole-cloud/aureole/core/services/metric"
+	"github.com/aureole-cloud/aureole/core/services/usage/ledger"
+	"github.com/aureole-cloud/aureole/core/services/usage/price"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+const pricesPrefix, settingsRow, exportedRow, deletedPrefix = "up", "uc", "ux", "un"
+
+// Declaration declares the inbox in the control shard, and the quota of the ledger.
+func Declaration() table.Declaration {
+	return table.Join(table.Quotas(ledger.Quota), table.Declaration{
+		Prefixes: []string{meter.InboxPrefix}, Families: controlstore.Unowned(meter.InboxPrefix),
+	})
+}
+
+// Config holds what a Service needs.
+type Config struct {
+	Ledger   *ledger.Ledger
+	Catalog  price.Catalog
+	Region   string
+	IAM      *iam.Service
+	Objects  *object.Service
+	Recorder *metric.Recorder
+	Metrics  *controller.Metrics // may be nil
+}
+
+// Service is safe for concurrent use. Its errors have a kind of package errs.
+type Service struct {
+	Config
+	readers *controller.Turns
+
+	writing    sync.Mutex // of the ledger by this process
+	exporting  sync.Mutex
+	refreshing sync.Mutex // guards the next field
+	refreshAt  time.Time
+}
+
+// NewService returns a Service, whose ledger stands still unless some node calls Run.
+func NewService(c Config) *Service {
+	return &Service{Config: c, readers: controller.NewTurns(1, 2)}
+}
+
+// Now returns the time by which usage is recorded.
+func (s *Service) Now() time.Time { return kv.TimeOf(s.Ledger.Store).Steady.UTC() }
+
+// Run does the background work while this process is the coordinator, until ctx is done.
+func (s *Service) Run(ctx context.Context) {
+	// A job comes again after a minute, or after a multiple of what it has taken, which bounds its share of a core.
+	job := func(
+		name string, multiple, longest time.Duration, run func(context.Context, time.Time) error,
+	) func(context.Context) {
+		timed := controller.TimedJob(s.Ledger.Store, run)
+		return controller.New(controller.Config[controller.Singleton]{
+			Name: name, Logger: s.Ledger.Logger, Metrics: s.Metrics,
+			Sources: []controller.Source[controller.Singleton]{controller.Every(24 * time.Hour)},
+			Reconcile: func(ctx context.Context, key controller.Singleton) (controller.Result, error) {
+				began := time.Now()
+				result, err := timed(ctx, key)
+				if errors.Is(err, kv.ErrConditionFailed) { // another node has written the head
+					return controller.Result{AgainAfter: time.Second}, nil
+				} else if result.AgainAfter == 0 {
+					result.AgainAfter = max(time.Minute, min(multiple*time.Since(began), longest))
+				}
+				return result, err
+			},
+		}).Run
+	}
+	jobs := []func(context.Context){
+		job("usage", 50, 10*time.Minute, s.Maintain),
+		job("estimated-charges", 2000, 4*time.Hour, s.Estimate),
+		job("usage-export", 0, 0, s.exportIfDue),
+	}
+	kv.Coordinate(ctx, s.Ledger.Store, func(ctx context.Context) { controller.RunAll(ctx, jobs...) })
+}
+
+// Maintain brings the ledger up to date, and does its daily work if that is due. now must be trusted.
+func (s *Service) Maintain(ctx context.Context, now time.Time) error {
+	settings, err := s.Settings(ctx)
+	if err != nil {
+		return err
+	}
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	return s.Ledger.Maintain(ctx, now.Unix(), settings.Months)
+}
+
+// Update lets the next reading include the last seconds: it stores the counts of this node, and on an idle coordinator
+// it brings the ledger up to date. Errors are left to the background work, which meets them too.
+func (s *Service) Update(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
+	defer cancel()
+	store := s.Ledger.Store
+	if s.Recorder.FlushUsage(ctx) == nil && kv.TimeOf(store).Doubt == nil && kv.Coordinates(ctx, store) &&
+		s.writing.TryLock() {
+		defer s.writing.Unlock()
+		_ = s.Ledger.Collect(ctx)
+	}
+}
+
+// Refresh is like Update for the calls of tenants, who together get a twentieth of the time for that.
+func (s *Service) Refresh(ctx context.Context) {
+	if !s.refreshing.TryLock() {
+		return
+	}
+	defer s.refreshing.Unlock()
+	if began := time.Now(); began.After(s.refreshAt) {
+		s.Update(ctx)
+		s.refreshAt = time.Now().Add(max(time.Second, 20*time.Since(began)))
+	}
+}
+
+// Rewind calls [ledger.Ledger.Rewind], if the clock is trusted.
+func (s *Service) Rewind(ctx context.Context) error {
+	if doubt := kv.TimeOf(s.Ledger.Store).Doubt; doubt != nil {
+		return errs.New(errs.Conflict, "", "the clock %v", doubt)
+	}
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	wasAhead, err := s.Ledger.Rewind(ctx)
+	if err == nil && !wasAhead {
+		return errs.New(errs.Conflict, "", "no usage is dated in the future, so there is nothing to rewind")
+	}
+	return controlstore.Failed("usage.Rewind", err)
+}
+
+// maxCount is more than a node can count for a resource between two deliveries.
+const maxCount = 1 << 53
+
+// Accept returns a metric.Deliver that takes the counts of a report, and passes the rest to next. It drops counts that
+// no honest node sends.
+func Accept(l *ledger.Ledger, products meter.Products, next metric.Deliver) metric.Deliver {
+	impossible := func(a meter.Amount) bool {
+		p, unit := products.Find(a.Resource.Service, a.Type)
+		return p == nil || unit.Monthly || unit == meter.Hours || a.N <= 0 || a.N > maxCount ||
+			len(a.Resource.ID) > meter.MaxID || iam.CheckAccountID(a.Resource.Account) != nil
+	}
+	return func(ctx context.Context, node string, r *metric.Report) error {
+		if len(r.Usage) == 0 {
+			return next(ctx, node, r)
+		}
+		records := slices.Clone(r.Usage[:min(len(r.Usage), meter.MaxDelivery)])
+		for i, record := range records {
+			counts := slices.Clone(record.Counts[:min(len(record.Counts), meter.MaxEntries)])
+			records[i].Counts = slices.DeleteFunc(counts, impossible)
+		}
+		return l.Accept(ctx, node, records)
+	}
+}
+
+// deletedAccount is what the bills of a deleted account need.
+type deletedAccount struct {
+	Name string
+	At   int64
+}
+
+// AccountHooks returns what keeps the name of an account that is deleted. The usage stays.
+func (s *Service) AccountHooks() closure.Hooks {
+	return closure.Hooks{Name: "usage", Remove: func(ctx context.Context, account string) (bool, error) {
+		a, err := s.IAM.Account(ctx, account)
+		if errs.KindOf(err) == errs.NotFound {
+			return true, nil
+		} else if err == nil {
+			err = s.put(ctx, deletedPrefix+account, deletedAccount{a.DisplayName, s.Now().Unix()})
+		}
+		return err == nil, err
+	}}
+}
+
+// nameOf returns the name that an account had in a month.
+func (s *Service) nameOf(ctx context.Context, account string, month int64) (string, error) {
+	var deleted deletedAccount
+	if err := s.get(ctx, deletedPrefix+account, &deleted); err != nil || deleted.At >= month {
+		return deleted.Name, err
+	}
+	a, err := s.IAM.Account(ctx, account)
+	if errs.KindOf(err) == errs.NotFound {
+		return deleted.Name, nil
+	}
+	return a.DisplayName, err
+}
+
+// get leaves record alone if the row does not exist.
+func (s *Service) get(ctx context.Context, key string, record any) error {
+	value, err := s.Ledger.Store.Get(ctx, ledger.Shard, []byte(key))
+	if err == nil {
+		err = json.Unmarshal(value.Data, record)
+	}
+	if err == nil || errors.Is(err, kv.ErrNotFound) {
+		return nil
+	}
+	return controlstore.Failed("usage.Read", fmt.Errorf("row %q: %w", key, err))
+}
+
+func (s *Service) put(ctx context.Context, key string, record any) error {
+	value, err := json.Marshal(record)
+	if err == nil {
+		var b kv.Batch
+		b.Put([]byte(key), value)
+		b.Delete([]byte(deletedPrefix)) // no such row exists, but a full store takes small batches that delete
+		_, err = s.Ledger.Store.Commit(ctx, ledger.Shard, &b)
+	}
+	return controlstore.Failed("usage.Write", err)
+}
