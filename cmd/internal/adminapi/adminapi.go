@@ -42,6 +42,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/migration"
 	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/core/services/hostedzone"
+	"github.com/aureole-cloud/aureole/core/services/usage"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 	"github.com/aureole-cloud/aureole/storage/index"
@@ -67,6 +68,7 @@ type Services struct {
 	Images  *image.Service
 	Quotas  *quota.Service
 	Zones   *hostedzone.Service
+	Usage   *usage.Service
 
 	Closures   *closure.Service
 	MasterKey  *masterkey.Rotator

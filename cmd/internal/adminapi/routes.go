@@ -48,6 +48,7 @@ func Routes() []Route {
 	return []Route{
 		route("GetAccountUsage", "GET usage", AnyAccount, h.usage),
 		route("GetDenial", "GET denials/{id}", AnyAccount, h.why),
+		route("GetPrices", "GET prices", AnyAccount, h.prices),
 		route("GetOwnZoneStatus", "GET domains/own/zones/{id}", AnyAccount, h.zoneStatus),
 		route("GetOwnReplicationBacklogs", "GET replication/own/backlogs?bucket", AnyAccount, h.backlogs),
 		route("SyncOwnReplicas", "POST replication/own/sync", AnyAccount, h.syncReplicas),
@@ -80,6 +81,12 @@ func Routes() []Route {
 		route("SetAccountMirror", "PUT accounts/{id}/mirror", Operator, h.setAccountMirror),
 		route("GetQuotas", "GET quotas?account&bucket&all", Operator, h.quota),
 		route("SetQuota", "PUT quotas", Operator, h.setQuota),
+		route("PutPrices", "PUT prices", Operator, h.putPrices),
+		route("DeletePrices", "DELETE prices/{from}", Operator, h.deletePrices),
+		route("GetMonthlyUsage", "GET usage/{month}", Operator, h.monthlyUsage),
+		route("GetUsageSettings", "GET metering/settings", Operator, h.usageSettings),
+		route("PutUsageSettings", "PUT metering/settings", Operator, h.putUsageSettings),
+		route("ExportUsage", "POST metering/export", Operator, h.exportUsage),
 		route("ListKeys", "GET keys?account", Operator, h.listKeys),
 		route("CreateKey", "POST keys", Operator, h.createKey),
 		route("ChangeKey", "POST keys/{verb}", Operator, h.changeKey),
@@ -110,6 +117,7 @@ func Routes() []Route {
 		route("RecoverAccount", "POST region/recoveries/{id}", SocketOnly, h.recoverAccount),
 		route("ResetMFA", "POST mfa/reset", SocketOnly, h.resetMFA),
 		route("ConfirmClock", "POST clock/confirm", SocketOnly, h.confirmClock),
+		route("RewindUsage", "POST metering/rewind", SocketOnly, h.rewindUsage),
 		route("ReleaseOrphans", "POST orphans/release", SocketOnly, h.releaseOrphans),
 		route("AcceptIndexLoss", "POST index/accept-loss", SocketOnly, h.acceptIndexLoss),
 		route("ReplaceDevice", "POST ring/replace", SocketOnly, h.replaceDevice),
@@ -146,7 +154,7 @@ func (rt *Route) needsAllRecords() bool {
 	first, _, _ := strings.Cut(rt.Path, "/")
 	return slices.Contains([]string{
 		"accounts", "compute", "iam", "images", "import", "keys", "mfa", "migrations", "policies", "quotas",
-		"region", "replication", "targets", "usage", "backups", "cold", "domains",
+		"region", "replication", "targets", "usage", "backups", "cold", "domains", "prices", "metering",
 	}, first)
 }
 

@@ -37,7 +37,7 @@ func writeProvider(w io.Writer, keys credentials, s datadir.Server) error {
 		}
 	}
 	b.WriteString("\n  endpoints {\n")
-	for _, service := range strings.Fields(`acm autoscaling cloudformation cloudtrail cloudwatch dlm ec2 elb elbv2
+	for _, service := range strings.Fields(`acm autoscaling ce cloudformation cloudtrail cloudwatch dlm ec2 elb elbv2
 		iam kms logs organizations rbin resourcegroupstaggingapi route53 s3 s3control secretsmanager sns sqs ssm sts`) {
 		set(fmt.Sprintf("  %-14s", service), s.Endpoint)
 	}

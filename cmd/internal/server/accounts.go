@@ -86,7 +86,8 @@ func (s *Server) openClosures(env awsapi.Environment) {
 	hooks = append(hooks, s.compute.AccountHooks()...)
 	s.closures = &closure.Service{
 		Store: s.store, Closed: s.closed, Declared: s.declared, Quotas: s.quotas, Logger: s.log.With("part", "closure"),
-		Hooks: append(hooks, s.networks.AccountHooks(), s.series.AccountHooks(), s.iam.AccountHooks()),
+		Hooks: append(hooks, s.networks.AccountHooks(), s.series.AccountHooks(), s.usage.AccountHooks(),
+			s.iam.AccountHooks()),
 	}
 	if !s.node.ComputeOnly() {
 		s.background("closing of accounts", func(ctx context.Context) { s.closures.Run(ctx, &s.controllers) })

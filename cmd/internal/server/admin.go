@@ -69,7 +69,7 @@ func (s *Server) adminServices() adminapi.Services {
 		CatchUp: s.store.CatchUp, PerformIAM: s.identity.InvokeForm, Why: s.denials.Why, Audit: s.recorder(),
 		Records: s.compute.Records, Hosting: s.compute.Hosting, Hypervisor: s.cfg.Hypervisor, Index: s.index,
 		Migrations:   migration.NewStore(s.store, s.objects.Imports),
-		TakeSnapshot: s.takeSnapshot, Backups: s.backups, ColdBuckets: s.coldBuckets, Zones: s.zones,
+		TakeSnapshot: s.takeSnapshot, Backups: s.backups, ColdBuckets: s.coldBuckets, Zones: s.zones, Usage: s.usage,
 	}
 }
 

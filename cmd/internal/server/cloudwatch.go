@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/loggroup"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 	"github.com/aureole-cloud/aureole/core/services/metric/survey"
+	"github.com/aureole-cloud/aureole/core/services/usage"
 )
 
 // openSeries opens the store of CloudWatch's metrics, and the recorder of this node.
@@ -31,8 +32,9 @@ func (s *Server) openLogGroups(context.Context) error {
 }
 
 func (s *Server) openRecorder() {
+	accept := usage.Accept(s.ledger, s.declared.Products, s.series.Accept)
 	s.metricRecorder = metric.NewRecorder(metric.RecorderConfig{
-		Node: s.dir.ID(), Store: s.store, Deliver: s.node.ForwardMetrics(s.series.Accept, s.hostServes),
+		Node: s.dir.ID(), Store: s.store, Deliver: s.node.ForwardMetrics(accept, s.hostServes),
 		Logger: s.log.With("part", "metric"), Metrics: &s.controllers,
 	})
 }

@@ -66,6 +66,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/metric"
 	"github.com/aureole-cloud/aureole/core/services/queue"
 	"github.com/aureole-cloud/aureole/core/services/topic"
+	"github.com/aureole-cloud/aureole/core/services/usage"
+	"github.com/aureole-cloud/aureole/core/services/usage/ledger"
 	"github.com/aureole-cloud/aureole/hypervisor/cgroup"
 	"github.com/aureole-cloud/aureole/s3api"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
@@ -115,6 +117,8 @@ type Server struct {
 	backups        *backups.Service
 	series         *metric.Store
 	metricRecorder *metric.Recorder
+	ledger         *ledger.Ledger
+	usage          *usage.Service
 	alarms         *alarm.Service
 	queues         *queue.Service
 	topics         *topic.Service
@@ -226,11 +230,11 @@ func (s *Server) open(ctx context.Context) error {
 	defer s.refuseClients(ctx)() // not earlier: a new node gets its certificate authority from the cluster
 	if err := runSteps(ctx,
 		s.openStore, s.resumeNode, s.certifyHost, s.openGuestEndpoint, s.guardClock, s.openIndex,
-		s.openQuotas, s.followClosures, s.followPair, s.openIAM, s.openRegions,
+		s.openQuotas, s.openMeters, s.followClosures, s.followPair, s.openIAM, s.openRegions,
 		s.openKeys, s.openTargets, s.openSeries, s.openMessages, s.openDevices, s.openObjects, s.openRepair,
 		s.openLogGroups, s.openNetwork, s.openZones, s.startSecretSweeper,
 		s.openCompute, s.openCluster, s.followNodes, s.startHost, s.openAudit, s.limitAccounts,
-		s.openBackups, s.openFront, s.serveRegions,
+		s.openBackups, s.openUsage, s.openFront, s.serveRegions,
 		s.openDNS, s.followMachines, s.activateNode, s.addSimulatedImage,
 	); err != nil {
 		return err

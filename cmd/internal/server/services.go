@@ -12,6 +12,7 @@ import (
 	scalingapi "github.com/aureole-cloud/aureole/awsapi/autoscaling"
 	"github.com/aureole-cloud/aureole/awsapi/cloudtrail"
 	"github.com/aureole-cloud/aureole/awsapi/cloudwatch"
+	"github.com/aureole-cloud/aureole/awsapi/costexplorer"
 	"github.com/aureole-cloud/aureole/awsapi/ebs"
 	"github.com/aureole-cloud/aureole/awsapi/elb"
 	"github.com/aureole-cloud/aureole/awsapi/elbv2"
@@ -50,9 +51,10 @@ import (
 // openServices returns the router with the front ends of all AWS services.
 func (s *Server) openServices() (*awshttp.Router, error) {
 	requests, log := new(observe.Services), s.log.With("part", "api")
+	billed := observe.BilledCalls{Products: s.declared.Products, Tally: s.metricRecorder.Usage()}
 	c := awshttp.Config{
 		IAM: s.iam, Region: s.cfg.Region, StrictRegion: s.cfg.StrictRegion, DisableV2: s.cfg.SigV4Only,
-		Observer: s.observers(requests, log), Logger: log, RemoteAdmin: s.cfg.RemoteAdmin,
+		Observer: append(s.observers(requests, log), billed), Logger: log, RemoteAdmin: s.cfg.RemoteAdmin,
 		Delegation: s.cfg.DelegateAccounts,
 	}
 	r, err := awshttp.NewRouter(c, s.s3, s.store.CatchUp)
@@ -76,6 +78,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		})),
 		r.Add(cloudtrail.New(c, audit.NewSearch(s.audit, s.node))),
 		r.Add(cloudwatch.New(c, s.series, s.alarms)),
+		r.Add(costexplorer.New(c, s.usage)),
 		r.Add(ebs.New(c, s.compute.Snapshots, s.compute.Instances)),
 		r.Add(elbv2.New(c, s.balancers)),
 		r.Add(elb.New(c, s.balancers)),

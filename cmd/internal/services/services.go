@@ -40,6 +40,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/loggroup"
 	"github.com/aureole-cloud/aureole/core/services/queue"
 	"github.com/aureole-cloud/aureole/core/services/topic"
+	"github.com/aureole-cloud/aureole/core/services/usage"
 )
 
 // All returns the services. pool holds the addresses that the network hands out.
@@ -73,6 +74,7 @@ func All(pool network.Pool) []awsapi.Service {
 		{Declaration: dashboard.Declaration()},
 		{Declaration: loggroup.Declaration()},
 		{Declaration: autoscaling.Declaration()},
+		{Declaration: usage.Declaration()},
 	}
 }
 
