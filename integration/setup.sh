@@ -25,6 +25,9 @@ etcd_package=etcd=3.4.16
 vault_package=vault=2.0.1
 awscli_package=awscli=2.36.47
 cosign_package=cosign=3.0.4
+duckdb_packages="duckdb-cli=1.5.1 duckdb-extension-httpfs=1.5.1"
+# Later versions of pyarrow do not fit the validator's NumPy.
+focus_packages="focus-validator==2.2.1 pyarrow==21.0.0"
 ansible_version=12.3.0
 custodian_version=0.9.53
 salt_version=3007.16
@@ -110,6 +113,26 @@ cosign_program() {
 	retry micromamba create --quiet --yes --root-prefix "$cache/mamba" --prefix "$cache/cosign" \
 		--override-channels --channel conda-forge $cosign_package >/dev/null
 	ln -sf ../cosign/bin/cosign "$cache/bin/cosign"
+}
+
+duckdb_program() {
+	rm -rf "$cache/duckdb"
+	# shellcheck disable=SC2086 # the list is meant to be split
+	retry micromamba create --quiet --yes --root-prefix "$cache/mamba" --prefix "$cache/duckdb" \
+		--override-channels --channel conda-forge $duckdb_packages >/dev/null
+	ln -sf ../duckdb/bin/duckdb "$cache/bin/duckdb"
+}
+
+# focus-validator needs Python 3.12, and finds its list of currencies only from the directory that has its package.
+focus_validator() {
+	rm -rf "$cache/focus"
+	retry micromamba create --quiet --yes --root-prefix "$cache/mamba" --prefix "$cache/focus" \
+		--override-channels --channel conda-forge python=3.12 pip >/dev/null
+	# shellcheck disable=SC2086 # the list is meant to be split
+	retry "$cache/focus/bin/pip" install --quiet --no-compile --root-user-action ignore $focus_packages
+	printf '#!/bin/sh\ncd "%s" && exec ../../../bin/focus-validator --block-download "$@"\n' \
+		"$cache/focus/lib/python3.12/site-packages" >"$cache/bin/focus-validator"
+	chmod +x "$cache/bin/focus-validator"
 }
 
 javascript_sdk() {
@@ -243,6 +266,8 @@ long_tier() {
 	once bin/aws-current $awscli_package awscli_program
 	once bin/vault $vault_package vault_program
 	once bin/cosign $cosign_package cosign_program
+	once bin/duckdb "$duckdb_packages" duckdb_program
+	once bin/focus-validator "$focus_packages" focus_validator
 	once qemu-guest-agent/usr/sbin/qemu-ga 1 unpack qemu-guest-agent
 	once octodns/bin/octodns-sync 1.3.1 venv octodns octodns-route53==1.3.1
 	ln -sf ../octodns/bin/octodns-sync "$cache/bin/octodns-sync"
