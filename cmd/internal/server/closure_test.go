@@ -115,6 +115,9 @@ func (s *cloud) servedBalancers() (n int) {
 	return n
 }
 
+// inTransit matches the rows of metering that follow other rows with a delay.
+var inTransit = regexp.MustCompile(`^(meter\.|ur)`)
+
 // rowsOfAllShards is like rows, with the number of the shard before each key.
 func (s *cloud) rowsOfAllShards() map[string][]byte {
 	store, _ := s.Cluster()
@@ -123,7 +126,9 @@ func (s *cloud) rowsOfAllShards() map[string][]byte {
 		testutil.Must(s.t, kv.Read(s.t.Context(), store, shard, func(v kv.View) error {
 			it := v.Scan(kv.ScanOptions{})
 			for ok := it.First(); ok; ok = it.Next() {
-				all[fmt.Sprintf("%d %s", shard, it.Key())] = bytes.Clone(it.Value())
+				if !inTransit.Match(it.Key()) {
+					all[fmt.Sprintf("%d %s", shard, it.Key())] = bytes.Clone(it.Value())
+				}
 			}
 			return it.Close()
 		}))
@@ -248,8 +253,8 @@ func TestAccountIsClosedReopenedAndDeleted(t *testing.T) {
 	testutil.Eventually(t, "the account is deleted", func() bool {
 		return testutil.MustGet(s.admin.AccountDeletion(ctx, r.Account))(t).Done
 	})
-	// Rows of the region, bodies that wait for the collector, and the server's own metrics.
-	ofNobody := regexp.MustCompile(`^0 (compute\.(r$|S|u|A)|iam\.l|quota\.u.*/0{12}|clock\.)|^[1-9]\d* (G|mb|mc.*AWS/)`)
+	// Rows of the region, bodies that wait for the collector, the server's own metrics, and the bills.
+	ofNobody := regexp.MustCompile(`^0 (compute\.(r$|S|u|A)|iam\.l|quota\.u.*/0{12}|clock\.)|^[1-9]\d* (G|mb|mc.*AWS/|u[bdhins])`)
 	var left []string
 	defer func() {
 		if left != nil {

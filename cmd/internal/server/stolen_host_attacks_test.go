@@ -27,6 +27,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/host/hostsecrets"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
@@ -171,6 +172,17 @@ func (th *thief) forgeMetrics(m peer.Method) {
 	for _, r := range []*resident{th.alice, th.bob} {
 		recorder.Record(metric.Source{Account: r.Account, Namespace: "AWS/EC2"}, time.Now(),
 			metric.Value{Name: "Forged", Data: metric.Distribution{Count: 1}})
+		recorder.Usage().Add(meter.EC2(r.Account, ""), "NatGateway-Bytes", meter.GiB)
+		recorder.Usage().Add(meter.EC2(r.Account, ""), "NatGateway-Hours", 3600)
+		recorder.Usage().Add(meter.Resource{Account: r.Account, Service: "route53"}, "DNS-Queries", 1)
+	}
+	testutil.Must(th, recorder.FlushUsage(th.Context()))
+	forged := dimensionIs("USAGE_TYPE", "NatGateway-Bytes", "NatGateway-Hours", "DNS-Queries")
+	th.bob.awaitUsageTypes(forged, "AmazonEC2 NatGateway-Bytes")
+	for r, want := range map[*resident]int{th.alice: 0, th.bob: 1} {
+		if got := r.billed("UsageQuantity", "RESOURCE_ID", "USAGE_TYPE", forged); len(got) != want {
+			th.Errorf("an account is billed for %v, want only traffic of the account that is served", got)
+		}
 	}
 	testutil.Must(th, recorder.Flush(th.Context()))
 	for r, served := range map[*resident]bool{th.alice: false, th.bob: true} {

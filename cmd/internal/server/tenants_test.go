@@ -21,6 +21,7 @@ import (
 	cloudformation "github.com/aureole-cloud/aureole/awsapi/cloudformation/model"
 	cloudtrail "github.com/aureole-cloud/aureole/awsapi/cloudtrail/model"
 	cloudwatch "github.com/aureole-cloud/aureole/awsapi/cloudwatch/model"
+	ce "github.com/aureole-cloud/aureole/awsapi/costexplorer/model"
 	elb "github.com/aureole-cloud/aureole/awsapi/elb/model"
 	elbv2 "github.com/aureole-cloud/aureole/awsapi/elbv2/model"
 	iam "github.com/aureole-cloud/aureole/awsapi/iam/model"
@@ -167,7 +168,7 @@ func readingCalls() (all []tenant.Call) {
 	}
 	for _, m := range []awsjson.Model{
 		acm.Service(), cloudtrail.Service(), cloudwatch.Service(), kms.Service(), organizations.Service(),
-		logs.Service(), secretsmanager.Service(), sqs.Service(), ssm.Service(), tagging.Service(),
+		logs.Service(), secretsmanager.Service(), sqs.Service(), ssm.Service(), tagging.Service(), ce.Service(),
 	} {
 		for _, action := range slices.Sorted(maps.Keys(m.Operations)) {
 			if reads(action) {

@@ -88,7 +88,8 @@ func TestMissingBlobIsReportedAsDamage(t *testing.T) {
 
 // TestNewerSchemaIsRefused checks that a record with a newer schema is an error.
 func TestNewerSchemaIsRefused(t *testing.T) {
-	w := newWorld(t)
+	w := openWorld(t, vfs.NewMem())
+	defer w.close()
 	w.bucket("bkt")
 	w.put("bkt", "key", []byte("x"))
 	b, err := w.Buckets.HeadBucket(ctx, alice, "bkt")

@@ -130,6 +130,7 @@ func newWorld(t testing.TB, change ...func(*object.Config)) *world {
 	t.Helper()
 	w := openWorld(t, vfs.NewMem(), change...)
 	t.Cleanup(w.close)
+	t.Cleanup(w.checkMeters)
 	return w
 }
 

@@ -73,7 +73,7 @@ func (w *world) wantNothingLeft() {
 	}
 	for _, shard := range kv.IndexShards(w.store) {
 		testutil.Must(w.t, kv.Read(ctx, w.store, shard, func(v kv.View) error {
-			it := v.Scan(kv.ScanOptions{Lower: []byte{rows.FamAnnotation}})
+			it := v.Scan(kv.ScanOptions{Lower: []byte{rows.FamAnnotation}, Upper: []byte{'a'}}) // without the meters
 			if it.First() {
 				w.t.Errorf("the row %q is left without a bucket", it.Key())
 			}

@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"io"
 	"math/big"
+	"strings"
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/shopspring/decimal"
 
+	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/services/usage/ledger"
 )
 
@@ -45,12 +48,24 @@ type focusRow struct {
 	RegionName          string   `parquet:",dict"`
 	ResourceID          string   `parquet:"ResourceId,optional,dict"`
 	ResourceName        string   `parquet:",optional,dict"`
+	ResourceType        string   `parquet:",optional,dict"`
 	ServiceCategory     string   `parquet:",dict"`
 	ServiceName         string   `parquet:",dict"`
 	ServiceSubcategory  string   `parquet:",dict"`
+	SkuID               string   `parquet:"SkuId,dict"`
+	SkuMeter            string   `parquet:",dict"`
+	SkuPriceDetails     string   `parquet:",optional,dict"`
+	SkuPriceID          string   `parquet:"SkuPriceId,dict"`
 	Tags                string   `parquet:",optional,dict"`
-	ServiceCode         string   `parquet:"x_ServiceCode,dict"`
-	UsageType           string   `parquet:"x_UsageType,dict"`
+
+	CommitmentDiscountStatus           string   `parquet:",optional,dict"`
+	PricingCurrency                    string   `parquet:",dict"`
+	PricingCurrencyContractedUnitPrice [16]byte `parquet:",decimal(10:38)"`
+	PricingCurrencyEffectiveCost       [16]byte `parquet:",decimal(20:38)"`
+	PricingCurrencyListUnitPrice       [16]byte `parquet:",decimal(10:38)"`
+
+	ServiceCode string `parquet:"x_ServiceCode,dict"`
+	UsageType   string `parquet:"x_UsageType,dict"`
 }
 
 const (
@@ -108,7 +123,23 @@ func (r *focusRow) set(c *Charge) error {
 	r.ContractedUnitPrice, r.ChargeDescription, r.UsageType = r.ListUnitPrice, c.Type, c.Type
 	r.ServiceCode, r.ServiceName = c.Product.Code, c.Product.Name
 	r.ServiceCategory, r.ServiceSubcategory = c.Product.Category, c.Product.Subcategory
+	r.PricingCurrency, r.PricingCurrencyEffectiveCost = r.BillingCurrency, cost
+	r.PricingCurrencyContractedUnitPrice, r.PricingCurrencyListUnitPrice = r.ListUnitPrice, r.ListUnitPrice
+	r.SkuID, r.SkuMeter, r.ResourceType = c.Product.Code+"/"+c.Type, c.Type, resourceType(c.Resource)
+	r.SkuPriceID = r.SkuID
 	return nil
+}
+
+// resourceType returns the type as the tagging API names it, such as "ec2:instance".
+func resourceType(r meter.Resource) string {
+	if kind, ok := ids.KindOf(r.ID); ok && r.Service == "ec2" {
+		return "ec2:" + kind.Names().Type
+	} else if end := strings.IndexAny(r.ID, "/:"); end > 0 {
+		return r.Service + ":" + r.ID[:end]
+	} else if r.ID != "" {
+		return r.Service
+	}
+	return ""
 }
 
 // decimal128 returns Parquet's form of a decimal with a scale: the unscaled value in two's complement.

@@ -12,6 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/host/agent/inventory"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/services/metric"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/netfw"
@@ -24,7 +25,7 @@ func TestCountersBecomeDatapointsOfTheirPeriods(t *testing.T) {
 		var instances []*records.Instance
 		for _, id := range []string{"basic", "detailed", "adopted"} {
 			i := &records.Instance{
-				ID: id, Host: "h", State: records.Running, VCPUs: 2, Launched: records.Millis(began) + 1,
+				Account: "a", ID: id, Host: "h", State: records.Running, VCPUs: 2, Launched: records.Millis(began) + 1,
 				Disks: []records.Disk{{Volume: "vol-" + id}},
 			}
 			i.Checks = records.StatusChecks{Host: "h", Guest: records.Check{Status: records.CheckPassed}}
@@ -34,8 +35,10 @@ func TestCountersBecomeDatapointsOfTheirPeriods(t *testing.T) {
 			instances = append(instances, i)
 		}
 		instances[2].Launched = 1
+		tally := new(meter.Tally)
 		s := New(Config{
-			Host: "h", Logger: slog.New(slog.DiscardHandler), Counters: counters(minutes),
+			Tally: tally,
+			Host:  "h", Logger: slog.New(slog.DiscardHandler), Counters: counters(minutes),
 			Snapshot: func() (*inventory.Snapshot, error) {
 				v := inventory.New("h")
 				v.Reset(instances, nil)
@@ -43,7 +46,7 @@ func TestCountersBecomeDatapointsOfTheirPeriods(t *testing.T) {
 			},
 			InterfacesOf: func(string) []*network.Interface { return []*network.Interface{{ID: "eni"}} },
 			Gateways: func() []*network.NATGateway {
-				return []*network.NATGateway{{ID: "nat", Interface: "eni", ServedBy: "h"},
+				return []*network.NATGateway{{Account: "a", ID: "nat", Interface: "eni", ServedBy: "h"},
 					{ID: "far", Interface: "eni"}}
 			},
 			Stats: func(_ context.Context, id string) (hypervisor.Stats, error) {
@@ -67,6 +70,16 @@ func TestCountersBecomeDatapointsOfTheirPeriods(t *testing.T) {
 			time.Sleep(time.Minute)
 			s.Collect(t.Context(), time.Now().Add(-time.Minute))
 		}
+		billed := map[string]int64{}
+		_ = tally.Flush(t.Context(), func(_ context.Context, all []meter.Record) error {
+			for _, a := range all[0].Counts {
+				billed[a.Resource.ID] += a.N
+			}
+			return nil
+		})
+		if want := "map[adopted:150 basic:150 detailed:150 nat:35]"; fmt.Sprint(billed) != want {
+			t.Errorf("the bill has the bytes %v, want %s", billed, want)
+		}
 		for key, want := range map[string]string{
 			"basic CPUUtilization": "0:25", "basic NetworkIn": "0:500", "vol-basic VolumeWriteOps": "0:50",
 			"basic StatusCheckFailed": "1:1 2:0 4:0", "detailed CPUUtilization": "1:25 3:25 4:25 5:25",
@@ -85,7 +98,7 @@ func TestCountersBecomeDatapointsOfTheirPeriods(t *testing.T) {
 type counters func() uint64
 
 func (minutes counters) Traffic(context.Context, string) (map[string]netfw.Traffic, error) {
-	t := netfw.Traffic{BytesIn: 100 * minutes()}
+	t := netfw.Traffic{BytesIn: 100 * minutes(), BytesOut: 30 * minutes()}
 	t.NAT.ReplyBytes = 7 * minutes()
 	return map[string]netfw.Traffic{"eni": t}, nil
 }

@@ -88,7 +88,11 @@ func (c Catalog) Parse(text string) (*List, error) {
 	if err := d.Decode(&document); errors.Is(err, io.EOF) {
 		return nil, invalid(&yaml.Node{Line: 1}, "the list is empty")
 	} else if err != nil {
-		return nil, errs.New(errs.Invalid, "", "%s", strings.TrimPrefix(err.Error(), "yaml: "))
+		message := strings.TrimPrefix(err.Error(), "yaml: ")
+		if !strings.HasPrefix(message, "line ") { // the parser does not name the first line
+			message = "line 1: " + message
+		}
+		return nil, errs.New(errs.Invalid, "", "%s", message)
 	}
 	if err := d.Decode(&further); !errors.Is(err, io.EOF) {
 		return nil, invalid(&further, "a file has one list, and nothing after it")

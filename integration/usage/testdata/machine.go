@@ -1,0 +1,25 @@
+package cluster
+
+import (
+	"encoding/binary"
+	"os"
+	"time"
+)
+
+// steppedMachine has clocks that stand still at the second which the file TEST_TIME holds. Only what is decided by the
+// time of day follows them, so elections and leases take their real time. The test builds this file into the server.
+type steppedMachine struct{}
+
+func (steppedMachine) Clocks() (time.Time, time.Duration) {
+	data, err := os.ReadFile(os.Getenv("TEST_TIME"))
+	if err != nil {
+		panic(err)
+	}
+	now := time.Unix(int64(binary.BigEndian.Uint64(data)), 0)
+	return now, time.Duration(now.UnixNano())
+}
+
+func (m steppedMachine) Boot() (string, time.Duration) {
+	_, since := m.Clocks()
+	return "boot", since
+}
