@@ -13,13 +13,16 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3xml"
 )
 
-// logAccess adds a record of the request to the log of its bucket, if the bucket has one.
-func (r *request) logAccess() {
+// monitor adds the request to the access log and to the request metrics of its bucket, if the bucket has them.
+func (r *request) monitor() {
 	if r.bucket == "" || r.srv.accessLog == nil {
 		return
 	}
 	r.logSource()
-	to := r.srv.objects.Configs.LoggingOf(r.ctx, r.bucket)
+	to, measured := r.srv.objects.Configs.MonitoringOf(r.ctx, r.bucket)
+	if measured {
+		r.measure()
+	}
 	if to == nil {
 		return
 	}
@@ -176,7 +179,10 @@ func (r *request) logSource() {
 	if src == nil {
 		return
 	}
-	to := r.srv.objects.Configs.LoggingOf(r.ctx, src.bucket)
+	to, measured := r.srv.objects.Configs.MonitoringOf(r.ctx, src.bucket)
+	if measured {
+		r.measureSource(src)
+	}
 	if to == nil {
 		return
 	}

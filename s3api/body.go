@@ -39,7 +39,10 @@ type countingBody struct {
 
 func (w *countingBody) Read(p []byte) (int, error) {
 	n, err := w.src.Read(p)
-	w.r.bytesIn += int64(n)
+	if n > 0 {
+		w.r.bytesIn += int64(n)
+		w.r.received = time.Since(w.r.start)
+	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		w.err = err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/s3/object"
+	"github.com/aureole-cloud/aureole/core/services/metric"
 )
 
 // Config configures a Server.
@@ -32,6 +33,7 @@ type Config struct {
 
 	Observer awshttp.Observer // may be nil
 	Tally    *meter.Tally     // counts requests for the bill; may be nil
+	Recorder *metric.Recorder // for the request metrics of buckets; may be nil
 	Logger   *slog.Logger
 
 	Limits Limits

@@ -1,6 +1,14 @@
 package s3api
 
-import "github.com/aureole-cloud/aureole/s3api/s3xml"
+import (
+	"context"
+	"time"
+
+	"github.com/aureole-cloud/aureole/s3api/s3xml"
+)
+
+// CollectMetrics gives the request metrics to the recorder, as the end of a minute does.
+func (s *Server) CollectMetrics() { s.metrics.collect(context.Background(), time.Now()) }
 
 // OnDocument makes the server call f with the type of each document that it decodes. No request may be running.
 func (s *Server) OnDocument(f func(s3xml.Element)) { s.onDocument = f }

@@ -1,9 +1,13 @@
 package s3api
 
 import (
+	"errors"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/s3/inventory"
 	"github.com/aureole-cloud/aureole/core/s3/object"
+	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 	"github.com/aureole-cloud/aureole/s3api/s3xml"
@@ -54,8 +58,18 @@ func analyticsConfig() configList {
 
 func metricsConfig() configList {
 	return configList{kind: object.NamedMetrics, list: "ListMetricsConfigurationsResult",
-		check: sameID(s3err.New(s3err.MalformedXML)),
-		root:  group("MetricsConfiguration", required(filled("Id")), filterElement(leaf("AccessPointArn")))}
+		root: group("MetricsConfiguration", required(filled("Id")), filterElement(leaf("AccessPointArn"))),
+		check: func(r *request, n *s3xml.Node) error {
+			switch f, err := bucketconfig.ParseMetricsFilter(n.Fragment()); {
+			case err != nil:
+				return s3err.New(s3err.MalformedXML)
+			case f.AccessPoint:
+				return s3err.Newf(s3err.NotImplemented, "This server has no access points.")
+			case len(f.Prefix) > object.MaxKeyLen || len(f.Tags) > tagging.MaxOfObject:
+				return s3err.Newf(s3err.InvalidRequest, "No object can have so long a prefix, or so many tags.")
+			}
+			return sameID(s3err.New(s3err.MalformedXML))(r, n)
+		}}
 }
 
 func tieringConfig() configList {
@@ -115,7 +129,15 @@ func inventoryConfig() configList {
 			if !strings.HasPrefix(n.Text("Destination", "S3BucketDestination", "Bucket"), "arn:aws:s3:::") {
 				return s3err.New(s3err.InvalidS3DestinationBucket)
 			}
-			return nil
+			c, err := bucketconfig.ParseInventory(n.Fragment())
+			if err != nil {
+				return s3err.New(s3err.MalformedXML)
+			}
+			err = inventory.Check(c)
+			if e, ok := errors.AsType[*errs.E](err); ok && e.Kind == errs.NotImplemented { // keep its message
+				return s3err.Newf(s3err.NotImplemented, "%s", e.Msg)
+			}
+			return err
 		}}
 }
 

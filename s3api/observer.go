@@ -46,5 +46,5 @@ func (r *request) finish() {
 	}
 	r.meter(e)
 	r.srv.observer.Observe(e)
-	r.logAccess()
+	r.monitor()
 }

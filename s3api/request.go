@@ -66,6 +66,12 @@ type request struct {
 	size    int64  // size of the object, for the access log
 	version string // version ID of the object, for the access log
 
+	// For the request metrics. The times are since start.
+	received  time.Duration // when the body was last read
+	responded time.Duration // when a streamed response began
+	filters   *matchedFilters
+	selected  *selectStream
+
 	source atomic.Pointer[copiedFrom] // source of a successful copy, for the access log of its bucket
 }
 

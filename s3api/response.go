@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
@@ -103,6 +104,9 @@ func (r *request) respond(resp *response, err error) {
 		status = http.StatusOK
 	}
 	r.fctx.SetStatusCode(status)
+	if resp.slow != nil || resp.body != nil {
+		r.responded = time.Since(r.start)
+	}
 	switch {
 	case resp.slow != nil:
 		r.delayResponse(-1)

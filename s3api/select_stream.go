@@ -35,6 +35,7 @@ type selectStream struct {
 
 // begin runs the query until there are records to send. It returns an error if the query fails before that.
 func (s *selectStream) begin() error {
+	s.r.selected = s
 	err := s.collect()
 	if err != nil && !errors.Is(err, io.EOF) && len(s.records) == 0 {
 		return err

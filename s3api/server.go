@@ -56,6 +56,7 @@ type Server struct {
 	onDocument func(s3xml.Element) // tells tests the type of each document that is decoded; nil otherwise
 
 	accessLog *accesslog.Log
+	metrics   requestMetrics
 	http      *httpd.Server
 
 	ctx    context.Context // context of requests; canceled when Shutdown stops waiting for them
@@ -82,6 +83,7 @@ func New(cfg Config) (*Server, error) {
 		ids:      newIDs(), selects: newSelects(cfg.Limits.Selects), routes: newRoutes(operations()),
 		documents: throttle.NewPool[string](cfg.Limits.Documents),
 		observer:  cfg.Observer, tally: cfg.Tally, log: cfg.Logger,
+		metrics: requestMetrics{recorder: cfg.Recorder, log: cfg.Logger},
 	}
 	s.accessLog = accesslog.New(accesslog.Config{
 		Deliver: s.objects.DeliverLog, Interval: cfg.LogInterval, Logger: cfg.Logger,
@@ -96,6 +98,7 @@ func New(cfg Config) (*Server, error) {
 		return nil, fmt.Errorf("s3api: %w", err)
 	}
 	s.objects.OnLifecycle(s.logLifecycle)
+	cfg.Recorder.Collect(s.metrics.collect)
 	return s, nil
 }
 
@@ -281,6 +284,9 @@ func (s *Server) serve(r *request) (*response, error) {
 	}
 	if err := r.checkPayer(); err != nil {
 		return nil, err
+	}
+	if r.method == http.MethodDelete && r.key != "" { // while the object has its tags
+		r.filters = r.matchFilters(r.bucket, r.key, r.query.get("versionId"))
 	}
 	resp, err := r.op.handler(r)
 	if err != nil && r.document {

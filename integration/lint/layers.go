@@ -214,7 +214,7 @@ var libraries = map[string][]string{
 	"golang.zx2c4.com/wireguard":   {"netfw/tunnel"},
 	"github.com/miekg/dns":         {"netfw/dns", "core/services/hostedzone"},
 	"encoding/xml": {"s3api/...", "cmd/internal/adminapi", "cmd/internal/migrate/...", "awsapi/cloudtrail",
-		"core/ec2/bundle", "hypervisor/libvirt", "integration/...", "awshttp/awsjson"},
+		"core/ec2/bundle", "hypervisor/libvirt", "integration/...", "awshttp/awsjson", "core/s3/object/bucketconfig"},
 	"log": {},
 	"net/http": {"core/s3/delivery", "core/identity/iam/oidc", "cmd/...", "s3api/...", "netfw/imds",
 		"core/services/balancer/proxy", "integration/...", "storage/recovery", "awshttp/websocket",

@@ -128,6 +128,9 @@ type bucketConfigs struct {
 	notify    *bucketconfig.Notifications
 	replicate *replication.StoredConfig
 	abac      bool // policies see the bucket's tags
+
+	measured bool                         // the bucket has a configuration of request metrics
+	filters  []bucketconfig.MetricsFilter // only in catalog.filters
 }
 
 // parse parses a document and adds it.

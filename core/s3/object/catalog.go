@@ -24,6 +24,9 @@ type catalog struct {
 	cache    bucketCache
 	closures *closure.Set
 	views    sync.Map // by account: a channel with an element for each open View of its buckets in a database
+
+	// filters has the parsed metrics configurations. A bucket may have a thousand, and anybody can make cache drop it.
+	filters bucketCache
 }
 
 // maxAccountViews limits the listings of one account's buckets that use a database at a time. A listing can keep a
@@ -95,14 +98,18 @@ func (ct *catalog) readBucketByName(ctx context.Context, name string) (*bucket, 
 	if err != nil {
 		return nil, rev, err
 	}
-	if b.settings == nil && account == (bucketconfig.PublicAccessBlock{}) {
+	measured, err := hasMetricsFilters(view, name)
+	if err != nil {
+		return nil, rev, err
+	}
+	if b.settings == nil && !measured && account == (bucketconfig.PublicAccessBlock{}) {
 		b.settings = &noSettings
 		return b, rev, nil
 	}
 	if b.settings == nil {
 		b.settings = &bucketConfigs{}
 	}
-	b.settings.access = b.settings.access.With(account)
+	b.settings.access, b.settings.measured = b.settings.access.With(account), measured
 	for i, k := range decisive {
 		if v, err := view.Get(configKey(name, k)); err == nil {
 			rev.decisive[i] = v.Revision
@@ -248,6 +255,11 @@ func (ct *catalog) isStale(ctx context.Context, b *bucket) (bool, error) {
 	return stale, nil
 }
 
+func (ct *catalog) clearCaches() {
+	ct.cache.clear()
+	ct.filters.clear()
+}
+
 // rowChanged removes from the cache what depends on a row of the control shard.
 func (ct *catalog) rowChanged(row []byte) {
 	if bytes.HasPrefix(row, []byte(rows.CtlAccess)) {
@@ -256,6 +268,10 @@ func (ct *catalog) rowChanged(row []byte) {
 	}
 	if name, ok := bytes.CutPrefix(row, []byte(rows.CtlName)); ok {
 		ct.cache.drop(string(name))
+		ct.filters.drop(string(name))
+	} else if name, k, _ := splitConfigEntryKey(row); k == NamedMetrics {
+		ct.cache.drop(name)
+		ct.filters.drop(name)
 	} else if rest, ok := bytes.CutPrefix(row, []byte(rows.CtlConfig)); ok {
 		d := keys.Decode(rest)
 		if name := d.String(); d.Err() == nil || name != "" {

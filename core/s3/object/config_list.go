@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ConfigList is a kind of configuration of which a bucket may have many, each with an ID. They are only stored and
-// returned: the server does not act on them.
+// ConfigList is a kind of configuration of which a bucket may have many, each with an ID. Those of analytics and
+// tiering are only stored and returned.
 type ConfigList uint8
 
 // The kinds. Their numbers are stored.
@@ -23,6 +23,8 @@ const (
 	NamedInventory ConfigList = 2
 	NamedMetrics   ConfigList = 3
 	NamedTiering   ConfigList = 4
+
+	inventoryState ConfigList = 5 // no configuration; see InventoryName.StatePrefix
 )
 
 // Limits of named configurations, from the Amazon S3 API reference.
@@ -52,6 +54,16 @@ func configListPrefix(name string, k ConfigList) []byte {
 
 func configEntryKey(name string, k ConfigList, id string) []byte {
 	return append(configListPrefix(name, k), id...)
+}
+
+// splitConfigEntryKey is the reverse of configEntryKey. For any other row, the kind is 0.
+func splitConfigEntryKey(row []byte) (name string, k ConfigList, id string) {
+	rest, ok := bytes.CutPrefix(row, []byte(rows.CtlConfigList))
+	if !ok {
+		return "", 0, ""
+	}
+	d := keys.Decode(rest)
+	return d.String(), ConfigList(d.Byte()), string(d.Rest())
 }
 
 func noSuchConfiguration() error {
@@ -108,7 +120,13 @@ func (s *ConfigService) PutConfigEntry(
 	ctx context.Context, who iam.Principal, bucket string, k ConfigList, id string, data []byte,
 ) error {
 	_, put := k.actions()
-	b, err := s.access.authorizeBucket(ctx, &who, put, bucket, "")
+	q := accessRequest{action: put}
+	if k == NamedInventory { // a document that cannot be parsed gets no reports
+		if c, err := bucketconfig.ParseInventory(data); err == nil && len(c.Fields) > 0 {
+			q.context = map[string][]string{"s3:inventoryaccessibleoptionalfields": c.Fields}
+		}
+	}
+	b, err := s.access.authorizeBucketFor(ctx, &who, bucket, q)
 	if err == nil {
 		err = checkConfigID(id)
 	}
@@ -139,12 +157,17 @@ func (s *ConfigService) DeleteConfigEntry(
 // writeConfigEntry writes a configuration, or deletes it if row is nil. It returns an error if the bucket no longer
 // exists.
 func (s *ConfigService) writeConfigEntry(ctx context.Context, b *bucket, k ConfigList, id string, row []byte) error {
+	defer s.catalog.rowChanged(configEntryKey(b.Name, k, id))
 	return s.catalog.update(ctx, b, func(batch *kv.Batch) error {
 		_, rev, err := s.catalog.reread(ctx, b)
 		if err != nil {
 			return err
 		}
 		batch.IfRevision(rows.NameKey(b.Name), rev.name)
+		if k == NamedInventory {
+			state := InventoryName{b.Name, id}.StatePrefix()
+			batch.DeleteRange(state, keys.PrefixEnd(state))
+		}
 		if row == nil {
 			batch.Delete(configEntryKey(b.Name, k, id))
 		} else {

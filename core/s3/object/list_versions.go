@@ -86,14 +86,7 @@ func (s *Service) listVersions(
 	if err := l.readMarker(ctx, s.index); err != nil {
 		return nil, err
 	}
-	err = s.catalog.read(ctx, b, func(view kv.View) error {
-		if l.max == 0 {
-			return nil
-		}
-		l.current = view.Scan(listSpan(b.ID, in.Prefix, in.Delimiter, l.max))
-		l.older = view.Scan(rows.Span(rows.FamVersion, b.ID, nil))
-		return errors.Join(l.scan(ctx), l.current.Close(), l.older.Close())
-	})
+	err = s.catalog.read(ctx, b, func(view kv.View) error { return l.fill(ctx, view) })
 	if err != nil {
 		return nil, err
 	}
@@ -109,6 +102,8 @@ type versionLister struct {
 	page *ListVersionsPage
 
 	restores time.Time // time for which the state of restores is shown; zero shows none
+
+	visit func(key string, r *record, latest bool) // gets the whole record of each entry; may be nil
 
 	marker rows.VersionID // parsed in.VersionIDMarker; zero if that is empty or "null"
 
@@ -142,6 +137,16 @@ func (l *versionLister) start() (key []byte, ok bool) {
 		return at.after, true
 	}
 	return at.start()
+}
+
+// fill reads the page from a snapshot.
+func (l *versionLister) fill(ctx context.Context, view kv.View) error {
+	if l.max == 0 {
+		return nil
+	}
+	l.current = view.Scan(listSpan(l.b.ID, l.in.Prefix, l.in.Delimiter, l.max))
+	l.older = view.Scan(rows.Span(rows.FamVersion, l.b.ID, nil))
+	return errors.Join(l.scan(ctx), l.current.Close(), l.older.Close())
 }
 
 func (l *versionLister) scan(ctx context.Context) error {
@@ -182,7 +187,14 @@ func (l *versionLister) read(r *record) error {
 	if l.in.VersionIDMarker == rows.NullVersion {
 		return r.Decode(l.current.Value()) // the full record has the version ID of a noncurrent null version
 	}
-	return r.decodeListed(l.current.Value(), l.restores)
+	return l.decode(r, l.current.Value())
+}
+
+func (l *versionLister) decode(r *record, data []byte) error {
+	if l.visit != nil {
+		return r.Decode(data)
+	}
+	return r.decodeListed(data, l.restores)
 }
 
 // step counts the rows that were read. It returns an error if the request was canceled.
@@ -227,7 +239,7 @@ func (l *versionLister) versionsOf(ctx context.Context, key string, cur *record)
 		if err := l.step(ctx); err != nil {
 			return false, err
 		}
-		if err := rec.decodeListed(l.older.Value(), l.restores); err != nil {
+		if err := l.decode(&rec, l.older.Value()); err != nil {
 			return false, err
 		}
 		if !afterMarker(&rec) {
@@ -274,6 +286,9 @@ func (l *versionLister) seekKey() {
 func (l *versionLister) next() { l.done = !l.older.Next() }
 
 func (l *versionLister) add(key string, r *record, latest bool) {
+	if l.visit != nil {
+		l.visit(key, r, latest)
+	}
 	e := VersionEntry{
 		Key: key, VersionID: r.versionID(VersioningEnabled), IsLatest: latest, DeleteMarker: r.Is(rows.FlagMarker),
 		Size: r.Size, ETag: r.ETag(), LastModified: r.ModifiedTime(), StorageClass: storageclass.Name(r.Class),

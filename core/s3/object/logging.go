@@ -115,13 +115,19 @@ func badLogTarget(target, message string) error {
 // nothing from the store if the bucket is cached, which it is not right after a request has changed it. The caller must
 // not modify the result.
 func (s *ConfigService) LoggingOf(ctx context.Context, bucket string) *Logging {
+	l, _ := s.MonitoringOf(ctx, bucket)
+	return l
+}
+
+// MonitoringOf is like LoggingOf, and also reports whether the bucket has a configuration of request metrics.
+func (s *ConfigService) MonitoringOf(ctx context.Context, bucket string) (_ *Logging, measured bool) {
 	b, err := s.catalog.named(ctx, bucket)
 	if err != nil || b.settings.logging == nil {
-		return nil
+		return nil, err == nil && b.settings.measured
 	}
 	l := *b.settings.logging
 	l.Source = LogSource{Bucket: b.Name, Owner: b.Owner, Region: s.catalog.regionOf(b)}
-	return &l
+	return &l, b.settings.measured
 }
 
 // DeliverLog writes a log object to the target bucket of l. The target must still allow this, either to the logging

@@ -91,7 +91,7 @@ func Open(ctx context.Context, cfg Config) (*Service, error) {
 	}
 
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
-	s.done.Go(func() { controlstore.Invalidate(ctx, s.kv, cfg.Logger, s.catalog.cache.clear, s.catalog.rowChanged) })
+	s.done.Go(func() { controlstore.Invalidate(ctx, s.kv, cfg.Logger, s.catalog.clearCaches, s.catalog.rowChanged) })
 	if cfg.Node != "" {
 		s.done.Go(func() { s.Leases.Run(ctx) })
 	}

@@ -218,7 +218,8 @@ const ownPrefix = "aureole:"
 func isForOperators(action string) bool {
 	return matchesAction(ownPrefix+"*", action) && !matchesAction("aureole:GetAccountUsage", action) &&
 		!matchesAction("aureole:GetDenial", action) && !matchesAction("aureole:GetOwnReplicationBacklogs", action) &&
-		!matchesAction("aureole:SyncOwnReplicas", action) && !matchesAction("aureole:GetOwnZoneStatus", action)
+		!matchesAction("aureole:SyncOwnReplicas", action) && !matchesAction("aureole:GetOwnZoneStatus", action) &&
+		!matchesAction("aureole:GetOwnInventoryStatus", action)
 }
 
 func (s *Statement) hasAction(r *Request) bool {

@@ -243,7 +243,7 @@ resource "aws_s3_bucket_inventory" "main" {
   schedule { frequency = "Daily" }
   destination {
     bucket {
-      format     = "ORC"
+      format     = "Parquet"
       bucket_arn = aws_s3_bucket.log.arn
       prefix     = "inv"
     }

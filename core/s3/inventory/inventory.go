@@ -1,0 +1,121 @@
+// Package inventory writes the reports of S3 Inventory: the objects of a bucket, as files in another bucket.
+//
+// A report is written one file at a time, and its position is committed after each file. So its memory does not depend
+// on the bucket, accounts take turns, and another process continues after a kill. The manifests come last. They name
+// each version once that has existed all the time; a kill may leave a data file that no manifest names.
+//
+// The package needs the control shard and the objects. It writes as the service s3.amazonaws.com, which has no right
+// that the policies of the destination and of its key do not give it. It knows no protocol.
+package inventory
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/s3/object"
+	"github.com/aureole-cloud/aureole/core/s3/object/rows"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Service writes the reports and tells their state. It is safe for concurrent use.
+type Service struct {
+	Store   kv.Store
+	Objects *object.Service
+	Region  string
+	// FileBytes is the size of the values, before compression, after which a data file ends. 0 means 32 MiB.
+	FileBytes int
+}
+
+// Run writes the reports that are due, on the coordinator, until ctx is done.
+func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
+	type name = object.InventoryName
+	list := func(ctx context.Context, add func(name)) error { return s.each(ctx, []byte(rows.CtlConfigList), add) }
+	changed := func(commit kv.Event, add func(name)) {
+		for _, put := range commit.Puts {
+			if n, ok := object.InventoryOfRow(put.Key); ok {
+				add(n)
+			}
+		}
+		for _, row := range commit.Deletes { // so that the key does not wait any longer
+			if n, ok := object.InventoryOfRow(row); ok {
+				add(n)
+			}
+		}
+	}
+	kv.Coordinate(ctx, s.Store, controller.New(controller.Config[name]{
+		Name: "s3-inventory", Logger: log, Metrics: metrics, MinBackoff: time.Second, MaxBackoff: time.Hour,
+		Sources: []controller.Source[name]{controller.Watch(s.Store, list, changed)}, Reconcile: s.Step,
+		Account: func(ctx context.Context, n name) (string, error) {
+			owner, err := s.Objects.Buckets.Owner(ctx, n.Bucket)
+			if errs.KindOf(err) == errs.NotFound {
+				err = nil
+			}
+			return owner.AccountID, err
+		},
+	}).Run)
+}
+
+// Step writes the next data file or the manifests of a report, if one is due.
+func (s *Service) Step(ctx context.Context, n object.InventoryName) (controller.Result, error) {
+	c, err := s.Objects.Inventory(ctx, n)
+	if errs.ReasonOf(err) == object.NoSuchConfiguration {
+		return controller.Result{}, nil
+	} else if err != nil || !c.Enabled {
+		return controller.Result{}, err
+	}
+	before, err := s.readState(ctx, n)
+	if err != nil {
+		return controller.Result{}, err
+	}
+	r := report{Service: s, name: n, config: c, state: before}
+	if r.Started.IsZero() {
+		if wait := time.Until(due(c.Frequency, r.Last, time.Now())); wait > 0 {
+			return controller.Result{AgainAfter: min(wait, time.Hour)}, nil // the clock may be set meanwhile
+		}
+		r.Started = time.Now().UTC()
+	}
+	var batch kv.Batch
+	failure := r.advance(ctx, &batch)
+	if r.Failure = ""; failure != nil {
+		r.state = before
+		if r.Failure = explain(failure); r.Failure == before.Failure || ctx.Err() != nil {
+			return controller.Result{}, failure
+		}
+	}
+	if err = r.commit(ctx, &batch); errors.Is(err, kv.ErrConditionFailed) {
+		err = nil // the configuration has changed, or another node has taken the step
+	}
+	return controller.Result{AgainAfter: time.Millisecond}, errors.Join(failure, err)
+}
+
+// due returns the time of the report that follows one that began at last: the next midnight or the next Sunday, in UTC.
+func due(frequency string, last, now time.Time) time.Time {
+	const day = 24 * time.Hour
+	if last.IsZero() || last.After(now.Add(day)) { // a wrong clock must not stop the reports for years
+		return now
+	}
+	days := 1
+	if frequency == "Weekly" {
+		days = 7 - int(last.UTC().Weekday())
+	}
+	return last.UTC().Truncate(day).AddDate(0, 0, days)
+}
+
+// explain returns what the owner of the bucket may learn about a failure.
+func explain(err error) string {
+	switch e, ok := errors.AsType[*errs.E](err); {
+	case !ok || errs.OfServer(err) || e.Msg == "":
+		return "The server could not write the report."
+	case e.Kind == errs.Denied: // the message may describe the policies of another account
+		return "Access denied. The policies of the destination bucket, and of the KMS key if one is used, must allow " +
+			servicePrincipal + " to write."
+	case e.Reason == object.NoSuchBucket:
+		return "The destination bucket does not exist."
+	default:
+		return e.Msg
+	}
+}
