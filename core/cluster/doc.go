@@ -35,4 +35,5 @@ const (
 	methodAudit      peer.Method = 30
 	methodAuditCopy  peer.Method = 31
 	methodDenial     peer.Method = 32
+	methodTrace      peer.Method = 34
 )

@@ -77,14 +77,17 @@ func (n *Node) ForwardMetrics(local metric.Deliver, serves Serves) metric.Delive
 
 // dropForeign removes the listings and the counts of the accounts that a node does not serve.
 func dropForeign(ctx context.Context, node string, r *metric.Report, serves Serves) (err error) {
-	served := map[string]bool{}
+	own := metric.OperatorSource(node) // the load of the node itself
+	served := map[string]bool{own.Account: false}
 	foreign := func(account string) bool {
 		if _, known := served[account]; !known && err == nil {
 			served[account], err = serves(ctx, node, account)
 		}
 		return !served[account]
 	}
-	r.Listings = slices.DeleteFunc(r.Listings, func(l metric.Listing) bool { return foreign(l.Account) })
+	r.Listings = slices.DeleteFunc(r.Listings, func(l metric.Listing) bool {
+		return foreign(l.Account) && !l.Equal(own)
+	})
 	for i := range r.Usage {
 		r.Usage[i].Counts = slices.DeleteFunc(r.Usage[i].Counts, func(a meter.Amount) bool {
 			measured := a.Resource.Service == "ec2" || a.Resource.Service == "elasticloadbalancing" // by hosts

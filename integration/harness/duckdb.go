@@ -8,7 +8,7 @@ import (
 )
 
 // DuckDB runs a query, which may read s3:// URLs of the server as its root, and decodes the rows from JSON into the
-// slice that rows points to. The server must use plain HTTP. The test needs the tag long.
+// slice that rows points to. Booleans are strings there. The server must use plain HTTP, and the test the tag long.
 func (s *Server) DuckDB(t testing.TB, query string, rows any) {
 	t.Helper()
 	script := fmt.Sprintf(`.output /dev/null

@@ -26,6 +26,7 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/cmd/internal/trace"
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/cluster/backups"
 	"github.com/aureole-cloud/aureole/core/ec2/compute"
@@ -39,9 +40,11 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/closure"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/s3/delivery"
+	"github.com/aureole-cloud/aureole/core/s3/inventory"
 	"github.com/aureole-cloud/aureole/core/s3/migration"
 	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/core/services/hostedzone"
+	"github.com/aureole-cloud/aureole/core/services/metric"
 	"github.com/aureole-cloud/aureole/core/services/usage"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
@@ -75,6 +78,9 @@ type Services struct {
 	Migrations *migration.Store
 
 	ColdBuckets *delivery.ColdBuckets
+	Inventories *inventory.Service
+	Series      *metric.Store
+	Tracer      *trace.Tracer
 
 	Records    *records.Store
 	Hosting    *hosting.Service

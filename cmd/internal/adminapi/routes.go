@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/cmd/internal/trace"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
@@ -50,11 +51,17 @@ func Routes() []Route {
 		route("GetDenial", "GET denials/{id}", AnyAccount, h.why),
 		route("GetPrices", "GET prices", AnyAccount, h.prices),
 		route("GetOwnZoneStatus", "GET domains/own/zones/{id}", AnyAccount, h.zoneStatus),
+		route("GetOwnInventoryStatus", "GET inventories?bucket", AnyAccount, h.inventoryStatus),
 		route("GetOwnReplicationBacklogs", "GET replication/own/backlogs?bucket", AnyAccount, h.backlogs),
 		route("SyncOwnReplicas", "POST replication/own/sync", AnyAccount, h.syncReplicas),
 
 		route("GetStatus", "GET status", Operator, h.status),
 		route("GetCompute", "GET compute", Operator, h.compute),
+		route("GetHistory", "GET history?node&seconds&period", Operator, h.history),
+		route("GetDiskForecast", "GET history/forecast", Operator, h.forecast),
+		route("GetLargest", "GET largest?by", Operator, h.largest),
+		route(trace.Action, "GET trace?reader&service&action&account&bucket&status&errors&min-duration", Operator,
+			h.trace),
 		route("GetCluster", "GET cluster", Operator, h.clusterStatus),
 		route("ChangeNode", "POST cluster/changes", Operator, h.changeNode),
 		route(createJoinToken, "POST cluster/tokens", Operator, h.invite),
@@ -153,6 +160,7 @@ const callIAM = "CallIAM"
 func (rt *Route) needsAllRecords() bool {
 	first, _, _ := strings.Cut(rt.Path, "/")
 	return slices.Contains([]string{
+		"history", "inventories", "largest", "trace",
 		"accounts", "compute", "iam", "images", "import", "keys", "mfa", "migrations", "policies", "quotas",
 		"region", "replication", "targets", "usage", "backups", "cold", "domains", "prices", "metering",
 	}, first)

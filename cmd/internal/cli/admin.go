@@ -21,6 +21,10 @@ func (p *program) admin() *cobra.Command {
 		p.adminPolicy(), p.adminDomain(), p.adminTarget(), p.adminMasterKey(),
 		p.call("tasks", "Show which of scrub, compact, gc and lifecycle run now, and how their last runs have ended", 0,
 			"", func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ListTasks(ctx) }),
+		p.call("inventory", "Show the last reports of S3 Inventory for a bucket, and why one fails", 1, "BUCKET",
+			func(ctx context.Context, cl *adminapi.Client, given []string) (any, error) {
+				return cl.InventoryStatus(ctx, given[0])
+			}),
 		p.call("confirm-clock", "Declare the clock of this node right, so that data and locks end by time again", 0, "",
 			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ConfirmClock(ctx) }),
 		p.call("release-orphans", "Let this node remove the many bodies without a record that the status names", 0, "",

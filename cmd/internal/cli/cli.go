@@ -109,7 +109,7 @@ func (p *program) root() *cobra.Command {
 	}
 	group("Start and use a server:", p.serve(), p.signIn(), p.env(), p.exec(), p.image(), p.enableInstances())
 	group("Reach a guest:", p.ssh(), p.console(), p.tunnel())
-	group("Find and solve problems:", p.status(), p.doctor(), p.removeGuests())
+	group("Find and solve problems:", p.status(), p.trace(), p.doctor(), p.removeGuests())
 	group("Manage accounts, disks and nodes:", p.admin(), p.usage(), p.ring(), p.cluster(), p.index())
 	group("Protect and recover data:", p.backup(), p.restore(), p.repair(), p.region(), p.backupBucket())
 	group("Move in from another system:", p.migrate())

@@ -56,6 +56,7 @@ func (s *Server) saveAudit(ctx context.Context, node string, lost bool) error {
 // observers returns the observers of a front end's requests: its metrics, the access log and the audit.
 func (s *Server) observers(requests awshttp.Observer, log *slog.Logger) observe.Tee {
 	return observe.Tee{
+		&s.requestHistory, &s.tracer,
 		requests, observe.NewAccessLog(log, s.cfg.AccessLog), &s.denials, s.recorder(),
 		observe.Clients(s.repairer.CountRequest), &s.symptoms,
 	}

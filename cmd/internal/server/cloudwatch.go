@@ -50,6 +50,7 @@ func (s *Server) openAlarms() {
 		s.metricRecorder.Collect(
 			survey.Replication(s.objects.Replication.Worker, s.metricRecorder, s.log.With("part", "metric")))
 	}
+	s.recordHistory()
 	s.background("recorder of metrics", s.metricRecorder.Run)
 	s.alarms = alarm.NewService(alarm.Config{
 		Store: s.store, Region: s.cfg.Region, Metrics: s.series, Quotas: s.quotas, Targets: s.sources(),

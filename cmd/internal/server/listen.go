@@ -111,7 +111,7 @@ func (s *Server) openFront(context.Context) (err error) {
 		DisableV2: s.cfg.SigV4Only, Domains: s.cfg.Domains, CustomerKeysNeedTLS: s.cfg.CustomerKeysTLS,
 		Observer: s.observers(s.requests, log), Logger: log, WebsiteDomains: s.cfg.WebsiteDomains,
 		Tally:   s.metricRecorder.Usage(),
-		Dialect: s.dialect(),
+		Dialect: s.dialect(), Recorder: s.metricRecorder,
 	})
 	if err != nil {
 		return err

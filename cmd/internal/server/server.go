@@ -32,9 +32,11 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
+	"github.com/aureole-cloud/aureole/cmd/internal/history"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 	"github.com/aureole-cloud/aureole/cmd/internal/services"
 	"github.com/aureole-cloud/aureole/cmd/internal/tlscert"
+	"github.com/aureole-cloud/aureole/cmd/internal/trace"
 	"github.com/aureole-cloud/aureole/console"
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/cluster"
@@ -56,6 +58,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/s3/delivery"
+	"github.com/aureole-cloud/aureole/core/s3/inventory"
 	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/core/services/alarm"
 	"github.com/aureole-cloud/aureole/core/services/audit"
@@ -129,6 +132,7 @@ type Server struct {
 	publisher   *delivery.Publisher
 	replicas    *delivery.Replicator
 	coldBuckets *delivery.ColdBuckets
+	inventories *inventory.Service
 	networks    *network.Service
 	flowLogs    *flowlog.Service
 	balancers   *balancer.Service
@@ -152,6 +156,9 @@ type Server struct {
 
 	console  *console.Console // nil if this node serves no console
 	requests *observe.Requests
+
+	requestHistory history.Requests
+	tracer         trace.Tracer
 
 	listener, adminListener, websiteListener, consoleListener net.Listener
 	tls                                                       *tls.Config

@@ -64,6 +64,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 	r.RouteGuest = s.routeGuest
 	s.identity, err = iam.New(c)
 	s.denials.Connect(s.node)
+	s.tracer.Connect(s.node)
 	s.tasks = adminapi.NewTasks()
 	s.background("tasks of the operator", s.tasks.Run)
 	complete := make(chan struct{})

@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/compat"
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/s3/delivery"
+	"github.com/aureole-cloud/aureole/core/s3/inventory"
 	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/core/s3/object/cold"
 	"github.com/aureole-cloud/aureole/storage/datadir"
@@ -132,6 +133,12 @@ func (s *Server) openObjects(ctx context.Context) (err error) {
 	}
 	paired.DeliverTo(s.objects.Replication.Worker)
 	s.onClose("objects", s.objects.Close)
+	s.inventories = &inventory.Service{Store: s.store, Objects: s.objects, Region: s.cfg.Region}
+	if !s.node.ComputeOnly() {
+		s.background("S3 Inventory", func(ctx context.Context) {
+			s.inventories.Run(ctx, s.log.With("part", "inventory"), &s.controllers)
+		})
+	}
 	return nil
 }
 

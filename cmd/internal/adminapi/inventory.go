@@ -1,0 +1,18 @@
+package adminapi
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+
+	"github.com/aureole-cloud/aureole/core/s3/inventory"
+)
+
+func (h *handler) inventoryStatus(r *http.Request) (any, error) {
+	return h.Inventories.Status(r.Context(), callOf(r).account, r.URL.Query().Get("bucket"))
+}
+
+// InventoryStatus returns the status of each configuration of S3 Inventory that a bucket has.
+func (c *Client) InventoryStatus(ctx context.Context, bucket string) (all []inventory.Status, err error) {
+	return all, c.call(ctx, http.MethodGet, "inventories?bucket="+url.QueryEscape(bucket), nil, &all)
+}

@@ -1,0 +1,32 @@
+package cluster
+
+import (
+	"context"
+	"time"
+)
+
+// traceTimeout is for the responses of all nodes. The other nodes fill their buffers while one hangs.
+const traceTimeout = 2 * time.Second
+
+// Name returns the name of this node in its cluster, or "" for a single server.
+func (n *Node) Name() string {
+	if p := n.Peer(); p != nil {
+		if self := p.Roster().Find(n.ID()); self != nil {
+			return self.Name
+		}
+	}
+	return ""
+}
+
+// ServeTraces makes serve respond to the requests of AskTraces.
+func (n *Node) ServeTraces(serve func(ctx context.Context, request []byte) ([]byte, error)) {
+	n.serveAudit(methodTrace, serve)
+}
+
+// AskTraces asks the other nodes for their latest requests, and calls accept with one response at a time. It returns
+// how many nodes have not responded.
+func (n *Node) AskTraces(ctx context.Context, request []byte, accept func(response []byte) error) (missing int) {
+	ctx, cancel := context.WithTimeout(ctx, traceTimeout)
+	defer cancel()
+	return n.askAll(ctx, methodTrace, request, accept)
+}
