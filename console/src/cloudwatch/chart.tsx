@@ -53,6 +53,7 @@ const date = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric'
 
 function format(value: number, unit: ChartSpec['unit']) {
   if (unit === 'Bytes') return bytes(value) ?? '';
+  if (unit === 'Milliseconds') return `${number.format(value)} ms`;
   if (unit === 'Seconds' && value < 1) return `${number.format(value * 1000)} ms`;
   return number.format(value) + (unit === 'Percent' ? ' %' : unit === 'Seconds' ? ' s' : '');
 }

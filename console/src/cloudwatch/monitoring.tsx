@@ -8,7 +8,7 @@ export interface ChartSpec {
   metrics: [string, ...string[]];
   /** Average, Sum, Minimum, Maximum, SampleCount, or a percentile such as p99. */
   statistic: string;
-  unit?: 'Bytes' | 'Percent' | 'Seconds' | undefined;
+  unit?: 'Bytes' | 'Percent' | 'Seconds' | 'Milliseconds' | undefined;
   /** Replaces the namespace of the panel. */
   namespace?: string;
   /** Adds to the dimensions of the panel. */

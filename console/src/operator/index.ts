@@ -5,6 +5,7 @@ export const operator: Section = {
   title: 'Operator',
   views: [
     { path: '/operator/status', label: 'Status', page: lazy(() => import('./status'), 'StatusPage') },
+    { path: '/operator/charts', label: 'Charts', page: lazy(() => import('./charts'), 'Charts') },
     { path: '/operator/nodes', label: 'Nodes', page: lazy(() => import('./nodes'), 'Nodes') },
     { path: '/operator/nodes/:name', page: lazy(() => import('./nodes'), 'NodePage') },
     { path: '/operator/hosts', label: 'Hosts', page: lazy(() => import('./hosts'), 'Hosts') },

@@ -17,7 +17,7 @@ function conditionsOf({ Prefix, Filter }: Filtered): LifecycleRuleAndOperator {
 }
 
 /** Returns the filter for conditions. S3 wants And exactly if there are several. */
-function filterOf({ Tags = [], Prefix, ...sizes }: LifecycleRuleAndOperator): LifecycleRuleFilter {
+export function filterOf({ Tags = [], Prefix, ...sizes }: LifecycleRuleAndOperator): LifecycleRuleFilter {
   const others = Object.fromEntries(
     Object.entries({ Prefix: Prefix || undefined, ...sizes }).filter(([, v]) => v !== undefined),
   );

@@ -3,6 +3,7 @@ import { Stack } from '../../parts/page';
 import { ACL, Ownership, PublicAccessBlock } from './access';
 import { CORS } from './cors';
 import { Encryption } from './encryption';
+import { Inventory } from './inventory';
 import { Lifecycle } from './lifecycle';
 import { Logging } from './logging';
 import { Notifications } from './notifications';
@@ -47,6 +48,7 @@ export function Management() {
       <Lifecycle Bucket={name} />
       <Replication Bucket={name} />
       <ReplicationBacklog Bucket={name} />
+      <Inventory Bucket={name} />
     </Stack>
   );
 }
