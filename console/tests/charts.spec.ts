@@ -15,6 +15,7 @@ test('a bucket gets an inventory, and shows its report and a failure @long', asy
   await ui.act('Create inventory', table);
   await ui.fill('Name', 'everything');
   await ui.choose('Destination bucket', 'reports');
+  await expect(ui.dialog.getByText('StorageClass', { exact: true })).toBeVisible();
   await ui.inspect('inventory-form');
   await ui.submit('Create inventory', 'The inventory is saved');
   await expect(ui.row('everything').getByRole('link')).toHaveAttribute('href', /reports\?key=photos.*manifest\.json/);

@@ -104,7 +104,11 @@ function ChartPanel({ title, charts, sources }: { title: string; charts: Spec[];
       }),
     );
     if (optional && results.every((line) => line.Values.length === 0)) return null;
-    const domain = [histories[0]?.start, histories[0]?.end].map((seconds = 0) => new Date(seconds * 1000));
+    // The history of a new server is shorter than the range.
+    const firsts = histories.flatMap(({ series }) => Object.values(series).flatMap((points) => points[0]?.time ?? []));
+    const domain = [Math.min(...firsts, (histories[0]?.end ?? 0) - 10 * period), histories[0]?.end].map(
+      (seconds = 0) => new Date(seconds * 1000),
+    );
     return (
       <section key={title} aria-label={title} style={{ minWidth: 0 }}>
         <Box variant="h3" fontSize="heading-s" padding={{ top: 'n', bottom: 's' }}>

@@ -132,7 +132,7 @@ export function MultiselectField({ value, onChange, choices, ...field }: FieldPr
         <Multiselect
           {...select}
           keepOpen={false}
-          selectedOptions={value.flatMap((v) => find(v) ?? [])}
+          selectedOptions={value.flatMap((v) => find(v) ?? []).map((o) => ({ ...o, label: o.label ?? o.value }))}
           deselectAriaLabel={(option) => `Remove ${option.label ?? option.value}`}
           onChange={({ detail }) => onChange(detail.selectedOptions.flatMap((option) => option.value ?? []))}
         />

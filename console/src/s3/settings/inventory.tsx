@@ -11,10 +11,11 @@ import Link from '@cloudscape-design/components/link';
 import StatusIndicator from '@cloudscape-design/components/status-indicator';
 import { admin } from '../../aws/admin';
 import { Call } from '../../aws/call';
+import { quote } from '../../aws/cli';
 import { s3 } from '../../aws/s3';
 import { action } from '../../parts/action';
 import { CheckField, MultiselectField, SelectField, TextField } from '../../parts/fields';
-import { time } from '../../parts/format';
+import { time, Wrapped } from '../../parts/format';
 import { useCall } from '../../parts/load';
 import { ResourceTable } from '../../parts/table';
 import { getSession } from '../../session';
@@ -47,7 +48,7 @@ function allowDelivery(source: string, Bucket: string, prefix: string) {
     },
   };
   const text = JSON.stringify(statement);
-  return Call.of(`# Add to the policy of the destination: ${text}`, async (signal) => {
+  return Call.of(`# Add to the policy of the destination: ${quote(text)}`, async (signal) => {
     const old = await s3(GetBucketPolicyCommand, { Bucket })
       .run(signal)
       .catch((error: Error) => {
@@ -121,7 +122,13 @@ function edit(label: string, Bucket: string, old?: InventoryConfiguration) {
 }
 
 function LastReport({ status: { failure, last, manifest } }: { status: Status }) {
-  if (failure) return <StatusIndicator type="error">{failure}</StatusIndicator>;
+  if (failure)
+    return (
+      <>
+        <StatusIndicator type="error">Failed</StatusIndicator>
+        <Wrapped>{failure}</Wrapped>
+      </>
+    );
   const [, bucket, key] = manifest?.match(/^s3:\/\/([^/]+)\/(.*)$/s) ?? [];
   if (!bucket) return <StatusIndicator type="pending">None yet</StatusIndicator>;
   return (
