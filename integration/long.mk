@@ -110,6 +110,9 @@ bench/server: build ## measure the server; BENCH_PEER=URL measures another one b
 bench/metrics: ## the CPU that 10,000 simulated instances take for their metrics and 2,000 alarms; ten minutes
 	$(GO) test -timeout 30m -run '^$$' -bench IdleRegion -benchtime 1x ./integration/cloudwatch
 
+bench/usage: ## the CPU that the ledger, the estimate and the export take for 100,000 unchanged instances; a minute
+	$(GO) test -timeout 30m -run '^$$' -bench . -benchtime 1x ./core/services/usage
+
 bench/console: console build ## the console's speed in Chromium, also with 1,000,000 objects and 5,000 instances
 	TAGS=@bench sh console/make.sh test $(ARGS)
 

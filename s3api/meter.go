@@ -12,9 +12,9 @@ import (
 // raise the bill of a private bucket.
 func (r *request) meter(e *awshttp.Event) {
 	served := e.Status < http.StatusMultipleChoices && e.Code == ""
-	answered := served || e.Status == http.StatusNotModified || e.Code == "NoSuchKey"
+	billed := served || e.Status == http.StatusNotModified || e.Code == "NoSuchKey"
 	free := e.Method == http.MethodDelete || e.Method == http.MethodOptions || e.Operation == "DeleteObjects"
-	if r.srv.tally == nil || !answered || free || e.Cut {
+	if r.srv.tally == nil || !billed || free || e.Cut {
 		return
 	}
 	payer := rows.Metered(e.Account, "")

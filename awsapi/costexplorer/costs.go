@@ -39,9 +39,13 @@ type sum struct {
 // parseMetrics takes the names of the API reference, and those of the model's enumeration. Without discounts and
 // reservations, all costs are equal.
 func parseMetrics(names []string) (metrics []string, _ error) {
-	all := []string{"AmortizedCost", "BlendedCost", "NetAmortizedCost", "NetUnblendedCost", "UnblendedCost", quantityMetric}
+	all := []string{
+		"AmortizedCost", "BlendedCost", "NetAmortizedCost", "NetUnblendedCost", "UnblendedCost", quantityMetric,
+	}
 	for _, name := range names {
-		at := slices.IndexFunc(all, func(m string) bool { return strings.EqualFold(m, strings.ReplaceAll(name, "_", "")) })
+		at := slices.IndexFunc(all, func(m string) bool {
+			return strings.EqualFold(m, strings.ReplaceAll(name, "_", ""))
+		})
 		if at < 0 {
 			return nil, invalid("The metric %q is not supported. Valid values are %s.", errs.Clip(name),
 				strings.Join(all, ", "))
@@ -173,7 +177,8 @@ func (q *query) result(start, end int64, sums []*sum, metrics []string) model.Re
 	for _, s := range sums {
 		values := map[string]model.MetricValue{}
 		for _, name := range metrics {
-			if values[name] = (model.MetricValue{Amount: new(s.cost.String()), Unit: &currency}); name == quantityMetric {
+			values[name] = model.MetricValue{Amount: new(s.cost.String()), Unit: &currency}
+			if name == quantityMetric {
 				values[name] = model.MetricValue{Amount: new(s.quantity.String()), Unit: &s.unit}
 			}
 		}

@@ -89,7 +89,8 @@ func (a *account) explore(granularity, start, end, groups string) sums {
 			start, end, granularity, groups, token)), &out))
 		for _, period := range out.ResultsByTime {
 			for _, g := range period.Groups {
-				all.add(period.TimePeriod.Start[:10]+" "+strings.Join(g.Keys, " "), number(g.Metrics["UnblendedCost"].Amount))
+				all.add(period.TimePeriod.Start[:10]+" "+strings.Join(g.Keys, " "),
+					number(g.Metrics["UnblendedCost"].Amount))
 			}
 		}
 		if token = out.NextPageToken; token != "" {

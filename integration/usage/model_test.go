@@ -92,7 +92,9 @@ func (a *account) pass(from, to int64) {
 }
 
 func (a *account) all(prefix string) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(a.held)), func(id string) bool { return !strings.HasPrefix(id, prefix) })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(a.held)), func(id string) bool {
+		return !strings.HasPrefix(id, prefix)
+	})
 }
 
 // pick returns one of the holdings with a prefix. The fewer there are, the more often it returns "" instead.
@@ -108,7 +110,8 @@ func (a *account) createSnapshot(blocks int) string {
 	block := bytes.Repeat([]byte{1}, 512<<10)
 	sum := sha256.Sum256(block)
 	for n := range blocks {
-		a.call(tenant.REST("ebs", "PUT", fmt.Sprintf("/snapshots/%s/blocks/%d", id, n), block), "x-amz-Data-Length", "524288",
+		a.call(tenant.REST("ebs", "PUT", fmt.Sprintf("/snapshots/%s/blocks/%d", id, n), block), "x-amz-Data-Length",
+			"524288",
 			"x-amz-Checksum", base64.StdEncoding.EncodeToString(sum[:]), "x-amz-Checksum-Algorithm", "SHA256")
 	}
 	a.call(tenant.REST("ebs", "POST", "/snapshots/completion/"+id, nil), "x-amz-ChangedBlocksCount", fmt.Sprint(blocks))

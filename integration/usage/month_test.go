@@ -54,7 +54,8 @@ func TestMonthWithFaultsHasTheBillOfTheModel(t *testing.T) {
 	r.storeCounts()
 	r.advance(april + 2*3600)
 	testutil.Must(t, testutil.Poll(12*time.Minute, func() error {
-		if time.Sleep(time.Second); r.asOperator(tenant.REST("s3", "GET", "/reports?prefix=focus/billing_period%3D2026-04",
+		if time.Sleep(time.Second); r.asOperator(tenant.REST("s3", "GET",
+			"/reports?prefix=focus/billing_period%3D2026-04",
 			nil)).Text("Key") == "" {
 			return fmt.Errorf("the daily export has no file for April")
 		}
@@ -64,7 +65,8 @@ func TestMonthWithFaultsHasTheBillOfTheModel(t *testing.T) {
 	closed := r.checkMarch()
 	r.checkExport()
 
-	if err := r.setPrices(april - day); err == nil || !strings.Contains(err.Error(), "line 2: 2026-03-31 is in a closed") {
+	err := r.setPrices(april - day)
+	if err == nil || !strings.Contains(err.Error(), "line 2: 2026-03-31 is in a closed") {
 		t.Errorf("prices for the closed month: %v, want a refusal with the line", err)
 	}
 	r.workUntil(april + day)

@@ -52,8 +52,9 @@ func newRegion(t *testing.T) *region {
 	buildStepped(t, r.dir)
 	r.setTime(march + 5000)
 	for n := range 3 {
+		address := fmt.Sprint("127.0.0.1:", testutil.MustGet(testutil.FreePort())(t))
 		o := harness.Options{
-			Alone: true, Env: []string{"TEST_TIME=" + r.dir + "/time", "AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0"},
+			Alone: true, Env: []string{"TEST_TIME=" + r.dir + "/time", "AUREOLE_CLUSTER_ADDRESS=" + address},
 			Args: []string{"--hypervisor", "test", "--member-name", fmt.Sprint("n", n), "--host-lease", "20s"},
 		}
 		if n > 0 {

@@ -132,7 +132,8 @@ func (p *program) adminPrices() *cobra.Command {
 		Use: "template", Short: "Print a price list with every usage type and its unit", Args: args(0, ""),
 		RunE: func(*cobra.Command, []string) error {
 			now := time.Now().UTC()
-			_, err := io.WriteString(p.out, price.Template(services.Declaration(nil).Products, now.AddDate(0, 0, 1-now.Day())))
+			_, err := io.WriteString(p.out,
+				price.Template(services.Declaration(nil).Products, now.AddDate(0, 0, 1-now.Day())))
 			return err
 		},
 	}

@@ -76,9 +76,11 @@ func TestEveryServiceIsMeteredWithItsTags(t *testing.T) {
 	r.ec2("CreateCapacityReservation", "AvailabilityZone=us-east-1a&InstanceType=t3.micro&InstanceCount=1&"+
 		"InstancePlatform=Linux%%2FUNIX")
 	blue := &types.Expression{Tags: &types.TagValues{Key: new("team"), Values: []string{"blue"}}}
-	r.awaitUsageTypes(blue, "AmazonEC2 BoxUsage:m1.small", "AmazonS3 TimedStorage-GIR-ByteHrs", "AmazonS3 Requests-Tier1",
+	r.awaitUsageTypes(blue, "AmazonEC2 BoxUsage:m1.small", "AmazonS3 TimedStorage-GIR-ByteHrs",
+		"AmazonS3 Requests-Tier1",
 		"AWSELB LoadBalancerUsage", "AWSQueueService Requests-Tier1", "awskms KMS-Keys",
-		"AWSSecretsManager AWSSecretsManager-Secrets", "AmazonRoute53 HostedZone", "AmazonCloudWatch DashboardsUsageHour",
+		"AWSSecretsManager AWSSecretsManager-Secrets", "AmazonRoute53 HostedZone",
+		"AmazonCloudWatch DashboardsUsageHour",
 		"AmazonCloudWatch CW:AlarmMonitorUsage", "AmazonCloudWatch DataProcessing-Bytes")
 	r.awaitUsageTypes(&types.Expression{Not: blue}, "AmazonEC2 NatGateway-Hours", "AmazonEC2 UnusedBox:t3.micro",
 		"AmazonEC2 EBS:VolumeUsage.gp3", "AmazonEC2 EBS:VolumeP-IOPS.gp3", "AmazonEC2 EBS:VolumeP-Throughput.gp3",
@@ -86,7 +88,8 @@ func TestEveryServiceIsMeteredWithItsTags(t *testing.T) {
 		"AmazonCloudWatch CW:CompositeAlarmMonitorUsage")
 	r.awaitUsageTypes(nil, "AmazonCloudWatch CW:Requests", "awskms KMS-Requests", "AmazonRoute53 Health-Check-AWS",
 		"AWSSecretsManager AWSSecretsManagerAPIRequest", "AmazonSNS Requests-Tier1")
-	if got := other.billed("UsageQuantity", "SERVICE", "RESOURCE_ID", dimensionIs("LINKED_ACCOUNT", r.Account)); len(got) > 0 {
+	got := other.billed("UsageQuantity", "SERVICE", "RESOURCE_ID", dimensionIs("LINKED_ACCOUNT", r.Account))
+	if len(got) > 0 {
 		t.Errorf("another account sees %v", got)
 	}
 	values := testutil.MustGet(r.explorer().GetTags(t.Context(),
@@ -115,7 +118,8 @@ func TestWhoPaysForRequestsAndWhatOutlastsAnAccount(t *testing.T) {
 	s := startCloud(t, c)
 	owner, guest := s.newResident("A", 0), s.newResident("B", 0)
 	today := time.Now().UTC().Format(time.DateOnly)
-	testutil.Must(t, s.admin.PutPrices(ctx, "{currency: EUR, from: "+today+", prices: {AmazonS3: {Requests-Tier2: 0.1}}}"))
+	testutil.Must(t, s.admin.PutPrices(ctx,
+		"{currency: EUR, from: "+today+", prices: {AmazonS3: {Requests-Tier2: 0.1}}}"))
 	owner.put("/shop", "")
 	owner.put("/shop/k", "body")
 	get := tenant.REST("s3", "GET", "/shop/k", nil)
@@ -133,7 +137,8 @@ func TestWhoPaysForRequestsAndWhatOutlastsAnAccount(t *testing.T) {
 	s = startCloud(t, c)
 	owner.Client, guest.Client = s.connect("A"), s.connect("B")
 	reads := dimensionIs("USAGE_TYPE", "Requests-Tier2")
-	for r, want := range map[*resident]string{owner: "map[AmazonS3 shop:0.3]", guest: "map[AmazonS3 NoResourceId:0.1]"} {
+	for r, want := range map[*resident]string{owner: "map[AmazonS3 shop:0.3]",
+		guest: "map[AmazonS3 NoResourceId:0.1]"} {
 		r.awaitUsageTypes(reads, "AmazonS3 Requests-Tier2")
 		if got := fmt.Sprint(r.billed("UnblendedCost", "SERVICE_CODE", "RESOURCE_ID", reads)); got != want {
 			t.Errorf("the reads cost %s, want %s", got, want)
@@ -161,7 +166,7 @@ func TestWhoPaysForRequestsAndWhatOutlastsAnAccount(t *testing.T) {
 	}
 }
 
-func TestCostExplorerRefusesWhatItCannotAnswer(t *testing.T) {
+func TestCostExplorerRefusesInvalidQueries(t *testing.T) {
 	r := startCloud(t, settings(t.TempDir())).newResident("A", 0)
 	call := func(start, end, granularity, rest string) tenant.Call {
 		return tenant.JSON("ce", "AWSInsightsIndexService.GetCostAndUsage",
@@ -172,9 +177,11 @@ func TestCostExplorerRefusesWhatItCannotAnswer(t *testing.T) {
 	const service = `{"Dimensions":{"Key":"SERVICE","Values":["a"]}}`
 	for _, c := range []tenant.Call{
 		call("2020-01-01", "2020-01-01", "DAILY", ""), call("2020-1-1", "2020-02-01", "DAILY", ""),
-		call("2020-01-01", "9999-01-01", "DAILY", ""), call("2020-01-01T00:00:00Z", "2020-01-02T00:00:00Z", "HOURLY", ""),
+		call("2020-01-01", "9999-01-01", "DAILY", ""),
+		call("2020-01-01T00:00:00Z", "2020-01-02T00:00:00Z", "HOURLY", ""),
 		with(`,"GroupBy":[{"Type":"DIMENSION","Key":"AZ"}]`), with(`,"GroupBy":[{},{},{}]`), with(`,"Filter":{}`),
-		with(`,"Filter":{"And":[` + service + `]}`), with(`,"Filter":{"Or":[` + strings.Repeat(service+",", 50) + service + `]}`),
+		with(`,"Filter":{"And":[` + service + `]}`),
+		with(`,"Filter":{"Or":[` + strings.Repeat(service+",", 50) + service + `]}`),
 		with(`,"Filter":{"Tags":{"Key":"k","Values":["v"],"MatchOptions":["CONTAINS"]}}`),
 	} {
 		r.wantError(c, 400, "ValidationException")

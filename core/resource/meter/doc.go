@@ -12,8 +12,8 @@
 // # Guarantees
 //
 // A level changes in the same commit as its cause, so no failure can separate the two, and no further sync is needed.
-// Times are whole seconds of kv.Time.Steady, which ignores jumps of the clock. A Tally loses what it has not stored when
-// its process dies, and nothing of a Tally is counted twice.
+// Times are whole seconds of kv.Time.Steady, which ignores jumps of the clock. A Tally loses what it has not stored
+// when its process dies, and nothing of a Tally is counted twice.
 //
 // # Rows
 //

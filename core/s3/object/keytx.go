@@ -60,8 +60,10 @@ type keyTx struct {
 
 	// Changes of the counters. They are added to the batch before the commit.
 	versions, markers, bytes int64
-	byClass                  [storageclass.Count]int64 // the parts of bytes
-	released                 int64                     // bytes of parts that the batch itself subtracts from their counter
+
+	byClass [storageclass.Count]int64 // the parts of bytes
+
+	released int64 // bytes of parts that the batch itself subtracts from their counter
 }
 
 // readCurrent reads the current version.

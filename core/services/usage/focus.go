@@ -118,7 +118,8 @@ func (r *focusRow) set(c *Charge) error {
 	}
 	r.BillingAccountID, r.ResourceID, r.ChargePeriodStart, r.ChargePeriodEnd = c.Account, c.ID, c.Start*1e3, c.End*1e3
 	r.BilledCost, r.ContractedCost, r.EffectiveCost, r.ListCost = cost, cost, cost, cost
-	r.ConsumedQuantity, r.PricingQuantity, r.ConsumedUnit, r.PricingUnit = quantity, quantity, c.Unit.FOCUS, c.Unit.FOCUS
+	r.ConsumedQuantity, r.ConsumedUnit = quantity, c.Unit.FOCUS
+	r.PricingQuantity, r.PricingUnit = quantity, c.Unit.FOCUS
 	r.ListUnitPrice, _ = decimal128(c.Price, Places) // a price has at most 19 digits
 	r.ContractedUnitPrice, r.ChargeDescription, r.UsageType = r.ListUnitPrice, c.Type, c.Type
 	r.ServiceCode, r.ServiceName = c.Product.Code, c.Product.Name

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/shopspring/decimal"
 
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
@@ -24,7 +23,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/usage/price"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
-	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
+	"github.com/aureole-cloud/aureole/storage/kv/local"
 )
 
 // world is a Service on a store whose clock the test sets.
@@ -41,22 +40,28 @@ func accountOf(instance int) string { return fmt.Sprint(100_000_000_000 + instan
 
 // newWorld has instances that run from the beginning of March 2026 on, each with a tag and a volume of 1 GiB.
 func newWorld(t testing.TB, instances int) *world {
-	w := &world{Store: localtest.OpenShards(t, vfs.NewMem(), 16), t: t, now: time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)}
+	store := testutil.MustGet(local.Open(local.Default(t.TempDir())))(t)
+	t.Cleanup(func() { testutil.Must(t, store.Close()) })
+	w := &world{Store: store, t: t, now: time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)}
 	declared := table.Join(table.Common(), records.Declaration())
 	w.Service = NewService(Config{
 		Catalog: price.Catalog{Products: declared.Products, InstanceTypes: []string{"t3.nano"}},
 		Ledger: &ledger.Ledger{
-			Store: w, Meters: declared.Meters, Limit: func(string) int64 { return math.MaxInt64 }, Logger: slog.Default(),
+			Store: w, Meters: declared.Meters, Limit: func(string) int64 {
+				return math.MaxInt64
+			}, Logger: slog.Default(),
 		},
 	})
 	var b kv.Batch
 	for n := range instances {
-		i := records.Instance{ID: fmt.Sprintf("i-%017x", n), Account: accountOf(n), Type: "t3.nano", State: records.Running}
+		i := records.Instance{ID: fmt.Sprintf("i-%017x", n), Account: accountOf(n), Type: "t3.nano",
+			State: records.Running}
 		v := records.Volume{ID: fmt.Sprintf("vol-%017x", n), Account: i.Account, SizeGiB: 1, Type: "gp2"}
 		b.Put(records.InstanceRow(i.Account, i.ID), records.Schema.Encode(&i))
 		b.Put(records.VolumeRow(v.Account, v.ID), records.Schema.Encode(&v))
 		if tags.Put(&b, i.Account, i.ID, tags.Set{{Key: "Name", Value: i.ID}}); n%1000 == 0 || n == instances-1 {
-			testutil.MustGet(w.Commit(t.Context(), kv.Control, meter.Journal{Store: w, Meters: declared.Meters}.Extend(&b)))(t)
+			testutil.MustGet(w.Commit(t.Context(), kv.Control,
+				meter.Journal{Store: w, Meters: declared.Meters}.Extend(&b)))(t)
 			b = kv.Batch{}
 		}
 	}
@@ -125,12 +130,13 @@ func TestPricesOfClosedMonthsAndTheCurrencyOfAMonthStay(t *testing.T) {
 func TestEstimatedChargesHaveTheTotalAndEachService(t *testing.T) {
 	w := newWorld(t, 1)
 	var sources []string
-	w.Recorder = metric.NewRecorder(metric.RecorderConfig{Deliver: func(_ context.Context, _ string, r *metric.Report) error {
+	deliver := func(_ context.Context, _ string, r *metric.Report) error {
 		for _, l := range r.Listings {
 			sources = append(sources, fmt.Sprint(l.Namespace, l.Dimensions, l.Names))
 		}
 		return nil
-	}})
+	}
+	w.Recorder = metric.NewRecorder(metric.RecorderConfig{Deliver: deliver})
 	w.pass(day)
 	testutil.Must(t, w.Estimate(t.Context(), w.now)) // nothing without prices
 	testutil.Must(t, w.setPrice("2026-03-01", "EUR", "1"))
@@ -167,6 +173,8 @@ func BenchmarkUnchangedInstances(b *testing.B) {
 		testutil.Must(b, w.put(b.Context(), deletedPrefix+accountOf(n), deletedAccount{"name", w.now.Unix()}))
 	}
 	book := testutil.MustGet(w.Open(b.Context()))(b)
-	b.ReportMetric(cpuSeconds(func() { testutil.Must(b, book.writeFOCUS(b.Context(), io.Discard, w.now.Unix())) }), "s/export")
+	b.ReportMetric(cpuSeconds(func() {
+		testutil.Must(b, book.writeFOCUS(b.Context(), io.Discard, w.now.Unix()))
+	}), "s/export")
 	b.ReportMetric(cpuSeconds(func() { w.pass(day) }), "s/closing")
 }

@@ -60,7 +60,8 @@ const Count = len(names)
 
 var usageTypes = [Count]string{
 	"TimedStorage-ByteHrs", "TimedStorage-RRS-ByteHrs", "TimedStorage-SIA-ByteHrs", "TimedStorage-ZIA-ByteHrs",
-	"TimedStorage-INT-FA-ByteHrs", "TimedStorage-GlacierByteHrs", "TimedStorage-GDA-ByteHrs", 8: "TimedStorage-GIR-ByteHrs",
+	"TimedStorage-INT-FA-ByteHrs", "TimedStorage-GlacierByteHrs", "TimedStorage-GDA-ByteHrs",
+	8: "TimedStorage-GIR-ByteHrs",
 }
 
 // UsageType returns what AWS's bills call the bytes of a storage class.

@@ -250,7 +250,8 @@ func TestReadSpansPages(t *testing.T) {
 	for _, now := range []int64{april, april + hour} { // from states, then from sheets
 		w.maintainAt(now)
 		var seconds int64
-		if w.read(alice, []int64{march, april}, func(_ *ledger.Usage, n *big.Int) { seconds += n.Int64() }); seconds != 4500 {
+		w.read(alice, []int64{march, april}, func(_ *ledger.Usage, n *big.Int) { seconds += n.Int64() })
+		if seconds != 4500 {
 			t.Errorf("4,500 resources have %d seconds, want one each", seconds)
 		}
 	}

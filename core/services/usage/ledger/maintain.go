@@ -96,7 +96,8 @@ func (p *pass) expire(ctx context.Context, before int64) error {
 	}
 	for _, prefix := range []string{sheetPrefix, bytesPrefix} {
 		old := kv.ScanOptions{Lower: []byte(prefix), Upper: monthKey(prefix, p.head.Expired)}
-		if err := p.rewrite(ctx, old, func(t *tx, it kv.Iterator) error { t.set(it.Key(), nil); return nil }); err != nil {
+		err := p.rewrite(ctx, old, func(t *tx, it kv.Iterator) error { t.set(it.Key(), nil); return nil })
+		if err != nil {
 			return err
 		}
 	}

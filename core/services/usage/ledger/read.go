@@ -139,7 +139,8 @@ func (h *history) divide(cuts []int64, found func(*Usage) error) error {
 		sums := h.sumsUpTo(cuts, usageType)
 		u := Usage{Resource: h.Resource, Type: usageType}
 		for i := 1; i < len(cuts); i++ {
-			if u.Start, u.End, u.Before, u.After = cuts[i-1], cuts[i], &sums[i-1], &sums[i]; u.After.Cmp(u.Before) == 0 {
+			u.Start, u.End, u.Before, u.After = cuts[i-1], cuts[i], &sums[i-1], &sums[i]
+			if u.After.Cmp(u.Before) == 0 {
 				continue
 			}
 			later, _ := slices.BinarySearch(days, u.End)

@@ -11,7 +11,8 @@ import (
 )
 
 var catalog = price.Catalog{
-	Products:      meter.Products{{Code: "EC2", Types: map[string]meter.Unit{"Box:": meter.Hours, "Bytes": meter.GiBs}}},
+	Products: meter.Products{{Code: "EC2",
+		Types: map[string]meter.Unit{"Box:": meter.Hours, "Bytes": meter.GiBs}}},
 	InstanceTypes: []string{"t3.nano", "t3.micro", "m5.large"},
 }
 
