@@ -55,7 +55,7 @@ func newRegion(t *testing.T) *region {
 		address := fmt.Sprint("127.0.0.1:", testutil.MustGet(testutil.FreePort())(t))
 		o := harness.Options{
 			Alone: true, Env: []string{"TEST_TIME=" + r.dir + "/time", "AUREOLE_CLUSTER_ADDRESS=" + address},
-			Args: []string{"--hypervisor", "test", "--member-name", fmt.Sprint("n", n), "--host-lease", "20s"},
+			Args: []string{"--hypervisor", "test", "--node-name", fmt.Sprint("n", n), "--host-lease", "20s"},
 		}
 		if n > 0 {
 			o.Env = append(o.Env, "AUREOLE_JOIN="+testutil.MustGet(r.nodes[0].Token())(t))
