@@ -36,27 +36,13 @@ func TestMapsHold(t *testing.T) {
 }
 
 func TestDocumentsNameFilesThatExist(t *testing.T) {
-	var docs []string
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "*/DESIGN.md", "*/*/DESIGN.md"} {
-		found := testutil.MustGet(filepath.Glob(filepath.Join(root, pattern)))(t)
-		docs = append(docs, found...)
-	}
-	if len(docs) < 12 {
-		t.Fatalf("only %d documents were found", len(docs))
-	}
 	inCode := regexp.MustCompile(
 		"`((?:cmd|s3api|ec2api|awsapi|core|storage|hypervisor|netfw|integration|docs)/[A-Za-z0-9_./-]+)`")
-	link := regexp.MustCompile(`\]\(([A-Za-z0-9_./-]+)\)`)
-	for _, doc := range docs {
-		text := read(t, doc)
+	for _, doc := range documents(t) {
+		text := read(t, filepath.Join(root, doc))
 		for _, m := range inCode.FindAllStringSubmatch(text, -1) {
 			if _, err := os.Stat(filepath.Join(root, m[1])); err != nil {
 				t.Errorf("%s names %s: %v", doc, m[1], err)
-			}
-		}
-		for _, m := range link.FindAllStringSubmatch(text, -1) {
-			if _, err := os.Stat(filepath.Join(filepath.Dir(doc), m[1])); err != nil {
-				t.Errorf("%s links to %s: %v", doc, m[1], err)
 			}
 		}
 	}

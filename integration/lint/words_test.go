@@ -1,9 +1,7 @@
 package lint
 
 import (
-	"io/fs"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,17 +13,8 @@ import (
 func TestCodeUsesTheTermsOfTheGlossary(t *testing.T) { report(t, testutil.MustGet(Words(load(t)))(t)) }
 
 func TestDocumentsUseTheTermsOfTheGlossary(t *testing.T) {
-	root, documents := os.DirFS("../.."), 0
-	for _, pattern := range []string{"*.md", "*/*.md", "*/*/*.md"} {
-		for _, name := range testutil.MustGet(fs.Glob(root, pattern))(t) {
-			if dir := path.Dir(name); dir == "." || dir[0] != '.' {
-				report(t, DocumentWords(name, string(testutil.MustGet(fs.ReadFile(root, name))(t))))
-				documents++
-			}
-		}
-	}
-	if documents < 50 {
-		t.Errorf("checked %d documents, want at least 50", documents)
+	for _, name := range documents(t) {
+		report(t, DocumentWords(name, read(t, filepath.Join(root, name))))
 	}
 }
 

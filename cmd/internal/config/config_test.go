@@ -172,9 +172,9 @@ func TestUnknownEnv(t *testing.T) {
 	}
 }
 
-// The table in docs/reference/operations.md must list exactly the settings of the program, with their defaults.
+// The table in docs/reference/settings.md must list exactly the settings of the program, with their defaults.
 func TestSettingsAreDocumented(t *testing.T) {
-	doc := testutil.MustGet(os.ReadFile("../../../docs/reference/operations.md"))(t)
+	doc := testutil.MustGet(os.ReadFile("../../../docs/reference/settings.md"))(t)
 	_, table, _ := strings.Cut(string(doc), "| flag | variable | default | |\n")
 	table, _, _ = strings.Cut(table, "\n\n")
 	told := map[string]string{} // flag or variable -> default
@@ -208,15 +208,15 @@ func TestSettingsAreDocumented(t *testing.T) {
 		for _, name := range names {
 			got, ok := told[name]
 			if !ok {
-				t.Errorf("docs/reference/operations.md does not have %s", name)
+				t.Errorf("docs/reference/settings.md does not have %s", name)
 			} else if got != want {
-				t.Errorf("docs/reference/operations.md says that the default of %s is %q; it is %q", name, got, want)
+				t.Errorf("docs/reference/settings.md says that the default of %s is %q; it is %q", name, got, want)
 			}
 			delete(told, name)
 		}
 	}
 	for name := range told {
-		t.Errorf("docs/reference/operations.md has %s, which is no setting", name)
+		t.Errorf("docs/reference/settings.md has %s, which is no setting", name)
 	}
 }
 

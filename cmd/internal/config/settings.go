@@ -7,7 +7,7 @@ import (
 )
 
 // Setting describes one setting. The flags, the environment variables, the keys of the file and the table in
-// docs/reference/operations.md are all made from the list of settings.
+// docs/reference/settings.md are all made from the list of settings.
 type Setting struct {
 	Name    string // name of the flag and the key
 	OldName string // an earlier name, which still works everywhere but is not shown in the help

@@ -36,17 +36,12 @@ func TestCephSetsEveryField(t *testing.T) {
 	}
 }
 
-// Operators read docs/reference/s3-compatibility.md, not this package: one row of its table for each field, and no
+// Operators read docs/reference/s3-ceph-dialect.md, not this package: one row of its table for each field, and no
 // other row.
 func TestEveryFieldIsDocumented(t *testing.T) {
-	doc := testutil.MustGet(os.ReadFile("../../../docs/reference/s3-compatibility.md"))(t)
-	_, section, found := strings.Cut(string(doc), "\n## The dialect of Ceph\n")
-	if !found {
-		t.Fatal("the documentation has no section about the dialect of Ceph")
-	}
-	section, _, _ = strings.Cut(section, "\n## ")
+	doc := testutil.MustGet(os.ReadFile("../../../docs/reference/s3-ceph-dialect.md"))(t)
 	rows := map[string]int{}
-	for _, m := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\| .+ \\| .+ \\|$").FindAllStringSubmatch(section, -1) {
+	for _, m := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\| .+ \\| .+ \\|$").FindAllStringSubmatch(string(doc), -1) {
 		rows[m[1]]++
 	}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[compat.Dialect]()) {

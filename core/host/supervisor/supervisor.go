@@ -110,7 +110,7 @@ func advice(err error) string {
 		return "install and start libvirtd and qemu (Debian: libvirt-daemon-system, qemu-system-x86), " +
 			"or name its socket by --libvirt-socket"
 	}
-	return "see docs/reference/operations.md, or run with --hypervisor off"
+	return "see aureole doctor, or run with --hypervisor off"
 }
 
 // Close stops the attempts, and closes the agent and the hypervisor if they are open.

@@ -20,7 +20,7 @@ func liveHeap() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// docs/reference/operations.md promises this bound. The policies are those that take most memory for each stored byte.
+// docs/reference/quotas.md promises this bound. The policies are those that take most memory for each stored byte.
 func TestPoliciesTakeAtMostTwiceTheMemoryThatTheyCountFor(t *testing.T) {
 	const account, allow = "111111111111", `"Effect":"Allow","Action":"*"`
 	list := func(n int, item string) string {

@@ -14,7 +14,7 @@ const Unlimited int64 = math.MaxInt64
 // Name identifies a quota. [Define] makes a Name.
 type Name struct{ spec *Spec }
 
-// Spec describes a quota. docs/reference/operations.md describes each quota to operators.
+// Spec describes a quota. docs/reference/quotas.md describes each quota to operators.
 type Spec struct {
 	Name    string // is stored; ends in "bytes" if the quota counts bytes
 	Default int64

@@ -1,0 +1,66 @@
+package lint
+
+import (
+	"fmt"
+	"io/fs"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// MaxPageBytes is the size from which a page must be divided. Aim at 20,000 or less.
+const MaxPageBytes = 22_000
+
+// generatedPages consist mostly of tables that a test writes, and may be of any size.
+var generatedPages = []string{"docs/reference/cloudformation-types.md", "docs/reference/ec2-actions.md"}
+
+var (
+	codeBlock   = regexp.MustCompile("(?ms)^ *```.*?^ *```")
+	codeSpan    = regexp.MustCompile("`[^`]*`")
+	heading     = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	localLink   = regexp.MustCompile(`\]\(([^):\s]+)\)`)
+	notInAnchor = regexp.MustCompile(`[^\pL\pN_ -]`)
+)
+
+// Document checks the size and the links of a Markdown file of the repository.
+func Document(repository fs.FS, name string) ([]Finding, error) {
+	text, err := fs.ReadFile(repository, name)
+	if err != nil {
+		return nil, err
+	}
+	var found []Finding
+	if len(text) > MaxPageBytes && !slices.Contains(generatedPages, name) {
+		found = append(found, Finding{name, fmt.Sprintf("has %d bytes; divide it by what readers look for", len(text))})
+	}
+	prose := codeSpan.ReplaceAllString(codeBlock.ReplaceAllString(string(text), ""), "")
+	for _, m := range localLink.FindAllStringSubmatch(prose, -1) {
+		target := path.Join(path.Dir(name), m[1])
+		if m[1][0] == '#' {
+			target = name + m[1]
+		}
+		if err := resolve(repository, target); err != nil {
+			found = append(found, Finding{name, fmt.Sprintf("links to %s: %v", m[1], err)})
+		}
+	}
+	return found, nil
+}
+
+// resolve returns an error unless the repository has FILE or FILE#ANCHOR. Anchors are named as by GitHub.
+func resolve(repository fs.FS, target string) error {
+	file, anchor, _ := strings.Cut(target, "#")
+	if anchor == "" {
+		_, err := fs.Stat(repository, file)
+		return err
+	}
+	text, err := fs.ReadFile(repository, file)
+	if err != nil {
+		return err
+	}
+	for _, m := range heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(string(text), ""), -1) {
+		if anchor == strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-") {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s has no such heading", file)
+}
