@@ -26,7 +26,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(FASTER) $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath
 
 .DEFAULT_GOAL := build
-.PHONY: help run uninstall cluster build build-as-user build-race console lint setup clean dist
+.PHONY: help run uninstall cluster build build-as-user build-race console lint setup clean dist docs release
 .PHONY: test test-race test-system test-console test-long test-server test-all bench
 
 help: ## list the targets
@@ -106,6 +106,12 @@ SYSTEMS ?= linux darwin
 
 dist: ## archives, .deb, .rpm and container images in ./dist; ARCHS=amd64 SYSTEMS=linux builds for one target
 	GO='$(GO)' SYSTEMS='$(SYSTEMS)' sh packaging/build.sh $(ARCHS)
+
+release: ## the same, signed, with an apt repository, a Helm chart and the site, in ./release; see packaging/README.md
+	GO='$(GO)' SYSTEMS='$(SYSTEMS)' sh packaging/release.sh $(ARCHS)
+
+docs: ## the documentation as a site with search, in bin/site; needs Python with venv
+	sh docs/site/build.sh
 
 lint: ## formatting, vet, staticcheck and the house rules; with Node.js also the console
 	sh console/make.sh lint

@@ -135,15 +135,23 @@ bench/replication: ## replication over 100 ms beside two MinIO servers and rclon
 		minio-server=2025.01.20.14.49.07 minio-client=2025.08.13.08.35.41 rclone=1.73.3
 	$(GO) test -tags system,long $(MIGRATION) -run '^$$' -bench Replication -benchtime 1x ./integration/regions $(ARGS)
 
-bench/minio: build ## "make bench" with three nodes beside three of MinIO, in a network namespace; needs micromamba
+bin/minio/bin/minio:
 	@command -v micromamba >/dev/null || { echo 'micromamba is not on PATH; MinIO comes from conda-forge' >&2; exit 1; }
-	test -x bin/minio/bin/minio || micromamba create -qy -p $(CURDIR)/bin/minio --override-channels -c conda-forge minio-server=2025.01.20.14.49.07
+	micromamba create -qy -p $(CURDIR)/bin/minio --override-channels -c conda-forge minio-server=2025.01.20.14.49.07
+
+bin/moto/installed: integration/bench/moto/requirements.txt
+	python3 -m venv bin/moto && bin/moto/bin/pip install --quiet -r $< && touch $@
+
+bench/page: build bin/minio/bin/minio bin/moto/installed ## the tables and plots of docs/explanation/performance.md, from one run beside MinIO and moto
+	$(GO) build -o bin/bench ./integration/bench
+	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) unshare -rn sh integration/bench/page.sh $(ARGS)
+
+bench/minio: build bin/minio/bin/minio ## "make bench" with three nodes beside three of MinIO, in a network namespace; needs micromamba
 	$(GO) build -o bin/bench ./integration/bench
 	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) unshare -rn sh -ec 'ip link set lo up; ip address add 192.0.2.1 dev lo; \
 		exec bin/bench -nodes 3 -minio bin/minio/bin/minio -minio-ip 192.0.2.1 -only put-4k,get-4k,put-1m,put-64m,get-64m,copy-64m,metadata-64m $(ARGS)'
 
-bench/moto: build ## the start and 500 calls of an ephemeral server beside moto_server; needs Python with venv
-	python3 -m venv bin/moto && bin/moto/bin/pip install --quiet -r integration/bench/moto/requirements.txt
+bench/moto: build bin/moto/installed ## the start and 500 calls of an ephemeral server beside moto_server; needs Python with venv
 	bin/moto/bin/python integration/bench/moto/compare.py $(BIN) $(ARGS)
 
 bench/queues: build ## SQS beside moto and ElasticMQ, with a million messages, and with 5,000 long polls; as root, 9 minutes

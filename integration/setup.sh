@@ -6,7 +6,8 @@
 #   automation  Ansible with its collections, salt-cloud, Cloud Custodian, and Packer's builder for EC2
 #
 # setup.sh dist includes none of them. It installs a Debian root file system and the tools that check the packages.
-# setup.sh server includes none either. It makes the disks of two Debian servers and of a Debian guest.
+# setup.sh server includes none either. It makes the disks of two Debian servers and of a Debian guest, and the
+# previous package.
 # setup.sh console includes none either. It installs Node.js and Chromium.
 # setup.sh vitess installs only MySQL, etcd and Vitess. Vitess is built from its sources, which takes nine CPU minutes.
 #
@@ -32,7 +33,7 @@ ansible_version=12.3.0
 custodian_version=0.9.53
 salt_version=3007.16
 kopia_version=v0.22.3
-# The commit that TestUpgrade upgrades from.
+# The commit that the tests of upgrades start from.
 previous_commit=62f46e3a220903edb1139837d8befc5fedf62aa6
 
 say() { printf 'setup: %s\n' "$*"; }
@@ -179,12 +180,24 @@ kopia() {
 	rm -rf "$work"
 }
 
-previous_server() {
+# previous_source unpacks the previous commit into a new directory, $work.
+previous_source() {
 	git -C "$here" cat-file -e "$previous_commit^{commit}" ||
-		fail "TestUpgrade needs commit $previous_commit, which this clone lacks; try git fetch --unshallow"
+		fail "the tests of upgrades need commit $previous_commit, which this clone lacks; try git fetch --unshallow"
 	work=$(mktemp -d)
 	git -C "$here/.." archive "$previous_commit" | tar -x -C "$work"
+}
+
+previous_server() {
+	previous_source
 	go_build aureole-previous "$work/cmd/aureole" -trimpath
+	rm -rf "$work"
+}
+
+previous_package() {
+	previous_source
+	DIST_VERSION=0.0.0 SOURCE_DATE_EPOCH=$(git -C "$here" log -1 --format=%ct $previous_commit) sh "$work/packaging/build.sh" amd64
+	cp "$work"/dist/*_amd64.deb "$cache/server/previous.deb"
 	rm -rf "$work"
 }
 
@@ -321,8 +334,8 @@ dist_root() {
 instance_packages() { sed -n 's/^const instancePackages = "\(.*\)"$/\1/p' "$here/../cmd/internal/cli/enable_instances.go"; }
 
 dist_tier() {
-	debian curl iproute2 mmdebstrap openssl procps rpm skopeo systemd-container umoci
-	set -- docker-compose=5.5.1 etcd=3.4.16 kubernetes-client=1.34.3 kubernetes-server=1.34.3
+	debian apt-utils curl gnupg iproute2 mmdebstrap openssl procps python3-venv rpm skopeo systemd-container umoci
+	set -- docker-compose=5.5.1 etcd=3.4.16 kubernetes-client=1.34.3 kubernetes-helm=4.2.0 kubernetes-server=1.34.3
 	once dist-tools/bin/kubectl "$*" dist_tools "$@"
 	once prometheus/usr/bin/promtool 1 unpack prometheus
 	set -- awscli,ca-certificates,curl,dbus,man-db,rpm,sudo,systemd-sysv \
@@ -344,12 +357,13 @@ tiny_image() {
 }
 
 server_tier() {
-	debian binutils dosfstools e2fsprogs fdisk iproute2 mmdebstrap mtools openssh-client qemu-system-x86 qemu-utils
+	debian apt-utils binutils dosfstools e2fsprogs fdisk gnupg iproute2 mmdebstrap mtools openssh-client qemu-system-x86 qemu-utils
 	for suite in trixie bookworm; do
 		once "server/$suite/base.raw" "$(instance_packages | checksum - "$here/server/root.sh")" \
 			sh "$here/server/root.sh" $suite "$(instance_packages)" "$cache/server/$suite"
 	done
 	once server/guest/disk.qcow2 "$(checksum "$here/server/guest.sh")" sh "$here/server/guest.sh" "$cache/server/guest"
+	once server/previous.deb $previous_commit previous_package
 	once server/tinyimage "$(checksum "$here"/../hypervisor/tinyimage/*.go "$here"/../hypervisor/tinyimage/guest/*)" tiny_image
 }
 

@@ -2,7 +2,7 @@
 # What "make dist" does: build.sh ARCHITECTURE... It replaces the directory dist, and only if everything was built.
 #
 # The same commit and the same versions of Go and Node.js give the same bytes. Outside a git repository, set
-# DIST_VERSION and SOURCE_DATE_EPOCH.
+# DIST_VERSION and SOURCE_DATE_EPOCH. release.sh also sets SITE_URL and MAINTAINER.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -42,10 +42,11 @@ sh console/make.sh build || fail "packages always have the console"
 
 export CGO_ENABLED=0 GOAMD64=v1 GOARM64=v8.0
 info=$($go list -m)/cmd/internal/buildinfo
+site=$($go list -m)/core/cluster/health.site=${SITE_URL:-}
 build() {
 	echo "building aureole $version for $1 on $2"
 	GOOS=$1 GOARCH=$2 $go build -trimpath -buildvcs=false -o "$work/$1/$2/aureole" \
-		-ldflags "-s -w -X $info.version=$version -X $info.commit=$commit" ./cmd/aureole
+		-ldflags "-s -w -X $info.version=$version -X $info.commit=$commit -X $site" ./cmd/aureole
 	GOOS=$1 GOARCH=$2 $go list -buildvcs=false -deps \
 		-f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}' ./cmd/aureole >"$work/$1/$2/modules"
 }
@@ -59,7 +60,8 @@ done
 echo "packing"
 $go run ./cmd/internal/manual -version "$version" -time "$time" "$work/manual"
 $go -C packaging run . -source "$PWD" -built "$work" -out "$work/out" \
-	-version "$version" -commit "$commit" -time "$time" $targets
+	-version "$version" -commit "$commit" -time "$time" -homepage "${SITE_URL:-}" \
+	-maintainer "${MAINTAINER:-The Aureole Authors}" $targets
 rm -rf dist
 mv "$work/out" dist
 ls -1 dist/*

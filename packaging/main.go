@@ -26,6 +26,7 @@ type release struct {
 	out    string
 
 	version, commit, system, arch string
+	maintainer, homepage          string
 	time                          time.Time
 }
 
@@ -45,6 +46,8 @@ func main() {
 	flag.StringVar(&r.out, "out", "", "empty `directory` for the results")
 	flag.StringVar(&r.version, "version", "", "version of the packages")
 	flag.StringVar(&r.commit, "commit", "", "commit of the source")
+	flag.StringVar(&r.maintainer, "maintainer", "", "name and address of the publisher")
+	flag.StringVar(&r.homepage, "homepage", "", "`URL` of the site")
 	seconds := flag.Int64("time", 0, "time of all files, in `seconds` since 1970")
 	flag.Parse()
 	r.time = time.Unix(*seconds, 0).UTC()

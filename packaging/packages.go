@@ -34,7 +34,7 @@ func (r release) packageInfo() (*nfpm.Info, error) {
 	}
 	info := &nfpm.Info{
 		Name: "aureole", Arch: r.arch, Platform: "linux", Version: r.version, VersionSchema: "none", MTime: r.time,
-		Maintainer: "The Aureole Authors", License: "Apache-2.0", Section: "net", Priority: "optional",
+		Maintainer: r.maintainer, Homepage: r.homepage, License: "Apache-2.0", Section: "net", Priority: "optional",
 		Description: summary + "\nAureole serves S3, IAM and EC2 by the protocols of AWS, from one machine or several.",
 		// Otherwise a name with a special character, such as that of the repository's directory, is taken as a pattern.
 		DisableGlobbing: true,

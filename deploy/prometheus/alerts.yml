@@ -1,4 +1,5 @@
 # Alert rules for Prometheus. See docs/how-to/monitor.md.
+# In the copy of this file that comes with a release, each runbook_url leads to the published site.
 groups:
   - name: aureole
     rules:
@@ -9,6 +10,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not respond to Prometheus."
           description: Start the server, or read its log. Status 421 means that it needs --admin-host.
+          runbook_url: "docs/problems/process.md"
 
       - alert: AureoleNotReady
         expr: aureole_health_ready == 0
@@ -17,6 +19,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot serve requests."
           description: /readyz and "aureole cluster status" name the reasons.
+          runbook_url: "docs/problems/README.md"
 
       - alert: AureoleProblem
         expr: aureole_health_problems{kind!~"requests|job|queue"} > 0
@@ -25,6 +28,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a problem of the kind {{ $labels.kind }}."
           description: '"aureole cluster status" lists each problem with its remedy.'
+          runbook_url: "docs/problems/{{ $labels.kind }}.md"
 
       # Only in a cluster: a single server has no aureole_cluster_member_up.
       - alert: AureoleNoNodeMayFail
@@ -34,6 +38,7 @@ groups:
         annotations:
           summary: "The cluster of {{ $labels.instance }} would not survive the loss of a node."
           description: Stop no node. "aureole cluster status" says what is missing.
+          runbook_url: "docs/problems/README.md"
 
       - alert: AureoleNodeUnreachable
         expr: aureole_cluster_member_up == 0
@@ -42,6 +47,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot reach the node {{ $labels.member }}."
           description: Start that node, or check the network. If it is lost, run "aureole cluster remove --force".
+          runbook_url: "docs/problems/unreachable.md"
 
       - alert: AureoleNoLeader
         expr: min by (job, instance) (aureole_cluster_has_leader) == 0
@@ -50,6 +56,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} knows no leader of a shard."
           description: A majority of the nodes must run and reach each other.
+          runbook_url: "docs/problems/leader.md"
 
       - alert: AureoleStoresDiffer
         expr: aureole_cluster_differing_shards > 0
@@ -57,6 +64,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has found that the stores of the nodes differ."
           description: Make a backup, check the disks and the memory, and run "aureole admin scrub".
+          runbook_url: "docs/problems/store.md"
 
       - alert: AureoleStoreDamaged
         expr: aureole_store_damaged_files > 0
@@ -64,6 +72,7 @@ groups:
         annotations:
           summary: "The store of {{ $labels.instance }} has damaged files."
           description: Check the disk. Stop a single server, and run "aureole repair".
+          runbook_url: "docs/problems/store.md"
 
       - alert: AureoleReplicasLost
         expr: aureole_repair_lost_copies > 0 or increase(aureole_repair_unrepairable_copies_total[1h]) > 0
@@ -71,6 +80,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has damaged bodies without a good replica."
           description: Run "aureole admin scrub", and restore the objects from a backup.
+          runbook_url: "docs/problems/loss.md"
 
       - alert: AureoleDeviceUnhealthy
         expr: aureole_device_state{health!="healthy"}
@@ -79,6 +89,7 @@ groups:
         annotations:
           summary: "The device {{ $labels.path }} of {{ $labels.instance }} is {{ $labels.health }}."
           description: Mount or replace the disk. "aureole ring" shows the devices.
+          runbook_url: "docs/problems/device.md"
 
       - alert: AureoleDeviceAlmostFull
         expr: aureole_device_free_bytes / (aureole_device_free_bytes + aureole_device_disk_bytes) < 0.15
@@ -87,6 +98,7 @@ groups:
         annotations:
           summary: "The device {{ $labels.path }} of {{ $labels.instance }} has less than 15% free."
           description: Add a disk by "aureole ring add", or delete objects and run "aureole admin compact".
+          runbook_url: "docs/problems/nearly_full.md"
 
       - alert: AureoleStoreAlmostFull
         expr: aureole_store_free_bytes < 1024 * 1024 * 1024
@@ -95,6 +107,7 @@ groups:
         annotations:
           summary: "The store of {{ $labels.instance }} has less than 1 GiB free."
           description: Free space on the disks of the store. Writes stop at 128 MiB.
+          runbook_url: "docs/problems/full.md"
 
       # Unlike the counters of 5xx and of failed jobs, these problems leave out what tenants cause themselves.
       - alert: AureoleRequestsFail
@@ -104,6 +117,7 @@ groups:
         annotations:
           summary: "Requests keep failing or hanging in the region of {{ $labels.instance }}."
           description: '"aureole status" names the nodes, the operations and the cause.'
+          runbook_url: "docs/problems/requests.md"
 
       - alert: AureoleBackgroundWorkFails
         expr: aureole_health_problems{kind=~"job|queue"} > 0
@@ -112,6 +126,7 @@ groups:
         annotations:
           summary: "Background work keeps failing or waiting in the region of {{ $labels.instance }}."
           description: '"aureole status" names the node, the job and the cause.'
+          runbook_url: "docs/problems/{{ $labels.kind }}.md"
 
       - alert: AureoleAuditLosesRecords
         expr: increase(aureole_audit_lost_records_total[1h]) > 0
@@ -119,3 +134,4 @@ groups:
         annotations:
           summary: "The audit of {{ $labels.instance }} has lost records ({{ $labels.reason }})."
           description: Check the free space and --audit-bucket, or raise --audit-size.
+          runbook_url: "docs/problems/audit.md"

@@ -48,6 +48,9 @@ func (t *target) startCluster(nodes int, opts harness.Options) error {
 			return err
 		}
 	}
+	if nodes == 1 {
+		return t.prepare()
+	}
 	return errors.Join(t.settle(), t.prepare())
 }
 
@@ -87,6 +90,11 @@ func startMinIO(ctx context.Context, program, ip, dir string, count int) (_ *tar
 		nodes = append(nodes, &target{name: "minio", bucket: "bench", wire: to})
 		drives = append(drives, fmt.Sprint(to.Endpoint, dir, "/minio", i))
 	}
+	// Unless all drives are online, a cluster of MinIO refuses maintenance, and would write fewer fragments.
+	ready := "maintenance=true"
+	if count == 1 {
+		drives, ready = []string{dir + "/minio"}, ""
+	}
 	for _, n := range nodes {
 		cmd := exec.CommandContext(ctx, program, append([]string{"server", "--address", n.wire.Host()}, drives...)...)
 		cmd.Env = []string{ // MINIO_CI_CD allows drives on the root file system
@@ -101,8 +109,7 @@ func startMinIO(ctx context.Context, program, ip, dir string, count int) (_ *tar
 	nodes[0].others = nodes[1:]
 	for _, n := range nodes {
 		for end := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
-			// Unless all drives are online, MinIO refuses maintenance, and would write fewer fragments.
-			r, err := n.wire.Do(&wire.Request{Method: "GET", Path: "/minio/health/cluster", Query: "maintenance=true"})
+			r, err := n.wire.Do(&wire.Request{Method: "GET", Path: "/minio/health/cluster", Query: ready})
 			if err == nil && r.Status == 200 {
 				break
 			}

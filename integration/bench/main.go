@@ -21,7 +21,8 @@
 //	go run ./integration/bench -tenants            a modest tenant beside one that is full, and that floods the server
 //	go run ./integration/bench -scale              growth to 1,000,000 objects, start-up time, memory under load
 //	go run ./integration/bench -growth             with the index in MySQL: 3 and 9 nodes, -objects and -million objects
-//	go run ./integration/bench -nodes 3            a cluster; -minio and -before start other clusters beside it
+//	go run ./integration/bench -nodes 3            a cluster
+//	go run ./integration/bench -before PROGRAM     beside another version with as many nodes; -minio does so for MinIO
 //	go run ./integration/bench -nodes 3 -ceiling   large downloads, also from a server that only relays half through TLS
 //	go run ./integration/bench -repair             erasure codes: space, degraded reads, the loss of one node of seven
 package main
@@ -64,7 +65,7 @@ type config struct {
 	million  int  // number of objects for -scale
 	dir      string
 	jsonOut  string
-	mdOut    string
+	page     string
 	pprof    string
 	tls      bool
 	devices  int
@@ -82,9 +83,9 @@ func main() {
 	flag.BoolVar(&c.growth, "growth", false, "measure the external index instead; -only takes nodes, clusters, objects")
 	flag.BoolVar(&c.repair, "repair", false, "measure erasure codes and repair instead; -only takes degraded, idle or busy")
 	flag.IntVar(&c.nodes, "nodes", 1, "nodes of each cluster")
-	flag.StringVar(&c.minio, "minio", "", "with -nodes: the program of MinIO, such as that of conda-forge's minio-server")
+	flag.StringVar(&c.minio, "minio", "", "the program of MinIO, such as that of conda-forge's minio-server")
 	flag.StringVar(&c.minioIP, "minio-ip", "127.0.0.1", "address of MinIO, which refuses loopback in a container")
-	flag.StringVar(&c.before, "before", "", "with -nodes: the program of another version of Aureole")
+	flag.StringVar(&c.before, "before", "", "the program of another version of Aureole")
 	flag.IntVar(&c.objects, "objects", 100_000, "objects of the listing scenarios")
 	flag.BoolVar(&c.life, "lifecycle", false,
 		"measure a listing of -million versions and a lifecycle pass over them instead")
@@ -101,7 +102,7 @@ func main() {
 	flag.IntVar(&c.million, "million", 1_000_000, "objects of the scale run")
 	flag.StringVar(&c.dir, "dir", "", "directory for the server's data (default: a temporary one)")
 	flag.StringVar(&c.jsonOut, "json", "", "write all measurements to this file")
-	flag.StringVar(&c.mdOut, "markdown", "", "write the table in Markdown to this file")
+	flag.StringVar(&c.page, "page", "", "measure nothing, but write the results in this directory into "+pageFile)
 	flag.StringVar(&c.pprof, "pprof", "", "save a CPU profile of our server per scenario into this directory")
 	flag.BoolVar(&c.tls, "tls", false, "measure over TLS")
 	flag.IntVar(&c.devices, "devices", 1, "data directories of our server")
@@ -137,6 +138,9 @@ func main() {
 }
 
 func run(ctx context.Context, c config) error {
+	if c.page != "" {
+		return writePage(c.page)
+	}
 	dir := c.dir
 	if dir == "" {
 		var err error
@@ -155,7 +159,7 @@ func run(ctx context.Context, c config) error {
 	if c.repair {
 		return runRepair(ctx, c, opts)
 	}
-	if c.nodes > 1 {
+	if c.nodes > 1 || c.minio != "" || c.before != "" {
 		return runCluster(ctx, c, opts)
 	}
 	if c.growth {

@@ -17,7 +17,7 @@ import (
 // measureAll runs every selected scenario. Each round measures all targets, one after the other, and every second
 // round in reverse order.
 func measureAll(ctx context.Context, c config, targets []*target) (*table, error) {
-	t := &table{}
+	t := &table{Duration: c.duration}
 	envs := make([]*env, len(targets))
 	for i, tg := range targets {
 		envs[i] = newEnv(c, tg)
@@ -68,6 +68,7 @@ func measureAll(ctx context.Context, c config, targets []*target) (*table, error
 		row.print(os.Stdout, targets)
 		t.Rows = append(t.Rows, row)
 	}
+	t.printMeans(os.Stdout)
 	if c.selected("disk") {
 		for _, e := range envs {
 			if err := disk(ctx, e, t); err != nil {

@@ -4,18 +4,19 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"slices"
-	"strings"
 	"text/tabwriter"
 	"time"
 )
 
 // table has the results of a run.
 type table struct {
-	Targets []string          `json:"targets"`
-	Rows    []*row            `json:"rows"`
-	Disk    []diskMeasurement `json:"disk,omitempty"`
+	Duration time.Duration     `json:"duration"` // of a round
+	Targets  []string          `json:"targets"`
+	Rows     []*row            `json:"rows"`
+	Disk     []diskMeasurement `json:"disk,omitempty"`
 }
 
 type diskMeasurement struct {
@@ -118,51 +119,26 @@ func (r *row) latency(target int, of func(sample) time.Duration) time.Duration {
 	return d.Round(time.Microsecond)
 }
 
-// markdown returns the table for docs/explanation/performance.md.
-func (t *table) markdown() string {
-	var b strings.Builder
-	b.WriteString("| test | aureole | spread | p50 | p99 | CPU s/1,000 | peak RSS MiB |")
-	for _, peer := range t.Targets[1:] {
-		fmt.Fprintf(&b, " speed to %s | CPU to %[1]s |", peer)
-	}
-	b.WriteString("\n|" + strings.Repeat("---|", 5+2*len(t.Targets)) + "\n")
-	for _, r := range t.Rows {
-		f := r.measurement(0, r.speed)
-		unit := ""
-		if r.MB {
-			unit = " MB/s"
+// printMeans prints the geometric mean of all rows for each peer.
+func (t *table) printMeans(w io.Writer) {
+	for i := 1; i < len(t.Targets) && len(t.Rows) > 0; i++ {
+		var speed, cpu float64
+		for _, r := range t.Rows {
+			speed += math.Log(r.ratio(i, r.speed).median) / float64(len(t.Rows))
+			cpu += math.Log(r.ratio(i, sample.cpuPer1000).median) / float64(len(t.Rows))
 		}
-		fmt.Fprintf(&b, "| %s | %.*f%s | ±%.0f %% | %v | %v | %.3f | %.0f |", r.Title, decimals(f.median), f.median,
-			unit, f.spread*100,
-			r.latency(0, func(s sample) time.Duration { return s.P50 }),
-			r.latency(0, func(s sample) time.Duration { return s.P99 }),
-			r.measurement(0, sample.cpuPer1000).median,
-			r.measurement(0, func(s sample) float64 { return float64(s.PeakRSS) / mib }).median)
-		for i := 1; i < len(t.Targets); i++ {
-			speed := r.ratio(i, r.speed)
-			fmt.Fprintf(&b, " %.2f ±%.0f %% | %.2f |", speed.median, speed.spread*100,
-				r.ratio(i, sample.cpuPer1000).median)
-		}
-		b.WriteString("\n")
+		fmt.Fprintf(w, "\ngeometric mean of the ratios to %s: speed %.2f, CPU %.2f\n", t.Targets[i],
+			math.Exp(speed), math.Exp(cpu))
 	}
-	for _, d := range t.Disk {
-		fmt.Fprintf(&b, "| disk bytes per %d-byte object | %.0f |\n", d.Size, d.PerObject)
-	}
-	return b.String()
 }
 
 func (t *table) write(c config) error {
-	if c.jsonOut != "" {
-		b, err := json.MarshalIndent(t, "", "  ")
-		if err != nil {
-			return err
-		}
-		if err := os.WriteFile(c.jsonOut, append(b, '\n'), 0o644); err != nil {
-			return err
-		}
+	if c.jsonOut == "" {
+		return nil
 	}
-	if c.mdOut != "" {
-		return os.WriteFile(c.mdOut, []byte(t.markdown()), 0o644)
+	b, err := json.MarshalIndent(t, "", "  ")
+	if err != nil {
+		return err
 	}
-	return nil
+	return os.WriteFile(c.jsonOut, append(b, '\n'), 0o644)
 }

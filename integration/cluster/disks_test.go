@@ -51,7 +51,7 @@ func TestNodeSurvivesLosingEachDisk(t *testing.T) {
 	testutil.Must(t, m.Stop(t.Context()))
 	m.cli("backup", t.TempDir()+"/stopped")
 	for _, copies := range []string{"1", "3"} {
-		t.Setenv("AUREOLE_STORE_COPIES", copies)
+		t.Setenv("AUREOLE_STORE_REPLICAS", copies)
 		testutil.Must(t, m.Start())
 		m.check(n)
 		m.Kill()

@@ -74,7 +74,7 @@ func newNode(t testing.TB, args ...string) *node {
 		mkdir "$3"; mount -t tmpfs -o size=16g none "$3"`, m.name, m.ip, m.disk)
 	m.opts = harness.Options{
 		Dir: dir, IP: m.ip, StartWait: waitTimeout, Launcher: []string{"nsenter", "--net=/run/netns/" + m.name},
-		Args: append([]string{"--member-name", m.name}, args...), Env: []string{"TEST_CLOCK=" + dir + "/clock"},
+		Args: append([]string{"--node-name", m.name}, args...), Env: []string{"TEST_CLOCK=" + dir + "/clock"},
 	}
 	m.setClocks()
 	if *power {

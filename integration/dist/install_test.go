@@ -17,6 +17,7 @@ const (
 
 func TestInstallPage(t *testing.T) {
 	p, newer := readPage(t), buildNextCommit(t)
+	p.followed[aptSection] = true // by TestRelease
 	ran := 0
 	for _, part := range []struct {
 		name string

@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// startAPIServer starts Kubernetes' API server without any node or controller, and returns a kubectl for it.
-func startAPIServer(t *testing.T) func(args ...string) (string, error) {
+// startAPIServer starts Kubernetes' API server without any node or controller, and returns a kubectl and a helm for it.
+func startAPIServer(t *testing.T) (kubectl, helm func(args ...string) (string, error)) {
 	n, dir := newNamespace(t), t.TempDir()
 	sh(t, `cd "$1"; openssl ecparam -genkey -name prime256v1 -noout -out key
 		echo test,admin,admin,system:masters >tokens`, dir)
@@ -22,7 +22,11 @@ func startAPIServer(t *testing.T) func(args ...string) (string, error) {
 		"--bind-address=127.0.0.1", "--advertise-address=192.0.2.1", "--service-cluster-ip-range=10.96.0.0/24",
 		"--token-auth-file="+dir+"/tokens", "--service-account-issuer=test",
 		"--service-account-key-file="+dir+"/key", "--service-account-signing-key-file="+dir+"/key")...)
-	kubectl := func(args ...string) (string, error) {
+	helm = func(args ...string) (string, error) {
+		return try(t, append(n.command(tool(t, "helm"), "--kube-apiserver=https://127.0.0.1:6443", "--kube-token=test",
+			"--kube-ca-file="+dir+"/apiserver.crt", "--namespace=store"), args...)...)
+	}
+	kubectl = func(args ...string) (string, error) {
 		return try(t, append(n.command(tool(t, "kubectl"), "--server=https://127.0.0.1:6443", "--token=test",
 			"--certificate-authority="+dir+"/apiserver.crt", "--namespace=store", "--warnings-as-errors"), args...)...)
 	}
@@ -31,7 +35,7 @@ func startAPIServer(t *testing.T) func(args ...string) (string, error) {
 		return err
 	})
 	testutil.MustGet(kubectl("label", "namespace", "store", "pod-security.kubernetes.io/warn=restricted"))(t)
-	return kubectl
+	return kubectl, helm
 }
 
 // workload has the fields of a Job or a StatefulSet that decide what its containers do.
@@ -123,10 +127,24 @@ func (w workload) awaitReady(t *testing.T, c *container) {
 
 // The test takes the steps of docs/how-to/install.md.
 func TestKubernetesFormsACluster(t *testing.T) {
-	kubectl := startAPIServer(t)
+	kubectl, helm := startAPIServer(t)
 	must := func(args ...string) string { return testutil.MustGet(kubectl(args...))(t) }
-	must("create", "--validate=strict", "-f", repository(t, "deploy/kubernetes/init.yaml"))
-	must("apply", "--validate=strict", "-f", repository(t, "deploy/kubernetes/aureole.yaml"))
+	chart, rendered := repository(t, "deploy/helm/aureole"), filepath.Join(t.TempDir(), "rendered.yaml")
+	create := func(values string, flags ...string) string {
+		testutil.MustGet(helm("lint", "--strict", chart, "--set-json", values))(t)
+		write(t, rendered, testutil.MustGet(helm("template", "aureole", chart, "--set-json", values))(t))
+		return must(append([]string{"create", "--validate=strict", "-f", rendered}, flags...)...)
+	}
+	custom := create(`settings={"quota":["a=1","b=2"],"host-connections":1000000},settingsSecret="more",`+
+		`storage.className="fast",image.pullSecrets=[{"name":"pull"}],antiAffinity=false`, "--dry-run=server", "-o=json")
+	for _, want := range []string{"a=1,b=2", "AUREOLE_HOST_CONNECTIONS", "1000000", "more", "fast", "pull"} {
+		if !strings.Contains(custom, `"`+want+`"`) {
+			t.Errorf("the chart has not passed on %q", want)
+		}
+	}
+	create("init=false", "--dry-run=server")
+	create("init=true")
+	testutil.MustGet(helm("install", "aureole", chart))(t)
 	var job, set workload
 	testutil.Must(t, json.Unmarshal([]byte(must("get", "-o", "json", "job/aureole-init")), &job))
 	testutil.Must(t, json.Unmarshal([]byte(must("get", "-o", "json", "statefulset/aureole")), &set))
@@ -151,7 +169,11 @@ func TestKubernetesFormsACluster(t *testing.T) {
 	checkCluster(t, nodes, func(i int) spec { return set.pod(t, e, fmt.Sprint("aureole-", i), "") })
 
 	must("scale", "statefulset/aureole", "--replicas=3")
-	must("apply", "-f", repository(t, "deploy/kubernetes/aureole.yaml"))
-	equal(t, "the replicas after a second apply",
+	_, err := helm("upgrade", "aureole", chart, "--set", "init=true")
+	if !strings.Contains(fmt.Sprint(err), "founding") {
+		t.Errorf("an upgrade with init has returned %v, want a refusal", err)
+	}
+	testutil.MustGet(helm("upgrade", "aureole", chart, "--set", "image.tag=next"))(t)
+	equal(t, "the replicas after an upgrade",
 		must("get", "statefulset/aureole", "-o", "jsonpath={.spec.replicas}"), "3")
 }

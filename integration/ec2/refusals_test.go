@@ -28,7 +28,7 @@ func (c *cloud) emptyImage(t *testing.T) {
 
 // An invalid request is refused with EC2's error code, and nothing changes.
 func TestInvalidInstanceRequestsChangeNothing(t *testing.T) {
-	c := start(t, "test", "--quota-instances", "6", "--quota-vcpus", "8")
+	c := start(t, "test", "--quota", "instances=6", "--quota", "vcpus=8")
 	c.emptyImage(t)
 	ctx := t.Context()
 	running := *c.run(t, nil)[0].InstanceId

@@ -41,7 +41,7 @@ const (
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	s := startTest(t, "--host-prefix", ownPrefix("t"),
-		"--quota-instances", fmt.Sprint(quotaInstances), "--quota-vcpus", fmt.Sprint(quotaVCPUs))
+		"--quota", fmt.Sprint("instances=", quotaInstances), "--quota", fmt.Sprint("vcpus=", quotaVCPUs))
 	f := &fixture{t: t, s: s, names: map[string]string{}}
 	f.owner = &wire.Signer{Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region, Service: "ec2"}
 	f.names["account"] = accountOf(t, f.owner, s)

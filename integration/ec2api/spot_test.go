@@ -134,7 +134,7 @@ func TestFleetsFollowTheirTargets(t *testing.T) {
 }
 
 func TestFleetHasOnlyTheRightsAndQuotasOfItsCaller(t *testing.T) {
-	f := newLaunchFixture(t, "--quota-instances", "3")
+	f := newLaunchFixture(t, "--quota", "instances=3")
 	const grow = "ModifyFleet&FleetId={fleet}" + toTarget
 	fleets := allow("ec2:*Fleet*", "*")
 	launches := allow("ec2:RunInstances", "*", `"IpAddress": {"aws:SourceIp": "127.0.0.0/8"}`)

@@ -12,8 +12,10 @@ import (
 // MaxPageBytes is the size from which a page must be divided. Aim at 20,000 or less.
 const MaxPageBytes = 22_000
 
-// generatedPages consist mostly of tables that a test writes, and may be of any size.
-var generatedPages = []string{"docs/reference/cloudformation-types.md", "docs/reference/ec2-actions.md"}
+// generatedPages consist mostly of tables that a program writes, and may be of any size.
+var generatedPages = []string{
+	"docs/reference/cloudformation-types.md", "docs/reference/commands.md", "docs/reference/ec2-actions.md",
+}
 
 var (
 	codeBlock   = regexp.MustCompile("(?ms)^ *```.*?^ *```")
@@ -21,9 +23,11 @@ var (
 	heading     = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	localLink   = regexp.MustCompile(`\]\(([^):\s]+)\)`)
 	notInAnchor = regexp.MustCompile(`[^\pL\pN_ -]`)
+	unseen      = regexp.MustCompile(`\]\([^)]*\)|<!--.*?-->`)
+	longWord    = regexp.MustCompile(`[\w-]{7,}`)
 )
 
-// Document checks the size and the links of a Markdown file of the repository.
+// Document checks the size and the links of a Markdown file, and that a page for users names no commit.
 func Document(repository fs.FS, name string) ([]Finding, error) {
 	text, err := fs.ReadFile(repository, name)
 	if err != nil {
@@ -43,7 +47,32 @@ func Document(repository fs.FS, name string) ([]Finding, error) {
 			found = append(found, Finding{name, fmt.Sprintf("links to %s: %v", m[1], err)})
 		}
 	}
+	if forUsers(name) {
+		shown := unseen.ReplaceAllString(codeBlock.ReplaceAllString(string(text), ""), "")
+		for _, w := range longWord.FindAllString(shown, -1) {
+			if isCommit(w) {
+				found = append(found, Finding{name, "names the commit " + w + "; name a version, or leave it out"})
+			}
+		}
+	}
 	return found, nil
+}
+
+// forUsers reports whether a page is for users. The others are for developers, or are about particular commits.
+func forUsers(name string) bool {
+	aboutCommits := []string{
+		"CONTRIBUTING.md", "docs/reference/development-builds.md", "docs/explanation/test-results.md",
+	}
+	if slices.Contains(aboutCommits, name) || strings.HasPrefix(name, "docs/decisions/") {
+		return false
+	}
+	return path.Dir(name) == "." || strings.HasPrefix(name, "docs/") || strings.HasPrefix(name, "examples/")
+}
+
+func isCommit(word string) bool {
+	const digits, letters = "0123456789", "abcdef"
+	return (len(word) <= 12 || len(word) == 40) && strings.Trim(word, digits+letters) == "" &&
+		strings.ContainsAny(word, digits) && strings.ContainsAny(word, letters) && word != "ed25519"
 }
 
 // resolve returns an error unless the repository has FILE or FILE#ANCHOR. Anchors are named as by GitHub.

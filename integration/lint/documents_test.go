@@ -14,7 +14,7 @@ import (
 
 // documents returns the Markdown files of the repository, without those that a build or a server has left there.
 func documents(t *testing.T) (names []string) {
-	skipped := regexp.MustCompile(`^(\..+|bin|dist|data.*|console/.+)$|/node_modules$|/\.`)
+	skipped := regexp.MustCompile(`^(\..+|bin|dist|release|data.*|console/.+)$|/node_modules$|/\.`)
 	testutil.Must(t, fs.WalkDir(os.DirFS(root), ".", func(name string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() && skipped.MatchString(name) {
 			return fs.SkipDir
@@ -54,6 +54,8 @@ func TestDocumentFindsBreaches(t *testing.T) {
 	for text, want := range map[string]int{
 		"# A\n[x](#a) [x](../b.md#its-s3-api) [x](https://example.org) `a[0](x)`": 0,
 		"[x](b.md) [x](#b) [x](../b.md#comment)":                                  3,
+		"Since 62f46e3a and `865d021`.":                                           2,
+		"ami-0b1d2e3f, ed25519, 1234567, [x](https://a/865d021)":                  0,
 		strings.Repeat("x", MaxPageBytes+1):                                       1,
 	} {
 		files := fstest.MapFS{

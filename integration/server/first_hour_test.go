@@ -21,14 +21,14 @@ func TestFirstHour(t *testing.T) {
 	m.enableInstances(t)
 	m.expect(t, `aureole doctor | grep -E '^[a-z]+ +(guests|libvirt|KVM|nftables|firewall) ' | cut -d ' ' -f 1 | uniq`, "ok")
 
-	t.Run("README", func(t *testing.T) {
+	t.Run("first launch", func(t *testing.T) {
 		m.cacheTinyImage(t)
 		// The input of the commands goes to the shell of "aureole ssh".
 		out := m.sh(t, `mkdir -p bin; ln -sf /usr/bin/aureole bin/aureole
-			cat >readme.sh <<'END'`+"\n"+documented(t, "README.md", "Start")+"END\n"+
+			cat >readme.sh <<'END'`+"\n"+documented(t, "docs/start.md", "Start")+"END\n"+
 			`echo 'echo "I am $(whoami) on $(imds meta-data/instance-type)"' | bash -e readme.sh`)
 		if !strings.Contains(out, "I am ec2-user on t3.nano") || !strings.Contains(out, "shutting-down") {
-			t.Errorf("the commands of README have printed:\n%s", out)
+			t.Errorf("the commands of docs/start.md have printed:\n%s", out)
 		}
 	})
 

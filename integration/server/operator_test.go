@@ -28,8 +28,15 @@ func (m *machine) follow(t *testing.T, title string) string {
 	return m.sh(t, documented(t, installPage, title))
 }
 
-// install installs the package. At the end of the test, the logs of the server are checked.
+// install installs the package on a fresh server.
 func (m *machine) install(t *testing.T) {
+	m.prepare(t)
+	m.put(t, repository(t, "."), ".", "dist/*_amd64.deb")
+	m.follow(t, "Install the Debian package")
+}
+
+// prepare makes a fresh server ready for an installation. At the end of the test, the logs of the server are checked.
+func (m *machine) prepare(t *testing.T) {
 	m.awaitBoot(t)
 	t.Cleanup(func() {
 		if m.off() {
@@ -42,8 +49,6 @@ func (m *machine) install(t *testing.T) {
 	})
 	m.expect(t, `cat /sys/module/apparmor/parameters/enabled; test -c /dev/kvm`, "Y")
 	m.sh(t, `rm -f /var/lib/apt/lists/*_*`) // apt would read them for minutes, and cannot reach their mirror
-	m.put(t, repository(t, "."), ".", "dist/*_amd64.deb")
-	m.follow(t, "Install the Debian package")
 }
 
 func (m *machine) enableInstances(t *testing.T) {

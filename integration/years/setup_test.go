@@ -66,7 +66,7 @@ func region(t testing.TB, nodes, disks int, mount func(dir string), args ...stri
 		o := harness.Options{
 			Dir: n.dir, Devices: disks, Alone: true, StartWait: waitTimeout,
 			Env:  []string{"TEST_CLOCK=" + n.dir + "/clock"},
-			Args: append([]string{"--hypervisor", "off", "--member-name", n.name}, args...),
+			Args: append([]string{"--hypervisor", "off", "--node-name", n.name}, args...),
 		}
 		if nodes > 1 {
 			o.Env = append(o.Env, "AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0")

@@ -18,7 +18,7 @@ const notAuthenticated = "No signature was checked: that takes the passphrase or
 
 func (f *placeFlags) defineAuthentication(c *cobra.Command) {
 	c.Flags().StringVar(&f.nodeKey, "node-key", "", "`file` with the server's node.key, instead of a passphrase")
-	c.Flags().BoolVar(&f.unsigned, "unsigned", false, "accept a backup without a signature, as 865d021 wrote them")
+	c.Flags().BoolVar(&f.unsigned, "unsigned", false, "accept a backup without a signature")
 }
 
 func (p *program) readSecrets(f *placeFlags) (s recovery.Secrets, err error) {
@@ -36,7 +36,8 @@ func explainUnsigned(err error) error {
 	if !errors.Is(err, recovery.ErrUnsigned) {
 		return err
 	}
-	return fmt.Errorf("%w; if you made it with 865d021 or without a passphrase, and trust its place, add --unsigned; "+
+	return fmt.Errorf("%w; if you made it without a passphrase or by an early build, and trust its place, "+
+		"add --unsigned; "+
 		"otherwise somebody has changed it", err)
 }
 

@@ -160,12 +160,7 @@ func printCluster(w io.Writer, c cluster.Status) {
 
 // printVerdict prints the problems, each with its remedy, and then the summary.
 func printVerdict(w io.Writer, c cluster.Status) {
-	for _, p := range c.Problems {
-		fmt.Fprintf(w, "* %s\n", p.What)
-		if p.Fix != "" {
-			fmt.Fprintf(w, "    %s\n", p.Fix)
-		}
-	}
+	printProblems(w, c.Problems)
 	switch {
 	case c.Summary != "":
 		fmt.Fprintln(w, c.Summary)

@@ -227,7 +227,7 @@ func (p *program) imageWarm() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "warm AMI",
 		Short: "Boot an image once, so that its instances start from memory",
-		Long: `Boot an image of the root account up to the point where it needs a network nic, and keep its memory and disk. Instances with the
+		Long: `Boot an image of the root account up to the point where it needs a network interface, and keep its memory and disk. Instances with the
 processors and the memory of --type then begin there. The guest must take part, as the tiny image does:
 see docs/reference/ec2-launch.md.
 "aws ec2 disable-fast-launch" undoes it.`,

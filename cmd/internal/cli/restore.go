@@ -27,7 +27,7 @@ device; there may be more or fewer than the server had. A restore that was cut o
 A backup without keys needs the node.key of the server that was backed up (--node-key). Without it (--keys none) everything is
 restored but no server starts on the directories before the file is there: it opens users' secrets and encrypted objects.
 
-The passphrase, or the file of --node-key, also proves that nobody has changed the backup. Backups of 865d021 and earlier
+The passphrase, or the file of --node-key, also proves that nobody has changed the backup. Backups of early builds
 versions have no signature, and need --unsigned.`,
 		Args: args(1, "DIRECTORY|s3://BUCKET/PREFIX --data DIR"),
 	}

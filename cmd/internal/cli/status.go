@@ -15,6 +15,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/core/cluster/health"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
@@ -126,13 +127,19 @@ func printReport(w io.Writer, r adminapi.Status) error {
 		return t.Flush()
 	}
 	fmt.Fprintln(t, "\nNeeds attention:")
-	for _, p := range r.Attention {
-		fmt.Fprintf(t, "* %s\n", p.What)
-		if p.Fix != "" {
-			fmt.Fprintf(t, "    %s\n", p.Fix)
-		}
-	}
+	printProblems(t, r.Attention)
 	return t.Flush()
+}
+
+// printProblems prints each problem with its remedy and its page.
+func printProblems(w io.Writer, problems []health.Problem) {
+	for _, p := range problems {
+		fmt.Fprintf(w, "* %s\n", p.What)
+		if p.Fix != "" {
+			fmt.Fprintf(w, "    %s\n", p.Fix)
+		}
+		fmt.Fprintf(w, "    see %s\n", p.Kind.Page())
+	}
 }
 
 func spaceText(s blobpool.Space) string {

@@ -17,11 +17,12 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 )
 
-// flagGroup is a task, and the flags for it in the order of the help.
-type flagGroup struct{ title, flags string }
+// FlagGroup is a task, and the flags for it in the order of the help.
+type FlagGroup struct{ Title, Flags string }
 
-func flagGroups() []flagGroup {
-	return []flagGroup{
+// FlagGroups returns the groups of the flags of a server.
+func FlagGroups() []FlagGroup {
+	return []FlagGroup{
 		{"Get started", "data listen hypervisor region config remember ephemeral help"},
 		{"Serve other machines", "tls-self-signed tls-name tls-cert tls-key tls-acme tls-acme-directory " +
 			"tls-acme-email trust-plain-http domain website-domain website-listen " +
@@ -39,8 +40,7 @@ func flagGroups() []flagGroup {
 			"default-transition-size"},
 		{"Deliver notifications", "public-url smtp-url smtp-from"},
 		{"Restrict and limit accounts", "sigv4-only strict-region sse-c-tls-only egress-addresses oidc-plain-http " +
-			"require-mfa remote-admin remote-join-tokens delegate-accounts " +
-			"quota quota-instances quota-vcpus quota-volumes"},
+			"require-mfa remote-admin remote-join-tokens delegate-accounts quota"},
 		{"Protect the keys", "key-command"},
 		{"Watch the server", "admin-listen admin-host log-level log-format access-log audit audit-size audit-bucket " +
 			"audit-interval pprof"},
@@ -55,17 +55,17 @@ func groupedUsage(c *cobra.Command) error {
 	fmt.Fprintf(&b, "Usage:\n  %s\n", c.UseLine())
 	var all, shown []string
 	c.Flags().VisitAll(func(f *pflag.Flag) { all = append(all, f.Name) })
-	for _, g := range append(flagGroups(), flagGroup{"Other", strings.Join(all, " ")}) {
-		set := pflag.NewFlagSet(g.title, pflag.ContinueOnError)
+	for _, g := range append(FlagGroups(), FlagGroup{"Other", strings.Join(all, " ")}) {
+		set := pflag.NewFlagSet(g.Title, pflag.ContinueOnError)
 		set.SortFlags = false
-		for name := range strings.FieldsSeq(g.flags) {
+		for name := range strings.FieldsSeq(g.Flags) {
 			if f := c.Flag(name); f != nil && !slices.Contains(shown, name) {
 				set.AddFlag(f)
 				shown = append(shown, name)
 			}
 		}
 		if set.HasAvailableFlags() {
-			fmt.Fprintf(&b, "\n%s:\n%s", g.title, set.FlagUsages())
+			fmt.Fprintf(&b, "\n%s:\n%s", g.Title, set.FlagUsages())
 		}
 	}
 	_, err := fmt.Fprint(c.OutOrStderr(), b.String())

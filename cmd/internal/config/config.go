@@ -113,9 +113,6 @@ type Config struct {
 	InstanceTypes  string        // file with instance types in addition to the built-in ones
 	VCPUOvercommit float64       // vCPUs that instances may have, per processor of the host
 	HostMemory     int64         // memory for instances in bytes; 0 means the host's, less a reserve
-	QuotaInstances int           // per account
-	QuotaVCPUs     int           // vCPUs of running instances, per account
-	QuotaVolumes   int           // per account
 	Quotas         []string      // other quotas per account, NAME=NUMBER
 	TerminatedFor  time.Duration // how long terminated instances stay visible
 	RoleRotation   time.Duration // interval after which an instance gets new credentials
@@ -233,9 +230,6 @@ func Default() Config {
 		HostPrefix:     "au",
 		HostFirewall:   "open",
 		VCPUOvercommit: 16,
-		QuotaInstances: 10_000,
-		QuotaVCPUs:     20_000,
-		QuotaVolumes:   20_000,
 		TerminatedFor:  time.Hour,
 		RoleRotation:   time.Hour,
 
@@ -460,11 +454,6 @@ func (c *Config) validateInstances() error {
 		return fmt.Errorf("host-connections: %d is outside 1024 to 2^30; 0 takes the kernel's limit", c.HostConnections)
 	case c.HostMemory < 0:
 		return fmt.Errorf("host-memory: %d bytes is negative", c.HostMemory)
-	case c.QuotaInstances < 0 || c.QuotaVCPUs < 0:
-		return fmt.Errorf("quota-instances %d and quota-vcpus %d: neither may be negative", c.QuotaInstances,
-			c.QuotaVCPUs)
-	case c.QuotaVolumes < 1:
-		return fmt.Errorf("quota-volumes: %d is not positive", c.QuotaVolumes)
 	case c.StoreReplicas != 0 && c.StoreReplicas != 1 && c.StoreReplicas != 3:
 		return fmt.Errorf("store-replicas: %d is not 1 or 3", c.StoreReplicas)
 	case c.HostLease < 5*time.Second || c.HostLease > time.Hour:

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -172,54 +171,6 @@ func TestUnknownEnv(t *testing.T) {
 	}
 }
 
-// The table in docs/reference/settings.md must list exactly the settings of the program, with their defaults.
-func TestSettingsAreDocumented(t *testing.T) {
-	doc := testutil.MustGet(os.ReadFile("../../../docs/reference/settings.md"))(t)
-	_, table, _ := strings.Cut(string(doc), "| flag | variable | default | |\n")
-	table, _, _ = strings.Cut(table, "\n\n")
-	told := map[string]string{} // flag or variable -> default
-	for row := range strings.SplitSeq(table, "\n") {
-		cells := strings.Split(row, "|")
-		if len(cells) != 6 {
-			t.Fatalf("a row of %d cells: %s", len(cells)-2, row)
-		}
-		for _, cell := range cells[1:3] {
-			for name := range strings.SplitSeq(cell, ",") {
-				name, _, _ = strings.Cut(strings.TrimSpace(name), " ")
-				if name = strings.Trim(name, "`"); name != "" && name != "---" {
-					told[name] = strings.Trim(cells[3], " `")
-				}
-			}
-		}
-	}
-	flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)
-	config.AddFlags(flags)
-	for _, s := range config.Settings() {
-		names := []string{s.Env()}
-		want := "generated"
-		if f := flags.Lookup(s.Name); f != nil {
-			names = append(names, "--"+s.Name)
-			want = strings.Trim(f.DefValue, "[]")
-		} else if s.Name == "lifecycle-day" {
-			want = "24h"
-		} else if strings.HasSuffix(s.Name, "-password") || strings.HasSuffix(s.Name, "recovery-passphrase") {
-			want = ""
-		}
-		for _, name := range names {
-			got, ok := told[name]
-			if !ok {
-				t.Errorf("docs/reference/settings.md does not have %s", name)
-			} else if got != want {
-				t.Errorf("docs/reference/settings.md says that the default of %s is %q; it is %q", name, got, want)
-			}
-			delete(told, name)
-		}
-	}
-	for name := range told {
-		t.Errorf("docs/reference/settings.md has %s, which is no setting", name)
-	}
-}
-
 func TestHostServices(t *testing.T) {
 	for text, want := range map[string]string{
 		"3142": "0.0.0.0:3142 false", "123/udp": "0.0.0.0:123 true", "192.0.2.1:53/tcp": "192.0.2.1:53 false",
@@ -229,36 +180,5 @@ func TestHostServices(t *testing.T) {
 		if got := fmt.Sprint(h.At, " ", h.UDP); err != nil || got != want {
 			t.Errorf("%s: %s, %v, want %s", text, got, err, want)
 		}
-	}
-}
-
-func TestOldNamesStillWork(t *testing.T) {
-	want := config.Default()
-	want.NodeName, want.NodeZone, want.StoreReplicas, want.InstanceDir = "n", "z", 3, "/i"
-	testutil.Must(t, want.Validate())
-	var yaml string
-	var environ, args []string
-	for name, value := range map[string]string{
-		"member-name": "n", "member-zone": "z", "store-copies": "3", "instance-folder": "/i",
-	} {
-		yaml += name + ": " + value + "\n"
-		environ = append(environ, config.Setting{Name: name}.Env()+"="+value)
-		args = append(args, "--"+name, value)
-	}
-	file := filepath.Join(t.TempDir(), "old.yaml")
-	testutil.Must(t, os.WriteFile(file, []byte(yaml), 0o600))
-	for _, source := range []struct{ args, environ []string }{
-		{args: args}, {environ: environ}, {args: []string{"--config", file}},
-		{args: args, environ: []string{"AUREOLE_NODE_NAME=overridden by the flag"}},
-	} {
-		flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)
-		config.AddFlags(flags)
-		testutil.Must(t, flags.Parse(source.args))
-		if got, err := config.Load(flags, source.environ); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("Load with %q returned %+v, %v; want %+v", source, got, err, want)
-		}
-	}
-	if unknown := config.UnknownEnv(environ); unknown != nil {
-		t.Errorf("UnknownEnv warns about %q, want no warning", unknown)
 	}
 }

@@ -79,22 +79,18 @@ func load(fs *pflag.FlagSet, environ []string, c Config, m *Memory) (Config, err
 	}
 	fromEnv, fromFlags := map[string]any{}, map[string]any{}
 	for _, s := range Settings() {
-		for _, name := range s.names() {
-			if v := env[envName(name)]; v != "" {
-				fromEnv[s.Name], origin[s.Name] = v, envName(name)
-			}
+		if v := env[s.Env()]; v != "" {
+			fromEnv[s.Name], origin[s.Name] = v, s.Env()
 		}
-		for _, name := range s.names() {
-			if fs == nil || !fs.Changed(name) {
-				continue
-			}
-			origin[s.Name] = "--" + name
-			value := fs.Lookup(name).Value
-			if list, ok := value.(pflag.SliceValue); ok {
-				fromFlags[s.Name] = list.GetSlice()
-			} else {
-				fromFlags[s.Name] = value.String()
-			}
+		if fs == nil || !fs.Changed(s.Name) {
+			continue
+		}
+		origin[s.Name] = "--" + s.Name
+		value := fs.Lookup(s.Name).Value
+		if list, ok := value.(pflag.SliceValue); ok {
+			fromFlags[s.Name] = list.GetSlice()
+		} else {
+			fromFlags[s.Name] = value.String()
 		}
 	}
 	for _, layer := range []map[string]any{fromEnv, fromFlags} {
@@ -127,9 +123,7 @@ func load(fs *pflag.FlagSet, environ []string, c Config, m *Memory) (Config, err
 func UnknownEnv(environ []string) []string {
 	known := map[string]bool{"AUREOLE_CONFIG": true, "AUREOLE_BACKUP_PASSPHRASE": true}
 	for _, s := range Settings() {
-		for _, name := range s.names() {
-			known[envName(name)] = true
-		}
+		known[s.Env()] = true
 	}
 	var unknown []string
 	for name := range envMap(environ) {
@@ -162,15 +156,6 @@ func readFile(name string) (*koanf.Koanf, error) {
 	known := make([]string, 0, 32)
 	for _, s := range Settings() {
 		known = append(known, s.Name)
-		if s.OldName != "" && k.Exists(s.OldName) {
-			if k.Exists(s.Name) {
-				return nil, fmt.Errorf("%s: %q is the old name of %q; give only one of them", name, s.OldName, s.Name)
-			}
-			if err := k.Set(s.Name, k.Get(s.OldName)); err != nil {
-				return nil, fmt.Errorf("%s: %w", name, err)
-			}
-			k.Delete(s.OldName)
-		}
 	}
 	for key := range k.Raw() {
 		if oneOf(key, known) {

@@ -52,10 +52,7 @@ func (c *Config) NetworkLimits() (network.Limits, error) {
 
 // QuotaDefaults returns the limits that the settings give to accounts without limits of their own.
 func (c *Config) QuotaDefaults() (quota.Limits, error) {
-	all := quota.Limits{
-		quota.Instances: int64(c.QuotaInstances), quota.VCPUs: int64(c.QuotaVCPUs),
-		quota.Volumes: int64(c.QuotaVolumes),
-	}
+	all := quota.Limits{quota.Instances: 10_000, quota.VCPUs: 20_000, quota.Volumes: 20_000}
 	var pool []netip.Prefix
 	for _, text := range c.PublicAddresses {
 		if p, err := netip.ParsePrefix(text); err == nil && p.Addr().Is4() { // Validate reports the others

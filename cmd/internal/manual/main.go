@@ -1,8 +1,11 @@
 // Command manual writes the man pages and the completion scripts of the program into a directory that is laid out like
 // /usr/share. It takes everything from the tree of commands, so a new command or flag needs no change here.
+// With -reference it updates the pages of commands and settings in a directory of the documentation instead.
 //
 // It is not a part of the program, which so needs no library for the format.
 package main
+
+//go:generate go run . -reference ../../../docs/reference
 
 import (
 	"bytes"
@@ -23,13 +26,18 @@ import (
 func main() {
 	version := flag.String("version", "", "version of the program")
 	seconds := flag.Int64("time", 0, "date of the pages, in `seconds` since 1970")
+	reference := flag.Bool("reference", false, "update commands.md and settings.md")
 	flag.Parse()
 	if flag.NArg() != 1 {
-		fmt.Fprintln(os.Stderr, "usage: manual [-version VERSION] [-time SECONDS] DIRECTORY")
+		fmt.Fprintln(os.Stderr, "usage: manual [-reference] [-version VERSION] [-time SECONDS] DIRECTORY")
 		os.Exit(2)
 	}
 	m := manual{dir: flag.Arg(0), version: *version, date: time.Unix(*seconds, 0).UTC()}
-	if err := m.writeAll(cli.Commands()); err != nil {
+	write := m.writeAll
+	if *reference {
+		write = m.writeReference
+	}
+	if err := write(cli.Commands()); err != nil {
 		fmt.Fprintln(os.Stderr, "manual:", err)
 		os.Exit(1)
 	}

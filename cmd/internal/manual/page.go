@@ -76,10 +76,18 @@ func option(f *pflag.Flag) string {
 		name = "-" + f.Shorthand + ", " + name
 	}
 	value, usage := pflag.UnquoteUsage(f)
-	if !slices.Contains([]string{"", "false", "0", "0s", "[]"}, f.DefValue) {
-		usage += "; default: " + strings.Trim(f.DefValue, "[]")
+	if d := defaultOf(f); d != "" {
+		usage += "; default: " + d
 	}
 	return fmt.Sprintf(".TP\n\\fB%s\\fR \\fI%s\\fR\n%s\n", escape(name), escape(value), escape(usage))
+}
+
+// defaultOf returns the default of a flag, or "" if that is the zero of its type.
+func defaultOf(f *pflag.Flag) string {
+	if slices.Contains([]string{"false", "0", "0s"}, f.DefValue) {
+		return ""
+	}
+	return strings.Trim(f.DefValue, "[]")
 }
 
 // paragraphs converts a help text. Indented lines keep their layout, and all others are filled.

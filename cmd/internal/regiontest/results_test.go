@@ -2,8 +2,6 @@ package regiontest
 
 import (
 	"cmp"
-	_ "embed"
-	"encoding/json"
 	"fmt"
 	"io"
 	"math"
@@ -62,22 +60,12 @@ func (r *results) print(to io.Writer) error {
 	return table.Flush()
 }
 
-// baseline has the measurements of d9179a77, where every host followed all rows. They are from the benchmark of
-// 96425c90.
-//
-//go:embed testdata/baseline.json
-var baseline []byte
-
 // plot returns nine curves as SVG. The sizes are on a logarithmic axis, and the values begin at zero.
 func (r *results) plot() []byte {
-	var old []map[string]float64
-	_ = json.Unmarshal(baseline, &old) // the plot would show the failure
-	all := slices.Concat(old, r.columns)
-	smallest := min(all[0][measurementSize], r.columns[0][measurementSize])
+	smallest := r.columns[0][measurementSize]
 	svg := []byte(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 900 570" font-family="sans-serif" ` +
 		`font-size="12" text-anchor="middle"><rect width="900" height="570" fill="#fff"/>` +
-		`<text x="450" y="560">Instances in the region. The CPU of calls is that of the control node. ` +
-		`Dashed: commit d9179a77, in an earlier run.</text>` + "\n")
+		`<text x="450" y="560">Instances in the region. The CPU of calls is that of the control node.</text>` + "\n")
 	for n, name := range []string{
 		"RunInstances" + measurementCall, "TerminateInstances" + measurementCall, "DescribeInstances" + measurementCall,
 		"AuthorizeSecurityGroupIngress" + measurementCall, measurementMemory, measurementReceived, measurementLaunch,
@@ -88,26 +76,20 @@ func (r *results) plot() []byte {
 			`<path d="M20 30V150H280" fill="none" stroke="#888"/>`, n%3*300, n/3*180, name)
 		top, span := 0.0, 1.0
 		decades := func(c map[string]float64) float64 { return math.Log10(c[measurementSize] / smallest) }
-		for _, c := range all {
+		for _, c := range r.columns {
 			top, span = max(top, c[name]), max(span, decades(c))
 		}
-		curve := func(columns []map[string]float64, color, dashes string, shift int) {
-			points := ""
-			for _, c := range columns {
-				if value, ok := c[name]; ok {
-					x, y := 45+210*decades(c)/span, 150-100*value/top
-					points += fmt.Sprintf("%.0f,%.0f ", x, y)
-					svg = fmt.Appendf(svg, `<text x="%.0f" y="166">%.0fk</text><g fill="%s" transform="translate(`+
-						`%.0[1]f %.0[4]f)"><circle r="3"/><text x="%d" y="-7">%.4g</text></g>`,
-						x, c[measurementSize]/1000, color, y, shift, math.Round(value*100)/100)
-				}
+		points := ""
+		for _, c := range r.columns {
+			if value, ok := c[name]; ok {
+				x, y := 45+210*decades(c)/span, 150-100*value/top
+				points += fmt.Sprintf("%.0f,%.0f ", x, y)
+				svg = fmt.Appendf(svg, `<text x="%.0f" y="166">%.0fk</text><g fill="#1d4ed8" transform="translate(`+
+					`%.0[1]f %.0[3]f)"><circle r="3"/><text y="-7">%.4g</text></g>`,
+					x, c[measurementSize]/1000, y, math.Round(value*100)/100)
 			}
-			svg = fmt.Appendf(svg, `<polyline points="%s" fill="none" stroke="%s" stroke-width="2" `+
-				`stroke-dasharray="%s"/>`, points, color, dashes)
 		}
-		curve(old, "#b45309", "4", -12)
-		curve(r.columns, "#1d4ed8", "none", 14)
-		svg = append(svg, "</g>\n"...)
+		svg = fmt.Appendf(svg, `<polyline points="%s" fill="none" stroke="#1d4ed8" stroke-width="2"/></g>`+"\n", points)
 	}
 	return append(svg, "</svg>\n"...)
 }

@@ -19,6 +19,8 @@ export function command<T>(words: (string | number | boolean)[], method: string,
 export interface Problem {
   what: string;
   fix?: string;
+  /** A URL in a release, and otherwise a path in the source. */
+  page: string;
   unready?: boolean;
 }
 

@@ -1,4 +1,5 @@
 import Alert from '@cloudscape-design/components/alert';
+import Link from '@cloudscape-design/components/link';
 import ProgressBar from '@cloudscape-design/components/progress-bar';
 import StatusIndicator from '@cloudscape-design/components/status-indicator';
 import * as tokens from '@cloudscape-design/design-tokens';
@@ -57,9 +58,16 @@ export function Problems({ problems }: { problems: Problem[] }) {
   if (problems.length === 0) return <StatusIndicator type="success">Nothing needs attention.</StatusIndicator>;
   return (
     <Stack>
-      {problems.map(({ what, fix, unready }) => (
+      {problems.map(({ what, fix, page, unready }) => (
         <Alert key={what} type={unready ? 'error' : 'warning'} header={capitalize(what)}>
-          {fix}
+          <div>{fix}</div>
+          {/^https?:/.test(page) ? (
+            <Link external href={page}>
+              What this means
+            </Link>
+          ) : (
+            `See ${page}`
+          )}
         </Alert>
       ))}
     </Stack>

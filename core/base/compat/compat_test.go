@@ -39,9 +39,9 @@ func TestCephSetsEveryField(t *testing.T) {
 // Operators read docs/reference/s3-ceph-dialect.md, not this package: one row of its table for each field, and no
 // other row.
 func TestEveryFieldIsDocumented(t *testing.T) {
-	doc := testutil.MustGet(os.ReadFile("../../../docs/reference/s3-ceph-dialect.md"))(t)
+	doc := string(testutil.MustGet(os.ReadFile("../../../docs/reference/s3-ceph-dialect.md"))(t))
 	rows := map[string]int{}
-	for _, m := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\| .+ \\| .+ \\|$").FindAllStringSubmatch(string(doc), -1) {
+	for _, m := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\| .+ \\| .+ \\|$").FindAllStringSubmatch(doc, -1) {
 		rows[m[1]]++
 	}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[compat.Dialect]()) {

@@ -110,7 +110,7 @@ func (b *Blobs) Tolerates(placed int) int {
 // Kind classifies problems. The values are labels of a metric.
 type Kind string
 
-// The kinds.
+// The kinds. Each has a page in docs/problems, which lists its messages.
 const (
 	KindProcess     Kind = "process"      // this server is starting or stopping
 	KindUnreachable Kind = "unreachable"  // a node does not respond, to this node or to another

@@ -1,11 +1,10 @@
-# A cluster for S3, IAM and KMS, without real guests. The first start takes the steps in docs/how-to/install.md.
+{{- if not .Values.init }}
 apiVersion: v1
 kind: Service
 metadata:
-  name: aureole
+  name: {{ .Release.Name }}
 spec:
-  selector:
-    app.kubernetes.io/name: aureole
+  selector: {{ include "aureole.labels" . }}
   ports:
     - {name: endpoint, port: 9000, targetPort: endpoint}
     - {name: console, port: 9003, targetPort: console}
@@ -14,12 +13,11 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: aureole-nodes
+  name: {{ .Release.Name }}-nodes
 spec:
   clusterIP: None
   publishNotReadyAddresses: true # a node becomes ready only after it has reached the others
-  selector:
-    app.kubernetes.io/name: aureole
+  selector: {{ include "aureole.labels" . }}
   ports:
     - {name: admin, port: 9001, targetPort: admin}
     - {name: cluster, port: 9002, targetPort: cluster}
@@ -27,50 +25,46 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: aureole
+  name: {{ .Release.Name }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels:
-      app.kubernetes.io/name: aureole
+    matchLabels: {{ include "aureole.labels" . }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: aureole
+  name: {{ .Release.Name }}
 spec:
   podSelector:
-    matchLabels:
-      app.kubernetes.io/name: aureole
+    matchLabels: {{ include "aureole.labels" . }}
   policyTypes: [Ingress]
   ingress:
     - ports: [{port: endpoint}, {port: console}]
-    - ports: [{port: admin}] # needs no authentication; narrow this to the namespace of your Prometheus
+    - ports: [{port: admin}]
       from:
-        - namespaceSelector: {}
+        - namespaceSelector: {{ toJson .Values.metricsNamespaces }}
     - ports: [{port: cluster}]
       from:
         - podSelector:
-            matchLabels:
-              app.kubernetes.io/name: aureole
+            matchLabels: {{ include "aureole.labels" . }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: aureole
+  name: {{ .Release.Name }}
 spec:
-  # There is no "replicas": the set starts with one node, and a later "kubectl apply" keeps the number that it has.
-  serviceName: aureole-nodes
+  # There is no "replicas": the set starts with one node, and an upgrade keeps the number that it has.
+  serviceName: {{ .Release.Name }}-nodes
   podManagementPolicy: Parallel # after a stop of all nodes, none is ready until a majority runs
   minReadySeconds: 30
   selector:
-    matchLabels:
-      app.kubernetes.io/name: aureole
+    matchLabels: {{ include "aureole.labels" . }}
   template:
     metadata:
-      labels:
-        app.kubernetes.io/name: aureole
+      labels: {{ include "aureole.labels" . }}
     spec:
+      imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
       automountServiceAccountToken: false
       enableServiceLinks: false # they would set variables that begin with AUREOLE_
       terminationGracePeriodSeconds: 30 # requests in flight get 20s
@@ -81,16 +75,17 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
+      {{- if .Values.antiAffinity }}
       affinity:
-        podAntiAffinity: # one node on each machine; remove this to try the cluster on a single one
+        podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
-                matchLabels:
-                  app.kubernetes.io/name: aureole
+                matchLabels: {{ include "aureole.labels" . }}
+      {{- end }}
       containers:
         - name: aureole
-          image: localhost/aureole:latest
+          image: {{ include "aureole.image" . }}
           imagePullPolicy: IfNotPresent
           args: [serve]
           env:
@@ -100,18 +95,20 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: AUREOLE_NODE_NAME
               value: $(POD)
-            - name: AUREOLE_CLUSTER_ADDRESS # change cluster.local if your cluster has another domain
-              value: $(POD).aureole-nodes.$(NAMESPACE).svc.cluster.local:9002
+            - name: AUREOLE_CLUSTER_ADDRESS
+              value: $(POD).{{ .Release.Name }}-nodes.$(NAMESPACE).svc.{{ .Values.clusterDomain }}:9002
             - name: AUREOLE_DATA # below the volume's root, whose mode belongs to fsGroup
               value: /var/lib/aureole/data
-            - name: AUREOLE_LOG_FORMAT
-              value: json
-            # Passwords and the operator's actions cross the pods' network without TLS. Behind an Ingress that ends TLS,
-            # replace this by AUREOLE_TRUSTED_PROXY.
-            - name: AUREOLE_TRUST_PLAIN_HTTP
-              value: "true"
+            {{- range $name, $value := .Values.settings }}
+            {{- if kindIs "float64" $value }}{{ $value = toJson $value }}{{ end }}{{/* or a million would be 1e+06 */}}
+            - name: AUREOLE_{{ $name | upper | replace "-" "_" }}
+              value: {{ $value | join "," | quote }}
+            {{- end }}
             - name: AUREOLE_JOIN # exists only while a node joins
-              valueFrom: {secretKeyRef: {name: aureole-join, key: token, optional: true}}
+              valueFrom: {secretKeyRef: {name: {{ .Release.Name }}-join, key: token, optional: true}}
+          {{- with .Values.settingsSecret }}
+          envFrom: [{secretRef: {name: {{ quote . }}}}]
+          {{- end }}
           ports:
             - {name: endpoint, containerPort: 9000}
             - {name: admin, containerPort: 9001}
@@ -122,9 +119,7 @@ spec:
             httpGet: {path: /readyz, port: admin}
             periodSeconds: 5
             timeoutSeconds: 5
-          resources:
-            requests: {cpu: 500m, memory: 2Gi}
-            limits: {memory: 2Gi}
+          resources: {{ toJson .Values.resources }}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -135,6 +130,5 @@ spec:
     - metadata:
         name: data
       spec:
-        accessModes: [ReadWriteOnce]
-        resources:
-          requests: {storage: 100Gi} # also in init.yaml
+        {{- include "aureole.claim" . | nindent 8 }}
+{{- end }}

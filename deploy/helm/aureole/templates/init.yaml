@@ -1,24 +1,25 @@
+{{- if .Values.init }}
+{{- if .Release.IsUpgrade }}{{ fail "init is only for founding a cluster, and would remove its nodes" }}{{ end }}
 # Creates the volume of the first node, and lets it found a cluster. Use this file once, by hand. A tool that applies it
-# again and again would found a second, empty region after the loss of that volume. "kubectl delete -f" on this file
-# deletes the volume.
+# again and again would found a second, empty region after the loss of that volume.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  name: data-aureole-0
+  name: data-{{ .Release.Name }}-0
+  annotations: {helm.sh/resource-policy: keep}
 spec:
-  accessModes: [ReadWriteOnce]
-  resources:
-    requests: {storage: 100Gi}
+  {{- include "aureole.claim" . | nindent 2 }}
 ---
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: aureole-init
+  name: {{ .Release.Name }}-init
 spec:
   backoffLimit: 0
   template:
     spec:
       restartPolicy: Never
+      imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -30,7 +31,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: init
-          image: localhost/aureole:latest
+          image: {{ include "aureole.image" . }}
           imagePullPolicy: IfNotPresent
           args: [cluster, init, --data, /var/lib/aureole/data]
           securityContext:
@@ -41,4 +42,5 @@ spec:
             - {name: data, mountPath: /var/lib/aureole}
       volumes:
         - name: data
-          persistentVolumeClaim: {claimName: data-aureole-0}
+          persistentVolumeClaim: {claimName: data-{{ .Release.Name }}-0}
+{{- end }}
