@@ -17,8 +17,10 @@ WHAT ?=
 
 # What shortens a first build: fewer garbage collections in the compiler (-toolexec keeps that setting from the tests),
 # no debug information (the linker strips it anyway), and no optimization of the huge packages that only tests use.
+# The compiler fails on ec2/schemas unless it optimizes.
 FASTER := '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB' -gcflags=all=-dwarf=false \
 	$(foreach s,ec2 iam s3 s3control acm autoscaling cloudwatch elasticloadbalancing elasticloadbalancingv2 sns route53 secretsmanager cloudwatchlogs cloudformation costexplorer,'-gcflags=github.com/aws/aws-sdk-go-v2/service/$(s)/...=-dwarf=false -N -l') \
+	-gcflags=github.com/aws/aws-sdk-go-v2/service/ec2/schemas=-dwarf=false \
 	'-gcflags=github.com/nats-io/nats-server/...=-dwarf=false -N -l'
 
 # Every go command gets the flags of "make build", so that all targets share the compiled packages.
