@@ -140,6 +140,7 @@ test('a device is drained and removed, and the ring shows it @long', async ({ ui
   await ui.submit('Mark as failed', 'Device 3 is marked as failed');
   await ui.open('/operator/status');
   await expect(ui.region('Needs attention')).toContainText(/device 3.*failed/is);
+  await expect(ui.region('Needs attention')).toContainText('docs/problems/device.md');
   await expect(ui.region('Backups')).toContainText('There is no backup.');
   await ui.inspect('operator-status');
   await ui.select('device 3');

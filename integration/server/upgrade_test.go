@@ -33,7 +33,7 @@ func TestUpgradeFromTheRepository(t *testing.T) {
 		step(t, "installing %s by apt", deb)
 		local(t, `cd "$1"; rm -rf apt; cp "$4" aureole_amd64.deb; GNUPGHOME=$2 sh "$3" publisher apt aureole_amd64.deb`,
 			dir, keyring, repository(t, "packaging/apt.sh"), deb)
-		m.awaitScript(t, `[ $(date +%s) -ge `+local(t, `date +%s`)+` ]`) // apt refuses a signature from the future
+		m.sh(t, `date -s @`+local(t, `date -d "2 seconds" +%s`)) // apt refuses a signature from the future
 		m.sh(t, "site="+site.URL+"\n"+documented(t, installPage, "Install from an apt repository"))
 	}
 	m.prepare(t)

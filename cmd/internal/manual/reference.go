@@ -82,7 +82,8 @@ func writeCommands(b *strings.Builder, parent *cobra.Command) {
 	for _, c := range visible(parent) {
 		level := strings.Repeat("#", len(strings.Fields(c.CommandPath())))
 		fmt.Fprintf(b, "\n%s %s\n\n`%s`\n", level, c.CommandPath(), c.UseLine())
-		for paragraph := range strings.SplitSeq(strings.TrimSpace(cmp.Or(c.Long, c.Short+".")+"\n\n"+c.Example), "\n\n") {
+		help := strings.TrimSpace(cmp.Or(c.Long, c.Short+".") + "\n\n" + c.Example)
+		for paragraph := range strings.SplitSeq(help, "\n\n") {
 			if strings.Contains(paragraph, "  ") || strings.Contains(paragraph, "\t") { // has a layout
 				fmt.Fprintf(b, "\n```text\n%s\n```\n", paragraph)
 			} else {
