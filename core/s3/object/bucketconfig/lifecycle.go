@@ -3,6 +3,7 @@ package bucketconfig
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -111,9 +112,10 @@ type Day time.Duration
 // CalendarDay is the real length.
 const CalendarDay = Day(24 * time.Hour)
 
-// After returns the time n days after t, rounded up to the next midnight.
+// After returns the time n days after t, rounded up to the next midnight. More than the 292 years that a
+// time.Duration can hold count as that many.
 func (d Day) After(t time.Time, n int) time.Time {
-	due := t.Add(time.Duration(n) * time.Duration(d))
+	due := t.Add(time.Duration(min(Day(n), math.MaxInt64/max(d, 1)) * d))
 	if d < CalendarDay {
 		return due
 	}

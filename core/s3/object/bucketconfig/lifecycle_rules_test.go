@@ -125,3 +125,19 @@ func parseDay(t *testing.T, text string) time.Time {
 	}
 	return testutil.MustGet(time.Parse("2006-01-2T15:04", "2030-01-"+text))(t)
 }
+
+// People write 999999 days for "never".
+func TestRulesOfManyCenturiesAreNotDue(t *testing.T) {
+	now, day := time.Now(), bucketconfig.CalendarDay
+	v := bucketconfig.Version{Key: "k", Modified: now.AddDate(-10, 0, 0)}
+	for _, days := range []int{106_752, 365_000, 999_999, 1<<31 - 1} {
+		c := bucketconfig.Lifecycle{Rules: []bucketconfig.LifecycleRule{{
+			Enabled: true, Prefix: new(""), AbortDays: &days, Expiration: &bucketconfig.Expiration{Days: &days},
+			Noncurrent: &bucketconfig.NoncurrentExpiration{Days: days},
+		}}}
+		if c.Evaluate(day, now, v).Expire || c.EvaluateNoncurrent(day, now, v, 0, v.Modified).Expire ||
+			c.Aborts(day, v.Key, v.Modified).Date.Before(now) {
+			t.Errorf("a rule of %d days deletes what is ten years old", days)
+		}
+	}
+}
