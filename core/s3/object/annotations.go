@@ -195,10 +195,14 @@ func annotationContext(name string) map[string][]string {
 func (s *AnnotationService) findAnnotated(
 	ctx context.Context, who *iam.Principal, in *AnnotationInput, current, noncurrent string,
 ) (*bucket, found, error) {
-	return s.access.authorizeObject(ctx, who, in.Bucket, accessRequest{
+	return s.access.authorizeObject(ctx, who, in.Bucket, in.access(current, noncurrent), checkAnnotationName(in.Name))
+}
+
+func (in *AnnotationInput) access(current, noncurrent string) accessRequest {
+	return accessRequest{
 		action: byVersion(in.VersionID, current, noncurrent), key: in.Key, version: in.VersionID,
 		context: annotationContext(in.Name),
-	}, checkAnnotationName(in.Name))
+	}
 }
 
 // checkObject compares the ETag of the object with the one that the request expects.
@@ -272,6 +276,10 @@ func (s *AnnotationService) deleteAnnotation(
 	}
 	res := &AnnotationResult{}
 	err = s.writer.updateMetadata(ctx, who, b, in.Key, in.VersionID, func(tx *keyTx, f found) error {
+		q := in.access(actDeleteAnnotation, actDeleteVersionAnnotation)
+		if err := s.access.allowed(ctx, who, tx.b, q); err != nil { // the tags may have changed since the first check
+			return err
+		}
 		res.VersionID = f.versionID(tx.b.Versioning)
 		if err := in.checkObject(f.record); err != nil {
 			return err

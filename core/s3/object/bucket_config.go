@@ -113,7 +113,7 @@ type bucketConfigs struct {
 	docs      map[BucketConfig][]byte
 	policy    *policy.Document
 	named     map[string]string // ids of the users and roles that the policy names
-	denials   *policy.Document  // the statements of policy that apply to objects of other owners than the bucket's
+	denials   *policy.Document  // the statements of policy that apply even where it can allow nothing
 	public    bool              // the policy grants something to everyone
 	tags      bool              // the policy has conditions on tags of existing objects
 	cors      []bucketconfig.CORSRule

@@ -149,8 +149,8 @@ func malformedPolicy(msg string) error { return errs.New(errs.Invalid, Malformed
 const existingTag = iam.ExistingObjectTag
 
 // policyFor returns the policy that applies to a principal in b. The root user of the owning account can always correct
-// a policy that denies it access. A restricted public policy grants nothing to other accounts; what it denies is denied
-// to them anyway.
+// a policy that denies it access. A restricted public policy grants nothing to other accounts, but can still deny them
+// what an access control list grants.
 func (b *bucket) policyFor(who *iam.Principal, action string) *policy.Document {
 	st := b.settings
 	if st.policy == nil {
@@ -161,7 +161,7 @@ func (b *bucket) policyFor(who *iam.Principal, action string) *policy.Document {
 	case own && who.Root && (action == actGetPolicy || action == actPutPolicy || action == actDeletePolicy):
 		return nil
 	case !own && who.Service == "" && st.public && st.access.RestrictPublicBuckets:
-		return nil
+		return st.denials
 	}
 	return st.policy
 }

@@ -32,6 +32,9 @@ func (az *authorizer) allowValues(
 // mayKeep checks that a principal may give the key of the transaction all that a rename keeps of its source.
 func (tx *keyTx) mayKeep(who *iam.Principal, source string, r *record) error {
 	az, ctx, b := tx.writer.access, tx.ctx, tx.b
+	if err := az.allow(ctx, who, actGetObject, b, source); err != nil { // it may have changed since the first check
+		return err
+	}
 	conditions := storageConditions(r)
 	var further []string
 	if len(r.Detail.Tags) > 0 {

@@ -55,9 +55,8 @@ func byVersion(version, current, noncurrent string) string {
 func (s *Service) setTags(
 	ctx context.Context, who *iam.Principal, action, bucket, key, version string, tags []tagging.Tag,
 ) (string, error) {
-	b, err := s.access.authorizeBucketFor(ctx, who, bucket, accessRequest{
-		action: action, key: key, version: version, context: requestTags(tags),
-	})
+	q := accessRequest{action: action, key: key, version: version, context: requestTags(tags)}
+	b, err := s.access.authorizeBucketFor(ctx, who, bucket, q)
 	if err != nil {
 		return "", err
 	}
@@ -69,6 +68,9 @@ func (s *Service) setTags(
 	}
 	changedVersion := ""
 	err = s.writer.updateMetadata(ctx, who, b, key, version, func(tx *keyTx, f found) error {
+		if err := s.access.allowed(ctx, who, tx.b, q); err != nil { // the tags may have changed since the first check
+			return err
+		}
 		changedVersion = f.versionID(tx.b.Versioning)
 		f.Detail.Tags = tagging.Pairs(tags)
 		why := eventCause{bucketconfig.EventTagged, who}

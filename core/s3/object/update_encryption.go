@@ -33,9 +33,8 @@ func (s *Service) updateEncryption(ctx context.Context, who *iam.Principal, in *
 	keys := map[string][]string{
 		"s3:x-amz-server-side-encryption": {"aws:kms"}, "s3:x-amz-server-side-encryption-aws-kms-key-id": {in.KeyARN},
 	}
-	b, err := s.access.authorizeBucketFor(ctx, who, in.Bucket, accessRequest{
-		action: actUpdateEncryption, key: in.Key, version: in.VersionID, context: keys,
-	})
+	q := accessRequest{action: actUpdateEncryption, key: in.Key, version: in.VersionID, context: keys}
+	b, err := s.access.authorizeBucketFor(ctx, who, in.Bucket, q)
 	if err != nil {
 		return err
 	}
@@ -66,6 +65,9 @@ func (s *Service) updateEncryption(ctx context.Context, who *iam.Principal, in *
 		}
 	}
 	return s.writer.updateMetadata(ctx, who, b, in.Key, in.VersionID, func(tx *keyTx, f found) error {
+		if err := s.access.allowed(ctx, who, tx.b, q); err != nil { // the tags may have changed since the first check
+			return err
+		}
 		d := &f.Detail
 		if err := tx.mayUpdateEncryption(d); err != nil {
 			return err
