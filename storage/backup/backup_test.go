@@ -348,3 +348,18 @@ func TestLastBackupIsTheNewestWhateverTheClockSays(t *testing.T) {
 		t.Errorf("the newest backup is %s, want %s", got, want)
 	}
 }
+
+// A directory of the operator with only "tmp" and "backups" in it looks like a repository.
+func TestLockRemovesOnlyItsOwnTemporaryFiles(t *testing.T) {
+	tmp := filepath.Join(t.TempDir(), "tmp")
+	testutil.Must(t, os.Mkdir(tmp, 0o700))
+	for _, name := range []string{"notes", "piece-123"} {
+		testutil.Must(t, os.WriteFile(filepath.Join(tmp, name), nil, 0o600))
+	}
+	_, unlock, err := testutil.MustGet(backup.NewDirectory(filepath.Dir(tmp)))(t).Lock(t.Context())
+	testutil.Must(t, err)
+	testutil.Must(t, unlock())
+	if left, err := os.ReadDir(tmp); len(left) != 1 || left[0].Name() != "notes" {
+		t.Errorf("after Lock, tmp has %v (%v), want only notes", left, err)
+	}
+}

@@ -45,13 +45,16 @@ func (f *Directory) String() string { return f.dir }
 
 func (f *Directory) path(name string) string { return filepath.Join(f.dir, filepath.FromSlash(name)) }
 
+// tempPattern matches the names of the files that are being written.
+const tempPattern = "piece-*"
+
 // Put implements Target.
 func (f *Directory) Put(_ context.Context, name string, data []byte) (err error) {
 	tmp, path := f.path("tmp"), f.path(name)
 	if err := errors.Join(mkdirSynced(tmp), mkdirSynced(filepath.Dir(path))); err != nil {
 		return err
 	}
-	w, err := os.CreateTemp(tmp, "piece-*")
+	w, err := os.CreateTemp(tmp, tempPattern)
 	if err != nil {
 		return err
 	}
@@ -160,8 +163,12 @@ func (f *Directory) Lock(ctx context.Context) (context.Context, func() error, er
 		}
 		return nil, nil, fmt.Errorf("backup: lock %s: %w", f.dir, err)
 	}
-	if err := os.RemoveAll(f.path("tmp")); err != nil { // left by interrupted backups
-		return nil, nil, errors.Join(fmt.Errorf("backup: %w", err), l.Close())
+	// Interrupted backups leave these files. Any others are the operator's.
+	left, _ := fs.Glob(os.DirFS(f.dir), "tmp/"+tempPattern) // fails only for a bad pattern
+	for _, name := range left {
+		if err := os.Remove(f.path(name)); err != nil {
+			return nil, nil, errors.Join(fmt.Errorf("backup: %w", err), l.Close())
+		}
 	}
 	return ctx, l.Close, nil
 }
