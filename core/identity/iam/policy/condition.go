@@ -1,7 +1,9 @@
 package policy
 
 import (
+	"cmp"
 	"encoding/base64"
+	"math"
 	"net/netip"
 	"strconv"
 	"strings"
@@ -172,16 +174,7 @@ func numeric(ok func(int) bool) func(have, want string) bool {
 	return func(have, want string) bool {
 		h, err1 := strconv.ParseFloat(have, 64)
 		w, err2 := strconv.ParseFloat(want, 64)
-		if err1 != nil || err2 != nil {
-			return false
-		}
-		switch {
-		case h < w:
-			return ok(-1)
-		case h > w:
-			return ok(1)
-		}
-		return ok(0)
+		return err1 == nil && err2 == nil && !math.IsNaN(h) && !math.IsNaN(w) && ok(cmp.Compare(h, w))
 	}
 }
 

@@ -65,6 +65,8 @@ func TestConditions(t *testing.T) {
 		{"NumericLessThan", "10", "10", false},
 		{"NumericLessThanEquals", "10", "10", true},
 		{"NumericLessThanEquals", "10", "11", false},
+		{"NumericLessThanEquals", "10", "NaN", false},
+		{"NumericNotEquals", "10", "NaN", true},
 		{"NumericGreaterThan", "10", "11", true},
 		{"NumericGreaterThan", "10", "10", false},
 		{"NumericGreaterThan", "-5", "-4", true},
