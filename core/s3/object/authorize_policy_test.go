@@ -64,11 +64,13 @@ func TestAuthorizationCoversTheVersionThatIsChanged(t *testing.T) {
 			return w.Rename(ctx, alice, &object.RenameInput{Bucket: "bkt", Source: key, Key: "renamed"})
 		},
 		"annotation": func(key string) error {
-			_, err := w.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: key, Name: "a"})
+			_, err := w.Annotations.DeleteAnnotation(ctx, alice,
+				&object.AnnotationInput{Bucket: "bkt", Key: key, Name: "a"})
 			return err
 		},
 		"encryption": func(key string) error {
-			return w.UpdateEncryption(ctx, alice, &object.UpdateEncryptionInput{Bucket: "bkt", Key: key, KeyARN: master.ARN})
+			return w.UpdateEncryption(ctx, alice,
+				&object.UpdateEncryptionInput{Bucket: "bkt", Key: key, KeyARN: master.ARN})
 		},
 	} {
 		put := func() {

@@ -252,21 +252,28 @@ func (c *Controller) Sweep(ctx context.Context) (map[string]*records.Volume, err
 	}
 	for _, v := range volumes {
 		if v.Host == c.cfg.Host && v.HasFiles && !v.Deleting && c.cfg.Files.needsCheck(v) {
-			err = errors.Join(err, c.checkFiles(ctx, v.Account, v.ID))
+			err = errors.Join(err, c.checkFiles(ctx, v.Account, v.ID, v.Instance))
 		}
 	}
 	return volumes, err
 }
 
 // checkFiles reports a volume that has lost its files or has them again.
-func (c *Controller) checkFiles(ctx context.Context, account, id string) error {
+func (c *Controller) checkFiles(ctx context.Context, account, id, instance string) error {
 	release, err := c.locks.Acquire(ctx, nil, id)
 	if err != nil {
 		return err
 	}
 	defer release()
+	// A termination and a deletion both remove the files before the record.
+	if instance != "" {
+		i, err := c.cfg.Compute.Hosting.InstanceOn(ctx, c.cfg.Host, instance)
+		if err != nil || i != nil && i.Desired == records.Terminated {
+			return err
+		}
+	}
 	v, err := c.reporter.own(ctx, account, id)
-	if errs.KindOf(err) == errs.NotFound || errors.Is(err, ErrElsewhere) {
+	if errs.KindOf(err) == errs.NotFound || errors.Is(err, ErrElsewhere) || err == nil && v.Deleting {
 		return nil
 	} else if err != nil {
 		return err

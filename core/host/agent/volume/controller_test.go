@@ -100,3 +100,51 @@ func TestBusyVolumesOfOneAccountDoNotDelayAnother(t *testing.T) {
 		}
 	})
 }
+
+// emptyHost has the record of one attached volume, and no files.
+type emptyHost struct {
+	Hosting
+	NoFiles
+
+	instance *records.Instance
+	deleting bool // since the volume was listed
+	reported bool
+}
+
+func (*emptyHost) needsCheck(*records.Volume) bool { return true }
+func (*emptyHost) check(*records.Volume) error     { return errLost }
+
+func (*emptyHost) VolumesOn(context.Context, string) (map[string]*records.Volume, error) {
+	return map[string]*records.Volume{"vol": {ID: "vol", Instance: "i", HasFiles: true}}, nil
+}
+
+func (h *emptyHost) Volume(context.Context, string, string) (*records.Volume, error) {
+	return &records.Volume{ID: "vol", HasFiles: true, Deleting: h.deleting}, nil
+}
+
+func (h *emptyHost) InstanceOn(context.Context, string, string) (*records.Instance, error) {
+	return h.instance, nil
+}
+
+func (h *emptyHost) VolumeCreated(context.Context, *records.Volume, string) error {
+	h.reported = true
+	return nil
+}
+
+func TestSweepDoesNotTakeDeletedFilesForLost(t *testing.T) {
+	for name, tc := range map[string]struct {
+		host emptyHost
+		lost bool
+	}{
+		"the instance runs":           {emptyHost{instance: &records.Instance{Desired: records.Running}}, true},
+		"the host lacks the instance": {emptyHost{}, true},
+		"the instance terminates":     {emptyHost{instance: &records.Instance{Desired: records.Terminated}}, false},
+		"the volume is being deleted": {emptyHost{deleting: true}, false},
+	} {
+		h := &tc.host
+		c := New(Config{Compute: Services{Hosting: h}, Files: h, Logger: slog.New(slog.DiscardHandler)})
+		if testutil.MustGet(c.Sweep(t.Context()))(t); h.reported != tc.lost {
+			t.Errorf("%s: a loss is reported: %v, want %v", name, h.reported, tc.lost)
+		}
+	}
+}

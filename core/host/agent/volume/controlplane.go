@@ -20,6 +20,7 @@ type Services struct {
 // Hosting reads the records of volumes, and takes the reports of their host. *hosting.Service implements it.
 type Hosting interface {
 	FreezeGroup(ctx context.Context, seen *records.Volume) (all []*records.Volume, err error)
+	InstanceOn(ctx context.Context, host, id string) (*records.Instance, error)
 	LayerAdded(ctx context.Context, seen *records.Volume, n uint32) error
 	MarkMirrorInSync(ctx context.Context, seen *records.Volume) error
 	MarkMirrorStale(ctx context.Context, seen *records.Volume) error

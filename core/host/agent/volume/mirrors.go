@@ -44,7 +44,7 @@ func (c *Controller) reconcileMirror(ctx context.Context, id string) error {
 	case !v.HasFiles:
 		return c.Create(ctx, v.Account, id) // its report causes another call
 	case c.cfg.Files.check(v) != nil:
-		return c.checkFiles(ctx, v.Account, id)
+		return c.checkFiles(ctx, v.Account, id, v.Instance)
 	}
 	stale := kv.AllowStale(ctx, true) // a mirror is recorded as in sync only if its placement has not changed
 	if v, err = c.cfg.Compute.Hosting.PlaceVolume(stale, v); err != nil || v.MirrorHost == "" {
