@@ -163,7 +163,9 @@ func (d *Document) LooksAt(prefix string) bool {
 	if d == nil {
 		return false
 	}
-	names := func(v string) bool { return strings.Contains(strings.ToLower(v), "${"+prefix) }
+	names := func(v string) bool { // spaces may surround the name of a variable
+		return strings.Contains(strings.Join(strings.Fields(strings.ToLower(v)), ""), "${"+prefix)
+	}
 	for i := range d.Statements {
 		s := &d.Statements[i]
 		if slices.ContainsFunc(s.Resources, names) {
@@ -216,10 +218,12 @@ const ownPrefix = "aureole:"
 
 // isForOperators reports whether an action is about more than the caller's own account.
 func isForOperators(action string) bool {
-	return matchesAction(ownPrefix+"*", action) && !matchesAction("aureole:GetAccountUsage", action) &&
-		!matchesAction("aureole:GetDenial", action) && !matchesAction("aureole:GetOwnReplicationBacklogs", action) &&
-		!matchesAction("aureole:SyncOwnReplicas", action) && !matchesAction("aureole:GetOwnZoneStatus", action) &&
-		!matchesAction("aureole:GetOwnInventoryStatus", action)
+	own := [...]string{
+		"GetAccountUsage", "GetDenial", "GetOwnAccess", "GetOwnInventoryStatus", "GetOwnReplicationBacklogs",
+		"GetOwnZoneStatus", "GetPrices", "ListOwnBuckets", "SyncOwnReplicas",
+	}
+	return matchesAction(ownPrefix+"*", action) &&
+		!slices.ContainsFunc(own[:], func(name string) bool { return matchesAction(ownPrefix+name, action) })
 }
 
 func (s *Statement) hasAction(r *Request) bool {
