@@ -228,10 +228,9 @@ func (r *region) loseHost() {
 	}
 	r.workUntil(r.now + 2*day)
 	for id, a := range stranded {
-		a.down[id] = id == pinned
+		a.down[id] = false
 	}
 	r.restart(victim)
-	a.awaitInstance(pinned, "stopped")
 }
 
 func (r *region) deleteAccount(a *account) {

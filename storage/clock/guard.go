@@ -126,7 +126,7 @@ func (g *Guard) Time() kv.Time {
 		t.Doubt = ErrJumped
 	}
 	if t.Doubt != nil {
-		t.Earliest = time.Time{}
+		t.Earliest, t.Lagging = time.Time{}, g.lagging
 	}
 	return t
 }

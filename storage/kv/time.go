@@ -14,6 +14,8 @@ type Time struct {
 	Latest time.Time
 	// Steady ignores jumps of the clock. It is for grace periods of minutes, which must also end in doubt.
 	Steady time.Time
+	// Lagging says that Steady lacks a stop of unknown length, until the doubt ends.
+	Lagging bool
 	// Corrected is the value of time.Now when Steady last made a step, because the other nodes or the operator said so.
 	Corrected time.Time
 }

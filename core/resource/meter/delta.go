@@ -29,7 +29,7 @@ func AddDelta(b *kv.Batch, now kv.Time, r Resource, usageType string, n int64) {
 		return
 	}
 	key := append(make([]byte, 0, 40+len(r.ID)+len(usageType)), DeltaPrefix...)
-	b.Add(append(r.AppendKey(keys.AppendUint64(key, uint64(now.Steady.Unix()))), usageType...), n)
+	b.Add(append(r.AppendKey(keys.AppendUint64(key, uint64(secondOf(now)))), usageType...), n)
 }
 
 // DecodeDelta decodes the row of a counter of deltas.

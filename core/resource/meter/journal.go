@@ -64,6 +64,15 @@ func (r *Reading) Encode() []byte {
 	return Schema.Encode(r)
 }
 
+// secondOf returns the time at which usage is recorded. After a stop of unknown length that is the doubted clock, or
+// else a new resource would pay for the stop. The ledger takes no time that is still to come.
+func secondOf(now kv.Time) int64 {
+	if now.Lagging {
+		return now.Latest.Unix()
+	}
+	return now.Steady.Unix()
+}
+
 // Journal records the changes of metered rows.
 type Journal struct {
 	Store  kv.Store // for the time
@@ -108,7 +117,7 @@ func (j Journal) Extend(b *kv.Batch) *kv.Batch {
 		return b
 	}
 	extended := kv.BatchOf(slices.Clip(b.Conds), slices.Clip(b.Ops))
-	PutChanges(&extended, kv.TimeOf(j.Store).Steady.Unix(), changes)
+	PutChanges(&extended, secondOf(kv.TimeOf(j.Store)), changes)
 	return &extended
 }
 

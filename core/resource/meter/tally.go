@@ -56,7 +56,7 @@ func (t *Tally) Add(r Resource, usageType string, n int64) {
 			return
 		}
 	}
-	*counts = append(*counts, Amount{Type: usageType, N: n, At: kv.TimeOf(t.Store).Steady.Unix()})
+	*counts = append(*counts, Amount{Type: usageType, N: n, At: secondOf(kv.TimeOf(t.Store))})
 }
 
 // Flush delivers all counts. After an error, the next call first delivers the same records again.
@@ -77,7 +77,7 @@ func (t *Tally) Flush(ctx context.Context, deliver func(context.Context, []Recor
 			all = append(all, a)
 		}
 	}
-	at, id := kv.TimeOf(t.Store).Steady.Unix(), rand.Uint64()>>1
+	at, id := secondOf(kv.TimeOf(t.Store)), rand.Uint64()>>1
 	for part := range slices.Chunk(all, MaxEntries) {
 		t.waiting = append(t.waiting, Record{At: at, ID: id, Counts: part})
 		id++

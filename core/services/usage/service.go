@@ -163,8 +163,9 @@ func (s *Service) Rewind(ctx context.Context) error {
 	return controlstore.Failed("usage.Rewind", err)
 }
 
-// maxCount is more than a node can count for a resource between two deliveries.
-const maxCount = 1 << 53
+// maxCount is far more than a node counts for a resource in a minute, and too little for a stolen host to make the
+// sums of the ledger overflow into ever more lines.
+const maxCount = 1 << 44
 
 // Accept returns a metric.Deliver that takes the counts of a report, and passes the rest to next. It drops counts that
 // no honest node sends.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/meter"
@@ -36,9 +37,7 @@ func (l *Ledger) Collect(ctx context.Context) error {
 
 func (p *pass) collect(ctx context.Context) error {
 	through := p.now()
-	shards, err := kv.Occupied(ctx, p.Store, kv.IndexShards(p.Store), kv.ScanOptions{
-		Lower: []byte(meter.DeltaPrefix), Upper: below(meter.InboxPrefix).Upper,
-	})
+	shards, err := p.busyShards(ctx)
 	if err != nil {
 		return err
 	}
@@ -63,6 +62,13 @@ func (p *pass) collect(ctx context.Context) error {
 		}
 	}
 	return p.setHead(ctx, func(h *Head) { h.Through = max(h.Through, through) })
+}
+
+// busyShards returns the index shards in which deltas or records may wait.
+func (p *pass) busyShards(ctx context.Context) ([]kv.Shard, error) {
+	return kv.Occupied(ctx, p.Store, kv.IndexShards(p.Store), kv.ScanOptions{
+		Lower: []byte(meter.DeltaPrefix), Upper: below(meter.InboxPrefix).Upper,
+	})
 }
 
 // sealDeltas replaces the counters of past seconds by records, which nobody changes. So it does with those of a clock
@@ -139,7 +145,8 @@ func (p *pass) listInbox(ctx context.Context, shard kv.Shard) (all [][]byte, err
 func (p *pass) take(ctx context.Context, shard kv.Shard, waiting [][]byte) (n int, _ error) {
 	var values [][]byte
 	err := kv.Read(ctx, p.Store, shard, func(v kv.View) error {
-		for size := 0; len(values) < min(len(waiting), pageRows) && size < pageBytes/8; {
+		began, most := time.Now(), min(len(waiting), pageRows)
+		for size := 0; len(values) < most && size < pageBytes/8 && time.Since(began) < kv.ReadBudget; {
 			value, err := v.Get(waiting[len(values)])
 			if errors.Is(err, kv.ErrNotFound) {
 				return fmt.Errorf("another coordinator has taken a record: %w", kv.ErrConditionFailed)

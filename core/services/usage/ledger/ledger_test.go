@@ -272,3 +272,37 @@ func TestUsageOfTheFutureStopsTheLedgerUntilItIsRewound(t *testing.T) {
 	w.maintainAt(w.now + 2*hour)
 	w.wantMonth(march, fmt.Sprint("a box ", 3*day))
 }
+
+func TestNewResourceDoesNotPayForAStopOfUnknownLength(t *testing.T) {
+	w := newWorld(t)
+	w.now, w.lag = march+10*day, 9*24*time.Hour
+	w.set(rows{"row.a": running("a")})
+	w.addDelta(1, meter.EC2(alice, "b"), 2)
+	w.lag = 0
+	w.maintainAt(w.now + 5)
+	w.wantMonth(march, "a box 5", "b bytes 10")
+}
+
+func TestOldBucketThatIsDeletedDuringTheFirstSurveyGetsNoCredit(t *testing.T) {
+	w, bucket, deleted := newWorld(t), meter.Resource{Account: alice, Service: "s3", ID: "b"}, false
+	w.ledger.Stocks = map[string]meter.Locate{"s3": func(context.Context, meter.Resource) (*meter.Stock, error) {
+		if !deleted {
+			w.now, deleted = w.now+3, true
+			w.addDelta(2, bucket, -100)
+		}
+		return nil, nil
+	}}
+	w.commit(kv.Control, batchOf(rows{"row.b": {Resource: bucket}}))
+	w.maintainAt(w.now)
+	w.maintainAt(w.now + hour)
+	w.wantMonth(march, "b bytes 300")
+}
+
+func TestDamagedRowDoesNotStopTheDailyWork(t *testing.T) {
+	w, b := newWorld(t), batchOf(rows{"row.b": running("b")})
+	b.Put([]byte("row.a"), []byte("damaged"))
+	w.commit(kv.Control, b)
+	w.maintainAt(april - 7)
+	w.maintainAt(april + hour)
+	w.wantMonth(march, "b box 7")
+}

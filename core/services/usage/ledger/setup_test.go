@@ -35,6 +35,7 @@ type world struct {
 	t      testing.TB
 	ledger *ledger.Ledger
 	now    int64
+	lag    time.Duration // of the steady time
 	limit  int64
 	faults *rand.Rand // if set, commits of the ledger fail, or are overtaken by another coordinator
 }
@@ -52,7 +53,11 @@ func newWorld(t testing.TB) *world {
 	return w
 }
 
-func (w *world) Time() kv.Time { return kv.TrustedTime(time.Unix(w.now, 0)) }
+func (w *world) Time() kv.Time {
+	t := kv.TrustedTime(time.Unix(w.now, 0))
+	t.Steady, t.Lagging = t.Steady.Add(-w.lag), w.lag > 0
+	return t
+}
 
 func (w *world) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Result, error) {
 	if faults := w.faults; faults != nil {

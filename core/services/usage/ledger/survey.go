@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -22,11 +22,36 @@ func (p *pass) survey(ctx context.Context) (err error) {
 			}
 		}
 	}
+	if err := p.surveyStocks(ctx); err != nil || p.head.Surveyed != 0 {
+		return err
+	}
+	// A resource that is older than the ledger, and was emptied just before its turn, has looked as if it had always
+	// been empty. Its deltas now make its level negative.
+	shards, err := p.busyShards(ctx)
+	for i := 0; i < len(shards) && err == nil; i++ {
+		err = p.sealDeltas(ctx, shards[i], p.now()+Hour)
+	}
+	if err != nil {
+		return err
+	}
+	return p.surveyStocks(ctx)
+}
+
+// skipDamaged lets the survey go on after a row that cannot be decoded, so that months are still closed.
+func (p *pass) skipDamaged(r meter.Resource, err error) error {
+	if errors.Is(err, controlstore.ErrMalformed) || errors.Is(err, controlstore.ErrSchema) {
+		p.Logger.Error("the usage of a resource cannot be checked", "resource", r, "err", err)
+		return nil
+	}
+	return err
+}
+
+func (p *pass) surveyStocks(ctx context.Context) error {
 	if err := p.collect(ctx); err != nil {
 		return err
 	}
 	stocked := map[meter.Resource]bool{}
-	err = p.rewrite(ctx, below(statePrefix), func(_ *tx, it kv.Iterator) error {
+	err := p.rewrite(ctx, below(statePrefix), func(_ *tx, it kv.Iterator) error {
 		r, err := decodeResource(it.Key()[len(statePrefix):])
 		if p.Stocks[r.Service] != nil {
 			stocked[r], stocked[meter.Resource{Account: r.Account, Service: r.Service}] = true, true
@@ -53,8 +78,9 @@ func (p *pass) surveyRows(ctx context.Context, m meter.Meter, from []byte) (next
 	err = kv.Read(ctx, p.Store, kv.Control, func(v kv.View) error {
 		next, err = scan(v, bounds, func(it kv.Iterator) (bool, error) {
 			reading, err := m.Read(string(it.Key()[len(m.Prefix):]), it.Value())
-			if err != nil {
-				return false, fmt.Errorf("ledger: row %q: %w", it.Key(), err)
+			if err != nil { // then the resource costs nothing
+				p.Logger.Error("a resource cannot be metered", "row", string(it.Key()), "err", err)
+				reading = meter.Reading{}
 			}
 			rows[string(it.Key())] = kv.Value{Data: reading.Encode(), Revision: it.Revision()}
 			return len(rows) < page, nil
@@ -109,7 +135,7 @@ func (p *pass) journal(ctx context.Context, names []string, rows map[string]kv.V
 func (p *pass) surveyStock(ctx context.Context, r meter.Resource) error {
 	stock, err := p.Stocks[r.Service](ctx, r)
 	if err != nil {
-		return err
+		return p.skipDamaged(r, err)
 	}
 	var s state
 	err = kv.Read(ctx, p.Store, Shard, func(v kv.View) error { _, err := get(v, stateKey(r), &s); return err })
@@ -119,9 +145,13 @@ func (p *pass) surveyStock(ctx context.Context, r meter.Resource) error {
 	if errors.Is(err, kv.ErrNotFound) {
 		return nil
 	} else if err != nil || len(s.Levels) == 0 {
+		return p.skipDamaged(r, err)
+	}
+	shards, err := p.busyShards(ctx)
+	if err != nil {
 		return err
 	}
-	for _, shard := range kv.IndexShards(p.Store) { // a deleted resource of that name may have left deltas anywhere
+	for _, shard := range shards { // a deleted resource of that name may have left deltas anywhere
 		if stock != nil && shard == stock.Shard {
 			continue
 		}

@@ -74,7 +74,7 @@ func (p *pass) commit(ctx context.Context, plan func(*tx) error) error {
 	t := &tx{pass: p, now: p.now(), rows: map[string]controlstore.Record{}, used: map[string]int64{}}
 	before := string(schema.Encode(&p.head))
 	err := kv.Read(ctx, p.Store, Shard, func(v kv.View) (err error) {
-		t.view = v
+		t.view, t.began = v, time.Now()
 		if t.lost, err = readOutages(v); err == nil {
 			err = plan(t)
 		}
@@ -127,6 +127,7 @@ func (p *pass) rewrite(ctx context.Context, bounds kv.ScanOptions, change func(*
 type tx struct {
 	*pass
 	now   int64
+	began time.Time // of the view
 	view  kv.View
 	batch kv.Batch
 	rows  map[string]controlstore.Record // to write, by key; nil deletes the row
@@ -136,7 +137,9 @@ type tx struct {
 	err   error
 }
 
-func (t *tx) full() bool { return len(t.rows) >= pageRows || t.bytes >= pageBytes }
+func (t *tx) full() bool {
+	return len(t.rows) >= pageRows || t.bytes >= pageBytes || time.Since(t.began) > kv.ReadBudget
+}
 
 // set writes a row with what record holds at the commit.
 func (t *tx) set(key []byte, record controlstore.Record) {
