@@ -165,7 +165,7 @@ func TestEveryNodeRepairsAndTheStatusShowsIt(t *testing.T) {
 	a.removeLost(d)
 	testutil.EventuallySucceeds(t, "the progress", func() error {
 		out := c.cli("cluster", "status")
-		for _, want := range []string{"code 2+1", "survive no loss", "repair: rebuilding", "blobs left, about"} {
+		for _, want := range []string{"coding: 2+1", "tolerated: 0", "repair: rebuilding", "blobs left, about"} {
 			if !strings.Contains(out, want) {
 				return fmt.Errorf("%q is not in:\n%s", want, out)
 			}

@@ -22,7 +22,7 @@ func TestServerThatGrewFromOneDiskSurvivesItsLoss(t *testing.T) {
 	s.put(6)
 	s.settle()
 	s.restart(func() { unmount(t, first); s.SetData(first, second, third) })
-	s.await("survive no loss.*aureole ring replace", "status")
+	s.await("tolerated: 0.*aureole ring replace", "status")
 	if files := testutil.MustGet(os.ReadDir(first))(t); len(files) > 0 {
 		t.Errorf("the server has written %v to the empty mount point", files)
 	}
@@ -42,7 +42,7 @@ func TestRedundancyIsTheLeastOfStoreKeysAndBodies(t *testing.T) {
 	s := start(t, 3, faultfs.Tmpfs, "--store-replicas", "1")
 	s.await(`"tolerates": 0,\s+"bodies": 1,\s+"store": 0,\s+"keys": 2`, "ring", "--json")
 	for _, command := range []string{"status", "ring", "doctor"} {
-		s.await("all data, survive no loss", command)
+		s.await("tolerated: 0 .limited by the metadata", command)
 	}
 }
 
@@ -93,7 +93,7 @@ func TestStoreLiesOnDisksWithoutBodies(t *testing.T) {
 	for _, ssd := range ssds {
 		s.put(3)
 		s.restart(func() { unmount(t, ssd); mountEmpty(t, ssd) })
-		s.await("survive no loss.*aureole ring replace "+ssd, "status")
+		s.await("tolerated: 0.*aureole ring replace "+ssd, "status")
 		s.cli("ring", "replace", ssd)
 		s.settle()
 	}

@@ -46,7 +46,7 @@ func TestNodeInASecondZoneTakesItsShareAndConvertsNothing(t *testing.T) {
 	}
 	plan := s.cli("cluster", "plan", "join", "--zone", "b")
 	node("b1", "b", s)
-	if out := s.cli("ring"); !strings.Contains(out, "erasure code 2+1") || !strings.Contains(plan, "It fits") {
+	if out := s.cli("ring"); !strings.Contains(out, "erasure coding: 2+1") || !strings.Contains(plan, "It fits") {
 		t.Fatalf("the plan was:\n%s\nand the ring is:\n%s\nwant a plan that fits, and the same code", plan, out)
 	}
 	s.settle()

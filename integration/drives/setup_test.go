@@ -82,7 +82,7 @@ func (s *server) await(pattern string, args ...string) {
 func (s *server) settle() {
 	s.t.Helper()
 	s.await("pending: 0 partitions to move, 0 replicas", "ring")
-	s.await("survive [12] loss.*"+calm, "status")
+	s.await("tolerated: [12].*"+calm, "status")
 }
 
 // do sends a request once.

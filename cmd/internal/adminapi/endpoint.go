@@ -97,7 +97,13 @@ func (h *handler) authorize(ctx context.Context, rt *Route, r *awsjson.Request) 
 	case rt.Action == createJoinToken && !h.RemoteJoinTokens:
 		return refuse(`the server runs without --remote-join-tokens; run "aureole cluster token" on its machine`)
 	}
-	return r.Authorize(ctx, iam.Request{})
+	err := r.Authorize(ctx, iam.Request{})
+	// A guest needs the Allow, since the policy of its VPC's endpoint for S3 is not known here.
+	if d := iam.DenialOf(err); d != nil && !d.Explicit && !r.FromGuest() &&
+		(rt.Action == getOwnAccess || rt.Action == listOwnBuckets) {
+		return nil
+	}
+	return err
 }
 
 const socketOnly = "it is served only on the socket in the data directory; run the command on the server's machine, " +

@@ -54,6 +54,8 @@ func Routes() []Route {
 		route("GetOwnInventoryStatus", "GET inventories?bucket", AnyAccount, h.inventoryStatus),
 		route("GetOwnReplicationBacklogs", "GET replication/own/backlogs?bucket", AnyAccount, h.backlogs),
 		route("SyncOwnReplicas", "POST replication/own/sync", AnyAccount, h.syncReplicas),
+		route(getOwnAccess, "GET access?checks", AnyAccount, h.ownAccess),
+		route(listOwnBuckets, "GET buckets?prefix&after", AnyAccount, h.ownBuckets),
 
 		route("GetStatus", "GET status", Operator, h.status),
 		route("GetCompute", "GET compute", Operator, h.compute),
@@ -160,7 +162,7 @@ const callIAM = "CallIAM"
 func (rt *Route) needsAllRecords() bool {
 	first, _, _ := strings.Cut(rt.Path, "/")
 	return slices.Contains([]string{
-		"history", "inventories", "largest", "trace",
+		"access", "buckets", "history", "inventories", "largest", "trace",
 		"accounts", "compute", "iam", "images", "import", "keys", "mfa", "migrations", "policies", "quotas",
 		"region", "replication", "targets", "usage", "backups", "cold", "domains", "prices", "metering",
 	}, first)

@@ -173,7 +173,7 @@ func backupText(s *backups.Status) string {
 	case c == nil:
 		return text + `   (no schedule: see "aureole backup schedule --help")`
 	case c.Suspended:
-		return text + "   (the schedule rests)"
+		return text + "   (the schedule is suspended)"
 	case c.Damaged > 0:
 		return text + "   (DAMAGED files were found since)"
 	case c.Verified.IsZero():

@@ -15,15 +15,15 @@ import (
 
 func (p *program) ringCode(f *ringFlags) *cobra.Command {
 	return &cobra.Command{
-		Use: "code auto|off|DATA+PARITY", Short: "Choose the erasure code of large bodies, and convert them",
-		Long: `Choose how bodies of 512 KiB or more are stored. The stored bodies are converted in the background.
+		Use: "code auto|off|DATA+PARITY", Short: "Choose the erasure code of large objects, and convert them",
+		Long: `Choose how objects of 512 KiB or more are stored. The stored objects are converted in the background.
 They keep their code when nodes or disks are added, until this command is run again.
 
   auto   2+1 on three or four failure domains, 3+2 on five, 4+2 on six or more, and replicas on fewer than three
   8+3    that many data and parity fragments, each in a failure domain of its own
   off    replicas
 
-Failure domains are the nodes of a cluster, or the disks of a single server. A body survives the loss of as many as its
+Failure domains are the nodes of a cluster, or the disks of a single server. Data survives the loss of as many as its
 code has parity fragments: 2+1 takes half the space of three replicas, but survives one loss instead of two.`,
 		Args: args(1, "auto|off|DATA+PARITY"),
 		RunE: func(c *cobra.Command, a []string) error {
@@ -36,7 +36,7 @@ code has parity fragments: 2+1 takes half the space of three replicas, but survi
 					return printJSON(p.out, r)
 				}
 				printForecast(p.out, r.Forecast)
-				_, err = fmt.Fprintf(p.out, "large bodies: %s; aureole ring shows the progress\n",
+				_, err = fmt.Fprintf(p.out, "erasure coding: %s; aureole ring shows the progress\n",
 					codeText(r.Redundancy))
 				return err
 			})
@@ -47,31 +47,27 @@ code has parity fragments: 2+1 takes half the space of three replicas, but survi
 func codeText(r cluster.Redundancy) string {
 	switch {
 	case r.Coding == "off":
-		return "replicas"
+		return "off (replicas)"
 	case r.Best != "" && r.Code == "":
-		return fmt.Sprintf("replicas; aureole ring code auto would convert them to %s", r.Best)
+		return fmt.Sprintf("off (replicas); aureole ring code auto would convert large objects to %s", r.Best)
 	case r.Best == "replicas":
-		return "erasure code " + r.Code + "; with these zones, only replicas (aureole ring code off) are safer"
+		return r.Code + "; with these zones, only replicas (aureole ring code off) are safer"
 	case r.Best != "":
-		return fmt.Sprintf("erasure code %s; aureole ring code auto would convert them to %s", r.Code, r.Best)
+		return fmt.Sprintf("%s; aureole ring code auto would convert large objects to %s", r.Code, r.Best)
 	case r.Code == "":
-		return "replicas, until nodes, disks and zones allow an erasure code"
+		return "off (replicas), until nodes, disks and zones allow an erasure code"
 	case r.Coding != "auto" && r.Coding != r.Code:
-		return fmt.Sprintf("erasure code %s, until nodes, disks and zones allow %s", r.Code, r.Coding)
+		return fmt.Sprintf("%s, until nodes, disks and zones allow %s", r.Code, r.Coding)
 	}
-	return "erasure code " + r.Code
+	return r.Code
 }
 
-func survivalText(losses int) string {
-	switch {
-	case losses < 0:
-		return "cannot be read"
-	case losses == 0:
-		return "survive no loss"
-	case losses == 1:
-		return "survive 1 loss"
+// toleranceText says how many nodes, or disks of a single server, may fail without a loss of data.
+func toleranceText(failures int) string {
+	if failures < 0 {
+		return "some data cannot be read"
 	}
-	return fmt.Sprintf("survive %d losses", losses)
+	return fmt.Sprint("failures tolerated: ", failures)
 }
 
 // redundancyText returns a line about the redundancy, and a line about the repair, which is empty if none runs.
@@ -79,11 +75,11 @@ func redundancyText(r cluster.Redundancy) (redundancy, repair string) {
 	p, work := r.Repair, "moving or converting"
 	switch {
 	case r.Bodies != nil && *r.Bodies > min(r.Store, r.Keys), r.Bodies == nil && min(r.Store, r.Keys) < p.Tolerates:
-		redundancy = "the store and the keys, and so all data, " + survivalText(min(r.Store, r.Keys))
+		redundancy = toleranceText(min(r.Store, r.Keys)) + " (limited by the metadata and the keys)"
 	case r.Tolerates != nil:
-		redundancy = "the least redundant bodies " + survivalText(*r.Tolerates)
+		redundancy = toleranceText(*r.Tolerates)
 	case p.Restoring:
-		redundancy = "the bodies under repair " + survivalText(p.Tolerates)
+		redundancy = toleranceText(p.Tolerates) + " (by the data under repair)"
 	default:
 		redundancy = "being counted"
 	}
@@ -109,7 +105,7 @@ func printRedundancy(w io.Writer, r cluster.Redundancy, separator string) {
 		return
 	}
 	redundancy, repair := redundancyText(r)
-	fmt.Fprintln(w, "large bodies"+separator+codeText(r))
+	fmt.Fprintln(w, "erasure coding"+separator+codeText(r))
 	fmt.Fprintln(w, "redundancy"+separator+redundancy)
 	if repair != "" {
 		fmt.Fprintln(w, "repair"+separator+repair)
@@ -117,10 +113,10 @@ func printRedundancy(w io.Writer, r cluster.Redundancy, separator string) {
 }
 
 func printConversion(w io.Writer, to string) {
-	const converted = "All bodies of 512 KiB or more are converted to "
+	const converted = "All objects of 512 KiB or more are converted to "
 	if c, err := ring.ParseCoding(to); err == nil {
-		fmt.Fprintf(w, converted+"%s. They then take %.3g times their size, and %s.\n", to,
-			float64(c.Code.Width())/float64(c.Code.Data), survivalText(int(c.Code.Parity)))
+		fmt.Fprintf(w, converted+"%s. They then take %.3g times their size; %s.\n", to,
+			float64(c.Code.Width())/float64(c.Code.Data), toleranceText(int(c.Code.Parity)))
 	} else if to != "" {
 		fmt.Fprintln(w, converted+"replicas, each of which takes their full size.")
 	}

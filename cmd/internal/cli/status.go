@@ -115,6 +115,8 @@ func printReport(w io.Writer, r adminapi.Status) error {
 	if len(r.Devices) > 1 {
 		fmt.Fprintf(t, "space\t%s\n", capacityText(r.Capacity))
 		printRedundancy(t, r.Redundancy, "\t")
+	} else if len(r.Devices) == 1 {
+		fmt.Fprintf(t, "redundancy\t%s   (one disk)\n", toleranceText(0))
 	}
 	if r.Backups != nil {
 		fmt.Fprintf(t, "backup\t%s\n", backupText(r.Backups))
@@ -123,7 +125,11 @@ func printReport(w io.Writer, r adminapi.Status) error {
 		printCompute(t, r.Compute)
 	}
 	if len(r.Attention) == 0 {
-		fmt.Fprintln(t, "\nNothing needs attention.")
+		except := ""
+		if r.Backups != nil && r.Backups.Last == nil {
+			except = ", except that there is NO BACKUP"
+		}
+		fmt.Fprintf(t, "\nNothing needs attention%s.\n", except)
 		return t.Flush()
 	}
 	fmt.Fprintln(t, "\nNeeds attention:")
@@ -148,7 +154,7 @@ func spaceText(s blobpool.Space) string {
 }
 
 func capacityText(c blobpool.Capacity) string {
-	return fmt.Sprintf("%s; enough for %s of further objects", spaceText(c.Space), bytesText(c.Available))
+	return fmt.Sprintf("%s; %s available for objects", spaceText(c.Space), bytesText(c.Available))
 }
 
 func printCompute(t io.Writer, c *adminapi.Compute) {

@@ -108,7 +108,8 @@ func TestEveryAdminRouteIsDecidedByItsReachAndItsAction(t *testing.T) {
 			fmt.Sprintf(`{"Effect":"Deny","Action":%q,"Resource":"*"}`, action))
 		check("the operator's user with all other rights", user, call, false)
 		operator.setPolicy("user", allow("Action", "s3:*"))
-		check("the operator's user without a right", user, call, false)
+		check("the operator's user without a right", user, call,
+			rt.Action == "GetOwnAccess" || rt.Action == "ListOwnBuckets")
 		operator.setPolicy("user", allow("Action", "*"))
 		check("the operator's administrator", user, call, own)
 		operator.setPolicy("user", allow("Action", action))

@@ -1,0 +1,97 @@
+package adminapi
+
+import (
+	"cmp"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+)
+
+// These actions need no Allow, because they tell callers only what their own reading calls would.
+const (
+	getOwnAccess   = "GetOwnAccess"
+	listOwnBuckets = "ListOwnBuckets"
+)
+
+const (
+	maxChecks      = 200
+	bucketsPerPage = 25
+)
+
+// readingCheck matches an action that only reads, and optionally a resource.
+var readingCheck = regexp.MustCompile(`^([a-z0-9-]{1,32}:(?:Describe|Get|List|Lookup)\w{1,64})(?: (arn:\S{1,200}))?$`)
+
+// caller returns the principal of a call. On the socket, that is the root.
+func (h *handler) caller(r *http.Request) iam.Principal {
+	if who := callOf(r).who; who != nil {
+		return *who
+	}
+	_, root := h.IAM.Root()
+	return root.Principal
+}
+
+// ownAccess returns those of the checks that the caller's policies allow.
+func (h *handler) ownAccess(r *http.Request) (any, error) {
+	checks := strings.FieldsFunc(r.URL.Query().Get("checks"), func(c rune) bool { return c == ',' })
+	if len(checks) > maxChecks {
+		return nil, errs.New(errs.Invalid, "", "a request may have %d checks", maxChecks)
+	}
+	who, routes, allowed := h.caller(r), Routes(), []string{}
+	for _, check := range checks {
+		m := readingCheck.FindStringSubmatch(check)
+		if m == nil {
+			return nil, errs.New(errs.Invalid, "", "%q is no action that only reads", errs.Clip(check))
+		}
+		if name, own := strings.CutPrefix(m[1], SigningName+":"); own && !slices.ContainsFunc(routes,
+			func(rt Route) bool { return rt.Action == name && h.reaches(&rt, who.AccountID) }) {
+			continue
+		}
+		err := h.IAM.Authorize(r.Context(), iam.Request{Principal: who, Action: m[1], Resource: cmp.Or(m[2], "*")})
+		if err == nil {
+			allowed = append(allowed, check)
+		} else if errs.KindOf(err) != errs.Denied {
+			return nil, err
+		}
+	}
+	return map[string][]string{"allowed": allowed}, nil
+}
+
+// reaches reports whether the endpoint serves a route to an account, on a suitable connection.
+func (h *handler) reaches(rt *Route, account string) bool {
+	return rt.Reach == AnyAccount || rt.Reach == Operator && account == h.operatorAccount() && !h.SocketOnly
+}
+
+// ownBucket lacks the members that the caller may not know.
+type ownBucket struct {
+	Name    string    `json:"name"`
+	Created time.Time `json:"created,omitzero"`
+	Objects *int64    `json:"objects,omitempty"`
+	Bytes   *int64    `json:"bytes,omitempty"`
+}
+
+type ownBuckets struct {
+	Buckets []ownBucket `json:"buckets"`
+	Next    string      `json:"next,omitempty"`
+}
+
+func (h *handler) ownBuckets(r *http.Request) (any, error) {
+	query, page := r.URL.Query(), ownBuckets{Buckets: []ownBucket{}}
+	visible, err := h.Objects.Quotas.VisibleBuckets(r.Context(), h.caller(r), query.Get("prefix"), query.Get("after"),
+		bucketsPerPage+1)
+	if len(visible) > bucketsPerPage {
+		visible, page.Next = visible[:bucketsPerPage], visible[bucketsPerPage-1].Name
+	}
+	for _, v := range visible {
+		b := ownBucket{Name: v.Name, Created: v.Created}
+		if v.Usage != nil {
+			b.Objects, b.Bytes = &v.Usage.Objects, &v.Usage.Bytes
+		}
+		page.Buckets = append(page.Buckets, b)
+	}
+	return page, err
+}
