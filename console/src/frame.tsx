@@ -1,32 +1,25 @@
 import AppLayout from '@cloudscape-design/components/app-layout-toolbar';
 import BreadcrumbGroup from '@cloudscape-design/components/breadcrumb-group';
-import SideNavigation, { type SideNavigationProps } from '@cloudscape-design/components/side-navigation';
 import TopNavigation from '@cloudscape-design/components/top-navigation';
 import { type MouseEvent, memo, type ReactNode, type SyntheticEvent, useEffect, useState } from 'react';
 import { Route, Switch } from 'wouter';
 import { usePathname } from 'wouter/use-browser-location';
 import { homeViews } from './home';
 import { SearchBox } from './home/search-box';
-import { usage } from './home/usage';
-import { operator } from './operator';
+import { Navigation } from './navigation';
 import { type Action, OpenContext, useOpen } from './parts/action';
 import { useBackgroundWork } from './parts/background';
 import { ErrorBoundary } from './parts/lazy';
-import { useCall } from './parts/load';
 import { Notice, NotifyContext } from './parts/notices';
 import { Page, Stack } from './parts/page';
 import type { View } from './section';
 import { sections } from './sections';
 import type { Session } from './session';
-import { settings } from './settings';
 import { accountMenu } from './signin/account-menu';
 import { Warnings } from './signin/warnings';
 import { useDarkMode } from './theme';
 
 const views: View[] = [...homeViews, ...sections.flatMap((section) => section.views)];
-
-const links = (some: View[]) =>
-  some.flatMap(({ path, label }) => (label ? { type: 'link' as const, text: label, href: path } : []));
 
 // The bar and the navigation have more components than most pages, so they are rendered only when they change.
 const TopBar = memo(function TopBar({ session }: { session: Session }) {
@@ -50,21 +43,6 @@ const TopBar = memo(function TopBar({ session }: { session: Session }) {
         ]}
       />
     </div>
-  );
-});
-
-const Navigation = memo(function Navigation({ active }: { active: string | undefined }) {
-  // Whoever may not read the usage sees the operator's pages, which then say what is not allowed.
-  const tenant = useCall(usage).data?.operator === false;
-  const groups = sections
-    .filter((section) => !tenant || section !== operator)
-    .map(({ title, views }): SideNavigationProps.Item => ({ type: 'section', text: title, items: links(views) }));
-  return (
-    <SideNavigation
-      header={{ text: settings.region, href: '/' }}
-      activeHref={active}
-      items={[...links(homeViews), ...groups]}
-    />
   );
 });
 

@@ -6,6 +6,11 @@ export interface View {
   /** A pattern of wouter: /ec2/volumes/:id. */
   path: string;
   label?: string;
+  /**
+   * The reading action without which the navigation leaves the view out, and after a space its resource if that is not
+   * "*". REGION and ACCOUNT stand for the user's. A view that needs nothing is shown whenever its section is.
+   */
+  needs?: string;
   page: Lazy;
 }
 

@@ -1,5 +1,6 @@
 import { autoscaling } from './autoscaling';
 import { cloudwatch } from './cloudwatch';
+import { costs } from './costs';
 import { ebs } from './ebs';
 import { ec2 } from './ec2';
 import { elb } from './elb';
@@ -30,5 +31,6 @@ export const sections = [
   kms,
   secrets,
   ssm,
+  costs,
   operator,
 ].filter((section) => section.views.length > 0);

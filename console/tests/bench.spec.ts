@@ -71,6 +71,8 @@ test('the first page, and moving between pages @bench', async ({ browser, server
   report('  loaded from the console', median(runs.map((run) => run.bytes)) / 1024, 'KiB');
   const { page } = await openCold(browser, server, '/');
   const urls = (await navigationURLs(page)).reverse();
+  const folded = page.getByRole('navigation', { name: 'Services' }).getByRole('button', { expanded: false });
+  while (await folded.count()) await folded.first().click();
   for (const visit of ['first', 'second']) {
     const times = [];
     for (const url of urls) times.push(await follow(page, url));

@@ -51,6 +51,9 @@ with open(sys.argv[1], encoding="utf-8") as file:
     lines = [line for text in map(json.loads, file) for line in re.split(r"\n(?=aws |aureole |curl |#)", text)]
 # One command stands for all with the same operation and options.
 lines = [line for line in lines if re.match(r"(\w+=\$\()?aws ", line)]
+if unnamed := [line for line in lines if "aws --endpoint-url " not in line]:
+    sys.exit(f"these commands would reach Amazon: {unnamed}")
+lines = [re.sub(r"aws --endpoint-url \S+", "aws", line) for line in lines]
 commands = {(*c.split()[:3], *re.findall(r" --[a-z-]+", c)): c for c in lines}
 with ThreadPoolExecutor(2) as pool:
     refusals = list(filter(None, pool.map(refusal, commands.values())))

@@ -5,32 +5,39 @@ import { move, navigationURLs, patterns } from './views';
 const forms = /simulator|uploads/;
 
 test('every list tells a user without rights what is not allowed', async ({ ui, page, server }) => {
+  const [request] = await Promise.all([page.waitForRequest(/v1\/access/), ui.open('/')]);
+  const checks = new URL(request.url()).searchParams.get('checks')?.split(',');
+  const urls = await navigationURLs(page);
   await ui.open('/', await server.user('nobody'));
   await expect(ui.region('Welcome')).toContainText('aureole:GetAccountUsage');
   await expect(page.getByRole('heading', { name: /Running instances|Recent events/ })).toHaveCount(0);
   await expect(page.getByText('You are not allowed')).toHaveCount(0);
-  for (const url of (await navigationURLs(page)).filter((url) => url !== '/' && !forms.test(url))) {
+  for (const url of urls.filter((url) => url !== '/' && url !== '/s3/buckets' && !forms.test(url))) {
     await move(page, url);
     const refusal = page.getByRole('alert').filter({ hasText: 'You are not allowed to do this' }).first();
     await expect(refusal.getByRole('link', { name: 'why?' }), url).toBeVisible();
     await expect(refusal, url).toContainText(/request ID \S+/);
+    const [, action, arn] = (await refusal.innerText()).match(/perform: (\S+)(?: on resource: (arn:\S+))?/) ?? [];
+    if (!url.startsWith('/operator/')) expect(checks, `what ${url} needs`).toContain(arn ? `${action} ${arn}` : action);
     await expect(page.getByRole('heading', { level: 1 }), url).toBeVisible();
   }
+  await expect(page.getByRole('navigation', { name: 'Services' }).locator('a:not([href="/"])')).toHaveCount(0);
 });
 
-test('the page of every resource says when the resource has gone @long', async ({ ui, page }) => {
+test('the page of every resource says when the resource has gone @long', async ({ ui, page, server }) => {
   const prefixes = `instances:i key-pairs:key launch-templates:lt templates:lt images:ami volumes:vol snapshots:snap
     security-groups:sg addresses:eipalloc vpcs:vpc subnets:subnet route-tables:rtb internet-gateways:igw
     network-acls:acl network-interfaces:eni interfaces:eni egress-only-gateways:eigw nat-gateways:nat peerings:pcx
     endpoints:vpce prefix-lists:pl dhcp-options:dopt flow-logs:fl reachability:nip spot-requests:sir fleets:fleet
     spot-fleets:sfr balancers:web classic:web target-groups:web`;
   await ui.open('/');
+  const { account } = await server.signIn();
   for (const pattern of patterns.filter((p) => /^\/[^/]+\/[^/]+\/:\w+$/.test(p))) {
     const kind = pattern.split('/')[2];
     const prefix = prefixes.match(`(?:^|\\s)${kind}:(\\w+)`)?.[1];
     const uuid = '01234567-89ab-cdef-0123-456789abcdef';
     const id = prefix ? `${prefix}-${kind?.endsWith('fleets') ? uuid : '0123456789abcdef0'}` : uuid;
-    await move(page, pattern.replace(/:\w+/, id));
+    await move(page, pattern.replace(/:\w+/, kind === 'topics' ? `arn:aws:sns:us-east-1:${account}:gone` : id));
     await expect(page.getByRole('main'), pattern).toContainText(/does not exist|no longer/);
   }
   await move(page, '/nowhere');

@@ -47,19 +47,22 @@ export class Console {
     return this.page.getByRole('region', { name, exact: true }).first();
   }
 
+  /** Finds rows by their text, or by the ID behind a name. */
   row(text: string | RegExp) {
-    return this.page.getByRole('row').filter({ hasText: text });
+    const rows = this.page.getByRole('row');
+    return rows.filter({ hasText: text }).or(rows.filter({ has: this.page.getByTitle(text, { exact: true }) }));
   }
 
   async select(id: string) {
     await this.page.getByRole('checkbox', { name: `Select ${id}` }).check();
   }
 
-  /** Starts an action by its button, or by the menu "Actions". */
+  /** Starts an action by its button, or by the menu "Actions". It also follows a link by its text or resource ID. */
   async act(name: string, within: Locator = this.page.getByRole('main')) {
     const button = within
       .getByRole('button', { name, exact: true })
-      .or(within.getByRole('link', { name, exact: true }));
+      .or(within.getByRole('link', { name, exact: true }))
+      .or(within.getByRole('link').getByTitle(name, { exact: true }));
     const menu = within.getByRole('button', { name: 'Actions', exact: true });
     await button.or(menu).first().waitFor();
     if (await button.count()) return button.first().click();
@@ -80,6 +83,8 @@ export class Console {
     const filter = this.page.getByRole('combobox', { name: 'Filter', exact: true });
     if (typeof option === 'string' && (await filter.count())) await filter.fill(option);
     await this.page.getByRole('option', { name: option }).first().click();
+    const staysOpen = this.page.locator('[role=listbox][aria-multiselectable=true]').filter({ visible: true });
+    if (await staysOpen.count()) await this.page.keyboard.press('Escape');
   }
 
   /** Adds a tag to the resource whose page is open, checks the stored tags, and removes the tag again. */

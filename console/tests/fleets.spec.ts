@@ -76,7 +76,7 @@ test('a persistent Spot request is cancelled with its instance @long', async ({ 
   await ui.submit('Request Spot Instances', 'are requested');
   await running(net).toEqual(['spot t3.micro']);
   await ui.row(markup).getByRole('link', { name: /^i-/ }).click();
-  await ui.region('Details').getByRole('link', { name: /^sir-/ }).click();
+  await ui.region('Details').getByTitle(/^sir-/).click();
   await expect(ui.region('Details')).toContainText('persistent');
   await ui.inspect('spot-request');
   await ui.confirm('Cancel request', 'Ended:');

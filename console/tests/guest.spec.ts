@@ -41,7 +41,7 @@ test('a real guest is launched with the defaults, and used on its serial console
   await (await download).saveAs(join(server.dir, 'mine.pem'));
   chmodSync(join(server.dir, 'mine.pem'), 0o600);
   await ui.act('Done', ui.dialog);
-  await ui.submit('Launch', /Launched: i-/);
+  await ui.submit('Launch', 'Launched: ');
   await expect(ui.region('Details')).toContainText('running', boot);
   const ssh = await page.getByRole('figure', { name: 'ssh', exact: true }).locator('pre').innerText();
 

@@ -51,10 +51,11 @@ test('home leads an empty account on, and then shows what it has', async ({ ui, 
   await expect(page.getByRole('link', { name: 'Instances: 3' })).toBeVisible();
   await expect(page.getByRole('link', { name: 'Stored: 3 MiB' })).toBeVisible();
   await expect(page.getByText('your first')).toHaveCount(0);
-  await expect(ui.region('Needs attention')).toContainText('The quota instances is used up: 3 of 3.');
-  await expect(ui.region('Quotas').getByRole('progressbar', { name: /^instances/ })).toHaveAttribute('value', '100');
+  await expect(ui.region('Needs attention')).toContainText('The quota “Instances” is used up: 3 of 3.');
+  await expect(ui.region('Quotas').getByRole('progressbar', { name: /^Instances/ })).toHaveAttribute('value', '100');
   await expect(ui.region('Running instances').getByRole('row', { name: 'shop-web' })).toContainText('running');
   await expect(ui.region('Recent events')).toContainText('RunInstances');
+  await expect(ui.region('Needs attention')).toContainText('There is no backup.');
   await ui.inspect('home');
 
   await page.getByRole('button', { name: 'Dark mode' }).click();
@@ -84,8 +85,9 @@ test('the search finds resources by ID, name and tag, by keyboard alone @long', 
   await search('sales');
   await expect(found).toHaveCount(3);
   await search(id);
-  await found.getByRole('link', { name: id }).press('Enter');
+  await found.getByRole('link', { name: 'shop-web' }).press('Enter');
   await expect(page).toHaveURL(`${server.console}/ec2/instances/${id}`);
+  await expect(page.getByRole('heading', { level: 1 })).toHaveText('shop-web');
 
   await ui.open('/search?for=shop', shopper);
   await expect(found).toHaveText([/shop-photos/]);

@@ -10,6 +10,7 @@ import {
 } from '@aws-sdk/client-iam';
 import { CreateBucketCommand, PutBucketPolicyCommand, S3Client } from '@aws-sdk/client-s3';
 import { type Console, expect, markup, test } from './fixtures';
+import { move } from './views';
 
 const policy = (...Statement: object[]) => JSON.stringify({ Version: '2012-10-17', Statement }, null, 2);
 const allow = (...Action: string[]) => ({ Effect: 'Allow', Action, Resource: '*' });
@@ -38,7 +39,7 @@ test('"why?" shows the statement that decided, to those who may see it', async (
   await ui.act('inline policy rights of the user ann_b', ui.region('The statement that decided'));
   await expect(ui.region('Inline policy rights')).toContainText('NoKeys');
 
-  await page.getByRole('link', { name: 'Roles', exact: true }).click();
+  await move(page, '/iam/roles');
   await expect(ui.region('Roles')).toContainText('iam:ListRoles');
   await why(ui);
   await expect(main).toContainText('No identity-based policy allows iam:ListRoles');
@@ -46,16 +47,16 @@ test('"why?" shows the statement that decided, to those who may see it', async (
   await expect(unmatched).toContainText('The condition on aws:SourceIp is not met. The request had: 127.0.0.1.');
   await expect(unmatched).toContainText(markup);
 
-  await ui.open('/s3/buckets', await server.user('bob'));
+  await ui.open('/iam/users', await server.user('bob'));
   await why(ui);
   await expect(main.getByRole('alert')).toContainText('Give this link to an administrator');
-  await expect(main).not.toContainText('s3:ListAllMyBuckets');
+  await expect(main).not.toContainText('iam:ListUsers');
   await ui.inspect('iam-why-hidden');
   const link = await page.getByRole('figure', { name: 'link' }).locator('pre').innerText();
   await ui.open(new URL(link).pathname);
-  await expect(main).toContainText('No identity-based policy allows s3:ListAllMyBuckets');
+  await expect(main).toContainText('No identity-based policy allows iam:ListUsers');
   await expect(ui.region('Request')).toContainText('user/bob');
-  await expect(ui.region('The statement that is missing')).toContainText('"Action": "s3:ListAllMyBuckets"');
+  await expect(ui.region('The statement that is missing')).toContainText('"Action": "iam:ListUsers"');
 });
 
 test('"why?" names bucket policies and boundaries, and says when it has forgotten @long', async ({

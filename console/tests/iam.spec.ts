@@ -503,5 +503,5 @@ test('the search finds entities by name, ID and tag @long', async ({ ui, page, s
 
   // Tags need GetAccountAuthorizationDetails. Without that right, names and IDs are still found.
   await ui.open(`/search?for=${User?.UserId}`, lister);
-  await expect(found).toHaveText([User?.UserId ?? '']);
+  await expect(found).toHaveText(['ann']);
 });

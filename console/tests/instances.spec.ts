@@ -57,7 +57,7 @@ const commandLine = (ui: Console) => ui.page.getByRole('figure', { name: 'comman
 
 /** Submits the wizard, and returns the ID of the instance. */
 async function launch(ui: Console) {
-  await ui.submit('Launch', /Launched: i-/);
+  await ui.submit('Launch', 'Launched: ');
   return new URL(ui.page.url()).pathname.split('/').at(-1) ?? '';
 }
 
@@ -78,7 +78,7 @@ test('the wizard launches an instance, whose page shows it until it is terminate
   await ui.choose('IAM instance profile', 'web');
   await ui.fill('User data', "#!/bin/sh\necho 'größer'");
   await expect(commandLine(ui)).toContainText(
-    /^group=\$\(aws ec2 create-security-group .*ingress --group-id "\$group" .*run-instances .*"\$group" --count 1/s,
+    /^group=\$\(aws --endpoint-url \S+ ec2 create-security-group .*ingress --group-id "\$group" .*run-instances .*"\$group" --count 1/s,
   );
   await page.getByRole('button', { name: 'Dismiss' }).click();
   await page.getByRole('heading', { name: 'Launch instances' }).scrollIntoViewIfNeeded();
@@ -223,7 +223,7 @@ test('the wizard creates its security group once, also after a launch that fails
   await ui.submit('Launch');
   await expect(ui.page.getByRole('alert')).toContainText('nowhere');
   await ui.fill('Allow SSH from', '10.0.0.0/8');
-  await expect(commandLine(ui)).toContainText(/^aws ec2 authorize-security-group-ingress/);
+  await expect(commandLine(ui)).toContainText(/^aws --endpoint-url \S+ ec2 authorize-security-group-ingress/);
   const first = await instance(await launch(ui));
   expect(first).toMatchObject({ SubnetId: subnet?.SubnetId, HibernationOptions: { Configured: true } });
   await expect(ui.region('Details')).toContainText('running');
@@ -231,7 +231,7 @@ test('the wizard creates its security group once, also after a launch that fails
 
   await ui.open('/ec2/launch');
   await ui.fill('Number of instances', '3');
-  await expect(commandLine(ui)).toContainText(/^aws ec2 run-instances/);
+  await expect(commandLine(ui)).toContainText(/^aws --endpoint-url \S+ ec2 run-instances/);
   await ui.submit('Launch', 'Launched: 3 instances');
   await expect(ui.row('running')).toHaveCount(4);
   const { SecurityGroups } = await ec2.send(new DescribeSecurityGroupsCommand({ GroupNames: ['launch-wizard-ssh'] }));

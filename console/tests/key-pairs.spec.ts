@@ -8,7 +8,7 @@ test('a key pair is created, tagged, imported again and deleted', async ({ ui, p
   await ui.open('/ec2/key-pairs');
   await ui.act('Create key pair');
   await ui.fill('Name', 'my key');
-  await expect(ui.dialog).toContainText("aws ec2 create-key-pair --key-name 'my key' --key-type ed25519");
+  await expect(ui.dialog).toContainText("ec2 create-key-pair --key-name 'my key' --key-type ed25519");
   await ui.inspect('create-key-pair');
   await page.keyboard.press('Enter');
   const download = page.waitForEvent('download');

@@ -59,8 +59,23 @@ test('a target says why it is unused, and is healthy once a listener forwards to
   expect((await elb.describeListeners({ LoadBalancerArn })).Listeners).toMatchObject([
     { Port: 80, DefaultActions: [{ TargetGroupArn: blue }] },
   ]);
+  const warning = page.getByText('The listener HTTP:80 is not reachable');
+  await expect(warning).toBeVisible();
+  await ui.confirm('Open port 80', 'Port 80 is open');
+  await expect(warning).toHaveCount(0);
   await ui.act('blue');
   await expect(ui.row(id).getByText('healthy', { exact: true })).toBeVisible();
+});
+
+test('a new balancer has the only VPC, and its subnets are chosen at once @long', async ({ ui, page }) => {
+  await ui.open('/elb/balancers');
+  await ui.act('Create load balancer');
+  await ui.fill('Name', 'web');
+  await ui.dialog.getByRole('button', { name: /^Subnets/ }).click();
+  for (const i of [0, 1]) await page.getByRole('option').nth(i).click();
+  await page.keyboard.press('Escape');
+  await ui.submit('Create load balancer', 'is created');
+  await expect(ui.region('Details').getByRole('link', { name: 'default' })).toBeVisible();
 });
 
 test('rules are added, changed without loss and deleted @long', async ({ ui, page, server }) => {
@@ -265,7 +280,7 @@ test('certificates of ACM and IAM serve a listener @long', async ({ ui, page, se
 
 test('a classic load balancer is created, changed and deleted @long', async ({ ui, server }) => {
   const [elb, network] = [new ElasticLoadBalancing(server.config()), new Network(server)];
-  const { a, b } = await network.twoZones();
+  const { b } = await network.twoZones();
   const id = await network.instance('server', { SubnetId: b });
   await ui.open('/elb/classic');
   await ui.act('Create classic load balancer');
@@ -277,7 +292,7 @@ test('a classic load balancer is created, changed and deleted @long', async ({ u
   await ui.choose('Instances', /server/);
   await ui.submit('Register instances', 'are registered');
   await expect(ui.row(id)).toContainText(/OutOfService.*Zone/);
-  await expect(ui.region('Details')).toContainText(a);
+  await expect(ui.region('Details')).toContainText('shop-a');
   await ui.act('Edit subnets');
   await ui.act('Remove shop-a', ui.dialog);
   await ui.choose('Subnets', /shop-b/);

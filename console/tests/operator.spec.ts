@@ -85,7 +85,7 @@ test('the operator creates an account, limits it and closes it @long', async ({ 
   await expect(ui.row('Accounts')).toContainText('red');
 
   await ui.open('/operator/accounts');
-  await ui.row(/\dred/).getByRole('checkbox').check();
+  await ui.row(/red\d/).getByRole('checkbox').check();
   await ui.act('Close account');
   await ui.submit('Close account', 'Closed:');
   await expect(s3.send(new ListBucketsCommand())).rejects.toHaveProperty('$metadata.httpStatusCode', 403);
@@ -146,7 +146,7 @@ test('a device is drained and removed, and the ring shows it @long', async ({ ui
   await ui.select('device 3');
   await ui.act('Activate');
   await ui.submit('Activate', 'Device 3 is active');
-  await expect(ui.region('Needs attention')).toContainText('Nothing needs attention');
+  await expect(ui.region('Needs attention')).toHaveText(/^Needs attentionThere is no backup[^:]*server\.$/);
   await ui.act('Set weight');
   await ui.fill('Weight', '12.5');
   await ui.submit('Set weight', 'The weight of device 3 is changed');
@@ -158,8 +158,8 @@ test('a conversion shows its progress, and then the new redundancy @long', async
   const check = await fill(server, 400);
   await ui.open('/operator/repair');
   const panel = ui.region('Redundancy');
-  await expect(panel).toContainText(/Erasure code 2\+1.*1 failure domain/);
-  await ui.act('Change code', panel);
+  await expect(panel).toContainText(/Erasure coding2\+1.*Disk failures tolerated1/);
+  await ui.act('Change erasure coding', panel);
   await ui.fill('Erasure code', '4+2');
   await expect(ui.dialog).toContainText('needs 6 failure domains');
   await ui.fill('Erasure code', 'off');
@@ -168,12 +168,12 @@ test('a conversion shows its progress, and then the new redundancy @long', async
   const client = (async () => {
     while (busy) await check(); // the conversion yields, and so lasts long enough to be seen
   })();
-  await ui.submit('Change code', 'The erasure code is changed');
-  await expect(panel).toContainText(/Moving or converting.*blobs to go.*About \d+ \w+ left/);
+  await ui.submit('Change erasure coding', 'The erasure code is changed');
+  await expect(panel).toContainText(/Moving or converting.*iB to go.*About \d+ \w+ left/);
   await ui.inspect('operator-conversion');
   busy = false;
   await client;
-  await expect(panel).toContainText(/Replicas.*2 failure domains/);
+  await expect(panel).toContainText(/replicas only.*Disk failures tolerated2/);
 });
 
 test('a scrub runs in the background and names the objects that are lost @long', async ({ ui, server }) => {
@@ -196,7 +196,7 @@ test('a scrub runs in the background and names the objects that are lost @long',
   await ui.act('Run now', scrub);
   await ui.submit('Run now', 'Scrub has begun');
   await expect(scrub).toContainText('found damage that remains');
-  await expect(ui.region('Objects without a body')).toContainText(markup);
+  await expect(ui.region('Objects with missing data')).toContainText(markup);
   await ui.inspect('operator-repair');
 });
 

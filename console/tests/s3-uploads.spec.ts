@@ -173,6 +173,7 @@ proxied(
     await pick(ui, 'Add files', path);
     await ui.submit('Upload');
     await expect(page.getByText(/MiB of 1 GiB/)).toBeVisible();
+    await page.getByRole('button', { name: 'EC2' }).click();
     await page.getByRole('link', { name: 'Key pairs' }).click();
     await expect(page.getByRole('heading', { name: 'Key pairs (0)' })).toBeVisible();
     await page.getByRole('link', { name: 'Show uploads' }).click();

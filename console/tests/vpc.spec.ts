@@ -184,7 +184,7 @@ test('an Elastic IP address moves from an instance to an interface @long', async
   await ui.choose('Instance', markup);
   await ui.submit('Associate', `is associated with ${instance}`);
   expect((await stored())?.InstanceId).toBe(instance);
-  await expect(ui.row(address)).toContainText(instance);
+  await expect(ui.row(address).getByTitle(instance)).toBeVisible();
   await ui.inspect('addresses');
   await ui.act('Associate');
   await expect(ui.dialog).toContainText(`The address leaves ${instance}`);
@@ -193,7 +193,7 @@ test('an Elastic IP address moves from an instance to an interface @long', async
   await ui.submit('Associate', `is associated with ${nic}`);
 
   await page.getByRole('link', { name: 'Network interfaces' }).click();
-  await ui.row(address).getByRole('link', { name: nic }).click();
+  await ui.row(address).getByTitle(nic).click();
   await ui.inspect('network-interface');
   await ui.open(`/search?for=${address}`);
   await page

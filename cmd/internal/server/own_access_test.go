@@ -56,7 +56,9 @@ func TestOwnAccessNamesTheReadingCallsThatWouldBeAllowed(t *testing.T) {
 	root, other := s.operator(), s.newResident("tenant", 1)
 	user := s.newUser(root, "user")
 	root.setPolicy("user", `{"Effect":"Allow","Action":"iam:*","Resource":"arn:aws:iam::*:user/*"}`)
-	ask := func(checks string) tenant.Call { return adminCall("GET", "access?checks="+url.PathEscape(checks), "") }
+	ask := func(checks string) tenant.Call {
+		return adminCall("GET", "access?checks="+strings.ReplaceAll(url.QueryEscape(checks), "+", "%20"), "")
+	}
 	const users = "iam:ListUsers arn:aws:iam::1:user/"
 	for r, want := range map[*resident]string{
 		user: users, other: users + ",ec2:DescribeVpcs", root: users + ",ec2:DescribeVpcs,aureole:GetStatus",

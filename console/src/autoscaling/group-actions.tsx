@@ -72,11 +72,11 @@ const LaunchFields = ({ form: { values, bind } }: { form: Form<Launch> }) => (
       <SelectField label="Launch from" choices={sources} {...bind('source')} />
       {values.source === 'template' ? (
         <>
-          <SelectField label="Launch template" choices={templateChoices} {...bind('template')} />
+          <SelectField label="Launch template" preselect choices={templateChoices} {...bind('template')} />
           <TextField label="Version" placeholder="$Default, $Latest or a number" {...bind('version')} />
         </>
       ) : (
-        <SelectField label="Launch configuration" choices={configurationNames} {...bind('configuration')} />
+        <SelectField label="Launch configuration" preselect choices={configurationNames} {...bind('configuration')} />
       )}
     </Columns>
     <MultiselectField

@@ -131,9 +131,8 @@ export const Members = ({ group }: { group: AutoScalingGroup }) => (
     title="Instances"
     rows={group.Instances ?? []}
     id={(i) => i.InstanceId ?? ''}
-    href={(i) => instances.url(i.InstanceId)}
     columns={{
-      Instance: (i) => i.InstanceId,
+      Instance: (i) => instances.link(i.InstanceId),
       Lifecycle: (i) => <State value={i.LifecycleState} />,
       Health: (i) => <State value={i.HealthStatus} />,
       Type: (i) => i.InstanceType,
@@ -157,7 +156,10 @@ export const WarmPool = ({ name }: { name: string }) => (
     }
     refresh={groupPeriod}
     id={(i) => i.InstanceId ?? ''}
-    href={(i) => instances.url(i.InstanceId)}
-    columns={{ Instance: (i) => i.InstanceId, Lifecycle: (i) => i.LifecycleState, Zone: (i) => i.AvailabilityZone }}
+    columns={{
+      Instance: (i) => instances.link(i.InstanceId),
+      Lifecycle: (i) => i.LifecycleState,
+      Zone: (i) => i.AvailabilityZone,
+    }}
   />
 );

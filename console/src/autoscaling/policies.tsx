@@ -120,7 +120,7 @@ function PolicyFields({ form, group }: { form: Form<Values>; group: AutoScalingG
           {warmup.fields(form)}
         </Columns>
         {values.metric === 'ALBRequestCountPerTarget' && (
-          <SelectField label="Target group" choices={resourceLabels(group)} {...bind('resource')} />
+          <SelectField label="Target group" preselect choices={resourceLabels(group)} {...bind('resource')} />
         )}
         <CheckField label="Only scale out" {...bind('DisableScaleIn')} />
       </>

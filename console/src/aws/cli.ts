@@ -1,3 +1,5 @@
+import { settings } from '../settings';
+
 const octal = (text: string) =>
   [...new TextEncoder().encode(text)].map((byte) => `\\${byte.toString(8).padStart(3, '0')}`).join('');
 
@@ -11,6 +13,12 @@ export function quote(word: string) {
     .replace(/(?:(?!\n)[\p{Cc}\p{Bidi_Control}])+/gu, (controls) => `'$'${octal(controls)}''`);
   return `'${quoted}'`;
 }
+
+/** Every command names the server. In an ordinary shell, it would otherwise act on the user's account at Amazon. */
+export const endpointOption = `--endpoint-url ${quote(settings.endpoint ?? '')}`;
+
+/** Begins a command of the AWS CLI. */
+export const aws = `aws ${endpointOption}`;
 
 /** Spells a name of the API as the AWS CLI does: SSEKMSKeyId is ssekms-key-id, and ClientIDList is client-id-list. */
 const kebab = (name: string) =>
@@ -53,8 +61,8 @@ export function commandLine(service: string, operation: string, input: object): 
       .flat()
       .some((value) => typeof value === 'string' && /^fileb?:\/\//.test(value))
   ) {
-    return `aws ${service} ${kebab(operation)} --cli-input-json ${quote(JSON.stringify(input))}`;
+    return `${aws} ${service} ${kebab(operation)} --cli-input-json ${quote(JSON.stringify(input))}`;
   }
   const options = Object.entries(input).flatMap(([name, value]) => option(name, value));
-  return ['aws', service, kebab(operation), ...options].join(' ');
+  return [aws, service, kebab(operation), ...options].join(' ');
 }

@@ -5,6 +5,7 @@ import Link from '@cloudscape-design/components/link';
 import SegmentedControl from '@cloudscape-design/components/segmented-control';
 import { colorChartsThresholdNegative } from '@cloudscape-design/design-tokens';
 import { Call } from '../aws/call';
+import { aws } from '../aws/cli';
 import { cloudwatch } from '../aws/cloudwatch';
 import { bytes } from '../parts/format';
 import { Load } from '../parts/load';
@@ -44,7 +45,7 @@ export function recentData(MetricDataQueries: MetricDataQuery[], length: number,
     const out = await cloudwatch(GetMetricDataCommand, { MetricDataQueries, StartTime, EndTime }).run(signal);
     return { results: out.MetricDataResults ?? [], domain: [StartTime, EndTime], period };
   };
-  return Call.of('aws cloudwatch get-metric-data', send, `metrics ${length} ${JSON.stringify(MetricDataQueries)}`);
+  return Call.of(`${aws} cloudwatch get-metric-data`, send, `metrics ${length} ${JSON.stringify(MetricDataQueries)}`);
 }
 
 const number = new Intl.NumberFormat(undefined, { notation: 'compact', maximumSignificantDigits: 4 });

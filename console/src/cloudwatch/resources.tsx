@@ -52,7 +52,7 @@ export const BucketCharts = ({ name }: { name: string }) => (
     namespace="AWS/S3"
     dimensions={{ BucketName: name }}
     period={3600}
-    description="Buckets are measured once an hour, with all their versions."
+    description="Buckets are measured once an hour, with all their versions. The present figures are below the name of the bucket."
     charts={[
       {
         title: 'Size',

@@ -1,7 +1,8 @@
 import { ListAliasesCommand, ListKeysCommand } from '@aws-sdk/client-kms';
-import Link from '@cloudscape-design/components/link';
 import { kms } from '../aws/kms';
+import { listAliases } from '../kms/listing';
 import { type Binding, CheckField, SelectField } from '../parts/fields';
+import { NameLink } from '../parts/named';
 
 /** The parameters of a request that ask for encryption. Without them, the source or the account's default decides. */
 export interface Encryption {
@@ -42,5 +43,13 @@ export function EncryptionFields({ value, onChange }: Binding<Encryption>) {
 /** Returns a link to the key of a volume or snapshot, or says that it has none. */
 export function keyLink({ KmsKeyId }: { KmsKeyId?: string | undefined }) {
   const id = KmsKeyId?.split('/').at(-1);
-  return id ? <Link href={`/kms/keys/${encodeURIComponent(id)}`}>{id}</Link> : 'Not encrypted';
+  return id ? (
+    <NameLink
+      value={id}
+      href={`/kms/keys/${encodeURIComponent(id)}`}
+      name={listAliases(id).map((all) => all[0]?.AliasName)}
+    />
+  ) : (
+    'Not encrypted'
+  );
 }

@@ -79,9 +79,8 @@ export function SnapshotTable({ where, scope }: { where: Where; scope?: ReactNod
       filter={snapshots.hint}
       id={snapshots.id}
       href={snapshots.href}
+      name={snapshots.name}
       columns={{
-        ID: snapshots.id,
-        Name: snapshots.name,
         State: stateOf,
         'Volume size': (snapshot) => gib(snapshot.VolumeSize),
         Started: (snapshot) => time(snapshot.StartTime),

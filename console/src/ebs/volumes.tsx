@@ -143,9 +143,8 @@ export function Volumes() {
       filter={volumes.hint}
       id={volumes.id}
       href={volumes.href}
+      name={volumes.name}
       columns={{
-        ID: volumes.id,
-        Name: volumes.name,
         State: stateOf,
         Size: (volume) => gib(volume.Size),
         Type: (volume) => volume.VolumeType,
@@ -209,9 +208,8 @@ export function VolumePage() {
             title="Attachments"
             rows={volume.Attachments ?? []}
             id={(a) => a.InstanceId ?? ''}
-            href={(a) => instances.url(a.InstanceId)}
             columns={{
-              Instance: (a) => a.InstanceId,
+              Instance: (a) => instances.link(a.InstanceId),
               'Device name': (a) => a.Device,
               State: (a) => <State value={a.State} />,
               'Deleted with the instance': (a) => yesNo(a.DeleteOnTermination),

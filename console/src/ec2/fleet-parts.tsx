@@ -146,9 +146,8 @@ export function FleetInstances({ read }: { read: (token?: string) => Call<Page<A
       filter={false}
       refresh={fleetPeriod}
       id={(i) => i.InstanceId ?? ''}
-      href={(i) => instances.url(i.InstanceId)}
       columns={{
-        ID: (i) => i.InstanceId,
+        Instance: (i) => instances.link(i.InstanceId),
         Type: (i) => i.InstanceType,
         Health: (i) => <State value={i.InstanceHealth} />,
         'Spot request': (i) => spotRequests.link(i.SpotInstanceRequestId),

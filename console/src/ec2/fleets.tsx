@@ -95,9 +95,8 @@ export function Fleets() {
       refresh={fleetPeriod}
       id={fleets.id}
       href={fleets.href}
+      name={fleets.name}
       columns={{
-        ID: fleets.id,
-        Name: fleets.name,
         Type: (fleet) => fleet.Type,
         State: (fleet) => <State value={fleet.FleetState} />,
         Activity: (fleet) => <State value={fleet.ActivityStatus} />,

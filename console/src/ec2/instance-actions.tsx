@@ -13,6 +13,7 @@ import {
   TerminateInstancesCommand,
 } from '@aws-sdk/client-ec2';
 import type { Call } from '../aws/call';
+import { aws } from '../aws/cli';
 import { ec2 } from '../aws/ec2';
 import { type Action, action } from '../parts/action';
 import { CheckField, TextField } from '../parts/fields';
@@ -124,7 +125,7 @@ function changeProtection(i: Instance) {
       if (changed.length === 0) throw new Error('Nothing has changed yet.');
       return changed.map(([, , name, flag]) =>
         ec2(ModifyInstanceAttributeCommand, { InstanceId, [name]: { Value: values[name] } }).shownAs(
-          `aws ec2 modify-instance-attribute --instance-id ${InstanceId} --${values[name] ? '' : 'no-'}${flag}`,
+          `${aws} ec2 modify-instance-attribute --instance-id ${InstanceId} --${values[name] ? '' : 'no-'}${flag}`,
         ),
       );
     },

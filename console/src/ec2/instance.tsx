@@ -8,22 +8,23 @@ import Link from '@cloudscape-design/components/link';
 import { useParams } from 'wouter';
 import { groupURL } from '../autoscaling/urls';
 import { ec2 } from '../aws/ec2';
+import { images } from '../ebs/kinds';
 import { State, time, yesNo } from '../parts/format';
 import { Load } from '../parts/load';
 import { DetailPage, Panel, Properties, Stack } from '../parts/page';
 import { ResourceTable } from '../parts/table';
 import { attachInterface, detachInterface, isPlugging } from '../vpc/interface-actions';
+import { subnets, vpcs } from '../vpc/kinds';
 import { instances, securityGroups, where } from './calls';
 import { profileName } from './choices';
 import { Connect } from './connect';
+import { spotRequests } from './fleet-kinds';
 import { changeGroups, groupIds, instanceActions, statePeriod } from './instance-actions';
 import { only } from './kind';
 import { InstanceMonitoring } from './monitoring';
 import { Screenshot, SystemLog } from './output';
 import { SerialConsole } from './serial-console';
 import { EC2Tags, nameOf } from './tags';
-
-const link = (list: string, id: string | undefined) => id && <Link href={`${list}/${id}`}>{id}</Link>;
 
 function groupProperty(instance: Instance) {
   const name = instance.Tags?.find((tag) => tag.Key === 'aws:autoscaling:groupName')?.Value;
@@ -41,8 +42,8 @@ function Storage({ instance: i }: { instance: Instance }) {
       rows={mappings.size > 0 ? volumes : []}
       id={(v) => v.VolumeId ?? ''}
       href={(v) => `/ec2/volumes/${v.VolumeId}`}
+      name={nameOf}
       columns={{
-        ID: (v) => v.VolumeId,
         Device: (v) => (v.DeviceName === i.RootDeviceName ? `${v.DeviceName} (root)` : v.DeviceName),
         Size: (v) => `${v.Size} GiB`,
         Type: (v) => v.VolumeType,
@@ -75,8 +76,8 @@ function Network({ instance: i }: { instance: Instance }) {
       <Panel title="Network">
         <Properties
           of={{
-            VPC: link('/vpc/vpcs', i.VpcId),
-            Subnet: link('/vpc/subnets', i.SubnetId),
+            VPC: vpcs.link(i.VpcId),
+            Subnet: subnets.link(i.SubnetId),
             'Source and destination check': yesNo(i.SourceDestCheck),
             'Private DNS name': i.PrivateDnsName,
             'Public DNS name': i.PublicDnsName,
@@ -109,7 +110,7 @@ function Network({ instance: i }: { instance: Instance }) {
           'Public address': (n) => n.Association?.PublicIp,
           'IPv6 addresses': (n) => n.Ipv6Addresses?.map((a) => a.Ipv6Address).join(', '),
           'MAC address': (n) => n.MacAddress,
-          Subnet: (n) => link('/vpc/subnets', n.SubnetId),
+          Subnet: (n) => subnets.link(n.SubnetId),
         }}
       />
     </Stack>
@@ -161,11 +162,11 @@ export function InstancePage() {
         'Type and zone': `${i.InstanceType} in ${i.Placement?.AvailabilityZone}`,
         'Public address': i.PublicIpAddress,
         'Private address': i.PrivateIpAddress,
-        Image: link('/ec2/images', i.ImageId),
+        Image: images.link(i.ImageId),
         'Key pair': i.KeyName,
         'IAM instance profile': profileName(i.IamInstanceProfile),
         Launched: time(i.LaunchTime),
-        ...(i.SpotInstanceRequestId && { 'Spot request': link('/ec2/spot-requests', i.SpotInstanceRequestId) }),
+        ...(i.SpotInstanceRequestId && { 'Spot request': spotRequests.link(i.SpotInstanceRequestId) }),
         ...groupProperty(i),
       })}
       actions={(i) => instanceActions([i])}

@@ -29,9 +29,8 @@ export function Instances() {
       refresh={statePeriod}
       id={(i) => i.InstanceId ?? ''}
       href={(i) => `/ec2/instances/${i.InstanceId}`}
+      name={nameOf}
       columns={{
-        ID: (i) => i.InstanceId,
-        Name: nameOf,
         State: (i) => <State value={i.State?.Name} />,
         Type: (i) => i.InstanceType,
         Zone: (i) => i.Placement?.AvailabilityZone,

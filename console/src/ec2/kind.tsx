@@ -1,9 +1,9 @@
 import type { Filter, Tag } from '@aws-sdk/client-ec2';
-import Link from '@cloudscape-design/components/link';
 import { Fragment } from 'react';
-import { allPages, type Call, type Page } from '../aws/call';
+import { allPages, Call, type Page } from '../aws/call';
 import { action } from '../parts/action';
 import type { Choice } from '../parts/fields';
+import { NameLink } from '../parts/named';
 import { pageSize } from '../parts/table';
 import type { Hit } from '../section';
 import { anyOf, containing, exactly } from './calls';
@@ -62,13 +62,36 @@ export class Kind<T extends { Tags?: Tag[] | undefined }> {
 
   /** Returns links to the resources with the IDs, or undefined if there are none. */
   link(...ids: (string | undefined)[]) {
-    const links = ids.filter(Boolean).map((id, i) => (
-      <Fragment key={id}>
-        {i > 0 && ', '}
-        <Link href={this.url(id)}>{id}</Link>
-      </Fragment>
-    ));
+    const links = ids
+      .flatMap((id) => id || [])
+      .map((id, i) => (
+        <Fragment key={id}>
+          {i > 0 && ', '}
+          <NameLink value={id} href={this.url(id)} name={this.nameById(id)} />
+        </Fragment>
+      ));
     return links.length > 0 ? links : undefined;
+  }
+
+  /** The IDs whose names the next request reads. */
+  private batch: { ids: string[]; rows: Promise<T[]> } | undefined;
+
+  /** Reads the name of a resource. The links that appear together share one request. */
+  private nameById(id: string) {
+    const { idFilter } = this.definition;
+    const read = async (ids: string[], signal: AbortSignal) => {
+      await new Promise((resolve) => setTimeout(resolve));
+      this.batch = undefined;
+      return this.all(idFilter ? { [idFilter]: ids.map(exactly) } : {}).run(signal);
+    };
+    const send = async (signal: AbortSignal) => {
+      const ids: string[] = [];
+      this.batch ??= { ids, rows: read(ids, signal) };
+      this.batch.ids.push(id);
+      const row = (await this.batch.rows).find((r) => this.id(r) === id);
+      return row && this.name(row);
+    };
+    return Call.of('', send, `name of ${id}`);
   }
 
   one = (id: string) => this.definition.describe({}, [id]).map((page) => page.items[0]);

@@ -6,6 +6,7 @@ import Grid from '@cloudscape-design/components/grid';
 import Link from '@cloudscape-design/components/link';
 import { type ReactNode, useState } from 'react';
 import { admin } from '../aws/admin';
+import { LaunchPrice } from '../costs/prices';
 import { CommandLine, useOpen } from '../parts/action';
 import { Failure, notFound } from '../parts/failure';
 import { CheckField, SelectField, TextField, useForm } from '../parts/fields';
@@ -35,6 +36,7 @@ import {
   findSubnet,
   ImageFields,
   images,
+  instanceName,
   KeyField,
   NameField,
   NetworkFields,
@@ -158,7 +160,7 @@ function Wizard({ template }: { template?: LaunchTemplateVersion }) {
       const ids = (await call.run()).Instances?.map((i) => i.InstanceId) ?? [];
       navigate(ids.length === 1 ? `/ec2/instances/${ids[0]}` : '/ec2/instances');
       scrollTo(0, 0);
-      notify(ids.length === 1 ? `Launched: ${ids[0]}.` : `Launched: ${ids.length} instances.`);
+      notify(ids.length === 1 ? `Launched: ${instanceName(data) || ids[0]}.` : `Launched: ${ids.length} instances.`);
     } catch (error) {
       setState({ error: error as Error });
       reloadAll(); // the security group may exist by now
@@ -230,6 +232,11 @@ function Wizard({ template }: { template?: LaunchTemplateVersion }) {
               </div>
             ))}
           </div>
+          <LaunchPrice
+            type={data.InstanceType}
+            volumes={volumesOf(data, image).map((mapping) => mapping.Ebs ?? {})}
+            count={Number(form.values.count)}
+          />
           <Button variant="primary" fullWidth loading={state.busy} disabled={!call} onClick={launch}>
             Launch
           </Button>

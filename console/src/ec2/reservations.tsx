@@ -65,9 +65,8 @@ export function Reservations() {
       title="Capacity reservations"
       rows={ec2(DescribeCapacityReservationsCommand, {}).map((out) => out.CapacityReservations ?? [])}
       id={(row) => row.CapacityReservationId ?? ''}
+      name={nameOf}
       columns={{
-        ID: (row) => row.CapacityReservationId,
-        Name: nameOf,
         State: (row) => <State value={row.State} />,
         Type: (row) => row.InstanceType,
         Zone: (row) => row.AvailabilityZone,

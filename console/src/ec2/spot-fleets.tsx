@@ -101,9 +101,8 @@ export function SpotFleets() {
       refresh={fleetPeriod}
       id={spotFleets.id}
       href={spotFleets.href}
+      name={spotFleets.name}
       columns={{
-        ID: spotFleets.id,
-        Name: spotFleets.name,
         Type: (fleet) => fleet.SpotFleetRequestConfig?.Type,
         State: (fleet) => <State value={fleet.SpotFleetRequestState} />,
         Activity: (fleet) => <State value={fleet.ActivityStatus} />,

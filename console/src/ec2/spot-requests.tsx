@@ -111,9 +111,8 @@ export function SpotRequests() {
       refresh={fleetPeriod}
       id={spotRequests.id}
       href={spotRequests.href}
+      name={spotRequests.name}
       columns={{
-        ID: spotRequests.id,
-        Name: spotRequests.name,
         State: (request) => <State value={request.State} />,
         Status: (request) => request.Status?.Code,
         Type: (request) => request.Type,

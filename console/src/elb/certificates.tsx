@@ -176,6 +176,7 @@ export function CertificatePage() {
       title={id}
       call={acm(DescribeCertificateCommand, { CertificateArn }).map((out) => out.Certificate)}
       properties={(c) => ({
+        Name: c.DomainName,
         Domains: c.SubjectAlternativeNames?.join(', '),
         Status: <State value={c.Status} />,
         'Used by': balancerLinks(c.InUseBy),

@@ -23,13 +23,14 @@ import { Columns, numbers } from '../parts/field-groups';
 import { TextField } from '../parts/fields';
 import { Code, State, time, Wrapped } from '../parts/format';
 import { changes, deletion, forMissing, useName } from '../parts/named';
-import { DetailPage, Panel, Properties } from '../parts/page';
+import { DetailPage, Panel, Properties, Stack } from '../parts/page';
 import { ResourceTable } from '../parts/table';
 import { TagsPanel, tagCalls, toTags } from '../parts/tags';
 import { groups, instances, subnets, vpcs } from '../vpc/kinds';
 import { AttributesPanel } from './attributes';
 import { ClassicCharts } from './charts';
 import { ClassicListeners, ClassicPolicies, ListenerFields, newListener, readListener } from './classic-listeners';
+import { ClosedPorts } from './closed-ports';
 import { classicBalancers } from './lists';
 import {
   BalancerFields,
@@ -125,9 +126,8 @@ function Instances({ balancer: { LoadBalancerName, VPCId } }: { balancer: LoadBa
       rows={elb(DescribeInstanceHealthCommand, { LoadBalancerName }).map((out) => out.InstanceStates ?? [])}
       refresh={healthPeriod}
       id={(i) => i.InstanceId ?? ''}
-      href={(i) => instances.url(i.InstanceId)}
       columns={{
-        Instance: (i) => i.InstanceId,
+        Instance: (i) => instances.link(i.InstanceId),
         Health: (i) => <State value={i.State} />,
         Reason: (i) => i.Description !== 'N/A' && <Wrapped>{i.Description}</Wrapped>,
       }}
@@ -238,7 +238,15 @@ export function ClassicPage() {
       actions={(b) => [editSubnets(b), editGroups(b), remove([b])]}
       tabs={(b) => ({
         Instances: <Instances balancer={b} />,
-        Listeners: <ClassicListeners balancer={b} />,
+        Listeners: (
+          <Stack>
+            <ClosedPorts
+              balancer={b}
+              listeners={b.ListenerDescriptions?.map(({ Listener: l }) => ({ ...l, Port: l?.LoadBalancerPort }))}
+            />
+            <ClassicListeners balancer={b} />
+          </Stack>
+        ),
         Policies: <ClassicPolicies name={name} />,
         'Health check': <HealthCheck balancer={b} />,
         Monitoring: <ClassicCharts name={name} />,

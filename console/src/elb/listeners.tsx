@@ -19,8 +19,9 @@ import { SelectField } from '../parts/fields';
 import { Code } from '../parts/format';
 import { useCall } from '../parts/load';
 import { deletion, forOne } from '../parts/named';
-import { DetailPage } from '../parts/page';
+import { DetailPage, Stack } from '../parts/page';
 import { ResourceTable } from '../parts/table';
+import { ClosedPorts } from './closed-ports';
 import { balancerNamed, certificateChoices } from './lists';
 import { ELBTags, isHTTP, isSecure, port } from './parts';
 import { RoutingFields, readRouting, routingOf, routingSummary } from './routing';
@@ -101,20 +102,23 @@ const remove = (rows: Listener[], next?: string) =>
 
 export function Listeners({ balancer }: { balancer: LoadBalancer }) {
   return (
-    <ResourceTable
-      title="Listeners"
-      description={balancer.Type === 'application' && 'Open a listener to see its rules.'}
-      empty="Without a listener, the balancer accepts no connections."
-      rows={listenersOf(balancer)}
-      id={nameOf}
-      href={listenerURL}
-      columns={{
-        Listener: nameOf,
-        'Default action': (l) => routingSummary(l.DefaultActions),
-        Certificate: (l) => certificateLink(l.Certificates?.[0]?.CertificateArn),
-      }}
-      actions={(rows) => [forOne('Edit listener', rows, (l) => put(balancer, l)), remove(rows), put(balancer)]}
-    />
+    <Stack>
+      <ClosedPorts balancer={balancer} listeners={useCall(listenersOf(balancer)).data} />
+      <ResourceTable
+        title="Listeners"
+        description={balancer.Type === 'application' && 'Open a listener to see its rules.'}
+        empty="Without a listener, the balancer accepts no connections."
+        rows={listenersOf(balancer)}
+        id={nameOf}
+        href={listenerURL}
+        columns={{
+          Listener: nameOf,
+          'Default action': (l) => routingSummary(l.DefaultActions),
+          Certificate: (l) => certificateLink(l.Certificates?.[0]?.CertificateArn),
+        }}
+        actions={(rows) => [forOne('Edit listener', rows, (l) => put(balancer, l)), remove(rows), put(balancer)]}
+      />
+    </Stack>
   );
 }
 

@@ -64,6 +64,7 @@ export const BalancerFields = ({ form: { values, bind, set } }: { form: Form<New
       <SelectField label="Scheme" choices={['internet-facing', 'internal']} {...bind('Scheme')} />
       <SelectField
         label="VPC"
+        preselect
         choices={vpcs.choices()}
         value={values.vpc}
         onChange={(vpc) => set({ vpc, Subnets: [], SecurityGroups: [] })}

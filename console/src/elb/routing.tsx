@@ -87,6 +87,7 @@ export function RoutingFields({ form, balancer }: { form: Form<Routing>; balance
     return (
       <SelectField
         label="Target group"
+        preselect
         choices={choices}
         value={values.groups[0]?.arn ?? ''}
         onChange={(arn) => form.set({ groups: [{ ...newGroup, arn }] })}
@@ -101,7 +102,7 @@ export function RoutingFields({ form, balancer }: { form: Form<Routing>; balance
           <RowsField noun="target group" blank={newGroup} {...bind('groups')}>
             {(row) => (
               <>
-                <SelectField label="Target group" choices={choices} {...row.bind('arn')} />
+                <SelectField label="Target group" preselect choices={choices} {...row.bind('arn')} />
                 {weight.fields(row)}
               </>
             )}

@@ -50,7 +50,7 @@ const create = action({
     <>
       <TextField label="Name" {...form.bind('Name')} />
       <Columns>
-        <SelectField label="VPC" choices={vpcs.choices()} {...form.bind('vpc')} />
+        <SelectField label="VPC" preselect choices={vpcs.choices()} {...form.bind('vpc')} />
         <SelectField label="Target type" choices={targetTypes} {...form.bind('TargetType')} />
       </Columns>
       <Columns>

@@ -4,20 +4,21 @@ import Link from '@cloudscape-design/components/link';
 import ProgressBar from '@cloudscape-design/components/progress-bar';
 import StatusIndicator from '@cloudscape-design/components/status-indicator';
 import type { ReactNode } from 'react';
-import { admin } from '../aws/admin';
+import { useAccess } from '../access';
+import { attentionOf, status } from '../operator/api';
 import { Failure, isDenied } from '../parts/failure';
 import { bytes } from '../parts/format';
 import { lazy } from '../parts/lazy';
 import { Load, Loading, useCall } from '../parts/load';
 import { Page, Panel, Stack } from '../parts/page';
-import { type Quota, type Usage, usage } from './usage';
+import { ResourceTable } from '../parts/table';
+import { bucketTable, ownBuckets } from '../s3/own-buckets';
+import { type Quota, quotaLabel, type Usage, usage } from './usage';
 
 // These parts need large clients of the SDK, for which the rest of the page does not wait.
 const Instances = lazy(() => import('./instances'), 'Instances');
 const ImpairedInstances = lazy(() => import('./instances'), 'ImpairedInstances');
 const Events = lazy(() => import('./events'), 'Events');
-
-const status = admin<{ attention: { what: string; fix?: string }[] }>('GET', '/status');
 
 const used = ({ quotas }: Usage, name: string) => quotas.find((quota) => quota.name === name)?.used ?? 0;
 const share = (quota: Quota) => (quota.limit < 0 || quota.used === 0 ? 0 : quota.used / quota.limit);
@@ -82,7 +83,7 @@ function Quotas({ quotas }: Usage) {
       {fullest.slice(0, 4).map((quota) => (
         <ProgressBar
           key={quota.name}
-          label={quota.name}
+          label={quotaLabel(quota)}
           value={Math.floor(100 * share(quota))}
           additionalInfo={useOf(quota)}
         />
@@ -92,25 +93,26 @@ function Quotas({ quotas }: Usage) {
 }
 
 function Attention({ of }: { of: Usage }) {
+  const may = useAccess();
   const nearlyFull = of.quotas.filter((quota) => share(quota) >= 0.8);
   return (
     <div style={{ display: 'grid', gap: 8 }}>
       {nearlyFull.map((quota) => (
         <StatusIndicator key={quota.name} type="warning">
-          The quota {quota.name} is {share(quota) < 1 ? 'nearly ' : ''}used up: {useOf(quota)}.
+          The quota “{quotaLabel(quota)}” is {share(quota) < 1 ? 'nearly ' : ''}used up: {useOf(quota)}.
         </StatusIndicator>
       ))}
       {nearlyFull.length === 0 && <StatusIndicator>No quota is nearly used up.</StatusIndicator>}
-      <ImpairedInstances />
-      {of.operator && (
-        <Load call={status} refresh={30_000}>
-          {({ attention }) =>
+      {may?.('ec2:DescribeInstances') && <ImpairedInstances />}
+      {of.operator && may?.('aureole:GetStatus') && (
+        <Load call={status.map(attentionOf)} refresh={30_000}>
+          {(attention) =>
             attention.length === 0 ? (
               <StatusIndicator>The nodes and devices report no problem.</StatusIndicator>
             ) : (
               attention.map(({ what, fix }) => (
                 <StatusIndicator key={what} type="warning">
-                  <Link href="/operator/nodes">{what}</Link> {fix}
+                  <Link href="/operator/status">{what}</Link> {fix}
                 </StatusIndicator>
               ))
             )
@@ -123,22 +125,25 @@ function Attention({ of }: { of: Usage }) {
 
 /** Stands in for the figures, which most users with narrow policies may not read. */
 function Welcome() {
-  const actions = [
-    { label: 'Open buckets', href: '/s3/buckets' },
-    { label: 'Open instances', href: '/ec2/instances' },
-  ];
+  const buckets = useCall(ownBuckets()).data?.items;
   return (
-    <Panel title="Welcome" actions={actions}>
-      <Box variant="p">Choose a service in the navigation. Your policies decide what you can see and change there.</Box>
-      <Box variant="p" color="text-body-secondary">
-        The figures of this account are left out, because they need the right aureole:GetAccountUsage.
-      </Box>
-    </Panel>
+    <>
+      <Panel title="Welcome" actions={[{ label: 'Open buckets', href: '/s3/buckets' }]}>
+        <Box variant="p">The navigation has what your policies let you list.</Box>
+        <Box variant="p" color="text-body-secondary">
+          The figures of this account are left out, because they need the right aureole:GetAccountUsage.
+        </Box>
+      </Panel>
+      {!!buckets?.length && (
+        <ResourceTable title="Your buckets" excerptOf="/s3/buckets" rows={buckets.slice(0, 10)} {...bucketTable} />
+      )}
+    </>
   );
 }
 
 export function Home() {
   const { data: of, error, reload } = useCall(usage);
+  const may = useAccess();
   return (
     <Page title="Home">
       {error && (isDenied(error) ? <Welcome /> : <Failure error={error} retry={reload} />)}
@@ -159,8 +164,8 @@ export function Home() {
         </>
       )}
       <Columns width={480}>
-        <Instances />
-        <Events />
+        {may?.('ec2:DescribeInstances') && <Instances />}
+        {may?.('cloudtrail:LookupEvents') && <Events />}
       </Columns>
     </Page>
   );

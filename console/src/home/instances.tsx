@@ -1,11 +1,11 @@
 import { DescribeInstanceStatusCommand, DescribeInstancesCommand } from '@aws-sdk/client-ec2';
-import Link from '@cloudscape-design/components/link';
 import StatusIndicator from '@cloudscape-design/components/status-indicator';
 import { ec2 } from '../aws/ec2';
 import { nameOf } from '../ec2/tags';
 import { State } from '../parts/format';
 import { Load } from '../parts/load';
 import { ResourceTable } from '../parts/table';
+import { instances } from '../vpc/kinds';
 
 export function Instances() {
   const Filters = [{ Name: 'instance-state-name', Values: ['pending', 'running'] }];
@@ -48,7 +48,7 @@ export function ImpairedInstances() {
         ) : (
           ids.map((id) => (
             <StatusIndicator key={id} type="error">
-              <Link href={`/ec2/instances/${id}`}>{id}</Link> fails a status check.
+              {instances.link(id)} fails a status check.
             </StatusIndicator>
           ))
         )

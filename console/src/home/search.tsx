@@ -56,7 +56,7 @@ export function SearchResults() {
               rows={hits}
               id={(hit) => hit.href + hit.id}
               href={(hit) => hit.href}
-              columns={{ ID: (hit) => hit.id, Name: (hit) => hit.name, 'Found in': (hit) => hit.kind }}
+              columns={{ Name: (hit) => hit.name || hit.id, ID: (hit) => hit.id, 'Found in': (hit) => hit.kind }}
               empty="Nothing was found. To find objects, search for BUCKET/PREFIX."
             />
             <Incomplete failures={failures} />

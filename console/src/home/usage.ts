@@ -19,3 +19,13 @@ export interface Usage {
 
 /** What the account of the session uses. See docs/reference/admin-api.md. */
 export const usage = admin<Usage>('GET', '/usage');
+
+const labels: Record<string, string> = { bytes: 'Storage', 'record-bytes': 'Configuration data', vcpus: 'vCPUs' };
+
+/** Spells the name of a quota for a tenant: volume-bytes is "Volume storage". */
+export const quotaLabel = ({ name }: Quota) =>
+  labels[name] ??
+  name
+    .replace(/bytes$/, 'storage')
+    .replaceAll('-', ' ')
+    .replace(/^(vpc|nat|kms|iam|.)/, (start) => start.toUpperCase());

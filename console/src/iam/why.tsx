@@ -2,7 +2,7 @@ import Alert from '@cloudscape-design/components/alert';
 import Box from '@cloudscape-design/components/box';
 import Link from '@cloudscape-design/components/link';
 import { admin } from '../aws/admin';
-import { quote } from '../aws/cli';
+import { endpointOption, quote } from '../aws/cli';
 import { CommandLine } from '../parts/action';
 import { Failure, isDenied } from '../parts/failure';
 import { Code, time } from '../parts/format';
@@ -163,14 +163,14 @@ function Explanation({ denial }: { denial: Denial }) {
 }
 
 /** Is shown instead of Failure, whose link "why?" would lead to the same refusal again. */
-function AskAdministrator({ error }: { error: Error }) {
+function AskAdministrator() {
   return (
     <div role="alert">
-      <Alert type="warning" header="You are not allowed to see the policies that decided">
+      <Alert header="An administrator can tell you why">
         <Stack>
-          Give this link to an administrator of your account soon: the server remembers only its latest refusals.
+          Only those with the right aureole:GetDenial see the policies that decided. Give this link to an administrator
+          of your account soon: the server remembers only its latest refusals.
           <Code name="link" text={location.href} />
-          <Box variant="small">{error.message}</Box>
         </Stack>
       </Alert>
     </div>
@@ -179,11 +179,13 @@ function AskAdministrator({ error }: { error: Error }) {
 
 export function Why() {
   const id = useName();
-  const call = admin<Denial>('GET', `/denials/${encodeURIComponent(id)}`).shownAs(`aureole admin why ${quote(id)}`);
+  const call = admin<Denial>('GET', `/denials/${encodeURIComponent(id)}`).shownAs(
+    `aureole admin why ${quote(id)} ${endpointOption}`,
+  );
   const { data, error, reload } = useCall(call);
   return (
     <Page title="Why was this denied?" description={`Request ID ${id}`}>
-      {error && (isDenied(error) ? <AskAdministrator error={error} /> : <Failure error={error} retry={reload} />)}
+      {error && (isDenied(error) ? <AskAdministrator /> : <Failure error={error} retry={reload} />)}
       {!error && (data ? <Explanation denial={data} /> : <Loading />)}
       <CommandLine calls={[call]} />
     </Page>

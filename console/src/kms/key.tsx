@@ -128,7 +128,7 @@ export function Key() {
   });
   return (
     <DetailPage
-      title={name}
+      title={aliases[0] ?? name}
       call={describe}
       properties={(k) => ({
         Aliases: aliases.join(', '),

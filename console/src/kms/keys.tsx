@@ -159,8 +159,8 @@ export function Keys() {
       id={(key) => key.aliases[0] ?? key.id}
       href={(key) => keyURL(key.id)}
       columns={{
+        Key: (key) => key.aliases.join(', ') || key.id,
         ID: (key) => key.id,
-        Aliases: (key) => key.aliases.join(', '),
         State: ({ metadata }) => (metadata ? <State value={metadata.KeyState} /> : 'You may not describe this key'),
         Usage: ({ metadata }) => usageOf(metadata),
         Spec: ({ metadata }) => metadata?.KeySpec,

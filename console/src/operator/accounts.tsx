@@ -27,7 +27,7 @@ const createAccount = action({
       email,
     });
   },
-  done: ({ account }) => `The account ${account} is created.`,
+  done: (_, { name }) => `The account ${name} is created.`,
   next: ({ account }) => `/operator/accounts/${account}`,
   result: ({ accessKey, secretKey }) => (
     <Stack>
@@ -54,7 +54,7 @@ const setClosed = (selected: Account[], closed: boolean) =>
       selected.map(({ id }) =>
         command(['admin', 'account', closed ? 'close' : 'reopen', id], 'PUT', `/accounts/${id}/closed`, closed),
       ),
-    done: `${closed ? 'Closed' : 'Reopened'}: ${selected.map(({ id }) => id).join(', ')}.`,
+    done: `${closed ? 'Closed' : 'Reopened'}: ${selected.map(({ id, name }) => name || id).join(', ')}.`,
   });
 
 const state = (account: Account) => <State value={account.closed ? 'closed' : 'active'} />;
@@ -67,9 +67,8 @@ export function Accounts() {
       rows={accounts}
       id={(account) => account.id}
       href={(account) => `/operator/accounts/${account.id}`}
+      name={(account) => account.name}
       columns={{
-        ID: (account) => account.id,
-        Name: (account) => account.name,
         State: state,
         'E-mail address': (account) => account.email,
         Created: (account) => time(account.root?.created),

@@ -185,6 +185,12 @@ export const coldStores = command<{ stores: ColdStore[] }>(['admin', 'cold', 'st
 export const cluster = command<Cluster>(['cluster', 'status'], 'GET', '/cluster');
 export const ring = command<Ring>(['ring', 'show'], 'GET', '/ring');
 
+const noBackup: Problem = { what: 'There is no backup.', fix: 'Run "aureole backup schedule" on the server.' };
+
+/** Returns the server's problems, and the lack of a backup. */
+export const attentionOf = ({ attention, backups }: Pick<Status, 'attention' | 'backups'>) =>
+  backups && !backups.last ? [...attention, noBackup] : attention;
+
 export const nodeURL = (name: string) => `/operator/nodes/${encodeURIComponent(name)}`;
 
 /** Returns the node that has a device, if the server is in a cluster. */

@@ -10,7 +10,7 @@ function duration(seconds: number) {
 
 function describe(schedule: Backups['schedule']) {
   if (!schedule) return 'None; see aureole backup schedule';
-  if (schedule.suspended) return 'Rests, because this server was restored';
+  if (schedule.suspended) return 'Suspended, because this server was restored';
   return `Every ${duration(schedule.every / 1e9)}; ${schedule.keep} are kept`;
 }
 

@@ -9,7 +9,7 @@ export function ColdPanel() {
       <Load call={coldStores} refresh={30_000}>
         {({ stores }) =>
           stores.length === 0 ? (
-            'The bodies of all storage classes are on the devices; see aureole admin cold.'
+            'The objects of all storage classes are on the devices; see aureole admin cold.'
           ) : (
             <Properties
               of={Object.fromEntries(

@@ -76,7 +76,7 @@ function deviceActions(selected: Device[]) {
   });
   const { state, health, removable = false } = device ?? {};
   return [
-    change('Drain', 'drain', state === 'active', `The other devices take over the blobs of ${name}.`, 'is draining'),
+    change('Drain', 'drain', state === 'active', `The other devices take over the data of ${name}.`, 'is draining'),
     change(
       'Activate',
       'activate',
@@ -89,7 +89,7 @@ function deviceActions(selected: Device[]) {
       'Mark as failed',
       'fail',
       state !== 'failed',
-      `The ring stops using ${name}, and repairs its replicas from other devices. A blob that only this device has cannot be read until the device is activated.`,
+      `The ring stops using ${name}, and repairs its replicas from other devices. Data that only this device has cannot be read until the device is activated.`,
       'is marked as failed',
     ),
     change('Remove', 'remove', removable, 'Its files stay on the disk.', 'is removed', `the ring's ${name}`),

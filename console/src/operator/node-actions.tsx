@@ -34,7 +34,7 @@ function Plan({ change }: { change: Change }) {
           {verb !== 'promote' && `It has ${some(plan.instances, 'instance')} and ${some(plan.volumes, 'volume')}. `}
           {verb !== 'cordon' &&
             !instancesOnly &&
-            `About ${bytes(plan.bytes)} of blobs move. Afterwards the cluster has ${some(plan.voters, 'voter')}, and ` +
+            `About ${bytes(plan.bytes)} of data move. Afterwards the cluster has ${some(plan.voters, 'voter')}, and ` +
               `${some(plan.copies, 'replica')} of each blob. ${conversion(plan.converts)} ${fit(plan.forecast)}`}
         </div>
       )}
@@ -104,7 +104,7 @@ export function nodeActions(node: ClusterNode | undefined, host: Host | undefine
       'Drain',
       !!node && node.state !== 'draining',
       { verb: 'drain', member },
-      `The instances, votes and blobs of node ${member} move to the other nodes.`,
+      `The instances, metadata and data of node ${member} move to the other nodes.`,
       'is draining',
     ),
     ...cordonAndDrain(host),
@@ -115,7 +115,7 @@ export function nodeActions(node: ClusterNode | undefined, host: Host | undefine
       { verb: 'remove', member, force: lost },
       'Its data directory can never be used in this cluster again. It still has the keys: wipe it.',
       'is removed',
-      `the membership of node ${member}${lost ? ', with the volumes and blobs that only this node has' : ''}`,
+      `the membership of node ${member}${lost ? ', with the volumes and data that only this node has' : ''}`,
     ),
   ];
 }

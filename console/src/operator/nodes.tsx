@@ -43,7 +43,7 @@ export function Nodes() {
                   State: (node) => <State value={node.state} />,
                   Health: (node) => <Health node={node} />,
                   Roles: roles,
-                  Votes: (node) => node.votes,
+                  'Metadata shards': (node) => node.votes,
                   Stored: (node) => bytes(node.bytes),
                   Address: (node) => node.address,
                   Version: (node) => node.version,
@@ -68,7 +68,7 @@ function Drain({ node, host }: { node: ClusterNode; host: Host | undefined }) {
   const devices = data?.devices?.filter((device) => node.devices?.includes(device.id));
   const left = {
     ...(host && { Instances: host.instances.length, Volumes: host.volumes }),
-    ...(whole && { Votes: node.votes, Blobs: node.blobs }),
+    ...(whole && { 'Metadata shards': node.votes, Blobs: node.blobs }),
     ...(devices && { 'Replicas of partitions': devices.reduce((sum, device) => sum + device.partitions, 0) }),
   };
   const empty = Object.values(left).every((n) => n === 0);
@@ -112,7 +112,7 @@ export function NodePage() {
             Address: node.address,
             Zone: node.zone,
             Version: node.version,
-            Shards: `votes in ${node.votes}, leads ${node.leads}`,
+            'Metadata shards': `voter in ${node.votes}, leader of ${node.leads}`,
             Blobs: `${count(node.blobs)}, with ${bytes(node.bytes)}`,
             ID: node.id,
             ...(host && {

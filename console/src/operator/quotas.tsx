@@ -1,8 +1,8 @@
-import Link from '@cloudscape-design/components/link';
 import { action } from '../parts/action';
 import { TextField } from '../parts/fields';
 import { bytes } from '../parts/format';
 import { ResourceTable } from '../parts/table';
+import { AccountLink } from './account-link';
 import { command } from './api';
 import { count, Meter } from './gauges';
 
@@ -145,7 +145,7 @@ export function BucketQuotas() {
       empty="No bucket has a quota."
       columns={{
         Bucket: (quota) => quota.bucket,
-        Account: ({ account }) => <Link href={`/operator/accounts/${account}`}>{account}</Link>,
+        Account: ({ account }) => <AccountLink value={account} />,
         Bytes: (quota) => <Use name="bytes" used={quota.usedBytes} limit={quota.maxBytes || unlimited} />,
         Objects: (quota) => <Use name="objects" used={quota.usedObjects} limit={quota.maxObjects || unlimited} />,
       }}

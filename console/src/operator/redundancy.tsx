@@ -3,14 +3,14 @@ import StatusIndicator from '@cloudscape-design/components/status-indicator';
 import { action } from '../parts/action';
 import { TextField } from '../parts/fields';
 import { bytes } from '../parts/format';
-import { Load } from '../parts/load';
+import { Load, useCall } from '../parts/load';
 import { Panel, Properties, Stack } from '../parts/page';
-import { command, type Redundancy } from './api';
+import { command, type Redundancy, status } from './api';
 import { some } from './gauges';
 
 /** Says that a change converts all large bodies, if it does. */
 export const conversion = (to: string | undefined) =>
-  to ? `All bodies of 512 KiB or more are converted to ${to}, which changes the space that they take.` : '';
+  to ? `All objects of 512 KiB or more are converted to ${to}, which changes the space that they take.` : '';
 
 /** What a change writes, and whether the devices have the space. */
 export interface Forecast {
@@ -33,25 +33,26 @@ function duration(seconds: number) {
 function Survival({ of: { tolerates, store, keys, short, repair } }: { of: Redundancy }) {
   const losses = tolerates ?? (repair?.restoring ? Math.min(repair.tolerates, store, keys) : undefined);
   if (losses === undefined) return <StatusIndicator type="in-progress">Being counted</StatusIndicator>;
-  if (losses < 0) return <StatusIndicator type="error">Some bodies cannot be read</StatusIndicator>;
+  if (losses < 0) return <StatusIndicator type="error">Some data cannot be read</StatusIndicator>;
   return (
     <StatusIndicator type={losses === 0 || short > 0 || repair?.restoring ? 'warning' : 'success'}>
-      {losses === 0 ? 'None' : some(losses, 'failure domain')}
+      {`${losses}`}
     </StatusIndicator>
   );
 }
 
 export function RedundancyPanel({ of }: { of: Redundancy | undefined }) {
+  const nodes = useCall(status).data?.nodes;
   if (!of) return null; // an older node has responded
   const { code, coding, repair } = of;
   const change = action({
-    label: 'Change code',
+    label: 'Change erasure coding',
     initial: { code: coding },
     fields: ({ bind, values }) => (
       <>
         <TextField
           label="Erasure code"
-          description={'"auto" follows the number of failure domains, "off" keeps replicas; or a code such as 8+3.'}
+          description={'"auto" follows the number of nodes or disks, "off" keeps replicas; or a code such as 8+3.'}
           {...bind('code')}
         />
         {/^(auto|off|\d+\+\d)$/.test(values.code) && (
@@ -76,24 +77,19 @@ export function RedundancyPanel({ of }: { of: Redundancy | undefined }) {
     done: 'The erasure code is changed.',
   });
   return (
-    <Panel
-      title="Redundancy"
-      description="Failure domains are the nodes of a cluster, or the disks of a single server."
-      actions={[change]}
-    >
+    <Panel title="Redundancy" actions={[change]}>
       <Stack>
         <Properties
           of={{
-            'Large bodies': code ? `Erasure code ${code}` : 'Replicas',
-            'Chosen code': coding,
-            'Loss that all data survives': <Survival of={of} />,
+            'Erasure coding': `${code ?? 'Off, replicas only'}${coding === (code ?? 'off') ? '' : ` (set to ${coding})`}`,
+            [nodes ? `${nodes > 1 ? 'Node' : 'Disk'} failures tolerated` : 'Failures tolerated']: <Survival of={of} />,
           }}
         />
         {repair && repair.blobsLeft > 0 && (
           <ProgressBar
             label={repair.restoring ? 'Rebuilding' : 'Moving or converting'}
             value={(100 * repair.bytesDone) / (repair.bytesDone + repair.bytesLeft)}
-            description={`${bytes(repair.bytesLeft)} in ${some(repair.blobsLeft, 'blob')} to go`}
+            description={`${bytes(repair.bytesLeft)} to go`}
             additionalInfo={repair.secondsLeft > 0 && `About ${duration(repair.secondsLeft)} left`}
           />
         )}

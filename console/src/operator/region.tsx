@@ -3,6 +3,7 @@ import { bytes, time } from '../parts/format';
 import { Load } from '../parts/load';
 import { Page, Panel, Properties } from '../parts/page';
 import { ResourceTable } from '../parts/table';
+import { AccountLink } from './account-link';
 import { command, live } from './api';
 import { capitalize } from './gauges';
 
@@ -35,9 +36,8 @@ const Details = ({ peer, problem, limit, accounts }: Pair) => (
       title="Shared accounts"
       rows={accounts}
       id={(account) => account.id}
-      href={(account) => `/operator/accounts/${account.id}`}
       columns={{
-        Account: (account) => account.id,
+        Account: (account) => <AccountLink value={account.id} />,
         Home: (account) => account.home,
         Guard: (account) => (account.liftedUntil ? `Lifted until ${time(account.liftedUntil)}` : 'On'),
         Identities: (account) => capitalize(account.state),

@@ -24,7 +24,7 @@ interface Task {
 }
 
 const descriptions: Record<string, [title: string, effect: string]> = {
-  scrub: ['Scrub', 'Verifies every replica, repairs what is damaged, and lists objects without a body.'],
+  scrub: ['Scrub', 'Verifies every replica, repairs what is damaged, and lists objects with missing data.'],
   compact: ['Compaction', 'Returns the space of deleted objects to the file system.'],
   gc: ['Garbage collection', 'Removes what deleted objects and broken uploads have left behind.'],
   lifecycle: ['Lifecycle', 'Carries out the lifecycle rules of all buckets, which may delete objects.'],
@@ -34,7 +34,7 @@ const descriptions: Record<string, [title: string, effect: string]> = {
 const harmful = ['storeDamaged', 'unrepairable', 'unreadable', 'shardsDiffering', 'bodiesLost', 'bodiesUnreachable'];
 
 const labels: Record<string, string> = {
-  blobsChecked: 'Bodies checked',
+  blobsChecked: 'Blobs checked',
   bytes: 'Size of the replicas',
   copies: 'Replicas verified',
   corrupt: 'Damaged replicas',
@@ -65,7 +65,7 @@ function Outcome({ task: { running, progress, ended, error, result } }: { task: 
       />
       {result.missing && (
         <ResourceTable
-          title="Objects without a body"
+          title="Objects with missing data"
           description="The first hundred. The log of the server has all."
           rows={result.missing}
           id={(body) => JSON.stringify(body)}
@@ -73,7 +73,7 @@ function Outcome({ task: { running, progress, ended, error, result } }: { task: 
             Bucket: (body) => body.bucket,
             Key: (body) => body.key,
             'Version or upload': (body) => body.versionId ?? body.uploadId,
-            Body: (body) => (body.unreachable ? 'may be on a device that does not respond' : 'lost'),
+            Data: (body) => (body.unreachable ? 'may be on a device that does not respond' : 'lost'),
           }}
         />
       )}

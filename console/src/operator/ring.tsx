@@ -14,13 +14,16 @@ export function RingPage() {
       <Load call={ring} refresh={live}>
         {(r) => (
           <>
-            <Panel title="Ring" description="Each blob belongs to a partition. The ring gives its replicas to devices.">
+            <Panel
+              title="Ring"
+              description="Data is stored in blobs of a few MiB. Each belongs to a partition, whose replicas the ring gives to devices."
+            >
               <Stack>
                 <RingPicture ring={r} state={state} />
                 <Properties
                   of={{
                     Replicas: `${r.width} of ${r.replicas}; a write waits for ${some(r.quorum, 'device')}`,
-                    'Largest deviation from a share': `${r.balance.toFixed(2)} %`,
+                    Imbalance: `${r.balance.toFixed(2)} %`,
                     Placement: (
                       <Link variant="primary" href="/operator/repair">
                         {r.pendingMoves === 0 && r.pendingCopies === 0 ? 'All replicas are in place' : 'Under way'}

@@ -3,7 +3,7 @@ import { bytes, State } from '../parts/format';
 import { Load } from '../parts/load';
 import { Page, Panel, Properties } from '../parts/page';
 import { settings } from '../settings';
-import { cluster, live, type Status, status } from './api';
+import { attentionOf, cluster, live, type Status, status } from './api';
 import { BackupPanel } from './backup';
 import { ColdPanel } from './cold';
 import { DeviceTable } from './devices';
@@ -24,7 +24,7 @@ export function StatusPage() {
         {({ devices, compute, capacity, ...server }) => (
           <>
             <Panel title="Needs attention">
-              <Problems problems={server.attention} />
+              <Problems problems={attentionOf(server)} />
             </Panel>
             <Panel title="Server">
               <Properties
@@ -38,12 +38,11 @@ export function StatusPage() {
                   Endpoint: settings.endpoint,
                   Region: server.region,
                   Version: server.version,
-                  Index: describeIndex(server.index),
+                  'Object index': describeIndex(server.index),
                   'Data directory': server.data,
-                  'Space of large objects':
-                    capacity && `${bytes(capacity.usedBytes)} of ${bytes(capacity.usableBytes)}`,
-                  'Reclaimable space': bytes(capacity?.reclaimableBytes),
-                  'Further objects that fit': bytes(capacity?.availableBytes),
+                  Used: capacity && `${bytes(capacity.usedBytes)} of ${bytes(capacity.usableBytes)}`,
+                  Reclaimable: bytes(capacity?.reclaimableBytes),
+                  'Available for objects': bytes(capacity?.availableBytes),
                 }}
               />
             </Panel>

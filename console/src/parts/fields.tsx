@@ -5,7 +5,7 @@ import Multiselect from '@cloudscape-design/components/multiselect';
 import Select from '@cloudscape-design/components/select';
 import SpaceBetween from '@cloudscape-design/components/space-between';
 import Textarea from '@cloudscape-design/components/textarea';
-import { type ReactNode, useState } from 'react';
+import { type ReactNode, useEffect, useState } from 'react';
 import { Call } from '../aws/call';
 import { Failure } from './failure';
 import { useCall } from './load';
@@ -89,6 +89,7 @@ function useChoices(source: Choices) {
   const options = all.map((choice) => (typeof choice === 'string' ? { value: choice } : choice));
   return {
     find: (value: string) => options.find((option) => option.value === value) ?? (value ? { value } : null),
+    only: !filter && options.length === 1 ? options[0]?.value : undefined,
     failure: error && <Failure error={error} retry={reload} />,
     props: {
       options,
@@ -105,9 +106,13 @@ function useChoices(source: Choices) {
   };
 }
 
-export function SelectField<T extends string>(props: FieldProps<T> & { choices: Choices }) {
-  const { value, onChange, choices, ...field } = props;
-  const { find, failure, props: select } = useChoices(choices);
+/** With preselect, an empty field takes the only choice that there is. */
+export function SelectField<T extends string>(props: FieldProps<T> & { choices: Choices; preselect?: boolean }) {
+  const { value, onChange, choices, preselect, ...field } = props;
+  const { find, only, failure, props: select } = useChoices(choices);
+  useEffect(() => {
+    if (preselect && only && !value) onChange(only as T);
+  }, [preselect, only, value, onChange]);
   // A user who may not list the choices may still know the right one.
   if (failure) {
     return (
@@ -131,7 +136,6 @@ export function MultiselectField({ value, onChange, choices, ...field }: FieldPr
       {failure || (
         <Multiselect
           {...select}
-          keepOpen={false}
           selectedOptions={value.flatMap((v) => find(v) ?? []).map((o) => ({ ...o, label: o.label ?? o.value }))}
           deselectAriaLabel={(option) => `Remove ${option.label ?? option.value}`}
           onChange={({ detail }) => onChange(detail.selectedOptions.flatMap((option) => option.value ?? []))}

@@ -1,6 +1,8 @@
+import Box from '@cloudscape-design/components/box';
 import Button from '@cloudscape-design/components/button';
 import CopyToClipboard from '@cloudscape-design/components/copy-to-clipboard';
 import StatusIndicator, { type StatusIndicatorProps } from '@cloudscape-design/components/status-indicator';
+import type { ReactNode } from 'react';
 
 /** Formats a size in binary units: 1536 is "1.5 KiB". */
 export function bytes(size: number | undefined) {
@@ -51,6 +53,16 @@ export function State({ value }: { value: string | undefined }) {
 /** Lets the sentences in a cell of a table take several lines. */
 export const Wrapped = ({ children }: { children: string | undefined }) => (
   <div style={{ whiteSpace: 'pre-line', overflowWrap: 'anywhere', minWidth: 240 }}>{children}</div>
+);
+
+/** Shows a name, with a detail such as the ID below. */
+export const Named = ({ children, detail }: { children: ReactNode; detail: string }) => (
+  <>
+    {children}
+    <Box variant="small" display="block">
+      {detail}
+    </Box>
+  </>
 );
 
 /** A button that copies text. `name` says what the text is. */

@@ -5,6 +5,7 @@ import { Fragment } from 'react';
 import { usePathname } from 'wouter/use-browser-location';
 import type { Call } from '../aws/call';
 import { type Action, action } from './action';
+import { useCall } from './load';
 
 /** Returns the last part of the page's path. The router would leave some characters encoded. */
 export const useName = () => decodeURIComponent(usePathname().split('/').at(-1) ?? '');
@@ -24,6 +25,15 @@ export function links(
       </Fragment>
     ));
   return all?.length ? all : undefined;
+}
+
+/** Shows the ID, which is `value`, unless the resource has a name that the user may read. */
+export function NameLink({ value, href, name }: { value: string; href: string; name: Call<string | undefined> }) {
+  return (
+    <Link href={href}>
+      <span title={value}>{useCall(name).data || value}</span>
+    </Link>
+  );
 }
 
 interface Deletion<T> {

@@ -98,7 +98,7 @@ interface DetailProps<T> {
   tabs?: (item: T) => Record<string, ReactNode>;
 }
 
-/** The page of one resource. */
+/** The page of one resource. A property Name becomes the heading, and the title is then shown as the ID. */
 export function DetailPage<T>({ title, call, refresh, properties, actions, tabs }: DetailProps<T>) {
   const { data, error, loading, reload } = useCall<T | undefined>(call, refresh);
   if (data === undefined) {
@@ -106,11 +106,13 @@ export function DetailPage<T>({ title, call, refresh, properties, actions, tabs 
       <Page title={title}>{loading ? <Loading /> : <Failure error={error ?? notFound(title)} retry={reload} />}</Page>
     );
   }
+  const all = properties(data);
+  const name = typeof all.Name === 'string' && all.Name !== title && all.Name;
   return (
-    <Page title={title} actions={actions?.(data)}>
+    <Page title={name || title} actions={actions?.(data)}>
       <SpaceBetween size="l">
         <Panel title="Details">
-          <Properties of={properties(data)} />
+          <Properties of={name ? { Name: name, ID: title, ...all } : all} />
         </Panel>
         {tabs && <PageTabs tabs={tabs(data)} />}
       </SpaceBetween>

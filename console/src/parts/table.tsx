@@ -9,6 +9,7 @@ import { isValidElement, type ReactNode, useState } from 'react';
 import { Call, type Page } from '../aws/call';
 import { type Action, Actions } from './action';
 import { Failure, isDenied } from './failure';
+import { Named } from './format';
 import { type Refresh, useCall } from './load';
 import { Reload, useTitle } from './page';
 import { useParameter } from './url';
@@ -36,6 +37,8 @@ interface Props<T> {
   refresh?: Refresh<T[]>;
   /** Identifies a row, and names its check box. */
   id: (row: T) => string;
+  /** Adds a first column with the name above the ID, or with only the ID of a row that has no name. */
+  name?: (row: T) => string | undefined;
   /** The cells by their headings. */
   columns: Record<string, (row: T) => ReactNode>;
   /** The URL that the first cell leads to. */
@@ -80,7 +83,7 @@ function useRows<T>({ rows, refresh }: Props<T>, filter: string) {
 
 /** A list of resources, with a filter, pages, selection and actions. */
 export function ResourceTable<T>(props: Props<T>) {
-  const { title, page, id, href, actions, excerptOf } = props;
+  const { title, page, id, name, href, actions, excerptOf } = props;
   useTitle(page ? title : undefined);
   // The filter is in the URL if the table is the page. Tables that share a page keep their own.
   const [inURL, local] = [useParameter('q'), useState('')];
@@ -90,6 +93,7 @@ export function ResourceTable<T>(props: Props<T>) {
   const [selectedIds, setSelectedIds] = useState<string[]>([]);
 
   const cells = Object.entries(props.columns);
+  if (name) cells.unshift(['Name', (row) => name(row) || id(row)]);
   const columns = cells.map(
     ([header, cell], i): TableProps.ColumnDefinition<T> => ({
       id: header,
@@ -98,7 +102,8 @@ export function ResourceTable<T>(props: Props<T>) {
       cell: (row) => {
         const [value, target] = [cell(row), i === 0 && href?.(row)];
         const shown = value === 0 ? 0 : value || '–';
-        return target ? <Link href={target}>{shown}</Link> : shown;
+        const linked = target ? <Link href={target}>{shown}</Link> : shown;
+        return i === 0 && name?.(row) ? <Named detail={id(row)}>{linked}</Named> : linked;
       },
     }),
   );

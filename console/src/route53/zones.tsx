@@ -37,7 +37,9 @@ const create = () =>
       <>
         <TextField label="Domain name" placeholder="example.com" {...form.bind('Name')} />
         <SelectField label="Type" description={needsDomain} choices={['Public', 'Private']} {...form.bind('type')} />
-        {form.values.type === 'Private' && <SelectField label="VPC" choices={vpcs.choices()} {...form.bind('vpc')} />}
+        {form.values.type === 'Private' && (
+          <SelectField label="VPC" preselect choices={vpcs.choices()} {...form.bind('vpc')} />
+        )}
       </>
     ),
     calls: ({ Name, type, vpc }) => [
@@ -132,7 +134,7 @@ export function Zone() {
         Type: typeOf(z),
         Comment: z?.Config?.Comment,
         'Name servers': DelegationSet?.NameServers?.join(', '),
-        Served: VPCs ? `In ${VPCs.map((v) => v.VPCId).join(', ')}` : <Served id={Id} />,
+        Served: VPCs ? <>In {vpcs.link(...VPCs.map((v) => v.VPCId))}</> : <Served id={Id} />,
       })}
       actions={({ HostedZone: z, VPCs }) => [
         ...(VPCs

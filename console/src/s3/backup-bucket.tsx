@@ -1,4 +1,4 @@
-import { type AccessKey, CreateAccessKeyCommand, CreateUserCommand, PutUserPolicyCommand } from '@aws-sdk/client-iam';
+import type { AccessKey } from '@aws-sdk/client-iam';
 import {
   CreateBucketCommand,
   GetBucketLocationCommand,
@@ -8,7 +8,6 @@ import {
 import Alert from '@cloudscape-design/components/alert';
 import type { Call } from '../aws/call';
 import { quote } from '../aws/cli';
-import { iam } from '../aws/iam';
 import { s3 } from '../aws/s3';
 import { command } from '../operator/api';
 import { action } from '../parts/action';
@@ -16,24 +15,13 @@ import { CheckField, TextField } from '../parts/fields';
 import { Code } from '../parts/format';
 import { Stack } from '../parts/page';
 import { settings } from '../settings';
+import { createBucketUser } from './bucket-key';
 
 // The documents and the settings are those of cmd/internal/cli/backup_bucket.go.
 
 const allowed = `ListBucket ListBucketVersions ListBucketMultipartUploads GetBucketLocation GetBucketVersioning
   GetBucketObjectLockConfiguration GetObject GetObjectVersion GetObjectRetention PutObject DeleteObject
   AbortMultipartUpload ListMultipartUploadParts`;
-
-const policyFor = (bucket: string) =>
-  JSON.stringify({
-    Version: '2012-10-17',
-    Statement: [
-      {
-        Effect: 'Allow',
-        Action: allowed.split(/\s+/).map((name) => `s3:${name}`),
-        Resource: [`arn:aws:s3:::${bucket}`, `arn:aws:s3:::${bucket}/*`],
-      },
-    ],
-  });
 
 function toolSettings(bucket: string, { AccessKeyId: key = '', SecretAccessKey: secret = '' }: AccessKey) {
   const { endpoint, region } = settings;
@@ -113,9 +101,7 @@ export const createBackupBucket = action({
         },
       }),
       ...(maxBytes ? [command(setQuota, 'PUT', '/quotas', { bucket: Bucket, maxBytes })] : []),
-      iam(CreateUserCommand, { UserName }),
-      iam(PutUserPolicyCommand, { UserName, PolicyName: 'backup', PolicyDocument: policyFor(Bucket) }),
-      iam(CreateAccessKeyCommand, { UserName }).map((out) => out.AccessKey),
+      ...createBucketUser(UserName, 'backup', Bucket, allowed),
     ];
   },
   done: (_, { Bucket }) => `The bucket ${Bucket} and the user backup-${Bucket} are created.`,

@@ -1,19 +1,27 @@
 import { useParams } from 'wouter';
+import { useAccess } from '../access';
 import { BucketCharts } from '../cloudwatch/resources';
+import { bytes } from '../parts/format';
+import { useCall } from '../parts/load';
 import { Page, PageTabs } from '../parts/page';
 import { useParameter } from '../parts/url';
+import { createBucketKey } from './bucket-key';
 import { deleteBuckets } from './buckets';
 import { emptyBucket } from './delete';
+import { count } from './keys';
 import { ObjectPage } from './object';
 import { Objects } from './objects';
+import { ownBuckets } from './own-buckets';
 import { settingsTabs } from './settings';
 import { UnfinishedUploads } from './upload/unfinished';
 
-/** The page of a bucket. It makes no call of its own, so a user needs only the rights for the tab that is open. */
+/** The page of a bucket. A user needs only the rights for the tab that is open. */
 export function Bucket() {
   const { name } = useParams<{ name: string }>();
   const [[Key], [version]] = [useParameter('key'), useParameter('version')];
   const object = { Bucket: name, Key, VersionId: version || undefined };
+  const may = useAccess();
+  const held = useCall(Key ? undefined : ownBuckets(name)).data?.items.find((bucket) => bucket.name === name);
   if (Key) return <ObjectPage key={`${Key} ${version}`} object={object} />;
   const tabs = {
     Objects: <Objects bucket={name} />,
@@ -22,7 +30,11 @@ export function Bucket() {
     'Unfinished uploads': <UnfinishedUploads bucket={name} />,
   };
   return (
-    <Page title={name} actions={[emptyBucket(name), deleteBuckets([name])]}>
+    <Page
+      title={name}
+      description={held?.objects !== undefined && `${count(held.objects, 'object')}, ${bytes(held.bytes)}`}
+      actions={[...(may?.('iam:ListUsers') ? [createBucketKey(name)] : []), emptyBucket(name), deleteBuckets([name])]}
+    >
       <PageTabs tabs={tabs} />
     </Page>
   );

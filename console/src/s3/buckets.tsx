@@ -6,18 +6,20 @@ import {
   PutBucketVersioningCommand,
 } from '@aws-sdk/client-s3';
 import { useEffect } from 'react';
+import { useAccess } from '../access';
 import type { Call } from '../aws/call';
 import { s3 } from '../aws/s3';
 import { action, useOpen } from '../parts/action';
 import { CheckField, TextField } from '../parts/fields';
 import { time } from '../parts/format';
-import { pageSize, ResourceTable } from '../parts/table';
+import { ResourceTable } from '../parts/table';
 import { useParameter } from '../parts/url';
 import { settings } from '../settings';
 import { createBackupBucket } from './backup-bucket';
 import { emptyBucket } from './delete';
 import { bucketURL } from './keys';
-import { listBuckets } from './listing';
+import { visibleBuckets } from './listing';
+import { bucketTable, type OwnBucket } from './own-buckets';
 
 export const createBucket = action({
   label: 'Create bucket',
@@ -72,26 +74,31 @@ export const deleteBuckets = (names: string[]) =>
 
 const openBucket = action({
   label: 'Open by name',
-  initial: { Bucket: '' },
+  initial: { path: '' },
   fields: (form) => (
     <TextField
       label="Name"
-      description="A bucket that is not in the list: one of another account, or any if you may not list buckets."
-      {...form.bind('Bucket')}
+      description="A bucket of another account, or BUCKET/DIRECTORY if you may list only that directory."
+      {...form.bind('path')}
     />
   ),
-  calls: ({ Bucket }) => {
+  calls: ({ path }) => {
+    const [Bucket] = path.split('/');
     if (!Bucket) throw new Error('Enter the name of a bucket.');
     return s3(GetBucketLocationCommand, { Bucket }).optional('AccessDenied');
   },
   done: '',
-  next: (_, { Bucket }) => bucketURL(Bucket),
+  next: (_, { path }) => {
+    const [bucket = '', ...directories] = path.replace(/\/?$/, '/').split('/');
+    return bucketURL(bucket, { prefix: directories.join('/') });
+  },
 });
 
 /** The list of buckets. With `?dialog=create`, the dialog "Create bucket" opens once: not again after "Back". */
 export function Buckets() {
   const [dialog, setDialog] = useParameter('dialog');
   const open = useOpen();
+  const listsAll = useAccess()?.('s3:ListAllMyBuckets') ?? true;
   useEffect(() => {
     if (dialog !== 'create') return;
     setDialog('');
@@ -102,21 +109,23 @@ export function Buckets() {
       page
       title="Buckets"
       filter="Find by prefix"
-      rows={(prefix, token) => listBuckets(prefix, pageSize, token)}
-      id={(bucket) => bucket.Name ?? ''}
-      href={(bucket) => bucketURL(bucket.Name ?? '')}
-      columns={{
-        Name: (bucket) => bucket.Name,
-        Region: (bucket) => bucket.BucketRegion,
-        Created: (bucket) => time(bucket.CreationDate),
-      }}
-      empty="There are no buckets yet. A bucket holds objects: files with names and metadata."
+      description={
+        listsAll ? 'Objects and sizes include old versions.' : 'The buckets of this account that you may list.'
+      }
+      {...bucketTable}
+      rows={visibleBuckets}
+      columns={{ ...bucketTable.columns, ...(listsAll && { Created: (bucket: OwnBucket) => time(bucket.created) }) }}
+      empty={
+        listsAll
+          ? 'There are no buckets yet. A bucket holds objects: files with names and metadata.'
+          : 'If you were given a directory, or a bucket of another account, choose "Open by name".'
+      }
       actions={(buckets) => [
-        emptyBucket(buckets.length === 1 ? buckets[0]?.Name : undefined),
-        deleteBuckets(buckets.map((bucket) => bucket.Name ?? '')),
-        openBucket,
+        emptyBucket(buckets.length === 1 ? buckets[0]?.name : undefined),
+        deleteBuckets(buckets.map((bucket) => bucket.name)),
+        { ...openBucket, primary: !listsAll },
         createBackupBucket,
-        createBucket,
+        { ...createBucket, primary: listsAll },
       ]}
     />
   );

@@ -10,6 +10,7 @@ import {
   UploadPartCopyCommand,
 } from '@aws-sdk/client-s3';
 import { Call } from '../aws/call';
+import { aws } from '../aws/cli';
 import { s3 } from '../aws/s3';
 import { action, type Report } from '../parts/action';
 import { SelectField, TextField } from '../parts/fields';
@@ -83,7 +84,7 @@ function copyDirectory(source: Address, target: Address, report: Report) {
   if (target.Bucket === source.Bucket && target.Key.startsWith(source.Key)) {
     throw new Error('Choose a destination outside the directory that is copied.');
   }
-  const cli = `aws s3 cp ${quotedURI(source.Bucket, source.Key)} ${quotedURI(target.Bucket, target.Key)} --recursive`;
+  const cli = `${aws} s3 cp ${quotedURI(source.Bucket, source.Key)} ${quotedURI(target.Bucket, target.Key)} --recursive`;
   return Call.of(cli, async (signal) => {
     let copied = 0;
     for await (const page of walk(listObjects, { Bucket: source.Bucket, Prefix: source.Key }, signal)) {
@@ -108,7 +109,7 @@ export function copyObjects(entries: Entry[], prefix = parentOf(entries[0]?.Key 
     const call = copyObject(entry, entry.Size, target, report);
     // "aws s3 cp" copies in parts by itself, but knows no versions.
     if (entry.VersionId) return call;
-    return call.shownAs(`aws s3 cp ${quotedURI(entry.Bucket, entry.Key)} ${quotedURI(target.Bucket, target.Key)}`);
+    return call.shownAs(`${aws} s3 cp ${quotedURI(entry.Bucket, entry.Key)} ${quotedURI(target.Bucket, target.Key)}`);
   };
   return action({
     label: 'Copy',

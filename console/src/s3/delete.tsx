@@ -1,6 +1,6 @@
 import { AbortMultipartUploadCommand, DeleteObjectCommand, DeleteObjectsCommand } from '@aws-sdk/client-s3';
 import { Call } from '../aws/call';
-import { quote } from '../aws/cli';
+import { aws, quote } from '../aws/cli';
 import { s3 } from '../aws/s3';
 import { action, type Report } from '../parts/action';
 import { CheckField, TextField } from '../parts/fields';
@@ -59,12 +59,12 @@ class Deletion {
 }
 
 function prefixCommand(bucket: string, prefix: string, { versions, bypass }: Options) {
-  if (!versions) return `aws s3 rm ${quotedURI(bucket, prefix)} --recursive`;
+  if (!versions) return `${aws} s3 rm ${quotedURI(bucket, prefix)} --recursive`;
   const query = quote('{Objects: [Versions, DeleteMarkers][].{Key: Key, VersionId: VersionId}}');
-  const list = `aws s3api list-object-versions --bucket ${quote(bucket)} --prefix=${quote(prefix)}`;
+  const list = `${aws} s3api list-object-versions --bucket ${quote(bucket)} --prefix=${quote(prefix)}`;
   return (
     `# Deletes up to 1,000 versions. Repeat it until none is left.\n` +
-    `aws s3api delete-objects --bucket ${quote(bucket)}${bypass ? ' --bypass-governance-retention' : ''}` +
+    `${aws} s3api delete-objects --bucket ${quote(bucket)}${bypass ? ' --bypass-governance-retention' : ''}` +
     ` --delete "$(${list} --no-paginate --output json --query ${query})"`
   );
 }

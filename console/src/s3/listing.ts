@@ -4,9 +4,11 @@ import {
   ListObjectsV2Command,
   ListObjectVersionsCommand,
 } from '@aws-sdk/client-s3';
-import type { Call, Page } from '../aws/call';
+import { Call, type Page } from '../aws/call';
 import { s3 } from '../aws/s3';
+import { pageSize } from '../parts/table';
 import { type Address, limited } from './keys';
+import { type OwnBucket, ownBuckets } from './own-buckets';
 
 /** A row of a listing. The key of a directory is its prefix. */
 export interface Entry extends Address {
@@ -32,6 +34,18 @@ export const listBuckets = (prefix: string, MaxBuckets: number, ContinuationToke
     items: out.Buckets ?? [],
     next: out.ContinuationToken,
   }));
+
+/** Reads buckets with their sizes. If that fails, as under a policy that denies all but S3, it asks S3 for the names. */
+export function visibleBuckets(prefix: string, token?: string): Call<Page<OwnBucket>> {
+  // The colon tells a token of S3 from the name of a bucket.
+  const names = listBuckets(prefix, pageSize, token?.slice(1)).map(({ items, next }) => ({
+    items: items.map(({ Name = '', CreationDate }) => ({ name: Name, created: CreationDate })),
+    next: next && `:${next}`,
+  }));
+  const own = ownBuckets(prefix, token);
+  if (token) return token.startsWith(':') ? names : own;
+  return Call.of(names.cli, (signal) => own.run(signal).catch(() => names.run(signal)), `${own.key} or names`);
+}
 
 /** The names of the account's buckets. A page has at most 10,000, which is far more than the default quota. */
 export const bucketNames = listBuckets('', 10_000).map((page) => page.items.map((bucket) => bucket.Name ?? ''));

@@ -1,7 +1,14 @@
-import type { Call } from '../aws/call';
+import { allPages, type Call } from '../aws/call';
 import type { Hit, Search } from '../section';
 import { bucketURL, objectURL, s3URI } from './keys';
 import { bucketNames, listObjects } from './listing';
+import { ownBuckets } from './own-buckets';
+
+const listable = allPages((after) => ownBuckets('', after)).map((all) => all.map((bucket) => bucket.name));
+
+const names = bucketNames
+  .optional('AccessDenied')
+  .chain('or listable', async (all, signal) => all ?? listable.run(signal));
 
 /** Finds buckets by a part of their name, and objects by "BUCKET/PREFIX", as a URI or an ARN too. */
 export const search: Search = (text): Record<string, Call<Hit[]>> => {
@@ -13,7 +20,7 @@ export const search: Search = (text): Record<string, Call<Hit[]>> => {
   }
   const matches = (name: string) => name.includes(path.toLowerCase());
   return {
-    Buckets: bucketNames.map((all) =>
+    Buckets: names.map((all) =>
       all
         .filter(matches)
         .slice(0, 25)

@@ -1,5 +1,5 @@
 import { GetObjectCommand } from '@aws-sdk/client-s3';
-import { quote } from '../aws/cli';
+import { aws, quote } from '../aws/cli';
 import { s3, serverTime } from '../aws/s3';
 import { action } from '../parts/action';
 import { SelectField } from '../parts/fields';
@@ -74,7 +74,7 @@ export function share(object: Address | undefined) {
     calls: ({ seconds }) =>
       checkReadable({ Bucket, Key })
         .chain(`presign ${seconds}`, () => presign({ Bucket, Key }, Number(seconds)))
-        .shownAs(`aws s3 presign ${quotedURI(Bucket, Key)} --expires-in ${seconds}`),
+        .shownAs(`${aws} s3 presign ${quotedURI(Bucket, Key)} --expires-in ${seconds}`),
     done: '',
     result: (link, { seconds }) => (
       <Stack>

@@ -1,6 +1,6 @@
 import type { TopNavigationProps } from '@cloudscape-design/components/top-navigation';
 import { Call, clientConfig } from '../aws/call';
-import { commandLine } from '../aws/cli';
+import { aws, commandLine } from '../aws/cli';
 import { type Action, action } from '../parts/action';
 import { TextField } from '../parts/fields';
 import { type Session, setNotice, setSession } from '../session';
@@ -64,7 +64,7 @@ const changePassword = ({ account, arn }: Session) =>
     calls: (values) => {
       const { password, newPassword, tokenCode } = values;
       if (!password || !isConfirmed(values)) throw new Error('Enter the old password, and the new one twice.');
-      return Call.of('aws iam change-password --old-password OLD --new-password NEW', async () => {
+      return Call.of(`${aws} iam change-password --old-password OLD --new-password NEW`, async () => {
         setSession(
           await newSession('password', { account, userName: lastName(arn), password, newPassword, tokenCode }),
         );

@@ -52,7 +52,7 @@ const createAcl = action({
   fields: (form) => (
     <>
       <TextField label="Name" {...form.bind('name')} />
-      <SelectField label="VPC" choices={vpcs.choices()} {...form.bind('vpc')} />
+      <SelectField label="VPC" preselect choices={vpcs.choices()} {...form.bind('vpc')} />
     </>
   ),
   calls: ({ name, vpc }) =>
@@ -172,9 +172,8 @@ export function Acls() {
       rows={acls.all()}
       id={acls.id}
       href={acls.href}
+      name={acls.name}
       columns={{
-        ID: acls.id,
-        Name: acls.name,
         Default: (acl) => yesNo(acl.IsDefault),
         Subnets: (acl) => acl.Associations?.length ?? 0,
         VPC: (acl) => vpcs.link(acl.VpcId),
@@ -203,7 +202,8 @@ export function AclPage() {
               .map((all) => all.filter((subnet) => acl.Associations?.some((a) => a.SubnetId === subnet.SubnetId)))}
             id={subnets.id}
             href={subnets.href}
-            columns={{ ID: subnets.id, Name: subnets.name, 'CIDR block': (subnet) => subnet.CidrBlock }}
+            name={subnets.name}
+            columns={{ 'CIDR block': (subnet) => subnet.CidrBlock }}
           />
         ),
         Tags: <EC2Tags id={id} tags={acl.Tags} />,

@@ -77,9 +77,8 @@ export function DhcpSets() {
       rows={dhcpSets.all()}
       id={dhcpSets.id}
       href={dhcpSets.href}
+      name={dhcpSets.name}
       columns={{
-        ID: dhcpSets.id,
-        Name: dhcpSets.name,
         'Domain name': (set) => dhcpOption(set, 'domain-name'),
         'DNS servers': (set) => dhcpOption(set, 'domain-name-servers'),
       }}
@@ -106,7 +105,8 @@ export function DhcpSetPage() {
             rows={vpcs.all({ 'dhcp-options-id': id })}
             id={vpcs.id}
             href={vpcs.href}
-            columns={{ ID: vpcs.id, Name: vpcs.name }}
+            name={vpcs.name}
+            columns={{}}
           />
         ),
         Tags: <EC2Tags id={id} tags={set.Tags} />,

@@ -21,7 +21,7 @@ export const createEgressGateway = (vpc = '') =>
     fields: (form) => (
       <>
         <TextField label="Name" {...form.bind('name')} />
-        {!vpc && <SelectField label="VPC" choices={vpcs.choices()} {...form.bind('vpc')} />}
+        {!vpc && <SelectField label="VPC" preselect choices={vpcs.choices()} {...form.bind('vpc')} />}
       </>
     ),
     calls: (values) =>
@@ -51,7 +51,8 @@ export function EgressGateways() {
       rows={egressGateways.all()}
       id={egressGateways.id}
       href={egressGateways.href}
-      columns={{ ID: egressGateways.id, Name: egressGateways.name, VPC: vpcOf }}
+      name={egressGateways.name}
+      columns={{ VPC: vpcOf }}
       actions={(rows) => [deleteGateways(rows), createEgressGateway()]}
     />
   );

@@ -38,6 +38,7 @@ export const createEndpoint = (vpc = '') =>
         {!vpc && (
           <SelectField
             label="VPC"
+            preselect
             choices={vpcs.choices()}
             value={values.vpc}
             onChange={(id) => set({ vpc: id, tables: [] })}
@@ -70,6 +71,7 @@ const createInterfaceEndpoint = action({
       <SelectField label="Service" choices={services} {...bind('service')} />
       <SelectField
         label="VPC"
+        preselect
         choices={vpcs.choices()}
         value={values.vpc}
         onChange={(vpc) => set({ vpc, subnets: [], groups: [] })}
@@ -163,9 +165,8 @@ export function Endpoints() {
       rows={endpoints.all()}
       id={endpoints.id}
       href={endpoints.href}
+      name={endpoints.name}
       columns={{
-        ID: endpoints.id,
-        Name: endpoints.name,
         State: (endpoint) => <State value={endpoint.State} />,
         Service: (endpoint) => endpoint.ServiceName,
         'Route tables': (endpoint) => endpoint.RouteTableIds?.length ?? 0,

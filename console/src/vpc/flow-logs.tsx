@@ -121,9 +121,8 @@ export function FlowLogTable({ of }: { of?: Resource }) {
       filter={!of && flowLogs.hint}
       id={flowLogs.id}
       href={flowLogs.href}
+      name={flowLogs.name}
       columns={{
-        ID: flowLogs.id,
-        Name: flowLogs.name,
         ...(!of && { Resource: (log: FlowLog) => linkTo(log.ResourceId) }),
         Traffic: (log) => log.TrafficType,
         Destination: destination,

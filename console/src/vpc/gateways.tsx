@@ -84,7 +84,8 @@ export function Gateways() {
       rows={gateways.all()}
       id={gateways.id}
       href={gateways.href}
-      columns={{ ID: gateways.id, Name: gateways.name, State: state, VPC: (gateway) => vpcs.link(vpcOf(gateway)) }}
+      name={gateways.name}
+      columns={{ State: state, VPC: (gateway) => vpcs.link(vpcOf(gateway)) }}
       actions={(rows) => [...actionsOf(rows), createGateway()]}
     />
   );

@@ -34,6 +34,7 @@ const createGroup = (vpc = '') =>
         {!vpc && (
           <SelectField
             label="VPC"
+            preselect
             description="Without a choice, the group is in the default VPC."
             choices={vpcs.choices()}
             {...form.bind('vpc')}

@@ -38,9 +38,8 @@ export function InterfaceTable({ where }: { where?: Where }) {
       filter={interfaces.hint}
       id={interfaces.id}
       href={interfaces.href}
+      name={interfaces.name}
       columns={{
-        ID: interfaces.id,
-        Name: interfaces.name,
         Status: status,
         Instance: (nic) => instances.link(nic.Attachment?.InstanceId),
         'Private address': (nic) => nic.PrivateIpAddress,

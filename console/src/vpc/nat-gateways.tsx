@@ -164,9 +164,8 @@ export function NatGateways() {
       refresh={(rows) => (rows?.some(isChanging) ? 1000 : 0)}
       id={natGateways.id}
       href={natGateways.href}
+      name={natGateways.name}
       columns={{
-        ID: natGateways.id,
-        Name: natGateways.name,
         State: (gateway) => <State value={gateway.State} />,
         Connectivity: (gateway) => gateway.ConnectivityType,
         'Public address': (gateway) => gateway.NatGatewayAddresses?.[0]?.PublicIp,

@@ -163,9 +163,8 @@ export function Paths() {
       rows={paths.all()}
       id={paths.id}
       href={paths.href}
+      name={paths.name}
       columns={{
-        ID: paths.id,
-        Name: paths.name,
         Source: (path) => linkTo(path.Source),
         Destination: destination,
         Traffic: protocolAndPort,

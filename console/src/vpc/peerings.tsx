@@ -31,7 +31,7 @@ export const createPeering = (vpc = '') =>
     fields: (form) => (
       <>
         <TextField label="Name" {...form.bind('name')} />
-        {!vpc && <SelectField label="Requester VPC" choices={vpcs.choices()} {...form.bind('vpc')} />}
+        {!vpc && <SelectField label="Requester VPC" preselect choices={vpcs.choices()} {...form.bind('vpc')} />}
         <TextField label="Accepter account" placeholder="This account" {...form.bind('account')} />
         {form.values.account ? (
           <TextField label="Accepter VPC" placeholder="vpc-0123456789abcdef0" {...form.bind('peer')} />
@@ -132,9 +132,8 @@ export function Peerings() {
       filter={peerings.hint}
       id={peerings.id}
       href={peerings.href}
+      name={peerings.name}
       columns={{
-        ID: peerings.id,
-        Name: peerings.name,
         Status: (peering) => <State value={peering.Status?.Code} />,
         Requester: (peering) => vpcOf(peering.RequesterVpcInfo),
         Accepter: (peering) => vpcOf(peering.AccepterVpcInfo),

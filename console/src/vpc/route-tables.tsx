@@ -28,7 +28,7 @@ export const createRouteTable = (vpc = '') =>
     fields: (form) => (
       <>
         <TextField label="Name" {...form.bind('name')} />
-        {!vpc && <SelectField label="VPC" choices={vpcs.choices()} {...form.bind('vpc')} />}
+        {!vpc && <SelectField label="VPC" preselect choices={vpcs.choices()} {...form.bind('vpc')} />}
       </>
     ),
     calls: (values) =>
@@ -68,9 +68,8 @@ export function RouteTables() {
       rows={routeTables.all()}
       id={routeTables.id}
       href={routeTables.href}
+      name={routeTables.name}
       columns={{
-        ID: routeTables.id,
-        Name: routeTables.name,
         Main: (table) => yesNo(isMain(table)),
         'Route to the internet': (table) => yesNo(isPublic(table)),
         'Associated subnets': (table) => table.Associations?.filter((a) => a.SubnetId).length,
@@ -120,9 +119,8 @@ function Associations({ table, tables }: { table: RouteTable; tables: RouteTable
       rows={all.map((found) => found.filter((subnet) => tableOf(subnet, tables)?.RouteTableId === id))}
       id={subnets.id}
       href={subnets.href}
+      name={subnets.name}
       columns={{
-        ID: subnets.id,
-        Name: subnets.name,
         'CIDR block': (subnet) => subnet.CidrBlock,
         Association: (subnet) => (associationOf(subnet) ? 'Explicit' : 'Implicit, with the main table'),
       }}

@@ -40,6 +40,7 @@ export const createSubnet = (vpc = '', block = '') =>
         {!vpc && (
           <SelectField
             label="VPC"
+            preselect
             choices={vpcs.choices()}
             value={form.values.vpc}
             onChange={(id) => form.set({ vpc: id, ipv6: '' })}
@@ -164,9 +165,8 @@ export function SubnetTable({ vpc }: { vpc?: string }) {
       rows={subnets.all(where)}
       id={subnets.id}
       href={subnets.href}
+      name={subnets.name}
       columns={{
-        ID: subnets.id,
-        Name: subnets.name,
         'CIDR block': (subnet) => subnet.CidrBlock,
         'IPv6 block': (subnet) => ipv6Blocks(subnet)[0],
         Zone: (subnet) => subnet.AvailabilityZone,
@@ -219,9 +219,8 @@ export function SubnetPage() {
             filter={instances.hint}
             id={instances.id}
             href={instances.href}
+            name={instances.name}
             columns={{
-              ID: instances.id,
-              Name: instances.name,
               State: (instance) => <State value={instance.State?.Name} />,
               'Private address': (instance) => instance.PrivateIpAddress,
               'Public address': (instance) => instance.PublicIpAddress,

@@ -88,9 +88,8 @@ export function Vpcs() {
       rows={vpcs.all()}
       id={vpcs.id}
       href={vpcs.href}
+      name={vpcs.name}
       columns={{
-        ID: vpcs.id,
-        Name: vpcs.name,
         State: (vpc) => <State value={vpc.State} />,
         'CIDR blocks': blocksOf,
         Default: (vpc) => yesNo(vpc.IsDefault),

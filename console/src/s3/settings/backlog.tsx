@@ -1,6 +1,6 @@
 import { admin } from '../../aws/admin';
 import { Call } from '../../aws/call';
-import { quote } from '../../aws/cli';
+import { endpointOption, quote } from '../../aws/cli';
 import { type Action, action, type Report } from '../../parts/action';
 import { CheckField } from '../../parts/fields';
 import { bytes, Wrapped } from '../../parts/format';
@@ -53,7 +53,7 @@ export function BacklogTable({ rows, actions }: { rows: Call<Backlog[]>; actions
 
 /** Goes through all pages of a bucket, and returns a summary. */
 function sync(bucket: string, send: boolean, report: Report) {
-  const cli = `aureole admin replication sync --own ${send ? '--no-wait' : '--compare'} ${quote(bucket)}`;
+  const cli = `aureole admin replication sync --own ${send ? '--no-wait' : '--compare'} ${quote(bucket)} ${endpointOption}`;
   return Call.of(cli, async (signal) => {
     const totals: Record<string, number> = { equal: 0 };
     let summary = '';
@@ -73,7 +73,7 @@ function sync(bucket: string, send: boolean, report: Report) {
 
 export function BucketBacklog({ Bucket }: { Bucket: string }) {
   const rows = admin<Backlog[]>('GET', `/replication/own/backlogs?bucket=${encodeURIComponent(Bucket)}`).shownAs(
-    `aureole admin replication status --own ${quote(Bucket)}`,
+    `aureole admin replication status --own ${quote(Bucket)} ${endpointOption}`,
   );
   const run = action({
     label: 'Sync replicas',

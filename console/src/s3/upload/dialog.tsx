@@ -1,7 +1,7 @@
 import Box from '@cloudscape-design/components/box';
 import TokenGroup from '@cloudscape-design/components/token-group';
 import { Call } from '../../aws/call';
-import { quote } from '../../aws/cli';
+import { aws, quote } from '../../aws/cli';
 import { action } from '../../parts/action';
 import { showBackgroundWork } from '../../parts/background';
 import { type Binding, CheckField } from '../../parts/fields';
@@ -44,7 +44,7 @@ function commandLine(bucket: string, prefix: string, files: Files, replace: bool
   const tops = topsOf(files);
   const lines = tops.slice(0, maxShown).map((top) => {
     const options = `${top.endsWith('/') ? ' --recursive' : ''}${replace ? '' : ' --no-overwrite'}`;
-    return `aws s3 cp ${quote(`./${top}`)} ${quotedURI(bucket, prefix + top)}${options}`;
+    return `${aws} s3 cp ${quote(`./${top}`)} ${quotedURI(bucket, prefix + top)}${options}`;
   });
   return [...lines, ...(tops.length > maxShown ? ['# and so on for the other files'] : [])].join('\n');
 }

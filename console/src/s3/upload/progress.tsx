@@ -3,7 +3,8 @@ import Flashbar from '@cloudscape-design/components/flashbar';
 import ProgressBar from '@cloudscape-design/components/progress-bar';
 import SpaceBetween from '@cloudscape-design/components/space-between';
 import StatusIndicator from '@cloudscape-design/components/status-indicator';
-import { useEffect, useEffectEvent } from 'react';
+import { useEffect, useEffectEvent, useRef } from 'react';
+import { usePathname } from 'wouter/use-browser-location';
 import { showBackgroundWork } from '../../parts/background';
 import { Failure } from '../../parts/failure';
 import { bytes, State } from '../../parts/format';
@@ -37,6 +38,14 @@ export function UploadBanner() {
   useEffect(() => {
     if (idle) reloadAll();
   }, [idle]);
+  // The outcome goes when the user moves on, unless an upload has failed.
+  const path = usePathname();
+  const lastPath = useRef(path);
+  const settled = idle && having(uploads, 'Failed').length === 0;
+  useEffect(() => {
+    if (settled && path !== lastPath.current && path !== '/s3/uploads') showBackgroundWork(undefined);
+    lastPath.current = path;
+  }, [path, settled]);
   if (uploads.length === 0) return null;
 
   const counted = having(uploads, 'Waiting', 'Uploading', 'Completed');
@@ -81,10 +90,15 @@ function status(upload: Upload) {
   return <State value={upload.status} />;
 }
 
+function retry(upload: Upload) {
+  upload.start();
+  showBackgroundWork(<UploadBanner />);
+}
+
 /** Buttons for those of the uploads that can be retried or canceled. */
 function Controls({ uploads, suffix = '' }: { uploads: Upload[]; suffix?: string }) {
   const buttons = [
-    ['Retry', having(uploads, 'Failed', 'Canceled'), (upload: Upload) => upload.start()],
+    ['Retry', having(uploads, 'Failed', 'Canceled'), retry],
     ['Cancel', having(uploads, 'Waiting', 'Uploading', 'Failed'), (upload: Upload) => void upload.cancel()],
   ] as const;
   return (

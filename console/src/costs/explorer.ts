@@ -1,0 +1,86 @@
+import { allPages } from '../aws/call';
+import { ce } from '../aws/ce';
+import { decimal, sum } from './decimal';
+import { addMonths } from './parts';
+
+type Metrics = Record<'UnblendedCost' | 'UsageQuantity', { Amount: string; Unit: string }>;
+
+interface Output {
+  ResultsByTime: { TimePeriod: { Start: string }; Groups?: { Keys: string[]; Metrics: Metrics }[] }[];
+  NextPageToken?: string;
+}
+
+export interface Grouping {
+  Type: 'DIMENSION' | 'TAG';
+  Key: string;
+}
+
+/** What one group has used of one usage type, in a day or month. */
+export interface Line {
+  start: string;
+  key: string;
+  usageType: string;
+  cost: bigint;
+  /** Undefined without a price list. */
+  currency: string | undefined;
+  quantity: bigint;
+  unit: string;
+}
+
+export const dimension = (Key: string): Grouping => ({ Type: 'DIMENSION', Key });
+
+const periodOf = (month: string) => ({ Start: `${month}-01`, End: `${addMonths(month, 1)}-01` });
+
+/** Reads a month by a grouping and by usage type, since only quantities of one type can be added. */
+export const linesOf = (month: string, by: Grouping, Granularity: 'DAILY' | 'MONTHLY' = 'MONTHLY') =>
+  allPages<Line>((NextPageToken) =>
+    ce<Output>('GetCostAndUsage', {
+      TimePeriod: periodOf(month),
+      Granularity,
+      Metrics: ['UnblendedCost', 'UsageQuantity'],
+      GroupBy: [by, dimension('USAGE_TYPE')],
+      NextPageToken,
+    }).map((out) => ({
+      next: out.NextPageToken,
+      items: out.ResultsByTime.flatMap(({ TimePeriod, Groups }) =>
+        (Groups ?? []).map(({ Keys: [key = '', usageType = ''], Metrics: { UnblendedCost, UsageQuantity } }) => ({
+          start: TimePeriod.Start,
+          key: by.Type === 'TAG' ? key.slice(`${by.Key}$`.length) : key,
+          usageType,
+          cost: decimal(UnblendedCost.Amount),
+          currency: UnblendedCost.Unit === 'N/A' ? undefined : UnblendedCost.Unit,
+          quantity: decimal(UsageQuantity.Amount),
+          unit: UsageQuantity.Unit,
+        })),
+      ),
+    })),
+  );
+
+export const tagKeys = (month: string) =>
+  allPages((NextPageToken) =>
+    ce<{ Tags?: string[]; NextPageToken?: string }>('GetTags', { TimePeriod: periodOf(month), NextPageToken }).map(
+      (out) => ({ items: out.Tags ?? [], next: out.NextPageToken }),
+    ),
+  );
+
+export const costOf = (lines: { cost: bigint }[]) => sum(lines.map((line) => line.cost));
+
+export const currencyOf = (lines: Line[] = []) => lines.find((line) => line.currency)?.currency;
+
+export interface Group {
+  key: string;
+  cost: bigint;
+  lines: Line[];
+}
+
+/** Groups lines by their keys. What costs most comes first. */
+export function grouped(all: Line[]): Group[] {
+  const groups = new Map<string, Group>();
+  for (const line of all) {
+    const group = groups.get(line.key) ?? { key: line.key, cost: 0n, lines: [] };
+    group.cost += line.cost;
+    group.lines.push(line);
+    groups.set(line.key, group);
+  }
+  return [...groups.values()].sort((a, b) => Number(b.cost - a.cost));
+}
