@@ -22,7 +22,7 @@ export async function readJSON<T>(response: Response): Promise<T> {
   // A server that is starting or busy responds in XML to every request.
   const element = (name: string) => text.match(`<${name}>(.*?)<`)?.[1];
   const error = text.startsWith('{') ? JSON.parse(text) : { code: element('Code'), message: element('Message') };
-  throw Object.assign(new Error(error.message ?? response.statusText), {
+  throw Object.assign(new Error(error.message ?? error.Message ?? response.statusText), {
     name: error.code ?? error.__type ?? `HTTP ${response.status}`,
     $metadata: { httpStatusCode: response.status, requestId: response.headers.get('x-amzn-RequestId') ?? undefined },
   });

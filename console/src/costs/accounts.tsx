@@ -11,9 +11,9 @@ import { Money, quantityText, Toolbar, Total, useMonth } from './parts';
 /** See GetMonthlyUsage in docs/reference/admin-api.md. */
 interface MonthlyUsage {
   closed: boolean;
-  currency?: string;
+  currency: string;
   cost: string;
-  accounts: { account: string; name?: string; cost: string; lines: Line[] }[] | null;
+  accounts: { account: string; name: string; cost: string; lines: Line[] }[];
 }
 
 interface Line {
@@ -34,7 +34,7 @@ export function AccountCosts() {
   const call = command<MonthlyUsage>(['usage', '--month', month], 'GET', `/usage/${month}`);
   const { data } = useCall(call);
   const currency = data?.currency;
-  const chosen = data?.accounts?.find(({ account }) => account === wanted);
+  const chosen = data?.accounts.find(({ account }) => account === wanted);
   const money = (of: { cost: string }) => <Money amount={decimal(of.cost)} currency={currency ?? ''} />;
   const total = currency ? (
     <Total label={data.closed ? 'Total of the closed month' : 'Total so far'}>{money(data)}</Total>
@@ -67,7 +67,7 @@ export function AccountCosts() {
       )}
       <ResourceTable
         title="Accounts"
-        rows={call.map((usage) => byCost(usage.accounts ?? []))}
+        rows={call.map((usage) => byCost(usage.accounts))}
         id={(row) => row.account}
         name={(row) => row.name}
         href={({ account }) => url('/billing/accounts', { month, account })}

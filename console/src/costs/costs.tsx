@@ -6,7 +6,17 @@ import { Page, Stack } from '../parts/page';
 import { ResourceTable } from '../parts/table';
 import { useParameter } from '../parts/url';
 import { DailyChart } from './chart';
-import { costOf, currencyOf, dimension, type Grouping, grouped, type Line, linesOf, tagKeys } from './explorer';
+import {
+  costOf,
+  currencyOf,
+  dimension,
+  type Grouping,
+  grouped,
+  type Line,
+  linesOf,
+  namesIn,
+  tagKeys,
+} from './explorer';
 import { Idle } from './idle';
 import { Money, Toolbar, Total, usageColumns, useMonth } from './parts';
 import { Resource } from './resource';
@@ -57,6 +67,7 @@ export function Costs() {
   const call = linesOf(month, by);
   const { data: lines, loading, error } = useCall(call);
   const currency = currencyOf(lines);
+  const names = useCall(by === byResource ? namesIn(month) : undefined).data;
   const total = currency ? (
     <Total label={current ? 'Total so far' : 'Total'}>
       <Money amount={costOf(lines ?? [])} currency={currency} />
@@ -86,7 +97,8 @@ export function Costs() {
         rows={call.map(grouped)}
         id={(group) => group.key}
         columns={{
-          [name]: (g) => (by === byResource ? <Resource value={g.key} lines={g.lines} /> : label(g.key)),
+          [name]: (g) =>
+            by === byResource ? <Resource id={g.key} value={names?.get(g.key)} lines={g.lines} /> : label(g.key),
           ...usageColumns(currency),
         }}
         empty="Nothing was used."

@@ -1,6 +1,6 @@
-// Amounts are integers of 10^-18, so that sums are exactly those of the server.
+// Amounts are integers of 10^-20, so that sums are exactly those of the server: prices and quantities have 10 places.
 
-const places = 18;
+const places = 20;
 
 export function decimal(text = '') {
   const [whole, fraction = ''] = text.split('.');

@@ -6,7 +6,7 @@ import { addMonths } from './parts';
 type Metrics = Record<'UnblendedCost' | 'UsageQuantity', { Amount: string; Unit: string }>;
 
 interface Output {
-  ResultsByTime: { TimePeriod: { Start: string }; Groups?: { Keys: string[]; Metrics: Metrics }[] }[];
+  ResultsByTime: { TimePeriod: { Start: string }; Groups: { Keys: string[]; Metrics: Metrics }[] }[];
   NextPageToken?: string;
 }
 
@@ -31,30 +31,43 @@ export const dimension = (Key: string): Grouping => ({ Type: 'DIMENSION', Key })
 
 const periodOf = (month: string) => ({ Start: `${month}-01`, End: `${addMonths(month, 1)}-01` });
 
-/** Reads a month by a grouping and by usage type, since only quantities of one type can be added. */
-export const linesOf = (month: string, by: Grouping, Granularity: 'DAILY' | 'MONTHLY' = 'MONTHLY') =>
-  allPages<Line>((NextPageToken) =>
+const groupsOf = (month: string, GroupBy: Grouping[], Granularity = 'MONTHLY') =>
+  allPages((NextPageToken) =>
     ce<Output>('GetCostAndUsage', {
       TimePeriod: periodOf(month),
       Granularity,
       Metrics: ['UnblendedCost', 'UsageQuantity'],
-      GroupBy: [by, dimension('USAGE_TYPE')],
+      GroupBy,
       NextPageToken,
     }).map((out) => ({
+      items: out.ResultsByTime.flatMap((result) => result.Groups.map((g) => ({ ...g, ...result.TimePeriod }))),
       next: out.NextPageToken,
-      items: out.ResultsByTime.flatMap(({ TimePeriod, Groups }) =>
-        (Groups ?? []).map(({ Keys: [key = '', usageType = ''], Metrics: { UnblendedCost, UsageQuantity } }) => ({
-          start: TimePeriod.Start,
-          key: by.Type === 'TAG' ? key.slice(`${by.Key}$`.length) : key,
-          usageType,
-          cost: decimal(UnblendedCost.Amount),
-          currency: UnblendedCost.Unit === 'N/A' ? undefined : UnblendedCost.Unit,
-          quantity: decimal(UsageQuantity.Amount),
-          unit: UsageQuantity.Unit,
-        })),
-      ),
     })),
   );
+
+/** Reads a month by a grouping and by usage type, since only quantities of one type can be added. */
+export const linesOf = (month: string, by: Grouping, granularity?: 'DAILY') =>
+  groupsOf(month, [by, dimension('USAGE_TYPE')], granularity).map((groups): Line[] =>
+    groups.map(({ Start, Keys: [key = '', usageType = ''], Metrics: { UnblendedCost, UsageQuantity } }) => ({
+      start: Start,
+      key: by.Type === 'TAG' ? key.slice(`${by.Key}$`.length) : key,
+      usageType,
+      cost: decimal(UnblendedCost.Amount),
+      currency: UnblendedCost.Unit === 'N/A' ? undefined : UnblendedCost.Unit,
+      quantity: decimal(UsageQuantity.Amount),
+      unit: UsageQuantity.Unit,
+    })),
+  );
+
+/** Reads the names that resources had in a month, by their IDs. These outlast the resources. */
+export const namesIn = (month: string) =>
+  groupsOf(month, [dimension('RESOURCE_ID'), { Type: 'TAG', Key: 'Name' }]).map((groups) => {
+    const names = new Map<string, string>();
+    for (const [id = '', tag = ''] of groups.map((group) => group.Keys)) {
+      names.set(id, [names.get(id), tag.slice('Name$'.length)].filter(Boolean).join(', '));
+    }
+    return names;
+  });
 
 export const tagKeys = (month: string) =>
   allPages((NextPageToken) =>

@@ -89,7 +89,7 @@ export const Idle = ({ month, currency }: { month: string; currency: string | un
         rows={rows}
         id={(row) => row.key}
         columns={{
-          Resource: (row) => <Resource value={row.key} lines={row.lines} />,
+          Resource: (row) => <Resource id={row.key} lines={row.lines} />,
           Reason: (row) => row.reason,
           ...usageColumns(currency),
         }}

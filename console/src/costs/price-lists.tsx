@@ -4,6 +4,7 @@ import { command } from '../operator/api';
 import { action } from '../parts/action';
 import { TextField } from '../parts/fields';
 import { Load, useCall } from '../parts/load';
+import { deletion } from '../parts/named';
 import { Page, Panel } from '../parts/page';
 import { ResourceTable } from '../parts/table';
 import { today } from './parts';
@@ -30,13 +31,23 @@ const addList = (latest: PriceList | undefined) =>
     fields: (form) => (
       <TextField
         label="Price list"
-        description="YAML. From its date on, it takes the place of the whole earlier list."
+        description={
+          'From its date on, it replaces the earlier list. "aureole admin prices template" prints all usage types.'
+        }
         rows={16}
         {...form.bind('document')}
       />
     ),
     calls: (input) => command(['admin', 'prices', 'set', 'prices.yaml'], 'PUT', '/prices', input),
     done: 'The price list is saved.',
+  });
+
+const deleteList = (list: PriceList) =>
+  deletion([list], {
+    noun: 'price list',
+    name: ({ from }) => from,
+    call: ({ from }) => command(['admin', 'prices', 'delete', from], 'DELETE', `/prices/${from}`),
+    note: 'The earlier list then holds for its days, also for past ones. The list of a closed month cannot be deleted.',
   });
 
 export function PriceLists() {
@@ -60,7 +71,8 @@ export function PriceLists() {
                 key={list.from}
                 title={`From ${list.from}`}
                 description={state(list)}
-                rows={list.prices ?? []}
+                rows={list.prices}
+                actions={() => (operator ? [deleteList(list)] : [])}
                 id={(p) => `${p.service} ${p.usageType}`}
                 columns={{
                   'Usage type': (p) => p.usageType,

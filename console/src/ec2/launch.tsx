@@ -233,6 +233,7 @@ function Wizard({ template }: { template?: LaunchTemplateVersion }) {
             ))}
           </div>
           <LaunchPrice
+            spot={data.InstanceMarketOptions?.MarketType === 'spot'}
             type={data.InstanceType}
             volumes={volumesOf(data, image).map((mapping) => mapping.Ebs ?? {})}
             count={Number(form.values.count)}
