@@ -86,7 +86,7 @@ test('the operator sets prices, and console, API and command have the same total
 
   await ui.open(`/billing/costs?month=${month}`, keys);
   expect((await navigationURLs(page)).join()).not.toMatch(/operator|billing\/accounts/);
-  for (const [by, row] of Object.entries({ Service: 'Simple Storage', 'Tag team': 'sales', Resource: markup })) {
+  for (const [by, row] of Object.entries({ Service: 'S3', 'Tag team': 'sales', Resource: markup })) {
     await ui.choose('Group by', by);
     await expect(ui.region('Breakdown')).toContainText(row);
     await eventually(ui, async (soon) => {
@@ -141,7 +141,7 @@ test('an administrator sees quantities, what is idle, and the price of a launch 
   writeFileSync(join(server.dir, 'prices.yaml'), prices);
   aureole(server, 'admin', 'prices', 'set', join(server.dir, 'prices.yaml'));
   await ui.act('Reload');
-  await expect(idle).toContainText(/has cost 0\.0*[1-9]\d* EUR/);
+  await expect(idle).toContainText(/have cost 0\.0*[1-9]\d* EUR/);
   await ui.choose('Month', new RegExp(`^(?!${new Date().toLocaleString('en', { month: 'long', timeZone: 'UTC' })})`));
   await expect(ui.region('Breakdown')).toContainText('Nothing was used.');
   await expect(idle).toHaveCount(0);

@@ -45,12 +45,26 @@ const groupsOf = (month: string, GroupBy: Grouping[], Granularity = 'MONTHLY') =
     })),
   );
 
+const serviceNames: Record<string, string> = {
+  'Amazon Elastic Compute Cloud - Compute': 'EC2 instances',
+  'EC2 - Other': 'Volumes, snapshots and NAT',
+  'Amazon Simple Storage Service': 'S3',
+  'Amazon Virtual Private Cloud': 'VPC',
+  'Amazon Elastic Load Balancing': 'Load balancing',
+};
+
+/** Returns the value of a tag without its key, and a short name for a service. */
+function keyText(by: Grouping, key: string) {
+  if (by.Type === 'TAG') return key.slice(`${by.Key}$`.length);
+  return by.Key === 'SERVICE' ? (serviceNames[key] ?? key.replace(/^(Amazon|AWS) ?/, '')) : key;
+}
+
 /** Reads a month by a grouping and by usage type, since only quantities of one type can be added. */
 export const linesOf = (month: string, by: Grouping, granularity?: 'DAILY') =>
   groupsOf(month, [by, dimension('USAGE_TYPE')], granularity).map((groups): Line[] =>
     groups.map(({ Start, Keys: [key = '', usageType = ''], Metrics: { UnblendedCost, UsageQuantity } }) => ({
       start: Start,
-      key: by.Type === 'TAG' ? key.slice(`${by.Key}$`.length) : key,
+      key: keyText(by, key),
       usageType,
       cost: decimal(UnblendedCost.Amount),
       currency: UnblendedCost.Unit === 'N/A' ? undefined : UnblendedCost.Unit,

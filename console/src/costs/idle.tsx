@@ -80,7 +80,7 @@ export const Idle = ({ month, currency }: { month: string; currency: string | un
           <>
             {currency && rows.length > 0 && (
               <>
-                What is idle now has cost <Money amount={costOf(rows)} currency={currency} /> in this month.{' '}
+                These are idle now, and have cost <Money amount={costOf(rows)} currency={currency} /> in this month.{' '}
               </>
             )}
             {denied.length > 0 && `Your rights do not suffice to check: ${denied.join(', ')}.`}

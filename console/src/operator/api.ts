@@ -185,7 +185,10 @@ export const coldStores = command<{ stores: ColdStore[] }>(['admin', 'cold', 'st
 export const cluster = command<Cluster>(['cluster', 'status'], 'GET', '/cluster');
 export const ring = command<Ring>(['ring', 'show'], 'GET', '/ring');
 
-const noBackup: Problem = { what: 'There is no backup.', fix: 'Run "aureole backup schedule" on the server.' };
+const noBackup: Problem = {
+  what: 'There is no backup.',
+  fix: 'Set one up with "aureole backup schedule" on the server.',
+};
 
 /** Returns the server's problems, and the lack of a backup. */
 export const attentionOf = ({ attention, backups }: Pick<Status, 'attention' | 'backups'>) =>
