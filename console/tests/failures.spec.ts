@@ -29,7 +29,7 @@ test('the page of every resource says when the resource has gone @long', async (
     security-groups:sg addresses:eipalloc vpcs:vpc subnets:subnet route-tables:rtb internet-gateways:igw
     network-acls:acl network-interfaces:eni interfaces:eni egress-only-gateways:eigw nat-gateways:nat peerings:pcx
     endpoints:vpce prefix-lists:pl dhcp-options:dopt flow-logs:fl reachability:nip spot-requests:sir fleets:fleet
-    spot-fleets:sfr balancers:web classic:web target-groups:web`;
+    spot-fleets:sfr balancers:web classic:web target-groups:web zones:Z`;
   await ui.open('/');
   const { account } = await server.signIn();
   for (const pattern of patterns.filter((p) => /^\/[^/]+\/[^/]+\/:\w+$/.test(p))) {

@@ -370,7 +370,7 @@ test('a VPC gets DHCP options and a flow log @long', async ({ ui, page, server }
   await ui.fill('Fields', 'srcaddr action');
   await page.getByRole('checkbox', { name: 'each hour' }).check();
   await ui.submit('Create flow log');
-  await expect(ui.dialog.getByRole('alert')).toContainText('logs does not exist');
+  await expect(ui.dialog.getByRole('alert')).toContainText('LogDestination: logs');
   await new S3(server.config()).createBucket({ Bucket: 'logs' });
   await ui.submit('Create flow log', 'The flow log is created');
   expect((await net.ec2.describeFlowLogs()).FlowLogs).toMatchObject([

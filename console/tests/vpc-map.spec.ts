@@ -198,7 +198,7 @@ test('analyses lead from one obstacle to the next, across a peering and from the
   }
   await ui.inspect('analysis-blocked');
 
-  const GroupId = await ui.region('Result').getByRole('link').innerText();
+  const GroupId = (await ui.region('Result').getByTitle(/^sg-/).getAttribute('title')) ?? '';
   await net.ec2.authorizeSecurityGroupIngress({
     GroupId,
     IpProtocol: 'tcp',

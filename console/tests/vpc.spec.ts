@@ -55,7 +55,7 @@ test('a VPC with a public subnet is built and taken apart @long', async ({ ui, p
   const front = Subnets.find((subnet) => subnet.CidrBlock === '10.0.0.0/24')?.SubnetId ?? '';
   expect((await stored())?.Associations?.map((a) => a.SubnetId)).toEqual([front]);
 
-  await ui.act(front);
+  await ui.act('front');
   await expect(ui.region('Details')).toContainText('AccessPublic');
   await ui.inspect('subnet');
   await ui.act('Edit settings');
