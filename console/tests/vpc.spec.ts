@@ -243,7 +243,7 @@ test('the search finds networks, volumes and images by tag, name and ID @long', 
     await ui.open(`/search?for=${text}`);
     await expect(ui.region('Results')).toBeVisible();
     await expect(page.getByRole('alert')).toHaveCount(0);
-    return (await ui.region('Results').getByRole('link').allInnerTexts()).sort();
+    return (await ui.region('Results').locator('td:first-of-type').allInnerTexts()).sort();
   };
   expect(await found('paym')).toEqual(Resources.toSorted());
   expect(await found('till')).toEqual([Resources[5]]);
