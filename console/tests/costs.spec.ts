@@ -2,14 +2,14 @@ import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Sha256 } from '@aws-crypto/sha256-js';
-import { EC2 } from '@aws-sdk/client-ec2';
+import { EC2, waitUntilInstanceRunning, waitUntilVolumeAvailable } from '@aws-sdk/client-ec2';
 import { ElasticLoadBalancing } from '@aws-sdk/client-elastic-load-balancing';
 import { ElasticLoadBalancingV2 } from '@aws-sdk/client-elastic-load-balancing-v2';
 import { S3 } from '@aws-sdk/client-s3';
 import { SignatureV4 } from '@smithy/signature-v4';
 import { decimal, exact, rounded, sum } from '../src/costs/decimal';
 import { type Console, expect, markup, test } from './fixtures';
-import { Network } from './network';
+import { Network, often } from './network';
 import { binary, type Keys, type Server } from './server';
 import { move, navigationURLs } from './views';
 
@@ -76,6 +76,7 @@ test('the operator sets prices, and console, API and command have the same total
   // Once the volume is gone, the totals stand still.
   const report = () => aureole(server, 'usage', '--month', month, '--json');
   await expect.poll(report).toContain('EBS:VolumeUsage');
+  await waitUntilVolumeAvailable({ client: ec2, ...often }, {});
   await ec2.deleteVolume({ VolumeId });
   const total = page.getByRole('region', { name: /^Total/ }).getByTitle('EUR');
   await move(page, `/billing/accounts?month=${month}`);
@@ -110,6 +111,7 @@ test('an administrator sees quantities, what is idle, and the price of a launch 
     await network.instance('busy', { SubnetId: a }),
     await network.instance('paused', { SubnetId: a }),
   ];
+  await waitUntilInstanceRunning({ client: network.ec2, ...often }, { InstanceIds: [Id, paused] });
   await network.ec2.stopInstances({ InstanceIds: [paused] });
   await network.ec2.createVolume({ AvailabilityZone: 'us-east-1a', Size: 1 });
   await network.natGateway(a, 'unrouted');

@@ -32,12 +32,16 @@ test('the page of every resource says when the resource has gone @long', async (
     spot-fleets:sfr balancers:web classic:web target-groups:web zones:Z`;
   await ui.open('/');
   const { account } = await server.signIn();
+  const arns: Record<string, string> = {
+    topics: `arn:aws:sns:us-east-1:${account}:gone`,
+    'change-sets': `arn:aws:cloudformation:us-east-1:${account}:changeSet/gone/1`,
+  };
   for (const pattern of patterns.filter((p) => /^\/[^/]+\/[^/]+\/:\w+$/.test(p))) {
     const kind = pattern.split('/')[2];
     const prefix = prefixes.match(`(?:^|\\s)${kind}:(\\w+)`)?.[1];
     const uuid = '01234567-89ab-cdef-0123-456789abcdef';
     const id = prefix ? `${prefix}-${kind?.endsWith('fleets') ? uuid : '0123456789abcdef0'}` : uuid;
-    await move(page, pattern.replace(/:\w+/, kind === 'topics' ? `arn:aws:sns:us-east-1:${account}:gone` : id));
+    await move(page, pattern.replace(/:\w+/, encodeURIComponent(arns[kind ?? ''] ?? id)));
     await expect(page.getByRole('main'), pattern).toContainText(/does not exist|no longer/);
   }
   await move(page, '/nowhere');

@@ -3,7 +3,7 @@ import type { Server } from './server';
 
 const name = (ResourceType: sdk.ResourceType, Value: string) => [{ ResourceType, Tags: [{ Key: 'Name', Value }] }];
 
-const often = { minDelay: 0.1, maxDelay: 0.2, maxWaitTime: 60 };
+export const often = { minDelay: 0.1, maxDelay: 0.2, maxWaitTime: 60 };
 
 /** Creates networks and instances for a flow, by the SDK. */
 export class Network {

@@ -33,7 +33,7 @@ test('a key for one bucket takes one dialog, and its user meets no refusal', asy
   await ui.submit('Upload', 'Uploads: 1 completed');
   await page.getByRole('navigation', { name: 'Services' }).getByRole('link', { name: 'Buckets' }).click();
   await expect(ui.row(Bucket)).toContainText('3 KiB');
-  await expect(page.getByRole('main').getByText(/payroll|not allowed|Uploads: 1/)).toHaveCount(0);
+  await expect(page.getByText(/payroll|not allowed|Show uploads/)).toHaveCount(0);
 });
 
 test('a user of one directory, and one who is denied all but S3, find their way @long', async ({ ui, server }) => {

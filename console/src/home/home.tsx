@@ -112,7 +112,9 @@ function Attention({ of }: { of: Usage }) {
             ) : (
               attention.map(({ what, fix }) => (
                 <StatusIndicator key={what} type="warning">
-                  <Link href="/operator/status">{what}</Link> {fix}
+                  <span style={{ wordBreak: 'normal', overflowWrap: 'anywhere' }}>
+                    <Link href="/operator/status">{what}</Link> {fix}
+                  </span>
                 </StatusIndicator>
               ))
             )

@@ -32,7 +32,8 @@ export function Bucket() {
   return (
     <Page
       title={name}
-      description={held?.objects !== undefined && `${count(held.objects, 'object')}, ${bytes(held.bytes)}`}
+      // The line is kept free, so that the tabs do not move when the figures arrive.
+      description={held?.objects === undefined ? '\u00a0' : `${count(held.objects, 'object')}, ${bytes(held.bytes)}`}
       actions={[...(may?.('iam:ListUsers') ? [createBucketKey(name)] : []), emptyBucket(name), deleteBuckets([name])]}
     >
       <PageTabs tabs={tabs} />
