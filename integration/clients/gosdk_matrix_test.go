@@ -128,6 +128,10 @@ func operations(source, upload string) []any {
 		&s3.CopyObjectInput{CopySource: &source}, &s3.CreateMultipartUploadInput{}, &s3.DeleteObjectInput{},
 		&s3.DeleteObjectTaggingInput{}, &s3.GetObjectInput{}, &s3.GetObjectAclInput{},
 		&s3.GetObjectAttributesInput{ObjectAttributes: []types.ObjectAttributes{"ETag"}}, &s3.GetObjectLegalHoldInput{},
+		&s3.GetPartInput{UploadId: &upload, PartNumber: aws.Int32(1)}, &s3.GetBucketDefaultStorageClassInput{},
+		&s3.PutBucketDefaultStorageClassInput{
+			DefaultStorageClassConfiguration: &types.DefaultStorageClassConfiguration{DefaultStorageClass: "STANDARD"},
+		},
 		&s3.GetObjectRetentionInput{}, &s3.GetObjectTaggingInput{}, &s3.HeadObjectInput{},
 		&s3.ListPartsInput{UploadId: &upload}, &s3.PutObjectInput{Body: strings.NewReader("changed")},
 		&s3.PutObjectAclInput{ACL: "private"},

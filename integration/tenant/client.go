@@ -64,6 +64,7 @@ func (c *Client) Close() {
 	for _, conn := range c.conns {
 		conn.Close()
 	}
+	clear(c.conns)
 }
 
 // Send returns the response to a call, whatever its status.

@@ -78,6 +78,7 @@ func All() []Tier {
 		{Target: "long/migration", Tag: "migration"},
 		{Target: "long/vitess", Tag: "vitess"},
 		{Target: "long/year", Tag: "year"},
+		{Target: "long/soak", Tag: "soak"},
 		{Target: "long/dist", Tag: "dist"},
 		{Target: "test-server", Tag: "server"},
 		{Target: "bench/disks", Tag: "diskspeed"},
