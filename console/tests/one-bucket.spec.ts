@@ -11,6 +11,8 @@ test('a key for one bucket takes one dialog, and its user meets no refusal', asy
   await expect(page.getByRole('link', { name: 'Instances' })).toBeHidden(); // its section is folded
   await ui.act(Bucket);
   await expect(page.getByText('1 object, 2 KiB')).toBeVisible();
+  await page.getByRole('tab', { name: 'Monitoring' }).click();
+  await expect(page.getByRole('application', { name: 'Number of objects' })).toBeAttached(); // absent without data
   await page.getByRole('button', { name: 'Create access key' }).click();
   await page.getByRole('radio', { name: 'Write without delete' }).check();
   await expect(ui.dialog).toContainText(`aws --endpoint-url ${server.endpoint} iam create-user`);

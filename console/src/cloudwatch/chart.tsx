@@ -113,6 +113,13 @@ export function Chart({ title, results, domain, period, unit, threshold, height 
 export const periodText = (seconds: number) =>
   seconds % 3600 === 0 ? `${seconds / 3600} h` : seconds % 60 === 0 ? `${seconds / 60} min` : `${seconds} s`;
 
+const orPresent =
+  ({ present }: ChartSpec, { domain, period }: Pick<ChartProps, 'domain' | 'period'>) =>
+  (result: MetricDataResult): MetricDataResult =>
+    present === undefined || result.Values?.length
+      ? result
+      : { ...result, Values: [present], Timestamps: [new Date(Number(domain[1]) - period * 1000)] };
+
 /** See Monitoring, which loads this module when it is first shown. */
 export function Charts({
   namespace,
@@ -161,7 +168,7 @@ export function Charts({
                     {...range}
                     title={chart.title}
                     unit={chart.unit}
-                    results={results.filter((r) => r.Id?.startsWith(`c${c}_`))}
+                    results={results.filter((r) => r.Id?.startsWith(`c${c}_`)).map(orPresent(chart, range))}
                   />
                 </section>
               ))}

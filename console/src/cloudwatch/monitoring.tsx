@@ -13,6 +13,8 @@ export interface ChartSpec {
   namespace?: string;
   /** Adds to the dimensions of the panel. */
   dimensions?: Record<string, string>;
+  /** The present value, which is drawn until the first datapoint exists. */
+  present?: number | undefined;
 }
 
 export interface MonitoringProps {

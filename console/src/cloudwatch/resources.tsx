@@ -1,3 +1,5 @@
+import { useCall } from '../parts/load';
+import { ownBuckets } from '../s3/own-buckets';
 import { type ChartSpec, Monitoring } from './monitoring';
 
 /** The charts of AWS/EC2, for an instance or for an Auto Scaling group. */
@@ -47,26 +49,31 @@ export const NatGatewayCharts = ({ id }: { id: string }) => (
   />
 );
 
-export const BucketCharts = ({ name }: { name: string }) => (
-  <Monitoring
-    namespace="AWS/S3"
-    dimensions={{ BucketName: name }}
-    period={3600}
-    description="Buckets are measured once an hour, with all their versions. The present figures are below the name of the bucket."
-    charts={[
-      {
-        title: 'Size',
-        metrics: ['BucketSizeBytes'],
-        statistic: 'Average',
-        unit: 'Bytes',
-        dimensions: { StorageType: 'StandardStorage' },
-      },
-      {
-        title: 'Number of objects',
-        metrics: ['NumberOfObjects'],
-        statistic: 'Average',
-        dimensions: { StorageType: 'AllStorageTypes' },
-      },
-    ]}
-  />
-);
+export function BucketCharts({ name }: { name: string }) {
+  const held = useCall(ownBuckets(name)).data?.items.find((bucket) => bucket.name === name);
+  return (
+    <Monitoring
+      namespace="AWS/S3"
+      dimensions={{ BucketName: name }}
+      period={3600}
+      description="Buckets are measured once an hour, with all their versions. Until then, a new bucket shows what it holds now."
+      charts={[
+        {
+          title: 'Size',
+          metrics: ['BucketSizeBytes'],
+          statistic: 'Average',
+          unit: 'Bytes',
+          dimensions: { StorageType: 'StandardStorage' },
+          present: held?.bytes,
+        },
+        {
+          title: 'Number of objects',
+          metrics: ['NumberOfObjects'],
+          statistic: 'Average',
+          dimensions: { StorageType: 'AllStorageTypes' },
+          present: held?.objects,
+        },
+      ]}
+    />
+  );
+}
