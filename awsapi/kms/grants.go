@@ -194,7 +194,8 @@ func requireRetiring(r *awsjson.Request, k kms.Key, g kms.Grant) error {
 	if !named && !slices.Contains(may, kms.AccountGrantee(r.Who.AccountID)) {
 		return hidden(r, nil)
 	}
-	r.RequireOr(iam.Request{Resource: k.ARN, Granted: named}, func(cause error) error {
+	keys := k.Request(kms.Use{Principal: &r.Who, Action: r.Action}).Context
+	r.RequireOr(iam.Request{Resource: k.ARN, Context: keys, Granted: named}, func(cause error) error {
 		if k.Account != r.Who.AccountID {
 			return hidden(r, cause)
 		}
