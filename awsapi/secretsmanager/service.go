@@ -126,7 +126,7 @@ func (s *service) conditions(ctx context.Context, c call, in any) (tags.Conditio
 		set("RecoveryWindowInDays", strconv.FormatInt(windowOf(in), 10))
 	}
 	// Looking up a managed key would create it, and the caller is not authorized yet.
-	if id := awshttp.Text(in, "KmsKeyId"); id != "" && !strings.Contains(id, "alias/aws/") {
+	if id := awshttp.Text(in, "KmsKeyId"); id != "" && !namesManagedKey(id) {
 		key, err := s.secrets.Key(ctx, c.Account, id)
 		if err != nil && errs.OfServer(err) {
 			return nil, err
@@ -134,6 +134,12 @@ func (s *service) conditions(ctx context.Context, c call, in any) (tags.Conditio
 		set("KmsKeyArn", key.ARN)
 	}
 	return keys, nil
+}
+
+// namesManagedKey reports whether id is the alias of one of AWS's managed keys, or an ARN with such an alias.
+func namesManagedKey(id string) bool {
+	resource := id[strings.LastIndexByte(id, ':')+1:]
+	return strings.HasPrefix(strings.TrimPrefix(resource, "key/"), "alias/aws/")
 }
 
 // on makes an action on the secret that the member SecretId names, which must pass check.
