@@ -266,11 +266,11 @@ func dateAdd(_ *env, part string, args []value) (value, error) {
 	case "DAY":
 		t = t.AddDate(0, 0, int(n))
 	case "HOUR":
-		t = t.Add(time.Duration(n) * time.Hour)
+		t = addSeconds(t, n*3600)
 	case "MINUTE":
-		t = t.Add(time.Duration(n) * time.Minute)
+		t = addSeconds(t, n*60)
 	case "SECOND":
-		t = t.Add(time.Duration(n) * time.Second)
+		t = addSeconds(t, n)
 	default:
 		return nil, fail(codeArguments, "DATE_ADD does not add %s", part)
 	}
@@ -278,6 +278,11 @@ func dateAdd(_ *env, part string, args []value) (value, error) {
 		return nil, fail(codeArguments, "The year %s is beyond 9999", strconv.Itoa(y))
 	}
 	return t, nil
+}
+
+// addSeconds also adds more than the 292 years that a time.Duration can hold.
+func addSeconds(t time.Time, n int64) time.Time {
+	return time.Unix(t.Unix()+n, int64(t.Nanosecond())).In(t.Location())
 }
 
 func dateDiff(_ *env, part string, args []value) (value, error) {

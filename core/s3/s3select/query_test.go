@@ -123,6 +123,9 @@ func TestStatements(t *testing.T) {
 			`{"y":2024,"n":"2025-03-01T13:45:10.5Z","d":59,"s":"2024-02-29T13:45:10.500","p":"2020-03-01T00:00:00Z"}`},
 		{doc, `{"a":"x\u00e4\"\\","b":18446744073709551616}`, "select * from S3Object",
 			`{"a":"xä\"\\","b":18446744073709552000}`},
+		{doc, `{"t":"2000-01-01T00:00:00.5Z"}`, "select date_add(hour, 3506328, to_timestamp(t)) as h, " +
+			"date_add(minute, -210379680, to_timestamp(t)) as m from S3Object", // more than a time.Duration holds
+			`{"h":"2400-01-01T00:00:00.5Z","m":"1600-01-01T00:00:00.5Z"}`},
 		{doc, "", "select count(*) from S3Object", `{"_1":0}`},
 	} {
 		got, err := run(tc.sql, tc.in, tc.data)
