@@ -111,6 +111,7 @@ func TestErrorsNameTheSettingAndItsOrigin(t *testing.T) {
 		{"size", "memory-limit: 1 gig\n", nil, nil, []string{"memory-limit", "1 gig"}},
 		{"tiny limit", "memory-limit: 1KiB\n", nil, nil, []string{"memory-limit"}},
 		{"address", "", nil, []string{"--listen", "9000"}, []string{"listen"}},
+		{"not a number", "", nil, []string{"--vcpu-overcommit", "NaN"}, []string{"vcpu-overcommit"}},
 		{"demand", "", nil, []string{"--require-mfa", "yes"}, []string{"require-mfa"}},
 		{"wildcard", "", nil, []string{"--tls-acme", "*.example.org"}, []string{"tls-acme"}},
 		{"two sources", "", nil, []string{"--tls-acme", "a.example.org", "--tls-self-signed"}, []string{"tls-acme"}},
