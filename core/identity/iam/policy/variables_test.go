@@ -49,3 +49,21 @@ func TestDecisionThatNeedsTooMuchWorkDenies(t *testing.T) {
 		}
 	}
 }
+
+func TestLooksAtSeesVariablesWithSpaces(t *testing.T) {
+	for variable, want := range map[string]bool{
+		"${s3:ExistingObjectTag/team}": true, "${ s3:ExistingObjectTag/team}": true,
+		"${  s3:ExistingObjectTag/team , 'none' }": true, "${ aws:username}": false, "s3:ExistingObjectTag/team": false,
+	} {
+		for _, rest := range []string{
+			`"Resource":"arn:aws:s3:::bucket/` + variable + `"`,
+			`"Resource":"*","Condition":{"StringEquals":{"aws:UserAgent":"` + variable + `"}}`,
+		} {
+			text := `{"Version":"2012-10-17","Statement":{"Effect":"Deny","Action":"*",` + rest + `}}`
+			doc := testutil.MustGet(policy.Parse([]byte(text), policy.Identity))(t)
+			if got := doc.LooksAt("s3:existingobjecttag/"); got != want {
+				t.Errorf("LooksAt with %s is %t, want %t", rest, got, want)
+			}
+		}
+	}
+}
