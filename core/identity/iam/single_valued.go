@@ -45,7 +45,7 @@ var listKeys = map[string]bool{
 // whole. The other keys of IAM and of the action's service take one value. They get several from tags whose keys differ
 // only in case, or from a request that does several things.
 func isSet(key, action string) bool {
-	if listKeys[key] {
+	if listKeys[key] || key == "ec2:owner" { // the alias and the id of an image's owner are two names for one value
 		return true
 	}
 	prefix, name, _ := strings.Cut(key, ":")
