@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"syscall"
@@ -149,9 +150,13 @@ func (d *Device) recoverSegments(ctx context.Context, rebuild bool) error {
 	if err := d.finishDrops(present); err != nil {
 		return err
 	}
+	readAll := true
 	for n := range present {
 		if d.segs.m[n] == nil {
-			if err := d.adopt(n); err != nil {
+			if err := d.adopt(n); errors.Is(err, errUnreadable) {
+				d.log.Error("segment is left out", "segment", n, "err", err)
+				readAll = false
+			} else if err != nil {
 				return err
 			}
 		}
@@ -178,10 +183,13 @@ func (d *Device) recoverSegments(ctx context.Context, rebuild bool) error {
 			}
 			// Keep the other segments available if one cannot be read.
 			d.log.Error("segment cannot be read to its end", "segment", n, "err", err)
+			readAll = false
 		}
 	}
 	d.pickActive(numbers)
-	if rebuild {
+	// After a read error the next start rebuilds again. An ordinary scan of the unread part would take the copies of
+	// compactions for dead, although their originals are gone.
+	if rebuild && readAll {
 		b := d.index.db.NewBatch()
 		if err := b.Set([]byte{keyMeta}, []byte{indexVersion}, nil); err != nil {
 			return fmt.Errorf("complete index: %w", err)
@@ -245,21 +253,21 @@ func (d *Device) finishDrops(present map[uint32]bool) error {
 	return nil
 }
 
+var errUnreadable = errors.New("the file cannot be read")
+
 // adopt adds a record for a segment file that the index does not have.
 func (d *Device) adopt(n uint32) error {
 	f, err := d.openSegment(n)
 	if err != nil {
-		d.log.Error("segment cannot be opened", "segment", n, "err", err)
-		return nil
+		return fmt.Errorf("%w: %w", errUnreadable, err)
 	}
 	defer f.Close()
 	st, err := f.Stat()
 	if err != nil {
-		d.log.Error("segment cannot be examined", "segment", n, "err", err)
-		return nil
+		return fmt.Errorf("%w: %w", errUnreadable, err)
 	}
 	page := make([]byte, 2*pageSize)
-	got, _ := f.ReadAt(page, 0)
+	got, readErr := f.ReadAt(page, 0)
 	h, err := decodeSegmentHeader(page[:got])
 	switch {
 	case err == nil && (h.device != d.opts.Device || h.number != n):
@@ -279,7 +287,9 @@ func (d *Device) adopt(n uint32) error {
 		// The segment header is damaged. Take the nonce from the header of the first region. Its position is fixed, so
 		// clients cannot have written it.
 		first, ferr := decodeHeader(page[min(pageSize, got):got])
-		if ferr != nil {
+		if ferr != nil && readErr != nil && !errors.Is(readErr, io.EOF) {
+			return fmt.Errorf("%w: %w", errUnreadable, readErr)
+		} else if ferr != nil {
 			d.log.Error("segment has lost its header, ignored", "segment", n, "err", err)
 			return nil
 		}
