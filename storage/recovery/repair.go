@@ -39,6 +39,7 @@ func Repair(ctx context.Context, dir *datadir.Dir, o RepairOptions) (r RepairRep
 	if err := checkReplicas(ctx, dir); err != nil {
 		return r, err
 	}
+	lostBefore := dir.KeepOrphans()
 	if o.AcceptLoss { // record this before any record is lost
 		if err := dir.SetKeepOrphans(true); err != nil {
 			return r, err
@@ -63,7 +64,7 @@ func Repair(ctx context.Context, dir *datadir.Dir, o RepairOptions) (r RepairRep
 	case lossy:
 		return r, dir.ForgetStarts() // from now on this is the right store
 	case o.AcceptLoss:
-		return r, dir.SetKeepOrphans(false)
+		return r, dir.SetKeepOrphans(lostBefore)
 	}
 	return r, nil
 }
