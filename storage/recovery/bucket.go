@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -97,7 +98,7 @@ const (
 // holder is the content of the lock object.
 type holder struct {
 	Host    string `json:"host"`
-	Boot    string `json:"boot"` // boot ID of the kernel
+	Boot    string `json:"boot"` // boot ID of the kernel, and the namespace in which PID is valid
 	PID     int    `json:"pid"`
 	Started string `json:"started"` // start time of the process in the kernel's unit
 	Renewed int    `json:"renewed"`
@@ -107,7 +108,9 @@ func thisProcess() holder {
 	h := holder{PID: os.Getpid(), Started: startOf(os.Getpid())}
 	h.Host, _ = os.Hostname()
 	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	h.Boot = strings.TrimSpace(string(boot))
+	if namespace, err := os.Readlink("/proc/self/ns/pid"); err == nil && len(boot) > 0 {
+		h.Boot = strings.TrimSpace(string(boot)) + " " + namespace
+	}
 	return h
 }
 
@@ -128,7 +131,13 @@ func startOf(pid int) string {
 
 // gone reports whether the process ran on this computer and has ended.
 func (h holder) gone() bool {
-	return h.Boot != "" && h.Boot == thisProcess().Boot && startOf(h.PID) != h.Started
+	if h.Boot == "" || h.Boot != thisProcess().Boot {
+		return false
+	}
+	if started := startOf(h.PID); started != "" {
+		return started != h.Started
+	}
+	return errors.Is(syscall.Kill(h.PID, 0), syscall.ESRCH) // /proc may hide the processes of other users
 }
 
 // Lock implements backup.Target.
@@ -189,10 +198,13 @@ func (b *bucket) breakLock(ctx context.Context) error {
 // hold renews the lock until unlock is called. If that fails for too long, it cancels held.
 func (b *bucket) hold(ctx context.Context, me holder) (held context.Context, unlock func() error) {
 	held, cancel := context.WithCancelCause(ctx)
+	const valid = lockStale - lockRenew/4
+	lost := fmt.Errorf("%s: the lock could not be renewed for %v", b, valid)
+	expiry := time.AfterFunc(valid, func() { cancel(lost) }) // also while a renewal hangs
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		last := time.Now()
+		defer expiry.Stop()
 		for {
 			select {
 			case <-held.Done():
@@ -200,20 +212,19 @@ func (b *bucket) hold(ctx context.Context, me holder) (held context.Context, unl
 			case <-time.After(lockRenew):
 			}
 			me.Renewed++
+			began := time.Now()
 			data, err := json.Marshal(me)
-			if err == nil {
-				err = b.put(held, lockName, data, minio.PutObjectOptions{})
-			}
-			if err == nil {
-				last = time.Now()
-			} else if time.Since(last) > lockStale-lockRenew {
-				cancel(fmt.Errorf("%s: the lock could not be kept: %w", b, err))
+			if err == nil && b.put(held, lockName, data, minio.PutObjectOptions{}) == nil {
+				expiry.Reset(valid - time.Since(began))
 			}
 		}
 	}()
 	return held, func() error {
 		cancel(nil)
 		<-done
+		if errors.Is(context.Cause(held), lost) { // the object may be the lock of another process by now
+			return lost
+		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 		defer cancel()
 		return b.Delete(ctx, lockName)
