@@ -119,3 +119,12 @@ func TestDirectoryOfANewerClusterVersionIsRefused(t *testing.T) {
 		t.Errorf("starting on a directory of a newer version returned %v, want ErrNewerVersion", err)
 	}
 }
+
+// Every start removes the directory snapshots of each device.
+func TestDirectoryWithForeignSnapshotsBecomesNoDevice(t *testing.T) {
+	s, path := testutil.MustGet(startOn(t, t.TempDir()))(t), t.TempDir()
+	testutil.Must(t, os.MkdirAll(filepath.Join(path, "snapshots", "monday"), 0o700))
+	if _, _, err := s.devices.Add(t.Context(), path, "", 0); !errors.Is(err, datadir.ErrForeign) {
+		t.Errorf("Add returned %v, want ErrForeign", err)
+	}
+}

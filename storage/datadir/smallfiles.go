@@ -135,7 +135,7 @@ func removeSmallFiles(path string) (err error) {
 
 // checkNew returns an error if the store or the small files would replace foreign files in a directory.
 func checkNew(path string) error {
-	for _, name := range append(replicatedFiles(), "store", "store.old", "store.next", "store-log") {
+	for _, name := range append(replicatedFiles(), "store", "store.old", "store.next", "store-log", "snapshots") {
 		if exists(filepath.Join(path, name)) {
 			return fmt.Errorf("%s: %w: a replica of the store would replace its %s", path, ErrForeign, name)
 		}
