@@ -96,7 +96,7 @@ func (r *run) perform(ctx context.Context, st *state) error {
 	if err := r.note(ctx, func(c *Schedule) { c.Made = m.Created }); err != nil {
 		return err
 	}
-	if err := r.maintain(ctx); err != nil {
+	if err := r.maintain(ctx, m.Created); err != nil {
 		return fmt.Errorf("after the backup %s was written: %w", m.ID(), err)
 	}
 	if !m.Complete() {
@@ -124,7 +124,7 @@ func (r *run) backUp(ctx context.Context, place Place) (*backup.Manifest, error)
 
 // maintain verifies the backups if that is due, and removes old ones. Newly found damage may be in the newest backup,
 // so the old ones then stay until the next backup has replaced the damaged files.
-func (r *run) maintain(ctx context.Context) error {
+func (r *run) maintain(ctx context.Context, made time.Time) error {
 	c := r.schedule
 	if c.Damaged > 0 || time.Since(c.Verified).Abs() >= c.VerifyEvery {
 		report, err := r.repo.Verify(ctx, "", recovery.Pace(c.Rate))
@@ -146,15 +146,17 @@ func (r *run) maintain(ctx context.Context) error {
 	}
 	drop := surplus(slices.DeleteFunc(all, func(l backup.Listed) bool {
 		return l.Err != nil || !l.Manifest.Scheduled || !recovery.MadeWith(l.Manifest, masterKeys)
-	}), c.Keep)
+	}), c.Keep, made)
 	if _, err := r.repo.Prune(ctx, func(l backup.Listed) bool { return !drop[l.ID] }); err != nil {
 		return err
 	}
 	return r.cfg.Objects.Cold.Advance(ctx, c.Place, OldestEpoch(ctx, r.repo))
 }
 
-// surplus returns the backups that are neither among the last keep, nor among the last keep that are complete.
-func surplus(oldestFirst []backup.Listed, keep int) map[string]bool {
+// surplus returns the backups that are neither among the last keep, nor among the last keep that are complete. made is
+// the time of the backup that was just made. A later time shows a wrong clock, so that backup neither counts nor goes.
+func surplus(oldestFirst []backup.Listed, keep int, made time.Time) map[string]bool {
+	oldestFirst = slices.DeleteFunc(oldestFirst, func(l backup.Listed) bool { return l.Manifest.Created.After(made) })
 	drop, complete := make(map[string]bool), 0
 	for i, l := range slices.Backward(oldestFirst) {
 		if l.Manifest.Complete() && complete < keep {

@@ -38,7 +38,18 @@ func TestIncompleteBackupsDisplaceNoCompleteOne(t *testing.T) {
 	for i, missing := range [][]string{nil, nil, nil, {"a"}, {"a"}, {"a"}} {
 		all = append(all, backup.Listed{ID: strconv.Itoa(i), Manifest: &backup.Manifest{Missing: missing}})
 	}
-	if got := slices.Sorted(maps.Keys(surplus(all, 2))); !slices.Equal(got, []string{"0", "3"}) {
+	if got := slices.Sorted(maps.Keys(surplus(all, 2, time.Time{}))); !slices.Equal(got, []string{"0", "3"}) {
 		t.Errorf("keeping 2 removes %q, want 0 and 3", got)
+	}
+}
+
+func TestBackupFromAClockThatWasAheadDisplacesNoOther(t *testing.T) {
+	var all []backup.Listed
+	now := time.Now()
+	for i, created := range []time.Time{now.Add(-day), now, now.Add(100 * day)} {
+		all = append(all, backup.Listed{ID: strconv.Itoa(i), Manifest: &backup.Manifest{Created: created}})
+	}
+	if got := slices.Sorted(maps.Keys(surplus(all, 1, now))); !slices.Equal(got, []string{"0"}) {
+		t.Errorf("keeping 1 removes %q, want only 0", got)
 	}
 }
