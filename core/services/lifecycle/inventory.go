@@ -38,7 +38,7 @@ type part struct {
 	created time.Time
 	pending bool
 	failure string // empty unless it has failed
-	locked  bool
+	locked  bool   // or archived: as at AWS, only its owner deletes an archived snapshot
 }
 
 func (p *part) tag(key string) string {
@@ -96,7 +96,7 @@ func (s *Service) readInventory(ctx context.Context, account, policy string, ima
 	own := records.Selection{Account: account, Owners: []string{account}}
 	err := s.cfg.Records.EachSnapshot(ctx, own, func(r *records.Snapshot, tagged tags.Set) bool {
 		p := &part{id: r.ID, volume: r.Volume, tags: tagged, created: records.Time(r.Started),
-			pending: r.State == records.SnapshotPending, locked: r.Lock.Protects(clock)}
+			pending: r.State == records.SnapshotPending, locked: r.Lock.Protects(clock) || r.Tier.Archived != 0}
 		if r.State == records.SnapshotError {
 			p.failure = r.ID + " has failed: " + r.Message
 		}
