@@ -30,14 +30,16 @@ func (s *settings) pinned(born, died int64) bool {
 	return false
 }
 
-func (s *settings) pin(place string, first, last int64) {
+// pin sets the last epoch of a place, and returns the previous one.
+func (s *settings) pin(place string, first, last int64) (previous int64) {
 	if _, ok := s.Pins[place]; place == "" || !ok && len(s.Pins) >= maxPins {
 		place = otherPlaces
 	}
 	if old, ok := s.Pins[place]; ok {
-		first = min(first, old.First)
+		first, previous = min(first, old.First), old.Last
 	}
 	s.Pins[place] = pin{first, last}
+	return previous
 }
 
 // Pin keeps the bodies that exist while snapshot runs, for a backup to a place. It returns the epoch of that backup.
@@ -55,7 +57,11 @@ func (s *Service) Pin(ctx context.Context, place string, snapshot func() error) 
 	}
 	err = snapshot()
 	return epoch, errors.Join(err, update(ctx, s.cfg.Store, func(all *settings) error {
-		all.pin(place, epoch, all.Epoch)
+		// The pin is missing if the first cold store was added meanwhile.
+		if last := all.pin(place, epoch, all.Epoch); last != math.MaxInt64 && last > 0 && len(all.Stores) > 0 {
+			// The other snapshot has ended the pin, so newer bodies may be gone.
+			return errs.New(errs.Conflict, "", "another backup to the same place has begun at the same time; try again")
+		}
 		all.Epoch++
 		return nil
 	}))
