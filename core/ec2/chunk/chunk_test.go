@@ -216,3 +216,20 @@ func TestDamageIsNeverServed(t *testing.T) {
 		}
 	}
 }
+
+func TestMapsAreFreedOnAFullDisk(t *testing.T) {
+	s, w := open(t)
+	ctx, k, tight := t.Context(), chunk.Plain("owner"), localtest.NewTight(t, w.Store)
+	w.Store = tight
+	check(t, s.Create(ctx, "a", ""))
+	for n := range 255 { // more reference counts than a batch may put for nothing
+		check(t, s.Write(ctx, "a", k, block(int64(n), byte(n+1))))
+	}
+	testutil.MustGet(s.Seal(ctx, "a"))(t)
+	check(t, store(ctx, s, "b", "a", k, block(0, 0)))
+	tight.Short.Store(true)
+	check(t, s.Delete(ctx, "a"), s.Delete(ctx, "b"), s.Collect(ctx))
+	if len(w.objects) != 0 {
+		t.Errorf("%d objects are left, want none", len(w.objects))
+	}
+}

@@ -148,6 +148,9 @@ func (sh *shard) refuse(ctx context.Context, b *kv.Batch, err error) error {
 // put more to name what it deletes.
 const spareLen = 16 << 10
 
+// rangeLen is what a deleted range counts, since its rows are not known. They may be the parts of a large upload.
+const rangeLen = 1 << 20
+
 // Admit returns an error if the store has failed, or if there is not enough space for the batch.
 func (st *Store) Admit(b *kv.Batch) error {
 	if err := st.Err(); err != nil {
@@ -169,8 +172,10 @@ func frees(b *kv.Batch) bool {
 	deletes, puts := 0, 0
 	for i := range b.Ops {
 		switch o := &b.Ops[i]; o.Kind {
-		case kv.OpDelete, kv.OpDeleteRange:
+		case kv.OpDelete:
 			deletes += len(o.Key)
+		case kv.OpDeleteRange:
+			deletes += rangeLen
 		case kv.OpPut:
 			puts += len(o.Key) + len(o.Value)
 		}

@@ -120,3 +120,16 @@ func TestInterruptedPassContinuesFromItsSavedProgress(t *testing.T) {
 		}
 	})
 }
+
+func TestLongPassEndsOnAFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg, o := newBucket(t, 300)
+		time.Sleep(48 * time.Hour)
+		tight := localtest.NewTight(t, cfg.Store)
+		tight.Short.Store(true)
+		cfg.Store, o.onApply = tight, func() error { time.Sleep(time.Second); return nil }
+		if res, err := lifecycle.New(cfg).RunOnce(t.Context()); err != nil || res.Expired != 300 {
+			t.Errorf("the pass has expired %d objects, with the error %v; want 300", res.Expired, err)
+		}
+	})
+}

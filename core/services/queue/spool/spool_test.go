@@ -130,3 +130,12 @@ func TestTwoStoresDeliverEachMessageOnce(t *testing.T) {
 	}
 	testutil.Must(t, clients.Wait())
 }
+
+func TestSpoolIsDroppedOnAFullDisk(t *testing.T) {
+	f := newFixture(t, false)
+	f.send("a1")
+	tight := localtest.NewTight(t, f.KV)
+	tight.Short.Store(true)
+	f.KV = tight
+	f.do(Request{Drop: true})
+}

@@ -1,0 +1,41 @@
+package localtest
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/local"
+)
+
+// Tight is a store whose device is short of space while Short is set.
+type Tight struct {
+	kv.Store
+	Short atomic.Bool
+	judge *local.Store // is always short of space
+}
+
+// NewTight wraps a store.
+func NewTight(t testing.TB, store kv.Store) *Tight {
+	t.Helper()
+	fs, c := vfs.NewMem(), local.Default("/kv")
+	fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: c.ReserveBytes / 2, TotalBytes: 1 << 40})
+	c.FS, c.Shards, c.CacheBytes, c.MemTableBytes = fs, 1, 1<<20, 4<<20
+	judge, err := local.Open(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = judge.Close() })
+	return &Tight{Store: store, judge: judge}
+}
+
+// Commit implements kv.Store.
+func (s *Tight) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Result, error) {
+	if err := s.judge.Admit(b); err != nil && s.Short.Load() {
+		return kv.Result{}, err
+	}
+	return s.Store.Commit(ctx, shard, b)
+}
