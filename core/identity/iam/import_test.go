@@ -203,3 +203,32 @@ func TestCredentialsEndInAnAccountThatExceedsOneCommit(t *testing.T) {
 		}
 	}))
 }
+
+func TestServicesGetTheirRolesAfterCredentialsWereRevoked(t *testing.T) {
+	s, ctx := openRegion(t, 0), t.Context()
+	key, _ := fillAccount(t, s, sharedID)
+	old := testutil.MustGet(s.Sessions.AssumeRole(ctx, AssumeRole{
+		Principal: testutil.MustGet(s.Secret(ctx, key.ID))(t).Principal,
+		Role:      KindRole.ARN(sharedID, "/", "worker"), Session: "old", Seconds: DefaultSession,
+	}))(t)
+	testutil.MustGet(s.RevokeCredentials(ctx, sharedID))(t)
+	if _, err := s.LinkedRoles.Assume(ctx, sharedID, "autoscaling.amazonaws.com", ""); err != nil {
+		t.Errorf("Auto Scaling cannot assume its role: %v", err)
+	}
+	if _, err := s.Principal(ctx, old.Principal.Ref()); errs.KindOf(err) != errs.Denied {
+		t.Errorf("an old session of another role: %v, want a refusal", err)
+	}
+}
+
+func TestFollowingRegionChangesItsServiceLinkedRoles(t *testing.T) {
+	s, ctx := openRegion(t, 0), t.Context()
+	fillAccount(t, s, sharedID)
+	s.sharing = func(string) Sharing { return Sharing{Home: "north"} }
+	linked := testutil.MustGet(s.LinkedRoles.Create(ctx, sharedID, "autoscaling.amazonaws.com", "", ""))(t)
+	tags := []Tag{{"team", "web"}}
+	testutil.Must(t, s.Tag(ctx, linked.Holder(), tags))
+	testutil.MustGet(s.LinkedRoles.Delete(ctx, linked.Holder()))(t)
+	if err := s.Tag(ctx, Holder{KindRole, sharedID, "worker"}, tags); errs.KindOf(err) != errs.Denied {
+		t.Errorf("tagging a role that follows: %v, want a refusal", err)
+	}
+}

@@ -241,7 +241,9 @@ func (s *Service) sessionPrincipal(ses *session) (p Principal, err error) {
 		ses.ParentKey != "" && d.creds[ses.ParentKey].Principal.entity != r.common() {
 		return p, ErrToken
 	}
-	if revoked := d.accounts[r.common().Account].Revoked; revoked != 0 && ses.Issued*1000+ses.Millis <= revoked {
+	// The sessions of a service-linked role never leave the server, and have no time of issue.
+	if revoked := d.accounts[r.common().Account].Revoked; revoked != 0 && ses.Issued*1000+ses.Millis <= revoked &&
+		!regional(r) {
 		return p, ErrToken
 	}
 	if ses.ParentProof != nil && !hmac.Equal(ses.ParentProof, ses.proof(d)) {

@@ -83,12 +83,18 @@ func (s *Service) atHome(account string) func() error {
 	}
 }
 
-// entityAtHome is like atHome. Server certificates belong to one region.
+// entityAtHome is like atHome. Server certificates and service-linked roles belong to one region.
 func (s *Service) entityAtHome(h Holder) func() error {
-	if h.Kind == KindCertificate {
-		return func() error { return nil }
+	return func() error {
+		refusal := s.atHome(h.Account)()
+		if refusal == nil || h.Kind == KindCertificate {
+			return nil
+		}
+		if own, _ := get(s, h, func(_ *directory, r record) bool { return regional(r) }); own { // false after an error
+			return nil
+		}
+		return refusal
 	}
-	return s.atHome(h.Account)
 }
 
 // RevokeCredentials ends all sessions of an account, deactivates the access keys of its users, and deletes its
