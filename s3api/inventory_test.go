@@ -151,6 +151,8 @@ func TestInventoryNeedsTheConsentOfItsDestination(t *testing.T) {
 	f.acceptInventories(t, "src")
 	fails("does not belong", "<Format>", "<AccountId>111122223333</AccountId><Format>")
 	fails("KMS key", "<Format>", "<Encryption><SSE-KMS><KeyId>alias/aws/s3</KeyId></SSE-KMS></Encryption><Format>")
+	fails("must exist", "<Format>", "<Encryption><SSE-KMS><KeyId>alias/none</KeyId></SSE-KMS></Encryption><Format>")
+	wantBody(t, f.do("PUT", "/src?inventory&id=i", inventoryOf(">r<", ">r\nr<")), 400, "control character")
 	fails("", "true", "false")
 	f.acceptInventories(t, "other")
 	fails("must allow", "<Format>", "<Encryption><SSE-S3/></Encryption><Format>")

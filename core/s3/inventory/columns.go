@@ -4,7 +4,9 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/s3/object"
@@ -139,6 +141,8 @@ func Check(c *bucketconfig.Inventory) error {
 	case len(to.Prefix) > maxDestinationPrefix:
 		return bucketconfig.Argument("Prefix", errs.Clip(to.Prefix),
 			"The prefix of the destination is longer than %d bytes", maxDestinationPrefix)
+	case strings.ContainsFunc(to.Prefix+to.Account, unicode.IsControl): // symlink.txt has one name on each line
+		return bucketconfig.Argument("Prefix", errs.Clip(to.Prefix), "The destination has a control character")
 	case len(c.Prefix) > object.MaxKeyLen:
 		return bucketconfig.Argument("Prefix", errs.Clip(c.Prefix), "The prefix of the filter is longer than a key")
 	}

@@ -12,6 +12,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
@@ -48,7 +49,7 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 	}
 	kv.Coordinate(ctx, s.Store, controller.New(controller.Config[name]{
 		Name: "s3-inventory", Logger: log, Metrics: metrics, MinBackoff: time.Second, MaxBackoff: time.Hour,
-		Sources: []controller.Source[name]{controller.Watch(s.Store, list, changed)}, Reconcile: s.Step,
+		Sources: []controller.Source[name]{controller.Watch(s.Store, list, changed)}, Reconcile: s.reconcile,
 		Account: func(ctx context.Context, n name) (string, error) {
 			owner, err := s.Objects.Buckets.Owner(ctx, n.Bucket)
 			if errs.KindOf(err) == errs.NotFound {
@@ -57,6 +58,16 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 			return owner.AccountID, err
 		},
 	}).Run)
+}
+
+// reconcile waits after a failure that only the tenant can end, the longer the more work the attempt has wasted.
+func (s *Service) reconcile(ctx context.Context, n object.InventoryName) (controller.Result, error) {
+	began := time.Now()
+	result, err := s.Step(ctx, n)
+	if err != nil && !errs.OfServer(err) {
+		return controller.Result{AgainAfter: min(time.Minute+10_000*time.Since(began), time.Hour)}, nil
+	}
+	return result, err
 }
 
 // Step writes the next data file or the manifests of a report, if one is due.
@@ -110,9 +121,10 @@ func explain(err error) string {
 	switch e, ok := errors.AsType[*errs.E](err); {
 	case !ok || errs.OfServer(err) || e.Msg == "":
 		return "The server could not write the report."
-	case e.Kind == errs.Denied: // the message may describe the policies of another account
+	// These messages may describe the policies and the keys of another account.
+	case e.Kind == errs.Denied, strings.HasPrefix(string(e.Reason), "KMS."):
 		return "Access denied. The policies of the destination bucket, and of the KMS key if one is used, must allow " +
-			servicePrincipal + " to write."
+			servicePrincipal + " to write. The key must exist and be enabled."
 	case e.Reason == object.NoSuchBucket:
 		return "The destination bucket does not exist."
 	default:
