@@ -129,8 +129,7 @@ type bucketConfigs struct {
 	replicate *replication.StoredConfig
 	abac      bool // policies see the bucket's tags
 
-	measured bool                         // the bucket has a configuration of request metrics
-	filters  []bucketconfig.MetricsFilter // only in catalog.filters
+	measured bool // the bucket has a configuration of request metrics
 }
 
 // parse parses a document and adds it.

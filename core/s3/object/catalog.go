@@ -26,7 +26,7 @@ type catalog struct {
 	views    sync.Map // by account: a channel with an element for each open View of its buckets in a database
 
 	// filters has the parsed metrics configurations. A bucket may have a thousand, and anybody can make cache drop it.
-	filters bucketCache
+	filters sync.Map // name -> *parsedFilters
 }
 
 // maxAccountViews limits the listings of one account's buckets that use a database at a time. A listing can keep a
@@ -257,7 +257,7 @@ func (ct *catalog) isStale(ctx context.Context, b *bucket) (bool, error) {
 
 func (ct *catalog) clearCaches() {
 	ct.cache.clear()
-	ct.filters.clear()
+	ct.filters.Clear()
 }
 
 // rowChanged removes from the cache what depends on a row of the control shard.
@@ -268,10 +268,10 @@ func (ct *catalog) rowChanged(row []byte) {
 	}
 	if name, ok := bytes.CutPrefix(row, []byte(rows.CtlName)); ok {
 		ct.cache.drop(string(name))
-		ct.filters.drop(string(name))
+		ct.filters.Delete(string(name))
 	} else if name, k, _ := splitConfigEntryKey(row); k == NamedMetrics {
 		ct.cache.drop(name)
-		ct.filters.drop(name)
+		ct.filters.Delete(name)
 	} else if rest, ok := bytes.CutPrefix(row, []byte(rows.CtlConfig)); ok {
 		d := keys.Decode(rest)
 		if name := d.String(); d.Err() == nil || name != "" {

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
+	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -40,22 +41,33 @@ func (s *ConfigService) MatchMetricsFilters(
 	return b.Owner.AccountID, ids
 }
 
+// parsedFilters are the configurations of a bucket. They are put into the cache before they are read, so a change
+// cannot be missed, and concurrent requests share the work.
+type parsedFilters struct {
+	bucket rows.BucketID
+	once   sync.Once
+	all    []bucketconfig.MetricsFilter
+}
+
 func (s *ConfigService) metricsFilters(ctx context.Context, b *bucket) []bucketconfig.MetricsFilter {
 	cache := &s.catalog.filters
-	if cached := cache.get(b.Name); cached != nil && cached.ID == b.ID {
-		return cached.settings.filters
-	}
-	gen := cache.gen.Load()
-	page, err := s.scanConfigEntries(ctx, b, NamedMetrics, "", MaxNamed)
-	if err != nil {
+	entry, _ := cache.LoadOrStore(b.Name, &parsedFilters{bucket: b.ID})
+	p := entry.(*parsedFilters)
+	if p.bucket != b.ID {
+		cache.CompareAndDelete(b.Name, p)
 		return nil
 	}
-	var all []bucketconfig.MetricsFilter
-	for _, doc := range page.Docs {
-		if f, err := bucketconfig.ParseMetricsFilter(doc); err == nil {
-			all = append(all, f)
+	p.once.Do(func() {
+		page, err := s.scanConfigEntries(context.WithoutCancel(ctx), b, NamedMetrics, "", MaxNamed)
+		if err != nil {
+			cache.CompareAndDelete(b.Name, p)
+			return
 		}
-	}
-	cache.put(gen, &bucket{Bucket: b.Bucket, settings: &bucketConfigs{filters: all}})
-	return all
+		for _, doc := range page.Docs {
+			if f, err := bucketconfig.ParseMetricsFilter(doc); err == nil {
+				p.all = append(p.all, f)
+			}
+		}
+	})
+	return p.all
 }
