@@ -40,11 +40,16 @@ func (r *request) checkPayer() error {
 	if r.bucket == "" || r.op.auth != byRequest {
 		return nil
 	}
+	return r.acceptsCharges(r.header)
+}
+
+// acceptsCharges is checkPayer for an authenticated request. field returns a header, or a field of a form.
+func (r *request) acceptsCharges(field func(string) string) error {
 	owner, pays := r.srv.objects.Configs.RequesterPays(r.ctx, r.bucket)
 	if !pays || r.who.AccountID == owner {
 		return nil
 	}
-	if r.who.Anonymous || !strings.EqualFold(r.header("x-amz-request-payer"), "requester") {
+	if r.who.Anonymous || !strings.EqualFold(field("x-amz-request-payer"), "requester") {
 		return s3err.New(s3err.AccessDenied)
 	}
 	r.charged = true

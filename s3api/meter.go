@@ -11,10 +11,11 @@ import (
 // meter counts a request for the bill. Deletions are free, as at AWS, and so is whatever was refused: a stranger cannot
 // raise the bill of a private bucket.
 func (r *request) meter(e *awshttp.Event) {
-	served := e.Status < http.StatusMultipleChoices && e.Code == ""
+	// A website's error document and the records of a query come with an error, too.
+	served := e.Status < http.StatusBadRequest && e.Code == "" || r.responded != 0 || r.selected != nil
 	billed := served || e.Status == http.StatusNotModified || e.Code == "NoSuchKey"
 	free := e.Method == http.MethodDelete || e.Method == http.MethodOptions || e.Operation == "DeleteObjects"
-	if r.srv.tally == nil || !billed || free || e.Cut {
+	if r.srv.tally == nil || !billed || free || e.Status >= http.StatusInternalServerError {
 		return
 	}
 	payer := rows.Metered(e.Account, "")

@@ -46,6 +46,9 @@ func postObject(r *request) (*response, error) {
 	if err := cmp.Or(r.awaitTurn(), err); err != nil {
 		return nil, err
 	}
+	if err := r.acceptsCharges(func(name string) string { return form.fields[name] }); err != nil {
+		return nil, err
+	}
 	httpd.Release(r.fctx)
 	if r.who.Anonymous {
 		if err := r.reserveMemory(uploadMemory, 0); err != nil {

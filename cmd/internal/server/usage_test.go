@@ -3,6 +3,7 @@ package server_test
 import (
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -187,4 +188,51 @@ func TestCostExplorerRefusesInvalidQueries(t *testing.T) {
 		r.wantError(c, 400, "ValidationException")
 	}
 	r.wantError(with(`,"NextPageToken":"x"`), 400, "InvalidNextTokenException")
+}
+
+func TestBytesAreBilledWhateverTheStatus(t *testing.T) {
+	c := settings(t.TempDir())
+	c.WebsiteDomains = []string{"web.test"}
+	s := startCloud(t, c)
+	r, mebibyte := s.newResident("A", 0), strings.Repeat("1234567\n", 1<<17)
+	for _, bucket := range []string{"form", "site", "query"} {
+		r.put("/"+bucket, "")
+		r.must(tenant.REST("s3", "DELETE", "/"+bucket+"?publicAccessBlock", nil))
+		r.put("/"+bucket+"?policy", `{"Statement":{"Effect":"Allow","Principal":"*","Action":"s3:*Object",`+
+			`"Resource":"arn:aws:s3:::`+bucket+`/*"}}`)
+	}
+	r.put("/site/e", mebibyte)
+	r.put("/site?website", "<WebsiteConfiguration><IndexDocument><Suffix>i</Suffix></IndexDocument>"+
+		"<ErrorDocument><Key>e</Key></ErrorDocument></WebsiteConfiguration>")
+	s.anonymous("site.web.test", "/missing")
+	r.put("/query/k", mebibyte+mebibyte+"x\n")
+	r.must(tenant.REST("s3", "POST", "/query/k?select&select-type=2", []byte(`<SelectObjectContentRequest>
+		<Expression>select cast(_1 as int) from s3object</Expression><ExpressionType>SQL</ExpressionType>
+		<InputSerialization><CSV/></InputSerialization><OutputSerialization><CSV/></OutputSerialization>
+		</SelectObjectContentRequest>`)))
+	post := func(want int) {
+		const field = "\r\n--b\r\nContent-Disposition: form-data; name=%s\r\n\r\n%s"
+		body := fmt.Sprintf(field+field+field+"\r\n--b--\r\n",
+			"key", "k", "success_action_redirect", "http://web.test/", "file", mebibyte)
+		req := testutil.MustGet(http.NewRequest("POST", s.Info().Endpoint+"/form", strings.NewReader(body)))(t)
+		req.Header.Set("Content-Type", "multipart/form-data; boundary=b")
+		req.Close = true
+		resp := testutil.MustGet(http.DefaultTransport.RoundTrip(req))(t)
+		if resp.Body.Close(); resp.StatusCode != want {
+			t.Errorf("an anonymous form has the status %d, want %d", resp.StatusCode, want)
+		}
+	}
+	post(303)
+	r.put("/form?requestPayment", "<RequestPaymentConfiguration><Payer>Requester</Payer></RequestPaymentConfiguration>")
+	mebibyte = ""
+	post(403)
+	testutil.EventuallySucceeds(t, "the traffic", func() error {
+		got := r.billed("UsageQuantity", "RESOURCE_ID", "USAGE_TYPE", nil)
+		for bucket, way := range map[string]string{"form": "In", "site": "Out", "query": "Out"} {
+			if got[bucket+" DataTransfer-"+way+"-Bytes"].InexactFloat64() < 1.0/1024 {
+				return fmt.Errorf("%s has less than a mebibyte in %v", bucket, got)
+			}
+		}
+		return nil
+	})
 }

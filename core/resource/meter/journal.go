@@ -42,16 +42,19 @@ func (r *Reading) Add(usageType string, n int64) {
 	}
 }
 
-// EncodeTags returns a JSON object with those tags that fit into 8 KiB.
+// EncodeTags returns a JSON object with the tags, less the longest ones if they exceed 8 KiB. So nobody can push a
+// short tag off a bill by adding others.
 func EncodeTags(set tags.Set) string {
 	var members [][]byte
 	size := 0
 	for _, t := range set {
 		key, _ := json.Marshal(t.Key) // strings cannot fail
 		value, _ := json.Marshal(t.Value)
-		if member := slices.Concat(key, []byte(":"), value); size+len(member) <= maxTagBytes {
-			members, size = append(members, member), size+len(member)
-		}
+		members, size = append(members, slices.Concat(key, []byte(":"), value)), size+len(key)+len(value)
+	}
+	slices.SortStableFunc(members, func(a, b []byte) int { return len(a) - len(b) })
+	for last := len(members) - 1; size > maxTagBytes; last-- {
+		members, size = members[:last], size-len(members[last])
 	}
 	return "{" + string(bytes.Join(members, []byte(","))) + "}"
 }

@@ -85,7 +85,7 @@ func (s *ConfigService) PayerOf(ctx context.Context, bucket, account string) met
 	switch {
 	case err != nil:
 		return meter.Resource{}
-	case b.settings.requester && account != b.Owner.AccountID:
+	case b.settings.requester && account != "" && account != b.Owner.AccountID:
 		return rows.Metered(account, "")
 	}
 	return rows.Metered(b.Owner.AccountID, b.Name)
