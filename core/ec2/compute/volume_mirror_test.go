@@ -111,3 +111,18 @@ func TestStartOnDeadHostMovesToTheMirror(t *testing.T) {
 		}
 	})
 }
+
+func TestLostHostIsToldOfVolumesThatWereDeletedWithoutIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := openHosts(t, 1), t.Context()
+		i, hosts := testutil.MustGet(c.Run(ctx, c.who, c.withDisk(true)))(t).Instances[0], c.services.Hosting
+		fenced := records.Observation{Kind: records.ObservedFenced, Boot: i.Boot}
+		testutil.Must(t, hosts.Report(ctx, i.Account, i.ID, fenced))
+		testutil.Must(t, hosts.RenewLease(ctx, i.Host, time.Second, true))
+		testutil.MustGet(c.Terminate(ctx, i.Account, []string{i.ID}))(t)
+		time.Sleep(time.Minute)
+		if got, err := hosts.ObsoleteVolumes(ctx, i.Host); err != nil || len(got) != 1 || got[i.Disks[0].Volume] == 0 {
+			t.Errorf("the host is to remove %v, error %v; want only the root volume", got, err)
+		}
+	})
+}

@@ -311,7 +311,7 @@ func (a *Agent) Warnings() []string {
 	if a.cfg.NoGuests {
 		return nil
 	}
-	return append(a.space.Warnings(), a.network.Warnings()...)
+	return slices.Concat(a.space.Warnings(), a.network.Warnings(), a.orphanWarnings())
 }
 
 // Console returns the last most bytes of an instance's serial console. It also works for terminated instances.

@@ -7,6 +7,8 @@ import (
 	"io"
 	"log/slog"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -299,4 +301,19 @@ func TestInstancesRestartAfterAnInterruptedHostBoot(t *testing.T) {
 	}
 	testutil.MustGet(h.compute.Instances.Terminate(ctx, h.who.AccountID, []string{id}))(h)
 	h.become(records.Terminated, id)
+}
+
+func TestVolumeInTheDirectoryOfAnUnknownInstanceIsKept(t *testing.T) {
+	h := newHost(t, 1)
+	dir := filepath.Join(h.config.Dir, "instances", "i-0123456789abcdef0")
+	testutil.Must(t, errors.Join(h.agent.Close(), os.Mkdir(dir, 0o700),
+		os.MkdirAll(filepath.Join(h.config.Dir, "volumes"), 0o700),
+		os.WriteFile(filepath.Join(dir, "vol-1.qcow2"), nil, 0o600)))
+	h.open()
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
+		if _, err := os.Stat(dir); err != nil {
+			break
+		}
+	}
+	testutil.MustGet(os.Stat(filepath.Join(h.config.Dir, "volumes", "vol-1.qcow2")))(t)
 }

@@ -3,8 +3,11 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -49,7 +52,7 @@ func (a *Agent) newSweeper() *controller.Controller[controller.Singleton] {
 	})
 }
 
-// sweep removes unused directories, volumes, saved consoles, cached images and parts of the network. VMs without an
+// sweep removes unused directories, saved consoles, cached images and parts of the network. VMs without an
 // instance are found by enqueueAll.
 func (a *Agent) sweep(ctx context.Context) error {
 	err := a.instances.Sweep(kv.AllowStale(ctx, true))
@@ -68,8 +71,19 @@ func (a *Agent) sweepDisks(ctx context.Context) error {
 		return err
 	}
 	volumes, err := a.volumes.Sweep(ctx)
-	if err != nil {
+	if err != nil || len(a.volumes.Orphans()) > 0 { // any cached image may be the backing file of an orphan
 		return err
 	}
 	return a.images.Prune(ctx, instances, volumes)
+}
+
+// orphanWarnings tells the operator of the volumes without a record.
+func (a *Agent) orphanWarnings() []string {
+	const maxNamed = 10
+	ids := a.volumes.Orphans()
+	if len(ids) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("files of volumes without a record are kept in %s: %s (%d in all)",
+		hostfs.Dir(a.cfg.Dir).Volumes(), strings.Join(ids[:min(len(ids), maxNamed)], ", "), len(ids))}
 }

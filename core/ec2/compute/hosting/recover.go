@@ -1,9 +1,11 @@
 package hosting
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
@@ -107,7 +109,10 @@ func (s *Service) reconcileLostHost(ctx context.Context, h *records.HostUsage, a
 func recoverInstance(tx *records.Tx, i *records.Instance, h *records.HostUsage) (changed bool, err error) {
 	switch {
 	case i.Desired == records.Terminated:
-		return observe(tx, i, records.Observation{Kind: records.ObservedGone})
+		if changed, err = observe(tx, i, records.Observation{Kind: records.ObservedGone}); err == nil && !h.Removed {
+			orderRemovals(tx, i)
+		}
+		return changed, err
 	case i.Desired == records.Stopped && !i.Restart:
 		return observe(tx, i, records.Observation{Kind: records.ObservedStopped, Boot: i.Boot})
 	}
@@ -128,6 +133,22 @@ func recoverInstance(tx *records.Tx, i *records.Instance, h *records.HostUsage) 
 	}
 	i.Restart, i.MoveTo = false, ""
 	return observe(tx, i, records.Observation{Kind: records.ObservedCrashed, Boot: i.Boot, Text: hostRemoved})
+}
+
+// orderRemovals tells the lost host of an instance to remove the files of the volumes whose records tx deletes. The
+// host would otherwise keep them as orphans.
+func orderRemovals(tx *records.Tx, i *records.Instance) {
+	has := func(kind kv.OpKind, key []byte) bool {
+		return slices.ContainsFunc(tx.Batch.Ops, func(o kv.Op) bool {
+			return o.Kind == kind && bytes.Equal(o.Key, key)
+		})
+	}
+	for _, d := range i.Disks {
+		order := records.ObsoleteVolumeRow(i.Host, d.Volume)
+		if has(kv.OpDelete, records.VolumeRow(i.Account, d.Volume)) && !has(kv.OpPut, order) {
+			tx.Batch.Put(order, nil)
+		}
+	}
 }
 
 // RecoveryHosts returns where the instances of one host would start if it were lost now, by their ids. Those that would

@@ -214,6 +214,7 @@ func (c *Controller) Sweep(ctx context.Context) error {
 	for _, id := range directories {
 		if !isBound[id] {
 			c.log.Info("a directory is removed unless its instance is migrating to this host", "instance", id)
+			err = errors.Join(err, c.cfg.Directories.keepVolumes(id)) // now, or their backing files would be pruned
 			c.queue.Add(ID(id))
 		}
 	}

@@ -52,6 +52,16 @@ func (d Directories) remove(id string) error {
 	return os.RemoveAll(d.root.Instance(id))
 }
 
+// keepVolumes moves the volumes that older versions kept in the directory of an instance to the directory of volumes.
+func (d Directories) keepVolumes(id string) error {
+	names, err := fs.Glob(os.DirFS(d.root.Instance(id)), "vol-*.qcow2")
+	for _, name := range names {
+		from, to := filepath.Join(d.root.Instance(id), name), filepath.Join(d.root.Volumes(), name)
+		err = errors.Join(err, hostfs.RenameDurably(from, to))
+	}
+	return err
+}
+
 // list returns the instances that have a directory, and those that have a saved console.
 func (d Directories) list() (directories, consoles []string, err error) {
 	entries, err := os.ReadDir(d.root.Instances())

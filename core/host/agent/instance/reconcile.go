@@ -89,6 +89,9 @@ func (c *Controller) reconcile(ctx context.Context, id string) error {
 	}
 	switch {
 	case i == nil:
+		if err := c.cfg.Directories.keepVolumes(id); err != nil {
+			return err
+		}
 		return c.clear(ctx, id, m)
 	case i.Host != c.cfg.Host:
 		return c.receive(ctx, i, m)

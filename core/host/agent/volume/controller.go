@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"strings"
+	"sync/atomic"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/host/agent/internal/diskfile"
-	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/host/agent/internal/keylock"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -36,6 +35,7 @@ type Controller struct {
 	cfg      Config
 	log      *slog.Logger
 	reporter reporter
+	orphans  atomic.Pointer[[]string]
 
 	locks     keylock.Locks     // by volume (see Lock), and by instance while its guest agent is used
 	syncing   keylock.Locks     // by volume; held while its mirror is synchronized
@@ -229,26 +229,16 @@ func (c *Controller) removeDeparted(ctx context.Context) error {
 	return failed
 }
 
-// Sweep removes the files that belong to no volume, and reports the volumes that have lost their files or have them
-// again. It returns the volumes and mirrors on this host, by id.
+// Sweep looks for orphans, and reports the volumes that have lost their files or have them again.
+// It returns the volumes and mirrors on this host, by id.
 func (c *Controller) Sweep(ctx context.Context) (map[string]*records.Volume, error) {
-	// The files are listed before the records, so that the file of a new volume is not taken for an unused one.
-	files, err := c.cfg.Files.list()
-	if err != nil {
-		return nil, err
-	}
 	volumes, err := c.cfg.Compute.Hosting.VolumesOn(kv.AllowStale(ctx, true), c.cfg.Host) // each finding is confirmed
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range files {
-		if id, _, _ := strings.Cut(name, "."); volumes[id] == nil && hostfs.IsVolumeID(id) {
-			c.log.Info("removing a file that belongs to no volume", "file", name)
-			err = errors.Join(err, c.cfg.Files.removeUnless(ctx, id, func() (bool, error) { // it may be arriving by now
-				now, err := c.cfg.Compute.Hosting.VolumesOn(ctx, c.cfg.Host)
-				return now[id] != nil, err
-			}))
-		}
+	orphans, err := c.findOrphans(ctx, volumes)
+	if err == nil {
+		c.orphans.Store(&orphans)
 	}
 	for _, v := range volumes {
 		if v.Host == c.cfg.Host && v.HasFiles && !v.Deleting && c.cfg.Files.needsCheck(v) {

@@ -4,13 +4,18 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
 
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
+	"github.com/aureole-cloud/aureole/hypervisor/memory"
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // slowHost has the records and the files of volumes. Those with Multi-Attach take for ever to make.
@@ -146,5 +151,49 @@ func TestSweepDoesNotTakeDeletedFilesForLost(t *testing.T) {
 		if testutil.MustGet(c.Sweep(t.Context()))(t); h.reported != tc.lost {
 			t.Errorf("%s: a loss is reported: %v, want %v", name, h.reported, tc.lost)
 		}
+	}
+}
+
+// forgetfulHost has no record of a volume, and the order to remove vol-left.
+type forgetfulHost struct{ Hosting }
+
+func (forgetfulHost) VolumesOn(context.Context, string) (map[string]*records.Volume, error) {
+	return nil, nil
+}
+
+func (forgetfulHost) ObsoleteVolumes(context.Context, string) (map[string]kv.Index, error) {
+	return map[string]kv.Index{"vol-left": 1}, nil
+}
+
+func (forgetfulHost) ObsoleteVolumeRemoved(context.Context, string, string, kv.Index) error {
+	return nil
+}
+
+// storeWith returns a Store with empty files.
+func storeWith(t *testing.T, services Services, files ...string) *Store {
+	st := testutil.MustGet(OpenStore(t.Context(), t.Context(), StoreConfig{
+		Dir: hostfs.Dir(t.TempDir()), Compute: services, Hypervisor: memory.NewHost().Driver("host"),
+	}))(t)
+	for _, name := range files {
+		testutil.Must(t, os.WriteFile(filepath.Join(st.cfg.Dir.Volumes(), name), nil, 0o600))
+	}
+	return st
+}
+
+func TestFilesWithoutARecordAreKept(t *testing.T) {
+	services, want := Services{Hosting: forgetfulHost{}}, []string{"vol-new.1.qcow2", "vol-new.qcow2"}
+	st := storeWith(t, services, append(want, "vol-left.qcow2")...)
+	c := New(Config{Compute: services, Files: st, Logger: slog.New(slog.DiscardHandler)})
+	testutil.MustGet(c.Sweep(t.Context()))(t)
+	testutil.Must(t, c.removeDeparted(t.Context()))
+	if got := testutil.MustGet(st.list())(t); !slices.Equal(got, want) {
+		t.Errorf("the files %v are left, want %v", got, want)
+	}
+	if got := c.Orphans(); !slices.Equal(got, []string{"vol-new"}) {
+		t.Errorf("the orphans are %v, want vol-new", got)
+	}
+	testutil.Must(t, st.remove("vol-new"))
+	if testutil.MustGet(c.Sweep(t.Context()))(t); len(c.Orphans()) > 0 {
+		t.Errorf("without files the orphans are %v, want none", c.Orphans())
 	}
 }

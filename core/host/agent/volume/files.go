@@ -39,7 +39,7 @@ type Files interface {
 	syncMirror(ctx context.Context, v *records.Volume) error
 	// staleMirrors returns the open volumes whose mirrors are not in sync or do not respond.
 	staleMirrors() []string
-	// list returns the names of all files.
+	// list returns the names of all files, in order.
 	list() ([]string, error)
 	// check returns errLost if files of the volume are missing.
 	check(v *records.Volume) error
