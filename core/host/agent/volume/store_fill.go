@@ -24,7 +24,7 @@ func (st *Store) fill(ctx context.Context, v *records.Volume) error {
 
 func (st *Store) copyMissingBlocks(ctx context.Context, v *records.Volume) error {
 	s, err := st.open(ctx, v.Account, v.ID)
-	if err != nil || s.Deleting || s.LayerState() != records.LayersIdle {
+	if err != nil || !s.Filling || s.Deleting || s.LayerState() != records.LayersIdle {
 		return err
 	}
 	reported := time.Now()
