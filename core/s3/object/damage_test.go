@@ -3,6 +3,7 @@ package object_test
 import (
 	"bytes"
 	"io"
+	"maps"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -168,6 +169,21 @@ func TestFailedUploadsLeaveNothing(t *testing.T) {
 	eachBlob(t, w, func(ref blobref.Ref) { t.Errorf("left behind: %v", ref) })
 	if s := w.Leases.Len(); s != 0 {
 		t.Errorf("%+v blob leases remain, want 0", s)
+	}
+}
+
+func TestBodyThatIsCutOffIsNotStored(t *testing.T) {
+	w, all := newWorld(t, smallBlobs), maps.Clone(methods)
+	w.bucket("bkt")
+	all["plain"] = object.Encryption{}
+	for name, enc := range all {
+		for _, size := range []int{0, 10, blobSize, 3*blobSize + 500} {
+			cut := io.MultiReader(bytes.NewReader(body(1, size)), iotest.ErrReader(io.ErrUnexpectedEOF))
+			_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k", Body: cut, Size: -1, Encryption: enc})
+			if errs.ReasonOf(err) != object.IncompleteBody {
+				t.Errorf("%s, cut off after %d bytes: %v, want IncompleteBody", name, size, err)
+			}
+		}
 	}
 }
 

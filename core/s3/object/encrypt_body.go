@@ -139,14 +139,11 @@ func (r *encryptReader) next(buf []byte) ([]byte, error) {
 	if r.isAhead {
 		buf[0], n = r.ahead[0], 1
 	}
-	k, err := io.ReadFull(r.src, buf[n:r.c.payload()])
+	k, err := readUpTo(r.src, buf[n:r.c.payload()])
 	n += k
-	switch err {
-	case nil:
+	if err == nil {
 		_, err = io.ReadFull(r.src, r.ahead[:])
 		r.isAhead = err == nil
-	case io.ErrUnexpectedEOF:
-		err = io.EOF
 	}
 	if err != nil && err != io.EOF {
 		return nil, err

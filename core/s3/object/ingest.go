@@ -304,8 +304,8 @@ func (bs *bodyStore) ingestUnknownSize(
 				return errBusy
 			}
 		}
-		n, err := io.ReadFull(src.body, buf[:min(int64(len(buf)), bs.blobSize)])
-		if err != nil && err != io.EOF && err != io.ErrUnexpectedEOF {
+		n, err := readUpTo(src.body, buf[:min(int64(len(buf)), bs.blobSize)])
+		if err != nil && err != io.EOF {
 			return bodyError(err)
 		}
 		if in.size+int64(n) > maxSize {
@@ -328,6 +328,17 @@ func (bs *bodyStore) ingestUnknownSize(
 			return nil
 		}
 	}
+}
+
+// readUpTo reads until buf is full or r returns an error, which it passes on. With io.ReadFull, the end of a body could
+// not be told from the io.ErrUnexpectedEOF of a body that is cut off.
+func readUpTo(r io.Reader, buf []byte) (n int, err error) {
+	for n < len(buf) && err == nil {
+		var k int
+		k, err = r.Read(buf[n:])
+		n += k
+	}
+	return n, err
 }
 
 func (bs *bodyStore) writeChunk(ctx context.Context, data []byte, pl *blobPlacer, in *storedBody) error {
