@@ -142,6 +142,9 @@ func lockCopy(p *records.Snapshot, now kv.Time) {
 		Expires: records.Millis(now.Latest.UTC().AddDate(0, 0, days))}
 	if p.Lock.Binds(now) {
 		lock.Mode = records.ComplianceMode
+	} else if p.Lock.Mode == records.ComplianceMode && p.Lock.Protects(now) { // it goes on cooling off
+		lock = records.Lock{Mode: records.ComplianceMode, Created: p.Lock.Created, Start: p.Lock.Start,
+			CoolOff: p.Lock.CoolOff, Expires: lock.Expires}
 	}
 	if lock.Expires > p.Lock.Expires {
 		p.Lock = lock

@@ -5,10 +5,13 @@ import (
 	"encoding/binary"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/ec2/chunk"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 func TestHostileSourceIsRefused(t *testing.T) {
@@ -48,5 +51,16 @@ func TestHostileSourceIsRefused(t *testing.T) {
 		if len(blocks) != 1 || errs.KindOf(err) != errs.Invalid {
 			t.Errorf("a good block and a %s one gave %d blocks and %v, want one and a refusal", name, len(blocks), err)
 		}
+	}
+}
+
+func TestCompletedCopyKeepsAComplianceLockThatCoolsOff(t *testing.T) {
+	now := time.Now()
+	old := records.Lock{Mode: records.ComplianceMode, CoolOff: 2, Start: records.Millis(now.Add(-time.Hour)),
+		Expires: records.Millis(now.Add(day))}
+	p, want := &records.Snapshot{Lock: old, Remote: &records.RemoteSource{LockDays: 7}}, old
+	want.Expires = records.Millis(now.Add(7 * day))
+	if lockCopy(p, kv.Time{Latest: now}); p.Lock != want {
+		t.Errorf("the copy has the lock %+v, want %+v", p.Lock, want)
 	}
 }
