@@ -195,8 +195,10 @@ func requireRetiring(r *awsjson.Request, k kms.Key, g kms.Grant) error {
 		return hidden(r, nil)
 	}
 	keys := k.Request(kms.Use{Principal: &r.Who, Action: r.Action}).Context
-	r.RequireOr(iam.Request{Resource: k.ARN, Context: keys, Granted: named}, func(cause error) error {
-		if k.Account != r.Who.AccountID {
+	foreign := k.Account != r.Who.AccountID // then the caller's own policies must allow it too
+	q := iam.Request{Resource: k.ARN, ResourceAccount: k.Account, Context: keys, Granted: named || foreign}
+	r.RequireOr(q, func(cause error) error {
+		if foreign {
 			return hidden(r, cause)
 		}
 		return cause

@@ -273,3 +273,20 @@ func TestNoKeyIsDeletedByAClockInDoubt(t *testing.T) {
 		}
 	})
 }
+
+func TestKeyThatFailsDoesNotHoldUpMaintenance(t *testing.T) {
+	st := localtest.Open(t, vfs.NewMem())
+	s, stranger := service(t, st, 1), service(t, st, 2) // s cannot unseal the stranger's key
+	defer s.Close()
+	defer stranger.Close()
+	bad := testutil.MustGet(stranger.CreateKey(ctx, kms.NewKey{Account: other}))(t)
+	testutil.MustGet(stranger.ScheduleDeletion(ctx, bad, 7))(t)
+	good := testutil.MustGet(s.CreateKey(ctx, kms.NewKey{Account: account}))(t)
+	testutil.MustGet(s.ScheduleDeletion(ctx, good, 8))(t)
+	if err := s.Maintain(ctx, time.Now().AddDate(0, 0, 9)); err == nil {
+		t.Error("Maintain has not reported the key that fails")
+	}
+	if _, err := s.Resolve(ctx, account, good.ID); errs.ReasonOf(err) != kms.NotFound {
+		t.Errorf("looking up the key that was due later: %v, want it deleted", err)
+	}
+}

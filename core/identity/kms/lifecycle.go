@@ -161,10 +161,12 @@ func (k *keyRecord) due() int64 {
 	return k.NextRotation
 }
 
-// eachDue calls f with the keys that are due by now, in seconds since 1970.
+// eachDue calls f with the keys that are due by now, in seconds since 1970. It goes on after a key that fails, and
+// returns the first such error.
 func (s *Service) eachDue(ctx context.Context, now int64, f func(*key) error) error {
 	until := sortable(now)
-	return controlstore.View(ctx, s.store, "kms.eachDue", func(v kv.View) error {
+	var failed error
+	err := controlstore.View(ctx, s.store, "kms.eachDue", func(v kv.View) error {
 		return s.index.Each(v, []string{keysDue}, "", func(entry string) (bool, error) {
 			at, id := entry[:len(until)], entry[len(until):]
 			if at > until {
@@ -177,12 +179,14 @@ func (s *Service) eachDue(ctx context.Context, now int64, f func(*key) error) er
 				return false, err
 			}
 			k, err := s.decode(id, row.Data, row.Revision)
-			if err != nil || sortable(k.due()) != at { // the index may be ahead of v
-				return true, err
+			if err == nil && sortable(k.due()) == at { // the index may be ahead of v
+				err = f(k)
 			}
-			return true, f(k)
+			failed = cmp.Or(failed, err)
+			return true, ctx.Err()
 		})
 	})
+	return cmp.Or(err, controlstore.Failed("kms.eachDue", failed))
 }
 
 // remove adds the deletion of a key and of its aliases to b.
