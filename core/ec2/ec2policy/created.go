@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/ec2/compute"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/volumekey"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 )
 
@@ -68,9 +69,27 @@ func (a *Authorizer) VolumeKeys(
 	m.Encrypted = m.Encrypted || settings.Encrypt || r.Encryption.On
 	k := Keys{}
 	k.Set("availabilityzone", zone)
-	k.Set("kmskeyid", r.Encryption.Key)
+	if m.Encrypted {
+		key, err := a.keyOfVolume(ctx, account, r.Encryption.Key, m.Snapshot, settings.Key)
+		if err != nil {
+			return nil, err
+		}
+		k.Set("kmskeyid", key)
+	}
 	a.addVolumeKeys(k, m)
 	return k, nil
+}
+
+// keyOfVolume returns the KMS key that [volumekey.Service.NewKey] will choose for an encrypted volume.
+func (a *Authorizer) keyOfVolume(ctx context.Context, account, name, snapshot, ofAccount string) (string, error) {
+	if name == "" && snapshot != "" {
+		if p, err := a.cfg.Snapshots.Snapshot(ctx, account, snapshot); err == nil && p.Account == account {
+			name = p.Key.ARN
+		} else if err := StoreFailure(err); err != nil {
+			return "", err
+		}
+	}
+	return a.cfg.Compute.KeyPolicyName(ctx, account, cmp.Or(name, ofAccount, volumekey.DefaultKey))
 }
 
 func (a *Authorizer) addVolumeKeys(k Keys, m records.Mapping) {

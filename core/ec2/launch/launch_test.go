@@ -29,6 +29,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/launchtemplate"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/resource/idempotency"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
@@ -112,9 +113,11 @@ func newRegion(t *testing.T) *region {
 		PublicPool: []netip.Prefix{netip.MustParsePrefix("100.65.0.0/16")},
 	}))(t)
 	t.Cleanup(nets.Close)
+	keys := testutil.MustGet(kms.Open(ctx, kms.Config{Store: store, Sealer: sealer}))(t)
+	t.Cleanup(func() { keys.Close() })
 	types := testutil.MustGet(instancetype.New())(t)
 	services := testutil.MustGet(controlplane.Open(ctx, controlplane.Config{
-		Store: store, Network: nets, IAM: identities, Objects: discardedObjects{},
+		Store: store, Network: nets, IAM: identities, KMS: keys, Objects: discardedObjects{},
 		Scratch: diskspace.Disk{Dir: t.TempDir()},
 		Types: func(name string) (compute.InstanceType, bool) {
 			it, ok := types.Get(name)
@@ -159,6 +162,9 @@ func newRegion(t *testing.T) *region {
 	r.ids = map[string]string{
 		"@account": account, "@image": img.ID, "@vpc": vpc.ID, "@default-group": vpc.DefaultGroup, "@web-group": web.ID,
 		"@root-snapshot": img.Mappings()[0].Snapshot,
+		"@ebs-key":       testutil.MustGet(keys.Resolve(ctx, account, kms.VolumeAlias))(t).ID,
+		"@own-key":       testutil.MustGet(keys.CreateKey(ctx, kms.NewKey{Account: account, Alias: "own"}))(t).ID,
+		"@foreign-key":   testutil.MustGet(keys.CreateKey(ctx, kms.NewKey{Account: "222222222222", Alias: "x"}))(t).ID,
 	}
 	for _, sub := range testutil.MustGet(nets.Account(account))(t).Subnets() {
 		r.ids["@subnet-"+strings.TrimPrefix(sub.Zone, "us-east-1")] = sub.ID
@@ -303,4 +309,23 @@ func describeError(err error) string {
 		return fmt.Sprintf("%s: %s\n", cmp.Or(string(e.Reason), e.Kind.String()), e.Msg)
 	}
 	return err.Error() + "\n"
+}
+
+func TestPoliciesSeeTheARNOfTheKeyOfANewVolume(t *testing.T) {
+	const own, foreign = "arn:aws:kms:us-east-1:@account:key/@own-key", "arn:aws:kms:us-east-1:222222222222:"
+	r := newRegion(t)
+	for name, want := range map[string]string{
+		own: own, "@own-key": own, "alias/own": own, "alias/none": "alias/none",
+		"arn:aws:kms::222222222222:key/@foreign-key": foreign + "key/@foreign-key",
+		foreign + "alias/x":                          foreign + "alias/x",
+	} {
+		got := r.withNames(r.execute(t, &datadriven.TestData{
+			Cmd: "resources", CmdArgs: []datadriven.CmdArg{{Key: "type", Vals: []string{"volume"}}},
+			Input: `ImageId=@image BlockDeviceMapping.1.DeviceName=/dev/sdf BlockDeviceMapping.1.Ebs.VolumeSize=1
+				BlockDeviceMapping.1.Ebs.Encrypted=true BlockDeviceMapping.1.Ebs.KmsKeyId=` + name,
+		}))
+		if !strings.Contains(got, "ec2:kmskeyid="+want+"\n") {
+			t.Errorf("with the key %s, want %s in:\n%s", name, want, got)
+		}
+	}
 }

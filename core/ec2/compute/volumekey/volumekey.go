@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/ec2/chunk"
@@ -161,4 +162,17 @@ func (s *Service) ResolveARN(ctx context.Context, who iam.Principal, name string
 		return "", keyError(err)
 	}
 	return key.ARN, nil
+}
+
+// PolicyName returns what policies see of the KMS key with an id, alias or ARN: its ARN. It returns name itself if
+// there is no such key, and for an alias of another account, whose target the caller may not learn.
+func (s *Service) PolicyName(ctx context.Context, account, name string) (string, error) {
+	switch key, err := s.kms.Resolve(ctx, account, name); {
+	case errs.ReasonOf(err) == kms.NotFound:
+	case err != nil:
+		return "", keyError(err)
+	case key.Account == account || key.Shared || strings.HasSuffix(name, key.ID):
+		return key.ARN, nil
+	}
+	return name, nil
 }
