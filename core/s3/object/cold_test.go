@@ -76,13 +76,16 @@ type coldWorld struct {
 	targets map[string]*coldBucket
 }
 
-func withColdStores(t *testing.T, test func(*testing.T, coldWorld)) {
+func withColdStores(t *testing.T, test func(*testing.T, coldWorld), options ...func(*testing.T, *object.Config)) {
 	synctest.Test(t, func(t *testing.T) {
 		targets := map[string]*coldBucket{"a": {objects: map[string][]byte{}}, "b": {objects: map[string][]byte{}}}
 		w := newWorld(t, oddBlobs, func(c *object.Config) {
 			c.Workers, c.Grace, c.MinPartSize = true, 10*time.Second, 1
 			c.Cold.Sealer = testutil.MustGet(iam.NewSealer(body(1, iam.KeySize)))(t)
 			c.Cold.Bucket = func(_ context.Context, name string) (cold.Bucket, error) { return targets[name], nil }
+			for _, option := range options {
+				option(t, c)
+			}
 		})
 		testutil.Must(t, w.Cold.Map(ctx, "GLACIER_IR", "a"))
 		test(t, coldWorld{w, targets})

@@ -26,3 +26,19 @@ func TestUploadsAndBucketsAreDeletedOnAFullDisk(t *testing.T) {
 		t.Errorf("deleting the bucket: %v", err)
 	}
 }
+
+func TestColdBodiesAreDeletedOnAFullDisk(t *testing.T) {
+	var tight *localtest.Tight
+	withColdStores(t, func(_ *testing.T, w coldWorld) {
+		w.bucket("bkt")
+		w.putCold("k", body(1, 50<<10), object.Encryption{})
+		w.wantBlobs(0, 1, 0)
+		tight.Short.Store(true)
+		defer tight.Short.Store(false)
+		w.deleteKey("k", "")
+		w.wantBlobs(0, 0, 0)
+	}, func(t *testing.T, c *object.Config) {
+		tight = localtest.NewTight(t, c.Store)
+		c.Store = tight
+	})
+}
