@@ -76,7 +76,7 @@ long/year: setup/system ## a year of backups under faults, on one server and on 
 	$(GO) test -tags system,long,year -count=1 -timeout 90m -v -run TestYear ./integration/years $(ARGS)
 
 long/soak: ## two hours of work on all services must leave memory, goroutines, descriptors and disk use flat
-	$(GO) test -tags soak -count=1 -timeout 3h -v -run TestSoak ./cmd/internal/server $(ARGS)
+	$(GO) test -tags system,long,soak -count=1 -timeout 3h -v -run TestSoak ./cmd/internal/server $(ARGS)
 
 long/migration: ## migrations from the real programs, with kills, and their how-tos; kills during transitions to MinIO; as root
 	sh integration/setup.sh migration

@@ -86,10 +86,14 @@ func firstWords(file string) (words []string) {
 	return words
 }
 
-// members returns the names of the supported members of a structure.
+// members returns the names of the supported members of a structure, but for those that nest it in itself.
 func (s *service) members(structure string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.Shapes[structure].Members)), func(name string) bool {
-		return slices.Contains(s.unsupported, structure+"."+name)
+		shape := s.Shapes[structure].Members[name].Shape
+		if list := s.Shapes[shape]; list != nil && list.Type == "list" {
+			shape = list.Member.Shape
+		}
+		return shape == structure || slices.Contains(s.unsupported, structure+"."+name)
 	})
 }
 

@@ -333,7 +333,8 @@ func TestOperationsWithoutObject(t *testing.T) {
 			case "PutObject", "CreateMultipartUpload", "DeleteObject", "RenameObject":
 				// these operations need no existing object
 				continue
-			case "UploadPart", "CompleteMultipartUpload", "AbortMultipartUpload", "ListParts", "UploadPartCopy":
+			case "UploadPart", "CompleteMultipartUpload", "AbortMultipartUpload", "ListParts", "UploadPartCopy",
+				"GetPart":
 				code, status = "NoSuchUpload", 404
 			case "CopyObject":
 				if tc.bucket == locked {

@@ -44,7 +44,9 @@ func TestSoak(t *testing.T) {
 		{name: "descriptors", slack: 20, read: func() int64 {
 			return int64(len(testutil.MustGet(os.ReadDir("/proc/self/fd"))(t)))
 		}},
-		{name: "disk bytes", slack: 64 << 20, read: func() int64 { return testutil.MustGet(harness.DiskUsage(dir))(t) }},
+		{name: "disk bytes", slack: 64 << 20, read: func() int64 {
+			return testutil.MustGet(harness.DiskUsage(dir))(t)
+		}},
 	}
 	ticks := time.Tick(20 * time.Second)
 	for round, end := 0, time.Now().Add(*soakFor); time.Now().Before(end); round++ {

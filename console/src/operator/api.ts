@@ -186,6 +186,7 @@ export const cluster = command<Cluster>(['cluster', 'status'], 'GET', '/cluster'
 export const ring = command<Ring>(['ring', 'show'], 'GET', '/ring');
 
 const noBackup: Problem = {
+  page: 'docs/problems/backup.md',
   what: 'There is no backup.',
   fix: 'Set one up with "aureole backup schedule" on the server.',
 };
