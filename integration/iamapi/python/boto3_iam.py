@@ -227,7 +227,7 @@ def managed():
     counts = iam.get_account_summary()["SummaryMap"]
     assert (counts["Policies"], counts["PolicyVersionsInUse"], counts["AttachedPoliciesPerUserQuota"]) == (19, 19, 10), counts
     aws = {p["PolicyName"]: p for p in iam.list_policies(Scope="AWS", MaxItems=1000)["Policies"]}
-    assert len(aws) == 100 and aws["ReadOnlyAccess"]["AttachmentCount"] == 2 and aws["AdministratorAccess"]["AttachmentCount"] == 0, aws
+    assert len(aws) == 102 and aws["ReadOnlyAccess"]["AttachmentCount"] == 2 and aws["AdministratorAccess"]["AttachmentCount"] == 0, aws
     assert len(iam.list_policies(MaxItems=1000)["Policies"]) == len(aws) + 19 and len(iam.list_policies(OnlyAttached=True)["Policies"]) == 18
     assert iam.list_policies(PolicyUsageFilter="PermissionsBoundary")["Policies"] == []
     holders = [(page["PolicyGroups"], page["PolicyUsers"], page["PolicyRoles"])
