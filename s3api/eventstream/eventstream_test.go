@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	aws "github.com/aws/aws-sdk-go-v2/aws/protocol/eventstream"
+	aws "github.com/aws/smithy-go/eventstream"
 
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/s3api/eventstream"

@@ -42,6 +42,7 @@ func (p *packer) append(m peer.Message, s kv.Shard, e kv.Event) peer.Message {
 	if m = appendEvent(m, e); len(m)-at < minPacked {
 		return m
 	}
+	//lint:ignore SA1019 S2 is the format between nodes
 	packed := append([]byte(nil), s2.Encode(m[len(m):cap(m)], m[at:])...)
 	p.kept[id], p.order, p.size = packed, append(p.order, id), p.size+len(packed)
 	for p.size > keptPacked {

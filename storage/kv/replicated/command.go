@@ -71,6 +71,7 @@ func (g *group) pack(data []byte) (packed []byte, done func()) {
 		buf = new([]byte)
 	}
 	defer p.buffers.Put(buf)
+	//lint:ignore SA1019 S2 is the format of the stored log
 	*buf = s2.Encode((*buf)[:cap(*buf)], data)
 	packed = append([]byte{commandPacked}, *buf...)
 	p.plain.Store(&packed[0], data)
