@@ -107,7 +107,7 @@ func unauthenticated(err error) error {
 	case !ok, errors.Is(err, iam.ErrUnreadable):
 		return err
 	case e.Reason == sigv4.SignatureDoesNotMatch:
-		x.code, x.message = "InvalidSignatureException",
+		x.cause, x.code, x.message = err, "InvalidSignatureException",
 			"The request signature we calculated does not match the signature you provided. "+
 				"Check your AWS Secret Access Key and signing method. Consult the service documentation for details."
 	case e.Reason == sigv4.RequestTimeTooSkewed:

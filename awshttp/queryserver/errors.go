@@ -28,6 +28,9 @@ func ec2AuthError(err error) error {
 		return queryerr.New(queryerr.AuthFailure, "AWS was not able to validate the provided access credentials")
 	case errors.Is(err, iam.ErrExpired):
 		return queryerr.New(queryerr.RequestExpired, "Request has expired.")
+	case errs.ReasonOf(err) == sigv4.SignatureDoesNotMatch: // a trace shows the key
+		e := queryerr.From(err)
+		return failure(e.Status, e.Code, e.Message, err)
 	}
 	return err
 }
@@ -57,7 +60,7 @@ func authError(err error) *queryerr.Error {
 		return failure(403, "SignatureDoesNotMatch",
 			"The request signature we calculated does not match the signature you provided. "+
 				"Check your AWS Secret Access Key and signing method. Consult the service documentation for details.",
-			nil)
+			err)
 	case sigv4.RequestTimeTooSkewed:
 		return failure(403, "SignatureDoesNotMatch", "Signature expired: "+e.Msg, nil)
 	}

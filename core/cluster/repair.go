@@ -156,12 +156,16 @@ func (s *Service) redundancyIn(reports map[string]report, rg *ring.Ring) Redunda
 	if r.Paused = rg.Paused(); rg.BestCode() != rg.Code() {
 		r.Best = cmp.Or(rg.BestCode().String(), "replicas")
 	}
-	if b := blobsIn(reports, rg.Version()); b != nil {
+	if b := blobsIn(reports, rg.Version()); b != nil || r.Repair.Tolerates > 0 {
 		works := make(map[blobref.DeviceID]bool)
 		for _, u := range s.ring.Pool().Usage() {
 			works[u.Device.ID] = u.Works
 		}
-		r.Bodies, r.Short = new(b.Tolerates(max(0, rg.Tolerates(works)))), b.Short
+		placed := max(0, rg.Tolerates(works))
+		r.Repair.Tolerates = min(r.Repair.Tolerates, placed) // the blobs under repair need not be the weakest
+		if b != nil {
+			r.Bodies, r.Short = new(b.Tolerates(placed)), b.Short
+		}
 	}
 	for _, node := range reports { // the replicator counts what exists, and does not know what is damaged
 		if node.Unrepairable > 0 || node.LostBodies > 0 {

@@ -188,7 +188,10 @@ func TestMinIO(t *testing.T) {
 		server, to := startServer(t)
 		stop := m.write(t)
 		defer stop()
-		migrate(t, server, m.variables, "minio", trusted, m.url)
+		dry := migrate(t, server, m.variables, "minio", trusted, "--dry-run", m.url).Work["changes in IAM"]
+		if n := migrate(t, server, m.variables, "minio", trusted, m.url).Work["changes in IAM"]; n != dry {
+			t.Errorf("the run has made %d changes in IAM, want the %d of the dry run", n, dry)
+		}
 		stop()
 		live = migrate(t, server, m.variables, "minio", trusted, m.url)
 		for name := range live.Work {

@@ -137,5 +137,8 @@ func fromSignature(sig *sigv4.Error) *Error {
 	for _, d := range sig.Details {
 		e = e.With(d.Name, d.Value)
 	}
+	if code == SignatureDoesNotMatch { // a trace shows the key
+		return e.WithCause(sig)
+	}
 	return e
 }

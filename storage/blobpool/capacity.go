@@ -1,9 +1,6 @@
 package blobpool
 
 import (
-	"cmp"
-	"math"
-
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
@@ -28,33 +25,41 @@ type Capacity struct {
 	// Available is the size of the further large objects that fit, with their redundancy, until the first device is
 	// full.
 	Available int64 `json:"availableBytes"`
+	// Left is what those objects take on the disks.
+	Left int64 `json:"-"`
 }
 
 // CapacityOf returns the capacity of a ring with the given devices.
 func CapacityOf(rg *ring.Ring, devices []DeviceUsage) (c Capacity) {
-	slots, devicesOf := make(map[blobref.DeviceID]float64), rg.FragmentDevices
-	if rg.Code().IsZero() {
-		devicesOf = rg.Devices
-	}
-	var allSlots float64
-	for p := range blobref.Partition(rg.Partitions()) {
-		for _, id := range devicesOf(p) {
-			slots[id]++
-			allSlots++
-		}
-	}
-	available, dataSlots := math.Inf(1), float64(rg.Partitions())*float64(cmp.Or(rg.Code().Data, 1))
+	free, domains := make(map[blobref.DeviceID]int64), make(map[int]bool)
 	for _, u := range devices {
 		if s := u.Space(); u.Works && u.Device.State != ring.Failed {
 			c.Space = Space{c.Usable + s.Usable, c.Used + s.Used, c.Reclaimable + s.Reclaimable, c.Free + s.Free}
-			if n := slots[u.Device.ID]; n > 0 {
-				available = min(available, float64(s.Free)*dataSlots/n)
+			if _, inRing := rg.Device(u.Device.ID); inRing {
+				free[u.Device.ID], domains[rg.Domain(u.Device.ID)] = s.Free, true
 			}
 		}
 	}
-	if !math.IsInf(available, 1) {
-		// What a missing device lacks must be rebuilt somewhere.
-		c.Available = int64(min(available, float64(c.Free)*dataSlots/allSlots))
+	if len(free) == 0 {
+		return c
 	}
+	// Without a failure domain for each fragment, uploads get replicas.
+	devicesOf, data, width := rg.Devices, 1.0, float64(min(rg.Width(), len(free)))
+	if code := rg.Code(); !code.IsZero() && len(domains) >= code.Width() {
+		devicesOf, data, width = rg.FragmentDevices, float64(code.Data), float64(code.Width())
+	}
+	slots := make(map[blobref.DeviceID]float64)
+	for p := range blobref.Partition(rg.Partitions()) {
+		for _, id := range devicesOf(p) {
+			slots[id]++
+		}
+	}
+	available := float64(c.Free) * data / width // the share of a missing device goes to the others
+	for id, bytes := range free {
+		if n := slots[id]; n > 0 {
+			available = min(available, float64(bytes)*data*float64(rg.Partitions())/n)
+		}
+	}
+	c.Available, c.Left = int64(available), int64(available*width/data)
 	return c
 }

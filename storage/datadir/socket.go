@@ -167,7 +167,7 @@ func DialAdmin(ctx context.Context, path string) (net.Conn, error) {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED): // the server was stopped or killed
 		if _, missing := os.Stat(filepath.Join(path, "aureole.json")); errors.Is(missing, fs.ErrNotExist) {
 			return nil, fmt.Errorf("%s is no data directory of a server that was started; "+
-				"name it by --data or AUREOLE_DATA", path)
+				"name it by --data or AUREOLE_DATA; if its disk is lost, name another", path)
 		}
 		return nil, fmt.Errorf("%w on %s; its guests, if any, still run; start it by: aureole serve --data %s",
 			ErrNoServer, path, path)

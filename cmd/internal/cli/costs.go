@@ -3,14 +3,17 @@ package cli
 import (
 	"context"
 	"encoding/csv"
+	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/services"
@@ -24,7 +27,10 @@ func (p *program) usage() *cobra.Command {
 	var asCSV, asJSON bool
 	c := p.call("usage", "Print what all accounts have used in a month, and what that costs", 0, "",
 		func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) {
-			switch report, err := cl.MonthlyUsage(ctx, month); {
+			report, err := cl.MonthlyUsage(ctx, month)
+			switch e, refused := errors.AsType[*adminapi.Error](err); {
+			case refused && e.Status == http.StatusForbidden:
+				return nil, fmt.Errorf("%w\nFor the costs of your own account, run: aws ce get-cost-and-usage", err)
 			case err != nil || asJSON:
 				return report, err
 			case asCSV:
@@ -38,7 +44,7 @@ func (p *program) usage() *cobra.Command {
 The table is rounded; CSV and JSON are exact. Months are those of UTC. A month is closed an hour after its end, and does
 not change afterwards.`
 	c.Example = "  aureole usage\n  aureole usage --month 2027-01 --csv"
-	c.Flags().StringVar(&month, "month", "current", "the `month`, such as 2027-01")
+	c.Flags().StringVar(&month, "month", "current", "the `month`: current, last, or one such as 2027-01")
 	c.Flags().BoolVar(&asCSV, "csv", false, "print CSV")
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	c.MarkFlagsMutuallyExclusive("csv", "json")
@@ -143,7 +149,13 @@ func (p *program) adminPrices() *cobra.Command {
 			if err != nil {
 				return nil, err
 			}
-			return nil, cl.PutPrices(ctx, string(document))
+			if err := cl.PutPrices(ctx, string(document)); err != nil {
+				return nil, err
+			}
+			var list struct{ From, Currency string }
+			_ = yaml.Unmarshal(document, &list) // the server has checked it
+			_, err = fmt.Fprintf(p.out, "The prices in %s hold from %s.\n", list.Currency, list.From)
+			return nil, err
 		})
 	set.Long = `Add a price list, or replace the list with the same date.
 

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -69,10 +70,13 @@ func (p *program) migrateMinIO(f *migrateFlags) *cobra.Command {
 }
 
 func (p *program) migrateLiveMinIO(c *cobra.Command, f *migrateFlags, url string, listedOnly bool) error {
-	cfg, err := s3client.LoadConfig(c.Context(), url, f.sourceProfile, f.sourceRegion,
-		cmp.Or(p.getenv("MINIO_ROOT_USER"), p.getenv("MINIO_ACCESS_KEY")),
-		cmp.Or(p.getenv("MINIO_ROOT_PASSWORD"), p.getenv("MINIO_SECRET_KEY")))
-	if err != nil {
+	user := cmp.Or(p.getenv("MINIO_ROOT_USER"), p.getenv("MINIO_ACCESS_KEY"))
+	password := cmp.Or(p.getenv("MINIO_ROOT_PASSWORD"), p.getenv("MINIO_SECRET_KEY"))
+	cfg, err := s3client.LoadConfig(c.Context(), url, f.sourceProfile, f.sourceRegion, user, password)
+	if errors.Is(err, s3client.ErrNoKeys) || f.sourceProfile == "" && user != "" && password == "" {
+		return fmt.Errorf("%w: set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD, or name a profile with those keys by "+
+			"--source-profile", errUsage)
+	} else if err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
 	keys, err := cfg.Credentials.Retrieve(c.Context())

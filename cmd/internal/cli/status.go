@@ -104,6 +104,10 @@ func printReport(w io.Writer, r adminapi.Status) error {
 		fmt.Fprintf(t, "replication\t%s\n", backlogText(*c))
 	}
 	for _, d := range r.Devices {
+		if d.Health == "broken" || d.Health == "missing" { // its space is unknown, or of no use
+			fmt.Fprintf(t, "device %d\t%s   (%s)\n", d.ID, d.Health, d.Path)
+			continue
+		}
 		verified := "not verified yet"
 		if !d.Verified.IsZero() {
 			verified = d.Verified.Format("verified 2006-01-02 15:04 MST")

@@ -33,13 +33,14 @@ func writeProvider(w io.Writer, keys credentials, s datadir.Server) error {
 	}
 	for _, v := range vars {
 		if v.name == "AWS_CA_BUNDLE" {
+			b.WriteString("\n")
 			set("custom_ca_bundle", v.value)
 		}
 	}
 	b.WriteString("\n  endpoints {\n")
 	for _, service := range strings.Fields(`acm autoscaling ce cloudformation cloudtrail cloudwatch dlm ec2 elb elbv2
 		iam kms logs organizations rbin resourcegroupstaggingapi route53 s3 s3control secretsmanager sns sqs ssm sts`) {
-		set(fmt.Sprintf("  %-14s", service), s.Endpoint)
+		set(fmt.Sprintf("  %-24s", service), s.Endpoint)
 	}
 	b.WriteString("  }\n}\n")
 	_, err = io.WriteString(w, b.String())

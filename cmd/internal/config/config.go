@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -494,6 +495,11 @@ func makeAbsolute(setting string, dirs []string, seen map[string]bool) error {
 	for i, d := range dirs {
 		if d == "" {
 			return fmt.Errorf("%s: an empty directory name", setting)
+		}
+		if expanded, err := ExpandDrives([]string{d}); err != nil || expanded[0] != d {
+			if _, err := os.Stat(d); os.IsNotExist(err) {
+				return fmt.Errorf("%s: ranges as in %s are not expanded; give --%[1]s for each directory", setting, d)
+			}
 		}
 		abs, err := filepath.Abs(d)
 		if err != nil {

@@ -21,10 +21,7 @@ type Disks struct {
 func DisksOf(pool *blobpool.Pool) Disks {
 	rg, usage := pool.Ring(), pool.Usage()
 	c := blobpool.CapacityOf(rg, usage)
-	d := Disks{Used: c.Used, Free: c.Free + c.Reclaimable, Left: c.Available * int64(rg.Width())}
-	if code := rg.Code(); !code.IsZero() {
-		d.Left = c.Available / int64(code.Data) * (int64(code.Data) + int64(code.Parity))
-	}
+	d := Disks{Used: c.Used, Free: c.Free + c.Reclaimable, Left: c.Left}
 	for _, u := range usage {
 		if u.Works && u.Device.State != ring.Failed {
 			d.Devices++

@@ -221,8 +221,8 @@ func (c *identityCopy) putUser(ctx context.Context, u User, have *entity) error 
 	}
 	err := c.putRights(ctx, u, have)
 	switch {
-	case err == nil && c.run.DryRun && have.Path == "":
-		return nil
+	case err == nil && c.run.DryRun && have.Path == "": // the user does not exist, so its keys cannot be listed
+		return c.changeKeys(ctx, u, nil)
 	case err == nil:
 		return c.putKey(ctx, u)
 	case have.Path != "":
@@ -276,11 +276,16 @@ func (c *identityCopy) putKey(ctx context.Context, u User) error {
 	if err := c.call(ctx, &out, "ListAccessKeys", "UserName", u.Name); err != nil {
 		return err
 	}
+	return c.changeKeys(ctx, u, out.Keys)
+}
+
+// changeKeys is putKey for a user that has the given keys.
+func (c *identityCopy) changeKeys(ctx context.Context, u User, keys []adminapi.AccessKey) error {
 	var calls [][]string
 	add := func(action, key string, pairs ...string) {
 		calls = append(calls, append([]string{action, "UserName", u.Name, "AccessKeyId", key}, pairs...))
 	}
-	exists := slices.ContainsFunc(out.Keys, func(k adminapi.AccessKey) bool { return k.AccessKeyID == u.AccessKey })
+	exists := slices.ContainsFunc(keys, func(k adminapi.AccessKey) bool { return k.AccessKeyID == u.AccessKey })
 	if exists && !u.Disabled {
 		account, err := callTarget(ctx, func() (string, error) {
 			return c.to.Admin.CheckAccessKey(ctx, u.AccessKey, u.SecretKey)
@@ -293,9 +298,9 @@ func (c *identityCopy) putKey(ctx context.Context, u User) error {
 	}
 	if !exists && u.AccessKey != "" {
 		add("CreateAccessKey", u.AccessKey, "SecretAccessKey", u.SecretKey)
-		out.Keys = append(out.Keys, adminapi.AccessKey{AccessKeyID: u.AccessKey})
+		keys = append(keys, adminapi.AccessKey{AccessKeyID: u.AccessKey})
 	}
-	for _, k := range out.Keys {
+	for _, k := range keys {
 		if u.Disabled && k.Status != "Inactive" {
 			add("UpdateAccessKey", k.AccessKeyID, "Status", "Inactive")
 		}

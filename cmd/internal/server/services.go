@@ -67,33 +67,34 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 	s.tracer.Connect(s.node)
 	s.tasks = adminapi.NewTasks()
 	s.background("tasks of the operator", s.tasks.Run)
-	complete := make(chan struct{})
+	s.tracer.Services = []string{"s3", "admin", "json"} // see awshttp.Event
+	add, complete := s.adder(r), make(chan struct{})
 	err = errors.Join(
 		s.registry.Register(requests),
-		r.Add(s.identity, err),
-		r.Add(s.newEC2(c)),
-		r.Add(ec2api.NewBootstrap(c, s.compute.Images)),
-		r.Add(scalingapi.New(scalingapi.Config{
+		add(s.identity, err),
+		add(s.newEC2(c)),
+		add(ec2api.NewBootstrap(c, s.compute.Images)),
+		add(scalingapi.New(scalingapi.Config{
 			Config: c, Groups: s.groups, Alarms: s.alarms, Network: s.networks, Quotas: s.quotas,
 			Images: s.compute.Images,
 		})),
-		r.Add(cloudtrail.New(c, audit.NewSearch(s.audit, s.node))),
-		r.Add(cloudwatch.New(c, s.series, s.alarms)),
-		r.Add(costexplorer.New(c, s.usage)),
-		r.Add(ebs.New(c, s.compute.Snapshots, s.compute.Instances)),
-		r.Add(elbv2.New(c, s.balancers)),
-		r.Add(elb.New(c, s.balancers)),
-		r.Add(acm.New(c, s.balancers)),
-		r.Add(instanceconnect.New(c, s.ec2Policy, connect.NewService(s.compute.Instances, s.hostCalls))),
-		r.Add(kms.New(c, s.keys)),
-		r.Add(logs.New(c, s.logGroups)),
-		r.Add(organizations.New(c)),
-		r.Add(rbin.New(c, s.compute.RecycleBin)),
-		r.Add(s.newRoute53(c)),
-		r.Add(signin.New(c, s.consoleFor)),
-		r.Add(sns.New(c, s.topics)),
-		r.Add(sqs.New(c, s.queues, s.publicURL())),
-		r.Add(sts.New(c)),
+		add(cloudtrail.New(c, audit.NewSearch(s.audit, s.node))),
+		add(cloudwatch.New(c, s.series, s.alarms)),
+		add(costexplorer.New(c, s.usage)),
+		add(ebs.New(c, s.compute.Snapshots, s.compute.Instances)),
+		add(elbv2.New(c, s.balancers)),
+		add(elb.New(c, s.balancers)),
+		add(acm.New(c, s.balancers)),
+		add(instanceconnect.New(c, s.ec2Policy, connect.NewService(s.compute.Instances, s.hostCalls))),
+		add(kms.New(c, s.keys)),
+		add(logs.New(c, s.logGroups)),
+		add(organizations.New(c)),
+		add(rbin.New(c, s.compute.RecycleBin)),
+		add(s.newRoute53(c)),
+		add(signin.New(c, s.consoleFor)),
+		add(sns.New(c, s.topics)),
+		add(sqs.New(c, s.queues, s.publicURL())),
+		add(sts.New(c)),
 		s.openListed(c, r, complete),
 		r.Add(adminapi.NewService(c, s.adminServices())),
 		r.Add(awsjson.NewFallback(c)),
@@ -103,6 +104,16 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		s.openLifecycle(r)
 	}
 	return r, err
+}
+
+// adder returns a function like r.Add that also tells the tracer of the service.
+func (s *Server) adder(r *awshttp.Router) func(awshttp.Service, error) error {
+	return func(service awshttp.Service, err error) error {
+		if err == nil {
+			s.tracer.Services = append(s.tracer.Services, service.Route().SigningName)
+		}
+		return r.Add(service, err)
+	}
 }
 
 func (s *Server) tables() table.Store { return table.Store{KV: s.store, Quotas: s.quotas} }
@@ -129,7 +140,7 @@ func (s *Server) openListed(c awshttp.Config, r *awshttp.Router, complete <-chan
 		if service.Open == nil {
 			continue
 		}
-		if err := r.Add(service.Open(env)); err != nil {
+		if err := s.adder(r)(service.Open(env)); err != nil {
 			return err
 		}
 	}

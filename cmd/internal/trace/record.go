@@ -2,6 +2,7 @@ package trace
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -28,6 +29,7 @@ type Record struct {
 	Key       string        `json:"key,omitempty"`
 	Account   string        `json:"account,omitempty"`
 	Principal string        `json:"principal,omitempty"`
+	Claimed   string        `json:"claimed,omitempty"` // the access key id of a wrong signature
 	Remote    string        `json:"remote,omitempty"`
 	UserAgent string        `json:"userAgent,omitempty"`
 }
@@ -55,6 +57,10 @@ func recordOf(e *awshttp.Event) (r Record, size int) {
 		}
 	}
 	r.Bucket, r.Key = keep(bucket), keep(key)
+	// Only the signature of a key that exists is compared. An unknown id may be a secret in the wrong place.
+	if wrong, ok := errors.AsType[*sigv4.Error](e.Err); ok && wrong.Reason == sigv4.SignatureDoesNotMatch {
+		r.Claimed = keep(wrong.Detail("AWSAccessKeyId"))
+	}
 	if e.Remote != nil {
 		r.Remote = keep(e.Remote.String())
 	}
@@ -74,7 +80,8 @@ func (r *Record) Text() string {
 		r.Duration.Seconds()*1000, word(r.Service+":"+r.Action))
 	for _, field := range [][2]string{
 		{"code", r.Code}, {"bucket", r.Bucket}, {"key", r.Key}, {"in", fmt.Sprint(r.BytesIn)},
-		{"out", fmt.Sprint(r.BytesOut)}, {"by", r.Principal}, {"from", r.Remote}, {"node", r.Node}, {"id", r.RequestID},
+		{"out", fmt.Sprint(r.BytesOut)}, {"by", r.Principal}, {"claimed", r.Claimed}, {"from", r.Remote},
+		{"node", r.Node}, {"id", r.RequestID},
 	} {
 		if field[1] != "" {
 			line += " " + field[0] + "=" + word(field[1])

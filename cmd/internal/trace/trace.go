@@ -52,6 +52,8 @@ type Page struct {
 
 // Tracer is an awshttp.Observer. The zero value is ready for Observe; Poll needs Connect.
 type Tracer struct {
+	Services []string // those that a filter may name; set before the first Poll
+
 	nodes  Nodes
 	active atomic.Bool // there are readers
 
@@ -139,6 +141,11 @@ func (t *Tracer) pollNode(q Query) (Page, error) {
 func (t *Tracer) Poll(ctx context.Context, q Query) (Page, error) {
 	if q.Reader == "" || len(q.Reader) > 64 {
 		return Page{}, errs.New(errs.Invalid, "", "the parameter reader must have 1 to 64 bytes")
+	}
+	if name := q.Filter.Service; name != "" && !slices.Contains(t.Services, strings.ToLower(name)) {
+		return Page{}, errs.New(errs.Invalid, "",
+			"service must be a signing name, such as monitoring for CloudWatch, not %q; there are %s",
+			errs.Clip(name), strings.Join(slices.Compact(slices.Sorted(slices.Values(t.Services))), ", "))
 	}
 	all, err := t.pollNode(q)
 	if err != nil {

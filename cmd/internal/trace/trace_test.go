@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/core/base/sigv4"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
@@ -22,7 +23,7 @@ func (alone) AskTraces(context.Context, []byte, func([]byte) error) int { return
 
 // follow returns a Tracer with one reader, and that reader's poll.
 func follow(t *testing.T, filter string) (*Tracer, func() Page) {
-	tracer := new(Tracer)
+	tracer := &Tracer{Services: []string{"s3", "iam"}}
 	tracer.Connect(alone{})
 	q := Query{"reader", testutil.MustGet(ParseFilter(testutil.MustGet(url.ParseQuery(filter))(t)))(t)}
 	poll := func() Page { return testutil.MustGet(tracer.Poll(t.Context(), q))(t) }
@@ -90,7 +91,7 @@ func TestLinesHaveNoControlsAndNoSecrets(t *testing.T) {
 	tracer, poll := follow(t, "")
 	tracer.Observe(&awshttp.Event{
 		Operation: "\x1b", Bucket: hostile, Key: hostile, UserAgent: hostile,
-		Message: "SECRET", Output: []byte("SECRET"),
+		Message: "SECRET", Err: sigv4.UnknownKey("SECRET"), Output: []byte("SECRET"),
 	})
 	r := poll().Records[0]
 	for _, line := range []string{r.Text(), r.JSON()} {

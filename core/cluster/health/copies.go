@@ -3,6 +3,7 @@ package health
 import (
 	"maps"
 	"slices"
+	"strings"
 )
 
 // Copies says on how many disks of one server the store and the keys are up to date.
@@ -13,7 +14,8 @@ type Copies struct {
 	Faults map[string]string `json:"faults,omitempty"` // by data directory, why it lacks a copy that is wanted
 }
 
-// copies reports the disks that lack their copy of the store or of the keys.
+// copies reports the disks that lack their copy of the store or of the keys. If the device on such a disk has a
+// problem, that problem takes the message, because its remedy also restores the copy.
 func (a *assessment) copies() {
 	for _, id := range slices.Sorted(maps.Keys(a.Reports)) {
 		c, node, there := a.Reports[id].Copies, "", ""
@@ -24,6 +26,13 @@ func (a *assessment) copies() {
 			a.add(KindStore, "it returns by itself when the disk works and has space; for a new disk at that path, "+
 				"run aureole ring replace "+path+there, "the copy of the store and the keys in %s%s is left out (%s)",
 				path, node, c.Faults[path])
+			if i := slices.IndexFunc(a.Problems, func(p Problem) bool {
+				return p.Kind == KindDevice && strings.Contains(p.What, " at "+path+node+" is ")
+			}); i >= 0 {
+				last := len(a.Problems) - 1
+				a.Problems[i].What += ", and " + a.Problems[last].What
+				a.Problems = a.Problems[:last]
+			}
 		}
 	}
 }

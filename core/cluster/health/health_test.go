@@ -213,3 +213,15 @@ func TestNodeThatIsBehindAMajorityAdvisesNoRecovery(t *testing.T) {
 		t.Errorf("the problems are %v, want a node that is not ready, and no advice to recover", v.Problems)
 	}
 }
+
+func TestDeadDiskIsOneProblem(t *testing.T) {
+	s := healthy(t, 3)
+	s.Devices[1].Works = false
+	lacking := health.Report{Copies: health.Copies{Faults: map[string]string{"/data": "gone"}}}
+	s.Reports["n2"], s.Reports["n3"] = lacking, lacking
+	all := health.Assess(s.Observation).Problems
+	if len(all) != 2 || !strings.Contains(all[0].What, "n2 is left out") ||
+		!strings.Contains(all[0].Fix, "replace 2") || !strings.Contains(all[1].Fix, "replace /data") {
+		t.Errorf("the problems are %v, want one for the disk of n2, and one for the copy on n3", all)
+	}
+}

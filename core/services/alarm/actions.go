@@ -110,7 +110,7 @@ func (s *Service) admitActions(ctx context.Context, a *Alarm, by iam.Author) (er
 		case "sqs", "webhook", "nats":
 			if err = s.cfg.Targets.Find(ctx, a.Account, arn); errs.KindOf(err) == errs.NotFound {
 				err = invalid("The action %s names no target that this account may use. The operator creates targets "+
-					"with 'aureole admin target put'.", errs.Clip(arn))
+					"with 'aureole admin target put', and must allow this account by --account.", errs.Clip(arn))
 			}
 		default:
 			err = invalid("This server does not support the action %s.", errs.Clip(arn))

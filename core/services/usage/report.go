@@ -46,9 +46,13 @@ type Line struct {
 	Measured decimal.Decimal `json:"measured"`
 }
 
-// parseMonth returns the beginning of a month that the ledger can have. "current" is the last such month.
+// parseMonth returns the beginning of a month that the ledger can have. "current" is the latest such month, and
+// "last" the one before.
 func (b *Book) parseMonth(month string) (int64, error) {
 	now := max(b.Through, b.service.Now().Unix())
+	if month == "last" {
+		month = formatMonth(ledger.MonthOf(now, -1))
+	}
 	first, err := time.Parse(MonthLayout, month)
 	switch {
 	case month == "current":
@@ -65,7 +69,7 @@ func (b *Book) parseMonth(month string) (int64, error) {
 
 func formatMonth(at int64) string { return time.Unix(at, 0).UTC().Format(MonthLayout) }
 
-// Report returns the report of a month, which has the form MonthLayout or is "current".
+// Report returns the report of a month, which has the form MonthLayout or is "current" or "last".
 func (s *Service) Report(ctx context.Context, month string) (*Report, error) {
 	b, err := s.Open(ctx)
 	if err != nil {

@@ -92,7 +92,7 @@ func Identities(run *migrate.Run, files map[string][]byte, rootUser, rootPasswor
 		`a client that names a KMS key needs it here: "aureole admin kms create-key --alias NAME"`,
 		"a read of a missing key gets 403 instead of 404 without s3:ListBucket",
 	} {
-		run.Note("clients", "all", difference)
+		run.Note("behaviour", "for all clients", difference)
 	}
 	t.addGroups(groups, ofGroups)
 	for name := range external {

@@ -42,6 +42,9 @@ const (
 // ErrNetwork is wrapped by the errors of connections.
 var ErrNetwork = errors.New("the connection has failed")
 
+// ErrNoKeys is wrapped by the error of a LoadConfig that finds no keys.
+var ErrNoKeys = errors.New("no keys")
+
 // LoadConfig returns the settings for an endpoint. The keys are those of the profile, else the given keys, else those
 // that AWS's tools would use. An empty region is that of AWS's tools.
 func LoadConfig(ctx context.Context, endpoint, profile, region, accessKey, secretKey string) (aws.Config, error) {
@@ -59,8 +62,8 @@ func LoadConfig(ctx context.Context, endpoint, profile, region, accessKey, secre
 	}
 	cfg, err := config.LoadDefaultConfig(ctx, load...)
 	if err == nil && aws.IsCredentialsProvider(cfg.Credentials, (*ec2rolecreds.Provider)(nil)) {
-		err = fmt.Errorf("no keys for %s were found; name a profile, or set AWS_ACCESS_KEY_ID and "+
-			"AWS_SECRET_ACCESS_KEY", endpoint)
+		err = fmt.Errorf("%w for %s were found; name a profile, or set AWS_ACCESS_KEY_ID and "+
+			"AWS_SECRET_ACCESS_KEY", ErrNoKeys, endpoint)
 	}
 	return cfg, err
 }
