@@ -188,10 +188,7 @@ func TestMinIO(t *testing.T) {
 		server, to := startServer(t)
 		stop := m.write(t)
 		defer stop()
-		dry := migrate(t, server, m.variables, "minio", trusted, "--dry-run", m.url).Work["changes in IAM"]
-		if n := migrate(t, server, m.variables, "minio", trusted, m.url).Work["changes in IAM"]; n != dry {
-			t.Errorf("the run has made %d changes in IAM, want the %d of the dry run", n, dry)
-		}
+		migrate(t, server, m.variables, "minio", trusted, m.url)
 		stop()
 		live = migrate(t, server, m.variables, "minio", trusted, m.url)
 		for name := range live.Work {
@@ -292,7 +289,12 @@ func TestChangedUsersOfMinIO(t *testing.T) {
 	m := startMinIO(t)
 	m.addUsers(t)
 	server, to := startServer(t)
-	migrate(t, server, m.variables, "minio", trusted, m.url).wantSkipped(t)
+	dry := migrate(t, server, m.variables, "minio", trusted, "--dry-run", m.url)
+	first := migrate(t, server, m.variables, "minio", trusted, m.url)
+	first.wantSkipped(t)
+	if got, want := dry.Work["changes in IAM"], first.Work["changes in IAM"]; got != want {
+		t.Errorf("the dry run has counted %d changes in IAM, want the %d of the run", got, want)
+	}
 	m.mc(t, "admin user enable old off", "admin group rm old readers bob", "admin user rm old backup",
 		"admin user svcacct edit old root-app --secret-key another-secret",
 		"admin policy attach old readonly --user ann",
