@@ -146,7 +146,7 @@ test('a device is drained and removed, and the ring shows it @long', async ({ ui
   await ui.select('device 3');
   await ui.act('Activate');
   await ui.submit('Activate', 'Device 3 is active');
-  await expect(ui.region('Needs attention')).toHaveText(/^Needs attentionThere is no backup[^:]*server\.$/);
+  await expect(ui.region('Needs attention')).toHaveText(/^Needs attentionThere is no backup[^:]*backup\.md$/);
   await ui.act('Set weight');
   await ui.fill('Weight', '12.5');
   await ui.submit('Set weight', 'The weight of device 3 is changed');
