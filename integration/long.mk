@@ -83,10 +83,11 @@ long/migration: ## migrations from the real programs, with kills, and their how-
 	$(GO) test -tags system,long,migration $(MIGRATION) ./integration/migration -skip TestMeasure $(ARGS)
 
 # The tests that are left out cut the power of the embedded store, search its files, or count its allocations.
-long/mysql: build setup/system ## the tests of S3 with the index in a real MySQL; as root, ten minutes
+long/mysql: build setup/long ## the tests of S3 and of usage with the index in a real MySQL; as root, ten minutes
 	AUREOLE_TEST_INDEX=mysql AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) test -count=1 -p 1 -timeout 30m \
 		-skip 'PowerCuts$$|^TestFilesContainNoPlaintextOrKeys$$|^TestEncryptedAtRest$$|^TestAllocations' \
 		./core/s3/object ./core/services/queue/spool ./s3api ./integration/clients $(TESTFLAGS)
+	AUREOLE_TEST_INDEX=mysql $(GO) test -tags system,long -count=1 -timeout 40m ./integration/usage
 
 long/vitess: setup/vitess ## kvtest, fault histories and their mutants on a real Vitess; as root, up to an hour, 8 GB of memory
 	$(GO) test -tags system,vitess -count=1 -p 1 -timeout 2h -v -run TestVitess ./storage/kv/mysql ./integration/linear

@@ -51,13 +51,17 @@ func newRegion(t *testing.T) *region {
 	r := &region{T: t, random: rand.New(rand.NewPCG(testutil.Seed(t, 0), 0)), dir: t.TempDir()}
 	buildStepped(t, r.dir)
 	r.setTime(march + 5000)
+	var database []string // the same for all nodes
+	if os.Getenv("AUREOLE_TEST_INDEX") != "" {
+		database = harness.IndexStore(t)
+	}
 	for n := range 3 {
 		address := fmt.Sprint("127.0.0.1:", testutil.MustGet(testutil.FreePort())(t))
 		o := harness.Options{
 			Alone: true, Env: []string{"TEST_TIME=" + r.dir + "/time", "AUREOLE_CLUSTER_ADDRESS=" + address},
 			Args: []string{"--hypervisor", "test", "--node-name", fmt.Sprint("n", n), "--host-lease", "20s"},
 		}
-		if n > 0 {
+		if o.Env = append(o.Env, database...); n > 0 {
 			o.Env = append(o.Env, "AUREOLE_JOIN="+testutil.MustGet(r.nodes[0].Token())(t))
 		}
 		r.nodes = append(r.nodes, harness.Start(t, o))
