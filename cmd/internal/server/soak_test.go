@@ -23,11 +23,11 @@ var soakFor = flag.Duration("soak.for", 2*time.Hour, "how long TestSoak works")
 func TestSoak(t *testing.T) {
 	dir := t.TempDir()
 	c := settings(dir)
-	c.TerminatedFor = time.Minute
+	c.TerminatedFor, c.AuditSize = time.Minute, 16<<20 // limits that the first quarter reaches
 	s := startCloud(t, c)
 	steady := s.newResident("STEADY", 1)
 	steady.useEveryService()
-	// The slack on the disk is for what is kept for days on purpose: the audit, metrics and usage.
+	// The slack on the disk is for what is kept for days on purpose: metrics and usage.
 	gauges := []struct {
 		name    string
 		slack   int64
