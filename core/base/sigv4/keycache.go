@@ -4,19 +4,24 @@ import (
 	"crypto/subtle"
 	"strings"
 	"sync"
+	"time"
 )
 
 // keyCache caches signing keys, because deriving a key costs four HMACs and a client uses the same key all day. The
-// cache has two generations. When the young generation is full, it becomes the old one, and entries that are used again
-// move to the new young generation. So the cache is bounded, and keys of past days and deleted users are evicted.
+// cache has two generations. When the young generation is full or has reached generationTime, it becomes the old one,
+// and entries that are used again move to the new young generation. So the cache is bounded, and new keys evict those
+// of past days, expired sessions and deleted users.
 type keyCache struct {
 	size int // of one generation
 
 	mu struct {
 		sync.RWMutex
 		young, old map[keyID]*keyEntry
+		rotated    time.Time // when the young generation began
 	}
 }
+
+const generationTime = 5 * time.Minute
 
 type keyID struct{ accessKeyID, date, region, service string }
 
@@ -66,8 +71,8 @@ func (c *keyCache) put(e *keyEntry) {
 	if c.mu.young[e.keyID] == e {
 		return
 	}
-	if len(c.mu.young) >= c.size {
-		c.mu.old, c.mu.young = c.mu.young, make(map[keyID]*keyEntry)
+	if len(c.mu.young) >= c.size || time.Since(c.mu.rotated) >= generationTime {
+		c.mu.old, c.mu.young, c.mu.rotated = c.mu.young, make(map[keyID]*keyEntry), time.Now()
 	}
 	c.mu.young[e.keyID] = e
 }
