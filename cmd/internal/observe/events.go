@@ -175,4 +175,6 @@ func (e *events) deleted(row string) {
 		e.log.Info("snapshot deleted", "snapshot", id)
 	}
 	delete(e.states, row)
+	delete(e.young, row)
+	delete(e.old, row)
 }
