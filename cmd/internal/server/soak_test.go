@@ -23,7 +23,7 @@ var soakFor = flag.Duration("soak.for", 2*time.Hour, "how long TestSoak works")
 func TestSoak(t *testing.T) {
 	dir := t.TempDir()
 	c := settings(dir)
-	c.TerminatedFor, c.AuditSize = time.Minute, 16<<20 // limits that the first quarter reaches
+	c.TerminatedFor, c.AuditSize, c.CacheSize = time.Minute, 16<<20, 32<<20 // limits that the first quarter reaches
 	s := startCloud(t, c)
 	steady := s.newResident("STEADY", 1)
 	steady.useEveryService()
