@@ -7,6 +7,8 @@ FUZZTIME ?= 5
 KILLS    ?= 60
 # Servers that long/damage starts on a damaged directory.
 DAMAGES  ?= 3000
+# The program that long/faults upgrades from. If empty, the one that "make setup" has built.
+PREVIOUS ?=
 # The version of Terraform's AWS provider that long/terraform tests. Run it with 5.100.0 too.
 PROVIDER ?= 6.46.0
 # The network namespace keeps the other stores from calling their makers.
@@ -56,13 +58,13 @@ long/terraform: setup/long ## version PROVIDER of Terraform's AWS provider again
 
 long/automation: setup/long ## Cloud Custodian, Ansible's collection, salt-cloud and Packer's builder for AWS against EC2, with real guests too
 	sh integration/setup.sh automation
-	$(GO) test -tags system,long,automation -timeout 30m -run 'TestAnsible|TestSalt|TestPacker|TestCloudCustodian' -v ./integration/autoscaling ./integration/ec2api ./integration/ec2
+	$(GO) test -tags system,long,automation -count=1 -timeout 30m -run 'TestAnsible|TestSalt|TestPacker|TestCloudCustodian' -v ./integration/autoscaling ./integration/ec2api ./integration/ec2
 
 long/roles: setup/long ## the AWS CLI in a Debian guest, with the role of its instance; some minutes
-	$(GO) test -tags system,long,roles -timeout 40m -run 'TestInstanceRole$$' -v ./integration/cloudinit
+	$(GO) test -tags system,long,roles -count=1 -timeout 40m -run 'TestInstanceRole$$' -v ./integration/cloudinit
 
 long/warm: setup/long ## launches of a warm image against cold ones, and a hundred warm instances at once; needs 10 GB of memory
-	$(GO) test -tags system,long,warm -timeout 40m -p 1 -run TestWarm -v ./integration/ec2 ./integration/cloudinit
+	$(GO) test -tags system,long,warm -count=1 -timeout 40m -p 1 -run TestWarm -v ./integration/ec2 ./integration/cloudinit
 
 long/truth-table: setup/system ## packets in 500 generated networks, on one host and on three, and the mutants; as root, 20 minutes
 	$(GO) test -tags system,long -count=1 -timeout 1h -v ./core/ec2/dataplane/truthtable -table.networks 500

@@ -25,18 +25,18 @@ mutant 'a renewed lease is not taken back' $r/read.go 's/p, lease, _ = l.point(f
 mutant 'an unknown outcome is retried' $r/commit.go 's/|| errors.Is(err, peer.ErrUnreachable)/|| err != nil/' $r TestFaults "$long"
 mutant 'the log is cut before the state is synced' $r/snapshot.go 's/err, l.st.cfg.State.Sync()/err/' $r TestFaults "$long"
 mutant 'the log is not synced' storage/kv/local/commit.go 's/ApplyNoSyncWait(pb, pebble.Sync)/Apply(pb, pebble.NoSync)/' $r TestFaults "$long"
-mutant 'new nodes get only the log' $r/snapshot.go 's/state.Position(s) + 2/state.Position(s) + 1/' $r TestGrowing
+mutant 'new nodes get only the log' $r/snapshot.go 's/state.Position(s) + 2/state.Position(s) + 1/' $r TestNewNodesGetRows
 mutant 'a snapshot keeps deleted rows' storage/kv/local/replica.go 's/w.DeleteRange(from, end)/nil/' $r TestSnapshot
 mutant 'two replicas on one node are enough' storage/blobpool/pool.go 's/!v.spread ||/true ||/' storage/blobpool/remote TestWriteNeeds
-mutant 'any certificate is accepted' storage/peer/identity.go 's/!ed25519.Verify(/false \&\& &/' storage/peer Test
-mutant 'an outdated disk is believed' storage/pebbledb/mirrorfs/mirror.go 's/epochs\[i\] != m.epoch || //' storage/pebbledb/mirrorfs TestDisksFail
+mutant 'any certificate is accepted' storage/peer/identity.go 's/ed25519.Verify(.*/true/' storage/peer Test
+mutant 'an outdated disk is believed' storage/pebbledb/mirrorfs/mirror.go 's/records\[i\].Epoch != last.Epoch/records[i].Epoch == 0 \&\& last.Epoch > 0/' storage/pebbledb/mirrorfs TestDisksFail
 mutant 'requests use old caches' storage/cluster/store.go 's/if s.Alone() {/if true {/' integration/cluster TestAnyNode/keys
 mutant 'a node from an older copy votes' $r/witness.go 's/have >= seen\[s\]/true/' $r TestNodeFromAnOlder
 mutant 'a copy forgets what it is' $r/witness.go 's/mark != nil ||/mark != nil \&\& false ||/' $r TestCopyWithout
 mutant 'logs keep nothing for others' $r/retention.go 's/case from >= needed ||/case true ||/' $r 'TestRestartedNode|TestSlowNode'
 mutant 'a node that lost its log votes' $r/refill.go 's/if s == kv.Control {/if false {/' $r TestNodeThatLostItsLog
 mutant 'a later term goes unheard' $r/heartbeat.go 's/b.terms\[g.shard\] == req.Term/true/; /VerifyLeader/d' $r TestNodeWithALater
-mutant 'two candidates split the vote' $r/election.go 's/if !g.giveWay(string(req.ID)) || \(.*\) {/if false {/; /^\tg.giveWay/d' $r TestCandidates
+mutant 'two candidates split the vote' $r/election.go 's/if !g.giveWay(string(req.ID)) ||/if false \&\&/; /^\tg.giveWay/d' $r TestSimultaneousCandidates
 mutant 'a read waits for a lost leader' $r/election.go 's/(\*cancel)()//' $r TestFailover
 mutant 'a backup does not wait for one moment' $r/pause.go 's/for range 4 {/& return f();/' $r TestPause
 mutant 'the replica on a second node is spare' storage/repair/plan.go 's/!isNeededHandoff(.*/true/' storage/repair TestReplicatorKeeps
