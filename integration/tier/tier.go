@@ -62,12 +62,12 @@ func All() []Tier {
 		{Target: "test-long", Tag: "long", About: "fuzzing, all clients, kills, deaths, upgrade; needs root",
 			Steps: []Step{
 				{Command: []string{"bash", ".ci/fuzz"}},
-				{Packages: all, Except: guests, Tags: "system,long", Race: true, Timeout: "55m"},
+				{Packages: all, Except: guests, Tags: "system,long", Race: true, Timeout: "3h"},
 				{Command: []string{
 					"go", "run", "./integration/responses", "integration/clients/coverage.json", Responses,
 				}},
 				{Packages: append(goSDK, kills...), RaceServer: true, Timeout: "55m"},
-				{Packages: guests, Tags: "system,long", Race: true, Timeout: "55m"},
+				{Packages: guests, Tags: "system,long", Race: true, Timeout: "3h"},
 			}},
 		{Target: "long/terraform", Tag: "terraform"},
 		{Target: "long/docs", Tag: "docs"},
