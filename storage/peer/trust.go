@@ -108,6 +108,9 @@ func (n *Node) SetTrust(t Trust) {
 	n.trust.Store(&t)
 	for c, certs := range n.examined {
 		v := t.examine(certs, n.identity.authority)
+		if v.refusal != nil {
+			v.restricted = c.Restricted() // a running call must gain no rights
+		}
 		switch was := c.verdict.Swap(&v); {
 		case v.refusal == nil || was.refusal != nil:
 		case c.link != nil:

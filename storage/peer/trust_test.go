@@ -200,3 +200,22 @@ func TestStrangersDisplaceNoHandshakeOfANode(t *testing.T) {
 		t.Errorf("a slow handshake from the address of a node failed: %v", err)
 	}
 }
+
+func TestRemovedComputeOnlyNodeStaysRestrictedInItsRunningCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var network peertest.Network
+		server, host := open(t, &network, "server", "server", nil), open(t, &network, "host", "host", nil)
+		server.HandleRestricted(echo, peer.Rule{Rate: 1, Parallel: 1},
+			func(_ context.Context, c *peer.Conn, _ []byte) ([]byte, error) {
+				without := roster()
+				without.Nodes["host"] = peer.Trusted{Removed: true}
+				server.SetTrust(without)
+				server.SetTrust(without) // any later change of the roster
+				return fmt.Append(nil, c.Restricted()), nil
+			})
+		host.SetNodes(map[string]string{"server": "server"}, nil)
+		if got := testutil.MustGet(host.Call(t.Context(), "server", echo, nil))(t); string(got) != "true" {
+			t.Error("the removal has lifted the restriction")
+		}
+	})
+}
