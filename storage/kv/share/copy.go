@@ -20,7 +20,7 @@ type Delta struct {
 	Token   uint64 // for the next call of the Router; never 0
 	Changes []Change
 	Stale   []uint64 // the sums of rows that the Copy must drop, unless Changes replaces them
-	Missed  bool     // rows without a rule may have changed that Changes lacks
+	Missed  bool     // broadcast rows may have changed that Changes lacks
 }
 
 // Change is the new state of a row.
@@ -254,7 +254,7 @@ func (c *Copy) Get(key []byte) (kv.Value, error) {
 }
 
 // Watch is like that of kv.Store. The watcher returns kv.ErrClosed once life is done. Unless passed is true, the
-// watcher may miss changes of the rows without a rule, and so outlasts any break.
+// watcher may miss changes of the broadcast rows, and so outlasts any break.
 func (c *Copy) Watch(life context.Context, from kv.Index, passed bool) (kv.Watcher, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -67,7 +67,7 @@ func (c *recentValues) get(sum uint64) (kv.Value, bool) {
 // maxPassed is the number of keys at which passedRows begins again, and the number of commits that it looks back.
 const maxPassed = 4096
 
-// passedRows holds the keys of the rows without a rule that have changed after the commit floor.
+// passedRows holds the keys of the broadcast rows that have changed after the commit floor.
 type passedRows struct {
 	floor   kv.Index
 	changed map[string]kv.Index // the last change

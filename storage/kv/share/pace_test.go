@@ -39,7 +39,7 @@ func TestChangesForManyNodesArePacedAndDelayNoOthers(t *testing.T) {
 				t.Errorf("%s: %d rows came after %v, want %d after %v", what, len(d.Changes), got, rows, want)
 			}
 		}
-		check("a row without a rule", time.Second, 1, func() { put("p", "") })
+		check("a broadcast row", time.Second, 1, func() { put("p", "") })
 		check("a row for all nodes", time.Second, 1, func() { put("r1", " add,*,r1") })
 		check("a topic for all nodes", time.Second, 1, func() { put("r2", " add,a,r2 link,*,a") })
 		check("a row for one node", 0, 2, func() { put("p", ""); put("r3", " add,node/0,r3") })

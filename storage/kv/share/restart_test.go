@@ -83,3 +83,18 @@ func TestRouterThatHasFallenBehindKeepsItsSessions(t *testing.T) {
 		t.Errorf("the delta has the rows %q, want p and r0", got)
 	}
 }
+
+func TestNewRouterReportsBroadcastRowsThatWereDeletedBeforeItsStart(t *testing.T) {
+	ctx, store, c := t.Context(), localtest.Open(t, vfs.NewMem()), NewCopy(rules)
+	var put, remove kv.Batch
+	put.Put([]byte("p"), nil)
+	remove.Delete([]byte("p"))
+	index := testutil.MustGet(store.Commit(ctx, kv.Control, &put))(t).Index
+	c.Apply(fetch(t, startRouter(t, store), "0", c))
+	w := testutil.MustGet(c.Watch(ctx, index, true))(t)
+	testutil.MustGet(store.Commit(ctx, kv.Control, &remove))(t)
+	c.Apply(fetch(t, startRouter(t, store), "0", c))
+	if ev := testutil.MustGet(w.Next(ctx))(t); len(ev.Deletes) != 1 {
+		t.Errorf("the watcher got %+v, want the deletion of p", ev)
+	}
+}

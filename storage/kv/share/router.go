@@ -356,7 +356,8 @@ func (r *Router) markPassed(ctx context.Context, s *session, after kv.Index) boo
 	p := &r.graph.passed
 	unnamed := false
 	note := func(key, end []byte, index kv.Index) {
-		if unnamed = unnamed || end != nil; find(r.rules, key) == nil {
+		unnamed = unnamed || end != nil
+		if rule := find(r.rules, key); rule != nil && rule.passed {
 			p.note(string(key), index)
 		}
 	}
