@@ -114,7 +114,7 @@ func (st *Store) callFor(ctx context.Context, s kv.Shard, own *get, done func())
 		}
 		d := &peer.Decoder{Rest: response}
 		got.Value, got.err = decodeValue(d, decodeStatus(d))
-		// an older version responds only for the first key
+		// the response may end before the last key
 		for ; len(others) > 0 && len(d.Rest) > 0; others = others[1:] {
 			if v, err := decodeValue(d, decodeStatus(d)); err == nil || errors.Is(err, kv.ErrNotFound) {
 				others[0].response <- gotten{v, err}

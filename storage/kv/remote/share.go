@@ -305,8 +305,11 @@ func (sv *server) serveShare(ctx context.Context, c *peer.Conn, op uint64, d *pe
 		}
 	case opResume:
 		after, sums := kv.Index(d.Uint()), []uint64(nil)
-		for len(d.Rest) > 0 && d.Err == nil {
-			sums = append(sums, d.Uint())
+		// A hash takes more than nine bytes on average. Short numbers would take far more memory than their request.
+		for most := 64 + len(d.Rest)/8; len(d.Rest) > 0 && d.Err == nil; {
+			if sums = append(sums, d.Uint()); len(sums) > most {
+				return nil, peer.ErrMalformed
+			}
 		}
 		if err := errors.Join(d.Err, sv.catchUp(ctx, kv.Control)); err != nil {
 			return nil, err

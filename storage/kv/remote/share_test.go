@@ -212,3 +212,13 @@ func TestStaleReadsNeedNoServerAndNeverGoBack(t *testing.T) {
 		check("the loss of all servers", index)
 	})
 }
+
+func TestResumeWithMoreSumsThanHashesWouldFitIsRefused(t *testing.T) {
+	inThree(t, func(t *testing.T, c *cluster) {
+		const method, opResume = 12, 7
+		request := append([]byte{opResume}, make([]byte, 64<<10)...)
+		if response := testutil.MustGet(c.client.Call(t.Context(), "a", method, request))(t); response[0] == 0 {
+			t.Error("the server has accepted sums of one byte each")
+		}
+	})
+}
