@@ -73,7 +73,6 @@ func (sh *shard) apply(ctx context.Context, pb *pebble.Batch, b *kv.Batch) (kv.I
 	sh.journal(pb, index, b, event)
 	sh.sampleDeletes(b)
 	sh.removals.add(b, index, kv.Index(sh.durable.index.Load()))
-	sh.issued.Store(uint64(index))
 	if err := sh.rows.write(b, func() error { return sh.st.db.ApplyNoSyncWait(pb, pebble.Sync) }); err != nil {
 		// Pebble accepts every batch that the machine builds. So its state is unknown after an error.
 		return 0, sh.st.guard.Fail("apply", "store", fmt.Errorf("%w: %w", kv.ErrUnknownOutcome, err))

@@ -72,7 +72,6 @@ func (st *Store) Apply(ctx context.Context, s kv.Shard, b *kv.Batch, position ui
 
 // publish shows the commits up to index to readers and watchers. The caller must hold the shard's lock.
 func (sh *shard) publish(index kv.Index, event heldEvent) {
-	sh.issued.Store(uint64(index))
 	sh.tail.append(index, event)
 	sh.durable.advance(index)
 }

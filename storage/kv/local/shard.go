@@ -20,10 +20,6 @@ type shard struct {
 		machine *fsm.Machine
 	}
 
-	// issued is the highest index that was passed to Pebble. It is set before Pebble makes the commit visible. So a
-	// reader that loads it after its read knows that it has seen no later commit.
-	issued atomic.Uint64
-
 	deleted atomic.Uint64 // see reclaim.go
 
 	rows     cachedReader
@@ -40,7 +36,6 @@ func newShard(st *Store, id kv.Shard, cache *rowCache) (*shard, error) {
 	sh := &shard{id: id, st: st, rows: cachedReader{db: st.db, cache: cache, shard: id}}
 	sh.mu.machine = m
 	index := uint64(m.Record().Index)
-	sh.issued.Store(index)
 	sh.durable.index.Store(index) // Open has made everything durable that it has found
 	sh.removals.init()
 	sh.tail.init(st.cfg.WatchBatches, st.cfg.WatchBytes)

@@ -28,13 +28,13 @@ type heartbeatBatch struct {
 
 	sent      time.Time
 	taken     []byte
-	committed positions // empty if the node runs an older version
+	committed positions // empty if the call has failed
 	terms     positions
 	err       error
 }
 
 // heartbeat sends a heartbeat with the next beat. If the heartbeat is not taken, the other node has another term or
-// runs an older version, and must be sent a separate message.
+// has refused the call, and must be sent a separate message.
 func (g *group) heartbeat(to string, term uint64) (taken bool, err error) {
 	all := &g.st.heartbeats
 	all.mu.Lock()

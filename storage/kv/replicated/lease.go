@@ -2,7 +2,6 @@ package replicated
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -194,14 +193,7 @@ func (l *leadership) confirm(ctx context.Context) error {
 func (l *leadership) requestTerms(id string) {
 	ctx, cancel := context.WithTimeout(l.g.st.life, l.g.st.cfg.Election)
 	defer cancel()
-	b := new(heartbeatBatch)
-	l.g.exchange(ctx, id, b)
-	if _, refused := errors.AsType[peer.RemoteError](b.err); len(b.terms) == 0 && (refused || b.err == nil) {
-		// the node runs an older version
-		if p, err := l.g.progress(id); err == nil && p.term <= l.term {
-			l.recordTerm(id, b.sent)
-		}
-	}
+	l.g.exchange(ctx, id, new(heartbeatBatch))
 }
 
 // recordTerm notes that a node knew no later term at some time. If that completes a majority, the leader lease is

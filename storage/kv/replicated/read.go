@@ -124,7 +124,7 @@ func (g *group) requestReadPoint(ctx context.Context) (*readPoint, error) {
 	}
 	requested := time.Now()
 	d := g.call(ctx, leader, request)
-	for i, p := range points { // an older version responds only for the first shard
+	for i, p := range points {
 		p.term, p.position = d.Uint(), d.Uint()
 		lease := time.Duration(d.Uint())
 		if p.until, p.granted = requested.Add(lease), lease > 0; d.Err == nil && p.term > 0 {

@@ -118,7 +118,7 @@ func (s sink) Close() error {
 var errOldSnapshot = errors.New("there is a later snapshot")
 
 // InstallSnapshot sends the request and the estimated size of the state. The other end responds with whether it has the
-// state already; if it has not, the state follows. An older version sends no size, and responds with an empty frame.
+// state already; if it has not, the state follows.
 func (t transport) InstallSnapshot(
 	id raft.ServerID, _ raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse,
 	_ io.Reader,
@@ -183,7 +183,6 @@ func (g *group) serveSnapshot(c *peer.Conn, d *peer.Decoder) ([]byte, error) {
 	if err := json.Unmarshal(d.Bytes(), req); err != nil {
 		return nil, err
 	}
-	maySkip := len(d.Rest) > 0
 	size := d.Uint()
 	if err := g.importing.lock(g.st.life); err != nil {
 		return nil, err
@@ -193,7 +192,7 @@ func (g *group) serveSnapshot(c *peer.Conn, d *peer.Decoder) ([]byte, error) {
 		return nil, errNotLeader
 	}
 	g.abandonProposals()
-	has := maySkip && g.applied.Load() >= req.LastLogIndex
+	has := g.applied.Load() >= req.LastLogIndex
 	if err := c.Send(peer.Message{}.Bool(has)); err != nil {
 		return nil, err
 	}

@@ -3,7 +3,6 @@ package replicated
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -121,14 +120,7 @@ func (st *Store) reportOf(ctx context.Context, id string) []replicaReport {
 	if id == st.id {
 		return st.report()
 	}
-	all, err := requestReport(ctx, &st.cfg, id)
-	if _, refused := errors.AsType[peer.RemoteError](err); refused { // the node may run an older version
-		if applied, outdated, err := st.groups[kv.Control].remind(id); err == nil && len(applied) == len(st.groups) {
-			for _, position := range applied {
-				all = append(all, replicaReport{State: ReplicaCurrent, Applied: position, Outdated: outdated})
-			}
-		}
-	}
+	all, _ := requestReport(ctx, &st.cfg, id) // the survey shows the node as unreachable
 	return all
 }
 

@@ -103,8 +103,7 @@ func (st *Store) unmarkOutdated() {
 }
 
 // remind exchanges with another node the positions that each has seen the other apply. It returns what the other node
-// has applied, and whether that node is outdated in this shard. The fields follow those of opProgress; an older version
-// ignores them and sends none.
+// has applied, and whether that node is outdated in this shard. The fields follow those of opProgress.
 func (g *group) remind(id string) (applied positions, outdated bool, err error) {
 	ctx, cancel := context.WithTimeout(g.st.life, 2*g.st.cfg.Election)
 	defer cancel()
@@ -112,11 +111,7 @@ func (g *group) remind(id string) (applied positions, outdated bool, err error) 
 	if decodeProgress(d); len(d.Rest) > 0 {
 		g.st.recall(id, decodePositions(d))
 		applied, outdated = decodePositions(d), d.Bool()
-		needs := slices.Clone(applied) // an older version sends nothing more
-		if len(d.Rest) > 0 {
-			needs = decodePositions(d)
-		}
-		g.st.followers.observe(id, needs)
+		g.st.followers.observe(id, decodePositions(d))
 	}
 	return applied, outdated, errors.Join(d.Err, g.st.Err())
 }
