@@ -29,8 +29,8 @@ var (
 	rest   = flag.Duration("region.rest", time.Minute, "the time at rest, a multiple of 5s; hosts sweep each minute")
 	wait   = flag.Bool("region.await-measurements", true,
 		"wait up to five minutes for the measurements of the last size")
-	flags = flag.String("region.flags", "--cache-size 512MiB", "further flags of the control node")
-	lease = flag.Duration("region.lease", 40*time.Second, "--host-lease: 20s, the default of hosts, or 40s")
+	flags = flag.String("region.flags", "", "further flags of the control node")
+	lease = flag.Duration("region.lease", 20*time.Second, "--host-lease: 20s, the default of hosts, or 40s")
 	spare = flag.Int("region.spare-hosts", 0, "further hosts, to try many hosts with few instances")
 	plot  = flag.String("region.plot", "", "write the curves to this SVG file")
 )
