@@ -1,5 +1,5 @@
 # The long tests and the benchmarks. "make test-long WHAT=deaths" runs long/deaths, and "make bench WHAT=region" runs
-# bench/region. "make test-all" runs all of long/.
+# bench/region. "make test-all" runs all of long/, and resumes at the target that was interrupted: keep targets short.
 
 # Seconds that each fuzz target runs.
 FUZZTIME ?= 5
@@ -7,16 +7,19 @@ FUZZTIME ?= 5
 KILLS    ?= 60
 # Servers that long/damage starts on a damaged directory.
 DAMAGES  ?= 3000
-# The program that long/faults upgrades from. If empty, the one that "make setup" has built.
+# The program that long/failover upgrades from. If empty, the one that "make setup" has built.
 PREVIOUS ?=
 # The version of Terraform's AWS provider that long/terraform tests. Run it with 5.100.0 too.
 PROVIDER ?= 6.46.0
 # The network namespace keeps the other stores from calling their makers.
 MIGRATION := -count=1 -timeout 2h -v -exec "unshare --net sh -c 'ip link set lo up && exec \"\$$@\"' sh"
 
-long/tier: build build-race setup/long ## fuzzing, then all tests with the race detector and new seeds; as root, one to two hours
+long/tier: build build-race setup/long ## all tests without guests, with the race detector and new seeds; as root, one to two hours
 	rm -rf bin/test/responses && mkdir -p bin/test/responses
-	AUREOLE_TEST_RESPONSES=$(CURDIR)/bin/test/responses FUZZTIME=$(FUZZTIME) $(RUNTESTS) test-long -count=1 $(TESTFLAGS)
+	AUREOLE_TEST_RESPONSES=$(CURDIR)/bin/test/responses $(RUNTESTS) test-long -count=1 $(TESTFLAGS)
+
+long/guests: build setup/long ## the same for the tests with guests; as root, an hour
+	$(RUNTESTS) long/guests -count=1 $(TESTFLAGS)
 
 long/fuzz: ## each fuzz target for FUZZTIME seconds
 	FUZZTIME=$(FUZZTIME) bash .ci/fuzz
@@ -31,23 +34,33 @@ long/damage: ## damage the files of a store and of a data directory at thousands
 	$(GO) test -tags system,long -timeout 2h -v -run 'TestDamageNeverLosesRowsSilently' ./storage/kv/local -damage.places 200
 	$(GO) test -tags system,long -timeout 4h -v -run 'TestDamagedDirectory$$' ./cmd/internal/server -damage.cases $(DAMAGES) -damage.seed $$(date +%s)
 
-long/faults: setup/long ## the long fault runs of a cluster, and the mutants that the tests must catch; see docs/explanation/faults.md
+long/store-faults: ## 240 fault histories of the replicated store; see docs/explanation/faults.md
 	$(GO) test -tags system,long -timeout 4h -v -run 'TestFaults|TestFailover' ./storage/kv/replicated -kv.seed 0 -faults.histories 240 -faults.kills 500
+
+long/faults: setup/long ## 60 fault histories of real nodes
 	$(GO) test -tags system,long -timeout 12h -v -run TestFaults ./integration/cluster -faults.seed 0 -faults.more -faults.power -faults.overlap \
 		-faults.histories 60 -faults.rounds 28 -faults.reads 100 -faults.pause 1ms
+
+long/second-faults: setup/long ## fault histories in which as many more nodes are killed as the status has promised
 	for nodes in 3 5; do $(GO) test -tags system,long -timeout 12h -v -run TestFaults ./integration/cluster -faults.seed 0 -faults.second \
 		-faults.nodes $$nodes -faults.histories 10 -faults.rounds 30 || exit; done
+
+long/failover: setup/long ## 100 kills of a node, an upgrade, and a node that catches up under load
 	$(GO) test -tags system,long -timeout 4h -v -run 'TestFailover|TestCLISyncSurvivesANodeKill|TestUpgrade' ./integration/cluster \
 		-faults.kills 100 -sync.files 15000 -upgrade.from '$(abspath $(PREVIOUS))'
 	$(GO) test -tags system,long -timeout 1h -v -run TestCatchUpUnderLoad ./integration/cluster -catchup.objects 80000 -catchup.ready 15s
+
+long/mutants: setup/long ## nodes and hosts with a deliberate bug each, which the tests must catch
 	sh integration/cluster/mutants.sh
+	sh integration/hosts/mutants.sh
 
 long/deaths: setup/long ## 100 deaths of simulated hosts under guests that write; see docs/reference/hosts.md
 	$(GO) test -tags system,long -timeout 5h -v -run TestGuestRecoversFromHostFailures ./integration/hosts -hosts.disks -hosts.outages 4 -hosts.deaths 12 -hosts.lease 20s
 	$(GO) test -tags system,long -timeout 5h -v -run TestGuestRecoversFromHostFailures ./integration/hosts -hosts.disks -hosts.outages 4 -hosts.deaths 90 -hosts.lease 6s
+
+long/compute-only: setup/long ## the tests of hosts again, with hosts that have no store
 	$(GO) test -tags system,long -timeout 2h -v -skip 'TestPlace|TestComputeOnly' ./integration/hosts -hosts.stores 3 -hosts.disks -hosts.outages 2 -hosts.deaths 6
 	$(GO) test -tags system,long -timeout 1h -v -run TestVPCSpansHosts ./integration/hosts -hosts.stores 1 -hosts.relay-above 1
-	sh integration/hosts/mutants.sh
 
 long/mirrors: setup/long ## mirrored volumes on three simulated hosts: snapshots, stale mirrors, takeovers, and kills during migrations
 	$(GO) test -tags system,long,mirrors -timeout 1h -v -run 'Mirror|TestMigration' ./integration/hosts -hosts.disks -hosts.move-kills 6

@@ -156,7 +156,7 @@ func (r *report) summarize(ran tier.Tier, took time.Duration) {
 	r.slowest("tests", r.tests)
 	fmt.Fprintln(r.out, "\nLeft out:")
 	for _, t := range tier.All() {
-		if t.Steps != nil && t.Target != ran.Target && ran.Tag != "long" { // the long tier includes the other three
+		if t.About != "" && t.Target != ran.Target && ran.Tag != "long" { // the long tier includes the other three
 			fmt.Fprintf(r.out, "  make %-12s %s\n", t.Target, t.About)
 		}
 	}

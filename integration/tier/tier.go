@@ -5,7 +5,10 @@
 // repository's files, and imports no other package of the module.
 package tier
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Tier is a make target that runs tests.
 type Tier struct {
@@ -36,7 +39,7 @@ const Responses = "bin/test/responses"
 // All returns the tiers.
 func All() []Tier {
 	all := []string{"..."}
-	// Emulated guests miss their deadlines beside the compiler and the race detector, so they get a step of their own.
+	// Emulated guests miss their deadlines beside the compiler and the race detector, so they run separately.
 	guests := []string{
 		"integration/hosts", "integration/ec2", "integration/cloudinit", "integration/regions", "hypervisor/libvirt",
 	}
@@ -61,14 +64,15 @@ func All() []Tier {
 			}},
 		{Target: "test-long", Tag: "long", About: "fuzzing, all clients, kills, deaths, upgrade; needs root",
 			Steps: []Step{
-				{Command: []string{"bash", ".ci/fuzz"}},
 				{Packages: all, Except: guests, Tags: "system,long", Race: true, Timeout: "3h"},
 				{Command: []string{
 					"go", "run", "./integration/responses", "integration/clients/coverage.json", Responses,
 				}},
 				{Packages: append(goSDK, kills...), RaceServer: true, Timeout: "55m"},
-				{Packages: guests, Tags: "system,long", Race: true, Timeout: "3h"},
 			}},
+		{Target: "long/guests", Tag: "long", Steps: []Step{
+			{Packages: guests, Tags: "system,long", Race: true, Timeout: "3h"},
+		}},
 		{Target: "long/terraform", Tag: "terraform"},
 		{Target: "long/docs", Tag: "docs"},
 		{Target: "long/automation", Tag: "automation"},
@@ -89,7 +93,7 @@ func All() []Tier {
 func Tags() string {
 	var tags []string
 	for _, t := range All() {
-		if t.Tag != "" {
+		if t.Tag != "" && !slices.Contains(tags, t.Tag) {
 			tags = append(tags, t.Tag)
 		}
 	}
