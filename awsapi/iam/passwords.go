@@ -49,9 +49,11 @@ func (s *server) changePassword(ctx context.Context, c *call, in *model.ChangePa
 	if c.Who.Root {
 		return nil, errs.New(errs.Invalid, "InvalidUserType", "Only IAM Users can change their own password.")
 	}
-	return nil, c.setLogin(ctx, iam.Login{
-		Old: iam.NewSecret(*in.OldPassword), Password: iam.NewSecret(*in.NewPassword), ResetRequired: new(false),
-	})
+	if err := c.Origin.RefuseIfExposed("A password"); err != nil {
+		return nil, err
+	}
+	return nil, s.iam.SignIns.ReplacePassword(ctx, c.on, iam.NewSecret(*in.OldPassword), iam.NewSecret(*in.NewPassword),
+		c.Origin.IP())
 }
 
 func (s *server) updateAccountPasswordPolicy(

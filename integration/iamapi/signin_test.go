@@ -116,6 +116,17 @@ func TestSignIn(t *testing.T) {
 		[]string{`"eventName":"SignOut"`})
 }
 
+func TestGuessingOldPasswordsIsThrottled(t *testing.T) {
+	const change = "ann ChangePassword NewPassword=Other-password-2 OldPassword="
+	newScript(t).run(`root CreateUser UserName=ann
+root CreateLoginProfile UserName=ann Password=Right-password-1
+root UpdateAccountPasswordPolicy AllowUsersToChangePassword=true
+root CreateAccessKey UserName=ann => as ann
+ann ChangePassword OldPassword=Right-password-1 NewPassword=x => !PasswordPolicyViolation
+` + strings.Repeat(change+"x => !AccessDenied old password\n", 10) + change + `Right-password-1 => !TooManyAttempts
+anonymous signin.password account=$account userName=ann password=Right-password-1 => !TooManyAttempts`)
+}
+
 func TestGuessingPasswordsIsThrottled(t *testing.T) {
 	c := newScript(t)
 	c.run(`root CreateUser UserName=ann

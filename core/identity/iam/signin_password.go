@@ -46,7 +46,7 @@ func (si *SignIns) WithPassword(ctx context.Context, a PasswordSignIn) (c Creden
 		return c, who, err
 	}
 
-	end, wait := si.passwords.Begin(account+" "+strings.ToLower(a.User), a.Source)
+	end, wait := si.beginAttempt(h, a.Source)
 	if end == nil {
 		return c, Principal{}, tooManyAttempts(wait)
 	}
@@ -82,6 +82,24 @@ func (si *SignIns) WithPassword(ctx context.Context, a PasswordSignIn) (c Creden
 			return nil
 		})
 	return c, who, err
+}
+
+func (si *SignIns) beginAttempt(user Holder, source netip.Addr) (end func(right bool), wait time.Duration) {
+	return si.passwords.Begin(user.Account+" "+strings.ToLower(user.Name), source)
+}
+
+// ReplacePassword changes the password of a user who knows the old one. A wrong one counts as a failed sign-in.
+func (si *SignIns) ReplacePassword(ctx context.Context, user Holder, old, password Secret, source netip.Addr) error {
+	if old.IsZero() {
+		return invalid("The old password is missing.")
+	}
+	end, wait := si.beginAttempt(user, source)
+	if end == nil {
+		return tooManyAttempts(wait)
+	}
+	err := si.iam.SetLogin(ctx, user, Login{Old: old, Password: password, ResetRequired: new(false)})
+	end(err == nil || errs.ReasonOf(err) == PasswordPolicyViolation) // the rules are checked after the old password
+	return err
 }
 
 // changePassword sets the new password, and returns the proof for it. As at AWS, a user needs the permission even for a
