@@ -73,7 +73,7 @@ func handle[In query.Decodable, Out queryserver.Result](
 ) action {
 	return queryserver.Handler(on.admit,
 		func(ctx context.Context, c *call, in In) (Out, error) {
-			out, err := h(ctx, c, in)
+			out, err := h(iam.WithAuthorized(ctx, c.entity), c, in)
 			return out, cmp.Or(c.unread, err)
 		})
 }

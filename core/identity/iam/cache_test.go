@@ -422,3 +422,30 @@ func TestAccountIsLoadedOnlyAfterAuthentication(t *testing.T) {
 		t.Errorf("the first use is recorded as %v, want %v", got, at)
 	}
 }
+
+func TestDeletedAccountLeavesNothingInMemory(t *testing.T) {
+	r, ctx := newRegion(t, 0), t.Context()
+	before := iam.Entries(r.full)
+	owner, _, err := r.full.CreateUser(ctx, "owner", iam.CreateUserOptions{})
+	testutil.Must(t, err)
+	testutil.MustGet(r.full.AccountHooks().Remove(ctx, owner.AccountID))(t)
+	var b kv.Batch // package closure deletes the remaining rows
+	b.Delete([]byte("iam.a" + owner.AccountID))
+	b.Delete([]byte("iam.oowner"))
+	testutil.MustGet(r.store.Commit(ctx, kv.Control, &b))(t)
+	if r.settle(r.full); iam.Entries(r.full) != before {
+		t.Errorf("the cache has %d entries, want %d as before the account", iam.Entries(r.full), before)
+	}
+}
+
+func TestChangeSparesAnEntityThatHasTakenTheAuthorizedName(t *testing.T) {
+	s, ctx := fresh(t), t.Context()
+	_, root := s.Root()
+	h := testutil.MustGet(s.CreateGroup(ctx, root.Principal.AccountID, "g", "/guests/"))(t).Holder()
+	authorized := iam.WithAuthorized(ctx, testutil.MustGet(s.Entity(ctx, h))(t))
+	testutil.Must(t, s.Delete(authorized, h))
+	testutil.MustGet(s.CreateGroup(ctx, h.Account, "G", "/admins/"))(t)
+	if err := s.AttachPolicy(authorized, h, administrator); errs.ReasonOf(err) != iam.NoSuchEntity {
+		t.Errorf("changing the new group returned %v, want NoSuchEntity", err)
+	}
+}

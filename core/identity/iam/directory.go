@@ -276,7 +276,9 @@ func (d *directory) unlink(h Holder) record {
 	e := r.common()
 	deleteIn(&d.entities, in, h.Name)
 	deleteIn(&d.bounded, attachment{e.Account, e.Boundary}, h)
-	delete(d.byARN, e.arn)
+	if d.byARN[e.arn] == r { // the ARN of a root does not have its name
+		delete(d.byARN, e.arn)
+	}
 	if d.byID[e.ID] == r {
 		delete(d.byID, e.ID)
 	}

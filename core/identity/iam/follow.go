@@ -126,6 +126,9 @@ func (s *Service) update(
 			return err
 		}
 		defer c.RUnlock()
+		if err := c.dir.checkNotReplaced(ctx); err != nil {
+			return err
+		}
 		if err := plan(b); err != nil || len(b.Ops) == 0 {
 			return err
 		}
@@ -133,4 +136,20 @@ func (s *Service) update(
 		b.Put([]byte(rowVersion), nil)
 		return nil
 	}, c.rows)
+}
+
+type authorizedKey struct{}
+
+// WithAuthorized returns a context for the changes of a request that policies have allowed on e. The changes fail if
+// another entity, which may have another path or other tags, has taken the name of e while they waited.
+func WithAuthorized(ctx context.Context, e Entity) context.Context {
+	return context.WithValue(ctx, authorizedKey{}, e)
+}
+
+func (d *directory) checkNotReplaced(ctx context.Context) error {
+	e, _ := ctx.Value(authorizedKey{}).(Entity)
+	if now := d.lookup(e.Holder()); now != nil && now.common().ID != e.ID {
+		return e.Kind.NotFound(e.Name)
+	}
+	return nil
 }

@@ -232,3 +232,14 @@ func TestFollowingRegionChangesItsServiceLinkedRoles(t *testing.T) {
 		t.Errorf("tagging a role that follows: %v, want a refusal", err)
 	}
 }
+
+func TestRenamedRootKeepsItsARN(t *testing.T) {
+	d, prefix := emptyDirectory(nil), kinds[KindUser].row+sharedID
+	for _, name := range []string{"old", "new"} { // the puts of a commit are applied before its deletes
+		testutil.Must(t, d.put([]byte(prefix+name), schema.Encode(&userRecord{Owner: true}), 1))
+	}
+	d.remove([]byte(prefix + "old"))
+	if d.lookup(Holder{KindUser, sharedID, "arn:aws:iam::" + sharedID + ":root"}) == nil {
+		t.Error("the root is not found by its ARN")
+	}
+}

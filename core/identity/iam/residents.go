@@ -101,6 +101,9 @@ func (d *directory) discard(row []byte) {
 	case r != nil:
 		d.residents.Grow(r.ID, -sizesOf(r)[string(row)])
 		delete(sizesOf(r), string(row))
+		if len(sizesOf(r)) == 0 && !d.detached {
+			d.residents.Forget(r)
+		}
 	}
 	d.remove(row)
 }

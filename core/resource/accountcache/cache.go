@@ -8,6 +8,7 @@ package accountcache
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -192,6 +193,13 @@ func (c *Cache) finish(a *Account, merge Merge, err error) {
 // the last visit gets a second chance.
 func (c *Cache) Trim() {
 	c.visit(func() bool { return len(c.queue) > 1 && c.weight > c.Limit })
+}
+
+// Forget removes a loaded account whose last row was deleted, without a call of Drop. Such accounts weigh nothing, so
+// they never make Trim drop anything.
+func (c *Cache) Forget(a *Account) {
+	delete(c.accounts, a.ID)
+	c.queue = slices.DeleteFunc(c.queue, func(other *Account) bool { return other == a })
 }
 
 // Clear drops all accounts that are neither pinned nor kept.
