@@ -79,5 +79,6 @@ func (w *write) targetHealth(op kv.Op, rest string) bool {
 	v, err := w.Get(key)
 	return op.Kind == kv.OpPut && w.unchanged(key, v, err) && len(v.Data) > 0 &&
 		w.holds(true, json.Unmarshal(v.Data[1:], &group)) &&
-		w.load([]byte(network.FrontendRowPrefix+group.Balancer), &f) && slices.Contains(f.Hosts(), w.host)
+		w.load([]byte(network.FrontendRowPrefix+group.Balancer), &f) && slices.Contains(f.Hosts(), w.host) &&
+		balancer.ValidObserved(op.Value)
 }

@@ -31,6 +31,18 @@ func ReadObserved(v kv.View, account, group string) ([]Observation, error) {
 	return opt.Value(all), err
 }
 
+// maxObservationBytes is about twice what the result for an IP address or an instance takes in a row.
+const maxObservationBytes = 512
+
+// ValidObserved reports whether a row with results is readable, and no larger than a full group needs.
+func ValidObserved(value []byte) bool {
+	if len(value) > MaxTargets*maxObservationBytes {
+		return false
+	}
+	all, err := observedTable.Decode(value)
+	return err == nil && len(*all) <= MaxTargets
+}
+
 // Observe replaces the results for a group. It does nothing if the group no longer belongs to the balancer.
 func Observe(ctx context.Context, store kv.Store, b *Balancer, group string, all []Observation) error {
 	return controlstore.UpdateView(ctx, store, "balancer.Observe", func(v kv.View, batch *kv.Batch) error {
