@@ -152,7 +152,7 @@ func (p *program) imageTiny() *cobra.Command {
 		Short: "Build a small Linux image from Debian packages, make it a public machine image, and print its id",
 		Long: `Build a small Linux image from the packages of the Debian release that this runs on, and make it a public machine image
 unless it is one already. It boots in seconds, knows ssh, user data and instance metadata,
-	and suits tests and first steps.
+and suits tests and first steps.
 If the server only simulates instances, nothing is built, and the id is that of the image aureole-simulated.`,
 		Args: args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -28,7 +28,7 @@ A backup without keys needs the node.key of the server that was backed up (--nod
 restored but no server starts on the directories before the file is there: it opens users' secrets and encrypted objects.
 
 The passphrase, or the file of --node-key, also proves that nobody has changed the backup. Backups of early builds
-versions have no signature, and need --unsigned.`,
+have no signature, and need --unsigned.`,
 		Args: args(1, "DIRECTORY|s3://BUCKET/PREFIX --data DIR"),
 	}
 	config.AddFlags(c.Flags(), "data")

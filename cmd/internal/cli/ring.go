@@ -41,9 +41,19 @@ A change that does not fit is refused.`,
 	addRemoteFlags(c)
 	f := new(ringFlags)
 	c.PersistentFlags().BoolVar(&f.json, "json", false, "print JSON")
-	show := p.ringShow(f)
-	c.RunE = show.RunE
-	c.AddCommand(show, p.ringAdd(f), p.ringReplace(f),
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error {
+			r, err := cl.Ring(ctx)
+			if err != nil {
+				return err
+			}
+			if f.json {
+				return printJSON(p.out, r)
+			}
+			return printRing(p.out, r)
+		})
+	}
+	c.AddCommand(p.ringAdd(f), p.ringReplace(f),
 		p.ringChange(f, "drain", "Move everything off a device", "is being drained"),
 		p.ringChange(f, "fail", "Mark a device as failed; its replicas are recreated on other devices",
 			"is marked failed"),
@@ -55,22 +65,6 @@ A change that does not fit is refused.`,
 		p.ringMovement(f, "resume", "Move data again", "data moves again; aureole ring shows the progress"),
 		p.ringWeight(f), p.ringCode(f), p.ringPlan(f))
 	return c
-}
-
-func (p *program) ringShow(f *ringFlags) *cobra.Command {
-	return &cobra.Command{Use: "show", Short: "Show partitions, balance, dispersion and devices", Args: args(0, ""),
-		RunE: func(c *cobra.Command, _ []string) error {
-			return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error {
-				r, err := cl.Ring(ctx)
-				if err != nil {
-					return err
-				}
-				if f.json {
-					return printJSON(p.out, r)
-				}
-				return printRing(p.out, r)
-			})
-		}}
 }
 
 func (p *program) ringAdd(f *ringFlags) *cobra.Command {

@@ -17,16 +17,7 @@ type Services struct {
 
 // Observe implements awshttp.Observer.
 func (s *Services) Observe(e *awshttp.Event) {
-	// Dashboards of the first version read two shared sets of metrics, whose operations begin with the service.
-	switch e.Service {
-	case "iam", "sts":
-		s.requests("sts").Observe(e)
-	case "cloudtrail", "ebs", "json", "kms", "organizations", "rbin", "ssm":
-		s.requests("json").Observe(e)
-	}
-	if e.Service != "sts" && e.Service != "json" {
-		s.requests(e.Service).count(e, e.Operation[strings.IndexByte(e.Operation, ':')+1:])
-	}
+	s.requests(e.Service).count(e, e.Operation[strings.IndexByte(e.Operation, ':')+1:])
 }
 
 func (s *Services) requests(name string) *Requests {

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 )
 
-func TestServicesAreCountedUnderTheirOwnAndTheirOldNames(t *testing.T) {
+func TestServicesAreCountedOnceUnderTheirOwnNames(t *testing.T) {
 	services, registry := new(observe.Services), prometheus.NewRegistry()
 	registry.MustRegister(services)
 	for service, operation := range map[string]string{
@@ -22,7 +22,7 @@ func TestServicesAreCountedUnderTheirOwnAndTheirOldNames(t *testing.T) {
 	}
 	for service, operations := range map[string][]string{
 		"ec2": {"RunInstances"}, "iam": {"CreateUser"}, "kms": {"Encrypt"},
-		"sts": {"IAM:CreateUser", "STS:AssumeRole"}, "json": {"Unknown", "kms:Encrypt"},
+		"sts": {"AssumeRole"}, "json": {"Unknown"},
 	} {
 		metric := "aureole_" + service + "_errors_total"
 		want := "# HELP " + metric + " Failed requests by operation and error code.\n# TYPE " + metric + " counter\n"

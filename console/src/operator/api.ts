@@ -183,7 +183,7 @@ export const accounts = command<Account[]>(['admin', 'account', 'list'], 'GET', 
 export const status = command<Status>(['status'], 'GET', '/status');
 export const coldStores = command<{ stores: ColdStore[] }>(['admin', 'cold', 'status'], 'GET', '/cold');
 export const cluster = command<Cluster>(['cluster', 'status'], 'GET', '/cluster');
-export const ring = command<Ring>(['ring', 'show'], 'GET', '/ring');
+export const ring = command<Ring>(['ring'], 'GET', '/ring');
 
 const noBackup: Problem = {
   page: 'docs/problems/backup.md',
