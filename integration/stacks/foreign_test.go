@@ -25,6 +25,7 @@ Resources:
 	}
 	publish(a, "default") // a tenant's tag maps nothing
 	publish(operator, "ami-12345678")
+	a.wantRefused(a.operation("CreateStack", "s", body("AWS::EC2::Image::Id", "emi-8765ABCD")), "value emi-8765ABCD ")
 	a.wantEvents(a.create(body("String", "ami-87654321"), "ROLLBACK_COMPLETE"), "InvalidAMIID.NotFound")
 	stack := a.create(body("AWS::EC2::Image::Id", "ami-12345678"), "CREATE_COMPLETE")
 	a.wantEvents(stack, "Server CREATE_COMPLETE The image "+own+" stands for ami-12345678",

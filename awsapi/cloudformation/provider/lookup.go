@@ -76,16 +76,16 @@ func (j *job) ofType(kind string, value any) any {
 	return j.with(value, t.call)
 }
 
-func (j *job) named(kind, value string) (found any) {
+func (j *job) named(kind, given string) (found any) {
+	value := given
 	if kind == "AWS::EC2::Image::Id" {
-		value = j.ownImage(value)
+		value = j.ownImage(given)
 	}
 	if value != "" {
 		j.try("NotFound,Malformed,InvalidParameterValue", func() { found = first(j.ofType(kind, value)) })
 	}
 	if found == nil {
-		j.fail("Parameter validation failed: parameter value %s of the type %s does not exist.", errs.Clip(value),
-			errs.Clip(kind))
+		j.fail("The value %s of the type %s does not exist.", errs.Clip(given), errs.Clip(kind))
 	}
 	return found
 }
