@@ -12,7 +12,7 @@ import (
 
 func findNewBalancer(c *call, in *model.CreateAccessPointInput) error {
 	arn := c.ARN("loadbalancer", *in.LoadBalancerName)
-	in.SecurityGroups = c.RequireNewBalancer(arn, balancer.Classic, in.Scheme, in.SecurityGroups)
+	c.RequireNewBalancer(arn, balancer.Classic, in.Scheme, in.SecurityGroups)
 	return nil
 }
 

@@ -13,7 +13,7 @@ import (
 func findNewBalancer(c *call, in *model.CreateLoadBalancerInput) error {
 	t := balancer.Type(opt.Or(in.Type, string(balancer.Application)))
 	arn := c.ARN("loadbalancer", t.Prefix()+*in.Name, "*")
-	in.SecurityGroups = c.RequireNewBalancer(arn, t, in.Scheme, in.SecurityGroups)
+	c.RequireNewBalancer(arn, t, in.Scheme, in.SecurityGroups)
 	return nil
 }
 

@@ -208,7 +208,12 @@ func (a *account) wantInSync(stack string) {
 // inventory counts the resources that are no part of another, by their own services.
 func (a *account) inventory() (counts []string) {
 	count := func(call tenant.Call, mark string) {
-		if n := strings.Count(string(a.must(call)), mark); n > 0 {
+		body := string(a.must(call))
+		n := strings.Count(body, mark)
+		if strings.HasSuffix(call.Name, "DescribeSecurityGroups") { // as at AWS, this group outlasts its balancers
+			n -= strings.Count(body, "<groupName>default_elb_")
+		}
+		if n > 0 {
 			counts = append(counts, fmt.Sprint(call.Name, "=", n))
 		}
 	}

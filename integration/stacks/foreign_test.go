@@ -131,3 +131,17 @@ func TestServerDoesTheWorkOfTheCDKsFunctions(t *testing.T) {
 		}
 	}})
 }
+
+func TestClassicBalancerReturnsToTheGroupThatItHadWithoutAny(t *testing.T) {
+	a := newAccount(t, harness.Start(t, options()))
+	all := parse(`Group EC2::SecurityGroup: GroupName: own, GroupDescription: d
+Balancer ElasticLoadBalancing::LoadBalancer: AvailabilityZones: [us-east-1a], SecurityGroups: <|[$Group.GroupId]>,
+  Listeners: [{Protocol: TCP, LoadBalancerPort: 25, InstancePort: 25}]`)
+	wantGroup := func(name string) { a.wantIn(a.query("elb", "DescribeLoadBalancers").Text("GroupName"), name) }
+	stack := a.create(all.template(1), "CREATE_COMPLETE")
+	wantGroup("default_elb_")
+	a.update(stack, all.template(2), "UPDATE_COMPLETE")
+	wantGroup("own")
+	a.update(stack, all.template(1), "UPDATE_COMPLETE")
+	wantGroup("default_elb_")
+}

@@ -26,8 +26,10 @@ func classicTypes() resources {
 			"DetachLoadBalancerFromSubnets" + classic + "Subnets={items} removed=Subnets have={now.Subnets}",
 			// again, for a subnet whose zone was taken
 			"AttachLoadBalancerToSubnets" + classic + "Subnets={items} added=Subnets have={now.Subnets}",
-			"ec2:" + defaultGroup("{now.VPCId} unless={SecurityGroups}"),
-			"ApplySecurityGroupsToLoadBalancer" + classic + "SecurityGroups={result} SecurityGroups",
+			"ec2:DescribeSecurityGroups " + filter("vpc-id", "{now.VPCId}") +
+				" unless={SecurityGroups} > SecurityGroups",
+			"ApplySecurityGroupsToLoadBalancer" + classic + `SecurityGroups={result.GroupName=default.GroupId}
+				SecurityGroups={result.GroupName=default_elb_shared.GroupId} SecurityGroups`,
 			"DeleteLoadBalancerListeners" + classic + "LoadBalancerPorts={items.LoadBalancerPort} removed=Listeners " +
 				"have={now.ListenerDescriptions.Listener}",
 			"CreateLoadBalancerListeners" + classic + "Listeners={items} added=Listeners",

@@ -89,19 +89,17 @@ func (c *Call) RequireNew(arn string, keys Keys) {
 	c.RequireTagging(arn, keys)
 }
 
-// RequireNewBalancer is like RequireNew for a balancer. It returns the
-// security groups, which are the default group of the VPC if the request has none and the type needs one.
-func (c *Call) RequireNewBalancer(arn string, t balancer.Type, scheme *string, groups []string) []string {
+// RequireNewBalancer is like RequireNew for a balancer. Without groups, policies see the default security group.
+func (c *Call) RequireNewBalancer(arn string, t balancer.Type, scheme *string, groups []string) {
 	keys := c.RequestKeys()
 	keys.Add("scheme", opt.Or(scheme, Scheme(false)))
-	if len(groups) == 0 && t != balancer.Network {
-		groups = c.DefaultSecurityGroups(keys[prefix+"subnet"])
+	if len(groups) == 0 {
+		groups = c.DefaultSecurityGroups(t, keys[prefix+"subnet"])
 	}
 	if len(groups) > 0 {
 		keys[prefix+"securitygroup"] = groups
 	}
 	c.RequireNew(arn, keys)
-	return groups
 }
 
 // OnNamed is the first function of an action on the resources that the request names.

@@ -40,37 +40,42 @@ func (s *Service) CreateGroup(ctx context.Context, account string, spec GroupSpe
 		return nil, err
 	}
 	var g *Group
-	err := s.change(ctx, "network.CreateGroup", account, func(tx *Tx) error {
-		st := tx.state()
-		id := spec.VPC
-		if id == "" {
-			if id = st.defaults.get(account).VPC; id == "" {
-				return errs.New(errs.Invalid, NoDefaultVPC, "No default VPC for this user")
-			}
-		}
-		vpc, err := tx.inVPC(id)
-		if err != nil {
-			return err
-		}
-		if st.names.get(groupName(id, spec.Name)) != nil {
-			return errs.New(errs.Exists, GroupDuplicate, "The security group '%s' already exists for VPC '%s'",
-				spec.Name, id).On(spec.Name)
-		}
-		if err := tx.quota(id, quotaGroups, st.inVPC.groups.count(id)-1, s.limit.GroupsPerVPC, LimitGroups,
-			"The maximum number of security groups has been reached."); err != nil {
-			return err
-		}
-		g = &Group{ID: ids.New(ids.SecurityGroup), Account: account, VPC: vpc.ID, Name: spec.Name,
-			Description: spec.Description, Rules: []Rule{newEgress()}, Created: tx.now}
-		if len(vpc.IPv6) > 0 {
-			g.Rules = append(g.Rules, newIPv6Egress())
-		}
-		tx.use(id, 1)
-		tx.createGroupRows(g)
-		tx.tag(g.ID, spec.Tags)
-		return nil
+	err := s.change(ctx, "network.CreateGroup", account, func(tx *Tx) (err error) {
+		g, err = tx.createGroup(spec, nil)
+		return err
 	})
 	return g, err
+}
+
+func (tx *Tx) createGroup(spec GroupSpec, ingress []Rule) (*Group, error) {
+	st := tx.state()
+	id := spec.VPC
+	if id == "" {
+		if id = st.defaults.get(tx.account).VPC; id == "" {
+			return nil, errs.New(errs.Invalid, NoDefaultVPC, "No default VPC for this user")
+		}
+	}
+	vpc, err := tx.inVPC(id)
+	if err != nil {
+		return nil, err
+	}
+	if st.names.get(groupName(id, spec.Name)) != nil {
+		return nil, errs.New(errs.Exists, GroupDuplicate, "The security group '%s' already exists for VPC '%s'",
+			spec.Name, id).On(spec.Name)
+	}
+	if err := tx.quota(id, quotaGroups, st.inVPC.groups.count(id)-1, tx.s.limit.GroupsPerVPC, LimitGroups,
+		"The maximum number of security groups has been reached."); err != nil {
+		return nil, err
+	}
+	g := &Group{ID: ids.New(ids.SecurityGroup), Account: tx.account, VPC: vpc.ID, Name: spec.Name,
+		Description: spec.Description, Rules: append(ingress, newEgress()), Created: tx.now}
+	if len(vpc.IPv6) > 0 {
+		g.Rules = append(g.Rules, newIPv6Egress())
+	}
+	tx.use(id, 1)
+	tx.createGroupRows(g)
+	tx.tag(g.ID, spec.Tags)
+	return g, nil
 }
 
 // FindGroup returns the id of a security group. The group is given by its id or, in the default VPC, by its name.

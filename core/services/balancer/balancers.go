@@ -102,8 +102,8 @@ func (tx *Tx) NewBalancer(t Type, name string, internal bool) (*Balancer, error)
 // CreateBalancer adds a balancer that has its subnets, and returns it. If the account has a balancer with the same name
 // and settings, CreateBalancer returns that balancer instead.
 func (tx *Tx) CreateBalancer(b *Balancer) (*Balancer, error) {
-	if vpc := tx.nets.VPC(b.VPC); len(b.Groups) == 0 && b.Type != Network && vpc != nil {
-		b.Groups = []string{vpc.DefaultGroup}
+	if group := tx.defaultSecurityGroup(b.Type, b.VPC); len(b.Groups) == 0 && group != "" {
+		b.Groups = []string{group}
 	}
 	key := rowName(b.ID)
 	old, err := load(tx, &balancerTable, tx.balancers, key)

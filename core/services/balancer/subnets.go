@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 )
 
@@ -62,23 +63,34 @@ func (tx *Tx) DefaultSubnets(zones []string) (all []Subnet, _ error) {
 	for _, zone := range zones {
 		s, err := tx.cfg.Network.DefaultSubnet(tx.account, zone)
 		if err != nil || zone == "" {
-			return nil, Invalid("The Availability Zone '%s' has no default subnet", zone)
+			return nil, Invalid("The Availability Zone '%s' does not exist, or has no default subnet", zone)
 		}
 		all = append(all, Subnet{ID: s.ID})
 	}
 	return all, nil
 }
 
-// DefaultSecurityGroups returns the default security group of the VPC of some subnets, or nil if they do not exist.
-func (tx *Tx) DefaultSecurityGroups(subnets []string) []string {
+// DefaultSecurityGroups returns, for the conditions of policies, the security group that a balancer in some subnets
+// gets if the request names none. A group that has yet to be created has no id, so its name is returned.
+func (tx *Tx) DefaultSecurityGroups(t Type, subnets []string) []string {
 	for _, id := range subnets {
-		if s := tx.nets.Subnet(id); s != nil {
-			if vpc := tx.nets.VPC(s.VPC); vpc != nil {
-				return []string{vpc.DefaultGroup}
-			}
+		if s := tx.nets.Subnet(id); s != nil && t != Network {
+			return []string{cmp.Or(tx.defaultSecurityGroup(t, s.VPC), network.ClassicGroupName)}
 		}
 	}
 	return nil
+}
+
+// defaultSecurityGroup returns "" if a balancer needs no group, or if planInterfaces has to create the group.
+func (tx *Tx) defaultSecurityGroup(t Type, vpcID string) string {
+	switch vpc := tx.nets.VPC(vpcID); {
+	case vpc == nil || t == Network:
+		return ""
+	case vpc.Default && t == Classic:
+		return tx.nets.ClassicGroup(vpcID)
+	default:
+		return vpc.DefaultGroup
+	}
 }
 
 // SetSecurityGroups replaces the security groups of a balancer that has its subnets.
@@ -117,6 +129,13 @@ func (tx *Tx) planInterfaces(old, b *Balancer) error {
 	defer nets.Flush()
 	if b.ID == "" {
 		return nets.DeleteFrontend(old.ID)
+	}
+	if b.Type == Classic && len(b.Groups) == 0 {
+		group, err := nets.EnsureClassicGroup(b.VPC, opt.Map(b.Listeners, func(l *Listener) int { return l.Port }))
+		if err != nil {
+			return fromNetwork(err)
+		}
+		b.Groups = []string{group}
 	}
 	_, err := nets.PutFrontend(b.frontend())
 	return fromNetwork(err)
