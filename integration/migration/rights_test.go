@@ -188,7 +188,8 @@ func (r report) names(key, request string) bool {
 	} {
 		if regexp.MustCompile(pattern).MatchString(request) && slices.ContainsFunc(r.Findings, func(f finding) bool {
 			name := strings.TrimPrefix(f.Name, "service-account-")
-			return (name == cmp.Or(key, "data?policy") || name == "all") && strings.Contains(f.Reason, words)
+			return (name == cmp.Or(key, "data?policy") || name == "for all clients") &&
+				strings.Contains(f.Reason, words)
 		}) {
 			return true
 		}
