@@ -63,7 +63,8 @@ func testDebianPackage(t *testing.T, m *machine, p page, newer string) {
 	m.expect(t, `pidof aureole || true`, "")
 	m.expect(t, leftBehind, strings.Join([]string{
 		"/etc/systemd/system/aureole.service.d", // has the administrator's own file
-		"/srv/disk2/aureole-device.json", "/srv/disk2/aureole-device.json.copy", "/var/lib/aureole",
+		"/srv/disk2/aureole-device.json", "/srv/disk2/aureole-device.json.copy",
+		"/srv/disk2/aureole.json", "/srv/disk2/aureole.json.copy", "/var/lib/aureole",
 	}, "\n"))
 	m.expect(t, `ls /etc/systemd/system/aureole.service.d`, "disks.conf")
 	p.follow(t, m, "Install the Debian package")
@@ -84,7 +85,8 @@ func testRPMPackage(t *testing.T, m *machine, p page, newer string) {
 	m.expect(t, `pidof aureole || true`, "")
 	m.expect(t, leftBehind, strings.Join([]string{
 		"/etc/aureole", "/etc/aureole/aureole.yaml.rpmsave", "/etc/systemd/system/aureole.service.d",
-		"/srv/disk2/aureole-device.json", "/srv/disk2/aureole-device.json.copy", "/var/lib/aureole",
+		"/srv/disk2/aureole-device.json", "/srv/disk2/aureole-device.json.copy",
+		"/srv/disk2/aureole.json", "/srv/disk2/aureole.json.copy", "/var/lib/aureole",
 	}, "\n"))
 }
 
