@@ -236,7 +236,7 @@ test('a user who may read one bucket previews what it has', { tag: '@long' }, as
     await page.getByRole('link', { name: key }).click();
   };
   await ui.open('/s3/buckets', keys);
-  await expect(page.getByRole('alert')).toContainText('You are not allowed');
+  await expect(ui.region('Buckets')).toContainText('The buckets of this account that you may list');
   await ui.act('Open by name');
   await ui.fill('Name', 'media');
   await ui.submit('Open by name');
