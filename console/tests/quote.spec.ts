@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { expect, test } from '@playwright/test';
-import { quote } from '../src/aws/cli';
+import { commandLine, quote } from '../src/aws/cli';
 
 const printed = (word: string) => execFileSync('bash', ['-c', `printf %s ${quote(word)}`], { encoding: 'utf8' });
 
@@ -11,4 +11,13 @@ test('a quoted name is one word, and has no character that a terminal acts on', 
     expect(quote(name).replaceAll('\n', '')).toMatch(/^[ -~]+$/);
   }
   expect(printed('important\0/')).not.toBe('important/');
+});
+
+test('options have the names that the AWS CLI gives them', () => {
+  expect(commandLine('sns', 'Subscribe', { Endpoint: 'e' })).toMatch(/ subscribe --notification-endpoint e$/);
+  expect(commandLine('ec2', 'RunInstances', { DisableApiTermination: false, DisableApiStop: false })).toMatch(
+    / run-instances --enable-api-termination --no-disable-api-stop$/,
+  );
+  expect(commandLine('ec2', 'DeleteNetworkAclEntry', { Egress: false })).toMatch(/-entry --ingress$/);
+  expect(commandLine('ec2', 'DeleteNetworkAclEntry', { Egress: true })).toMatch(/-entry --egress$/);
 });

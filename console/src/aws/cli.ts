@@ -41,11 +41,19 @@ const secrets: Record<string, string> = {
   NewPassword: '"$NEW_PASSWORD"',
 };
 
-function option(name: string, value: unknown): string[] {
-  const flag = kebab(name);
+/** Options that the AWS CLI renames. It would take --endpoint for its own --endpoint-url. */
+const renamed: Record<string, string> = {
+  'ec2 no-disable-api-termination': 'enable-api-termination',
+  'ec2 no-egress': 'ingress',
+  'sns endpoint': 'notification-endpoint',
+};
+
+function option(service: string, name: string, value: unknown): string[] {
+  const regular = (value === false ? 'no-' : '') + kebab(name);
+  const flag = renamed[`${service} ${regular}`] ?? regular;
   if (value === undefined || value === null) return [];
   if (name in secrets) return [`--${flag} ${secrets[name]}`];
-  if (typeof value === 'boolean') return [value ? `--${flag}` : `--no-${flag}`];
+  if (typeof value === 'boolean') return [`--${flag}`];
   if (Array.isArray(value) && value.length > 0 && value.every((v) => typeof v === 'string' && /^[^-[]/.test(v))) {
     return [`--${flag} ${value.map(quote).join(' ')}`];
   }
@@ -63,6 +71,6 @@ export function commandLine(service: string, operation: string, input: object): 
   ) {
     return `${aws} ${service} ${kebab(operation)} --cli-input-json ${quote(JSON.stringify(input))}`;
   }
-  const options = Object.entries(input).flatMap(([name, value]) => option(name, value));
+  const options = Object.entries(input).flatMap(([name, value]) => option(service, name, value));
   return [aws, service, kebab(operation), ...options].join(' ');
 }

@@ -10,7 +10,6 @@ import {
 } from '@aws-sdk/client-ec2';
 import StatusIndicator from '@cloudscape-design/components/status-indicator';
 import { useParams } from 'wouter';
-import type { Call } from '../aws/call';
 import { ec2 } from '../aws/ec2';
 import { integer, only, required } from '../ec2/kind';
 import { EC2Tags, named } from '../ec2/tags';
@@ -41,9 +40,6 @@ const trafficOf = ({ Protocol, PortRange, IcmpTypeCode }: NetworkAclEntry) =>
   traffic(Protocol, PortRange?.From ?? IcmpTypeCode?.Type, PortRange?.To ?? IcmpTypeCode?.Code);
 
 const blockOf = (entry: NetworkAclEntry) => entry.CidrBlock ?? entry.Ipv6CidrBlock ?? '';
-
-/** The AWS CLI says --ingress for Egress=false. */
-const inCLI = (call: Call<unknown>) => call.shownAs(call.cli.replace(' --no-egress', ' --ingress'));
 
 const createAcl = action({
   label: 'Create network ACL',
@@ -109,9 +105,7 @@ const putEntry = (NetworkAclId: string, verb: 'Add' | 'Edit', entry: NetworkAclE
         [block.includes(':') ? 'Ipv6CidrBlock' : 'CidrBlock']: required(block, 'Enter a CIDR block.'),
         RuleAction,
       };
-      return inCLI(
-        verb === 'Add' ? ec2(CreateNetworkAclEntryCommand, input) : ec2(ReplaceNetworkAclEntryCommand, input),
-      );
+      return verb === 'Add' ? ec2(CreateNetworkAclEntryCommand, input) : ec2(ReplaceNetworkAclEntryCommand, input);
     },
     done: (_, { number }) => `The entry ${number} is saved.`,
   });
@@ -129,7 +123,7 @@ function Entries({ acl, Egress, readOnly }: { acl: NetworkAcl; Egress: boolean; 
       disabled: rows.length === 0 || rows.some(isLast),
       destroys: rows.map((entry) => `${direction} entry ${entry.RuleNumber} (${entry.RuleAction} ${blockOf(entry)})`),
       calls: () =>
-        rows.map(({ RuleNumber }) => inCLI(ec2(DeleteNetworkAclEntryCommand, { NetworkAclId, Egress, RuleNumber }))),
+        rows.map(({ RuleNumber }) => ec2(DeleteNetworkAclEntryCommand, { NetworkAclId, Egress, RuleNumber })),
       done: `Deleted: entry ${rows.map((entry) => entry.RuleNumber).join(', ')}.`,
     }),
     putEntry(NetworkAclId, 'Add', { Egress, RuleNumber, CidrBlock: '0.0.0.0/0', RuleAction: 'allow' }),
