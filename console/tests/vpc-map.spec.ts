@@ -69,7 +69,8 @@ test('the map shows subnets, routes, gateways and instances, and leads to each',
   await expect(page.getByRole('link', { name: /^bastion/ })).toBeFocused();
   await expect.poll(() => drawn(page, '[data-marked=true]')).toEqual(toInternet);
   await page.getByRole('link', { name: 'production-igw' }).press('Enter');
-  await expect(page.getByRole('heading', { name: gateway })).toBeVisible();
+  await expect(page.getByRole('heading', { level: 1 })).toHaveText('production-igw');
+  expect(ui.id).toBe(gateway);
 });
 
 test('the map of a large VPC is bounded, and a user with few rights sees a part @long', async ({
