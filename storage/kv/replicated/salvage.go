@@ -47,60 +47,78 @@ func Salvage(ctx context.Context, state *local.Store, others, logs []*local.Stor
 	return state.Sync()
 }
 
+// salvagedLog is the log of a shard on a stopped node.
+type salvagedLog struct {
+	*logStore
+	first uint64 // this entry may be a placeholder
+	last  *raft.Log
+}
+
 // replayNewest applies the newest log that continues the state. usable returns nil for an error after which another
 // log may be tried.
 func replayNewest(
 	ctx context.Context, state *local.Store, logs []*local.Store, s kv.Shard, usable func(error) error,
 ) error {
-	type candidate struct {
-		log  *logStore
-		last *raft.Log
-	}
-	var all []candidate
+	var all []salvagedLog
 	for _, log := range logs {
-		c := candidate{log: &logStore{st: &Store{cfg: Config{Log: log}, life: ctx}, shard: s}}
-		index, err := c.log.LastIndex()
+		l := salvagedLog{logStore: &logStore{st: &Store{cfg: Config{Log: log}, life: ctx}, shard: s}}
+		index, err := l.LastIndex()
+		if err == nil {
+			l.first, err = l.FirstIndex()
+		}
 		if err == nil && index > 0 {
-			if c.last, err = c.log.read(ctx, index); err == nil {
-				all = append(all, c)
+			if l.last, err = l.read(ctx, index); err == nil {
+				all = append(all, l)
 			}
 		}
 		if err := usable(err); err != nil {
 			return err
 		}
 	}
-	slices.SortFunc(all, func(a, b candidate) int {
+	slices.SortFunc(all, func(a, b salvagedLog) int {
 		return cmp.Or(cmp.Compare(b.last.Term, a.last.Term), cmp.Compare(b.last.Index, a.last.Index))
 	})
-	for _, c := range all {
-		err := c.log.replay(ctx, state, c.last.Index)
-		if err == nil {
+	for index := state.Position(s); ; index++ {
+		e, err := entryAfter(ctx, all, index, usable)
+		if e == nil && err == nil {
 			return nil
 		}
-		if err = usable(err); err != nil && !errors.Is(err, kv.ErrNotFound) { // the log begins after the state
-			return err
-		}
-	}
-	return nil
-}
-
-// replay applies the entries after the position of a state, up to the entry last.
-func (l *logStore) replay(ctx context.Context, state *local.Store, last uint64) error {
-	if first, err := l.FirstIndex(); err != nil || state.Position(l.shard) < first {
-		return cmp.Or(err, kv.ErrNotFound) // the first entry may be a placeholder
-	}
-	for index := state.Position(l.shard) + 1; index <= last; index++ {
 		var c command
-		e, err := l.read(ctx, index)
 		if err == nil && e.Type == raft.LogCommand {
 			c, err = decodeCommand(e, new(kv.Batch))
 		}
 		if err == nil {
-			_, err = state.Apply(ctx, l.shard, c.batch, index)
+			_, err = state.Apply(ctx, s, c.batch, e.Index)
 		}
 		if err != nil && !errors.Is(err, kv.ErrConditionFailed) && !errors.Is(err, kv.ErrInvalid) {
-			return fmt.Errorf("entry %d: %w", index, err)
+			return usable(fmt.Errorf("entry %d: %w", index+1, err))
 		}
 	}
-	return nil
+}
+
+// entryAfter returns the entry after an index from the first log that can read the entry, or nil at the end. A log
+// whose term at the index differs from that of a newer log is from a deposed leader, and is left out.
+func entryAfter(ctx context.Context, newestFirst []salvagedLog, index uint64, usable func(error) error) (
+	*raft.Log, error,
+) {
+	var term uint64
+	for _, l := range newestFirst {
+		if index < l.first {
+			continue
+		} else if index >= l.last.Index {
+			break
+		}
+		if previous, err := l.read(ctx, index); err == nil {
+			if term = cmp.Or(term, previous.Term); previous.Term != term {
+				continue
+			}
+		}
+		e, err := l.read(ctx, index+1)
+		if err == nil {
+			return e, nil
+		} else if !errors.Is(err, kv.ErrNotFound) && usable(err) != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
 }
