@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -58,12 +59,14 @@ func Repair(fsys vfs.FS, dir string, accept bool, log *slog.Logger) (*Report, er
 func (c *checker) repairLog(l fileMark, accept bool, r *Report) error {
 	name := fmt.Sprintf("%06d.log", l.Number)
 	p, err := c.read(name)
-	if err != nil {
+	if oserror.IsNotExist(err) {
 		r.Lost = append(r.Lost, Loss{
 			Path:   c.path(name),
 			Reason: fmt.Sprintf("the log is missing: the last changes, %d bytes of them, are lost", l.Size),
 		})
-		return nil //nolint:nilerr // a file that cannot be read is what is reported
+		return nil
+	} else if err != nil {
+		return err
 	}
 	number := uint32(l.Number)
 	bits := 0
@@ -84,13 +87,13 @@ func (c *checker) repairLog(l fileMark, accept bool, r *Report) error {
 	return c.replace(name, p)
 }
 
-// replace writes new content to a file and keeps the damaged file under another name.
+// replace writes new content to a file and keeps a copy of the damaged file. The file exists at all times.
 func (c *checker) replace(name string, p []byte) error {
 	tmp := c.path("restored." + name)
 	if err := writeFile(c.fs, tmp, p); err != nil {
 		return err
 	}
-	if err := c.fs.Rename(c.path(name), c.path("damaged."+name)); err != nil {
+	if err := vfs.Copy(c.fs, c.path(name), c.path("damaged."+name)); err != nil {
 		return err
 	}
 	if err := c.fs.Rename(tmp, c.path(name)); err != nil {

@@ -3,16 +3,19 @@ package local_test
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/kvtest"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
 // TestRepair damages logs and tables. A flipped bit in a log must be repaired without loss. All other damage must be
@@ -22,12 +25,7 @@ func TestRepair(t *testing.T) {
 	disk, rows := damagedStore(t, false)
 	t.Logf("%d rows", len(rows))
 	files := readDir(t, disk)
-	current := "" // log with the rows that are not in tables yet
-	for name := range files {
-		if strings.HasSuffix(name, ".log") {
-			current = max(current, name)
-		}
-	}
+	current := currentLog(files)
 	for name, p := range files {
 		log, table := name == current, strings.HasSuffix(name, ".sst")
 		if !log && !table {
@@ -49,6 +47,46 @@ func TestRepair(t *testing.T) {
 				checkLossy(t, clone, rows, table)
 			})
 		}
+	}
+}
+
+// currentLog returns the name of the log with the rows that are not in tables yet.
+func currentLog(files map[string][]byte) (current string) {
+	for name := range files {
+		if strings.HasSuffix(name, ".log") {
+			current = max(current, name)
+		}
+	}
+	return current
+}
+
+// A disk that has flipped a bit may also fail during the repair. Each operation on the log fails in turn.
+func TestRepairLosesNothingByAnIOError(t *testing.T) {
+	disk, rows := damagedStore(t, false)
+	files := readDir(t, disk)
+	name := currentLog(files)
+	flipped := damages["flip"](slices.Clone(files[name]), len(files[name])/3)
+	for n, failed := 1, true; failed; n++ {
+		clone, ops := disk.CrashClone(vfs.CrashCloneCfg{}), 0
+		testutil.Must(t, rewrite(clone, clone.PathJoin(damageDir, name), flipped))
+		failing := errorfs.Wrap(clone, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if !strings.HasSuffix(op.Path, name) {
+				return nil
+			} else if ops++; ops != n {
+				return nil
+			}
+			return errorfs.ErrInjected
+		}))
+		if r, err := pebbledb.Repair(failing, damageDir, true, slog.New(slog.DiscardHandler)); err == nil &&
+			len(r.Lost) > 0 {
+			t.Errorf("operation %d failed, and the repair gave up %+v", n, r.Lost)
+			continue
+		}
+		if r, err := local.Repair(testConfig(clone), local.RepairOptions{}); err != nil || r.Lossy() {
+			t.Fatalf("after operation %d failed, the second repair returned %+v, %v; want no loss", n, r, err)
+		}
+		testutil.Must(t, readBack(clone, rows))
+		failed = ops >= n
 	}
 }
 
