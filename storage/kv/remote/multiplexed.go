@@ -55,6 +55,7 @@ func (sv *server) openView(ctx context.Context, c *peer.Conn, s kv.Shard) (peer.
 	} else if all.byNode[node] == nil {
 		all.byNode[node] = map[uint64]*heldView{}
 	}
+	life, end := context.WithTimeout(ctx, maxViewAge)
 	var unbind func() bool
 	held.close = sync.OnceFunc(func() {
 		all.mu.Lock()
@@ -66,9 +67,10 @@ func (sv *server) openView(ctx context.Context, c *peer.Conn, s kv.Shard) (peer.
 		defer held.reading.Unlock()
 		held.idle.Stop()
 		unbind()
+		end()
 		held.view, _ = nil, v.Close() // each read has returned its own error
 	})
-	held.idle, unbind = time.AfterFunc(viewTimeout, held.close), context.AfterFunc(ctx, held.close)
+	held.idle, unbind = time.AfterFunc(viewTimeout, held.close), context.AfterFunc(life, held.close)
 	all.byNode[node][id] = held
 	return success().Uint(uint64(v.Index()), id), nil
 }

@@ -209,7 +209,10 @@ func (sv *server) events(
 	return m, err
 }
 
-// view serves the reads of a view until its caller closes the view or disconnects.
+// maxViewAge ends a view even if it is being read. A view keeps deleted rows on the server's disk.
+const maxViewAge = time.Hour
+
+// view serves the reads of a view until its caller closes the view or disconnects, at most for maxViewAge.
 func (sv *server) view(ctx context.Context, c *peer.Conn, s kv.Shard) ([]byte, error) {
 	opening, cancel := context.WithTimeout(ctx, sv.Timeout)
 	v, err := sv.store.View(opening, s)
@@ -217,6 +220,7 @@ func (sv *server) view(ctx context.Context, c *peer.Conn, s kv.Shard) ([]byte, e
 		return orFailure(nil, unable(err)), nil
 	}
 	defer v.Close()
+	defer c.Expect(maxViewAge)()
 	v = sv.authorizedView(ctx, c, s, v)
 	for response := success().Uint(uint64(v.Index())); ; {
 		if err := c.Send(response); err != nil {

@@ -6,10 +6,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/replicated"
 	"github.com/aureole-cloud/aureole/storage/kv/share"
 )
 
@@ -221,4 +225,31 @@ func TestResumeWithMoreSumsThanHashesWouldFitIsRefused(t *testing.T) {
 			t.Error("the server has accepted sums of one byte each")
 		}
 	})
+}
+
+func TestViewThatIsKeptInUseEnds(t *testing.T) {
+	for _, multiplexed := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := replicated.Config{Election: time.Minute, Timeout: 10 * time.Minute, Kept: 1 << 20}
+			c := testutil.MustGet(open(vfs.NewMem(), cfg, "a"))(t)
+			defer func() {
+				testutil.Must(t, c.Close())
+				time.Sleep(time.Hour) // for the goroutines of the Raft library
+			}()
+			if put(t, c, "row"); multiplexed {
+				c.FollowShare(rules)
+			}
+			v := testutil.MustGet(c.View(t.Context(), kv.Control))(t)
+			defer v.Close()
+			for range 59 {
+				time.Sleep(time.Minute)
+				testutil.MustGet(v.Get([]byte("row")))(t)
+			}
+			time.Sleep(61 * time.Second)
+			held := c.servers["a"].Usage().Views
+			if _, err := v.Get([]byte("row")); held != 0 || !errors.Is(err, kv.ErrUnavailable) {
+				t.Errorf("after an hour the server holds %d views, and a read returned %v", held, err)
+			}
+		})
+	}
 }
