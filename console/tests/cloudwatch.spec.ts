@@ -33,6 +33,7 @@ test('a metric is found and drawn, and gets an alarm that is edited and deleted'
   await ui.inspect('alarm');
 
   await ui.confirm('Disable actions', 'The actions are disabled');
+  await expect(ui.region('Details')).toContainText('Actions enabledNo'); // the form keeps what the page shows
   await ui.act('Edit alarm');
   await ui.fill('Out of the last', '3');
   await ui.submit('Save');

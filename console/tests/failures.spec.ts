@@ -17,6 +17,7 @@ test('every list tells a user without rights what is not allowed', async ({ ui, 
     const refusal = page.getByRole('alert').filter({ hasText: 'You are not allowed to do this' }).first();
     await expect(refusal.getByRole('link', { name: 'why?' }), url).toBeVisible();
     await expect(refusal, url).toContainText(/request ID \S+/);
+    await ui.loaded(); // a lower part of the page may have been refused first
     const [, action, arn] = (await refusal.innerText()).match(/perform: (\S+)(?: on resource: (arn:\S+))?/) ?? [];
     if (!url.startsWith('/operator/')) expect(checks, `what ${url} needs`).toContain(arn ? `${action} ${arn}` : action);
     await expect(page.getByRole('heading', { level: 1 }), url).toBeVisible();

@@ -115,10 +115,15 @@ export class Console {
     await expect(this.dialog.filter({ hasNot: this.page.getByRole('button', { name: 'Done' }) })).toHaveCount(0);
   }
 
+  /** Waits until no part of the view is loading. */
+  async loaded() {
+    await expect(this.page.getByText('Loading', { exact: true }).filter({ visible: true })).toHaveCount(0);
+  }
+
   /** Checks the view with axe-core. With SCREENSHOTS=DIR, it does so in both modes and widths, and saves pictures. */
   async inspect(name: string) {
     const { page } = this;
-    await expect(page.getByText('Loading', { exact: true }).filter({ visible: true })).toHaveCount(0);
+    await this.loaded();
     await page.evaluate(axe.source);
     const check = async (look: string) => {
       const { violations } = await page.evaluate(() =>

@@ -116,7 +116,7 @@ test('versions are undeleted, made current, locked and deleted', { tag: '@long' 
   expect(await bucket.text(Key)).toBe('first');
 
   await page.getByRole('tab', { name: 'Tags' }).click();
-  await ui.act('Edit tags');
+  await ui.act('Edit tags', ui.region('Tags'));
   await ui.act('Add tag', ui.dialog);
   await ui.fill('Tag key', 'note');
   await ui.fill('Tag value', markup);

@@ -76,6 +76,7 @@ test('files and directories are picked, dropped, retried and canceled', async ({
   const repeated: string[] = [];
   page.on('request', (request) => repeated.push(...(request.url().match(/partNumber=\d+/) ?? [])));
   await ui.act('Retry', ui.row('in/first'));
+  await expect(ui.row('in/first')).toContainText('Completed'); // until then, the rows move
   await ui.act('Cancel', ui.row('in/second'));
   await expect(page.getByRole('region', { name: 'Notices' })).toContainText('Uploads: 1 completed, 1 canceled');
   expect(await digestOf(bucket, 'in/first')).toBe(first.digest);
