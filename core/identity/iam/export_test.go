@@ -10,3 +10,9 @@ func Entries(s *Service) int {
 		len(d.holders) + len(d.bounded) + len(d.docs) + d.residents.Len() +
 		len(d.unsaved) + len(s.writers.byAccount)
 }
+
+// BlockHashing keeps passwords from being hashed until resume is called.
+func BlockHashing(s *Service) (resume func()) {
+	s.hashing.Lock()
+	return s.hashing.Unlock
+}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/crypto/argon2"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 )
 
 // PasswordPolicyViolation is the reason of the error for a password that the account's rules do not allow.
@@ -53,7 +54,12 @@ func (s *Service) setLogin(ctx context.Context, user Holder, l Login) (r *loginR
 	if err != nil {
 		return nil, err
 	}
+	done, err := s.hashers.take(ctx, user.Account) // or the sign-ins of others would wait for all its calls
+	if err != nil {
+		return nil, controlstore.Failed("iam.SetLogin", err)
+	}
 	old, hash, now := s.hashPassword(e.ID, l.Old), s.hashPassword(e.ID, l.Password), time.Now().Unix()
+	done()
 	err = update(ctx, s, user, func(d *directory, u *userRecord) error {
 		switch {
 		case u.ID != e.ID, !l.Create && u.Login == nil:

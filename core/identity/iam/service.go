@@ -96,6 +96,7 @@ type Service struct {
 	writer   chan struct{} // held during a change
 	writers  turns         // held while a change of the account waits for writer or holds it
 	hashing  sync.Mutex    // held while a password is hashed, which takes much memory
+	hashers  turns         // held while a change of the account waits for hashing or holds it
 	sessions sessionCache
 	stop     func() // stops the writing of usage and waits for it
 
