@@ -11,3 +11,6 @@ import (
 func CopyShard(ctx context.Context, to, from *local.Store, s kv.Shard) error {
 	return copyShard(ctx, to, from, s)
 }
+
+// EntryKey lets tests change an entry of a log.
+func EntryKey(index uint64) []byte { return entryKey(index) }

@@ -69,7 +69,9 @@ func openGroup(st *Store, s kv.Shard) (*group, error) {
 	if from := g.log.snapshot.Load().Index; position < from {
 		return nil, fmt.Errorf("%w: it ends at entry %d, and the log begins at %d", ErrMismatch, position, from)
 	}
-	if term, _ := g.log.GetUint64([]byte(keyTerm)); term == 0 && (position > 0 || st.cfg.State.Index(s) > 0) {
+	if term, err := g.log.GetUint64([]byte(keyTerm)); err != nil {
+		return nil, err
+	} else if term == 0 && (position > 0 || st.cfg.State.Index(s) > 0) {
 		return nil, fmt.Errorf("%w: the log is empty", ErrMismatch)
 	}
 	g.applied.Store(position)

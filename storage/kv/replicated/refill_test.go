@@ -18,6 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
+	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
 // flip stops a node, and changes a byte in the largest table of its "state" or its "log".
@@ -228,6 +229,23 @@ func TestSalvageTakesTheNewestReplicaOfEachShard(t *testing.T) {
 			for _, st := range slices.Concat(states, logs) {
 				testutil.Must(t, st.Close())
 			}
+		}
+	})
+}
+
+// The caller of Open decides by the cause whether the node refills its stores.
+func TestOpenReturnsWhyAnEarlierShardHasStoppedTheNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 2, 1, "a")
+		testutil.Must(t, put(c.testNode("a"), 0, "k", "v"))
+		var unreadable kv.Batch
+		unreadable.Put(replicated.EntryKey(c.testNode("a").Status()[0].Position), []byte{0xff})
+		c.stop("a")
+		log := testutil.MustGet(openLocal(c.disks["a"], "a/log", 2))(t)
+		testutil.MustGet(log.Commit(t.Context(), 0, &unreadable))(t)
+		testutil.Must(t, log.Close())
+		if err := c.start("a"); !errors.Is(err, peer.ErrMalformed) {
+			t.Errorf("the start returned %v, want the error of the entry", err)
 		}
 	})
 }

@@ -24,6 +24,7 @@
 package replicated
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -116,14 +117,14 @@ func Open(cfg Config) (*Store, error) {
 	cfg.Log.OnDamage(st.onDamage)
 	for s := range kv.Shard(cfg.State.Shards()) {
 		g, err := openGroup(st, s)
-		if err != nil {
-			return nil, errors.Join(fmt.Errorf("replicated: shard %d: %w", s, err), st.Close())
+		if err != nil { // if an earlier read has stopped the node, err is only a canceled context
+			return nil, errors.Join(cmp.Or(st.Err(), fmt.Errorf("replicated: shard %d: %w", s, err)), st.Close())
 		}
 		st.groups = append(st.groups, g)
 		st.tasks.Go(g.run)
 	}
 	if err := st.loadOutdated(); err != nil {
-		return nil, errors.Join(fmt.Errorf("replicated: %w", err), st.Close())
+		return nil, errors.Join(cmp.Or(st.Err(), fmt.Errorf("replicated: %w", err)), st.Close())
 	}
 	close(st.opened)
 	cfg.Node.Handle(Method, st.serve)
