@@ -92,7 +92,8 @@ func TestImagesAndSnapshotsOfOtherAccountsAreNotRead(t *testing.T) {
 	}
 	write(others...)
 	listed(t, s, records.Selection{Account: ann}) // waits for the index
-	if got := allocations(); got > alone+100 {
+	// A record that is read takes several allocations. Under the race detector, pools drop items at random.
+	if got := allocations(); got >= alone+float64(len(others)) {
 		t.Errorf("beside 400 records of another account the reads take %v allocations, want about %v", got, alone)
 	}
 }
