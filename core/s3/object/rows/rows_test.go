@@ -109,7 +109,7 @@ func normal(r Version) string {
 		r.Import = nil
 		return normal(r) + fmt.Sprintf("%+v", *imported)
 	}
-	r.Flags &^= flagOwner | flagNullBelow // derived from other fields
+	r.Flags &^= flagOwner | flagNullBelow | flagImported | flagShared | flagCold // derived from other fields
 	annotations := r.Detail.Annotations
 	r.Detail.Annotations = nil // it would be printed as an address
 	return fmt.Sprintf("%+v %+v", r, annotations)
