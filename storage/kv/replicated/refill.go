@@ -108,9 +108,7 @@ func Refill(ctx context.Context, cfg Config, d Damage, others []string) error {
 	for s := range kv.Shard(cfg.State.Shards()) {
 		l, err := openLog(&Store{cfg: cfg, life: ctx}, s)
 		if err == nil {
-			err = r.retry(ctx, fmt.Sprint("shard ", s), func() error {
-				return r.fetch(ctx, s, l.snapshot.Load().Index)
-			})
+			err = r.retry(ctx, fmt.Sprint("shard ", s), func() error { return r.reachSnapshot(ctx, l) })
 		}
 		if err != nil {
 			return fmt.Errorf("replicated: refill shard %d: %w", s, err)
@@ -144,6 +142,30 @@ func copyShard(ctx context.Context, to, from *local.Store, s kv.Shard) error {
 		return nil
 	}
 	return to.ImportFrom(ctx, from, s, from.Position(s))
+}
+
+// reachSnapshot brings a shard to the last snapshot of its log, where Raft resumes. If the nodes that respond are all
+// behind that snapshot, the log supplies the entries in between, which are committed.
+func (r *refill) reachSnapshot(ctx context.Context, l *logStore) error {
+	last := l.snapshot.Load().Index
+	behind := r.fetch(ctx, l.shard, last)
+	if behind == nil {
+		return nil
+	}
+	first, err := l.FirstIndex()
+	if err != nil || first >= last || r.fetch(ctx, l.shard, first) != nil {
+		return errors.Join(behind, err)
+	}
+	for index := r.cfg.State.Position(l.shard) + 1; index <= last; index++ {
+		e, err := l.read(ctx, index)
+		if err == nil {
+			err = applyEntry(ctx, r.cfg.State, l.shard, e)
+		}
+		if err != nil {
+			return fmt.Errorf("%w; entry %d of this node's log: %w", behind, index, err)
+		}
+	}
+	return r.cfg.State.Sync()
 }
 
 // fetch gets a shard from another node, unless the state has reached a position.

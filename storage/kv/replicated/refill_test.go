@@ -133,6 +133,32 @@ func TestDamagedNodeRefusesReadsAndFetchesTheShard(t *testing.T) {
 	})
 }
 
+// Only the log of the damaged node has the last writes, and its last snapshot is newer than the state that it can get.
+func TestDamagedNodeRefillsFromANodeThatIsBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 2, 1)
+		c.configure = func(cfg *replicated.Config) { cfg.KeptTime = time.Hour }
+		c.join("a", "b", "c")
+		c.awaitConvergence()
+		time.Sleep(10 * time.Second)
+		c.stop("c")
+		for n := range 300 {
+			testutil.Must(t, put(c.testNode("a"), 1, fmt.Sprint("row", n), n))
+		}
+		time.Sleep(5 * time.Second) // for a snapshot
+		c.cutPower("a", "b")
+		testutil.Must(t, c.disks["a"].RemoveAll("a/state"))
+		testutil.Must(t, c.disks["a"].MkdirAll("a/state.damaged", 0o700))
+		testutil.Must(t, c.start("c"))
+		testutil.Must(t, c.refill("a", "state"))
+		c.cutPower("a")
+		testutil.Must(t, c.start("a"))
+		c.want("c", 1, "row299", 299)
+		testutil.Must(t, c.start("b"))
+		c.compare()
+	})
+}
+
 func TestNodesWithDifferentDamageRefillEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1, "a", "b")

@@ -83,17 +83,28 @@ func replayNewest(
 		if e == nil && err == nil {
 			return nil
 		}
-		var c command
-		if err == nil && e.Type == raft.LogCommand {
-			c, err = decodeCommand(e, new(kv.Batch))
-		}
 		if err == nil {
-			_, err = state.Apply(ctx, s, c.batch, e.Index)
+			err = applyEntry(ctx, state, s, e)
 		}
-		if err != nil && !errors.Is(err, kv.ErrConditionFailed) && !errors.Is(err, kv.ErrInvalid) {
+		if err != nil {
 			return usable(fmt.Errorf("entry %d: %w", index+1, err))
 		}
 	}
+}
+
+// applyEntry applies an entry to the state of a stopped node, without a sync. A batch that is refused is no error.
+func applyEntry(ctx context.Context, state *local.Store, s kv.Shard, e *raft.Log) (err error) {
+	var c command
+	if e.Type == raft.LogCommand {
+		if c, err = decodeCommand(e, new(kv.Batch)); err != nil {
+			return err
+		}
+	}
+	_, err = state.Apply(ctx, s, c.batch, e.Index)
+	if errors.Is(err, kv.ErrConditionFailed) || errors.Is(err, kv.ErrInvalid) {
+		return nil
+	}
+	return err
 }
 
 // entryAfter returns the entry after an index from the first log that can read the entry, or nil at the end. A log
