@@ -160,8 +160,9 @@ func TestImportThatBreaksOffLosesNoBody(t *testing.T) {
 	m := onLoopback(t, nil, own, "--orphan-grace", "1s", "--delete-grace", "1s")
 	m.fill(0, 100)
 	m.Kill()
-	db.Exec(t, own, `CREATE TABLE dump LIKE kv; INSERT INTO dump SELECT * FROM kv;
+	db.Exec(t, own, `CREATE TABLE dump LIKE kv; INSERT INTO dump SELECT * FROM kv; CREATE TABLE rest LIKE kv;
 		SELECT shard, k INTO @shard, @k FROM kv WHERE LEFT(k, 2) = x'034F' ORDER BY shard, k LIMIT 29, 1;
+		INSERT INTO rest SELECT * FROM kv WHERE (shard, k) > (@shard, @k);
 		DELETE FROM kv WHERE (shard, k) > (@shard, @k)`) // what follows the 30th object in a dump
 	m.relaunchWith(own).awaitStatus("empty or incomplete")
 	reply := testutil.MustGet(m.target().Do(&wire.Request{Method: "GET", Path: "/data/99"}))(t)
@@ -172,7 +173,7 @@ func TestImportThatBreaksOffLosesNoBody(t *testing.T) {
 		_, _ = m.CLI("admin", "gc")
 		time.Sleep(1100 * time.Millisecond)
 	}
-	db.Exec(t, own, "REPLACE INTO kv SELECT * FROM dump")
+	db.Exec(t, own, "INSERT INTO kv SELECT * FROM rest") // the node may have written to the complete shards
 	m.awaitStatus("Nothing needs attention")
 	m.check(100)
 
@@ -180,7 +181,7 @@ func TestImportThatBreaksOffLosesNoBody(t *testing.T) {
 	db.Exec(t, own, "DELETE FROM kv WHERE LEFT(k, 2) = x'034F'")
 	m.collectOrphans()
 	m.awaitStatus("aureole admin release-orphans")
-	db.Exec(t, own, "INSERT IGNORE INTO kv SELECT * FROM dump")
+	db.Exec(t, own, "INSERT INTO kv SELECT * FROM dump WHERE LEFT(k, 2) = x'034F'")
 	m.relaunchWith(own).awaitStatus("aureole admin release-orphans")
 	m.cli("admin", "release-orphans")
 	m.collectOrphans()
