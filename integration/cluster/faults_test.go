@@ -78,8 +78,7 @@ func faults() []fault {
 		}},
 		{"node lost and replaced", func(t *testing.T, all []*node, _ func()) {
 			all[0].wipe()
-			all[1].removeLost(all[0])
-			all[0] = all[2].addLike(all[0])
+			replaceFirst(all)
 			all[1].settle()
 		}},
 	}

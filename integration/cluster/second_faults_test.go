@@ -25,6 +25,18 @@ var (
 // addLike starts a new node in the cluster of m, with the settings of model.
 func (m *node) addLike(model *node) *node { return m.add(model.opts.Args[2:]...) } // without its name
 
+// replaceFirst replaces the first node, which is lost. Among five nodes the new node joins before the removal.
+// Otherwise the bodies would get the code 2+1, and keep that code until "aureole ring code".
+func replaceFirst(all []*node) {
+	if lost := all[0]; len(all) < 5 {
+		all[1].removeLost(lost)
+		all[0] = all[2].addLike(lost)
+	} else {
+		all[0] = all[2].addLike(lost)
+		all[1].removeLost(lost)
+	}
+}
+
 func secondFaults() []fault {
 	return []fault{
 		{"two killed", func(t *testing.T, all []*node, last func()) {
@@ -56,8 +68,7 @@ func secondFaults() []fault {
 			for _, m := range all[1:] { // the checker may have restarted some
 				testutil.Must(t, m.WaitReady())
 			}
-			all[1].removeLost(all[0])
-			all[0] = all[2].addLike(all[0])
+			replaceFirst(all)
 		}},
 		{"damaged store", func(t *testing.T, all []*node, last func()) {
 			all[0].cli("admin", "compact") // so that the store has tables
