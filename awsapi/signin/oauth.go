@@ -33,7 +33,7 @@ type authorizeRequest struct {
 // askForConsent sends a browser to the console, whose origin has the session.
 func (s *service) askForConsent(_ context.Context, r *awsjson.Request, in *authorizeRequest) (*awsjson.Reply, error) {
 	a := iam.Authorization{ClientID: in.ClientID, RedirectURI: in.RedirectURI, Challenge: in.CodeChallenge}
-	if err := cmp.Or(a.Check(), checkNotEndpoint(r, a.RedirectURI)); err != nil {
+	if err := cmp.Or(a.Check(), checkNotEndpoint(r, a)); err != nil {
 		return nil, err
 	}
 	console, err := s.consoleOf(r)
@@ -47,11 +47,14 @@ func (s *service) askForConsent(_ context.Context, r *awsjson.Request, in *autho
 
 // checkNotEndpoint refuses a redirect URI with the port of the endpoint. On the server's machine or through a tunnel,
 // the code would go to the object "callback" of the bucket "oauth", which any tenant can create.
-func checkNotEndpoint(r *awsjson.Request, redirectURI string) error {
+func checkNotEndpoint(r *awsjson.Request, a iam.Authorization) error {
+	if a.ClientID == iam.CrossDeviceClient { // names the endpoint, but the console shows the code and redirects nowhere
+		return nil
+	}
 	port := func(host string) string { // browsers ignore leading zeros
 		return cmp.Or(strings.TrimLeft((&url.URL{Host: host}).Port(), "0"), "80")
 	}
-	if to, err := url.Parse(redirectURI); err == nil && to.Scheme == "http" && port(to.Host) == port(r.Host()) {
+	if to, err := url.Parse(a.RedirectURI); err == nil && to.Scheme == "http" && port(to.Host) == port(r.Host()) {
 		return errs.New(errs.Invalid, iam.ValidationError, "The redirect URI must not have the port of this server.")
 	}
 	return nil
@@ -64,12 +67,11 @@ type consentRequest struct {
 }
 
 func (s *service) consent(ctx context.Context, r *awsjson.Request, in *consentRequest) (*awsjson.Reply, error) {
-	if err := checkNotEndpoint(r, in.RedirectURI); err != nil {
+	a := iam.Authorization{ClientID: in.ClientID, RedirectURI: in.RedirectURI, Challenge: in.CodeChallenge}
+	if err := checkNotEndpoint(r, a); err != nil {
 		return nil, err
 	}
-	code, err := s.iam.SignIns.Authorize(ctx, r.Who, s.region, iam.Authorization{
-		ClientID: in.ClientID, RedirectURI: in.RedirectURI, Challenge: in.CodeChallenge,
-	})
+	code, err := s.iam.SignIns.Authorize(ctx, r.Who, s.region, a)
 	return private(map[string]string{"code": code.Reveal()}), err
 }
 

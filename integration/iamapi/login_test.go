@@ -93,6 +93,11 @@ anonymous signin.password account=$account userName=ann password=First-password-
 		forged.Set("redirect_uri", redirect)
 		c.consent("web", forged, "!ValidationError")
 	}
+	remote := maps.Clone(page) // as "aws login --remote" sends it
+	remote.Set("client_id", "arn:aws:signin:::devtools/cross-device")
+	remote.Set("redirect_uri", c.server.Endpoint+"/v1/sessions/confirmation")
+	address := c.server.Endpoint + "/v1/authorize?response_type=code&code_challenge_method=SHA-256&" + remote.Encode()
+	c.consent("web", consentPage(t, address), "code <- Code")
 	c.consent("web", page, "code <- Code")
 
 	key := testutil.MustGet(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
