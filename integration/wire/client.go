@@ -22,7 +22,11 @@ type Client struct {
 	conn   net.Conn
 	br     *bufio.Reader
 	buf    []byte
+	sent   time.Time // of the last request
 }
+
+// maxIdle is well below the time after which the server closes an idle connection.
+const maxIdle = 30 * time.Second
 
 // Close drops the connection; the next request opens one.
 func (c *Client) Close() {
@@ -37,6 +41,10 @@ func (c *Client) Do(r *Request) (*Reply, error) {
 	if c.signer == nil {
 		c.signer = c.Target.Signer()
 	}
+	if time.Since(c.sent) > maxIdle {
+		c.Close()
+	}
+	c.sent = time.Now()
 	if c.conn == nil {
 		conn, err := c.Target.Dial()
 		if err != nil {
