@@ -1,6 +1,10 @@
 package faultfs
 
-import "github.com/hanwen/go-fuse/v2/fuse"
+import (
+	"sync"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+)
 
 const (
 	reads  = HangReads | FailReads
@@ -102,4 +106,29 @@ func (f faulty) FsyncDir(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 
 func (f faulty) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
 	return f.d.do(writes, func() fuse.Status { return f.RawFileSystem.Fallocate(nil, in) })
+}
+
+// hardLinks keeps a file reachable while one of its names is removed. The loopback of go-fuse 2.12 reaches a file by
+// any of its names, and returns ENOENT if that name has just gone.
+type hardLinks struct {
+	fuse.RawFileSystem
+	removing sync.RWMutex
+}
+
+func (h *hardLinks) Unlink(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
+	h.removing.Lock()
+	defer h.removing.Unlock()
+	return h.RawFileSystem.Unlink(cancel, in, name)
+}
+
+func (h *hardLinks) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
+	h.removing.RLock()
+	defer h.removing.RUnlock()
+	return h.RawFileSystem.Open(cancel, in, out)
+}
+
+func (h *hardLinks) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
+	h.removing.RLock()
+	defer h.removing.RUnlock()
+	return h.RawFileSystem.GetAttr(cancel, in, out)
 }

@@ -122,7 +122,8 @@ func (d *Disk) Mount(t testing.TB, dir string) {
 		DisabledCapabilities: fuse.CAP_PASSTHROUGH, ExplicitDataCacheControl: true,
 	}, EntryTimeout: new(100 * time.Millisecond), AttrTimeout: new(100 * time.Millisecond)}
 	root := testutil.MustGet(fs.NewLoopbackRoot(d.Backing))(t)
-	server := testutil.MustGet(newServer(faulty{fs.NewNodeFS(root, o), d}, dir, &o.MountOptions))(t)
+	files := &hardLinks{RawFileSystem: fs.NewNodeFS(root, o)}
+	server := testutil.MustGet(newServer(faulty{files, d}, dir, &o.MountOptions))(t)
 	go server.Serve()
 	testutil.Must(t, server.WaitMount())
 	d.Dir = dir

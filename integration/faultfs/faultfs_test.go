@@ -3,8 +3,11 @@
 package faultfs_test
 
 import (
+	"errors"
+	"os"
 	"os/exec"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -40,4 +43,28 @@ func TestDiskHasTheFaultThatWasSet(t *testing.T) {
 	if out := <-done; !strings.Contains(out, "Input/output error") {
 		t.Errorf("a write to a failed disk: %q, want EIO", out)
 	}
+}
+
+// Pebble ingests a table by a hard link, and removes the first name while it reads the second.
+func TestFileStaysReadableWhileAnotherLinkIsRemoved(t *testing.T) {
+	d := faultfs.New(t, t.TempDir(), 8<<20)
+	testutil.Must(t, os.WriteFile(d.Backing+"/kept", nil, 0o600))
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		for n := 0; n < 3000 && err == nil; n++ {
+			err = errors.Join(os.Link(d.Dir+"/kept", d.Dir+"/other"), os.Remove(d.Dir+"/other"))
+		}
+		done <- err
+	}()
+	for len(done) == 0 && !t.Failed() {
+		fd, err := syscall.Open(d.Dir+"/kept", syscall.O_RDONLY, 0)
+		if err == nil {
+			err = syscall.Close(fd)
+		}
+		if _, statErr := os.Stat(d.Dir + "/kept"); err != nil || statErr != nil {
+			t.Errorf("open: %v, stat: %v; want success", err, statErr)
+		}
+	}
+	testutil.Must(t, <-done)
 }
