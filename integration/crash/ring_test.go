@@ -18,7 +18,8 @@ import (
 // is lost or wrong at any moment, and afterwards every object has all its replicas on the remaining devices.
 func TestAddingAndRemovingDevicesLosesNothing(t *testing.T) {
 	start := seed(t)
-	s := harness.Start(t, harness.Options{Alone: true, Devices: 3, Replicas: 2})
+	// The readers never rest, so by default the moves would get a tenth of the time.
+	s := harness.Start(t, harness.Options{Alone: true, Devices: 3, Replicas: 2, Args: []string{"--repair-share=100"}})
 	makeBucket(t, s)
 	l := fill(t, s, 60)
 
@@ -53,7 +54,7 @@ func TestAddingAndRemovingDevicesLosesNothing(t *testing.T) {
 	settle := func(what string, ok func(harness.Ring) bool) {
 		t.Helper()
 		begin := time.Now()
-		r, err := s.RingWhen(time.Minute, ok)
+		r, err := s.RingWhen(testutil.Timeout, ok)
 		if err != nil {
 			t.Fatalf("waiting for the ring (%s): %v", what, err)
 		}
