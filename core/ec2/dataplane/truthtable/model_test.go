@@ -330,7 +330,10 @@ func (j *journey) enter(n *nic) {
 	p := &j.packet
 	if j.undefined = j.visited[n].IsValid(); p.reply {
 		client := j.request.visited[n].Addr()
-		j.undefined = j.undefined || !client.IsValid() || n.gateway == "" && client != p.dst.Addr()
+		if n.gateway != "" && client.IsValid() {
+			client = n.primary() // a reply to the public address is known only after the internet gateway
+		}
+		j.undefined = j.undefined || client != p.dst.Addr()
 	}
 	if j.undefined {
 		return
@@ -344,9 +347,8 @@ func (j *journey) enter(n *nic) {
 		return
 	case n.gateway == "":
 		j.step("instance")
-	case own != p.reply:
+	case own && !p.reply:
 		j.step("unsolicited")
-		j.undefined = p.reply
 		return
 	case p.reply:
 		j.step("NAT")
