@@ -198,9 +198,9 @@ func TestFaults(t *testing.T) {
 
 func runHistory(t *testing.T, n *nemesis) {
 	image := ""
-	var args []string
+	args := []string{"--repair-share", "100"} // the clients never rest, and repairs should race with them
 	if n.promises != nil {
-		args = []string{"--device-timeout", "8s"}
+		args = append(args, "--device-timeout", "8s")
 	}
 	a := alone(t, args...)
 	all := []*node{a}
