@@ -199,11 +199,13 @@ func (g *guest) stop() {
 	g.tap = nil
 }
 
-func openTap(t testing.TB, name string) *os.File {
+func openTap(t testing.TB, name string) *os.File { return openQueue(t, name, 0) }
+
+func openQueue(t testing.TB, name string, flags uint16) *os.File {
 	t.Helper()
 	fd := testutil.MustGet(unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0))(t)
 	req := testutil.MustGet(unix.NewIfreq(name))(t)
-	req.SetUint16(unix.IFF_TAP | unix.IFF_NO_PI | unix.IFF_VNET_HDR)
+	req.SetUint16(unix.IFF_TAP | unix.IFF_NO_PI | unix.IFF_VNET_HDR | flags)
 	testutil.Must(t, unix.IoctlIfreq(fd, unix.TUNSETIFF, req))
 	return os.NewFile(uintptr(fd), name)
 }

@@ -258,7 +258,7 @@ func (n *network) unplug(desired map[string]Interface) error {
 		}
 		for _, l := range links {
 			if name := l.Attrs().Name; strings.HasPrefix(name, prefix+"t") && !wanted[name] {
-				errs = append(errs, link.DeleteLink(n.ns, name))
+				errs = append(errs, n.host.removeLink(n.ns, name))
 			}
 		}
 	}
@@ -267,7 +267,7 @@ func (n *network) unplug(desired map[string]Interface) error {
 			continue
 		}
 		name := TapName(prefix, id)
-		errs = append(errs, link.DeleteLink(n.ns, name), link.DeleteLink(nil, name))
+		errs = append(errs, n.host.removeLink(n.ns, name), n.host.removeLink(nil, name))
 		delete(n.plugged, id)
 	}
 	return errors.Join(errs...)
@@ -430,7 +430,7 @@ func (h *Host) Remove(ctx context.Context, id string) error {
 			errs = append(errs, h.removeNamespace(g.ns.Name))
 		}
 		for i := range n.desired {
-			errs = append(errs, link.DeleteLink(nil, TapName(h.cfg.Prefix, i)))
+			errs = append(errs, h.removeLink(nil, TapName(h.cfg.Prefix, i)))
 		}
 		for _, g := range n.gateways {
 			errs = append(errs, h.removeNamespace(g.ns.Name))
@@ -460,7 +460,7 @@ func (h *Host) removeNamespace(name string) error {
 		}
 		for _, l := range links {
 			if l.Attrs().Name != "lo" {
-				err = errors.Join(err, link.DeleteLink(ns, l.Attrs().Name))
+				err = errors.Join(err, h.removeLink(ns, l.Attrs().Name))
 			}
 		}
 		ns.Close()

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 
 	"github.com/vishvananda/netlink"
@@ -50,7 +51,7 @@ func (h *Host) PrepareTap(ctx context.Context, networkID, iface string, queues i
 		if carrier(inside) {
 			return "", fmt.Errorf("%w: %s", ErrInUse, name)
 		}
-		if err := link.DeleteLink(n.ns, name); err != nil {
+		if err := h.removeLink(n.ns, name); err != nil {
 			return "", err
 		}
 		delete(n.plugged, i.ID)
@@ -76,13 +77,19 @@ func (h *Host) PrepareTap(ctx context.Context, networkID, iface string, queues i
 		return name, link.SetMTU(nil, outside, n.mtu)
 	case h.ownsLink(name, outside.Attrs().Alias):
 		// The existing tap was created for another network or another kind of interface, or is incomplete.
-		if err := link.DeleteLink(nil, name); err != nil {
+		if err := h.removeLink(nil, name); err != nil {
 			return "", err
 		}
 	default:
 		return "", fmt.Errorf("%w: a link %s is there that is not ours", ErrInUse, name)
 	}
 	return name, link.CreateTap(name, mark, n.mtu, queues > 1)
+}
+
+// removeLink removes a link that may be a tap. A nil namespace means that of the host. A tap that is retired gets a
+// random name, so that the next VM of its interface gets another tap.
+func (h *Host) removeLink(ns *link.Namespace, name string) error {
+	return link.RemoveTap(ns, name, TapName(h.cfg.Prefix, fmt.Sprintf("%016x", rand.Uint64())))
 }
 
 // Plug moves the tap of an applied interface into the network's namespace, behind its firewall, and brings it up. It

@@ -127,7 +127,7 @@ func (h *Host) Leftovers(ctx context.Context) ([]Leftover, error) {
 	}
 	for _, l := range links {
 		a := l.Attrs()
-		if owned[a.Name] || !h.ownsLink(a.Name, a.Alias) {
+		if owned[a.Name] || !h.ownsLink(a.Name, a.Alias) || link.IsRetired(l) {
 			continue
 		}
 		kind := "tap"
@@ -158,9 +158,9 @@ func (h *Host) ownsLink(name, have string) bool {
 	if strings.HasPrefix(have, alias(h.cfg.Prefix, "")) {
 		return true
 	}
-	linksCurrent, ok := strings.CutPrefix(name, h.cfg.Prefix)
-	return ok && have == "" && len(name) == 15 && (linksCurrent[0] == 't' || linksCurrent[0] == 'u') &&
-		strings.Trim(linksCurrent[1:], "0123456789abcdef") == ""
+	rest, ok := strings.CutPrefix(name, h.cfg.Prefix)
+	return ok && have == "" && len(name) == 15 && (rest[0] == 't' || rest[0] == 'u') &&
+		strings.Trim(rest[1:], "0123456789abcdef") == ""
 }
 
 // Sweep removes the leftovers and returns those that it removed.
@@ -188,7 +188,7 @@ func (h *Host) Sweep(ctx context.Context) ([]Leftover, error) {
 			}
 			h.mu.Unlock()
 		default:
-			err = link.DeleteLink(nil, l.Name)
+			err = h.removeLink(nil, l.Name)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("sweep %s %s: %w", l.Kind, l.Name, err))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 
 	"github.com/vishvananda/netlink"
@@ -50,6 +51,63 @@ func CreateTap(name, alias string, mtu int, multiqueue bool) error {
 func IsMultiqueue(l netlink.Link) bool {
 	tap, ok := l.(*netlink.Tuntap)
 	return ok && tap.Flags&netlink.TUNTAP_MULTI_QUEUE != 0
+}
+
+// IsRetired reports whether a link is a tap that ends when its VM closes it.
+func IsRetired(l netlink.Link) bool { return IsMultiqueue(l) && l.(*netlink.Tuntap).NonPersist }
+
+// RemoveTap is like DeleteLink, but retires a multiqueue tap that a VM has open. Such a tap waits in the namespace of
+// the process, down and with the name retired, and the kernel deletes the tap when the VM closes its last queue.
+func RemoveTap(n *Namespace, name, retired string) error {
+	l, err := Find(n, name)
+	if err != nil || l == nil {
+		return err
+	}
+	if tap, ok := l.(*netlink.Tuntap); !ok || tap.Queues+tap.DisabledQueues == 0 {
+		return DeleteLink(n, name)
+	}
+	if err := retire(n, l, retired); err != nil && !missing(err) {
+		return fmt.Errorf("retire tap %s: %w", name, err)
+	}
+	return nil
+}
+
+func retire(n *Namespace, l netlink.Link, name string) error {
+	h := handle(n)
+	if err := h.LinkSetDown(l); err != nil {
+		return err
+	}
+	if err := h.LinkSetName(l, name); err != nil {
+		return err
+	}
+	if n != nil {
+		home, err := os.Open("/proc/thread-self/ns/net")
+		if err != nil {
+			return err
+		}
+		defer home.Close()
+		if err := h.LinkSetNsFd(l, int(home.Fd())); err != nil {
+			return err
+		}
+	}
+	return endPersistence(name) // last, so that a tap whose retirement was interrupted is a leftover
+}
+
+// endPersistence clears IFF_PERSIST of a multiqueue tap, which takes a queue of that tap.
+func endPersistence(name string) error {
+	request, err := unix.NewIfreq(name)
+	if err != nil {
+		return err
+	}
+	request.SetUint16(unix.IFF_TAP | unix.IFF_MULTI_QUEUE | unix.IFF_VNET_HDR | unix.IFF_NO_PI)
+	queue, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	if err = unix.IoctlIfreq(queue, unix.TUNSETIFF, request); err == nil {
+		err = unix.IoctlSetInt(queue, unix.TUNSETPERSIST, 0)
+	}
+	return errors.Join(err, unix.Close(queue))
 }
 
 // DeleteLink deletes a link. It is no error if there is none. A nil namespace means that of the process.

@@ -50,7 +50,7 @@ func (h *Network) ChangeInterface(
 		err := removeInterface(ctx, id, change.MAC, change.Force, vms)
 		if errors.Is(err, hypervisor.ErrUnsupported) {
 			h.log.Warn("a guest keeps the dead interface of a detached interface", "instance", id, "err", err)
-			return applied // which has removed the tap
+			return applied // which has disconnected the tap
 		}
 		return err
 	}
