@@ -5,6 +5,7 @@ package ec2
 import (
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -142,5 +143,7 @@ func (c *cloud) readyz(t *testing.T) []string {
 	if !output.Ready || resp.StatusCode != http.StatusOK {
 		t.Fatalf("/readyz returned %s %+v, want 200 and ready", resp.Status, output)
 	}
-	return output.Limits
+	return slices.DeleteFunc(output.Limits, func(limit string) bool { // these outlast their causes
+		return strings.HasPrefix(limit, "requests have failed") || strings.Contains(limit, " is stopped: ")
+	})
 }
