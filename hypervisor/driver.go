@@ -103,6 +103,9 @@ type Driver interface {
 	// EjectNIC is like DetachNIC, but does not ask the guest. It returns ErrUnsupported if the VM's board cannot do
 	// that.
 	EjectNIC(ctx context.Context, name, mac string) error
+	// CloseTap lets a running VM close the tap of a network interface, whose link then stays down. The caller must
+	// detach the interface afterwards. It is no error if there is no such interface.
+	CloseTap(ctx context.Context, name, mac string) error
 	// ResizeDisk grows a disk of a running VM to size bytes, and its file if necessary. It returns ErrState if the
 	// VM is off; the caller can then grow the file itself.
 	ResizeDisk(ctx context.Context, name, serial string, size int64) error

@@ -46,6 +46,23 @@ func (d *Driver) EjectNIC(ctx context.Context, name, mac string) error {
 	return d.DetachNIC(ctx, name, mac)
 }
 
+// CloseTap removes the backend of a network interface; see hypervisor.Driver.
+func (d *Driver) CloseTap(ctx context.Context, name, mac string) error {
+	return d.on(ctx, "close tap of", name, func(l *lv.Libvirt, dom lv.Domain) error {
+		x, err := live(l, dom)
+		if err != nil || findNIC(x, mac) == nil {
+			return err
+		}
+		m, backend := monitor{l: l, dom: dom}, "host"+aliasOfNIC(mac)
+		m.run("netdev_del %s", backend) // an interrupted call may have done that
+		// libvirt completes a detachment only if there is a backend of that name to remove.
+		if out := m.run("netdev_add hubport,id=%s,hubid=0", backend); out != "" {
+			return fmt.Errorf("replace the backend %s: %.200q", backend, out)
+		}
+		return m.err
+	})
+}
+
 func (d *Driver) eject(ctx context.Context, name, alias string, present func(*lx.Domain) bool) error {
 	if err := d.Pause(ctx, name); err != nil { // or the guest could select another bus in between
 		return err

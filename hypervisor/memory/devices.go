@@ -199,3 +199,8 @@ func (d *Driver) DetachNIC(ctx context.Context, name, mac string) error {
 func (d *Driver) EjectNIC(ctx context.Context, name, mac string) error {
 	return d.DetachNIC(ctx, name, mac)
 }
+
+// CloseTap implements hypervisor.Driver. These VMs open no taps.
+func (d *Driver) CloseTap(ctx context.Context, name, _ string) error {
+	return d.update(ctx, "close tap of", name, func(*vm) error { return nil })
+}

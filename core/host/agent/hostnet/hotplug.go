@@ -21,6 +21,7 @@ type Interfaces interface {
 	AttachNIC(ctx context.Context, name string, n *hypervisor.NIC) error
 	DetachNIC(ctx context.Context, name, mac string) error
 	EjectNIC(ctx context.Context, name, mac string) error
+	CloseTap(ctx context.Context, name, mac string) error
 }
 
 // attachedTo returns the interfaces of an instance, without those that ChangeInterface has yet to add or remove.

@@ -60,7 +60,9 @@ func (h *Network) Replug(ctx context.Context, id string, vms Interfaces) (failed
 		if err == nil && !connected {
 			h.log.Warn("a running instance has lost its tap and gets a new interface", "instance", id, "interface",
 				e.ID)
-			err = h.replaceInterface(ctx, id, e, vms)
+			if err = vms.CloseTap(ctx, id, e.MAC); err == nil {
+				err = h.replaceInterface(ctx, id, e, vms)
+			}
 		}
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%w: replace the interface of %s: %w", ErrFailed, e.ID, err))
