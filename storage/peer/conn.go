@@ -298,10 +298,10 @@ func (c *Conn) Release() { c.end(true) }
 func (c *Conn) Close() { c.end(false) }
 
 func (c *Conn) end(reuse bool) {
-	if c.unbind != nil && !c.unbind() {
-		reuse = false
+	if c.unbind != nil { // never in a session, whose writer may still read c.ctx
+		reuse = c.unbind() && reuse
+		c.ctx, c.unbind = nil, nil
 	}
-	c.ctx, c.unbind = nil, nil
 	if c.link == nil {
 		_ = c.raw.Close()
 		return

@@ -124,3 +124,30 @@ func TestCallsStandInForPingsAndASlowNodeIsNotDialedAgain(t *testing.T) {
 		}
 	})
 }
+
+// The reader and the writer of a connection fail together here, which the race detector watches.
+func TestMultiplexedCallsFailWhenTheNodeClosesDuringAWrite(t *testing.T) {
+	request := make([]byte, 1<<20)
+	for range 20 {
+		synctest.Test(t, func(t *testing.T) {
+			a, b := pair(t, new(peertest.Network), 0)
+			arrived := make(chan struct{}, 8)
+			b.Handle(echo, func(context.Context, *peer.Conn, []byte) ([]byte, error) {
+				arrived <- struct{}{}
+				time.Sleep(time.Second)
+				return nil, nil
+			})
+			var all sync.WaitGroup
+			for range cap(arrived) {
+				all.Go(func() {
+					if _, err := a.CallMultiplexed(t.Context(), "b", echo, request); err == nil {
+						t.Error("a call has succeeded without a response")
+					}
+				})
+			}
+			<-arrived
+			b.Close()
+			all.Wait()
+		})
+	}
+}
