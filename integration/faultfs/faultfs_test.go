@@ -53,7 +53,9 @@ func TestFileStaysReadableWhileAnotherLinkIsRemoved(t *testing.T) {
 	go func() {
 		var err error
 		for n := 0; n < 3000 && err == nil; n++ {
-			err = errors.Join(os.Link(d.Dir+"/kept", d.Dir+"/other"), os.Remove(d.Dir+"/other"))
+			// After a stat during an unlink, Linux counts one link too few, and refuses links until the next stat.
+			_, err = os.Stat(d.Dir + "/kept")
+			err = errors.Join(err, os.Link(d.Dir+"/kept", d.Dir+"/other"), os.Remove(d.Dir+"/other"))
 		}
 		done <- err
 	}()
