@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/aureole-cloud/aureole/integration/faultfs"
 	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
@@ -64,6 +65,8 @@ func TestNodeSurvivesLosingEachDisk(t *testing.T) {
 func TestNodeWithThreeDisksGrowsIntoACluster(t *testing.T) {
 	a := newNode(t)
 	a.opts.Devices = 3
+	faultfs.Tmpfs(t, a.opts.Dir+"/data2", 16<<30) // the machine's disk may be too full for a conversion
+	faultfs.Tmpfs(t, a.opts.Dir+"/data3", 16<<30)
 	testutil.Must(t, a.serve())
 	a.fill(0, 14)
 	if out := a.cli("cluster", "plan", "join"); !strings.Contains(out, "4096 replicas of partitions move") ||
