@@ -123,9 +123,11 @@ func (m *Manager) refusal(c *census, old *ring.Ring, p Proposal) string {
 	d, _ := next.Device(fullest.ID)
 	what := fmt.Sprintf("device %d at %s would need %d MiB, and has space for %d", d.ID, d.Hint, fullest.After>>20,
 		fullest.Usable>>20)
+	if grows {
+		what += ", because the large bodies would be converted, which leaves a tenth of each disk free"
+	}
 	if grows && weighted {
-		return what + ", because the large bodies would be converted; run aureole ring pause, add all new nodes, " +
-			"and run aureole ring resume"
+		return what + "; run aureole ring pause, add all new nodes, and run aureole ring resume"
 	}
 	return what + "; add space or delete objects first, or choose other weights"
 }
