@@ -45,6 +45,7 @@ func (n *Namespace) EnsureUplink(outer, inner, alias string, mtu int, ipv6 bool)
 		attrs.Name, attrs.MTU, attrs.HardwareAddr = outer, mtu, net.HardwareAddr{0x0a, 0xff, 0xff, 0xff, 0xff, 0x02}
 		pair := &netlink.Veth{
 			LinkAttrs: attrs, PeerName: inner, PeerMTU: uint32(mtu), PeerNamespace: netlink.NsFd(n.FD()),
+			PeerTxQLen: attrs.TxQLen,
 		}
 		if err := netlink.LinkAdd(pair); err != nil {
 			return fmt.Errorf("make uplink %s: %w", outer, err)

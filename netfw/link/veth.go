@@ -27,7 +27,7 @@ func ensureVeth(in [2]*Namespace, name string, macs [2]net.HardwareAddr, mtu int
 		attrs.Name, attrs.MTU, attrs.HardwareAddr, attrs.Index = name, mtu, macs[0], 1<<30+rand.IntN(1<<30)
 		err = errors.Join(DeleteLink(in[0], name), DeleteLink(in[1], name), in[0].Handle.LinkAdd(&netlink.Veth{
 			LinkAttrs: attrs, PeerName: name, PeerMTU: uint32(mtu), PeerHardwareAddr: macs[1],
-			PeerNamespace: netlink.NsFd(in[1].FD()),
+			PeerNamespace: netlink.NsFd(in[1].FD()), PeerTxQLen: attrs.TxQLen,
 		}), find())
 	}
 	for k, n := range in {
