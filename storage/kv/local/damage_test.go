@@ -189,7 +189,7 @@ func rewrite(fsys vfs.FS, path string, p []byte) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(p)
+	_, err = f.Write(slices.Clone(p)) // with the race detector, MemFS scrambles its argument
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
