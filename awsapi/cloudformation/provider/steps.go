@@ -208,7 +208,8 @@ func (j *job) delete() {
 		denied := j.try("AccessDenied,Unauthorized,AuthorizationError", func() { found = j.describe() != nil })
 		return found || denied && unreadable
 	}
-	if j.Memo[memoDeleted] != j.StepID && exists(true) {
+	// A detachment is not requested twice. If the second request failed, a rollback would rely on the attachment.
+	if j.Memo[memoDeleted] != j.StepID && exists(true) && !among(j.state(j.described), "detaching disassociating") {
 		j.retry("DependencyViolation,InUse,IncorrectState,ScalingActivityInProgress", inUseTime, func() {
 			if j.kind.deleting != nil {
 				j.kind.deleting(j)

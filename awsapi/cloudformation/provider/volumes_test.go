@@ -1,0 +1,50 @@
+package provider
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/aureole-cloud/aureole/awsapi"
+	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/services/stack"
+	"github.com/aureole-cloud/aureole/integration/testutil"
+)
+
+type testAttachment struct{ InstanceId, State string }
+
+// slowGuest is an EC2 whose only volume never ends its detachment.
+type slowGuest struct {
+	awshttp.Service
+	attachment  testAttachment
+	detachments int
+}
+
+func (*slowGuest) Route() awshttp.Route { return awshttp.Route{SigningName: "ec2"} }
+
+func (g *slowGuest) Invoke(_ context.Context, _ awshttp.Caller, action string, _ any) (any, error) {
+	if action == "DetachVolume" {
+		g.attachment.State = "detaching"
+		g.detachments++
+	}
+	type volume struct{ Attachments []testAttachment }
+	return &struct{ Volumes []volume }{[]volume{{[]testAttachment{g.attachment}}}}, nil
+}
+
+func TestRestartedControllerAwaitsADetachment(t *testing.T) {
+	guest := &slowGuest{attachment: testAttachment{"i-1", "attached"}}
+	router := testutil.MustGet(awshttp.NewRouter(awshttp.Config{Region: "us-east-1"}, nil, nil))(t)
+	testutil.Must(t, router.Add(guest, nil))
+	kind := New(awsapi.Environment{Router: router}, nil).Type("AWS::EC2::VolumeAttachment")
+	for restarts := range 3 {
+		err := kind.Delete(t.Context(), &stack.Request{
+			State: stack.State{ID: "vol-1|i-1", Memo: map[string]string{}}, Stack: new(stack.Stack), StepID: "step",
+			Who: iam.Principal{Facts: iam.RequestKeys{}},
+		})
+		if !errors.Is(err, stack.ErrPending) || guest.detachments != 1 {
+			t.Errorf("after %d restarts: %v and %d calls of DetachVolume; want a wait and 1", restarts, err,
+				guest.detachments)
+		}
+	}
+}
