@@ -41,6 +41,11 @@ func TestUpgradeFromTheRepository(t *testing.T) {
 	m.sh(t, `rm -f /etc/apt/sources.list /etc/apt/sources.list.d/*
 		echo 'Acquire::http::Proxy "DIRECT";' >/etc/apt/apt.conf.d/zz-direct`)
 
+	// The previous version cannot reach its guests if udev replaces the MAC of an uplink at the wrong moment.
+	m.sh(t, `mkdir -p /etc/systemd/network
+		printf '[Match]\nOriginalName=auu*\n[Link]\nMACAddressPolicy=none\n' >/etc/systemd/network/10-uplinks.link
+		udevadm control --reload`)
+
 	// The previous version has no command enable-instances, and would build another tiny image.
 	publishAndInstall(cached(t, "server/previous.deb"))
 	m.sh(t, `mkdir -p /etc/systemd/system/aureole.service.d
@@ -64,6 +69,7 @@ func TestUpgradeFromTheRepository(t *testing.T) {
 	put("large", 1<<20)
 	boot := g.connect(t).sh(t, "echo before >/kept; sync; "+bootID)
 
+	m.sh(t, `rm /etc/systemd/network/10-uplinks.link; udevadm control --reload`)
 	deb := local(t, `ls "$1"/*_amd64.deb`, repository(t, "dist"))
 	publishAndInstall(deb)
 	m.awaitHost(t)
