@@ -12,12 +12,10 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-type testAttachment struct{ InstanceId, State string }
-
 // slowGuest is an EC2 whose only volume never ends its detachment.
 type slowGuest struct {
 	awshttp.Service
-	attachment  testAttachment
+	attachment  map[string]string
 	detachments int
 }
 
@@ -25,15 +23,15 @@ func (*slowGuest) Route() awshttp.Route { return awshttp.Route{SigningName: "ec2
 
 func (g *slowGuest) Invoke(_ context.Context, _ awshttp.Caller, action string, _ any) (any, error) {
 	if action == "DetachVolume" {
-		g.attachment.State = "detaching"
+		g.attachment["State"] = "detaching"
 		g.detachments++
 	}
-	type volume struct{ Attachments []testAttachment }
-	return &struct{ Volumes []volume }{[]volume{{[]testAttachment{g.attachment}}}}, nil
+	type volume struct{ Attachments []map[string]string }
+	return &struct{ Volumes []volume }{[]volume{{[]map[string]string{g.attachment}}}}, nil
 }
 
 func TestRestartedControllerAwaitsADetachment(t *testing.T) {
-	guest := &slowGuest{attachment: testAttachment{"i-1", "attached"}}
+	guest := &slowGuest{attachment: map[string]string{"InstanceId": "i-1", "State": "attached"}}
 	router := testutil.MustGet(awshttp.NewRouter(awshttp.Config{Region: "us-east-1"}, nil, nil))(t)
 	testutil.Must(t, router.Add(guest, nil))
 	kind := New(awsapi.Environment{Router: router}, nil).Type("AWS::EC2::VolumeAttachment")
