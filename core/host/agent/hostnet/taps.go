@@ -67,7 +67,13 @@ func (h *Network) Unplug(ctx context.Context, id string) error {
 }
 
 // InterfaceCount returns how many network interfaces an instance has.
-func (h *Network) InterfaceCount(id string) int { return len(h.cfg.Network.Hosts.InterfacesOf(id)) }
+func (h *Network) InterfaceCount(ctx context.Context, id string) (int, error) {
+	if n := len(h.cfg.Network.Hosts.InterfacesOf(id)); n > 0 {
+		return n, nil
+	}
+	err := h.cfg.Network.CatchUp(ctx) // the host may have seen a new instance before its interfaces
+	return len(h.cfg.Network.Hosts.InterfacesOf(id)), err
+}
 
 // maxFlows is how many tracked connections migrate with an instance; they take less than 8 MiB. The others go on only
 // when a side sends that the groups allow to begin a connection.

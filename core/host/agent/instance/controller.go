@@ -32,7 +32,7 @@ type Network interface {
 	NeedsReplug(instance string) bool
 	Replug(ctx context.Context, instance string, vms hostnet.Interfaces) error
 	ChangeInterface(ctx context.Context, instance string, change records.InterfaceChange, vms hostnet.Interfaces) error
-	InterfaceCount(instance string) int
+	InterfaceCount(ctx context.Context, instance string) (int, error)
 	ExportFlows(ctx context.Context, instance string) ([]byte, error)
 	ImportFlows(ctx context.Context, instance string, flows []byte) error
 }

@@ -55,7 +55,11 @@ func (st *Store) fetchImage(ctx context.Context, src *records.Source) error {
 
 func (st *Store) prepare(ctx context.Context, i *records.Instance, spec *hypervisor.Spec) (warm string, err error) {
 	spec.ConsoleLog = st.cfg.Dir.Console(i.ID)
-	if !i.HasRun && !hostfs.Exists(spec.ConsoleLog) && len(i.Disks) == 1 && st.cfg.Network.InterfaceCount(i.ID) == 1 &&
+	interfaces, err := st.cfg.Network.InterfaceCount(ctx, i.ID)
+	if err != nil {
+		return "", err
+	}
+	if !i.HasRun && !hostfs.Exists(spec.ConsoleLog) && len(i.Disks) == 1 && interfaces == 1 &&
 		!i.GuestAgent { // a warm VM has no channel for the agent
 		if warm, err = st.cfg.Images.CopyWarmDisk(ctx, i, st.cfg.VolumeFiles.BasePath); err != nil {
 			return "", err
