@@ -199,3 +199,15 @@ func BenchmarkFillHost(b *testing.B) {
 	}
 	b.ReportMetric((heap()-before)/float64(b.N)/1600, "live-B/interface")
 }
+
+func TestInterfacesOfAnInstanceAreCountedRightAfterItsLaunch(t *testing.T) {
+	p, subnets := newCluster(t, 1, 1)
+	host, _ := p.follow(p.openNetworks())
+	defer host.Close()
+	for range 200 {
+		id := p.start(subnets[0].ID, false, 0)[0]
+		if n, err := host.InterfaceCount(t.Context(), id); n != 1 || err != nil {
+			t.Fatalf("the new instance %s has %d interfaces, %v; want 1", id, n, err)
+		}
+	}
+}
