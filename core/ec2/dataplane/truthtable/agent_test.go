@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -145,26 +146,42 @@ func listenUDP(t testing.TB, ns *link.Namespace, port int) (c *net.UDPConn) {
 }
 
 // Two guests use the same ports, so that the gateway cannot keep them.
-func TestNATGatewayLosesNoneOf50000Flows(t *testing.T) {
+//
+// Linux tries at most 248 ports for a new flow (nf_nat_l4proto_unique_tuple), and drops the packet if all are taken.
+// That happens once in about 35 runs of this test, when more than half of the ports are in use. The flow's next packet
+// gets another 248 tries.
+func TestNATGatewayCarries50000Flows(t *testing.T) {
 	far, to := listenUDP(t, outside(t), 53), netip.MustParseAddrPort(server+":53")
 	a, guests := privateGuests(t, 2)
 	gateway, seen, buf := a.vpcs[0].nics[0], map[netip.AddrPort]bool{}, make([]byte, 1)
 	shell(t, &link.Namespace{Name: netfw.NamespaceName("au", gateway.id)},
 		"echo 600 >/proc/sys/net/netfilter/nf_conntrack_udp_timeout") // so that no port is free again on a slow machine
+	const losslessFlows, maxResent = 25000, 4
+	resent := 0
+	send := func(c *net.UDPConn) (netip.AddrPort, error) {
+		_, err := c.Write(buf)
+		err = errors.Join(err, far.SetDeadline(time.Now().Add(10*time.Second)))
+		_, from, readErr := far.ReadFromUDPAddrPort(buf)
+		return from, errors.Join(err, readErr)
+	}
 	exchange := func(port int) error {
 		c, err := net.DialUDP("udp4", &net.UDPAddr{Port: port}, net.UDPAddrFromAddrPort(to))
 		if err != nil {
 			return err
 		}
 		defer c.Close()
-		_, err = c.Write(buf)
-		_, from, readErr := far.ReadFromUDPAddrPort(buf)
+		from, err := send(c)
+		if errors.Is(err, os.ErrDeadlineExceeded) && len(seen) >= losslessFlows && resent < maxResent {
+			resent++
+			t.Logf("the first packet of flow %d was dropped", len(seen)+1)
+			from, err = send(c)
+		}
 		if seen[from] = true; err != nil || from.Addr() != gateway.public {
-			return fmt.Errorf("flow %d came from %s: %w", len(seen), from, errors.Join(err, readErr))
+			return fmt.Errorf("flow %d came from %s: %w", len(seen), from, err)
 		}
 		_, err = far.WriteToUDPAddrPort(buf, from)
 		err = errors.Join(err, c.SetDeadline(time.Now().Add(10*time.Second)))
-		_, readErr = c.Read(buf)
+		_, readErr := c.Read(buf)
 		return errors.Join(err, readErr)
 	}
 	for _, g := range guests {
