@@ -208,7 +208,7 @@ func (j *job) delete() {
 		denied := j.try("AccessDenied,Unauthorized,AuthorizationError", func() { found = j.describe() != nil })
 		return found || denied && unreadable
 	}
-	// A detachment is not requested twice. If the second request failed, a rollback would rely on the attachment.
+	// A detachment is not requested twice, because the second request may fail.
 	if j.Memo[memoDeleted] != j.StepID && exists(true) && !among(j.state(j.described), "detaching disassociating") {
 		j.retry("DependencyViolation,InUse,IncorrectState,ScalingActivityInProgress", inUseTime, func() {
 			if j.kind.deleting != nil {
@@ -222,6 +222,7 @@ func (j *job) delete() {
 			j.Memo[memoDeleted] = j.StepID
 		}
 	}
+	j.Deleting = j.err == nil
 	if j.kind.state != "" && exists(false) && !among(j.state(j.now()), "failed rejected") {
 		j.wait("the deletion")
 	}

@@ -36,13 +36,14 @@ func TestRestartedControllerAwaitsADetachment(t *testing.T) {
 	testutil.Must(t, router.Add(guest, nil))
 	kind := New(awsapi.Environment{Router: router}, nil).Type("AWS::EC2::VolumeAttachment")
 	for restarts := range 3 {
-		err := kind.Delete(t.Context(), &stack.Request{
+		request := &stack.Request{
 			State: stack.State{ID: "vol-1|i-1", Memo: map[string]string{}}, Stack: new(stack.Stack), StepID: "step",
 			Who: iam.Principal{Facts: iam.RequestKeys{}},
-		})
-		if !errors.Is(err, stack.ErrPending) || guest.detachments != 1 {
-			t.Errorf("after %d restarts: %v and %d calls of DetachVolume; want a wait and 1", restarts, err,
-				guest.detachments)
+		}
+		err := kind.Delete(t.Context(), request)
+		if !errors.Is(err, stack.ErrPending) || guest.detachments != 1 || !request.Deleting {
+			t.Errorf("after %d restarts: %v, %d calls of DetachVolume, deleting: %t; want a wait, 1 and true",
+				restarts, err, guest.detachments, request.Deleting)
 		}
 	}
 }

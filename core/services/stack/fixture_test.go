@@ -24,7 +24,8 @@ import (
 )
 
 // thing is a resource of the type Thing. Its properties Name and Fixed need a replacement, Value and Uses do not. The
-// values "refused" fail, and the Value "slow" waits for a signal.
+// values "refused" fail, and the Value "slow" waits for a signal. The deletion of the Value "late" succeeds, but reports
+// a timeout. The type Exclusive is a Thing whose replacement begins with the deletion.
 type thing struct{ token, logicalID, name, fixed, value, uses string }
 
 // fixture is a service with a cloud of things.
@@ -69,13 +70,13 @@ func (f *fixture) Lookup(_ context.Context, _ iam.Principal, function string, ar
 }
 
 func (f *fixture) Type(name string) *stack.Type {
-	if name != "Thing" {
+	if name != "Thing" && name != "Exclusive" {
 		return nil
 	}
 	return &stack.Type{
 		Replaces: func(property string, _, _ *stack.Spec) bool { return property == "Name" || property == "Fixed" },
 		Prepare:  f.step(f.prepare), Create: f.step(f.create), Find: f.step(f.find), Apply: f.step(f.apply),
-		Delete: f.step(f.remove), NameProperty: "Name",
+		Delete: f.step(f.remove), NameProperty: "Name", DeleteFirst: name == "Exclusive",
 	}
 }
 
@@ -139,7 +140,11 @@ func (f *fixture) remove(r *stack.Request, _ thing) error {
 			return template.Invalid("in use by %s", t.logicalID)
 		}
 	}
+	late := f.things[r.ID].value == "late"
 	delete(f.things, r.ID)
+	if r.Deleting = true; late {
+		return template.Invalid("timed out")
+	}
 	return nil
 }
 

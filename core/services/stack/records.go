@@ -149,7 +149,7 @@ type Physical struct {
 	Token    string
 	Spec     Spec
 	Previous *Spec  `json:",omitempty"` // until an update to Spec has succeeded
-	Ready    bool   `json:",omitempty"` // its creation has succeeded
+	Ready    bool   `json:",omitempty"` // its creation has succeeded, and its deletion has not begun
 	Imported bool   `json:",omitempty"`
 	Disposal string `json:",omitempty"` // of an obsolete resource: the UpdateReplacePolicy
 }

@@ -113,6 +113,20 @@ func TestFailedUpdatesReturnToTheLastStableState(t *testing.T) {
 	})
 }
 
+func TestRollbackOfAReplacementWhoseDeletionHasFailed(t *testing.T) {
+	const body = "Resources: {A: {Type: Exclusive, Properties: {Value: late, Fixed: %d}}, B: {Type: Thing, " +
+		"Properties: {Value: other, Uses: %s}}}"
+	for uses, wantMade := range map[string]int{"nothing": 3, "!Ref A": 2} { // a deletion that began, and a refusal
+		simulate(t, func(t *testing.T, f *fixture) {
+			f.deploy("s", fmt.Sprintf(body, 1, uses), stack.CreateComplete)
+			f.deploy("s", fmt.Sprintf(body, 2, uses), stack.UpdateRollbackComplete)
+			if f.expect("late", "other"); f.made != wantMade {
+				t.Errorf("B uses %s: %d things were created, want %d", uses, f.made, wantMade)
+			}
+		})
+	}
+}
+
 func TestExportsInUseStay(t *testing.T) {
 	simulate(t, func(t *testing.T, f *fixture) {
 		const export = "Outputs: {O: {Value: !Ref A, Export: {Name: x}}}"

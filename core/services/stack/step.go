@@ -202,6 +202,9 @@ func (r *run) record(t *task, q *Request, err error) {
 	if p.ID == "" && q.ID != "" && t.Step == stepCreate {
 		q.Notes = slices.Insert(q.Notes, 0, "Resource creation Initiated")
 	}
+	if q.Deleting && p.Ready && !r.removing() {
+		p.Ready, t.dirty = false, true
+	}
 	t.dirty = t.dirty || template.Text(&p.State) != template.Text(&q.State)
 	p.State = q.State
 	for _, note := range q.Notes {

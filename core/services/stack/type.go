@@ -133,6 +133,9 @@ type Request struct {
 
 	// Replaced is set by an Apply that has made a new resource. The old resource is deleted in the cleanup.
 	Replaced bool
+	// Deleting is set by a Delete once the service has begun the deletion. If Delete fails after that, a rollback
+	// finishes the deletion and creates the resource again.
+	Deleting bool
 	// Notes become events. Remark becomes the reason of the event that ends the step.
 	Notes  []string
 	Remark string
