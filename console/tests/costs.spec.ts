@@ -132,12 +132,15 @@ test('an administrator sees quantities, what is idle, and the price of a launch 
   const admin = await server.user('admin', { Effect: 'Allow', Action: ['*', 'aureole:GetPrices'], Resource: '*' });
   await ui.open('/billing/costs', admin);
   const idle = ui.region('Idle resources');
-  await eventually(ui, (soon) => soon(idle.getByRole('row', { name: /Hrs|GB-Month/ })).toHaveCount(6));
+  // The parts of the page make separate calls, and the first usage may be recorded between two of them.
+  await eventually(ui, async (soon) => {
+    await soon(idle.getByRole('row', { name: /Hrs|GB-Month/ })).toHaveCount(6);
+    await soon(page.getByText('there are only quantities')).toBeVisible();
+  });
   for (const text of ['paused is stopped', 'Not attached', 'unrouted', PublicIp, 'old', 'empty']) {
     await expect(idle).toContainText(text);
   }
   await expect(idle).not.toContainText('busy');
-  await expect(page.getByText('there are only quantities')).toBeVisible();
   await ui.inspect('costs-quantities');
 
   writeFileSync(join(server.dir, 'prices.yaml'), prices);
