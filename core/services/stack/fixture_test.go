@@ -24,8 +24,8 @@ import (
 )
 
 // thing is a resource of the type Thing. Its properties Name and Fixed need a replacement, Value and Uses do not. The
-// values "refused" fail, and the Value "slow" waits for a signal. The deletion of the Value "late" succeeds, but reports
-// a timeout. The type Exclusive is a Thing whose replacement begins with the deletion.
+// values "refused" fail, and the Value "slow" waits for a signal. The deletion of the Value "late" succeeds, but
+// reports a timeout. The type Exclusive is a Thing whose replacement begins with the deletion.
 type thing struct{ token, logicalID, name, fixed, value, uses string }
 
 // fixture is a service with a cloud of things.
