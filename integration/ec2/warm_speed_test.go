@@ -22,8 +22,8 @@ var (
 	warmCopies = flag.Int("warm.copies", 100, "copies that run at the same time")
 )
 
-// Launches are warm exactly while fast launch is enabled. The test logs their times, which vary with the load.
-func TestWarmAndColdLaunchesAlternate(t *testing.T) {
+// TestWarmSpeed compares cold and warm launches of one image, alternating between them. See "make test-long WHAT=warm".
+func TestWarmSpeed(t *testing.T) {
 	m := &testVM{cloud: guests(t), between: func() {}}
 	m.key, m.group = m.keyAndGroup(t, "disks")
 	var cold, warm []time.Duration
@@ -40,7 +40,10 @@ func TestWarmAndColdLaunchesAlternate(t *testing.T) {
 	slices.Sort(cold)
 	slices.Sort(warm)
 	ratio := warm[len(warm)/2].Seconds() / cold[len(cold)/2].Seconds()
-	t.Logf("cold %v, warm %v: the ratio of the medians is %.3f", cold, warm, ratio)
+	const limit = 0.275
+	if t.Logf("cold %v, warm %v: the ratio of the medians is %.3f", cold, warm, ratio); ratio > limit {
+		t.Errorf("a warm launch takes %.3f of the time of a cold one, want at most %v", ratio, limit)
+	}
 }
 
 // TestWarmInstancesShareNoIdentity launches many instances of one warm image, and also measures the private memory of
