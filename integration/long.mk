@@ -187,8 +187,9 @@ bench/groups: ## the processor time of 1,000 idle Auto Scaling groups with 10,00
 bench/growth: build ## the index in MySQL: 3 and 9 nodes, 100,000 and 10 million objects; after "make setup/system"; needs 8 GB
 	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) run ./integration/bench -growth -million 10000000 -duration 2s $(ARGS)
 
-bench/region: build ## what hosts and calls cost in regions of up to a million instances; needs 22 GiB; ARGS=-region.sizes=2000,40000
-	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) test -v -timeout 2h -run '^$$' -bench . -benchtime 1x ./cmd/internal/regiontest $(ARGS)
+bench/region: build ## what hosts and calls cost in regions of up to 200,000 instances; needs 12 GiB; ARGS=-region.sizes=2000,40000
+	AUREOLE_TEST_BINARY=$(CURDIR)/$(BIN) $(GO) test -v -timeout 2h -run '^$$' -bench . -benchtime 1x ./cmd/internal/regiontest \
+		-region.election 500ms -region.host-mib 8 $(ARGS)
 
 bench/disks: ## volumes against a raw file in a real guest, and the cost of snapshots; as root, after "make setup"
 	$(GO) test -tags system,long,diskspeed -count=1 -timeout 30m -run 'TestDiskSpeed|TestManyVolumes' -v ./integration/ec2 $(ARGS)

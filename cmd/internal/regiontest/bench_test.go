@@ -23,7 +23,7 @@ import (
 )
 
 var (
-	sizes  = flag.String("region.sizes", "10000,100000,1000000", "numbers of instances, each a multiple of 200")
+	sizes  = flag.String("region.sizes", "10000,100000,200000", "numbers of instances, each a multiple of 200")
 	limit  = flag.Duration("region.limit", time.Hour, "after this time, or SIGUSR1, measure the size that was reached")
 	rounds = flag.Int("region.rounds", 3, "measurements of each call and of a restart, 1 to 5; the median counts")
 	rest   = flag.Duration("region.rest", time.Minute, "the time at rest, a multiple of 5s; hosts sweep each minute")

@@ -63,7 +63,7 @@ func (h *host) simulate(c *agent.Config) {
 	c.Hypervisor, c.Fence, c.Address = h.vms, h.vms, h.address.String
 	c.TunnelKey = base64.StdEncoding.EncodeToString(new(h.tunnelKey())[:])
 	c.VCPUs, c.MemoryMiB = 2*hostCapacity, 512*hostCapacity // of t3.nano
-	if h.rack.cfg.Large {                                   // a million simulated guests share two cores
+	if h.rack.cfg.Large {                                   // all simulated guests share two cores
 		c.CheckEvery, h.vms.statsAt = time.Minute, rand.N(statsSpread)
 	}
 	c.Net = func(metadata imds.Source, _ bool) (hostnet.Driver, error) {
