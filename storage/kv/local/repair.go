@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/fsm"
@@ -46,7 +47,7 @@ func (r *RepairReport) Lossy() bool { return len(r.Logs)+len(r.Lost) > 0 }
 // Repair checks a store that is not open. It repairs what can be repaired without loss, and reports what is lost. If
 // data is lost and Accept is set, it rewrites damaged logs without the lost commits, and copies the readable rows of a
 // store with damaged tables to a new store. A key in a lost range is deleted, even if another table has an older value
-// for it.
+// for it. A repair that was interrupted at any point can be repeated.
 func Repair(cfg Config, o RepairOptions) (*RepairReport, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -68,6 +69,9 @@ func repairable(cfg Config) (*Store, error) {
 	cfg = cfg.withDefaults()
 	st := &Store{cfg: cfg, log: cfg.Logger, closed: make(chan struct{})}
 	st.pressure.init()
+	if err := resumeReplace(cfg.FS, cfg.Dir); err != nil {
+		return nil, err
+	}
 	if _, err := cfg.FS.Stat(cfg.Dir); oserror.IsNotExist(err) {
 		return nil, ErrEmpty
 	}
@@ -141,32 +145,70 @@ func (st *Store) readable(r *RepairReport, row func(kv.Shard, []byte, []byte)) (
 	return len(lost) == 0, err
 }
 
+// The directory of a store's copy has the store's name and a suffix: the first while it is written, then the second.
+const partialSuffix, completeSuffix = ".repairing", ".repaired"
+
 // replace copies the readable rows to a new store and replaces this one with it.
-func (st *Store) replace(r *RepairReport) error {
+func (st *Store) replace(r *RepairReport) (err error) {
 	fsys, dir := st.cfg.FS, st.cfg.Dir
-	fresh := dir + ".repaired"
-	if err := fsys.RemoveAll(fresh); err != nil {
+	if err := errors.Join(fsys.RemoveAll(dir+partialSuffix), fsys.RemoveAll(dir+completeSuffix)); err != nil {
 		return err
 	}
-	highest := make(map[kv.Shard]kv.Index)
-	err := st.copyTo(fresh, highest)
-	if err != nil {
+	if err := st.copyTo(dir + partialSuffix); err != nil {
 		return err
 	}
-	r.Kept = dir + ".damaged"
-	for n := 2; ; n++ {
-		if _, err := fsys.Stat(r.Kept); oserror.IsNotExist(err) {
-			break
-		}
-		r.Kept = fmt.Sprintf("%s.damaged-%d", dir, n)
-	}
-	if err := errors.Join(fsys.Rename(dir, r.Kept), fsys.Rename(fresh, dir)); err != nil {
+	if err := renameDurably(fsys, dir+partialSuffix, dir+completeSuffix); err != nil {
 		return err
 	}
-	return pebbledb.SyncDir(fsys, fsys.PathDir(dir))
+	r.Kept, err = installCopy(fsys, dir)
+	return err
 }
 
-func (st *Store) copyTo(dir string, highest map[kv.Shard]kv.Index) (err error) {
+// installCopy gives the name dir to the complete copy. It returns the new name of what was in dir, if anything.
+func installCopy(fsys vfs.FS, dir string) (kept string, err error) {
+	if _, err := fsys.Stat(dir); !oserror.IsNotExist(err) {
+		kept = dir + ".damaged"
+		for n := 2; ; n++ {
+			if _, err := fsys.Stat(kept); oserror.IsNotExist(err) {
+				break
+			} else if err != nil {
+				return "", err
+			}
+			kept = fmt.Sprintf("%s.damaged-%d", dir, n)
+		}
+		if err := renameDurably(fsys, dir, kept); err != nil {
+			return "", err
+		}
+	}
+	return kept, renameDurably(fsys, dir+completeSuffix, dir)
+}
+
+// resumeReplace completes a replace that was interrupted after it had moved the damaged store away. If that store is
+// still in its place, it may have got further commits, so its copy is not used.
+func resumeReplace(fsys vfs.FS, dir string) error {
+	if _, err := fsys.Stat(dir + completeSuffix); oserror.IsNotExist(err) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	// A start that was refused has made the directory again, but no store.
+	if found, err := pebble.Peek(dir, fsys); err == nil && found.Exists {
+		return nil
+	} else if err != nil && !oserror.IsNotExist(err) {
+		return err
+	}
+	_, err := installCopy(fsys, dir)
+	return err
+}
+
+func renameDurably(fsys vfs.FS, from, to string) error {
+	if err := fsys.Rename(from, to); err != nil {
+		return err
+	}
+	return pebbledb.SyncDir(fsys, fsys.PathDir(to))
+}
+
+func (st *Store) copyTo(dir string) (err error) {
 	cfg := st.cfg
 	cfg.Dir = dir
 	g := pebbledb.NewGuard(cfg.FS, dir, st.log)
@@ -177,7 +219,7 @@ func (st *Store) copyTo(dir string, highest map[kv.Shard]kv.Index) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, g.Err(), db.Close()) }()
-	b := db.NewBatch()
+	b, highest := db.NewBatch(), make(map[kv.Shard]kv.Index)
 	_, err = eachReadable(st.db, func(key, value []byte) error {
 		if s, _, ok := fsm.SplitKey(key); ok {
 			if rev, _, err := fsm.Split(value); err == nil {

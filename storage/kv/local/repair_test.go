@@ -90,6 +90,81 @@ func TestRepairLosesNothingByAnIOError(t *testing.T) {
 	}
 }
 
+// A repair ends before each rename and each sync of the parent directory in turn. Whatever happens next, a second
+// repair must save as many rows as a repair that was not interrupted.
+func TestInterruptedRepairCanBeRepeated(t *testing.T) {
+	disk, _ := damagedStore(t, true)
+	damageTable(t, disk)
+	accept, parent := local.RepairOptions{Accept: true}, disk.PathDir(damageDir)
+	want := testutil.MustGet(local.Repair(testConfig(disk.CrashClone(vfs.CrashCloneCfg{})), accept))(t)
+	if want.Kept == "" || want.Rows == 0 {
+		t.Fatalf("the report is %+v, want a store that was replaced by some of its rows", want)
+	}
+	for _, next := range []string{"nothing", "a power cut", "a start"} {
+		for n, interrupted := 1, true; interrupted; n++ {
+			clone, steps := disk.CrashClone(vfs.CrashCloneCfg{}), 0
+			failing := errorfs.Wrap(clone, errorfs.InjectorFunc(func(op errorfs.Op) error {
+				if op.Kind == errorfs.OpFileSync && op.Path == parent ||
+					op.Kind == errorfs.OpRename && disk.PathDir(op.Path) == parent {
+					if steps++; steps >= n {
+						return errorfs.ErrInjected
+					}
+				}
+				return nil
+			}))
+			_, err := local.Repair(testConfig(failing), accept)
+			interrupted = errors.Is(err, errorfs.ErrInjected)
+			switch next {
+			case "a power cut":
+				clone = clone.CrashClone(vfs.CrashCloneCfg{})
+			case "a start":
+				_ = readBack(clone, nil) // is refused while there is no store
+			}
+			if r, err := local.Repair(testConfig(clone), accept); err != nil || r.Rows != want.Rows {
+				t.Fatalf("after step %d and %s, the second repair returned %+v, %v; want %d rows", n, next, r, err,
+					want.Rows)
+			}
+			testutil.Must(t, readBack(clone, nil))
+			if _, err := clone.Stat(want.Kept); err != nil {
+				t.Errorf("after step %d and %s, the damaged store is gone: %v", n, next, err)
+			}
+		}
+	}
+}
+
+// The server may have used the damaged store after a repair had copied that store and was killed.
+func TestRepairUsesNoCopyThatIsOlderThanTheStore(t *testing.T) {
+	disk, _ := damagedStore(t, true)
+	damageTable(t, disk)
+	failing := errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpRename && op.Path == damageDir {
+			return errorfs.ErrInjected
+		}
+		return nil
+	}))
+	if _, err := local.Repair(testConfig(failing), local.RepairOptions{Accept: true}); err == nil {
+		t.Fatal("the repair succeeded although the store could not be renamed")
+	}
+	st := testutil.MustGet(openOn(disk))(t)
+	testutil.MustGet(st.Commit(t.Context(), 0, batchOf("9/000", "later")))(t)
+	testutil.Must(t, st.Close())
+	testutil.MustGet(local.Repair(testConfig(disk), local.RepairOptions{Accept: true}))(t)
+	testutil.Must(t, readBack(disk, map[string]string{"9/000": "later"}))
+}
+
+// damageTable flips a bit in the middle of the largest table.
+func damageTable(t *testing.T, disk *vfs.MemFS) {
+	files, largest := readDir(t, disk), ""
+	for name, p := range files {
+		if strings.HasSuffix(name, ".sst") && len(p) > len(files[largest]) {
+			largest = name
+		}
+	}
+	p := files[largest]
+	testutil.Must(t, rewrite(disk, disk.PathJoin(damageDir, largest), damages["flip"](p, len(p)/2)))
+	testutil.Must(t, pebbledb.SyncDir(disk, damageDir))
+}
+
 func checkLossy(t *testing.T, disk *vfs.MemFS, rows map[string]string, table bool) {
 	before := readDir(t, disk)
 	r, err := local.Repair(testConfig(disk), local.RepairOptions{})
