@@ -3,6 +3,7 @@ package iam
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
 	"github.com/aureole-cloud/aureole/core/base/errs"
@@ -52,8 +53,12 @@ func (s *server) changePassword(ctx context.Context, c *call, in *model.ChangePa
 	if err := c.Origin.RefuseIfExposed("A password"); err != nil {
 		return nil, err
 	}
-	return nil, s.iam.SignIns.ReplacePassword(ctx, c.on, iam.NewSecret(*in.OldPassword), iam.NewSecret(*in.NewPassword),
+	err := s.iam.SignIns.ReplacePassword(ctx, c.on, iam.NewSecret(*in.OldPassword), iam.NewSecret(*in.NewPassword),
 		c.Origin.IP())
+	if e, _ := errors.AsType[*errs.E](err); errs.ReasonOf(err) == iam.TooManyAttempts { // IAM's API has no such code
+		return nil, errs.New(errs.Limit, iam.LimitExceeded, "%s", e.Msg)
+	}
+	return nil, err
 }
 
 func (s *server) updateAccountPasswordPolicy(

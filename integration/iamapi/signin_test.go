@@ -123,7 +123,8 @@ root CreateLoginProfile UserName=ann Password=Right-password-1
 root UpdateAccountPasswordPolicy AllowUsersToChangePassword=true
 root CreateAccessKey UserName=ann => as ann
 ann ChangePassword OldPassword=Right-password-1 NewPassword=x => !PasswordPolicyViolation
-` + strings.Repeat(change+"x => !AccessDenied old password\n", 10) + change + `Right-password-1 => !TooManyAttempts
+` + strings.Repeat(change+"x => !AccessDenied old password\n", 10) + change +
+		`Right-password-1 => !LimitExceeded too many attempts
 anonymous signin.password account=$account userName=ann password=Right-password-1 => !TooManyAttempts`)
 }
 
