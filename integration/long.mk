@@ -41,9 +41,14 @@ long/faults: setup/long ## 60 fault histories of real nodes
 	$(GO) test -tags system,long -timeout 12h -v -run TestFaults ./integration/cluster -faults.seed 0 -faults.more -faults.power -faults.overlap \
 		-faults.histories 60 -faults.rounds 28 -faults.reads 100 -faults.pause 1ms
 
+SECOND_FAULTS = $(GO) test -tags system,long -timeout 12h -v -run TestFaults ./integration/cluster -faults.seed 0 -faults.second \
+	-faults.histories 10 -faults.rounds 30
+
 long/second-faults: setup/long ## fault histories in which as many more nodes are killed as the status has promised
-	for nodes in 3 5; do $(GO) test -tags system,long -timeout 12h -v -run TestFaults ./integration/cluster -faults.seed 0 -faults.second \
-		-faults.nodes $$nodes -faults.histories 10 -faults.rounds 30 || exit; done
+	$(SECOND_FAULTS) -faults.nodes 3
+
+long/five-nodes: setup/long ## the same with five nodes, of which two may fail
+	$(SECOND_FAULTS) -faults.nodes 5
 
 long/failover: setup/long ## 100 kills of a node, an upgrade, and a node that catches up under load
 	$(GO) test -tags system,long -timeout 4h -v -run 'TestFailover|TestCLISyncSurvivesANodeKill|TestUpgrade' ./integration/cluster \
