@@ -274,15 +274,24 @@ func TestCommitsWaitWhileFlushesFail(t *testing.T) {
 	st := open(t, cfg)
 	fsys.broken.Store(true)
 	value := strings.Repeat("v", 16<<10)
-	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
+	// The store measures the pressure in the background, so any of these commits may be the first to wait.
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	n := 0
-	for ; st.Usage().Stalls == 0; n++ {
-		testutil.Must(t, tryPut(ctx, st, "k", value))
-		if n*len(value) > 16*int(cfg.MemTableBytes) {
-			t.Fatalf("%d commits, and none has to wait", n)
+	wg.Go(func() {
+		for range 16 * int(cfg.MemTableBytes) / len(value) {
+			if err := tryPut(ctx, st, "k", value); err != nil {
+				if !errors.Is(err, context.Canceled) {
+					t.Errorf("commit while flushes fail: %v", err)
+				}
+				return
+			}
 		}
-	}
+	})
+	testutil.Eventually(t, "commits wait before 16 memtables are full", func() bool { return st.Usage().Stalls > 0 })
+	cancel()
+	wg.Wait()
 	short, cancelShort := context.WithTimeout(context.Background(), 20*time.Millisecond)
 	defer cancelShort()
 	if err := tryPut(short, st, "k", value); !errors.Is(err, context.DeadlineExceeded) {
@@ -295,8 +304,6 @@ func TestCommitsWaitWhileFlushesFail(t *testing.T) {
 
 	fsys.broken.Store(true)
 	stalls := st.Usage().Stalls
-	var wg sync.WaitGroup
-	defer wg.Wait()
 	wg.Go(func() {
 		for {
 			if err := tryPut(context.Background(), st, "k", value); err != nil {
