@@ -201,37 +201,41 @@ func BenchmarkSchedule(b *testing.B) {
 // A launch in a large region reads few hosts, and still finds the last free place.
 func TestLargeRegionKeepsAnAccountOnFewHostsAndFillsAll(t *testing.T) {
 	t.Parallel()
-	const hosts, places = 100, 5
-	c, ctx, random := open(t, 0, 0, nil), t.Context(), rand.New(rand.NewPCG(1, 1))
-	for range hosts {
-		testutil.MustGet(c.services.Hosting.SetHost(ctx, records.Host{
-			ID: fmt.Sprintf("%08x", random.Uint32()), Zones: []string{"us-east-1a"}, Architecture: "x86_64",
-			Hypervisor: "test", State: records.HostUp, VCPUs: 2 * places, MemoryMiB: 1 << 20,
-		}))(t)
-	}
-	load, read := map[string]int{}, 0
-	launch := func(count int) {
-		in := c.input(count, count)
-		in.Interfaces[0].AutoPublic = new(false)
-		in.Record = func(tx *records.Tx, _ []*records.Instance) error { read = len(tx.Hosts); return nil }
-		for _, i := range testutil.MustGet(c.Run(ctx, c.who, in))(t).Instances {
-			load[i.Host]++
+	synctest.Test(t, func(t *testing.T) {
+		const hosts, places = 100, 5
+		c, ctx, random := open(t, 0, 0, nil), t.Context(), rand.New(rand.NewPCG(1, 1))
+		for range hosts {
+			testutil.MustGet(c.services.Hosting.SetHost(ctx, records.Host{
+				ID: fmt.Sprintf("%08x", random.Uint32()), Zones: []string{"us-east-1a"}, Architecture: "x86_64",
+				Hypervisor: "test", State: records.HostUp, VCPUs: 2 * places, MemoryMiB: 1 << 20,
+			}))(t)
 		}
-	}
-	for range 24 {
+		synctest.Wait() // until the capacity index has the new hosts, a launch reads all hosts as in a small region
+		load, read := map[string]int{}, 0
+		launch := func(count int) {
+			in := c.input(count, count)
+			in.Interfaces[0].AutoPublic = new(false)
+			in.Record = func(tx *records.Tx, _ []*records.Instance) error { read = len(tx.Hosts); return nil }
+			for _, i := range testutil.MustGet(c.Run(ctx, c.who, in))(t).Instances {
+				load[i.Host]++
+			}
+		}
+		for range 24 {
+			launch(1)
+		}
+		if len(load) != 8 || read > 9 {
+			t.Errorf("24 instances are on %v, and the last launch read %d hosts; want 8 hosts", load, read)
+		}
+		launch(hosts*places - 25)
 		launch(1)
-	}
-	if len(load) != 8 || read > 9 {
-		t.Errorf("24 instances are on %v, and the last launch read %d hosts; want 8 hosts", load, read)
-	}
-	launch(hosts*places - 25)
-	launch(1)
-	for _, h := range testutil.MustGet(c.services.Hosting.Hosts(ctx))(t) {
-		if h.UsedVCPUs != h.VCPUs || !reflect.DeepEqual(&h, testutil.MustGet(c.services.Hosting.Host(ctx, h.ID))(t)) {
-			t.Errorf("a host is listed as %+v, want it full, and as Host returns it", h)
+		for _, h := range testutil.MustGet(c.services.Hosting.Hosts(ctx))(t) {
+			single := testutil.MustGet(c.services.Hosting.Host(ctx, h.ID))(t)
+			if h.UsedVCPUs != h.VCPUs || !reflect.DeepEqual(&h, single) {
+				t.Errorf("a host is listed as %+v, want it full, and as Host returns it", h)
+			}
 		}
-	}
-	if _, err := c.Run(ctx, c.who, c.input(1, 1)); errs.ReasonOf(err) != records.NoCapacity {
-		t.Errorf("a launch in a full region returned %v, want %s", err, records.NoCapacity)
-	}
+		if _, err := c.Run(ctx, c.who, c.input(1, 1)); errs.ReasonOf(err) != records.NoCapacity {
+			t.Errorf("a launch in a full region returned %v, want %s", err, records.NoCapacity)
+		}
+	})
 }
