@@ -31,13 +31,13 @@ func (c *call) givenTemplate(ctx context.Context) (*template.Template, error) {
 		if err != nil || v.Body.Original == "" {
 			return nil, cmp.Or(err, template.Invalid("GetTemplateSummary cannot be called on REVIEW_IN_PROGRESS stacks."))
 		}
-		return template.Parse(v.Body.Original)
+		return template.Parse(v.Body.Original, v.Dialect)
 	}
 	body, err := c.templateBody(ctx)
 	if err != nil {
 		return nil, err
 	}
-	t, err := template.Parse(body)
+	t, err := template.Parse(body, template.YAML11)
 	if err != nil {
 		return nil, err
 	}

@@ -54,10 +54,14 @@ func TestStackKeepsSecretsOutOfTheAudit(t *testing.T) {
 	const secret = "open-sesame"
 	a.must(tenant.JSON("ssm", "AmazonSSM.PutParameter", `{"Name":"p","Type":"SecureString","Value":%q}`, secret))
 	a.create(short(`T SNS::Topic: DisplayName: "{{resolve:ssm:p}}"`), "ROLLBACK_COMPLETE")
+	a.wantEvents(a.create(short(`T SNS::Topic: DisplayName: "{{resolve:ssm-secure:p}}"`), "ROLLBACK_COMPLETE"),
+		"SSM Secure reference is not supported in: [AWS::SNS::Topic/Properties/DisplayName]")
+	a.createSecret("p", secret)
 	stack := a.create(short(`K EC2::KeyPair: KeyName: k, KeyType: ed25519
-U IAM::User: Tags: [{Key: a, Value: "{{resolve:ssm-secure:p}}"}]
-Q SQS::Queue: Tags: [{Key: a, Value: "{{resolve:ssm-secure:p}}"}]
-B S3::Bucket after=K,U,Q: WebsiteConfiguration: {IndexDocument: "{{resolve:ssm-secure:p}}"}`), "CREATE_COMPLETE")
+U IAM::User: Tags: [{Key: a, Value: "{{resolve:secretsmanager:p}}"}],
+  LoginProfile: {Password: "A1{{resolve:ssm-secure:p}}"}
+Q SQS::Queue: Tags: [{Key: a, Value: "{{resolve:secretsmanager:p}}"}]
+B S3::Bucket after=K,U,Q: WebsiteConfiguration: {IndexDocument: "{{resolve:secretsmanager:p}}"}`), "CREATE_COMPLETE")
 	if got := a.must(tenant.REST("s3", "GET", "/"+a.ids(stack)["B"]+"?website", nil)).Text("Suffix"); got != secret {
 		t.Errorf("the reference has become %q, want %q", got, secret)
 	}

@@ -20,7 +20,7 @@ type step struct {
 // it contains, increase schema and add a step.
 func current() layout {
 	nothing := func(string) error { return nil }
-	return layout{schema: 9, steps: []step{
+	return layout{schema: 10, steps: []step{
 		{1, "may be that of a node", nothing},
 		{2, "may have shared bodies, holes in segments and copies on several disks", nothing},
 		{3, "may have UEFI variables, nested virtualization and the tunnel keys of hosts", nothing},
@@ -29,6 +29,7 @@ func current() layout {
 		{6, "may have a paired region, replicas, lifecycle policies and bodies in cold stores", nothing},
 		{7, "may have queues, topics, hosted zones, secrets, log groups and stacks", nothing},
 		{8, "has usage, which every change must keep up to date", nothing},
+		{9, "may have suspended work, YAML 1.1 templates and zones that need a delegation", nothing},
 	}}
 }
 

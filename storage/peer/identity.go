@@ -15,7 +15,7 @@ import (
 // protocol names the version of frames and messages. TLS refuses a connection whose ends have none in common.
 const (
 	protocolFamily = "aureole/"
-	protocol       = protocolFamily + "8"
+	protocol       = protocolFamily + "9"
 )
 
 // maxEndorsements is the number of endorsements that a node presents, and that another node examines.

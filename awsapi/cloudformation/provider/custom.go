@@ -30,7 +30,8 @@ func (p *Provider) customResource() *stack.Type {
 	name := func(j *job) { j.ID = generatedName(j.Request, 128) }
 	return &stack.Type{
 		Check: checkCustom, HasAttribute: func(string) bool { return true }, Volatile: []string{"", "*"},
-		Prepare: p.step(nil, func(j *job) { j.Memo[memoTopic] = text(j.given["ServiceToken"]) }),
+		NoSecrets: true,
+		Prepare:   p.step(nil, func(j *job) { j.Memo[memoTopic] = text(j.given["ServiceToken"]) }),
 		Create: p.step(nil, func(j *job) {
 			if j.request("Create"); j.err == nil {
 				name(j)

@@ -61,6 +61,7 @@ func (p *Provider) allTypes() map[string]*stack.Type {
 	maps.Copy(all, p.waitTypes())
 	maps.Copy(all, p.cdkTypes())
 	all[customType] = p.customResource()
+	all["AWS::IAM::User"].SecureStringProperty = "LoginProfile" // the other types of AWS's list are not served
 	return all
 }
 

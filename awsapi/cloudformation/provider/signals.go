@@ -253,9 +253,6 @@ func (j *job) awaitCondition() {
 	for _, s := range j.judgeSignals(j.signals(st, token), instances, count, timeout) {
 		data[s.UniqueID] = s.Data
 	}
-	if strings.Contains(text(data), "{{resolve:") { // would read a secret with the rights of the stack
-		j.fail("The data of a signal must not have a dynamic reference.")
-	}
 	if j.err == nil {
 		j.Attributes["Data"] = text(data)
 	}

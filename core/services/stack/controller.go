@@ -5,7 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"log/slog"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
@@ -25,26 +25,43 @@ const accountLength = 12
 // Run works on the stacks that have an operation, on one node of a cluster, until ctx is done.
 func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
 	kv.Coordinate(ctx, s.Tables.KV, func(term context.Context) {
-		var runs sync.Map // of *run, by key; a run that is lost is loaded again
+		runs := &runCache{byAccount: map[string]map[string]cachedRun{}}
 		controller.New(controller.Config[key]{
 			Name: "stacks", Logger: log, Metrics: metrics, Workers: 4, Sources: []controller.Source[key]{s.watch()},
 			Account: func(_ context.Context, k key) (string, error) { return k.account, nil },
-			Reconcile: func(ctx context.Context, k key) (result controller.Result, err error) {
-				kept, _ := runs.LoadAndDelete(k)
-				r, _ := kept.(*run)
-				if r == nil {
-					if r, err = s.claim(ctx, k, log); r == nil || err != nil {
-						return result, err
-					}
-					r.limitMemory(&runs)
-				}
-				if result.AgainAfter, err = r.round(ctx); err == nil && !r.over {
-					runs.Store(k, r)
-				}
-				return result, err
+			Reconcile: func(ctx context.Context, k key) (controller.Result, error) {
+				wait, err := s.reconcile(ctx, k, runs, log)
+				return controller.Result{AgainAfter: wait}, err
 			},
 		}).Run(term)
 	})
+}
+
+// reconcile runs one round of a stack, and returns the time until the next.
+func (s *Service) reconcile(ctx context.Context, k key, runs *runCache, log *slog.Logger) (time.Duration, error) {
+	cached := runs.take(k)
+	st, err := s.Get(ctx, k.account, k.id)
+	if err != nil {
+		return 0, err
+	}
+	if st != nil && cached.waitsFor > 0 && cached.phase == st.Phase && !runs.fits(k.account, cached.waitsFor) {
+		runs.put(k, cached)
+		return longestPoll, nil
+	}
+	r := cached.run
+	if r == nil {
+		if r, err = s.claim(ctx, k, log); r == nil || err != nil {
+			return 0, err
+		}
+		if !runs.admit(k, r) {
+			return longestPoll, nil
+		}
+	}
+	wait, err := r.round(ctx)
+	if err == nil && !r.over {
+		runs.keep(k, r)
+	}
+	return wait, err
 }
 
 func (s *Service) watch() controller.Source[key] {
@@ -82,7 +99,9 @@ type run struct {
 	graph   *graph // nil unless the phase goes towards the version
 	tasks   map[string]*task
 	order   []*task
-	memory  int // estimated bytes of eval and graph
+
+	templateMemory int          // estimated bytes of eval and graph
+	secretBytes    atomic.Int64 // of all tasks
 
 	who     iam.Principal // of this round
 	noActor error

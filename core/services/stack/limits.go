@@ -2,7 +2,6 @@ package stack
 
 import (
 	"context"
-	"sync"
 
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
@@ -10,8 +9,6 @@ import (
 
 // These limits fail an operation. They never hold up a rollback or a deletion, which make room.
 const (
-	// maxAccountMemory is for the parsed templates of an account's operations, which may wait for hours.
-	maxAccountMemory = 384 << 20
 	// maxAttributeBytes is what one operation may add. The outputs of nested stacks are attributes too.
 	maxAttributeBytes = 2 << 20
 	// Updates that fail without a rollback pile up former states. These must still fit in a row and in a commit.
@@ -19,27 +16,6 @@ const (
 
 	tooMuchHistory = "The present and former properties of the resources are too large. Roll the stack back first."
 )
-
-// limitMemory fails the operation of a new run if its account's other runs leave no room for it.
-func (r *run) limitMemory(others *sync.Map) {
-	if r.graph == nil {
-		return
-	}
-	var values []any
-	for _, spec := range r.graph.specs {
-		values = append(values, spec.Properties, spec.Masked, spec.Metadata)
-	}
-	r.memory = r.version.parsed.Memory(values...)
-	total := r.memory
-	for k, other := range others.Range {
-		if k.(key).account == r.stack.Account {
-			total += other.(*run).memory
-		}
-	}
-	if total > maxAccountMemory && r.stack.advancing() {
-		r.failure = "The account has too many operations with large templates in progress. Try again later."
-	}
-}
 
 // watchQuota fails the operation once the account's records exceed their quota. The commits of a run are not subject
 // to that quota, because they record what has happened already.

@@ -48,6 +48,9 @@ func (r *run) planStep(ctx context.Context, t *task) error {
 	if template.Size(t.Resource)+template.Size(spec) > maxStoredResource {
 		return template.Invalid(tooMuchHistory)
 	}
+	if err := t.checkSecureStrings(spec); err != nil {
+		return err
+	}
 	early := r.graph.specs[t.LogicalID]
 	if template.OpaqueIn([]any{early.Properties, early.CreationPolicy, early.UpdatePolicy}) != "" { // not all checked
 		if err := r.eval.Refuse(r.eval.check(t.LogicalID, spec)); err != nil {
@@ -166,7 +169,7 @@ func (r *run) planReplacement(ctx context.Context, t *task, spec *Spec) error {
 func (r *run) planCreation(ctx context.Context, t *task, spec *Spec) error {
 	p := &Physical{Token: rand.Text(), Spec: *spec}
 	q := newRequest(r.who, r.stack, t.Resource, p)
-	err := r.resolveSecrets(ctx, q)
+	err := r.resolveSecrets(ctx, t, q)
 	if err == nil {
 		err = t.kind.Prepare.call(ctx, q)
 	}

@@ -27,6 +27,9 @@ type task struct {
 	retrying       bool      // planning has failed by the server's fault
 	began, due     time.Time // of the step
 	faults         int       // of the server, in a row
+
+	secrets     map[string]any // that the step has read, by reference
+	secretBytes int            // see countSecretBytes
 }
 
 // removing reports whether the phase deletes resources, and so takes them in reverse order.

@@ -1,7 +1,6 @@
 package stack
 
 import (
-	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -11,9 +10,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
-
-// maxSecretReferences is how many dynamic references to secrets a resource may have.
-const maxSecretReferences = 60
 
 // newRequest returns the request for a step on a physical resource. The request shares no map with the resource.
 func newRequest(who iam.Principal, st *Stack, r *Resource, p *Physical) *Request {
@@ -97,37 +93,6 @@ func (r *Request) Redact(text string) string {
 		}
 	}
 	return out.String()
-}
-
-// resolveSecrets replaces the dynamic references in the properties of a request. Previous gets the same values for the
-// same references, and keeps the others: their secrets may be gone.
-func (s *Service) resolveSecrets(ctx context.Context, r *Request) error {
-	found, uses := map[string]any{}, 0
-	resolved, err := template.Resolve(r.Properties, func(service, key string) (any, error) {
-		if uses++; uses > maxSecretReferences || service != "ssm-secure" && service != "secretsmanager" {
-			return nil, template.Invalid("A resource may have %d dynamic references to ssm-secure and secretsmanager.",
-				maxSecretReferences)
-		}
-		v, err := s.Cloud.Lookup(ctx, r.Who, service, key)
-		r.AddSecret(template.Text(v))
-		found[service+key] = v
-		return v, err
-	})
-	if err != nil || uses == 0 {
-		return err
-	}
-	r.Masked, r.Properties = r.Shown(), resolved.(template.Object)
-	if r.Previous != nil {
-		uses = 0
-		resolved, _ = template.Resolve(r.Previous.Properties, func(service, key string) (any, error) {
-			if uses++; uses > maxSecretReferences { // the update that is being undone has failed for that
-				return nil, nil
-			}
-			return found[service+key], nil
-		})
-		r.Previous.Properties = resolved.(template.Object)
-	}
-	return nil
 }
 
 // Message returns what a tenant may read of an error.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -147,7 +148,7 @@ func TestEventsShowNoSecret(t *testing.T) {
 		const parameter = "Parameters: {P: {Type: String, NoEcho: true, Default: hunter2}}"
 		for written, secret := range map[string]string{
 			"!Ref P": "hunter2", "{Fn::Base64: !Ref P}": "aHVudGVyMg==",
-			`"{{resolve:ssm-secure:p}}"`: "resolved-secret",
+			`"{{resolve:secretsmanager:p}}"`: "resolved-secret",
 		} {
 			f.deploy("s", one("", "Value: "+written)+parameter, stack.CreateComplete)
 			f.expect(secret)
@@ -186,9 +187,14 @@ func TestOperationsOfAnAccountShareItsMemory(t *testing.T) {
 	simulate(t, func(t *testing.T, f *fixture) {
 		body := one("", "Value: slow") +
 			fmt.Sprintf("Metadata: [&a [%s], %s]", strings.Repeat("x,", 1000), strings.Repeat("*a,", 340))
-		for n := range 5 {
-			f.deploy(fmt.Sprint("s", n), body, stack.CreateInProgress)
+		var all []*stack.Stack
+		for n := range 7 {
+			all = append(all, f.deploy(fmt.Sprint("s", n), body, stack.CreateInProgress))
 		}
-		f.deploy("more", body, "ROLLBACK_COMPLETE")
+		five := slices.Repeat([]string{"slow"}, 5)
+		f.expect(five...)
+		f.delete(all[6], stack.DeleteComplete) // while it waits
+		f.delete(all[0], stack.DeleteComplete)
+		f.expect(five...) // the sixth stack has started
 	})
 }

@@ -73,6 +73,7 @@ func (r *run) endStep(t *task) {
 	if p := t.Subject(); p != nil && t.Step != "" {
 		r.spentSignals = append(r.spentSignals, p.Token)
 	}
+	t.secrets = nil
 	t.Cleaned = t.Cleaned || t.Step == stepCleanup
 	t.Step, t.StepID, t.due, t.faults, t.dirty = "", "", time.Time{}, 0, true
 }
@@ -153,7 +154,7 @@ func (r *run) performSteps(ctx context.Context) {
 	}
 }
 
-// perform calls the functions of a type. Several calls run at a time, so it changes only q and t.unmade.
+// perform calls the functions of a type. Several calls run at a time, so it changes only q and t.
 func (r *run) perform(ctx context.Context, t *task, q *Request) error {
 	if r.noActor != nil {
 		return r.noActor
@@ -176,7 +177,7 @@ func (r *run) perform(ctx context.Context, t *task, q *Request) error {
 			return err
 		}).call(ctx, q)
 	}
-	if err := r.resolveSecrets(ctx, q); err != nil {
+	if err := r.resolveSecrets(ctx, t, q); err != nil {
 		return err
 	}
 	if q.ID == "" {

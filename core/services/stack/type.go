@@ -82,6 +82,10 @@ type Type struct {
 	DeleteFirst  bool     // a replacement deletes the old resource before it creates the new one
 	AlwaysUpdate bool     // every update of the stack calls Apply
 	Snapshots    bool     // supports the policy Snapshot
+	// NoSecrets leaves dynamic references to secrets unresolved, because the properties are sent to a third party.
+	NoSecrets bool
+	// SecureStringProperty is the only property that may refer to ssm-secure.
+	SecureStringProperty string
 	// Capability returns the capability that a declaration needs, or "". Its functions have not been evaluated.
 	Capability func(properties any) string
 }

@@ -3,6 +3,7 @@ package stack
 import (
 	"cmp"
 	"context"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -29,6 +30,8 @@ type Version struct {
 	// Outputs are set once all resources are complete. Imports names the exports that the outputs use.
 	Outputs []Output `json:",omitempty"`
 	Imports []string `json:",omitempty"`
+
+	Dialect template.Dialect `json:",omitempty"` // of the Body
 
 	Body   Body `json:"-"` // has a row of its own
 	parsed *template.Template
@@ -74,12 +77,49 @@ func (s *Service) version(v kv.View, st *Stack, id string, withBody bool) (*Vers
 		*st, id = *now, now.Version
 	}
 	found, err := versions.get(s, v, st.Account, st.row(id))
-	if found == nil || err != nil || !withBody {
+	if found == nil || err != nil || !withBody && found.Dialect == template.YAML11 {
 		return cmp.Or(found, new(Version)), err
 	}
 	body, err := bodies.get(s, v, st.Account, st.row(id))
 	found.Body = opt.Value(body)
+	if found.Dialect == template.YAML12 {
+		found.repairNoEcho()
+	}
 	return found, err
+}
+
+var noEchoWord = regexp.MustCompile(`NoEcho\W+(?i:yes|on)\b`)
+
+// repairNoEcho hides the parameters with "NoEcho: yes", which development builds stored as visible.
+func (v *Version) repairNoEcho() {
+	if !noEchoWord.MatchString(v.Body.Original) || v.parse() != nil {
+		return
+	}
+	for name, a := range v.Parameters {
+		a.NoEcho = a.NoEcho || v.parsed.Parameter(name).NoEcho()
+		v.Parameters[name] = a
+	}
+}
+
+// nextDialect returns the dialect for the next template of a stack.
+//
+// A stack that was deployed as YAML 1.2 keeps that dialect for as long as it matters to the stack's template. Otherwise
+// an unchanged line such as "!Equals [!Ref Keep, yes]" would become false, and an update would delete or replace
+// resources.
+func (s *Service) nextDialect(ctx context.Context, st *Stack) (template.Dialect, error) {
+	for _, id := range slices.Compact([]string{st.Version, st.Stable}) {
+		if id == "" {
+			continue
+		}
+		v, err := s.VersionWithBody(ctx, st, id)
+		if err != nil {
+			return 0, err
+		}
+		if v.Dialect == template.YAML12 && template.DependsOnDialect(v.Body.Original, v.Body.Processed) {
+			return template.YAML12, nil
+		}
+	}
+	return template.YAML11, nil
 }
 
 func (s *Service) putVersion(tx table.Tx, st *Stack, id string, v *Version) error {
@@ -122,7 +162,11 @@ type Input struct {
 
 // Compile checks all that can be checked before anything is made, and returns the version. who is the [Service.Actor].
 func (s *Service) Compile(ctx context.Context, who iam.Principal, st *Stack, in Input) (*Version, error) {
-	t, err := template.Parse(cmp.Or(in.Body.Processed, in.Body.Original))
+	dialect, err := s.nextDialect(ctx, st)
+	if err != nil {
+		return nil, err
+	}
+	t, err := template.Parse(cmp.Or(in.Body.Processed, in.Body.Original), dialect)
 	if err != nil {
 		return nil, err
 	}
@@ -138,7 +182,7 @@ func (s *Service) Compile(ctx context.Context, who iam.Principal, st *Stack, in 
 	if err != nil {
 		return nil, err
 	}
-	v := &Version{Settings: in.Settings, Body: in.Body, parsed: t}
+	v := &Version{Settings: in.Settings, Dialect: dialect, Body: in.Body, parsed: t}
 	if v.Parameters, err = s.arguments(ctx, who, t, in.Parameters, in.Secret); err != nil {
 		return nil, err
 	}
@@ -175,7 +219,7 @@ func (s *Service) expand(ctx context.Context, who iam.Principal, e *evaluator, v
 		return err
 	}
 	v.Body.Processed = template.Text(v.parsed.Root)
-	if _, err := template.Parse(v.Body.Processed); err != nil { // as the controller will
+	if _, err := template.Parse(v.Body.Processed, v.Dialect); err != nil { // as the controller will
 		return err
 	}
 	return v.parsed.Check()
@@ -183,7 +227,7 @@ func (s *Service) expand(ctx context.Context, who iam.Principal, e *evaluator, v
 
 // parse sets v.parsed from the stored body.
 func (v *Version) parse() (err error) {
-	v.parsed, err = template.Parse(cmp.Or(v.Body.Processed, v.Body.Original, "{}"))
+	v.parsed, err = template.Parse(cmp.Or(v.Body.Processed, v.Body.Original, "{}"), v.Dialect)
 	return err
 }
 
@@ -230,6 +274,9 @@ func (a *Argument) resolve(ctx context.Context, who iam.Principal, find *finder,
 	if kind.FromSSM {
 		value, err := find.lookup(ctx, who, "ssm", a.Value)
 		if err != nil {
+			return err
+		}
+		if err := template.RejectReferences(value, "the value in Parameter Store"); err != nil {
 			return err
 		}
 		a.Resolved = template.Text(value)

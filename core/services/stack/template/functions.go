@@ -65,6 +65,9 @@ func (s *Scope) call(name string, argument any) (any, error) {
 	case "Fn::Sub":
 		return s.substitute(List(argument))
 	}
+	if name == "Fn::Join" {
+		argument = joinLiterals(argument)
+	}
 	v, err := s.eval(argument)
 	if o := OpaqueIn(v); err != nil || o != "" {
 		return o, err
@@ -248,7 +251,14 @@ func (s *Scope) join(delimiter string, items []any) (any, error) {
 	if err := s.left.spend(len(delimiter)*len(parts), 0); err != nil {
 		return nil, err
 	}
-	return strings.Join(parts, delimiter), nil
+	var all []string
+	for i, part := range parts {
+		if i > 0 {
+			all = append(all, delimiter)
+		}
+		all = append(all, part)
+	}
+	return concatenate(all)
 }
 
 func (s *Scope) findInMap(path []string, options []any) (any, error) {
@@ -271,7 +281,7 @@ func (s *Scope) substitute(args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	var out strings.Builder
+	var parts []string
 	var opaque Opaque
 	for rest := text[0]; ; {
 		before, after, _ := strings.Cut(rest, "${")
@@ -279,7 +289,7 @@ func (s *Scope) substitute(args []any) (any, error) {
 		if !closed && opaque != "" {
 			return opaque, nil
 		} else if !closed {
-			return out.String() + rest, nil
+			return concatenate(append(parts, rest))
 		}
 		v := Member(variables, strings.TrimSpace(name))
 		if literal, escaped := strings.CutPrefix(name, "!"); escaped {
@@ -299,7 +309,7 @@ func (s *Scope) substitute(args []any) (any, error) {
 		if err := s.left.spend(4+len(before)+len(value), 0); err != nil {
 			return nil, err
 		}
-		out.WriteString(before + value)
+		parts = append(parts, before, value)
 		opaque, rest = max(opaque, o), after
 	}
 }

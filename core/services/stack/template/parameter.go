@@ -38,7 +38,19 @@ func (p Parameter) Type() (t ParameterType) {
 }
 
 // NoEcho reports whether the value is a secret.
-func (p Parameter) NoEcho() bool { return strings.EqualFold(Text(p["NoEcho"]), "true") }
+func (p Parameter) NoEcho() bool {
+	value, _ := p.noEcho()
+	return value
+}
+
+// noEcho accepts the words of YAML 1.1 in both dialects, because hiding a value changes no resource.
+func (p Parameter) noEcho() (value, valid bool) {
+	text := strings.ToLower(Text(p["NoEcho"]))
+	if text == "" || text == "true" || text == "false" {
+		return text == "true", true
+	}
+	return booleanWord(text)
+}
 
 // Value returns what Ref gives for the text of a value: a string, or a list of strings.
 func (p Parameter) Value(text string) any {
@@ -52,7 +64,7 @@ func (p Parameter) Value(text string) any {
 	return list
 }
 
-func checkParameter(_ string, p Object) error {
+func (t *Template) checkParameter(parameter string, p Object) error {
 	if p["Type"] == nil {
 		return formatError("Every Parameters object must contain a Type member.")
 	}
@@ -67,6 +79,9 @@ func checkParameter(_ string, p Object) error {
 		if !isShortScalar(p[name]) {
 			return formatError("Every %s member must be a string of at most 255 bytes.", name)
 		}
+	}
+	if _, valid := Parameter(p).noEcho(); !valid && t.dialect == YAML11 {
+		return formatError("NoEcho of parameter %s must be true or false.", parameter)
 	}
 	if _, ok := Scalar(p["Default"]); !ok && p["Default"] != nil {
 		return formatError("Every Default member must be a string.")

@@ -197,7 +197,11 @@ func (s *Scope) reference(name, attribute string) (any, error) {
 	case s.Attribute == nil:
 		return Unknown, nil
 	}
-	return s.Attribute(name, attribute)
+	v, err := s.Attribute(name, attribute)
+	if err != nil {
+		return nil, err
+	}
+	return v, RejectReferences(v, "a return value of resource "+name)
 }
 
 func (s *Scope) lookup(function string, args ...string) (any, error) {
@@ -207,46 +211,9 @@ func (s *Scope) lookup(function string, args ...string) (any, error) {
 	if err := s.left.spend(Size(args), 0); err != nil {
 		return nil, err
 	}
-	return s.Lookup(function, args...)
-}
-
-func (s *Scope) resolvePlain(v any) (any, error) {
-	return Resolve(v, func(service, key string) (any, error) {
-		if service != "ssm" {
-			return nil, nil
-		}
-		found, err := s.lookup(service, key)
-		if err != nil {
-			return nil, err
-		}
-		return found, s.left.spend(Size(found), 0)
-	})
-}
-
-// Resolve returns a value with its dynamic references, {{resolve:SERVICE:KEY}}, replaced by what find returns. A
-// reference stays if find returns nil.
-func Resolve(v any, find func(service, key string) (any, error)) (any, error) {
-	const opening = "{{resolve:"
-	rest, ok := v.(string)
-	if !ok {
-		return mapChildren(v, func(child any) (any, error) { return Resolve(child, find) })
+	v, err := s.Lookup(function, args...)
+	if err != nil {
+		return nil, err
 	}
-	var out strings.Builder
-	for {
-		before, after, _ := strings.Cut(rest, opening)
-		reference, after, closed := strings.Cut(after, "}}")
-		if !closed {
-			return out.String() + rest, nil
-		}
-		service, key, _ := strings.Cut(reference, ":")
-		found, err := find(service, key)
-		if _, opaque := found.(Opaque); err != nil || opaque {
-			return found, err
-		}
-		if found == nil {
-			found = opening + reference + "}}"
-		}
-		out.WriteString(before + Text(found))
-		rest = after
-	}
+	return v, RejectReferences(v, "the result of "+function+" "+args[0])
 }

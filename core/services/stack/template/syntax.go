@@ -67,7 +67,7 @@ func (r *jsonReader) node() *yaml.Node {
 		}
 		_, _ = r.Token()
 	case string:
-		n.Tag, n.Value = "!!str", token
+		n.Tag, n.Value, n.Style = "!!str", token, yaml.DoubleQuotedStyle
 	default:
 		n.Value = Text(token)
 	}

@@ -21,16 +21,18 @@ const (
 
 // Template is a parsed template. Its values must not be changed.
 type Template struct {
-	Root   Object
-	syntax *yaml.Node
+	Root    Object
+	syntax  *yaml.Node
+	dialect Dialect
 }
 
 // Parse reads JSON or YAML. It checks the parameters; [Template.Check] checks the rest, after any transforms.
-func Parse(body string) (*Template, error) {
+func Parse(body string, dialect Dialect) (*Template, error) {
 	syntax, err := parseSyntax(body)
 	if err != nil {
 		return nil, err
 	}
+	dialect.apply(syntax)
 	v, err := new(allowance(maxExpanded)).decode(syntax, 0)
 	if err != nil {
 		return nil, err
@@ -39,8 +41,8 @@ func Parse(body string) (*Template, error) {
 	if !ok {
 		return nil, formatError("unsupported structure.")
 	}
-	t := &Template{Root: root, syntax: syntax}
-	return t, t.checkSection("Parameters", "Parameter", MaxOutputs, checkParameter)
+	t := &Template{Root: root, syntax: syntax, dialect: dialect}
+	return t, t.checkSection("Parameters", "Parameter", MaxOutputs, t.checkParameter)
 }
 
 // Section returns a section such as "Resources", or nil.

@@ -25,7 +25,7 @@ Metadata: `
 // evaluate returns the text of a template's Metadata, or of the error.
 func evaluate(body string) string {
 	values := template.Object{"Env": "prod", "Zones": []any{"a-1", "b-2"}, "Password": "hunter2"}
-	t, err := template.Parse(body)
+	t, err := template.Parse(body, template.YAML11)
 	if err == nil {
 		t, err = template.NewScope(t, values).Expand(func(url string) (string, error) {
 			return map[string]string{
@@ -146,7 +146,7 @@ func TestParameterConstraints(t *testing.T) {
 		{`Type: String, AllowedPattern: '(?i)[(?=]\(?!a\b'`, "=!A", "P!A"},
 		{`Type: String, AllowedPattern: '((?!((?!((?!.*b).)*b).)*b).)*'`, "aaa", strings.Repeat("a", 4000)}, // too costly
 	} {
-		parsed, err := template.Parse("Parameters: {P: {" + c.declaration + "}}")
+		parsed, err := template.Parse("Parameters: {P: {"+c.declaration+"}}", template.YAML11)
 		testutil.Must(t, err)
 		if good, bad := parsed.Parameter("P").Check("P", c.good, new(int)),
 			parsed.Parameter("P").Check("P", c.bad, new(int)); good != nil ||
@@ -162,7 +162,7 @@ func TestRefusalNamesAllLines(t *testing.T) {
 		"Resources:\n  Z: !Upper x\n  A:\n    - !Lower y\n",
 		"{\"Resources\": {\n\t\"Z\": {\"Fn::Upper\": \"\\ud83d\\ude00\"},\n\t\"A\": [\n{\"Fn::Lower\": 1}]}}",
 	} {
-		parsed, err := template.Parse(body)
+		parsed, err := template.Parse(body, template.YAML11)
 		testutil.Must(t, err)
 		const want = "line 2: Resources/Z/Fn::Upper: the function is not supported\nline 4: Resources/A/0/Fn::Lower"
 		if err := parsed.Refuse(parsed.UnknownFunctions("Resources")); !strings.Contains(fmt.Sprint(err), want) {

@@ -60,7 +60,7 @@ func (s *Scope) Expand(read func(url string) (string, error)) (*Template, error)
 	if len(Text(expanded)) > MaxBytes || !Equal(expanded["Parameters"], root["Parameters"]) {
 		return nil, formatError("Transforms may not change Parameters, or make more than %d bytes.", MaxBytes)
 	}
-	return &Template{Root: expanded, syntax: s.syntax}, nil
+	return &Template{Root: expanded, syntax: s.syntax, dialect: s.dialect}, nil
 }
 
 type expander struct {
@@ -76,17 +76,25 @@ var (
 )
 
 // bind replaces ${NAME} and &{NAME} by the values of the variables of loops.
-func (e *expander) bind(text string, variables map[string]string) string {
+func (e *expander) bind(text string, variables map[string]string) (string, error) {
 	e.left -= allowance(len(text))
-	return loopVariable.ReplaceAllStringFunc(text, func(use string) string {
+	references := countReferences(text)
+	bound := loopVariable.ReplaceAllStringFunc(text, func(use string) string {
 		value, ok := variables[use[2:len(use)-1]]
-		if e.left -= allowance(len(value)); !ok || e.left < 0 { // the next spend fails
+		e.left -= allowance(len(value))
+		if !ok || e.left < 0 { // the next spend fails
 			return use
-		} else if use[0] == '&' {
-			return notAlphanumeric.ReplaceAllString(value, "")
 		}
+		if use[0] == '&' {
+			value = notAlphanumeric.ReplaceAllString(value, "")
+		}
+		references += countReferences(value)
 		return value
 	})
+	if countReferences(bound) > references {
+		return "", errAssembledReference()
+	}
+	return bound, nil
 }
 
 func (e *expander) expand(v any, variables map[string]string, depth int) (any, error) {
@@ -97,7 +105,11 @@ func (e *expander) expand(v any, variables map[string]string, depth int) (any, e
 		}
 	}
 	if text, ok := v.(string); ok {
-		v = e.bind(text, variables)
+		bound, err := e.bind(text, variables)
+		if err != nil {
+			return nil, err
+		}
+		v = bound
 	} else if text, ok := Scalar(v); ok {
 		e.left -= allowance(len(text))
 	}
@@ -134,8 +146,11 @@ func (e *expander) expandMember(name string, v any, variables map[string]string,
 		e.left -= allowance(len(name) + Size(v))
 		return e.loop(List(v), variables, depth)
 	}
-	key := e.bind(name, variables)
-	v, err := e.expand(v, variables, depth)
+	key, err := e.bind(name, variables)
+	if err != nil {
+		return nil, err
+	}
+	v, err = e.expand(v, variables, depth)
 	if err != nil || name != "Fn::Transform" {
 		return []any{Object{key: v}}, err
 	}
@@ -171,6 +186,7 @@ func (e *expander) include(transform any, depth int) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	e.scope.dialect.apply(syntax)
 	e.left -= allowance(len(body) / 2)
 	return e.left.decode(syntax, depth)
 }
