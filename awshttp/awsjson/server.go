@@ -150,6 +150,9 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	if session != nil {
 		out = None{}
 	}
+	if err == nil && s.api.Own == "" && !awshttp.ReserveResponse(fctx, out) {
+		err = throttled()
+	}
 	if err == nil && out == nil && s.api.Own != "" {
 		e.Status = fasthttp.StatusNoContent
 	} else if err == nil {
@@ -251,7 +254,8 @@ func (s *Server) respond(fctx *fasthttp.RequestCtx, id string, status int, body 
 		fctx.Response.Header.Set("Cache-Control", "no-store")
 	}
 	fctx.Response.Header.SetCanonical([]byte("x-amzn-RequestId"), []byte(id)) // Fluent Bit looks for this spelling
-	fctx.SetBody(body)
+
+	fctx.Response.SetBodyRaw(body) // a copy would stay in the pool of fasthttp
 }
 
 // run authenticates a request and performs its action.

@@ -195,3 +195,13 @@ func (c *sharedConn) Close() error {
 	defer c.leave()
 	return c.Conn.Close()
 }
+
+// Reserve is throttle.Call.Reserve for the call of a request.
+func Reserve(ctx *fasthttp.RequestCtx, size int) bool {
+	c := connOf(ctx)
+	if c == nil {
+		return true
+	}
+	defer c.busy.startIf(c.busy.stop())
+	return c.call.Reserve(size)
+}

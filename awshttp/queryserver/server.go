@@ -219,7 +219,12 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 		return
 	}
 	// copied, because decoded strings may be used longer than the connection's buffer
-	r.respond(r.run(ctx, string(body), tooLarge))
+	out, err := r.run(ctx, string(body), tooLarge)
+	// EC2's large responses are many short values, which escaping hardly inflates.
+	if err == nil && !r.isEC2() && !awshttp.ReserveResponse(fctx, out) {
+		err = s.throttled()
+	}
+	r.respond(out, err)
 }
 
 func (s *Server) serveFile(ctx context.Context, fctx *fasthttp.RequestCtx, read func(context.Context) ([]byte, error)) {

@@ -1,10 +1,12 @@
 package throttle
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	weighted "golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 )
 
@@ -15,6 +17,10 @@ const MaxBuffered = 32
 // SmallResponse is the size up to which a complete response no longer counts for MaxBuffered, like the buffers of its
 // connection. All errors are smaller, so a caller without permissions gains nothing by reading slowly.
 const SmallResponse = 64 << 10
+
+// MaxResponseBytes is how many bytes the large responses of an account may take at once. As with MaxBuffered, the root
+// has as many of its own.
+const MaxResponseBytes = 24 << 20
 
 // How long a call waits at most. Waiting slows a client down at no cost to the server, whereas a client that is refused
 // at once may call again at once.
@@ -55,7 +61,9 @@ type Call struct {
 	account *account // kept after the end, because the next call usually has the same account
 	working bool     // the server has work left to do, for which the call needs turns
 
-	buffers *semaphore // of the account, for the kind of the call
+	buffers  *semaphore         // of the account, for the kind of the call
+	memory   *weighted.Weighted // likewise
+	reserved int64              // bytes of memory
 
 	hasTurn, isConcurrent, isBuffered bool // which semaphores of the account the call holds
 }
@@ -93,8 +101,9 @@ func (c *Call) begin(kind Kind) (refusals *atomic.Int64, waited bool) {
 		*held, waited = admitted, waited || late
 		return admitted
 	}
-	if c.buffers = &a.buffered; kind == bufferedOfRoot {
-		c.buffers = &a.bufferedOfRoot
+	c.buffers, c.memory = &a.buffered, a.memory
+	if kind == bufferedOfRoot {
+		c.buffers, c.memory = &a.bufferedOfRoot, a.memoryOfRoot
 	}
 	limits := c.gate.cfg.Limits(a.id)
 	if limits.Concurrent == 0 { // a semaphore of that size would admit all calls that wait
@@ -173,6 +182,28 @@ func (c *Call) Resume() {
 	}
 }
 
+// Reserve waits until the call may encode a response of size bytes, and returns false if that takes too long. The bytes
+// count for [MaxResponseBytes] until the call ends. A call may reserve only once.
+func (c *Call) Reserve(size int) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.working {
+		return true
+	}
+	n := min(int64(size), MaxResponseBytes)
+	if !c.memory.TryAcquire(n) {
+		c.pause()
+		ctx, cancel := context.WithTimeout(context.Background(), bufferTimeout)
+		defer cancel()
+		if c.memory.Acquire(ctx, n) != nil {
+			c.gate.Counts.RefusedConcurrency.Add(1)
+			return false
+		}
+	}
+	c.reserved = n
+	return true
+}
+
 // Complete says that a response of size bytes is complete and only has to be sent, which needs no turn.
 func (c *Call) Complete(size int) {
 	c.mu.Lock()
@@ -196,6 +227,10 @@ func (c *Call) end() {
 	c.pause()
 	if c.isBuffered {
 		c.buffers.release()
+	}
+	if c.reserved > 0 {
+		c.memory.Release(c.reserved)
+		c.reserved = 0
 	}
 	if c.isConcurrent {
 		c.account.concurrent.release()

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	weighted "golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 )
 
@@ -80,6 +81,7 @@ type account struct {
 
 	rate                                        atomic.Pointer[rate.Limiter]
 	concurrent, buffered, bufferedOfRoot, turns semaphore
+	memory, memoryOfRoot                        *weighted.Weighted
 
 	demand float64 // moving average of the number of calls that have or want a turn; guarded by Gate.mu
 }
@@ -103,6 +105,7 @@ func (g *Gate) account(id string) *account {
 	a := g.accounts[id]
 	if a == nil {
 		a = &account{id: strings.Clone(id)}
+		a.memory, a.memoryOfRoot = weighted.NewWeighted(MaxResponseBytes), weighted.NewWeighted(MaxResponseBytes)
 		a.buffered.resize(MaxBuffered)
 		a.bufferedOfRoot.resize(MaxBuffered)
 		g.accounts[a.id] = a

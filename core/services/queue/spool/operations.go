@@ -96,14 +96,16 @@ func (s *spool) receive(r *Receive, out *Response) {
 	}
 	s.reveal()
 	// What joins the line from now on is left to the next request, which matters if Hide is 0.
-	end, may := s.Line.End, s.step()
-	for len(out.Messages) < r.Max && s.Line.First < end && may() {
+	end, may, size := s.Line.End, s.step(), 0
+	wanted := func() bool { return len(out.Messages) < r.Max && size < receiveBytes }
+	for wanted() && s.Line.First < end && may() {
 		for m := s.front(); m != nil && m.HiddenUntil == 0; m = s.load(m.Next) {
 			if !s.retire(m, r) {
 				m.Receives++
 				s.handOut(m, r.Hide, out)
+				size += len(out.Messages[len(out.Messages)-1].Body)
 			}
-			if len(out.Messages) == r.Max || !may() {
+			if !wanted() || !may() {
 				break
 			}
 		}

@@ -14,6 +14,8 @@ import (
 const (
 	// stepRows and stepBytes limit what one request expires, reveals, skips or moves.
 	stepRows, stepBytes = 256, 4 << 20
+	// receiveBytes ends a receive early, because an account can have dozens of responses in memory.
+	receiveBytes = 1 << 20
 	// leastLookahead is where head.Lookahead begins. It doubles with each scan. So a busy spool does not scan the
 	// same deleted timers often, and an idle spool is rarely scanned.
 	leastLookahead = 250
