@@ -2,7 +2,10 @@ package hostedzone
 
 import (
 	"context"
+	"slices"
 	"strings"
+
+	"github.com/miekg/dns"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/opt"
@@ -73,6 +76,15 @@ func publicZone(v kv.View, name Name) (*binding, error) {
 	if account == "" {
 		return nil, err
 	}
+	return servedZone(v, account, name)
+}
+
+// servedZone returns the closest public zone of an account that is served for a name, or nil.
+//
+// All zones share their name servers, so creating a zone must not take names from a zone that is served already. A zone
+// below an older zone is therefore served only if that zone delegates to it, as at AWS. A zone below a younger one
+// stays served.
+func servedZone(v kv.View, account string, name Name) (*binding, error) {
 	b, err := closestZone(v, account, public, name)
 	if b == nil {
 		return nil, err
@@ -80,7 +92,37 @@ func publicZone(v kv.View, name Name) (*binding, error) {
 	if owner, err := ownerOf(v, b.Name); owner != account {
 		return nil, err
 	}
+	parent, err := servedZone(v, account, b.Name.parent())
+	if err != nil {
+		return nil, err
+	}
+	if parent == nil || !b.Created.After(parent.Created) {
+		return b, nil
+	}
+	delegated, err := parent.delegatesTo(v, b)
+	if err != nil {
+		return nil, err
+	}
+	if !delegated {
+		return parent, nil
+	}
 	return b, nil
+}
+
+// delegatesTo reports whether a zone has an NS record with one of the name servers that a child zone was assigned.
+func (b *binding) delegatesTo(v kv.View, child *binding) (bool, error) {
+	set, err := recordSets.Get(v, b.Account, setsOf(b.Zone, child.Name, "NS"))
+	if set == nil {
+		return false, err
+	}
+	zone, err := Zones.Get(v, child.Account, child.Zone)
+	if zone == nil {
+		return false, err
+	}
+	assigned := opt.Map(zone.NameServers, dns.CanonicalName)
+	return slices.ContainsFunc(set.Values, func(server string) bool {
+		return slices.Contains(assigned, dns.CanonicalName(server))
+	}), nil
 }
 
 // closestZone returns the zone with the longest name that contains a name, and of several such zones the oldest.

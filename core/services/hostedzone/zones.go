@@ -35,6 +35,7 @@ type DelegationSet struct {
 type binding struct {
 	Account, VPC, Zone string
 	Name               Name
+	Created            time.Time `json:",omitzero"` // of the zone; zero if a development build has created it
 }
 
 const (
@@ -53,7 +54,7 @@ func (z *Zone) bindingName(vpc string) string {
 }
 
 func (z *Zone) bind(tx table.Tx, vpc string) error {
-	if err := bindings.Put(tx, z.bindingName(vpc), &binding{tx.Account, vpc, z.ID, z.Name}); err != nil {
+	if err := bindings.Put(tx, z.bindingName(vpc), &binding{tx.Account, vpc, z.ID, z.Name, z.Created}); err != nil {
 		return err
 	}
 	return Zones.Put(tx, z.ID, z)
