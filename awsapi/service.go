@@ -49,6 +49,7 @@ type Environment struct {
 	// IdentifyGuest returns the instance that a connection comes from, if a signed identity document is that
 	// instance's. Otherwise the results are empty.
 	IdentifyGuest func(ctx context.Context, from net.Addr, document, signature []byte) (account, id string, _ error)
+	Pauses        *controller.Pauses // the background work that is paused or suspended
 	// Background runs a job from the time when the router has all services until the server closes.
 	Background func(name string, run func(context.Context, *slog.Logger, *controller.Metrics))
 }

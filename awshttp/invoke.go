@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/core/base/arn"
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
@@ -101,6 +102,7 @@ func (r *Router) Invoke(ctx context.Context, caller Caller, service, action stri
 	if !ok {
 		return nil, &Failure{400, "InvalidAction", fmt.Sprintf("This server does not have the service %.64s.", service)}
 	}
+	controller.CountCall(ctx)
 	return invoker.Invoke(ctx, caller, action, input)
 }
 

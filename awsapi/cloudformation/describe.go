@@ -47,12 +47,16 @@ func (c *call) describe(ctx context.Context, st *stack.Stack) (model.Stack, erro
 	if err != nil {
 		return model.Stack{}, err
 	}
-	op := &st.Operation
+	op, reason := &st.Operation, st.Reason
+	if c.stacks.Suspended(st) {
+		reason = "Suspended after a compromise of the account. Delete the stack, or have the root user run " +
+			"aureole admin recovery release."
+	}
 	out := model.Stack{
 		StackId: &st.ARN, StackName: &st.Name, ChangeSetId: opt.NonZero(op.ChangeSet), Parameters: parametersOf(v),
 		Description: opt.NonZero(st.Description), CreationTime: &st.Created, DeletionTime: opt.NonZero(st.Deleted),
 		LastUpdatedTime: opt.NonZero(st.Updated), RollbackConfiguration: rollbackOf(&st.Settings),
-		StackStatus: &st.Status, StackStatusReason: opt.NonZero(st.Reason), Capabilities: st.Capabilities,
+		StackStatus: &st.Status, StackStatusReason: opt.NonZero(reason), Capabilities: st.Capabilities,
 		DisableRollback:  new(op.OnFailure == stack.OnFailureDoNothing),
 		NotificationARNs: append([]string{}, st.Topics...),
 		TimeoutInMinutes: opt.NonZero(int(op.Timeout.Minutes())), RoleARN: opt.NonZero(st.Role), Tags: tagsOf(st.Tags),

@@ -212,7 +212,7 @@ func (s *service) deleteNested(ctx context.Context, r *stack.Request) error {
 	switch {
 	case err != nil || child.Status == stack.DeleteComplete:
 		return err
-	case child.Busy() && child.Status != stack.CreateInProgress:
+	case child.Busy() && child.Status != stack.CreateInProgress && !s.stacks.Suspended(child):
 		return stack.ErrPending
 	case r.Memo["deleting"] == r.StepID:
 		return nestedFailure(child, "deleted")

@@ -81,7 +81,9 @@ func inTurn(run action) action {
 }
 
 func open(env awsapi.Environment) (awshttp.Service, error) {
-	s := &service{env: env, stacks: &stack.Service{Region: env.Region, Tables: env.Tables, IAM: env.IAM}}
+	s := &service{env: env, stacks: &stack.Service{
+		Region: env.Region, Tables: env.Tables, IAM: env.IAM, Pauses: env.Pauses},
+	}
 	s.Provider, s.stacks.Cloud = provider.New(env, s.stacks), s
 	s.parsers = controller.NewTurns(2, controller.SpareSlots)
 	env.Background("stacks", s.stacks.Run)

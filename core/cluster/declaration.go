@@ -12,10 +12,9 @@ import (
 // Declaration declares the rows that the packages of storage keep in the control shard. Package storage/cluster says
 // itself which of its rows reach hosts.
 func Declaration() table.Declaration {
+	prefixes := []string{cluster.RowPrefix, repair.RingRow, repair.HeldOrphansPrefix, clock.RowPrefix, datadir.AgeRow}
 	return table.Declaration{
-		Prefixes: []string{
-			cluster.RowPrefix, repair.RingRow, repair.HeldOrphansPrefix, clock.RowPrefix, datadir.AgeRow,
-		},
+		Prefixes: prefixes, Authority: table.NoAuthority(prefixes...),
 		Hosts: share.Broadcast(repair.RingRow),
 	}
 }

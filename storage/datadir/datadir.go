@@ -19,6 +19,7 @@
 //	DATA/admin.sock     socket of the running server's admin API (0600)
 //	DATA/instance-identity.pem  signs identity documents of instances: key and certificate (0600)
 //	DATA/tls/           the self-signed certificate and its CA
+//	DATA/crashes.json   the background work that was running during crashes
 //	DATA/server.json    addresses of the running server
 //	DATA/snapshots/     data of running backups; removed with them
 //	DATA/aureole-restore.json  a restore to the directory is running, or was interrupted

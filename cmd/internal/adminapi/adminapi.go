@@ -27,6 +27,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/cmd/internal/trace"
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/cluster/backups"
 	"github.com/aureole-cloud/aureole/core/ec2/compute"
@@ -74,6 +75,7 @@ type Services struct {
 	Usage   *usage.Service
 
 	Closures   *closure.Service
+	Quarantine *controller.Quarantine
 	MasterKey  *masterkey.Rotator
 	Migrations *migration.Store
 

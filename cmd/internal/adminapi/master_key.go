@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/masterkey"
 )
 
@@ -12,6 +13,8 @@ import (
 type Rotation struct {
 	// KeepSessions is how long, in nanoseconds, session tokens of the older versions stay valid at most.
 	KeepSessions time.Duration `json:"keepSessions,omitempty"`
+	// Compromised says that the old key has leaked. The stored work of all accounts is then suspended.
+	Compromised bool `json:"compromised,omitempty"`
 }
 
 func (h *handler) masterKey(r *http.Request) (any, error) {
@@ -29,7 +32,23 @@ func (h *handler) rotateMasterKey(r *http.Request) (any, error) {
 	if err := readJSON(r, &in); err != nil {
 		return nil, err
 	}
-	return h.MasterKey.Rotate(r.Context(), in.KeepSessions)
+	if !in.Compromised {
+		return h.MasterKey.Rotate(r.Context(), in.KeepSessions)
+	}
+	if in.KeepSessions != 0 {
+		return nil, errs.New(errs.Invalid, "", "sessions cannot be kept after a compromise: the leaked key forges them")
+	}
+	// First, because the server finishes an interrupted rotation by itself. Then again for what old sessions have
+	// stored meanwhile.
+	if _, err := h.Closures.SuspendWork(r.Context(), ""); err != nil {
+		return nil, err
+	}
+	status, err := h.MasterKey.Rotate(r.Context(), 0)
+	if err != nil {
+		return nil, err
+	}
+	_, err = h.Closures.SuspendWork(r.Context(), "")
+	return status, err
 }
 
 // MasterKey returns the state of the master key.

@@ -83,11 +83,6 @@ func (h *handler) changeSharing(r *http.Request) (any, error) {
 	return nil, errs.New(errs.NotFound, "", "shared accounts know share, follow, home, unlock and unshare")
 }
 
-func (h *handler) recoverAccount(r *http.Request) (any, error) {
-	key, err := h.Regions.Recover(r.Context(), r.PathValue("id"))
-	return NewAccessKey{AccessKeyID: key.ID, SecretAccessKey: key.Secret.Reveal()}, err
-}
-
 // RegionStatus returns the state of the pair.
 func (c *Client) RegionStatus(ctx context.Context) (s region.Status, err error) {
 	return s, c.call(ctx, http.MethodGet, "region", nil, &s)
@@ -120,7 +115,7 @@ func (c *Client) ChangeSharing(ctx context.Context, account, verb string, change
 	return c.call(ctx, http.MethodPost, "region/accounts/"+url.PathEscape(account)+"/"+verb, change, nil)
 }
 
-// RecoverAccount ends all credentials of an account that was shared, and returns a new key of its root.
-func (c *Client) RecoverAccount(ctx context.Context, account string) (k NewAccessKey, err error) {
+// RecoverAccount revokes all credentials of an account that was shared, and suspends its stored work.
+func (c *Client) RecoverAccount(ctx context.Context, account string) (k Recovery, err error) {
 	return k, c.call(ctx, http.MethodPost, "region/recoveries/"+url.PathEscape(account), nil, &k)
 }

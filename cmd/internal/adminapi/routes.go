@@ -54,6 +54,8 @@ func Routes() []Route {
 		route("GetOwnInventoryStatus", "GET inventories?bucket", AnyAccount, h.inventoryStatus),
 		route("GetOwnReplicationBacklogs", "GET replication/own/backlogs?bucket", AnyAccount, h.backlogs),
 		route("SyncOwnReplicas", "POST replication/own/sync", AnyAccount, h.syncReplicas),
+		route("GetOwnRecoveryReview", "GET recovery/own", AnyAccount, h.reviewRecovery),
+		route("ReleaseOwnWork", "POST recovery/own/release", AnyAccount, h.releaseWork),
 		route(getOwnAccess, "GET access?checks", AnyAccount, h.ownAccess),
 		route(listOwnBuckets, "GET buckets?prefix&after", AnyAccount, h.ownBuckets),
 
@@ -114,6 +116,8 @@ func Routes() []Route {
 		route("DeleteTarget", "DELETE targets/{name}", Operator, h.deleteTarget),
 		route("DecodeAuthorizationMessage", "POST authorization-messages", Operator, h.decodeMessage),
 		route("GetColdStores", "GET cold", Operator, h.coldStores),
+		route("ListQuarantine", "GET quarantine", Operator, h.listQuarantine),
+		route("ReleaseFromQuarantine", "DELETE quarantine/{id}", Operator, h.releaseFromQuarantine),
 		route("GetMasterKey", "GET master-key", Operator, h.masterKey),
 		route("ListMigrations", "GET migrations", Operator, h.listMigrations),
 		route("GetMigration", "GET migrations/{id}", Operator, h.getMigration),
@@ -124,6 +128,9 @@ func Routes() []Route {
 		route("CutRegion", "DELETE region/peer", SocketOnly, h.cutRegion),
 		route("ChangeSharedAccount", "POST region/accounts/{id}/{verb}", SocketOnly, h.changeSharing),
 		route("RecoverAccount", "POST region/recoveries/{id}", SocketOnly, h.recoverAccount),
+		route("GetRecoveryReview", "GET recovery/accounts/{id}", SocketOnly, h.reviewRecovery),
+		route("SuspendWork", "POST recovery/accounts/{id}/suspend", SocketOnly, h.suspendWork),
+		route("ReleaseWork", "POST recovery/accounts/{id}/release", SocketOnly, h.releaseWork),
 		route("ResetMFA", "POST mfa/reset", SocketOnly, h.resetMFA),
 		route("ConfirmClock", "POST clock/confirm", SocketOnly, h.confirmClock),
 		route("RewindUsage", "POST metering/rewind", SocketOnly, h.rewindUsage),
@@ -162,7 +169,7 @@ const callIAM = "CallIAM"
 func (rt *Route) needsAllRecords() bool {
 	first, _, _ := strings.Cut(rt.Path, "/")
 	return slices.Contains([]string{
-		"access", "buckets", "history", "inventories", "largest", "trace",
+		"access", "buckets", "history", "inventories", "largest", "trace", "quarantine", "recovery",
 		"accounts", "compute", "iam", "images", "import", "keys", "mfa", "migrations", "policies", "quotas",
 		"region", "replication", "targets", "usage", "backups", "cold", "domains", "prices", "metering",
 	}, first)

@@ -28,19 +28,30 @@ func (p *program) adminMasterKey() *cobra.Command {
 interrupted, the server finishes the work. Nodes that are unreachable get the key when they return.
 
 All temporary credentials end at once, those of instances too. For a rotation that is not caused by a leak, let them
-run out with --keep-sessions 36h.`,
+run out with --keep-sessions 36h.
+
+Background work, such as stacks and Auto Scaling groups, continues. If the key has leaked, add --compromised: an intruder
+may have stored work that restores their access later. See "aureole admin recovery".`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			err := p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {
 				return cl.RotateMasterKey(ctx, in)
 			})
-			if err == nil {
-				fmt.Fprintln(p.err, "If you keep a copy of node.key for your backups, copy the file again.")
+			if err != nil {
+				return err
 			}
-			return err
+			fmt.Fprintln(p.err, "If you keep a copy of node.key for your backups, copy the file again.")
+			if in.Compromised {
+				fmt.Fprintln(p.err, "The background work of all accounts is suspended. See aureole admin recovery.")
+			} else if in.KeepSessions == 0 {
+				fmt.Fprintln(p.err, "Background work continues. If the key has leaked, rotate with --compromised.")
+			}
+			return nil
 		},
 	}
 	rotate.Flags().DurationVar(&in.KeepSessions, "keep-sessions", 0,
 		"`time` for which temporary credentials from before the rotation stay valid")
+	rotate.Flags().BoolVar(&in.Compromised, "compromised", false,
+		"the key has leaked: also suspend the background work of all accounts until it is reviewed")
 	c.AddCommand(status, rotate)
 	return c
 }

@@ -42,7 +42,7 @@ func (p *program) region() *cobra.Command {
 				}
 				return cl.SetRegionLimit(ctx, limit)
 			}),
-		p.call("recover ACCOUNT", "After a cut, end all credentials of an account, and print a new key of its root",
+		p.call("recover ACCOUNT", "After a cut, revoke an account's credentials, suspend its work, and print a new root key",
 			1, "ACCOUNT", func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) {
 				return cl.RecoverAccount(ctx, a[0])
 			}))

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp"
@@ -27,6 +28,8 @@ const (
 // Symptoms gathers what goes wrong in this process, whatever the cause. It is an observer of requests, and is safe for
 // concurrent use.
 type Symptoms struct {
+	Gate atomic.Pointer[controller.Gate] // nil until the node runs background work of tenants
+
 	Stalls   func() httpd.Stalls
 	Troubles func() []controller.Trouble
 
@@ -92,6 +95,29 @@ func (s *Symptoms) List() []health.Symptom {
 			found.Sign, found.Cause = health.JobFails, health.CauseOf(t.Err)
 		}
 		all = append(all, found)
+	}
+	return append(all, s.heldWork()...)
+}
+
+// maxHeldWork limits how many quarantined items, and how many accounts with suspended work, a node reports.
+const maxHeldWork = 20
+
+func (s *Symptoms) heldWork() (all []health.Symptom) {
+	gate := s.Gate.Load()
+	if gate == nil {
+		return nil
+	}
+	items := gate.Quarantine.List()
+	for _, i := range items[:min(len(items), maxHeldWork)] {
+		all = append(all,
+			health.Symptom{Sign: health.Quarantined, Subject: i.Job, Account: i.Account, Item: i.ID, Count: i.Crashes})
+	}
+	counts := map[string]int{}
+	for work := range gate.Pauses.SuspendedWork() {
+		counts[work.Account]++
+	}
+	for _, account := range slices.Sorted(maps.Keys(counts))[:min(len(counts), maxHeldWork)] {
+		all = append(all, health.Symptom{Sign: health.Suspended, Account: account, Count: counts[account]})
 	}
 	return all
 }

@@ -2,11 +2,15 @@ package server
 
 import (
 	"context"
+	"time"
+
+	"golang.org/x/time/rate"
 
 	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awshttp/throttle"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 	"github.com/aureole-cloud/aureole/cmd/internal/services"
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/resource/budget"
@@ -72,6 +76,26 @@ func (s *Server) followClosures(ctx context.Context) (err error) {
 		return err
 	}
 	s.onClose("closed accounts", func() error { s.closed.Close(); return nil })
+	return nil
+}
+
+// openGate opens the entry point of the tenants' background work.
+func (s *Server) openGate(context.Context) error {
+	if s.hasShare() {
+		return nil
+	}
+	warning := rate.Sometimes{Interval: time.Hour}
+	quarantine := controller.OpenQuarantine(s.dir.CrashJournal(), func(journal []byte) {
+		if err := s.dir.SaveCrashJournal(journal); err != nil {
+			warning.Do(func() { s.log.Warn("cannot write the crash journal; crash loops go unnoticed", "err", err) })
+		}
+	})
+	s.onClose("quarantine", func() error { quarantine.Close(); return nil })
+	s.gate = controller.Gate{
+		Rates:  controller.NewRates(func(account string) int64 { return s.quotas.Limit(account, quota.CallRate) }),
+		Pauses: s.closed.Pauses(), Quarantine: quarantine,
+	}
+	s.symptoms.Gate.Store(&s.gate)
 	return nil
 }
 

@@ -64,7 +64,7 @@ func (s *Server) adminServices() adminapi.Services {
 		},
 		SocketOnly: !s.cfg.RemoteAdmin, RemoteJoinTokens: s.cfg.RemoteJoinTokens, HasShare: s.hasShare(),
 		IAM: s.iam, Keys: s.keys, Objects: s.objects, Targets: s.targets, MasterKey: s.masterKey, Regions: s.regions,
-		Inventories: s.inventories, Series: s.series, Tracer: &s.tracer,
+		Inventories: s.inventories, Series: s.series, Tracer: &s.tracer, Quarantine: s.gate.Quarantine,
 		Compute: s.compute.Instances, Images: s.compute.Images, Quotas: s.quotas, Closures: s.closures,
 		Node: s.node, Cluster: s.cluster, Store: s.store, Devices: s.devices, Repairer: s.repairer, Tasks: s.tasks,
 		CatchUp: s.store.CatchUp, PerformIAM: s.identity.InvokeForm, Why: s.denials.Why, Audit: s.recorder(),

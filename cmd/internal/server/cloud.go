@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/diskspace"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/ec2/diskimage"
@@ -112,7 +113,7 @@ func (s *Server) openControlPlane(ctx context.Context) (err error) {
 	if s.node.ComputeOnly() {
 		c.Chunks = hostapi.Chunks{Client: s.node.HostAPI()}
 	}
-	if s.compute, err = controlplane.Open(s.actingAs(ctx, "vmie"), c); err != nil {
+	if s.compute, err = controlplane.Open(controller.WithGate(s.actingAs(ctx, "vmie"), s.gate), c); err != nil {
 		return err
 	}
 	s.onClose("instances", func() error { s.compute.Close(); return nil })

@@ -107,7 +107,8 @@ type Server struct {
 	cluster        *cluster.Service
 	health         cluster.Monitor
 	iam            *iam.Service
-	closed         *closure.Set // nil on a node with a share
+	closed         *closure.Set    // nil on a node with a share
+	gate           controller.Gate // empty on such a node
 	closures       *closure.Service
 	pair           *region.State // nil on a compute-only node
 	regions        *region.Service
@@ -194,9 +195,9 @@ type closer struct {
 func (s *Server) onClose(what string, f func() error) { s.closers = append(s.closers, closer{what, f}) }
 
 // background calls run in a goroutine, and cancels it and waits for it when the server closes. The controllers that run
-// starts leave out the work of closed accounts.
+// starts pass the gate with their tenants' work.
 func (s *Server) background(what string, run func(context.Context)) {
-	ctx, cancel := context.WithCancel(controller.WithPauses(context.Background(), s.closed.Pauses()))
+	ctx, cancel := context.WithCancel(controller.WithGate(context.Background(), s.gate))
 	var running sync.WaitGroup
 	running.Go(func() { run(ctx) })
 	s.onClose(what, func() error { cancel(); running.Wait(); return nil })
@@ -237,7 +238,7 @@ func (s *Server) open(ctx context.Context) error {
 	defer s.refuseClients(ctx)() // not earlier: a new node gets its certificate authority from the cluster
 	if err := runSteps(ctx,
 		s.openStore, s.resumeNode, s.certifyHost, s.openGuestEndpoint, s.guardClock, s.openIndex,
-		s.openQuotas, s.openMeters, s.followClosures, s.followPair, s.openIAM, s.openRegions,
+		s.openQuotas, s.openMeters, s.followClosures, s.openGate, s.followPair, s.openIAM, s.openRegions,
 		s.openKeys, s.openTargets, s.openSeries, s.openMessages, s.openDevices, s.openObjects, s.openRepair,
 		s.openLogGroups, s.openNetwork, s.openZones, s.startSecretSweeper,
 		s.openCompute, s.openCluster, s.followNodes, s.startHost, s.openAudit, s.limitAccounts,

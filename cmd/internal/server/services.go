@@ -125,6 +125,7 @@ func (s *Server) openListed(c awshttp.Config, r *awshttp.Router, complete <-chan
 		Tagged: append(slices.Clip(s.declared.Tagged), s.keys.Tagged()), Regions: s.regions, Egress: s.egress(),
 		Domains: s.cfg.Domains, WebsiteDomains: s.cfg.WebsiteDomains, PublicURL: s.publicURL(), GuestURL: s.guestURL(),
 		Instances: s.compute.Instances, Hosting: s.compute.Hosting, IdentifyGuest: s.identifyGuest,
+		Pauses: s.gate.Pauses,
 	}
 	env.Background = func(name string, run func(context.Context, *slog.Logger, *controller.Metrics)) {
 		s.background(name, func(ctx context.Context) {

@@ -30,8 +30,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/s3/delivery"
 	"github.com/aureole-cloud/aureole/core/s3/migration"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/core/s3/object/cold"
-	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/core/services/alarm"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
@@ -58,7 +58,7 @@ func All(pool network.Pool) []awsapi.Service {
 		{Declaration: iam.Declaration()},
 		{Declaration: region.Declaration()},
 		{Declaration: kms.Declaration()},
-		{Declaration: table.Join(rows.Declaration(), delivery.Declaration(), migration.Declaration())},
+		{Declaration: table.Join(object.Declaration(), delivery.Declaration(), migration.Declaration())},
 		{Declaration: cold.Declaration()},
 		{Declaration: network.Declaration(pool, records.InstanceRow)},
 		{Declaration: table.Join(records.Declaration(), compute.Declaration(), image.Declaration())},

@@ -30,8 +30,13 @@ type Config[Key comparable] struct {
 	Workers int
 	// Account returns the account that a key's work is for, or "" if there is none. Set it wherever tenants cause the
 	// work: accounts then share the workers as [Turns] describes, with [SpareSlots] further ones. Account must be
-	// quick. An error counts as a failure of Reconcile. See also [WithPauses].
+	// quick. An error counts as a failure of Reconcile. See also [Gate].
 	Account func(ctx context.Context, key Key) (string, error)
+	// RateLimited subjects the work to its account's rate limit. Set it if a tenant can make the work call APIs or send
+	// requests at a pace of the tenant's choice. See [Rates].
+	RateLimited bool
+	// Essential exempts the work from quarantine, because data or revocations depend on the work.
+	Essential bool
 	// MinBackoff is the wait after a key's first failure. The wait doubles with each further failure, up to MaxBackoff.
 	// The defaults are 200 ms and 30 s.
 	MinBackoff, MaxBackoff time.Duration
@@ -89,7 +94,7 @@ func New[Key comparable](cfg Config[Key]) *Controller[Key] {
 	}
 	untyped := Config[any]{
 		Name: cfg.Name, Workers: cfg.Workers, MinBackoff: cfg.MinBackoff, MaxBackoff: cfg.MaxBackoff,
-		Logger: cfg.Logger, Metrics: cfg.Metrics,
+		Logger: cfg.Logger, Metrics: cfg.Metrics, RateLimited: cfg.RateLimited, Essential: cfg.Essential,
 		Reconcile: func(ctx context.Context, key any) (Result, error) { return cfg.Reconcile(ctx, typed(key)) },
 	}
 	if cfg.Account != nil {
@@ -294,10 +299,18 @@ func (c *engine) call(ctx context.Context, key any, e *entry) (Result, error) {
 		}
 		ctx = ForAccount(ctx, e.account)
 	}
+	w := &worker{account: e.account, added: e.added, slow: c.slow, stopped: ctx}
+	if c.cfg.RateLimited {
+		w.rates = gateOf(ctx).Rates
+		arrived := time.Now()
+		if err := w.rates.admit(ctx, e.account); err != nil {
+			return Result{}, err
+		}
+		w.throttled = time.Since(arrived)
+	}
 	c.mu.Lock()
 	e.since = time.Now()
 	c.mu.Unlock()
-	w := &worker{account: e.account, added: e.added, slow: c.slow, stopped: ctx}
 	if _, err := w.acquire(c.quick); err != nil {
 		return Result{}, err
 	}

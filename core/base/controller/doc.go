@@ -8,7 +8,8 @@
 // returns.
 //
 // Work that tenants cause takes turns by account (Config.Account, [Turns]), so that neither the number nor the length
-// of one account's tasks keeps another account waiting. [While] ends long work that was cancelled.
+// of one account's tasks keeps another account waiting. [While] ends long work that was cancelled. Such work also
+// passes the [Gate], which applies rate limits, revocation and quarantine.
 //
 // It needs Reconcile functions that are idempotent and that read their state afresh, because a key does not say what
 // has changed, and because the queue is kept only in memory.

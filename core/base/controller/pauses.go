@@ -6,24 +6,63 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/base/opt"
 )
 
-// Pauses names the accounts whose background work rests. It is safe for concurrent use. The zero value and nil pause no
-// account.
+// Pauses names the accounts whose background work is paused, and the single resources whose work is suspended. It is
+// safe for concurrent use. The zero value and nil pause nothing.
 type Pauses struct {
-	paused atomic.Pointer[map[string]bool] // a change replaces the map
+	paused    atomic.Pointer[map[string]bool] // a change replaces the map
+	suspended atomic.Pointer[map[Work]bool]   // likewise
 
 	mu      sync.Mutex
 	running map[*context.CancelFunc]string // the calls in progress, with their accounts
 	held    map[string]map[any]func()      // by account: what adds each key again that was left out
 }
 
-type pausesKey struct{}
+// Work names stored work of an account, as table.Authority does.
+type Work struct{ Account, Resource string }
 
-// WithPauses returns a context for Run. A controller with Config.Account then cancels its calls for an account that
-// becomes paused, makes no further ones, and reconciles these keys when the pause ends.
-func WithPauses(ctx context.Context, p *Pauses) context.Context {
-	return context.WithValue(ctx, pausesKey{}, p)
+// SuspendedPoll is how soon suspended work should check whether it has been released.
+const SuspendedPoll = 2 * time.Second
+
+// Suspended reports whether the recovery from a compromise has suspended some work. The context must come from
+// [WithGate]. Whoever acts on stored authority asks before each round.
+func Suspended(ctx context.Context, account, resource string) bool {
+	return gateOf(ctx).Pauses.Suspended(account, resource)
+}
+
+// Suspended is like the function of that name.
+func (p *Pauses) Suspended(account, resource string) bool {
+	return p.SuspendedWork()[Work{account, resource}]
+}
+
+// SuspendedWork returns all suspended work. The caller must not change the map.
+func (p *Pauses) SuspendedWork() map[Work]bool {
+	if p == nil {
+		return nil
+	}
+	return opt.Value(p.suspended.Load())
+}
+
+// SetSuspended replaces the suspended work, and keeps the map. It interrupts the running calls of the accounts with
+// newly suspended work, so that a long export does not run to its end.
+func (p *Pauses) SetSuspended(all map[Work]bool) {
+	before, affected := opt.Value(p.suspended.Swap(&all)), map[string]bool{}
+	for work := range all {
+		if !before[work] {
+			affected[work.Account] = true
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for cancel, account := range p.running {
+		if affected[account] {
+			(*cancel)()
+		}
+	}
 }
 
 // Paused reports whether an account is paused.
@@ -94,11 +133,11 @@ func (p *Pauses) leave(cancel *context.CancelFunc) {
 	delete(p.running, cancel)
 }
 
-// unlessPaused calls Reconcile as [WithPauses] describes.
+// unlessPaused calls Reconcile unless the account is paused. A key that was left out is added when the pause ends.
 func (c *engine) unlessPaused(ctx context.Context, account string, key any) (Result, error) {
-	p, _ := ctx.Value(pausesKey{}).(*Pauses)
+	p := gateOf(ctx).Pauses
 	if p == nil || account == "" {
-		return c.contain(ctx, key)
+		return c.unlessQuarantined(ctx, account, key)
 	}
 	call, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -106,7 +145,7 @@ func (c *engine) unlessPaused(ctx context.Context, account string, key any) (Res
 		return Result{}, nil
 	}
 	defer p.leave(&cancel)
-	result, err := c.contain(call, key)
+	result, err := c.unlessQuarantined(call, account, key)
 	if call.Err() != nil && ctx.Err() == nil {
 		c.enqueue(key, true) // the next call waits for the end of the pause
 		return Result{}, nil

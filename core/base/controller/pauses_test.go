@@ -25,7 +25,7 @@ func TestPauseCancelsAndHoldsTheWorkOfOneAccount(t *testing.T) {
 				return controller.Result{}, nil
 			},
 		})
-		ctx, stop := context.WithCancel(controller.WithPauses(t.Context(), &pauses))
+		ctx, stop := context.WithCancel(controller.WithGate(t.Context(), controller.Gate{Pauses: &pauses}))
 		defer c.Start(ctx)()
 		defer stop()
 		want := func(when string, calls, active int32) {

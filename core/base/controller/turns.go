@@ -43,9 +43,15 @@ func ForAccount(ctx context.Context, account string) context.Context {
 	return context.WithValue(ctx, accountKey{}, account)
 }
 
+// AccountOf returns the account of a context from [ForAccount], such as that of Reconcile, or "".
+func AccountOf(ctx context.Context) string {
+	account, _ := ctx.Value(accountKey{}).(string)
+	return account
+}
+
 // Do waits for a slot for the account of ctx, and runs f in that slot. If ctx is done first, Do returns its error.
 func (t *Turns) Do(ctx context.Context, f func() error) error {
-	account, _ := ctx.Value(accountKey{}).(string)
+	account := AccountOf(ctx)
 	if _, err := t.acquire(ctx, account); err != nil {
 		return err
 	}

@@ -4,16 +4,21 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// worker tracks the slot that one call of Reconcile holds. Only the goroutine of that call uses it.
+// worker tracks the slot that one call of Reconcile holds. Only the goroutine of that call changes the slot.
 type worker struct {
 	account string
 	added   <-chan struct{} // receives when the call's key was added
 	held    *Turns          // in which the call holds a slot, or nil
 	slow    *Turns
 	stopped context.Context // done when the controller stops
+
+	rates     *Rates // nil unless the work is rate limited
+	throttled time.Duration
+	calls     atomic.Int64 // see CountCall
 }
 
 // workerKey finds the worker in the context that Reconcile is given.

@@ -92,6 +92,7 @@ type state struct {
 
 var states = table.Table[state]{
 	Prefix: "backup.s", Secrets: func(s *state) []*[]byte { return []*[]byte{&s.Sealed} },
+	NoAuthority: true,
 }
 
 // Declaration declares the rows of this package.

@@ -25,6 +25,8 @@ const (
 	RequestsHang Sign = "requests-hang"
 	JobFails     Sign = "job-fails"
 	QueueAges    Sign = "queue-ages"
+	Quarantined  Sign = "quarantined"
+	Suspended    Sign = "suspended"
 )
 
 // Symptom is something that a node has seen go wrong, whether or not a check knows why. No text of a symptom comes from
@@ -36,6 +38,8 @@ type Symptom struct {
 	Age     time.Duration `json:"age"`               // of the first of them
 	Cause   Cause         `json:"cause,omitempty"`
 	Request string        `json:"request,omitempty"` // id of the last request that has failed
+	Account string        `json:"account,omitempty"` // of quarantined or suspended work
+	Item    string        `json:"item,omitempty"`    // ID of the quarantined item; Count has its crashes
 }
 
 // Cause names a class of errors; "" if the class is not known. The text of an error may quote a tenant, and so stays in
@@ -91,14 +95,23 @@ func (a *assessment) symptoms() {
 	if len(a.Problems) > 0 {
 		first = "solve the problems above; "
 	}
+	suspended := map[string]bool{} // all nodes report the same accounts
 	for _, id := range slices.Sorted(maps.Keys(a.Reports)) {
 		where := ""
 		if a.Roster != nil {
 			where = " on node " + a.name(id)
 		}
 		for _, s := range a.Reports[id].Symptoms {
-			a.symptom(s, where, first)
+			if s.Sign == Suspended {
+				suspended[s.Account] = true
+			} else {
+				a.symptom(s, where, first)
+			}
 		}
+	}
+	for _, account := range slices.Sorted(maps.Keys(suspended)) {
+		a.add(KindJob, "have its owner run aureole admin recovery review, and then release",
+			"background work of account %s is suspended after a compromise", account)
 	}
 	if a.Records.Unreadable != "" && a.Unreadable == "" {
 		a.add(KindStore, first+"look at the disk of the store, and at the load",
@@ -134,6 +147,11 @@ func (a *assessment) symptom(s Symptom, where, fix string) {
 	case s.Sign == JobFails:
 		a.add(KindJob, fix+"the log"+where+" has the errors",
 			"the job %s keeps failing%s%s (for %v; items: %d)", s.Subject, where, because, age, s.Count)
+	case s.Sign == Quarantined:
+		fix = "see aureole admin quarantine list" + where + "; to retry now, run aureole admin quarantine release "
+		a.add(KindJob, fix+s.Item,
+			"item %s of the job %s, of account %s, is quarantined%s because it was running during %d crashes",
+			s.Item, s.Subject, s.Account, where, s.Count)
 	case s.Sign == QueueAges:
 		a.add(KindQueue, fix+"look at the log"+where+", the devices (aureole ring) and the targets "+
 			"(aureole admin target list)", "work of the job %s has been waiting%s for %v", s.Subject, where, age)

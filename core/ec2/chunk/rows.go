@@ -31,7 +31,10 @@ const RowPrefix = "chunk."
 // Declaration declares the rows of this package.
 func Declaration() table.Declaration {
 	// The rows grow with the stored bytes, and are not kept in memory.
-	return table.Declaration{Prefixes: []string{RowPrefix}, Families: controlstore.Unowned(RowPrefix)}
+	return table.Declaration{
+		Prefixes: []string{RowPrefix}, Families: controlstore.Unowned(RowPrefix),
+		Authority: table.NoAuthority(RowPrefix),
+	}
 }
 
 // The states of a map.

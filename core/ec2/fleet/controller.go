@@ -31,7 +31,7 @@ const (
 func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
 	// A key is an account followed by the ID of a fleet.
 	kv.Coordinate(ctx, s.cfg.Store, controller.New(controller.Config[string]{
-		Name: "fleets", Logger: log, Metrics: metrics, Workers: 4, Reconcile: s.reconcile,
+		Name: "fleets", Logger: log, Metrics: metrics, Workers: 4, Reconcile: s.reconcile, RateLimited: true,
 		Account: func(_ context.Context, key string) (string, error) { return key[:records.AccountIDLength], nil },
 		Sources: []controller.Source[string]{controller.Watch(s.cfg.Store, s.listKeys, changedKeys)},
 	}).Run)
@@ -74,15 +74,22 @@ func changedKeys(commit kv.Event, add func(string)) {
 func (s *Service) reconcile(ctx context.Context, key string) (controller.Result, error) {
 	account, id := key[:records.AccountIDLength], key[records.AccountIDLength:]
 	var f *Fleet
-	var doubtful bool
+	var doubtful, suspended bool
 	err := s.change(ctx, account, []string{id}, func(tx *records.Tx, read *Fleet) error {
 		f, doubtful = read, !tx.Clock.Passed(tx.Now)
+		suspended = f.End == "" && controller.Suspended(ctx, account, f.workName())
+		if suspended {
+			return nil
+		}
 		return s.review(ctx, tx, f)
 	})
 	if errs.KindOf(err) == errs.NotFound {
 		return controller.Result{}, nil
 	} else if err != nil || f.dirty {
 		return controller.Result{}, err
+	}
+	if suspended {
+		return controller.Result{AgainAfter: controller.SuspendedPoll}, nil
 	}
 	if f.mayAct() && (f.Missing(false) > 0 || f.Missing(true) > 0) {
 		return controller.Result{}, s.grow(ctx, f)

@@ -27,7 +27,8 @@ var (
 	// The kind of its id says which quota a fleet counts for.
 	fleets = table.Table[stored]{
 		Prefix: rowPrefix, EC2Tags: func(r *stored) *tags.Set { return &r.Tags },
-		Secrets: func(r *stored) []*[]byte { return []*[]byte{&r.Sealed} },
+		Secrets:   func(r *stored) []*[]byte { return []*[]byte{&r.Sealed} },
+		Authority: fleetAuthority,
 	}
 	fleetQuota = quota.Define(quota.Spec{ // of the types request and maintain
 		Name: "fleets", Default: 1000, Reason: "MaxSpotFleetRequestCountExceeded", Counter: "fleet.c*fleets",

@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/storage/keys"
@@ -38,7 +39,13 @@ var Quota = quota.Define(quota.Spec{
 
 // Declaration declares the rows of this package. They are no table, because their records are not JSON.
 func Declaration() table.Declaration {
-	return table.Join(table.Declaration{Prefixes: []string{rowName, rowID}}, table.Quotas(Quota))
+	grant := table.AuthorityRows{Prefix: rowName, Read: func(key, _ []byte) ([]table.Authority, error) {
+		name := string(key[len(rowName)+len(controlstore.AccountInKey(key)):])
+		return table.GrantsAccess(true, "ec2:key-pair/"+name, "its holder can log in to instances"), nil
+	}}
+	return table.Join(table.Quotas(Quota), table.Declaration{
+		Prefixes: []string{rowName, rowID}, Authority: append(table.NoAuthority(rowID), grant),
+	})
 }
 
 // Pair is a key pair.

@@ -34,12 +34,17 @@ var (
 			Name: "launch-templates", Default: 5000, Reason: limitExceeded, Counter: "launch.c*",
 			Message: "An account has at most %d launch templates.",
 		}),
+		Authority: templateAuthority,
 	}
-	idsByName = table.Table[string]{Prefix: "launch.n"}
+	idsByName = table.Table[string]{Prefix: "launch.n", NoAuthority: true}
 	versions  = table.Table[storedVersion]{ // by versionName
 		Prefix: "launch.v", Secrets: func(v *storedVersion) []*[]byte { return []*[]byte{&v.SealedUserData} },
+		NoAuthority: true,
 	}
-	fleets = table.Table[Fleet]{Prefix: "launch.f", EC2Tags: func(f *Fleet) *tags.Set { return &f.Tags }}
+	fleets = table.Table[Fleet]{
+		Prefix: "launch.f", EC2Tags: func(f *Fleet) *tags.Set { return &f.Tags },
+		NoAuthority: true,
+	}
 )
 
 // RowPrefix begins the key of a template's row, which every change of the template or its versions writes. The account

@@ -132,6 +132,6 @@ func routePeering(key, value []byte, to *share.Routes) error {
 func Declaration(pool Pool, instanceRow func(account, id string) []byte) tables.Declaration {
 	return tables.Declaration{
 		Prefixes: []string{RowPrefix}, Families: families(), Hosts: shares(pool, instanceRow),
-		Quotas: quota.Names{PublicQuota}, Meters: meters(), Products: products(),
+		Quotas: quota.Names{PublicQuota}, Meters: meters(), Products: products(), Authority: authority(),
 	}
 }

@@ -20,6 +20,7 @@ var (
 			Name: "network-insights-paths", Default: 1000, Reason: "NetworkInsightsPath.LimitExceeded",
 			Counter: counterPrefix + "*network-insights-paths",
 		}),
+		NoAuthority: true,
 	}
 	analyses = table.Table[Analysis]{
 		Prefix: rowPrefix, EC2Tags: func(a *Analysis) *tags.Set { return &a.Tags },
@@ -27,6 +28,7 @@ var (
 			Name: "network-insights-analyses", Default: 1000, Reason: "NetworkInsightsAnalysis.LimitExceeded",
 			Counter: counterPrefix + "*network-insights-analyses",
 		}),
+		NoAuthority: true,
 	}
 )
 

@@ -166,12 +166,17 @@ type ServiceRole struct {
 	Seconds int                 // 0 means DefaultSession; the role's maximum does not apply
 	Context map[string][]string // condition keys for the trust policy, such as aws:sourcearn
 	Keys    map[string][]string // condition keys of the session's requests
+	// Work names the resource that gets the session, as table.Authority does. Suspended work gets no session.
+	Work string
 }
 
 // AssumeServiceRole returns the credentials of a new session, if the trust policy of the role names the service.
 func (s *Service) AssumeServiceRole(ctx context.Context, a ServiceRole) (Credential, error) {
 	if account, _ := SplitARN(a.Role); account != a.Account {
 		return Credential{}, errCrossAccountRole()
+	}
+	if s.closures.Pauses().Suspended(a.Account, a.Work) {
+		return Credential{}, errs.New(errs.Denied, AccessDenied, "%s is suspended after a compromise.", a.Work)
 	}
 	keys := map[string][]string{"aws:sourceaccount": {a.Account}}
 	maps.Copy(keys, a.Context)

@@ -71,7 +71,7 @@ func families() []controlstore.Family {
 func Declaration() table.Declaration {
 	return table.Declaration{
 		Prefixes: []string{RowPrefix}, Families: families(), Hosts: shares(), Sealed: sealedRows(),
-		Tagged: []table.Tagged{{Service: "iam", Each: eachTagged}},
+		Tagged: []table.Tagged{{Service: "iam", Each: eachTagged}}, Authority: authority(),
 	}
 }
 

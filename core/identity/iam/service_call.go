@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -45,6 +46,7 @@ func BeginServiceCall(ctx context.Context, who *Principal, action string) *Servi
 	if by.observe == nil {
 		return nil
 	}
+	controller.CountCall(ctx)
 	service, _, _ := strings.Cut(action, ":")
 	who.Owners = &Owners{Service: service}
 	c := &ServiceCall{Principal: *who, InvokedBy: by.name, Action: action, Start: time.Now()}

@@ -132,7 +132,7 @@ func (s *Service) maintainHourly(ctx context.Context, metrics *controller.Metric
 // Maintain deletes and rotates the keys that are due at the given time. The Service calls it every hour.
 func (s *Service) Maintain(ctx context.Context, now time.Time) error {
 	return s.eachDue(ctx, now.Unix(), func(k *key) error {
-		if s.pauses.Paused(k.Account) {
+		if s.pauses.Paused(k.Account) || k.Deletion != 0 && s.pauses.Suspended(k.Account, deletionWork+k.id) {
 			return nil
 		}
 		var b kv.Batch

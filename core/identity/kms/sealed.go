@@ -31,7 +31,8 @@ func sealedRows() []table.SealedRows {
 func Declaration() table.Declaration {
 	return table.Join(billed(), table.Declaration{
 		Prefixes: []string{RowPrefix}, Families: families(), Sealed: sealedRows(),
-		Meters: []meter.Meter{{Prefix: rowKey, Read: meterKey}},
+		Meters:    []meter.Meter{{Prefix: rowKey, Read: meterKey}},
+		Authority: []table.AuthorityRows{table.AuthorityOf(rowKey, schema, keyAuthority)},
 	})
 }
 

@@ -101,7 +101,8 @@ func (s *Service) Run(ctx context.Context, metrics *controller.Metrics) {
 	kv.Coordinate(ctx, store, func(ctx context.Context) {
 		following := controller.New(controller.Config[string]{
 			Name: "shared-accounts", Logger: s.cfg.Logger, Metrics: metrics, Workers: 4, MaxBackoff: 10 * time.Second,
-			Account: func(_ context.Context, id string) (string, error) { return id, nil },
+			Essential: true, // carries revocations
+			Account:   func(_ context.Context, id string) (string, error) { return id, nil },
 			Reconcile: func(ctx context.Context, id string) (controller.Result, error) {
 				if err := s.reconcile(ctx, id); err != nil { // without a kind, so that the status names every failure
 					return controller.Result{}, fmt.Errorf("the account %s: %s", id, explain(err))

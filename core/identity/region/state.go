@@ -51,8 +51,9 @@ const rowPrefix = "region."
 var (
 	pairs = table.Table[pairRecord]{
 		Prefix: rowPrefix + "p", Secrets: func(p *pairRecord) []*[]byte { return []*[]byte{&p.Sealed} },
+		NoAuthority: true,
 	}
-	accounts = table.Table[accountRecord]{Prefix: rowPrefix + "a"}
+	accounts = table.Table[accountRecord]{Prefix: rowPrefix + "a", NoAuthority: true}
 )
 
 // Declaration declares the rows of this package.

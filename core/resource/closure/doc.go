@@ -14,6 +14,8 @@
 //
 // A service that has only tables and controllers needs no code for any of this.
 //
+// After a compromise, [Service.SuspendWork] suspends the work that an account has stored, by the same declarations.
+//
 // # What it may not know
 //
 // Any service, and who may close or delete an account.

@@ -46,7 +46,10 @@ var records = table.Table[Record]{Prefix: rowPrefix}
 
 // Declaration declares the rows of this package.
 func Declaration() table.Declaration {
-	return table.Declaration{Prefixes: []string{rowPrefix}, Families: controlstore.Unowned(rowPrefix)}
+	return table.Declaration{
+		Prefixes: []string{rowPrefix, suspendedPrefix}, Authority: table.NoAuthority(rowPrefix, suspendedPrefix),
+		Families: append(controlstore.Unowned(rowPrefix), controlstore.Uncounted(suspendedPrefix)...),
+	}
 }
 
 // Read returns the record of an account. The state of an open account is empty.
@@ -98,7 +101,7 @@ type Set struct {
 func Follow(ctx context.Context, store kv.Store, log *slog.Logger) (_ *Set, err error) {
 	s := new(Set)
 	s.Follower, err = controlstore.Follow(ctx, store, log, controlstore.Memory{
-		Prefix: rowPrefix, What: "closed accounts", Load: s.load, Apply: s.apply,
+		Prefix: "closure.", What: "closed accounts", Load: s.load, Apply: s.apply,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("closure: %w", err)
@@ -107,13 +110,18 @@ func Follow(ctx context.Context, store kv.Store, log *slog.Logger) (_ *Set, err 
 }
 
 func (s *Set) load(it kv.Iterator, _ kv.Index) error {
-	all := map[string]State{}
+	all, suspended := map[string]State{}, map[controller.Work]bool{}
 	for ok := it.First(); ok; ok = it.Next() {
+		if w, ok := suspendedWork(it.Key()); ok {
+			suspended[w] = true
+			continue
+		}
 		all[string(it.Key()[len(rowPrefix):])] = stateOf(it.Value())
 	}
 	if err := it.Close(); err != nil {
 		return err
 	}
+	s.pauses.SetSuspended(suspended)
 	s.set(all)
 	return nil
 }
@@ -127,6 +135,7 @@ func stateOf(value []byte) State {
 }
 
 func (s *Set) apply(ev kv.Event) {
+	s.applySuspensions(ev)
 	var next map[string]State
 	accountOf := func(key []byte) (string, bool) {
 		account, ok := bytes.CutPrefix(key, []byte(rowPrefix))

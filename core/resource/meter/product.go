@@ -39,6 +39,29 @@ type Product struct {
 	Types map[string]Unit
 	// Each successful call of the service with the signing name Signing counts once for the usage type Calls.
 	Signing, Calls string
+	// Chunked says that a call counts for the [Chunks] of its request or its response, whichever is larger.
+	Chunked bool
+	// Actions has the usage types of single actions, by their names. They take precedence over Calls.
+	Actions map[string]string
+}
+
+// Chunks returns for how many requests a payload counts in SQS and SNS: one for each 64 KiB, and at least one.
+func Chunks(size int64) int64 { return 1 + max(size-1, 0)/(64<<10) }
+
+// The service and the usage types of the bytes that clients exchange with the APIs other than S3. The ID of a resource
+// is the signing name of an API.
+const (
+	TransferService         = "datatransfer"
+	TransferIn, TransferOut = "DataTransfer-In-Bytes", "DataTransfer-Out-Bytes"
+)
+
+// DataTransfer returns the product of [TransferService].
+func DataTransfer() Product {
+	return Product{
+		Service: TransferService, Code: "AWSDataTransfer", Name: "AWS Data Transfer",
+		Category: "Networking", Subcategory: "Other (Networking)",
+		Types: map[string]Unit{TransferIn: GiBs, TransferOut: GiBs},
+	}
 }
 
 // Unit returns the unit of a usage type, and whether the product has the type.

@@ -25,6 +25,9 @@ type Declaration struct {
 	Tagged   []Tagged
 	Meters   []meter.Meter
 	Products meter.Products // with the usage types of the meters, and of what the service counts
+
+	// Authority has an entry for each of the Prefixes, or for those rows below it that store authority.
+	Authority []AuthorityRows
 }
 
 // SealedRows describes rows that contain secrets which are sealed with the master key.
@@ -54,6 +57,7 @@ func Join(parts ...Declaration) (all Declaration) {
 		all.Sealed = append(all.Sealed, d.Sealed...)
 		all.Quotas = append(all.Quotas, d.Quotas...)
 		all.Tagged = append(all.Tagged, d.Tagged...)
+		all.Authority = append(all.Authority, d.Authority...)
 		all.Meters = append(all.Meters, d.Meters...)
 		all.Products = append(all.Products, d.Products...)
 	}
@@ -71,6 +75,7 @@ func Quotas(names ...quota.Name) Declaration {
 	for _, name := range names {
 		d.Prefixes = append(d.Prefixes, name.CounterPrefix())
 	}
+	d.Authority = NoAuthority(d.Prefixes...)
 	return d
 }
 
@@ -84,8 +89,10 @@ func Common() Declaration {
 				{Prefix: quota.CounterPrefix, Unowned: true, Owner: controlstore.AccountAtEnd},
 				{Prefix: quota.LimitsPrefix, Unowned: true, Owner: quota.OwnerOfLimits},
 			}),
-		Quotas: quota.Common(),
-		Tagged: []Tagged{{Service: "ec2", Each: tags.EachResource}},
-		Meters: []meter.Meter{{Prefix: tags.RowPrefix, Read: readEC2Tags}},
+		Authority: NoAuthority(quota.RowPrefix, quota.LimitsPrefix, idempotency.RowPrefix, tags.RowPrefix),
+		Quotas:    quota.Common(),
+		Tagged:    []Tagged{{Service: "ec2", Each: tags.EachResource}},
+		Meters:    []meter.Meter{{Prefix: tags.RowPrefix, Read: readEC2Tags}},
+		Products:  meter.Products{meter.DataTransfer()},
 	}
 }

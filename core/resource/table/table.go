@@ -20,7 +20,8 @@ import (
 
 const schema controlstore.Schema = 1
 
-// Table holds records of one type, by account and name. It has no state. Only Prefix is required.
+// Table holds records of one type, by account and name. It has no state. It needs a Prefix, and either Authority or
+// NoAuthority.
 type Table[T any] struct {
 	Prefix string     // of the form "package.x"
 	Quota  quota.Name // counts the records of each account
@@ -35,6 +36,9 @@ type Table[T any] struct {
 	Resources func(record *T, found func(resource string, tags tags.Set))
 	// Usage returns the levels of the first of the record's Resources, for the bill. [Billed] declares their types.
 	Usage func(*T) []meter.Level
+	// Authority returns what a record does later or lets others do. NoAuthority declares that no record does either.
+	Authority   func(name string, record *T) []Authority
+	NoAuthority bool
 }
 
 // Reader reads a row of the control shard. kv.View implements Reader.
@@ -256,6 +260,11 @@ func (t *Table[T]) Declaration() Declaration {
 	}
 	if t.Resources != nil {
 		d.Tagged = []Tagged{{Service: t.Service, Each: t.eachResource}}
+	}
+	if t.Authority != nil {
+		d.Authority = append(d.Authority, AuthorityRows{Prefix: t.Prefix, Read: t.readAuthority})
+	} else if t.NoAuthority {
+		d.Authority = append(d.Authority, NoAuthority(t.Prefix)...)
 	}
 	if t.Usage != nil {
 		d.Meters = []meter.Meter{{Prefix: t.Prefix, Read: t.readUsage}}

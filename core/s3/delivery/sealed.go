@@ -8,7 +8,8 @@ import (
 
 // Declaration declares the rows of this package.
 func Declaration() table.Declaration {
-	return table.Declaration{Prefixes: []string{ctlTarget}, Sealed: []table.SealedRows{{
+	none := table.NoAuthority(ctlTarget) // only the operator stores targets
+	return table.Declaration{Prefixes: []string{ctlTarget}, Authority: none, Sealed: []table.SealedRows{{
 		Prefix: ctlTarget,
 		Rewrite: func(key, value []byte, visit func(string, *[]byte)) ([]byte, error) {
 			if len(value) == 0 || value[0] != schema {

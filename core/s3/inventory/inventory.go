@@ -62,6 +62,9 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 
 // reconcile waits after a failure that only the tenant can end, the longer the more work the attempt has wasted.
 func (s *Service) reconcile(ctx context.Context, n object.InventoryName) (controller.Result, error) {
+	if controller.Suspended(ctx, controller.AccountOf(ctx), n.Work()) {
+		return controller.Result{AgainAfter: controller.SuspendedPoll}, nil
+	}
 	began := time.Now()
 	result, err := s.Step(ctx, n)
 	if err != nil && !errs.OfServer(err) {

@@ -167,5 +167,5 @@ func (s *Store) Claim(ctx context.Context, c Claim) (res ClaimResult, err error)
 
 // Declaration declares the rows of this package.
 func Declaration() table.Declaration {
-	return table.Declaration{Prefixes: []string{rowReport, rowClaim}}
+	return table.Declaration{Prefixes: []string{rowReport, rowClaim}, Authority: table.NoAuthority(rowReport, rowClaim)}
 }

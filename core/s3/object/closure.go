@@ -10,6 +10,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/resource/closure"
+	"github.com/aureole-cloud/aureole/core/s3/object/outbox"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -22,14 +23,18 @@ func (ct *catalog) checkOpen(b *bucket) error {
 	return nil
 }
 
-// paused reports whether the background work for a bucket rests.
-func (ct *catalog) paused(ctx context.Context, id rows.BucketID) bool {
+// paused reports whether the deliveries of a queue are paused or suspended.
+func (ct *catalog) paused(ctx context.Context, q outbox.Queue) bool {
 	pauses := ct.closures.Pauses()
-	if !pauses.Any() {
+	if !pauses.Any() && len(pauses.SuspendedWork()) == 0 {
 		return false
 	}
-	b, _ := ct.bucketByID(ctx, id) // the work meets the same error, and reports it
-	return b != nil && pauses.Paused(b.Owner.AccountID)
+	b, _ := ct.bucketByID(ctx, q.Bucket) // the work meets the same error, and reports it
+	work := notificationWork
+	if q.Kind == outbox.Replicate {
+		work = replicationWork
+	}
+	return b != nil && (pauses.Paused(b.Owner.AccountID) || pauses.Suspended(b.Owner.AccountID, work+b.Name))
 }
 
 // AccountHooks returns what S3 does when an account is deleted.

@@ -33,7 +33,9 @@ func (s *lifecycleStore) Bucket(ctx context.Context, name string) (*lifecycle.Bu
 		return nil, err
 	}
 	found := &lifecycle.Bucket{Name: b.Name, ID: b.ID, Shards: b.shards}
-	if !s.catalog.closures.Closed(b.Owner.AccountID) { // otherwise the pass ends, and goes on after reopening
+	// Without rules the pass ends. It continues after the account is reopened or the work is released.
+	closures, account := s.catalog.closures, b.Owner.AccountID
+	if !closures.Closed(account) && !closures.Pauses().Suspended(account, lifecycleWork+b.Name) {
 		found.Rules = b.settings.lifecycle
 	}
 	return found, nil

@@ -197,6 +197,9 @@ func (s *Service) performPending(ctx context.Context, key id) (controller.Result
 	if err != nil {
 		return controller.Result{}, err
 	}
+	if queue != nil && controller.Suspended(ctx, a.Account, a.workName()) {
+		return controller.Result{AgainAfter: controller.SuspendedPoll}, nil
+	}
 	byAction := map[string][]pending{}
 	for _, p := range opt.Value(queue) {
 		byAction[p.Action] = append(byAction[p.Action], p)

@@ -26,13 +26,13 @@ var Quota = quota.Define(quota.Spec{Name: "alarms", Default: 5000, Reason: "Limi
 
 var (
 	alarms = table.Table[Alarm]{
-		Prefix: alarmPrefix, Quota: Quota, Service: "cloudwatch",
+		Prefix: alarmPrefix, Quota: Quota, Service: "cloudwatch", Authority: alarmAuthority,
 		Resources: func(a *Alarm, found func(string, tags.Set)) { found("alarm:"+a.Name, tags.FromMap(a.Tags)) },
 		Usage:     (*Alarm).usage,
 	}
-	queues     = table.Table[[]pending]{Prefix: pendingPrefix}
-	events     = table.Table[Event]{Prefix: historyPrefix}
-	references = table.Table[struct{}]{Prefix: "alarm.r"}
+	queues     = table.Table[[]pending]{Prefix: pendingPrefix, NoAuthority: true}
+	events     = table.Table[Event]{Prefix: historyPrefix, NoAuthority: true}
+	references = table.Table[struct{}]{Prefix: "alarm.r", NoAuthority: true}
 )
 
 // Declaration declares the rows of this package.

@@ -24,7 +24,7 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 	accountOf := func(_ context.Context, key string) (string, error) { return key[:records.AccountIDLength], nil }
 	groups := controller.New(controller.Config[string]{
 		Name: "auto-scaling-groups", Logger: log, Metrics: metrics, Workers: 4, Reconcile: s.reconcile,
-		Account: accountOf,
+		Account: accountOf, RateLimited: true,
 		Sources: []controller.Source[string]{func(ctx context.Context, c *controller.Controller[string]) {
 			sub := kv.Subscription{
 				Store: s.cfg.Store, Logger: log,
@@ -144,6 +144,9 @@ func (s *Service) reconcile(ctx context.Context, key string) (controller.Result,
 	}
 	s.gauges.set(key, g)
 	s.listeners.set(key, g)
+	if controller.Suspended(ctx, g.Account, g.workName()) {
+		return controller.Result{AgainAfter: controller.SuspendedPoll}, nil
+	}
 	unpredicted := s.predict(ctx, g) // metrics that cannot be read must not hold up the group
 	if errors.Is(unpredicted, errChanged) {
 		return controller.Result{}, nil

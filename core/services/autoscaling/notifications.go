@@ -46,7 +46,7 @@ type Notification struct {
 func (n Notification) name() string { return n.Topic }
 
 // noticeTable has the messages that are yet to be sent, by random names. The commit of an event writes them.
-var noticeTable = table.Table[notice]{Prefix: "scale.n"}
+var noticeTable = table.Table[notice]{Prefix: "scale.n", NoAuthority: true}
 
 type notice struct {
 	Group            Ref

@@ -32,16 +32,18 @@ const groupPrefix = "scale.g"
 // Every change of a group's members or activities also writes the row of the group, so only that row needs a condition.
 var (
 	groupTable = table.Table[Group]{
-		Prefix: groupPrefix, Quota: GroupQuota, Service: "autoscaling",
+		Prefix: groupPrefix, Quota: GroupQuota, Service: "autoscaling", Authority: groupAuthority,
 		Resources: func(g *Group, found func(string, tags.Set)) {
 			found("autoScalingGroup:"+g.ID+":autoScalingGroupName/"+g.Name,
 				opt.Map(g.Tags, func(t Tag) tags.Tag { return t.Tag }))
 		},
 	}
-	memberTable        = table.Table[Member]{Prefix: "scale.m"}   // by group, colon and instance
-	activityTable      = table.Table[Activity]{Prefix: "scale.a"} // by group, colon and number; the newest first
+	memberTable   = table.Table[Member]{Prefix: "scale.m", NoAuthority: true} // by group, colon and instance
+	activityTable = table.Table[Activity]{                                    // by group, colon and number; the newest first
+		Prefix: "scale.a", NoAuthority: true,
+	}
 	configurationTable = table.Table[LaunchConfiguration]{
-		Prefix: "scale.l", Quota: ConfigurationQuota,
+		Prefix: "scale.l", Quota: ConfigurationQuota, Authority: configurationAuthority,
 		Secrets: func(c *LaunchConfiguration) []*[]byte { return []*[]byte{&c.Sealed} },
 	}
 )
@@ -50,7 +52,7 @@ var (
 func Declaration() table.Declaration {
 	return table.Join(groupTable.Declaration(), memberTable.Declaration(), activityTable.Declaration(),
 		configurationTable.Declaration(), noticeTable.Declaration(),
-		table.Declaration{Prefixes: []string{membership.RowPrefix}})
+		table.Declaration{Prefixes: []string{membership.RowPrefix}, Authority: table.NoAuthority(membership.RowPrefix)})
 }
 
 // readGroup returns a group with its members, or an error of the kind errs.NotFound.

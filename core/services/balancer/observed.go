@@ -17,7 +17,7 @@ const ObservedRowPrefix = "elb.h"
 // ObservedRow returns the key of the row with the results of a group's health checks.
 func ObservedRow(account, group string) []byte { return observedTable.Key(account, rowName(group)) }
 
-var observedTable = table.Table[[]Observation]{Prefix: ObservedRowPrefix, Hosts: true}
+var observedTable = table.Table[[]Observation]{Prefix: ObservedRowPrefix, Hosts: true, NoAuthority: true}
 
 // Observation is the result of the health checks of a target: Healthy or Unhealthy.
 type Observation struct {

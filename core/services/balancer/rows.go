@@ -38,24 +38,27 @@ var (
 	balancerTable = table.Table[Balancer]{ // by rowName
 		Prefix: BalancerRowPrefix, Quota: BalancerQuota, Hosts: true, Service: service,
 		Resources: (*Balancer).resources, Secrets: (*Balancer).secrets,
-		Usage: table.OnePerRecord[Balancer](balancerHours),
+		Usage:     table.OnePerRecord[Balancer](balancerHours),
+		Authority: balancerAuthority,
 	}
 	groupTable = table.Table[TargetGroup]{ // by rowName
-		Prefix: GroupRowPrefix, Quota: GroupQuota, Hosts: true, Service: service,
+		Prefix: GroupRowPrefix, Quota: GroupQuota, Hosts: true, Service: service, NoAuthority: true,
 		Resources: func(g *TargetGroup, found func(string, tags.Set)) { found(g.ID, g.Tags.Sorted()) },
 	}
 	certificateTable = table.Table[Certificate]{ // by ID
 		Prefix: CertificateRowPrefix, Quota: defineQuota("certificates", 1000, "LimitExceeded"), Service: "acm",
-		Resources: func(c *Certificate, found func(string, tags.Set)) { found("certificate/"+c.ID, c.Tags.Sorted()) },
-		Secrets:   func(c *Certificate) []*[]byte { return []*[]byte{&c.SealedKey} },
+		Resources:   func(c *Certificate, found func(string, tags.Set)) { found("certificate/"+c.ID, c.Tags.Sorted()) },
+		Secrets:     func(c *Certificate) []*[]byte { return []*[]byte{&c.SealedKey} },
+		NoAuthority: true,
 	}
 	trustTable = table.Table[TrustStore]{ // by name
 		Prefix: TrustStoreRowPrefix, Quota: defineQuota("trust-stores", 20, "TooManyTrustStores"), Hosts: true,
 		Service:   service,
 		Resources: func(s *TrustStore, found func(string, tags.Set)) { found(s.ID, s.Tags.Sorted()) },
+		Authority: trustAuthority,
 	}
 	// The IDs of the balancers that use a certificate, by the ID of that certificate.
-	userTable = table.Table[[]string]{Prefix: iam.CertificateUsersPrefix}
+	userTable = table.Table[[]string]{Prefix: iam.CertificateUsersPrefix, NoAuthority: true}
 )
 
 // Declaration declares the rows of this package.

@@ -33,7 +33,7 @@ const (
 
 var (
 	dashboards = table.Table[Dashboard]{
-		Prefix: "dash.d", Service: "cloudwatch",
+		Prefix: "dash.d", Service: "cloudwatch", NoAuthority: true,
 		Quota: quota.Define(quota.Spec{Name: "dashboards", Default: 500, Reason: "LimitExceeded"}),
 		Usage: table.OnePerRecord[Dashboard](usageType),
 		Resources: func(d *Dashboard, found func(string, tags.Set)) {

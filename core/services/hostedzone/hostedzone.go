@@ -38,7 +38,7 @@ import (
 var (
 	// Zones has the zones by their IDs. Each change of a zone's records also writes the zone.
 	Zones = table.Table[Zone]{
-		Prefix:    "dns.z",
+		Prefix: "dns.z", Authority: zoneAuthority,
 		Quota:     quota.Define(quota.Spec{Name: "hosted-zones", Default: 500, Reason: "TooManyHostedZones"}),
 		Service:   "route53",
 		Resources: func(z *Zone, found func(string, tags.Set)) { found("hostedzone/"+z.ID, tags.FromMap(z.Tags)) },
@@ -46,24 +46,24 @@ var (
 	}
 	// Checks has the health checks by their IDs.
 	Checks = table.Table[Check]{
-		Prefix:    "dns.h",
+		Prefix: "dns.h", NoAuthority: true,
 		Quota:     quota.Define(quota.Spec{Name: "health-checks", Default: 200, Reason: "TooManyHealthChecks"}),
 		Service:   "route53",
 		Resources: func(c *Check, found func(string, tags.Set)) { found("healthcheck/"+c.ID, tags.FromMap(c.Tags)) },
 		Usage:     table.OnePerRecord[Check](checkUsage),
 	}
 	// Statuses has the results of the health checks, by their IDs.
-	Statuses = table.Table[Status]{Prefix: "dns.s"}
+	Statuses = table.Table[Status]{Prefix: "dns.s", NoAuthority: true}
 	// DelegationSets has the reusable delegation sets by their IDs.
 	DelegationSets = table.Table[DelegationSet]{
-		Prefix: "dns.n",
-		Quota:  quota.Define(quota.Spec{Name: "delegation-sets", Default: 100, Reason: "LimitsExceeded"}),
+		Prefix: "dns.n", NoAuthority: true,
+		Quota: quota.Define(quota.Spec{Name: "delegation-sets", Default: 100, Reason: "LimitsExceeded"}),
 	}
 
-	references = table.Table[string]{Prefix: "dns.c"}    // the IDs of zones, by Zone.Reference
-	recordSets = table.Table[RecordSet]{Prefix: "dns.r"} // by RecordSet.rowName
-	bindings   = table.Table[binding]{Prefix: "dns.b"}   // by Zone.bindingName
-	domains    = table.Table[Domain]{Prefix: "dns.d"}    // by name, without an account
+	references = table.Table[string]{Prefix: "dns.c", NoAuthority: true}    // the IDs of zones, by Zone.Reference
+	recordSets = table.Table[RecordSet]{Prefix: "dns.r", NoAuthority: true} // by RecordSet.rowName
+	bindings   = table.Table[binding]{Prefix: "dns.b", NoAuthority: true}   // by Zone.bindingName
+	domains    = table.Table[Domain]{Prefix: "dns.d", NoAuthority: true}    // by name, without an account
 )
 
 // Declaration declares the rows of this package.

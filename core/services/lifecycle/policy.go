@@ -28,13 +28,13 @@ const (
 // These tables are by the id of a policy.
 var (
 	policies = table.Table[Policy]{
-		Prefix:    "dlm.p",
+		Prefix: "dlm.p", Authority: policyAuthority,
 		Quota:     quota.Define(quota.Spec{Name: "lifecycle-policies", Default: 100, Reason: limitExceeded}),
 		Service:   "dlm",
 		Resources: func(p *Policy, found func(string, tags.Set)) { found("policy/"+p.ID, tags.FromMap(p.Tags)) },
 	}
-	statuses = table.Table[Status]{Prefix: "dlm.s"}
-	expiries = table.Table[expiry]{Prefix: "dlm.e"}
+	statuses = table.Table[Status]{Prefix: "dlm.s", NoAuthority: true}
+	expiries = table.Table[expiry]{Prefix: "dlm.e", Authority: expiryAuthority}
 )
 
 // Declaration declares the rows of this package.
@@ -153,7 +153,7 @@ func StatusOf(r table.Reader, account, id string) (*Status, error) {
 }
 
 // defaults has the ids of the default policies, by defaultName.
-var defaults = table.Table[string]{Prefix: "dlm.d"}
+var defaults = table.Table[string]{Prefix: "dlm.d", NoAuthority: true}
 
 func (p *Plan) defaultName() string {
 	if p.Instances {

@@ -47,19 +47,23 @@ func NewService(cfg Config) *Service {
 func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
 	type step func(ctx context.Context, account, id string) (again time.Duration, _ error)
 	// A key is an account followed by the id of a policy.
-	forRows := func(name, prefix string, f step) controller.Starter {
+	forRows := func(name, prefix, work string, f step) controller.Starter {
 		return controller.New(controller.Config[string]{
 			Name: name, Logger: log, Metrics: metrics, Workers: 4, MinBackoff: time.Second, MaxBackoff: time.Minute,
-			Sources: []controller.Source[string]{s.watch(prefix)},
+			Sources: []controller.Source[string]{s.watch(prefix)}, RateLimited: true,
 			Account: func(_ context.Context, key string) (string, error) { return key[:records.AccountIDLength], nil },
 			Reconcile: func(ctx context.Context, key string) (controller.Result, error) {
-				again, err := f(ctx, key[:records.AccountIDLength], key[records.AccountIDLength:])
+				account, id := key[:records.AccountIDLength], key[records.AccountIDLength:]
+				if controller.Suspended(ctx, account, work+id) {
+					return controller.Result{AgainAfter: controller.SuspendedPoll}, nil
+				}
+				again, err := f(ctx, account, id)
 				return controller.Result{AgainAfter: again}, err
 			},
 		})
 	}
-	runs := forRows("lifecycle-policies", policies.Prefix, s.reconcilePolicy)
-	expiring := forRows("lifecycle-expiry", expiries.Prefix, s.reconcileExpiry)
+	runs := forRows("lifecycle-policies", policies.Prefix, policyWork, s.reconcilePolicy)
+	expiring := forRows("lifecycle-expiry", expiries.Prefix, expiryWork, s.reconcileExpiry)
 	kv.Coordinate(ctx, s.cfg.Tables.KV, func(term context.Context) { controller.RunTogether(term, runs, expiring) })
 }
 

@@ -29,8 +29,10 @@ type discard struct {
 }
 
 var (
-	discards = table.Table[discard]{Prefix: "logs.d"}  // by random names
-	expiring = table.Table[struct{}]{Prefix: "logs.e"} // the names of the groups with a retention
+	discards = table.Table[discard]{Prefix: "logs.d", NoAuthority: true} // by random names
+	expiring = table.Table[struct{}]{                                    // the names of the groups with a retention
+		Prefix: "logs.e", Authority: retentionAuthority,
+	}
 )
 
 var retentions = []int{
@@ -127,6 +129,9 @@ func (s *Service) expire(ctx context.Context, tx table.Tx, name string) (time.Du
 	g, err := Load(tx, name)
 	if err != nil || g.Retention == 0 {
 		return 0, err
+	}
+	if controller.Suspended(ctx, tx.Account, retentionWork+name) {
+		return controller.SuspendedPoll, nil
 	}
 	if done, err := s.Events.Expire(ctx, g.GroupID, s.horizon(g)); !done {
 		return time.Millisecond, err

@@ -52,7 +52,7 @@ func Invalid(format string, args ...any) error {
 }
 
 var groups = table.Table[Group]{
-	Prefix:    "logs.g",
+	Prefix: "logs.g", NoAuthority: true,
 	Quota:     quota.Define(quota.Spec{Name: "log-groups", Default: 10_000, Reason: limitExceeded}),
 	Service:   "logs",
 	Resources: func(g *Group, found func(string, tags.Set)) { found("log-group:"+g.Name, tags.FromMap(g.Tags)) },

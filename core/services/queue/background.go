@@ -33,7 +33,8 @@ func (s *Service) Run(ctx context.Context) {
 	})
 	mover := controller.New(controller.Config[string]{
 		Name: "message-moves", Logger: s.Logger, Metrics: s.Metrics, Workers: 4, Reconcile: s.move, Account: accountOf,
-		Sources: []controller.Source[string]{controller.Rows(s.Tables.KV, moves.Prefix)},
+		RateLimited: true,
+		Sources:     []controller.Source[string]{controller.Rows(s.Tables.KV, moves.Prefix)},
 	})
 	defer s.Recorder.Collect(func(ctx context.Context, minute time.Time) {
 		s.Metrics.NoteRound("queue-metrics", s.survey(ctx, minute, sweeper.Add))

@@ -18,7 +18,7 @@ import (
 )
 
 // moves has the last tasks of each dead-letter queue, the newest first. Only that one can be running.
-var moves = table.Table[[]Move]{Prefix: "queue.m"}
+var moves = table.Table[[]Move]{Prefix: "queue.m", Authority: moveAuthority}
 
 // MaxMoves is how many tasks of a queue are kept.
 const MaxMoves = 10
@@ -145,6 +145,9 @@ func (s *Service) move(ctx context.Context, key string) (result controller.Resul
 	})
 	if err != nil || len(all) == 0 || all[0].Status != Running {
 		return result, err
+	}
+	if controller.Suspended(ctx, q.Account, all[0].workName(q.Name)) {
+		return controller.Result{AgainAfter: controller.SuspendedPoll}, nil
 	}
 	began := time.Now()
 	moved, done, failure := s.moveSome(ctx, q, &all[0])

@@ -42,7 +42,7 @@ import (
 
 var (
 	queues = table.Table[Queue]{
-		Prefix:    "queue.q",
+		Prefix: "queue.q", Authority: queueAuthority,
 		Quota:     quota.Define(quota.Spec{Name: "queues", Default: 1000, Reason: overLimit}),
 		Service:   "sqs",
 		Resources: func(q *Queue, found func(string, tags.Set)) { found(q.Name, tags.FromMap(q.Tags)) },

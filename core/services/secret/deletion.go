@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/table"
@@ -68,7 +69,7 @@ func (svc *Service) deleteDue(ctx context.Context, account string, at time.Time)
 			for row, err := range deletions.List(tx.View, account, rest) {
 				if err != nil {
 					return err
-				} else if row.Record.After(at) {
+				} else if row.Record.After(at) || controller.Suspended(ctx, account, deletionWork+row.Name) {
 					continue
 				}
 				after = row.Name

@@ -45,17 +45,19 @@ func Refuse(reason errs.Reason, format string, args ...any) error {
 
 var (
 	secrets = table.Table[Secret]{ // by name
-		Prefix:    "secret.s",
+		Prefix: "secret.s", Authority: secretAuthority,
 		Quota:     quota.Define(quota.Spec{Name: "secrets", Default: 10_000, Reason: limitExceeded}),
 		Service:   "secretsmanager",
 		Resources: func(s *Secret, found func(string, tags.Set)) { found(s.resource(), tags.FromMap(s.Tags)) },
 		Usage:     (*Secret).usage,
 	}
 	values = table.Table[[]byte]{ // by Secret.valueName
-		Prefix:  "secret.v",
+		Prefix: "secret.v", NoAuthority: true,
 		Secrets: func(sealed *[]byte) []*[]byte { return []*[]byte{sealed} },
 	}
-	deletions = table.Table[time.Time]{Prefix: "secret.d"} // the ends of the recovery windows, by name
+	deletions = table.Table[time.Time]{ // the ends of the recovery windows, by name
+		Prefix: "secret.d", NoAuthority: true,
+	}
 )
 
 // Declaration declares the rows of this package.

@@ -28,7 +28,8 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 		runs := &runCache{byAccount: map[string]map[string]cachedRun{}}
 		controller.New(controller.Config[key]{
 			Name: "stacks", Logger: log, Metrics: metrics, Workers: 4, Sources: []controller.Source[key]{s.watch()},
-			Account: func(_ context.Context, k key) (string, error) { return k.account, nil },
+			RateLimited: true,
+			Account:     func(_ context.Context, k key) (string, error) { return k.account, nil },
 			Reconcile: func(ctx context.Context, k key) (controller.Result, error) {
 				wait, err := s.reconcile(ctx, k, runs, log)
 				return controller.Result{AgainAfter: wait}, err
@@ -44,12 +45,20 @@ func (s *Service) reconcile(ctx context.Context, k key, runs *runCache, log *slo
 	if err != nil {
 		return 0, err
 	}
+	if st != nil && s.Suspended(st) {
+		return controller.SuspendedPoll, nil
+	}
 	if st != nil && cached.waitsFor > 0 && cached.phase == st.Phase && !runs.fits(k.account, cached.waitsFor) {
 		runs.put(k, cached)
 		return longestPoll, nil
 	}
 	r := cached.run
-	if r == nil {
+	if r != nil && s.Suspended(r.stack) { // a new operation has replaced this one
+		r = nil
+	}
+	if r != nil {
+		r.extendTimeouts(controller.ThrottledFor(ctx))
+	} else {
 		if r, err = s.claim(ctx, k, log); r == nil || err != nil {
 			return 0, err
 		}
@@ -151,6 +160,14 @@ func endWork(tx table.Tx, id string) error {
 		return err
 	}
 	return working.Delete(tx, id)
+}
+
+// extendTimeouts keeps a wait for the account's rate limit from failing the operation.
+func (r *run) extendTimeouts(by time.Duration) {
+	r.began = r.began.Add(by)
+	for _, t := range r.order {
+		t.began = t.began.Add(by)
+	}
 }
 
 // round performs the steps that are due, plans the next ones, and commits both. It returns the time until the next

@@ -150,11 +150,11 @@ func (s *Service) Delete(ctx context.Context, known *Stack, op Operation) error 
 	return s.change(ctx, known, func(tx table.Tx, st *Stack) error {
 		root, err := stacks.Load(tx, idIn(st.Root))
 		switch {
-		case err != nil || st.is(DeleteInProgress, DeleteComplete):
+		case err != nil || st.Status == DeleteComplete || st.Status == DeleteInProgress && !s.Suspended(st):
 			return err
 		case st.Protected || root != nil && root.Protected && !op.Held:
 			return template.Invalid("Stack [%s] cannot be deleted while TerminationProtection is enabled", st.Name)
-		case st.Busy() && !st.is(CreateInProgress, RollbackInProgress):
+		case st.Busy() && !st.is(CreateInProgress, RollbackInProgress) && !s.Suspended(st):
 			return template.Invalid("Stack [%s] cannot be deleted while in status %s", st.Name, st.Status)
 		case (len(op.Skip) > 0 || op.Force) && st.Status != DeleteFailed:
 			return template.Invalid("Invalid operation on stack [%s]. When you delete a stack, specify which resources "+
@@ -210,7 +210,8 @@ func (s *Service) RollBack(ctx context.Context, known *Stack, op Operation, from
 		op := op
 		op.Held, op.ChangeSet = st.Operation.Held, st.Operation.ChangeSet
 		op.RetainExceptOnCreate = op.RetainExceptOnCreate || st.Operation.RetainExceptOnCreate
-		if st.Status == UpdateInProgress { // whoever may cancel need not have the rights that the update needs
+		// Whoever may cancel need not have the permissions that the update needs, unless its author is suspect.
+		if st.Status == UpdateInProgress && !s.Suspended(st) {
 			op.Author = st.Operation.Author
 		}
 		if st.Stable == "" {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
@@ -156,6 +157,9 @@ func (r *run) advance(ctx context.Context) (transition, error) {
 			}
 			if abort = fragile && t.Failed; t.dirty {
 				planned++
+			}
+			if t.dirty && controller.Throttled(ctx) {
+				planned = maxPlanned
 			}
 		}
 		active = active || t.Step != "" || t.retrying

@@ -165,25 +165,27 @@ var MaxStacks = quota.Define(quota.Spec{Name: "stacks", Default: 2000, Reason: "
 // The names of rows are in the comments. STACK is the id of a stack.
 var (
 	stacks = table.Table[Stack]{ // STACK
-		Prefix: "stack.s", Service: "cloudformation",
+		Prefix: "stack.s", Service: "cloudformation", Authority: stackAuthority,
 		Resources: func(st *Stack, found func(string, tags.Set)) {
 			if st.Status != DeleteComplete {
 				found("stack/"+st.Name+"/"+st.ID, tags.FromMap(st.Tags))
 			}
 		},
 	}
-	names      = table.Table[string]{Prefix: "stack.n", Quota: MaxStacks} // name of a stack that is not deleted
-	deleted    = table.Table[[]string]{Prefix: "stack.d"}                 // "": ids, the oldest first
-	working    = table.Table[work]{Prefix: "stack.w"}                     // STACK
-	wakeups    = table.Table[int]{Prefix: "stack.u"}                      // STACK, while the stack has work
-	exports    = table.Table[Export]{Prefix: "stack.x"}                   // name of the export
-	changeSets = table.Table[ChangeSet]{Prefix: "stack.c"}                // id of the change set
-	events     = table.Table[Event]{Prefix: "stack.e"}                    // STACK/position
-	drifts     = table.Table[Drift]{Prefix: "stack.f"}                    // STACK/logical id
-	versions   = newSealed[Version]("stack.v")                            // STACK/id of the version
-	bodies     = newSealed[Body]("stack.t")                               // the same
-	resources  = newSealed[Resource]("stack.r")                           // STACK/logical id
-	signals    = newSealed[[]Signal]("stack.g")                           // STACK/token of a physical resource
+	names = table.Table[string]{ // name of a stack that is not deleted
+		Prefix: "stack.n", Quota: MaxStacks, NoAuthority: true,
+	}
+	deleted    = table.Table[[]string]{Prefix: "stack.d", NoAuthority: true}  // "": ids, the oldest first
+	working    = table.Table[work]{Prefix: "stack.w", NoAuthority: true}      // STACK
+	wakeups    = table.Table[int]{Prefix: "stack.u", NoAuthority: true}       // STACK, while the stack has work
+	exports    = table.Table[Export]{Prefix: "stack.x", NoAuthority: true}    // name of the export
+	changeSets = table.Table[ChangeSet]{Prefix: "stack.c", NoAuthority: true} // id of the change set
+	events     = table.Table[Event]{Prefix: "stack.e", NoAuthority: true}     // STACK/position
+	drifts     = table.Table[Drift]{Prefix: "stack.f", NoAuthority: true}     // STACK/logical id
+	versions   = newSealed[Version]("stack.v")                                // STACK/id of the version
+	bodies     = newSealed[Body]("stack.t")                                   // the same
+	resources  = newSealed[Resource]("stack.r")                               // STACK/logical id
+	signals    = newSealed[[]Signal]("stack.g")                               // STACK/token of a physical resource
 )
 
 // Declaration declares the rows of the package.
@@ -198,7 +200,9 @@ func Declaration() table.Declaration {
 type sealed[T any] struct{ table.Table[[]byte] }
 
 func newSealed[T any](prefix string) sealed[T] {
-	return sealed[T]{table.Table[[]byte]{Prefix: prefix, Secrets: func(b *[]byte) []*[]byte { return []*[]byte{b} }}}
+	return sealed[T]{table.Table[[]byte]{
+		Prefix: prefix, NoAuthority: true, Secrets: func(b *[]byte) []*[]byte { return []*[]byte{b} },
+	}}
 }
 
 func (t *sealed[T]) put(s *Service, tx table.Tx, name string, record *T) error {

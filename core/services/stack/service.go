@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/table"
@@ -23,6 +24,7 @@ type Service struct {
 	Tables table.Store
 	IAM    *iam.Service
 	Cloud  Cloud
+	Pauses *controller.Pauses // may be nil
 }
 
 // read calls get with a snapshot.

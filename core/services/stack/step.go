@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
@@ -135,6 +136,7 @@ func (r *run) retry(t *task, err error) bool {
 // performSteps calls the steps that are due. Their intents have been committed.
 func (r *run) performSteps(ctx context.Context) {
 	due := slices.DeleteFunc(slices.Clone(r.order), func(t *task) bool { return t.Step == "" || time.Until(t.due) > 0 })
+	slices.SortStableFunc(due, func(a, b *task) int { return a.due.Compare(b.due) }) // a throttled round ends early
 	requests, results := make([]*Request, len(due)), make([]error, len(due))
 	var calls sync.WaitGroup
 	slots := make(chan struct{}, parallelSteps)
@@ -143,6 +145,10 @@ func (r *run) performSteps(ctx context.Context) {
 		q.Elapsed, q.Snapshot = time.Since(t.began), t.deleting() && r.disposal(t) == policySnapshot
 		requests[i] = q
 		slots <- struct{}{}
+		if i > 0 && controller.Throttled(ctx) {
+			due = due[:i]
+			break
+		}
 		calls.Go(func() {
 			results[i] = r.perform(ctx, t, q)
 			<-slots

@@ -36,7 +36,7 @@ func (s *Service) newController() *controller.Controller[string] {
 	}
 	return controller.New(controller.Config[string]{
 		Name: "topic-deliveries", Logger: s.Logger, Metrics: s.Metrics, Workers: 16, Reconcile: s.reconcile,
-		Sources: []controller.Source[string]{controller.Resync(searchInterval, search)},
+		Sources: []controller.Source[string]{controller.Resync(searchInterval, search)}, RateLimited: true,
 		Account: func(_ context.Context, name string) (string, error) {
 			account, _ := iam.SplitARN(name)
 			return account, nil
@@ -53,8 +53,8 @@ func (s *Service) OnReady(name string) {
 
 // Run delivers messages until ctx is done.
 func (s *Service) Run(ctx context.Context) {
-	defer s.client.CloseIdleConnections()
 	s.deliveries.Run(ctx)
+	s.client.CloseIdleConnections()
 }
 
 // reconcile delivers some messages of a subscription, or deletes the expired deduplication IDs of a topic.
@@ -68,6 +68,9 @@ func (s *Service) reconcile(ctx context.Context, name string) (result controller
 	})
 	var out *spool.Response
 	if err == nil && d.to != nil {
+		if controller.Suspended(ctx, ref.Account, d.to.workName()) {
+			return controller.Result{AgainAfter: controller.SuspendedPoll}, nil
+		}
 		d.policy = d.topic.policyOf(d.to)
 		out, err = d.run(ctx)
 	} else if err == nil {
@@ -154,11 +157,16 @@ func (d *delivery) settle(ctx context.Context, m spool.Message) (wait time.Durat
 	if d.to.Pending && n.Token == "" {
 		return 0, true
 	}
+	d.countAttempt(ctx, n)
 	if err = d.attempt(ctx, n); err == nil {
-		d.countDelivery(d.topic, d.to)
+		d.count(d.topic, "NumberOfNotificationsDelivered", 1)
 		return 0, true
 	}
-	if wait, again := d.policy.Retry.delay(int(m.Receives)); again && queue.IsTemporary(err) {
+	retry := d.policy.Retry
+	if n.Token != "" && d.to.isHTTP() { // the endpoint has not agreed to the subscriber's delivery policy
+		retry = new(retryPolicy).complete()
+	}
+	if wait, again := retry.delay(int(m.Receives)); again && queue.IsTemporary(err) {
 		return wait, false
 	}
 	var r redrive

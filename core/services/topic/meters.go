@@ -1,6 +1,9 @@
 package topic
 
 import (
+	"context"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 )
@@ -11,23 +14,25 @@ const (
 	httpUsage, mailUsage, queueUsage = "DeliveryAttempts-HTTP", "DeliveryAttempts-SMTP", "DeliveryAttempts-SQS"
 )
 
-// countDelivery counts a notification that has arrived.
-func (s *Service) countDelivery(t *Topic, to *Subscription) {
-	s.count(t, "NumberOfNotificationsDelivered", 1)
+// countAttempt meters an attempt at a delivery, whatever its result, and counts it for the rate limit. As at AWS, each
+// 64 KiB count as one notification.
+func (d *delivery) countAttempt(ctx context.Context, n *notification) {
+	controller.CountCall(ctx)
 	usageType := mailUsage
-	if to.isHTTP() {
+	if d.to.isHTTP() {
 		usageType = httpUsage
-	} else if to.Protocol == toQueue {
+	} else if d.to.Protocol == toQueue {
 		usageType = queueUsage
 	}
-	s.Recorder.Usage().Add(meter.Resource{Account: t.Account, Service: "sns", ID: t.Name}, usageType, 1)
+	topic := meter.Resource{Account: d.topic.Account, Service: "sns", ID: d.topic.Name}
+	d.Recorder.Usage().Add(topic, usageType, meter.Chunks(int64(len(n.content.Body))))
 }
 
 func billed() table.Declaration {
 	notifications := meter.Unit{Name: "Notifications", FOCUS: "Notifications", Size: 1}
 	return table.Billed(meter.Product{
 		Service: "sns", Code: "AmazonSNS", Name: "Amazon Simple Notification Service",
-		Category: "Integration", Subcategory: "Messaging", Signing: "sns", Calls: callUsage,
+		Category: "Integration", Subcategory: "Messaging", Signing: "sns", Calls: callUsage, Chunked: true,
 		Types: map[string]meter.Unit{
 			callUsage: meter.Requests, httpUsage: notifications, mailUsage: notifications, queueUsage: notifications,
 		},

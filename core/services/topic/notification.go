@@ -107,7 +107,10 @@ func (s *Service) sign(ctx context.Context, n *notification) error {
 }
 
 // signers has one row, without an account and a name.
-var signers = table.Table[signer]{Prefix: "topic.k", Secrets: func(s *signer) []*[]byte { return []*[]byte{&s.Sealed} }}
+var signers = table.Table[signer]{
+	Prefix: "topic.k", Secrets: func(s *signer) []*[]byte { return []*[]byte{&s.Sealed} },
+	NoAuthority: true,
+}
 
 type signer struct {
 	Certificate, Sealed []byte // in DER

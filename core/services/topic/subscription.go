@@ -26,12 +26,12 @@ import (
 
 var (
 	subscriptions = table.Table[Subscription]{ // in the topic's account, by topic, colon and ID
-		Prefix:  "topic.s",
+		Prefix: "topic.s", Authority: subscriptionAuthority,
 		Quota:   quota.Define(quota.Spec{Name: "subscriptions", Default: 10_000, Reason: tooManySubscriptions}),
 		Secrets: func(s *Subscription) []*[]byte { return []*[]byte{&s.Sealed} },
 	}
 	// listings has the ARN of each subscription in the accounts of its topic and of its owner.
-	listings = table.Table[struct{}]{Prefix: "topic.l"}
+	listings = table.Table[struct{}]{Prefix: "topic.l", NoAuthority: true}
 )
 
 const (

@@ -48,7 +48,7 @@ import (
 
 var (
 	topics = table.Table[Topic]{
-		Prefix:    "topic.t",
+		Prefix: "topic.t", Authority: topicAuthority,
 		Quota:     quota.Define(quota.Spec{Name: "topics", Default: 1000, Reason: "TopicLimitExceeded"}),
 		Service:   "sns",
 		Resources: func(t *Topic, found func(string, tags.Set)) { found(t.Name, tags.FromMap(t.Tags)) },

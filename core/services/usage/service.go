@@ -50,6 +50,7 @@ const pricesPrefix, settingsRow, exportedRow, deletedPrefix = "up", "uc", "ux", 
 func Declaration() table.Declaration {
 	return table.Join(table.Quotas(ledger.Quota), table.Declaration{
 		Prefixes: []string{meter.InboxPrefix}, Families: controlstore.Unowned(meter.InboxPrefix),
+		Authority: table.NoAuthority(meter.InboxPrefix),
 	})
 }
 

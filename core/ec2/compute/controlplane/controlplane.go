@@ -134,7 +134,7 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 		Logger: log})
 	s.Hosting = hosting.New(hosting.Config{Records: s.Records, Snapshots: s.Snapshots, Logger: log})
 
-	ctx, s.stop = context.WithCancel(controller.WithPauses(context.WithoutCancel(ctx), c.Pauses))
+	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.running.Go(func() {
 		kv.Coordinate(ctx, c.Store, func(term context.Context) { s.runControllers(term, c.Controllers) })
 	})

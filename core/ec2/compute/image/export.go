@@ -186,6 +186,9 @@ func (s *Service) reconcileExport(ctx context.Context, key string) (controller.R
 		}
 		return controller.Result{}, err
 	}
+	if controller.Suspended(ctx, t.Account, records.TaskWork(key)) {
+		return controller.Result{AgainAfter: controller.SuspendedPoll}, nil
+	}
 	if img, err := s.Image(ctx, t.Account, t.Image); err == nil && img.State == records.ImagePending {
 		return controller.Result{AgainAfter: time.Second}, nil // the snapshot of a bundle task is being taken
 	}

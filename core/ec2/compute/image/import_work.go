@@ -25,6 +25,9 @@ func (s *Service) reconcileImport(ctx context.Context, key string) (controller.R
 	if active, err := read(ctx, t); !active {
 		return controller.Result{}, err
 	}
+	if controller.Suspended(ctx, t.Account, records.TaskWork(key)) {
+		return controller.Result{AgainAfter: controller.SuspendedPoll}, nil
+	}
 	if t.Volume != nil {
 		if delay := s.uploadDelay(ctx, t); delay > 0 {
 			return controller.Result{AgainAfter: delay}, nil

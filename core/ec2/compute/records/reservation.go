@@ -37,8 +37,8 @@ type CapacityReservation struct {
 const ReservationActive = "active"
 
 var reservations = table.Table[CapacityReservation]{
-	Prefix: ReservationPrefix,
-	Quota:  quota.Define(quota.Spec{Name: "capacity-reservations", Default: 100, Reason: ResourceLimit}),
+	Prefix: ReservationPrefix, NoAuthority: true,
+	Quota: quota.Define(quota.Spec{Name: "capacity-reservations", Default: 100, Reason: ResourceLimit}),
 }
 
 // ReservationRow is the key of a capacity reservation.

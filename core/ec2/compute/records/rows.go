@@ -311,7 +311,7 @@ func cutPrefix(row []byte, parts ...string) (rest string, found bool) {
 // Declaration declares the rows of this package. The packages that seal secrets in them declare those.
 func Declaration() table.Declaration {
 	return table.Join(table.Quotas(reservations.Quota), meters(), table.Declaration{
-		Prefixes: []string{Prefix}, Families: families(), Hosts: shares(),
+		Prefixes: []string{Prefix}, Families: families(), Hosts: shares(), Authority: authority(),
 		Tagged: []table.Tagged{{Service: "rbin", Each: eachTaggedRule}},
 	})
 }

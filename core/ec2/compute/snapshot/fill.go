@@ -172,8 +172,12 @@ func (s *Service) reconcileCopy(ctx context.Context, id string) (controller.Resu
 		account, err := s.accountOfCopy(ctx, id)
 		return account != "", err
 	}
-	if wanted, err := pending(ctx); !wanted { // the row of a copy is deleted with every snapshot that ends
+	account, err := s.accountOfCopy(ctx, id)
+	if account == "" { // the row of a copy is deleted with every snapshot that ends
 		return controller.Result{}, err
+	}
+	if controller.Suspended(ctx, account, records.CopyWork(id)) {
+		return controller.Result{AgainAfter: controller.SuspendedPoll}, nil
 	}
 	return controller.Result{}, controller.While(ctx, pending, func(ctx context.Context) error {
 		return s.Fill(ctx, id, func(p *records.Snapshot, key chunk.Key) error { return s.copyBlocks(ctx, p, key) })

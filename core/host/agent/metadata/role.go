@@ -135,7 +135,7 @@ func (src *Source) issue(
 	}
 	arn := []string{"arn:aws:ec2:" + src.cfg.Region + ":" + i.Account + ":instance/" + i.ID}
 	c, err := src.cfg.IAM.AssumeServiceRole(ctx, iam.ServiceRole{
-		Service: "ec2.amazonaws.com", Account: i.Account, Role: r.ARN, Session: i.ID,
+		Service: "ec2.amazonaws.com", Account: i.Account, Role: r.ARN, Session: i.ID, Work: i.RoleWork(),
 		Seconds: int(request.Valid.Seconds()),
 		Context: map[string][]string{"aws:sourcearn": arn},
 		Keys: map[string][]string{

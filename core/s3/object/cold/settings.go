@@ -33,7 +33,7 @@ type settings struct {
 }
 
 var settingsTable = table.Table[settings]{
-	Prefix: "cold.s",
+	Prefix: "cold.s", NoAuthority: true,
 	Secrets: func(s *settings) (all []*[]byte) {
 		for _, st := range s.Stores {
 			all = append(all, &st.Sealed)

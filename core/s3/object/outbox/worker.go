@@ -45,8 +45,8 @@ type Handler interface {
 // WorkerConfig configures a Worker.
 type WorkerConfig struct {
 	Handlers map[Kind]Handler
-	// Paused reports whether the entries of a bucket are to wait. It may be nil.
-	Paused      func(context.Context, rows.BucketID) bool
+	// Paused reports whether the entries of a queue are to wait. It may be nil.
+	Paused      func(context.Context, Queue) bool
 	Logger      *slog.Logger
 	Controllers *controller.Metrics // may be nil
 }
@@ -215,7 +215,7 @@ func (w *Worker) reconcile(_ context.Context, q shardQueue) (result controller.R
 
 // paused reports whether a queue is to wait. findQueues adds such a queue again.
 func (w *Worker) paused(ctx context.Context, q shardQueue) bool {
-	return w.cfg.Paused != nil && w.cfg.Paused(ctx, q.Bucket)
+	return w.cfg.Paused != nil && w.cfg.Paused(ctx, q.Queue)
 }
 
 // deliverInOrder processes a queue up to its first failure.

@@ -1,0 +1,30 @@
+package controller
+
+import "context"
+
+// Gate is the entry point of the work that the server does later on behalf of tenants. It is to that work what the
+// listener is to requests. Each call of a controller with Config.Account passes these checks, in this order:
+//
+//  1. The call waits for its account's rate limit, without a worker slot.
+//  2. The call is left out while its account is paused, and is cancelled when the account is paused or recovered.
+//  3. The call is left out while its key is quarantined.
+//
+// None of the checks fails a call. Work without an account, such as repair and fencing, passes no check. Each field may
+// be nil.
+type Gate struct {
+	Rates      *Rates
+	Pauses     *Pauses
+	Quarantine *Quarantine
+}
+
+type gateKey struct{}
+
+// WithGate returns a context for Run.
+func WithGate(ctx context.Context, g Gate) context.Context {
+	return context.WithValue(ctx, gateKey{}, g)
+}
+
+func gateOf(ctx context.Context) Gate {
+	g, _ := ctx.Value(gateKey{}).(Gate)
+	return g
+}

@@ -1,0 +1,15 @@
+package alarm
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/core/resource/table"
+)
+
+func (a *Alarm) workName() string { return "cloudwatch:alarm/" + a.Name }
+
+func alarmAuthority(_ string, a *Alarm) []table.Authority {
+	actions := slices.Concat(a.AlarmActions, a.OKActions, a.InsufficientActions)
+	return table.ActsLater(len(actions) > 0, a.workName(), "triggers "+strings.Join(actions, ", "))
+}
