@@ -277,7 +277,7 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("max-connections: %d is outside 0 (automatic) to %d", c.MaxConnections, 1<<20)
 	}
 	if err := errors.Join(checkRanges("shared-addresses", c.SharedAddresses),
-		checkRanges("egress-addresses", c.EgressAddresses),
+		c.checkEgress(),
 		checkRanges("trusted-proxy", c.TrustedProxies)); err != nil {
 		return err
 	}

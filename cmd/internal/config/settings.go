@@ -292,9 +292,9 @@ func Settings() []Setting {
 		{Name: "smtp-password", Usage: "password of the user in smtp-url", NoFlag: true, Secret: true,
 			field: func(c *Config) any { return &c.Mail.Password }},
 		{Name: "egress-addresses",
-			Usage: "`range` of private addresses that all accounts may make the server connect to: " +
-				"identity providers, subscribers and health checks; repeatable",
-			Page:  "iam.md#single-sign-on",
+			Usage: "`range` of private addresses that tenants may make the server connect to, with optional " +
+				"restrictions: '10.1.2.3/32;port=443;purpose=identity-provider;account=ID'; repeatable",
+			Page:  "egress.md",
 			field: func(c *Config) any { return &c.EgressAddresses }},
 		{Name: "oidc-plain-http",
 			Usage: "accept OpenID Connect providers at http:// URLs on other hosts; " +

@@ -159,7 +159,7 @@ func (s *Server) openAgent(ctx context.Context) (_ supervisor.Agent, _ superviso
 		Overcommit: s.cfg.VCPUOvercommit, IAM: s.iam, RoleRotation: s.cfg.RoleRotation,
 		Address: s.hostCalls.Address, Lease: s.cfg.HostLease, Keeper: []string{"/proc/self/exe", "fence"},
 		Controllers: &s.controllers, ShareWarm: s.cfg.ShareWarmImages, Roles: s.node.Secrets(),
-		FlowLogs: s.node.DeliverFlowLogs(s.flowLogs.Deliver), Recorder: s.metricRecorder, Egress: s.egress(),
+		FlowLogs: s.node.DeliverFlowLogs(s.flowLogs.Deliver), Recorder: s.metricRecorder, Egress: s.cfg.Egress(),
 	}
 	if s.node.ComputeOnly() {
 		s.useHostAPI(&c)

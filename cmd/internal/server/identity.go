@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/aureole-cloud/aureole/core/base/egress"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/identity/masterkey"
@@ -16,7 +15,7 @@ func (s *Server) openIAM(ctx context.Context) error {
 	s.sealer = s.node.Keyring().Sealer()
 	s.iam, err = iam.Open(ctx, iam.Config{
 		Store: s.store, Sealer: s.sealer, Logger: s.log.With("part", "iam"), PlainHTTP: s.cfg.OIDCPlainHTTP,
-		Egress: s.egress(), Replica: s.replica(), DemandMFA: iam.Demand(s.cfg.RequireMFA),
+		Egress: s.cfg.Egress(), Replica: s.replica(), DemandMFA: iam.Demand(s.cfg.RequireMFA),
 		Closures: s.closed, Sharing: s.pair.Sharing,
 		Root: iam.RootOptions{
 			AccessKeyID: s.cfg.RootAccessKeyID, Secret: iam.NewSecret(s.cfg.RootSecretAccessKey),
@@ -78,5 +77,3 @@ func (s *Server) rotateExposedKey(ctx context.Context) error {
 	}
 	return s.dir.SetRotated()
 }
-
-func (s *Server) egress() egress.Guard { return egress.Guard{Allowed: prefixes(s.cfg.EgressAddresses)} }

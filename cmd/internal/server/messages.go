@@ -16,7 +16,7 @@ func (s *Server) openMessages(context.Context) error {
 		Region: s.cfg.Region, Tables: s.tables(), Spools: spools, IAM: s.iam, KMS: s.keys, Recorder: s.metricRecorder,
 		Logger: log, Metrics: &s.controllers,
 	})
-	s.topics = topic.NewService(s.queues, topic.Config{URL: s.publicURL(), Egress: s.egress(), Mail: s.cfg.Mail})
+	s.topics = topic.NewService(s.queues, topic.Config{URL: s.publicURL(), Egress: s.cfg.Egress(), Mail: s.cfg.Mail})
 	if s.node.ComputeOnly() {
 		return nil
 	}

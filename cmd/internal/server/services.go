@@ -122,7 +122,7 @@ func (s *Server) tables() table.Store { return table.Store{KV: s.store, Quotas: 
 func (s *Server) openListed(c awshttp.Config, r *awshttp.Router, complete <-chan struct{}) error {
 	env := awsapi.Environment{
 		Config: c, Tables: s.tables(), KMS: s.keys, Images: s.compute.Images, Buckets: s.objects.Buckets, Router: r,
-		Tagged: append(slices.Clip(s.declared.Tagged), s.keys.Tagged()), Regions: s.regions, Egress: s.egress(),
+		Tagged: append(slices.Clip(s.declared.Tagged), s.keys.Tagged()), Regions: s.regions, Egress: s.cfg.Egress(),
 		Domains: s.cfg.Domains, WebsiteDomains: s.cfg.WebsiteDomains, PublicURL: s.publicURL(), GuestURL: s.guestURL(),
 		Instances: s.compute.Instances, Hosting: s.compute.Hosting, IdentifyGuest: s.identifyGuest,
 		Pauses: s.gate.Pauses,

@@ -15,7 +15,7 @@ import (
 // openZones opens the hosted zones, which the resolvers of this node read.
 func (s *Server) openZones(context.Context) error {
 	s.zones = &hostedzone.Service{
-		Region: s.cfg.Region, Tables: s.tables(), Network: s.networks, Balancers: s.balancers, Egress: s.egress(),
+		Region: s.cfg.Region, Tables: s.tables(), Network: s.networks, Balancers: s.balancers, Egress: s.cfg.Egress(),
 		Recorder: s.metricRecorder, NameServers: s.cfg.NameServers(), PublicDomain: s.publicNames().Domain,
 		WebsiteDomains: s.cfg.WebsiteDomains, WebsiteAddresses: s.cfg.AddressesOfWebsites(),
 		Local: s.localView, InSync: s.zonesInSync, Closed: s.closed.Closed,

@@ -14,11 +14,29 @@ import (
 )
 
 // ErrRefused is the cause of the error for an address that tenants may not reach.
-var ErrRefused = errors.New("the address is private or the server's own, and not one of --egress-addresses")
+var ErrRefused = errors.New("the address is private or the server's own, and --egress-addresses does not " +
+	"allow it for this port, purpose and account")
 
 // Guard decides which addresses tenants may reach. The zero value allows the public addresses of other machines.
 type Guard struct {
-	Allowed []netip.Prefix // further addresses
+	Allowed []Rule // further addresses
+
+	purpose Purpose
+	account string
+}
+
+// For returns the guard for a connection. Without For, no rule applies that names purposes or accounts.
+func (g Guard) For(purpose Purpose, account string) Guard {
+	g.purpose, g.account = purpose, account
+	return g
+}
+
+// Accounts returns the accounts that rules name. These must share no connection with other accounts.
+func (g Guard) Accounts() (all []string) {
+	for _, r := range g.Allowed {
+		all = append(all, r.Accounts...)
+	}
+	return all
 }
 
 // DialContext is like that of [net.Dialer], but connects only to addresses that pass [Guard.Check].
@@ -28,7 +46,7 @@ func (g Guard) DialContext(ctx context.Context, network, address string) (net.Co
 		if err != nil {
 			return ErrRefused
 		}
-		return g.Check(to.Addr())
+		return g.Check(to)
 	}}
 	return d.DialContext(ctx, network, address)
 }
@@ -41,10 +59,13 @@ var special = []string{
 
 // Check returns [ErrRefused] if tenants may not reach the address. A service calls it to refuse a setting early, and
 // still connects by [Guard.DialContext].
-func (g Guard) Check(a netip.Addr) error {
-	a = a.Unmap().WithZone("")
-	if slices.ContainsFunc(g.Allowed, func(r netip.Prefix) bool { return r.Contains(a) }) {
-		return nil
+func (g Guard) Check(to netip.AddrPort) error {
+	a := to.Addr().Unmap().WithZone("")
+	for _, r := range g.Allowed {
+		if r.Range.Contains(a) && admits(r.Ports, to.Port()) && admits(r.Purposes, g.purpose) &&
+			admits(r.Accounts, g.account) {
+			return nil
+		}
 	}
 	if !a.IsGlobalUnicast() || a.IsPrivate() ||
 		slices.ContainsFunc(special, func(s string) bool { return netip.MustParsePrefix(s).Contains(a) }) {

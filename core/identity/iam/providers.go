@@ -58,7 +58,7 @@ func provider(_ *directory, r *providerRecord) Provider {
 	return Provider{
 		r.entity(), oidc.Provider{
 			URL: r.URL, ClientIDs: slices.Clone(r.ClientIDs), Thumbprints: slices.Clone(r.Thumbprints),
-			Local: !r.ByUser,
+			Local: !r.ByUser, Account: r.Account,
 		},
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/egress"
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/table"
@@ -83,7 +84,7 @@ func (k checker) observe(ctx context.Context, account string, c *Check) (outcome
 	case c.Disabled:
 		return outcome{unknown: true}, nil
 	case c.Connects():
-		return c.probe(ctx, k.Egress), nil
+		return c.probe(ctx, k.Egress.For(egress.HealthCheck, controller.AccountOf(ctx))), nil
 	case c.Type == OfAlarm:
 		a, err := k.alarms.Get(ctx, account, c.Alarm)
 		if state := opt.Value(a).State; state == alarm.OK || state == alarm.InAlarm {

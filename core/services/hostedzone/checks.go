@@ -99,9 +99,12 @@ func (s *Service) PutCheck(tx table.Tx, c *Check) error {
 	if problem := c.problem(); problem != "" {
 		return Refuse(InvalidInput, "%s", problem)
 	}
-	if a, err := netip.ParseAddr(c.Address); c.Address != "" && (err != nil || a.Zone() != "") {
+	a, err := netip.ParseAddr(c.Address)
+	if c.Address != "" && (err != nil || a.Zone() != "") {
 		return Refuse(InvalidInput, "%s is not an IP address.", c.Address)
-	} else if c.Address != "" && errors.Is(s.Egress.Check(a), egress.ErrRefused) {
+	}
+	guard := s.Egress.For(egress.HealthCheck, tx.Account)
+	if c.Address != "" && errors.Is(guard.Check(netip.AddrPortFrom(a, uint16(c.Port))), egress.ErrRefused) {
 		return Refuse(InvalidInput, "The IP address %s is forbidden: %s.", a, egress.ErrRefused.Error())
 	}
 	for _, id := range c.Children {

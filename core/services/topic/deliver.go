@@ -54,7 +54,9 @@ func (s *Service) OnReady(name string) {
 // Run delivers messages until ctx is done.
 func (s *Service) Run(ctx context.Context) {
 	s.deliveries.Run(ctx)
-	s.client.CloseIdleConnections()
+	for _, c := range s.clients {
+		c.CloseIdleConnections()
+	}
 }
 
 // reconcile delivers some messages of a subscription, or deletes the expired deduplication IDs of a topic.

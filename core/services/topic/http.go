@@ -1,6 +1,7 @@
 package topic
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,16 @@ import (
 
 // maxResponse limits the headers of a subscriber's response, and again what is read of its body.
 const maxResponse = 64 << 10
+
+// newClients returns a client for each account with egress rules of its own, and one under "" for all other accounts.
+// The guard does not see a connection that is reused.
+func newClients(guard egress.Guard) map[string]*http.Client {
+	all := map[string]*http.Client{}
+	for _, account := range append(guard.Accounts(), "") {
+		all[account] = newClient(guard.For(egress.Subscriber, account))
+	}
+	return all
+}
 
 // newClient returns a client that uses no proxy and follows no redirect.
 func newClient(guard egress.Guard) *http.Client {
@@ -41,7 +52,9 @@ func (s *Service) setURL(sub *Subscription) error {
 	if err != nil || u.Scheme != sub.Protocol || u.Hostname() == "" {
 		return Invalid("Endpoint must match the specified protocol")
 	}
-	if a, err := netip.ParseAddr(u.Hostname()); err == nil && errors.Is(s.own.Egress.Check(a), egress.ErrRefused) {
+	port := cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
+	to, err := netip.ParseAddrPort(net.JoinHostPort(u.Hostname(), port))
+	if err == nil && errors.Is(s.own.Egress.For(egress.Subscriber, sub.Owner).Check(to), egress.ErrRefused) {
 		return errs.New(errs.Denied, "AuthorizationError", "Not authorized to subscribe internal endpoints: %s",
 			egress.ErrRefused)
 	}
@@ -75,7 +88,7 @@ func (d *delivery) post(ctx context.Context, n *notification) error {
 	if n.raw {
 		req.Header.Set("x-amz-sns-rawdelivery", "true")
 	}
-	resp, err := d.client.Do(req)
+	resp, err := cmp.Or(d.clients[d.to.Owner], d.clients[""]).Do(req)
 	if err != nil {
 		return fmt.Errorf("posting: %w", errors.Unwrap(err))
 	}

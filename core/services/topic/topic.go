@@ -105,7 +105,7 @@ type Service struct {
 	queues     *queue.Service
 	cipher     queue.Cipher
 	tally      *metric.Tally
-	client     *http.Client
+	clients    map[string]*http.Client
 	deliveries *controller.Controller[string] // by the ARN of a subscription or a topic
 	mailRates  sync.Map                       // account -> *rate.Limiter
 
@@ -116,7 +116,7 @@ type Service struct {
 // NewService returns a Service. Messages are delivered only while [Service.Run] runs.
 func NewService(queues *queue.Service, c Config) *Service {
 	s := &Service{
-		Config: queues.Config, own: c, queues: queues, client: newClient(c.Egress),
+		Config: queues.Config, own: c, queues: queues, clients: newClients(c.Egress),
 		cipher: queue.Cipher{IAM: queues.IAM, KMS: queues.KMS, Via: "sns", ContextKey: "aws:sns:topicArn"},
 		tally:  metric.NewTally(queues.Recorder, "AWS/SNS", "TopicName"),
 	}

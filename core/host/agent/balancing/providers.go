@@ -8,6 +8,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/egress"
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/services/balancer/proxy"
@@ -36,7 +37,7 @@ func (c *Controller) loadSecrets(r, old *records) {
 
 // serveLookups calls identity providers for a proxy, until its balancer leaves the host.
 func (c *Controller) serveLookups(s *served) {
-	providers, pace := proxy.NewProviders(c.cfg.Egress), rate.NewLimiter(lookupsPerSecond, lookupsPerSecond)
+	pace := rate.NewLimiter(lookupsPerSecond, lookupsPerSecond)
 	var calls errgroup.Group
 	calls.SetLimit(lookupsAtOnce)
 	for c.find(s.id) == s && pace.Wait(c.life) == nil {
@@ -46,6 +47,7 @@ func (c *Controller) serveLookups(s *served) {
 		} else if rule := r.authenticating[opt.Value(q).Rule]; rule != nil {
 			calls.Go(func() error {
 				secret := r.secrets[string(rule.SealedSecret)].Reveal()
+				providers := proxy.NewProviders(c.cfg.Egress.For(egress.IdentityProvider, r.balancer.Account))
 				return s.proxy.Reply(c.life, providers.Reply(c.life, q, &rule.Action, secret))
 			})
 		}

@@ -71,8 +71,11 @@ func (v *Verifier) CheckURL(text string) error {
 }
 
 func (v *Verifier) keySet(p *Provider) *keySet {
-	// the thumbprints of one account must not apply to another
+	// the thumbprints and the egress rules of one account must not apply to another
 	name := fmt.Sprintf("%s %t %q", p.URL, p.Local, p.Thumbprints)
+	if slices.Contains(v.Egress.Accounts(), p.Account) {
+		name += p.Account
+	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.sets[name] == nil {
@@ -183,7 +186,7 @@ func (p *Provider) call(ctx context.Context, address string, form url.Values, in
 			},
 		}}
 	if !p.Local {
-		transport.DialContext = p.egress.DialContext
+		transport.DialContext = p.egress.For(egress.IdentityProvider, p.Account).DialContext
 	}
 	res, err := transport.RoundTrip(req)
 	if err != nil {

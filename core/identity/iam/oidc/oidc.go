@@ -29,6 +29,7 @@ type Provider struct {
 	ClientIDs   []string
 	Thumbprints []string // SHA-1 of certificates to trust besides the system's, in hex
 	Local       bool     // it may have any address, not only a public one
+	Account     string
 
 	egress egress.Guard // of the Verifier
 }

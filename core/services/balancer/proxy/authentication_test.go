@@ -33,7 +33,7 @@ import (
 func (r *rig) provide(handler http.HandlerFunc) string {
 	s := httptest.NewTLSServer(handler)
 	r.t.Cleanup(s.Close)
-	p := NewProviders(egress.Guard{Allowed: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}})
+	p := NewProviders(egress.Guard{Allowed: []egress.Rule{{Range: netip.MustParsePrefix("127.0.0.0/8")}}})
 	p.transport.TLSClientConfig = targetTLS()
 	r.work.Go(func() {
 		for {

@@ -1,0 +1,26 @@
+package config
+
+import (
+	"fmt"
+
+	"github.com/aureole-cloud/aureole/core/base/egress"
+)
+
+func (c *Config) checkEgress() error {
+	for _, text := range c.EgressAddresses {
+		if _, err := egress.ParseRule(text); err != nil {
+			return fmt.Errorf("egress-addresses: %w", err)
+		}
+	}
+	return nil
+}
+
+// Egress returns the guard of a valid configuration.
+func (c *Config) Egress() (g egress.Guard) {
+	for _, text := range c.EgressAddresses {
+		if r, err := egress.ParseRule(text); err == nil {
+			g.Allowed = append(g.Allowed, r)
+		}
+	}
+	return g
+}
