@@ -160,6 +160,7 @@ func (r *request) describe(res *object.GetResult, in *object.GetInput) *response
 	resp.setEncryption(&res.Encryption)
 	if res.StorageClass != "STANDARD" {
 		resp.set("x-amz-storage-class", res.StorageClass)
+		r.readClass = res.StorageClass
 	}
 	if in.PartNumber > 0 && res.PartsCount > 0 {
 		resp.set("x-amz-mp-parts-count", strconv.Itoa(res.PartsCount))

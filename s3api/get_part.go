@@ -53,6 +53,7 @@ func getPart(r *request) (*response, error) {
 	resp.setEncryption(&res.Encryption)
 	if res.StorageClass != "STANDARD" {
 		resp.set("x-amz-storage-class", res.StorageClass)
+		r.readClass = res.StorageClass
 	}
 	if r.checksumMode() {
 		resp.setChecksums(res.Checksums, false)

@@ -5,7 +5,9 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
+	"github.com/aureole-cloud/aureole/core/s3/object/storageclass"
 )
 
 // meter counts a request for the bill. Deletions are free, as at AWS, and so is whatever was refused: a stranger cannot
@@ -32,4 +34,18 @@ func (r *request) meter(e *awshttp.Event) {
 		r.srv.tally.Add(payer, rows.TrafficIn, e.BytesIn)
 		r.srv.tally.Add(payer, rows.TrafficOut, e.BytesOut)
 	}
+	if retrieval := storageclass.RetrievalType(r.readClass); served && retrieval != "" {
+		if class, _ := storageclass.Parse(r.readClass); !storageclass.Archived(class) { // or its restore has counted
+			r.srv.tally.Add(payer, retrieval, e.BytesOut)
+		}
+	}
+}
+
+// meterRestore counts the retrieval of an archived version, and its readable copy.
+func (r *request) meterRestore(res *object.RestoreResult) {
+	payer := r.srv.objects.Configs.PayerOf(r.ctx, r.bucket, r.who.AccountID)
+	if !res.Already {
+		r.srv.tally.Add(payer, storageclass.RetrievalType(res.StorageClass), res.Size)
+	}
+	r.srv.tally.Add(payer, rows.RestoredCopy, res.Size*res.AddedDays)
 }

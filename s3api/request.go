@@ -71,6 +71,7 @@ type request struct {
 	responded time.Duration // when a streamed response began
 	filters   *matchedFilters
 	selected  *selectStream
+	readClass string // the storage class of the object in the response
 
 	source atomic.Pointer[copiedFrom] // source of a successful copy, for the access log of its bucket
 }

@@ -41,6 +41,7 @@ func restoreObject(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.meterRestore(res)
 	resp := r.ok()
 	if !res.Already {
 		resp.status = http.StatusAccepted

@@ -1,13 +1,16 @@
 package observe
 
 import (
+	"cmp"
+	"strings"
+
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/core/base/arn"
 	"github.com/aureole-cloud/aureole/core/resource/meter"
 )
 
-// BilledCalls is an awshttp.Observer that counts the successful calls of the services that have a price for calls. The
-// caller pays.
+// BilledCalls is an awshttp.Observer that meters the successful calls of the services other than S3. It counts the
+// bytes of every service, so that a new way to move data is never free by omission. The caller pays.
 type BilledCalls struct {
 	Products meter.Products
 	Tally    *meter.Tally
@@ -15,15 +18,35 @@ type BilledCalls struct {
 
 // Observe implements awshttp.Observer.
 func (b BilledCalls) Observe(e *awshttp.Event) {
-	for i := range b.Products {
-		p := &b.Products[i]
-		if p.Calls == "" || p.Signing != e.Service || e.Code != "" {
-			continue
-		}
-		payer := meter.Resource{Account: e.Account, Service: p.Service}
-		if a, _ := arn.Parse(e.Resource); a.Account == e.Account && a.Service == p.Service {
-			payer.ID = a.Resource
-		}
-		b.Tally.Add(payer, p.Calls, 1)
+	if e.Code != "" {
+		return
 	}
+	// Calls between services have no signature, and transfer nothing. Reading the bill must not change it.
+	if e.Scheme != "" && e.Service != "ce" && e.Service != "admin" {
+		api := meter.Resource{Account: e.Account, Service: meter.TransferService, ID: e.Service}
+		b.Tally.Add(api, meter.TransferIn, e.BytesIn)
+		b.Tally.Add(api, meter.TransferOut, e.BytesOut)
+	}
+	for i := range b.Products {
+		if p := &b.Products[i]; p.Signing == e.Service {
+			b.countCall(p, e)
+		}
+	}
+}
+
+func (b BilledCalls) countCall(p *meter.Product, e *awshttp.Event) {
+	_, action, _ := strings.Cut(e.Operation, ":")
+	usageType := cmp.Or(p.Actions[action], p.Calls)
+	if usageType == "" {
+		return
+	}
+	payer := meter.Resource{Account: e.Account, Service: p.Service}
+	if a, _ := arn.Parse(e.Resource); a.Account == e.Account && a.Service == p.Service && p.Calls != "" {
+		payer.ID = a.Resource
+	}
+	n := int64(1)
+	if p.Chunked {
+		n = meter.Chunks(max(e.BytesIn, e.BytesOut))
+	}
+	b.Tally.Add(payer, usageType, n)
 }

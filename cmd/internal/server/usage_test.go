@@ -109,7 +109,7 @@ func TestEveryServiceIsMeteredWithItsTags(t *testing.T) {
 		}
 		in.NextPageToken = out.NextPageToken
 	}
-	if want := "[AWSELB AWSQueueService AWSSecretsManager awskms]"; fmt.Sprint(names) != want {
+	if want := "[AWSDataTransfer AWSELB AWSQueueService AWSSecretsManager awskms]"; fmt.Sprint(names) != want {
 		t.Errorf("the pages have %v, want %s", names, want)
 	}
 }

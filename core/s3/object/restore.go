@@ -52,6 +52,10 @@ type RestoreInput struct {
 type RestoreResult struct {
 	VersionID string
 	Already   bool // the version was restored before; only the end of the restore has changed
+
+	StorageClass string
+	Size         int64 // in bytes
+	AddedDays    int64 // for which the version is now readable, and was not before
 }
 
 // RestoreObject restores an archived version for some days.
@@ -91,7 +95,13 @@ func (s *Service) restoreObject(ctx context.Context, who *iam.Principal, in *Res
 			from = from.Add(s.restoreDelay)
 			f.Detail.RestoreAt = from.UnixMilli()
 		}
-		f.Detail.RestoreUntil = s.day.After(from, in.Days).UnixMilli()
+		until := s.day.After(from, in.Days)
+		f.Detail.RestoreUntil = until.UnixMilli()
+		res.StorageClass, res.Size, res.AddedDays = storageclass.Name(f.Class), f.Size, int64(in.Days)
+		if now != nil {
+			day := s.day.After(from, in.Days+1).Sub(until)
+			res.AddedDays = int64(max(until.Sub(now.Until)+day-1, 0) / day)
+		}
 		if now == nil {
 			tx.emit(eventCause{bucketconfig.EventRestore, who}, f.record)
 			if s.restoreDelay == 0 {

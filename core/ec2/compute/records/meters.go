@@ -47,7 +47,7 @@ func meters() table.Declaration {
 			Types: map[string]meter.Unit{
 				boxUsage: meter.Hours, spotUsage: meter.Hours, unusedBox: meter.Hours, TrafficOut: meter.GiBs,
 			},
-		}, meter.EC2Other(disks)},
+		}, meter.EC2Other(disks), directAPI()},
 		Meters: []meter.Meter{
 			{Prefix: InstancePrefix, Read: readInstance}, {Prefix: HostPrefix, Read: readHost},
 			{Prefix: VolumePrefix, Read: readVolume}, {Prefix: SnapshotPrefix, Read: readSnapshot},
@@ -116,4 +116,15 @@ func readReservation(name string, value []byte) (meter.Reading, error) {
 	r := meter.Reading{Resource: meter.EC2(name[:AccountIDLength], c.ID)}
 	r.Add(unusedBox+c.Type, int64(len(c.Free)))
 	return r, nil
+}
+
+// directAPI returns the product of the EBS direct APIs.
+func directAPI() meter.Product {
+	const get, put, list = "EBS:directAPI.snapshot.Get", "EBS:directAPI.snapshot.Put", "EBS:directAPI.snapshot.List"
+	p := meter.EC2Other(map[string]meter.Unit{get: meter.Requests, put: meter.Requests, list: meter.Requests})
+	p.Signing = "ebs"
+	p.Actions = map[string]string{
+		"GetSnapshotBlock": get, "PutSnapshotBlock": put, "ListSnapshotBlocks": list, "ListChangedBlocks": list,
+	}
+	return p
 }

@@ -14,6 +14,10 @@ const (
 	TrafficIn, TrafficOut         = "DataTransfer-In-Bytes", "DataTransfer-Out-Bytes"
 )
 
+// RestoredCopy is the usage type of restored archives, in bytes times days. A restore counts in advance, because
+// nothing runs when it expires.
+const RestoredCopy = "RestoredCopy-ByteDays"
+
 // Metered returns what the usage of a bucket belongs to.
 func Metered(account, bucket string) meter.Resource {
 	return meter.Resource{Account: account, Service: "s3", ID: bucket}
@@ -22,9 +26,13 @@ func Metered(account, bucket string) meter.Resource {
 func product() meter.Product {
 	types := map[string]meter.Unit{
 		WritesAndLists: meter.Requests, OtherRequests: meter.Requests, TrafficIn: meter.GiBs, TrafficOut: meter.GiBs,
+		RestoredCopy: {Name: "GB-Day", FOCUS: "GiB-Days", Size: meter.GiB},
 	}
 	for class := range uint8(storageclass.Count) {
 		types[storageclass.UsageType(class)] = meter.GiBMonths
+		if retrieval := storageclass.RetrievalType(storageclass.Name(class)); retrieval != "" {
+			types[retrieval] = meter.GiBs
+		}
 	}
 	return meter.Product{
 		Service: "s3", Code: "AmazonS3", Name: "Amazon Simple Storage Service",

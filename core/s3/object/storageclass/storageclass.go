@@ -71,3 +71,21 @@ func UsageType(class uint8) string {
 	}
 	return usageTypes[0]
 }
+
+// RetrievalType returns the usage type for bytes that are read from a class, or restored if the class is [Archived]. It
+// is "" for the classes that have no retrieval fee at AWS.
+func RetrievalType(class string) string {
+	switch class {
+	case "STANDARD_IA":
+		return "Retrieval-SIA"
+	case "ONEZONE_IA":
+		return "Retrieval-ZIA"
+	case "GLACIER_IR":
+		return "Retrieval-GIR"
+	case "GLACIER":
+		return "Retrieval-Glacier"
+	case "DEEP_ARCHIVE":
+		return "Retrieval-GDA"
+	}
+	return ""
+}
