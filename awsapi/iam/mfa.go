@@ -24,15 +24,22 @@ func (c *call) namesRootForMFA(ctx context.Context, name string) bool {
 	return err != nil || e.ARN == c.Who.ARN
 }
 
-// guardRootDevices returns an error if a root that has a device changes its devices without a code. No policy can
-// demand that of a root, and whoever has only its access key could get past MFA delete.
-func (c *call) guardRootDevices(ctx context.Context) error {
+// guardOwnDevices returns an error if callers who have an MFA device change their own devices without MFA. Otherwise a
+// stolen access key could enable a second device, or remove the first. Policies cannot prevent that: they must leave
+// EnableMFADevice open for the first device, and they do not apply to a root.
+func (c *call) guardOwnDevices(ctx context.Context) error {
 	u, err := c.iam.User(ctx, c.Account(), c.on.Name)
-	if err == nil && u.Owner && u.HasMFA && !c.Who.MFAPresent() && !c.Operator {
+	switch {
+	case err != nil || !u.HasMFA || c.Who.MFAPresent() || c.Operator:
+		return err
+	case u.Owner:
 		return errs.New(errs.Denied, iam.AccessDenied,
 			"The root has an MFA device, so only a session with MFA can call %s for the root.", c.Action)
+	case u.ID == c.Who.UserID:
+		return errs.New(errs.Denied, iam.AccessDenied, "To complete this action, please ensure that you are "+
+			"authenticated with an MFA device that is enabled for this user.")
 	}
-	return err
+	return nil
 }
 
 func (s *server) createVirtualMFADevice(
@@ -88,7 +95,7 @@ func encodeVirtualDevice(d iam.MFADevice) model.VirtualMFADevice {
 }
 
 func (s *server) enableMFADevice(ctx context.Context, c *call, in *model.EnableMFADeviceRequest) (*done, error) {
-	if err := c.guardRootDevices(ctx); err != nil {
+	if err := c.guardOwnDevices(ctx); err != nil {
 		return nil, err
 	}
 	return nil, s.iam.MFA.Enable(ctx, c.on, *in.SerialNumber, iam.NewSecret(*in.AuthenticationCode1),
@@ -102,7 +109,7 @@ func (s *server) resyncMFADevice(ctx context.Context, c *call, in *model.ResyncM
 
 func (s *server) deactivateMFADevice(ctx context.Context, c *call,
 	in *model.DeactivateMFADeviceRequest) (*done, error) {
-	if err := c.guardRootDevices(ctx); err != nil {
+	if err := c.guardOwnDevices(ctx); err != nil {
 		return nil, err
 	}
 	return nil, s.iam.MFA.Deactivate(ctx, c.on, *in.SerialNumber)
