@@ -85,7 +85,7 @@ func (si *SignIns) WithPassword(ctx context.Context, a PasswordSignIn) (c Creden
 }
 
 func (si *SignIns) beginAttempt(user Holder, source netip.Addr) (end func(right bool), wait time.Duration) {
-	return si.passwords.Begin(user.Account+" "+strings.ToLower(user.Name), source)
+	return si.passwords.Begin(user.Account, strings.ToLower(user.Name), source)
 }
 
 // ReplacePassword changes the password of a user who knows the old one. A wrong one counts as a failed sign-in.

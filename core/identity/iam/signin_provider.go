@@ -139,9 +139,9 @@ func (si *SignIns) RolesOfCode(
 	if r.State != f.State || r.RedirectURI != f.RedirectURI {
 		return nil, token, "", authenticationFailed("The response of the provider is for another sign-in.")
 	}
-	// Strangers must not flood a provider through this server. Anybody can begin a flow, so a limit for the account
-	// would let strangers lock its people out.
-	end, wait := si.codes.Begin(f.State, r.Source)
+	// Strangers must not flood a provider through this server. Anybody can begin a flow, so a limit on the
+	// account's failures would let strangers lock its people out.
+	end, wait := si.codes.Begin(f.Account, f.State, r.Source)
 	if end == nil {
 		return nil, token, "", tooManyAttempts(wait)
 	}

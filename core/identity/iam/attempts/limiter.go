@@ -7,6 +7,8 @@
 //     with other names, do not lock a user out of a place where the user has signed in.
 //   - A single source cannot reach the limit of a name.
 //   - Attempts count from their beginning, so concurrent attempts get no further than others. Their number is limited.
+//   - An account holds no more concurrency slots than it leaves free. A tenant controls how long an attempt takes, by
+//     a slow identity provider for example, and must not block the sign-ins of other accounts.
 //   - Memory is limited, and an attempt that is refused takes none.
 //
 // The package does not know whether a name exists, so its decisions reveal nothing about that.
@@ -48,7 +50,8 @@ type Limiter struct {
 	full    map[uint64]time.Time // when each bucket is full again
 	known   map[uint64]time.Time // when each pair has last succeeded
 	running map[netip.Addr]int
-	total   int // sum of running
+	slots   map[string]int // running attempts of pairs that have not succeeded before, by account
+	total   int            // sum of slots
 	swept   time.Time
 }
 
@@ -56,7 +59,7 @@ type Limiter struct {
 func NewLimiter() *Limiter {
 	return &Limiter{
 		seed: maphash.MakeSeed(), full: map[uint64]time.Time{}, known: map[uint64]time.Time{},
-		running: map[netip.Addr]int{},
+		running: map[netip.Addr]int{}, slots: map[string]int{},
 	}
 }
 
@@ -71,7 +74,8 @@ func (l *Limiter) bucket(name string, source netip.Addr, r rate) bucket {
 
 // Begin begins an attempt, and returns the function that must end it. If the attempt is refused, end is nil and wait
 // says when to try again.
-func (l *Limiter) Begin(name string, source netip.Addr) (end func(succeeded bool), wait time.Duration) {
+func (l *Limiter) Begin(account, name string, source netip.Addr) (end func(succeeded bool), wait time.Duration) {
+	name = account + " " + name
 	if source.Is6() { // one machine can use all addresses of its /64
 		source = netip.PrefixFrom(source, 64).Masked().Addr()
 	}
@@ -81,9 +85,11 @@ func (l *Limiter) Begin(name string, source netip.Addr) (end func(succeeded bool
 	defer l.mu.Unlock()
 	l.sweep(now)
 	busy := l.running[source] >= maxRunningPerSource
+	slots := 0 // a known pair waits for no slot, so it must not hold one either
 	if now.Sub(l.known[pair.key]) > knownFor {
+		slots = 1
 		buckets = append(buckets, l.bucket("source", source, perSource), l.bucket("name "+name, netip.Addr{}, perName))
-		busy = busy || l.total >= maxRunning || len(l.full) >= maxBuckets
+		busy = busy || l.slots[account] >= maxRunning-l.total || len(l.full) >= maxBuckets
 	}
 	if busy {
 		wait = time.Second
@@ -100,15 +106,25 @@ func (l *Limiter) Begin(name string, source netip.Addr) (end func(succeeded bool
 		l.full[b.key] = now.Add(max(0, l.full[b.key].Sub(now)) + b.interval)
 	}
 	l.running[source]++
-	l.total++
-	return func(succeeded bool) { l.end(source, buckets, succeeded) }, 0
+	l.addSlots(account, slots)
+	return func(succeeded bool) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.addSlots(account, -slots)
+		l.end(source, buckets, succeeded)
+	}, 0
 }
 
-// end ends an attempt. The first bucket is that of the pair.
+func (l *Limiter) addSlots(account string, n int) {
+	l.total += n
+	l.slots[account] += n
+	if l.slots[account] == 0 {
+		delete(l.slots, account)
+	}
+}
+
+// end ends an attempt. The first bucket is that of the pair. The caller holds l.mu.
 func (l *Limiter) end(source netip.Addr, buckets []bucket, succeeded bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.total--
 	if l.running[source]--; l.running[source] == 0 {
 		delete(l.running, source)
 	}

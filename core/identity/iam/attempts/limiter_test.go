@@ -14,7 +14,7 @@ func address(n int) netip.Addr {
 
 // try makes an attempt, and reports whether it was admitted.
 func try(l *Limiter, name string, source netip.Addr, right bool) bool {
-	end, _ := l.Begin(name, source)
+	end, _ := l.Begin("account", name, source)
 	if end != nil {
 		end(right)
 	}
@@ -84,7 +84,7 @@ func TestConcurrentAttemptsAreLimited(t *testing.T) {
 	try(l, "ann", address(0), true)
 	running := func(source func(n int) netip.Addr) (n int) {
 		for i := range 1000 {
-			if end, _ := l.Begin(strconv.Itoa(i), source(i)); end != nil {
+			if end, _ := l.Begin(strconv.Itoa(i), "ann", source(i)); end != nil {
 				n++
 			}
 		}
@@ -96,5 +96,20 @@ func TestConcurrentAttemptsAreLimited(t *testing.T) {
 	}
 	if !try(l, "ann", address(0), true) {
 		t.Error("the attempts of strangers keep a known user out")
+	}
+}
+
+func TestSlowAttemptsOfOneAccountLeaveSlotsForOthers(t *testing.T) {
+	for _, succeededBefore := range []bool{false, true} {
+		l := NewLimiter()
+		for n := 0; n < 100 && succeededBefore; n++ {
+			try(l, strconv.Itoa(n), address(n), true)
+		}
+		for n := range 100 {
+			l.Begin("account", strconv.Itoa(n), address(n))
+		}
+		if end, _ := l.Begin("other", "ann", address(200)); end == nil {
+			t.Errorf("unfinished attempts of one account (succeeded before: %t) block another account", succeededBefore)
+		}
 	}
 }
