@@ -16,6 +16,7 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -52,7 +53,8 @@ func (r *rig) provide(handler http.HandlerFunc) string {
 func TestUsersSignInAtTheProvider(t *testing.T) {
 	r := newRig(t)
 	r.add("one", "a", func(w http.ResponseWriter, in *http.Request) {
-		fmt.Fprint(w, in.Header["X-Amzn-Oidc-Identity"], in.Header["X_amzn_oidc_identity"])
+		fmt.Fprint(w, in.Header["X-Amzn-Oidc-Identity"], slices.Concat(in.Header["X_amzn_oidc_identity"],
+			in.Header["X.amzn.oidc.identity"], in.Header["X~amzn+oidc!identity"]))
 	})
 	var seconds atomic.Int32
 	at := r.provide(func(w http.ResponseWriter, in *http.Request) {
@@ -76,7 +78,10 @@ func TestUsersSignInAtTheProvider(t *testing.T) {
 	r.expect("401", foreign+"&code=good")
 	r.expect("561", back+"&code=bad")
 	r.expect("302https://"+r.address()+"/page", back+"&code=good")
-	forged := []string{"X-Amzn-Oidc-Identity", "eve", "X_amzn_oidc_identity", "eve"}
+	forged := []string{
+		"X-Amzn-Oidc-Identity", "eve", "X_amzn_oidc_identity", "eve", "X.Amzn.Oidc.Identity", "eve",
+		"X~Amzn+Oidc!Identity", "eve",
+	}
 	r.expect("[ann] []", "/", forged...)
 	for mode, want := range map[string]string{"deny": "401", "allow": "[] []"} {
 		o.ClientID, o.Unauthenticated = "another", mode

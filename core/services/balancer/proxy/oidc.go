@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"unicode"
 
 	"github.com/go-jose/go-jose/v4/jwt"
 
@@ -186,7 +187,7 @@ func identifies(idToken string, o *balancer.OIDC, subject string) bool {
 }
 
 // setIdentity tells the target who the client is, in place of what the client claims. All listeners of the balancer
-// remove such claims, since they may share targets. Some targets read an underscore as a hyphen.
+// remove such claims, since they may share targets.
 func (x *exchange) setIdentity(h http.Header) {
 	for _, prefix := range x.table.reserved {
 		maps.DeleteFunc(h, func(name string, _ []string) bool { return strings.HasPrefix(plainName(name), prefix) })
@@ -197,7 +198,16 @@ func (x *exchange) setIdentity(h http.Header) {
 	}
 }
 
-func plainName(header string) string { return strings.ReplaceAll(strings.ToLower(header), "_", "-") }
+// plainName returns the form in which header names are compared. CGI, PHP and others turn punctuation into underscores,
+// so a target may take X.Amzn.Oidc.Identity for X-Amzn-Oidc-Identity.
+func plainName(header string) string {
+	return strings.Map(func(c rune) rune {
+		if unicode.IsLetter(c) || unicode.IsDigit(c) {
+			return unicode.ToLower(c)
+		}
+		return '-'
+	}, header)
+}
 
 // prepareAuthentication fills the fields of a new table that are for identifying clients.
 func (t *table) prepareAuthentication(old *table) (err error) {
