@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"strconv"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
@@ -22,6 +23,8 @@ type Deletion struct {
 	ID      string `json:"id"`
 	Done    bool   `json:"done"`              // no account has the id
 	Waiting string `json:"waiting,omitempty"` // what is being deleted, and the last error
+	// Retained says that all is deleted except what Waiting names. The server repeats the deletion daily.
+	Retained bool `json:"retained,omitempty"`
 }
 
 // existingAccount returns the account of a request. Of an account that is being deleted, IAM may have nothing left.
@@ -55,12 +58,16 @@ func (h *handler) accountInventory(r *http.Request) (any, error) {
 }
 
 func (h *handler) deleteAccount(r *http.Request) (any, error) {
+	keyDays, err := strconv.Atoi(cmp.Or(r.URL.Query().Get("sharedKeyDays"), "0"))
+	if err != nil {
+		return nil, errs.New(errs.Invalid, "", "sharedKeyDays must be a number of days.")
+	}
 	a, record, err := h.existingAccount(r)
 	if err == nil && a.Closed && record.State == "" { // an older version has closed the account
 		err = h.IAM.SetClosed(r.Context(), a.ID, true)
 	}
 	if err == nil {
-		err = h.Closures.Delete(r.Context(), a.ID)
+		err = h.Closures.Delete(r.Context(), a.ID, keyDays)
 	}
 	return Deletion{ID: a.ID}, err
 }
@@ -72,10 +79,10 @@ func (h *handler) accountDeletion(r *http.Request) (any, error) {
 		return Deletion{ID: errs.Clip(r.PathValue("id")), Done: true}, nil
 	case err != nil:
 		return nil, err
-	case record.State != closure.Deleting:
+	case record.State != closure.Deleting && record.State != closure.Retained:
 		return nil, errs.New(errs.Conflict, "", "The account %s is not being deleted.", a.ID)
 	}
-	return Deletion{ID: a.ID, Waiting: record.Waiting}, nil
+	return Deletion{ID: a.ID, Waiting: record.Waiting, Retained: record.State == closure.Retained}, nil
 }
 
 // AccountInventory returns what an account has.
@@ -83,9 +90,11 @@ func (c *Client) AccountInventory(ctx context.Context, id string) (has Inventory
 	return has, c.call(ctx, http.MethodGet, "accounts/"+url.PathEscape(id)+"/inventory", nil, &has)
 }
 
-// DeleteAccount begins the deletion of a closed account. The server completes it in the background.
-func (c *Client) DeleteAccount(ctx context.Context, id string) error {
-	return c.call(ctx, http.MethodDelete, "accounts/"+url.PathEscape(id), nil, new(Deletion))
+// DeleteAccount begins the deletion of a closed account. The server completes it in the background. sharedKeyDays is
+// the waiting period for KMS keys that other accounts may use; with 0, an account that has such keys is not deleted.
+func (c *Client) DeleteAccount(ctx context.Context, id string, sharedKeyDays int) error {
+	path := "accounts/" + url.PathEscape(id) + "?sharedKeyDays=" + strconv.Itoa(sharedKeyDays)
+	return c.call(ctx, http.MethodDelete, path, nil, new(Deletion))
 }
 
 // AccountDeletion returns the progress of DeleteAccount.

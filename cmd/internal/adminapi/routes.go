@@ -88,7 +88,7 @@ func Routes() []Route {
 		route("SetAccountClosed", "PUT accounts/{id}/closed", Operator, h.setAccountClosed),
 		route("GetAccountInventory", "GET accounts/{id}/inventory", Operator, h.accountInventory),
 		route("GetAccountDeletion", "GET accounts/{id}/deletion", Operator, h.accountDeletion),
-		route("DeleteAccount", "DELETE accounts/{id}", Operator, h.deleteAccount),
+		route("DeleteAccount", "DELETE accounts/{id}?sharedKeyDays", Operator, h.deleteAccount),
 		route("SetAccountMirror", "PUT accounts/{id}/mirror", Operator, h.setAccountMirror),
 		route("GetQuotas", "GET quotas?account&bucket&all", Operator, h.quota),
 		route("SetQuota", "PUT quotas", Operator, h.setQuota),

@@ -63,6 +63,7 @@ func (p *program) setAccountClosed(verb, short string, closed bool) *cobra.Comma
 
 func (p *program) deleteAccount() *cobra.Command {
 	var yes bool
+	var keyDays int
 	c := &cobra.Command{
 		Use:   "delete ID",
 		Short: "Show what an account has; with --yes, delete the closed account and all of that for good",
@@ -79,7 +80,7 @@ func (p *program) deleteAccount() *cobra.Command {
 				if !yes {
 					return errors.New("nothing was deleted; add --yes to delete the account and all of this for good")
 				}
-				if err := cl.DeleteAccount(ctx, a[0]); err != nil {
+				if err := cl.DeleteAccount(ctx, a[0], keyDays); err != nil {
 					return err
 				}
 				return awaitDeletion(ctx, cl, a[0], c.ErrOrStderr())
@@ -87,10 +88,12 @@ func (p *program) deleteAccount() *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&yes, "yes", false, "delete the account")
+	c.Flags().IntVar(&keyDays, "delete-shared-keys-after", 0,
+		"also delete the KMS keys that other accounts may use, after this many `days` (7 to 30)")
 	return c
 }
 
-// awaitDeletion reports the progress of a deletion until the account is gone.
+// awaitDeletion reports the progress of a deletion until the account is gone or retained.
 func awaitDeletion(ctx context.Context, cl *adminapi.Client, id string, progress io.Writer) error {
 	for last := ""; ; {
 		d, err := cl.AccountDeletion(ctx, id)
@@ -99,6 +102,10 @@ func awaitDeletion(ctx context.Context, cl *adminapi.Client, id string, progress
 			return fmt.Errorf("the server goes on with the deletion, but its progress is unknown: %w", err)
 		case d.Done:
 			_, err := fmt.Fprintf(progress, "The account %s is deleted.\n", id)
+			return err
+		case d.Retained:
+			_, err := fmt.Fprintf(progress, "The account %s is retained, because it has %s. Its other resources are "+
+				"deleted, except IAM identities and KMS keys. The server retries the deletion daily.\n", id, d.Waiting)
 			return err
 		case d.Waiting != last:
 			last = d.Waiting

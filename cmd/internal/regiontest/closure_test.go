@@ -25,7 +25,7 @@ func TestComputeOnlyHostsFollowTheClosingAndDeletionOfAnAccount(t *testing.T) {
 	a.must("CreateNatGateway", "SubnetId=%s&AllocationId=%s", a.subnet,
 		a.must("AllocateAddress", "").Text("allocationId"))
 	testutil.MustGet(r.admin.SetAccountClosed(ctx, a.id, true))(t)
-	testutil.Must(t, r.admin.DeleteAccount(ctx, a.id))
+	testutil.Must(t, r.admin.DeleteAccount(ctx, a.id, 0))
 	r.eventually("the account is deleted, and no host has anything of it", func() error {
 		if d, err := r.admin.AccountDeletion(ctx, a.id); err != nil || !d.Done {
 			return errors.Join(err, fmt.Errorf("the deletion is at %+v", d))

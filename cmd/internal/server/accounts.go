@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -13,6 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
+	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/resource/budget"
 	"github.com/aureole-cloud/aureole/core/resource/closure"
 	"github.com/aureole-cloud/aureole/core/resource/idempotency"
@@ -110,10 +114,20 @@ func (s *Server) openClosures(env awsapi.Environment) {
 	hooks = append(hooks, s.compute.AccountHooks()...)
 	s.closures = &closure.Service{
 		Store: s.store, Closed: s.closed, Declared: s.declared, Quotas: s.quotas, Logger: s.log.With("part", "closure"),
-		Hooks: append(hooks, s.networks.AccountHooks(), s.series.AccountHooks(), s.usage.AccountHooks(),
-			s.iam.AccountHooks()),
+		Hooks: append(hooks, s.networks.AccountHooks(), s.series.AccountHooks(), s.keys.AccountHooks(),
+			s.usage.AccountHooks(), s.iam.AccountHooks()),
+		Retains: retainedRow,
 	}
 	if !s.node.ComputeOnly() {
 		s.background("closing of accounts", func(ctx context.Context) { s.closures.Run(ctx, &s.controllers) })
 	}
+}
+
+// retainedRow reports whether an account keeps a row while locked data or shared keys outlast its deletion. It keeps
+// what it takes to read that data. The hooks of S3 and EC2 have deleted their unlocked resources by then.
+func retainedRow(account, row string) bool {
+	return slices.ContainsFunc([]string{
+		"s3.", "region.", records.Prefix, tags.RowPrefix + account + "snap-", kms.RowPrefix, iam.RowPrefix,
+		quota.CounterPrefix, quota.LimitsPrefix, "closure.",
+	}, func(prefix string) bool { return strings.HasPrefix(row, prefix) })
 }

@@ -29,12 +29,16 @@ func (r *resident) ec2(action, params string, args ...any) tenant.Body {
 // put stores a document or an object. headers are names and values.
 func (r *resident) put(path, body string, headers ...string) {
 	r.t.Helper()
+	r.must(putCall(path, body, headers...))
+}
+
+func putCall(path, body string, headers ...string) tenant.Call {
 	call, sum := tenant.REST("s3", "PUT", path, []byte(body)), md5.Sum([]byte(body))
 	call.Request.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
 	for pair := range slices.Chunk(headers, 2) {
 		call.Request.Set(pair[0], pair[1])
 	}
-	r.must(call)
+	return call
 }
 
 // publicSubnet returns a subnet of the default VPC.
@@ -151,7 +155,7 @@ func (s *cloud) setClosed(account string, closed bool) {
 
 func (s *cloud) wantNoDeletion(account, why string) {
 	s.t.Helper()
-	if err := s.admin.DeleteAccount(s.t.Context(), account); err == nil || !strings.Contains(err.Error(), why) {
+	if err := s.admin.DeleteAccount(s.t.Context(), account, 0); err == nil || !strings.Contains(err.Error(), why) {
 		s.t.Fatalf("deleting the account returned %v, want a refusal with %q", err, why)
 	}
 }
@@ -230,21 +234,18 @@ func TestAccountIsClosedReopenedAndDeleted(t *testing.T) {
 	r.must(tenant.Query("autoscaling", "UpdateAutoScalingGroup", "AutoScalingGroupName=g&MinSize=2&MaxSize=2"))
 	testutil.Eventually(t, "the group works again", func() bool { return len(s.instancesOf(r.Account)) > instances })
 
-	hold := func(status string) {
-		r.put("/site/page?legal-hold", "<LegalHold><Status>"+status+"</Status></LegalHold>")
-		s.setClosed(r.Account, true)
-	}
-	hold("ON")
-	s.wantNoDeletion(r.Account, "legal hold")
+	s.setClosed(r.Account, true)
+	s.wantNoDeletion(r.Account, shared)
 	s.setClosed(r.Account, false)
-	hold("OFF")
+	r.must(tenant.JSON("kms", "TrentService.PutKeyPolicy", `{"KeyId":%q,"Policy":%q}`, shared, keyPolicy(r.Account)))
+	s.setClosed(r.Account, true)
 	has := testutil.MustGet(s.admin.AccountInventory(ctx, r.Account))(t)
 	if got := has.Resources; got["buckets"] != 2 || got["objects"] < 2 || got["instances"] <= instances ||
 		got["parameters"] != 1 || has.Records["param"] != 2 || has.Locks != nil {
 		t.Errorf("the inventory is %+v", has)
 	}
 
-	testutil.Must(t, s.admin.DeleteAccount(ctx, r.Account))
+	testutil.Must(t, s.admin.DeleteAccount(ctx, r.Account, 0))
 	if _, err := s.admin.SetAccountClosed(ctx, r.Account, false); err == nil {
 		t.Error("an account was reopened during its deletion")
 	}
@@ -279,24 +280,8 @@ func TestAccountIsClosedReopenedAndDeleted(t *testing.T) {
 	}
 }
 
-func TestComplianceLocksAndTheOperatorsAccountOutlastDeletion(t *testing.T) {
+func TestOperatorsAccountCannotBeDeleted(t *testing.T) {
 	s := startCloud(t, settings(t.TempDir()))
-	for name, lock := range map[string]func(*resident){
-		"O": func(r *resident) {
-			r.put("/vault", "", "x-amz-bucket-object-lock-enabled", "true")
-			r.put("/vault/k", "old", "x-amz-object-lock-mode", "COMPLIANCE",
-				"x-amz-object-lock-retain-until-date", "2999-01-01T00:00:00Z")
-			r.put("/vault/k", "new")
-		},
-		"S": func(r *resident) {
-			r.ec2("LockSnapshot", "SnapshotId=%s&LockMode=compliance&LockDuration=1", r.Snapshot)
-		},
-	} {
-		r := s.newResident(name, 0)
-		lock(r)
-		s.setClosed(r.Account, true)
-		s.wantNoDeletion(r.Account, "COMPLIANCE")
-	}
 	operator := s.operator().Account
 	if _, err := s.admin.SetAccountClosed(t.Context(), operator, true); err == nil {
 		t.Error("the operator's account was closed")

@@ -91,7 +91,7 @@ func (s *cloud) comeAndGo(name string) {
 	defer r.Close()
 	r.useEveryService()
 	s.setClosed(r.Account, true)
-	testutil.EventuallySucceeds(s.t, "the deletion", func() error { return s.admin.DeleteAccount(ctx, r.Account) })
+	testutil.EventuallySucceeds(s.t, "the deletion", func() error { return s.admin.DeleteAccount(ctx, r.Account, 0) })
 	testutil.Eventually(s.t, "the account is deleted", func() bool {
 		return testutil.MustGet(s.admin.AccountDeletion(ctx, r.Account))(s.t).Done
 	})

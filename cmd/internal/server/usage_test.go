@@ -150,7 +150,7 @@ func TestWhoPaysForRequestsAndWhatOutlastsAnAccount(t *testing.T) {
 	}
 
 	s.setClosed(owner.Account, true)
-	testutil.EventuallySucceeds(t, "the deletion", func() error { return s.admin.DeleteAccount(ctx, owner.Account) })
+	testutil.EventuallySucceeds(t, "the deletion", func() error { return s.admin.DeleteAccount(ctx, owner.Account, 0) })
 	testutil.Eventually(t, "the account is deleted", func() bool {
 		return testutil.MustGet(s.admin.AccountDeletion(ctx, owner.Account))(t).Done
 	})

@@ -28,7 +28,7 @@ function parseLimit(name: string, text: string) {
 
 function Use({ name, used, limit }: { name: string; used: number; limit: number }) {
   const format = isSize(name) ? bytes : count;
-  if (name === 'call-rate' || name === 'concurrent-calls') return 'not measured';
+  if (['call-rate', 'concurrent-calls', 'retention-days'].includes(name)) return 'not measured';
   if (limit === unlimited) return format(used);
   return <Meter label={name} used={used} total={limit}>{`${format(used)} of ${format(limit)}`}</Meter>;
 }

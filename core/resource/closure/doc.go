@@ -7,10 +7,14 @@
 // controller that knows accounts leaves out the work of this one. The coordinator then calls the [Hooks] of the
 // services whose resources run by themselves: instances stop, and load balancers leave their hosts.
 //
-// Later the operator deletes the account. The row gets the state [Deleting], which is final. The coordinator calls the
+// Later the operator deletes the account. The row gets the state [Deleting]. The coordinator calls the
 // hooks that free what is not in the control shard, such as objects and disks. Then it deletes all rows that the
 // declarations assign to the account, and last the row of this package. Each step finds its work in the store, so the
 // next coordinator goes on after a crash.
+//
+// Locked data outlasts a deletion, and so do KMS keys that other accounts may use, for a waiting period. All else
+// is deleted all the same, or one locked byte would let a tenant occupy any amount of storage. The account is then
+// [Retained], and the deletion is repeated daily until nothing is left.
 //
 // A service that has only tables and controllers needs no code for any of this.
 //

@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
-	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/resource/table"
@@ -26,17 +24,22 @@ type Hooks struct {
 	Name string // of the resources, for messages: "instances"
 	// Suspend ends what runs without a request or a controller, and deletes nothing. Resume undoes that.
 	Suspend, Resume Step
-	// Survey adds the resources that no quota counts, and the locks.
+	// Survey adds the resources that no quota counts, the locks, and the shared keys.
 	Survey func(ctx context.Context, account string, to *Inventory) error
-	// Remove deletes what is not in the control shard, and the rows that others count or depend on.
+	// Remove deletes what is not in the control shard, and the rows that others count or depend on. If locks
+	// protect something, Remove deletes the rest and returns [ErrLocked].
 	Remove Step
+	// Final says that Remove must not run while the account is to be retained.
+	Final bool
 }
 
 // Inventory is what an account has.
 type Inventory struct {
 	Resources map[string]int64 `json:"resources"`       // by the name of a quota, or of another kind of resource
 	Records   map[string]int64 `json:"records"`         // rows of the control shard, by the first part of their keys
-	Locks     []string         `json:"locks,omitempty"` // the first things that forbid the deletion
+	Locks     []string         `json:"locks,omitempty"` // the first things that a deletion must keep
+	// SharedKeys has the ARNs of all KMS keys that other accounts may use. Their data may depend on these keys.
+	SharedKeys []string `json:"sharedKeys,omitempty"`
 }
 
 // maxLocks limits Inventory.Locks.
@@ -49,7 +52,7 @@ func (i *Inventory) Add(kind string, n int64) {
 	}
 }
 
-// AddLock notes something that forbids the deletion, and reports whether the inventory takes further locks.
+// AddLock notes something that a deletion must keep, and reports whether the inventory takes further locks.
 func (i *Inventory) AddLock(format string, args ...any) (more bool) {
 	if len(i.Locks) < maxLocks {
 		i.Locks = append(i.Locks, fmt.Sprintf(format, args...))
@@ -64,7 +67,9 @@ type Service struct {
 	Declared table.Declaration // of all services
 	Quotas   *quota.Service
 	Hooks    []Hooks // in the order of removal
-	Logger   *slog.Logger
+	// Retains reports whether a [Retained] account keeps a row that the hooks have left.
+	Retains func(account, row string) bool
+	Logger  *slog.Logger
 }
 
 // Survey returns what an account has.
@@ -104,29 +109,6 @@ func (s *Service) rowsOf(ctx context.Context, account string) (rows []string, er
 	return rows, err
 }
 
-// Delete begins the deletion of a closed account, unless it has begun. The error has the kind errs.Conflict if the
-// account is not closed, or has a lock.
-func (s *Service) Delete(ctx context.Context, account string) error {
-	return controlstore.Update(ctx, s.Store, "closure.Delete", func(b *kv.Batch) error {
-		r, err := Read(ctx, s.Store, account)
-		if err != nil || r.State == Deleting {
-			return err
-		}
-		if r.State != Closed {
-			return errs.New(errs.Conflict, "", "The account %s is not closed. Run aureole admin account close first.",
-				account)
-		}
-		has, err := s.Survey(ctx, account)
-		if err != nil {
-			return err
-		}
-		if len(has.Locks) > 0 {
-			return errs.New(errs.Conflict, "", "The account %s cannot be deleted, because %s.", account, has.Locks[0])
-		}
-		return r.Enter(b, Deleting)
-	})
-}
-
 // Run carries out the states until ctx is done. One node of a cluster does the work for all.
 func (s *Service) Run(ctx context.Context, metrics *controller.Metrics) {
 	kv.Coordinate(ctx, s.Store, controller.New(controller.Config[string]{
@@ -144,6 +126,8 @@ const (
 	maxRecheck = time.Hour
 	// resumeTimeout is how long the background work of a reopened account waits for what cannot be resumed.
 	resumeTimeout = 5 * time.Minute
+	// retryRetained is the time between two deletions of a retained account. Each reads all of its locked versions.
+	retryRetained = 24 * time.Hour
 	// rowsPerCommit is the number of rows that one commit deletes.
 	rowsPerCommit = 200
 )
@@ -173,6 +157,11 @@ func (s *Service) reconcile(ctx context.Context, account string) (controller.Res
 			s.Logger.Warn("a reopened account has resources that did not resume", "account", account, "err", err)
 		}
 		return controller.Result{}, s.commit(ctx, r, nil)
+	case Retained:
+		if age < retryRetained {
+			return controller.Result{AgainAfter: min(retryRetained-age, maxRecheck)}, nil
+		}
+		return controller.Result{}, s.commit(ctx, r, r.next(Deleting, ""))
 	case Deleting:
 		return poll, controller.Idle(ctx, func() error { return s.remove(ctx, r) })
 	}
@@ -200,49 +189,5 @@ func (s *Service) commit(ctx context.Context, r, next *Record) error {
 	if _, err := s.Store.Commit(ctx, kv.Control, &b); !errors.Is(err, kv.ErrConditionFailed) {
 		return controlstore.Failed("closure.Commit", err)
 	}
-	return nil
-}
-
-// remove deletes as much of an account as it can now.
-func (s *Service) remove(ctx context.Context, r *Record) error {
-	// The deletion may have begun before the suspension has ended, and may take long.
-	if _, err := s.runAll(ctx, r.account, func(h Hooks) Step { return h.Suspend }); err != nil {
-		s.Logger.Warn("an account that is being deleted is not suspended yet", "account", r.account, "err", err)
-	}
-	for _, h := range s.Hooks {
-		if h.Remove == nil {
-			continue
-		}
-		done, err := h.Remove(ctx, r.account)
-		if done && err == nil {
-			continue
-		}
-		next := *r
-		if next.Waiting = h.Name; err != nil {
-			next.Waiting += ": " + errs.Clip(err.Error())
-		}
-		if next.Waiting != r.Waiting {
-			err = errors.Join(err, s.commit(ctx, r, &next))
-		}
-		return err
-	}
-	rows, err := s.rowsOf(ctx, r.account)
-	if err != nil {
-		return err
-	}
-	slices.Reverse(rows) // a row whose parent is gone would not be found again
-	for some := range slices.Chunk(rows, rowsPerCommit) {
-		var b kv.Batch
-		for _, key := range some {
-			b.Delete([]byte(key))
-		}
-		if _, err := s.Store.Commit(ctx, kv.Control, &b); err != nil {
-			return controlstore.Failed("closure.Remove", err)
-		}
-	}
-	if err := s.commit(ctx, r, nil); err != nil {
-		return err
-	}
-	s.Logger.Info("an account was deleted", "account", r.account)
 	return nil
 }

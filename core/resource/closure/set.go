@@ -28,6 +28,9 @@ const (
 	// a group would otherwise replace its stopped members.
 	Reopening State = "reopening"
 	Deleting  State = "deleting"
+	// Retained accounts are closed, and have only what a deletion had to keep. Unlike during a deletion, their rows are
+	// consistent, so they can be reopened: that is the only way to read locked data or to release a legal hold.
+	Retained State = "retained"
 )
 
 // Record is the row of an account that is not open.
@@ -35,6 +38,8 @@ type Record struct {
 	State   State
 	Since   time.Time
 	Waiting string `json:",omitempty"` // what a deletion waits for, in words for the operator
+	// KeepKeysUntil is the end of the waiting period for KMS keys that other accounts may use.
+	KeepKeysUntil time.Time `json:",omitzero"`
 
 	account  string
 	revision kv.Index
@@ -66,13 +71,18 @@ func Read(ctx context.Context, store kv.Store, account string) (r *Record, err e
 // Enter adds a change of the state to a batch. It refuses to leave the state Deleting.
 func (r *Record) Enter(b *kv.Batch, state State) error {
 	switch {
-	case r.State == state, r.State == "" && state == Reopening:
+	case r.State == state, r.State == "" && state == Reopening, r.State == Retained && state == Closed:
 		b.IfRevision(records.Key(r.account, ""), r.revision)
 		return nil
 	case r.State == Deleting:
 		return errs.New(errs.Conflict, "", "The account %s is being deleted.", r.account)
 	}
 	return r.replace(b, &Record{State: state, Since: time.Now()})
+}
+
+// next returns the record for another phase of the same deletion.
+func (r *Record) next(state State, waiting string) *Record {
+	return &Record{State: state, Since: time.Now(), Waiting: waiting, KeepKeysUntil: r.KeepKeysUntil}
 }
 
 // replace adds the next record to a batch. nil deletes the row.

@@ -60,6 +60,8 @@ var (
 	MetricSeries     = common("metric-series", 10_000, "LimitExceeded") // of custom metrics
 	MetricBytes      = common("metric-bytes", 10<<30, "LimitExceeded")  // likewise
 
+	// RetentionDays is the longest lock in compliance mode. See [Service.CheckRetention].
+	RetentionDays = common("retention-days", Unlimited, "QuotaExceeded")
 	// RecordBytes is enforced by package budget.
 	RecordBytes = common("record-bytes", 512<<20, "ResourceLimitExceeded")
 	// CallRate (per second) and ConcurrentCalls are enforced on each node by package throttle.
@@ -75,7 +77,7 @@ func Common() Names {
 	return Names{
 		Objects, Bytes, Uploads, SnapshotBytes, ImageBytes, VolumeBytes, SavedMemoryBytes, ScratchBytes, Instances,
 		VCPUs, Volumes, Snapshots, Images, ImportTasks, ExportTasks, SnapshotCopies, MetricSeries, MetricBytes,
-		RecordBytes, CallRate, ConcurrentCalls,
+		RetentionDays, RecordBytes, CallRate, ConcurrentCalls,
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
@@ -125,6 +126,21 @@ func (s *Service) Exceeded(account string, name Name) error {
 	}
 	return errs.New(errs.Limit, name.spec.Reason,
 		"The request would exceed the quota '%s' of account %s, which is %d.", name, account, limit)
+}
+
+// CheckRetention returns [Service.Exceeded] if a compliance lock from now until a time is longer than the account's
+// quota. Not even the operator can remove such a lock, so it commits the operator's storage for that long.
+func (s *Service) CheckRetention(account string, now, until time.Time) error {
+	// Clients compute the date by their own clocks, which signatures allow to be 15 minutes ahead.
+	const day, skew = 24 * 60 * 60, 15 * 60
+	limit, err := s.limit(account, RetentionDays)
+	if err != nil || !until.After(now) {
+		return err
+	}
+	if wholeDays := (until.Unix() - now.Unix() - skew) / day; wholeDays >= limit {
+		return s.Exceeded(account, RetentionDays)
+	}
+	return nil
 }
 
 // Set gives an account limits of its own, and the defaults again for the quotas in reset. It is for operators and does

@@ -29,6 +29,7 @@ type ConfigService struct {
 	access            *authorizer
 	iam               Authority
 	kms               *kms.Service
+	quotas            *QuotaService
 	notifier          *notify.Sender
 	replication       *replication.Worker
 	dialect           *compat.Dialect

@@ -2,6 +2,7 @@ package object
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -47,10 +48,11 @@ const (
 	removalWorkers = 16   // keys that are deleted at once, so that their commits share writes to the disk
 )
 
-// eachPage calls visit for the rows of a family of versions, and flush after each page, until flush returns false.
-// visit runs under the rules of kv.Read.
+// eachPage calls visit for the rows of a family of versions or uploads, and flush after each page, until flush returns
+// false. visit runs under the rules of kv.Read.
 func (s *Service) eachPage(
-	ctx context.Context, b *bucket, family byte, visit func(key string, value []byte) error, flush func() (bool, error),
+	ctx context.Context, b *bucket, family byte, visit func(key string, id rows.VersionID, value []byte) error,
+	flush func() (bool, error),
 ) error {
 	for from := rows.BucketPrefix(family, b.ID); from != nil; {
 		bounds := rows.Span(family, b.ID, from)
@@ -59,10 +61,11 @@ func (s *Service) eachPage(
 			ok := it.First()
 			for n := 0; ok && n < rowsPerPage && err == nil; n, ok = n+1, it.Next() {
 				key := string(it.Key()[len(rows.ObjectKey(b.ID, "")):])
-				if family == rows.FamVersion {
-					_, key, _, _, err = rows.DecodeKeyed(it.Key())
+				var id rows.VersionID // as the key of the row has it
+				if family != rows.FamObject {
+					_, key, id, _, err = rows.DecodeKeyed(it.Key())
 				}
-				err = errors.Join(err, visit(key, it.Value()))
+				err = errors.Join(err, visit(key, id, it.Value()))
 			}
 			if from = nil; ok {
 				from = bytes.Clone(it.Key())
@@ -97,18 +100,24 @@ func (s *Service) survey(ctx context.Context, account string, to *closure.Invent
 	return nil
 }
 
+// bindsOperator reports whether a lock outlasts the deletion of its account.
+func (l ObjectLock) bindsOperator(now kv.Time) bool {
+	return l.Hold == HoldOn || l.Retention.Mode == LockCompliance && l.Retention.active(now)
+}
+
 // findLocks adds the versions that not even the operator may delete.
 func (s *Service) findLocks(ctx context.Context, b *bucket, to *closure.Inventory) error {
 	now, more := kv.TimeOf(s.kv), true
-	visit := func(key string, value []byte) error {
+	visit := func(key string, _ rows.VersionID, value []byte) error {
 		var r record
 		if err := r.Decode(value); err != nil {
 			return err
 		}
 		switch l := lockOf(&r.Detail); {
+		case !l.bindsOperator(now):
 		case l.Hold == HoldOn:
 			more = to.AddLock("a version of %q in the bucket %s has a legal hold", key, b.Name)
-		case l.Retention.Mode == LockCompliance && l.Retention.active(now):
+		default:
 			more = to.AddLock("a version of %q in the bucket %s is locked in COMPLIANCE mode until %s", key, b.Name,
 				l.Retention.Until.Format(time.RFC3339))
 		}
@@ -127,10 +136,16 @@ func (s *Service) removeBuckets(ctx context.Context, account string) (done bool,
 	if err != nil {
 		return false, err
 	}
+	locked := 0
 	for _, name := range names {
-		if err := s.removeBucket(ctx, account, name); err != nil {
+		if err := s.removeBucket(ctx, account, name); errors.Is(err, closure.ErrLocked) {
+			locked++
+		} else if err != nil {
 			return false, failed("object.RemoveAccount", name, err)
 		}
+	}
+	if locked > 0 && locked == len(names) {
+		return false, closure.ErrLocked
 	}
 	return len(names) == 0, nil
 }
@@ -154,35 +169,79 @@ func (s *Service) removeBucket(ctx context.Context, account, name string) error 
 	} else if err != nil {
 		return err
 	}
-	var page []string
-	err = s.eachPage(ctx, b, rows.FamObject, func(key string, _ []byte) error {
-		page = append(page, key)
-		return nil
+	kept, err := s.removeVersions(ctx, b)
+	if err != nil {
+		return err
+	}
+	if !kept {
+		return locked(func() error { return s.Buckets.deleteIfEmpty(ctx, b) })
+	}
+	err = s.removeRows(ctx, b, rows.FamUpload, func(key string, id rows.VersionID, _ []byte) (removal, error) {
+		return func() error { return s.writer.dropUpload(ctx, b, key, id.String(), time.Time{}) }, nil
+	})
+	return cmp.Or(err, closure.ErrLocked)
+}
+
+// removeVersions deletes the unlocked versions of a bucket, without notifications and without replicating that. It
+// reports whether locked versions are left.
+func (s *Service) removeVersions(ctx context.Context, b *bucket) (kept bool, _ error) {
+	now := kv.TimeOf(s.kv)
+	// Noncurrent versions come first, so that only a locked one can become current.
+	for _, family := range []byte{rows.FamVersion, rows.FamObject} {
+		err := s.removeRows(ctx, b, family, func(key string, _ rows.VersionID, value []byte) (removal, error) {
+			var r record
+			if err := r.Decode(value); err != nil {
+				return nil, err
+			}
+			if lockOf(&r.Detail).bindsOperator(now) {
+				kept = true
+				return nil, nil
+			}
+			return func() error { return s.removeVersion(ctx, b, key, r.ID) }, nil
+		})
+		if err != nil {
+			return false, err
+		}
+	}
+	return kept, nil
+}
+
+func (s *Service) removeVersion(ctx context.Context, b *bucket, key string, id rows.VersionID) error {
+	return s.writer.change(ctx, b, key, func(tx *keyTx) error {
+		tx.byOperator = true
+		if tx.cur != nil && tx.cur.ID == id {
+			return tx.remove()
+		}
+		_, found, err := tx.removeNoncurrent(id, func(*record) error { return nil })
+		if err == nil && !found {
+			return errNoChange
+		}
+		return err
+	})
+}
+
+// removal deletes one version or upload.
+type removal = func() error
+
+// removeRows runs the removals that plan returns for the rows of a family, several at a time. nil keeps a row.
+func (s *Service) removeRows(
+	ctx context.Context, b *bucket, family byte,
+	plan func(key string, id rows.VersionID, value []byte) (removal, error),
+) error {
+	var page []removal
+	return s.eachPage(ctx, b, family, func(key string, id rows.VersionID, value []byte) error {
+		remove, err := plan(key, id, value)
+		if remove != nil {
+			page = append(page, remove)
+		}
+		return err
 	}, func() (bool, error) {
 		var all errgroup.Group
 		all.SetLimit(removalWorkers)
-		for _, key := range page {
-			all.Go(func() error { return s.removeKey(ctx, b, key) })
+		for _, remove := range page {
+			all.Go(remove)
 		}
 		page = nil
 		return true, all.Wait()
 	})
-	if err != nil {
-		return err
-	}
-	return locked(func() error { return s.Buckets.deleteIfEmpty(ctx, b) })
-}
-
-// removeKey deletes all versions of a key, without notifications and without replicating that.
-func (s *Service) removeKey(ctx context.Context, b *bucket, key string) (err error) {
-	for exists := true; exists && err == nil; {
-		err = s.writer.change(ctx, b, key, func(tx *keyTx) error {
-			if exists = tx.cur != nil; !exists {
-				return errNoChange
-			}
-			tx.byOperator = true
-			return tx.remove()
-		})
-	}
-	return err
 }

@@ -19,18 +19,28 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/core/s3/object/cold"
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/kv/kvtest"
 )
 
 // coldBucket is a bucket without versioning, in memory.
 type coldBucket struct {
-	cold.Bucket // nil: it locks nothing
-
 	mu      sync.Mutex
 	objects map[string][]byte
-	corrupt atomic.Bool // uploads are stored with a wrong byte
+	locks   map[string]cold.Lock // nil without Object Lock
+	corrupt atomic.Bool          // uploads are stored with a wrong byte
 }
 
-func (b *coldBucket) Locks(context.Context) (bool, error) { return false, nil }
+func (b *coldBucket) Locks(context.Context) (bool, error) { return b.locks != nil, nil }
+
+func (b *coldBucket) SetLock(_ context.Context, o cold.Object, l cold.Lock) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if old := b.locks[o.Key]; old.Compliance && l.Until < old.Until {
+		return fs.ErrPermission
+	}
+	b.locks[o.Key] = l
+	return nil
+}
 
 func (b *coldBucket) Put(_ context.Context, key string, body io.Reader, _ int64) (cold.Object, error) {
 	data, err := io.ReadAll(body)
@@ -63,9 +73,12 @@ func (b *coldBucket) List(_ context.Context, prefix string) (all []cold.Object, 
 	return all, nil
 }
 
-func (b *coldBucket) Delete(_ context.Context, o cold.Object, _ bool) error {
+func (b *coldBucket) Delete(_ context.Context, o cold.Object, force bool) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if !force && b.locks[o.Key] != (cold.Lock{}) {
+		return fs.ErrPermission
+	}
 	delete(b.objects, o.Key)
 	return nil
 }
@@ -234,4 +247,44 @@ func TestBackupsKeepOnlyTheColdBodiesOfTheirTime(t *testing.T) {
 		testutil.Must(t, w.Cold.Adopt(ctx))
 		w.wantBlobs(0, 1, 0)
 	})
+}
+
+func TestRemoteComplianceLockIsExtendedInStepsAndNeverShortened(t *testing.T) {
+	const day = 24 * time.Hour
+	clock := new(kvtest.Clocked)
+	withColdStores(t, func(t *testing.T, w coldWorld) {
+		remote, start := w.targets["b"], time.Now()
+		remote.locks = map[string]cold.Lock{}
+		testutil.Must(t, w.Cold.Map(ctx, "GLACIER_IR", "b"))
+		testutil.MustGet(w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", ObjectLock: true}))(t)
+		testutil.Must(t, w.Configs.PutLockConfig(ctx, alice, "bkt",
+			object.LockConfig{Enabled: true, Mode: object.LockCompliance, Days: 1000}))
+		version := w.putCold("k", body(1, 50<<10), object.Encryption{})
+		wantLock := func(today, until time.Duration, hold bool) {
+			t.Helper()
+			clock.Ahead.Store(int64(today * day))
+			time.Sleep(70 * time.Minute)
+			remote.mu.Lock()
+			defer remote.mu.Unlock()
+			var got cold.Lock
+			for _, l := range remote.locks {
+				if l.Compliance {
+					got = l
+				}
+			}
+			if end := time.Unix(got.Until, 0).Sub(start) / day; end != until || got.Hold != hold {
+				t.Fatalf("on day %d the remote lock is %+v and ends on day %d, want day %d", today, got, end, until)
+			}
+		}
+		wantLock(0, 360, false)
+		wantLock(179, 360, false)
+		wantLock(181, 541, false)
+		wantLock(400, 760, false)
+		wantLock(700, 1000, false)
+
+		// Back on day 0, the remote lock is longer than a step, like those that older releases have set.
+		clock.Ahead.Store(0)
+		testutil.Must(t, w.PutLegalHold(ctx, alice, "bkt", "k", version, object.HoldOn))
+		wantLock(0, 1000, true)
+	}, func(_ *testing.T, c *object.Config) { clock.Store, c.Store = c.Store, clock })
 }

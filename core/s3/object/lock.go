@@ -97,6 +97,9 @@ func (wr *writer) checkNewLock(ctx context.Context, who *iam.Principal, b *bucke
 		if err := wr.access.allow(ctx, who, actPutRetention, b, key); err != nil {
 			return err
 		}
+		if err := wr.quotas.checkRetention(b, Retention{}, r); err != nil {
+			return err
+		}
 	}
 	if l.Hold != HoldUnset {
 		if err := wr.access.allow(ctx, who, actPutLegalHold, b, key); err != nil {
@@ -146,7 +149,17 @@ func (tx *keyTx) lock(r *record) error {
 		requested.Retention = tx.b.Lock.retention(tx.now.Latest)
 	}
 	setLock(&r.Detail, requested)
-	return nil
+	// The bucket's default may be older than the quota. A shorter retention would break its promise silently.
+	return tx.writer.quotas.checkRetention(tx.b, Retention{}, requested.Retention)
+}
+
+// checkRetention returns an error if a change from old to next sets or extends a compliance retention beyond the quota
+// of the bucket's owner.
+func (s *QuotaService) checkRetention(b *bucket, old, next Retention) error {
+	if next.Mode != LockCompliance || old.Mode == LockCompliance && !next.Until.After(old.Until) {
+		return nil
+	}
+	return s.accounts.CheckRetention(b.Owner.AccountID, kv.TimeOf(s.kv).Latest, next.Until)
 }
 
 // unlocked returns an error if a version is locked and must not be deleted.

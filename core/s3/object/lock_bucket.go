@@ -2,6 +2,7 @@ package object
 
 import (
 	"context"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/compat"
 	"github.com/aureole-cloud/aureole/core/base/errs"
@@ -38,6 +39,9 @@ func (s *ConfigService) putLockConfig(ctx context.Context, who *iam.Principal, n
 		return err
 	}
 	if err := c.validate(s.dialect); err != nil {
+		return err
+	}
+	if err := s.quotas.checkRetention(b, Retention{}, c.retention(time.Now())); err != nil {
 		return err
 	}
 	err = s.catalog.commitToBucket(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {

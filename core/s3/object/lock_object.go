@@ -48,6 +48,9 @@ func (s *Service) putRetention(ctx context.Context, who *iam.Principal, in *Rete
 				return err
 			}
 		}
+		if err := s.Quotas.checkRetention(b, l.Retention, next); err != nil {
+			return err
+		}
 		l.Retention = next
 		setLock(&f.Detail, l)
 		tx.emit(eventCause{bucketconfig.EventRetained, who}, f.record)

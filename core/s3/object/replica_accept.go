@@ -123,6 +123,7 @@ func (tx *keyTx) admitReplica(rec *record, a *replication.Acceptance) error {
 	if l := lockOf(&rec.Detail); l.Retention.Mode == LockNone && !rec.Is(rows.FlagMarker) {
 		l.Retention = tx.b.Lock.retention(tx.now.Latest)
 		setLock(&rec.Detail, l)
+		return cmp.Or(m.refusal, tx.writer.quotas.checkRetention(tx.b, Retention{}, l.Retention))
 	}
 	return m.refusal
 }

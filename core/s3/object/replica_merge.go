@@ -63,7 +63,11 @@ func (tx *keyTx) merge(r *record, a *replication.Acceptance) (m merge) {
 		}
 	}
 	if next := stricter(lock.Retention, other.Retention, tx.now); next != lock.Retention {
-		lock.Retention, m.changed = next, true
+		if err := tx.writer.quotas.checkRetention(tx.b, lock.Retention, next); err != nil {
+			m.refusal = err
+		} else {
+			lock.Retention, m.changed = next, true
+		}
 	}
 	setLock(have, lock)
 	return m

@@ -170,7 +170,7 @@ func (s *Service) connectRequests(cfg *Config, shards *rows.ShardMap, replicator
 	}
 	s.Configs = &ConfigService{
 		kv: s.kv, catalog: s.catalog, access: s.access, iam: cfg.IAM, kms: cfg.Keys,
-		notifier: s.notifier, replication: replicator,
+		notifier: s.notifier, replication: replicator, quotas: s.Quotas,
 		dialect: s.dialect, defaultEncryption: cfg.DefaultEncryption, minimumTransition: cfg.MinimumTransition,
 	}
 	s.Uploads = &UploadService{

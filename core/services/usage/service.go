@@ -197,7 +197,7 @@ type deletedAccount struct {
 
 // AccountHooks returns what keeps the name of an account that is deleted. The usage stays.
 func (s *Service) AccountHooks() closure.Hooks {
-	return closure.Hooks{Name: "usage", Remove: func(ctx context.Context, account string) (bool, error) {
+	return closure.Hooks{Name: "usage", Final: true, Remove: func(ctx context.Context, account string) (bool, error) {
 		a, err := s.IAM.Account(ctx, account)
 		if errs.KindOf(err) == errs.NotFound {
 			return true, nil

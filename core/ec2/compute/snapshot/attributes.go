@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -119,6 +120,14 @@ func (s *Service) LockSnapshot(
 		case guarded && l.Expires < p.Lock.Expires:
 			return errs.New(errs.Conflict, records.SnapshotLocked, "The lock cannot be shortened, because "+
 				`two regions share the account; see "aureole region unlock".`)
+		}
+		if l.Mode == records.ComplianceMode && (p.Lock.Mode != l.Mode || l.Expires > p.Lock.Expires) {
+			err := s.store.Quotas().CheckRetention(account, tx.Clock.Latest, records.Time(l.Expires))
+			if e, ok := errors.AsType[*errs.E](err); ok && e.Kind == errs.Limit {
+				return errs.New(errs.Limit, records.ResourceLimit, "%s", e.Msg) // QuotaExceeded is an S3 code
+			} else if err != nil {
+				return err
+			}
 		}
 		p.Lock = l
 		return nil

@@ -31,7 +31,7 @@ func (s *Service) eachOwned(ctx context.Context, account string, f func(*records
 	})
 }
 
-// bindsOperator reports whether a lock forbids even the deletion of the account.
+// bindsOperator reports whether a lock outlasts the deletion of the account.
 func bindsOperator(l *records.Lock, now kv.Time) bool {
 	return l.Mode == records.ComplianceMode && l.Protects(now)
 }
@@ -48,8 +48,19 @@ func (s *Service) findLocks(ctx context.Context, account string, to *closure.Inv
 
 func (s *Service) removeAccount(ctx context.Context, account string) (done bool, _ error) {
 	var all []string
-	if err := s.eachOwned(ctx, account, func(p *records.Snapshot) { all = append(all, p.ID) }); err != nil {
+	now, locked := s.store.Time(), false
+	err := s.eachOwned(ctx, account, func(p *records.Snapshot) {
+		if bindsOperator(&p.Lock, now) {
+			locked = true
+		} else {
+			all = append(all, p.ID)
+		}
+	})
+	if err != nil {
 		return false, err
+	}
+	if locked && len(all) == 0 {
+		return false, closure.ErrLocked
 	}
 	for _, id := range all {
 		err := s.store.Update(ctx, "compute.RemoveAccount", func(v kv.View, b *kv.Batch) error {

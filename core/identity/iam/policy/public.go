@@ -2,6 +2,7 @@ package policy
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -77,4 +78,22 @@ func narrow(v string) bool {
 		return p.Bits() >= 8
 	}
 	return p.Bits() >= 32
+}
+
+// AdmitsOthers reports whether a resource policy may allow something to principals outside an account. In doubt it
+// reports true: it ignores Deny statements, and all conditions but an exact match of the caller's account.
+func (d *Document) AdmitsOthers(account string) bool {
+	foreign := func(principal string) bool {
+		fields := strings.Split(principal, ":")
+		return principal != account && (len(fields) < 5 || fields[4] != account)
+	}
+	confines := func(c Condition) bool {
+		return (c.Key == "kms:calleraccount" || c.Key == "aws:principalaccount") &&
+			c.Operator == Operator{Test: "StringEquals"} && !matchAny(c.Values, foreign)
+	}
+	return slices.ContainsFunc(d.Statements, func(s Statement) bool {
+		ps := s.Principal
+		return s.Effect == Allow && !slices.ContainsFunc(s.Conditions, confines) &&
+			(s.NotPrincipal || ps.Any || len(ps.Canonical) > 0 || matchAny(ps.AWS, foreign))
+	})
 }

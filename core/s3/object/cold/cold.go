@@ -1,9 +1,9 @@
 // Package cold keeps the bodies of some storage classes in buckets of other S3 servers, the cold stores. Each blob of a
 // body becomes one encrypted object there. DESIGN.md of package object has the rows and the steps.
 //
-// It guarantees that a version refers to a cold body only after all of that body was read back and locked like the
-// version, that a row names every body before any of it is uploaded, and that no body is deleted while a version, a
-// reader or a known backup needs it.
+// It guarantees that a version refers to a cold body only after all of that body was read back and locked (see
+// renewal.go), that a row names every body before any of it is uploaded, and that no body is deleted while a
+// version, a reader or a known backup needs it.
 //
 // It needs the rows of the store, a client for [Bucket], and an implementation of [Objects]. It may not know requests,
 // principals or the keys of objects' own encryption.

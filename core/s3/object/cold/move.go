@@ -20,13 +20,20 @@ type move struct {
 	version *Version // nil if it is gone
 }
 
-// settle puts the body of a version where it belongs, with the version's lock, and removes the row that asks for that.
-func (s *Service) settle(ctx context.Context, shard kv.Shard, work row) (err error) {
-	m := move{Service: s, shard: shard}
-	if m.name.Bucket, m.name.Key, m.name.ID, _, err = rows.DecodeKeyed(work.key[1:]); err != nil {
-		return err
+// newMove reads the version that a key with tagWork names.
+func (s *Service) newMove(ctx context.Context, shard kv.Shard, work []byte) (_ *move, err error) {
+	m := &move{Service: s, shard: shard}
+	if m.name.Bucket, m.name.Key, m.name.ID, _, err = rows.DecodeKeyed(work[1:]); err != nil {
+		return nil, err
 	}
-	if m.version, err = s.cfg.Objects.Version(ctx, m.name); err != nil {
+	m.version, err = s.cfg.Objects.Version(ctx, m.name)
+	return m, err
+}
+
+// settle puts the body of a version where it belongs, with the version's lock, and removes the row that asks for that.
+func (s *Service) settle(ctx context.Context, shard kv.Shard, work row) error {
+	m, err := s.newMove(ctx, shard, work.key)
+	if err != nil {
 		return err
 	}
 	if err := m.place(ctx); err != nil {
@@ -197,12 +204,16 @@ func (m *move) compare(ctx context.Context, r *remote, versions map[string]strin
 	return nil
 }
 
-// lock gives the objects of a body the lock of the version.
+// lock gives the objects of a body the lock of the version, or the next step of that lock.
 func (m *move) lock(ctx context.Context, id rows.VersionID) error {
 	var record body
 	key := rowKey(tagBody, id[:])
 	revision, err := m.get(ctx, m.shard, key, &record)
-	if err != nil || record.Lock == m.version.Lock && !record.Locking {
+	if err != nil {
+		return err
+	}
+	next, err := m.planLock(ctx, record.Lock)
+	if err != nil || record.Lock == next && !record.Locking {
 		return err
 	}
 	r, err := m.remote(ctx, record.Target, id)
@@ -210,7 +221,7 @@ func (m *move) lock(ctx context.Context, id rows.VersionID) error {
 		return err
 	}
 	save := func(locking bool) error {
-		record.Lock, record.Locking = m.version.Lock, locking
+		record.Lock, record.Locking = next, locking
 		var b kv.Batch
 		b.IfRevision(key, revision)
 		b.Put(key, encode(record))

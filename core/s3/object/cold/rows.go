@@ -18,6 +18,7 @@ const (
 	tagBody    = 'b' // body -> body
 	tagPiece   = 'p' // body, blob -> piece
 	tagGarbage = 'g' // due, body -> garbage
+	tagRenewal = 'r' // due, key of tagWork -> nothing: the body's lock ends before the version's; see renewal.go
 	tagBodies  = 'n' // target -> counter
 	tagBytes   = 's' // target -> counter
 )

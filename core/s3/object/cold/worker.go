@@ -34,7 +34,10 @@ func (s *Service) Run(ctx context.Context) {
 		Sources: []controller.Source[rows.BucketID]{controller.Resync(min(period, 5*time.Second), s.listWork)},
 	}), controller.New(controller.Config[kv.Shard]{
 		Name: "cold-deletions", Logger: s.cfg.Logger, Metrics: s.cfg.Controllers, Reconcile: s.collect,
-		Sources: []controller.Source[kv.Shard]{controller.Resync(period, s.listGarbage)},
+		Sources: []controller.Source[kv.Shard]{controller.Resync(period, s.shardsWith(tagGarbage))},
+	}), controller.New(controller.Config[kv.Shard]{
+		Name: "cold-lock-renewals", Logger: s.cfg.Logger, Metrics: s.cfg.Controllers, Reconcile: s.renewLocks,
+		Sources: []controller.Source[kv.Shard]{controller.Resync(time.Hour, s.shardsWith(tagRenewal))},
 	}))
 }
 
@@ -46,16 +49,19 @@ func (s *Service) assigned(ctx context.Context) ([]kv.Shard, error) {
 	return kv.Assigned(ctx, s.cfg.Store)
 }
 
-func (s *Service) listGarbage(ctx context.Context, add func(kv.Shard)) error {
-	shards, err := s.assigned(ctx)
-	if err != nil || len(shards) == 0 {
+// shardsWith returns a function that lists this node's shards that have rows with a tag.
+func (s *Service) shardsWith(tag byte) func(context.Context, func(kv.Shard)) error {
+	return func(ctx context.Context, add func(kv.Shard)) error {
+		shards, err := s.assigned(ctx)
+		if err != nil || len(shards) == 0 {
+			return err
+		}
+		shards, err = kv.Occupied(ctx, s.cfg.Store, shards, span(rowKey(tag)))
+		for _, shard := range shards {
+			add(shard)
+		}
 		return err
 	}
-	shards, err = kv.Occupied(ctx, s.cfg.Store, shards, span(rowKey(tagGarbage)))
-	for _, shard := range shards {
-		add(shard)
-	}
-	return err
 }
 
 func (s *Service) listWork(ctx context.Context, add func(rows.BucketID)) error {
