@@ -86,7 +86,7 @@ func (s *Server) decide(ctx context.Context, c *Call, requested map[string][]tag
 
 // caller returns the principal of a call with the condition keys that every call has.
 func (s *Server) caller(c *Call) ec2policy.Caller {
-	return ec2policy.Caller{Principal: c.Who, Keys: c.ConditionKeys(s.cfg.Region)}
+	return ec2policy.Caller{Principal: c.Who, Keys: c.ConditionKeys(s.cfg.Region), Action: c.Action}
 }
 
 // mayAlso returns an error unless the caller is allowed an additional action that the call performs on a resource.
@@ -175,6 +175,11 @@ func (s *Server) resourcesOf(ctx context.Context, c *Call, p *permission) ([]ec2
 	}
 	if err := s.impliedResources(ctx, c, add); err != nil {
 		return nil, err
+	}
+	required := len(out)
+	s.relatedResources(ctx, c, add)
+	for i := required; i < len(out); i++ {
+		out[i].DenyOnly = required > 0 // some Allow is always needed
 	}
 	return out, c.unread
 }

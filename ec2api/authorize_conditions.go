@@ -127,6 +127,15 @@ func (s *Server) addRequestKeys(ctx context.Context, c *Call, r ec2policy.Resour
 	case "capacity-reservation":
 		if created {
 			k.Set("instancetype", c.first("InstanceType"))
+			k.Set("instanceplatform", c.first("InstancePlatform"))
+			k.Set("instancematchcriteria", cmp.Or(c.first("InstanceMatchCriteria"), "open"))
+			k.Set("ebsoptimized", cmp.Or(c.first("EbsOptimized"), "false"))
+			k.Set("ephemeralstorage", "false")
+			k.Set("enddatetype", "unlimited")
+			if end := c.first("EndDate"); end != "" {
+				k.Set("enddatetype", "limited")
+				k.Set("enddate", end)
+			}
 			k.Set("availabilityzone", s.requestedZone(c))
 		}
 		if n, err := strconv.Atoi(c.first("InstanceCount")); err == nil {
@@ -173,15 +182,16 @@ func (s *Server) addRequestKeys(ctx context.Context, c *Call, r ec2policy.Resour
 		}
 	case "snapshot":
 		s.addSnapshotRequestKeys(c, r)
+		return s.addSnapshotSourceKeys(ctx, c, r)
 	}
 	return nil
 }
 
-// attributeKeys returns ec2:Attribute with the attributes that a Modify action changes, and ec2:Attribute/NAME with
-// their new values. An attribute has the name of its own parameter, in whichever form the request changes it. IAM
+// attributeKeys returns ec2:Attribute with the attributes that an action modifies or resets, and ec2:Attribute/NAME
+// with their new values. An attribute has the name of its own parameter, in whichever form the request changes it. IAM
 // decides each attribute alone, so naming an allowed attribute does not get another past a policy.
 func attributeKeys(c *Call, p *permission) ec2policy.Keys {
-	if !strings.HasPrefix(c.Action, "Modify") {
+	if !strings.HasPrefix(c.Action, "Modify") && !strings.HasPrefix(c.Action, "Reset") {
 		return nil
 	}
 	in, keys := c.Input(), ec2policy.Keys{}

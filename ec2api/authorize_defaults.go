@@ -3,7 +3,9 @@ package ec2api
 import (
 	"cmp"
 	"context"
+	"slices"
 
+	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 )
 
@@ -34,6 +36,51 @@ func (s *Server) impliedResources(ctx context.Context, c *Call, add func(kind, i
 		}
 	}
 	return nil
+}
+
+// relatedResources adds the further resources that AWS's reference lists for an action, for which only a Deny counts.
+func (s *Server) relatedResources(ctx context.Context, c *Call, add func(kind, id string)) {
+	addAll := func(kind, param string) {
+		for _, id := range c.Input().Values(param) {
+			add(kind, id)
+		}
+	}
+	association := c.first("AssociationId")
+	switch c.Action {
+	case "DisassociateRouteTable", "ReplaceRouteTableAssociation":
+		for _, sub := range c.nets.Subnets() {
+			if association != "" && sub.RouteAssociate == association {
+				add("subnet", sub.ID)
+			}
+		}
+	case "DisassociateAddress":
+		_, allocation := s.resolve(ctx, c, "elastic-ip", c.first("AssociationId", "PublicIp"))
+		for _, e := range c.nets.ElasticIPs() {
+			if e.Allocation == allocation && e.Interface != "" {
+				add("network-interface", e.Interface)
+			}
+		}
+	case "ModifyNetworkInterfaceAttribute":
+		if nic := c.nets.Interface(c.first("NetworkInterfaceId")); nic != nil && nic.Attachment != nil {
+			add("instance", nic.Attachment.Instance)
+		}
+	case "ModifyInstanceAttribute":
+		if i, err := s.cfg.Compute.Instance(ctx, c.Account(), c.first("InstanceId")); c.found(err) {
+			for _, d := range i.Disks {
+				if slices.Contains(c.Input().Values("BlockDeviceMapping.*.DeviceName"), d.Device) {
+					add("volume", d.Volume)
+				}
+			}
+		}
+	case "AuthorizeSecurityGroupIngress", "AuthorizeSecurityGroupEgress":
+		if len(c.common.TagSpecifications) > 0 { // like AWS, which does not decide on a rule without tags
+			add("security-group-rule", ec2policy.Any)
+		}
+	case "ModifySecurityGroupRules":
+		addAll("prefix-list", "SecurityGroupRule.*.SecurityGroupRule.PrefixListId")
+	case "ImportImage":
+		addAll("snapshot", "DiskContainer.*.SnapshotId")
+	}
 }
 
 // first returns the first value of the parameters that is not empty. * stands for the numbers of a list.

@@ -1,7 +1,6 @@
 package ec2api
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -29,9 +28,6 @@ func requestedVolume(c *Call) compute.DiskRequest {
 // addSnapshotRequestKeys adds the condition keys of a snapshot that come from the request.
 func (s *Server) addSnapshotRequestKeys(c *Call, r ec2policy.Resource) {
 	set := r.Keys.Set
-	if volume := c.Input().Get("VolumeId"); r.ID == ec2policy.Any && volume != "" {
-		set("parentvolume", s.cfg.Policy.ARN(c.Account(), "volume", volume))
-	}
 	set("availabilityzone", s.listedZones(c)...)
 	set("snapshotlockduration", c.Input().Get("LockDuration"))
 	set("snapshotcooloffperiod", c.Input().Get("CoolOffPeriod"))
@@ -46,6 +42,41 @@ func (s *Server) addSnapshotRequestKeys(c *Call, r ec2policy.Resource) {
 	}
 }
 
+// addSnapshotSourceKeys adds the condition keys that a new snapshot gets from its source, and those of a lock that is
+// being removed.
+func (s *Server) addSnapshotSourceKeys(ctx context.Context, c *Call, r ec2policy.Resource) error {
+	if c.Action == "UnlockSnapshot" {
+		if p, err := s.cfg.Snapshots.Snapshot(ctx, c.Account(), r.ID); c.found(err) && p.Lock.Expires != 0 {
+			const day = 24 * 60 * 60 * 1000
+			r.Keys.Set("snapshotlockduration", strconv.FormatInt((p.Lock.Expires-p.Lock.Start)/day, 10))
+			r.Keys.Set("snapshotcooloffperiod", strconv.Itoa(p.Lock.CoolOff))
+		}
+	}
+	if r.ID != ec2policy.Any {
+		return c.unread
+	}
+	if source := c.first("SourceSnapshotId"); source != "" {
+		r.Keys.Set("parentsnapshot", s.cfg.Policy.ARN("", "snapshot", source))
+	}
+	var parents, sizes []string
+	addVolume := func(kind, id string) {
+		parents = append(parents, s.cfg.Policy.ARN(c.Account(), kind, id))
+		if v, err := s.cfg.Compute.Volume(ctx, c.Account(), id); c.found(err) {
+			sizes = append(sizes, strconv.Itoa(v.SizeGiB))
+		}
+	}
+	switch c.Action {
+	case "CreateSnapshot":
+		addVolume("volume", c.first("VolumeId"))
+	case "CreateSnapshots", "CreateImage":
+		c.found(s.snapshotVolumes(ctx, c, addVolume))
+	}
+	slices.Sort(sizes)
+	r.Keys.Set("parentvolume", parents...)
+	r.Keys.Set("volumesize", slices.Compact(sizes)...)
+	return c.unread
+}
+
 // listedZones returns the zones that a request for fast restore lists by name or by ID. The handler refuses others.
 func (s *Server) listedZones(c *Call) (listed []string) {
 	names, ids := c.Input().Values("AvailabilityZone.*"), c.Input().Values("AvailabilityZoneId.*")
@@ -57,9 +88,9 @@ func (s *Server) listedZones(c *Call) (listed []string) {
 	return listed
 }
 
-// snapshotVolumes adds the volumes of the instance that CreateSnapshots names.
+// snapshotVolumes adds the volumes of the instance that CreateSnapshots or CreateImage names.
 func (s *Server) snapshotVolumes(ctx context.Context, c *Call, add func(kind, id string)) error {
-	i, err := s.cfg.Compute.Instance(ctx, c.Account(), cmp.Or(c.Input().Values("InstanceSpecification.InstanceId")...))
+	i, err := s.cfg.Compute.Instance(ctx, c.Account(), c.first("InstanceSpecification.InstanceId", "InstanceId"))
 	if err != nil {
 		return unlessAbsent(err)
 	}

@@ -143,6 +143,8 @@ var aboutResources = map[string]string{
 	"DeleteSubnet":             "subnet=SubnetId",
 	"ModifySubnetAttribute":    "subnet=SubnetId",
 
+	"CreateSubnetCidrReservation": "subnet=SubnetId",
+
 	"CreateSecurityGroup":           "+security-group vpc=VpcId",
 	"DeleteSecurityGroup":           groups,
 	"AuthorizeSecurityGroupIngress": groups,

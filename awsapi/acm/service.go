@@ -97,6 +97,7 @@ func encodeTags(list []tags.Tag) []model.Tag {
 // find sets c.cert, and requires the action on that certificate with the given tags.
 func (c *call) find(arn string, given []model.Tag) (err error) {
 	keys := tags.OfRequest(decodeTags(given))
+	keys["acm:certificatekeypairorigin"] = []string{"CUSTOMER_PROVIDED"} // all certificates are imported
 	c.cert, err = c.Certificate(arn)
 	tags.AddResource(keys, opt.Value(c.cert).Tags.Sorted())
 	c.Require(iam.Request{Resource: arn, Context: keys})

@@ -149,6 +149,8 @@ func (c *call) requestKeys() map[string][]string {
 		add("Metadata"+name, values("MetadataOptions."+name)...)
 	}
 	add("VPCZoneIdentifiers", splitList(cmp.Or(values("VPCZoneIdentifier")...))...)
+	add("CapacityReservationIds",
+		in.Values("CapacityReservationSpecification.CapacityReservationTarget.CapacityReservationIds.member.*")...)
 	for _, name := range c.balancers() {
 		add("TrafficSourceIdentifiers", name)
 		if (autoscaling.Attachment{Name: name}).IsClassic() {
@@ -163,6 +165,7 @@ func (c *call) requestKeys() map[string][]string {
 	const mixed = "MixedInstancesPolicy.LaunchTemplate."
 	templates, numbered := 0, 0
 	for _, prefix := range []string{"", "DesiredConfiguration."} {
+		add("ImageId", in.Values(prefix+mixed+"Overrides.member.*.ImageId")...)
 		add("InstanceTypes", in.Values(prefix+mixed+"Overrides.member.*.InstanceType")...)
 		for _, at := range []string{"LaunchTemplate.", mixed + "LaunchTemplateSpecification.",
 			mixed + "Overrides.member.*.LaunchTemplateSpecification."} {

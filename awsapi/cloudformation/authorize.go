@@ -87,7 +87,8 @@ func (c *call) requireOnStored(ctx context.Context, name string) error {
 }
 
 func onAccount[In any](_ context.Context, c *call, _ In) (*call, error) {
-	c.Require(iam.Request{})
+	urls := c.Input().Values("TemplateURL")
+	c.Require(iam.Request{Context: map[string][]string{"cloudformation:templateurl": urls}})
 	return c, nil
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/ec2/bundle"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
 // This file has the dialect of Eucalyptus's clients. docs/reference/eucalyptus.md describes that dialect.
@@ -26,8 +26,24 @@ func (s *server) eucalyptusActions() map[string]action {
 	}
 }
 
-// eucalyptusVersion matches the version of the policy language that Eucalyptus's manuals use.
-var eucalyptusVersion = regexp.MustCompile(`("Version"\s*:\s*")2011-04-01`)
+// eucalyptusPath is the path of IAM in Eucalyptus.
+const eucalyptusPath = "/services/Euare"
+
+// translatePolicy converts a policy document if the request is meant for Eucalyptus.
+func (c *call) translatePolicy(document string) (string, error) {
+	if !strings.HasPrefix(c.UserAgent, "euca2ools/") && !strings.HasPrefix(c.Path, eucalyptusPath) {
+		return document, nil
+	}
+	kind := policy.Identity
+	if c.Action == "CreateRole" || c.Action == "UpdateAssumeRolePolicy" {
+		kind = policy.Trust
+	}
+	translated, err := policy.Translation{Region: c.region}.Translate(document, kind)
+	if err != nil {
+		return document, iam.MalformedDocument(err)
+	}
+	return translated, nil
+}
 
 // translate replaces the spellings of euca2ools by IAM's, and drops the options that ask the server for nothing.
 func (c *call) translate(name, value string) (string, string) {
@@ -35,8 +51,6 @@ func (c *call) translate(name, value string) (string, string) {
 	case value == "false" && (name == "IsRecursive" || name == "ShowExtra"),
 		name == "verbose" && c.Action == "UpdateAssumeRolePolicy":
 		name = ""
-	case strings.HasSuffix(name, "PolicyDocument") && strings.HasPrefix(c.UserAgent, "euca2ools/"):
-		value = eucalyptusVersion.ReplaceAllString(value, "${1}2008-10-17")
 	case strings.HasPrefix(name, "ClientIdList."):
 		name = strings.Replace(name, "Id", "ID", 1)
 	}
@@ -45,7 +59,14 @@ func (c *call) translate(name, value string) (string, string) {
 
 // Decode also reads DelegateAccount, which every action takes.
 func (c *call) Decode(read func(*query.Decoder, *query.Node)) error {
-	if err := c.Translate(c.translate); err != nil {
+	var untranslated error
+	err := c.Translate(func(name, value string) (string, string) {
+		if (name == "PolicyDocument" || name == "AssumeRolePolicyDocument") && untranslated == nil {
+			value, untranslated = c.translatePolicy(value)
+		}
+		return c.translate(name, value)
+	})
+	if err := cmp.Or(err, untranslated); err != nil {
 		return err
 	}
 	return c.Request.Decode(func(d *query.Decoder, n *query.Node) {

@@ -41,12 +41,14 @@ func New(cfg awshttp.Config) (*queryserver.Server, error) {
 			return nil, errs.New(errs.Denied, "InvalidClientTokenId",
 				"The security token included in the request is invalid")
 		}
-		return a(ctx, &call{Request: r, iam: s.iam, remoteAdmin: cfg.RemoteAdmin, delegation: cfg.Delegation})
+		return a(ctx, &call{
+			Request: r, iam: s.iam, region: s.region, remoteAdmin: cfg.RemoteAdmin, delegation: cfg.Delegation,
+		})
 	}
 	return queryserver.New(cfg, queryserver.Service{
 		Name: "IAM", Version: "2010-05-08", Actions: names, HideValues: true, Run: run,
 		Tagging: awshttp.Tagging{Service: "iam", Action: tagAction},
-		Paths:   []string{"/services/Euare"}, // of Eucalyptus
+		Paths:   []string{eucalyptusPath},
 	})
 }
 
@@ -59,6 +61,7 @@ type call struct {
 	ask    iam.Request // what was authorized
 	unread error       // see note
 
+	region      string
 	remoteAdmin bool // see awshttp.Config
 	delegation  bool // see awshttp.Config
 }

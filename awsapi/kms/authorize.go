@@ -3,6 +3,8 @@ package kms
 import (
 	"cmp"
 	"context"
+	"maps"
+	"strconv"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp"
@@ -56,6 +58,11 @@ func (s *service) key(ctx context.Context, r *awsjson.Request, name string, u km
 		return call{}, err
 	}
 	u.Action = cmp.Or(u.Action, r.Action)
+	if u.Action == "kms:DisableKey" || u.Action == "kms:ScheduleKeyDeletion" {
+		all := facts{"kms:trailingdayswithoutkeyusage": {strconv.FormatInt(s.keys.DaysWithoutUse(k), 10)}}
+		maps.Copy(all, u.Facts)
+		u.Facts = all
+	}
 	return call{r, k, u}, require(r, k, name, u)
 }
 
@@ -89,6 +96,9 @@ func require(r *awsjson.Request, k kms.Key, name string, u kms.Use) error {
 	q := k.Request(u)
 	if alias := aliasIn(name); alias != "" {
 		q.Context["kms:requestalias"] = []string{alias}
+	}
+	if u.Action == "kms:ListGrants" || u.Action == "kms:RevokeGrant" { // no service uses grants here
+		q.Context["kms:grantisforawsresource"] = []string{"false"}
 	}
 	if foreign {
 		r.RequireOr(q, func(cause error) error { return hidden(r, cause) })

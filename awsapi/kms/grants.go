@@ -194,7 +194,13 @@ func requireRetiring(r *awsjson.Request, k kms.Key, g kms.Grant) error {
 	if !named && !slices.Contains(may, kms.AccountGrantee(r.Who.AccountID)) {
 		return hidden(r, nil)
 	}
-	keys := k.Request(kms.Use{Principal: &r.Who, Action: r.Action}).Context
+	u := kms.Use{Principal: &r.Who, Action: r.Action}
+	if len(g.Subset) > 0 {
+		u.Context, u.Facts = g.Subset, facts{"kms:grantconstrainttype": {"EncryptionContextSubset"}}
+	} else if len(g.Equals) > 0 {
+		u.Context, u.Facts = g.Equals, facts{"kms:grantconstrainttype": {"EncryptionContextEquals"}}
+	}
+	keys := k.Request(u).Context
 	foreign := k.Account != r.Who.AccountID // then the caller's own policies must allow it too
 	q := iam.Request{Resource: k.ARN, ResourceAccount: k.Account, Context: keys, Granted: named || foreign}
 	r.RequireOr(q, func(cause error) error {

@@ -77,8 +77,9 @@ type Request struct {
 	RequestID string
 	Version   string // API version in the request
 	Time      time.Time
-	SignedV2  bool // with Signature Version 2
-	Operator  bool // made by [Server.InvokeForm]
+	SignedV2  bool   // with Signature Version 2
+	Operator  bool   // made by [Server.InvokeForm]
+	Path      string // of the URL; empty for a call of another service
 
 	// Finally, if Service.Run sets it, is called once the response is encoded.
 	Finally func()
@@ -206,7 +207,7 @@ func (s *Server) newExchange(caller awshttp.Caller) *exchange {
 // Handle implements awshttp.Service.
 func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	r := s.newExchange(awshttp.Caller{Origin: httpd.OriginOf(fctx), UserAgent: string(fctx.UserAgent())})
-	r.fctx, r.bytesIn = fctx, len(body)
+	r.fctx, r.bytesIn, r.Path = fctx, len(body), string(fctx.Path())
 	defer r.onPanic(func(err error) {
 		fctx.Response.Reset()
 		r.respond(nil, err)

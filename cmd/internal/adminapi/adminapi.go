@@ -35,6 +35,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policycheck"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/identity/masterkey"
 	"github.com/aureole-cloud/aureole/core/identity/region"
@@ -78,6 +79,8 @@ type Services struct {
 	Quarantine *controller.Quarantine
 	MasterKey  *masterkey.Rotator
 	Migrations *migration.Store
+
+	ResourcePolicies []policycheck.Source
 
 	ColdBuckets *delivery.ColdBuckets
 	Inventories *inventory.Service

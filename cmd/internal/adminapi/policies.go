@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policycheck"
 	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
@@ -59,17 +60,25 @@ func (c *Client) DeletePolicy(ctx context.Context, arn string) error {
 // PolicyFinding names a stored policy that does not do what it says.
 type PolicyFinding struct {
 	Account string `json:"account"`
-	Policy  string `json:"policy"` // the ARN of a managed policy or a bucket, or KIND_HOLDER_NAME of an inline policy
+	Policy  string `json:"policy"` // the ARN of a managed policy or a resource, or KIND_HOLDER_NAME of an inline policy
 	Problem string `json:"problem"`
 }
 
 func (h *handler) checkPolicies(r *http.Request) (any, error) {
 	all := []PolicyFinding{}
+	for _, d := range h.IAM.AddedPolicies.Documents() {
+		for _, problem := range policycheck.Problems(d) {
+			all = append(all, PolicyFinding{"aws", d.Name, problem})
+		}
+	}
 	for account, err := range h.IAM.Accounts(r.Context(), "") {
 		if err != nil {
 			return nil, err
 		}
 		check := func(name string, d *policy.Document) {
+			for _, problem := range policycheck.Problems(d) {
+				all = append(all, PolicyFinding{account.ID, name, problem})
+			}
 			if slices.ContainsFunc(d.Statements, object.ReliesOnAbsentTags) {
 				all = append(all, PolicyFinding{account.ID, name,
 					"allows or denies writes or deletes by s3:ExistingObjectTag, which they do not have"})
@@ -82,14 +91,16 @@ func (h *handler) checkPolicies(r *http.Request) (any, error) {
 		for _, d := range documents {
 			check(d.Name, d)
 		}
-		if err := h.Objects.Configs.EachPolicy(r.Context(), account.ID, check); err != nil {
-			return nil, err
+		for _, each := range h.ResourcePolicies {
+			if err := each(r.Context(), account.ID, check); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return all, nil
 }
 
-// CheckPolicies reads the policies of IAM and of the buckets in all accounts.
+// CheckPolicies reads the identity, trust and resource policies in all accounts.
 func (c *Client) CheckPolicies(ctx context.Context) (all []PolicyFinding, err error) {
 	err = c.call(ctx, http.MethodGet, "policies/findings", nil, &all)
 	return all, err

@@ -29,7 +29,7 @@ NAME is the policy's ARN, or what follows arn:aws:iam::aws:policy/ in it, such a
 FILE has the document; - reads it from standard input. The change applies at once, at all nodes of a cluster.`
 	put.Flags().StringVar(&description, "description", "", "`text` that get-policy shows")
 	return parent("policy", "Add managed policies of AWS that this server lacks, and check stored policies", put,
-		p.call("check", "Name the policies of all accounts that decide writes or deletes by an object's tags", 0, "",
+		p.call("check", "Name the policies of all accounts whose condition keys or ARNs can never match", 0, "",
 			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.CheckPolicies(ctx) }),
 		p.call("list", "List the added policies", 0, "",
 			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ListPolicies(ctx) }),

@@ -15,7 +15,9 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/cluster/health"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policycheck"
 	"github.com/aureole-cloud/aureole/core/s3/migration"
+	"github.com/aureole-cloud/aureole/core/services/secret"
 )
 
 // openAdmin starts the servers for operators. This is done early, so that operators can distinguish a slow start from a
@@ -65,7 +67,8 @@ func (s *Server) adminServices() adminapi.Services {
 		SocketOnly: !s.cfg.RemoteAdmin, RemoteJoinTokens: s.cfg.RemoteJoinTokens, HasShare: s.hasShare(),
 		IAM: s.iam, Keys: s.keys, Objects: s.objects, Targets: s.targets, MasterKey: s.masterKey, Regions: s.regions,
 		Inventories: s.inventories, Series: s.series, Tracer: &s.tracer, Quarantine: s.gate.Quarantine,
-		Compute: s.compute.Instances, Images: s.compute.Images, Quotas: s.quotas, Closures: s.closures,
+		ResourcePolicies: s.resourcePolicies(),
+		Compute:          s.compute.Instances, Images: s.compute.Images, Quotas: s.quotas, Closures: s.closures,
 		Node: s.node, Cluster: s.cluster, Store: s.store, Devices: s.devices, Repairer: s.repairer, Tasks: s.tasks,
 		CatchUp: s.store.CatchUp, PerformIAM: s.identity.InvokeForm, Why: s.denials.Why, Audit: s.recorder(),
 		Records: s.compute.Records, Hosting: s.compute.Hosting, Hypervisor: s.cfg.Hypervisor, Index: s.index,
@@ -92,4 +95,16 @@ func (s *Server) warnings() []string {
 		ofHost = []string{"instances: the disk of --instance-dir does not respond; look whether it hangs"}
 	}
 	return slices.Concat(s.startWarnings, s.storeFiles.Warnings(), ofHost)
+}
+
+// resourcePolicies returns the services that store resource policies.
+func (s *Server) resourcePolicies() []policycheck.Source {
+	if s.hasShare() {
+		return nil
+	}
+	secrets := &secret.Service{Tables: s.tables(), Region: s.cfg.Region}
+	return []policycheck.Source{
+		s.objects.Configs.EachPolicy, s.keys.EachPolicy, s.queues.EachPolicy, s.topics.EachPolicy,
+		s.logGroups.EachPolicy, s.networks.EachPolicy, secrets.EachPolicy,
+	}
 }

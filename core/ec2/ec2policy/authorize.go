@@ -3,7 +3,7 @@
 //
 // # Guarantees
 //
-//   - An action is allowed only if it is allowed on each of its resources separately.
+//   - An action is allowed only if it is allowed on each of its resources separately. See Resource.DenyOnly.
 //   - If the store fails while condition keys are read, the action is refused. Without the keys a Deny might not match.
 //   - A resource that does not exist, or belongs to another account, has no keys and causes no error. So a caller
 //     without permission does not learn what exists.
@@ -53,7 +53,8 @@ func New(cfg Config) *Authorizer { return &Authorizer{cfg} }
 // Caller is a principal with the condition keys of its request, such as aws:SourceIp.
 type Caller struct {
 	iam.Principal
-	Keys Keys
+	Keys   Keys
+	Action string // of the request, such as "CreateFleet"; empty in background work
 }
 
 // Author returns the caller in the form that is stored.
@@ -89,6 +90,9 @@ type Resource struct {
 	Tags []tags.Tag
 	// RequestTags are the tags that the request puts on the resource or removes from it.
 	RequestTags []tags.Tag
+	// DenyOnly says that the resource needs no Allow. Earlier releases did not authorize it, so working policies may
+	// not name it.
+	DenyOnly bool
 }
 
 // Denial is the error for an action that IAM did not allow. It wraps IAM's error.
@@ -149,7 +153,8 @@ func (a *Authorizer) Authorize(ctx context.Context, c Caller, action string, res
 	}
 	for _, r := range resources {
 		arn, keys := a.policyARN(c.AccountID, r.Type, r.ID), a.keysOf(c, r.Keys, r.RequestTags)
-		if err := a.decide(ctx, c, action, arn, keys); err != nil {
+		err := a.decide(ctx, c, action, arn, keys)
+		if d := iam.DenialOf(err); err != nil && (d == nil || d.Explicit || !r.DenyOnly) {
 			return err
 		}
 	}

@@ -16,9 +16,10 @@ import (
 
 // Instance holds the settings of an instance that policies can test.
 type Instance struct {
-	Type, Zone, ProfileARN string
-	EBSOptimized, Spot     bool
-	Metadata               records.MetadataOptions
+	Type, Zone, ProfileARN         string
+	PlacementGroupARN              string
+	EBSOptimized, Spot, NoRecovery bool
+	Metadata                       records.MetadataOptions
 }
 
 // InstanceKeys returns the keys of a new instance.
@@ -34,6 +35,13 @@ func (i Instance) addKeys(k Keys) {
 	if i.Spot {
 		k.Set("instancemarkettype", "spot")
 	}
+	k.Set("instanceautorecovery", "default")
+	if i.NoRecovery {
+		k.Set("instanceautorecovery", "disabled")
+	}
+	k.Set("instancebandwidthweighting", "default")
+	k.Set("cpuoptionsamdsevsnp", "disabled")
+	k.Set("placementgroup", i.PlacementGroupARN)
 	k.Set("instanceprofile", i.ProfileARN)
 	k.Set("availabilityzone", i.Zone)
 	k.Set("ebsoptimized", strconv.FormatBool(i.EBSOptimized))

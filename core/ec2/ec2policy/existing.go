@@ -127,6 +127,14 @@ func (a *Authorizer) PlacementGroupName(ctx context.Context, account, id string)
 	return id, StoreFailure(err)
 }
 
+// PlacementGroupARN returns the ARN of the placement group with a name, or "" for no name.
+func (a *Authorizer) PlacementGroupARN(account, name string) string {
+	if name == "" {
+		return ""
+	}
+	return a.ARN(account, "placement-group", name)
+}
+
 func (a *Authorizer) describeInstance(ctx context.Context, account, id string, k Keys) error {
 	k.Set("tenancy", "default")
 	k.Set("rootdevicetype", "ebs")
@@ -140,6 +148,7 @@ func (a *Authorizer) describeInstance(ctx context.Context, account, id string, k
 	k.Set("instanceid", i.ID)
 	settings := Instance{
 		Type: i.Type, Zone: i.Zone, EBSOptimized: i.EBSOptimized, Metadata: i.Metadata, Spot: i.SpotRequest != "",
+		NoRecovery: i.NoRecovery, PlacementGroupARN: a.PlacementGroupARN(account, i.Placement.Name),
 	}
 	if p := i.ActiveProfile(); p != nil {
 		settings.ProfileARN = p.ARN
@@ -149,6 +158,13 @@ func (a *Authorizer) describeInstance(ctx context.Context, account, id string, k
 }
 
 func (a *Authorizer) describeImage(ctx context.Context, account, id string, k Keys) error {
+	if id == Any {
+		k.Set("owner", account)
+		k.Set("public", "false")
+		k.Set("imagetype", "machine")
+		k.Set("rootdevicetype", "ebs")
+		return nil
+	}
 	img, err := a.cfg.Images.Image(ctx, account, id)
 	if err != nil {
 		return err
@@ -181,6 +197,11 @@ func (a *Authorizer) describeVolume(ctx context.Context, account, id string, k K
 }
 
 func (a *Authorizer) describeSnapshot(ctx context.Context, account, id string, k Keys) error {
+	if id == Any {
+		k.Set("owner", account)
+		k.Set("location", "regional")
+		return nil
+	}
 	p, err := a.cfg.Snapshots.Snapshot(ctx, account, id)
 	if err != nil {
 		return err
@@ -242,6 +263,12 @@ func (a *Authorizer) describeNetworkResource(account string, r *Resource) error 
 		if r.ID != Any {
 			k.Set(strings.ReplaceAll(r.Type, "-", "")+"id", r.ID)
 			a.AddVPC(k, account, vpcOfTable(nets, r.ID))
+		}
+	case "natgateway":
+		for _, g := range nets.NATGateways() {
+			if g.ID == r.ID {
+				a.AddVPC(k, account, g.VPC)
+			}
 		}
 	case "vpc-peering-connection":
 		if p := nets.Peering(r.ID); p != nil {

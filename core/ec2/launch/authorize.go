@@ -40,7 +40,37 @@ func (s *Service) Authorize(ctx context.Context, caller ec2policy.Caller, l *Lau
 	if err := s.cfg.Policy.Authorize(ctx, caller, action, resources...); err != nil {
 		return err
 	}
+	for _, r := range resources {
+		if !slices.Contains(fleetResourceTypes(caller.Action), r.Type) {
+			continue
+		}
+		r.DenyOnly = true
+		if err := s.cfg.Policy.Authorize(ctx, caller, caller.Action, r); err != nil {
+			return err
+		}
+	}
 	return s.cfg.Policy.AuthorizeTagging(ctx, caller, action, l.tags.ByType())
+}
+
+// fleetResourceTypes returns the resources of a launch on which AWS also authorizes the action that asks for it.
+func fleetResourceTypes(action string) []string {
+	switch action {
+	case "CreateFleet":
+		return []string{"capacity-reservation", "image", "instance", "placement-group", "subnet", "volume"}
+	case "ModifyFleet":
+		return []string{"image", "launch-template", "subnet"}
+	case "RequestSpotFleet":
+		return []string{
+			"image", "key-pair", "launch-template", "placement-group", "security-group", "snapshot", "subnet",
+		}
+	case "ModifySpotFleetRequest":
+		return []string{"launch-template", "subnet"}
+	case "RequestSpotInstances":
+		return []string{
+			"image", "key-pair", "network-interface", "placement-group", "security-group", "snapshot", "subnet",
+		}
+	}
+	return nil
 }
 
 // Resources returns the resources that a launch affects, with their condition keys. Like AWS, it lists the resources
@@ -106,9 +136,16 @@ func (s *Service) createdResources(
 	if err != nil {
 		return nil, err
 	}
+	group := in.Placement.Name
+	if in.Placement.Group != "" {
+		if group, err = s.cfg.Policy.PlacementGroupName(ctx, account, in.Placement.Group); err != nil {
+			return nil, err
+		}
+	}
 	add("instance", ec2policy.InstanceKeys(ec2policy.Instance{
 		Type: cmp.Or(in.Type, compute.DefaultType), Zone: zone, EBSOptimized: in.EBSOptimized, Spot: in.Spot != nil,
-		ProfileARN: profile, Metadata: in.Metadata.OrDefault(img),
+		ProfileARN: profile, Metadata: in.Metadata.OrDefault(img), NoRecovery: in.NoRecovery,
+		PlacementGroupARN: s.cfg.Policy.PlacementGroupARN(account, group),
 	}))
 	if in.Spot != nil && len(l.Spot.Tags) > 0 { // like AWS, which does not decide on a request without tags
 		add(spotRequestType, nil)

@@ -92,7 +92,7 @@ func (tx *Tx) changeEndpoint(e Endpoint, c EndpointChange) error {
 	if c.Policy != "" {
 		doc, err := parseEndpointPolicy(c.Policy)
 		if err == nil {
-			err = doc.CheckARNs()
+			err = cmp.Or(doc.CheckARNs(), doc.CheckEnforceable())
 		}
 		if err != nil {
 			return errs.New(errs.Invalid, "InvalidPolicyDocument", "%.300s", err.Error())
@@ -157,4 +157,19 @@ func (s *Service) DeleteEndpoint(ctx context.Context, account, id string) error 
 		tx.untag(id)
 		return err
 	})
+}
+
+// EachPolicy calls found for the policies of an account's VPC endpoints. It is for operators and does not authorize.
+func (s *Service) EachPolicy(_ context.Context, account string, found func(string, *policy.Document)) error {
+	nets, err := s.Account(account)
+	if err != nil {
+		return err
+	}
+	defer nets.Release()
+	for _, e := range nets.Endpoints() {
+		if err := policy.Visit(e.ID, e.Policy, found); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -212,7 +212,12 @@ func (e *evaluation) globalKey(key string) (value string, known bool) {
 		return e.organization(p.AccountID), true
 	case "aws:resourceorgid":
 		return e.organization(e.ResourceAccount), true
-	case "aws:principalorgpaths", "aws:resourceorgpaths":
+	case "aws:sourceorgid":
+		if source := e.requestKey("aws:sourceaccount"); len(source) == 1 {
+			return e.organization(source[0]), true
+		}
+		return "", true
+	case "aws:principalorgpaths", "aws:resourceorgpaths", "aws:sourceorgpaths":
 		id, _ := e.globalKey(strings.TrimSuffix(key, "paths") + "id")
 		return when(id != "", id+rootPath)
 	case "s3:resourceaccount":
@@ -221,7 +226,7 @@ func (e *evaluation) globalKey(key string) (value string, known bool) {
 		return strconv.FormatBool(e.ViaService || len(e.requestKey("aws:calledvia")) > 0), true
 	case "aws:principalisawsservice":
 		return strconv.FormatBool(service != ""), true
-	case "aws:principalservicename":
+	case "aws:principalservicename", "aws:principalservicenameslist":
 		return service, true
 	case "aws:principalarn":
 		if p.RoleName != "" {

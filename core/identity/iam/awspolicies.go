@@ -7,6 +7,7 @@ import (
 	_ "embed"
 	"encoding/base32"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -160,4 +161,17 @@ func (d *directory) removeAWSPolicy(name string) {
 	if original := awsPolicies()[name]; original != nil {
 		d.link(original)
 	}
+}
+
+// Documents returns the documents of the policies that Put has added, sorted by ARN.
+func (a *AddedPolicies) Documents() (all []*policy.Document) {
+	a.iam.cache.RLock()
+	defer a.iam.cache.RUnlock()
+	for _, r := range a.iam.cache.dir.entities[scope{KindPolicy, awsAccount}] {
+		if p := r.(*managedRecord); p.builtIn == nil {
+			all = append(all, p.doc)
+		}
+	}
+	slices.SortFunc(all, func(a, b *policy.Document) int { return strings.Compare(a.Name, b.Name) })
+	return all
 }

@@ -48,7 +48,7 @@ func checkPolicyName(s string) error {
 // checkDocument returns an error if a document cannot be a new identity policy.
 func (s *Service) checkDocument(document []byte, managed bool) error {
 	if err := policy.CheckGrammar(document, managed); err != nil {
-		return malformedDocument(err)
+		return MalformedDocument(err)
 	}
 	_, err := s.parsePolicy(document, policy.Identity)
 	return err
@@ -57,14 +57,17 @@ func (s *Service) checkDocument(document []byte, managed bool) error {
 // parsePolicy parses a new document.
 func (s *Service) parsePolicy(document []byte, kind policy.Kind) (*policy.Document, error) {
 	doc, err := policy.ParseLeniently(document, kind, policy.Lenience{IAM: true})
+	if err == nil {
+		err = doc.CheckEnforceable()
+	}
 	if err != nil {
-		return nil, malformedDocument(err)
+		return nil, MalformedDocument(err)
 	}
 	return doc, nil
 }
 
-// malformedDocument converts an error of package policy. IAM's messages do not say which statement is at fault.
-func malformedDocument(err error) error {
+// MalformedDocument converts an error of package policy. IAM's messages do not say which statement is at fault.
+func MalformedDocument(err error) error {
 	_, message, _ := strings.Cut(err.Error(), policy.ErrMalformed.Error()+": ")
 	return errs.New(errs.Invalid, MalformedPolicyDocument, "%s", message)
 }
@@ -190,12 +193,13 @@ func (s *Service) Documents(_ context.Context, account string) (all []*policy.Do
 	}
 	for _, kind := range []Kind{KindUser, KindGroup, KindRole} {
 		for _, r := range d.entities[scope{kind, account}] {
+			all = append(all, r.common().doc) // the trust policy of a role
 			for _, p := range d.policies[r.common().holder()] {
 				all = append(all, p.doc)
 			}
 		}
 	}
-	all = slices.DeleteFunc(all, func(doc *policy.Document) bool { return doc == nil }) // attachments
+	all = slices.DeleteFunc(all, func(doc *policy.Document) bool { return doc == nil }) // such as attachments
 	slices.SortFunc(all, func(a, b *policy.Document) int { return strings.Compare(a.Name, b.Name) })
 	return all, nil
 }

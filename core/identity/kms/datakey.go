@@ -148,7 +148,11 @@ func (s *Service) usable(ctx context.Context, id string) (*key, error) {
 	if err != nil {
 		return nil, err
 	}
-	return k, cmp.Or(s.checkEnabled(k), k.checkSealsDataKeys())
+	if err := cmp.Or(s.checkEnabled(k), k.checkSealsDataKeys()); err != nil {
+		return nil, err
+	}
+	s.noteUse(k)
+	return k, nil
 }
 
 // checkUsable returns an error unless this node has the material of a key and the key is enabled.

@@ -155,7 +155,7 @@ func (s *Service) CreateKey(ctx context.Context, n NewKey) (Key, error) {
 	}
 	rec := keyRecord{
 		Account: n.Account, Description: n.Description, Shared: n.Shared, Policy: n.Policy.text, Named: n.Policy.named,
-		Tags: n.Tags,
+		Tags: n.Tags, LastUsed: time.Now().Unix(),
 	}
 	t := n.Type.WithDefaults()
 	of, err := t.check()
@@ -182,7 +182,8 @@ func (s *Service) CreateKey(ctx context.Context, n NewKey) (Key, error) {
 // makeManaged creates a key on demand. If another call has created the key meanwhile, it returns that key.
 func (s *Service) makeManaged(ctx context.Context, account, id, alias string) (*key, error) {
 	material := NewDataKey()
-	k, err := s.create(ctx, id, keyRecord{Account: account, Managed: true}, alias, material[:])
+	k, err := s.create(ctx, id, keyRecord{Account: account, Managed: true, LastUsed: time.Now().Unix()}, alias,
+		material[:])
 	if !errors.Is(err, kv.ErrConditionFailed) {
 		return k, err
 	}

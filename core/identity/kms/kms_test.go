@@ -290,3 +290,22 @@ func TestKeyThatFailsDoesNotHoldUpMaintenance(t *testing.T) {
 		t.Errorf("looking up the key that was due later: %v, want it deleted", err)
 	}
 }
+
+func TestDaysWithoutUseCountFromTheLastCryptographicOperation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, done := open(t, vfs.NewMem(), 1)
+		defer done()
+		create := func() kms.Key { return testutil.MustGet(s.CreateKey(ctx, kms.NewKey{Account: account}))(t) }
+		idle, forObjects, direct := create(), create(), create()
+		time.Sleep(73 * time.Hour)
+		_, _, err := s.Generate(ctx, forObjects.ID, nil)
+		testutil.Must(t, err)
+		testutil.Must(t, s.CheckUse(direct, kms.Use{Action: "kms:Encrypt"}))
+		time.Sleep(time.Minute)
+		for id, want := range map[string]int64{idle.ID: 2, forObjects.ID: 0, direct.ID: 0} {
+			if got := s.DaysWithoutUse(testutil.MustGet(s.Resolve(ctx, account, id))(t)); got != want {
+				t.Errorf("the key %s has %d days without use, want %d", id, got, want)
+			}
+		}
+	})
+}

@@ -23,7 +23,7 @@ type Policy struct {
 func NewPolicy(ctx context.Context, users *iam.Service, text string) (Policy, error) {
 	doc, err := parsePolicy(text)
 	if err == nil {
-		err = doc.CheckARNs()
+		err = cmp.Or(doc.CheckARNs(), doc.CheckEnforceable())
 	}
 	if err != nil {
 		return Policy{}, errs.New(errs.Invalid, MalformedPolicy, "%s", err.Error())
@@ -189,4 +189,13 @@ func (k *Key) conditions(u *Use) map[string][]string {
 	}
 	maps.Copy(c, u.Facts)
 	return c
+}
+
+// EachPolicy calls found for the policies of an account's keys. It is for operators and does not authorize.
+func (s *Service) EachPolicy(ctx context.Context, account string, found func(string, *policy.Document)) error {
+	all, err := s.ListKeys(ctx, account)
+	for _, k := range all {
+		found(k.ARN, k.key.policy)
+	}
+	return err
 }

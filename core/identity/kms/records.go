@@ -26,6 +26,7 @@ type keyRecord struct {
 	Deletion     int64                  `msg:"e,omitempty"` // when the key is to be deleted; it is disabled until then
 	RotationDays int                    `msg:"o,omitempty"` // 0 means no automatic rotation
 	NextRotation int64                  `msg:"n,omitempty"`
+	LastUsed     int64                  `msg:"z,omitempty"` // see usage.go
 
 	// Both are empty for a symmetric key. Other keys have one material: an HMAC key, or a private key in PKCS #8.
 	Spec  string `msg:"k,omitempty"`

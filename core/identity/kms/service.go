@@ -88,6 +88,7 @@ type Service struct {
 
 	delegate Delegate // nil unless the sealer is keyless
 	rsaTurns *controller.Turns
+	uses     *controller.Controller[usedKey]
 
 	gen    atomic.Uint64 // incremented when the cache is cleared; values that were read before must not be cached
 	cached sync.Map      // row -> *key, or string for an alias
@@ -137,6 +138,10 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	s.cancel = cancel
 	s.done.Go(func() { controlstore.Invalidate(background, s.store, s.log, s.drop, s.changed) })
 	if s.delegate == nil {
+		s.uses = controller.New(controller.Config[usedKey]{
+			Name: "kms-key-usage", Reconcile: s.storeUse, Logger: s.log, Metrics: c.Controllers,
+		})
+		s.done.Go(func() { s.uses.Run(background) })
 		s.done.Go(func() { s.maintainHourly(background, c.Controllers) })
 	}
 	return s, nil

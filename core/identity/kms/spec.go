@@ -137,11 +137,13 @@ func (t Type) supports(operation string) bool {
 	return usageFor(operation) == t.Usage
 }
 
-// CheckUse returns an error unless the state and the type of a key allow a cryptographic operation.
+// CheckUse returns an error unless the state and the type of a key allow a cryptographic operation. It counts as a use
+// of an enabled key.
 func (s *Service) CheckUse(k Key, u Use) error {
 	if err := s.checkUsable(k.key); err != nil {
 		return err
 	}
+	s.noteUse(k.key)
 	switch operation := u.operation(); {
 	case usageFor(operation) != k.Usage:
 		return wrongUsage("%s key usage is %s which is not valid for %s.", k.ARN, k.Usage, operation)

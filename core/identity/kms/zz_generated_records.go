@@ -540,8 +540,8 @@ func (z aliasRecord) Msgsize() (s int) {
 func (z *keyRecord) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(18)
-	var zb0001Mask uint32 /* 18 bits */
+	zb0001Len := uint32(19)
+	var zb0001Mask uint32 /* 19 bits */
 	_ = zb0001Mask
 	if z.Account == "" {
 		zb0001Len--
@@ -599,13 +599,17 @@ func (z *keyRecord) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.Spec == "" {
+	if z.LastUsed == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.Usage == "" {
+	if z.Spec == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20000
+	}
+	if z.Usage == "" {
+		zb0001Len--
+		zb0001Mask |= 0x40000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -744,11 +748,16 @@ func (z *keyRecord) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.NextRotation)
 		}
 		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+			// string "z"
+			o = append(o, 0xa1, 0x7a)
+			o = msgp.AppendInt64(o, z.LastUsed)
+		}
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "k"
 			o = append(o, 0xa1, 0x6b)
 			o = msgp.AppendString(o, z.Spec)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "u"
 			o = append(o, 0xa1, 0x75)
 			o = msgp.AppendString(o, z.Usage)
@@ -1092,6 +1101,12 @@ func (z *keyRecord) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "NextRotation")
 				return
 			}
+		case "z":
+			z.LastUsed, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "LastUsed")
+				return
+			}
 		case "k":
 			z.Spec, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -1151,7 +1166,7 @@ func (z *keyRecord) Msgsize() (s int) {
 			s += msgp.StringPrefixSize + len(za0008) + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size
 		}
 	}
-	s += 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Spec) + 2 + msgp.StringPrefixSize + len(z.Usage)
+	s += 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Spec) + 2 + msgp.StringPrefixSize + len(z.Usage)
 	return
 }
 

@@ -65,6 +65,9 @@ func (s *ConfigService) putPolicy(ctx context.Context, b *bucket, data []byte, i
 	d := s.dialect
 	doc, err := policy.ParseLeniently(data, policy.Resource,
 		policy.Lenience{Tenants: d.TenantPrincipals, NoResource: d.StatementsWithoutResource, SameSids: d.RepeatedSids})
+	if err == nil {
+		err = doc.CheckEnforceable()
+	}
 	if err != nil {
 		return malformedPolicy(whichStatement.ReplaceAllString(err.Error(), ""))
 	}

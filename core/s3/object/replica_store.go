@@ -34,9 +34,28 @@ func (az *authorizer) toReplication(b *bucket) *replication.Bucket {
 		HasPolicy: b.settings.policy != nil, Config: b.settings.replicate,
 		Locks: b.Lock.Enabled, ACLs: b.settings.ownership.aclsEnabled(),
 		Authorize: func(ctx context.Context, who *iam.Principal, a replication.Access) error {
-			return az.allowed(ctx, who, b, accessRequest{action: a.Action, key: a.Key, version: a.Version})
+			return az.allowed(ctx, who, b, accessRequest{
+				action: a.Action, key: a.Key, version: a.Version, context: replicaConditions(a.Offer),
+			})
 		},
 	}
+}
+
+// replicaConditions returns the condition keys for the encryption that an offer asks for. o may be nil.
+func replicaConditions(o *replication.Offer) map[string][]string {
+	const key = "s3:x-amz-server-side-encryption"
+	if o == nil {
+		return nil
+	}
+	switch EncryptionMethod(o.Record.Detail.Enc) {
+	case EncryptS3:
+		return map[string][]string{key: {"AES256"}}
+	case EncryptKMS:
+		return map[string][]string{key: {"aws:kms"}, key + "-aws-kms-key-id": {o.KMSKey}}
+	case EncryptKMSTwice:
+		return map[string][]string{key: {"aws:kms:dsse"}, key + "-aws-kms-key-id": {o.KMSKey}}
+	}
+	return nil
 }
 
 // rootOf returns the root user of the account of an owner.

@@ -17,6 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // The actions that a resource policy can allow.
@@ -105,6 +106,9 @@ func (s *Service) PutPolicy(ctx context.Context, tx table.Tx, p *Policy, expecte
 		return Invalid("The policy document has more than %d characters.", maxPolicyLength)
 	}
 	doc, err := policy.Parse([]byte(p.Text), policy.Resource)
+	if err == nil {
+		err = doc.CheckEnforceable()
+	}
 	if err != nil {
 		return Invalid("Error occurred while parsing accessPolicy: %s", err.Error())
 	}
@@ -132,4 +136,22 @@ func (p *Policy) Delete(tx table.Tx, expected string) error {
 		return policies.Put(tx, p.Group, &others)
 	}
 	return policies.Delete(tx, p.Group)
+}
+
+// EachPolicy calls found for the policies of an account's log groups. It is for operators and does not authorize.
+func (s *Service) EachPolicy(ctx context.Context, account string, found func(string, *policy.Document)) error {
+	return s.Tables.View(ctx, func(v kv.View) error {
+		for row, err := range policies.List(v, account, table.Range{}) {
+			if err != nil {
+				return err
+			}
+			for _, p := range *row.Record {
+				name := strings.TrimSpace(s.ARN(account, cmp.Or(p.Group, "*")) + " " + p.Name)
+				if err := policy.Visit(name, p.Text, found); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
 }

@@ -12,7 +12,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // Policy is the resource policy of a queue or a topic. The zero value is no policy.
@@ -31,6 +33,9 @@ func NewPolicy(ctx context.Context, users *iam.Service, text string) (Policy, er
 		return Policy{}, nil
 	}
 	doc, err := parsePolicy(text)
+	if err == nil {
+		err = doc.CheckEnforceable()
+	}
 	if err != nil {
 		return Policy{}, err
 	}
@@ -135,4 +140,20 @@ func oneOrList(format string, values []string) any {
 		return list[0]
 	}
 	return list
+}
+
+// EachPolicy calls found for the policies of an account's queues. It is for operators and does not authorize.
+func (s *Service) EachPolicy(ctx context.Context, account string, found func(string, *policy.Document)) error {
+	return s.Tables.View(ctx, func(v kv.View) error {
+		for row, err := range queues.List(v, account, table.Range{}) {
+			if err != nil {
+				return err
+			}
+			name := s.ARN(Ref{Account: account, Name: row.Name})
+			if err := policy.Visit(name, row.Record.Policy.Text, found); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }

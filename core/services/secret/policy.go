@@ -1,12 +1,15 @@
 package secret
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // Permission returns the request to IAM for an action on a secret, with the secret's policy.
@@ -23,7 +26,7 @@ func (svc *Service) Permission(s *Secret, keys tags.Conditions) (q iam.Request, 
 func (svc *Service) CheckPolicy(ctx context.Context, text string) (named map[string]string, public bool, _ error) {
 	doc, err := policy.Parse([]byte(text), policy.Resource)
 	if err == nil {
-		err = doc.CheckARNs()
+		err = cmp.Or(doc.CheckARNs(), doc.CheckEnforceable())
 	}
 	if err != nil {
 		return nil, false, Refuse(MalformedPolicy, "This resource policy contains a syntax error: %s", err.Error())
@@ -39,4 +42,19 @@ func (svc *Service) CheckPolicy(ctx context.Context, text string) (named map[str
 		}
 	}
 	return named, doc.Public(), nil
+}
+
+// EachPolicy calls found for the policies of an account's secrets. It is for operators and does not authorize.
+func (svc *Service) EachPolicy(ctx context.Context, account string, found func(string, *policy.Document)) error {
+	return svc.Tables.View(ctx, func(v kv.View) error {
+		for row, err := range secrets.List(v, account, table.Range{}) {
+			if err != nil {
+				return err
+			}
+			if err := policy.Visit(svc.ARN(row.Record), row.Record.Policy, found); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }

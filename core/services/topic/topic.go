@@ -44,6 +44,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/metric"
 	"github.com/aureole-cloud/aureole/core/services/queue"
 	"github.com/aureole-cloud/aureole/core/services/queue/spool"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 var (
@@ -314,4 +315,20 @@ func toJSON(v any) string {
 	e.SetEscapeHTML(false)
 	_ = e.Encode(v) // the types of this package cannot fail
 	return strings.TrimSuffix(b.String(), "\n")
+}
+
+// EachPolicy calls found for the policies of an account's topics. It is for operators and does not authorize.
+func (s *Service) EachPolicy(ctx context.Context, account string, found func(string, *policy.Document)) error {
+	return s.Tables.View(ctx, func(v kv.View) error {
+		for row, err := range topics.List(v, account, table.Range{}) {
+			if err != nil {
+				return err
+			}
+			name := s.ARN(queue.Ref{Account: account, Name: row.Name})
+			if err := policy.Visit(name, row.Record.Policy.Text, found); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/migrate/queryclient"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
 // identities copies IAM. It comes after EC2, because policies name resources by their ids.
@@ -114,27 +115,6 @@ func document(text string) string {
 	return text
 }
 
-var (
-	resourceID = regexp.MustCompile(`\b[a-z]+-[0-9a-fA-F]{8,17}\b`)
-	accountID  = regexp.MustCompile(`[:"]\d{12}[:"]`)
-)
-
-// rewrite makes a policy of the source name the account, the region and the resources of the target.
-func (m *migration) rewrite(text string) string {
-	text = resourceID.ReplaceAllStringFunc(document(text), func(id string) string { return cmp.Or(m.ids[id], id) })
-	text = accountID.ReplaceAllStringFunc(text, func(s string) string {
-		if s[1:13] != m.from.account {
-			return s
-		}
-		return s[:1] + m.to.account + s[13:]
-	})
-	return strings.NewReplacer(
-		`"2011-04-01"`, `"2008-10-17"`, // Eucalyptus's version of the language
-		"arn:aws:ec2:::", "arn:aws:ec2:*:*:", "arn:aws:ec2::", "arn:aws:ec2:*:", // Eucalyptus leaves these fields empty
-		"arn:aws:ec2:"+m.EC2.Region+":", "arn:aws:ec2:"+m.to.ec2.Config.Region+":",
-	).Replace(text)
-}
-
 // policyARN returns the ARN of a managed policy in the target.
 func (m *migration) policyARN(arn string) (string, error) {
 	if arn == "" || strings.HasPrefix(arn, "arn:aws:iam::aws:policy/") {
@@ -155,7 +135,12 @@ func (m *migration) copyPolicy(ctx context.Context, old *node) error {
 		return err
 	}
 	arn := "arn:aws:iam::" + m.to.account + ":policy" + cmp.Or(old.Text("Path"), "/") + old.Text("PolicyName")
-	key, want := params{"PolicyArn": arn}, m.rewrite(text)
+	want, err := m.translate(old.Text("PolicyName"), text, policy.Identity)
+	if err != nil {
+		m.untranslated[old.Text("Arn")] = true
+		return err
+	}
+	key := params{"PolicyArn": arn}
 	have, err := m.ensureEntity(ctx, "Policy", full.At("Policy"), key,
 		params{"PolicyDocument": want, "Description": full.Text("Policy/Description")})
 	if have != nil {
@@ -215,13 +200,18 @@ func (m *migration) copyPolicies(ctx context.Context, entity string, key params)
 	_, denies := inline[guardPolicy] // the source may be the target of an earlier migration
 	delete(inline, guardPolicy)
 	delete(nowInline, guardPolicy)
-	for _, p := range inline {
-		p["PolicyDocument"] = m.rewrite(p["PolicyDocument"])
+	for name, p := range inline {
+		p["PolicyDocument"], err = m.translate(owner+" "+name, p["PolicyDocument"], policy.Identity)
+		if !m.check("inline policy", owner+" "+name, err) {
+			delete(inline, name)
+			delete(nowInline, name) // an earlier copy stays, so that its Deny is never missing
+			denies = true
+		}
 	}
 	for arn, p := range attached {
 		if p["PolicyArn"], err = m.policyARN(arn); !m.check("attached policy", owner+" "+arn, err) {
 			delete(attached, arn)
-			denies = denies || m.managedMayDeny(ctx, arn)
+			denies = denies || m.untranslated[arn] || m.managedMayDeny(ctx, arn)
 		}
 	}
 	lost := m.syncEntries("inline policy", owner, inline, nowInline, m.iamChange(ctx, "Put"+entity+"Policy", key),
@@ -347,7 +337,11 @@ func (m *migration) copyUser(ctx context.Context, old *node) error {
 
 func (m *migration) copyRole(ctx context.Context, old *node) error {
 	const element = "AssumeRolePolicyDocument"
-	key, trust := params{"RoleName": old.Text("RoleName")}, m.rewrite(old.Text(element))
+	key := params{"RoleName": old.Text("RoleName")}
+	trust, err := m.translate("role "+old.Text("RoleName"), old.Text(element), policy.Trust)
+	if err != nil {
+		return m.guard(ctx, "Role", key, err)
+	}
 	if err := checkTrust(trust, m.to.account); err != nil {
 		return err
 	}

@@ -115,6 +115,9 @@ type migration struct {
 	ids      map[string]string // of the copies, by the ids of their originals; also zones and ARNs of policies
 	failure  error             // has interrupted the run
 
+	zones        map[string]string // the zones in ids
+	untranslated map[string]bool   // ARNs of managed policies with a restriction that the target cannot express
+
 	defaultVPC string  // of the target
 	instances  []*node // of the source
 }
@@ -129,7 +132,7 @@ func Copy(ctx context.Context, run *migrate.Run, c Config, target aws.Config, ac
 	m := &migration{
 		Config: c, run: run, from: newCloud(c, ""),
 		to:     newCloud(Config{EC2: target, IAM: at, S3: at, EBS: at}, account),
-		source: u.Host, ids: map[string]string{},
+		source: u.Host, ids: map[string]string{}, zones: map[string]string{}, untranslated: map[string]bool{},
 	}
 	if err := m.identify(ctx); err != nil {
 		return err
@@ -164,6 +167,7 @@ func (m *migration) identify(ctx context.Context) error {
 	}
 	for n, name := range texts(old, "zoneName") {
 		m.ids[name] = cmp.Or(find(zones, "zoneName", name), zones[n%len(zones)]).Text("zoneName")
+		m.zones[name] = m.ids[name]
 		if m.ids[name] != name {
 			m.run.Note("zone", name, "its resources are in "+m.ids[name])
 		}

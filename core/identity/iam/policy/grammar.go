@@ -26,6 +26,9 @@ const (
 const (
 	syntaxFault = "Syntax errors in policy."
 	legacyFault = "The policy failed legacy parsing"
+
+	eucalyptusFault = "The policy version " + EucalyptusVersion + " belongs to Eucalyptus. Use " + Version2012 +
+		", or send the policy to IAM at the path /services/Euare, which translates it."
 )
 
 // grammar holds the first fault of each stage.
@@ -58,6 +61,7 @@ func CheckGrammar(data []byte, managed bool) error {
 	g.onlyMembers(document, "Version", "Id", "Statement")
 	g.text(document, "Id")
 	version := g.text(document, "Version")
+	g.need(version != EucalyptusVersion, stageSyntax, eucalyptusFault)
 	g.need(document["Version"] == nil || version == Version2008 || version == Version2012, stageSyntax, syntaxFault)
 	g.need(!managed || version == Version2012, stageVersion, "Policy document must be version 2012-10-17 or greater.")
 	statements := asList(document["Statement"])

@@ -76,6 +76,9 @@ func ParseLeniently(data []byte, kind Kind, may Lenience) (*Document, error) {
 		d.Version = ""
 		_ = json.Unmarshal(w.Version, &d.Version) // a value that is not a string counts as a missing version
 	}
+	if d.Version == EucalyptusVersion && may.IAM {
+		return nil, malformed(eucalyptusFault)
+	}
 	if d.Version != Version2008 && d.Version != Version2012 {
 		return nil, malformed("The policy must contain a valid version string")
 	}
@@ -108,6 +111,19 @@ func ParseLeniently(data []byte, kind Kind, may Lenience) (*Document, error) {
 		d.Statements = append(d.Statements, *s)
 	}
 	return d, nil
+}
+
+// Visit parses a stored resource policy for an inspection, and passes it to found. An empty text is no policy.
+func Visit(name, text string, found func(name string, d *Document)) error {
+	if text == "" {
+		return nil
+	}
+	d, err := ParseLeniently([]byte(text), Resource, Lenience{NoResource: true, SameSids: true, Repeats: true})
+	if err != nil {
+		return fmt.Errorf("the policy of %s: %w", name, err)
+	}
+	found(name, d)
+	return nil
 }
 
 // strict decodes one JSON value. It refuses unknown members and data after the value.

@@ -46,6 +46,7 @@ var fixingKeys = map[string]bool{
 	"aws:sourcearn": true, "aws:sourcevpc": true, "aws:sourcevpce": true, "aws:sourceowner": true,
 	"aws:sourceaccount": true, "aws:principalorgid": true, "aws:principalorgpaths": true, "aws:principalarn": true,
 	"aws:principalaccount": true, "aws:userid": true, "aws:sourceip": true,
+	"aws:sourceorgid": true, "aws:sourceorgpaths": true,
 	"s3:x-amz-server-side-encryption-aws-kms-key-id": true, "s3:dataaccesspointarn": true,
 	"s3:dataaccesspointaccount": true,
 }

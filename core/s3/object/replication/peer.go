@@ -47,7 +47,9 @@ func (w *Worker) Receive(ctx context.Context, account string, o *Offer, body io.
 		return &Receipt{}, nil
 	}
 	who, err := w.assumeRole(ctx, &Bucket{Name: o.Source, Owner: to.Owner}, o.Role)
-	allow := func(action string) error { return to.Authorize(ctx, &who, Access{Action: action, Key: o.Key}) }
+	allow := func(action string) error {
+		return to.Authorize(ctx, &who, Access{Action: action, Key: o.Key, Offer: o})
+	}
 	if err == nil {
 		err = allow(o.action())
 	}

@@ -168,7 +168,7 @@ func (t *transfer) allowAtSource(ctx context.Context, action string) error {
 // write there cannot replace replicas of other buckets.
 func (t *transfer) allowAtDestination(ctx context.Context, action string) error {
 	if t.to != nil {
-		return allowEach(ctx, t.who, t.to, Access{Action: action, Key: t.version.Key})
+		return allowEach(ctx, t.who, t.to, Access{Action: action, Key: t.version.Key, Offer: &t.offer})
 	}
 	for i := range t.who {
 		if err := t.cfg.IAM.Authorize(ctx,

@@ -120,6 +120,7 @@ func (v *Version) failedAt(destination string) bool {
 // Access is an action on a bucket, a key or a version. Key and Version may be empty.
 type Access struct {
 	Action, Key, Version string
+	Offer                *Offer // what is to be written, or nil
 }
 
 // Acceptance is an authorized offer to a bucket of this store.
