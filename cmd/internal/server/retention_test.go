@@ -55,8 +55,10 @@ func TestAccountDeletionKeepsOnlyLockedData(t *testing.T) {
 	r.put("/vault/other", "unlocked")
 	r.must(tenant.REST("s3", "POST", "/vault/unfinished?uploads", nil))
 
-	if d := s.deleteAccount(r.Account, 0); d.Waiting != "buckets with locks, snapshots with locks" {
-		t.Fatalf("the deletion ended with %+v, want buckets and snapshots to be retained", d)
+	for range 2 { // the server repeats the deletion daily
+		if d := s.deleteAccount(r.Account, 0); d.Waiting != "buckets with locks, snapshots with locks" {
+			t.Fatalf("the deletion ended with %+v, want buckets and snapshots to be retained", d)
+		}
 	}
 	left := testutil.MustGet(s.admin.AccountInventory(t.Context(), r.Account))(t).Resources
 	maps.DeleteFunc(left, func(kind string, _ int64) bool {
