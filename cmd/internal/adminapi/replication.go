@@ -43,7 +43,7 @@ func (h *handler) backlogs(r *http.Request) (_ any, err error) {
 type SyncRequest struct {
 	Bucket string               `json:"bucket"`
 	From   replication.Position `json:"from"`
-	Send   bool                 `json:"send"` // false only compares
+	replication.SyncOptions
 }
 
 func (h *handler) syncReplicas(r *http.Request) (any, error) {
@@ -65,7 +65,7 @@ func (h *handler) syncReplicas(r *http.Request) (any, error) {
 			return nil, err
 		}
 	}
-	page, err := h.Objects.Replication.Sync(r.Context(), b, in.From, in.Send)
+	page, err := h.Objects.Replication.Sync(r.Context(), b, in.From, in.SyncOptions)
 	if e, ok := errors.AsType[*errs.E](err); ok && account != "" { // the cause may have the address of a target
 		return nil, &errs.E{Kind: e.Kind, Msg: e.Msg}
 	}

@@ -24,7 +24,7 @@ const maxShownDifferences = 20
 // replicationCommand holds the flags of the commands for replication.
 type replicationCommand struct {
 	*program
-	own, compare, noWait, asJSON bool
+	own, compare, deleteMarkers, noWait, asJSON bool
 }
 
 func (p *program) adminReplication() *cobra.Command {
@@ -58,11 +58,16 @@ func (p *program) adminReplication() *cobra.Command {
 than the rules, that have failed, or that a destination has lost. Replicas are sent too, so the command
 fills an empty region again. It deletes nothing. Without a BUCKET, it takes all buckets that have rules.
 
+An object that is current on one side and behind a delete marker on the other is reported as a conflict.
+The command hides no current object unless you add --delete-markers.
+
 The command waits until the server has sent all, and can be interrupted and repeated. The exit status is 1
-if a destination still lacks something that a rule selects.`,
+if a destination still lacks something that a rule selects, or if there is a conflict.`,
 		RunE: run(r.sync),
 	}
 	send.Flags().BoolVar(&r.compare, "compare", false, "only compare, and send nothing")
+	send.Flags().BoolVar(&r.deleteMarkers, "delete-markers", false,
+		"also send delete markers that hide a current object at the destination")
 	send.Flags().BoolVar(&r.noWait, "no-wait", false, "return as soon as all is queued")
 	c.AddCommand(status, send)
 	return c
@@ -133,8 +138,10 @@ func (r *replicationCommand) sync(ctx context.Context, cl *adminapi.Client, buck
 
 func (r *replicationCommand) syncBucket(ctx context.Context, cl *adminapi.Client, bucket string) error {
 	states, queued, shown := map[replication.State]int64{}, int64(0), 0
+	options := replication.SyncOptions{Send: !r.compare, DeleteMarkers: r.deleteMarkers}
 	for from := new(replication.Position); from != nil; {
-		page, err := cl.SyncReplicas(ctx, r.own, adminapi.SyncRequest{Bucket: bucket, From: *from, Send: !r.compare})
+		page, err := cl.SyncReplicas(ctx, r.own,
+			adminapi.SyncRequest{Bucket: bucket, From: *from, SyncOptions: options})
 		if err != nil {
 			return err
 		}
@@ -155,7 +162,7 @@ func (r *replicationCommand) syncBucket(ctx context.Context, cl *adminapi.Client
 		fmt.Fprintf(r.out, ", %d %s", states[state], state)
 	}
 	fmt.Fprintf(r.out, "; %d queued\n", queued)
-	lacking := states[replication.Refused] + states[replication.Excluded]
+	lacking := states[replication.Refused] + states[replication.Excluded] + states[replication.Conflict]
 	if r.compare {
 		lacking += states[replication.Missing] + states[replication.Different]
 	} else if !r.noWait {

@@ -113,6 +113,7 @@ func (tx *keyTx) deleteVersion(res *DeleteResult, version string, want rows.Vers
 		}
 		res.DeleteMarker = tx.cur.Is(rows.FlagMarker)
 		tx.emit(tx.deleteCause, tx.cur)
+		tx.replicateRemoval(tx.cur)
 		return tx.remove()
 	}
 	if version == rows.NullVersion && tx.cur != nil {
@@ -126,6 +127,7 @@ func (tx *keyTx) deleteVersion(res *DeleteResult, version string, want rows.Vers
 		if found {
 			res.DeleteMarker = r.Is(rows.FlagMarker)
 			tx.emit(tx.deleteCause, r)
+			tx.replicateRemoval(r)
 			return nil
 		}
 	}

@@ -17,7 +17,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Accept implements replication.Objects. It adds versions and merges changes, and never deletes or replaces a version.
+// Accept implements replication.Objects. It adds versions, merges changes and removes delete markers. It never deletes
+// or replaces an object version.
 func (s *replicaStore) Accept(
 	ctx context.Context, a *replication.Acceptance, body io.Reader,
 ) (*replication.Receipt, error) {
@@ -39,6 +40,9 @@ func (s *replicaStore) accept(
 	}
 	if a.Step == replication.StepAnnotate {
 		return &replication.Receipt{State: replication.Equal}, s.acceptAnnotation(ctx, b, a, body)
+	}
+	if a.Step == replication.StepRemoveMarker {
+		return &replication.Receipt{State: replication.Equal}, s.removeMarker(ctx, b, a)
 	}
 	receipt, err := s.update(ctx, b, a)
 	if err != nil || receipt.State != replication.Missing ||
@@ -66,11 +70,13 @@ func (s *replicaStore) update(ctx context.Context, b *bucket, a *replication.Acc
 		case have == nil && a.Step == replication.StepUpdate:
 			return errNoChange
 		case have == nil:
+			receipt.Conflict = tx.deletionConflict(&a.Record.Version)
 			return cmp.Or(tx.admitReplica(new(record), a), errNoChange)
 		case !sameContent(&have.Version, &a.Record.Version):
 			return otherVersion()
 		}
 		receipt = replication.Receipt{State: replication.Equal, Annotations: have.AnnotationSet().Count}
+		receipt.Conflict = tx.deletionConflict(&a.Record.Version)
 		if m = tx.merge(have, a); !m.changed {
 			return errNoChange
 		}
@@ -82,6 +88,34 @@ func (s *replicaStore) update(ctx context.Context, b *bucket, a *replication.Acc
 		return nil
 	})
 	return &receipt, cmp.Or(err, m.refusal)
+}
+
+// deletionConflict reports whether an offered delete marker would hide the current object, or whether the current
+// delete marker hides an offered object. Markers from the bucket's own lifecycle rules are intended to differ.
+func (tx *keyTx) deletionConflict(offered *rows.Version) bool {
+	if tx.cur == nil || tx.cur.Detail.Expired || tx.cur.Is(rows.FlagMarker) == offered.Is(rows.FlagMarker) {
+		return false
+	}
+	offeredIsNewer := bytes.Compare(offered.ID[:], tx.cur.ID[:]) > 0
+	return offeredIsNewer == offered.Is(rows.FlagMarker)
+}
+
+// removeMarker removes the delete marker with the offered ID, if it exists. The offer is untrusted, so the stored
+// record decides whether the ID is that of a marker.
+func (s *replicaStore) removeMarker(ctx context.Context, b *bucket, a *replication.Acceptance) error {
+	return s.writer.change(ctx, b, a.Key, func(tx *keyTx) error {
+		have, _, err := tx.versionByID(a.Record.ID)
+		if have == nil {
+			return cmp.Or(err, errNoChange)
+		}
+		if !have.Is(rows.FlagMarker) {
+			return otherVersion()
+		}
+		if err := tx.b.checkMFADelete(&a.Writer); err != nil {
+			return err
+		}
+		return tx.deleteVersion(new(DeleteResult), have.ID.String(), have.ID, WriteConditions{})
+	})
 }
 
 // sameContent reports whether two versions with one ID have the same body. With SSE-KMS, the replicas of older programs

@@ -50,6 +50,10 @@ func checkOffer(o *replication.Offer) error {
 		if len(o.Parts) == r.Parts {
 			return nil
 		}
+	case replication.StepRemoveMarker:
+		if in.Marker { // so the role has needed s3:ReplicateDelete
+			return nil
+		}
 	case replication.StepAnnotate:
 		if !in.Marker && o.Annotation.Size > 0 && o.Annotation.Size <= MaxAnnotationSize {
 			return checkAnnotationName(o.Annotation.Name)

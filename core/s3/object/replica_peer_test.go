@@ -58,7 +58,7 @@ func (w *world) syncAll(send bool, want string) {
 	w.t.Helper()
 	b, states := testutil.MustGet(w.Replication.Bucket(ctx, "", "src"))(w.t), map[replication.State]int64{}
 	for from := new(replication.Position); from != nil; {
-		page := testutil.MustGet(w.Replication.Sync(ctx, b, *from, send))(w.t)
+		page := testutil.MustGet(w.Replication.Sync(ctx, b, *from, replication.SyncOptions{Send: send}))(w.t)
 		for state, n := range page.States {
 			states[state] += n
 		}
@@ -124,6 +124,10 @@ func TestHostilePeerCannotHarmALockedVersion(t *testing.T) {
 		"an unknown hold":  func(_ *offer, d *rows.Detail) { d.Hold, d.HoldChanged = 9, 1 },
 		"an unknown mode":  func(_ *offer, d *rows.Detail) { d.LockMode = 9 },
 		"an endless date":  func(_ *offer, d *rows.Detail) { d.LockUntil = math.MaxInt64 },
+		"a removal":        func(o *offer, _ *rows.Detail) { o.Step = replication.StepRemoveMarker },
+		"a removal as a marker": func(o *offer, _ *rows.Detail) {
+			o.Step, o.Record.Version = replication.StepRemoveMarker, rows.Version{ID: locked, Flags: rows.FlagMarker}
+		},
 		"an annotation": func(o *offer, _ *rows.Detail) {
 			o.Step, o.Annotation = replication.StepAnnotate, replication.Annotation{Name: "note", Size: 6}
 		},

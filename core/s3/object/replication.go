@@ -95,6 +95,20 @@ func (tx *keyTx) replicate(r *record) {
 	}
 }
 
+// replicateRemoval tells the paired region that a client has removed a delete marker. Otherwise the restored object
+// would stay noncurrent there, and lifecycle rules would expire it. The removal of an object version is never
+// replicated. Other destinations keep their markers, as at AWS.
+func (tx *keyTx) replicateRemoval(r *record) {
+	if !r.Is(rows.FlagMarker) || r.Detail.Expired || tx.deleteCause.event != bucketconfig.EventDelete {
+		return
+	}
+	for _, rule := range tx.replicationRules(r) {
+		if rule.Peer {
+			tx.enqueueReplica(r, new(rows.Detail), rule, rows.Outbox{Event: uint8(replication.EventMarkerRemoved)})
+		}
+	}
+}
+
 // replicateChange enqueues a version whose tags, ACL or lock a request has changed. changed is the field of r with the
 // time of such changes, or nil for a retention. The time grows even if the other region's clock is ahead.
 func (tx *keyTx) replicateChange(r *record, changed *int64) {

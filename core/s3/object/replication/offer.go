@@ -18,6 +18,8 @@ const (
 	StepPrepare  Step = "prepare"  // update, or fail as StepPut would before it reads the body
 	StepPut      Step = "put"      // update, or create the replica from the body
 	StepAnnotate Step = "annotate" // add the body to the replica as an annotation
+
+	StepRemoveMarker Step = "remove-marker" // remove the delete marker, if it exists
 )
 
 // Offer is a version that a source presents to a bucket of this store or of the paired region.
@@ -65,12 +67,15 @@ const (
 	Refused   State = "refused"   // the destination takes no such replica, or the role lacks a permission
 	Excluded  State = "excluded"  // a rule selects the version, but not its method of encryption
 	Unknown   State = "unknown"   // the ID that the version has at a target was not recorded
+	Conflict  State = "conflict"  // the object is current on one side, and behind a delete marker on the other
 )
 
 // Receipt is the response to an Offer.
 type Receipt struct {
 	State       State // after the step: Equal, Missing or Different
 	Annotations int   // of the replica
+	// Conflict says that the offered delete marker would hide an object, or that a marker hides the offered object.
+	Conflict bool `json:",omitempty"`
 }
 
 // Record is what a replica has in common with its original. It travels in the stored form, because headers need not be

@@ -60,6 +60,9 @@ type Objects interface {
 // EventChanged is the event of an entry that carries the tags, the ACL and the lock of a version.
 const EventChanged = bucketconfig.EventTagged
 
+// EventMarkerRemoved is the event of an entry that carries the removal of a delete marker.
+const EventMarkerRemoved = bucketconfig.EventDelete
+
 // Result is the end of an entry.
 type Result struct {
 	Refusal       string // why the destination lacks the replica; "" after a success

@@ -44,12 +44,19 @@ type comparison struct {
 	Resend
 	version  *Version
 	toTarget bool
+	conflict bool // see Receipt.Conflict
+}
+
+// SyncOptions say what Sync changes. With the zero value it only compares.
+type SyncOptions struct {
+	Send bool `json:"send"` // enqueue what a destination lacks
+	// DeleteMarkers includes the delete markers that would hide a current object at a destination.
+	DeleteMarkers bool `json:"deleteMarkers,omitempty"`
 }
 
 // Sync compares a page of the versions that the rules of a bucket select with their destinations. Unlike the rules
-// themselves, it includes replicas and the versions that are older than the rules. With send, it enqueues what a
-// destination lacks. It deletes nothing.
-func (w *Worker) Sync(ctx context.Context, b *Bucket, from Position, send bool) (*SyncPage, error) {
+// themselves, it includes replicas and the versions that are older than the rules. It deletes nothing.
+func (w *Worker) Sync(ctx context.Context, b *Bucket, from Position, o SyncOptions) (*SyncPage, error) {
 	if b.Config == nil {
 		return nil, invalidRequest("The bucket has no replication rules.")
 	}
@@ -71,8 +78,9 @@ func (w *Worker) Sync(ctx context.Context, b *Bucket, from Position, send bool) 
 	var commits errgroup.Group
 	commits.SetLimit(syncParallel)
 	for _, history := range histories {
-		page.count(history, from, send)
-		if !send {
+		markConflicts(history, o)
+		page.count(history, from, o.Send)
+		if !o.Send {
 			continue
 		}
 		due := toResend(history)
@@ -85,7 +93,7 @@ func (w *Worker) Sync(ctx context.Context, b *Bucket, from Position, send bool) 
 		})
 	}
 	for _, v := range slices.Concat(byKey...) {
-		if send && slices.ContainsFunc(v.Stored.Detail.RefusedBy, func(destination string) bool {
+		if o.Send && slices.ContainsFunc(v.Stored.Detail.RefusedBy, func(destination string) bool {
 			return b.Config.RuleFor(destination, v.Version) == nil
 		}) {
 			commits.Go(func() error { return w.cfg.Objects.ForgetRefusals(ctx, b, v) })
@@ -139,6 +147,8 @@ func (w *Worker) compareAll(ctx context.Context, b *Bucket, histories [][]compar
 func (t *transfer) compare(ctx context.Context, c *comparison) (err error) {
 	if c.toTarget = t.toTarget(); c.toTarget {
 		c.State, c.TargetVersion, err = t.compareAtTarget(ctx)
+		// The current marker is missing only if the target has a current object.
+		c.conflict = c.State == Missing && t.version.Marker && t.version.Latest
 		return err
 	}
 	r, err := t.send(ctx, StepCompare, nil)
@@ -146,10 +156,34 @@ func (t *transfer) compare(ctx context.Context, c *comparison) (err error) {
 		return err
 	}
 	c.State, c.Annotations = r.State, r.Annotations < t.version.Stored.AnnotationSet().Count
+	c.conflict = r.Conflict
 	if c.State == Equal && c.Annotations {
 		c.State = Different
 	}
 	return nil
+}
+
+// markConflicts finds the versions of a key that is deleted on only one side. A marker that the destination lacks may
+// have been removed there to restore the object. Sending it again would hide the object on both sides, and lifecycle
+// rules would then expire the last copy.
+func markConflicts(history []comparison, o SyncOptions) {
+	for i := range history {
+		c, v := &history[i], history[i].version
+		undelivered := !v.Replica && (v.Pending || v.failedAt(c.Destination))
+		switch {
+		case !v.Marker && c.State == Missing:
+			return // this version is sent too, so older markers hide nothing
+		case !c.conflict:
+		case v.Marker && c.State == Missing && !undelivered && !o.DeleteMarkers:
+			c.State = Conflict
+			c.Reason = "This delete marker would hide the destination's current object. " +
+				"Remove the marker, or send it with --delete-markers."
+		case !v.Marker && v.Latest && c.State == Equal:
+			c.State = Conflict
+			c.Reason = "A delete marker hides this object at the destination. " +
+				"Remove the marker there, or delete the object here."
+		}
+	}
 }
 
 func (p *SyncPage) count(history []comparison, from Position, send bool) {
@@ -172,7 +206,7 @@ func (p *SyncPage) count(history []comparison, from Position, send bool) {
 // if it has that already. Other destinations get the newest first, and so never show an outdated one.
 func toResend(history []comparison) (due []comparison) {
 	history = slices.DeleteFunc(history, func(c comparison) bool { return c.State == Excluded })
-	if len(history) == 0 || history[0].State == Refused &&
+	if len(history) == 0 || (history[0].State == Refused || history[0].State == Conflict) &&
 		slices.ContainsFunc(history, func(c comparison) bool { return c.toTarget }) {
 		return nil
 	}
@@ -182,7 +216,9 @@ func toResend(history []comparison) (due []comparison) {
 		switch {
 		case c.toTarget && uploaded && i == 0:
 			c.Body = true
-		case c.State == Refused, c.toTarget && v.Pending: // a second entry would make a second version
+		case c.State == Refused, c.State == Conflict && v.Marker:
+			continue
+		case c.toTarget && v.Pending: // a second entry would make a second version
 			continue
 		case c.State == Missing:
 			c.Body, uploaded = true, true

@@ -44,6 +44,9 @@ func (w *Worker) Deliver(ctx context.Context, e *outbox.Entry) error {
 	}
 	var id rows.VersionID
 	copy(id[:], e.ID)
+	if e.Event == uint8(EventMarkerRemoved) {
+		return w.deliverRemoval(ctx, b, e, id)
+	}
 	v, err := w.cfg.Objects.Find(ctx, b, e.Key, id)
 	if errs.KindOf(err) == errs.NotFound {
 		return outbox.ErrDrop
@@ -68,6 +71,37 @@ func (w *Worker) Deliver(ctx context.Context, e *outbox.Entry) error {
 		return err
 	}
 	return w.cfg.Objects.RecordResult(ctx, b, e, result)
+}
+
+// deliverRemoval removes a delete marker in the paired region. No version is left to record a refusal on; Sync reports
+// the key as a Conflict instead.
+func (w *Worker) deliverRemoval(ctx context.Context, b *Bucket, e *outbox.Entry, id rows.VersionID) error {
+	left, _, err := w.cfg.Objects.Versions(ctx, b, Position{Key: e.Key}, 1)
+	if err != nil {
+		return err
+	}
+	if len(left) == 0 || left[0][0].Key != e.Key {
+		return nil // the client has purged the key and restored nothing, so the object must not reappear there
+	}
+	v := &Version{ID: id, Stored: rows.Version{ID: id, Flags: rows.FlagMarker}}
+	v.Key, v.Marker = e.Key, true
+	err = w.withTransfer(ctx, b, e.Receiver, v, 0, func(t *transfer) error {
+		if !t.rule.Peer {
+			return fmt.Errorf("%w: the rule no longer names the paired region", ErrRefused)
+		}
+		_, err := t.send(ctx, StepRemoveMarker, nil)
+		return err
+	})
+	if ctx.Err() != nil {
+		return err
+	}
+	w.activity.note(b, e, err)
+	if isPermanent(err) {
+		w.cfg.Logger.Warn("a restored object keeps its delete marker in the paired region; remove the marker there",
+			"bucket", b.Name, "key", e.Key, "version", id.String(), "destination", e.Receiver, "err", err)
+		return nil
+	}
+	return err
 }
 
 // isPermanent reports whether an error would occur again with the next attempt.
