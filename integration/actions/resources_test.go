@@ -18,7 +18,11 @@ type cloud struct {
 }
 
 func newCloud(t *testing.T) *cloud {
-	c := &cloud{fixture: connect(t, harness.Start(t, harness.Options{Args: []string{"--hypervisor", "test"}}))}
+	return newCloudOn(t, harness.Start(t, harness.Options{Args: []string{"--hypervisor", "test"}}))
+}
+
+func newCloudOn(t *testing.T, server *harness.Server) *cloud {
+	c := &cloud{fixture: connect(t, server)}
 	c.user, c.zone = c.newUser(c.root, "walker"), c.server.Region+"a"
 	c.key = c.must(c.root, "kms:CreateKey", nil).field("Arn")
 	c.must(c.root, "iam:CreateRole", object{"RoleName": "passed", "AssumeRolePolicyDocument": `{"Statement":{

@@ -89,10 +89,9 @@ func (g *Guard) save(ctx context.Context) error {
 	}
 	var b kv.Batch
 	b.Put(g.row(), data)
-	b.Delete([]byte(RowPrefix)) // no such row exists, but a batch with a delete is accepted on a full disk
 	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
-	if _, err = g.cfg.Store.Commit(ctx, kv.Control, &b); err == nil {
+	if _, err = g.cfg.Store.Commit(kv.WithReserve(ctx, kv.ReserveAll), kv.Control, &b); err == nil {
 		g.saved = r
 	}
 	return err

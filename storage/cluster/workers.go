@@ -144,8 +144,7 @@ func (n *Node) updateWorkers(ctx context.Context, missed map[string]int) error {
 	var b kv.Batch
 	b.IfRevision([]byte(workersRow), revision)
 	b.Put([]byte(workersRow), []byte(strings.Join(workers, " ")))
-	b.Delete([]byte(workersRow + ".")) // no such row exists, but a batch with a delete is accepted on a full disk
-	if _, err = n.store.Commit(ctx, kv.Control, &b); err == nil {
+	if _, err = n.store.Commit(kv.WithReserve(ctx, kv.ReserveAll), kv.Control, &b); err == nil {
 		n.cfg.Logger.Info("the background work of the index shards was reassigned", "nodes", len(workers))
 	}
 	return err

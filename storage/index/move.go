@@ -258,8 +258,7 @@ func (m *mover) cutOver(ctx context.Context) error {
 	b := new(kv.Batch)
 	b.IfAbsent([]byte(ownRow))
 	b.Put([]byte(ownRow), []byte(markerFrozen))
-	b.Delete([]byte(endKey)) // no such row exists, but a batch with a delete is accepted on a full disk
-	frozen, err := m.source.Commit(ctx, m.shard, b)
+	frozen, err := m.source.Commit(kv.WithReserve(ctx, kv.ReserveAll), m.shard, b)
 	if err != nil {
 		return err
 	}

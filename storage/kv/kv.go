@@ -63,7 +63,7 @@ var (
 	// ErrNoShard means that the shard does not exist.
 	ErrNoShard = errors.New("kv: no such shard")
 	// ErrNoSpace means that the device is full. Reads still work, and so do batches that delete something and put
-	// little.
+	// little. See also [Reserve].
 	ErrNoSpace = errors.New("kv: no space left on device")
 	// ErrInvalid means that the batch is invalid, e.g. it has two operations on one key, or an addition to a value that
 	// is no counter. Nothing was changed. It is a bug of the caller.

@@ -234,7 +234,7 @@ func (m *Manager) create(ctx context.Context, rg *ring.Ring) error {
 	b := new(kv.Batch)
 	b.IfRevision([]byte(RingRow), 0)
 	b.Put([]byte(RingRow), rg.Append(nil))
-	_, err := m.cfg.Store.Commit(ctx, kv.Control, b)
+	_, err := m.cfg.Store.Commit(kv.WithReserve(ctx, kv.ReserveAll), kv.Control, b)
 	if err != nil {
 		return fmt.Errorf("repair: write the ring: %w", err)
 	}
@@ -311,7 +311,9 @@ func (m *Manager) commit(
 		if err != nil || len(batch.Ops) == 0 {
 			return plan, err
 		}
-		if _, err = m.cfg.Store.Commit(ctx, kv.Control, batch); errors.Is(err, kv.ErrConditionFailed) {
+		// Adding a device is the remedy for a full disk.
+		_, err = m.cfg.Store.Commit(kv.WithReserve(ctx, kv.ReserveAll), kv.Control, batch)
+		if errors.Is(err, kv.ErrConditionFailed) {
 			continue
 		} else if err != nil {
 			return nil, fmt.Errorf("repair: write the ring: %w", err)

@@ -243,9 +243,8 @@ func (r *Repairer) holdOrphans(ctx context.Context, bodies int64) error {
 			b.Delete([]byte(row))
 		} else {
 			b.Put([]byte(row), kv.EncodeCounter(bodies))
-			b.Delete([]byte(row + ".")) // no such row exists, but a batch with a delete is accepted on a full disk
 		}
-		if _, err := r.store.Commit(ctx, kv.Control, &b); err != nil {
+		if _, err := r.store.Commit(kv.WithReserve(ctx, kv.ReserveAll), kv.Control, &b); err != nil {
 			return fmt.Errorf("repair: record the held orphans: %w", err)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/core/resource/budget"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -55,7 +56,7 @@ func (h *handler) perform(c *call) (any, error) {
 		return nil, err
 	}
 	c.request.Body = http.MaxBytesReader(nil, c.request.Body, maxBody)
-	return c.route.call(h, c.request)
+	return c.route.call(h, c.request.WithContext(budget.WithReserve(c.request.Context(), c.route.Action)))
 }
 
 // respond performs a call on the socket. It encodes the result as JSON, or the error as a status and a message.

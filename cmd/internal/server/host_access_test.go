@@ -259,7 +259,6 @@ func (h *hostile) writeRows() {
 	}
 	var b kv.Batch
 	b.IfExists([]byte("net.v" + foreign.VPC))
-	b.Delete(records.LeaseRow(""))
 	if _, err := h.store.Commit(h.Context(), kv.Control, &b); !errors.Is(err, kv.ErrConditionFailed) {
 		h.Errorf("a true condition on a foreign VPC returned %v, want the same error as for a false one", err)
 	}

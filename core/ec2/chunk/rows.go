@@ -232,19 +232,3 @@ func (s *Store) update(ctx context.Context, f func(*tx)) error {
 		return t.err
 	})
 }
-
-// updateToFree is update for the steps of a deletion, which rewrite rows. A store that is short of space accepts puts
-// only in proportion to deletes. So a second attempt deletes a row that does not exist for each row that it puts.
-func (s *Store) updateToFree(ctx context.Context, f func(*tx)) error {
-	if err := s.update(ctx, f); !errors.Is(err, kv.ErrNoSpace) {
-		return err
-	}
-	return s.update(ctx, func(t *tx) {
-		f(t)
-		for row := range t.changed {
-			if t.rows[row] != "" {
-				t.b.Delete([]byte(row + "\x00"))
-			}
-		}
-	})
-}

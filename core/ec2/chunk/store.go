@@ -132,7 +132,7 @@ func (s *Store) Seal(ctx context.Context, id string) (size int64, err error) {
 // Delete removes a map. It is no error if there is none. Collect removes the objects.
 func (s *Store) Delete(ctx context.Context, id string) error {
 	for first, gone := true, false; !gone; first = false {
-		err := s.updateToFree(ctx, func(t *tx) {
+		err := s.update(kv.WithReserve(ctx, kv.ReserveAll), func(t *tx) {
 			state := t.get(rowHead + id)
 			if gone = state == "" || state != deleting && !first; gone {
 				// in the second case, another caller has deleted the map and created it again
@@ -182,7 +182,7 @@ func (s *Store) Collect(ctx context.Context) error {
 	for from := ""; ; {
 		var rows []string
 		var claimed map[string]string
-		err := s.updateToFree(ctx, func(t *tx) {
+		err := s.update(kv.WithReserve(ctx, kv.ReserveAll), func(t *tx) {
 			rows, claimed = t.list(rowGarbage, from, rowsAtOnce), map[string]string{}
 			for _, row := range rows {
 				if t.get(rowHead+t.get(row)) != open {

@@ -75,7 +75,8 @@ func (s *Service) reconcile(ctx context.Context, key string) (controller.Result,
 	account, id := key[:records.AccountIDLength], key[records.AccountIDLength:]
 	var f *Fleet
 	var doubtful, suspended bool
-	err := s.change(ctx, account, []string{id}, func(tx *records.Tx, read *Fleet) error {
+	reserved := kv.WithReserve(ctx, kv.ReserveHalf) // the review terminates instances, also on a full disk
+	err := s.change(reserved, account, []string{id}, func(tx *records.Tx, read *Fleet) error {
 		f, doubtful = read, !tx.Clock.Passed(tx.Now)
 		suspended = f.End == "" && controller.Suspended(ctx, account, f.workName())
 		if suspended {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/netfw/constraint"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // A host learns of a change some time after the commit, and it may be unreachable or fail to apply the change. Until
@@ -157,6 +158,7 @@ func (s *Service) DropClaims(ctx context.Context, host string, addrs []netip.Add
 // editClaims calls edit with a copy of the row of each address, and commits the rows whose number of claims has
 // changed.
 func (s *Service) editClaims(ctx context.Context, op string, addrs []netip.Addr, edit func(*holderRecord)) error {
+	ctx = kv.WithReserve(ctx, kv.ReserveAll) // failover must work on a full disk
 	for chunk := range slices.Chunk(addrs, claimsPerCommit) {
 		err := s.commit(ctx, op, "", nil, func(tx *Tx) error {
 			public := tx.state().public
@@ -168,7 +170,6 @@ func (s *Service) editClaims(ctx context.Context, op string, addrs []netip.Addr,
 				h := &holderRecord{ID: old.ID, Hosts: slices.Clone(old.Hosts)}
 				if edit(h); len(h.Hosts) != len(old.Hosts) {
 					tx.putPublic(a, h)
-					drop(tx, public, "") // a full store accepts small batches that delete a row
 				}
 			}
 			return nil

@@ -247,10 +247,10 @@ func (s *Service) replaceFrontend(ctx context.Context, op string, observed, f *F
 	if slices.Equal(f.Nodes(), observed.Nodes()) {
 		return nil
 	}
+	ctx = kv.WithReserve(ctx, kv.ReserveAll) // failover must work on a full disk
 	return commitRows(ctx, s, op, []string{rowName(tagFrontend, f.ID)}, func(tx *Tx) error {
 		if t := tx.state().frontends; unchanged(read(tx, t, f.ID), observed) {
 			update(tx, t, f.ID, f)
-			drop(tx, t, "") // a full store accepts small batches that delete a row
 		}
 		return nil
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/ids"
 	"github.com/aureole-cloud/aureole/core/resource/idempotency"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // The most addresses that a NAT gateway can have, as at AWS.
@@ -263,11 +264,11 @@ func (g *NATGateway) hasEnded() bool { return !g.Ended.IsZero() }
 // PlaceNATGateway gives a gateway to a host, or to none. It does nothing if the gateway has changed since it was
 // observed.
 func (s *Service) PlaceNATGateway(ctx context.Context, observed *NATGateway, host string) error {
+	ctx = kv.WithReserve(ctx, kv.ReserveAll) // failover must work on a full disk
 	return commitRows(ctx, s, "network.PlaceNAT", []string{rowName(tagNAT, observed.ID)}, func(tx *Tx) error {
 		if g := *observed; unchanged(read(tx, tx.state().nats, g.ID), observed) {
 			g.Host = host
 			update(tx, tx.state().nats, g.ID, &g)
-			drop(tx, tx.state().nats, "") // a full store accepts small batches that delete a row
 		}
 		return nil
 	})

@@ -31,7 +31,6 @@ func commit(t testing.TB, store kv.Store, b *kv.Batch) kv.Index {
 func TestLeaseNeedsNoReplica(t *testing.T) {
 	var b kv.Batch
 	b.Put(records.LeaseRow("host"), records.Schema.Encode(&records.HostLease{Millis: 1}))
-	b.Delete(records.LeaseRow(""))
 	testutil.Must(t, newGuard(nil, nil).Commit(t.Context(), "host", kv.Control, &b))
 }
 

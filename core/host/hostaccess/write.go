@@ -72,9 +72,6 @@ func (c *call) checkBatch(b *kv.Batch) error {
 		}
 		rule := c.writable[at]
 		rest := string(op.Key[len(rule.prefix):])
-		if rest == "" && op.Kind == kv.OpDelete && isPlaceholder(rule.prefix) {
-			continue
-		}
 		if op.Kind == kv.OpPut && rule.prefix != balancer.ObservedRowPrefix && !isComplete(op.Value) ||
 			!rule.allows(w, op, rest) || w.err != nil {
 			return cmp.Or(w.err, refuse("make this change to", op.Key))
@@ -110,13 +107,6 @@ func (w *write) lease(op kv.Op, host string) bool {
 	w.err = cmp.Or(w.err, fmt.Errorf("%w take a lease above %v; give all nodes the same --host-lease", ErrRefused,
 		w.cfg.MaxLease))
 	return false
-}
-
-// isPlaceholder reports whether a key never has a row, and is deleted because a full store accepts small batches that
-// delete.
-func isPlaceholder(key string) bool {
-	return key == records.LeasePrefix || key == network.PublicPrefix ||
-		key == network.FrontendRowPrefix
 }
 
 func conflict(b *kv.Batch, n int) error {

@@ -52,8 +52,9 @@ var exempt = [...]string{
 	"CreateSignInLink", "SignIn", "SignOut", // needed to delete by the console; core/identity/iam limits their rows
 }
 
-// For returns the context for an account's call of an action, such as "CreateRole".
+// For returns the context for an account's call of an action, such as "CreateRole". It applies [WithReserve].
 func For(ctx context.Context, action string) context.Context {
+	ctx = WithReserve(ctx, action)
 	if slices.ContainsFunc(exempt[:], func(verb string) bool { return strings.HasPrefix(action, verb) }) {
 		return ctx
 	}

@@ -133,6 +133,7 @@ const (
 )
 
 func (s *Service) reconcile(ctx context.Context, account string) (controller.Result, error) {
+	ctx = kv.WithReserve(ctx, kv.ReserveAll) // closing revokes access, and deleting frees space
 	r, err := Read(ctx, s.Store, account)
 	if err != nil {
 		return controller.Result{}, err

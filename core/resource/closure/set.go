@@ -95,7 +95,6 @@ func (r *Record) replace(b *kv.Batch, next *Record) error {
 	}
 	value, err := records.Encode(next)
 	b.Put(key, value)
-	b.Delete([]byte(rowPrefix)) // no such row exists, but a full store accepts small batches that delete a row
 	return err
 }
 

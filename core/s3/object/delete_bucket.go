@@ -99,8 +99,7 @@ func (s *BucketService) writeDeleteIntent(ctx context.Context, name string, id r
 	b.IfValue(rows.NameKey(name), v.Data)
 	b.IfAbsent(rows.IntentKey(name))
 	b.Put(rows.IntentKey(name), data)
-	b.Delete(rows.IntentKey("")) // no such row exists, but a batch with a delete is accepted on a full disk
-	res, err := s.kv.Commit(ctx, kv.Control, &b)
+	res, err := s.kv.Commit(kv.WithReserve(ctx, kv.ReserveAll), kv.Control, &b)
 	if errors.Is(err, kv.ErrConditionFailed) {
 		err = s.intentConflict(ctx, name)
 		if errors.Is(err, errTaken) {

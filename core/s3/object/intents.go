@@ -80,8 +80,7 @@ func (s *BucketService) rewrite(ctx context.Context, shard kv.Shard, row []byte,
 	var b kv.Batch
 	b.IfRevision(row, v.Revision)
 	b.Put(row, v.Data)
-	b.Delete(rows.IntentKey("")) // no such row exists, but a batch with a delete is accepted on a full disk
-	res, err := s.kv.Commit(ctx, shard, &b)
+	res, err := s.kv.Commit(kv.WithReserve(ctx, kv.ReserveAll), shard, &b)
 	return res.Index, err
 }
 

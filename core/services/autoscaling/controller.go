@@ -142,6 +142,9 @@ func (s *Service) reconcile(ctx context.Context, key string) (controller.Result,
 	} else if err != nil {
 		return controller.Result{}, err
 	}
+	if g.Deleting {
+		ctx = kv.WithReserve(ctx, kv.ReserveAll)
+	}
 	s.gauges.set(key, g)
 	s.listeners.set(key, g)
 	if controller.Suspended(ctx, g.Account, g.workName()) {
@@ -165,7 +168,8 @@ func (s *Service) reconcile(ctx context.Context, key string) (controller.Result,
 		return controller.Result{}, err
 	}
 	var r review
-	err = s.update(ctx, g.Account, func(tx *records.Tx) error {
+	// The review terminates instances, which must work on a full disk.
+	err = s.update(kv.WithReserve(ctx, kv.ReserveHalf), g.Account, func(tx *records.Tx) error {
 		return s.editUnchanged(tx, g, func(e *edit) error {
 			r = inputs
 			r.edit = e

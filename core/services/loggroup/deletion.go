@@ -116,6 +116,7 @@ func (s *Service) job(
 		Sources: []controller.Source[string]{controller.Rows(s.Tables.KV, prefix)},
 		Account: func(_ context.Context, key string) (string, error) { return key[:accountLength], nil },
 		Reconcile: func(ctx context.Context, key string) (result controller.Result, err error) {
+			ctx = kv.WithReserve(ctx, kv.ReserveAll)
 			err = s.Tables.Update(ctx, key[:accountLength], func(tx table.Tx) error {
 				result.AgainAfter, err = step(ctx, tx, key[accountLength:])
 				return err

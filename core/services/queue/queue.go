@@ -236,8 +236,6 @@ func (s *Service) Purge(tx table.Tx, q *Queue) error {
 	if err := spool.Discard(tx, s.spec(q)); err != nil {
 		return err
 	}
-	// No such row exists, but a batch with a delete is accepted on a full disk.
-	tx.Batch.Delete(queues.Key(q.Account, ""))
 	q.Spool, q.Purged = spool.NewID(spool.Queues, q.Account), time.Now().Unix()
 	return queues.Put(tx, q.Name, q)
 }

@@ -59,12 +59,15 @@ func (s *Service) reconcile(ctx context.Context, k key, runs *runCache, log *slo
 	if r != nil {
 		r.extendTimeouts(controller.ThrottledFor(ctx))
 	} else {
-		if r, err = s.claim(ctx, k, log); r == nil || err != nil {
+		if r, err = s.claim(kv.WithReserve(ctx, kv.ReserveAll), k, log); r == nil || err != nil {
 			return 0, err
 		}
 		if !runs.admit(k, r) {
 			return longestPoll, nil
 		}
+	}
+	if r.stack.Status == DeleteInProgress {
+		ctx = kv.WithReserve(ctx, kv.ReserveAll)
 	}
 	wait, err := r.round(ctx)
 	if err == nil && !r.over {

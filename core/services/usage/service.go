@@ -238,8 +238,7 @@ func (s *Service) put(ctx context.Context, key string, record any) error {
 	if err == nil {
 		var b kv.Batch
 		b.Put([]byte(key), value)
-		b.Delete([]byte(deletedPrefix)) // no such row exists, but a full store takes small batches that delete
-		_, err = s.Ledger.Store.Commit(ctx, ledger.Shard, &b)
+		_, err = s.Ledger.Store.Commit(kv.WithReserve(ctx, kv.ReserveAll), ledger.Shard, &b)
 	}
 	return controlstore.Failed("usage.Write", err)
 }

@@ -30,7 +30,7 @@ func (st *Store) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (kv.Result
 	if err := ctx.Err(); err != nil {
 		return kv.Result{}, err
 	}
-	if err := st.Admit(b); err != nil {
+	if err := st.Admit(ctx, b); err != nil {
 		return kv.Result{}, err
 	}
 	if err := st.throttle(ctx); err != nil {
@@ -151,7 +151,7 @@ const spareLen = 16 << 10
 const rangeLen = 1 << 20
 
 // Admit returns an error if the store has failed, or if there is not enough space for the batch.
-func (st *Store) Admit(b *kv.Batch) error {
+func (st *Store) Admit(ctx context.Context, b *kv.Batch) error {
 	if err := st.Err(); err != nil {
 		if errors.Is(err, syscall.ENOSPC) {
 			err = fmt.Errorf("%w: %w", kv.ErrNoSpace, err)
@@ -159,11 +159,23 @@ func (st *Store) Admit(b *kv.Batch) error {
 		return err
 	}
 	full := st.guard.WaitsForSpace()
-	if !full && (!st.space.low.Load() || frees(b)) {
+	if !full && (!st.space.low.Load() || frees(b) || st.fitsReserve(kv.ReserveOf(ctx), b)) {
 		return nil
 	}
 	st.refused.Add(1)
 	return kv.ErrNoSpace
+}
+
+// fitsReserve reports whether a batch fits into the part of the reserved space that its level may use.
+func (st *Store) fitsReserve(level kv.Reserve, b *kv.Batch) bool {
+	free, size := st.space.free.Load(), uint64(b.Len())
+	switch level {
+	case kv.ReserveHalf:
+		return free >= st.cfg.ReserveBytes/2+size
+	case kv.ReserveAll:
+		return size <= max(spareLen, free/8) // the log, the flush and compactions each write the batch again
+	}
+	return false
 }
 
 // frees reports whether b probably frees space.

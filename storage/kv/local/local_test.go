@@ -187,6 +187,15 @@ func TestPutsAreRefusedBelowTheReserve(t *testing.T) {
 	if u := st.Usage(); u.Refused == 0 || u.FreeBytes != 7<<20 {
 		t.Errorf("usage %+v", u)
 	}
+	for free, lowest := range map[uint64]kv.Reserve{7 << 20: kv.ReserveHalf, 3 << 20: kv.ReserveAll} {
+		space(free)
+		testutil.Eventually(t, "the store measures the space", func() bool { return st.Usage().FreeBytes == free })
+		for level := range kv.ReserveAll + 1 {
+			if err := tryPut(kv.WithReserve(ctx, level), st, "state", "1"); (err == nil) != (level >= lowest) {
+				t.Errorf("a put at level %d with %d bytes free: %v, want success from level %d", level, free, err, lowest)
+			}
+		}
+	}
 	space(8<<20 + 1) // still refused: the free space must be clearly above the reserve
 	time.Sleep(10 * time.Millisecond)
 	if err := tryPut(ctx, st, "b", "1"); !errors.Is(err, kv.ErrNoSpace) {

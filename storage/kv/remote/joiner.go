@@ -30,7 +30,7 @@ func isHeartbeat(b *kv.Batch, prefix string) bool {
 // has the same effect as the single ones in a row. No caller gets its result before that commit is durable. The batches
 // that arrive during one round form the next, so the slower the store is, the fewer commits it gets.
 type joiner struct {
-	commit func(*kv.Batch) (kv.Result, error)
+	commit func(*kv.Batch, kv.Reserve) (kv.Result, error)
 	delay  time.Duration // before each round
 	maxLen int           // bytes of a joint batch
 
@@ -41,9 +41,10 @@ type joiner struct {
 
 type member struct {
 	*kv.Batch
-	done   chan struct{}
-	result kv.Result
-	err    error
+	reserve kv.Reserve
+	done    chan struct{}
+	result  kv.Result
+	err     error
 }
 
 func (m *member) finish(result kv.Result, err error) {
@@ -53,7 +54,7 @@ func (m *member) finish(result kv.Result, err error) {
 
 // Commit is like that of kv.Store for a valid batch.
 func (j *joiner) Commit(ctx context.Context, b *kv.Batch) (kv.Result, error) {
-	m := &member{Batch: b, done: make(chan struct{})}
+	m := &member{Batch: b, reserve: kv.ReserveOf(ctx), done: make(chan struct{})}
 	j.mu.Lock()
 	if j.waiting = append(j.waiting, m); !j.running {
 		j.running = true
@@ -158,7 +159,11 @@ func join(group []*member) *kv.Batch {
 
 // commitGroup finishes its members. If one of them makes the joint commit fail, each is committed by itself.
 func (j *joiner) commitGroup(group []*member) {
-	result, err := j.commit(join(group))
+	reserve := kv.ReserveAll
+	for _, m := range group {
+		reserve = min(reserve, m.reserve)
+	}
+	result, err := j.commit(join(group), reserve)
 	common := err == nil || len(group) == 1 || errors.Is(err, kv.ErrUnknownOutcome) ||
 		errors.Is(unable(err), errTryAnother)
 	var single sync.WaitGroup
@@ -166,7 +171,7 @@ func (j *joiner) commitGroup(group []*member) {
 		if common {
 			m.finish(result, err)
 		} else {
-			single.Go(func() { m.finish(j.commit(m.Batch)) })
+			single.Go(func() { m.finish(j.commit(m.Batch, m.reserve)) })
 		}
 	}
 	single.Wait()

@@ -15,7 +15,7 @@ const method peer.Method = 12
 // A request is one of these numbers, the shard, and the fields of the operation. A response is a status, and then its
 // fields or the text of the error.
 const (
-	opCommit = 1 // batch -> index; or 0 and the condition that failed
+	opCommit = 1 // kv.Reserve, batch -> index; or 0 and the condition that failed
 	opGet    = 2 // keys -> revision and data of the first; then a status and these fields for some more
 	opIndex  = 3 // -> index
 	opView   = 4 // -> index; then the call goes on with frames of opGet and opScan, without a shard, until an empty one

@@ -33,7 +33,9 @@ type Committer func(context.Context, *kv.Batch) (kv.Result, error)
 func Serve(node *peer.Node, store *replicated.Store, cfg ServerConfig) Committer {
 	sv := &server{ServerConfig: cfg, node: node, store: store, packer: packer{kept: map[eventID][]byte{}}}
 	sv.views.byNode = map[string]map[uint64]*heldView{}
-	commit := func(b *kv.Batch) (kv.Result, error) { return store.Commit(context.Background(), kv.Control, b) }
+	commit := func(b *kv.Batch, reserve kv.Reserve) (kv.Result, error) {
+		return store.Commit(kv.WithReserve(context.Background(), reserve), kv.Control, b)
+	}
 	sv.heartbeats = &joiner{commit: commit, delay: heartbeatDelay, maxLen: heartbeatsLen}
 	sv.reports = &joiner{commit: commit, delay: commitDelay, maxLen: jointLen}
 	// The largest request has a sum for each row of a share.
@@ -85,6 +87,7 @@ func (sv *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]by
 	}
 	switch s := kv.Shard(s); op {
 	case opCommit:
+		ctx := kv.WithReserve(ctx, kv.Reserve(min(d.Uint(), uint64(kv.ReserveAll))))
 		b := new(kv.Batch)
 		if replicated.DecodeBatch(d, b); d.Err == nil {
 			if err := sv.authorizeBatch(ctx, c, s, b); err != nil {

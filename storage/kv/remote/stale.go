@@ -35,9 +35,9 @@ func (f *follower) readable() bool {
 const maxEcho = 250 * time.Millisecond
 
 // commit commits a batch to the control shard.
-func (f *follower) commit(b *kv.Batch) (kv.Result, error) {
+func (f *follower) commit(b *kv.Batch, reserve kv.Reserve) (kv.Result, error) {
 	echoes := slices.ContainsFunc(b.Ops, func(op kv.Op) bool { _, err := f.copy.Get(op.Key); return err == nil })
-	result, err := f.st.commit(f.st.life, kv.Control, b)
+	result, err := f.st.commit(kv.WithReserve(f.st.life, reserve), kv.Control, b)
 	f.committed(result.Index, echoes)
 	return result, err
 }

@@ -160,7 +160,7 @@ func (st *Store) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (res kv.Re
 }
 
 func (st *Store) commit(ctx context.Context, s kv.Shard, b *kv.Batch) (res kv.Result, err error) {
-	m := replicated.AppendBatch(request(opCommit, s), b)
+	m := replicated.AppendBatch(request(opCommit, s).Uint(uint64(kv.ReserveOf(ctx))), b)
 	full := map[string]bool{}
 	err = st.retry(ctx, s, func(ctx context.Context, server string) error {
 		response, err := st.call(ctx, server, m)

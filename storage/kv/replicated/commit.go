@@ -44,7 +44,7 @@ func (st *Store) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (kv.Result
 	}
 	g, err := st.group(ctx, s)
 	if err == nil {
-		err = st.cfg.State.Admit(b)
+		err = st.cfg.State.Admit(ctx, b)
 	}
 	if err != nil {
 		return kv.Result{}, err

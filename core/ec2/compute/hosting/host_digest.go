@@ -24,6 +24,7 @@ const (
 // digestHosts writes the rows of records.HostDigestPrefix.
 func (s *Service) digestHosts(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
 	var hosts []knownHost
+	ctx = withReserve(ctx)
 	err := s.store.Update(ctx, "compute.DigestHosts", func(v kv.View, b *kv.Batch) error {
 		hosts = nil
 		relays := relayCandidates{lans: map[netip.Prefix]bool{}}

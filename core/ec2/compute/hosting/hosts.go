@@ -21,6 +21,7 @@ func (s *Service) SetHost(ctx context.Context, h records.Host) (before records.H
 	if h.ID == "" || strings.ContainsAny(h.ID, "/\x00") {
 		return records.Host{}, fmt.Errorf("compute: host id %q", h.ID)
 	}
+	ctx = withReserve(ctx)
 	err = s.store.Update(ctx, "compute.SetHost", func(v kv.View, b *kv.Batch) error {
 		before = records.Host{}
 		row := records.HostRow(h.ID)
@@ -52,6 +53,7 @@ func (s *Service) SetHost(ctx context.Context, h records.Host) (before records.H
 
 // changeHost changes the record of a host, if there is one.
 func (s *Service) changeHost(ctx context.Context, id string, f func(*records.Host)) error {
+	ctx = withReserve(ctx)
 	return s.store.Update(ctx, "compute.SetHost", func(v kv.View, b *kv.Batch) error {
 		var h records.Host
 		rev, err := records.Get(v, records.HostRow(id), &h)

@@ -11,6 +11,7 @@ import (
 // Delay records why an instance is still pending. The owner sees the text as the StateReason until the instance runs.
 // boot is the number of the start that is delayed; Delay changes nothing if the instance has been started again since.
 func (s *Service) Delay(ctx context.Context, account, id string, boot uint32, text string) error {
+	ctx = withReserve(ctx)
 	return s.store.Update(ctx, "compute.Delay", func(v kv.View, b *kv.Batch) error {
 		i, rev, err := records.GetInstance(v, account, id)
 		if err != nil {
@@ -31,6 +32,7 @@ func (s *Service) Delay(ctx context.Context, account, id string, boot uint32, te
 // ReportVariables stores the UEFI variables of an instance, also in the image for which its guest is shut down. It
 // changes nothing if the instance has been started, stopped or moved since it was seen.
 func (s *Service) ReportVariables(ctx context.Context, seen *records.Instance, variables []byte) error {
+	ctx = withReserve(ctx)
 	return s.store.Update(ctx, "compute.ReportVariables", func(v kv.View, b *kv.Batch) error {
 		i, rev, err := records.GetInstance(v, seen.Account, seen.ID)
 		if err != nil || i.Host != seen.Host || i.Boot != seen.Boot || i.State != seen.State || !i.Source.UEFI {
@@ -57,6 +59,7 @@ func (s *Service) ReportVariables(ctx context.Context, seen *records.Instance, v
 // Report applies what a host observed of an instance. The same commit makes the changes that follow from the new state,
 // such as releasing addresses and capacity. A report about an instance that no longer exists changes nothing.
 func (s *Service) Report(ctx context.Context, account, id string, observation records.Observation) error {
+	ctx = withReserve(ctx)
 	return s.store.Update(ctx, "compute.Report", func(v kv.View, b *kv.Batch) error {
 		i, rev, err := records.GetInstance(v, account, id)
 		if err != nil {
@@ -98,6 +101,7 @@ func observe(tx *records.Tx, i *records.Instance, observation records.Observatio
 func (s *Service) ReportAttachment(
 	ctx context.Context, account, instance string, observed records.Disk, has bool,
 ) error {
+	ctx = withReserve(ctx)
 	return s.reportVolumes(ctx, account, []string{observed.Volume}, func(tx *records.Tx, d *records.Volume) error {
 		return tx.UpdateInstance(instance, func(i *records.Instance) error {
 			switch disk := i.Attachment(d.ID); {
@@ -121,6 +125,7 @@ func (s *Service) ReportAttachment(
 func (s *Service) ReportInterface(
 	ctx context.Context, seen *records.Instance, c records.InterfaceChange, has bool,
 ) error {
+	ctx = withReserve(ctx)
 	return s.store.UpdateInterfaces(ctx, seen.Account, seen.ID, func(tx *records.Tx, i *records.Instance) error {
 		n := slices.Index(i.InterfaceChanges, c)
 		if n < 0 || i.Host != seen.Host {

@@ -33,8 +33,7 @@ func (s *Service) RenewLease(ctx context.Context, host string, length time.Durat
 	}
 	var b kv.Batch
 	b.Put(records.LeaseRow(host), records.Schema.Encode(&next))
-	b.Delete(records.LeaseRow("")) // a full store takes small batches that delete
-	err := s.store.Commit(ctx, &b)
+	err := s.store.Commit(withReserve(ctx), &b)
 	return err
 }
 

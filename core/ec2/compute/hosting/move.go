@@ -26,6 +26,7 @@ func volumeAccount(d *records.Volume) string { return d.Account }
 func (s *Service) updateInstance(
 	ctx context.Context, observed *records.Instance, f func(*records.Tx, *records.Instance) (changed bool, err error),
 ) error {
+	ctx = withReserve(ctx)
 	return s.store.Update(ctx, "compute.Move", func(v kv.View, b *kv.Batch) error {
 		i, rev, err := records.GetInstance(v, observed.Account, observed.ID)
 		if err != nil || i.Host != observed.Host || i.Boot != observed.Boot || i.MoveTo != observed.MoveTo ||
@@ -73,6 +74,7 @@ func (s *Service) drain(ctx context.Context, h *records.HostUsage) error {
 			return changed, err
 		}))
 	}
+	ctx = withReserve(ctx)
 	return errors.Join(err, s.store.Update(ctx, "compute.Drain", func(v kv.View, b *kv.Batch) error {
 		return s.drainVolumes(s.store.Begin(v, b, ""), h.ID)
 	}))

@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/snapshot"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // Config holds what a Service needs.
@@ -59,3 +60,7 @@ func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Contex
 		Sources: []controller.Source[controller.Singleton]{s.store.OnPut(records.HostPrefix)},
 	}).Run)
 }
+
+// withReserve lets a change succeed on a full disk. Stops, terminations and deletions complete only with their host's
+// report, and this package changes only resources that already exist.
+func withReserve(ctx context.Context) context.Context { return kv.WithReserve(ctx, kv.ReserveAll) }

@@ -23,6 +23,7 @@ const reportsPerCommit = 50
 func (s *Service) ReportStatus(ctx context.Context, reports []StatusReport) error {
 	var failed error
 	ctx = kv.AllowStale(ctx, true)
+	ctx = withReserve(ctx) // a full disk pauses guests, so reports matter most then
 	for chunk := range slices.Chunk(reports, reportsPerCommit) {
 		failed = errors.Join(failed, s.store.Update(ctx, "compute.ReportStatus", func(v kv.View, b *kv.Batch) error {
 			for _, r := range chunk {
@@ -42,11 +43,6 @@ func (s *Service) ReportStatus(ctx context.Context, reports []StatusReport) erro
 				row := records.InstanceRow(r.Account, r.Instance)
 				b.IfRevision(row, rev)
 				b.Put(row, records.Schema.Encode(i))
-			}
-			// A full disk pauses guests, so reports matter most then. A full store accepts small batches that delete a
-			// row.
-			if len(b.Ops) > 0 {
-				b.Delete(records.LeaseRow(""))
 			}
 			return nil
 		}))

@@ -205,8 +205,7 @@ func (t *Table) Renew(ctx context.Context) error {
 	}
 	var b kv.Batch
 	b.Put([]byte(rows.CtlLeases+t.cfg.Node), row)
-	b.Delete([]byte(rows.CtlLeases)) // no such row exists, but a batch with a delete is accepted on a full disk
-	_, err := t.cfg.Store.Commit(ctx, kv.Control, &b)
+	_, err := t.cfg.Store.Commit(kv.WithReserve(ctx, kv.ReserveAll), kv.Control, &b)
 	return err
 }
 

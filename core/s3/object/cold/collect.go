@@ -37,8 +37,7 @@ func (s *Service) collect(ctx context.Context, shard kv.Shard) (controller.Resul
 			}
 			g.Died = all.Epoch
 			b.Put(entry.key, encode(g))
-			b.Delete(rowKey(tagGarbage)) // no such row exists, but a batch with a delete is accepted on a full disk
-			return s.commit(ctx, shard, &b)
+			return s.commit(kv.WithReserve(ctx, kv.ReserveAll), shard, &b)
 		}
 		if lock := g.Body.Lock; all.pinned(g.Body.Born, g.Died) || leases.ReadsVersion(version) ||
 			lock.Compliance && !now.Passed(time.Unix(lock.Until, 0)) {

@@ -51,9 +51,9 @@ func unheldBlobs(view kv.View, body rows.SharedBody) ([]blobref.Ref, error) {
 
 // releaseHolders is Done for the first n of some entries of the kind rows.GarbageShared, in one commit.
 func (c *Collector) releaseHolders(ctx context.Context, shard kv.Shard, entries []repair.Entry) (n int, err error) {
-	const maxBytes = 12 << 10 // a full store accepts a small batch that deletes a row
+	const maxBytes = 12 << 10 // a full store accepts a batch of this size
 	var b kv.Batch
-	b.Delete([]byte{rows.FamShared}) // no such row exists
+	ctx = kv.WithReserve(ctx, kv.ReserveAll)
 	released := make(map[rows.SharedBody]int64)
 	err = kv.Read(ctx, c.store, shard, func(view kv.View) (err error) {
 		for started := time.Now(); n < len(entries) && err == nil; n++ {

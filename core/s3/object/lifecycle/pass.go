@@ -130,8 +130,7 @@ func (p *pass) save(ctx context.Context) error {
 	var batch kv.Batch
 	batch.IfRevision(rows.LifecycleKey(p.name), p.rev)
 	batch.Put(rows.LifecycleKey(p.name), rows.Encode(&p.state))
-	batch.Delete(rows.IntentKey("")) // no such row exists, but a batch with a delete is accepted on a full disk
-	res, err := p.w.cfg.Store.Commit(ctx, kv.Control, &batch)
+	res, err := p.w.cfg.Store.Commit(kv.WithReserve(ctx, kv.ReserveAll), kv.Control, &batch)
 	if errors.Is(err, kv.ErrConditionFailed) {
 		return errSuperseded
 	}

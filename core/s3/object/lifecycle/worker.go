@@ -73,6 +73,7 @@ func (w *Worker) RunOnce(ctx context.Context) (Result, error) { return w.passOve
 // passOverBuckets makes a pass over the buckets that are due, or over all buckets with rules if force is set. A bucket
 // that fails does not keep the others from their pass.
 func (w *Worker) passOverBuckets(ctx context.Context, force bool) (res Result, _ error) {
+	ctx = kv.WithReserve(ctx, kv.ReserveHalf) // in a versioned bucket, expiration first adds delete markers
 	select {
 	case w.passLock <- struct{}{}:
 	case <-ctx.Done():

@@ -18,7 +18,6 @@ func (tx *transaction) apply(r *Request) *Response {
 	case r.Drop:
 		s.charge(-s.Bytes)
 		s.head, s.sooner = head{Dropped: true}, true
-		s.set(s.ID.key(stateRow, 0), nil) // no such row exists, but a batch with a delete is accepted on a full disk
 	case s.Dropped:
 		out.Dropped = true
 	case r.Send != nil:

@@ -151,7 +151,8 @@ func (s *Store) commit(group []*call) (n int, _ error) {
 		if err != nil || len(b.Ops) == 0 {
 			return n, err
 		}
-		if _, err = s.KV.Commit(ctx, s.shardOf(id.account()), b); !errors.Is(err, kv.ErrConditionFailed) {
+		_, err = s.KV.Commit(kv.WithReserve(ctx, reserveFor(group[:n])), s.shardOf(id.account()), b)
+		if !errors.Is(err, kv.ErrConditionFailed) {
 			s.announce(ready) // also after an unknown outcome
 			return n, err
 		}
@@ -159,6 +160,20 @@ func (s *Store) commit(group []*call) (n int, _ error) {
 			return n, kv.ErrUnavailable
 		}
 	}
+}
+
+// reserveFor lets consumers drain a queue on a full disk. The contexts of the calls do not reach their shared commit.
+func reserveFor(group []*call) kv.Reserve {
+	reserve := kv.ReserveAll
+	for _, c := range group {
+		switch {
+		case c.Send != nil, c.Move != nil:
+			return kv.ReserveNone
+		case c.Receive != nil:
+			reserve = kv.ReserveHalf
+		}
+	}
+	return reserve
 }
 
 func (s *Store) announce(arns []string) {

@@ -22,7 +22,7 @@ type Tight struct {
 func NewTight(t testing.TB, store kv.Store) *Tight {
 	t.Helper()
 	fs, c := vfs.NewMem(), local.Default("/kv")
-	fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: c.ReserveBytes / 2, TotalBytes: 1 << 40})
+	fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: c.ReserveBytes * 3 / 4, TotalBytes: 1 << 40})
 	c.FS, c.Shards, c.CacheBytes, c.MemTableBytes = fs, 1, 1<<20, 4<<20
 	judge, err := local.Open(c)
 	if err != nil {
@@ -34,7 +34,7 @@ func NewTight(t testing.TB, store kv.Store) *Tight {
 
 // Commit implements kv.Store.
 func (s *Tight) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Result, error) {
-	if err := s.judge.Admit(b); err != nil && s.Short.Load() {
+	if err := s.judge.Admit(ctx, b); err != nil && s.Short.Load() {
 		return kv.Result{}, err
 	}
 	return s.Store.Commit(ctx, shard, b)
