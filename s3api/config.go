@@ -23,7 +23,8 @@ type Config struct {
 	Region       string   // of this server; "" is us-east-1
 	StrictRegion bool     // refuse signatures for other regions
 	DisableV2    bool     // refuse Version 2 signatures
-	Domains      []string // parent domains of virtual-hosted buckets
+	Domains      []string // parent domains of virtual-hosted buckets, besides localhost
+	ServerNames  []string // host names of the server itself, at which requests are always path-style
 
 	Dialect compat.Dialect // deviations from Amazon's responses; the zero value has none. Objects must have the same
 

@@ -30,9 +30,6 @@ func createBucket(r *request) (*response, error) {
 	}
 	var conf s3xml.CreateBucketConfiguration
 	found, err := r.readOptionalXML("CreateBucketConfiguration", &conf)
-	if err == nil && !found {
-		err = r.checkNotAnObject()
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +73,7 @@ func (r *request) bucketLocation(region string) string {
 	if r.hostBucket == "" {
 		host = r.bucket + "." + host
 	}
-	if region == "" || region == firstRegion || bucketOfHost(host, r.srv.domains) != r.bucket {
+	if region == "" || region == firstRegion || r.srv.bucketInHost(host, false) != r.bucket {
 		return "/" + r.bucket
 	}
 	return r.origin.Scheme() + "://" + host + "/"

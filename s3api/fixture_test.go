@@ -15,6 +15,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -299,7 +300,9 @@ func (f *fixture) anonymous(method, target, body string, header ...string) respo
 	c := f.dial()
 	defer c.Close()
 	r := newRequest(method, target, body, header...)
-	r.header = append(r.header, "Host: "+f.addr)
+	if !slices.ContainsFunc(r.header, func(h string) bool { return strings.HasPrefix(h, "Host: ") }) {
+		r.header = append(r.header, "Host: "+f.addr)
+	}
 	testutil.MustGet(io.WriteString(c, r.wire()))(f.t)
 	return c.read(method)
 }

@@ -168,9 +168,7 @@ func (r *request) describe(res *object.GetResult, in *object.GetInput) *response
 	if len(res.Tags) > 0 {
 		resp.set("x-amz-tagging-count", strconv.Itoa(len(res.Tags)))
 	}
-	// A range has no checksums, because clients would compare the object's checksum with the range. For a part number,
-	// package object returns the checksums of the part.
-	if len(res.Checksums) > 0 && (in.Range.Kind == object.RangeNone || res.Length == res.Size) && r.checksumMode() {
+	if len(res.Checksums) > 0 && r.checksumMode() {
 		resp.setChecksums(res.Checksums, true)
 	}
 	resp.setMetadata(res.Metadata)

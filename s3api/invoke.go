@@ -61,7 +61,7 @@ func (r *request) invoke(op *operation, in *awshttp.S3Input) (_ *response, err e
 	if op.level == onControl {
 		r.target = target{rawPath: controlPrefix + "tags/" + url.PathEscape(bucketARN(in.Bucket)), control: true}
 		headers[hdrAccountID] = r.who.AccountID
-	} else if r.target, err = parseTarget("", path, nil); err != nil {
+	} else if r.target, err = parseTarget("", path); err != nil {
 		return nil, err
 	}
 	for _, name := range slices.Sorted(maps.Keys(headers)) {

@@ -43,8 +43,8 @@ func TestEventHoldsAreRefused(t *testing.T) {
 	for target, body := range map[string]string{
 		"/held?object-lock": `<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention><Mode>GOVERNANCE</Mode><Days>1</Days>` +
 			`<DefaultEventHold><Days>2</Days></DefaultEventHold></DefaultRetention></Rule></ObjectLockConfiguration>`,
-		"/held/k?retention":          `<Retention><EventHold>ON</EventHold></Retention>`,
-		"/held/k?retention&x-id=Put": `<Retention><EventHoldDuration><Years>2</Years></EventHoldDuration></Retention>`,
+		"/held/k?retention":                         `<Retention><EventHold>ON</EventHold></Retention>`,
+		"/held/k?retention&x-id=PutObjectRetention": `<Retention><EventHoldDuration><Years>2</Years></EventHoldDuration></Retention>`,
 	} {
 		if a := f.do("PUT", target, body, md5Header(body)); a.status != 501 || a.code() != "NotImplemented" {
 			t.Errorf("PUT %s: got %d %s, want 501 NotImplemented", target, a.status, a.body)

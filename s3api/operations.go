@@ -57,10 +57,11 @@ var opUnknown = operation{name: "Unknown"}
 
 // routes finds operations. In its lists, operations that require a header or a parameter come first.
 type routes struct {
-	plain map[routeKey][]*operation
-	subs  map[subKey][]*operation
-	named map[string]*operation
-	known map[string]bool // all sub-resources of the table
+	plain  map[routeKey][]*operation
+	subs   map[subKey][]*operation
+	named  map[string]*operation
+	known  map[string]bool // all sub-resources of the table
+	params map[string]bool // all other query parameters of the table
 }
 
 type routeKey struct {
@@ -82,6 +83,7 @@ func newRoutes(ops []operation) routes {
 		return append(list, op)
 	}
 	t.named = make(map[string]*operation, len(ops))
+	t.params = map[string]bool{"content-type": true, "content-md5": true} // boto3 adds these to SigV2 presigned URLs
 	table := rightsTable()
 	for i := range ops {
 		op := &ops[i]
@@ -89,6 +91,9 @@ func newRoutes(ops []operation) routes {
 		var listed bool
 		if op.rights, listed = table[op.name]; !listed {
 			op.handler = nil // an operation is not served before its rights are known
+		}
+		for _, name := range op.params {
+			t.params[name] = true
 		}
 		at := routeKey{op.level, op.method}
 		if op.sub == "" {

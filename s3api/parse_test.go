@@ -32,13 +32,13 @@ func TestParseTarget(t *testing.T) {
 		{"[broken", "/b/k", "b", "k"},
 		{"", "/b/k", "b", "k"},
 	} {
-		got, err := parseTarget(c.host, c.path, domains)
+		got, err := parseTarget(bucketOfHost(c.host, domains), c.path)
 		if err != nil || got.bucket != c.bucket || got.key != c.key || got.rawPath != c.path {
 			t.Errorf("%s %s: %+v %v, want %q %q", c.host, c.path, got, err, c.bucket, c.key)
 		}
 	}
 	for _, path := range []string{"/b/%", "/b/%zz%4", "//k", "/b/%ff", "/b/%00", "/%ff"} {
-		if got, err := parseTarget("x", path, nil); err == nil {
+		if got, err := parseTarget("", path); err == nil {
 			t.Errorf("%s: %+v, want an error", path, got)
 		}
 	}
@@ -231,7 +231,7 @@ func FuzzTarget(f *testing.F) {
 		if len(path)+len(raw) > len(uri)+1 {
 			t.Errorf("splitURI(%q) = %q, %q, want no more bytes than the input", uri, path, raw)
 		}
-		got, err := parseTarget(host, path, domains)
+		got, err := parseTarget(bucketOfHost(host, domains), path)
 		if err == nil &&
 			(!utf8.ValidString(got.key) || strings.Contains(got.key, "\x00") || got.bucket == "" && got.key != "") {
 			t.Errorf("parseTarget(%q, %q) = %+v, want a UTF-8 key without NUL, and no key without a bucket", host, uri,

@@ -108,7 +108,7 @@ func (s *Server) receive(fctx *fasthttp.RequestCtx) (*request, error) {
 	}
 	var err error
 	service, path := r.cutServicePath(path)
-	r.target, err = parseTarget(r.host, path, s.domains)
+	r.target, err = parseTarget(r.bucketInHost(), path)
 	r.servicePath = service
 	if s.cfg.Dialect.NoTenantNamed {
 		r.bucket = withoutTenant(r.bucket)

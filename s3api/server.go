@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
@@ -43,6 +44,7 @@ type Server struct {
 
 	documents *throttle.Pool[string] // by account; see smallDocument
 	domains   []string
+	names     []string // the domains and Config.ServerNames
 	websites  []string
 	ids       *ids
 	routes    routes
@@ -77,8 +79,10 @@ func New(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("s3api: %w", err)
 	}
+	domains := append([]string{localDomain}, cfg.Domains...)
 	s := &Server{
-		cfg: cfg, objects: cfg.Objects, iam: cfg.IAM, verifier: v, domains: cleanDomains(cfg.Domains),
+		cfg: cfg, objects: cfg.Objects, iam: cfg.IAM, verifier: v,
+		domains: cleanDomains(domains), names: cleanDomains(slices.Concat(domains, cfg.ServerNames)),
 		websites: cleanDomains(cfg.WebsiteDomains),
 		ids:      newIDs(), selects: newSelects(cfg.Limits.Selects), routes: newRoutes(operations()),
 		documents: throttle.NewPool[string](cfg.Limits.Documents),
@@ -273,8 +277,16 @@ func (s *Server) serve(r *request) (*response, error) {
 	}
 	if r.key == "" && r.op.auth != byForm && (r.method == http.MethodPut || r.method == http.MethodPost) {
 		r.ctx = budget.For(r.ctx, r.op.name) // other requests add no control records
+	} else if r.isWrite() {
+		r.ctx = budget.WithReserve(r.ctx, r.op.name)
 	}
 	if err := r.refuseMinIOExtensions(); err != nil {
+		return nil, err
+	}
+	if err := r.checkIntendedOperation(); err != nil {
+		return nil, err
+	}
+	if err := r.checkAddressing(); err != nil {
 		return nil, err
 	}
 	r.dropUnusedParams()

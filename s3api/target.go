@@ -66,12 +66,11 @@ func splitURI(uri string) (path, query string) {
 	return path, query
 }
 
-// parseTarget returns the target of a request. If host is a subdomain of one of domains, the bucket is the part before
-// the domain, which may contain dots. Otherwise it is the first segment of the path.
-func parseTarget(host, path string, domains []string) (target, error) {
-	t := target{rawPath: path}
+// parseTarget returns the target of a request. If the host name has no bucket, the bucket is the first segment of the
+// path.
+func parseTarget(hostBucket, path string) (target, error) {
+	t := target{rawPath: path, hostBucket: hostBucket}
 	rest := strings.TrimPrefix(path, "/")
-	t.hostBucket = bucketOfHost(host, domains)
 	if t.hostBucket != "" {
 		t.bucket = t.hostBucket
 	} else {
@@ -97,7 +96,7 @@ func (r *request) cutServicePath(path string) (service, rest string) {
 	}
 	_, presigned := r.query.lookup("AWSAccessKeyId")
 	if !presigned && !strings.HasPrefix(r.header("Authorization"), "AWS ") ||
-		bucketOfHost(r.host, r.srv.domains) != "" {
+		r.bucketInHost() != "" {
 		return "", path
 	}
 	return service, rest

@@ -1,58 +1,132 @@
 package s3api
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 )
 
-// A client may put its bucket into the host name although the server was not told the domain. The server then takes the
-// beginning of the key for the bucket, and its errors mislead. It cannot be sure of that mistake: the name of a server
-// may begin with that of a bucket. So it serves what it can, and only explains what fails.
+// A request does not say whether it is path-style or virtual-hosted-style. "PUT /logs/x" at app.example.org is either
+// the key "x" in the bucket "logs", or the key "logs/x" in the bucket "app". A wrong guess overwrites an object in
+// another bucket, so the rules are:
+//
+//  1. At an IP address or a configured name of the server, a request is path-style.
+//  2. Below a domain, a request is virtual-hosted-style.
+//  3. At any other name, a request is path-style, but a write is rejected if the name starts with a bucket that the
+//     client may have meant.
+
+// localDomain is always a domain: with their defaults, several SDKs turn http://localhost into BUCKET.localhost.
+const localDomain = "localhost"
 
 // maxHostBucketLabels is the number of labels of a host name that are tried as the name of a bucket.
 const maxHostBucketLabels = 3
 
-// unknownVirtualHost looks for an existing bucket at the beginning of a host name that is in none of the server's
-// domains. It returns the account that owns the bucket, and a sentence for the client; or "" twice.
-func (r *request) unknownVirtualHost() (owner, advice string) {
+// bucketInHost returns the bucket of a virtual-hosted-style request, or "" for a path-style request.
+func (s *Server) bucketInHost(host string, unsignedRead bool) string {
+	bucket := bucketOfHost(host, s.domains)
+	if bucket == "" || slices.Contains(s.names, strings.ToLower(hostname(host))) {
+		return ""
+	}
+	// Local proxies give servers names such as aureole.localhost. Health checks and public links work there without
+	// a setting, because a wrong guess about a read does no harm.
+	if unsignedRead && isBelowLocalDomain(host, bucket) {
+		if _, err := s.objects.Buckets.Owner(s.ctx, bucket); err != nil && !errs.OfServer(err) {
+			return ""
+		}
+	}
+	return bucket
+}
+
+func isBelowLocalDomain(host, bucket string) bool {
+	name := hostname(host)
+	return len(name) > len(bucket) && strings.EqualFold(name[len(bucket):], "."+localDomain)
+}
+
+func (r *request) bucketInHost() string {
+	unsignedRead := !r.isWrite() && !r.hasHeader("Authorization") && !r.query.has("X-Amz-Signature") &&
+		!r.query.has("Signature")
+	return r.srv.bucketInHost(r.host, unsignedRead)
+}
+
+// hostPrefix is an existing bucket whose name is at the start of a host name that the server does not know.
+type hostPrefix struct{ bucket, domain, owner string }
+
+func (p hostPrefix) advice() string {
+	return fmt.Sprintf("The host name starts with the bucket %[1]s, but is in no domain of this server. "+
+		"Start the server with --domain %[2]s for virtual-hosted-style requests, or with --domain %[1]s.%[2]s if "+
+		"that is the server's own name.", p.bucket, p.domain)
+}
+
+// hostPrefixes returns the buckets that a request which was read as path-style may have in its host name.
+func (r *request) hostPrefixes() (found []hostPrefix, _ error) {
 	name := strings.ToLower(hostname(r.host))
-	if name == "" || r.hostBucket != "" || r.control || isAddress(name) || slices.Contains(r.srv.domains, name) {
-		return "", ""
+	if name == "" || r.hostBucket != "" || r.control || isAddress(name) || slices.Contains(r.srv.names, name) {
+		return nil, nil
 	}
 	labels := strings.SplitN(name, ".", maxHostBucketLabels+1)
 	for n := 1; n < len(labels); n++ {
 		bucket := strings.Join(labels[:n], ".")
-		if o, err := r.srv.objects.Buckets.Owner(r.ctx, bucket); err == nil && bucket != r.bucket {
-			return o.AccountID, "The host name begins with the bucket " + bucket +
-				", but is in no domain of this server. " +
-				"Use path-style addressing, or start the server with --domain " + name[len(bucket)+1:] +
-				" (or with --domain " + name + " if that is the server's own name)."
+		switch owner, err := r.srv.objects.Buckets.Owner(r.ctx, bucket); {
+		case err == nil:
+			found = append(found, hostPrefix{bucket, name[len(bucket)+1:], owner.AccountID})
+		case errs.OfServer(err):
+			return nil, err
 		}
 	}
-	return "", ""
+	return found, nil
 }
 
-// adviseDomain adds advice to the errors that a request to an unknown virtual host causes.
-func (r *request) adviseDomain(e *s3err.Error) *s3err.Error {
-	switch {
-	case e.Code == s3err.NoSuchBucket, e.Code == s3err.InvalidBucketName, r.op.name == "CreateBucket",
-		e.Code == s3err.MethodNotAllowed && r.level() <= onBucket:
-		if _, advice := r.unknownVirtualHost(); advice != "" {
-			advised := *e
-			advised.Message = strings.TrimSuffix(e.Message, ".") + ". " + advice
-			return &advised
-		}
+// checkAddressing rejects a write whose host name and path start with different buckets. The bucket in the host name
+// counts only if it belongs to the caller or to the owner of the other bucket. Otherwise any account could block all
+// writes by naming a bucket after the server.
+func (r *request) checkAddressing() error {
+	if !r.isWrite() {
+		return nil
 	}
-	return e
-}
-
-// checkNotAnObject refuses a CreateBucket without a document if it may be the PutObject of an empty object. Only the
-// caller's own buckets count, so that nobody can stop other accounts by the name of a bucket.
-func (r *request) checkNotAnObject() error {
-	if owner, _ := r.unknownVirtualHost(); owner != "" && owner == r.who.AccountID {
-		return s3err.Newf(s3err.InvalidRequest, "It is not clear whether this request creates a bucket or an object")
+	prefixes, err := r.hostPrefixes()
+	if len(prefixes) == 0 {
+		return err
+	}
+	inPath, err := r.srv.objects.Buckets.Owner(r.ctx, r.bucket)
+	if err != nil && errs.OfServer(err) {
+		return err
+	}
+	for _, p := range prefixes {
+		if p.bucket != r.bucket && (p.owner == r.who.AccountID || p.owner == inPath.AccountID) {
+			return s3err.Newf(s3err.InvalidRequest,
+				"The request is ambiguous: its host name and its path name different buckets. %s", p.advice())
+		}
 	}
 	return nil
 }
+
+// adviseDomain adds advice to the errors that the wrong addressing style causes.
+func (r *request) adviseDomain(e *s3err.Error) *s3err.Error {
+	advice := ""
+	switch {
+	case e.Code == s3err.MethodNotAllowed && r.level() == onService && r.isWrite():
+		advice = addressingAdvice
+	case e.Code != s3err.NoSuchBucket && e.Code != s3err.InvalidBucketName &&
+		(e.Code != s3err.MethodNotAllowed || r.level() > onBucket):
+		return e
+	case r.hostBucket != "" && isBelowLocalDomain(r.host, r.hostBucket):
+		advice = fmt.Sprintf("If %[1]s is the server's own name, start the server with --domain %[1]s.",
+			errs.Clip(hostname(r.host)))
+	}
+	prefixes, _ := r.hostPrefixes() // the original error matters more than the advice
+	if len(prefixes) > 0 && prefixes[0].bucket != r.bucket {
+		advice = prefixes[0].advice()
+	}
+	if name := hostname(r.host); advice == "" || name == "" || isAddress(name) {
+		return e
+	}
+	advised := *e
+	advised.Message = strings.TrimSuffix(e.Message, ".") + ". " + advice
+	return &advised
+}
+
+const addressingAdvice = "If the client puts the bucket in the host name, use path-style addressing, or start the " +
+	"server with --domain."

@@ -87,7 +87,7 @@ func TestIgnoredInputChangesNeitherDecisionNorRecord(t *testing.T) {
 		headers, params = append(headers, row.Headers...), append(params, row.Params...)
 	}
 	headers = slices.Compact(slices.Sorted(slices.Values(append(headers, "x-amz-pad"))))
-	params = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(append(params, "X-Amz-Pad", "x-id")))),
+	params = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(append(params, "X-Amz-Pad")))),
 		func(p string) bool {
 			return slices.Contains([]string{
 				"versionId", "partNumber", "uploadId", "annotationName", "id", "response-*",
@@ -95,7 +95,7 @@ func TestIgnoredInputChangesNeitherDecisionNorRecord(t *testing.T) {
 		})
 	walk(t, func(t *testing.T, w *walker, row s3api.Row) {
 		c := w.prepare(row, "")
-		ignored, empty := c, c
+		ignored, empty := c.withParams("x-id="+row.Name), c.withParams("x-id=")
 		for _, name := range headers {
 			if name == "x-amz-copy-source" && row.Method == "PUT" && (row.Sub == "" || row.Sub == "uploadId") ||
 				strings.Contains(fmt.Sprint(c.header), name+":") {

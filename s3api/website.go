@@ -27,7 +27,7 @@ func (s *Server) Website(host string) bool { return bucketOfHost(host, s.website
 
 // NamesBucket reports whether a host name is that of a bucket or of its website.
 func (s *Server) NamesBucket(host string) bool {
-	return s.Website(host) || bucketOfHost(host, s.domains) != ""
+	return s.Website(host) || s.bucketInHost(host, true) != ""
 }
 
 // WebsiteHandler returns the handler for a listener that serves only websites. The bucket is the part of the host name

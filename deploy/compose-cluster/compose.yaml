@@ -19,6 +19,7 @@ x-node: &node
 
 x-settings: &settings # of all nodes
   AUREOLE_JOIN: ${AUREOLE_JOIN:-} # a token, for the first start of a node
+  AUREOLE_DOMAIN: a,b,c # the names that other containers use
   # To a node, this machine's clients come from Docker's network. Remove this line and turn TLS on before you publish
   # the ports at another address than 127.0.0.1.
   AUREOLE_TRUST_PLAIN_HTTP: "true"

@@ -15,6 +15,7 @@ services:
       interval: 5s
       start_period: 1m
     environment:
+      AUREOLE_DOMAIN: aureole # the name that other containers use
       # To the server, this machine's clients come from Docker's network. Remove this line and turn TLS on before you
       # publish the ports at another address than 127.0.0.1.
       AUREOLE_TRUST_PLAIN_HTTP: "true"

@@ -110,7 +110,7 @@ func (s *Server) openFront(context.Context) (err error) {
 		Objects: s.objects, IAM: s.iam, Region: s.cfg.Region, StrictRegion: s.cfg.StrictRegion,
 		DisableV2: s.cfg.SigV4Only, Domains: s.cfg.Domains, CustomerKeysNeedTLS: s.cfg.CustomerKeysTLS,
 		Observer: s.observers(s.requests, log), Logger: log, WebsiteDomains: s.cfg.WebsiteDomains,
-		Tally:   s.metricRecorder.Usage(),
+		Tally: s.metricRecorder.Usage(), ServerNames: s.ownNames(),
 		Dialect: s.dialect(), Recorder: s.metricRecorder,
 	})
 	if err != nil {

@@ -35,16 +35,23 @@ func (s *Server) withKnownHost(next fiber.Handler) fiber.Handler {
 	}
 }
 
-// knownHosts returns a function that reports whether a header Host cannot be that of a stranger's page.
-func (s *Server) knownHosts() func(host string) bool {
+// ownNames returns the host names that the machine and the settings give this server.
+func (s *Server) ownNames() []string {
 	machine, _ := os.Hostname() // an empty name is known anyway
 	listen, _, _ := net.SplitHostPort(s.cfg.Listen)
-	names := append([]string{machine, listen, s.cfg.GuestEndpoint}, s.cfg.AdminHosts...)
-	for _, origin := range []string{s.cfg.ConsoleURL, s.cfg.ConsoleEndpoint} {
+	names := slices.Concat([]string{machine, listen, s.cfg.GuestEndpoint}, s.cfg.AdminHosts, s.cfg.TLSNames,
+		s.cfg.TLSACME)
+	for _, origin := range []string{s.cfg.ConsoleURL, s.cfg.ConsoleEndpoint, s.cfg.PublicURL} {
 		if u, err := url.Parse(origin); err == nil {
 			names = append(names, u.Hostname())
 		}
 	}
+	return names
+}
+
+// knownHosts returns a function that reports whether a header Host cannot be that of a stranger's page.
+func (s *Server) knownHosts() func(host string) bool {
+	names := s.ownNames()
 	// Nobody can register a name in the last three domains, or a name without a dot.
 	domains := slices.Concat(s.cfg.Domains, s.cfg.WebsiteDomains, []string{"internal", "local", "home.arpa"})
 	return func(host string) bool {

@@ -112,10 +112,33 @@ func (r *record) slice(d *compat.Dialect, in *GetInput, m *rows.Manifest, res *G
 		}
 		res.Offset, res.Length, res.Partial = off, n, true
 		if n != r.Size {
-			res.Checksums = nil // the checksums cover the whole object, and clients would compare them with the range
+			return r.setRangeChecksums(m, res)
 		}
 	}
 	return nil
+}
+
+// setRangeChecksums gives a range that is exactly one part the checksums of that part, and any other range none.
+// Transfer managers download large objects in such ranges, and have no other way to verify them.
+func (r *record) setRangeChecksums(m *rows.Manifest, res *GetResult) error {
+	res.Checksums = nil
+	if m == nil || !r.Is(rows.FlagMultipart) || len(r.Sums) == 0 {
+		return nil
+	}
+	p, err := m.PartAt(res.Offset)
+	if p != nil && p.Size == res.Length {
+		res.Checksums = r.partChecksums(p)
+	}
+	return err
+}
+
+// partChecksums returns the checksums of a part, with the checksum type of the object.
+func (r *record) partChecksums(p *rows.Part) []Checksum {
+	sums := toChecksums(p.Sums, 0)
+	for i := range sums {
+		sums[i].Type = r.Sums[0].Type
+	}
+	return sums
 }
 
 func (r *record) absentPart(d *compat.Dialect, number int) error {
@@ -149,10 +172,7 @@ func (r *record) slicePart(d *compat.Dialect, number int, m *rows.Manifest, res 
 			res.Checksums = nil
 		}
 	case len(r.Sums) > 0:
-		res.Checksums = toChecksums(p.Sums, 0)
-		for i := range res.Checksums { // the checksums are those of the part, but have the type of the object's
-			res.Checksums[i].Type = r.Sums[0].Type
-		}
+		res.Checksums = r.partChecksums(p)
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ func (rd *reader) open(
 	ctx context.Context, who *iam.Principal, b *bucket, in *GetInput, f found, res *GetResult, withBody bool,
 ) error {
 	var m *rows.Manifest
-	if f.Is(rows.FlagManifest) && (withBody || in.PartNumber != 0) {
+	if f.Is(rows.FlagManifest) && (withBody || in.PartNumber != 0 || in.Range.Kind != RangeNone) {
 		var err error
 		if m, err = rd.index.manifestOf(ctx, b, in.Key, f.ID); err != nil {
 			return err

@@ -205,6 +205,21 @@ func (m *Manifest) Each(ordinal int, fn func(ordinal int, offset int64, p *Part)
 	return nil
 }
 
+// PartAt returns the part that starts at an offset of the body, or nil.
+func (m *Manifest) PartAt(offset int64) (p *Part, err error) {
+	i := sort.Search(len(m.Starts), func(i int) bool { return m.Starts[i].offset > offset })
+	if i == 0 {
+		return nil, nil
+	}
+	err = m.Each(m.Starts[i-1].ordinal, func(_ int, at int64, q *Part) bool {
+		if at == offset {
+			p = q
+		}
+		return at < offset
+	})
+	return p, err
+}
+
 // Find returns the part with a number and its offset in the body. ok is false if there is none.
 func (m *Manifest) Find(number int) (p *Part, offset int64, ok bool, err error) {
 	i := sort.Search(len(m.Starts), func(i int) bool { return m.Starts[i].number > number })

@@ -99,6 +99,11 @@ spec:
               value: $(POD).{{ .Release.Name }}-nodes.$(NAMESPACE).svc.{{ .Values.clusterDomain }}:9002
             - name: AUREOLE_DATA # below the volume's root, whose mode belongs to fsGroup
               value: /var/lib/aureole/data
+            {{- if not (or (hasKey .Values.settings "domain") .Values.settingsSecret) }}
+            {{- $service := printf "%s.$(NAMESPACE)" .Release.Name }}
+            - name: AUREOLE_DOMAIN # the names of the Service
+              value: {{ .Release.Name }},{{ $service }},{{ $service }}.svc,{{ $service }}.svc.{{ .Values.clusterDomain }}
+            {{- end }}
             {{- range $name, $value := .Values.settings }}
             {{- if kindIs "float64" $value }}{{ $value = toJson $value }}{{ end }}{{/* or a million would be 1e+06 */}}
             - name: AUREOLE_{{ $name | upper | replace "-" "_" }}
