@@ -43,8 +43,11 @@ func (s *Server) stopInstances(
 		moves, err := s.cfg.Compute.Hibernate(ctx, c.Account(), in.InstanceIds)
 		return &model.StopInstancesResult{StoppingInstances: encodeMoves(moves)}, err
 	}
-	moves, err := s.cfg.Compute.Stop(ctx, c.Account(), in.InstanceIds,
-		opt.Value(in.Force) || opt.Value(in.SkipOsShutdown))
+	if opt.Value(in.Force) && !opt.Value(in.SkipOsShutdown) {
+		moves, err := s.cfg.Compute.ForceStop(ctx, c.Account(), in.InstanceIds)
+		return &model.StopInstancesResult{StoppingInstances: encodeMoves(moves)}, err
+	}
+	moves, err := s.cfg.Compute.Stop(ctx, c.Account(), in.InstanceIds, opt.Value(in.SkipOsShutdown))
 	if err != nil {
 		return nil, err
 	}

@@ -67,7 +67,7 @@ type Driver interface {
 	Destroy(ctx context.Context, name string) error
 	// Reboot asks the guest to reboot. If the guest has not done so after grace, Reboot resets the VM. Disks,
 	// interfaces and the VM's identity stay the same. It returns ErrState if the VM is off.
-	Reboot(ctx context.Context, name string, grace time.Duration) error
+	Reboot(ctx context.Context, name string, grace time.Duration) (reset bool, err error)
 
 	// Save pauses a VM, syncs its disks, and writes its memory and the state of its devices to w. The VM stays
 	// paused, also after an error.
@@ -214,11 +214,12 @@ const (
 	ReasonLost                    // off: the daemon lost the VM, or the host went down
 	ReasonIOError                 // paused: a disk failed; call Resume when it works again
 	ReasonUser                    // paused by Start or Pause, or by an administrator
+	ReasonAsleep                  // paused: the guest has suspended itself to RAM; Resume, Stop and Reboot wake it
 )
 
 // String returns the name of the reason, for logs.
 func (r Reason) String() string {
-	names := [...]string{"none", "guest", "destroyed", "crashed", "failed", "lost", "io-error", "user"}
+	names := [...]string{"none", "guest", "destroyed", "crashed", "failed", "lost", "io-error", "user", "asleep"}
 	if int(r) < len(names) {
 		return names[r]
 	}

@@ -194,7 +194,7 @@ test('the settings of an instance are changed @long', async ({ ui, page, server 
   await expect(ui.dialog).toContainText('Stop the instance first');
   await ui.act('Cancel', ui.dialog);
   await ui.act('Stop');
-  await check(ui, 'Force').check();
+  await check(ui, 'Skip OS shutdown').check();
   await ui.submit('Stop', 'Stopping');
   await expect(ui.region('Details')).toContainText('stopped');
   await ui.act('Change instance type');

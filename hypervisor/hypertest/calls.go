@@ -60,7 +60,7 @@ func (s *Suite) testOwners(t *testing.T) {
 	for what, err := range map[string]error{
 		"get": err, "start": stranger.Start(m.ctx(), name), "resume": stranger.Resume(m.ctx(), name),
 		"stop": stranger.Stop(m.ctx(), name, time.Second), "destroy": stranger.Destroy(m.ctx(), name),
-		"reboot": stranger.Reboot(m.ctx(), name, time.Second), "undefine": stranger.Undefine(m.ctx(), name),
+		"reboot": errorOf(stranger.Reboot(m.ctx(), name, time.Second)), "undefine": stranger.Undefine(m.ctx(), name),
 		"define": stranger.Define(m.ctx(), m.spec),
 	} {
 		m.refuse("a stranger's "+what, err, hypervisor.ErrForeign)
@@ -86,7 +86,7 @@ func (s *Suite) testCalls(t *testing.T) {
 	name := m.spec.Name
 	for what, err := range map[string]error{
 		"start": m.d.Start(m.ctx(), name), "resume": m.d.Resume(m.ctx(), name), "pause": m.d.Pause(m.ctx(), name),
-		"reboot":      m.d.Reboot(m.ctx(), name, time.Second),
+		"reboot":      errorOf(m.d.Reboot(m.ctx(), name, time.Second)),
 		"resize disk": m.d.ResizeDisk(m.ctx(), name, "none", 1<<30),
 		"limit disk":  m.d.LimitDisk(m.ctx(), name, "none", hypervisor.Limits{}),
 	} {
@@ -101,7 +101,7 @@ func (s *Suite) testCalls(t *testing.T) {
 	_, stats := m.d.Stats(m.ctx(), name)
 	for what, err := range map[string]error{
 		"resume": m.d.Resume(m.ctx(), name), "pause": m.d.Pause(m.ctx(), name),
-		"reboot": m.d.Reboot(m.ctx(), name, time.Second), "stats": stats,
+		"reboot": errorOf(m.d.Reboot(m.ctx(), name, time.Second)), "stats": stats,
 	} {
 		m.refuse(what+" of a VM that is off", err, hypervisor.ErrState)
 	}
@@ -252,3 +252,5 @@ func (s *Suite) testDevicesOff(t *testing.T) {
 	m.check("detach interface", m.d.DetachNIC(m.ctx(), name, nic.MAC))
 	m.check("detach interface again", m.d.DetachNIC(m.ctx(), name, nic.MAC))
 }
+
+func errorOf(_ bool, err error) error { return err }

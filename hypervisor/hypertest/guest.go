@@ -52,7 +52,7 @@ func (s *Suite) testGuest(t *testing.T) {
 
 	// Another driver of the same owner, as after a restart of the server, finds the VM and can control it.
 	c2.forget()
-	m.check("reboot", m.d.Reboot(m.ctx(), name, s.Timeout))
+	m.reboot(s.Timeout, false)
 	m.awaitKind(hypervisor.EventReboot, "")
 	c2.wait(s.Ready, s.Timeout)
 	m.want(hypervisor.StateRunning)
@@ -140,7 +140,7 @@ func (s *Suite) testUnwilling(t *testing.T) {
 	c.wait("deaf", s.Timeout)
 	c.forget()
 	begin := time.Now()
-	m.check("reboot", m.d.Reboot(m.ctx(), name, time.Second))
+	m.reboot(time.Second, true)
 	if d := time.Since(begin); d < time.Second {
 		t.Errorf("reset after %v, before grace was over", d)
 	}
@@ -167,5 +167,13 @@ func (s *Suite) testUnwilling(t *testing.T) {
 		m.await(hypervisor.StateOff, hypervisor.ReasonCrashed)
 		t.Logf("the death of an emulator is known after %v", time.Since(begin).Round(time.Millisecond))
 		m.want(hypervisor.StateOff, hypervisor.ReasonCrashed)
+	}
+}
+
+func (m *testVM) reboot(grace time.Duration, wantReset bool) {
+	reset, err := m.d.Reboot(m.ctx(), m.spec.Name, grace)
+	m.check("reboot", err)
+	if reset != wantReset {
+		m.t.Errorf("Reboot within %v returned reset = %t, want %t", grace, reset, wantReset)
 	}
 }

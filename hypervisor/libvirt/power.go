@@ -14,7 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/cgroup"
 )
 
-// askAgain is the interval at which Stop repeats its request. A guest that is still booting ignores the first ones.
+// askAgain is the interval at which Stop and Reboot press the power button again. A guest that is still booting
+// misses the first presses, and one in suspend-to-idle only wakes up.
 const askAgain = 5 * time.Second
 
 // Start starts a VM, paused before its first instruction.
@@ -89,6 +90,10 @@ func (d *Driver) switchTo(
 ) error {
 	return d.on(ctx, op, name, func(l *lv.Libvirt, dom lv.Domain) error {
 		m, err := readVM(l, dom)
+		if err == nil && m.Reason == hypervisor.ReasonAsleep { // libvirt can neither resume nor pause such a VM
+			m.State = hypervisor.StateRunning
+			err = l.DomainPmWakeup(dom, 0)
+		}
 		switch {
 		case err != nil:
 			return err
@@ -130,7 +135,7 @@ func (d *Driver) Stop(ctx context.Context, name string, grace time.Duration) err
 	ask := time.NewTicker(askAgain)
 	defer ask.Stop()
 	for {
-		m, err := d.Get(ctx, name)
+		m, err := d.getAwake(ctx, name)
 		switch {
 		case errors.Is(err, hypervisor.ErrNotFound):
 			return nil
@@ -170,47 +175,63 @@ func (d *Driver) Stop(ctx context.Context, name string, grace time.Duration) err
 
 // Reboot asks the guest to reboot. It resets the VM if that takes longer than grace. The emulator keeps running, and
 // so the VM keeps its network interfaces.
-func (d *Driver) Reboot(ctx context.Context, name string, grace time.Duration) error {
-	m, err := d.Get(ctx, name)
+func (d *Driver) Reboot(ctx context.Context, name string, grace time.Duration) (reset bool, err error) {
+	m, err := d.getAwake(ctx, name)
 	if err != nil {
-		return err
+		return false, err
 	}
 	if m.State != hypervisor.StateRunning && m.State != hypervisor.StatePaused {
-		return fmt.Errorf("reboot %s: %w: the VM is %s", name, hypervisor.ErrState, m.State)
+		return false, fmt.Errorf("reboot %s: %w: the VM is %s", name, hypervisor.ErrState, m.State)
 	}
 	if m.State == hypervisor.StatePaused || grace <= 0 {
-		return d.reset(ctx, name)
+		return true, d.reset(ctx, name)
 	}
 	watch, cancel := context.WithCancel(ctx)
 	defer cancel()
 	events := d.hub.watch(watch, name)
 	<-events // the first event means that the subscription is active
-	err = d.on(ctx, "reboot", name, func(l *lv.Libvirt, dom lv.Domain) error {
-		return l.DomainReboot(dom, lv.DomainRebootAcpiPowerBtn)
-	})
-	if err != nil {
-		return err
+	press := func(l *lv.Libvirt, dom lv.Domain) error { return l.DomainReboot(dom, lv.DomainRebootAcpiPowerBtn) }
+	if err := d.on(ctx, "reboot", name, press); err != nil {
+		return false, err
 	}
 	deadline := time.NewTimer(grace)
 	defer deadline.Stop()
+	ask := time.NewTicker(askAgain)
+	defer ask.Stop()
 	for {
 		select {
 		case e, ok := <-events:
 			switch {
 			case !ok:
-				return ctx.Err()
+				return false, ctx.Err()
+			case e.Kind == hypervisor.EventResync:
+				ask.Stop() // the guest may have rebooted unseen
 			case e.VM != name:
 			case e.Kind == hypervisor.EventReboot:
-				return nil
+				return false, nil
 			case e.Kind == hypervisor.EventState && !e.State.On():
-				return fmt.Errorf("reboot %s: %w: the VM went off", name, hypervisor.ErrState)
+				return false, fmt.Errorf("reboot %s: %w: the VM went off", name, hypervisor.ErrState)
+			}
+		case <-ask.C:
+			if err := d.on(ctx, "reboot", name, press); err != nil && !errors.Is(err, hypervisor.ErrState) {
+				return false, err
 			}
 		case <-deadline.C:
-			return d.reset(ctx, name)
+			return true, d.reset(ctx, name)
 		case <-ctx.Done():
-			return fmt.Errorf("reboot %s: %w", name, ctx.Err())
+			return false, fmt.Errorf("reboot %s: %w", name, ctx.Err())
 		}
 	}
+}
+
+// getAwake is like Get, but first wakes a guest that has suspended itself.
+func (d *Driver) getAwake(ctx context.Context, name string) (hypervisor.VM, error) {
+	m, err := d.Get(ctx, name)
+	if err != nil || m.Reason != hypervisor.ReasonAsleep {
+		return m, err
+	}
+	m.State, m.Reason = hypervisor.StateRunning, hypervisor.ReasonNone // libvirt learns that a moment later
+	return m, d.Resume(ctx, name)
 }
 
 func (d *Driver) reset(ctx context.Context, name string) error {

@@ -24,6 +24,8 @@ const (
 	powerOff = "\xba\x04\x06\xb8\x00\x20\xef" + halt
 	// awaitButton enables the power button, and polls its status.
 	awaitButton = "\xfa\xba\x02\x06\xb8\x00\x01\xef\xba\x00\x06\xed\xf6\xc4\x01\x74\xfa"
+	// sleepOnce enters S3, unless a byte in the CMOS says that it has done so before. Waking up boots the disk again.
+	sleepOnce = "\xb0\x7e\xe6\x70\xe4\x71\x84\xc0\x75\x0d\xb0\x01\xe6\x71\xba\x04\x06\xb8\x00\x24\xef" + halt
 )
 
 // libvirt reports the same reason for all of these, and only the guest's own wish may terminate an instance.
@@ -46,6 +48,12 @@ func TestGetTellsWhoHasEndedAGuest(t *testing.T) {
 		byHost     bool
 	}{
 		{"the power button", awaitButton + powerOff, func() error { return d.Stop(ctx, s.Name, time.Minute) }, true},
+		{"the power button while asleep", sleepOnce + awaitButton + powerOff, func() error {
+			testutil.Eventually(t, "the guest sleeps", func() bool {
+				return testutil.MustGet(d.Get(ctx, s.Name))(t).State == hypervisor.StatePaused
+			})
+			return d.Stop(ctx, s.Name, time.Minute)
+		}, true},
 		{"its own wish", powerOff, func() error { return nil }, false},
 		{"SIGTERM", halt, func() error {
 			return syscall.Kill(testutil.MustGet(d.Process(s.Name))(t), syscall.SIGTERM)

@@ -25,7 +25,9 @@ func translate(state lv.DomainState, reason int32) (hypervisor.State, hypervisor
 	switch state {
 	case lv.DomainRunning, lv.DomainBlocked:
 		return hypervisor.StateRunning, hypervisor.ReasonNone
-	case lv.DomainPaused, lv.DomainPmsuspended:
+	case lv.DomainPmsuspended:
+		return hypervisor.StatePaused, hypervisor.ReasonAsleep
+	case lv.DomainPaused:
 		switch lv.DomainPausedReason(reason) {
 		case lv.DomainPausedIoerror:
 			return hypervisor.StatePaused, hypervisor.ReasonIOError

@@ -206,6 +206,8 @@ func (h *hub) lifecycle(
 		if lv.DomainEventSuspendedDetailType(detail) == lv.DomainEventSuspendedIoerror {
 			out.Reason = hypervisor.ReasonIOError
 		}
+	case lv.DomainEventPmsuspended:
+		out.State, out.Reason = hypervisor.StatePaused, hypervisor.ReasonAsleep
 	case lv.DomainEventResumed:
 		out.State = hypervisor.StateRunning
 	case lv.DomainEventShutdown:

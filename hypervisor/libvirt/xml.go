@@ -78,6 +78,9 @@ func (d *Driver) domainXML(s *hypervisor.Spec) (*lx.Domain, error) {
 		Devices:       d.devicesXML(s),
 		SecLabel:      d.userLabel(s.Name),
 	}
+	if d.host.arch == "x86_64" { // as on EC2, an idle guest cannot suspend to RAM; other boards never offer that
+		x.PM = &lx.DomainPM{SuspendToMem: &lx.DomainPMPolicy{Enabled: "no"}}
+	}
 	if partition := d.cfg.Cgroups.Partition(s.Account); partition != "" {
 		x.Resource = &lx.DomainResource{Partition: partition}
 	}

@@ -226,8 +226,8 @@ func (d *Driver) Stop(ctx context.Context, name string, grace time.Duration) err
 func (d *Driver) Destroy(ctx context.Context, name string) error { return d.Stop(ctx, name, 0) }
 
 // Reboot implements hypervisor.Driver.
-func (d *Driver) Reboot(ctx context.Context, name string, _ time.Duration) error {
-	return d.updateOn(ctx, "reboot", name, func(v *vm) {
+func (d *Driver) Reboot(ctx context.Context, name string, _ time.Duration) (reset bool, err error) {
+	return false, d.updateOn(ctx, "reboot", name, func(v *vm) {
 		v.events = append(v.events, hypervisor.Event{Kind: hypervisor.EventReboot})
 	})
 }

@@ -179,7 +179,9 @@ func TestHungGuestNeverReleasesAVolume(t *testing.T) {
 	c.awaitVolume(t, *kept, "available")
 	c.awaitFilled(t, *v)
 	testutil.MustGet(
-		c.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{*i.InstanceId}, Force: new(true)}))(t)
+		c.StopInstances(ctx, &ec2.StopInstancesInput{
+			InstanceIds: []string{*i.InstanceId}, SkipOsShutdown: new(true),
+		}))(t)
 	c.await(t, *i.InstanceId, types.InstanceStateNameStopped, boot)
 	snapshot := testutil.MustGet(c.CreateSnapshot(ctx, &ec2.CreateSnapshotInput{VolumeId: v}))(t).SnapshotId
 	c.awaitSnapshot(t, *snapshot)

@@ -217,7 +217,8 @@ func (c *cloud) terminateAll(t *testing.T) {
 	if len(ids) == 0 {
 		return
 	}
-	if _, err := c.TerminateInstances(ctx, &ec2.TerminateInstancesInput{InstanceIds: ids}); err != nil {
+	_, err = c.TerminateInstances(ctx, &ec2.TerminateInstancesInput{InstanceIds: ids, SkipOsShutdown: new(true)})
+	if err != nil {
 		t.Error(err)
 		return
 	}

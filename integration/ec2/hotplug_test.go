@@ -141,7 +141,9 @@ func TestHotPluggedInterfaceCarriesTrafficUntilItIsDetached(t *testing.T) {
 	c.do(t, "true") // the first interface still works
 
 	c.hasBandwidth(t, "5Gbit") // t3.nano has "Up to 5 Gigabit"
-	testutil.MustGet(c.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{c.id}, Force: new(true)}))(t)
+	testutil.MustGet(c.StopInstances(ctx, &ec2.StopInstancesInput{
+		InstanceIds: []string{c.id}, SkipOsShutdown: new(true),
+	}))(t)
 	c.await(t, c.id, "stopped", 3*boot)
 	testutil.MustGet(c.ModifyInstanceAttribute(ctx, &ec2.ModifyInstanceAttributeInput{
 		InstanceId: &c.id, InstanceType: &types.AttributeValue{Value: new("t2.nano")},
@@ -154,7 +156,9 @@ func TestHotPluggedInterfaceCarriesTrafficUntilItIsDetached(t *testing.T) {
 		*c.eni.MacAddress) {
 		t.Errorf("the VM has the interfaces %s, want the one that was attached while it was stopped", nics)
 	}
-	testutil.MustGet(c.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{c.id}, Force: new(true)}))(t)
+	testutil.MustGet(c.StopInstances(ctx, &ec2.StopInstancesInput{
+		InstanceIds: []string{c.id}, SkipOsShutdown: new(true),
+	}))(t)
 }
 
 func (c *secondInterface) hasBandwidth(t *testing.T, rate string) {

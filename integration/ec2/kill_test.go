@@ -252,7 +252,8 @@ func (c *cloud) act(ctx context.Context, t *testing.T, action string) {
 			c.killed = *out.Instances[0].InstanceId
 		}
 	case "stop", "force":
-		_, err = c.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: ids, Force: aws.Bool(action == "force")},
+		_, err = c.StopInstances(ctx,
+			&ec2.StopInstancesInput{InstanceIds: ids, SkipOsShutdown: aws.Bool(action == "force")},
 			patient)
 	case "start":
 		_, err = c.StartInstances(ctx, &ec2.StartInstancesInput{InstanceIds: ids}, patient)

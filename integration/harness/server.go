@@ -174,6 +174,8 @@ func (s *Server) Launch() error {
 	cmd.Env = append(os.Environ(),
 		"AUREOLE_ROOT_ACCESS_KEY_ID="+s.AccessKey,
 		"AUREOLE_ROOT_SECRET_ACCESS_KEY="+s.SecretKey,
+		// Many test guests have no operating system that could react to the power button.
+		"AUREOLE_GUEST_SHUTDOWN_TIMEOUT=30s",
 		"AUREOLE_HOST_FIREWALL=off", // a killed server would leave its rules in the firewalls of this machine
 		"GORACE=halt_on_error=0 exitcode=66 atexit_sleep_ms=0",
 	)

@@ -270,7 +270,9 @@ func TestNoGuestStaysFrozen(t *testing.T) {
 	if tags := a.awaitSnapshots(2, "description", "no consent")[0].Tags; len(tags) > 0 {
 		t.Errorf("a snapshot without consent has the tag %s", *tags[0].Key)
 	}
-	testutil.MustGet(a.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{guest}, Force: new(true)}))(t)
+	testutil.MustGet(a.StopInstances(ctx, &ec2.StopInstancesInput{
+		InstanceIds: []string{guest}, SkipOsShutdown: new(true),
+	}))(t)
 	a.awaitInstance(guest, "stopped")
 	testutil.MustGet(a.StartInstances(ctx, &ec2.StartInstancesInput{InstanceIds: []string{guest}}))(t)
 	a.awaitInstance(guest, "running")

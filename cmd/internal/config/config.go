@@ -100,6 +100,7 @@ type Config struct {
 	NodeZone        string
 	ElectionTimeout time.Duration
 	HostLease       time.Duration
+	GuestShutdown   time.Duration
 	HostZone        string
 
 	LibvirtSocket  string        // path of libvirtd's socket
@@ -226,6 +227,7 @@ func Default() Config {
 		GuestEndpoint:   "on",
 		ElectionTimeout: 500 * time.Millisecond,
 		HostLease:       20 * time.Second,
+		GuestShutdown:   4 * time.Minute,
 
 		LibvirtSocket:  "/var/run/libvirt/libvirt-sock",
 		HostPrefix:     "au",
@@ -457,6 +459,8 @@ func (c *Config) validateInstances() error {
 		return fmt.Errorf("host-memory: %d bytes is negative", c.HostMemory)
 	case c.StoreReplicas != 0 && c.StoreReplicas != 1 && c.StoreReplicas != 3:
 		return fmt.Errorf("store-replicas: %d is not 1 or 3", c.StoreReplicas)
+	case c.GuestShutdown < time.Second || c.GuestShutdown > time.Hour:
+		return fmt.Errorf("guest-shutdown-timeout: %v is not between 1s and 1h", c.GuestShutdown)
 	case c.HostLease < 5*time.Second || c.HostLease > time.Hour:
 		return fmt.Errorf("host-lease: %v is not between 5s and 1h", c.HostLease)
 	case c.HostZone != "" && !slices.Contains(c.ZoneNames(), c.HostZone):

@@ -126,6 +126,9 @@ func Settings() []Setting {
 		{Name: "host-lease", Usage: "`time` without the cluster after which a host pauses the guests " +
 			"that others can recover",
 			field: func(c *Config) any { return &c.HostLease }},
+		{Name: "guest-shutdown-timeout",
+			Usage: "`time` that a guest gets to shut down for a stop, reboot or termination before it is powered off",
+			field: func(c *Config) any { return &c.GuestShutdown }},
 		{Name: "host-zone", Usage: "`name` of the one availability zone whose instances this host runs; all if empty",
 			field: func(c *Config) any { return &c.HostZone }},
 		{Name: "region", Usage: "`name` of the region", field: func(c *Config) any { return &c.Region }},

@@ -157,7 +157,8 @@ func (s *Server) openAgent(ctx context.Context) (_ supervisor.Agent, _ superviso
 		Compute: s.compute, Network: s.networks, Hypervisor: driver, Objects: s.images,
 		Logger: s.log.With("part", "agent"), Kind: s.cfg.Hypervisor, MemoryMiB: s.cfg.HostMemory >> 20,
 		Overcommit: s.cfg.VCPUOvercommit, IAM: s.iam, RoleRotation: s.cfg.RoleRotation,
-		Address: s.hostCalls.Address, Lease: s.cfg.HostLease, Keeper: []string{"/proc/self/exe", "fence"},
+		ShutdownTimeout: s.cfg.GuestShutdown,
+		Address:         s.hostCalls.Address, Lease: s.cfg.HostLease, Keeper: []string{"/proc/self/exe", "fence"},
 		Controllers: &s.controllers, ShareWarm: s.cfg.ShareWarmImages, Roles: s.node.Secrets(),
 		FlowLogs: s.node.DeliverFlowLogs(s.flowLogs.Deliver), Recorder: s.metricRecorder, Egress: s.cfg.Egress(),
 	}

@@ -51,18 +51,18 @@ function stateActions(all: Instance[]): Action[] {
     action({
       label: 'Stop',
       disabled: unless('running', 'stopping'),
-      initial: { force: false },
+      initial: { skip: false },
       fields: (form) => (
         <>
           This shuts down {names}. Volumes stay. A public address changes, unless it is an Elastic IP address.
           <CheckField
-            label="Force"
+            label="Skip OS shutdown"
             description="Cuts the power. The guest loses what it has not written yet."
-            {...form.bind('force')}
+            {...form.bind('skip')}
           />
         </>
       ),
-      calls: ({ force }) => ec2(StopInstancesCommand, { InstanceIds, Force: force || undefined }),
+      calls: ({ skip }) => ec2(StopInstancesCommand, { InstanceIds, SkipOsShutdown: skip || undefined }),
       done: `Stopping: ${names}.`,
     }),
     action({

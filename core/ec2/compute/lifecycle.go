@@ -48,10 +48,17 @@ func (s *Service) provide(tx *records.Tx, i *records.Instance) error {
 	return tx.Network().SetBandwidth(i.ID, s.bandwidthOf(i))
 }
 
-// Stop stops running instances. The guests are asked to shut down; with force, the VMs are stopped at once.
-func (s *Service) Stop(ctx context.Context, account string, ids []string, force bool) ([]StateChange, error) {
+// Stop stops running instances. The guests are asked to shut down; with skipShutdown, they are powered off at once.
+func (s *Service) Stop(ctx context.Context, account string, ids []string, skipShutdown bool) ([]StateChange, error) {
 	return s.changeAll(ctx, "compute.Stop", account, ids, func(tx *records.Tx, i *records.Instance) (bool, error) {
-		return i.Stop(tx.Now, force)
+		return i.Stop(tx.Now, skipShutdown)
+	})
+}
+
+// ForceStop is like Stop, and also discards the memory of hibernated instances.
+func (s *Service) ForceStop(ctx context.Context, account string, ids []string) ([]StateChange, error) {
+	return s.changeAll(ctx, "compute.Stop", account, ids, func(tx *records.Tx, i *records.Instance) (bool, error) {
+		return i.ForceStop(tx.Now)
 	})
 }
 
@@ -73,9 +80,11 @@ func (s *Service) TerminateForced(ctx context.Context, account string, ids []str
 	return s.terminateAll(ctx, account, ids, true)
 }
 
-func (s *Service) terminateAll(ctx context.Context, account string, ids []string, force bool) ([]StateChange, error) {
+func (s *Service) terminateAll(
+	ctx context.Context, account string, ids []string, skipShutdown bool,
+) ([]StateChange, error) {
 	return s.changeAll(ctx, "compute.Terminate", account, ids, func(tx *records.Tx, i *records.Instance) (bool, error) {
-		return i.Terminate(tx.Now, force)
+		return i.Terminate(tx.Now, skipShutdown)
 	})
 }
 

@@ -178,8 +178,8 @@ func (a *Agent) compose(ctx context.Context) error {
 		Host: cfg.Host, Hosting: cfg.Hosting, Hypervisor: cfg.Hypervisor, Network: a.network,
 		Volumes: a.volumes, Directories: dirs, Files: p.instances, Fence: p.fence, BootID: bootID(),
 		CPUOf:    cfg.Compute.Instances.CPUOf,
-		Rebooted: rebooted, Workers: cfg.Parallel, StopGrace: cfg.StopGrace, RebootGrace: cfg.RebootGrace,
-		TerminateGrace: cfg.TerminateGrace, MayGrow: a.space.Check, GoingDown: cfg.GoingDown, Logger: a.log,
+		Rebooted: rebooted, Workers: cfg.Parallel, ShutdownTimeout: cfg.ShutdownTimeout,
+		MayGrow: a.space.Check, GoingDown: cfg.GoingDown, Logger: a.log,
 		Metrics: cfg.Controllers,
 	})
 	return nil

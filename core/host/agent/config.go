@@ -95,9 +95,8 @@ type Config struct {
 	Overcommit       float64
 	// Parallel is how many instances are started at a time, and also how many are processed otherwise at a time.
 	Parallel int
-	// StopGrace is how long a guest may take to shut down, RebootGrace how long to reboot, and TerminateGrace how long
-	// to shut down before its instance is terminated.
-	StopGrace, RebootGrace, TerminateGrace time.Duration
+	// ShutdownTimeout is how long a guest may take to shut down for a stop, a reboot or a termination.
+	ShutdownTimeout time.Duration
 	// GoingDown reports whether the host is shutting down. Nil means never.
 	GoingDown func(context.Context) bool
 	// MeasureDisk replaces the measurement of the free space in Dir, for tests; see diskspace.Disk.
@@ -138,14 +137,8 @@ func (c *Config) setDefaults() {
 	if c.Parallel == 0 {
 		c.Parallel = 8
 	}
-	if c.StopGrace == 0 {
-		c.StopGrace = 2 * time.Minute
-	}
-	if c.RebootGrace == 0 {
-		c.RebootGrace = 2 * time.Minute
-	}
-	if c.TerminateGrace == 0 {
-		c.TerminateGrace = 10 * time.Second
+	if c.ShutdownTimeout == 0 {
+		c.ShutdownTimeout = 4 * time.Minute
 	}
 	if c.SweepEvery == 0 {
 		c.SweepEvery = time.Minute

@@ -148,7 +148,7 @@ func (m *migration) attachVolumes(ctx context.Context, old *node, id string) (*n
 	}
 	attached := m.targets(ctx, volume, filter("attachment.instance-id", id))
 	if have.Text(instanceState) == "running" && len(attached) == 1 && tag(attached[0], idTag) == temporary {
-		if err = m.do(ctx, "StopInstances", params{"InstanceId.1": id, "Force": "true"}); err == nil {
+		if err = m.do(ctx, "StopInstances", params{"InstanceId.1": id, "SkipOsShutdown": "true"}); err == nil {
 			have, err = instance.get(ctx, m.to, id)
 		}
 	}

@@ -3,6 +3,7 @@ package records
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
@@ -89,9 +90,19 @@ func (i *Instance) Start(now time.Time) (changed bool, err error) {
 	return false, InstanceStateError(i, "started")
 }
 
-// Stop is the transition of StopInstances.
-func (i *Instance) Stop(now time.Time, force bool) (changed bool, err error) {
-	if force && i.Hibernated && (i.State == Stopping || i.State == Stopped) {
+// ForceStop is the transition of StopInstances with Force. As at AWS, the guest is still asked to shut down first.
+// Every stop has a timeout here, so the only difference is that a hibernation is abandoned.
+func (i *Instance) ForceStop(now time.Time) (changed bool, err error) {
+	if i.Hibernated && (i.State == Stopping || i.State == Stopped) {
+		i.dropMemory()
+		return true, nil
+	}
+	return i.Stop(now, false)
+}
+
+// Stop is the transition of StopInstances. With skipShutdown, the VM is powered off at once.
+func (i *Instance) Stop(now time.Time, skipShutdown bool) (changed bool, err error) {
+	if skipShutdown && i.Hibernated && (i.State == Stopping || i.State == Stopped) {
 		i.Force = true
 		i.dropMemory()
 		return true, nil
@@ -109,11 +120,11 @@ func (i *Instance) Stop(now time.Time, force bool) (changed bool, err error) {
 				i.ID).On(i.ID)
 		}
 		i.Enter(Stopping, now)
-		i.Desired, i.Force, i.Restart, i.MoveTo = Stopped, force, false, ""
+		i.Desired, i.Force, i.Restart, i.MoveTo = Stopped, skipShutdown, false, ""
 		i.Reason, i.TransitionReason = NewReason(ReasonUserShutdown, "User initiated shutdown"), userInitiated(now)
 		return true, nil
 	case i.State == Stopping:
-		if force && !i.Force {
+		if skipShutdown && !i.Force {
 			i.Force = true
 			return true, nil
 		}
@@ -156,9 +167,13 @@ func (i *Instance) Reboot() (changed bool, err error) {
 }
 
 // Terminate is the transition of TerminateInstances.
-func (i *Instance) Terminate(now time.Time, force bool) (changed bool, err error) {
+func (i *Instance) Terminate(now time.Time, skipShutdown bool) (changed bool, err error) {
 	switch i.State {
-	case ShuttingDown, Terminated:
+	case ShuttingDown:
+		changed = skipShutdown && !i.Force
+		i.Force = i.Force || skipShutdown
+		return changed, nil
+	case Terminated:
 		return false, nil
 	}
 	for _, protection := range []struct {
@@ -173,7 +188,7 @@ func (i *Instance) Terminate(now time.Time, force bool) (changed bool, err error
 		}
 	}
 	i.shutDown(now, NewReason(ReasonUserShutdown, "User initiated shutdown"), userInitiated(now))
-	i.Force = force
+	i.Force = skipShutdown
 	return true, nil
 }
 
@@ -200,7 +215,8 @@ const (
 	ObservedHibernated                            // the VM stopped as requested, and its memory is saved
 	// The guest was shut down for the image that Text names, and is as desired again.
 	ObservedImaged
-	ObservedFenced // the guest stops when the lease of its host ends
+	ObservedFenced   // the guest stops when the lease of its host ends
+	ObservedPowerCut // the guest did not shut down when asked, and the host powered it off or reset it
 )
 
 // Observation is a host's report about the VM of an instance.
@@ -229,6 +245,8 @@ func (i *Instance) Observe(now time.Time, s Observation) (changed bool) {
 	case ObservedFenced:
 		changed, i.Fenced = !i.Fenced, true
 		return changed
+	case ObservedPowerCut:
+		return i.notePowerCut(now)
 	case ObservedRebooted:
 		if s.Reboots <= i.Rebooted {
 			return false
@@ -249,6 +267,21 @@ func (i *Instance) Observe(now time.Time, s Observation) (changed bool) {
 		return true
 	}
 	return i.observeStopped(now, s)
+}
+
+// notePowerCut tells the owner that unsaved data may be lost. The reason keeps its code, which clients compare. A
+// running instance has no StateReason, so a reboot uses the StateTransitionReason.
+func (i *Instance) notePowerCut(now time.Time) (changed bool) {
+	const notice = "The guest did not shut down in time and was powered off"
+	switch {
+	case i.State == Running:
+		i.TransitionReason = notice + " for a reboot (" + now.UTC().Format(time.DateTime) + " GMT)"
+	case i.Reason.Code == "" || strings.HasSuffix(i.Reason.Message, notice):
+		return false
+	default:
+		i.Reason.Message += ". " + notice
+	}
+	return true
 }
 
 // observeStopped is the transition for observations that the VM does not run.

@@ -80,9 +80,8 @@ type Config struct {
 	// Workers is how many instances are started at a time, and also how many are processed otherwise at a time.
 	// Accounts take turns.
 	Workers int
-	// StopGrace is how long a guest may take to shut down, RebootGrace how long to reboot, and TerminateGrace how long
-	// to shut down before its instance is terminated.
-	StopGrace, RebootGrace, TerminateGrace time.Duration
+	// ShutdownTimeout is how long a guest may take to shut down for a stop, a reboot or a termination.
+	ShutdownTimeout time.Duration
 
 	Logger  *slog.Logger
 	Metrics *controller.Metrics

@@ -18,10 +18,10 @@ import (
 const destroyLimit = 30 * time.Second
 
 // ShutDownGuests shuts all guests of the host down at the same time, and turns off those that take longer than
-// StopGrace. It reports nothing, so their instances stay running, and the next agent starts them again. Run must have
-// returned, and the volumes and the network must still be served.
+// ShutdownTimeout. It reports nothing, so their instances stay running, and the next agent starts them again.
+// Run must have returned, and the volumes and the network must still be served.
 func (c *Controller) ShutDownGuests(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.StopGrace+destroyLimit)
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.ShutdownTimeout+destroyLimit)
 	defer cancel()
 	vms, err := c.cfg.Hypervisor.List(ctx)
 	if err != nil {
@@ -53,7 +53,7 @@ func (c *Controller) shutDown(ctx context.Context, name string) error {
 	// On a full disk there is no marker, and the guest shuts down all the same. Its VM stays defined, with its UEFI
 	// variables.
 	return errors.Join(c.cfg.Directories.create(name), os.WriteFile(c.shutdownMarker(name), nil, 0o600),
-		c.cfg.Hypervisor.Stop(ctx, name, c.cfg.StopGrace))
+		c.cfg.Hypervisor.Stop(ctx, name, c.cfg.ShutdownTimeout))
 }
 
 // resumeIfHibernating lets a guest run whose hibernation the shutdown has interrupted, so that the guest can shut down.

@@ -155,6 +155,8 @@ func (c *Controller) checkRunning(ctx context.Context, i *records.Instance, m *h
 		switch m.Reason {
 		case hypervisor.ReasonUser: // the agent exited between start and resume, or an administrator suspended the VM
 			return c.start(ctx, i, m)
+		case hypervisor.ReasonAsleep: // no API action could wake it later
+			return c.resume(ctx, i)
 		case hypervisor.ReasonIOError:
 			err := controller.Idle(ctx, func() error {
 				controller.Sleep(ctx, pollEvery) // the error may stay
@@ -295,7 +297,13 @@ func (c *Controller) waitFor(
 // reboot asks the guest to reboot. It gives up if the instance is to be stopped or terminated meanwhile.
 func (c *Controller) reboot(ctx context.Context, i *records.Instance) error {
 	dropped, err := c.waitFor(ctx, i, func(now *records.Instance) bool { return now.Desired != records.Running },
-		func(ctx context.Context) error { return c.cfg.Hypervisor.Reboot(ctx, i.ID, c.cfg.RebootGrace) })
+		func(ctx context.Context) error {
+			reset, err := c.cfg.Hypervisor.Reboot(ctx, i.ID, c.cfg.ShutdownTimeout)
+			if reset && err == nil {
+				c.reportPowerCut(ctx, i)
+			}
+			return err
+		})
 	if dropped {
 		return nil // the change of the row causes another call of reconcile
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/diskspace"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
@@ -45,39 +44,53 @@ func (c *Controller) stop(ctx context.Context, i *records.Instance, m *hyperviso
 	if i.Hibernated && c.cfg.Files.hasMemory(i.ID) {
 		return c.report(ctx, i, records.Observation{Kind: records.ObservedHibernated})
 	}
-	if err := c.cfg.Files.dropMemory(i.ID); err != nil {
+	// On a failed disk every removal fails. The instance must still stop, so that it can start on its mirrors.
+	if err := c.cfg.Files.dropMemory(i.ID); err != nil && c.cfg.Files.hasMemory(i.ID) {
 		return err
 	}
 	return c.report(ctx, i, records.Observation{Kind: records.ObservedStopped})
 }
 
-// cannotWait reports whether the owner no longer wants to wait for the guest to shut down or hibernate.
-func cannotWait(i *records.Instance) bool { return i.Force || i.Desired == records.Terminated }
-
-// stopGently asks the guest to shut down. It destroys the VM if a forced stop or a termination is requested
-// meanwhile.
+// stopGently asks the guest to shut down, and tells the owner if the VM had to be powered off. Only SkipOsShutdown
+// cuts the wait short. A termination does not, because volumes may outlive the instance.
 func (c *Controller) stopGently(ctx context.Context, i *records.Instance) error {
-	forced, err := c.waitFor(ctx, i, cannotWait,
-		func(ctx context.Context) error { return c.cfg.Hypervisor.Stop(ctx, i.ID, c.cfg.StopGrace) })
-	if forced {
+	skipped, err := c.waitFor(ctx, i, func(now *records.Instance) bool { return now.Force },
+		func(ctx context.Context) error { return c.cfg.Hypervisor.Stop(ctx, i.ID, c.cfg.ShutdownTimeout) })
+	if skipped {
 		return c.cfg.Hypervisor.Destroy(ctx, i.ID)
+	}
+	if err != nil {
+		return err
+	}
+	m, err := c.vmOf(ctx, i.ID)
+	if m != nil && m.Reason == hypervisor.ReasonDestroyed && i.HasRun {
+		c.reportPowerCut(ctx, i)
 	}
 	return err
 }
 
-// hibernate saves the memory of an instance and turns its VM off. If the memory cannot be saved, the guest is shut
-// down, as in EC2.
+// reportPowerCut only logs a failed report: repeating the step would reset a guest once more.
+func (c *Controller) reportPowerCut(ctx context.Context, i *records.Instance) {
+	c.log.Info("a guest did not shut down in time and was powered off", "instance", i.ID)
+	if err := c.report(ctx, i, records.Observation{Kind: records.ObservedPowerCut}); err != nil {
+		c.log.Warn("cannot record that a guest was powered off", "instance", i.ID, "err", err)
+	}
+}
+
+// hibernate saves the memory of an instance and turns its VM off. If the memory cannot be saved or is no longer
+// wanted, the guest is shut down, as in EC2.
 func (c *Controller) hibernate(ctx context.Context, i *records.Instance) error {
-	dropped, err := c.waitFor(ctx, i, cannotWait,
+	dropped, err := c.waitFor(ctx, i,
+		func(now *records.Instance) bool { return !now.Hibernated || now.Desired == records.Terminated },
 		func(ctx context.Context) error { return c.cfg.Files.saveMemory(ctx, i) })
 	switch {
 	case dropped:
-		return c.cfg.Hypervisor.Destroy(ctx, i.ID)
 	case err == nil, ctx.Err() != nil, errors.Is(err, hypervisor.ErrUnavailable), errs.KindOf(err) == errs.Unavailable,
 		c.cfg.Files.hasMemory(i.ID):
 		return err
+	default:
+		c.log.Error("an instance cannot hibernate and is shut down", "instance", i.ID, "err", err)
 	}
-	c.log.Error("an instance cannot hibernate and is shut down", "instance", i.ID, "err", err)
 	if err := c.cfg.Files.dropMemory(i.ID); err != nil {
 		return err
 	}
@@ -91,8 +104,8 @@ func (c *Controller) hibernate(ctx context.Context, i *records.Instance) error {
 func (c *Controller) terminate(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
 	if on(m) {
 		var err error
-		if !i.Force && (m.State == hypervisor.StateRunning || m.State == hypervisor.StateShuttingDown) {
-			err = controller.Idle(ctx, func() error { return c.cfg.Hypervisor.Stop(ctx, i.ID, c.cfg.TerminateGrace) })
+		if !i.Force && m.State != hypervisor.StateCrashed {
+			err = c.stopGently(ctx, i)
 		} else {
 			err = c.cfg.Hypervisor.Destroy(ctx, i.ID)
 		}
