@@ -136,10 +136,14 @@ func (s *Server) encodeVolumeStatus(v *records.Volume) model.VolumeStatusItem {
 	}}
 	if v.Mirrored {
 		mirror := "in-sync"
-		if !v.Protected() {
-			if mirror = "stale"; status == "ok" {
-				out.VolumeStatus.Status = new("warning")
-			}
+		switch {
+		case !v.Protected():
+			mirror = "stale"
+		case v.Diverged:
+			mirror = "diverged"
+		}
+		if mirror != "in-sync" && status == "ok" {
+			out.VolumeStatus.Status = new("warning")
 		}
 		out.VolumeStatus.Details = append(out.VolumeStatus.Details,
 			model.VolumeStatusDetails{Name: new("mirror"), Status: &mirror})

@@ -46,15 +46,21 @@ func (h *host) removeDisk(t testing.TB) {
 	testutil.Must(t, os.RemoveAll(h.dir))
 }
 
+// shutDownExt4 makes all I/O of the file system at a mount point fail.
+func shutDownExt4(t testing.TB, mountPoint string) {
+	const shutdown, noLogFlush = 0x8004587d, 2        // EXT4_IOC_SHUTDOWN
+	output(t, exec.Command("mountpoint", mountPoint)) // anything else would be on the disk of this machine
+	dir := testutil.MustGet(os.Open(mountPoint))(t)
+	testutil.Must(t, errors.Join(unix.IoctlSetPointerInt(int(dir.Fd()), shutdown, noLogFlush), dir.Close()))
+}
+
 // dropUnsynced shuts the file system down without writing its journal or data, as xfstests does, and mounts it again.
 func (h *host) dropUnsynced(t testing.TB) {
 	if !*ownDisks {
 		return
 	}
-	const shutdown, noLogFlush = 0x8004587d, 2 // EXT4_IOC_SHUTDOWN
 	h.onDisk(t, `mountpoint $dir; echo lost >$dir/unsynced`)
-	dir := testutil.MustGet(os.Open(h.dir))(t)
-	testutil.Must(t, errors.Join(unix.IoctlSetPointerInt(int(dir.Fd()), shutdown, noLogFlush), dir.Close()))
+	shutDownExt4(t, h.dir)
 	h.onDisk(t, unmountDisk)
 	eventually(t, "the disk of "+h.name+" is free", func() error {
 		if used := h.onDisk(t, `losetup -j $image`); used != "" {

@@ -18,14 +18,15 @@ const (
 	recordPause = time.Second
 )
 
-// ErrClosed is the error of a Set that was closed, or whose files could not be flushed.
+// ErrClosed is the error of a Set that was closed, or whose local copy has failed.
 var ErrClosed = errors.New("volumemirror: closed")
 
 // Set changes files and their mirror. It is safe for concurrent use, and makes one change at a time.
 type Set struct {
-	files  Files
-	stale  func(context.Context) error
-	closed atomic.Bool
+	files   Files
+	stale   func(context.Context) error
+	closed  atomic.Bool
+	failure atomic.Pointer[error]
 
 	mu       sync.Mutex
 	link     *peer.Conn // gets every change; nil if there is none
@@ -34,7 +35,12 @@ type Set struct {
 	refused  error      // why the record could not be changed
 	retry    time.Time  // when changing the record is tried again
 	frame    peer.Message
-	unsynced int // bytes that Sync has sent since its last flush
+	unsynced int  // bytes that Sync has sent since its last flush
+	diverged bool // the last Sync has left differences that no change explains
+
+	logPath string // empty unless the set is tracked
+	epoch   uint32
+	log     *intentLog // nil until the mirror of this epoch has been in sync
 }
 
 // NewSet returns a set that is not connected. stale records that the mirror is stale. stale must fail if the mirror has
@@ -68,7 +74,8 @@ func (s *Set) Remove(ctx context.Context, name string) error {
 	return s.change(ctx, request{op: opRemove, name: name})
 }
 
-// InSync waits for the change in progress, and reports whether a mirror is connected, is in sync and responds.
+// InSync waits for the change in progress, and reports whether a mirror is connected, is in sync and responds. Call
+// it regularly: it also empties the write-intent log.
 func (s *Set) InSync() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -76,7 +83,10 @@ func (s *Set) InSync() bool {
 		return false
 	}
 	_, err := s.call(request{op: opPing})
-	return err == nil
+	if err == nil && s.log != nil && len(s.log.dirty) > 0 && s.flushMirror() == nil {
+		_ = s.checkpoint() // a disk failure disconnects the mirror, and after any other error the log is still true
+	}
+	return s.equal
 }
 
 // Close waits for the change that is under way, and makes all others fail. The record stays as it is.
@@ -105,23 +115,36 @@ func (s *Set) locked(ctx context.Context, f func() error) error {
 // change changes the mirror first, so that no local read returns data that a mirror in sync lacks. The two flushes run
 // in parallel.
 func (s *Set) change(ctx context.Context, r request) error {
-	return s.locked(ctx, func() (err error) {
-		var forwarded error
+	return s.locked(ctx, func() error {
 		if r.op == opFlush {
-			var both sync.WaitGroup
-			both.Go(func() { forwarded = s.forward(ctx, r) })
-			if _, err = s.files.do(r); errors.Is(err, errFlush) {
-				s.closed.Store(true) // the next flush would succeed without the data
-			}
-			both.Wait()
-		} else if forwarded = s.forward(ctx, r); forwarded == nil {
-			_, err = s.files.do(r)
+			return s.flushBoth(ctx, r)
 		}
+		if err := s.log.record(r); err != nil {
+			return s.noteLocal(err)
+		}
+		if err := s.forward(ctx, r); err != nil {
+			return err
+		}
+		_, err := s.files.do(r)
 		if err != nil {
 			s.disconnect() // the files and the mirror differ
 		}
-		return errors.Join(forwarded, err)
+		return s.noteLocal(err)
 	})
+}
+
+// flushBoth records the mirror as stale only after the local flush has succeeded.
+func (s *Set) flushBoth(ctx context.Context, r request) error {
+	var mirror sync.WaitGroup
+	if s.link != nil {
+		mirror.Go(func() { _, _ = s.call(r) }) // an error clears s.equal
+	}
+	_, err := s.files.do(r)
+	mirror.Wait()
+	if err != nil || s.equal {
+		return s.noteLocal(err)
+	}
+	return s.distrust(ctx)
 }
 
 // forward returns nil once the mirror has a change or is recorded as stale.
@@ -144,6 +167,11 @@ func (s *Set) distrust(ctx context.Context) error {
 	}
 	if time.Now().Before(s.retry) {
 		return s.refused
+	}
+	if s.logPath != "" {
+		if _, err := s.flushLocal(); err != nil {
+			return err
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, recordLimit)
 	defer cancel()

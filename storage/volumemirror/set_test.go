@@ -32,7 +32,7 @@ type pair struct {
 	serving       sync.Mutex
 	cut           func() // ends the connection
 
-	inSync, unreachable atomic.Bool
+	inSync, diverged, unreachable atomic.Bool
 }
 
 func check(t *testing.T, err error) {
@@ -90,7 +90,8 @@ func (p *pair) sync(ctx context.Context, told error, equal ...string) error {
 	if err != nil {
 		return err
 	}
-	return p.Sync(ctx, c, equal, func(context.Context) error {
+	return p.Sync(ctx, c, equal, func(_ context.Context, diverged bool) error {
+		p.diverged.Store(diverged)
 		p.inSync.Store(true)
 		return told
 	})
@@ -111,6 +112,9 @@ func (p *pair) wantEqual(t *testing.T) {
 	t.Helper()
 	if equal := maps.EqualFunc(content(t, p.first), content(t, p.second), bytes.Equal); !equal || !p.inSync.Load() {
 		t.Fatalf("equal: %v, recorded as in sync: %v", equal, p.inSync.Load())
+	}
+	if p.diverged.Load() {
+		t.Fatal("equal copies are recorded as diverged")
 	}
 }
 
@@ -171,6 +175,7 @@ func TestMirrorInSyncIsNotRepaired(t *testing.T) {
 
 func TestSyncConvergesWhileFilesChange(t *testing.T) {
 	p, ctx := newPair(t), t.Context()
+	check(t, p.track(ctx, 1))
 	source := rand.NewChaCha8([32]byte{})
 	random := rand.New(source)
 	change := func() error {
@@ -190,10 +195,14 @@ func TestSyncConvergesWhileFilesChange(t *testing.T) {
 	check(t,
 		errors.Join(os.WriteFile(foreign, nil, 0o600), os.WriteFile(filepath.Join(p.second.Dir, "v.9"), nil, 0o600),
 			os.WriteFile(filepath.Join(p.second.Dir, "v.0"), bytes.Repeat([]byte("old"), 2<<20), 0o600)))
-	for range 8 {
+	for round := range 8 {
 		p.cut()
 		for range 5 {
 			check(t, change())
+		}
+		if round%2 == 1 {
+			p.restart()
+			check(t, p.track(ctx, 1))
 		}
 		synced := make(chan error, 1)
 		go func() { synced <- p.sync(ctx, nil) }()

@@ -17,10 +17,14 @@ const flushEvery = 16 << 20
 
 var errDisconnected = errors.New("volumemirror: the mirror was disconnected")
 
+// Recorder records that the mirror has every change. diverged says that the copies differ nevertheless, because one of
+// them is corrupt.
+type Recorder func(ctx context.Context, diverged bool) error
+
 // Sync makes the mirror at the other end of c, which calls [Files.Serve], equal to the files and durable, while changes
 // continue. Only blocks that differ are sent. Then Sync calls inSync to record the result. The set keeps c, and closes
 // it. The content of the files named in equal is not compared if the mirror has them with the same size.
-func (s *Set) Sync(ctx context.Context, c *peer.Conn, equal []string, inSync func(context.Context) error) error {
+func (s *Set) Sync(ctx context.Context, c *peer.Conn, equal []string, inSync Recorder) error {
 	if err := s.connect(ctx, c); err != nil {
 		c.Close()
 		return err
@@ -69,7 +73,7 @@ func (s *Set) connect(ctx context.Context, c *peer.Conn) error {
 	}
 	return s.locked(ctx, func() error {
 		s.disconnect()
-		s.link = c
+		s.link, s.diverged = c, false
 		return nil
 	})
 }
@@ -90,7 +94,7 @@ func (s *Set) repair(ctx context.Context, r request) error {
 // repairSizes gives the mirror the same file names and sizes. It returns the local sizes, and the sizes that the mirror
 // had before.
 func (s *Set) repairSizes(ctx context.Context) (mine, theirs map[string]int64, err error) {
-	if mine, err = s.files.sizes(); err != nil {
+	if mine, err = s.localSizes(); err != nil {
 		return nil, nil, err
 	}
 	list, err := s.call(request{op: opList})
@@ -99,17 +103,38 @@ func (s *Set) repairSizes(ctx context.Context) (mine, theirs map[string]int64, e
 		name := string(d.Bytes())
 		theirs[name] = int64(d.Uint())
 	}
+	if err != nil {
+		return nil, nil, err
+	}
 	for name := range theirs {
-		if _, ok := mine[name]; !ok && err == nil {
-			err = s.repair(ctx, request{op: opRemove, name: name})
+		switch _, ok := mine[name]; {
+		case ok:
+		case !s.log.replaced(name):
+			s.diverged = true
+		default:
+			if err := s.repair(ctx, request{op: opRemove, name: name}); err != nil {
+				return nil, nil, err
+			}
 		}
 	}
 	for name, size := range mine {
-		if have, ok := theirs[name]; (!ok || have != size) && err == nil {
-			err = s.repair(ctx, request{op: opResize, name: name, length: size})
+		resize := request{op: opResize, name: name, length: size}
+		switch have, ok := theirs[name]; {
+		case !ok || s.log.truncated(name, have): // the mirror is the bad copy, so all of the file is sent
+			if err := s.log.record(resize); err != nil {
+				return nil, nil, s.noteLocal(err)
+			}
+		case have == size:
+			continue
+		case have > size && !s.log.written(name, have-1):
+			s.diverged = true
+			continue
+		}
+		if err := s.repair(ctx, resize); err != nil {
+			return nil, nil, err
 		}
 	}
-	return mine, theirs, err
+	return mine, theirs, nil
 }
 
 // repairRange sends the blocks of a stretch that differ, and returns the offset of the next stretch in which either
@@ -119,7 +144,7 @@ func (s *Set) repairRange(ctx context.Context, name string, data []byte, offset,
 	if errors.Is(err, fs.ErrNotExist) { // removed meanwhile
 		return size, nil
 	} else if err != nil {
-		return 0, err
+		return 0, s.noteLocal(err)
 	}
 	response, err := s.call(request{op: opSums, name: name, offset: offset})
 	if err != nil {
@@ -135,6 +160,8 @@ func (s *Set) repairRange(ctx context.Context, name string, data []byte, offset,
 		block, sum := data[at:min(at+blockSize, n)], at/blockSize*sha256.Size
 		switch {
 		case bytes.Equal(mine[sum:][:sha256.Size], theirs[sum:][:sha256.Size]):
+		case !s.log.written(name, offset+int64(at)):
+			s.diverged = true
 		case bytes.Count(block, []byte{0}) == len(block):
 			err = s.repair(ctx, request{op: opZero, name: name, offset: offset + int64(at), length: int64(len(block))})
 		default:
@@ -145,8 +172,21 @@ func (s *Set) repairRange(ctx context.Context, name string, data []byte, offset,
 }
 
 // trust flushes a mirror that is equal, and records it as in sync.
-func (s *Set) trust(ctx context.Context, inSync func(context.Context) error) error {
-	sizes, err := s.files.sizes()
+func (s *Set) trust(ctx context.Context, inSync Recorder) error {
+	if err := s.flushMirror(); err != nil {
+		return err
+	}
+	if err := s.checkpoint(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, recordLimit)
+	defer cancel()
+	s.equal, s.trusted = true, true // also after an error: the record may have changed
+	return inSync(ctx, s.diverged)
+}
+
+func (s *Set) flushMirror() error {
+	sizes, err := s.localSizes()
 	if err != nil {
 		return err
 	}
@@ -156,8 +196,5 @@ func (s *Set) trust(ctx context.Context, inSync func(context.Context) error) err
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, recordLimit)
-	defer cancel()
-	s.equal, s.trusted = true, true // also after an error: the record may have changed
-	return inSync(ctx)
+	return nil
 }

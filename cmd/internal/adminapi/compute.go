@@ -34,7 +34,7 @@ type Compute struct {
 
 	States    map[string]int `json:"states"`    // number of instances, without the terminated ones
 	Instances []Instance     `json:"instances"` // the first of them
-	Problems  []string       `json:"problems"`  // of the first instances that have one
+	Problems  []string       `json:"problems"`  // of the first mirrored volumes and instances that have one
 	// Examined is how many instances were examined for problems; 0 if all were.
 	Examined int `json:"examined,omitempty"`
 }
@@ -82,6 +82,13 @@ func (h *handler) describeCompute(ctx context.Context) (Compute, error) {
 		}
 		delete(c.States, records.Terminated.String())
 		c.Instances, c.Problems = []Instance{}, []string{}
+		faulty, err := h.Records.MirrorFaults(v, maxListed)
+		if err != nil {
+			return err
+		}
+		for _, d := range faulty {
+			c.Problems = append(c.Problems, mirrorProblem(d, hosts))
+		}
 		read := 0
 		return records.Scan(v, records.InstancePrefix, func(_ []byte, i *records.Instance) error {
 			if read++; read > maxExamined {

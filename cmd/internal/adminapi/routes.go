@@ -131,6 +131,7 @@ func Routes() []Route {
 		route("GetRecoveryReview", "GET recovery/accounts/{id}", SocketOnly, h.reviewRecovery),
 		route("SuspendWork", "POST recovery/accounts/{id}/suspend", SocketOnly, h.suspendWork),
 		route("ReleaseWork", "POST recovery/accounts/{id}/release", SocketOnly, h.releaseWork),
+		route("ResolveMirror", "POST accounts/{id}/mirror/resolve", SocketOnly, h.resolveMirror),
 		route("ResetMFA", "POST mfa/reset", SocketOnly, h.resetMFA),
 		route("ConfirmClock", "POST clock/confirm", SocketOnly, h.confirmClock),
 		route("RewindUsage", "POST metering/rewind", SocketOnly, h.rewindUsage),

@@ -18,7 +18,8 @@ func (p *program) admin() *cobra.Command {
 	addRemoteFlags(c)
 	c.AddCommand(p.adminMessage(), p.adminWhy(), p.adminAccount(), p.adminMFA(), p.adminUser(), p.adminKMS(),
 		p.adminQuota(), p.adminPrices(), p.adminCold(), p.adminReplication(),
-		p.adminPolicy(), p.adminDomain(), p.adminTarget(), p.adminMasterKey(), p.adminRecovery(), p.adminQuarantine(),
+		p.adminPolicy(), p.adminDomain(), p.adminVolume(), p.adminTarget(), p.adminMasterKey(),
+		p.adminRecovery(), p.adminQuarantine(),
 		p.call("tasks", "Show which of scrub, compact, gc and lifecycle run now, and how their last runs have ended", 0,
 			"", func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ListTasks(ctx) }),
 		p.call("inventory", "Show the last reports of S3 Inventory for a bucket, and why one fails", 1, "BUCKET",

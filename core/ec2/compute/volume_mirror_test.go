@@ -126,3 +126,40 @@ func TestLostHostIsToldOfVolumesThatWereDeletedWithoutIt(t *testing.T) {
 		}
 	})
 }
+
+func TestOperatorChoosesACopyOnlyAfterAFault(t *testing.T) {
+	c, ctx := openHosts(t, 3), t.Context()
+	account, hosting := c.who.AccountID, c.services.Hosting
+	testutil.Must(t, c.ChangeSettings(ctx, account, func(s *records.Settings) { s.Mirror = true }))
+	i := testutil.MustGet(c.Run(ctx, c.who, c.input(1, 1)))(t).Instances[0]
+	v := c.mirrorRoot(t, i)
+	refused := func(what string, keepMirror, acceptDataLoss bool) {
+		t.Helper()
+		err := hosting.ResolveMirror(ctx, account, v.ID, keepMirror, acceptDataLoss)
+		if errs.ReasonOf(err) != records.WrongState {
+			t.Errorf("%s: got %v, want %s", what, err, records.WrongState)
+		}
+	}
+	refused("discarding a healthy mirror", false, true)
+
+	v.Diverged = true
+	testutil.Must(t, hosting.MarkMirrorInSync(ctx, v))
+	refused("replacing the disk of an active instance", true, true)
+	testutil.Must(t, hosting.ResolveMirror(ctx, account, v.ID, false, false))
+	kept := testutil.MustGet(c.Volume(ctx, account, v.ID))(t)
+	if kept.Host != v.Host || kept.Diverged || kept.InSync || kept.PlacementEpoch == v.PlacementEpoch {
+		t.Errorf("after keeping the primary copy the mirror is %+v, want it stale in a new epoch", kept.Mirror)
+	}
+
+	testutil.Must(t, hosting.VolumeCreated(ctx, kept, "lost"))
+	crash := records.Observation{Kind: records.ObservedCrashed, Boot: i.Boot}
+	testutil.Must(t, hosting.Report(ctx, account, i.ID, crash))
+	refused("keeping the lost copy", false, true)
+	refused("keeping a stale mirror without consent", true, false)
+	testutil.Must(t, hosting.ResolveMirror(ctx, account, v.ID, true, true))
+	refused("repeating the command", true, true)
+	testutil.MustGet(c.Start(ctx, c.who, []string{i.ID}))(t)
+	if got := testutil.MustGet(c.Instance(ctx, account, i.ID))(t).Host; got != v.MirrorHost {
+		t.Errorf("the instance starts on %s, want the host of the good copy, %s", got, v.MirrorHost)
+	}
+}

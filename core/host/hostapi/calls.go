@@ -96,12 +96,12 @@ func (r *Report) instanceOn(host string) *records.Instance {
 type seenVolume struct {
 	PlacementEpoch, Layer uint32
 	Modification          records.Modification
-	Filling               bool
+	Filling, Diverged     bool
 }
 
 func volumeReport(kind string, d *records.Volume) *Report {
 	return &Report{Kind: kind, Account: d.Account, ID: d.ID, Volume: seenVolume{
-		PlacementEpoch: d.PlacementEpoch, Layer: d.Layer, Filling: d.Filling,
+		PlacementEpoch: d.PlacementEpoch, Layer: d.Layer, Filling: d.Filling, Diverged: d.Diverged,
 		Modification: records.Modification{Number: d.Modification.Number},
 	}}
 }
@@ -109,7 +109,7 @@ func volumeReport(kind string, d *records.Volume) *Report {
 func (r *Report) volumeOn(host string) *records.Volume {
 	d, seen := &records.Volume{ID: r.ID, Account: r.Account, Host: host}, r.Volume
 	d.PlacementEpoch, d.Layer, d.Filling = seen.PlacementEpoch, seen.Layer, seen.Filling
-	d.Modification = seen.Modification
+	d.Modification, d.Diverged = seen.Modification, seen.Diverged
 	return d
 }
 

@@ -15,6 +15,7 @@ import (
 // PlaceVolume decides which host is to have a copy of a volume, and returns the volume. Its host must have seen that it
 // has the files: a former copy is removed.
 func (s *Service) PlaceVolume(ctx context.Context, observed *records.Volume) (*records.Volume, error) {
+	ctx = withReserve(ctx)
 	return s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
 		before := *d
 		i, err := tx.InstanceOf(d)
@@ -28,6 +29,7 @@ func (s *Service) PlaceVolume(ctx context.Context, observed *records.Volume) (*r
 // MarkMirrorStale records that the copy of a volume must not be used. It always commits, so that no earlier commit of
 // unknown outcome can follow.
 func (s *Service) MarkMirrorStale(ctx context.Context, observed *records.Volume) error {
+	ctx = withReserve(ctx)
 	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(_ *records.Tx, d *records.Volume) (bool, error) {
 		d.InSync = false
 		return true, nil
@@ -35,13 +37,53 @@ func (s *Service) MarkMirrorStale(ctx context.Context, observed *records.Volume)
 	return err
 }
 
-// MarkMirrorInSync records that the copy on observed.Second is equal to the volume and durable.
+// MarkMirrorInSync records that the copy on observed.MirrorHost durably has every write, and records
+// observed.Diverged.
 func (s *Service) MarkMirrorInSync(ctx context.Context, observed *records.Volume) error {
+	ctx = withReserve(ctx)
 	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(_ *records.Tx, d *records.Volume) (bool, error) {
 		if d.PlacementEpoch != observed.PlacementEpoch || d.MirrorHost == "" {
 			return false, records.HostsChangedError(d)
 		}
-		d.InSync = true
+		d.InSync, d.Diverged, d.FailedOver = true, observed.Diverged, false
+		return true, nil
+	})
+	return err
+}
+
+// ResolveMirror keeps one copy of a mirrored volume, and has the other overwritten with it. A stale mirror is kept only
+// with acceptDataLoss.
+func (s *Service) ResolveMirror(ctx context.Context, account, id string, keepMirror, acceptDataLoss bool) error {
+	observed, err := s.store.Volume(ctx, account, id)
+	if err != nil {
+		return err
+	}
+	refuse := func(why string) (bool, error) {
+		return false, errs.New(errs.Conflict, records.WrongState, "The volume %s %s.", id, why)
+	}
+	ctx = withReserve(ctx)
+	_, err = s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
+		i, err := tx.InstanceOf(d)
+		switch {
+		case err != nil:
+			return false, err
+		case !d.Mirrored || d.MirrorHost == "" || d.Deleting:
+			return refuse("has no mirror")
+		case !d.Diverged && d.Error == "": // so a repeated command cannot swap the copies back
+			return refuse("has neither failed nor diverged from its mirror, so there is nothing to resolve")
+		case !keepMirror && d.Error != "":
+			return refuse("has lost its primary copy; keep the mirror, or restore a snapshot")
+		case !keepMirror:
+			d.DiscardMirror()
+			return true, nil
+		case i != nil && (i.State != records.Stopped || i.Hibernated):
+			return refuse("is in use; stop the instance " + i.ID + " or detach the volume first")
+		case !d.InSync && !acceptDataLoss:
+			return refuse("has a stale mirror, which lacks writes; add --accept-data-loss to keep it anyway")
+		}
+		d.PromoteMirror(true)
+		d.Error, d.FailedOver = "", true
+		tx.NotifyHost(i)
 		return true, nil
 	})
 	return err
@@ -49,6 +91,7 @@ func (s *Service) MarkMirrorInSync(ctx context.Context, observed *records.Volume
 
 // VolumeMoved hands a volume that is Moving over to the host of its copy.
 func (s *Service) VolumeMoved(ctx context.Context, observed *records.Volume) error {
+	ctx = withReserve(ctx)
 	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
 		hosts, err := placement.ReadHosts(tx.View, d.MirrorHost)
 		if err != nil {
@@ -71,6 +114,7 @@ func (s *Service) VolumeMoved(ctx context.Context, observed *records.Volume) err
 
 // LayerAdded records that a volume is written in a layer from NextLayer.
 func (s *Service) LayerAdded(ctx context.Context, observed *records.Volume, n uint32) error {
+	ctx = withReserve(ctx)
 	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(_ *records.Tx, d *records.Volume) (bool, error) {
 		d.Top, d.Unmerged = max(d.Top, n), true
 		return true, nil
@@ -82,6 +126,7 @@ func (s *Service) LayerAdded(ctx context.Context, observed *records.Volume, n ui
 // It gives up the volumes whose only copy was on a host that is removed. Accounts take turns. It returns the number of
 // the host's volumes, and whether any of them waits for the host of its mirror.
 func (s *Service) rescueVolumes(ctx context.Context, host string) (count int, waiting bool, failed error) {
+	ctx = withReserve(ctx)
 	var all, gone []*records.Volume
 	failed = s.store.View(ctx, func(v kv.View) error {
 		volumes, err := s.store.VolumesOn(v, host)
@@ -138,6 +183,7 @@ func (s *Service) abandonVolume(ctx context.Context, observed *records.Volume) e
 	if observed.Deleting {
 		return s.VolumeDeleted(ctx, observed.Host, observed.ID)
 	}
+	ctx = withReserve(ctx)
 	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(_ *records.Tx, d *records.Volume) (changed bool, _ error) {
 		changed, d.Error, d.Creating, d.InSync = d.Error != problem, problem, false, false
 		return changed, nil

@@ -89,6 +89,7 @@ func (s *Service) VolumeCounts(ctx context.Context, hosts ...string) (map[string
 func (s *Service) reportVolumes(
 	ctx context.Context, account string, list []string, f func(*records.Tx, *records.Volume) error,
 ) error {
+	ctx = withReserve(ctx)
 	return s.store.Update(ctx, "compute.reportVolumes", func(v kv.View, b *kv.Batch) error {
 		tx := s.store.Begin(v, b, account)
 		for _, id := range list {
@@ -133,6 +134,7 @@ func (s *Service) VolumeCreated(ctx context.Context, observed *records.Volume, p
 	return s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
 		if problem != "" && d.Protected() && d.PlacementEpoch == observed.PlacementEpoch {
 			d.PromoteMirror(true)
+			d.FailedOver = true
 			return nil
 		}
 		// The volume may have moved to another host and back.
@@ -247,6 +249,7 @@ func (s *Service) VolumeMerged(ctx context.Context, observed *records.Volume) er
 
 // VolumeDeleted removes the rows of a volume after its host has deleted the files.
 func (s *Service) VolumeDeleted(ctx context.Context, host, id string) error {
+	ctx = withReserve(ctx)
 	return s.store.Update(ctx, "compute.VolumeGone", func(v kv.View, b *kv.Batch) error {
 		d, rev, err := volumeWithWork(v, host, id)
 		if err != nil || !d.Deleting {

@@ -120,6 +120,9 @@ func PlaceStart(tx *records.Tx, i *records.Instance) error {
 		}
 		return records.NoCapacityError(i, "the host that has its volumes is lost")
 	}
+	if left, err := leaveFailedDisk(tx, i); left || err != nil {
+		return err
+	}
 	h, err := hostFor(tx, i, i.Host)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -30,7 +31,28 @@ func RecoveryHost(tx *records.Tx, i *records.Instance) (host string, err error) 
 		}
 		host = d.MirrorHost
 	}
-	return host, err
+	return cmp.Or(host, failoverHost(all, i)), err
+}
+
+// failoverHost returns the host that has taken over a volume from a failed disk of the instance's host, or "".
+func failoverHost(volumes []*records.Volume, i *records.Instance) string {
+	for _, d := range volumes {
+		if d.FailedOver && d.MirrorHost == i.Host {
+			return d.Host
+		}
+	}
+	return ""
+}
+
+// leaveFailedDisk gives a starting instance to the host of its mirrors if its own host's disk has failed. It reports
+// false if the instance stays, and then waits for its volumes to be copied back.
+func leaveFailedDisk(tx *records.Tx, i *records.Instance) (bool, error) {
+	all, err := tx.VolumesOf(i)
+	diverged := slices.ContainsFunc(all, func(d *records.Volume) bool { return d.Diverged })
+	if err != nil || diverged || failoverHost(all, i) == "" {
+		return false, records.IgnoreNotFound(err)
+	}
+	return TakeOver(tx, i)
 }
 
 // immovable returns why the volumes of an instance cannot go to another host; "" if they can.
@@ -40,6 +62,8 @@ func immovable(tx *records.Tx, i *records.Instance) (string, error) {
 		switch {
 		case len(d.OtherInstances) > 0:
 			return fmt.Sprintf("it shares the Multi-Attach volume %s", d.ID), nil
+		case d.Diverged:
+			return fmt.Sprintf("its volume %s differs from its mirror", d.ID), nil
 		case d.Error != "":
 			return fmt.Sprintf("its volume %s has failed", d.ID), nil
 		}

@@ -93,7 +93,7 @@ func PlaceVolume(tx *records.Tx, d *records.Volume, i *records.Instance) (err er
 	}
 	hosts, err := ReadHosts(tx.View, d.Host, d.MirrorHost, together)
 	switch {
-	case err != nil, d.Error != "", d.Deleting: // a copy may be all that is left
+	case err != nil, d.Error != "", d.Deleting, d.Diverged: // a copy may be all that is left
 	case i != nil && i.Host != d.Host:
 		d.SetMirrorHost(i.Host, true)
 	case i != nil && i.MoveTo != "" && len(d.OtherInstances) == 0:

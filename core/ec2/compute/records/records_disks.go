@@ -52,6 +52,11 @@ type Mirror struct {
 	InSync         bool   `msg:"sy,omitempty"` // the mirror has all that was written
 	Moving         bool   `msg:"mv,omitempty"` // the volume moves to MirrorHost, without an instance
 	PlacementEpoch uint32 `msg:"tu,omitempty"` // counts the changes of Host and MirrorHost
+
+	// Diverged says that the copies differ where nothing was written. Both are kept until the operator chooses one.
+	Diverged bool `msg:"dv,omitempty"`
+	// FailedOver says that the copy on MirrorHost has failed while it was the primary, and is not rebuilt yet.
+	FailedOver bool `msg:"fo,omitempty"`
 }
 
 // Origin is the content that a volume began with: Base, From, or zeros. It never changes.

@@ -38,15 +38,22 @@ func (m *Mirror) Protected() bool { return m.Mirrored && m.MirrorState() == Mirr
 // is in sync.
 func (m *Mirror) SetMirrorHost(host string, moving bool) {
 	if m.Moving = moving && host != ""; m.MirrorHost != host {
-		m.MirrorHost, m.InSync = host, false
-		m.PlacementEpoch++
+		m.MirrorHost = host
+		m.DiscardMirror()
 	}
+}
+
+// DiscardMirror has the mirror overwritten with the primary copy.
+func (m *Mirror) DiscardMirror() {
+	m.InSync, m.Diverged, m.FailedOver = false, false, false
+	m.PlacementEpoch++
 }
 
 // PromoteMirror makes the host of the mirror the host of the volume. A mirrored volume keeps its former host as the
 // mirror. lost says that the files on the former host can no longer be relied on.
 func (d *Volume) PromoteMirror(lost bool) {
 	d.Host, d.MirrorHost, d.InSync, d.Moving = d.MirrorHost, d.Host, !lost, false
+	d.Diverged, d.FailedOver = d.Diverged && !lost, false
 	if d.PlacementEpoch++; !d.Mirrored {
 		d.SetMirrorHost("", false)
 	}

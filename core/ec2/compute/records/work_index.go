@@ -69,6 +69,12 @@ func (s *Store) indexers() map[string]controlstore.Indexer {
 			}
 			return all
 		}),
+		VolumePrefix: indexer(func(rest string, d *Volume) []controlstore.Entry {
+			if !d.hasMirrorFault() {
+				return nil
+			}
+			return entry(rest, activeTasks, VolumePrefix)
+		}),
 		ReservationPrefix: indexReservation,
 		CopyPrefix: func(id string, _ []byte) ([]controlstore.Entry, error) {
 			return entry(id, activeTasks, CopyPrefix), nil
@@ -112,6 +118,22 @@ func (s *Store) EachDue(v kv.View, prefix string, now time.Time, f func(row []by
 		}
 		return f([]byte(prefix + id[len(until):]))
 	})
+}
+
+func (d *Volume) hasMirrorFault() bool {
+	return d.Mirrored && d.MirrorHost != "" && (d.Diverged || d.FailedOver || d.Error != "")
+}
+
+// MirrorFaults returns the first n mirrored volumes of all accounts that have a failed or corrupt copy.
+func (s *Store) MirrorFaults(v kv.View, n int) (all []*Volume, err error) {
+	err = s.index.Each(v, []string{activeTasks + VolumePrefix}, "", func(rest string) (bool, error) {
+		d, _, err := GetVolume(v, rest[:AccountIDLength], rest[AccountIDLength:])
+		if err == nil && d.hasMirrorFault() {
+			all = append(all, d)
+		}
+		return len(all) < n, IgnoreNotFound(err)
+	})
+	return all, err
 }
 
 // CopiesOf returns the snapshots of v that still get their content from a snapshot, or from the disk of an image.

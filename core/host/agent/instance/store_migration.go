@@ -240,7 +240,7 @@ func (st *Store) sendDirectory(ctx context.Context, i *records.Instance) error {
 	noRecord := func(context.Context) error { return nil } // the copy counts from the commit of the migration
 	set := volumemirror.NewSet(st.memoryFiles(i.ID), noRecord)
 	defer set.Close()
-	return set.Sync(ctx, c, nil, noRecord)
+	return set.Sync(ctx, c, nil, func(context.Context, bool) error { return nil })
 }
 
 func (st *Store) receiveDirectory(_ context.Context, c *peer.Conn, i *records.Instance, h hypervisor.Hardware) error {

@@ -274,7 +274,7 @@ func (c *Controller) checkFiles(ctx context.Context, account, id, instance strin
 	case !errors.Is(err, errLost):
 		return err
 	case v.Error == "":
-		c.log.Warn("the files of a volume are missing", "volume", id)
+		c.log.Warn("the files of a volume are missing or unusable", "volume", id, "err", err)
 		return c.cfg.Compute.Hosting.VolumeCreated(ctx, v, errLost.Msg)
 	}
 	return nil

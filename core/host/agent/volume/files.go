@@ -41,7 +41,7 @@ type Files interface {
 	staleMirrors() []string
 	// list returns the names of all files, in order.
 	list() ([]string, error)
-	// check returns errLost if files of the volume are missing.
+	// check returns errLost if files of the volume are missing or unusable.
 	check(v *records.Volume) error
 	// needsCheck is a quick test for whether check may disagree with the volume's record.
 	needsCheck(v *records.Volume) bool

@@ -131,6 +131,15 @@ func (st *Store) layersOf(v *records.Volume) (*stack, error) {
 // lostTop reports whether the newest layer is missing, without which the volume would silently go back in time.
 func (s *stack) lostTop() bool { return !s.MultiAttach && s.numbers[0] < s.Top }
 
+// hasEmptyLayer reports whether a mirrored volume has a file without even a header. That shows corruption also if the
+// write-intent log was lost with the data.
+func (s *stack) hasEmptyLayer() bool {
+	return s.Mirrored && slices.ContainsFunc(s.paths, func(path string) bool {
+		info, err := os.Stat(path)
+		return err == nil && info.Size() == 0
+	})
+}
+
 // stackOf finds the layers of a volume, its backing file and its key.
 func (st *Store) stackOf(ctx context.Context, v *records.Volume) (*stack, error) {
 	s, err := st.layersOf(v)

@@ -72,6 +72,9 @@ func OpenStore(ctx, life context.Context, cfg StoreConfig) (*Store, error) {
 	if err := errors.Join(hostfs.RemovePartial(dir), hostfs.MakePrivate(dir)); err != nil {
 		return nil, fmt.Errorf("tidy the directory of volumes: %w", err)
 	}
+	if err := os.MkdirAll(cfg.Dir.IntentLogs(), 0o700); err != nil {
+		return nil, fmt.Errorf("create the directory for write-intent logs: %w", err)
+	}
 	return &Store{
 		cfg: cfg, log: cfg.Logger, reporter: reporter{cfg.Host, cfg.Compute, cfg.Logger}, life: life,
 		transfers: diskfile.NewTransfers(),
@@ -119,7 +122,7 @@ func (st *Store) makeVolume(ctx context.Context, s *stack) error {
 	d := s.disk(len(s.paths) - 1)
 	path := d.Path
 	switch _, err := os.Stat(path); {
-	case s.lostTop():
+	case s.lostTop(), s.hasEmptyLayer():
 		return errLost
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
@@ -160,8 +163,11 @@ func (st *Store) resize(ctx context.Context, s *stack) error {
 }
 
 func (st *Store) check(v *records.Volume) error {
+	if err := st.localFailure(v); err != nil {
+		return err
+	}
 	s, err := st.layersOf(v)
-	if err == nil && (!hostfs.Exists(st.layerPath(v, v.Bottom)) || s.lostTop()) {
+	if err == nil && (!hostfs.Exists(st.layerPath(v, v.Bottom)) || s.lostTop() || s.hasEmptyLayer()) {
 		return errLost
 	}
 	return err
@@ -185,7 +191,7 @@ func (st *Store) remove(id string) error {
 	for _, name := range names {
 		err = errors.Join(err, hostfs.Remove(filepath.Join(st.cfg.Dir.Volumes(), name)))
 	}
-	return err
+	return errors.Join(err, hostfs.Remove(st.intentLogPath(id)))
 }
 
 func (st *Store) removeUnless(ctx context.Context, id string, needed func() (bool, error)) error {

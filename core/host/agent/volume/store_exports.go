@@ -172,7 +172,11 @@ func (*layer) Extent(_ context.Context, _, limit int64) (int64, bool, error) { r
 
 func (l *layer) Read(_ context.Context, p []byte, offset int64) error {
 	n, err := l.file.ReadAt(p, offset)
-	if set := l.set.Load(); set != nil && set.Closed() {
+	set := l.set.Load()
+	if set != nil && err != nil && !errors.Is(err, io.EOF) {
+		set.ReadFailed(err)
+	}
+	if set != nil && set.Closed() {
 		return volumemirror.ErrClosed
 	}
 	if clear(p[n:]); errors.Is(err, io.EOF) {

@@ -1,16 +1,19 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"sync"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
+	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
 	"github.com/aureole-cloud/aureole/storage/volumemirror"
 )
@@ -60,13 +63,41 @@ func (st *Store) mirrorOf(ctx context.Context, v *records.Volume) (*volumemirror
 	if set := st.openSet(v.ID); set != nil {
 		return set, nil
 	}
-	if v, err = st.reporter.own(ctx, v.Account, v.ID); err != nil {
+	// An outdated InSync would make the set take missed writes for corruption.
+	if v, err = st.reporter.own(kv.AllowStale(ctx, false), v.Account, v.ID); err != nil {
 		return nil, err
 	}
+	if err := st.localFailure(v); err != nil {
+		return nil, err
+	}
+	set := st.newSet(v)
+	err = set.Track(ctx, st.intentLogPath(v.ID), v.PlacementEpoch, v.InSync)
+	if err == nil || set.Failure() != nil {
+		st.mu.Lock()
+		st.sets[v.ID] = set
+		st.mu.Unlock()
+	}
+	if err != nil {
+		return nil, cmp.Or(st.localFailure(v), err)
+	}
+	return set, nil
+}
+
+func (st *Store) intentLogPath(id string) string { return filepath.Join(st.cfg.Dir.IntentLogs(), id) }
+
+// localFailure returns errLost if this host's copy of a mirrored volume must no longer be used. After an I/O error that
+// is so only if the mirror can take over.
+func (st *Store) localFailure(v *records.Volume) error {
 	st.mu.Lock()
-	defer st.mu.Unlock()
-	st.sets[v.ID] = st.newSet(v)
-	return st.sets[v.ID], nil
+	set := st.sets[v.ID]
+	st.mu.Unlock()
+	if set == nil {
+		return nil
+	}
+	if err := set.Failure(); err != nil && (v.Protected() || errors.Is(err, volumemirror.ErrTruncated)) {
+		return fmt.Errorf("%w: %w", errLost, err)
+	}
+	return nil
 }
 
 func (st *Store) newSet(v *records.Volume) *volumemirror.Set {
@@ -104,9 +135,20 @@ func (st *Store) callMirrorHost(ctx context.Context, v *records.Volume) (*peer.C
 }
 
 func (st *Store) syncMirror(ctx context.Context, v *records.Volume) error {
-	record := func(ctx context.Context) error { return st.cfg.Compute.Hosting.MarkMirrorInSync(ctx, v) }
+	record := func(ctx context.Context, diverged bool) error {
+		if diverged {
+			st.log.Error("a volume and its mirror differ, so one is corrupt; both are kept; see aureole status",
+				"volume", v.ID, "mirror", v.MirrorHost)
+		}
+		seen := *v
+		seen.Diverged = diverged
+		return st.cfg.Compute.Hosting.MarkMirrorInSync(ctx, &seen)
+	}
 	set, err := st.mirrorOf(ctx, v)
 	if err != nil || v.InSync && set.InSync() {
+		return err
+	}
+	if err := set.Track(ctx, st.intentLogPath(v.ID), v.PlacementEpoch, v.InSync); err != nil {
 		return err
 	}
 	return st.transfers.Do(ctx, func() error {
@@ -156,7 +198,11 @@ func (st *Store) ServeMirror(ctx context.Context, cancel func(), c *peer.Conn, r
 	if err := st.cfg.MayGrow(id); err != nil {
 		return err
 	}
-	if st.closeMirror(id); v.Mirrored {
+	st.closeMirror(id)
+	if err := hostfs.Remove(st.intentLogPath(id)); err != nil {
+		return err
+	}
+	if v.Mirrored {
 		fetch.Go(func() { st.standBy(controller.ForAccount(ctx, account), v) })
 	}
 	return st.mirrorFiles(id).Serve(c)

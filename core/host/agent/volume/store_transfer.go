@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/host/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/hypervisor"
+	"github.com/aureole-cloud/aureole/storage/volumemirror"
 )
 
 // While the guest runs, a volume is frozen and sent until its top layer has at most smallLayer bytes, at most maxRounds
@@ -20,7 +21,7 @@ const (
 
 // send sends a volume without a mirror to its mirror host, except the files named in sent. It calls inSync once the
 // other host has all that was written before the call.
-func (st *Store) send(ctx context.Context, v *records.Volume, sent []string, inSync func(context.Context) error) error {
+func (st *Store) send(ctx context.Context, v *records.Volume, sent []string, inSync volumemirror.Recorder) error {
 	set := st.newSet(v)
 	defer set.Close()
 	c, err := st.callMirrorHost(ctx, v)
@@ -31,7 +32,7 @@ func (st *Store) send(ctx context.Context, v *records.Volume, sent []string, inS
 }
 
 func (st *Store) sendFinal(ctx context.Context, v *records.Volume, sent []string) error {
-	return st.send(ctx, v, sent, func(ctx context.Context) error {
+	return st.send(ctx, v, sent, func(ctx context.Context, _ bool) error {
 		return st.cfg.Compute.Hosting.MarkMirrorInSync(ctx, v)
 	})
 }
@@ -48,7 +49,7 @@ func (st *Store) SendFrozen(ctx context.Context, v *records.Volume) (frozen []st
 		if err != nil {
 			return nil, err
 		}
-		if err := st.send(ctx, v, frozen, func(context.Context) error { return nil }); err != nil {
+		if err := st.send(ctx, v, frozen, func(context.Context, bool) error { return nil }); err != nil {
 			return nil, err
 		}
 		frozen = nil

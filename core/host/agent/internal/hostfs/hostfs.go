@@ -31,6 +31,9 @@ func (d Dir) Consoles() string { return filepath.Join(string(d), "consoles") }
 // Volumes returns the directory for the layers of all volumes.
 func (d Dir) Volumes() string { return filepath.Join(string(d), "volumes") }
 
+// IntentLogs returns the directory for the write-intent logs of mirrored volumes.
+func (d Dir) IntentLogs() string { return filepath.Join(string(d), "intent-logs") }
+
 // Images returns the directory of the image cache.
 func (d Dir) Images() string { return filepath.Join(string(d), "images") }
 
