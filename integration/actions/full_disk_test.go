@@ -16,6 +16,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/integration/faultfs"
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/remedy"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
@@ -106,7 +107,14 @@ func TestRemediesOfAllServicesWorkOnAFullDisk(t *testing.T) {
 	c, fill := cloudOnSmallDisk(t)
 	c.createSamples()
 	fill()
-	left := remedies(t, c.services)
+	var left []action
+	for _, s := range c.services {
+		for _, name := range s.built {
+			if remedy.Is(t, name) {
+				left = append(left, action{s, name})
+			}
+		}
+	}
 	// Deletions come last, and those with longer names, which tend to be of parts, come first among them.
 	rank := func(a action) int {
 		if strings.HasPrefix(a.name, "Delete") || strings.HasPrefix(a.name, "Terminate") {

@@ -3,6 +3,7 @@
 package ec2
 
 import (
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -113,11 +114,14 @@ func TestGuestThatSuspendsItselfComesBack(t *testing.T) {
 		t.Errorf("the guest is offered the sleep states %q, want no suspend to RAM", states)
 	}
 	// Linux falls back to suspend-to-idle, in which the VM keeps running.
-	m.do(t, "(sleep 1; echo mem >/sys/power/state) >/dev/null 2>&1 </dev/null &")
-	testutil.Eventually(t, "the guest sleeps", func() bool { return m.try("echo up") != "up" })
+	m.do(t, "touch /dev/slept; (sleep 1; echo mem >/sys/power/state) >/dev/null 2>&1 </dev/null &")
+	testutil.Eventually(t, "the guest sleeps", func() bool {
+		c, err := net.DialTimeout("tcp", m.client.RemoteAddr().String(), 3*time.Second)
+		return err != nil || c.Close() != nil
+	})
 	m.reboot(t)
 	testutil.Eventually(t, "the guest has rebooted", func() bool {
 		m.login(t)
-		return m.try("cat /sys/power/suspend_stats/success") == "0"
+		return m.try("test -e /dev/slept || echo rebooted") == "rebooted"
 	})
 }

@@ -174,7 +174,6 @@ var layers = map[string][]string{
 
 	"integration": {"integration/...", "core/base/checksum", "core/base/sigv4"},
 
-	"integration/actions":  {"integration/...", "core/resource/budget", "storage/kv"},
 	"integration/testutil": {},
 	"integration/tier":     {},
 }

@@ -1,16 +1,15 @@
-package actions
+// Package remedy tells tests which actions of the API models free space or revoke access, and so must work on a full
+// disk. It may not know what the server declares, because tests compare the two.
+package remedy
 
 import (
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/aureole-cloud/aureole/core/resource/budget"
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Every action of every model is classified, by its verb or else by its name. A remedy frees space or revokes access.
+// Every action of every model is classified, by its verb or else by its name.
 const (
 	remedyVerbs = `Cancel Close Deactivate Delete Deregister Detach Disable Disassociate Purge Reject Release Remove
 		Reset Retire Revoke Schedule Stop Suspend Terminate Unassign Unlabel Unlock Unsubscribe Untag`
@@ -25,35 +24,16 @@ const (
 		`(Image|Snapshot|Instance|Queue|Topic)Attribute|(Deletion|Termination|Instance)Protection|DesiredCapacity`
 )
 
-func isRemedy(t *testing.T, a action) bool {
-	verb := regexp.MustCompile(`^(?:Batch)?([A-Z][a-z]+)`).FindStringSubmatch(a.name)[1]
+// Is reports whether an action frees space or revokes access. It fails the test for a verb that it does not know.
+func Is(t testing.TB, action string) bool {
+	verb := regexp.MustCompile(`^(?:Batch)?([A-Z][a-z]+)`).FindStringSubmatch(action)[1]
 	switch {
 	case slices.Contains(strings.Fields(remedyVerbs), verb):
 		return true
 	case slices.Contains(strings.Fields(settingVerbs), verb):
-		return regexp.MustCompile(remedySubject).MatchString(a.name)
+		return regexp.MustCompile(remedySubject).MatchString(action)
 	case !slices.Contains(strings.Fields(otherVerbs), verb):
-		t.Errorf("%s has the new verb %s; say in this file whether it frees space or revokes access", a, verb)
+		t.Errorf("%s has the new verb %s; say in package remedy whether it frees space or revokes access", action, verb)
 	}
 	return false
-}
-
-func remedies(t *testing.T, services []*service) (all []action) {
-	for _, s := range services {
-		for _, name := range s.built {
-			if a := (action{s, name}); isRemedy(t, a) {
-				all = append(all, a)
-			}
-		}
-	}
-	return all
-}
-
-// The system tier calls these actions on a full disk, but does not have a resource for each.
-func TestEveryRemedyMayUseTheReservedSpace(t *testing.T) {
-	for _, a := range remedies(t, readServices(t)) {
-		if kv.ReserveOf(budget.For(t.Context(), a.name)) == kv.ReserveNone {
-			t.Errorf("%s frees space or revokes access, but a full disk would reject it; declare it in package budget", a)
-		}
-	}
 }
