@@ -222,6 +222,10 @@ func deleteStack(ctx context.Context, c *call, in *model.DeleteStackInput) (*non
 	if err != nil {
 		return nil, err
 	}
+	op.OnFailure = ""
+	if parent := parentOf(ctx); parent != nil && parent.Undoing() { // this deletion rolls the creation back
+		op.OnFailure, op.RetainExceptOnCreate = stack.OnFailureDelete, parent.Operation.RetainExceptOnCreate
+	}
 	op.Skip, op.Force = in.RetainResources, opt.Value(in.DeletionMode) == model.DeletionModeFORCEDELETESTACK
 	return nil, c.stacks.Delete(ctx, c.stack, op)
 }

@@ -50,7 +50,7 @@ func (s *service) Type(name string) *stack.Type {
 	return &stack.Type{
 		Check: checkNested, HasAttribute: func(name string) bool { return strings.HasPrefix(name, "Outputs.") },
 		Create: s.createNested, Find: s.findNested, Apply: s.applyNested, Cleanup: s.cleanNested,
-		Delete:   s.deleteNested,
+		Delete: s.deleteNested, Resumable: s.nestedResumable,
 		Volatile: []string{"*"}, Tagged: true, AlwaysUpdate: true,
 	}
 }
@@ -143,6 +143,13 @@ func (s *service) findNested(ctx context.Context, r *stack.Request) error {
 func (s *service) child(ctx context.Context, r *stack.Request) (*stack.Stack, error) {
 	child, err := s.stacks.Find(ctx, r.Stack.Account, r.ID)
 	return cmp.Or(child, &stack.Stack{ARN: r.ID, Status: stack.DeleteComplete}), err
+}
+
+// nestedResumable keeps the resources that a nested stack has created before its failure: they may hold data by now.
+func (s *service) nestedResumable(ctx context.Context, r *stack.Request) (bool, error) {
+	child, err := s.child(ctx, r)
+	running := child.Status == stack.CreateInProgress || child.Status == stack.UpdateInProgress
+	return running || child.CheckUpdatable() == nil, err
 }
 
 func nestedFailure(child *stack.Stack, verb string) error {

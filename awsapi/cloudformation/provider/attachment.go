@@ -14,8 +14,6 @@ type attachment struct {
 	places func(*job) object
 	get    func(j *job, place object) any
 	put    func(j *job, place object, value any) // nil empties the place
-	// exclusive refuses a place that is not empty.
-	exclusive bool
 }
 
 // maxFormerBytes limits what an attachment keeps for a rollback.
@@ -25,7 +23,7 @@ func (a attachment) resource(service, properties string) *resource {
 	return &resource{
 		service: service, id: "{token}", handled: properties, apply: a.apply,
 		deleting: func(j *job) { a.release(j, nil) },
-		adjust:   func(t *stack.Type) { t.Volatile, t.DeleteFirst = []string{"", "Id"}, a.exclusive },
+		adjust:   func(t *stack.Type) { t.Volatile = []string{"", "Id"} },
 	}
 }
 
@@ -39,8 +37,6 @@ func (a attachment) apply(j *job) {
 		j.try("NotFound", func() { former = text(a.get(j, copyOf(document(place)))) })
 		if size += len(place) + len(former); size > maxFormerBytes {
 			j.fail("The resource would replace more than %d bytes.", maxFormerBytes)
-		} else if former != "" && a.exclusive {
-			j.fail("%s already exists.", place)
 		}
 		if j.err == nil {
 			j.Memo[place], noted = former, true
@@ -50,12 +46,8 @@ func (a attachment) apply(j *job) {
 		j.wait("the commit")
 	}
 	a.release(j, wanted)
-	for _, aliases := range []bool{false, true} { // an alias record needs its target
-		for _, place := range template.Names(wanted) {
-			if isSet(get(wanted[place], "AliasTarget")) == aliases {
-				a.put(j, copyOf(document(place)), wanted[place])
-			}
-		}
+	for _, place := range template.Names(wanted) {
+		a.put(j, copyOf(document(place)), wanted[place])
 	}
 	if j.err == nil { // by the same id, the cleanup knows that another logical resource has taken the places over
 		j.ID = j.Stack.Name + "-" + hash(template.Names(wanted))

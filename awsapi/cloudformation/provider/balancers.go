@@ -13,7 +13,7 @@ import (
 func balancerResource(noun string, r resource) *resource {
 	r.service = "elbv2"
 	if r.find == "" {
-		r.name, r.length = "Name", 32
+		r.name, r.length, r.unique = "Name", 32, "{Name}"
 		r.find = naming(noun, "Describe%s Names={Name} > %s.%Arn")[0]
 	}
 	r.create = naming(noun, "Create% * > %s.%Arn")
@@ -50,7 +50,8 @@ func balancerTypes() resources {
 	return resources{
 		v2 + "LoadBalancer": balancerResource("LoadBalancer", resource{
 			state: "State.Code", attributes: "SecurityGroups", handled: "LoadBalancerAttributes",
-			hints: "EnableCapacityReservationProvisionStabilize EnforceSecurityGroupInboundRulesOnPrivateLinkTraffic",
+			defaults: "Type=application Scheme=internet-facing",
+			hints:    "EnableCapacityReservationProvisionStabilize EnforceSecurityGroupInboundRulesOnPrivateLinkTraffic",
 			view: `Name={LoadBalancerName} CanonicalHostedZoneID={CanonicalHostedZoneId} SecurityGroups|[]
 				Subnets={AvailabilityZones.SubnetId}`,
 			update: calls{
@@ -63,6 +64,7 @@ func balancerTypes() resources {
 		v2 + "TargetGroup": balancerResource("TargetGroup", resource{
 			handled: "TargetGroupAttributes", refused: "QuicCidEncryption", live: "LoadBalancerArns",
 			view: "Name={TargetGroupName} LoadBalancerArns|[]", derive: resetHealthCheck,
+			defaults: "TargetType=instance ProtocolVersion=HTTP1 IpAddressType=ipv4",
 			update: calls{
 				"ModifyTargetGroup * TargetGroupArn={id}",
 				"DeregisterTargets TargetGroupArn={id} Targets={item} removed=Targets ignore=InvalidTarget",
@@ -71,9 +73,9 @@ func balancerTypes() resources {
 			details: calls{"DescribeTargetHealth TargetGroupArn={id} as=Targets > TargetHealthDescriptions.Target"},
 		}),
 		v2 + "Listener": balancerResource("Listener", resource{
-			handled: "ListenerAttributes",
-			find:    "DescribeListeners LoadBalancerArn > Listeners.Port={Port}.ListenerArn",
-			update:  calls{"ModifyListener * ListenerArn={id}"},
+			handled: "ListenerAttributes", unique: "{LoadBalancerArn}|{Port}",
+			find:   "DescribeListeners LoadBalancerArn > Listeners.Port={Port}.ListenerArn",
+			update: calls{"ModifyListener * ListenerArn={id}"},
 			derive: func(j *job, p object) {
 				p["Port"] = canonicalNumber(p["Port"])
 				j.reset(p, map[string]string{
@@ -84,6 +86,7 @@ func balancerTypes() resources {
 		}),
 		v2 + "ListenerRule": balancerResource("Rule", resource{
 			find:   "DescribeRules ListenerArn > Rules.Priority={Priority}.IsDefault=false.RuleArn",
+			unique: "{ListenerArn}|{Priority}",
 			derive: func(_ *job, p object) { p["Priority"] = canonicalNumber(p["Priority"]) },
 			update: calls{
 				"ModifyRule * RuleArn={id}", "ModifyRule RuleArn={id} ResetTransforms=true unless={Transforms}",

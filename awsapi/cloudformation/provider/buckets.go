@@ -12,7 +12,10 @@ import (
 
 func bucketTypes() resources {
 	bucket := &resource{
-		service: "s3", name: "BucketName", length: 63, id: "{BucketName}", handled: "Tags BucketNamePrefix",
+		service: "s3", name: "BucketName", length: 63, id: "{BucketName}",
+		handled: "Tags BucketNamePrefix ObjectLockEnabled", defaults: "BucketNamespace=global",
+		validate:     checkObjectLock,
+		irreversible: "InvalidBucketState", // Object Lock keeps versioning enabled
 		refused: `MetadataConfiguration MetadataTableConfiguration MetricsConfigurations.AccessPointArn
 			NotificationConfiguration.LambdaConfigurations NotificationConfiguration.EventBridgeConfiguration=false`,
 		derive: deriveBucket, describe: describeBucket, apply: tagBucket,
@@ -96,6 +99,12 @@ func describeBucket(j *job) any {
 	}
 }
 
+func checkObjectLock(j *job) {
+	if isTrue(j.old["ObjectLockEnabled"]) && !isTrue(j.given["ObjectLockEnabled"]) {
+		j.fail("Object Lock cannot be disabled once it is enabled. Keep ObjectLockEnabled set to true.")
+	}
+}
+
 // tagBucket falls back on the older action, as AWS does.
 func tagBucket(j *job) {
 	if j.try("AccessDenied", func() {
@@ -116,6 +125,10 @@ func deriveBucket(j *job, p object) {
 			prefix := either(p["BucketNamePrefix"], strings.ToLower(generatedName(j.Request, 30)))
 			p["BucketName"] = text(prefix) + text(j.value("-{account}-{region}-an"))
 		}
+	}
+	if j.Previous != nil && isTrue(p["ObjectLockEnabled"]) { // an existing bucket is locked by its configuration
+		set(p, "ObjectLockConfiguration.ObjectLockEnabled",
+			either(get(p, "ObjectLockConfiguration.ObjectLockEnabled"), "Enabled"))
 	}
 	// Templates from before 2023 give an ACL without enabling ACLs.
 	acl := strings.ToLower(innerCapital.ReplaceAllString(text(p["AccessControl"]), "-$0"))

@@ -58,6 +58,7 @@ type job struct {
 
 	given, old object // the properties after resource.derive; old is of Previous, or of no properties
 	described  object // the result of describe, until a call changes something
+	response   any    // of a typed resource: what described was made from
 	result     any
 	items      any // {item} or {items}
 }
@@ -214,9 +215,6 @@ func (j *job) perform(c call) (result any) {
 			j.try(o["ignore"], func() { result = j.send(c.service, c.action, in) })
 		})
 	}
-	if o["until"] != "" && j.state(j.now()) != o["until"] {
-		j.wait("the state " + o["until"])
-	}
 	path := pathPart.FindAllString(c.result, -1)
 	for i, part := range path {
 		path[i] = text(j.value(part))
@@ -293,8 +291,7 @@ func (j *job) send(service, action string, in object) any {
 			all[name] = v
 		}
 		// Some actions of EC2 report failures in their results.
-		failed := either(page["Unsuccessful"], page["UnsuccessfulFleetDeletions"], page["UnsuccessfulFleetRequests"],
-			page["UnsuccessfulInstanceCreditSpecifications"])
+		failed := either(page["Unsuccessful"], page["UnsuccessfulFleetDeletions"], page["UnsuccessfulFleetRequests"])
 		if e := get(failed, "0.Error"); e != nil {
 			j.fail("%s (%s: %s)", get(e, "Message"), action, get(e, "Code"))
 		}

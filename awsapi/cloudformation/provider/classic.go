@@ -16,6 +16,7 @@ func classicTypes() resources {
 		service: "elb", name: "LoadBalancerName", length: 32, id: "{LoadBalancerName}",
 		handled: "Listeners Policies AppCookieStickinessPolicy LBCookieStickinessPolicy",
 		derive:  deriveClassic, apply: applyPolicies,
+		defaults: "Scheme=internet-facing", replaceIf: inPlace("AvailabilityZones HealthCheck Subnets"),
 		create: calls{"CreateLoadBalancer *"},
 		update: calls{
 			"RemoveTags LoadBalancerNames={id} Tags={items.Key} removed=Tags key=Key",
@@ -38,7 +39,8 @@ func classicTypes() resources {
 				HealthCheck.UnhealthyThreshold=2 HealthCheck`,
 			modify + "CrossZoneLoadBalancing={CrossZone|false}",
 			modify + "ConnectionSettings={ConnectionSettings|60}",
-			modify + "ConnectionDraining.Enabled=false LoadBalancerAttributes.ConnectionDraining={ConnectionDrainingPolicy}",
+			modify + `ConnectionDraining.Enabled={ConnectionDrainingPolicy.Enabled|false}
+				LoadBalancerAttributes.ConnectionDraining.Timeout={ConnectionDrainingPolicy.Timeout|300}`,
 			modify + "AccessLog.Enabled=false LoadBalancerAttributes.AccessLog={AccessLoggingPolicy} " +
 				"retry=InvalidConfigurationRequest",
 			"RegisterInstancesWithLoadBalancer" + classic + "Instances={items} added=Instances",

@@ -2,8 +2,12 @@
 // checked, authorized and audited as if the stack's caller or role had sent it. The package knows neither how a service
 // stores its resources nor how stacks are stored.
 //
-// A few types are code: wait conditions (signals.go), custom resources (custom.go), and those of the CDK (cdk.go).
-// policies.go adds signals and rolling updates (rolling.go) to the declared types.
+// The types that hold data or control access are written in Go with the services' typed requests (typed.go): instances,
+// volumes, launch templates, security groups with their rules, and KMS keys. Write any type that needs conditions or
+// ordering that way, and do not extend the notation below. replacement.go decides when a resource is replaced.
+//
+// A few types have no schema: wait conditions (signals.go), custom resources (custom.go),
+// and those of the CDK (cdk.go). policies.go adds signals and rolling updates (rolling.go) to the declared types.
 //
 // # Declaring a type
 //
@@ -34,7 +38,6 @@
 //	have=TEXT    the items that the resource has: these are not added, and no others are removed
 //	uses=P,Q     the call depends on these properties too
 //	as=A         the result becomes the member A of the resource's description
-//	until=S      after the call, wait for the state S
 //	ignore=E,F   errors whose codes contain E or F count as success; with retry=E,F the step waits for a moment
 //
 // An expression is a path, and perhaps a bar and a default. A path goes through all items of lists. Its part A=B keeps

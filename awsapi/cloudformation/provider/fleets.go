@@ -1,23 +1,38 @@
 package provider
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/services/stack/template"
+)
 
 func fleetTypes() resources {
 	const config = "SpotFleetRequestConfigData"
 	return resources{
 		"AWS::EC2::EC2Fleet": ec2Resource("Fleet", "fleet", resource{
 			state: "FleetState", view: "-LaunchTemplateConfigs", settle: awaitFleet,
+			defaults: `Type=maintain ReplaceUnhealthyInstances=false TerminateInstancesWithExpiration=false
+				OnDemandOptions.AllocationStrategy=lowest-price SpotOptions.AllocationStrategy=lowest-price
+				SpotOptions.InstanceInterruptionBehavior=terminate`,
+			replaceIf: conditions{"TagSpecifications": func(before, after object) bool {
+				const ofInstances = "TagSpecifications.ResourceType=instance"
+				return !template.Equal(get(before, ofInstances), get(after, ofInstances))
+			}},
 			create: calls{"CreateFleet * ClientToken={token} > FleetId"},
 			update: calls{`ModifyFleet FleetId={id} ExcessCapacityTerminationPolicy|termination
 				TargetCapacitySpecification`},
 			remove: calls{"DeleteFleets FleetIds={id} TerminateInstances=true"},
 		}),
 		"AWS::EC2::SpotFleet": ec2Resource("SpotFleetRequest", "spot-fleet-request", resource{
-			state: "SpotFleetRequestState", settle: awaitFleet,
+			state: "SpotFleetRequestState", settle: awaitFleet, replaceIf: inPlace(config + ".TagSpecifications"),
+			defaults: naming(config, `%.Type=maintain %.AllocationStrategy=lowestPrice %.ReplaceUnhealthyInstances=false
+				%.InstanceInterruptionBehavior=terminate %.OnDemandAllocationStrategy=lowestPrice
+				%.TerminateInstancesWithExpiration=false`)[0],
 			derive: func(_ *job, p object) {
 				const own = "ResourceType=spot-fleet-request.Tags"
 				nested := get(p, config+".TagSpecifications."+own)
 				if all := slices.Concat(without(p["Tags"], nested, "Key"), list(nested)); all != nil {
+					p["Tags"] = all
 					set(p, config+".TagSpecifications", object{"ResourceType": "spot-fleet-request", "Tags": all})
 				}
 			},
@@ -33,7 +48,7 @@ func fleetTypes() resources {
 		}),
 		"AWS::EC2::CapacityReservation": ec2Resource("CapacityReservation", "capacity-reservation", resource{
 			state: "State", attributes: "AvailabilityZone InstanceType Tenancy",
-			view:     "InstanceCount={TotalInstanceCount}",
+			view: "InstanceCount={TotalInstanceCount}", defaults: "EbsOptimized=false",
 			volatile: "AvailableInstanceCount TotalInstanceCount",
 			refused:  "CapacityAllocationSet CommitmentInfo DeliveryPreference CapacityReservationFleetId",
 			update: calls{

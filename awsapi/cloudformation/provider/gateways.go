@@ -9,7 +9,8 @@ func gatewayTypes() resources {
 		"AWS::EC2::EgressOnlyInternetGateway": ec2Resource("EgressOnlyInternetGateway", "egress-only-internet-gateway",
 			resource{view: "VpcId={Attachments.0.VpcId}"}),
 		"AWS::EC2::VPCGatewayAttachment": {
-			service: "ec2", id: "IGW|{VpcId}", replaces: "InternetGatewayId", view: "AttachmentType=IGW VpcId={2}",
+			service: "ec2", id: "IGW|{VpcId}", view: "AttachmentType=IGW VpcId={2}",
+			handled: "InternetGatewayId", apply: exchangeGateway, deleting: detachPreviousGateway,
 			create: calls{"AttachInternetGateway *"},
 			read: calls{"DescribeInternetGateways if={2} " + filter("attachment.vpc-id", "{2}") +
 				" > InternetGateways"},
@@ -21,8 +22,9 @@ func gatewayTypes() resources {
 				AllocationId={NatGatewayAddresses.IsPrimary=true.0.AllocationId}
 				SecondaryAllocationIds={NatGatewayAddresses.IsPrimary=false.AllocationId}
 				SecondaryPrivateIpAddresses={NatGatewayAddresses.IsPrimary=false.PrivateIp}`,
-			create:  calls{"CreateNatGateway * retry=NotAttached > NatGateway.NatGatewayId"},
-			handled: "MaxDrainDurationSeconds SecondaryAllocationIds", replaces: "SecondaryPrivateIpAddressCount",
+			create:   calls{"CreateNatGateway * retry=NotAttached > NatGateway.NatGatewayId"},
+			handled:  "MaxDrainDurationSeconds SecondaryAllocationIds SecondaryPrivateIpAddressCount",
+			defaults: "ConnectivityType=public",
 			update: calls{
 				`UnassignPrivateNatGatewayAddress NatGatewayId={id} PrivateIpAddresses={items} MaxDrainDurationSeconds
 					unless={AllocationId} removed=SecondaryPrivateIpAddresses have={` + natAddresses + ".PrivateIp}",
@@ -40,13 +42,15 @@ func gatewayTypes() resources {
 					"AllocationIds":      without(wanted, get(have, "AllocationId"), ""),
 					"PrivateIpAddresses": without(j.given["SecondaryPrivateIpAddresses"], get(have, "PrivateIp"), ""),
 				}, "AssociateNatGatewayAddress NatGatewayId={id} *=item if={item.AllocationIds}")
+				applyAddressCount(j)
 			},
 		}),
 		"AWS::EC2::VPCEndpoint": ec2Resource("VpcEndpoint", "vpc-endpoint", resource{
 			state: "State", volatile: "DnsEntries NetworkInterfaceIds",
 			view:    "SecurityGroupIds={Groups.GroupId} NetworkInterfaceIds|[] -DnsEntries",
 			handled: "RouteTableIds SubnetIds SecurityGroupIds", apply: applyEndpoint,
-			create: calls{"CreateVpcEndpoint * PrivateDnsEnabled|false > VpcEndpoint.VpcEndpointId"},
+			defaults: "VpcEndpointType=Gateway ServiceRegion={region}",
+			create:   calls{"CreateVpcEndpoint * PrivateDnsEnabled|false > VpcEndpoint.VpcEndpointId"},
 			update: calls{
 				"ModifyVpcEndpoint VpcEndpointId={id} PolicyDocument if={PolicyDocument}",
 				"ModifyVpcEndpoint VpcEndpointId={id} ResetPolicy=true unless={PolicyDocument}",
@@ -57,12 +61,46 @@ func gatewayTypes() resources {
 		}),
 		"AWS::EC2::VPCPeeringConnection": ec2Resource("VpcPeeringConnection", "vpc-peering-connection", resource{
 			state: "Status.Code", hints: "AssumeRoleRegion", refused: "MultipathResilienceStatus", apply: applyPeering,
+			defaults: "PeerRegion={region}",
 			handled: `PeerRoleArn VpcPeeringConnectionOptions.AllowDnsResolutionFromRemoteVpc
 				PeerVpcPeeringConnectionOptions.AllowDnsResolutionFromRemoteVpc`,
 			view: `VpcId={RequesterVpcInfo.VpcId} VpcPeeringConnectionOptions={RequesterVpcInfo.PeeringOptions}
 				PeerVpcId={AccepterVpcInfo.VpcId} PeerVpcPeeringConnectionOptions={AccepterVpcInfo.PeeringOptions}`,
 			remove: calls{"DeleteVpcPeeringConnection VpcPeeringConnectionId={id} ignore=InvalidStateTransition"},
 		}),
+	}
+}
+
+// exchangeGateway attaches another internet gateway. A VPC can have only one at a time.
+func exchangeGateway(j *job) {
+	if j.Previous != nil && j.describe()["InternetGatewayId"] != text(j.given["InternetGatewayId"]) {
+		detachPreviousGateway(j)
+		j.do("AttachInternetGateway *")
+	}
+}
+
+func detachPreviousGateway(j *job) {
+	if old := text(j.old["InternetGatewayId"]); old != "" && j.describe()["InternetGatewayId"] == old {
+		j.with(old, "DetachInternetGateway VpcId={2} InternetGatewayId={item}")
+	}
+}
+
+// applyAddressCount changes the number of secondary addresses that EC2 chooses for a private NAT gateway.
+func applyAddressCount(j *job) {
+	if j.Previous == nil || !j.changed("SecondaryPrivateIpAddressCount") {
+		return
+	}
+	secondary := get(j.now(), "NatGatewayAddresses.IsPrimary=false.AllocationId=.PrivateIp")
+	have := without(secondary, j.given["SecondaryPrivateIpAddresses"], "")
+	var want int
+	switch valid := assignScalar(&want, text(j.value("{SecondaryPrivateIpAddressCount|0}"))); {
+	case !valid || want < 0:
+		j.fail("SecondaryPrivateIpAddressCount must be a positive number.")
+	case want > len(have):
+		j.with(want-len(have), "AssignPrivateNatGatewayAddress NatGatewayId={id} PrivateIpAddressCount={item}")
+	case want < len(have):
+		j.with(have[want:], "UnassignPrivateNatGatewayAddress NatGatewayId={id} PrivateIpAddresses={item} "+
+			"MaxDrainDurationSeconds")
 	}
 }
 

@@ -98,7 +98,8 @@ func identityTypes() resources {
 		},
 		"AWS::IAM::InstanceProfile": {
 			service: "iam", name: "InstanceProfileName", id: "{InstanceProfileName}", view: "Roles={Roles.RoleName}",
-			create: calls{"CreateInstanceProfile *"},
+			defaults: "Path=/",
+			create:   calls{"CreateInstanceProfile *"},
 			update: calls{
 				"RemoveRoleFromInstanceProfile InstanceProfileName={id} RoleName={item} removed=Roles",
 				"AddRoleToInstanceProfile InstanceProfileName={id} RoleName={item} added=Roles have={now.Roles.RoleName}",

@@ -1,7 +1,6 @@
 package provider
 
 import (
-	"github.com/aureole-cloud/aureole/core/services/stack"
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
@@ -10,7 +9,8 @@ func interfaceTypes() resources {
 	return resources{
 		"AWS::EC2::EIP": ec2Resource("Address", "elastic-ip", resource{
 			imported: "{AllocationId}", view: "Ref={PublicIp}", hints: "Domain",
-			create: calls{"AllocateAddress * Domain=vpc > AllocationId"},
+			defaults: "PublicIpv4Pool=amazon NetworkBorderGroup={region}",
+			create:   calls{"AllocateAddress * Domain=vpc > AllocationId"},
 			update: calls{
 				"DisassociateAddress AssociationId={now.AssociationId} removed=InstanceId have={now.InstanceId}",
 				"AssociateAddress AllocationId={id} InstanceId added=InstanceId have={now.InstanceId} retry=NotAttached",
@@ -22,7 +22,7 @@ func interfaceTypes() resources {
 			},
 		}),
 		"AWS::EC2::EIPAssociation": {
-			service: "ec2", view: "EIP={PublicIp}",
+			service: "ec2", view: "EIP={PublicIp}", unique: "{Address}",
 			derive: func(_ *job, p object) { p["Address"] = either(p["AllocationId"], p["EIP"]) },
 			find:   "DescribeAddresses AllocationIds={AllocationId} PublicIps={EIP} if={Address} > Addresses.AssociationId",
 			create: calls{"AssociateAddress * PublicIp={EIP} retry=NotAttached > AssociationId"},
@@ -31,19 +31,25 @@ func interfaceTypes() resources {
 		},
 		"AWS::EC2::NetworkInterface": ec2Resource("NetworkInterface", "network-interface", resource{
 			refused: "PublicIpDnsNameOptions", volatile: "SecondaryPrivateIpAddresses PrimaryIpv6Address",
-			replaces: "ConnectionTrackingSpecification", apply: applyAddresses, adjust: replaceForPrimaryAddress,
+			apply: applyInterface, validate: checkPrimaryAddress,
+			replaceIf: conditions{
+				"PrivateIpAddresses": primaryAddressDiffers,
+				"EnablePrimaryIpv6":  nil, "ConnectionTrackingSpecification": nil,
+			},
 			handled: `PrivateIpAddresses SecondaryPrivateIpAddressCount Ipv4Prefixes Ipv4PrefixCount Ipv6Addresses
-				Ipv6AddressCount Ipv6Prefixes Ipv6PrefixCount`,
+				Ipv6AddressCount Ipv6Prefixes Ipv6PrefixCount EnablePrimaryIpv6`,
 			view: `Tags={TagSet} GroupSet={Groups.GroupId} PrimaryPrivateIpAddress={PrivateIpAddress}
 				PrimaryIpv6Address={Ipv6Address|}
 				SecondaryPrivateIpAddresses={PrivateIpAddresses.Primary=false.PrivateIpAddress|[]}`,
 			update: calls{
-				modify + "Description|", modify + "SourceDestCheck|true", modify + "EnablePrimaryIpv6|false",
+				modify + "Description|", modify + "SourceDestCheck|true",
+				modify + naming("ConnectionTrackingSpecification", `%.TcpEstablishedTimeout={%.TcpEstablishedTimeout|432000}
+					%.UdpStreamTimeout={%.UdpStreamTimeout|180} %.UdpTimeout={%.UdpTimeout|30}`)[0],
 				defaultGroup("{now.VpcId} unless={GroupSet}"), modify + "Groups={result} Groups={GroupSet}",
 			},
 		}),
 		"AWS::EC2::NetworkInterfaceAttachment": {
-			service: "ec2", state: "Status",
+			service: "ec2", state: "Status", unique: "{NetworkInterfaceId}",
 			find: "DescribeNetworkInterfaces NetworkInterfaceIds={NetworkInterfaceId} if={NetworkInterfaceId}" +
 				" > NetworkInterfaces.Attachment.InstanceId={InstanceId}.AttachmentId",
 			derive: func(_ *job, p object) {
@@ -61,12 +67,29 @@ func interfaceTypes() resources {
 	}
 }
 
-func replaceForPrimaryAddress(t *stack.Type) {
-	const primary = "PrivateIpAddresses.Primary=true.PrivateIpAddress"
-	usual := t.Replaces
-	t.Replaces = func(property string, before, after *stack.Spec) bool {
-		return usual(property, before, after) || property == propertyOf(primary) &&
-			!template.Equal(get(before.Properties, primary), get(after.Properties, primary))
+// primaryAddress returns the primary address that canonical properties name, or nil.
+func primaryAddress(p object) any {
+	return either(get(p, "PrivateIpAddresses.Primary=true.0.PrivateIpAddress"), p["PrivateIpAddress"])
+}
+
+func primaryAddressDiffers(before, after object) bool {
+	old, want := primaryAddress(before), primaryAddress(after)
+	return old != nil && want != nil && !template.Equal(old, want)
+}
+
+// checkPrimaryAddress lets a template spell out the address that EC2 has chosen, but no other.
+func checkPrimaryAddress(j *job) {
+	have := text(j.now()["PrivateIpAddress"])
+	if want := primaryAddress(j.kind.canonical(j.given)); want != nil && text(want) != have {
+		j.fail("The primary address %s cannot be changed. Set PrivateIpAddress to replace the network interface.", have)
+	}
+}
+
+func applyInterface(j *job) {
+	applyAddresses(j)
+	// A primary IPv6 address cannot be disabled, so a rollback leaves it.
+	if j.Previous != nil && j.changed("EnablePrimaryIpv6") && !j.RollingBack {
+		j.do("ModifyNetworkInterfaceAttribute NetworkInterfaceId={id} EnablePrimaryIpv6|false")
 	}
 }
 

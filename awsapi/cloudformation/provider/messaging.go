@@ -63,8 +63,8 @@ func messagingTypes() resources {
 		"AWS::SNS::TopicPolicy": topicPolicy("Topics"), "AWS::SNS::TopicInlinePolicy": topicPolicy("TopicArn"),
 		"AWS::SQS::Queue": {
 			service: "sqs", name: "QueueName", length: 75, derive: deriveFIFO("FifoQueue"), attributes: "QueueName",
-			view:   "Arn={QueueArn} QueueUrl={id} QueueName={basename} " + ofQueues,
-			find:   "GetQueueUrl QueueName > QueueUrl",
+			view: "Arn={QueueArn} QueueUrl={id} QueueName={basename} " + ofQueues,
+			find: "GetQueueUrl QueueName > QueueUrl", unique: "{QueueName}", defaults: "FifoQueue=false",
 			create: calls{"CreateQueue * Attributes.FifoQueue" + allAttributes(ofQueues) + " > QueueUrl"},
 			update: slices.Concat(eachAttribute("SetQueueAttributes QueueUrl={id} Attributes.%", ofQueues),
 				calls{"SetQueueAttributes QueueUrl={id} Attributes.SqsManagedSseEnabled|true unless={KmsMasterKeyId}"},
@@ -75,8 +75,8 @@ func messagingTypes() resources {
 		},
 		"AWS::SNS::Topic": {
 			service: "sns", name: "TopicName", id: "arn:aws:sns:{region}:{account}:{TopicName}",
-			attributes: "TopicName DisplayName",
-			view:       "TopicName={basename} " + ofTopics, derive: deriveFIFO("FifoTopic"), handled: "Subscription",
+			attributes: "TopicName DisplayName", defaults: "FifoTopic=false",
+			view: "TopicName={basename} " + ofTopics, derive: deriveFIFO("FifoTopic"), handled: "Subscription",
 			create: calls{"CreateTopic Name={TopicName} Tags Attributes.FifoTopic" + allAttributes(ofTopics)},
 			update: append(eachAttribute("SetTopicAttributes TopicArn={id} AttributeName=% AttributeValue", ofTopics),
 				tagCalls("TagResource", "UntagResource", "ResourceArn={id}")...),
@@ -99,6 +99,7 @@ func messagingTypes() resources {
 		// Listings do not show the ARN of a subscription that is not confirmed. Subscribing again returns that ARN.
 		"AWS::SNS::Subscription": {
 			service: "sns", view: "Arn={id} -Endpoint " + ofSubscriptions, hints: "Region",
+			unique: "{TopicArn}|{Protocol}|{Endpoint}", replaceIf: inPlace("Region"),
 			locate: func(j *job) (found any) {
 				j.try("AuthorizationError", func() { found = confirmed(j.do(subscription)) }) // of another account
 				return found

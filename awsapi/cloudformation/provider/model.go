@@ -67,7 +67,7 @@ func (m *model) request(action string) reflect.Type {
 }
 
 // otherNames has the names that some requests have for the members of properties.
-var otherNames = map[string]string{"GroupSet": "Groups", "Icmp": "IcmpTypeCode", "Key": "TagKey", "Value": "TagValue"}
+var otherNames = map[string]string{"GroupSet": "Groups", "Icmp": "IcmpTypeCode"}
 
 // field returns the member of a structure for a property. If the service lacks the member, the field has no type, and
 // harmless has the values that change nothing.
@@ -103,12 +103,17 @@ func (m *model) input(action string, members object) (any, error) {
 	if err := m.assign(in.Elem(), action, members); err != nil {
 		return nil, err
 	}
+	return m.encode(in), nil
+}
+
+// encode returns the input of Router.Invoke for a pointer to a request.
+func (m *model) encode(in reflect.Value) any {
 	if _, isQuery := in.Interface().(query.Decodable); !isQuery {
-		return in.Interface(), nil
+		return in.Interface()
 	}
 	form := map[string]string{}
 	m.flatten(form, "", in)
-	return form, nil
+	return form
 }
 
 // assign converts a value to the type of a member. A single value may stand for a list, a scalar for a structure with

@@ -102,7 +102,7 @@ type forms = map[string]form
 var (
 	anything = form{}
 	required = form{required: true}
-	boolean  = form{want: "true or false", fits: func(v any) bool { return assignScalar(new(bool), text(v)) }}
+	boolean  = form{want: "true or false", fits: isBoolean}
 )
 
 func between(least, most int) form {

@@ -44,6 +44,7 @@ func (p *Provider) declarations() resources {
 		maps.Copy(all, some)
 	}
 	for name, r := range all {
+		r.defaults = strings.ReplaceAll(r.defaults, "{region}", p.env.Region)
 		r.bind(schemas[name], p.models())
 	}
 	return all

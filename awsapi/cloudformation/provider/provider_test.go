@@ -27,10 +27,39 @@ func TestCallsFitTheModels(t *testing.T) {
 				}
 			}
 			for option := range c.options {
-				if !among(option, "if unless each added removed key have uses as until ignore retry") {
+				if !among(option, "if unless each added removed key have uses as ignore retry") {
 					t.Errorf("%s: %s has the unknown word %s", name, c.action, option)
 				}
 			}
+		}
+	}
+}
+
+func TestReplacementFollowsTheSchemas(t *testing.T) {
+	for name, r := range New(awsapi.Environment{}, nil).declarations() {
+		for _, path := range r.schema["conditional"] {
+			if _, decided := r.replaceIf[path]; r.supported[path] && !decided {
+				t.Errorf("%s: %s is conditionally create-only, and has no condition", name, path)
+			}
+		}
+		others := except(template.Names(r.replaceIf), slices.Concat(r.schema["conditional"], r.schema["create-only"]))
+		if len(others) > 0 {
+			t.Errorf("%s has conditions for %v, which never need a replacement at AWS", name, others)
+		}
+		for path := range r.defaultValues {
+			member := after(path, ".")
+			if !slices.Contains(r.schema.members(strings.TrimSuffix(strings.TrimSuffix(path, member), ".")), member) {
+				t.Errorf("%s has a default for the unknown property %s", name, path)
+			}
+		}
+	}
+}
+
+func TestEveryTypeThatIsFoundByItsPropertiesClaimsThem(t *testing.T) {
+	for name, r := range New(awsapi.Environment{}, nil).declarations() {
+		settableName := r.name == "" || r.supported[r.name]
+		if (r.find != "" || r.locate != nil) && !r.unchecked && settableName && r.unique == "" {
+			t.Errorf("%s does not say what makes a resource unique", name)
 		}
 	}
 }
@@ -74,8 +103,9 @@ func TestEachPropertyIsHandledOrRefusedAsDocumented(t *testing.T) {
 		line("Updated in place", slices.DeleteFunc(slices.Clone(r.schema.members("")), func(name string) bool {
 			return !r.supported[name] || slices.Contains(slices.Concat(r.replacing, r.fixed, words(r.hints)), name)
 		}))
-		line("Updated by replacement",
-			slices.DeleteFunc(slices.Clone(r.replacing), func(path string) bool { return !r.supported[path] }))
+		always := except(r.replacing, template.Names(r.replaceIf))
+		line("Updated by replacement", always)
+		line("Updated in place or by replacement", except(r.replacing, always))
 		line("Cannot be updated", r.fixed)
 		line("Without effect", words(r.hints))
 		line("Refused", refusedPaths(t, r, ""))

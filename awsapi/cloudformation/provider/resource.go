@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/services/stack"
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
+	ec2 "github.com/aureole-cloud/aureole/ec2api/model"
 )
 
 type resources map[string]*resource
@@ -27,6 +29,8 @@ type resource struct {
 	locate func(*job) any // like find
 	tagged string         // EC2's name of the type; the resource is found by the tags of its stack
 
+	unique string // with find or locate: a text with expressions that no two resources share
+
 	unchecked bool   // nothing that existed before can be found, or else a rollback restores it
 	former    string // a call before the creation, whose result a rollback restores
 	create    calls  // the last result is the id, unless that is known before
@@ -43,14 +47,26 @@ type resource struct {
 	attributes string // besides the read-only properties
 	volatile   string // see stack.Type
 	live       string
-	replaces   string // properties that need a replacement although they are not create-only
+	defaults   string // PATH=VALUE, where the schema lacks the default of a property that cannot change in place
+	immutable  string // properties of a typed resource that no update can change
 	handled    string // properties that the functions below use, also in updates
 	hints      string // properties that are accepted without an effect
 	refused    string // paths, each perhaps with = and the value that is allowed; also attributes
 
+	// replaceIf decides about the conditionally create-only properties, and can spare create-only ones.
+	replaceIf conditions
+	// irreversible has the error codes by which update says that a change cannot be undone. A rollback ignores them.
+	irreversible string
+
+	// These are set by [typed.resource].
+	properties reflect.Type
+	construct  func(*job) string                 // in place of create; returns the id
+	search     func(*job, []ec2.Filter) []string // returns the ids of the resources that match
+
 	// What calls cannot express. Each function may be nil.
 	derive   func(*job, object) // changes a copy of the properties to the form that the calls need; makes no call
 	prepare  func(*job)         // before the id is chosen
+	validate func(*job)         // before an update that is no rollback
 	created  func(*job)         // after create, with its result
 	apply    func(*job)         // after update
 	settle   func(*job)         // waits until the resource works
@@ -70,7 +86,6 @@ const (
 	memoFormer  = "former"  // see resource.former
 	memoApplied = "applied" // the step that has made all its changes, and only waits
 	memoDeleted = "deleted" // the same, for a deletion
-	memoGroup   = "group "  // before the name of a security group: its id
 	memoShared  = "shared"  // present if the resource belongs to another, and so is not deleted
 	memoFixed   = "fixed"   // hash of the properties that cannot change, after an update has tried that
 )

@@ -1,7 +1,6 @@
 package provider
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"slices"
@@ -352,22 +351,4 @@ func (r *roller) finish() {
 		kept = remnants{}
 	}
 	r.rollout = rollout{remnants: kept}
-}
-
-// restoreVersion makes the rollback of a launch template give LatestVersionNumber its former value. The rollback adds
-// a version with the former content, but groups return to the former number. With the new number, the next deployment
-// of the same template would replace all their instances.
-func restoreVersion(t *stack.Type) {
-	const latest, memo = "LatestVersionNumber", "version" // the hash of the former properties, and their version
-	apply := t.Apply
-	t.Apply = func(ctx context.Context, r *stack.Request) error {
-		if r.Previous != nil && !r.RollingBack {
-			r.Memo[memo] = hash(r.Previous.Properties) + text(r.Attributes[latest])
-		}
-		err := apply(ctx, r)
-		if former, ok := strings.CutPrefix(r.Memo[memo], hash(r.Properties)); ok && r.RollingBack {
-			r.Attributes[latest] = former
-		}
-		return err
-	}
 }

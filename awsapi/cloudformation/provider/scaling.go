@@ -19,8 +19,10 @@ func scalingTypes() resources {
 		"AWS::AutoScaling::AutoScalingGroup": {
 			service: "autoscaling", name: "AutoScalingGroupName", id: "{AutoScalingGroupName}", state: "Status",
 			derive: deriveGroup, settle: awaitCapacity, observe: observeGroup,
-			view:   "Cooldown={DefaultCooldown} -TrafficSources",
-			create: calls{"CreateAutoScalingGroup * DefaultCooldown={Cooldown}"},
+			// The UpdatePolicy decides about these; see withPolicies.
+			replaceIf: inPlace("LaunchConfigurationName LaunchTemplate MixedInstancesPolicy VPCZoneIdentifier"),
+			view:      "Cooldown={DefaultCooldown} -TrafficSources",
+			create:    calls{"CreateAutoScalingGroup * DefaultCooldown={Cooldown}"},
 			update: calls{
 				"DeleteTags" + tag + "removed=Tags key=Key",
 				"CreateOrUpdateTags" + tag + "Tags.Value={item.Value} Tags.PropagateAtLaunch={item.PropagateAtLaunch} " +
@@ -53,7 +55,9 @@ func scalingTypes() resources {
 		},
 		"AWS::AutoScaling::LaunchConfiguration": {
 			service: "autoscaling", name: "LaunchConfigurationName", id: "{LaunchConfigurationName}",
-			view:   "InstanceMonitoring={InstanceMonitoring.Enabled} -ImageId -SecurityGroups",
+			view: "InstanceMonitoring={InstanceMonitoring.Enabled} -ImageId -SecurityGroups",
+			defaults: `EbsOptimized=false InstanceMonitoring=true PlacementTenancy=default MetadataOptions.HttpEndpoint=enabled
+				BlockDeviceMappings.Ebs.DeleteOnTermination=true BlockDeviceMappings.Ebs.Encrypted=false`,
 			create: calls{"CreateLaunchConfiguration *"},
 			read:   calls{"DescribeLaunchConfigurations LaunchConfigurationNames={id} > LaunchConfigurations"},
 			remove: calls{"DeleteLaunchConfiguration LaunchConfigurationName={id}"},

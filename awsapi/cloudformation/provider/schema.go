@@ -50,6 +50,7 @@ type coverage struct {
 	createUses     []string            // properties
 	updateUses     [][]string          // for each call of resource.update
 	replacing      []string            // paths
+	defaultValues  map[string]string   // by path
 	fixed          []string            // properties that no update can change
 	attributeNames []string
 }
@@ -69,6 +70,9 @@ func (kind *resource) bind(s schema, models map[string]*model) {
 		kind.updateUses = append(kind.updateUses, kind.bindCall(line, models))
 	}
 	changeable := slices.Concat(kind.updateUses...)
+	if kind.properties != nil {
+		changeable = except(kind.bindFields(models[kind.service]), words(kind.immutable))
+	}
 	for _, path := range words(kind.handled + " " + kind.hints) {
 		kind.support(path, nil, nil)
 		changeable = append(changeable, propertyOf(path))
@@ -81,7 +85,7 @@ func (kind *resource) bind(s schema, models map[string]*model) {
 			return strings.HasPrefix(name+".", path+".")
 		})
 	}
-	kind.replacing = slices.Concat(s["create-only"], words(kind.replaces))
+	kind.bindReplacement()
 	for _, name := range s.members("") {
 		if kind.supported[name] && !slices.Contains(changeable, name) && !slices.Contains(kind.replacing, name) {
 			kind.fixed = append(kind.fixed, name)
@@ -218,11 +222,4 @@ func (c *coverage) check(_ *template.Template, _ string, spec *stack.Spec) (prob
 		}
 	}
 	return problems
-}
-
-func (c *coverage) needsReplacement(property string, before, after *stack.Spec) bool {
-	return slices.ContainsFunc(c.replacing, func(path string) bool {
-		return propertyOf(path) == property && c.supported[path] && (after.Properties[property] == template.Unknown ||
-			!template.Equal(either(get(before.Properties, path)), either(get(after.Properties, path))))
-	})
 }

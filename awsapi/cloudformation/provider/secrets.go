@@ -3,44 +3,12 @@ package provider
 import (
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
 )
 
 func secretTypes() resources {
 	const parameter = "ResourceType=Parameter ResourceId={id}"
 	return resources{
-		"AWS::KMS::Key": {
-			service: "kms", newID: uuid.NewString, state: "KeyState", handled: "PendingWindowInDays",
-			refused: "MultiRegion=false Origin=AWS_KMS",
-			prepare: func(j *job) { // or else the key could not be deleted
-				if days := number(j.value("{PendingWindowInDays|30}")); days < 7 || days > 30 {
-					j.fail("PendingWindowInDays must be between 7 and 30.")
-				}
-			},
-			derive: func(j *job, p object) {
-				p["Disabled"] = p["Enabled"] != nil && !isSet(p["Enabled"])
-				p["Rotated"] = isSet(p["EnableKeyRotation"])
-				p["DefaultPolicy"] = object{"Version": "2012-10-17", "Id": "key-default-1", "Statement": []any{object{
-					"Sid": "Enable IAM User Permissions", "Effect": "Allow", "Action": "kms:*", "Resource": "*",
-					"Principal": object{"AWS": j.value("arn:aws:iam::{account}:root")},
-				}}}
-			},
-			create: calls{"CreateKey * Policy={KeyPolicy}"},
-			update: append(tagCalls("TagResource", "UntagResource", "KeyId={id}"),
-				"UpdateKeyDescription KeyId={id} Description|",
-				"EnableKey KeyId={id} unless={now.Enabled} uses=Enabled,EnableKeyRotation,RotationPeriodInDays",
-				"EnableKeyRotation KeyId={id} RotationPeriodInDays|365 if={Rotated}",
-				"DisableKeyRotation KeyId={id} unless={Rotated}",
-				"DisableKey KeyId={id} if={Disabled} uses=EnableKeyRotation,RotationPeriodInDays",
-				"PutKeyPolicy KeyId={id} Policy={DefaultPolicy} Policy={KeyPolicy} BypassPolicyLockoutSafetyCheck"),
-			read: calls{"DescribeKey KeyId={id} > KeyMetadata"},
-			details: calls{
-				"GetKeyPolicy KeyId={id} as=KeyPolicy > Policy", "ListResourceTags KeyId={id} as=Tags > Tags",
-				"GetKeyRotationStatus KeyId={id} as=EnableKeyRotation > KeyRotationEnabled",
-			},
-			remove: calls{"ScheduleKeyDeletion KeyId={id} PendingWindowInDays"},
-		},
+		"AWS::KMS::Key": keyResource(),
 		"AWS::KMS::Alias": {
 			service: "kms", id: "{AliasName}",
 			create:  calls{"CreateAlias *"},
@@ -79,7 +47,7 @@ func secretTypes() resources {
 		},
 		"AWS::SecretsManager::Secret": {
 			service: "secretsmanager", name: "Name", handled: "GenerateSecretString", apply: generateSecret,
-			find:   "DescribeSecret SecretId={Name} > ARN",
+			find: "DescribeSecret SecretId={Name} > ARN", unique: "{Name}",
 			create: calls{"CreateSecret * ClientRequestToken=stack-{step} > ARN"},
 			update: append(tagCalls("TagResource", "UntagResource", "SecretId={id}"),
 				"UpdateSecret SecretId={id} Description|", "UpdateSecret SecretId={id} KmsKeyId|",

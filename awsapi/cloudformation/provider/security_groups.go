@@ -1,200 +1,235 @@
 package provider
 
 import (
-	"cmp"
 	"slices"
 	"strings"
+	"sync"
+
+	"github.com/aureole-cloud/aureole/core/base/opt"
+	ec2 "github.com/aureole-cloud/aureole/ec2api/model"
 )
 
+type securityGroupProperties struct {
+	GroupName, GroupDescription, VpcID        *string
+	SecurityGroupIngress, SecurityGroupEgress []ruleProperties
+	Tags                                      []tag
+}
+
 func securityGroupTypes() resources {
-	const allTraffic = " IpPermissions.IpProtocol=-1 IpPermissions.IpRanges.CidrIp=0.0.0.0/0"
-	ingress := ruleType("Ingress", "SourcePrefixListId SourceSecurityGroupId SourceSecurityGroupName "+
-		"SourceSecurityGroupOwnerId GroupName")
-	ingress.create[0] = strings.Replace(ingress.create[0], " > ", " ignore=Duplicate > ", 1)
-	ingress.created = shareInlineRule
-
-	// As at AWS, a group loses its default rule to the first egress rule. A rollback puts the default rule back.
-	egress := ruleType("Egress", "DestinationPrefixListId DestinationSecurityGroupId")
-	egress.prepare = func(j *job) {
-		rules := j.do("DescribeSecurityGroupRules " + filter("group-id", "{GroupId}") + " > SecurityGroupRules")
-		for _, rule := range list(get(rules, "IsEgress=true.IpProtocol=-1.Description=")) {
-			if get(rule, "CidrIpv4") == "0.0.0.0/0" && isEmpty(get(rule, "Tags")) {
-				j.Memo[memoFormer] = text(get(rule, "SecurityGroupRuleId"))
-			}
-		}
-	}
-	const revokeDefault = "RevokeSecurityGroupEgress GroupId SecurityGroupRuleIds={former} if={former} ignore=NotFound"
-	egress.create = append(calls{revokeDefault + " unless={Restricts}"}, egress.create...)
-	egress.apply = func(j *job) { j.do(revokeDefault) }
-	egress.remove = append(egress.remove, "AuthorizeSecurityGroupEgress GroupId if={former} ignore=Duplicate"+allTraffic)
-	egress.remove = slices.Insert(egress.remove, 0, egress.remove[1]) // also first, in case the server dies between
-
-	return resources{
-		"AWS::EC2::SecurityGroupIngress": ingress, "AWS::EC2::SecurityGroupEgress": egress,
-		"AWS::EC2::SecurityGroup": ec2Resource("SecurityGroup", "security-group", resource{
-			name: "GroupName", length: 255, attributes: "VpcId", view: "GroupDescription={Description}",
-			handled: "SecurityGroupIngress SecurityGroupEgress",
-			create:  calls{"CreateSecurityGroup * Description={GroupDescription} > GroupId"},
-			read:    calls{"DescribeSecurityGroups GroupIds={id} > SecurityGroups"},
-			remove:  calls{"DeleteSecurityGroup GroupId={id}"},
-			derive: func(_ *job, p object) {
-				p["SecurityGroupIngress"] = mapItems(p["SecurityGroupIngress"], canonicalRule)
-				p["SecurityGroupEgress"] = mapItems(either(p["SecurityGroupEgress"], allowAll()), canonicalRule)
-			},
-			apply: func(j *job) {
-				if j.Previous == nil { // a group in a VPC with IPv6 has a second default rule
-					ipv6 := j.value("{now.IpPermissionsEgress.IpProtocol=-1.Ipv6Ranges.CidrIpv6=::/0}")
-					if ipv6 != nil && !isEmpty(j.Properties["SecurityGroupEgress"]) {
-						j.old["SecurityGroupEgress"] = []any{allowAll(), object{"IpProtocol": "-1", "CidrIpv6": "::/0"}}
-					}
-				}
-				applyRules(j, "Ingress")
-				applyRules(j, "Egress")
-			},
-			settle: setGroupRef, observe: observeRules,
-		}),
-	}
-}
-
-func allowAll() object { return object{"IpProtocol": "-1", "CidrIp": "0.0.0.0/0"} }
-
-// setGroupRef makes the name the Ref of a group without a VpcId, as in the days of EC2-Classic.
-func setGroupRef(j *job) {
-	if j.given["VpcId"] == nil {
-		set(j.Attributes, "", j.now()["GroupName"])
-	}
-}
-
-func ruleType(direction, properties string) *resource {
-	return &resource{
-		service: "ec2", tagged: "security-group-rule",
-		view:    "CidrIp={CidrIpv4} -IpProtocol -FromPort -ToPort -GroupId",
-		handled: "CidrIp CidrIpv6 FromPort ToPort IpProtocol " + properties,
-		derive: func(_ *job, p object) {
-			rule := canonicalRule(copyOf(p)).(object)
-			p["Permission"], p["Restricts"] = permission(rule), rule["IpProtocol"] != "-1" || p["CidrIp"] != "0.0.0.0/0"
-			sortGroup(p, "GroupId", "GroupName")
-			set(p, "Named.GroupName", p["GroupName"]) // only the request for ingress has this member
+	group := typed[securityGroupProperties, ec2.SecurityGroup]{
+		create: func(j *job, p *securityGroupProperties) string {
+			return opt.Value(fetch[ec2.CreateSecurityGroupResult](j, &ec2.CreateSecurityGroupRequest{
+				GroupName: p.GroupName, Description: p.GroupDescription, VpcId: p.VpcID,
+				TagSpecifications: tagSpecifications("security-group", p.Tags),
+			}).GroupId)
 		},
-		create: calls{"AuthorizeSecurityGroup" + direction + " GroupId *=Named IpPermissions={Permission} " +
-			"uses=Description > SecurityGroupRules.SecurityGroupRuleId"},
-		update: calls{"UpdateSecurityGroupRuleDescriptions" + direction + ` GroupId={now.GroupId}
-			SecurityGroupRuleDescriptions.SecurityGroupRuleId={id} SecurityGroupRuleDescriptions.Description`},
-		read:   calls{"DescribeSecurityGroupRules SecurityGroupRuleIds={id} > SecurityGroupRules"},
-		remove: calls{"RevokeSecurityGroup" + direction + " GroupId={now.GroupId} SecurityGroupRuleIds={id}"},
+		complete: func(j *job, want *securityGroupProperties) { applyRules(j, &securityGroupProperties{}, want) },
+		update:   updateSecurityGroup,
+		remove: func(j *job, _ *securityGroupProperties) {
+			j.try("NotFound", func() { j.call(&ec2.DeleteSecurityGroupRequest{GroupId: &j.ID}) })
+		},
+		describe: func(j *job) *ec2.SecurityGroup { return describeSecurityGroup(j, j.ID) },
+		search: func(j *job, filters []ec2.Filter) []string {
+			return opt.Map(findSecurityGroups(j, filters), func(g ec2.SecurityGroup) string { return *g.GroupId })
+		},
+		view: func(j *job, g *ec2.SecurityGroup) object {
+			d := object{
+				"GroupId": g.GroupId, "GroupName": g.GroupName, "GroupDescription": g.Description, "VpcId": g.VpcId,
+				"Tags": g.Tags,
+			}
+			if j.given["VpcId"] == nil { // as in EC2-Classic
+				d["Ref"] = g.GroupName
+			}
+			return d
+		},
+	}.resource(resource{
+		service: "ec2", tagged: "security-group", name: "GroupName", length: 255, attributes: "VpcId",
+		observe: observeRules,
+	})
+	return resources{
+		"AWS::EC2::SecurityGroup":        group,
+		"AWS::EC2::SecurityGroupIngress": ruleResource(inbound),
+		"AWS::EC2::SecurityGroupEgress":  ruleResource(outbound),
 	}
 }
 
-// sortGroup puts a group under the member that fits, because the Ref of a group is its id or its name.
-func sortGroup(o object, id, name string) {
-	group := either(o[id], o[name])
-	if o[id], o[name] = nil, group; isGroupID(group) {
-		o[id], o[name] = group, nil
-	}
-}
+func isGroupID(s string) bool { return strings.HasPrefix(s, "sg-") }
 
-func isGroupID(v any) bool { return strings.HasPrefix(text(v), "sg-") }
-
-// canonicalRule returns one spelling of a rule, in which the other end is always the source.
-func canonicalRule(rule object) any {
-	rename(rule, "DestinationPrefixListId=SourcePrefixListId DestinationSecurityGroupId=SourceSecurityGroupId")
-	sortGroup(rule, "SourceSecurityGroupId", "SourceSecurityGroupName")
-	protocol := strings.ToLower(text(rule["IpProtocol"]))
-	protocol = cmp.Or(map[string]string{"1": "icmp", "6": "tcp", "17": "udp", "58": "icmpv6", "all": "-1"}[protocol],
-		protocol)
-	rule["IpProtocol"], rule["CidrIp"], rule["CidrIpv6"] = protocol, network(rule["CidrIp"]), network(rule["CidrIpv6"])
-	if rule["FromPort"], rule["ToPort"] = text(rule["FromPort"]), text(rule["ToPort"]); !among(protocol,
-		"icmp tcp udp icmpv6") {
-		rule["FromPort"], rule["ToPort"] = nil, nil
-	}
-	return compact(rule)
-}
-
-// permission returns a canonical rule in the form of EC2.
-func permission(rule object) any {
-	out := object{"IpProtocol": rule["IpProtocol"], "FromPort": rule["FromPort"], "ToPort": rule["ToPort"]}
-	rename(rule, `CidrIp=IpRanges.CidrIp CidrIpv6=Ipv6Ranges.CidrIpv6 SourcePrefixListId=PrefixListIds.PrefixListId
-		SourceSecurityGroupId=UserIdGroupPairs.GroupId SourceSecurityGroupName=UserIdGroupPairs.GroupName
-		SourceSecurityGroupOwnerId=UserIdGroupPairs.UserId`)
-	for _, source := range words("IpRanges Ipv6Ranges PrefixListIds UserIdGroupPairs") {
-		if out[source] = rule[source]; rule[source] != nil {
-			set(out, source+".Description", rule["Description"])
+// splitGroups separates the ids of security groups from their names. The Ref of a group may be either.
+func splitGroups(groups []string) (ids, names []string) {
+	for _, group := range groups {
+		if isGroupID(group) {
+			ids = append(ids, group)
+		} else if group != "" {
+			names = append(names, group)
 		}
 	}
-	return out
+	return ids, names
 }
 
-// applyRules adds rules before it removes others, so that traffic that both versions allow is never refused.
-func applyRules(j *job, direction string) {
-	old, given := j.old["SecurityGroup"+direction], j.given["SecurityGroup"+direction]
-	request := direction + " GroupId={id} IpPermissions={item} if={item}"
-	added := mapItems(without(given, old, ""), permission)
-	if j.try("Duplicate,InvalidParameterValue", func() { j.with(added, "AuthorizeSecurityGroup"+request) }) {
-		for _, rule := range list(added) {
-			if j.try("Duplicate", func() { j.with(rule, "AuthorizeSecurityGroup"+request) }) && j.Previous != nil {
-				j.with(rule, "UpdateSecurityGroupRuleDescriptions"+request)
+func describeSecurityGroup(j *job, id string) *ec2.SecurityGroup {
+	request := &ec2.DescribeSecurityGroupsRequest{GroupIds: []string{id}}
+	return head(fetch[ec2.DescribeSecurityGroupsResult](j, request).SecurityGroups)
+}
+
+func findSecurityGroups(j *job, filters []ec2.Filter) []ec2.SecurityGroup {
+	request := &ec2.DescribeSecurityGroupsRequest{Filters: filters}
+	return fetch[ec2.DescribeSecurityGroupsResult](j, request).SecurityGroups
+}
+
+// groupResolver returns a function that gives the id for the name of a VPC's group, and any other text as it is.
+func groupResolver(j *job, vpc *string) func(string) string {
+	groups := sync.OnceValue(func() []ec2.SecurityGroup {
+		return findSecurityGroups(j, where("vpc-id", opt.Value(vpc)))
+	})
+	return func(name string) string {
+		if name == "" || isGroupID(name) {
+			return name
+		}
+		for _, g := range groups() {
+			if opt.Value(g.GroupName) == name {
+				return opt.Value(g.GroupId)
 			}
 		}
-	}
-	bare := func(rule object) any {
-		delete(rule, "Description")
-		return permission(rule)
-	}
-	for _, rule := range without(mapItems(old, bare), mapItems(given, bare), "") {
-		// A rollback may revoke a rule that was never valid.
-		j.with(rule, "RevokeSecurityGroup"+request+" ignore=NotFound,Malformed,InvalidParameter,MissingParameter")
+		return name
 	}
 }
 
-// observeRules leaves out the rules that are resources of their own.
-func observeRules(j *job, d object) {
-	setGroupRef(j)
-	rules := j.do("DescribeSecurityGroupRules " + filter("group-id", "{id}") + " > SecurityGroupRules")
-	for name, egress := range map[string]string{"SecurityGroupIngress": "false", "SecurityGroupEgress": "true"} {
-		d[name] = mapItems(get(rules, "IsEgress="+egress), func(r object) any {
-			if get(r, "Tags.Key="+stackIDTag) != nil {
-				return nil
+func requireGroupIDs(j *job, vpc *string, groups []string) []string {
+	ids, unknown := splitGroups(opt.Map(groups, groupResolver(j, vpc)))
+	if len(unknown) > 0 {
+		j.fail("The security group '%s' does not exist in the VPC of the subnet.", unknown[0])
+	}
+	return ids
+}
+
+// inlineRules returns the rules that properties give to the group of the job.
+func inlineRules(j *job, p *securityGroupProperties) []rule {
+	rules := slices.Concat(opt.Map(p.SecurityGroupIngress, inbound.rule), opt.Map(p.SecurityGroupEgress, outbound.rule))
+	resolve := groupResolver(j, current[ec2.SecurityGroup](j).VpcId)
+	for i, r := range rules {
+		if r.owner == "" || r.owner == j.Who.AccountID {
+			rules[i].group = resolve(r.group)
+		}
+	}
+	return rules
+}
+
+// actualRules returns the identities of the rules that the group of the job has.
+func actualRules(j *job) []string {
+	g := current[ec2.SecurityGroup](j)
+	return opt.Map(slices.Concat(inbound.rules(g.IpPermissions), outbound.rules(g.IpPermissionsEgress)), rule.identity)
+}
+
+// A template does not say which rules its group has. Without inline egress rules, the group may have the default rules
+// that allow all traffic, or may have lost them to a SecurityGroupEgress resource or to an earlier update. So an update
+// commits the identities of the actual rules before it changes any, and its rollback returns to those.
+const (
+	memoStableRules = "stable rules" // those of the stack's stable version
+	memoStepRules   = "step rules"   // those before the last update; kept until that has succeeded or is reverted
+)
+
+func updateSecurityGroup(j *job, old, want *securityGroupProperties) {
+	switch {
+	case !j.changed("SecurityGroupIngress", "SecurityGroupEgress"):
+	case j.RollingBack:
+		restoreRules(j, old, want)
+	default:
+		j.checkpoint(actualRules(j), memoStableRules, memoStepRules)
+		applyRules(j, old, want)
+	}
+	updateEC2Tags(j, old.Tags, want.Tags)
+	if j.err == nil {
+		delete(j.Memo, memoStepRules)
+	}
+}
+
+// applyRules changes the inline rules. As at AWS, the first egress rule removes the default rules, and removing the
+// last one does not bring them back.
+func applyRules(j *job, old, want *securityGroupProperties) {
+	before, rules := byPeer(inlineRules(j, old)), byPeer(inlineRules(j, want))
+	added := missingFrom(before, rules, itself)
+	if len(old.SecurityGroupEgress) == 0 && len(want.SecurityGroupEgress) > 0 {
+		before = append(before, remainingDefaultRules(j)...)
+	}
+	changeRules(j, added, missingFrom(rules, before, rule.identity))
+}
+
+// remainingDefaultRules leaves out an equal rule that is a resource of its own.
+func remainingDefaultRules(j *job) []rule {
+	actual := actualRules(j)
+	remaining := slices.DeleteFunc(defaultRules(), func(r rule) bool { return !slices.Contains(actual, r.identity()) })
+	if len(remaining) > 0 && j.Previous != nil {
+		j.try("Unauthorized", func() {
+			for _, r := range findRules(j, where("group-id", j.ID)) {
+				if owningStack(r.Tags) != "" {
+					remaining = missingFrom([]rule{describedRule(r)}, remaining, rule.identity)
+				}
 			}
-			rule := describedRule(r)
-			if get(j.given[name], "SourceSecurityGroupName") != nil {
-				rule["SourceSecurityGroupName"] = j.with(rule["SourceSecurityGroupId"],
-					"DescribeSecurityGroups GroupIds={item} if={item} ignore=NotFound > SecurityGroups.0.GroupName")
-			}
-			return rule
 		})
 	}
+	return remaining
 }
 
-// describedRule returns the canonical form of a result of DescribeSecurityGroupRules.
-func describedRule(r object) object {
-	return canonicalRule(object{
-		"IpProtocol": r["IpProtocol"], "FromPort": r["FromPort"], "ToPort": r["ToPort"],
-		"CidrIp":   r["CidrIpv4"],
-		"CidrIpv6": r["CidrIpv6"], "SourcePrefixListId": r["PrefixListId"], "Description": r["Description"],
-		"SourceSecurityGroupId":      get(r, "ReferencedGroupInfo.GroupId"),
-		"SourceSecurityGroupOwnerId": get(r, "ReferencedGroupInfo.UserId"),
-	}).(object)
+// restoreRules reverts applyRules. It adds no rule that the group lacked before, and removes none that it had.
+func restoreRules(j *job, old, want *securityGroupProperties) {
+	key := memoStepRules
+	if j.Stable != nil {
+		key = memoStableRules
+	}
+	failed, rules := byPeer(inlineRules(j, old)), byPeer(inlineRules(j, want))
+	added, removed := missingFrom(failed, rules, itself), missingFrom(rules, failed, rule.identity)
+	if saved, ok := j.checkpointed(key); ok {
+		had := func(r rule) bool { return slices.Contains(saved, r.identity()) }
+		for _, r := range missingFrom(rules, defaultRules(), rule.identity) {
+			if len(want.SecurityGroupEgress) == 0 && !slices.Contains(actualRules(j), r.identity()) {
+				added = append(added, r)
+			}
+		}
+		added = slices.DeleteFunc(added, func(r rule) bool { return !had(r) })
+		removed = slices.DeleteFunc(removed, had)
+	}
+	changeRules(j, added, removed)
 }
 
-// shareInlineRule lets an ingress rule repeat one that a group of the same stack has inline, as AWS does. Any other
-// duplicate fails, because its owner could remove the rule at any time.
-func shareInlineRule(j *job) {
-	if j.ID != "" {
-		return
-	}
-	identity := func(rule any) string {
-		return text(permission(rename(copyOf(rule), "Description= SourceSecurityGroupOwnerId=")))
-	}
-	group := j.do("DescribeSecurityGroups GroupIds={GroupId} GroupNames={GroupName} > SecurityGroups.0")
-	own := get(group, "Tags.Key="+stackIDTag+".0.Value") == j.Stack.ARN
-	rules := j.with(group, "DescribeSecurityGroupRules "+filter("group-id", "{item.GroupId}")+" > SecurityGroupRules")
-	for _, r := range list(get(rules, "IsEgress=false")) {
-		if own && get(r, "Tags.Key="+stackIDTag) == nil &&
-			identity(describedRule(copyOf(r))) == identity(canonicalRule(copyOf(j.given))) {
-			j.ID, j.Memo[memoShared] = text(get(r, "SecurityGroupRuleId")), "true"
-			j.note("The group has this rule already, and keeps it when this resource is deleted.")
-			return
+// changeRules adds rules before it removes others, so that traffic that both versions allow is never dropped.
+func changeRules(j *job, added, removed []rule) {
+	for _, d := range []direction{inbound, outbound} {
+		batch := slices.DeleteFunc(slices.Clone(added), func(r rule) bool { return r.direction != d })
+		if len(batch) == 0 || !j.try("Duplicate,InvalidParameterValue", func() { d.authorize(j, j.ID, batch...) }) {
+			continue
+		}
+		for _, r := range batch { // some exist already, or the template repeats them
+			exists := j.try("Duplicate", func() { d.authorize(j, j.ID, r) })
+			if exists && j.Previous != nil {
+				d.setDescription(j, j.ID, r)
+			}
 		}
 	}
-	j.fail("The rule already exists. (AuthorizeSecurityGroupIngress: InvalidPermission.Duplicate)")
+	for _, r := range removed {
+		r.description = ""
+		j.undoInvalid(func() { r.direction.revoke(j, j.ID, []ec2.IpPermission{r.permission()}, nil) })
+	}
+}
+
+// observeRules leaves out the rules that are resources of their own, and spells the others as the template does.
+func observeRules(j *job, d object) {
+	expected := inlineRules(j, stored[securityGroupProperties](j, j.given))
+	written := slices.Concat(list(j.given[inbound.property()]), list(j.given[outbound.property()]))
+	written = slices.DeleteFunc(written, isEmpty) // as in expected
+	d[inbound.property()], d[outbound.property()] = nil, nil
+	for _, found := range findRules(j, where("group-id", j.ID)) {
+		if owningStack(found.Tags) != "" {
+			continue
+		}
+		actual := describedRule(found)
+		var shown any = actual.properties()
+		for i, r := range expected {
+			if r.identity() == actual.identity() && (r.description == "" || r.description == actual.description) {
+				shown = written[i]
+			}
+		}
+		name := actual.direction.property()
+		d[name] = append(list(d[name]), shown)
+	}
 }

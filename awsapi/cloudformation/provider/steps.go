@@ -34,12 +34,12 @@ func (j *job) state(description object) string {
 
 // undoing reports whether a deletion takes back a creation.
 func (j *job) undoing() bool {
-	return j.RollingBack || j.Memo[memoApplied] == "" ||
-		j.Stack.Status == stack.DeleteInProgress && j.Stack.Operation.OnFailure == stack.OnFailureDelete
+	return j.RollingBack || j.Memo[memoApplied] == "" || j.Stack.Undoing()
 }
 
 func (j *job) prepare() {
 	kind := j.kind
+	j.checkBooleans()
 	if kind.prepare != nil {
 		kind.prepare(j)
 	}
@@ -68,6 +68,9 @@ func (j *job) prepare() {
 	if id := j.find(); id != "" {
 		j.err = errs.New(errs.Exists, "AlreadyExists", "Resource of type '%s' with identifier '%s' already exists.",
 			j.Type, id)
+	}
+	if len(j.Claims) == 0 {
+		j.Claims = []string{stack.Claim(j.Type, cmp.Or(j.Memo[memoID], text(j.value(kind.unique))))}
 	}
 }
 
@@ -99,6 +102,10 @@ const absentCodes = "NotFound,Malformed,Validation,InvalidParameter"
 
 // withTags returns the ids of the resources of EC2 that have the reserved tags of the job.
 func (j *job) withTags() (ids []string) {
+	if j.kind.search != nil {
+		return j.kind.search(j,
+			slices.Concat(where("tag:"+stackIDTag, j.Stack.ARN), where("tag:"+logicalIDTag, j.LogicalID)))
+	}
 	read, created := parseCall("ec2", j.kind.read[0]), j.kind.create[len(j.kind.create)-1]
 	member := strings.TrimSuffix(created[strings.LastIndexAny(created, ". ")+1:], "s")
 	in, m := object{}, j.provider.models()["ec2"]
@@ -129,7 +136,12 @@ func (j *job) create() {
 		values.ID, values.Secret = text(j.value("{1}")), j.Memo[memoSecret]
 	}
 	j.ctx = preset.With(j.ctx, values)
-	result := text(first(j.do(j.kind.create...)))
+	var result string
+	if j.kind.construct != nil {
+		result = j.kind.construct(j)
+	} else {
+		result = text(first(j.do(j.kind.create...)))
+	}
 	if j.err != nil {
 		return
 	}
@@ -144,7 +156,11 @@ func (j *job) create() {
 
 func (j *job) apply() {
 	if j.Memo[memoApplied] != j.StepID {
-		j.checkFixed()
+		j.checkUpdate()
+		tolerated := ""
+		if j.RollingBack {
+			tolerated = j.kind.irreversible
+		}
 		if j.kind.state != "" && among(j.state(j.now()), busyStates) {
 			j.wait("the resource")
 		}
@@ -152,7 +168,7 @@ func (j *job) apply() {
 			if slices.ContainsFunc(j.kind.updateUses[i], func(name string) bool {
 				return j.changed(name) && (j.Previous != nil || !slices.Contains(j.kind.createUses, name))
 			}) {
-				j.do(line)
+				j.try(tolerated, func() { j.do(line) })
 			}
 		}
 		if j.kind.apply != nil && j.err == nil {
@@ -162,6 +178,9 @@ func (j *job) apply() {
 			return
 		}
 		j.Memo[memoApplied] = j.StepID
+		if j.Previous != nil && j.changed(pathsIn(j.kind.unique, "")...) {
+			j.Claims = nil // such as a listener's previous port
+		}
 	}
 	if state := j.state(j.now()); among(state, busyStates) {
 		j.wait("the resource")
@@ -177,24 +196,6 @@ func (j *job) apply() {
 func stateReason(d object) string {
 	return text(either(get(d, "StateReason.Message"), get(d, "State.Reason"), get(d, "Status.Message"),
 		d["FailureMessage"], d["StatusMessage"], d["StateMessage"]))
-}
-
-// checkFixed refuses an update of properties that can neither change nor replace the resource. The way back from such
-// an update passes.
-func (j *job) checkFixed() {
-	fixed := func(p object) string {
-		values := object{}
-		for _, name := range j.kind.fixed {
-			values[name] = p[name]
-		}
-		return hash(values)
-	}
-	for _, name := range j.kind.fixed {
-		if j.Previous != nil && j.changed(name) && j.Memo[memoFixed] != fixed(j.given) {
-			j.Memo[memoFixed] = fixed(j.old)
-			j.fail("The property %s of %s cannot be changed.", name, j.Type)
-		}
-	}
 }
 
 func hash(v any) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text(v)))) }

@@ -31,7 +31,10 @@ func vpcTypes() resources {
 	return resources{
 		"AWS::EC2::VPC": ec2Resource("Vpc", "vpc", resource{
 			state: "State", attributes: "CidrBlock", live: "CidrBlockAssociations Ipv6CidrBlocks",
-			replaces: "InstanceTenancy", refused: "VpcEncryptionControl",
+			refused: "VpcEncryptionControl", defaults: "InstanceTenancy=default",
+			replaceIf: conditions{"InstanceTenancy": func(_, after object) bool {
+				return after["InstanceTenancy"] != nil // any value but the default
+			}},
 			update: calls{
 				"ModifyVpcAttribute VpcId={id} EnableDnsSupport|true",
 				"ModifyVpcAttribute VpcId={id} EnableDnsHostnames|false",
@@ -52,6 +55,7 @@ func vpcTypes() resources {
 		"AWS::EC2::VPCCidrBlock": {
 			service: "ec2", state: "State", imported: "{Id}", refused: "IpSource Ipv6AddressAttribute",
 			attributes: "Ipv6CidrBlock", locate: findBlock, describe: describeBlock,
+			unique: "{VpcId}|{CidrBlock}", defaults: "AmazonProvidedIpv6CidrBlock=false",
 			create: calls{"AssociateVpcCidrBlock *"},
 			created: func(j *job) {
 				block := either(get(j.result, "CidrBlockAssociation"), get(j.result, "Ipv6CidrBlockAssociation"))
@@ -62,8 +66,8 @@ func vpcTypes() resources {
 		"AWS::EC2::Subnet": ec2Resource("Subnet", "subnet", resource{
 			state: "State", attributes: "AvailabilityZone AvailabilityZoneId CidrBlock VpcId",
 			live: "Ipv6CidrBlocks NetworkAclAssociationId", volatile: "Ipv6CidrBlocks",
-			refused: "OutpostArn BlockPublicAccessStates",
-			derive:  func(_ *job, p object) { p["Ipv6CidrBlock"] = network(p["Ipv6CidrBlock"]) },
+			refused: "OutpostArn BlockPublicAccessStates", replaceIf: inPlace("Ipv6CidrBlock"),
+			derive: func(_ *job, p object) { p["Ipv6CidrBlock"] = network(p["Ipv6CidrBlock"]) },
 			update: calls{
 				"ModifySubnetAttribute SubnetId={id} AssignIpv6AddressOnCreation=false unless={AssignIpv6AddressOnCreation}",
 				"ModifySubnetAttribute SubnetId={id} EnableDns64=false unless={EnableDns64}",
@@ -90,7 +94,7 @@ func vpcTypes() resources {
 				NetworkAclAssociationId={ACL.NetworkAclAssociationId}`,
 		}),
 		"AWS::EC2::SubnetCidrBlock": {
-			service: "ec2", state: "Ipv6CidrBlockState.State", adjust: deleteFirst,
+			service: "ec2", state: "Ipv6CidrBlockState.State", adjust: deleteFirst, unique: "{SubnetId}",
 			refused: "IpSource Ipv6AddressAttribute",
 			find:    "DescribeSubnets SubnetIds={SubnetId} > Subnets.Ipv6CidrBlockAssociationSet.AssociationId",
 			derive:  func(_ *job, p object) { p["Ipv6CidrBlock"] = network(p["Ipv6CidrBlock"]) },
@@ -118,7 +122,7 @@ func vpcTypes() resources {
 			},
 		},
 		"AWS::EC2::SubnetRouteTableAssociation": {
-			service: "ec2",
+			service: "ec2", unique: "{SubnetId}",
 			find: "DescribeRouteTables " + filter("association.subnet-id", "{SubnetId}") +
 				" > RouteTables.Associations.SubnetId={SubnetId}.RouteTableAssociationId",
 			create: calls{"AssociateRouteTable * > AssociationId"},
@@ -129,6 +133,7 @@ func vpcTypes() resources {
 		"AWS::EC2::NetworkAcl": ec2Resource("NetworkAcl", "network-acl", resource{}),
 		"AWS::EC2::NetworkAclEntry": {
 			service: "ec2", id: "{NetworkAclId}|{RuleNumber}|{Egress}", view: "Icmp={IcmpTypeCode}",
+			defaults: "Egress=false",
 			derive: func(_ *job, p object) {
 				p["Egress"] = strings.ToLower(text(either(p["Egress"], false)))
 				p["RuleAction"] = strings.ToLower(text(p["RuleAction"]))
@@ -181,6 +186,9 @@ func vpcTypes() resources {
 			apply:   applyEntries,
 		}),
 		"AWS::EC2::FlowLog": ec2Resource("FlowLog", "vpc-flow-log", resource{
+			defaults: `LogDestinationType=cloud-watch-logs MaxAggregationInterval=600
+				DestinationOptions.FileFormat=plain-text DestinationOptions.HiveCompatiblePartitions=false
+				DestinationOptions.PerHourPartition=false`,
 			create: calls{"CreateFlowLogs * ResourceIds={ResourceId} > FlowLogIds"},
 			remove: calls{"DeleteFlowLogs FlowLogIds={id}"},
 		}),

@@ -129,6 +129,8 @@ type run struct {
 	events       []Event
 	abandoned    int
 	spentSignals []string // tokens
+
+	claims map[string]bool // that were listed when the round began
 }
 
 // claim makes a new run the owner of a stack. It returns nil if the stack has no work.
@@ -190,6 +192,7 @@ func (r *run) round(ctx context.Context) (time.Duration, error) {
 	}
 	var end transition
 	if st.Busy() {
+		r.claims = r.listedClaims()
 		r.performSteps(fenced)
 		if end, err = r.advance(fenced); err != nil {
 			return 0, err
@@ -257,6 +260,9 @@ func (r *run) write(tx table.Tx, st *Stack, end transition) error {
 				return err
 			}
 		}
+	}
+	if err := r.releaseClaims(tx); err != nil {
+		return err
 	}
 	for _, token := range r.spentSignals {
 		if err := signals.Delete(tx, st.row(token)); err != nil {

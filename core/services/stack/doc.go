@@ -26,6 +26,7 @@
 // # Guarantees
 //
 //   - Every call is made as the caller of the operation, or as the stack's role.
+//   - Two stacks never own one resource, even if they create or import it at the same time (claims.go).
 //   - Templates, parameters and properties are sealed with the master key. Secrets of dynamic references are not
 //     stored. Events, change sets and drifts show neither these nor values with NoEcho.
 //   - A resource that waits holds no goroutine, and a stack without an operation costs no CPU. Timeouts go by the

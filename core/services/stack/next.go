@@ -59,6 +59,7 @@ func (r *run) planStep(ctx context.Context, t *task) error {
 	}
 	if id := r.version.Adopt[t.LogicalID]; id != "" && t.Current == nil {
 		t.Current = &Physical{State: State{ID: id}, Token: rand.Text(), Spec: *spec, Imported: true}
+		t.Current.Claims = []string{Claim(t.Type, id)}
 		r.beginStep(t, stepImport, true, "Resource import started.")
 		return nil
 	}
@@ -118,8 +119,7 @@ func (r *run) planTowards(ctx context.Context, t *task, spec *Spec) error {
 		t.Current, t.dirty = nil, true
 		return r.planStep(ctx, t)
 	case !p.Ready:
-		r.beginStep(t, stepDelete, false, "")
-		return nil
+		return r.planRetry(ctx, t, spec)
 	}
 	d := compare(t.kind, &p.Spec, spec)
 	switch {
@@ -146,6 +146,34 @@ func (r *run) planTowards(ctx context.Context, t *task, spec *Spec) error {
 		}
 	}
 	return nil
+}
+
+// planRetry plans the next step for a resource whose creation has failed.
+func (r *run) planRetry(ctx context.Context, t *task, spec *Spec) error {
+	if p := t.Current; t.kind.Resumable != nil && p.ID != "" && r.stack.advancing() {
+		resumable, err := t.kind.Resumable(ctx, newRequest(r.who, r.stack, t.Resource, p))
+		if err != nil {
+			return err
+		}
+		if resumable {
+			p.Spec, p.Previous = *spec, new(p.Spec)
+			r.beginStep(t, stepUpdate, true, "")
+			return nil
+		}
+	}
+	r.beginStep(t, stepDelete, false, "")
+	return nil
+}
+
+// addHistory tells an update whether it returns to an earlier state.
+func (t *task) addHistory(q *Request) {
+	if t.Step != stepUpdate {
+		return
+	}
+	q.RollingBack = q.RollingBack || !t.Last
+	if t.Former != nil && t.Former.Token == q.Token && template.Equal(t.Former.Spec.Properties, q.Properties) {
+		q.Stable = &t.Former.State
+	}
 }
 
 func (r *run) planReplacement(ctx context.Context, t *task, spec *Spec) error {
@@ -178,7 +206,7 @@ func (r *run) planCreation(ctx context.Context, t *task, spec *Spec) error {
 	} else if err != nil {
 		return errs.New(errs.KindOf(err), "", "%s", q.Redact(Message(err)))
 	}
-	p.Memo = q.Memo
+	p.Memo, p.Claims = q.Memo, q.Claims
 	reason := ""
 	if t.Current != nil {
 		t.Current.Disposal, t.Obsolete = spec.UpdateReplacePolicy, append(t.Obsolete, t.Current)
@@ -230,9 +258,9 @@ func (r *run) disposal(t *task) string {
 	if !r.removing() {
 		return policyDelete
 	}
-	// The operation that has added the resource is being undone, also by OnFailure DELETE.
-	undoing := r.added(t) && (strings.Contains(st.Status, "ROLLBACK") ||
-		st.Status == DeleteInProgress && st.Operation.OnFailure == OnFailureDelete)
+	// The operation that has added the resource is being undone. A nested stack may have completed its own creation
+	// before its parent has failed.
+	undoing := st.Undoing() && (r.added(t) || st.Status == DeleteInProgress)
 	chosen := p.Spec.DeletionPolicy
 	if t.Step == stepDiscard && (st.cleaning() || chosen == "" || chosen == policyDelete) {
 		chosen = p.Disposal

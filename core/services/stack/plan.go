@@ -143,7 +143,7 @@ func (p *planner) changeOf(name string, spec *Spec, precise bool) *Change {
 			Detail{Attribute: "Properties", Recreation: "Never", Source: "Automatic", Dynamic: true})
 	}
 	switch {
-	case !current.Ready || slices.ContainsFunc(c.Details,
+	case !current.Ready && kind.Resumable == nil || slices.ContainsFunc(c.Details,
 		func(d Detail) bool { return d.Recreation == "Always" && !d.Dynamic }):
 		c.Replacement, c.PolicyAction = "True", "ReplaceAnd"+cmp.Or(spec.UpdateReplacePolicy, policyDelete)
 	case len(d.replacing) > 0:

@@ -116,6 +116,13 @@ func (st *Stack) is(statuses ...string) bool { return slices.Contains(statuses, 
 func (st *Stack) advancing() bool            { return st.is(CreateInProgress, UpdateInProgress, ImportInProgress) }
 func (st *Stack) cleaning() bool             { return st.is(UpdateCleanup, UpdateRollbackCleanup) }
 
+// Undoing reports whether the stack is reverting an operation: by a rollback, or by the deletion that follows a failed
+// creation.
+func (st *Stack) Undoing() bool {
+	return strings.Contains(st.Status, "ROLLBACK") ||
+		st.Status == DeleteInProgress && st.Operation.OnFailure == OnFailureDelete
+}
+
 // row returns the name of a row that belongs to the stack.
 func (st *Stack) row(name string) string { return st.ID + "/" + name }
 
@@ -182,6 +189,7 @@ var (
 	changeSets = table.Table[ChangeSet]{Prefix: "stack.c", NoAuthority: true} // id of the change set
 	events     = table.Table[Event]{Prefix: "stack.e", NoAuthority: true}     // STACK/position
 	drifts     = table.Table[Drift]{Prefix: "stack.f", NoAuthority: true}     // STACK/logical id
+	owners     = table.Table[string]{Prefix: "stack.o", NoAuthority: true}    // a [Claim]: the ARN of its stack
 	versions   = newSealed[Version]("stack.v")                                // STACK/id of the version
 	bodies     = newSealed[Body]("stack.t")                                   // the same
 	resources  = newSealed[Resource]("stack.r")                               // STACK/logical id
@@ -193,7 +201,7 @@ func Declaration() table.Declaration {
 	return table.Join(stacks.Declaration(), names.Declaration(), deleted.Declaration(), working.Declaration(),
 		wakeups.Declaration(), exports.Declaration(), changeSets.Declaration(), events.Declaration(),
 		drifts.Declaration(), versions.Declaration(), bodies.Declaration(), resources.Declaration(),
-		signals.Declaration())
+		signals.Declaration(), owners.Declaration())
 }
 
 // sealed is a table whose records belong to stacks, and are sealed as a whole.

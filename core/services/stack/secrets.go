@@ -20,6 +20,7 @@ func newRequest(who iam.Principal, st *Stack, r *Resource, p *Physical) *Request
 		RollingBack: strings.Contains(st.Status, "ROLLBACK"),
 	}
 	q.Confidential = slices.Clone(p.Confidential)
+	q.Claims = slices.Clone(p.Claims)
 	maps.Copy(q.Attributes, p.Attributes)
 	maps.Copy(q.Memo, p.Memo)
 	q.addMasked(q.Properties, q.Shown())

@@ -143,6 +143,7 @@ func (r *run) performSteps(ctx context.Context) {
 	for i, t := range due {
 		q := newRequest(r.who, r.stack, t.Resource, t.Subject())
 		q.Elapsed, q.Snapshot = time.Since(t.began), t.deleting() && r.disposal(t) == policySnapshot
+		t.addHistory(q)
 		requests[i] = q
 		slots <- struct{}{}
 		if i > 0 && controller.Throttled(ctx) {
@@ -164,6 +165,9 @@ func (r *run) performSteps(ctx context.Context) {
 func (r *run) perform(ctx context.Context, t *task, q *Request) error {
 	if r.noActor != nil {
 		return r.noActor
+	}
+	if err := r.acquireClaims(ctx, t, q); err != nil {
+		return err
 	}
 	if q.ID == "" && !t.unmade {
 		if err := t.kind.Find.call(ctx, q); err != nil {

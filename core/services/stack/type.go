@@ -62,6 +62,9 @@ type Type struct {
 	// Apply completes a new resource, or changes a resource from Previous to Spec. It waits until the resource works,
 	// and sets the attributes. In a rollback, Previous may have been applied only in part.
 	Apply Step
+	// Resumable reports whether Apply can complete a resource whose creation has failed. Otherwise the next update
+	// deletes the resource and creates it again.
+	Resumable func(context.Context, *Request) (bool, error)
 	// Cleanup runs after each update of the stack and after its rollback, for a resource that stays.
 	Cleanup Step
 	// Delete waits until the resource is gone. It succeeds if the resource was gone before.
@@ -117,6 +120,9 @@ type State struct {
 	// Confidential names the attributes that are secrets.
 	Confidential []string          `json:",omitempty"`
 	Memo         map[string]string `json:",omitempty"` // for the type's own use
+	// Claims are the names that no other stack may use; see [Claim]. A claim that a step adds is held from the next
+	// call on, unless that call finds the claim removed.
+	Claims []string `json:",omitempty"`
 }
 
 // Request is the argument of a [Step].
@@ -129,11 +135,15 @@ type Request struct {
 	// Token is random, and the same for the life of the physical resource. StepID is random, and the same for all
 	// calls of one creation, update or deletion. Each has 26 capital letters and digits.
 	Token, StepID string
-	Spec                // with the secrets of dynamic references, except in Delete, Find and Read
-	Previous      *Spec // nil unless the resource is being updated
-	RollingBack   bool
+	Spec                        // with the secrets of dynamic references, except in Delete, Find and Read
+	Previous      *Spec         // nil unless the resource is being updated
+	RollingBack   bool          // also while a failed update is reverted before the next one
 	Snapshot      bool          // Delete must take a snapshot first
 	Elapsed       time.Duration // since the first call with this StepID, or since a restart
+
+	// Stable is the resource's state in the last stable version of the stack. It is set only if an update returns to
+	// the properties of that version.
+	Stable *State
 
 	// Replaced is set by an Apply that has made a new resource. The old resource is deleted in the cleanup.
 	Replaced bool

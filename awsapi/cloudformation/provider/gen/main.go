@@ -18,10 +18,11 @@ import (
 )
 
 type node struct {
-	Ref          string `json:"$ref"`
-	Items        *node
-	Properties   map[string]*node
-	OneOf, AnyOf []*node
+	Ref           string `json:"$ref"`
+	Type, Default any
+	Items         *node
+	Properties    map[string]*node
+	OneOf, AnyOf  []*node
 }
 
 // UnmarshalJSON allows for the schemas true and false.
@@ -36,7 +37,10 @@ func (n *node) UnmarshalJSON(data []byte) error {
 type schema struct {
 	Properties, Definitions                                               map[string]*node
 	Required, PrimaryIdentifier, CreateOnlyProperties, ReadOnlyProperties []string
+	ConditionalCreateOnlyProperties                                       []string
 	ReplacementStrategy                                                   string
+
+	booleans []string // paths, collected by tree
 }
 
 func main() {
@@ -72,10 +76,11 @@ func run(dir string, types []string) error {
 		if err := read(dir+"resources/"+files[name]+".json", &s); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
+		tree := s.tree("/properties", &node{Properties: s.Properties})
 		text += "\n" + name + "\n" + line("identifier", s.PrimaryIdentifier) + line("required", s.Required) +
 			line("create-only", s.CreateOnlyProperties) + line("read-only", s.ReadOnlyProperties) +
 			line("replacement", strings.Fields(s.ReplacementStrategy)) +
-			s.tree("/properties", &node{Properties: s.Properties})
+			line("conditional", s.ConditionalCreateOnlyProperties) + line("booleans", s.booleans) + s.defaults() + tree
 	}
 	return os.WriteFile("schemas.txt", []byte(text), 0o644)
 }
@@ -106,6 +111,27 @@ func (s *schema) members(n *node) map[string]*node {
 	return all
 }
 
+func (s *schema) isBoolean(n *node) bool {
+	if n.Ref != "" {
+		return s.isBoolean(s.Definitions[path.Base(n.Ref)])
+	}
+	return n.Type == "boolean"
+}
+
+// defaults returns the line with the defaults that are single words.
+func (s *schema) defaults() string {
+	text := ""
+	for _, name := range slices.Sorted(maps.Keys(s.Properties)) {
+		if v := s.Properties[name].Default; v != nil && len(strings.Fields(fmt.Sprint(v))) == 1 {
+			text += fmt.Sprintf(" %s=%v", name, v)
+		}
+	}
+	if text == "" {
+		return ""
+	}
+	return "  defaults" + text + "\n"
+}
+
 // tree returns the lines for the writable members at and below a path.
 func (s *schema) tree(at string, n *node) string {
 	members := s.members(n)
@@ -114,6 +140,9 @@ func (s *schema) tree(at string, n *node) string {
 	})
 	text := line(at, names)
 	for _, name := range names {
+		if s.isBoolean(members[name]) {
+			s.booleans = append(s.booleans, at+"/"+name)
+		}
 		text += s.tree(at+"/"+name, members[name])
 	}
 	return text

@@ -1,0 +1,44 @@
+package provider
+
+func instanceTypes() resources {
+	return resources{
+		instanceType: instanceResource(), "AWS::EC2::LaunchTemplate": launchTemplateResource(),
+		"AWS::EC2::PlacementGroup": ec2Resource("Group", "placement-group", resource{
+			name: "GroupName", id: "{GroupName}", refused: "ParentGroupId",
+			defaults: "Strategy=cluster SpreadLevel=rack PartitionCount=2", replaceIf: inPlace("Tags"),
+			create: calls{"CreatePlacementGroup * Strategy|cluster"},
+			read:   calls{"DescribePlacementGroups GroupNames={id} > PlacementGroups"},
+			remove: calls{"DeletePlacementGroup GroupName={id}"},
+		}),
+		"AWS::EC2::KeyPair": ec2Resource("KeyPair", "key-pair", resource{
+			name: "KeyName", id: "{KeyName}", apply: storePrivateKey, replaceIf: inPlace("Tags"),
+			derive: func(_ *job, p object) { p["PublicKeyMaterial"] = encode(p["PublicKeyMaterial"]) },
+			create: calls{
+				"ImportKeyPair * if={PublicKeyMaterial}", "CreateKeyPair * unless={PublicKeyMaterial} > KeyMaterial",
+			},
+			created: func(j *job) { j.Memo[memoSecret] = text(j.result) },
+			read:    calls{"DescribeKeyPairs KeyNames={id} > KeyPairs"},
+			remove: calls{
+				"ssm:DeleteParameter Name=/ec2/keypair/{now.KeyPairId} unless={PublicKeyMaterial}",
+				"DeleteKeyPair KeyName={id}",
+			},
+		}),
+	}
+}
+
+// storePrivateKey puts the key of a new pair in Parameter Store, as AWS does. If the key was lost with the response,
+// the pair is made again: nothing uses it yet.
+func storePrivateKey(j *job) {
+	if j.Previous != nil || j.given["PublicKeyMaterial"] != nil {
+		return
+	}
+	const name = " Name=/ec2/keypair/{now.KeyPairId}"
+	if j.Memo[memoSecret] == "" {
+		j.do("ssm:DeleteParameter ignore=NotFound"+name, "DeleteKeyPair KeyName={id}")
+		j.create()
+	}
+	j.with(j.Memo[memoSecret], "ssm:PutParameter Type=SecureString Value={item} ignore=AlreadyExists"+name)
+	if j.err == nil {
+		delete(j.Memo, memoSecret)
+	}
+}
