@@ -14,7 +14,7 @@ func bucketTypes() resources {
 	bucket := &resource{
 		service: "s3", name: "BucketName", length: 63, id: "{BucketName}",
 		handled: "Tags BucketNamePrefix ObjectLockEnabled", defaults: "BucketNamespace=global",
-		validate:     checkObjectLock,
+		updating:     checkObjectLock,
 		irreversible: "InvalidBucketState", // Object Lock keeps versioning enabled
 		refused: `MetadataConfiguration MetadataTableConfiguration MetricsConfigurations.AccessPointArn
 			NotificationConfiguration.LambdaConfigurations NotificationConfiguration.EventBridgeConfiguration=false`,

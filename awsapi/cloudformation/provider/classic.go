@@ -34,7 +34,7 @@ func classicTypes() resources {
 			"DeleteLoadBalancerListeners" + classic + "LoadBalancerPorts={items.LoadBalancerPort} removed=Listeners " +
 				"have={now.ListenerDescriptions.Listener}",
 			"CreateLoadBalancerListeners" + classic + "Listeners={items} added=Listeners",
-			"ConfigureHealthCheck" + classic + `HealthCheck.Target=TCP:{now.ListenerDescriptions.Listener.InstancePort}
+			"ConfigureHealthCheck" + classic + `HealthCheck.Target=TCP:{CheckedPort}
 				HealthCheck.Interval=30 HealthCheck.Timeout=5 HealthCheck.HealthyThreshold=10
 				HealthCheck.UnhealthyThreshold=2 HealthCheck`,
 			modify + "CrossZoneLoadBalancing={CrossZone|false}",
@@ -62,7 +62,10 @@ func classicTypes() resources {
 }
 
 // deriveClassic makes AllPolicies of the three kinds of policies, and Bindings of their uses at ports.
-func deriveClassic(_ *job, p object) {
+func deriveClassic(j *job, p object) {
+	if j.Previous != nil && p["HealthCheck"] == nil { // the default of a new load balancer
+		p["CheckedPort"] = get(p, "Listeners.0.InstancePort")
+	}
 	bindings := object{}
 	bind := func(member string, port, names any) {
 		key := text(object{member: text(port)})

@@ -70,7 +70,7 @@ func instanceResource() *resource {
 			NetworkInterfaces.AssociateCarrierIpAddress=false NetworkInterfaces.SecondaryPrivateIpAddressCount=0
 			NetworkInterfaces.PrivateIpAddresses.Primary=false
 			BlockDeviceMappings.Ebs.Encrypted=false BlockDeviceMappings.Ebs.VolumeType=` + defaultVolumeType,
-		replaceIf: replaceIf, validate: checkLaunchDefaults, settle: settleVolumes, observe: observeInstance,
+		replaceIf: replaceIf, updating: checkLaunchDefaults, settle: settleVolumes, observe: observeInstance,
 	})
 }
 

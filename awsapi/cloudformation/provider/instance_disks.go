@@ -1,6 +1,8 @@
 package provider
 
 import (
+	"slices"
+
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 	ec2 "github.com/aureole-cloud/aureole/ec2api/model"
@@ -68,9 +70,7 @@ func checkLaunchDefaults(j *job) {
 	}
 }
 
-// memoKeptDevices keeps a rollback from removing a protection that was set outside of the stack.
-const memoKeptDevices = "kept devices"
-
+// updateDeleteOnTermination keeps a rollback from removing a protection that was set outside of the stack.
 func (u *instanceUpdate) updateDeleteOnTermination() {
 	if !differs(u.old.BlockDeviceMappings, u.want.BlockDeviceMappings) {
 		return
@@ -81,8 +81,8 @@ func (u *instanceUpdate) updateDeleteOnTermination() {
 			kept = append(kept, opt.Value(m.DeviceName))
 		}
 	}
-	u.checkpoint(kept, memoKeptDevices)
-	if _, begun := u.checkpointed(memoKeptDevices); !begun {
+	u.checkpoint(kept, memoStable)
+	if _, begun := u.checkpointed(memoStable); !begun {
 		return
 	}
 	old, want := disksByDevice(u.old.BlockDeviceMappings), disksByDevice(u.want.BlockDeviceMappings)
@@ -90,7 +90,7 @@ func (u *instanceUpdate) updateDeleteOnTermination() {
 	for _, device := range template.Names(old, want) {
 		flag := newValue(old[device].DeleteOnTermination, want[device].DeleteOnTermination,
 			func() bool { return u.deletedByDefault(device) })
-		if flag != nil && u.restores(memoKeptDevices, device) {
+		if flag != nil && slices.Contains(u.stableState(), device) {
 			flag = new(false)
 		}
 		switch {

@@ -31,7 +31,7 @@ func interfaceTypes() resources {
 		},
 		"AWS::EC2::NetworkInterface": ec2Resource("NetworkInterface", "network-interface", resource{
 			refused: "PublicIpDnsNameOptions", volatile: "SecondaryPrivateIpAddresses PrimaryIpv6Address",
-			apply: applyInterface, validate: checkPrimaryAddress,
+			apply: applyInterface, updating: checkPrimaryAddress,
 			replaceIf: conditions{
 				"PrivateIpAddresses": primaryAddressDiffers,
 				"EnablePrimaryIpv6":  nil, "ConnectionTrackingSpecification": nil,

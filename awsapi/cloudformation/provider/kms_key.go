@@ -2,6 +2,7 @@ package provider
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/google/uuid"
 
@@ -55,7 +56,7 @@ func keyResource() *resource {
 		},
 	}.resource(resource{
 		service: "kms", newID: uuid.NewString, state: "KeyState", immutable: "KeySpec KeyUsage",
-		refused: "MultiRegion=false Origin=AWS_KMS", prepare: checkWindow, validate: checkWindow, observe: observeKey,
+		refused: "MultiRegion=false Origin=AWS_KMS", prepare: checkWindow, updating: checkWindow, observe: observeKey,
 	})
 }
 
@@ -71,14 +72,11 @@ func createKey(j *job, p *keyProperties) string {
 	return j.Memo[memoID]
 }
 
-// memoKeyState keeps a rollback from enabling a key that was disabled outside of the stack.
-const memoKeyState = "key state"
-
 func updateKey(j *job, old, want *keyProperties) {
 	if old.enabled() != want.enabled() {
-		j.checkpoint([]string{opt.Value(current[kms.KeyMetadata](j).KeyState)}, memoKeyState)
+		j.checkpoint([]string{opt.Value(current[kms.KeyMetadata](j).KeyState)}, memoStable)
 	}
-	if j.restores(memoKeyState, "Disabled") {
+	if slices.Contains(j.stableState(), "Disabled") { // perhaps outside of the stack
 		want.Enabled = new(false)
 	}
 	for _, t := range missingFrom(want.Tags, old.Tags, tag.key) {

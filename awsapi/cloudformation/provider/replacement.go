@@ -112,8 +112,8 @@ func (j *job) checkUpdate() {
 	}
 	j.checkFixed()
 	j.checkBooleans()
-	if j.kind.validate != nil && !j.RollingBack {
-		j.kind.validate(j)
+	if j.kind.updating != nil && !j.RollingBack {
+		j.kind.updating(j)
 	}
 }
 

@@ -66,7 +66,7 @@ type resource struct {
 	// What calls cannot express. Each function may be nil.
 	derive   func(*job, object) // changes a copy of the properties to the form that the calls need; makes no call
 	prepare  func(*job)         // before the id is chosen
-	validate func(*job)         // before an update that is no rollback
+	updating func(*job)         // before an update that is no rollback
 	created  func(*job)         // after create, with its result
 	apply    func(*job)         // after update
 	settle   func(*job)         // waits until the resource works
@@ -101,7 +101,7 @@ func (p *Provider) typeOf(kind *resource) *stack.Type {
 		}
 	}
 	t := &stack.Type{
-		Check: kind.check, Replaces: kind.needsReplacement,
+		Check: kind.check, Replaces: kind.needsReplacement, Diverged: diverged,
 		HasAttribute: func(name string) bool { return slices.Contains(kind.attributeNames, name) },
 		Prepare:      step((*job).prepare), Create: step((*job).create), Apply: step((*job).apply),
 		Find: step(func(j *job) { j.ID = j.find() }), Delete: step((*job).delete),

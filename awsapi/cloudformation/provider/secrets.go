@@ -1,6 +1,7 @@
 package provider
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -47,6 +48,11 @@ func secretTypes() resources {
 		},
 		"AWS::SecretsManager::Secret": {
 			service: "secretsmanager", name: "Name", handled: "GenerateSecretString", apply: generateSecret,
+			updating: func(j *job) {
+				if j.old["GenerateSecretString"] != nil && j.changed("GenerateSecretString") {
+					j.checkpoint([]string{secretVersion(j, "AWSCURRENT")}, memoStable)
+				}
+			},
 			find: "DescribeSecret SecretId={Name} > ARN", unique: "{Name}",
 			create: calls{"CreateSecret * ClientRequestToken=stack-{step} > ARN"},
 			update: append(tagCalls("TagResource", "UntagResource", "SecretId={id}"),
@@ -67,26 +73,41 @@ func secretTypes() resources {
 	}
 }
 
+// stackVersion matches the ids of the versions that stacks write, which end with a StepID.
+var stackVersion = regexp.MustCompile(`^(stack|[0-9a-f]{16})-[A-Z2-7]{26}$`)
+
+// secretVersion returns the id of the version that has a staging label, or "".
+func secretVersion(j *job, stage string) string {
+	for id, stages := range copyOf(j.now()["VersionIdsToStages"]) {
+		if slices.Contains(texts(stages), stage) {
+			return id
+		}
+	}
+	return ""
+}
+
 // generateSecret makes a version with a random password. The version's id begins with the hash of the options, so that
 // a rollback finds the password that it had, instead of making a third one.
 func generateSecret(j *job) {
 	options := j.given["GenerateSecretString"]
-	if options == nil || !j.changed("GenerateSecretString") {
+	stable := j.stableState()
+	if options == nil || !j.changed("GenerateSecretString") && len(stable) == 0 {
 		return
 	}
-	version, current, previous := hash(j.Shown()["GenerateSecretString"])+"-"+j.StepID, "", ""
-	for id, stages := range copyOf(j.now()["VersionIdsToStages"]) {
-		if slices.Contains(list(stages), "AWSCURRENT") {
-			current = id
-		} else if slices.Contains(list(stages), "AWSPREVIOUS") {
-			previous = id
+	version := hash(j.Shown()["GenerateSecretString"]) + "-" + j.StepID
+	current, previous := secretVersion(j, "AWSCURRENT"), secretVersion(j, "AWSPREVIOUS")
+	const restore = "UpdateSecretVersionStage SecretId={id} VersionStage=AWSCURRENT *=item"
+	if len(stable) > 0 {
+		// A version that the stack has not written, such as that of a rotation, stays.
+		if current != stable[0] && stackVersion.MatchString(current) {
+			j.with(object{"MoveToVersionId": stable[0], "RemoveFromVersionId": current}, restore)
 		}
+		return
 	}
 	if j.RollingBack && j.Previous != nil {
 		if old := j.Previous.Shown()["GenerateSecretString"]; old != nil && strings.HasPrefix(current, hash(old)) ||
 			j.old["SecretString"] != nil && strings.HasPrefix(current, "stack-") {
-			j.with(object{"MoveToVersionId": previous, "RemoveFromVersionId": current},
-				"UpdateSecretVersionStage SecretId={id} VersionStage=AWSCURRENT *=item")
+			j.with(object{"MoveToVersionId": previous, "RemoveFromVersionId": current}, restore)
 		}
 		return
 	}

@@ -124,18 +124,16 @@ func actualRules(j *job) []string {
 // A template does not say which rules its group has. Without inline egress rules, the group may have the default rules
 // that allow all traffic, or may have lost them to a SecurityGroupEgress resource or to an earlier update. So an update
 // commits the identities of the actual rules before it changes any, and its rollback returns to those.
-const (
-	memoStableRules = "stable rules" // those of the stack's stable version
-	memoStepRules   = "step rules"   // those before the last update; kept until that has succeeded or is reverted
-)
+//
+// memoStepRules is the checkpoint before the last update. It is kept until that update has succeeded or is reverted.
+const memoStepRules = "step rules"
 
 func updateSecurityGroup(j *job, old, want *securityGroupProperties) {
 	switch {
-	case !j.changed("SecurityGroupIngress", "SecurityGroupEgress"):
 	case j.RollingBack:
 		restoreRules(j, old, want)
-	default:
-		j.checkpoint(actualRules(j), memoStableRules, memoStepRules)
+	case j.changed("SecurityGroupIngress", "SecurityGroupEgress"):
+		j.checkpoint(actualRules(j), memoStable, memoStepRules)
 		applyRules(j, old, want)
 	}
 	updateEC2Tags(j, old.Tags, want.Tags)
@@ -175,7 +173,7 @@ func remainingDefaultRules(j *job) []rule {
 func restoreRules(j *job, old, want *securityGroupProperties) {
 	key := memoStepRules
 	if j.Stable != nil {
-		key = memoStableRules
+		key = memoStable
 	}
 	failed, rules := byPeer(inlineRules(j, old)), byPeer(inlineRules(j, want))
 	added, removed := missingFrom(failed, rules, itself), missingFrom(rules, failed, rule.identity)

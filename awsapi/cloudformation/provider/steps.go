@@ -178,6 +178,9 @@ func (j *job) apply() {
 			return
 		}
 		j.Memo[memoApplied] = j.StepID
+		if j.restoring() {
+			delete(j.Memo, memoStable)
+		}
 		if j.Previous != nil && j.changed(pathsIn(j.kind.unique, "")...) {
 			j.Claims = nil // such as a listener's previous port
 		}

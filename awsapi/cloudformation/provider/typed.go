@@ -125,34 +125,6 @@ func fetch[R any](j *job, request any) *R {
 	return new(R)
 }
 
-// checkpoint saves words that describe the actual state for a rollback, and waits until they are committed. Each key of
-// the memo keeps its first value for as long as the stack can roll back to the same version.
-func (j *job) checkpoint(state []string, keys ...string) {
-	if j.err != nil || j.RollingBack {
-		return
-	}
-	for _, key := range keys {
-		if _, saved := j.checkpointed(key); !saved {
-			j.Memo[key] = fmt.Sprint(j.Stack.Epoch, ":", strings.Join(state, " "))
-			j.wait("the commit")
-		}
-	}
-}
-
-func (j *job) checkpointed(key string) (state []string, ok bool) {
-	rest, ok := strings.CutPrefix(j.Memo[key], fmt.Sprint(j.Stack.Epoch, ":"))
-	if !ok {
-		return nil, false
-	}
-	return words(rest), true
-}
-
-// restores reports whether the step rolls back to the stable version, and the checkpoint has a word.
-func (j *job) restores(key, word string) bool {
-	state, _ := j.checkpointed(key)
-	return j.RollingBack && j.Stable != nil && slices.Contains(state, word)
-}
-
 // head returns the first item of a list, or nil.
 func head[T any](items []T) *T {
 	if len(items) == 0 {

@@ -110,7 +110,7 @@ func (r *resident) useEveryService() {
 	r.must(tenant.JSON("ssm", "AmazonSSM.PutParameter",
 		`{"Name":"/a/b","Value":"v","Type":"SecureString",%s}`, jsonTag))
 	r.useSecrets()
-	body := url.QueryEscape(`{"Resources":{"M":{"Type":"AWS::CDK::Metadata"}},
+	body := url.QueryEscape(`{"Resources":{"G":{"Type":"AWS::Logs::LogGroup","Properties":{"LogGroupName":"stack"}}},
 		"Outputs":{"O":{"Value":"v","Export":{"Name":"e"}}}}`)
 	query("cloudformation", "CreateStack", "StackName=s&TemplateBody=%s", body)
 	query("cloudformation", "CreateChangeSet", "StackName=c&ChangeSetName=c&ChangeSetType=CREATE&TemplateBody=%s", body)

@@ -168,7 +168,7 @@ func (r *resident) useRareResources() {
 			`{"Includes":{"keyTypes":["EC_prime256v1"]}}`)).Text("CertificateArn")))
 
 	r.must(tenant.Query("cloudformation", "CreateStack", "StackName=queue&TemplateBody=%s",
-		url.QueryEscape(`{"Resources":{"Q":{"Type":"AWS::SQS::Queue","Properties":{"QueueName":"claimed"}}}}`)))
+		url.QueryEscape(`{"Resources":{"Q":{"Type":"AWS::SQS::Queue"}}}`)))
 	testutil.Eventually(r.t, "the stack is complete", func() bool {
 		stack := r.must(tenant.Query("cloudformation", "DescribeStacks", "StackName=queue"))
 		return stack.Text("StackStatus") == "CREATE_COMPLETE"

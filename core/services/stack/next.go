@@ -87,6 +87,12 @@ func (r *run) planReturn(ctx context.Context, t *task) error {
 		r.report(t, UpdateComplete, "Resource skipped during UpdateRollback")
 		return nil
 	}
+	if p := t.Current; p != nil && p.Ready && p.Previous == nil && t.kind.Diverged != nil {
+		d := compare(t.kind, &p.Spec, &t.Former.Spec)
+		if !d.physical() && t.kind.Diverged(newRequest(r.who, r.stack, t.Resource, p)) {
+			p.Previous = new(p.Spec)
+		}
+	}
 	return r.planTowards(ctx, t, &t.Former.Spec)
 }
 

@@ -65,6 +65,9 @@ type Type struct {
 	// Resumable reports whether Apply can complete a resource whose creation has failed. Otherwise the next update
 	// deletes the resource and creates it again.
 	Resumable func(context.Context, *Request) (bool, error)
+	// Diverged reports whether a rollback must call Apply although the properties are those of the stable version.
+	// Failed updates may have changed a property and changed it back, which does not always restore the resource.
+	Diverged func(*Request) bool
 	// Cleanup runs after each update of the stack and after its rollback, for a resource that stays.
 	Cleanup Step
 	// Delete waits until the resource is gone. It succeeds if the resource was gone before.
