@@ -7,6 +7,8 @@ FUZZTIME ?= 5
 KILLS    ?= 60
 # Servers that long/damage starts on a damaged directory.
 DAMAGES  ?= 3000
+# Sequences that long/stacks runs.
+SEQUENCES ?= 200
 # The program that long/failover upgrades from. If empty, the one that "make setup" has built.
 PREVIOUS ?=
 # The version of Terraform's AWS provider that long/terraform tests. Run it with 5.100.0 too.
@@ -33,6 +35,9 @@ long/kills: setup/long ## kill -9 under load, KILLS times on one device and on t
 long/damage: ## damage the files of a store and of a data directory at thousands of places: every loss must be reported
 	$(GO) test -tags system,long -timeout 2h -v -run 'TestDamageNeverLosesRowsSilently' ./storage/kv/local -damage.places 200
 	$(GO) test -tags system,long -timeout 4h -v -run 'TestDamagedDirectory$$' ./cmd/internal/server -damage.cases $(DAMAGES) -damage.seed $$(date +%s)
+
+long/stacks: ## SEQUENCES random sequences of CloudFormation updates, failures and rollbacks; half a second of CPU each
+	$(GO) test -tags system,long -timeout 4h -v -run TestRandomSequencesWithFailingCalls ./integration/stacks -stacks.sequences $(SEQUENCES)
 
 long/store-faults: ## 240 fault histories of the replicated store; see docs/explanation/faults.md
 	$(GO) test -tags system,long -timeout 4h -v -run 'TestFaults|TestFailover' ./storage/kv/replicated -kv.seed 0 -faults.histories 240 -faults.kills 500

@@ -5,4 +5,8 @@
 // that differs between the versions, where an empty one is absent. Version 2 must update the resource in place, and a
 // third value must replace it. After the type may come after=NAME for DependsOn, and "unobserved" if drift does not
 // show the difference between the first two versions.
+//
+// The randomized test (random_test.go) also uses testdata/random/*.stack. It chooses each value's version by itself,
+// unless the resource is marked "coupled". <=V> is a default, which that test spells out or omits. It puts an object
+// in each bucket that is marked "filled".
 package stacks

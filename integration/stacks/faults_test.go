@@ -66,6 +66,11 @@ func TestFailureOfAnyCallIsRolledBack(t *testing.T) {
 	}
 }
 
+func TestRandomSequencesWithFailingCalls(t *testing.T) {
+	useFaults(t)
+	runSequences(t, true)
+}
+
 func (a *account) wantOnlyInjected(stack string) {
 	a.t.Helper()
 	for line := range strings.Lines(strings.TrimSpace(a.failures(stack, "FAILED"))) {

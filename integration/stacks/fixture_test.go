@@ -1,6 +1,7 @@
 package stacks
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
@@ -19,6 +20,7 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"unicode"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/tenant"
@@ -69,7 +71,9 @@ func newAccount(t testing.TB, s *harness.Server) *account {
 	for _, name := range []string{"cert", "crl"} {
 		a.must(tenant.REST("s3", "PUT", "/files"+a.id+"/"+name, []byte(files()[name])))
 	}
-	a.values = strings.NewReplacer("%account%", a.id, "%image%", a.query("ec2", "DescribeImages").Text("imageId"),
+	images := a.query("ec2", "DescribeImages")
+	a.values = strings.NewReplacer("%account%", a.id, "%image%", images.Text("imageId"),
+		"%root%", images.Text("rootDeviceName"),
 		"%cert%", strconv.Quote(files()["cert"]), "%key%", strconv.Quote(files()["key"]))
 	return a
 }
@@ -151,11 +155,16 @@ func (a *account) await(stack string, want ...string) (status string) {
 	return status
 }
 
-// failures returns the reasons of the events with a status.
+// failures returns the reasons of the events with a status, also of the nested stacks that have failed.
 func (a *account) failures(stack, status string) (text string) {
+	embedded := map[string]bool{}
 	for _, e := range a.list("DescribeStackEvents", "StackName", stack) {
 		if strings.HasSuffix(e.ResourceStatus, status) && !strings.HasSuffix(e.ResourceStatusReason, "cancelled") {
 			text += "\n" + e.LogicalID + " " + e.ResourceStatus + " " + e.ResourceStatusReason
+			if f := strings.Fields(e.ResourceStatusReason); len(f) > 2 && f[0] == "Embedded" && !embedded[f[2]] {
+				embedded[f[2]] = true
+				text += a.failures(f[2], status)
+			}
 		}
 	}
 	return text
@@ -270,18 +279,29 @@ var (
 	reference = regexp.MustCompile(`\$([\w:]+)`)
 )
 
+// chosen returns the value that a choice has in a version. A default is spelled out only in version 2.
+func chosen(choice string, version int) string {
+	values := strings.Split(choice[1:len(choice)-1], "|")
+	if isDefault(choice) {
+		values = []string{"", values[0][1:], ""}
+	}
+	return cmp.Or(values[min(version, len(values))-1], "$AWS::NoValue")
+}
+
+func isDefault(choice string) bool { return strings.HasPrefix(choice, "<=") }
+
+// version leaves out the defaults.
 func (r resource) version(n int) string {
 	text := choice.ReplaceAllStringFunc(r.properties, func(s string) string {
-		values := strings.Split(s[1:len(s)-1], "|")
-		if v := values[min(n, len(values))-1]; v != "" {
-			return v
+		if isDefault(s) {
+			return chosen(s, 1)
 		}
-		return "$AWS::NoValue"
+		return chosen(s, n)
 	})
 	return reference.ReplaceAllString(attribute.ReplaceAllString(text, `{"Fn::GetAtt": [$1, $2]}`), `{Ref: "$1"}`)
 }
 
-// template returns a version. An option that is no other is a DeletionPolicy.
+// template returns a version. A capitalized option is a DeletionPolicy.
 func (all resources) template(version int) string {
 	text := "Resources:\n"
 	for _, r := range all {
@@ -289,7 +309,7 @@ func (all resources) template(version int) string {
 		for option := range strings.FieldsSeq(r.options) {
 			if names, ok := strings.CutPrefix(option, "after="); ok {
 				after = names
-			} else if option != "unobserved" {
+			} else if unicode.IsUpper(rune(option[0])) {
 				policy = option
 			}
 		}
@@ -308,9 +328,11 @@ func (all resources) failing() resources {
 	return append(slices.Clip(all), resource{"Failing", "AWS::EC2::VPC", after, "CidrBlock: none"})
 }
 
-func readCases(t *testing.T) map[string]resources {
+func readCases(t *testing.T) map[string]resources { return readCasesIn(t, "testdata") }
+
+func readCasesIn(t *testing.T, dir string) map[string]resources {
 	cases := map[string]resources{}
-	for _, file := range testutil.MustGet(filepath.Glob("testdata/*.stack"))(t) {
+	for _, file := range testutil.MustGet(filepath.Glob(dir + "/*.stack"))(t) {
 		cases[strings.TrimSuffix(filepath.Base(file), ".stack")] = parse(string(testutil.MustGet(os.ReadFile(file))(t)))
 	}
 	return cases

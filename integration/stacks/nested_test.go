@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -109,4 +110,68 @@ func rollbackSkipsNestedResource(a *account) {
 	a.await(child, "UPDATE_ROLLBACK_COMPLETE")
 	a.wantValue("old")
 	a.delete(stack)
+}
+
+func TestNestingDoesNotChangeFailuresOrDeletionPolicies(t *testing.T) {
+	t.Parallel()
+	cases := map[string]func(*account){}
+	for depth := range 3 {
+		for name, test := range map[string]func(*account, int){
+			"retry": retryKeepsWhatWasCreated, "policies": rollbackFollowsDeletionPolicies,
+			"overwritten": rollbackRestoresOverwrittenPolicy,
+		} {
+			cases[fmt.Sprint(name, " at depth ", depth)] = func(a *account) { test(a, depth) }
+		}
+	}
+	together(t, cases)
+}
+
+// nestedIn wraps resources in some levels of nested stacks.
+func (a *account) nestedIn(depth int, all resources) resources {
+	for range depth {
+		all = parse(a.nested("Child", all.template(1)))
+	}
+	return all
+}
+
+func retryKeepsWhatWasCreated(a *account, depth int) {
+	all := parse("Queue SQS::Queue: QueueName: kept")
+	failing := a.nestedIn(depth, all.failing()).template(1)
+	stack := a.create(failing, "CREATE_FAILED", "DisableRollback", "true")
+	queue := a.must(tenant.JSON("sqs", "AmazonSQS.GetQueueUrl", `{"QueueName":"kept"}`)).Text("QueueUrl")
+	a.must(tenant.JSON("sqs", "AmazonSQS.SendMessage", `{"QueueUrl":%q,"MessageBody":"precious"}`, queue))
+	a.update(stack, failing, "UPDATE_FAILED")
+	a.update(stack, a.nestedIn(depth, all).template(1), "UPDATE_COMPLETE")
+	a.wantIn(string(a.must(tenant.JSON("sqs", "AmazonSQS.ReceiveMessage", `{"QueueUrl":%q}`, queue))), "precious")
+	a.delete(stack)
+}
+
+func rollbackFollowsDeletionPolicies(a *account, depth int) {
+	wantTopics := func(want ...string) {
+		a.t.Helper()
+		var got []string
+		for _, arn := range elements(a.query("sns", "ListTopics"), "TopicArn") {
+			got = append(got, strings.Split(arn, ":")[5])
+			a.query("sns", "DeleteTopic", "TopicArn", arn)
+		}
+		if !slices.Equal(got, want) {
+			a.t.Errorf("the topics %v are left, want %v", got, want)
+		}
+	}
+	all := parse("A SNS::Topic Retain: TopicName: a\nB SNS::Topic RetainExceptOnCreate: TopicName: b\nC SNS::Topic:")
+	for _, failing := range []resources{a.nestedIn(depth, all.failing()), a.nestedIn(depth, all).failing()} {
+		a.create(failing.template(1), "ROLLBACK_COMPLETE")
+		wantTopics("a")
+		a.create(failing.template(1), "ROLLBACK_COMPLETE", "RetainExceptOnCreate", "true")
+		wantTopics()
+	}
+	a.delete(a.create(a.nestedIn(depth, all).template(1), "CREATE_COMPLETE", "RetainExceptOnCreate", "true"))
+	wantTopics("a", "b")
+}
+
+func rollbackRestoresOverwrittenPolicy(a *account, depth int) {
+	a.role("r", `{"Effect":"Deny","Action":"s3:*","Resource":"*"}`)
+	all := parse("Policy IAM::Policy: Roles: [r], PolicyName: p, PolicyDocument: " + policy(everything))
+	a.create(a.nestedIn(depth, all).failing().template(1), "ROLLBACK_COMPLETE")
+	a.wantIn(a.query("iam", "GetRolePolicy", "RoleName", "r", "PolicyName", "p").Text("PolicyDocument"), "Deny")
 }
