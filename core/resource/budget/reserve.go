@@ -42,7 +42,9 @@ func reserveFor(action string) kv.Reserve {
 		"SetDefaultPolicyVersion", "SetQueueAttributes", "SetSecurityGroups", "SetTopicAttributes",
 		"UpdateAssumeRolePolicy", "UpdateOpenIDConnectProviderThumbprint", "UpdateSAMLProvider",
 		// This applies the revocations of the paired region.
-		"ImportAccount":
+		"ImportAccount",
+		// This ends the sessions that a leaked master key could forge.
+		"RotateMasterKey":
 		return kv.ReserveHalf
 	case // These revoke access by changing a state or a credential.
 		"ChangeKey", "ChangePassword", "ChangeSharedAccount", "CutRegion", "EnableImageBlockPublicAccess",

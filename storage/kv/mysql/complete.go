@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -25,14 +26,14 @@ const (
 	uncounted = 1 << 62
 
 	// format ends the identity. Heads of formerFormat have no number of keys, and their shards no tail.
-	format, formerFormat = "format 5", "format 1"
+	format, formerFormat = "format 6", "format 1"
 )
 
 // owns reports whether a head names this store, in a format that needs no conversion. The next commit writes the
 // current format, which older programs refuse.
 func (s *Store) owns(owner string) bool {
 	found, ok := strings.CutPrefix(owner, strings.TrimSuffix(s.identity, format))
-	return ok && (found == format || found == "format 4" || found == "format 3" || found == "format 2")
+	return ok && slices.Contains([]string{format, "format 5", "format 4", "format 3", "format 2"}, found)
 }
 
 var errFormerFormat = fmt.Errorf("%w: its older format is converted once all shards are there", ErrEmpty)
