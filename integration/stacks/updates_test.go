@@ -248,3 +248,29 @@ Launch EC2::LaunchTemplate: LaunchTemplateData: {SecurityGroupIds: [$Group.Group
 		},
 	})
 }
+
+func TestRollbackRestoresPublicAccessBlock(t *testing.T) {
+	t.Parallel()
+	restores := func(initial string) func(*account) {
+		return func(a *account) {
+			all := parse("Site S3::Bucket: PublicAccessBlockConfiguration: <|{BlockPublicAcls: true}>")
+			stack := a.create(all.template(1), "CREATE_COMPLETE")
+			path := "/" + a.ids(stack)["Site"] + "?publicAccessBlock"
+			if initial != "" {
+				a.must(tenant.REST("s3", "PUT", path, []byte(initial)))
+			}
+			a.update(stack, all.failing().template(2), "UPDATE_ROLLBACK_COMPLETE")
+			got, err := a.Do(tenant.REST("s3", "GET", path, nil))
+			if initial == "" {
+				a.wantIn(fmt.Sprint(err), "NoSuchPublicAccessBlockConfiguration")
+			} else if strings.Count(string(got), ">true<") != 1 || got.Text("IgnorePublicAcls") != "true" {
+				a.t.Errorf("after the rollback the bucket has %s (%v), want only IgnorePublicAcls", got, err)
+			}
+		}
+	}
+	together(t, map[string]func(*account){
+		"none": restores(""),
+		"set directly": restores("<PublicAccessBlockConfiguration><IgnorePublicAcls>true</IgnorePublicAcls>" +
+			"</PublicAccessBlockConfiguration>"),
+	})
+}

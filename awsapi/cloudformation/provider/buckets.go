@@ -14,11 +14,18 @@ func bucketTypes() resources {
 	bucket := &resource{
 		service: "s3", name: "BucketName", length: 63, id: "{BucketName}",
 		handled: "Tags BucketNamePrefix ObjectLockEnabled", defaults: "BucketNamespace=global",
-		updating:     checkObjectLock,
+		updating: func(j *job) {
+			checkObjectLock(j)
+			checkpointPublicAccessBlock(j)
+		},
+		apply: func(j *job) {
+			tagBucket(j)
+			restorePublicAccessBlock(j)
+		},
 		irreversible: "InvalidBucketState", // Object Lock keeps versioning enabled
 		refused: `MetadataConfiguration MetadataTableConfiguration MetricsConfigurations.AccessPointArn
 			NotificationConfiguration.LambdaConfigurations NotificationConfiguration.EventBridgeConfiguration=false`,
-		derive: deriveBucket, describe: describeBucket, apply: tagBucket,
+		derive: deriveBucket, describe: describeBucket,
 		create: calls{`CreateBucket Bucket={BucketName} Headers.x-amz-bucket-object-lock-enabled={ObjectLockEnabled}
 			Headers.x-amz-bucket-namespace={BucketNamespace}`},
 		update: calls{"PutBucketAcl Bucket={id} Headers.x-amz-acl=private unless={AccessControl} " +
@@ -103,6 +110,45 @@ func checkObjectLock(j *job) {
 	if isTrue(j.old["ObjectLockEnabled"]) && !isTrue(j.given["ObjectLockEnabled"]) {
 		j.fail("Object Lock cannot be disabled once it is enabled. Keep ObjectLockEnabled set to true.")
 	}
+}
+
+const publicAccessBlock = "PublicAccessBlockConfiguration"
+
+// checkpointPublicAccessBlock saves the configuration that a template replaces for the first time. It came from the
+// server's defaults or from a direct call. If the stack may not read it, a rollback blocks all public access.
+func checkpointPublicAccessBlock(j *job) {
+	if j.old[publicAccessBlock] != nil || j.given[publicAccessBlock] == nil {
+		return
+	}
+	j.try("AccessDenied", func() {
+		actual := j.do("GetPublicAccessBlock Bucket={id} ignore=NotFound > Document." + publicAccessBlock)
+		state := []string{"absent"}
+		if actual != nil {
+			state = []string{"present"}
+		}
+		for flag, value := range copyOf(actual) {
+			if isTrue(value) {
+				state = append(state, flag)
+			}
+		}
+		j.checkpoint(state, memoStable)
+	})
+}
+
+func restorePublicAccessBlock(j *job) {
+	stable := j.stableState()
+	if len(stable) == 0 || j.given[publicAccessBlock] != nil {
+		return
+	}
+	if stable[0] == "absent" {
+		j.do("DeletePublicAccessBlock Bucket={id}")
+		return
+	}
+	saved := object{"BlockPublicAcls": "false"} // the document must not be empty
+	for _, flag := range stable[1:] {
+		saved[flag] = "true"
+	}
+	j.with(saved, "PutPublicAccessBlock Bucket={id} Body."+publicAccessBlock+"={item}")
 }
 
 // tagBucket falls back on the older action, as AWS does.
