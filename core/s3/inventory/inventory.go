@@ -49,7 +49,8 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 	}
 	kv.Coordinate(ctx, s.Store, controller.New(controller.Config[name]{
 		Name: "s3-inventory", Logger: log, Metrics: metrics, MinBackoff: time.Second, MaxBackoff: time.Hour,
-		Sources: []controller.Source[name]{controller.Watch(s.Store, list, changed)}, Reconcile: s.reconcile,
+		RateLimited: true,
+		Sources:     []controller.Source[name]{controller.Watch(s.Store, list, changed)}, Reconcile: s.reconcile,
 		Account: func(ctx context.Context, n name) (string, error) {
 			owner, err := s.Objects.Buckets.Owner(ctx, n.Bucket)
 			if errs.KindOf(err) == errs.NotFound {

@@ -36,7 +36,8 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 	})
 	notices := controller.New(controller.Config[string]{
 		Name: "auto-scaling-notifications", Logger: log, Metrics: metrics, Workers: 4, Reconcile: s.sendNotice,
-		Account: accountOf, Sources: []controller.Source[string]{controller.Rows(s.cfg.Store, noticeTable.Prefix)},
+		RateLimited: true,
+		Account:     accountOf, Sources: []controller.Source[string]{controller.Rows(s.cfg.Store, noticeTable.Prefix)},
 	})
 	kv.Coordinate(ctx, s.cfg.Store, func(ctx context.Context) {
 		s.began = time.Now()

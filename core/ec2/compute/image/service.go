@@ -88,11 +88,13 @@ func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Contex
 	return []func(context.Context){
 		controller.New(controller.Config[string]{
 			Name: "image-import", Reconcile: s.reconcileImport, Account: accountOfTask, Logger: s.log, Metrics: metrics,
-			Sources: []controller.Source[string]{s.store.WatchRows(records.ImportPrefix)},
+			RateLimited: true,
+			Sources:     []controller.Source[string]{s.store.WatchRows(records.ImportPrefix)},
 		}).Run,
 		controller.New(controller.Config[string]{
 			Name: "image-export", Reconcile: s.reconcileExport, Account: accountOfTask, Logger: s.log, Metrics: metrics,
-			Sources: []controller.Source[string]{s.store.WatchRows(records.ExportPrefix)},
+			RateLimited: true,
+			Sources:     []controller.Source[string]{s.store.WatchRows(records.ExportPrefix)},
 		}).Run,
 		controller.New(controller.Config[controller.Singleton]{
 			Name: "old-exports", Reconcile: controller.Job(s.forgetExports), Logger: s.log, Metrics: metrics,

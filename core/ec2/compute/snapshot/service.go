@@ -72,8 +72,9 @@ func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Contex
 	return []func(context.Context){
 		controller.New(controller.Config[string]{
 			Name: "snapshot-copy", Reconcile: s.reconcileCopy, Account: s.accountOfCopy, Logger: s.log,
-			Metrics: metrics,
-			Sources: []controller.Source[string]{s.store.WatchRows(records.CopyPrefix)},
+			RateLimited: true,
+			Metrics:     metrics,
+			Sources:     []controller.Source[string]{s.store.WatchRows(records.CopyPrefix)},
 		}).Run,
 		controller.New(controller.Config[controller.Singleton]{
 			Name: "unused-chunks", Reconcile: controller.PacedJob(s.FreeChunks), Logger: s.log, Metrics: metrics,
