@@ -63,3 +63,19 @@ func nameStaysReservedForItsStack(a *account) {
 	a.delete(first)
 	a.create(body, "CREATE_COMPLETE")
 }
+
+func TestStackLeavesAResourceThatAnotherStackHasRecreated(t *testing.T) {
+	t.Parallel()
+	together(t, map[string]func(*account){"topic": func(a *account) {
+		all := parse("Topic SNS::Topic: DisplayName: <first|changed>")
+		first := a.create(all.template(1), "CREATE_COMPLETE")
+		arn := a.ids(first)["Topic"]
+		a.query("sns", "DeleteTopic", "TopicArn", arn)
+		name := arn[strings.LastIndex(arn, ":")+1:]
+		second := a.create(parse("Topic SNS::Topic: DisplayName: second, TopicName: "+name).template(1), "CREATE_COMPLETE")
+		a.update(first, all.template(2), "UPDATE_ROLLBACK_COMPLETE")
+		a.wantIn(a.failures(first, "FAILED"), second)
+		a.delete(first)
+		a.wantIn(string(a.query("sns", "GetTopicAttributes", "TopicArn", arn)), ">second<")
+	}})
+}

@@ -108,6 +108,12 @@ func (p *Provider) typeOf(kind *resource) *stack.Type {
 		NameProperty: kind.name, Volatile: words(kind.volatile), Live: words(kind.live),
 		Tagged: kind.tags != "", DeleteFirst: slices.Contains(kind.schema["replacement"], "delete_then_create"),
 	}
+	if kind.name != "" || kind.id != "" {
+		t.Claim = func(ctx context.Context, r *stack.Request) (claim string) {
+			_ = step(func(j *job) { claim = j.claim() })(ctx, r) // the step that follows meets the same error
+			return claim
+		}
+	}
 	if kind.readable() {
 		t.Read = func(ctx context.Context, r *stack.Request) (observed object, err error) {
 			err = step(func(j *job) { observed = j.observed() })(ctx, r)

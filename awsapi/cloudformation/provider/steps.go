@@ -70,8 +70,12 @@ func (j *job) prepare() {
 			j.Type, id)
 	}
 	if len(j.Claims) == 0 {
-		j.Claims = []string{stack.Claim(j.Type, cmp.Or(j.Memo[memoID], text(j.value(kind.unique))))}
+		j.Claims = []string{j.claim()}
 	}
+}
+
+func (j *job) claim() string {
+	return stack.Claim(j.Type, cmp.Or(j.Memo[memoID], text(j.value(j.kind.unique))))
 }
 
 // find returns the id of the resource that create makes, if that exists.

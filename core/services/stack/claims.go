@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/resource/table"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // A claim reserves the name of a resource for one stack.
@@ -74,6 +75,21 @@ func (r *run) acquireClaims(ctx context.Context, t *task, q *Request) error {
 			"stack %s. Choose another name, or remove the resource from that stack.", t.Type, rival)
 	}
 	return nil
+}
+
+// takenOverBy returns the ARN of another stack that has claimed the name of a resource without claims, or "". Resources
+// with generated names have no claims, nor do those of development builds. If one is deleted by hand, another stack can
+// create a resource with the same ID.
+func (r *run) takenOverBy(ctx context.Context, t *task, q *Request) (string, error) {
+	if q.ID == "" || len(q.Claims) > 0 || t.kind.Claim == nil || t.Step == stepCreate {
+		return "", nil
+	}
+	claim := t.kind.Claim(ctx, q)
+	owner, err := read(ctx, r.Service, func(v kv.View) (*string, error) { return owners.Get(v, r.stack.Account, claim) })
+	if opt.Value(owner) == r.stack.ARN {
+		return "", err
+	}
+	return opt.Value(owner), err
 }
 
 // listedClaims returns the claims that the resources of the stack list.

@@ -25,7 +25,7 @@ Resources: {A: {Type: Thing, Condition: Kept, Properties: {Name: on, Value: VALU
 			t.Error("the stored parameter with NoEcho: yes is still shown")
 		}
 		for _, step := range []struct{ body, written, want string }{
-			{body, "no", "no"}, {body, "off", "off"}, {quoted, "x", "x"}, {quoted, "no", "false"},
+			{body, "no", "no"}, {body, "off", "off"}, {quoted, "x", "x"}, {body, "no", "no"},
 		} {
 			f.deploy("s", strings.Replace(step.body, "VALUE", step.written, 1), stack.UpdateComplete)
 			f.expect(step.want)

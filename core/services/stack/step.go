@@ -169,6 +169,17 @@ func (r *run) perform(ctx context.Context, t *task, q *Request) error {
 	if err := r.acquireClaims(ctx, t, q); err != nil {
 		return err
 	}
+	switch owner, err := r.takenOverBy(ctx, t, q); {
+	case err != nil:
+		return err
+	case owner != "" && t.deleting():
+		q.Remark = "The resource with this name now belongs to stack " + owner + ", and was not deleted."
+		return nil
+	case owner != "" && q.RollingBack: // the update has failed below, and has changed nothing
+		return nil
+	case owner != "":
+		return template.Invalid("The resource with this name now belongs to stack %s. Rename or remove it.", owner)
+	}
 	if q.ID == "" && !t.unmade {
 		if err := t.kind.Find.call(ctx, q); err != nil {
 			return err

@@ -68,6 +68,8 @@ type Type struct {
 	// Diverged reports whether a rollback must call Apply although the properties are those of the stable version.
 	// Failed updates may have changed a property and changed it back, which does not always restore the resource.
 	Diverged func(*Request) bool
+	// Claim returns the [Claim] that another stack would need to create a resource with the same ID.
+	Claim func(context.Context, *Request) string
 	// Cleanup runs after each update of the stack and after its rollback, for a resource that stays.
 	Cleanup Step
 	// Delete waits until the resource is gone. It succeeds if the resource was gone before.

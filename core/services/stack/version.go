@@ -32,6 +32,8 @@ type Version struct {
 	Imports []string `json:",omitempty"`
 
 	Dialect template.Dialect `json:",omitempty"` // of the Body
+	// KeepsYAML12 is set once a template of the stack has depended on that dialect.
+	KeepsYAML12 bool `json:",omitempty"`
 
 	Body   Body `json:"-"` // has a row of its own
 	parsed *template.Template
@@ -103,9 +105,9 @@ func (v *Version) repairNoEcho() {
 
 // nextDialect returns the dialect for the next template of a stack.
 //
-// A stack that was deployed as YAML 1.2 keeps that dialect for as long as it matters to the stack's template. Otherwise
-// an unchanged line such as "!Equals [!Ref Keep, yes]" would become false, and an update would delete or replace
-// resources.
+// A stack that was deployed as YAML 1.2 keeps that dialect if it matters to the stack's template. Otherwise an
+// unchanged line such as "!Equals [!Ref Keep, yes]" would become false, and an update would delete or replace
+// resources. The stack keeps the dialect for good, because its owner may return to an earlier template.
 func (s *Service) nextDialect(ctx context.Context, st *Stack) (template.Dialect, error) {
 	for _, id := range slices.Compact([]string{st.Version, st.Stable}) {
 		if id == "" {
@@ -115,7 +117,7 @@ func (s *Service) nextDialect(ctx context.Context, st *Stack) (template.Dialect,
 		if err != nil {
 			return 0, err
 		}
-		if v.Dialect == template.YAML12 && template.DependsOnDialect(v.Body.Original, v.Body.Processed) {
+		if v.KeepsYAML12 || v.Dialect == template.YAML12 && template.DependsOnDialect(v.Body.Original, v.Body.Processed) {
 			return template.YAML12, nil
 		}
 	}
@@ -183,6 +185,7 @@ func (s *Service) Compile(ctx context.Context, who iam.Principal, st *Stack, in 
 		return nil, err
 	}
 	v := &Version{Settings: in.Settings, Dialect: dialect, Body: in.Body, parsed: t}
+	v.KeepsYAML12 = dialect == template.YAML12
 	if v.Parameters, err = s.arguments(ctx, who, t, in.Parameters, in.Secret); err != nil {
 		return nil, err
 	}
