@@ -66,7 +66,7 @@ func (h *handler) releaseWork(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if in.All == (len(in.Resources) > 0) {
-		return nil, errs.New(errs.Invalid, "", "name the resources to release, or release all, but not both")
+		return nil, errs.New(errs.Invalid, "", "either name the resources to release, or use --all")
 	}
 	return nil, h.Closures.ReleaseWork(r.Context(), account, in.Resources)
 }

@@ -29,7 +29,8 @@ func FlagGroups() []FlagGroup {
 			"trusted-proxy shared-addresses max-connections"},
 		{"Serve the web console", "console-listen console-url console-endpoint console-dir"},
 		{"Run instances", "zones instance-dir instance-types host-memory vcpu-overcommit libvirt-socket " +
-			"cpu-model machine-type nested-virtualization share-warm-images role-rotation terminated-for"},
+			"cpu-model machine-type nested-virtualization share-warm-images role-rotation terminated-for " +
+			"guest-shutdown-timeout"},
 		{"Connect instances", "public-addresses ipv6-addresses " +
 			"public-routed relay-above host-service host-firewall host-prefix host-connections " +
 			"encrypt-overlay guest-reach guest-endpoint public-domain dns-listen dns-name website-address"},

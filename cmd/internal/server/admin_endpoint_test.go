@@ -98,7 +98,9 @@ func TestEveryAdminRouteIsDecidedByItsReachAndItsAction(t *testing.T) {
 			}
 		}
 		own, reachable := rt.Reach == adminapi.AnyAccount, rt.Reach != adminapi.SocketOnly
+		rootOnly := rt.Action == "GetOwnRecoveryReview" || rt.Action == "ReleaseOwnWork"
 		check("a tenant's root", other, call, own)
+		own = own && !rootOnly
 		check("a tenant's administrator", admin, call, own)
 		check("a power user of the operator", power, call, own)
 		check("the operator's root", operator, call, reachable)
@@ -113,7 +115,7 @@ func TestEveryAdminRouteIsDecidedByItsReachAndItsAction(t *testing.T) {
 		operator.setPolicy("user", allow("Action", "*"))
 		check("the operator's administrator", user, call, own)
 		operator.setPolicy("user", allow("Action", action))
-		check("the operator's user with the right", user, call, reachable)
+		check("the operator's user with the right", user, call, reachable && !rootOnly)
 
 		unsigned := testutil.MustGet(http.NewRequest(rt.Method, s.Info().Endpoint+call.Request.Path, nil))(t)
 		resp := testutil.MustGet(anonymous.Do(unsigned))(t)

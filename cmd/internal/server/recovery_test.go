@@ -128,8 +128,8 @@ func TestSuspendedWorkWaitsForItsOwnRelease(t *testing.T) {
 			"logs:retention s3:lifecycle s3:notifications s3:replication secretsmanager:secret-deletion sns:subscription",
 		typesOfAuthority(review.Grants): "autoscaling:launch-configuration ec2:instance ec2:key-pair " +
 			"ec2:launch-template ec2:snapshot ec2:vpc-flow-log ec2:vpc-peering-connection " +
-			"elasticloadbalancing:loadbalancer iam:access-key iam:role iam:user kms:grant logs:resource-policy " +
-			"route53:hostedzone s3:bucket-policy s3:website sns:topic sqs:queue",
+			"elasticloadbalancing:loadbalancer iam:access-key iam:role iam:root-user iam:user kms:grant " +
+			"logs:resource-policy route53:hostedzone s3:bucket-policy s3:website sns:topic sqs:queue",
 	} {
 		if got != want {
 			t.Errorf("the review has %s, want %s", got, want)

@@ -10,7 +10,11 @@ import (
 func authority() []table.AuthorityRows {
 	return []table.AuthorityRows{
 		table.AuthorityOf(kinds[KindUser].row, schema, func(_ string, u *userRecord) []table.Authority {
-			return table.GrantsAccess(true, "iam:user/"+u.Name, fmt.Sprintf(
+			kind := "iam:user/"
+			if u.Owner {
+				kind = "iam:root-user/"
+			}
+			return table.GrantsAccess(true, kind+u.Name, fmt.Sprintf(
 				"password: %t, MFA devices: %d, public keys: %d", u.Login != nil, len(u.Devices), len(u.PublicKeys)))
 		}),
 		table.AuthorityOf(rowKey, schema, func(id string, k *keyRecord) []table.Authority {
