@@ -148,8 +148,8 @@ func TestNewZoneTakesNoNamesFromAServedZone(t *testing.T) {
 	c := newClient(t, s.Target())
 	account := c.must(tenant.Query("sts", "GetCallerIdentity", "")).Text("Account")
 	testutil.MustGet(s.CLI("admin", "domain", "grant", "shop.test", account))(t)
-	const name = "login.eu.shop.test."
-	put := func(zone, kind, value string) {
+	const name = "login.app.eu.shop.test."
+	put := func(zone, name, kind, value string) {
 		c.must(route53(zone+"/rrset", "ChangeResourceRecordSets",
 			"<ChangeBatch><Changes><Change><Action>UPSERT</Action>"+
 				"<ResourceRecordSet><Name>%s</Name><Type>%s</Type><TTL>1</TTL><ResourceRecords><ResourceRecord><Value>%s"+
@@ -159,7 +159,7 @@ func TestNewZoneTakesNoNamesFromAServedZone(t *testing.T) {
 	create := func(zone, value string) string {
 		id := c.must(route53("/hostedzone", "CreateHostedZone",
 			"<Name>%s</Name><CallerReference>%[1]s</CallerReference>", zone)).Text("Id")
-		put(id, "A", value)
+		put(id, name, "A", value)
 		return id
 	}
 	want := func(when, text string) {
@@ -174,8 +174,11 @@ func TestNewZoneTakesNoNamesFromAServedZone(t *testing.T) {
 	want("below a new parent", "192.0.2.1")
 	create(name, "192.0.2.3")
 	want("above a new child", "192.0.2.1")
-	put(served, "NS", "ns.elsewhere.test.")
+	between := create("app.eu.shop.test", "192.0.2.4")
+	put(served, "app.eu.shop.test", "NS", "ns.example.test")
+	want("above an older child that was never served", "192.0.2.4")
+	put(between, name, "NS", "ns.elsewhere.test.")
 	want("after a delegation to other servers", "ns.elsewhere.test.")
-	put(served, "NS", "NS.example.test")
+	put(between, name, "NS", "NS.example.test")
 	want("after a delegation to the child", "192.0.2.3")
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/miekg/dns"
 
@@ -76,37 +77,38 @@ func publicZone(v kv.View, name Name) (*binding, error) {
 	if account == "" {
 		return nil, err
 	}
-	return servedZone(v, account, name)
+	b, _, err := servedZone(v, account, name)
+	return b, err
 }
 
 // servedZone returns the closest public zone of an account that is served for a name, or nil.
 //
 // All zones share their name servers, so creating a zone must not take names from a zone that is served already. A zone
-// below an older zone is therefore served only if that zone delegates to it, as at AWS. A zone below a younger one
-// stays served.
-func servedZone(v kv.View, account string, name Name) (*binding, error) {
+// below any older served zone is therefore served only if its parent delegates to it, as at AWS. A zone that has only
+// younger zones above it stays served. oldest is when the oldest of the result and the served zones above was created.
+func servedZone(v kv.View, account string, name Name) (_ *binding, oldest time.Time, _ error) {
 	b, err := closestZone(v, account, public, name)
 	if b == nil {
-		return nil, err
+		return nil, oldest, err
 	}
 	if owner, err := ownerOf(v, b.Name); owner != account {
-		return nil, err
+		return nil, oldest, err
 	}
-	parent, err := servedZone(v, account, b.Name.parent())
+	parent, oldest, err := servedZone(v, account, b.Name.parent())
 	if err != nil {
-		return nil, err
+		return nil, oldest, err
 	}
-	if parent == nil || !b.Created.After(parent.Created) {
-		return b, nil
+	if parent == nil || !b.Created.After(oldest) {
+		return b, b.Created, nil
 	}
 	delegated, err := parent.delegatesTo(v, b)
 	if err != nil {
-		return nil, err
+		return nil, oldest, err
 	}
 	if !delegated {
-		return parent, nil
+		return parent, oldest, nil
 	}
-	return b, nil
+	return b, oldest, nil
 }
 
 // delegatesTo reports whether a zone has an NS record with one of the name servers that a child zone was assigned.
