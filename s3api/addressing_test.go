@@ -20,7 +20,7 @@ func wantResponse(t *testing.T, what string, got response, status int, text stri
 
 func TestRequestForOneBucketNeverChangesAnother(t *testing.T) {
 	f := start(t)
-	for _, name := range []string{"app", "logs", "empty"} {
+	for _, name := range []string{"app", "logs", "empty", "www.shop.co.uk"} {
 		f.bucket(name)
 	}
 	f.putPolicy("logs", `{"Effect":"Allow","Principal":"*","Action":"s3:*","Resource":"arn:aws:s3:::logs/*"}`)
@@ -38,6 +38,7 @@ func TestRequestForOneBucketNeverChangesAnother(t *testing.T) {
 		"anonymous PutObject":   f.anonymous("PUT", "/logs/x", "new", unknown),
 		"CreateMultipartUpload": f.do("POST", "/logs/x?uploads", "", unknown),
 		"DeleteObject":          f.do("DELETE", "/logs/x?x-id=DeleteObject", "", unknown),
+		"a bucket with dots":    f.do("PUT", "/logs/x", "new", "Host: www.shop.co.uk.aureole"),
 		"deleting a prefix":     f.do("DELETE", "/empty/", "", unknown),
 	} {
 		wantResponse(t, what, got, 400, "--domain aureole")

@@ -21,8 +21,8 @@ import (
 // localDomain is always a domain: with their defaults, several SDKs turn http://localhost into BUCKET.localhost.
 const localDomain = "localhost"
 
-// maxHostBucketLabels is the number of labels of a host name that are tried as the name of a bucket.
-const maxHostBucketLabels = 3
+// maxHostBucket is the length of the longest bucket name in a host name.
+const maxHostBucket = 63
 
 // bucketInHost returns the bucket of a virtual-hosted-style request, or "" for a path-style request.
 func (s *Server) bucketInHost(host string, unsignedRead bool) string {
@@ -66,9 +66,11 @@ func (r *request) hostPrefixes() (found []hostPrefix, _ error) {
 	if name == "" || r.hostBucket != "" || r.control || isAddress(name) || slices.Contains(r.srv.names, name) {
 		return nil, nil
 	}
-	labels := strings.SplitN(name, ".", maxHostBucketLabels+1)
-	for n := 1; n < len(labels); n++ {
-		bucket := strings.Join(labels[:n], ".")
+	for end := range min(len(name), maxHostBucket+1) {
+		if name[end] != '.' {
+			continue
+		}
+		bucket := name[:end]
 		switch owner, err := r.srv.objects.Buckets.Owner(r.ctx, bucket); {
 		case err == nil:
 			found = append(found, hostPrefix{bucket, name[len(bucket)+1:], owner.AccountID})
