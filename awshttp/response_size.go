@@ -9,18 +9,13 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
 )
 
-// largeResponse is the size from which a response counts for its account's memory. Only reads return that much, so no
-// change is reported as throttled after it has been made.
-const largeResponse = 1 << 20
-
 // ReserveResponse waits until the caller's account has the memory to encode an output. If it returns false, the request
-// must get the service's throttling error.
+// must get the service's throttling error. So do not call it for a change whose output can be large.
 //
 // Services limit their outputs before escaping, which can make a text six times as large. A client that does not read
 // its responses would keep all of that in memory.
 func ReserveResponse(fctx *fasthttp.RequestCtx, output any) bool {
-	size := escapedSize(reflect.ValueOf(output))
-	return size < largeResponse || httpd.Reserve(fctx, size)
+	return httpd.Reserve(fctx, escapedSize(reflect.ValueOf(output)), false)
 }
 
 // escapedSize estimates the bytes that the texts in a value take in JSON or XML.

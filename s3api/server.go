@@ -194,6 +194,9 @@ func (s *Server) handle(fctx *fasthttp.RequestCtx) {
 			}
 		}
 		resp, err := s.serve(r)
+		if err == nil && !r.isWrite() && !httpd.Reserve(fctx, len(resp.xml), true) {
+			resp.xml, err = nil, s3err.New(s3err.SlowDown)
+		}
 		r.respond(resp, err)
 		return r
 	})

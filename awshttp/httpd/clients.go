@@ -197,11 +197,14 @@ func (c *sharedConn) Close() error {
 }
 
 // Reserve is throttle.Call.Reserve for the call of a request.
-func Reserve(ctx *fasthttp.RequestCtx, size int) bool {
+func Reserve(ctx *fasthttp.RequestCtx, size int, encoded bool) bool {
+	if size < throttle.LargeResponse {
+		return true
+	}
 	c := connOf(ctx)
 	if c == nil {
 		return true
 	}
 	defer c.busy.startIf(c.busy.stop())
-	return c.call.Reserve(size)
+	return c.call.Reserve(size, encoded)
 }

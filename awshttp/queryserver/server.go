@@ -221,8 +221,8 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	}
 	// copied, because decoded strings may be used longer than the connection's buffer
 	out, err := r.run(ctx, string(body), tooLarge)
-	// EC2's large responses are many short values, which escaping hardly inflates.
-	if err == nil && !r.isEC2() && !awshttp.ReserveResponse(fctx, out) {
+	// Only EC2 has changes with large outputs, such as RunInstances.
+	if err == nil && (!r.isEC2() || strings.HasPrefix(r.Action, "Describe")) && !awshttp.ReserveResponse(fctx, out) {
 		err = s.throttled()
 	}
 	r.respond(out, err)

@@ -18,6 +18,9 @@ const MaxBuffered = 32
 // connection. All errors are smaller, so a caller without permissions gains nothing by reading slowly.
 const SmallResponse = 64 << 10
 
+// LargeResponse is the size from which a response counts for [MaxResponseBytes].
+const LargeResponse = 1 << 20
+
 // MaxResponseBytes is how many bytes the large responses of an account may take at once. As with MaxBuffered, the root
 // has as many of its own.
 const MaxResponseBytes = 24 << 20
@@ -183,8 +186,9 @@ func (c *Call) Resume() {
 }
 
 // Reserve waits until the call may encode a response of size bytes, and returns false if that takes too long. The bytes
-// count for [MaxResponseBytes] until the call ends. A call may reserve only once.
-func (c *Call) Reserve(size int) bool {
+// count for [MaxResponseBytes] until the call ends. A call may reserve only once. If the response is already encoded,
+// waiting would hold its memory, so Reserve returns at once.
+func (c *Call) Reserve(size int, encoded bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.working {
@@ -195,7 +199,7 @@ func (c *Call) Reserve(size int) bool {
 		c.pause()
 		ctx, cancel := context.WithTimeout(context.Background(), bufferTimeout)
 		defer cancel()
-		if c.memory.Acquire(ctx, n) != nil {
+		if encoded || c.memory.Acquire(ctx, n) != nil {
 			c.gate.Counts.RefusedConcurrency.Add(1)
 			return false
 		}
