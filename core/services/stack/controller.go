@@ -25,7 +25,7 @@ const accountLength = 12
 // Run works on the stacks that have an operation, on one node of a cluster, until ctx is done.
 func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
 	kv.Coordinate(ctx, s.Tables.KV, func(term context.Context) {
-		runs := &runCache{byAccount: map[string]map[string]cachedRun{}}
+		runs := &runCache{byAccount: map[string]accountRuns{}}
 		controller.New(controller.Config[key]{
 			Name: "stacks", Logger: log, Metrics: metrics, Workers: 4, Sources: []controller.Source[key]{s.watch()},
 			RateLimited: true,
@@ -40,7 +40,12 @@ func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller
 
 // reconcile runs one round of a stack, and returns the time until the next.
 func (s *Service) reconcile(ctx context.Context, k key, runs *runCache, log *slog.Logger) (time.Duration, error) {
-	cached := runs.take(k)
+	keep := false
+	defer func() { // also after a panic, which leaves the run in an unknown state
+		if !keep {
+			runs.remove(k)
+		}
+	}()
 	st, err := s.Get(ctx, k.account, k.id)
 	if err != nil {
 		return 0, err
@@ -48,11 +53,11 @@ func (s *Service) reconcile(ctx context.Context, k key, runs *runCache, log *slo
 	if st != nil && s.Suspended(st) {
 		return controller.SuspendedPoll, nil
 	}
-	if st != nil && cached.waitsFor > 0 && cached.phase == st.Phase && !runs.fits(k.account, cached.waitsFor) {
-		runs.put(k, cached)
+	r, waiting := runs.get(k, opt.Value(st).Phase)
+	if waiting {
+		keep = true
 		return longestPoll, nil
 	}
-	r := cached.run
 	if r != nil && s.Suspended(r.stack) { // a new operation has replaced this one
 		r = nil
 	}
@@ -63,6 +68,7 @@ func (s *Service) reconcile(ctx context.Context, k key, runs *runCache, log *slo
 			return 0, err
 		}
 		if !runs.admit(k, r) {
+			keep = true
 			return longestPoll, nil
 		}
 	}
@@ -70,8 +76,9 @@ func (s *Service) reconcile(ctx context.Context, k key, runs *runCache, log *slo
 		ctx = kv.WithReserve(ctx, kv.ReserveAll)
 	}
 	wait, err := r.round(ctx)
-	if err == nil && !r.over {
-		runs.keep(k, r)
+	keep = err == nil && !r.over
+	if keep {
+		runs.countSecrets(k, r)
 	}
 	return wait, err
 }

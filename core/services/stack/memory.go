@@ -1,11 +1,18 @@
 package stack
 
-import "sync"
+import (
+	"slices"
+	"sync"
+
+	"github.com/aureole-cloud/aureole/core/services/stack/template"
+)
 
 const (
-	// maxAccountMemory is for the parsed templates and the secrets of an account's operations, which may wait for
+	// maxAccountMemory is for the templates, resources and secrets of an account's operations, which may wait for
 	// hours.
 	maxAccountMemory = 384 << 20
+	// maxNestedMemory is how far nested stacks may exceed that budget while their ancestors hold all of it.
+	maxNestedMemory = maxAccountMemory * 3 / 2
 	// secretCopies is about how many copies of a secret a step makes.
 	secretCopies = 8
 )
@@ -14,80 +21,128 @@ const (
 // again from the metadata store. A runCache is safe for concurrent use.
 type runCache struct {
 	mu        sync.Mutex
-	byAccount map[string]map[string]cachedRun // by stack ID
+	byAccount map[string]accountRuns
 }
+
+// accountRuns has the entries of an account by stack ID.
+type accountRuns map[string]cachedRun
 
 // cachedRun is either a run, or the note that a phase waits for memory.
 type cachedRun struct {
-	run    *run
-	memory int // bytes that run holds
-
-	phase    int
-	waitsFor int // bytes
+	run    *run   // nil while the phase waits
+	memory int    // bytes that the run holds, or that the phase waits for
+	parent string // stack ID
+	phase  int
 }
 
-// take removes the entry of a stack, and returns it.
-func (c *runCache) take(k key) cachedRun {
+// usedByOthers returns the bytes that the runs of other stacks hold.
+func (all accountRuns) usedByOthers(id string) (used int) {
+	for other, cached := range all {
+		if other != id && cached.run != nil {
+			used += cached.memory
+		}
+	}
+	return used
+}
+
+// mayStart reports whether an entry fits in the budget, or would wait forever: because it is alone, or because all runs
+// wait for nested stacks.
+func (all accountRuns) mayStart(id string) bool {
+	if used := all.usedByOthers(id); used == 0 || used+all[id].memory <= maxAccountMemory {
+		return true
+	}
+	if all[id].parent == "" {
+		return false
+	}
+	isParent := map[string]bool{}
+	for _, cached := range all {
+		isParent[cached.parent] = true
+	}
+	for other, cached := range all {
+		if cached.run != nil && !isParent[other] {
+			return false
+		}
+	}
+	return true
+}
+
+// get returns the run of a stack, or nil. waiting says that the given phase still waits for memory.
+func (c *runCache) get(k key, phase int) (r *run, waiting bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	cached := c.byAccount[k.account][k.id]
+	all := c.byAccount[k.account]
+	cached, ok := all[k.id]
+	return cached.run, ok && cached.run == nil && cached.phase == phase && !all.mayStart(k.id)
+}
+
+func (c *runCache) remove(k key) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	delete(c.byAccount[k.account], k.id)
 	if len(c.byAccount[k.account]) == 0 {
 		delete(c.byAccount, k.account)
 	}
-	return cached
 }
 
-func (c *runCache) put(k key, cached cachedRun) {
+// admit stores a new run if it may start. Otherwise the run must be dropped, and its stack waits for memory.
+func (c *runCache) admit(k key, r *run) bool {
+	r.templateMemory = r.estimateMemory()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.byAccount[k.account] == nil {
-		c.byAccount[k.account] = map[string]cachedRun{}
+		c.byAccount[k.account] = accountRuns{}
 	}
-	c.byAccount[k.account][k.id] = cached
+	all := c.byAccount[k.account]
+	cached := cachedRun{memory: r.templateMemory, parent: idIn(r.stack.Parent), phase: r.stack.Phase}
+	all[k.id] = cached
+	if !all.mayStart(k.id) {
+		return false
+	}
+	if used := all.usedByOthers(k.id); used > 0 && used+cached.memory > maxNestedMemory && r.stack.advancing() {
+		r.failure = "The parents of nested stacks hold all of the account's memory. Use smaller templates."
+	}
+	cached.run = r
+	all[k.id] = cached
+	return true
 }
 
-// fits reports whether an account's budget has size bytes left. A single run always fits.
-func (c *runCache) fits(account string, size int) bool {
+// countSecrets adds the secrets of an admitted run to its memory. If they do not fit, the next round reads them again.
+func (c *runCache) countSecrets(k key, r *run) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	used := 0
-	for _, cached := range c.byAccount[account] {
-		used += cached.memory
-	}
-	return used == 0 || used+size <= maxAccountMemory
-}
-
-// admit reports whether a new run may start. Otherwise the run must be dropped, and its stack waits for memory.
-// Rollbacks and deletions never wait.
-func (c *runCache) admit(k key, r *run) bool {
-	if r.graph == nil {
-		return true
-	}
-	var values []any
-	for _, spec := range r.graph.specs {
-		values = append(values, spec.Properties, spec.Masked, spec.Metadata)
-	}
-	r.templateMemory = r.version.parsed.Memory(values...)
-	switch {
-	case !r.stack.advancing() || c.fits(k.account, r.templateMemory):
-		return true
-	case r.stack.Parent != "": // would wait forever for the memory of its own ancestors
-		r.failure = "The account has too many operations with large templates in progress. Try again later."
-		return true
-	}
-	c.put(k, cachedRun{phase: r.stack.Phase, waitsFor: r.templateMemory})
-	return false
-}
-
-// keep stores a run until its next round. If its secrets do not fit, that round reads them again.
-func (c *runCache) keep(k key, r *run) {
-	memory := r.templateMemory + secretCopies*int(r.secretBytes.Load())
-	if !c.fits(k.account, memory) {
-		memory = r.templateMemory
+	all := c.byAccount[k.account]
+	cached := all[k.id]
+	cached.memory = r.templateMemory + secretCopies*int(r.secretBytes.Load())
+	if used := all.usedByOthers(k.id); used > 0 && used+cached.memory > maxAccountMemory {
+		cached.memory = r.templateMemory
 		for _, t := range r.order {
 			t.secrets = nil
 		}
 	}
-	c.put(k, cachedRun{run: r, memory: memory})
+	all[k.id] = cached
+}
+
+// estimateMemory returns about how many bytes a run takes by the end of its phase, without secrets.
+func (r *run) estimateMemory() (size int) {
+	if r.graph != nil {
+		size = r.version.parsed.Memory()
+		for _, spec := range r.graph.specs {
+			size += 2 * spec.memory() // its resource gets a copy
+		}
+	}
+	for _, t := range r.order {
+		for _, p := range append(slices.Clip(t.Obsolete), t.Current, t.Former) {
+			if p != nil {
+				size += p.Spec.memory() + p.Previous.memory() + template.Memory(p.Attributes)
+			}
+		}
+	}
+	return size + len(r.version.Body.Original) + len(r.version.Body.Processed)
+}
+
+func (s *Spec) memory() int {
+	if s == nil {
+		return 0
+	}
+	return template.Memory([]any{s.Properties, s.Masked, s.Metadata, s.CreationPolicy, s.UpdatePolicy})
 }

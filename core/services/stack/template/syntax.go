@@ -178,15 +178,22 @@ func (t *Template) Line(path ...string) int {
 	return line
 }
 
-// valueMemory is about the memory of a node or a small object.
-const valueMemory = 200
+// About how many bytes a value takes, including the garbage collector's headroom. A map has at least eight slots.
+const valueMemory, objectMemory = 200, 600
 
-// Memory estimates the bytes of memory that the template and some further values take.
-func (t *Template) Memory(values ...any) int {
-	all := []any{t.Root, values}
-	n := countNodes(t.syntax)
-	walk(all, nil, func(any, []string) { n++ })
-	return n*valueMemory + Size(all)
+// Memory estimates the bytes that the template takes.
+func (t *Template) Memory() int { return countNodes(t.syntax)*valueMemory + Memory(t.Root) }
+
+// Memory estimates the bytes that a value takes.
+func Memory(v any) int {
+	size := Size(v)
+	walk(v, nil, func(v any, _ []string) {
+		size += valueMemory
+		if o, _ := v.(Object); len(o) > 0 {
+			size += objectMemory
+		}
+	})
+	return size
 }
 
 func countNodes(n *yaml.Node) int {
