@@ -28,6 +28,7 @@ func copyOf(expression string) string {
 func TestDynamicReferences(t *testing.T) {
 	together(t, map[string]func(*account){
 		"data": dataStartsNoReference, "provider": customResourceGetsNoSecret, "template": templateStartsReferences,
+		"loop": loopItemsStayData,
 	})
 }
 
@@ -53,6 +54,30 @@ func dataStartsNoReference(a *account) {
 	} {
 		a.wantEvents(a.create(body, "ROLLBACK_COMPLETE"), "dynamic reference")
 	}
+}
+
+func loopItemsStayData(a *account) {
+	body := `Transform: AWS::LanguageExtensions
+Parameters:
+  Teams: {Type: "AWS::SSM::Parameter::Value<List<String>>", Default: teams}
+  Password: {Type: String, NoEcho: true, Default: hunter2}
+Resources:
+  Fn::ForEach::Team:
+    - Team
+    - !Ref Teams
+    - "Copy&{Team}": {Type: "AWS::SSM::Parameter", Properties: {Name: copy, Type: String, Value: !Sub "of ${Team}"}}`
+	expand := []string{"Capabilities.member.2", "CAPABILITY_AUTO_EXPAND"}
+	put := func(value string) {
+		a.must(tenant.JSON("ssm", "AmazonSSM.PutParameter",
+			`{"Name":"teams","Type":"StringList","Overwrite":true,"Value":%q}`, value))
+	}
+	for _, value := range []string{"${Password}", "{{resolve", "a$"} {
+		put(value)
+		a.wantRefused(a.operation("CreateStack", "s", body, expand...), "cannot use parameter Teams")
+	}
+	put("a/{id}")
+	a.create(body, "CREATE_COMPLETE", expand...)
+	a.wantIn(a.parameterValue("copy"), "of a/{id}")
 }
 
 func templateStartsReferences(a *account) {

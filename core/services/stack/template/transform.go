@@ -73,6 +73,9 @@ type expander struct {
 var (
 	loopVariable    = regexp.MustCompile(`[$&]\{[A-Za-z0-9]+\}`)
 	notAlphanumeric = regexp.MustCompile(`[^A-Za-z0-9]`)
+	// The items of a loop become template text. But a parameter may hold other people's data, from Parameter Store or
+	// through a parent stack.
+	startsSyntax = regexp.MustCompile(`[${](\{|$)`)
 )
 
 // bind replaces ${NAME} and &{NAME} by the values of the variables of loops.
@@ -200,12 +203,22 @@ func (e *expander) loop(args []any, outer map[string]string, depth int) (parts [
 	if err != nil {
 		return nil, err
 	}
+	suspect := "" // a parameter that may supply template syntax
+	e.scope.Used = func(name, _ string) {
+		if strings.ContainsAny(Text(e.scope.Values[name]), "${") {
+			suspect = name
+		}
+	}
 	if collection, err = e.scope.Evaluate("Transform", collection); err != nil {
 		return nil, err
 	}
 	items, ok := collection.([]any)
 	if !ok || len(texts(items)) != len(items) {
 		return nil, invalid
+	}
+	if suspect != "" && slices.ContainsFunc(texts(items), startsSyntax.MatchString) {
+		return nil, Invalid("Template error: Fn::ForEach cannot use parameter %s, because its value could start a "+
+			"variable or a dynamic reference.", suspect)
 	}
 	variables := map[string]string{}
 	maps.Copy(variables, outer)
