@@ -79,3 +79,29 @@ func TestStackLeavesAResourceThatAnotherStackHasRecreated(t *testing.T) {
 		a.wantIn(string(a.query("sns", "GetTopicAttributes", "TopicArn", arn)), ">second<")
 	}})
 }
+
+func TestImportRecognizesAManagedResourceInAnySpelling(t *testing.T) {
+	t.Parallel()
+	refused := func(text, identifier string, respell func(a *account, id string) string) func(*account) {
+		return func(a *account) {
+			all := parse(text)
+			id := a.ids(a.create(all.template(1), "CREATE_COMPLETE"))["R"]
+			const at = "ResourcesToImport.member.1."
+			body, err := a.Do(a.operation("CreateChangeSet", "second", all.template(1), "ChangeSetName", "c",
+				"ChangeSetType", "IMPORT", at+"LogicalResourceId", "R", at+"ResourceType", all[0].kind,
+				at+"ResourceIdentifier.entry.1.key", identifier, at+"ResourceIdentifier.entry.1.value", respell(a, id)))
+			if err == nil {
+				body = a.query("cloudformation", "DescribeChangeSet", "ChangeSetName", body.Text("Id"))
+			}
+			a.wantIn(fmt.Sprint(string(body), err), "already exists in stack")
+		}
+	}
+	together(t, map[string]func(*account){
+		"queue": refused("R SQS::Queue Retain:", "QueueUrl",
+			func(_ *account, id string) string { return strings.Replace(id, "127.0.0.1", "localhost", 1) }),
+		"key": refused("R KMS::Key Retain:", "KeyId",
+			func(a *account, id string) string { return "arn:aws:kms:us-east-1:" + a.id + ":key/" + id }),
+		"user":   refused("R IAM::User Retain: UserName: bob", "UserName", func(*account, string) string { return "BOB" }),
+		"secret": refused("R SecretsManager::Secret Retain: Name: s", "Id", func(*account, string) string { return "s" }),
+	})
+}

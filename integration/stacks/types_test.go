@@ -2,6 +2,7 @@ package stacks
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -97,6 +98,9 @@ func TestImportedResourcesShowTheirDrift(t *testing.T) {
 		stack = a.must(a.operation("CreateChangeSet", "imported", all.template(2), params...)).Text("StackId")
 		a.must(a.operation("ExecuteChangeSet", stack, "", "ChangeSetName", "c"))
 		a.await(stack, "IMPORT_COMPLETE")
+		if got := a.ids(stack); !maps.Equal(got, ids) {
+			a.t.Errorf("the imported resources have the IDs %v, want %v", got, ids)
+		}
 		drifts := a.drifts(stack)
 		for _, r := range all {
 			d := drifts[slices.IndexFunc(drifts, func(d item) bool { return d.LogicalID == r.name })]

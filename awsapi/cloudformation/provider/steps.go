@@ -245,4 +245,12 @@ func (j *job) identify(identifier map[string]string) {
 	if j.ID = text(j.expand(pattern, values)); j.ID == "" || j.ID[0] == '|' {
 		j.fail("The identifier is empty.")
 	}
+	// Services accept several spellings, such as a key's ARN or a user's name in capitals. Stacks compare IDs as text.
+	if names := j.kind.schema["identifier"]; len(names) == 1 && j.kind.imported == "" {
+		member := names[0]
+		if j.Type == "AWS::SecretsManager::Secret" {
+			member = "ARN"
+		}
+		j.ID = cmp.Or(text(j.now()[member]), j.ID)
+	}
 }

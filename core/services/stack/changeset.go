@@ -170,7 +170,7 @@ func (p *planner) adopt(ctx context.Context, imports []Import, existing bool) er
 			imports = append(imports, Import{name, t.TypeOf(name), map[string]string{kind.NameProperty: custom}})
 		}
 	}
-	p.next.Adopt = map[string]string{}
+	p.next.Adopt, p.next.AdoptARNs = map[string]string{}, map[string]string{}
 	for n, i := range imports {
 		id, err := p.identify(ctx, i)
 		if err == nil {
@@ -202,8 +202,12 @@ func (p *planner) identify(ctx context.Context, i Import) (string, error) {
 		return "", err
 	}
 	_, err := kind.Read(ctx, r)
+	p.next.AdoptARNs[i.LogicalID] = r.State.arn()
 	return r.ID, err
 }
+
+// arn returns the attribute Arn, or "".
+func (s *State) arn() string { return template.Text(s.Attributes["Arn"]) }
 
 // checkUnmanaged returns an error if a version imports a resource twice, or a resource that a stack has.
 func (s *Service) checkUnmanaged(ctx context.Context, st *Stack, v *Version) (taken error) {
@@ -212,13 +216,15 @@ func (s *Service) checkUnmanaged(ctx context.Context, st *Stack, v *Version) (ta
 	}
 	wanted := map[[2]string]bool{}
 	for name, id := range v.Adopt {
-		wanted[[2]string{v.parsed.TypeOf(name), id}] = true
-	}
-	if len(wanted) < len(v.Adopt) {
-		return template.Invalid("A resource cannot be imported under two logical ids.")
+		kind := v.parsed.TypeOf(name)
+		byID, byARN := [2]string{kind, id}, [2]string{kind, cmp.Or(v.AdoptARNs[name], id)}
+		if wanted[byID] || wanted[byARN] {
+			return template.Invalid("A resource cannot be imported under two logical ids.")
+		}
+		wanted[byID], wanted[byARN] = true, true
 	}
 	err := s.eachResource(ctx, st.Account, "", func(id string, r *Resource) {
-		if r.Current != nil && wanted[[2]string{r.Type, r.Current.ID}] {
+		if r.Current != nil && (wanted[[2]string{r.Type, r.Current.ID}] || wanted[[2]string{r.Type, r.Current.arn()}]) {
 			taken = template.Invalid("%s already exists in stack %s", r.Current.ID, id)
 		}
 	})

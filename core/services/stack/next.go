@@ -60,6 +60,9 @@ func (r *run) planStep(ctx context.Context, t *task) error {
 	if id := r.version.Adopt[t.LogicalID]; id != "" && t.Current == nil {
 		t.Current = &Physical{State: State{ID: id}, Token: rand.Text(), Spec: *spec, Imported: true}
 		t.Current.Claims = []string{Claim(t.Type, id)}
+		if arn := r.version.AdoptARNs[t.LogicalID]; arn != "" && arn != id {
+			t.Current.Claims = append(t.Current.Claims, Claim(t.Type, arn))
+		}
 		r.beginStep(t, stepImport, true, "Resource import started.")
 		return nil
 	}

@@ -27,6 +27,8 @@ type Version struct {
 	Settings
 	Parameters map[string]Argument `json:",omitempty"`
 	Adopt      map[string]string   `json:",omitempty"` // physical ids of the resources to import, by logical id
+	// AdoptARNs has the ARNs of those resources, because a physical id such as a queue's URL has several spellings.
+	AdoptARNs map[string]string `json:",omitempty"`
 	// Outputs are set once all resources are complete. Imports names the exports that the outputs use.
 	Outputs []Output `json:",omitempty"`
 	Imports []string `json:",omitempty"`
