@@ -244,6 +244,9 @@ func (c *call) rollBack(ctx context.Context, from ...string) (string, error) {
 }
 
 func cancelUpdateStack(ctx context.Context, c *call, _ *model.CancelUpdateStackInput) (*none, error) {
+	if c.stacks.Suspended(c.stack) && !c.Who.Root { // an intruder may have written the previous template too
+		return nil, template.Invalid("Stack [%s] is suspended. Only the root user can cancel its update.", c.stack.Name)
+	}
 	if c.stack.Stable == "" { // the rollback would delete everything
 		return nil, template.Invalid("CancelUpdateStack cannot be called from current stack status")
 	}

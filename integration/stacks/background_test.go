@@ -2,6 +2,7 @@ package stacks
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -191,10 +192,36 @@ func TestOnlyARotationAfterACompromiseSuspendsStacks(t *testing.T) {
 		fmt.Appendf(nil, `{"resources":[%q]}`, honest))
 	user := a.ids(stacks["routine"])["U"]
 	a.query("iam", "PutUserPolicy", "UserName", user, "PolicyName", "p",
-		"PolicyDocument", `{"Statement":{"Effect":"Allow","Action":"aureole:*","Resource":"*"}}`)
-	a.as(a.query("iam", "CreateAccessKey", "UserName", user)).wantRefused(release, "root user")
+		"PolicyDocument", `{"Statement":{"Effect":"Allow","Action":["*","aureole:*"],"Resource":"*"}}`)
+	admin := a.as(a.query("iam", "CreateAccessKey", "UserName", user))
+	admin.wantRefused(release, "root user")
+	admin.wantRefused(a.operation("CancelUpdateStack", stacks["honest"], ""), "root user")
 	newAccount(t, s).wantRefused(release, "is not suspended")
 	a.must(release)
 	a.await(stacks["honest"], "CREATE_COMPLETE")
 	wantUsers(2)
+}
+
+func TestUnreadListingsAreLimitedByAccount(t *testing.T) {
+	t.Parallel()
+	a := newAccount(t, harness.Start(t, options()))
+	a.must(tenant.REST("s3", "PUT", "/quotes", nil))
+	for n := range 1000 { // a listing of 6 MB
+		a.must(tenant.REST("s3", "PUT", fmt.Sprint("/quotes/", strings.Repeat("%22", 1020), n), nil))
+	}
+	target := a.Target
+	target.Service = "s3"
+	for range 20 {
+		r := tenant.REST("s3", "GET", "/quotes", nil).Request
+		r.Host = target.Host()
+		target.Signer().SignV4(&r, time.Now())
+		conn := testutil.MustGet(target.Dial())(t)
+		defer conn.Close()
+		testutil.MustGet(conn.Write(bytes.Repeat(r.AppendHead(nil), 8)))(t) // more than the sockets can buffer
+		if testutil.MustGet(http.ReadResponse(bufio.NewReader(conn), nil))(t).StatusCode == 503 {
+			a.must(tenant.REST("s3", "GET", "/quotes?max-keys=10", nil))
+			return
+		}
+	}
+	t.Error("the server holds 20 unread listings, want SlowDown")
 }

@@ -58,8 +58,9 @@ func (s *cloud) storeWork(r *resident) map[string]storedWork {
 	r.must(tenant.Query("sns", "Subscribe", "TopicArn=%s&Protocol=sqs&Endpoint=%s", topic, subscriber))
 
 	events, notified := queue("events")
-	role := r.must(tenant.Query("iam", "CreateRole", "RoleName=all&AssumeRolePolicyDocument=%s", url.QueryEscape(
-		`{"Statement":{"Effect":"Allow","Principal":{"Service":"s3.amazonaws.com"},"Action":"sts:AssumeRole"}}`))).Text("Arn")
+	trust := url.QueryEscape(
+		`{"Statement":{"Effect":"Allow","Principal":{"Service":"s3.amazonaws.com"},"Action":"sts:AssumeRole"}}`)
+	role := r.must(tenant.Query("iam", "CreateRole", "RoleName=all&AssumeRolePolicyDocument=%s", trust)).Text("Arn")
 	r.must(tenant.Query("iam", "AttachRolePolicy",
 		"RoleName=all&PolicyArn=arn:aws:iam::aws:policy/AdministratorAccess"))
 	for _, bucket := range []string{"/source", "/replica"} {
@@ -68,8 +69,8 @@ func (s *cloud) storeWork(r *resident) map[string]storedWork {
 	}
 	r.put("/source?notification", "<NotificationConfiguration><QueueConfiguration><Queue>"+events+
 		"</Queue><Event>s3:ObjectCreated:*</Event></QueueConfiguration></NotificationConfiguration>")
-	r.put("/source?replication", "<ReplicationConfiguration><Role>"+role+"</Role><Rule><Status>Enabled</Status><Prefix/>"+
-		"<Destination><Bucket>arn:aws:s3:::replica</Bucket></Destination></Rule></ReplicationConfiguration>")
+	r.put("/source?replication", "<ReplicationConfiguration><Role>"+role+"</Role><Rule><Status>Enabled</Status>"+
+		"<Prefix/><Destination><Bucket>arn:aws:s3:::replica</Bucket></Destination></Rule></ReplicationConfiguration>")
 	upload := func() { r.put("/source/confidential", "x") }
 
 	watch := func(action, body string, args ...any) tenant.Body {

@@ -39,7 +39,7 @@ var (
 		},
 	}
 	memberTable   = table.Table[Member]{Prefix: "scale.m", NoAuthority: true} // by group, colon and instance
-	activityTable = table.Table[Activity]{                                    // by group, colon and number; the newest first
+	activityTable = table.Table[Activity]{                                    // by GROUP:NUMBER, newest first
 		Prefix: "scale.a", NoAuthority: true,
 	}
 	configurationTable = table.Table[LaunchConfiguration]{
