@@ -75,8 +75,8 @@ func TestCommitRaisesACompatibleFormat(t *testing.T) {
 	t.Parallel()
 	url := server.NewDatabase(t)
 	churn(t, create(t, url))
-	server.Exec(t, url, "UPDATE kv SET v = REPLACE(v, 'format 5', 'format 2') WHERE k = x'00'")
+	server.Exec(t, url, "UPDATE kv SET v = REPLACE(v, 'format 6', 'format 5') WHERE k = x'00'")
 	churn(t, open(t, config(url)))
-	server.Exec(t, url, "DELETE FROM kv WHERE shard = 1 AND k = x'00' AND v NOT LIKE '%format 5%'")
+	server.Exec(t, url, "DELETE FROM kv WHERE shard = 1 AND k = x'00' AND v NOT LIKE '%format 6%'")
 	testutil.Must(t, open(t, config(url)).Health(t.Context()))
 }
