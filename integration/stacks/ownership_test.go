@@ -72,7 +72,8 @@ func TestStackLeavesAResourceThatAnotherStackHasRecreated(t *testing.T) {
 		arn := a.ids(first)["Topic"]
 		a.query("sns", "DeleteTopic", "TopicArn", arn)
 		name := arn[strings.LastIndex(arn, ":")+1:]
-		second := a.create(parse("Topic SNS::Topic: DisplayName: second, TopicName: "+name).template(1), "CREATE_COMPLETE")
+		named := parse("Topic SNS::Topic: DisplayName: second, TopicName: " + name)
+		second := a.create(named.template(1), "CREATE_COMPLETE")
 		a.update(first, all.template(2), "UPDATE_ROLLBACK_COMPLETE")
 		a.wantIn(a.failures(first, "FAILED"), second)
 		a.delete(first)
@@ -101,7 +102,9 @@ func TestImportRecognizesAManagedResourceInAnySpelling(t *testing.T) {
 			func(_ *account, id string) string { return strings.Replace(id, "127.0.0.1", "localhost", 1) }),
 		"key": refused("R KMS::Key Retain:", "KeyId",
 			func(a *account, id string) string { return "arn:aws:kms:us-east-1:" + a.id + ":key/" + id }),
-		"user":   refused("R IAM::User Retain: UserName: bob", "UserName", func(*account, string) string { return "BOB" }),
-		"secret": refused("R SecretsManager::Secret Retain: Name: s", "Id", func(*account, string) string { return "s" }),
+		"user": refused("R IAM::User Retain: UserName: bob", "UserName",
+			func(*account, string) string { return "BOB" }),
+		"secret": refused("R SecretsManager::Secret Retain: Name: s", "Id",
+			func(*account, string) string { return "s" }),
 	})
 }

@@ -85,7 +85,9 @@ func (r *run) takenOverBy(ctx context.Context, t *task, q *Request) (string, err
 		return "", nil
 	}
 	claim := t.kind.Claim(ctx, q)
-	owner, err := read(ctx, r.Service, func(v kv.View) (*string, error) { return owners.Get(v, r.stack.Account, claim) })
+	owner, err := read(ctx, r.Service, func(v kv.View) (*string, error) {
+		return owners.Get(v, r.stack.Account, claim)
+	})
 	if opt.Value(owner) == r.stack.ARN {
 		return "", err
 	}

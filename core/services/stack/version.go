@@ -119,7 +119,8 @@ func (s *Service) nextDialect(ctx context.Context, st *Stack) (template.Dialect,
 		if err != nil {
 			return 0, err
 		}
-		if v.KeepsYAML12 || v.Dialect == template.YAML12 && template.DependsOnDialect(v.Body.Original, v.Body.Processed) {
+		if v.KeepsYAML12 ||
+			v.Dialect == template.YAML12 && template.DependsOnDialect(v.Body.Original, v.Body.Processed) {
 			return template.YAML12, nil
 		}
 	}
