@@ -1,11 +1,12 @@
 package awshttp
 
 import (
-	"sync"
 	"time"
 
 	"github.com/gofiber/fiber/v2"
 	"github.com/valyala/fasthttp"
+
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 // ReadinessPath is where a load balancer asks the endpoint whether the server is ready. No bucket can have that name.
@@ -18,7 +19,7 @@ const readinessAge = 250 * time.Millisecond
 // requests to next. The response needs no signature, and so gives no reasons. namesBucket reports whether a host name
 // is that of a bucket, where the path is the key of an object. The handler also serves MinIO's health paths.
 func WithReadiness(next fiber.Handler, namesBucket func(host string) bool, ready func() bool) fiber.Handler {
-	var mu sync.Mutex
+	var mu lock.Mutex
 	var isReady bool
 	var asked time.Time
 	current := func() bool {

@@ -2,12 +2,13 @@ package throttle
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	weighted "golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
+
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 // MaxBuffered is how many calls of an account may build or send a response from memory at once. Further calls wait.
@@ -59,7 +60,7 @@ func BufferedFor(root bool) Kind {
 // Call is the current call of one connection. The zero value stands for no call, and is used again for each call of the
 // connection. It is safe for concurrent use.
 type Call struct {
-	mu      sync.Mutex
+	mu      lock.Mutex
 	gate    *Gate
 	account *account // kept after the end, because the next call usually has the same account
 	working bool     // the server has work left to do, for which the call needs turns

@@ -12,9 +12,13 @@ var layers = map[string][]string{
 	"cmd": {"cmd/...", "awshttp/...", "s3api/...", "ec2api/...", "awsapi/...", "core/...", "storage/...",
 		"hypervisor/...", "netfw/...", "console"},
 
+	"cmd/cloudtest": {"cmd/...", "integration/..."},
+
 	"console": {"awshttp/httpd"},
 
-	"storage/platform": {}, // every package may import it
+	// Every package may import these two.
+	"storage/platform": {},
+	"storage/lock":     {},
 
 	"s3api":  {"s3api/...", "awshttp/...", "core/..."},
 	"ec2api": {"ec2api/...", "awshttp/...", "core/..."},
@@ -197,7 +201,7 @@ var libraries = map[string][]string{
 	"github.com/cockroachdb/pebble/v2": {"storage/..."},
 	"github.com/gofiber/":              {"awshttp/...", "s3api/...", "ec2api/...", "console", "cmd/internal/server"},
 	"github.com/valyala/fasthttp": {"awshttp/...", "s3api/...", "ec2api/...", "console", "cmd/internal/server",
-		"integration/bench"},
+		"cmd/cloudtest", "integration/bench"},
 	"github.com/spf13/":      {"cmd/..."},
 	"github.com/knadh/":      {"cmd/..."},
 	"github.com/prometheus/": {"cmd/...", "integration/..."},
@@ -226,7 +230,7 @@ var libraries = map[string][]string{
 }
 
 // Imports finds imports that the layers do not allow. Tests may import any library, and any package of the module that
-// is not in a higher layer.
+// is not in a higher layer. Integration tests may also import cloudtest, which contains the whole server.
 func Imports(pkgs []*Package) []Finding {
 	var found []Finding
 	for _, p := range pkgs {
@@ -241,7 +245,7 @@ func Imports(pkgs []*Package) []Finding {
 		for _, imp := range p.Imports {
 			to, own := strings.CutPrefix(imp, Module+"/")
 			switch {
-			case own && to == "storage/platform":
+			case own && (to == "storage/platform" || to == "storage/lock"):
 			case own && groupOf(to) >= 0 && groupOf(to) <= groupOf(from):
 			case own && to != from && !matches(to, allowed):
 				found = append(found, Finding{p.ImportPath, "may not import " + to})
@@ -251,7 +255,7 @@ func Imports(pkgs []*Package) []Finding {
 		}
 		for _, imp := range slices.Concat(p.TestImports, p.XTestImports) {
 			to, own := strings.CutPrefix(imp, Module+"/")
-			if own && rank(to) > rank(from) {
+			if own && rank(to) > rank(from) && !(to == "cmd/cloudtest" && strings.HasPrefix(from, "integration/")) {
 				found = append(found, Finding{p.ImportPath, "its tests may not import " + to + ", a layer above"})
 			}
 		}

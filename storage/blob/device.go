@@ -20,6 +20,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 const (
@@ -45,7 +46,7 @@ type Device struct {
 	pipes   pipes
 	lanes   [classes]lane
 
-	compactMu sync.Mutex    // held during a compaction
+	compactMu lock.Mutex    // held during a compaction
 	reclaimMu sync.Mutex    // held while a segment gets holes or is removed
 	reclaims  atomic.Uint64 // see find
 	noHoles   atomic.Bool   // the file system cannot punch holes

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 const (
@@ -63,7 +64,7 @@ type Guard struct {
 	cfg    Config
 	opened time.Duration // monotonic
 
-	checking sync.Mutex // serializes Check and Confirm, and guards the next fields
+	checking lock.Mutex // serializes Check and Confirm, and guards the next fields
 	checked  uptime
 	saved    record
 	logged   bool // the doubt

@@ -17,6 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/lock"
 	"github.com/aureole-cloud/aureole/storage/repair"
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
@@ -59,7 +60,7 @@ type Devices struct {
 	cfg        DevicesConfig
 	openErrors sync.Map   // by device id, why the device could not be opened
 	awaited    sync.Map   // the ids of the devices that are opened when their disks work
-	changing   sync.Mutex // serializes Add and Replace
+	changing   lock.Mutex // serializes Add and Replace
 
 	// labeled has the paths at which the start has found devices, until the ring has these paths.
 	labeled map[blobref.DeviceID][]string

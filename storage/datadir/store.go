@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/lock"
 	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
 )
 
@@ -52,7 +52,7 @@ type Store struct {
 	mirror    *mirrorfs.FS
 	storeOnly []string // the directories that are only for the store
 
-	reconciling sync.Mutex
+	reconciling lock.Mutex
 	retryAt     map[string]time.Time // by data directory, when it may get a copy again
 	placed      atomic.Pointer[placement]
 

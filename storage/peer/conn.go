@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 // A frame is its kind (1 byte), the length of its payload (4 bytes, big endian) and the payload. The kind of the first
@@ -53,7 +55,7 @@ type Conn struct {
 // corked is the connection below TLS. It sends and receives the TLS records of a large frame with few system calls.
 type corked struct {
 	net.Conn
-	writing sync.Mutex // guards pending, because TLS also writes alerts while it reads
+	writing lock.Mutex // guards pending, because TLS also writes alerts while it reads
 	pending []byte     // gathers what is written, unless it is nil
 
 	ahead  *frameBuffer // buffers what is read, unless it is nil

@@ -4,13 +4,13 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"sync"
 	"syscall"
 	"time"
 
 	"golang.org/x/time/rate"
 
 	"github.com/aureole-cloud/aureole/storage/backup"
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 // DefaultRate is the default limit for the bytes that a backup reads per second. On two cores, twice this rate lowered
@@ -69,7 +69,7 @@ const minThrottledWrite = 1 << 20
 
 type throttled struct {
 	backup.Target
-	mu sync.Mutex
+	mu lock.Mutex
 }
 
 // Put implements backup.Target.

@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/lock"
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
@@ -66,7 +67,7 @@ type Manager struct {
 	cancel context.CancelFunc
 	done   sync.WaitGroup
 
-	changing sync.Mutex // serializes changes of the devices of this node
+	changing lock.Mutex // serializes changes of the devices of this node
 
 	mu struct {
 		sync.Mutex

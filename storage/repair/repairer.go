@@ -11,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 // Repairer does the background work for the blobs of a pool. All methods are safe for concurrent use.
@@ -34,9 +35,9 @@ type Repairer struct {
 	replicateLimit *limiter
 	auditWanted    atomic.Bool // see WakeAudit
 
-	locks  [256]sync.Mutex // of blobs
+	locks  [256]lock.Mutex // of blobs
 	passes struct {
-		replicate, collect sync.Mutex
+		replicate, collect lock.Mutex
 		audit, orphan      walkLock
 	}
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 const (
@@ -25,7 +26,7 @@ const (
 // walkLock lets one run of a task walk at a time. The operator's run interrupts that of the worker, which can take
 // days.
 type walkLock struct {
-	running sync.Mutex
+	running lock.Mutex
 
 	mu        sync.Mutex
 	interrupt context.CancelFunc

@@ -17,7 +17,6 @@ import (
 	"net/url"
 	"path/filepath"
 	"strings"
-	"sync"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
@@ -30,6 +29,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/backup"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/lock"
+	"github.com/aureole-cloud/aureole/storage/platform"
 	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 
@@ -41,6 +42,7 @@ type Config struct {
 	Snapshots *recovery.Snapshotter
 	DataDir   string
 	Program   string // the version
+	Network   platform.Network
 
 	Logger      *slog.Logger
 	Controllers *controller.Metrics // may be nil
@@ -49,7 +51,7 @@ type Config struct {
 // Service makes and describes the backups of a server. It is safe for concurrent use.
 type Service struct {
 	cfg       Config
-	restoring sync.Mutex
+	restoring lock.Mutex
 }
 
 // New returns a Service, which makes no backup until Run is called.
@@ -72,7 +74,7 @@ func (p Place) String() string {
 	return name
 }
 
-func (p Place) target() (backup.Target, error) {
+func (p Place) target(network platform.Network) (backup.Target, error) {
 	if !recovery.IsBucket(p.Location) && !filepath.IsAbs(p.Location) {
 		return nil, fmt.Errorf("%q is neither an absolute path nor s3://BUCKET/PREFIX", p.Location)
 	}
@@ -80,7 +82,7 @@ func (p Place) target() (backup.Target, error) {
 		return nil, errors.New("the server needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for the bucket")
 	}
 	return recovery.OpenTarget(p.Location, recovery.Access{
-		Endpoint: p.Endpoint, Env: func(name string) string { return p.Variables[name] },
+		Endpoint: p.Endpoint, Env: func(name string) string { return p.Variables[name] }, Network: network,
 	})
 }
 

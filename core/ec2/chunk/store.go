@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 var (
@@ -49,7 +49,7 @@ type Store struct {
 	remote  Remote // nil unless UseRemote was called
 	encoder *zstd.Encoder
 	decoder *zstd.Decoder
-	mu      sync.Mutex // only avoids commit conflicts between the writers of this process
+	mu      lock.Mutex // only avoids commit conflicts between the writers of this process
 }
 
 // New returns a Store with rows in the control shard.

@@ -15,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 // ErrUnreadable is the cause of an error of kind Unavailable that any lookup or decision may return: rows that are not
@@ -41,7 +42,7 @@ type cache struct {
 	saveSoon   chan struct{} // asks for the times of last use to be stored
 
 	index struct {
-		sync.Mutex
+		lock.Mutex
 		*controlstore.Index // nil until a partial directory needs it
 		closed              bool
 	}

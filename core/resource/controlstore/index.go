@@ -14,6 +14,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/derived"
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 // Entry says under which terms an [Index] lists an id. A term is a path, such as "image/<viewer>/<owner>". Terms
@@ -36,7 +37,7 @@ type Index struct {
 	store    kv.Store
 	what     string
 
-	opening sync.Mutex
+	opening lock.Mutex
 	rows    *Follower // nil until the rows have been read
 
 	mu    sync.RWMutex

@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 const (
@@ -24,7 +25,7 @@ const (
 type Tally struct {
 	Store kv.Store // for the time
 
-	flushing sync.Mutex
+	flushing lock.Mutex
 	waiting  []Record
 
 	mu     sync.Mutex

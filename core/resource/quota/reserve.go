@@ -3,12 +3,12 @@ package quota
 import (
 	"context"
 	"maps"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 // Meter returns how much of a quota an account uses in one service.
@@ -51,7 +51,7 @@ type usageKey struct {
 type reservations struct {
 	callers atomic.Int32 // the calls of Reserve that use the reservations now
 
-	mu   sync.Mutex
+	mu   lock.Mutex
 	used int64     // the last sum, plus what was admitted since
 	open int64     // admitted, but not yet known to be committed or failed
 	at   time.Time // of the last sum

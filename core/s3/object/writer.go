@@ -3,7 +3,6 @@ package object
 import (
 	"context"
 	"errors"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/tagging"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 // writer commits changes to the versions and uploads of a key, together with their counters, collector entries and
@@ -315,9 +315,9 @@ func enqueueGC(b *kv.Batch, store kv.Store, grace time.Duration, refs []blobref.
 }
 
 // stripes is a fixed set of locks. The hash of a name selects one of them.
-type stripes [64]sync.Mutex
+type stripes [64]lock.Mutex
 
-func (l *stripes) of(bucket rows.BucketID, key string) *sync.Mutex {
+func (l *stripes) of(bucket rows.BucketID, key string) *lock.Mutex {
 	h := uint64(bucket) ^ 0xcbf29ce484222325
 	for i := range len(key) {
 		h = (h ^ uint64(key[i])) * 0x100000001b3

@@ -102,7 +102,7 @@ func (t *Trail) holders() []string {
 // save adopts the records of removed nodes, and brings the copy of this node's logs up to date. A node that is leaving
 // also adopts the records of the nodes that do not respond, because those nodes cannot make another copy.
 func (t *Trail) save(ctx context.Context, leaving bool) error {
-	unlock, err := lock(ctx, t.copying)
+	unlock, err := acquire(ctx, t.copying)
 	if err != nil {
 		return err
 	}

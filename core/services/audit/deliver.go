@@ -89,7 +89,7 @@ func (l *Log) batches() (all [][]*file) {
 
 // deliverFiles delivers the rest of some files of one account.
 func (l *Log) deliverFiles(ctx context.Context, files []*file) error {
-	unlock, err := lock(ctx, l.delivering)
+	unlock, err := acquire(ctx, l.delivering)
 	if err != nil {
 		return err
 	}

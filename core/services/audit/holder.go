@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"github.com/aureole-cloud/aureole/core/base/diskspace"
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 // copies holds the copies of the logs of other nodes, in the directories NODE/LOG. A copy has the files of its
@@ -25,7 +26,7 @@ type copies struct {
 	dir   string // that is in use
 	disk  diskspace.Disk
 
-	changing sync.Mutex // held while files are changed
+	changing lock.Mutex // held while files are changed
 	closed   bool
 
 	mu   sync.Mutex
@@ -221,7 +222,7 @@ func (c *copies) giveTo(ctx context.Context, node string, own map[string]*Log) e
 
 // adopt moves the files of a copy into the log. They keep their allotments, and what is delivered of them.
 func (l *Log) adopt(ctx context.Context, from *Log) error {
-	unlock, err := lock(ctx, l.delivering)
+	unlock, err := acquire(ctx, l.delivering)
 	if err != nil {
 		return err
 	}

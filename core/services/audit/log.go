@@ -366,8 +366,8 @@ func readRange(path string, from, to int64) ([]byte, error) {
 	return data[:n], err
 }
 
-// lock takes a lock that is a channel, and returns the function that releases the lock.
-func lock(ctx context.Context, c chan struct{}) (unlock func(), err error) {
+// acquire takes a lock that is a channel, and returns the function that releases the lock.
+func acquire(ctx context.Context, c chan struct{}) (unlock func(), err error) {
 	select {
 	case c <- struct{}{}:
 		return func() { <-c }, nil

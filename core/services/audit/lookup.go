@@ -109,7 +109,7 @@ func (p *Page) dropOldest() {
 
 // Lookup returns a page of the records in this log.
 func (l *Log) Lookup(ctx context.Context, q Query) (p Page, err error) {
-	unlock, err := lock(ctx, l.searching) // one search at a time bounds their memory
+	unlock, err := acquire(ctx, l.searching) // one search at a time bounds their memory
 	if err != nil {
 		return p, fmt.Errorf("audit: %w", err)
 	}

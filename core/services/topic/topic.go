@@ -45,6 +45,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/queue"
 	"github.com/aureole-cloud/aureole/core/services/queue/spool"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 var (
@@ -110,7 +111,7 @@ type Service struct {
 	deliveries *controller.Controller[string] // by the ARN of a subscription or a topic
 	mailRates  sync.Map                       // account -> *rate.Limiter
 
-	signing sync.Mutex
+	signing lock.Mutex
 	signer  *signer // nil until it is needed
 }
 

@@ -27,7 +27,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
@@ -42,6 +41,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/usage/ledger"
 	"github.com/aureole-cloud/aureole/core/services/usage/price"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 const pricesPrefix, settingsRow, exportedRow, deletedPrefix = "up", "uc", "ux", "un"
@@ -70,9 +70,9 @@ type Service struct {
 	Config
 	readers *controller.Turns
 
-	writing    sync.Mutex // of the ledger by this process
-	exporting  sync.Mutex
-	refreshing sync.Mutex // guards the next field
+	writing    lock.Mutex // of the ledger by this process
+	exporting  lock.Mutex
+	refreshing lock.Mutex // guards the next field
 	refreshAt  time.Time
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 // Driver configures the network of the host. *netfw.Host implements it and documents the methods.
@@ -77,7 +78,7 @@ type Network struct {
 	unplugged atomic.Pointer[map[string]bool] // the instances that lacked a tap at the last check
 	blocked   atomic.Pointer[string]          // netfw.Findings.Blocked of the last check
 
-	mu       sync.Mutex // held while changes are applied
+	mu       lock.Mutex // held while changes are applied
 	on       map[string]bool
 	applied  map[string]*appliedVPC
 	version  uint64    // version of the cloud's network that was last applied; 0 after a failure
@@ -88,7 +89,7 @@ type Network struct {
 	listeners map[string]map[string][]netfw.Listener // by VPC and load balancer; guarded by mu
 	resolved  map[string]netip.Addr                  // the hosts' addresses that the plans used; guarded by mu
 
-	sweeping sync.Mutex // keeps the driver's Verify from restoring what its Sweep removes; taken after mu
+	sweeping lock.Mutex // keeps the driver's Verify from restoring what its Sweep removes; taken after mu
 
 	next struct {
 		sync.Mutex
