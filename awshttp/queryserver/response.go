@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/klauspost/compress/gzip"
 	"github.com/valyala/fasthttp"
 
 	"github.com/aureole-cloud/aureole/awshttp"
@@ -200,12 +201,26 @@ func (r *exchange) compress() {
 	if len(body) > maxCompressed || !r.fctx.Request.Header.HasAcceptEncoding("gzip") {
 		return
 	}
-	packed := fasthttp.AppendGzipBytesLevel(nil, body, fasthttp.CompressBestSpeed)
+	packed := r.gzip(body)
 	if len(packed) > awshttp.OneRead {
 		return
 	}
 	res.SetBodyRaw(packed)
 	res.Header.SetContentEncoding("gzip")
+}
+
+// gzip compresses in the calling goroutine. fasthttp's functions would start workers that outlive the server.
+func (s *Server) gzip(body []byte) []byte {
+	w, ok := s.compressors.Get().(*gzip.Writer)
+	if !ok {
+		w, _ = gzip.NewWriterLevel(nil, gzip.BestSpeed) // fails only for an unknown level
+	}
+	defer s.compressors.Put(w)
+	var packed bytes.Buffer
+	w.Reset(&packed)
+	_, _ = w.Write(body) // a buffer cannot fail
+	_ = w.Close()
+	return packed.Bytes()
 }
 
 // finish calls Request.Finally, at most once.

@@ -125,11 +125,12 @@ func (r *Request) Account() string { return r.Who.AccountID }
 
 // Server handles the requests of a service. It implements awshttp.Service.
 type Server struct {
-	cfg     awshttp.Config
-	route   awshttp.Route
-	buffers sync.Pool // of *buffer
-	service Service
-	auth    *queryauth.Authenticator
+	cfg         awshttp.Config
+	route       awshttp.Route
+	buffers     sync.Pool // of *buffer
+	compressors sync.Pool // of *gzip.Writer
+	service     Service
+	auth        *queryauth.Authenticator
 }
 
 // New returns a Server.

@@ -50,7 +50,7 @@ func (n *Node) awaitCaller(ctx context.Context) net.Addr {
 	if n.cfg.EndpointIP.IsLoopback() {
 		return nil // a server for this machine only starts without the delay
 	}
-	l, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(n.cfg.EndpointIP.String(), defaultPort))
+	l, err := n.cfg.Network.Listen(ctx, "tcp", net.JoinHostPort(n.cfg.EndpointIP.String(), defaultPort))
 	if err != nil {
 		return nil // another program has the port, so no node can have had it
 	}

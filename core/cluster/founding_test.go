@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 func TestEmptyDirectoryFoundsAClusterOnlyAfterInit(t *testing.T) {
@@ -73,7 +74,7 @@ func TestJoinAtTheAddressOfALostNodeIsRefusedAtOnce(t *testing.T) {
 	join := func(addresses ...string) string {
 		token := token
 		token.Addresses = addresses
-		_, err := membership.Join(t.Context(), token, wiped, "r")
+		_, err := membership.Join(t.Context(), platform.Network{}, token, wiped, "r")
 		return fmt.Sprint(err)
 	}
 	if got := join(lost.Address, token.Addresses[0], freeAddress(t, "127.0.9.2")); strings.Contains(got, "\n") ||

@@ -28,6 +28,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 	"github.com/aureole-cloud/aureole/storage/kv/share"
 	"github.com/aureole-cloud/aureole/storage/peer"
+	"github.com/aureole-cloud/aureole/storage/platform"
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
@@ -48,6 +49,7 @@ type NodeConfig struct {
 	Address    string
 	Peers      []string // addresses at which other nodes are looked for if they do not respond
 	EndpointIP net.IP   // where the server listens for clients
+	Network    platform.Network
 
 	Name, Zone, Region string
 	Host               bool // the node runs instances
@@ -148,7 +150,7 @@ func (n *Node) listen(ctx context.Context, address, toward string) error {
 	if err := n.readIdentity(); err != nil {
 		return err
 	}
-	l, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
+	l, err := n.cfg.Network.Listen(ctx, "tcp", address)
 	if err != nil {
 		return fmt.Errorf("cluster-address: %w", err)
 	}
@@ -191,7 +193,7 @@ func (n *Node) requestAdmission(ctx context.Context) error {
 	if err := n.listen(ctx, n.cfg.Address, token.Addresses[0]); err != nil {
 		return err
 	}
-	a, err := membership.Join(ctx, token, n.self(), n.cfg.Region)
+	a, err := membership.Join(ctx, n.cfg.Network, token, n.self(), n.cfg.Region)
 	if err != nil {
 		return fmt.Errorf("join: %w", err)
 	}
@@ -372,6 +374,7 @@ func (n *Node) connect() (*membership.Node, error) {
 	}
 	p, err := membership.Listen(n.store.KV, membership.Config{
 		Self: n.self(), Region: n.cfg.Region, Secret: secret, Files: files, Listener: n.listener,
+		Network:  n.cfg.Network,
 		Election: n.cfg.ElectionTimeout, Logger: n.cfg.Logger.With("part", "cluster"), OpenLog: n.store.OpenLog,
 		Identity: n.identity, MasterKeys: n.keyring.Sync, Copied: dir.Membership() != nil && dir.Copied(),
 		Peers: n.cfg.Peers, Disk: n.store, Damaged: func() { close(n.damaged) },

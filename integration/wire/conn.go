@@ -3,6 +3,7 @@ package wire
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/xml"
@@ -14,6 +15,8 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // Target is the endpoint and the credentials for requests.
@@ -25,6 +28,8 @@ type Target struct {
 	Token    string // of a session
 	Region   string
 	Service  string // "" is s3
+
+	Network platform.Network // for plain HTTP
 }
 
 // Signer returns a signer with the target's keys.
@@ -42,7 +47,9 @@ func (t Target) Host() string {
 func (t Target) Dial() (net.Conn, error) {
 	d := net.Dialer{Timeout: 10 * time.Second}
 	if !strings.HasPrefix(t.Endpoint, "https://") {
-		return d.Dial("tcp", t.Host())
+		ctx, cancel := context.WithTimeout(context.Background(), d.Timeout)
+		defer cancel()
+		return t.Network.DialTCP(ctx, t.Host())
 	}
 	cfg := &tls.Config{NextProtos: []string{"http/1.1"}}
 	if t.CAFile != "" {

@@ -20,9 +20,11 @@ const clockTimeout = 2 * time.Second
 
 // GuardClock makes Time follow a new guard, which the caller must run. node returns nil while the server is no node.
 // Only nodes that have the store have a guard.
-func (s *Store) GuardClock(ctx context.Context, id string, node func() *Node, log *slog.Logger) (*clock.Guard, error) {
+func (s *Store) GuardClock(
+	ctx context.Context, id string, machine clock.Machine, node func() *Node, log *slog.Logger,
+) (*clock.Guard, error) {
 	g, err := clock.Open(ctx, clock.Config{
-		Store: s, Node: id, Machine: clock.System(), Logger: log,
+		Store: s, Node: id, Machine: machine, Logger: log,
 		Ask: func(ctx context.Context) ([]clock.Sample, int) {
 			if s.Alone() {
 				return nil, 0

@@ -76,6 +76,7 @@ func (cfg *Config) peerConfig(store *Store) (peer.Config, error) {
 	return peer.Config{
 		ID: cfg.Self.ID, Key: cfg.Identity.Key, Endorsements: cfg.Identity.Endorsements, Secret: cfg.Secret,
 		Trust: cfg.trust(r), Listener: cfg.Listener, Timeout: 4 * cfg.Election, Logger: cfg.Logger,
+		Dial: cfg.Network.DialTCP,
 	}, nil
 }
 

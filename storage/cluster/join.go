@@ -5,13 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 const maxNameLen = 300
@@ -47,7 +47,9 @@ type Admission struct {
 
 // Join asks the nodes named in a token to admit this node, which must be listening at its address. The first
 // refusal ends the attempt, because all nodes decide by the same roster.
-func Join(ctx context.Context, t Token, self NodeInfo, region string) (a Admission, failure error) {
+func Join(
+	ctx context.Context, network platform.Network, t Token, self NodeInfo, region string,
+) (a Admission, failure error) {
 	request := joinRequest{Secret: t.secret, Node: self, Region: region, Version: kv.ProgramVersion}.encode()
 	// The token has this node's address if the node replaces one that is still in the roster.
 	others := slices.DeleteFunc(slices.Clone(t.Addresses), func(address string) bool { return address == self.Address })
@@ -57,7 +59,7 @@ func Join(ctx context.Context, t Token, self NodeInfo, region string) (a Admissi
 	}
 	for _, address := range others {
 		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-		response, err := peer.CallJoin(ctx, address, t.Authority, request, t.keys...)
+		response, err := peer.CallJoin(ctx, network, address, t.Authority, request, t.keys...)
 		cancel()
 		if err == nil {
 			err = json.Unmarshal(response, &a)
@@ -131,7 +133,9 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 	if err != nil {
 		return nil, err
 	}
-	probe, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp", m.Address)
+	dialing, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	probe, err := n.cfg.Network.DialTCP(dialing, m.Address)
 	if err != nil {
 		return nil, fmt.Errorf("%w: the cluster cannot reach this node; check --cluster-address and the firewall: %w",
 			ErrRefused, err)

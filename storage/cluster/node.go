@@ -19,6 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
 	"github.com/aureole-cloud/aureole/storage/kv/share"
 	"github.com/aureole-cloud/aureole/storage/peer"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // Config configures a Node.
@@ -29,6 +30,7 @@ type Config struct {
 	Secret   []byte            // of the cluster; nil on a restricted node
 	Files    map[string][]byte // further secrets that new nodes get, unless they are restricted
 	Listener net.Listener
+	Network  platform.Network
 	Election time.Duration // see replicated.Config
 	Copied   bool          // see replicated.Config; Resume records it in the log
 	Logger   *slog.Logger

@@ -34,6 +34,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // Method selects the handler of a call. The packages that make calls declare their own methods. The numbers are part
@@ -134,7 +136,7 @@ func New(cfg Config) (*Node, error) {
 		return nil, errors.New("peer: ID, Timeout, and Secret or Key are needed")
 	}
 	if cfg.Dial == nil {
-		cfg.Dial = dialTCP
+		cfg.Dial = platform.Network{}.DialTCP
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
@@ -159,10 +161,6 @@ func New(cfg Config) (*Node, error) {
 		n.tasks.Go(n.accept)
 	}
 	return n, nil
-}
-
-func dialTCP(ctx context.Context, address string) (net.Conn, error) {
-	return new(net.Dialer).DialContext(ctx, "tcp", address)
 }
 
 // ID returns the id of this node.
@@ -367,8 +365,10 @@ func (n *Node) response(c *Conn, m Method, request []byte) ([]byte, error) {
 // CallJoin calls Join at an address, for a node that has not been admitted yet. It sends the request only to a node
 // that has one of the keys (see PublicKey.Signing) or, if there are no keys, whose certificate the authority has
 // signed.
-func CallJoin(ctx context.Context, address string, authority, request []byte, keys ...[]byte) ([]byte, error) {
-	raw, err := dialTCP(ctx, address)
+func CallJoin(
+	ctx context.Context, network platform.Network, address string, authority, request []byte, keys ...[]byte,
+) ([]byte, error) {
+	raw, err := network.DialTCP(ctx, address)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}

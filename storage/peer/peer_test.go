@@ -17,6 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/peer"
 	"github.com/aureole-cloud/aureole/storage/peer/peertest"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // echo is the method that these tests call.
@@ -62,14 +63,14 @@ func TestCallsReachOnlyTheNodeThatTheyName(t *testing.T) {
 func TestUnauthenticatedClientsCanOnlyAskToJoin(t *testing.T) {
 	a, address := start(t, "a", "ours")
 	x, _ := start(t, "x", "theirs")
-	if got, err := peer.CallJoin(t.Context(), address, a.Authority(), []byte("hello")); err != nil ||
+	if got, err := callJoin(t, address, a.Authority(), []byte("hello")); err != nil ||
 		string(got) != "hello" {
 		t.Errorf("join: %q, %v", got, err)
 	}
-	if _, err := peer.CallJoin(t.Context(), address, x.Authority(), nil); !errors.Is(err, peer.ErrUnreachable) {
+	if _, err := callJoin(t, address, x.Authority(), nil); !errors.Is(err, peer.ErrUnreachable) {
 		t.Errorf("join with the token of another cluster: %v, want ErrUnreachable", err)
 	}
-	if _, err := peer.CallJoin(t.Context(), address, a.Authority(), make([]byte, 1<<20)); err == nil {
+	if _, err := callJoin(t, address, a.Authority(), make([]byte, 1<<20)); err == nil {
 		t.Error("an unauthenticated request of 1 MiB was read, want an error")
 	}
 	for name, certs := range map[string][]tls.Certificate{
@@ -202,4 +203,8 @@ func TestStartingNodeHoldsOnlyACrowd(t *testing.T) {
 			}
 		})
 	}
+}
+
+func callJoin(t *testing.T, address string, authority, request []byte, keys ...[]byte) ([]byte, error) {
+	return peer.CallJoin(t.Context(), platform.Network{}, address, authority, request, keys...)
 }

@@ -148,7 +148,7 @@ func TestComputeOnlyNodeCannotDeclareOthersRemoved(t *testing.T) {
 
 func TestJoinReachesOnlyTheKeysOfTheToken(t *testing.T) {
 	a, address := start(t, "a", "ours")
-	_, err := peer.CallJoin(t.Context(), address, a.Authority(), nil, peertest.Key("b").Public().Signing())
+	_, err := callJoin(t, address, a.Authority(), nil, peertest.Key("b").Public().Signing())
 	if !errors.Is(err, peer.ErrUnreachable) {
 		t.Errorf("a join at a node with the secret but another key returned %v, want ErrUnreachable", err)
 	}
@@ -175,7 +175,7 @@ func TestIdleConnectionsKeepNoNodeOut(t *testing.T) {
 			if _, err := a.Call(t.Context(), "b", echo, nil); err != nil {
 				t.Errorf("a call after 300 idle connections failed: %v", err)
 			}
-			if _, err := peer.CallJoin(t.Context(), address, b.Authority(), nil); err != nil {
+			if _, err := callJoin(t, address, b.Authority(), nil); err != nil {
 				t.Errorf("a join after 300 idle connections failed: %v", err)
 			}
 			if _, err := first.Read(make([]byte, 1)); err == nil {
@@ -193,7 +193,7 @@ func TestStrangersDisplaceNoHandshakeOfANode(t *testing.T) {
 		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(i/200), byte(1+i%200))}}
 		defer testutil.MustGet(dialer.Dial("tcp", address))(t).Close()
 	}
-	testutil.MustGet(peer.CallJoin(t.Context(), address, b.Authority(), nil))(t) // all were accepted before
+	testutil.MustGet(callJoin(t, address, b.Authority(), nil))(t) // all were accepted before
 	c := tls.Client(slow, &tls.Config{InsecureSkipVerify: true})
 	defer c.Close()
 	if err := c.Handshake(); err != nil {

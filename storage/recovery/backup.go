@@ -16,6 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/pebbledb"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // Options are the options of a backup.
@@ -27,8 +28,9 @@ type Options struct {
 	NewPassphrase bool
 	Scheduled     bool // see backup.Manifest
 
-	Rate int64 // maximum number of bytes read per second; 0 means no limit
-	Log  *slog.Logger
+	Rate    int64 // maximum number of bytes read per second; 0 means no limit
+	Log     *slog.Logger
+	Network platform.Network // to the devices of other nodes
 
 	Program string // version of the program, for the manifest
 	// References calls visit for every blob that a row in a view of an index shard refers to. name identifies the

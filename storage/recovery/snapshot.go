@@ -24,6 +24,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 	"github.com/aureole-cloud/aureole/storage/peer"
+	"github.com/aureole-cloud/aureole/storage/platform"
 	"github.com/aureole-cloud/aureole/storage/repair"
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
@@ -234,7 +235,7 @@ func openDevices(s *Snapshot, self string, o Options) (devices []blobpool.Device
 			continue
 		}
 		if node == nil {
-			if node, err = callAs(o.DataDir, self, trust); err != nil {
+			if node, err = callAs(o.Network, o.DataDir, self, trust); err != nil {
 				return devices, closeAll, err
 			}
 		}
@@ -246,7 +247,7 @@ func openDevices(s *Snapshot, self string, o Options) (devices []blobpool.Device
 }
 
 // callAs returns a node that calls other nodes in the name of the server of a data directory, whose id is self.
-func callAs(dataDir, self string, trust peer.Trust) (*peer.Node, error) {
+func callAs(network platform.Network, dataDir, self string, trust peer.Trust) (*peer.Node, error) {
 	secrets, err := datadir.OpenSecrets(dataDir)
 	if err != nil {
 		return nil, err
@@ -261,7 +262,7 @@ func callAs(dataDir, self string, trust peer.Trust) (*peer.Node, error) {
 	}
 	return peer.New(peer.Config{
 		ID: self, Key: identity.Key, Endorsements: identity.Endorsements, Secret: keys[0], Trust: trust,
-		Timeout: 30 * time.Second,
+		Timeout: 30 * time.Second, Dial: network.DialTCP,
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/aureole-cloud/aureole/storage/backup"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // ErrLocation means that the location is neither a directory nor an S3 URL.
@@ -24,6 +25,7 @@ var ErrLocation = errors.New("want a directory or s3://BUCKET/PREFIX")
 type Access struct {
 	Endpoint string              // URL; "" means AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, or AWS itself
 	Env      func(string) string // returns an environment variable; AWS's usual ones are read
+	Network  platform.Network
 }
 
 // IsBucket reports whether place is in a bucket.
@@ -76,6 +78,9 @@ func (a Access) client() (*minio.Client, error) {
 	}
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.ResponseHeaderTimeout = time.Minute
+	if a.Network.Virtual != nil {
+		transport.DialContext, transport.Proxy = a.Network.DialContext, nil
+	}
 	if file := a.Env("AWS_CA_BUNDLE"); file != "" {
 		pem, err := os.ReadFile(file)
 		if err != nil {

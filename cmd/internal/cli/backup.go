@@ -55,7 +55,7 @@ func (f *placeFlags) definePassphrase(c *cobra.Command) {
 }
 
 func (p *program) access(f *placeFlags) recovery.Access {
-	return recovery.Access{Endpoint: f.endpoint, Env: p.getenv}
+	return recovery.Access{Endpoint: f.endpoint, Env: p.getenv, Network: p.network}
 }
 
 // getenv returns a variable of the environment that the program was given. If there are several of the same name, the
@@ -234,7 +234,10 @@ func (p *program) recordBackup(c *cobra.Command, repo *backup.Repository, m *bac
 }
 
 func (p *program) backupOptions(c *cobra.Command, f *placeFlags, keys string) (o recovery.Options, err error) {
-	o = recovery.Options{Keys: keys, Log: p.quiet(), Program: buildinfo.Read().Version, References: backups.References}
+	o = recovery.Options{
+		Keys: keys, Log: p.quiet(), Program: buildinfo.Read().Version, References: backups.References,
+		Network: p.network,
+	}
 	if o.DataDir, _, err = p.dataDir(c); err != nil {
 		return o, err
 	}

@@ -30,6 +30,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/platform"
 	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 
@@ -50,11 +51,17 @@ type program struct {
 	in      *os.File
 	out     io.Writer
 	err     *os.File
+	network platform.Network
 }
 
 // Main runs the program and returns its exit status.
 func Main(args, environ []string, in, out, stderr *os.File) int {
-	p := &program{environ: environ, in: in, out: out, err: stderr}
+	return MainOn(platform.Network{}, args, environ, in, out, stderr)
+}
+
+// MainOn is like Main. Commands use the given network for the admin socket and for backups.
+func MainOn(network platform.Network, args, environ []string, in, out, stderr *os.File) int {
+	p := &program{environ: environ, in: in, out: out, err: stderr, network: network}
 	root := p.root()
 	root.SetArgs(args)
 	root.SetIn(in)

@@ -123,15 +123,18 @@ func (p *program) socketClient(c *cobra.Command) (*adminapi.Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	dial := func(ctx context.Context) (net.Conn, error) {
+		if p.network.Virtual != nil {
+			return p.network.DialContext(ctx, "unix", dir)
+		}
+		return datadir.DialAdmin(ctx, dir)
+	}
 	// Connect first, so that the user gets the error about a missing server before an image is opened.
-	conn, err := datadir.DialAdmin(c.Context(), dir)
+	conn, err := dial(c.Context())
 	if err != nil {
 		return nil, err
 	}
-	return adminapi.NewClient(func(ctx context.Context) (net.Conn,
-		error) {
-		return datadir.DialAdmin(ctx, dir)
-	}), conn.Close()
+	return adminapi.NewClient(dial), conn.Close()
 }
 
 // absolute returns an absolute path, because the server may have another working directory.

@@ -39,6 +39,8 @@ const externalInlineLimit = 512
 
 // Config holds the settings of one server.
 type Config struct {
+	Machine Machine
+
 	Data        []string // data directories; each has a device, and the first also has the store
 	Remember    bool     // the first data directory remembers how it was served; see LoadServed
 	Listen      string   // host:port of the API

@@ -16,7 +16,8 @@ func (c *Config) checkEgress() error {
 }
 
 // Egress returns the guard of a valid configuration.
-func (c *Config) Egress() (g egress.Guard) {
+func (c *Config) Egress() egress.Guard {
+	g := egress.Guard{Network: c.Machine.Network}
 	for _, text := range c.EgressAddresses {
 		if r, err := egress.ParseRule(text); err == nil {
 			g.Allowed = append(g.Allowed, r)

@@ -45,11 +45,12 @@ func (s *Server) limitAccounts(ctx context.Context) error {
 	s.onClose("budget", ledger.Close)
 	s.store.SetGuard(ledger.Admit)
 	s.quotas.AddMeter(quota.RecordBytes, ledger.Used)
-	s.clients.Accounts = throttle.New(throttle.Config{Limits: func(account string) throttle.Limits {
+	limits := func(account string) throttle.Limits {
 		return throttle.Limits{
 			Rate: s.quotas.Limit(account, quota.CallRate), Concurrent: s.quotas.Limit(account, quota.ConcurrentCalls),
 		}
-	}})
+	}
+	s.clients.Accounts = throttle.New(throttle.Config{Limits: limits, Load: s.cfg.Machine.CPULoad})
 	s.background("limits of calls", s.clients.Accounts.Run)
 	return s.registry.Register(observe.Accounts{
 		Calls: &s.clients.Accounts.Counts, RecordBytes: ledger.Total, PolicySteps: s.iam.CostlySteps,

@@ -47,7 +47,7 @@ func (s *Server) openAdmin(ctx context.Context) error {
 	if s.adminListener != nil {
 		s.admin.ServeStatus(httpd.NewClients(config.AdminConnections, 0, nil).Listener(s.adminListener))
 	}
-	socket, err := s.dir.ListenAdmin(ctx)
+	socket, err := s.listenAdminSocket(ctx)
 	if err != nil {
 		// Some file systems do not support sockets. Then only the commands do not work.
 		log.Error("no socket for the admin API: aureole admin, ring and image will not find this server", "err", err)
@@ -55,6 +55,13 @@ func (s *Server) openAdmin(ctx context.Context) error {
 	}
 	s.admin.ServeAPI(socket)
 	return nil
+}
+
+func (s *Server) listenAdminSocket(ctx context.Context) (net.Listener, error) {
+	if network := s.cfg.Machine.Network; network.Virtual != nil {
+		return network.Listen(ctx, "unix", s.dir.Path())
+	}
+	return s.dir.ListenAdmin(ctx)
 }
 
 // adminServices returns what the admin API calls. All of it must be open.

@@ -16,7 +16,7 @@ func (s *Server) openBackups(context.Context) error {
 			Store: s.index, Pool: s.devices.Manager.Pool(), Dir: s.storeFiles.Snapshots, FoldShards: object.FoldShards,
 			SyncKeys: func(ctx context.Context) ([][]byte, error) { return s.node.Keyring().Sync(ctx) },
 		},
-		Logger: s.log.With("part", "backup"), Controllers: &s.controllers,
+		Logger: s.log.With("part", "backup"), Controllers: &s.controllers, Network: s.cfg.Machine.Network,
 	})
 	if !s.node.ComputeOnly() {
 		s.background("backups", s.backups.Run)

@@ -1,12 +1,14 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
 	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/storage/clock"
 )
 
 // join runs before the store and the keys are opened, because a new node gets its secrets from the cluster.
@@ -23,7 +25,7 @@ func (s *Server) join(ctx context.Context) (err error) {
 	}
 	s.node, err = cluster.Join(ctx, cluster.NodeConfig{
 		Dir: s.dir, DataDirs: s.cfg.Data, Token: s.cfg.Join, ComputeOnly: s.cfg.ComputeOnly,
-		Address: s.cfg.ClusterAddress, EndpointIP: endpoint,
+		Address: s.cfg.ClusterAddress, EndpointIP: endpoint, Network: s.cfg.Machine.Network,
 		Name: s.cfg.NodeName, Zone: s.cfg.NodeZone, Region: s.cfg.Region, Host: s.cfg.Hypervisor != "off",
 		ElectionTimeout: s.cfg.ElectionTimeout, Peers: s.cfg.ClusterPeers, Logger: s.log, Shares: s.declared.Hosts,
 		NewGuard:          s.newHostGuard,
@@ -51,7 +53,8 @@ func (s *Server) guardClock(ctx context.Context) error {
 	if s.node.ComputeOnly() {
 		return nil
 	}
-	g, err := s.store.GuardClock(ctx, s.dir.ID(), s.node.Peer, s.log.With("part", "clock"))
+	clocks := cmp.Or(s.cfg.Machine.Clocks, clock.System())
+	g, err := s.store.GuardClock(ctx, s.dir.ID(), clocks, s.node.Peer, s.log.With("part", "clock"))
 	if err == nil {
 		s.background("checks of the clock", g.Run)
 	}

@@ -18,7 +18,7 @@ const defaultConsolePort = "9003"
 // listenConsole opens the listener of the web console. Unless the operator has named its address, a port in use does
 // not stop the start, so that several servers on one machine need no setting.
 func (s *Server) listenConsole(ctx context.Context) (err error) {
-	var lc net.ListenConfig
+	network := s.cfg.Machine.Network
 	switch s.cfg.ConsoleListen {
 	case "off":
 		return nil
@@ -27,12 +27,12 @@ func (s *Server) listenConsole(ctx context.Context) (err error) {
 		if port != "0" {
 			port = defaultConsolePort
 		}
-		s.consoleListener, err = lc.Listen(ctx, "tcp", net.JoinHostPort(host, port))
+		s.consoleListener, err = network.Listen(ctx, "tcp", net.JoinHostPort(host, port))
 		if errors.Is(err, syscall.EADDRINUSE) {
-			s.consoleListener, err = lc.Listen(ctx, "tcp", net.JoinHostPort(host, "0"))
+			s.consoleListener, err = network.Listen(ctx, "tcp", net.JoinHostPort(host, "0"))
 		}
 	default:
-		s.consoleListener, err = lc.Listen(ctx, "tcp", s.cfg.ConsoleListen)
+		s.consoleListener, err = network.Listen(ctx, "tcp", s.cfg.ConsoleListen)
 	}
 	if err != nil {
 		return fmt.Errorf("console-listen: %w", err)

@@ -17,14 +17,14 @@ import (
 // listen opens the listeners before the slow parts of the start. Connections wait in the backlog until Run is called,
 // unless the start takes long: see refuseClients.
 func (s *Server) listen(ctx context.Context) (err error) {
-	var lc net.ListenConfig
-	if s.listener, err = lc.Listen(ctx, "tcp", s.cfg.Listen); err != nil {
+	network := s.cfg.Machine.Network
+	if s.listener, err = network.Listen(ctx, "tcp", s.cfg.Listen); err != nil {
 		return fmt.Errorf("listen: %w", err)
 	}
 	s.onClose("listener", s.listener.Close)
 	s.info = datadir.Server{PID: pid(), Endpoint: "http://" + reachable(s.listener.Addr()), Region: s.cfg.Region}
 	if s.cfg.WebsiteListen != "" {
-		if s.websiteListener, err = lc.Listen(ctx, "tcp", s.cfg.WebsiteListen); err != nil {
+		if s.websiteListener, err = network.Listen(ctx, "tcp", s.cfg.WebsiteListen); err != nil {
 			return fmt.Errorf("website-listen: %w", err)
 		}
 		s.onClose("website listener", s.websiteListener.Close)
@@ -32,7 +32,7 @@ func (s *Server) listen(ctx context.Context) (err error) {
 	if s.cfg.AdminListen == "off" {
 		return nil
 	}
-	if s.adminListener, err = lc.Listen(ctx, "tcp", s.cfg.AdminListen); err != nil {
+	if s.adminListener, err = network.Listen(ctx, "tcp", s.cfg.AdminListen); err != nil {
 		return fmt.Errorf("admin-listen: %w", err)
 	}
 	s.onClose("admin listener", s.adminListener.Close)

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"net"
 
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/core/identity/region"
@@ -27,10 +26,10 @@ func (s *Server) followPair(ctx context.Context) (err error) {
 func (s *Server) openRegions(ctx context.Context) (err error) {
 	c := region.Config{
 		Name: s.cfg.Region, State: s.pair, IAM: s.iam, Closed: s.closed, Logger: s.log.With("part", "region"),
-		Endpoint: s.listener.Addr().String(),
+		Endpoint: s.listener.Addr().String(), Network: s.cfg.Machine.Network,
 	}
 	if s.cfg.RegionListen != "" && s.pair != nil {
-		if s.regionListener, err = new(net.ListenConfig).Listen(ctx, "tcp", s.cfg.RegionListen); err != nil {
+		if s.regionListener, err = c.Network.Listen(ctx, "tcp", s.cfg.RegionListen); err != nil {
 			return fmt.Errorf("region-listen: %w", err)
 		}
 		s.onClose("listener for the paired region", s.regionListener.Close)

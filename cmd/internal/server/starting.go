@@ -35,7 +35,7 @@ func (s *Server) refuseClients(ctx context.Context) (stop func()) {
 	}
 	refuser.SetKeepAlivesEnabled(false)
 	var serving sync.WaitGroup
-	serve := func(tcp *net.TCPListener) {
+	serve := func(tcp deadlineListener) {
 		if !peer.Sleep(ctx, ordinaryStart) {
 			return
 		}
@@ -45,9 +45,9 @@ func (s *Server) refuseClients(ctx context.Context) (stop func()) {
 		}
 		_ = refuser.Serve(l) // returns when stop closes the refuser
 	}
-	var listeners []*net.TCPListener
+	var listeners []deadlineListener
 	for _, l := range []net.Listener{s.listener, s.websiteListener} {
-		if tcp, ok := l.(*net.TCPListener); ok {
+		if tcp, ok := l.(deadlineListener); ok {
 			listeners = append(listeners, tcp)
 			serving.Go(func() { serve(tcp) })
 		}
@@ -65,8 +65,14 @@ func (s *Server) refuseClients(ctx context.Context) (stop func()) {
 	}
 }
 
+// deadlineListener is a listener whose Accept can be interrupted, such as a *net.TCPListener.
+type deadlineListener interface {
+	net.Listener
+	SetDeadline(time.Time) error
+}
+
 // borrowedListener is a listener whose Close only interrupts Accept, and leaves the port open.
-type borrowedListener struct{ *net.TCPListener }
+type borrowedListener struct{ deadlineListener }
 
 func (l borrowedListener) Close() error { return l.SetDeadline(time.Now()) }
 

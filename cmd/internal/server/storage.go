@@ -195,6 +195,7 @@ func (s *Server) doubt() error {
 func (s *Server) openTargets(context.Context) error {
 	_, root := s.iam.Root()
 	s.targets = delivery.NewTargets(s.store, s.sealer, root.Principal.AccountID)
+	s.targets.Network = s.cfg.Machine.Network
 	s.publisher, s.replicas = delivery.NewPublisher(s.targets), delivery.NewReplicator(s.targets)
 	s.coldBuckets = delivery.NewColdBuckets(s.targets)
 	s.onClose("targets", func() error {

@@ -11,6 +11,8 @@ import (
 	"net/netip"
 	"slices"
 	"syscall"
+
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // ErrRefused is the cause of the error for an address that tenants may not reach.
@@ -19,7 +21,8 @@ var ErrRefused = errors.New("the address is private or the server's own, and --e
 
 // Guard decides which addresses tenants may reach. The zero value allows the public addresses of other machines.
 type Guard struct {
-	Allowed []Rule // further addresses
+	Allowed []Rule           // further addresses
+	Network platform.Network `json:"-"`
 
 	purpose Purpose
 	account string
@@ -41,14 +44,22 @@ func (g Guard) Accounts() (all []string) {
 
 // DialContext is like that of [net.Dialer], but connects only to addresses that pass [Guard.Check].
 func (g Guard) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	d := net.Dialer{Control: func(_, resolved string, _ syscall.RawConn) error {
-		to, err := netip.ParseAddrPort(resolved)
-		if err != nil {
-			return ErrRefused
+	if g.Network.Virtual != nil { // it has no host names, so the address is already resolved
+		if err := g.checkResolved(address); err != nil {
+			return nil, err
 		}
-		return g.Check(to)
-	}}
+		return g.Network.DialContext(ctx, network, address)
+	}
+	d := net.Dialer{Control: func(_, resolved string, _ syscall.RawConn) error { return g.checkResolved(resolved) }}
 	return d.DialContext(ctx, network, address)
+}
+
+func (g Guard) checkResolved(address string) error {
+	to, err := netip.ParseAddrPort(address)
+	if err != nil {
+		return ErrRefused
+	}
+	return g.Check(to)
 }
 
 // special holds the ranges that package netip considers public, but that lead into the networks of a site (RFC 6890).

@@ -62,7 +62,7 @@ func (s *Service) RestoreBucket(ctx context.Context, in RestoreInput) (res Resto
 
 // find returns an authentic backup of this server. The keys of another server's encrypted objects would be unknown.
 func (s *Service) find(ctx context.Context, from Place, id string) (*backup.Repository, *backup.Manifest, error) {
-	t, err := from.target()
+	t, err := from.target(s.cfg.Network)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -76,7 +76,7 @@ func (r *run) perform(ctx context.Context, st *state) error {
 	if err != nil {
 		return err
 	}
-	t, err := place.target()
+	t, err := place.target(r.cfg.Network)
 	if err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func (r *run) backUp(ctx context.Context, place Place) (*backup.Manifest, error)
 	defer release()
 	m, err := recovery.Backup(ctx, r.repo, &snapshot, recovery.Options{
 		DataDir: r.cfg.DataDir, Keys: backup.KeysSealed, Passphrase: place.Passphrase, Rate: r.schedule.Rate,
-		Log: r.cfg.Logger, Program: r.cfg.Program, References: References, Scheduled: true,
+		Log: r.cfg.Logger, Program: r.cfg.Program, References: References, Scheduled: true, Network: r.cfg.Network,
 	})
 	if err != nil || !m.Complete() {
 		return m, err

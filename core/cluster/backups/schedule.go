@@ -85,7 +85,7 @@ func (s *Service) SetSchedule(ctx context.Context, place Place, p Policy) error 
 	if place.Variables["AWS_SESSION_TOKEN"] != "" {
 		return errs.New(errs.Invalid, "", "a schedule needs an access key that does not expire")
 	}
-	t, err := place.target()
+	t, err := place.target(s.cfg.Network)
 	if err != nil {
 		return refused(err)
 	}

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 const (
@@ -32,6 +33,7 @@ const (
 type link struct {
 	state          *State
 	sealer         *iam.Sealer
+	network        platform.Network
 	sent, received *rate.Limiter
 
 	mu        sync.Mutex
@@ -39,9 +41,9 @@ type link struct {
 	transport *http.Transport // nil before the first call
 }
 
-func newLink(state *State, sealer *iam.Sealer) *link {
+func newLink(state *State, sealer *iam.Sealer, network platform.Network) *link {
 	return &link{
-		state: state, sealer: sealer,
+		state: state, sealer: sealer, network: network,
 		sent: rate.NewLimiter(MinLimit, MinLimit), received: rate.NewLimiter(MinLimit, MinLimit),
 	}
 }
@@ -100,18 +102,15 @@ func (l *link) transportTo(to *Site) *http.Transport {
 	if l.transport != nil {
 		l.transport.CloseIdleConnections()
 	}
-	dialer := tls.Dialer{
-		NetDialer: &net.Dialer{Timeout: controlTimeout},
-		Config:    l.tlsConfig(func(key ed25519.PublicKey) bool { return key.Equal(to.Key) }),
-	}
+	config := l.tlsConfig(func(key ed25519.PublicKey) bool { return key.Equal(to.Key) })
 	var preferred atomic.Int64 // the position of the address to try first
 	l.site, l.transport = site, &http.Transport{
 		MaxIdleConnsPerHost: keptConns, IdleConnTimeout: idleTimeout, DisableCompression: true,
 		MaxResponseHeaderBytes: maxHeader,
-		DialTLSContext: func(ctx context.Context, network, _ string) (conn net.Conn, err error) {
+		DialTLSContext: func(ctx context.Context, _, _ string) (conn net.Conn, err error) {
 			for range to.Addresses {
 				n := preferred.Load()
-				if conn, err = dialer.DialContext(ctx, network, to.Addresses[int(n)%len(to.Addresses)]); err == nil {
+				if conn, err = l.dial(ctx, config, to.Addresses[int(n)%len(to.Addresses)]); err == nil {
 					break
 				}
 				preferred.CompareAndSwap(n, n+1)
@@ -120,6 +119,24 @@ func (l *link) transportTo(to *Site) *http.Transport {
 		},
 	}
 	return l.transport
+}
+
+// dial connects to an address and completes the TLS handshake.
+func (l *link) dial(ctx context.Context, config *tls.Config, address string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
+	defer cancel()
+	raw, err := l.network.DialTCP(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	config = config.Clone()
+	config.ServerName, _, _ = net.SplitHostPort(address) // a proxy may route by it
+	conn := tls.Client(raw, config)
+	if err := conn.HandshakeContext(ctx); err != nil {
+		_ = raw.Close()
+		return nil, err
+	}
+	return conn, nil
 }
 
 func (l *link) closeIdle() {

@@ -17,15 +17,17 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // Config holds what a Service needs.
 type Config struct {
-	Name   string // of this region
-	State  *State // nil on a node without the store
-	IAM    *iam.Service
-	Closed *closure.Set
-	Logger *slog.Logger
+	Name    string // of this region
+	State   *State // nil on a node without the store
+	IAM     *iam.Service
+	Closed  *closure.Set
+	Logger  *slog.Logger
+	Network platform.Network
 	// Listen and Endpoint are the addresses of this node's listeners for the peer and for clients. Listen may be empty.
 	Listen, Endpoint string
 }
@@ -42,7 +44,7 @@ type Service struct {
 // NewService returns a Service. The caller must run [Service.Run], and [Service.Serve] if the node has a listener.
 func NewService(c Config) *Service {
 	s := &Service{
-		cfg: c, link: newLink(c.State, c.IAM.Sealer()), handlers: map[string]handler{},
+		cfg: c, link: newLink(c.State, c.IAM.Sealer(), c.Network), handlers: map[string]handler{},
 		exports: semaphore.NewWeighted(maxExports),
 	}
 	pairCall.Handle(s, s.servePair)

@@ -34,6 +34,7 @@ type ColdBuckets struct {
 // NewColdBuckets returns ColdBuckets for the targets of kind S3. The caller must call Close.
 func NewColdBuckets(targets *Targets) *ColdBuckets {
 	return &ColdBuckets{targets, &http.Transport{
+		DialContext: targets.Network.DialContext, ForceAttemptHTTP2: true,
 		MaxIdleConnsPerHost: 32, IdleConnTimeout: time.Minute, TLSHandshakeTimeout: 10 * time.Second,
 		ResponseHeaderTimeout: coldCallTime, DisableCompression: true,
 	}}

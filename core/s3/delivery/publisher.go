@@ -43,6 +43,7 @@ type natsConn struct {
 func NewPublisher(targets *Targets) *Publisher {
 	p := &Publisher{targets: targets, client: &http.Client{
 		Transport: &http.Transport{
+			DialContext: targets.Network.DialContext, ForceAttemptHTTP2: true,
 			MaxIdleConnsPerHost: 4, IdleConnTimeout: time.Minute, TLSHandshakeTimeout: 10 * time.Second,
 		},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },

@@ -38,6 +38,7 @@ var _ replication.Replicator = (*Replicator)(nil)
 // NewReplicator returns a Replicator for the targets of kind S3.
 func NewReplicator(targets *Targets) *Replicator {
 	return &Replicator{targets: targets, transport: &http.Transport{
+		DialContext: targets.Network.DialContext, ForceAttemptHTTP2: true,
 		MaxIdleConnsPerHost: 128, IdleConnTimeout: time.Minute, TLSHandshakeTimeout: 10 * time.Second,
 		ResponseHeaderTimeout: time.Minute,
 		DisableCompression:    true,

@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // Kind is the kind of a target.
@@ -55,6 +56,9 @@ const (
 
 // Targets stores the targets.
 type Targets struct {
+	// Network carries the HTTP requests to the targets. Set it before passing Targets to a constructor.
+	Network platform.Network
+
 	store    kv.Store
 	sealer   *iam.Sealer
 	operator string
@@ -62,7 +66,7 @@ type Targets struct {
 
 // NewTargets returns the targets of a store. operator is the id of the account that runs the server.
 func NewTargets(store kv.Store, sealer *iam.Sealer, operator string) *Targets {
-	return &Targets{store, sealer, operator}
+	return &Targets{store: store, sealer: sealer, operator: operator}
 }
 
 // row is a target as it is stored.

@@ -1,0 +1,14 @@
+package config
+
+import (
+	"github.com/aureole-cloud/aureole/storage/clock"
+	"github.com/aureole-cloud/aureole/storage/platform"
+)
+
+// Machine is what the server takes from its computer and testing/synctest does not replace. The zero value is the real
+// computer. No setting changes it; package cloudtest does.
+type Machine struct {
+	Network platform.Network
+	Clocks  clock.Machine
+	CPULoad func() float64 // see throttle.Config.Load
+}
