@@ -33,3 +33,26 @@ func TestHoldersExcludeEachOtherWhileVirtualTimePasses(t *testing.T) {
 		}
 	})
 }
+
+func TestWriterWaitsForEarlierReadersAndHoldsUpLaterOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var m lock.RWMutex
+		start := time.Now()
+		hold := func(lock, unlock func(), wantWait time.Duration) {
+			go func() {
+				lock()
+				defer unlock()
+				if waited := time.Since(start); waited != wantWait {
+					t.Errorf("got the lock after %v, want %v", waited, wantWait)
+				}
+				time.Sleep(time.Second)
+			}()
+			synctest.Wait()
+		}
+		hold(m.RLock, m.RUnlock, 0)
+		hold(m.RLock, m.RUnlock, 0)
+		hold(m.Lock, m.Unlock, time.Second)
+		hold(m.RLock, m.RUnlock, 2*time.Second)
+		time.Sleep(time.Minute)
+	})
+}

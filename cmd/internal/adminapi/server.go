@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 // Config holds what a Server needs before the other parts have started.
@@ -34,7 +36,7 @@ type Server struct {
 	servers []*http.Server
 	serving sync.WaitGroup
 
-	requests sync.RWMutex // each request holds a read lock, because http.Server.Close does not wait for handlers
+	requests lock.RWMutex // each request holds a read lock, because http.Server.Close does not wait for handlers
 	stopped  bool
 }
 

@@ -31,6 +31,7 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/fence"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 // Agent runs the instances of one host. Close it before the services that its Config names. The VMs keep running.
@@ -60,7 +61,7 @@ type Agent struct {
 	life    context.Context // done when the agent closes
 	stop    context.CancelFunc
 	work    sync.WaitGroup
-	serving sync.RWMutex // held for reading during calls from other hosts
+	serving lock.RWMutex // held for reading during calls from other hosts
 
 	endStarts func() // ends the controllers that start VMs, and waits for them
 }
