@@ -5,6 +5,7 @@ package tenant
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/integration/wire"
@@ -49,6 +50,15 @@ func REST(service, method, path string, body []byte) Call {
 	c := Call{Name: service + ":" + method + " " + path, Service: service}
 	c.Request = wire.Request{Method: method, Body: body}
 	c.Request.Path, c.Request.Query, _ = strings.Cut(path, "?")
+	return c
+}
+
+// With returns the call with further headers, which are given as names and values.
+func (c Call) With(headers ...string) Call {
+	c.Request.Headers = slices.Clone(c.Request.Headers)
+	for header := range slices.Chunk(headers, 2) {
+		c.Request.Set(header[0], header[1])
+	}
 	return c
 }
 
@@ -106,4 +116,15 @@ func (b Body) Text(name string) string {
 		}
 	}
 	return ""
+}
+
+// Texts returns the texts of all elements or string members that have a name, in the order of the document.
+func (b Body) Texts(name string) (all []string) {
+	for _, marks := range [][2]string{{"<" + name + ">", "<"}, {`"` + name + `":"`, `"`}} {
+		for _, rest := range strings.Split(string(b), marks[0])[1:] {
+			text, _, _ := strings.Cut(rest, marks[1])
+			all = append(all, text)
+		}
+	}
+	return all
 }
