@@ -80,7 +80,7 @@ test-system: build setup/system ## networks, guests, a cluster and the main clie
 test-console: console build ## the console in Chromium against a real server; after "make setup WHAT=console"
 	WORKERS=2 sh console/make.sh test $(ARGS)
 
-test-long: $(addprefix long/,$(or $(WHAT),fuzz tier guests)) ## the long tier, or the long tests that WHAT names; as root
+test-long: $(addprefix long/,$(or $(WHAT),fuzz tier core cluster race-server guests)) ## the long tier, or the long tests that WHAT names; as root
 
 # STORY selects tests by name, such as STORY=Reboots. Without nested KVM, a story takes ten to forty minutes.
 test-server: build ## the package on stock Debian servers with systemd, AppArmor and KVM, in virtual machines; as root

@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -25,7 +26,7 @@ import (
 )
 
 var (
-	rounds    = flag.Int("faults.rounds", 9, "rounds of a history; no kind of fault comes again before all others have")
+	rounds    = flag.Int("faults.rounds", 0, "rounds of a history; 0 means one for each kind of fault")
 	histories = flag.Int("faults.histories", 1,
 		"histories of TestFaults, each with a new cluster and the next seed; see -test.parallel")
 	overlap = flag.Bool("faults.overlap", false,
@@ -116,8 +117,9 @@ func heal(all []*node) { split(all, nil) }
 type nemesis struct {
 	*rand.Rand
 	t        *testing.T
-	kinds    []fault // the main faults of the rounds
-	beside   []fault // faults that overlap with the main faults
+	kinds    []fault       // the main faults of the rounds
+	beside   []fault       // faults that overlap with the main faults
+	overlaps testutil.Deck // chooses among beside
 	injected map[string]int
 	nodes    int
 	rounds   int
@@ -127,7 +129,7 @@ type nemesis struct {
 func newNemesis(t *testing.T, seed uint64, nodes int, second bool) *nemesis {
 	n := &nemesis{
 		Rand: rand.New(rand.NewPCG(seed, 0)), t: t, kinds: faults(), beside: networkFaults(),
-		injected: map[string]int{}, nodes: nodes, rounds: *rounds,
+		injected: map[string]int{}, nodes: nodes,
 	}
 	if second {
 		n.kinds, n.promises = append(n.kinds, secondFaults()...), &promises{Rand: n.Rand, t: t}
@@ -142,7 +144,24 @@ func newNemesis(t *testing.T, seed uint64, nodes int, second bool) *nemesis {
 		n.kinds = append(n.kinds, n.beside...)
 	}
 	n.kinds = slices.DeleteFunc(n.kinds, func(f fault) bool { return !regexp.MustCompile(*only).MatchString(f.name) })
+	n.rounds = cmp.Or(*rounds, len(n.kinds))
 	return n
+}
+
+// checkCoverage fails unless every kind of fault has occurred. Only flags that ask for fewer kinds turn it off.
+func (n *nemesis) checkCoverage() {
+	if n.t.Failed() || n.rounds < len(n.kinds) || *only != "" {
+		return
+	}
+	want := n.kinds
+	if *overlap {
+		want = slices.Concat(want, n.beside)
+	}
+	for _, f := range want {
+		if n.injected[f.name] == 0 {
+			n.t.Errorf("the fault %q did not occur in %d rounds", f.name, n.rounds)
+		}
+	}
 }
 
 func (n *nemesis) strike(f fault, all []*node, last func()) {
@@ -171,7 +190,7 @@ func (n *nemesis) round(round int, all []*node) {
 	}
 	other := func() {
 		n.sleep(0, 400*time.Millisecond)
-		n.strike(n.beside[n.IntN(len(n.beside))], slices.Clone(all), func() {
+		n.strike(n.beside[n.overlaps.Draw(n.Rand, len(n.beside))], slices.Clone(all), func() {
 			n.sleep(300*time.Millisecond, 1300*time.Millisecond)
 		})
 	}
@@ -253,6 +272,7 @@ func runHistory(t *testing.T, n *nemesis) {
 		"faults: %v",
 		h.responses.Load(), h.written.Load(), h.unknown.Load(), h.operations, len(h.versions), n.injected)
 	n.promises.end()
+	n.checkCoverage()
 	if len(h.versions) == 0 {
 		t.Error("no version was written")
 	}

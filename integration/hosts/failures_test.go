@@ -21,6 +21,7 @@ var (
 	deaths     = flag.Int("hosts.deaths", 1, "how many hosts TestGuestRecoversFromHostFailures lets die")
 	firstDeath = flag.Int("hosts.first", 0, "the number of the first death, which decides its kind")
 	outages    = flag.Int("hosts.outages", 1, "how many faults come first that the guest outlives")
+	everyFault = flag.Bool("hosts.every-fault", false, "raise -hosts.deaths and -hosts.outages until every kind occurs")
 )
 
 // hang suspends the server and the keeper of its fence, as happens on an overloaded host.
@@ -181,10 +182,14 @@ func TestGuestRecoversFromHostFailures(t *testing.T) {
 		t.Error("the screenshot is no JPEG")
 	}
 	awaitText(t, "ready "+w.plain.id, w.plain.consoleOutput)
-	for n := range *outages {
+	outages, deaths := *outages, *deaths
+	if *everyFault { // the kinds occur in rotation
+		outages, deaths = max(outages, len(w.outages())), max(deaths, len(w.deaths()))
+	}
+	for n := range outages {
 		w.outage(t, n)
 	}
-	for n := range *deaths {
+	for n := range deaths {
 		w.death(t, *firstDeath+n)
 	}
 }

@@ -101,6 +101,14 @@ func command(step tier.Step, tests []tier.Test, flags []string) (*exec.Cmd, erro
 	return cmd, nil
 }
 
+// matches reports whether one of the patterns names a package.
+func matches(pkg string, patterns ...string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		prefix, subtree := strings.CutSuffix(pattern, "...")
+		return pkg == pattern || subtree && strings.HasPrefix(pkg+"/", prefix)
+	})
+}
+
 // selectTests returns the arguments of "go test" that name the tests and packages of a step. All packages share one
 // -run pattern, so a test also runs if it has the name of a selected test in another package.
 func selectTests(step tier.Step, tests []tier.Test) ([]string, error) {
@@ -110,13 +118,13 @@ func selectTests(step tier.Step, tests []tier.Test) ([]string, error) {
 	}
 	var names, packages []string
 	for _, t := range tests {
-		if (all || slices.Contains(step.Packages, t.Package)) && !slices.Contains(step.Except, t.Package) &&
+		if matches(t.Package, step.Packages...) && !matches(t.Package, step.Except...) &&
 			(step.Only == nil || step.Only(t)) {
 			names, packages = append(names, t.Name), append(packages, "./"+t.Package)
 		}
 	}
 	for _, p := range step.Packages {
-		if len(packages) == 0 || p != "..." && !slices.Contains(packages, "./"+p) {
+		if !slices.ContainsFunc(packages, func(dir string) bool { return matches(dir, "./"+p) }) {
 			return nil, fmt.Errorf("integration/tier selects no test in ./%s", p)
 		}
 	}

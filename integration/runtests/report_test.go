@@ -49,6 +49,11 @@ func TestStepNamesItsTestsAndRefusesToRunNone(t *testing.T) {
 	if want := []string{"-run=^(TestB)$", "./b"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("the system tests are selected by %q (error %v), want %q", got, err, want)
 	}
+	tree := []tier.Test{{Package: "a"}, {Package: "a/b"}, {Package: "ab"}}
+	got, err = selectTests(tier.Step{Packages: []string{"..."}, Except: []string{"a/..."}}, tree)
+	if want := []string{"./ab"}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("all packages except a/... are %q (error %v), want %q", got, err, want)
+	}
 	if got, err := selectTests(tier.Step{Packages: []string{"a", "renamed"}}, tests); err == nil {
 		t.Errorf("a step with a package that does not exist runs %q, want an error", got)
 	}

@@ -3,6 +3,8 @@ package testutil
 import (
 	"cmp"
 	"math/rand/v2"
+	"os"
+	"strconv"
 	"testing"
 )
 
@@ -15,11 +17,16 @@ func Size[T any](usual, long T) T {
 	return usual
 }
 
-// Seed returns and logs the seed of a randomized test: chosen (the value of the test's flag) unless that is 0, else a
-// new seed with the tag long, else 1. So a run in CI does not depend on luck, and "make test-long" tries new cases.
+// Seed returns and logs the seed of a randomized test: chosen (the value of the test's flag) unless that is 0, else
+// AUREOLE_TEST_SEED, else a new seed with the tag long, else 1. So a run in CI does not depend on luck, "make
+// test-long" tries new cases, and "make search" can record one seed for a whole suite.
 func Seed(t testing.TB, chosen uint64) uint64 {
 	t.Helper()
-	seed := cmp.Or(chosen, Size(1, rand.Uint64N(1<<62)+1))
+	ofSuite, err := strconv.ParseUint(cmp.Or(os.Getenv("AUREOLE_TEST_SEED"), "0"), 10, 64)
+	if err != nil {
+		t.Fatalf("AUREOLE_TEST_SEED must be a number: %v", err)
+	}
+	seed := cmp.Or(chosen, ofSuite, Size(1, rand.Uint64N(1<<62)+1))
 	t.Logf("seed %d", seed)
 	return seed
 }

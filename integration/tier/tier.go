@@ -22,8 +22,8 @@ type Tier struct {
 type Step struct {
 	Command []string // the other command; the fields below are for "go test"
 
-	Packages   []string        // import paths relative to the module, or "..." for all
-	Except     []string        // packages to leave out
+	Packages   []string        // import paths relative to the module; "dir/..." is a subtree, and "..." is all
+	Except     []string        // packages to leave out, in the same form
 	First      []string        // slow packages; they start first, so that no core is idle at the end
 	Only       func(Test) bool // selects tests; nil selects all
 	Tags       string
@@ -43,6 +43,9 @@ func All() []Tier {
 	guests := []string{
 		"integration/hosts", "integration/ec2", "integration/cloudinit", "integration/regions", "hypervisor/libvirt",
 	}
+	// The long tier is split so that each part stays within the gate's time limit.
+	core := []string{"core/...", "storage/...", "netfw/..."}
+	cluster := []string{"integration/cluster", "integration/drives", "integration/years"}
 	goSDK := []string{"integration/clients", "integration/ec2api", "integration/iamapi", "integration/networks"}
 	kills := []string{"integration/backup", "integration/crash", "integration/linear"}
 	slow := []string{
@@ -64,14 +67,25 @@ func All() []Tier {
 			}},
 		{Target: "test-long", Tag: "long", About: "fuzzing, all clients, kills, deaths, upgrade; needs root",
 			Steps: []Step{
-				{Packages: all, Except: guests, Tags: "system,long", Race: true, Timeout: "3h"},
+				{
+					Packages: all, Except: slices.Concat(core, cluster, guests),
+					Tags: "system,long", Race: true, Timeout: "80m",
+				},
 				{Command: []string{
 					"go", "run", "./integration/responses", "integration/clients/coverage.json", Responses,
 				}},
-				{Packages: append(goSDK, kills...), RaceServer: true, Timeout: "55m"},
 			}},
+		{Target: "long/core", Tag: "long", Steps: []Step{
+			{Packages: core, Tags: "system,long", Race: true, Timeout: "80m"},
+		}},
+		{Target: "long/cluster", Tag: "long", Steps: []Step{
+			{Packages: cluster, Tags: "system,long", Race: true, Timeout: "80m"},
+		}},
+		{Target: "long/race-server", Tag: "long", Steps: []Step{
+			{Packages: append(goSDK, kills...), RaceServer: true, Timeout: "55m"},
+		}},
 		{Target: "long/guests", Tag: "long", Steps: []Step{
-			{Packages: guests, Tags: "system,long", Race: true, Timeout: "3h"},
+			{Packages: guests, Tags: "system,long", Race: true, Timeout: "80m"},
 		}},
 		{Target: "long/terraform", Tag: "terraform"},
 		{Target: "long/docs", Tag: "docs"},

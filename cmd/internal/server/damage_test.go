@@ -100,26 +100,26 @@ func filesOf(t *testing.T, dir string) map[string][]byte {
 
 // damageFile applies one kind of damage to one or two files, and returns a description of the damage.
 func damageFile(
-	t *testing.T, rng *rand.Rand, dir string, names []string, files map[string][]byte,
+	t *testing.T, rng *rand.Rand, deck *testutil.Deck, dir string, names []string, files map[string][]byte,
 ) (damaged []string, what string) {
 	t.Helper()
 	name := names[rng.IntN(len(names))]
 	damaged = []string{name}
 	p := slices.Clone(files[name])
-	at := 0
+	at, kind := 0, 0 // an empty file can only be missing
 	if len(p) > 0 {
-		at = rng.IntN(len(p))
+		at, kind = rng.IntN(len(p)), deck.Draw(rng, 8)
 	}
-	switch kind := rng.IntN(8); {
-	case kind == 0 || len(p) == 0:
+	switch kind {
+	case 0:
 		testutil.Must(t, os.Remove(filepath.Join(dir, name)))
 		return damaged, "missing"
-	case kind == 1:
+	case 1:
 		p, what = p[:at], "cut"
-	case kind == 2:
+	case 2:
 		clear(p[at:min(len(p), at+4096)])
 		what = "zeros"
-	case kind == 3: // swap the ends of two files of the same kind
+	case 3: // swap the ends of two files of the same kind
 		other := name
 		for _, n := range names {
 			if n != name && filepath.Ext(n) == filepath.Ext(name) && filepath.Dir(n) == filepath.Dir(name) &&
@@ -144,7 +144,7 @@ func damageFile(
 // TestDamagedDirectory damages the files of a real data directory, one at a time, and starts the server on it. Each
 // acknowledged object is served unchanged, or the damage is reported: either the start fails without losing data, or
 // reading that object fails. No object may appear to be absent, and no file that holds an object may be removed. "make
-// damage" runs thousands of cases.
+// test-long WHAT=damage" runs more cases.
 func TestDamagedDirectory(t *testing.T) {
 	dir, objects := realDirectory(t)
 	files := filesOf(t, dir)
@@ -157,10 +157,11 @@ func TestDamagedDirectory(t *testing.T) {
 	slices.Sort(names)
 	rng := rand.New(rand.NewPCG(testutil.Seed(t, *damageSeed), 0))
 	var refused, partly, whole int
+	var deck testutil.Deck
 	for n := range *damageCases {
 		work := filepath.Join(t.TempDir(), "data")
 		copyDirectory(t, work, dir)
-		damaged, what := damageFile(t, rng, work, names, files)
+		damaged, what := damageFile(t, rng, &deck, work, names, files)
 		failed, err := serveDamaged(t, work, objects)
 		switch {
 		case errors.Is(err, errLost):
@@ -185,6 +186,9 @@ func TestDamagedDirectory(t *testing.T) {
 			whole++
 		}
 		testutil.Must(t, os.RemoveAll(work))
+	}
+	if testutil.Long && !deck.Complete() {
+		t.Errorf("some kinds of corruption did not occur in %d cases; raise -damage.cases", *damageCases)
 	}
 	t.Logf("%d files, %d objects: %d starts refused, %d served with errors for some objects, %d served all", len(names),
 		len(objects), refused, partly, whole)

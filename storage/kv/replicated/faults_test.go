@@ -106,7 +106,7 @@ func (c *cluster) client(ctx context.Context, clock *atomic.Int64) (history []po
 }
 
 // fault injects a random fault, waits, and ends the fault. It returns the name of the fault.
-func (c *cluster) fault() string {
+func (c *cluster) fault(deck *testutil.Deck) string {
 	last := func() { time.Sleep(time.Duration(c.rng.Int64N(int64(3 * time.Second)))) }
 	ids := c.ids()
 	c.rng.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
@@ -208,7 +208,7 @@ func (c *cluster) fault() string {
 			c.setRole(ids[0], replicated.Leaving)
 		}},
 	}
-	f := faults[c.rng.IntN(len(faults))]
+	f := faults[deck.Draw(c.rng, len(faults))]
 	f.run()
 	c.net.Cut(nil)
 	last()
@@ -265,8 +265,12 @@ func TestFaults(t *testing.T) {
 			for i := range recorded {
 				clients.Go(func() { recorded[i] = c.client(ctx, &clock) })
 			}
+			var deck testutil.Deck
 			for range faultsInHistory {
-				faults[c.fault()]++
+				faults[c.fault(&deck)]++
+			}
+			if testutil.Long && !deck.Complete() {
+				t.Errorf("some kinds of fault did not occur among %d faults; raise faultsInHistory", faultsInHistory)
 			}
 			c.awaitConvergence()
 			stop()
