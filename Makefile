@@ -12,7 +12,7 @@ LDFLAGS := -s -w -X $(INFO).version=$(VERSION) -X $(INFO).commit=$(COMMIT)
 ARGS     ?=
 # Further flags of go test in the four test tiers: make test TESTFLAGS=-count=1
 TESTFLAGS ?=
-# Which long test, benchmark, cluster or setup: make test-long WHAT=deaths. "make help" lists them.
+# Which long suite, benchmark, cluster or setup: make test-long WHAT=deaths. "make help" lists them.
 WHAT ?=
 
 # What shortens a first build: fewer garbage collections in the compiler (-toolexec keeps that setting from the tests),
@@ -29,11 +29,11 @@ export GOFLAGS := $(FASTER) $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath
 
 .DEFAULT_GOAL := build
 .PHONY: help run uninstall cluster build build-as-user build-race console lint setup clean dist docs release
-.PHONY: test test-race test-system test-console test-long test-server test-all bench
+.PHONY: test test-race test-system test-console test-long test-server test-all search build-gate bench
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 14
-	@sed -n 's/^long\/\([a-z-]*\):.*## /test-long WHAT=\1\t/p; s/^bench\/\([a-z-]*\):.*## /bench WHAT=\1\t/p' integration/long.mk | expand -t 28
+	@sed -n 's/^long\/\([a-z-]*\):.*## /test-long WHAT=\1\t/p; s/^bench\/\([a-z-]*\):.*## /bench WHAT=\1\t/p' integration/long.mk | expand -t 32
 
 # Under sudo, the owner of the source tree builds: root has no Go on its PATH, and would leave files of its own.
 BUILD := $(if $(and $(SUDO_USER),$(filter 0,$(shell id -u)),$(filter-out root,$(filter $(SUDO_USER),$(shell stat -c %U .)))),build-as-user,build)
@@ -49,7 +49,7 @@ run: $(BUILD) ## build and serve, by default from ./data on 127.0.0.1:9000
 uninstall: $(BUILD) ## undo what "make run" has installed and changed on this machine; the data stays
 	@exec sh cmd/aureole/uninstall.sh ./$(BIN)
 
-cluster: $(BUILD) $(if $(WHAT),setup/$(WHAT)) ## three simulated hosts on this machine, as root; WHAT=vitess keeps the index in Vitess
+cluster: $(BUILD) $(if $(WHAT),setup/$(WHAT)) ## three simulated hosts on this machine, as root; WHAT=vitess keeps the object index in Vitess
 ifeq ($(WHAT),vitess)
 	@VITESS=data-vitess/vitess exec sh cmd/aureole/cluster.sh ./$(BIN) data-vitess/nodes
 else
@@ -74,26 +74,34 @@ test: build ## go test ./...: all tests that need only Go
 test-race: build build-race ## concurrent tests, and the Go SDK against the server, under the race detector
 	$(RUNTESTS) test-race $(TESTFLAGS)
 
-test-system: build setup/system ## networks, guests, a cluster and the main clients; as root
+test-system: build setup/system ## networks, guests, a cluster and the main clients; needs root
 	$(RUNTESTS) test-system -count=1 $(TESTFLAGS)
 
 test-console: console build ## the console in Chromium against a real server; after "make setup WHAT=console"
 	WORKERS=2 sh console/make.sh test $(ARGS)
 
-test-long: $(addprefix long/,$(or $(WHAT),fuzz tier core cluster race-server guests)) ## the long tier, or the long tests that WHAT names; as root
+test-long: $(addprefix long/,$(or $(WHAT),fuzz tier core cluster race-server guests)) ## the long tier, or the long suites that WHAT names; needs root
 
-# STORY selects tests by name, such as STORY=Reboots. Without nested KVM, a story takes ten to forty minutes.
-test-server: build ## the package on stock Debian servers with systemd, AppArmor and KVM, in virtual machines; as root
+# SCENARIO selects tests by name, such as SCENARIO=Reboots, and SKIP excludes tests. Without nested KVM, a scenario takes
+# ten to forty minutes.
+test-server: build ## the package on stock Debian servers with systemd, AppArmor and KVM, in virtual machines; needs root
 	sh integration/setup.sh server
 	GO='$(GO)' sh packaging/build.sh amd64
-	$(GO) test -tags system,long,server -count=1 -timeout 8h -v -exec 'unshare --net' ./integration/server -run='$(STORY)' $(TESTFLAGS)
+	$(GO) test -tags system,long,server -count=1 -timeout 8h -v -exec 'unshare --net' ./integration/server -run='$(SCENARIO)' -skip='$(SKIP)' $(TESTFLAGS)
 
-test-all: ## every tier and every long test; resumes where it was interrupted on this commit; as root, a day
-	@sh integration/all.sh
+# Both test COMMIT (by default HEAD) in separate git worktrees. SUITES selects rows of integration/tier/suites.go.
+test-all: build-gate ## the release gate: every suite once, resumable; needs root and hours; ARGS=-dry-run prints the schedule
+	@exec bin/gate -commit '$(COMMIT)' $(ARGS) $(SUITES)
 
-bench: bench/$(or $(WHAT),server) ## measure the server, or what WHAT names
+search: build-gate ## repeat the randomized suites with new seeds and record the results; needs root; FOR=2h sets the duration
+	@exec bin/gate -commit '$(COMMIT)' -search $(or $(FOR),2h) $(ARGS) $(SUITES)
 
-setup: setup/$(or $(WHAT),long) ## install what the long tier needs; WHAT=system, console or vitess: what those need; as root
+build-gate:
+	@$(GO) build -o bin/gate ./integration/gate
+
+bench: bench/$(or $(WHAT),server) ## benchmark the server, or run the benchmark that WHAT names
+
+setup: setup/$(or $(WHAT),long) ## install the long tier's dependencies, or those of WHAT=system, console or vitess; needs root
 
 setup/%:
 	$(if $(filter system long,$*),bash .ci/compiler)
@@ -119,7 +127,7 @@ lint: ## formatting, vet, staticcheck and the house rules; with Node.js also the
 	sh console/make.sh lint
 	bash .ci/lint
 
-clean: ## remove what the build has made
+clean: ## remove the build output
 	rm -rf bin console/dist/app console/node_modules
 
 include integration/long.mk

@@ -392,6 +392,9 @@ system | long | automation | dist | console | vitess | migration | queues | serv
 *) fail "usage: setup.sh system|long|automation|dist|console|vitess|migration|queues|server" ;;
 esac
 [ "$(id -u)" = 0 ] || fail "the $tier tests need root; \"make test\" does not"
+# The release gate runs suites side by side, and they share apt and the cache. With --close, a daemon that this script
+# starts does not inherit the lock.
+[ -n "${AUREOLE_SETUP_LOCKED:-}" ] || exec flock --close /run/aureole-setup.lock env AUREOLE_SETUP_LOCKED=1 sh "$0" "$@"
 mkdir -p "$cache/bin" "$cache/stamps"
 
 case $tier in

@@ -10,20 +10,20 @@ jobs:
   list:
     runs-on: ubuntu-24.04
     outputs:
-      pieces: ${{ steps.list.outputs.pieces }}
+      suites: ${{ steps.list.outputs.suites }}
     steps:
       - uses: actions/checkout@v6
         with: {persist-credentials: false}
       - id: list
-        run: echo "pieces=$(grep -oE '^long/[a-z-]+' integration/long.mk | jq -Rnc '[inputs, "test-server"]')" >>"$GITHUB_OUTPUT"
+        run: echo "suites=$(grep -oE '^long/[a-z-]+' integration/long.mk | jq -Rnc '[inputs, "test-server"]')" >>"$GITHUB_OUTPUT"
   test:
     needs: list
     strategy:
       fail-fast: false
       matrix:
-        piece: ${{ fromJSON(needs.list.outputs.pieces) }}
+        suite: ${{ fromJSON(needs.list.outputs.suites) }}
     runs-on: ${{ vars.LONG_RUNNER || 'ubuntu-24.04' }}
-    timeout-minutes: 1380
+    timeout-minutes: 240
     container:
       image: golang:1.26-bookworm
       options: --privileged --init --volume /tmp # for namespaces, libvirt and overlay mounts
@@ -31,6 +31,38 @@ jobs:
       - uses: actions/checkout@v6
         with: {fetch-depth: 0, persist-credentials: false}
       - uses: ./.github/actions/tools
-      - run: make "$PIECE"
+      - run: make "$SUITE"
         env:
-          PIECE: ${{ matrix.piece }}
+          SUITE: ${{ matrix.suite }}
+  search:
+    runs-on: ${{ vars.LONG_RUNNER || 'ubuntu-24.04' }}
+    timeout-minutes: 350
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init --volume /tmp
+    steps:
+      - uses: actions/checkout@v6
+        with: {fetch-depth: 0, persist-credentials: false}
+      - uses: ./.github/actions/tools
+      # The cache carries the record from one night to the next. Each artifact has a copy, and that night's logs.
+      - uses: actions/cache/restore@v5
+        with:
+          path: .cache/gate/search.jsonl
+          key: search-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: search-
+      - run: make setup
+      - run: make search FOR=4h
+      - if: always()
+        uses: actions/cache/save@v5
+        with:
+          path: .cache/gate/search.jsonl
+          key: search-${{ github.run_id }}-${{ github.run_attempt }}
+      - if: always()
+        uses: actions/upload-artifact@v6
+        with:
+          name: search-${{ github.run_attempt }}
+          include-hidden-files: true
+          path: |
+            .cache/gate/search.jsonl
+            .cache/gate/logs
+            .cache/gate/worktrees/long-fuzz-*/**/testdata/fuzz

@@ -2,15 +2,11 @@
 # Breaks one promise of the cluster at a time, and checks that a test fails. The files of the repository are not changed.
 # Usage, in its root: mutants.sh [PATTERN of the names]
 set -eu
-tmp=$(mktemp -d) only=${1:-.} missed=0
-trap 'rm -rf "$tmp"' EXIT
+. integration/mutate.sh
 
 mutant() { # name, file, sed script, package, tests, further flags
-	echo "$1" | grep -Eq "$only" || return 0
-	sed "$3" "$2" >"$tmp/mutant.go"
-	if cmp -s "$2" "$tmp/mutant.go"; then echo "OUTDATED  $1"; missed=1; return; fi
+	mutate "$1" "$2" "$3" || return 0
 	export TEST_MUTANT="\"$PWD/$2\": \"$tmp/mutant.go\"" # for tests that build a server of their own
-	echo "{\"Replace\": {$TEST_MUTANT}}" >"$tmp/overlay.json"
 	[ "$4" != integration/cluster ] || CGO_ENABLED=0 go build -trimpath -overlay "$tmp/overlay.json" -o "$tmp/aureole" ./cmd/aureole
 	AUREOLE_TEST_BINARY=$tmp/aureole go test -tags system,long -overlay "$tmp/overlay.json" -vet off -count 1 -failfast "./$4" -run "$5" ${6:-} >"$tmp/log" 2>&1 || true
 	if grep -q '^--- FAIL' "$tmp/log"; then echo "caught    $1"; else echo "MISSED    $1"; tail -n 5 "$tmp/log"; missed=1; fi

@@ -2,13 +2,10 @@
 # Builds servers that break one promise each, and checks that TestGuestRecoversFromHostFailures says so. The files of the repository are not changed.
 # Usage, in its root: mutants.sh [PATTERN of the names]
 set -eu
-tmp=$(mktemp -d) only=${1:-.} missed=0
-trap 'rm -rf "$tmp"' EXIT
+. integration/mutate.sh
 
 mutant() { # name, file, sed script, number of the death, what the test must say
-	echo "$1" | grep -Eq "$only" || return 0
-	sed "$3" "$2" >"$tmp/mutant.go"
-	echo "{\"Replace\": {\"$PWD/$2\": \"$tmp/mutant.go\"}}" >"$tmp/overlay.json"
+	mutate "$1" "$2" "$3" || return 0
 	go build -overlay "$tmp/overlay.json" -o "$tmp/aureole" ./cmd/aureole
 	AUREOLE_TEST_BINARY=$tmp/aureole go test -tags system,long -vet off -count 1 ./integration/hosts -run TestGuestRecoversFromHostFailures \
 		-hosts.disks -hosts.lease 6s -hosts.outages 0 -hosts.first "$4" >"$tmp/log" 2>&1 || true

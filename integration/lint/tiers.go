@@ -53,3 +53,36 @@ func runs(t tier.Tier, makefile string, test tier.Test) bool {
 		return strings.Contains(line, ","+t.Tag+" ") && slices.Contains(strings.Fields(line), "./"+test.Package)
 	})
 }
+
+var testTarget = regexp.MustCompile(`(?m)^(long/[\w-]+|test[\w-]*):`)
+
+// Suites finds test targets that the release gate does not run, and suites that it cannot schedule.
+func Suites(suites []tier.Suite, makefile string) (found []Finding) {
+	add := func(format string, args ...any) {
+		found = append(found, Finding{"integration/tier/suites.go", fmt.Sprintf(format, args...)})
+	}
+	gated := []string{"test-all", "test-long"} // these only run other targets
+	names := map[string]bool{}
+	for _, s := range suites {
+		switch {
+		case names[s.Name]:
+			add("%s is listed twice", s.Name)
+		case !slices.ContainsFunc(s.Args(), func(arg string) bool { return recipe(makefile, arg) != "" }):
+			add("%s names no target of the Makefile", s.Name)
+		case s.Minutes <= 0 || s.Cores <= 0 || s.GiB <= 0:
+			add("%s must declare its minutes, cores and memory", s.Name)
+		case s.Minutes > tier.MaxMinutes && !s.Has(tier.SearchOnly):
+			add("%s takes more than %d minutes; split it", s.Name, tier.MaxMinutes)
+		}
+		names[s.Name] = true
+		if !s.Has(tier.SearchOnly) {
+			gated = append(gated, s.Args()...)
+		}
+	}
+	for _, m := range testTarget.FindAllStringSubmatch(makefile, -1) {
+		if !slices.Contains(gated, m[1]) {
+			add("the release gate does not run make %s; add a row for it", m[1])
+		}
+	}
+	return found
+}

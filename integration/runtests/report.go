@@ -160,7 +160,7 @@ func (r *report) summarize(ran tier.Tier, took time.Duration) {
 			fmt.Fprintf(r.out, "  make %-12s %s\n", t.Target, t.About)
 		}
 	}
-	fmt.Fprintln(r.out, "  make test-all     all tiers, and the long tests that \"make help\" lists")
+	fmt.Fprintln(r.out, "  make test-all     the release gate: all tiers, and the suites that \"make help\" lists")
 	fmt.Fprint(r.out, strings.Join(r.reasons[:min(len(r.reasons), 3)], ""))
 	if len(r.failed) > 0 {
 		fmt.Fprintf(r.out, "\nFailed:\n  %s\n", strings.Join(r.failed, "\n  "))

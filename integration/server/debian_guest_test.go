@@ -15,7 +15,7 @@ import (
 )
 
 // A Debian with systemd and cloud-init boots by UEFI from its own disk. The emulator of a server without nested KVM has
-// aborted in this story, so there the guest gets its kernel from the host.
+// aborted in this scenario, so there the guest gets its kernel from the host.
 func TestDebianGuest(t *testing.T) {
 	m := newServer(t, debian13)
 	m.put(t, cached(t, "server/guest"), ".", "disk.qcow2")

@@ -18,7 +18,7 @@ import (
 
 var (
 	stepTimeout = flag.Duration("server.wait", 20*time.Minute, "how long a step may take")
-	hold        = flag.Duration("server.hold", 0, "how long the servers of a failed story stay, for a look at them")
+	hold        = flag.Duration("server.hold", 0, "how long the servers of a failed scenario stay, for a look at them")
 )
 
 // lanAddress is the address of the tests in the LAN of the servers. They are its router, which forwards nothing.
@@ -70,7 +70,7 @@ func documented(t *testing.T, page, title string) string {
 	return commands
 }
 
-// step logs what a story does, with the time.
+// step logs what a scenario does, with the time.
 func step(t *testing.T, format string, args ...any) {
 	t.Helper()
 	t.Logf("%s %s", time.Now().Format(time.TimeOnly), fmt.Sprintf(format, args...))

@@ -1,4 +1,4 @@
-// Package tier is the list of the test tiers: which make target runs which tests, and what the tests may need.
+// Package tier lists the test tiers and suites: which make target runs which tests, and what the tests may need.
 //
 // A test belongs to a tier by the build tag of its file. The package guarantees that the command which runs the tiers
 // (integration/runtests) and the lint which looks for tests without a target use the same list. It needs the

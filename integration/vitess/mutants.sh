@@ -3,13 +3,10 @@
 # fails for another reason does not count. The files of the repository are not changed. Run it as root, in the
 # repository's root.
 set -eu
-tmp=$(mktemp -d) file=storage/kv/mysql/transaction.go missed=0
-trap 'rm -rf "$tmp"' EXIT
+. integration/mutate.sh
 
 mutant() { # name, condition under which a transaction keeps its fence
-	sed "s/if tx.store.dialer.fence && !tx.changed/& \&\& $2/" $file >"$tmp/mutant.go"
-	if cmp -s $file "$tmp/mutant.go"; then echo "OUTDATED  $1"; missed=1; return; fi
-	echo "{\"Replace\": {\"$PWD/$file\": \"$tmp/mutant.go\"}}" >"$tmp/overlay.json"
+	mutate "$1" storage/kv/mysql/transaction.go "s/if tx.store.dialer.fence && !tx.changed/& \&\& $2/" || return 0
 	TMPDIR=$tmp go test -tags system,vitess -overlay "$tmp/overlay.json" -vet off -count 1 -timeout 30m ./storage/kv/mysql \
 		-run TestVitessFaults -faults.only 'and vtgate cut off' >"$tmp/log" 2>&1 || true
 	if grep 'verdict .* is Illegal' "$tmp/log"; then echo "caught    $1"; else echo "MISSED    $1"; tail "$tmp/log"; missed=1; fi

@@ -2,13 +2,10 @@
 # Breaks each kind of rule, and checks that a test says so. The files of the repository are not changed.
 # Usage, as root and in its root: mutants.sh [PATTERN of the names]
 set -eu
-tmp=$(mktemp -d) only=${1:-.} missed=0
-trap 'rm -rf "$tmp"' EXIT
+. integration/mutate.sh
 
 mutant() { # name, file, sed script, which witness must disagree with the model
-	echo "$1" | grep -Eq "$only" || return 0
-	sed "$3" "$2" >"$tmp/mutant.go"
-	echo "{\"Replace\": {\"$PWD/$2\": \"$tmp/mutant.go\"}}" >"$tmp/overlay.json"
+	mutate "$1" "$2" "$3" || return 0
 	go test -overlay "$tmp/overlay.json" -tags system -vet off -count 1 -failfast ${package:-./core/ec2/dataplane/truthtable -table.networks 100} \
 		-run "${test:-TestTruthTable}" >"$tmp/log" 2>&1 || true
 	if grep -Eq " (${4:-wire|flow log}): " "$tmp/log"; then echo "caught    $1"; else echo "MISSED    $1"; head "$tmp/log"; missed=1; fi
