@@ -74,7 +74,7 @@ func (d *Device) retireDead(minDead float64) {
 		l.mu.Lock()
 		if s := l.active; s != nil && d.failed() == nil {
 			_, writing := s.grow.size()
-			end, dead := d.index.space(s)
+			end, dead := indexOf(d).space(s)
 			if writing == 0 && dead >= min(d.opts.SegmentSize/16, 16<<20) && float64(dead) >= minDead*float64(end) {
 				d.retire(l)
 			}
@@ -91,7 +91,7 @@ func (d *Device) candidates(minDead float64) []*segment {
 	}
 	var all []candidate
 	for _, s := range d.segments() {
-		if dead, sparse := d.index.compactable(s); dead >= minDead || sparse {
+		if dead, sparse := indexOf(d).compactable(s); dead >= minDead || sparse {
 			all = append(all, candidate{s, dead})
 		}
 	}
@@ -138,7 +138,7 @@ func (d *Device) gainsByMoving(s *segment, live int64) bool {
 
 // compactSegment copies the live blobs of a segment and removes it.
 func (d *Device) compactSegment(ctx context.Context, s *segment, o CompactOptions, st *CompactStats) error {
-	if live := d.index.liveIn(s); live > 0 {
+	if live := indexOf(d).liveIn(s); live > 0 {
 		if !d.gainsByMoving(s, live) {
 			return nil
 		}
@@ -146,7 +146,7 @@ func (d *Device) compactSegment(ctx context.Context, s *segment, o CompactOption
 			return err
 		}
 	}
-	if live := d.index.liveIn(s); live > 0 {
+	if live := indexOf(d).liveIn(s); live > 0 {
 		// The remaining blobs could not be copied. Until their number changes, another attempt is useless.
 		return d.noteStuck(ctx, s, live, st)
 	}
@@ -157,7 +157,7 @@ func (d *Device) compactSegment(ctx context.Context, s *segment, o CompactOption
 	if err := d.failed(); err != nil {
 		return err
 	}
-	end, _ := d.index.space(s)
+	end, _ := indexOf(d).space(s)
 	if err := d.dropSegment(s); err != nil {
 		return err
 	}
@@ -174,7 +174,7 @@ func (d *Device) dropSegment(s *segment) error {
 	defer d.reclaimMu.Unlock()
 	d.removals.RLock()
 	defer d.removals.RUnlock()
-	if err := d.index.markDropped(s); err != nil {
+	if err := indexOf(d).markDropped(s); err != nil {
 		return err
 	}
 	return d.removeSegment(s)
@@ -310,7 +310,7 @@ func (d *Device) noteStuck(ctx context.Context, s *segment, live int64, st *Comp
 	}
 	d.corrupt.Add(uint64(len(refs)))
 	st.Corrupt = append(st.Corrupt, refs...)
-	d.index.setStuck(s, live)
+	indexOf(d).setStuck(s, live)
 	d.log.Warn("segment holds damaged blobs and stays", "segment", s.number, "blobs", len(refs), "bytes", live)
 	return nil
 }
@@ -325,7 +325,7 @@ func (d *Device) removeSegment(s *segment) error {
 	if err := d.syncDir(); err != nil {
 		return err
 	}
-	if err := d.index.forget(s); err != nil {
+	if err := indexOf(d).forget(s); err != nil {
 		return err
 	}
 	d.segs.Lock()

@@ -40,11 +40,12 @@ type Device struct {
 
 	lock    io.Closer // of the device's directory
 	dir     vfs.File  // the directory segments/, which is synced when files are created or removed
-	index   *index
 	handles *handles
 	bufs    buffers
 	pipes   pipes
 	lanes   [classes]lane
+
+	opaqueIndex any // see indexOf
 
 	compactMu lock.Mutex    // held during a compaction
 	reclaimMu sync.Mutex    // held while a segment gets holes or is removed
@@ -255,7 +256,7 @@ func (d *Device) sync() error {
 	if err := d.failed(); err != nil {
 		return err
 	}
-	return d.index.sync()
+	return indexOf(d).sync()
 }
 
 // Close waits for running calls, makes the index durable and unlocks the directory. Afterwards writers return errors,
@@ -278,7 +279,7 @@ func (d *Device) close() error {
 	d.life.closed = true
 	var err error
 	if d.failed() == nil {
-		err = d.index.sync()
+		err = indexOf(d).sync()
 	}
 	if rerr := d.release(); err == nil {
 		err = rerr
@@ -303,8 +304,8 @@ func (d *Device) release() (first error) {
 			note(s.grow.file.Close())
 		}
 	}
-	if d.index != nil {
-		note(d.index.close())
+	if indexOf(d) != nil {
+		note(indexOf(d).close())
 	}
 	if d.dir != nil {
 		note(d.dir.Close())

@@ -56,7 +56,7 @@ func (d *Device) digests(ctx context.Context, ringVersion uint64) (Digests, erro
 		return nil, err
 	}
 	defer d.leave()
-	x := d.index
+	x := indexOf(d)
 	if err := errors.Join(x.loadDigests(), ctx.Err()); err != nil {
 		return nil, err
 	}

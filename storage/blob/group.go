@@ -63,7 +63,7 @@ func (d *Device) leadRound(s *segment, g *group, own *entry) {
 	}
 	if err == nil {
 		d.syncs.Add(1)
-		err = d.index.commit(s, round)
+		err = indexOf(d).commit(s, round)
 	}
 	if err != nil {
 		for _, e := range round {

@@ -39,6 +39,14 @@ type index struct {
 	digests Digests    // nil until loadDigests; the entries are guarded by mu
 }
 
+// indexOf returns the index of a device, or nil if it has not been opened. No field or method of Device may mention the
+// type index: every package that can reach a Pebble type that way compiles Pebble's generic code again, which takes
+// more than a second each time.
+func indexOf(d *Device) *index {
+	x, _ := d.opaqueIndex.(*index)
+	return x
+}
+
 // syncEvery is the number of bytes of regions after which the index is synced. It limits how much must be scanned at
 // the start after a power failure.
 const syncEvery = 256 << 20

@@ -272,8 +272,8 @@ func TestIndexOfVersion1GetsItsRegions(t *testing.T) {
 		testutil.Must(t, testutil.MustGet(d.Create(t.Context(), ref, nil))(t).Commit(t.Context()))
 	}
 	testutil.Must(t, d.Delete(t.Context(), deleted))
-	testutil.Must(t, d.index.db.DeleteRange([]byte{keyRegion}, []byte{keyRegion + 1}, nil))
-	testutil.Must(t, d.index.db.Set([]byte{keyMeta}, []byte{1}, nil))
+	testutil.Must(t, indexOf(d).db.DeleteRange([]byte{keyRegion}, []byte{keyRegion + 1}, nil))
+	testutil.Must(t, indexOf(d).db.Set([]byte{keyMeta}, []byte{1}, nil))
 	testutil.Must(t, d.Close())
 
 	d = testutil.MustGet(Open(t.Context(), o))(t)
@@ -284,7 +284,7 @@ func TestIndexOfVersion1GetsItsRegions(t *testing.T) {
 	// An index that lacks a region must not make Reclaim destroy its blob.
 	testutil.Must(t, testutil.MustGet(d.Create(t.Context(), deleted, nil))(t).Commit(t.Context()))
 	testutil.Must(t, d.Delete(t.Context(), deleted))
-	testutil.Must(t, d.index.db.DeleteRange([]byte{keyRegion}, []byte{keyRegion + 1}, nil))
+	testutil.Must(t, indexOf(d).db.DeleteRange([]byte{keyRegion}, []byte{keyRegion + 1}, nil))
 	if _, err := d.Reclaim(t.Context()); !errors.Is(err, ErrFailed) {
 		t.Errorf("Reclaim with an incomplete index: %v, want ErrFailed", err)
 	}

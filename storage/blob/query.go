@@ -119,9 +119,9 @@ func (d *Device) findAll(ctx context.Context, refs ...blobref.Ref) (found []Info
 		return nil, err
 	}
 	defer d.leave()
-	it, err := d.index.db.NewIter(nil)
+	it, err := indexOf(d).db.NewIter(nil)
 	if err != nil {
-		return nil, d.index.readError(err)
+		return nil, indexOf(d).readError(err)
 	}
 	for _, ref := range refs {
 		k := name{part: ref.Partition, id: ref.ID}.key()
@@ -134,7 +134,7 @@ func (d *Device) findAll(ctx context.Context, refs ...blobref.Ref) (found []Info
 		err = cmp.Or(err, it.Error())
 	}
 	if err := errors.Join(err, it.Close()); err != nil {
-		return nil, d.index.readError(err)
+		return nil, indexOf(d).readError(err)
 	}
 	return found, nil
 }
@@ -145,20 +145,20 @@ func (d *Device) page(lower, upper []byte) (page []Info, _ error) {
 		return nil, err
 	}
 	defer d.leave()
-	it, err := d.index.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	it, err := indexOf(d).db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
-		return nil, d.index.readError(err)
+		return nil, indexOf(d).readError(err)
 	}
 	for ok := it.First(); ok && len(page) < eachPage; ok = it.Next() {
 		i, err := decodeEntry(it)
 		if err != nil {
 			_ = it.Close()
-			return nil, d.index.readError(err)
+			return nil, indexOf(d).readError(err)
 		}
 		page = append(page, i)
 	}
 	if err := it.Close(); err != nil {
-		return nil, d.index.readError(err)
+		return nil, indexOf(d).readError(err)
 	}
 	return page, nil
 }
@@ -223,7 +223,7 @@ func (d *Device) remove(ctx context.Context, rs []removal) (n int, err error) {
 		}
 		k := min(len(rs), removeBatch)
 		d.removals.RLock()
-		m, err := d.index.remove(d.segment, rs[:k])
+		m, err := indexOf(d).remove(d.segment, rs[:k])
 		d.removals.RUnlock()
 		n += m
 		if err != nil {

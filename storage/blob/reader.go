@@ -52,7 +52,7 @@ func (d *Device) find(ref blobref.Ref) (*Reader, error) {
 	var last place
 	for {
 		reclaims := d.reclaims.Load()
-		p, err := d.index.get(nameOf(ref))
+		p, err := indexOf(d).get(nameOf(ref))
 		if err != nil {
 			if errors.Is(err, ErrNotFound) {
 				return nil, fmt.Errorf("%w: %s", err, ref.ID)

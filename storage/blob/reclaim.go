@@ -32,7 +32,7 @@ func (d *Device) reclaim(ctx context.Context) (freed int64, failed error) {
 		if err := cmp.Or(ctx.Err(), d.failed()); err != nil || d.noHoles.Load() {
 			return freed, err
 		}
-		if _, dead := d.index.space(s); dead == 0 || s.missing {
+		if _, dead := indexOf(d).space(s); dead == 0 || s.missing {
 			continue
 		}
 		n, err := d.reclaimSegment(s)
@@ -66,7 +66,7 @@ func (d *Device) reclaimSegment(s *segment) (freed int64, err error) {
 	if links(h.file) != 1 {
 		return 0, nil // a snapshot shares the file
 	}
-	taken, watermark, err := d.index.extents(s)
+	taken, watermark, err := indexOf(d).extents(s)
 	if err != nil {
 		return 0, err
 	}
@@ -76,11 +76,11 @@ func (d *Device) reclaimSegment(s *segment) (freed int64, err error) {
 		return 0, nil
 	}
 	// No power cut may bring back a blob, or a watermark, that the holes contradict.
-	if err := d.index.sync(); err != nil {
+	if err := indexOf(d).sync(); err != nil {
 		return 0, err
 	}
 	holes, failed := d.punch(s, dead)
-	freed, err = d.index.addHoles(s, holes)
+	freed, err = indexOf(d).addHoles(s, holes)
 	return freed, cmp.Or(err, failed)
 }
 

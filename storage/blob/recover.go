@@ -26,7 +26,7 @@ func (d *Device) restore(ctx context.Context) error {
 	err = d.recoverSegments(ctx, rebuild)
 	if isIndexDamage(err) && !rebuild {
 		d.log.Warn("blob index is damaged, rebuilding it", "err", err)
-		if err := d.index.close(); err != nil {
+		if err := indexOf(d).close(); err != nil {
 			d.log.Warn("closing the damaged index failed", "err", err)
 		}
 		for _, s := range d.segs.m {
@@ -62,7 +62,7 @@ func (d *Device) openIndex() (rebuild bool, err error) {
 	}
 	for attempt := 0; ; attempt++ {
 		d.failure.Store(nil)
-		d.index, err = openIndex(d.opts, d.indexDir(), d.indexFailed)
+		d.opaqueIndex, err = openIndex(d.opts, d.indexDir(), d.indexFailed)
 		if errors.Is(err, errDamagedIndex) && attempt == 0 {
 			d.log.Warn("blob index is damaged, rebuilding it", "err", err)
 			if err := d.setIndexAside(); err != nil {
@@ -73,20 +73,20 @@ func (d *Device) openIndex() (rebuild bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		version, closer, err := d.index.db.Get([]byte{keyMeta})
+		version, closer, err := indexOf(d).db.Get([]byte{keyMeta})
 		switch {
 		case err == nil:
-			d.index.outdated = !slices.Equal(version, []byte{indexVersion})
+			indexOf(d).outdated = !slices.Equal(version, []byte{indexVersion})
 			return false, closer.Close()
 		case errors.Is(err, pebble.ErrNotFound):
 			// The index is new, or an earlier rebuild was interrupted. The entries of an interrupted rebuild are right,
 			// but segments may have been removed since.
-			if err := d.index.db.DeleteRange([]byte{0}, []byte{0xff}, pebble.NoSync); err != nil {
+			if err := indexOf(d).db.DeleteRange([]byte{0}, []byte{0xff}, pebble.NoSync); err != nil {
 				return false, fmt.Errorf("clear index: %w", err)
 			}
 			return true, nil
 		case attempt == 0 && pebble.IsCorruptionError(err):
-			_ = d.index.close()
+			_ = indexOf(d).close()
 			if err := d.setIndexAside(); err != nil {
 				return false, err
 			}
@@ -124,9 +124,9 @@ func (d *Device) setIndexAside() error {
 // recoverSegments compares the segment files with their records, and scans the segments after their watermarks.
 func (d *Device) recoverSegments(ctx context.Context, rebuild bool) error {
 	start := time.Now()
-	if d.index.outdated {
+	if indexOf(d).outdated {
 		d.log.Info("blob index is being upgraded")
-		if err := d.index.upgrade(ctx); err != nil {
+		if err := indexOf(d).upgrade(ctx); err != nil {
 			return err
 		}
 	}
@@ -166,8 +166,8 @@ func (d *Device) recoverSegments(ctx context.Context, rebuild bool) error {
 		s := d.segs.m[n]
 		d.segs.next = max(d.segs.next, n+1)
 		s.missing = !present[n]
-		d.index.live.Add(s.rec.live)
-		d.index.blobs.Add(s.rec.blobs)
+		indexOf(d).live.Add(s.rec.live)
+		indexOf(d).blobs.Add(s.rec.blobs)
 		if s.missing {
 			d.log.Error("segment file is gone", "segment", n, "blobs", s.rec.blobs)
 		}
@@ -190,22 +190,24 @@ func (d *Device) recoverSegments(ctx context.Context, rebuild bool) error {
 	// After a read error the next start rebuilds again. An ordinary scan of the unread part would take the copies of
 	// compactions for dead, although their originals are gone.
 	if rebuild && readAll {
-		b := d.index.db.NewBatch()
+		b := indexOf(d).db.NewBatch()
 		if err := b.Set([]byte{keyMeta}, []byte{indexVersion}, nil); err != nil {
 			return fmt.Errorf("complete index: %w", err)
 		}
-		if err := d.index.applySync(b); err != nil {
+		if err := indexOf(d).applySync(b); err != nil {
 			return err
 		}
-		d.log.Info("blob index rebuilt from segments", "segments", len(numbers), "blobs", d.index.blobs.Load(), "took",
-			time.Since(start))
+		d.log.Info("blob index rebuilt from segments", "segments", len(numbers), "blobs", indexOf(d).blobs.Load(),
+			"took", time.Since(start))
 	}
 	return nil
 }
 
 // loadRecords reads the segment records and tombs.
 func (d *Device) loadRecords() error {
-	it, err := d.index.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keySegment}, UpperBound: []byte{keyTomb + 1}})
+	it, err := indexOf(d).db.NewIter(&pebble.IterOptions{
+		LowerBound: []byte{keySegment}, UpperBound: []byte{keyTomb + 1},
+	})
 	if err != nil {
 		return err
 	}
@@ -412,12 +414,12 @@ func (t *tail) region(off int64, h *header) error {
 	if known {
 		t.replaced = append(t.replaced, old)
 		os := t.d.segment(old.segment)
-		t.d.index.account(os, -old.region(), -1)
+		indexOf(t.d).account(os, -old.region(), -1)
 		if os != nil {
 			t.touched[os] = struct{}{}
 		}
 	}
-	t.d.index.account(t.s, p.region(), 1)
+	indexOf(t.d).account(t.s, p.region(), 1)
 	t.pending[key] = p
 	if len(t.pending) >= 1000 {
 		return t.flush()
@@ -429,7 +431,7 @@ func (t *tail) lookup(k name) (place, error) {
 	if p, ok := t.pending[k]; ok {
 		return p, nil
 	}
-	return t.d.index.get(k)
+	return indexOf(t.d).get(k)
 }
 
 // eraseTrailer overwrites the trailer of a region whose blocks were lost in a power failure. Otherwise it would become
@@ -448,7 +450,7 @@ func (t *tail) eraseTrailer(off int64, h *header) error {
 
 // flush adds the blobs that were found to the index, and updates the segment records. It does not change the watermark.
 func (t *tail) flush() error {
-	x := t.d.index
+	x := indexOf(t.d)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	b := x.db.NewBatch()

@@ -53,7 +53,7 @@ func (d *Device) regions(lower, upper []byte) (page []region, err error) {
 		return nil, err
 	}
 	defer d.leave()
-	err = d.index.scan(d.index.db, lower, upper, func(_, value []byte) error {
+	err = indexOf(d).scan(indexOf(d).db, lower, upper, func(_, value []byte) error {
 		if len(page) == eachPage {
 			return errStop
 		}

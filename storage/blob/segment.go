@@ -175,7 +175,7 @@ func (d *Device) newSegment(c class, keep int64) (*segment, error) {
 			return err
 		}
 		s.grow.end = pageSize
-		return d.index.addSegment(s)
+		return indexOf(d).addSegment(s)
 	}()
 	if err != nil {
 		_ = f.Close()
@@ -200,7 +200,7 @@ func (d *Device) sealIfDone(s *segment) {
 		call := d.writes.begin()
 		trim(s.grow.file, end)
 		call.end()
-		err = d.index.seal(s, end)
+		err = indexOf(d).seal(s, end)
 	}
 	if err != nil {
 		d.log.Warn("segment not sealed", "segment", s.number, "err", err)

@@ -79,10 +79,10 @@ func (h *Hold) snapshot(dir string) error {
 		return err
 	}
 	// Sync the index first. All segments that it refers to exist already, and none is removed before Release.
-	if err := d.index.sync(); err != nil {
+	if err := indexOf(d).sync(); err != nil {
 		return err
 	}
-	if err := d.index.db.Checkpoint(d.fs.PathJoin(dir, "index")); err != nil {
+	if err := indexOf(d).db.Checkpoint(d.fs.PathJoin(dir, "index")); err != nil {
 		return fmt.Errorf("index: %w", err)
 	}
 	if err := pebbledb.TrimCopy(d.fs, d.fs.PathJoin(dir, "index")); err != nil {
@@ -116,7 +116,7 @@ func OpenSnapshot(o Options) (*Device, error) {
 	d.handles = newHandles(o.OpenFiles, func(n uint32) (vfs.File, error) { return d.fs.Open(d.segmentPath(n)) })
 	var err error
 	o.Logger = slog.New(slog.DiscardHandler) // discards the messages of Pebble
-	d.index, err = openEngine(o, d.indexDir(), true, func(op string, err error) error {
+	d.opaqueIndex, err = openEngine(o, d.indexDir(), true, func(op string, err error) error {
 		return fmt.Errorf("blob: snapshot: %s: %w", op, err)
 	})
 	if err != nil {

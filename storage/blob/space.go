@@ -76,7 +76,7 @@ func (d *Device) Usage() Usage {
 	u := d.measureInTime()
 	u.Failed, u.Syncs, u.Corrupt = d.Err(), d.syncs.Load(), d.corrupt.Load()
 	u.Verified = d.Progress(Scrub).Completed
-	u.Live, u.Blobs = d.index.live.Load(), d.index.blobs.Load()
+	u.Live, u.Blobs = indexOf(d).live.Load(), indexOf(d).blobs.Load()
 	return u
 }
 
@@ -113,7 +113,7 @@ func (d *Device) measure() (u Usage) {
 			u.Missing++
 			continue
 		}
-		taken, dead := d.index.space(s)
+		taken, dead := indexOf(d).space(s)
 		u.Disk += taken
 		u.Dead += dead
 	}

@@ -96,20 +96,20 @@ func (d *Device) SaveProgress(t Task, p Progress) error {
 			return err
 		}
 		defer d.leave()
-		b := d.index.db.NewBatch()
+		b := indexOf(d).db.NewBatch()
 		value, err := json.Marshal(p)
 		if err = cmp.Or(err, d.failed(), b.Set(t.key(), value, nil)); err == nil {
-			err = d.index.apply(b, true)
+			err = indexOf(d).apply(b, true)
 		}
 		if err != nil {
 			return fmt.Errorf("blob: save the progress of the task %s: %w", t, err)
 		}
-		return d.index.wait(b)
+		return indexOf(d).wait(b)
 	}, nil)
 }
 
 func (d *Device) loadProgress() error {
-	return d.index.scan(d.index.db, []byte{keyProgress}, []byte{keyProgress + 1}, func(key, value []byte) error {
+	return indexOf(d).scan(indexOf(d).db, []byte{keyProgress}, []byte{keyProgress + 1}, func(key, value []byte) error {
 		var p Progress
 		if json.Unmarshal(value, &p) == nil { // otherwise the task begins again
 			d.progress.Store(Task(key[1:]), p)
@@ -151,7 +151,7 @@ func (d *Device) placesOf(refs []blobref.Ref) (places []place, _ error) {
 	}
 	defer d.leave()
 	for _, ref := range refs {
-		if p, err := d.index.get(nameOf(ref)); err == nil {
+		if p, err := indexOf(d).get(nameOf(ref)); err == nil {
 			places = append(places, p)
 		} else if !errors.Is(err, ErrNotFound) {
 			return nil, err

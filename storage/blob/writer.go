@@ -85,7 +85,7 @@ func (d *Device) create(ref blobref.Ref, owner blobref.BackRef) (*Writer, error)
 	if !d.claim(nameOf(ref)) {
 		return nil, fmt.Errorf("%w: %s", ErrBusy, ref.ID)
 	}
-	_, err := d.index.getNew(nameOf(ref))
+	_, err := indexOf(d).getNew(nameOf(ref))
 	if err == nil {
 		err = fmt.Errorf("%w: %s", ErrExists, ref.ID)
 	}

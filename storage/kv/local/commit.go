@@ -18,7 +18,7 @@ import (
 const batchOverhead = 1 + 5 + 5 + fsm.PrefixLen + fsm.RevisionLen
 
 // Commit applies b to a shard and returns when the changes are durable.
-func (st *Store) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (kv.Result, error) {
+func (st *pebbleStore) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (kv.Result, error) {
 	if err := kv.CheckCommit(ctx, b); err != nil {
 		return kv.Result{}, err
 	}
@@ -151,7 +151,7 @@ const spareLen = 16 << 10
 const rangeLen = 1 << 20
 
 // Admit returns an error if the store has failed, or if there is not enough space for the batch.
-func (st *Store) Admit(ctx context.Context, b *kv.Batch) error {
+func (st *pebbleStore) Admit(ctx context.Context, b *kv.Batch) error {
 	if err := st.Err(); err != nil {
 		if errors.Is(err, syscall.ENOSPC) {
 			err = fmt.Errorf("%w: %w", kv.ErrNoSpace, err)
@@ -167,7 +167,7 @@ func (st *Store) Admit(ctx context.Context, b *kv.Batch) error {
 }
 
 // fitsReserve reports whether a batch fits into the part of the reserved space that its level may use.
-func (st *Store) fitsReserve(level kv.Reserve, b *kv.Batch) bool {
+func (st *pebbleStore) fitsReserve(level kv.Reserve, b *kv.Batch) bool {
 	free, size := st.space.free.Load(), uint64(b.Len())
 	switch level {
 	case kv.ReserveHalf:

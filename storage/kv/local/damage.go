@@ -33,7 +33,7 @@ func (l *damageLog) add(e *pebbledb.DamageError) (first bool) {
 
 // Damaged returns the files that were found damaged since the store was opened. Their undamaged parts can still be
 // read; reads of other parts return an error. Compactions do not use these files.
-func (st *Store) Damaged() []*pebbledb.DamageError {
+func (st *pebbleStore) Damaged() []*pebbledb.DamageError {
 	st.damage.mu.Lock()
 	defer st.damage.mu.Unlock()
 	return slices.SortedFunc(maps.Values(st.damage.files), func(a, b *pebbledb.DamageError) int {
@@ -72,10 +72,10 @@ func readError(err error) error {
 
 // OnDamage makes f the function that is called when a read meets damage, or a device that cannot read. The reader gets
 // the error that f returns. f must not block.
-func (st *Store) OnDamage(f func(error) error) { st.onDamage.Store(&f) }
+func (st *pebbleStore) OnDamage(f func(error) error) { st.onDamage.Store(&f) }
 
 // readError is like the function of that name, and also reports the damage.
-func (st *Store) readError(err error) error {
+func (st *pebbleStore) readError(err error) error {
 	if err == nil {
 		return nil
 	}

@@ -43,7 +43,7 @@ type derivedState struct {
 	program func() string
 }
 
-func (st *Store) openDerived() {
+func (st *pebbleStore) openDerived() {
 	st.derived.program = sync.OnceValue(func() string {
 		if st.cfg.Program != "" {
 			return st.cfg.Program
@@ -71,7 +71,7 @@ func sumOfProgram() string {
 }
 
 // startDerived deletes what was ignored so far, and begins the journal with the events that watchers can still get.
-func (st *Store) startDerived() error {
+func (st *pebbleStore) startDerived() error {
 	sh := st.shards[kv.Control]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -160,6 +160,10 @@ func (st *Store) Derived(name, settings string) derived.Disk {
 	if st == nil {
 		return nil
 	}
+	return st.derivedDisk(name, settings)
+}
+
+func (st *pebbleStore) derivedDisk(name, settings string) derived.Disk {
 	d := &derivedDisk{st: st, name: name, settings: settings, prefix: entryPrefix + name + "\x00"}
 	if _, taken := st.derived.open.LoadOrStore(name, d); taken {
 		return nil
@@ -168,7 +172,7 @@ func (st *Store) Derived(name, settings string) derived.Disk {
 }
 
 type derivedDisk struct {
-	st                     *Store
+	st                     *pebbleStore
 	name, settings, prefix string
 }
 

@@ -16,15 +16,15 @@ import (
 // The filter hides no key: neither older keys, nor keys that are written while or after the filter is built, nor
 // imported keys.
 func TestKeyFilterHidesNoKey(t *testing.T) {
-	open := func() *Store {
+	open := func() *pebbleStore {
 		c := Default("kv")
 		c.FS = vfs.NewMem()
-		st := testutil.MustGet(Open(c))(t)
+		st := testutil.MustGet(Open(c))(t).methods.(*pebbleStore)
 		t.Cleanup(func() { testutil.Must(t, st.Close()) })
 		return st
 	}
 	// create writes 100 new keys in each way that a commit can.
-	create := func(st *Store, name string, position uint64) {
+	create := func(st *pebbleStore, name string, position uint64) {
 		b := new(kv.Batch)
 		for i := range 100 {
 			key := fmt.Append(nil, name, position, "/", i)
@@ -39,7 +39,7 @@ func TestKeyFilterHidesNoKey(t *testing.T) {
 		}
 		testutil.MustGet(st.Apply(t.Context(), kv.Control, b, position))(t)
 	}
-	check := func(st *Store, name string, last uint64) {
+	check := func(st *pebbleStore, name string, last uint64) {
 		t.Helper()
 		v := testutil.MustGet(st.View(t.Context(), kv.Control))(t)
 		defer v.Close()

@@ -38,7 +38,7 @@ func (p *pressure) notify() {
 
 // throttle waits while the pressure is too high. It returns an error if ctx is done or the store has failed or was
 // closed.
-func (st *Store) throttle(ctx context.Context) error {
+func (st *pebbleStore) throttle(ctx context.Context) error {
 	for {
 		wait := st.pressure.wait.Load()
 		if wait == nil {
@@ -57,7 +57,7 @@ func (st *Store) throttle(ctx context.Context) error {
 }
 
 // watchPressure measures the pressure after each change until the store is closed.
-func (st *Store) watchPressure() {
+func (st *pebbleStore) watchPressure() {
 	defer st.tasks.Done()
 	for {
 		var poll <-chan time.Time
@@ -74,7 +74,7 @@ func (st *Store) watchPressure() {
 	}
 }
 
-func (st *Store) measurePressure() {
+func (st *pebbleStore) measurePressure() {
 	m := st.db.Metrics()
 	high := m.MemTable.Size >= maxMemTables*st.cfg.MemTableBytes || m.Levels[0].Sublevels >= maxSublevels
 	wait := st.pressure.wait.Load()

@@ -12,7 +12,7 @@ import (
 )
 
 // Get returns the value of a key. If the value is not durable yet, it waits until it is.
-func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, error) {
+func (st *pebbleStore) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, error) {
 	sh, err := st.enter(s)
 	if err != nil {
 		return kv.Value{}, err

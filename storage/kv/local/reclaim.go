@@ -34,11 +34,11 @@ func (sh *shard) sampleDeletes(b *kv.Batch) {
 }
 
 // Freed tells the store how many bytes a deletion of a range has removed from a shard, which must exist.
-func (st *Store) Freed(s kv.Shard, bytes uint64) { st.shards[s].deleted.Add(bytes) }
+func (st *pebbleStore) Freed(s kv.Shard, bytes uint64) { st.shards[s].deleted.Add(bytes) }
 
 // Size estimates the bytes on the disk that the keys in [lower, upper) of a shard take. A nil bound is the beginning or
 // the end of the shard. The latest commits, up to some times Config.MemTableBytes, are not counted.
-func (st *Store) Size(s kv.Shard, lower, upper []byte) uint64 {
+func (st *pebbleStore) Size(s kv.Shard, lower, upper []byte) uint64 {
 	if !st.gate.enter() {
 		return 0
 	}
@@ -48,7 +48,7 @@ func (st *Store) Size(s kv.Shard, lower, upper []byte) uint64 {
 }
 
 // reclaim compacts the shards that have deleted much, until the store is closed.
-func (st *Store) reclaim() {
+func (st *pebbleStore) reclaim() {
 	defer st.tasks.Done()
 	t := time.NewTicker(reclaimInterval)
 	defer t.Stop()
@@ -72,7 +72,7 @@ func (st *Store) reclaim() {
 // Compact rewrites the tables of all shards without the rows that were deleted or replaced, and returns the number of
 // bytes by which the tables have shrunk. Rows that an open view shows are kept. A shard is left as it is if the
 // device has no space for a second copy of it.
-func (st *Store) Compact(ctx context.Context) (freed uint64, err error) {
+func (st *pebbleStore) Compact(ctx context.Context) (freed uint64, err error) {
 	if !st.gate.enter() {
 		return 0, kv.ErrClosed
 	}
@@ -86,7 +86,7 @@ func (st *Store) Compact(ctx context.Context) (freed uint64, err error) {
 	return uint64(max(0, before-st.db.Metrics().Total().TablesSize)), nil
 }
 
-func (st *Store) compact(ctx context.Context, sh *shard) error {
+func (st *pebbleStore) compact(ctx context.Context, sh *shard) error {
 	if err := st.Err(); err != nil {
 		return err
 	}

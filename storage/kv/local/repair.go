@@ -65,9 +65,9 @@ func Repair(cfg Config, o RepairOptions) (*RepairReport, error) {
 }
 
 // repairable locks the directory and returns a store for Repair.
-func repairable(cfg Config) (*Store, error) {
+func repairable(cfg Config) (*pebbleStore, error) {
 	cfg = cfg.withDefaults()
-	st := &Store{cfg: cfg, log: cfg.Logger, closed: make(chan struct{})}
+	st := &pebbleStore{cfg: cfg, log: cfg.Logger, closed: make(chan struct{})}
 	st.pressure.init()
 	if err := resumeReplace(cfg.FS, cfg.Dir); err != nil {
 		return nil, err
@@ -87,7 +87,7 @@ func repairable(cfg Config) (*Store, error) {
 	return st, nil
 }
 
-func (st *Store) repair(o RepairOptions) (*RepairReport, error) {
+func (st *pebbleStore) repair(o RepairOptions) (*RepairReport, error) {
 	cfg := &st.cfg
 	if err := discardDerived(cfg.FS, cfg.Dir); err != nil { // a repair can change rows without a commit
 		return nil, err
@@ -123,7 +123,7 @@ func (st *Store) repair(o RepairOptions) (*RepairReport, error) {
 }
 
 // readable reads all rows and records the ranges that cannot be read.
-func (st *Store) readable(r *RepairReport, row func(kv.Shard, []byte, []byte)) (whole bool, _ error) {
+func (st *pebbleStore) readable(r *RepairReport, row func(kv.Shard, []byte, []byte)) (whole bool, _ error) {
 	lost, err := eachReadable(st.db, func(key, value []byte) error {
 		s, user, ok := fsm.SplitKey(key)
 		if !ok {
@@ -149,7 +149,7 @@ func (st *Store) readable(r *RepairReport, row func(kv.Shard, []byte, []byte)) (
 const partialSuffix, completeSuffix = ".repairing", ".repaired"
 
 // replace copies the readable rows to a new store and replaces this one with it.
-func (st *Store) replace(r *RepairReport) (err error) {
+func (st *pebbleStore) replace(r *RepairReport) (err error) {
 	fsys, dir := st.cfg.FS, st.cfg.Dir
 	if err := errors.Join(fsys.RemoveAll(dir+partialSuffix), fsys.RemoveAll(dir+completeSuffix)); err != nil {
 		return err
@@ -208,7 +208,7 @@ func renameDurably(fsys vfs.FS, from, to string) error {
 	return pebbledb.SyncDir(fsys, fsys.PathDir(to))
 }
 
-func (st *Store) copyTo(dir string) (err error) {
+func (st *pebbleStore) copyTo(dir string) (err error) {
 	cfg := st.cfg
 	cfg.Dir = dir
 	g := pebbledb.NewGuard(cfg.FS, dir, st.log)

@@ -24,7 +24,7 @@ import (
 // Apply applies the entry at a position of a shard's log; a nil batch only moves the position. The entry is durable in
 // the log, so its changes are visible at once and are not synced. Watchers share the keys and values of b, so nobody
 // may change them afterwards. The errors are those of [fsm.Machine.Apply].
-func (st *Store) Apply(ctx context.Context, s kv.Shard, b *kv.Batch, position uint64) (kv.Index, error) {
+func (st *pebbleStore) Apply(ctx context.Context, s kv.Shard, b *kv.Batch, position uint64) (kv.Index, error) {
 	sh, err := st.enter(s)
 	if err != nil {
 		return 0, err
@@ -77,7 +77,7 @@ func (sh *shard) publish(index kv.Index, event heldEvent) {
 }
 
 // Position returns the position of the last log entry that was applied to a shard, which must exist.
-func (st *Store) Position(s kv.Shard) uint64 {
+func (st *pebbleStore) Position(s kv.Shard) uint64 {
 	sh := st.shards[s]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -85,10 +85,10 @@ func (st *Store) Position(s kv.Shard) uint64 {
 }
 
 // Index returns the index of the last commit that readers of a shard can see. The shard must exist.
-func (st *Store) Index(s kv.Shard) kv.Index { return kv.Index(st.shards[s].durable.index.Load()) }
+func (st *pebbleStore) Index(s kv.Shard) kv.Index { return kv.Index(st.shards[s].durable.index.Load()) }
 
 // Sync makes everything durable that was applied.
-func (st *Store) Sync() error {
+func (st *pebbleStore) Sync() error {
 	if !st.gate.enter() {
 		return kv.ErrClosed
 	}
@@ -98,7 +98,7 @@ func (st *Store) Sync() error {
 
 // Export calls begin with the log position of a snapshot of a shard, and then row with each of its keys and values as
 // they are stored, in order.
-func (st *Store) Export(s kv.Shard, begin func(position uint64) error, row func(key, value []byte) error) error {
+func (st *pebbleStore) Export(s kv.Shard, begin func(position uint64) error, row func(key, value []byte) error) error {
 	if _, err := st.enter(s); err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (st *Store) Export(s kv.Shard, begin func(position uint64) error, row func(
 // Import replaces a shard with the rows of an Export, atomically and durably, unless the shard has reached their
 // position by then. next returns io.EOF after the last row. Open views keep what they show; watchers get
 // kv.ErrCompacted. A shard must have only one Import at a time.
-func (st *Store) Import(
+func (st *pebbleStore) Import(
 	ctx context.Context, s kv.Shard, position uint64, next func() (key, value []byte, err error),
 ) error {
 	sh, err := st.enter(s)
@@ -168,7 +168,7 @@ func (st *Store) Import(
 }
 
 // ImportFrom is an Import of the same shard of another store.
-func (st *Store) ImportFrom(ctx context.Context, from *Store, s kv.Shard, position uint64) error {
+func (st *pebbleStore) ImportFrom(ctx context.Context, from *Store, s kv.Shard, position uint64) error {
 	var failure error
 	next, stop := iter.Pull2(func(yield func(key, value []byte) bool) {
 		failure = from.Export(s, func(uint64) error { return nil }, func(key, value []byte) error {
@@ -190,7 +190,7 @@ func (st *Store) ImportFrom(ctx context.Context, from *Store, s kv.Shard, positi
 
 // writeTable writes rows to a table until it has the size of a memtable, and returns the key at which the next one
 // begins. The table deletes all older rows of its range. Unlike an excise, that takes nothing away from open snapshots.
-func (st *Store) writeTable(
+func (st *pebbleStore) writeTable(
 	name string, from, end []byte, next func() (key, value []byte, err error),
 ) (_ []byte, err error) {
 	f, err := st.cfg.FS.Create(name, vfs.WriteCategoryUnspecified)
@@ -223,4 +223,4 @@ func (st *Store) writeTable(
 }
 
 // Fail makes the store refuse all further changes, as after an error of its device.
-func (st *Store) Fail(cause error) { _ = st.guard.Fail("stop", "store", cause) }
+func (st *pebbleStore) Fail(cause error) { _ = st.guard.Fail("stop", "store", cause) }

@@ -35,7 +35,7 @@ func TestReadDuringWriteCachesNoOldValue(t *testing.T) {
 }
 
 func TestViewsOfACachedCounter(t *testing.T) {
-	st := testutil.MustGet(Open(Default(t.TempDir())))(t)
+	st := testutil.MustGet(Open(Default(t.TempDir())))(t).methods.(*pebbleStore)
 	defer st.Close()
 	var views []kv.View
 	for range 3 {

@@ -13,7 +13,7 @@ import (
 // shard orders the commits of a shard and knows which ones are durable.
 type shard struct {
 	id kv.Shard
-	st *Store
+	st *pebbleStore
 
 	mu struct {
 		sync.Mutex
@@ -28,7 +28,7 @@ type shard struct {
 	tail     tail
 }
 
-func newShard(st *Store, id kv.Shard, cache *rowCache) (*shard, error) {
+func newShard(st *pebbleStore, id kv.Shard, cache *rowCache) (*shard, error) {
 	m, err := fsm.NewMachine(st.db, id)
 	if err != nil {
 		return nil, err

@@ -13,10 +13,10 @@ type spaceState struct {
 }
 
 // Free returns the free bytes of the device at the last check; false if the file system does not report them.
-func (st *Store) Free() (uint64, bool) { return st.space.free.Load(), st.space.known.Load() }
+func (st *pebbleStore) Free() (uint64, bool) { return st.space.free.Load(), st.space.known.Load() }
 
 // watchSpace checks the free space regularly until the store is closed.
-func (st *Store) watchSpace() {
+func (st *pebbleStore) watchSpace() {
 	defer st.tasks.Done()
 	t := time.NewTicker(st.cfg.SpaceInterval)
 	defer t.Stop()
@@ -32,7 +32,7 @@ func (st *Store) watchSpace() {
 
 // measureSpace sets low if less than the reserve is free. It clears low only when an eighth more is free, so that it
 // does not change all the time.
-func (st *Store) measureSpace() {
+func (st *pebbleStore) measureSpace() {
 	usage, err := st.cfg.FS.GetDiskUsage(st.cfg.Dir)
 	if err != nil {
 		return // the file system does not support this; writes still wait if the device is full

@@ -56,8 +56,8 @@ var (
 	ErrShardMismatch = fsm.ErrShardMismatch
 )
 
-// Store implements kv.Store with a Pebble.
-type Store struct {
+// pebbleStore is the implementation of Store.
+type pebbleStore struct {
 	cfg    Config
 	log    *slog.Logger
 	db     *pebble.DB
@@ -88,8 +88,6 @@ type Store struct {
 	watchers atomic.Int64
 }
 
-var _ kv.Store = (*Store)(nil)
-
 // Open opens the store in cfg.Dir. If there is none, it creates one, unless cfg.MustExist is set. The caller must call
 // Close.
 func Open(cfg Config) (*Store, error) {
@@ -97,7 +95,7 @@ func Open(cfg Config) (*Store, error) {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
-	st := &Store{cfg: cfg, log: cfg.Logger, closed: make(chan struct{})}
+	st := &pebbleStore{cfg: cfg, log: cfg.Logger, closed: make(chan struct{})}
 	st.gate.init()
 	st.pressure.init()
 	if err := st.open(); err != nil {
@@ -108,10 +106,10 @@ func Open(cfg Config) (*Store, error) {
 	go st.reclaim()
 	go st.watchSpace()
 	go st.watchPressure()
-	return st, nil
+	return &Store{st}, nil
 }
 
-func (st *Store) open() error {
+func (st *pebbleStore) open() error {
 	cfg := &st.cfg
 	if err := pebbledb.MakeDir(cfg.FS, cfg.Dir); err != nil {
 		return err
@@ -170,7 +168,7 @@ func (st *Store) open() error {
 }
 
 // abandon releases everything after an error of Open.
-func (st *Store) abandon() {
+func (st *pebbleStore) abandon() {
 	if st.guard != nil {
 		st.guard.Release()
 	}
@@ -186,7 +184,7 @@ func (st *Store) abandon() {
 }
 
 // enter begins an operation on a shard. Unless it returns an error, the caller must call leave. Close waits for that.
-func (st *Store) enter(s kv.Shard) (*shard, error) {
+func (st *pebbleStore) enter(s kv.Shard) (*shard, error) {
 	if !st.gate.enter() {
 		return nil, kv.ErrClosed
 	}
@@ -197,13 +195,13 @@ func (st *Store) enter(s kv.Shard) (*shard, error) {
 	return st.shards[s], nil
 }
 
-func (st *Store) leave() { st.gate.leave() }
+func (st *pebbleStore) leave() { st.gate.leave() }
 
 // Shards returns the number of shards.
-func (st *Store) Shards() int { return len(st.shards) }
+func (st *pebbleStore) Shards() int { return len(st.shards) }
 
 // Err returns nil while the store accepts commits. After a failure it returns the cause, which is a kv.ErrFailed.
-func (st *Store) Err() error {
+func (st *pebbleStore) Err() error {
 	if err := st.guard.Err(); err != nil {
 		return fmt.Errorf("%w: %w", kv.ErrFailed, err)
 	}
@@ -212,7 +210,7 @@ func (st *Store) Err() error {
 
 // Close closes the store. It waits up to Config.CloseTimeout for running operations and open views. If some remain, it
 // returns an error and does not close the files, because they are still in use; the caller can then call it again.
-func (st *Store) Close() error {
+func (st *pebbleStore) Close() error {
 	if st.gate.shut() {
 		close(st.closed)
 		st.guard.Release() // a log write that waits for space returns an error
@@ -231,7 +229,7 @@ func (st *Store) Close() error {
 
 // flushLongLog spares the next start the replay of a long log. If the flush fails or takes long, the log still has
 // everything.
-func (st *Store) flushLongLog() {
+func (st *pebbleStore) flushLongLog() {
 	const longLog = 512 << 10
 	if st.guard.Err() != nil || st.space.low.Load() || st.db.Metrics().WAL.Size < longLog {
 		return
@@ -244,7 +242,7 @@ func (st *Store) flushLongLog() {
 	}
 }
 
-func (st *Store) closeFiles() error {
+func (st *pebbleStore) closeFiles() error {
 	st.compactions.Unregister() // Pebble's Close would wait for those that the flush sets off
 	st.flushLongLog()
 	failed := st.guard.Err() != nil

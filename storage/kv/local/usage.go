@@ -11,7 +11,7 @@ import (
 )
 
 // Usage returns metrics for metrics. After Close they are all zero.
-func (st *Store) Usage() kv.Usage {
+func (st *pebbleStore) Usage() kv.Usage {
 	if !st.gate.enter() {
 		return kv.Usage{}
 	}
@@ -40,7 +40,7 @@ func (st *Store) Usage() kv.Usage {
 // Checkpoint creates a consistent copy of the store in dir, which must not exist. The copy can be opened as a store,
 // and has every commit that has returned before the call. dir should be on the same device, because tables are hard
 // links then.
-func (st *Store) Checkpoint(dir string) error {
+func (st *pebbleStore) Checkpoint(dir string) error {
 	if !st.gate.enter() {
 		return kv.ErrClosed
 	}
@@ -63,7 +63,7 @@ func (st *Store) Checkpoint(dir string) error {
 	return st.Err() // the guard may have reported a failed sync as successful
 }
 
-func (st *Store) checkpoint(dir string) error {
+func (st *pebbleStore) checkpoint(dir string) error {
 	durable, err := st.mark.Durable()
 	if err != nil {
 		return err
@@ -81,4 +81,4 @@ func (st *Store) checkpoint(dir string) error {
 }
 
 // Full reports whether the store refuses batches that free nothing, because its device is short of space.
-func (st *Store) Full() bool { return st.space.low.Load() || st.guard.WaitsForSpace() }
+func (st *pebbleStore) Full() bool { return st.space.low.Load() || st.guard.WaitsForSpace() }

@@ -17,7 +17,7 @@ import (
 
 // Verify reads all tables of the store and compares the checksums of their blocks. It returns the number of tables and
 // of damaged ones. [Store.Damaged] returns the latter.
-func (st *Store) Verify(ctx context.Context) (tables, damaged int, err error) {
+func (st *pebbleStore) Verify(ctx context.Context) (tables, damaged int, err error) {
 	if !st.gate.enter() {
 		return 0, 0, kv.ErrClosed
 	}

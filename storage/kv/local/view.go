@@ -16,7 +16,7 @@ import (
 
 // view is a Pebble snapshot of a shard in which everything is durable.
 type view struct {
-	st     *Store
+	st     *pebbleStore
 	shard  kv.Shard
 	rows   *cachedReader
 	snap   *pebble.Snapshot
@@ -26,7 +26,7 @@ type view struct {
 }
 
 // View takes a snapshot and waits until all of it is durable.
-func (st *Store) View(ctx context.Context, s kv.Shard) (kv.View, error) {
+func (st *pebbleStore) View(ctx context.Context, s kv.Shard) (kv.View, error) {
 	sh, err := st.enter(s)
 	if err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func (v *view) Close() error {
 
 // iterator iterates over the user's keys of a shard.
 type iterator struct {
-	st    *Store
+	st    *pebbleStore
 	it    *pebble.Iterator
 	shard kv.Shard
 	seek  []byte // scratch: a Pebble key

@@ -148,7 +148,7 @@ func (sh *shard) expand(e *heldEvent, lower, upper []byte) error {
 }
 
 // Watch returns a watcher for the commits after from.
-func (st *Store) Watch(ctx context.Context, s kv.Shard, from kv.Index) (kv.Watcher, error) {
+func (st *pebbleStore) Watch(ctx context.Context, s kv.Shard, from kv.Index) (kv.Watcher, error) {
 	sh, err := st.enter(s)
 	if err != nil {
 		return nil, err

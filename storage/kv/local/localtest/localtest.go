@@ -7,6 +7,7 @@ package localtest
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -27,6 +28,9 @@ func OpenShards(t testing.TB, fs vfs.FS, shards int) kv.Store {
 	c := local.Default("/kv")
 	c.FS, c.Shards, c.ReserveBytes, c.CacheBytes, c.MemTableBytes = fs, shards, 0, 1<<20, 4<<20
 	c.DerivedBytes, c.Program = 1<<10, "test" // so that tests meet tables both in memory and on the disk
+
+	// Without a reserve, the check has no effect. By default it would run millions of times in weeks of virtual time.
+	c.SpaceInterval = time.Hour
 	s, err := local.Open(c)
 	if err != nil {
 		t.Fatal(err)
