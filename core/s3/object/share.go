@@ -148,7 +148,7 @@ func (tx *keyTx) shareBody(source *record, blobs []byte) (rows.SharedBody, error
 	}
 	tx.batch.IfAbsent(r.Shared.BlobsKey())
 	tx.batch.Put(r.Shared.BlobsKey(), blobs)
-	tx.batch.Add(r.Shared.HoldersKey(), -1)
+	r.Shared.AddHolder(&tx.batch)
 	tx.batch.Put(row, r.Encode())
 	return r.Shared, nil
 }
@@ -166,18 +166,18 @@ func (wr *writer) storeShared(
 		rec.Import = &rows.Import{ETag: f.Import.ETag}
 	}
 	env.keep(&rec.Detail)
-	id, holders, attempts := rows.NewVersionID(kv.TimeOf(wr.kv).Latest, rows.VersionID{}), src.shared.HoldersKey(), 0
+	id, attempts := rows.NewVersionID(kv.TimeOf(wr.kv).Latest, rows.VersionID{}), 0
 	return wr.commitVersion(ctx, b, key, rec, id, env, cond, func(tx *keyTx) error {
 		// The read lease of src keeps a holder, unless the lease came too late or has expired.
 		if attempts++; attempts > queueAfter {
-			v, err := wr.kv.Get(ctx, tx.shard(), holders)
+			v, err := wr.kv.Get(ctx, tx.shard(), src.shared.HoldersKey())
 			if errors.Is(err, kv.ErrNotFound) || err == nil && bytes.Equal(v.Data, kv.EncodeCounter(0)) {
 				return errs.New(errs.Conflict, OperationAborted,
 					"The source was deleted while it was copied. Please try again.")
 			}
 		}
-		tx.batch.Add(holders, -1)
-		tx.batch.IfCounterAtMost(holders, -2) // the copy, and a holder from before
+		src.shared.AddHolder(&tx.batch)
+		src.shared.IfHoldersRemain(&tx.batch, 2) // the copy, and a holder from before
 		tx.putBody(rec, nil, src.manifest)
 		return nil
 	})

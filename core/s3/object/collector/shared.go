@@ -26,8 +26,7 @@ func holdersOf(view kv.View, body rows.SharedBody) (int64, error) {
 	} else if err != nil {
 		return 0, err
 	}
-	n, err := kv.DecodeCounter(v.Data)
-	return -n, err
+	return rows.DecodeHolders(v.Data)
 }
 
 // sharedBlobs returns no blobs for a body that does not exist.
@@ -68,7 +67,7 @@ func (c *Collector) releaseHolders(ctx context.Context, shard kv.Shard, entries 
 		return 0, err
 	}
 	for body := range released {
-		b.IfCounterAtMost(body.HoldersKey(), -1)
+		body.IfHoldersRemain(&b, 1)
 	}
 	if _, err = c.store.Commit(ctx, shard, &b); errors.Is(err, kv.ErrConditionFailed) {
 		err = nil // a copy or another collector came in between, and the entries are offered again
@@ -95,21 +94,21 @@ func releaseHolder(view kv.View, b *kv.Batch, e repair.Entry, released map[rows.
 		return err
 	}
 	b.IfRevision(row, v.Revision)
-	switch counter := g.Shared.HoldersKey(); {
+	switch {
 	case holders < 0:
 	case holders == 0:
 		if blobs, err := sharedBlobs(view, g.Shared); len(blobs) > len(e.Refs) || err != nil {
 			return err // e is from before the last release, so the blobs are not deleted yet
 		}
-		b.Delete(counter)
+		b.Delete(g.Shared.HoldersKey())
 		b.Delete(g.Shared.BlobsKey())
 	case holders == released[g.Shared]+1:
-		b.IfValue(counter, kv.EncodeCounter(-holders))
-		b.Add(counter, 1)
+		g.Shared.IfHoldersBefore(b, holders)
+		g.Shared.ReleaseHolder(b)
 		delete(released, g.Shared)
 		return nil
 	default:
-		b.Add(counter, 1)
+		g.Shared.ReleaseHolder(b)
 		released[g.Shared]++
 	}
 	if b.Delete(row); g.Key != "" {

@@ -1,5 +1,7 @@
 package rows
 
+import "github.com/aureole-cloud/aureole/storage/kv"
+
 // SharedBody is the common prefix of the two rows of a body that several versions may refer to. Like the back
 // references of the body's blobs, it names the key and the upload or write that the blobs were written for.
 //
@@ -24,6 +26,26 @@ func (s SharedBody) BlobsKey() []byte { return append([]byte(s), SharedBlobs) }
 // HoldersKey returns the key of a counter with the negated number of the body's holders. The number is negated because
 // the store has only a condition for an upper limit. Once the counter is 0, the body gets no holder again.
 func (s SharedBody) HoldersKey() []byte { return append([]byte(s), sharedHolders) }
+
+// DecodeHolders returns the number of holders, given the value of the row HoldersKey.
+func DecodeHolders(value []byte) (int64, error) {
+	n, err := kv.DecodeCounter(value)
+	return -n, err
+}
+
+// AddHolder makes b add a holder to the body.
+func (s SharedBody) AddHolder(b *kv.Batch) { b.Add(s.HoldersKey(), -1) }
+
+// ReleaseHolder makes b remove a holder from the body.
+func (s SharedBody) ReleaseHolder(b *kv.Batch) { b.Add(s.HoldersKey(), 1) }
+
+// IfHoldersBefore adds the condition that the body has exactly n holders before b is applied.
+func (s SharedBody) IfHoldersBefore(b *kv.Batch, n int64) {
+	b.IfValue(s.HoldersKey(), kv.EncodeCounter(-n))
+}
+
+// IfHoldersRemain adds the condition that the body has at least n holders after b is applied.
+func (s SharedBody) IfHoldersRemain(b *kv.Batch, n int64) { b.IfCounterAtMost(s.HoldersKey(), -n) }
 
 func (r *Decoder) sharedBody() SharedBody {
 	s := SharedBody(r.Bytes(r.Count(1)))
