@@ -4,8 +4,8 @@
 //	runtests -tags
 //
 // The command prints the line of each package and the full output of each failure. It ends with the slowest packages
-// and tests, the tiers that it left out, and the counts. With -tags it prints the build tags of all tiers. It must run
-// in the root directory of the repository. integration/tier has the list of the tiers.
+// and tests, the tiers that it left out, the CPU time, and the counts. With -tags it prints the build tags of all
+// tiers. It must run in the root directory of the repository. integration/tier has the list of the tiers.
 package main
 
 import (
@@ -57,7 +57,11 @@ func run(args []string) error {
 		if err != nil {
 			return err
 		}
-		r.run(cmd)
+		if step.Command != nil {
+			r.run(cmd)
+		} else if err := r.runGoTest(cmd); err != nil {
+			fmt.Fprintln(os.Stderr, "runtests: the CPU times are incomplete:", err)
+		}
 	}
 	r.summarize(tiers[i], time.Since(start))
 	if len(r.failed) > 0 {

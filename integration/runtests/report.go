@@ -37,6 +37,7 @@ type report struct {
 
 	running         map[string]map[string]*strings.Builder // output by package and test; "" is the package itself
 	packages, tests []timing
+	cpu             cpuTime
 	passed          int
 	failed          []string
 	reasons         []string // the first lines of each failed test, for those who see only the end of the output
@@ -166,6 +167,8 @@ func (r *report) summarize(ran tier.Tier, took time.Duration) {
 		fmt.Fprintf(r.out, "\nFailed:\n  %s\n", strings.Join(r.failed, "\n  "))
 	}
 	fmt.Fprintf(r.out, "\nThe tests of make %s took %v.\n", ran.Target, took.Round(time.Second))
+	fmt.Fprintf(r.out, "CPU time: %.0f s compiling, %.0f s linking, %.0f s running.\n",
+		r.cpu.compiling.Seconds(), r.cpu.linking.Seconds(), r.cpu.running().Seconds())
 	fmt.Fprintf(r.out, "%d passed, %d failed\n", r.passed, len(r.failed))
 }
 
