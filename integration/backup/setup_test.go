@@ -134,6 +134,10 @@ func fill(t *testing.T, s *harness.Server) (user []string) {
 			{Bucket: plain, Key: aws.String(fmt.Sprint("customer/", size)), SSECustomerAlgorithm: algorithm,
 				SSECustomerKey: key, SSECustomerKeyMD5: sum},
 		} {
+			// The largest objects take most of the time. Outside the long tier, one is plain and one encrypted.
+			if size > 1<<20 && !testutil.Long && in.Tagging == nil && in.SSEKMSKeyId == nil {
+				continue
+			}
 			in.Body = bytes.NewReader(harness.Bytes(uint64(i*100+len(*in.Key)), size))
 			_, err := c.PutObject(ctx, in)
 			testutil.Must(t, err)

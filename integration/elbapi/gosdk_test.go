@@ -1,3 +1,5 @@
+//go:build system
+
 package elbapi
 
 import (
@@ -24,6 +26,7 @@ func wantError[E error](t *testing.T, err error) {
 	}
 }
 
+// The test is in the system tier only so that "make test" need not compile three more SDKs.
 func TestGoSDKReadsPagesAndTypedErrors(t *testing.T) {
 	c, ctx := start(t).withBalancers(), t.Context()
 	cfg := aws.Config{

@@ -46,11 +46,11 @@ func All() []Tier {
 	// The long tier is split so that each part stays within the gate's time limit.
 	core := []string{"core/...", "storage/...", "netfw/..."}
 	cluster := []string{"integration/cluster", "integration/drives", "integration/years"}
-	goSDK := []string{"integration/clients", "integration/ec2api", "integration/iamapi", "integration/networks"}
+	goSDK := []string{"integration/clients", "integration/ec2api", "integration/iamapi"}
 	kills := []string{"integration/backup", "integration/crash", "integration/linear"}
 	slow := []string{
 		"integration/ec2api", "storage/kv/replicated", "integration/clients", "s3api", "integration/iamapi",
-		"storage/kv/local", "storage/kv/remote", "storage/blob",
+		"integration/actions", "integration/backup", "storage/kv/local", "storage/kv/remote", "storage/blob",
 	}
 	return []Tier{
 		{Target: "test", About: "all that needs only Go", Steps: []Step{

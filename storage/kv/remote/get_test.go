@@ -16,7 +16,7 @@ import (
 // Every third key is absent. With large values, not all keys fit in one response.
 func TestConcurrentGetsShareCalls(t *testing.T) {
 	const keys = 90
-	for _, size := range []int{1, 200 << 10} {
+	for _, size := range []int{1, testutil.Size(48<<10, 200<<10)} { // the large values overflow one response
 		inThree(t, func(t *testing.T, c *cluster) {
 			value := func(n int) []byte { return bytes.Repeat([]byte{byte(n)}, size) }
 			for n := range keys {

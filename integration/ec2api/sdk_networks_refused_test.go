@@ -1,4 +1,4 @@
-package networks
+package ec2api
 
 import (
 	"context"
@@ -18,7 +18,7 @@ const none = "00000000000000000"
 // Every action that changes networks refuses bad input with AWS's error code, and changes nothing.
 func TestInvalidNetworkRequestsChangeNothing(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
-	c, ctx := root(t, s), t.Context()
+	c, ctx := rootSDKClient(t, s), t.Context()
 	str, n32, yes := aws.String, aws.Int32, aws.Bool(true)
 	vpc := testutil.MustGet(c.DescribeVpcs(ctx, nil))(t).Vpcs[0].VpcId
 	subnet := testutil.MustGet(c.DescribeSubnets(ctx, nil))(t).Subnets[0].SubnetId

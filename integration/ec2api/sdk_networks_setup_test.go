@@ -1,4 +1,4 @@
-package networks
+package ec2api
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-func client(t testing.TB, s *harness.Server, accessKey, secret string) *ec2.Client {
+func sdkClient(t testing.TB, s *harness.Server, accessKey, secret string) *ec2.Client {
 	t.Helper()
 	cfg := testutil.MustGet(config.LoadDefaultConfig(t.Context(), config.WithRegion(s.Region),
 		config.WithBaseEndpoint(s.Endpoint),
@@ -24,7 +24,9 @@ func client(t testing.TB, s *harness.Server, accessKey, secret string) *ec2.Clie
 	return ec2.NewFromConfig(cfg)
 }
 
-func root(t testing.TB, s *harness.Server) *ec2.Client { return client(t, s, s.AccessKey, s.SecretKey) }
+func rootSDKClient(t testing.TB, s *harness.Server) *ec2.Client {
+	return sdkClient(t, s, s.AccessKey, s.SecretKey)
+}
 
 func by(name string, values ...string) types.Filter {
 	return types.Filter{Name: aws.String(name), Values: values}

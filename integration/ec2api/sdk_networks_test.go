@@ -1,4 +1,4 @@
-package networks
+package ec2api
 
 import (
 	"slices"
@@ -17,7 +17,7 @@ import (
 // A new account has a VPC in which instances can be launched without any setup.
 func TestNewAccountHasADefaultVPC(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
-	c, ctx := root(t, s), t.Context()
+	c, ctx := rootSDKClient(t, s), t.Context()
 	vpcs := testutil.MustGet(c.DescribeVpcs(ctx, &ec2.DescribeVpcsInput{
 		Filters: []types.Filter{by("is-default", "true"), by("cidr", "172.31.*")},
 	}))(t).Vpcs
@@ -90,7 +90,7 @@ func TestConcurrentFirstCallsCreateOneDefaultVPC(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	const key, secret = "AKIAAUREOLENETWORK01", "sEcRet/key+0123456789abcdefABCDEF9999999"
 	testutil.MustGet(s.CLI("admin", "user", "create", "newcomer", "--access-key", key, "--secret-key", secret))(t)
-	c := client(t, s, key, secret)
+	c := sdkClient(t, s, key, secret)
 	var wg sync.WaitGroup
 	for i := range 24 {
 		wg.Go(func() {
@@ -115,7 +115,7 @@ func TestConcurrentFirstCallsCreateOneDefaultVPC(t *testing.T) {
 	if e := testutil.MustGet(c.DescribeAddresses(t.Context(), nil))(t).Addresses; len(e) != 5 {
 		t.Errorf("%d Elastic IPs, and the quota is 5", len(e))
 	}
-	theirs := testutil.MustGet(root(t, s).DescribeVpcs(t.Context(), nil))(t).Vpcs[0]
+	theirs := testutil.MustGet(rootSDKClient(t, s).DescribeVpcs(t.Context(), nil))(t).Vpcs[0]
 	_, err := c.DescribeVpcs(t.Context(), &ec2.DescribeVpcsInput{VpcIds: []string{aws.ToString(theirs.VpcId)}})
 	if testutil.ErrorCode(err) != "InvalidVpcID.NotFound" {
 		t.Errorf("another account's VPC: %v", err)
@@ -125,7 +125,7 @@ func TestConcurrentFirstCallsCreateOneDefaultVPC(t *testing.T) {
 // TestSecurityGroupLifecycle takes a security group from creation to deletion, the way that tools do.
 func TestSecurityGroupLifecycle(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
-	c, ctx := root(t, s), t.Context()
+	c, ctx := rootSDKClient(t, s), t.Context()
 	tagged := func(kind types.ResourceType, value string) []types.TagSpecification {
 		return []types.TagSpecification{
 			{ResourceType: kind, Tags: []types.Tag{{Key: aws.String("Name"), Value: &value}}},
@@ -213,7 +213,7 @@ func TestSecurityGroupLifecycle(t *testing.T) {
 // change.
 func TestInterfacesAndAddressesSurviveAKill(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
-	c, ctx := root(t, s), t.Context()
+	c, ctx := rootSDKClient(t, s), t.Context()
 	subnet := testutil.MustGet(c.DescribeSubnets(ctx, &ec2.DescribeSubnetsInput{
 		Filters: []types.Filter{by("availabilityZone", "us-east-1a")},
 	}))(t).Subnets[0]

@@ -1,6 +1,6 @@
 //go:build system
 
-package networks
+package ec2api
 
 import (
 	"strings"
