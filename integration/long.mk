@@ -118,8 +118,10 @@ long/docs: setup/long ## the commands of the tutorial and the how-tos, as writte
 long/year: setup/system ## a year of backups under faults, on one server and on three nodes; needs root, half an hour, 18 GB of memory
 	$(GO) test -tags system,long,year -count=1 -timeout 90m -v -run TestYear ./integration/years $(ARGS)
 
+# The soak test cannot be much shorter: caches and grace periods must reach their steady state in its first quarter.
+# It uses little CPU, so the gate runs it beside other suites.
 long/soak: ## load on all services must leave memory, goroutines, descriptors and disk use flat; two hours with FULL=1
-	$(GO) test -tags system,long,soak -count=1 -timeout 3h -v -run TestSoak ./cmd/internal/server -soak.for $(call size,12m,2h) $(ARGS)
+	$(GO) test -tags system,long,soak -count=1 -timeout 3h -v -run TestSoak ./cmd/internal/server -soak.for $(call size,75m,2h) $(ARGS)
 
 long/migration: ## migrations from real object stores, with kills, and their how-tos; kills during transitions to MinIO; needs root
 	sh integration/setup.sh migration

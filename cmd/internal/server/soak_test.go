@@ -48,11 +48,8 @@ func TestSoak(t *testing.T) {
 			return testutil.MustGet(harness.DiskUsage(dir))(t)
 		}},
 	}
-	// A shorter run does the same work at a higher rate. With fewer rounds the caches would still be filling at the
-	// end, which looks like a leak.
-	const rounds = 360
-	ticks := time.Tick(*soakFor / rounds)
-	for round := range rounds {
+	ticks := time.Tick(20 * time.Second)
+	for round, end := 0, time.Now().Add(*soakFor); time.Now().Before(end); round++ {
 		steady.churn()
 		s.comeAndGo(fmt.Sprint("GUEST", round))
 		<-ticks
