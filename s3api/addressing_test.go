@@ -64,6 +64,34 @@ func TestAddressesAndServerNamesArePathStyle(t *testing.T) {
 	}
 }
 
+func TestWriteBelowAServerNameNeedsADomain(t *testing.T) {
+	f := start(t, func(c *s3api.Config) { c.ServerNames = []string{"cloud.example.org", "machine"} })
+	f.bucket("logs")
+	f.do("PUT", "/logs/x", "original")
+	for host, domain := range map[string]string{
+		"Host: misspelled.cloud.example.org": "cloud.example.org", "Host: a.b.MACHINE.:9000": "machine",
+	} {
+		wantResponse(t, "PUT with "+host, f.do("PUT", "/logs/x", "new", host), 400, "--domain "+domain)
+		wantResponse(t, "GET with "+host, f.do("GET", "/logs/x", "", host), 200, "original")
+	}
+	wantResponse(t, "PUT at a similar name", f.do("PUT", "/logs/x", "new", "Host: mycloud.example.org"), 200, "")
+}
+
+func TestPathStyleBelowLocalhostNamesTheSetting(t *testing.T) {
+	f := start(t)
+	f.bucket("logs")
+	for _, request := range []string{
+		"GET /", "PUT /new", "GET /logs?list-type=2", "GET /logs?location", "GET /logs/x", "DELETE /logs/x",
+		"PUT /logs?versioning", "POST /logs?delete", "POST /logs/x?uploads", "GET /?x-id=ListBuckets",
+	} {
+		method, path, _ := strings.Cut(request, " ")
+		got := f.do(method, path, "", "Host: proxy.localhost")
+		if got.status < 400 || !strings.Contains(got.body, "--domain proxy.localhost") {
+			t.Errorf("%s: got %d %s, want an error that names the setting", request, got.status, got.body)
+		}
+	}
+}
+
 func TestUnknownOperationChangesNothing(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")

@@ -134,7 +134,7 @@ func TestUnknownVirtualHostIsExplained(t *testing.T) {
 	const host = "Host: photos.store.example:9000"
 	for _, a := range []response{
 		f.do("GET", "/?list-type=2", "", host), f.do("PUT", "/a.txt", "text", host), f.do("PUT", "/marker", "", host),
-		f.do("GET", "/dir/a.txt", "", host), f.do("GET", "/a_b", "", host),
+		f.do("GET", "/dir/a.txt", "", host), f.do("GET", "/a_b", "", host), f.do("PUT", "/photos/k", "x", host),
 	} {
 		if a.status < 400 || !strings.Contains(a.body, "--domain store.example") {
 			t.Errorf("got %d %s, want an error that names --domain store.example", a.status, a.body)
@@ -143,16 +143,14 @@ func TestUnknownVirtualHostIsExplained(t *testing.T) {
 	if a := f.do("HEAD", "/marker", ""); a.status != 404 {
 		t.Errorf("HEAD /marker: got %d, want 404", a.status)
 	}
-	// A bucket that is named like the server does not stop path-style requests, nor the buckets of other accounts.
-	if a := f.do("PUT", "/photos/k", "x", host); a.status != 200 {
-		t.Errorf("a path-style PutObject: got %d %s, want 200", a.status, a.body)
-	}
+	// A bucket that is named like the server does not stop the writes of other accounts.
 	testutil.MustGet(f.party("other").CreateBucket(context.Background(), &s3.CreateBucketInput{Bucket: new("store")}))(
 		t)
 	if a := f.do("PUT", "/fresh", "", "Host: store.example"); a.status != 200 {
 		t.Errorf("CreateBucket at a host that begins with another account's bucket: got %d %s, want 200", a.status,
 			a.body)
 	}
+	wantResponse(t, "PutObject at that host", f.do("PUT", "/fresh/k", "x", "Host: store.example"), 200, "")
 }
 
 func TestCallersCannotForgeAccessLogRecords(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 //
 //  1. At an IP address or a configured name of the server, a request is path-style.
 //  2. Below a domain, a request is virtual-hosted-style.
-//  3. At any other name, a request is path-style, but a write is rejected if the name starts with a bucket that the
-//     client may have meant.
+//  3. At any other name, a request is path-style, but a write is rejected if the name is below a configured name, or
+//     starts with a bucket that the client may have meant.
 
 // localDomain is always a domain: with their defaults, several SDKs turn http://localhost into BUCKET.localhost.
 const localDomain = "localhost"
@@ -32,17 +32,20 @@ func (s *Server) bucketInHost(host string, unsignedRead bool) string {
 	}
 	// Local proxies give servers names such as aureole.localhost. Health checks and public links work there without
 	// a setting, because a wrong guess about a read does no harm.
-	if unsignedRead && isBelowLocalDomain(host, bucket) {
-		if _, err := s.objects.Buckets.Owner(s.ctx, bucket); err != nil && !errs.OfServer(err) {
-			return ""
-		}
+	if unsignedRead && s.mayBeLocalAlias(host, bucket) {
+		return ""
 	}
 	return bucket
 }
 
-func isBelowLocalDomain(host, bucket string) bool {
+// mayBeLocalAlias reports whether a host is BUCKET.localhost for a bucket that does not exist.
+func (s *Server) mayBeLocalAlias(host, bucket string) bool {
 	name := hostname(host)
-	return len(name) > len(bucket) && strings.EqualFold(name[len(bucket):], "."+localDomain)
+	if len(name) <= len(bucket) || !strings.EqualFold(name[len(bucket):], "."+localDomain) {
+		return false
+	}
+	_, err := s.objects.Buckets.Owner(s.ctx, bucket)
+	return err != nil && !errs.OfServer(err)
 }
 
 func (r *request) bucketInHost() string {
@@ -51,21 +54,32 @@ func (r *request) bucketInHost() string {
 	return r.srv.bucketInHost(r.host, unsignedRead)
 }
 
-// hostPrefix is an existing bucket whose name is at the start of a host name that the server does not know.
+// hostPrefix is a possible bucket name at the start of a host name that the server does not know.
 type hostPrefix struct{ bucket, domain, owner string }
 
 func (p hostPrefix) advice() string {
-	return fmt.Sprintf("The host name starts with the bucket %[1]s, but is in no domain of this server. "+
+	return fmt.Sprintf("The host name may start with the bucket %[1]s, but is in no domain of this server. "+
 		"Start the server with --domain %[2]s for virtual-hosted-style requests, or with --domain %[1]s.%[2]s if "+
 		"that is the server's own name.", p.bucket, p.domain)
 }
 
-// hostPrefixes returns the buckets that a request which was read as path-style may have in its host name.
-func (r *request) hostPrefixes() (found []hostPrefix, _ error) {
+func (p hostPrefix) ambiguous() error {
+	return s3err.Newf(s3err.InvalidRequest,
+		"The request is ambiguous: it may be path-style or virtual-hosted-style. %s", p.advice())
+}
+
+// unknownHost returns the request's host name, or "" if that name decides the addressing style.
+func (r *request) unknownHost() string {
 	name := strings.ToLower(hostname(r.host))
 	if name == "" || r.hostBucket != "" || r.control || isAddress(name) || slices.Contains(r.srv.names, name) {
-		return nil, nil
+		return ""
 	}
+	return name
+}
+
+// hostPrefixes returns the existing buckets that a request which was read as path-style may have in its host name.
+func (r *request) hostPrefixes() (found []hostPrefix, _ error) {
+	name := r.unknownHost()
 	for end := range min(len(name), maxHostBucket+1) {
 		if name[end] != '.' {
 			continue
@@ -81,12 +95,18 @@ func (r *request) hostPrefixes() (found []hostPrefix, _ error) {
 	return found, nil
 }
 
-// checkAddressing rejects a write whose host name and path start with different buckets. The bucket in the host name
-// counts only if it belongs to the caller or to the owner of the other bucket. Otherwise any account could block all
+// checkAddressing rejects a write that may be virtual-hosted-style, although it was read as path-style.
+//
+// Below a configured name that is every write, whatever buckets exist. Elsewhere the bucket in the host name counts
+// only if it belongs to the caller or to the owner of the bucket in the path. Otherwise any account could block all
 // writes by naming a bucket after the server.
 func (r *request) checkAddressing() error {
 	if !r.isWrite() {
 		return nil
+	}
+	name := r.unknownHost()
+	if bucket := bucketOfHost(name, r.srv.names); bucket != "" {
+		return hostPrefix{bucket: errs.Clip(bucket), domain: name[len(bucket)+1:]}.ambiguous()
 	}
 	prefixes, err := r.hostPrefixes()
 	if len(prefixes) == 0 {
@@ -97,9 +117,8 @@ func (r *request) checkAddressing() error {
 		return err
 	}
 	for _, p := range prefixes {
-		if p.bucket != r.bucket && (p.owner == r.who.AccountID || p.owner == inPath.AccountID) {
-			return s3err.Newf(s3err.InvalidRequest,
-				"The request is ambiguous: its host name and its path name different buckets. %s", p.advice())
+		if p.owner == r.who.AccountID || p.owner == inPath.AccountID {
+			return p.ambiguous()
 		}
 	}
 	return nil
@@ -108,15 +127,17 @@ func (r *request) checkAddressing() error {
 // adviseDomain adds advice to the errors that the wrong addressing style causes.
 func (r *request) adviseDomain(e *s3err.Error) *s3err.Error {
 	advice := ""
+	misread := e.Code == s3err.NoSuchBucket || e.Code == s3err.InvalidBucketName || e.Code == s3err.InvalidRequest ||
+		e.Code == s3err.MethodNotAllowed || e.Code == s3err.SignatureDoesNotMatch // Version 2 signs the bucket
 	switch {
+	case misread && r.hostBucket != "" && r.srv.mayBeLocalAlias(r.host, r.hostBucket):
+		advice = fmt.Sprintf("If %[1]s is the server's own name, start the server with --domain %[1]s.",
+			errs.Clip(hostname(r.host)))
 	case e.Code == s3err.MethodNotAllowed && r.level() == onService && r.isWrite():
 		advice = addressingAdvice
 	case e.Code != s3err.NoSuchBucket && e.Code != s3err.InvalidBucketName &&
 		(e.Code != s3err.MethodNotAllowed || r.level() > onBucket):
 		return e
-	case r.hostBucket != "" && isBelowLocalDomain(r.host, r.hostBucket):
-		advice = fmt.Sprintf("If %[1]s is the server's own name, start the server with --domain %[1]s.",
-			errs.Clip(hostname(r.host)))
 	}
 	prefixes, _ := r.hostPrefixes() // the original error matters more than the advice
 	if len(prefixes) > 0 && prefixes[0].bucket != r.bucket {
