@@ -69,7 +69,7 @@ func (s *Service) CreateEndpoint(
 		tx.use(vpc, 1)
 		create(tx, st.endpoints, e.ID, e)
 		tx.tag(e.ID, tagged)
-		return e.ID, tx.changeEndpoint(*e, c)
+		return e.ID, tx.changeEndpoint(ctx, *e, c)
 	})
 	if err != nil {
 		return nil, err
@@ -84,15 +84,15 @@ func (s *Service) ModifyEndpoint(ctx context.Context, account, id string, c Endp
 		if err != nil {
 			return err
 		}
-		return tx.changeEndpoint(*e, c)
+		return tx.changeEndpoint(ctx, *e, c)
 	})
 }
 
-func (tx *Tx) changeEndpoint(e Endpoint, c EndpointChange) error {
+func (tx *Tx) changeEndpoint(ctx context.Context, e Endpoint, c EndpointChange) error {
 	if c.Policy != "" {
 		doc, err := parseEndpointPolicy(c.Policy)
 		if err == nil {
-			err = cmp.Or(doc.CheckARNs(), doc.CheckEnforceable())
+			err = cmp.Or(doc.CheckARNs(), doc.CheckEnforceable(ctx))
 		}
 		if err != nil {
 			return errs.New(errs.Invalid, "InvalidPolicyDocument", "%.300s", err.Error())
@@ -144,7 +144,7 @@ func (s *Service) DeleteEndpoint(ctx context.Context, account, id string) error 
 		if err != nil {
 			return err
 		}
-		err = tx.changeEndpoint(*e, EndpointChange{RemoveTables: slices.Collect(st.routedTo.ids(id))})
+		err = tx.changeEndpoint(ctx, *e, EndpointChange{RemoveTables: slices.Collect(st.routedTo.ids(id))})
 		for _, nic := range e.Interfaces {
 			tx.deleteInterface(read(tx, st.interfaces, nic))
 		}

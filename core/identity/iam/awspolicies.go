@@ -83,7 +83,7 @@ type AddedPolicies struct{ iam *Service }
 // it. The policy replaces one of the same name, also one that is part of the program, for all its holders.
 func (a *AddedPolicies) Put(ctx context.Context, name, description string, document []byte) error {
 	s := a.iam
-	if err := cmp.Or(checkDescription(description), s.checkDocument(document, true)); err != nil {
+	if err := cmp.Or(checkDescription(description), s.checkDocument(ctx, document, true)); err != nil {
 		return err
 	}
 	return s.update(ctx, "", "iam.PutAWSPolicy", func(b *kv.Batch) error {

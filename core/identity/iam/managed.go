@@ -40,8 +40,8 @@ type PolicyVersion struct {
 }
 
 // checkManaged returns an error if a document cannot be a version of a managed policy.
-func (s *Service) checkManaged(document []byte) error {
-	if err := s.checkDocument(document, true); err != nil {
+func (s *Service) checkManaged(ctx context.Context, document []byte) error {
+	if err := s.checkDocument(ctx, document, true); err != nil {
 		return err
 	}
 	if compactLen(document) > MaxManagedBytes {
@@ -61,7 +61,7 @@ func checkDescription(text string) error {
 func (s *Service) CreateManagedPolicy(
 	ctx context.Context, account, name, description string, document []byte, o Options,
 ) (ManagedPolicy, error) {
-	if err := cmp.Or(checkDescription(description), s.checkManaged(document)); err != nil {
+	if err := cmp.Or(checkDescription(description), s.checkManaged(ctx, document)); err != nil {
 		return ManagedPolicy{}, err
 	}
 	p := &managedRecord{
@@ -128,7 +128,7 @@ func (s *Service) changeManaged(ctx context.Context, account, arn string, f func
 func (s *Service) CreatePolicyVersion(
 	ctx context.Context, account, arn string, document []byte, inForce bool,
 ) (PolicyVersion, error) {
-	if err := s.checkManaged(document); err != nil {
+	if err := s.checkManaged(ctx, document); err != nil {
 		return PolicyVersion{}, err
 	}
 	var made PolicyVersion

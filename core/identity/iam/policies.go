@@ -46,19 +46,19 @@ func checkPolicyName(s string) error {
 }
 
 // checkDocument returns an error if a document cannot be a new identity policy.
-func (s *Service) checkDocument(document []byte, managed bool) error {
+func (s *Service) checkDocument(ctx context.Context, document []byte, managed bool) error {
 	if err := policy.CheckGrammar(document, managed); err != nil {
 		return MalformedDocument(err)
 	}
-	_, err := s.parsePolicy(document, policy.Identity)
+	_, err := s.parsePolicy(ctx, document, policy.Identity)
 	return err
 }
 
 // parsePolicy parses a new document.
-func (s *Service) parsePolicy(document []byte, kind policy.Kind) (*policy.Document, error) {
+func (s *Service) parsePolicy(ctx context.Context, document []byte, kind policy.Kind) (*policy.Document, error) {
 	doc, err := policy.ParseLeniently(document, kind, policy.Lenience{IAM: true})
 	if err == nil {
-		err = doc.CheckEnforceable()
+		err = doc.CheckEnforceable(ctx)
 	}
 	if err != nil {
 		return nil, MalformedDocument(err)
@@ -110,7 +110,7 @@ func (s *Service) PutPolicyWithin(ctx context.Context, h Holder, name string, do
 	if compactLen(document) > quota {
 		return tooLarge
 	}
-	if err := cmp.Or(checkPolicyName(name), s.checkDocument(document, false)); err != nil {
+	if err := cmp.Or(checkPolicyName(name), s.checkDocument(ctx, document, false)); err != nil {
 		return err
 	}
 	return change(ctx, s, h, func(d *directory, b *kv.Batch, r record) error {

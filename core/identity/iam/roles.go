@@ -36,11 +36,11 @@ type RoleOptions struct {
 
 // checkTrust returns an error if a document cannot be a trust policy, or else the ids of the users and roles that it
 // names.
-func (s *Service) checkTrust(document []byte) (map[string]string, error) {
+func (s *Service) checkTrust(ctx context.Context, document []byte) (map[string]string, error) {
 	malformed := func(format string, args ...any) (map[string]string, error) {
 		return nil, errs.New(errs.Invalid, MalformedPolicyDocument, format, args...)
 	}
-	doc, err := s.parsePolicy(document, policy.Trust)
+	doc, err := s.parsePolicy(ctx, document, policy.Trust)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func (r *roleRecord) check() error {
 
 // CreateRole creates a role in an account.
 func (s *Service) CreateRole(ctx context.Context, account, name string, trust []byte, o RoleOptions) (Role, error) {
-	named, err := s.checkTrust(trust)
+	named, err := s.checkTrust(ctx, trust)
 	r := &roleRecord{
 		Description: o.Description, Trust: trust, MaxSession: cmp.Or(o.MaxSession, DefaultSession), Named: named,
 	}
@@ -122,7 +122,7 @@ func (s *Service) UpdateRole(ctx context.Context, h Holder, description *string,
 
 // SetTrust replaces the trust policy of a role. Existing sessions remain valid.
 func (s *Service) SetTrust(ctx context.Context, account, name string, trust []byte) error {
-	named, err := s.checkTrust(trust)
+	named, err := s.checkTrust(ctx, trust)
 	if err != nil {
 		return err
 	}

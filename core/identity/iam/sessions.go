@@ -280,7 +280,7 @@ func (ses *session) proof(d *directory) []byte {
 var validSessionName = regexp.MustCompile(`^[\w+=,.@-]{2,}$`)
 
 // checkOptions returns an error if a session in an account cannot have the options.
-func (si *SessionIssuer) checkOptions(account string, o *SessionOptions) error {
+func (si *SessionIssuer) checkOptions(ctx context.Context, account string, o *SessionOptions) error {
 	switch {
 	case len(o.PolicyARNs) > maxSessionPolicies:
 		return invalid("Cannot provide more than %d policy ARNs.", maxSessionPolicies)
@@ -310,7 +310,7 @@ func (si *SessionIssuer) checkOptions(account string, o *SessionOptions) error {
 	if o.Policy == "" {
 		return nil
 	}
-	return si.iam.checkDocument([]byte(o.Policy), false)
+	return si.iam.checkDocument(ctx, []byte(o.Policy), false)
 }
 
 // issue returns the credentials of a new session of a user or a role.
@@ -319,7 +319,7 @@ func (si *SessionIssuer) issue(
 ) (Credential, error) {
 	key, err := si.iam.make.sessionKeyID(parent.Account)
 	secret, err2 := si.iam.make.secret()
-	if err := cmp.Or(err, err2, si.checkOptions(parent.Account, &ses.SessionOptions)); err != nil {
+	if err := cmp.Or(err, err2, si.checkOptions(ctx, parent.Account, &ses.SessionOptions)); err != nil {
 		return Credential{}, err
 	}
 	now := time.Now()

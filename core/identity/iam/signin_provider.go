@@ -189,7 +189,7 @@ func (si *SignIns) WithProvider(
 	}
 	a := AssumeRole{Role: role, Session: sessionName(id), Context: keys}
 	r, kept, err := si.iam.Sessions.trustIdentity(&a, &p, id)
-	if err := cmp.Or(err, si.iam.Sessions.checkOptions(f.Account, &a.SessionOptions)); err != nil {
+	if err := cmp.Or(err, si.iam.Sessions.checkOptions(ctx, f.Account, &a.SessionOptions)); err != nil {
 		return c, f.Account, err
 	}
 	ses := session{

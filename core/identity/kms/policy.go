@@ -23,7 +23,7 @@ type Policy struct {
 func NewPolicy(ctx context.Context, users *iam.Service, text string) (Policy, error) {
 	doc, err := parsePolicy(text)
 	if err == nil {
-		err = cmp.Or(doc.CheckARNs(), doc.CheckEnforceable())
+		err = cmp.Or(doc.CheckARNs(), doc.CheckEnforceable(ctx))
 	}
 	if err != nil {
 		return Policy{}, errs.New(errs.Invalid, MalformedPolicy, "%s", err.Error())

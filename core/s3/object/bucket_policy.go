@@ -66,7 +66,7 @@ func (s *ConfigService) putPolicy(ctx context.Context, b *bucket, data []byte, i
 	doc, err := policy.ParseLeniently(data, policy.Resource,
 		policy.Lenience{Tenants: d.TenantPrincipals, NoResource: d.StatementsWithoutResource, SameSids: d.RepeatedSids})
 	if err == nil {
-		err = doc.CheckEnforceable()
+		err = doc.CheckEnforceable(ctx)
 	}
 	if err != nil {
 		return malformedPolicy(whichStatement.ReplaceAllString(err.Error(), ""))

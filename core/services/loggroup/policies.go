@@ -107,7 +107,7 @@ func (s *Service) PutPolicy(ctx context.Context, tx table.Tx, p *Policy, expecte
 	}
 	doc, err := policy.Parse([]byte(p.Text), policy.Resource)
 	if err == nil {
-		err = doc.CheckEnforceable()
+		err = doc.CheckEnforceable(ctx)
 	}
 	if err != nil {
 		return Invalid("Error occurred while parsing accessPolicy: %s", err.Error())

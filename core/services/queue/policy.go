@@ -34,7 +34,7 @@ func NewPolicy(ctx context.Context, users *iam.Service, text string) (Policy, er
 	}
 	doc, err := parsePolicy(text)
 	if err == nil {
-		err = doc.CheckEnforceable()
+		err = doc.CheckEnforceable(ctx)
 	}
 	if err != nil {
 		return Policy{}, err

@@ -26,7 +26,7 @@ func (svc *Service) Permission(s *Secret, keys tags.Conditions) (q iam.Request, 
 func (svc *Service) CheckPolicy(ctx context.Context, text string) (named map[string]string, public bool, _ error) {
 	doc, err := policy.Parse([]byte(text), policy.Resource)
 	if err == nil {
-		err = cmp.Or(doc.CheckARNs(), doc.CheckEnforceable())
+		err = cmp.Or(doc.CheckARNs(), doc.CheckEnforceable(ctx))
 	}
 	if err != nil {
 		return nil, false, Refuse(MalformedPolicy, "This resource policy contains a syntax error: %s", err.Error())

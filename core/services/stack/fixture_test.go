@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -33,6 +34,8 @@ type fixture struct {
 	*stack.Service
 	t   *testing.T
 	who iam.Principal
+
+	checksPolicies atomic.Bool
 
 	mu     sync.Mutex
 	things map[string]thing
@@ -75,7 +78,13 @@ func (f *fixture) Type(name string) *stack.Type {
 	}
 	return &stack.Type{
 		Replaces: func(property string, _, _ *stack.Spec) bool { return property == "Name" || property == "Fixed" },
-		Prepare:  f.step(f.prepare), Create: f.step(f.create), Find: f.step(f.find), Apply: f.step(f.apply),
+		Prepare:  f.step(f.prepare), Create: f.step(f.create), Find: f.step(f.find),
+		Apply: func(ctx context.Context, r *stack.Request) error {
+			if err := f.checkPolicy(ctx, template.Text(r.Properties["Value"])); err != nil {
+				return err
+			}
+			return f.step(f.apply)(ctx, r)
+		},
 		Delete: f.step(f.remove), NameProperty: "Name", DeleteFirst: name == "Exclusive",
 	}
 }

@@ -198,6 +198,7 @@ func (r *run) perform(ctx context.Context, t *task, q *Request) error {
 			return err
 		}).call(ctx, q)
 	}
+	ctx = t.allowStoredPolicies(ctx, q)
 	if err := r.resolveSecrets(ctx, t, q); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"context"
 	"slices"
 	"strings"
 )
@@ -15,20 +16,45 @@ var unsupportedKeys = [...]string{
 	"ec2:expirationtime", "ec2:keepalive", "ec2:targetimage", // of Eucalyptus
 }
 
+type restoreKey struct{}
+
+type restore struct {
+	previous string
+	warn     func(unsupported string)
+}
+
+// WithRestore returns the context for a rollback that puts back what an earlier version has stored. No client can set
+// it. CheckEnforceable then accepts the unsupported condition keys and ARNs that occur in the text previous, and calls
+// warn for each.
+func WithRestore(ctx context.Context, previous string, warn func(unsupported string)) context.Context {
+	return context.WithValue(ctx, restoreKey{}, restore{previous, warn})
+}
+
+// restored reports whether ctx restores a condition key or an ARN, and then gives the warning.
+func restored(ctx context.Context, unsupported string) bool {
+	r, ok := ctx.Value(restoreKey{}).(restore)
+	if !ok || !strings.Contains(r.previous, unsupported) {
+		return false
+	}
+	r.warn(unsupported)
+	return true
+}
+
 // CheckEnforceable returns an error that wraps ErrMalformed if a new document has a restriction that this server would
 // ignore. AWS's APIs cannot return a warning, so only an error reaches the author.
 //
 // Parse does not make this check, because stored documents must keep working.
-func (d *Document) CheckEnforceable() error {
+func (d *Document) CheckEnforceable(ctx context.Context) error {
 	for i := range d.Statements {
 		s := &d.Statements[i]
 		for _, c := range s.Conditions {
-			if slices.Contains(unsupportedKeys[:], c.Key) && (s.Effect == Deny || c.holds(new(Request), Allow, false)) {
+			if slices.Contains(unsupportedKeys[:], c.Key) &&
+				(s.Effect == Deny || c.holds(new(Request), Allow, false)) && !restored(ctx, c.Name) {
 				return malformed("Statement %d cannot be enforced, because this server does not support the condition "+
 					"key %s. Use another condition key.", i+1, c.Name)
 			}
 		}
-		if arn := s.EucalyptusRestriction(); arn != "" {
+		if arn := s.EucalyptusRestriction(); arn != "" && !restored(ctx, arn) {
 			return malformed("Statement %d cannot be enforced, because %.300s matches no resource. Give the ARN a "+
 				"region and an account, or * for each, and use a resource type of AWS.", i+1, arn)
 		}

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"reflect"
 	"regexp"
@@ -53,7 +54,7 @@ func (t Translation) Translate(text string, kind Kind) (string, error) {
 		d.Statements = all
 		text = d.encode()
 	}
-	return text, d.CheckEnforceable()
+	return text, d.CheckEnforceable(context.Background())
 }
 
 func untranslatable(value, advice string) error {
