@@ -131,7 +131,7 @@ func TestWorkThatRunsDuringRepeatedCrashesIsQuarantinedAndReleased(t *testing.T)
 		testutil.Must(t, s.Start())
 	}
 	status, _ := s.Command("status").CombinedOutput()
-	named := regexp.MustCompile(`item (\w+) of the job dns-health-checks, of account ` + account).FindSubmatch(status)
+	named := regexp.MustCompile(`item (\w+) of the job dns-health-probes, of account ` + account).FindSubmatch(status)
 	if named == nil || requests.Load() > 0 {
 		t.Fatalf("after four crashes there were %d more probes, and the status is:\n%s", requests.Load(), status)
 	}

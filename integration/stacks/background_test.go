@@ -5,12 +5,15 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -148,6 +151,70 @@ P SSM::Parameter after=W: Type: String, Value: "`+strings.Repeat("{{resolve:secr
 	testutil.MustGet(s.CLI("admin", "quota", "set", "--account", a.id, "call-rate=100000"))(t)
 	a.await(stack, "CREATE_COMPLETE")
 	wantReads(1)
+}
+
+func TestBucketNotificationIsDelayedByTheRateLimit(t *testing.T) {
+	t.Parallel()
+	s := harness.Start(t, options())
+	a, other := newAccount(t, s), newAccount(t, s)
+	other.create(short(`Q SQS::Queue: QueueName: q
+P SQS::QueuePolicy: Queues: [$Q],
+  PolicyDocument: {Statement: [{Effect: Allow, Principal: "*", Action: "sqs:*", Resource: "*"}]}`), "CREATE_COMPLETE")
+	a.create(short(fmt.Sprintf(`B S3::Bucket: BucketName: events,
+  NotificationConfiguration: {QueueConfigurations: [{Event: "s3:ObjectCreated:*", Queue: "arn:aws:sqs:us-east-1:%s:q"}]}
+P S3::BucketPolicy: Bucket: $B, PolicyDocument: {Statement: [{Effect: Allow, Principal: {AWS: %[1]q},
+  Action: "s3:PutObject", Resource: "arn:aws:s3:::events/*"}]}`, other.id)), "CREATE_COMPLETE")
+	notified := func() bool {
+		return bytes.Contains(other.must(tenant.JSON("sqs", "AmazonSQS.ReceiveMessage",
+			`{"QueueUrl":"q","MaxNumberOfMessages":10,"WaitTimeSeconds":1}`)), []byte("ObjectCreated"))
+	}
+	notified() // takes the test event
+	testutil.MustGet(s.CLI("admin", "quota", "set", "--account", a.id, "call-rate=0"))(t)
+	other.must(tenant.REST("s3", "PUT", "/events/k", nil))
+	if notified() {
+		t.Fatal("a notification was sent with call-rate=0")
+	}
+	testutil.MustGet(s.CLI("admin", "quota", "set", "--account", a.id, "call-rate=1"))(t)
+	testutil.Eventually(t, "the notification", notified)
+}
+
+func TestDeliveriesToASlowEndpointStayWithinTheMemoryBudget(t *testing.T) {
+	const subscriptions = 16
+	var active, started atomic.Int64
+	release := make(chan struct{})
+	endpoint := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("X-Amz-Sns-Message-Type") == "Notification" {
+			started.Add(1)
+			<-release
+			return
+		}
+		var m struct{ SubscribeURL string }
+		_ = json.NewDecoder(r.Body).Decode(&m) // Get then fails
+		if response, err := http.Get(m.SubscribeURL); err == nil {
+			response.Body.Close()
+			active.Add(1)
+		}
+	}))
+	defer endpoint.Close()
+	unblock := sync.OnceFunc(func() { close(release) })
+	defer unblock()
+	a := newAccount(t, harness.Start(t, harness.Options{
+		Args: append(options().Args, "--egress-addresses", "127.0.0.1/32"),
+	}))
+	topic := a.query("sns", "CreateTopic", "Name", "t",
+		"Attributes.entry.1.key", "MaximumMessageSize", "Attributes.entry.1.value", "1048576").Text("TopicArn")
+	for n := range subscriptions {
+		a.query("sns", "Subscribe", "TopicArn", topic, "Protocol", "http", "Endpoint", fmt.Sprint(endpoint.URL, "/", n))
+	}
+	testutil.Eventually(t, "the confirmations", func() bool { return active.Load() == subscriptions })
+	a.query("sns", "Publish", "TopicArn", topic, "Message", strings.Repeat("x", 1<<20))
+	testutil.Eventually(t, "most deliveries", func() bool { return started.Load() >= subscriptions*3/4 })
+	a.create(short("W CloudFormation::WaitCondition: Timeout: 1"), "ROLLBACK_COMPLETE") // a stack still runs
+	if got := started.Load(); got >= subscriptions {
+		t.Errorf("%d deliveries of 1 MiB run at once, want some to wait for memory", got)
+	}
+	unblock()
+	testutil.Eventually(t, "all deliveries", func() bool { return started.Load() >= subscriptions })
 }
 
 // backdoor creates a user once its handle gets an unsigned request.

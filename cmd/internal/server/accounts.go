@@ -98,7 +98,7 @@ func (s *Server) openGate(context.Context) error {
 	s.onClose("quarantine", func() error { quarantine.Close(); return nil })
 	s.gate = controller.Gate{
 		Rates:  controller.NewRates(func(account string) int64 { return s.quotas.Limit(account, quota.CallRate) }),
-		Pauses: s.closed.Pauses(), Quarantine: quarantine,
+		Pauses: s.closed.Pauses(), Quarantine: quarantine, Memory: new(controller.Memory),
 	}
 	s.symptoms.Gate.Store(&s.gate)
 	return nil

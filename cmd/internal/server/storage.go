@@ -115,7 +115,7 @@ func (s *Server) openObjects(ctx context.Context) (err error) {
 		node = ""
 	}
 	paired := delivery.Peer{Service: s.regions}
-	s.objects, err = object.Open(ctx, object.Config{
+	s.objects, err = object.Open(controller.WithGate(ctx, s.gate), object.Config{
 		Store: s.index, Blobs: s.devices.Manager.Pool(), IAM: s.iam, Region: s.cfg.Region, Grace: s.cfg.DeleteGrace,
 		InlineLimit:    cmp.Or(int(s.cfg.InlineLimit), -1),
 		EmbeddedShards: s.store.Shards(), ExternalIndex: s.index.External,

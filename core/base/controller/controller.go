@@ -37,6 +37,8 @@ type Config[Key comparable] struct {
 	RateLimited bool
 	// Essential exempts the work from quarantine, because data or revocations depend on the work.
 	Essential bool
+	// IgnorePauses continues the work of closed accounts. Set it only for work that uses no tenant's authority.
+	IgnorePauses bool
 	// MinBackoff is the wait after a key's first failure. The wait doubles with each further failure, up to MaxBackoff.
 	// The defaults are 200 ms and 30 s.
 	MinBackoff, MaxBackoff time.Duration
@@ -95,7 +97,8 @@ func New[Key comparable](cfg Config[Key]) *Controller[Key] {
 	untyped := Config[any]{
 		Name: cfg.Name, Workers: cfg.Workers, MinBackoff: cfg.MinBackoff, MaxBackoff: cfg.MaxBackoff,
 		Logger: cfg.Logger, Metrics: cfg.Metrics, RateLimited: cfg.RateLimited, Essential: cfg.Essential,
-		Reconcile: func(ctx context.Context, key any) (Result, error) { return cfg.Reconcile(ctx, typed(key)) },
+		IgnorePauses: cfg.IgnorePauses,
+		Reconcile:    func(ctx context.Context, key any) (Result, error) { return cfg.Reconcile(ctx, typed(key)) },
 	}
 	if cfg.Account != nil {
 		untyped.Account = func(ctx context.Context, key any) (string, error) { return cfg.Account(ctx, typed(key)) }
@@ -299,7 +302,7 @@ func (c *engine) call(ctx context.Context, key any, e *entry) (Result, error) {
 		}
 		ctx = ForAccount(ctx, e.account)
 	}
-	w := &worker{account: e.account, added: e.added, slow: c.slow, stopped: ctx}
+	w := &worker{account: e.account, added: e.added, slow: c.slow, stopped: ctx, memory: MemoryOf(ctx)}
 	if c.cfg.RateLimited {
 		w.rates = gateOf(ctx).Rates
 		arrived := time.Now()

@@ -136,7 +136,7 @@ func (p *Pauses) leave(cancel *context.CancelFunc) {
 // unlessPaused calls Reconcile unless the account is paused. A key that was left out is added when the pause ends.
 func (c *engine) unlessPaused(ctx context.Context, account string, key any) (Result, error) {
 	p := gateOf(ctx).Pauses
-	if p == nil || account == "" {
+	if p == nil || account == "" || c.cfg.IgnorePauses {
 		return c.unlessQuarantined(ctx, account, key)
 	}
 	call, cancel := context.WithCancel(ctx)

@@ -160,9 +160,10 @@ func (q *Quarantine) enter(job, account string, key any) (_ *Item, admitted bool
 	return item, true
 }
 
+// suspectRuns ignores an item whose observation is over, because a round of a busy replication queue may never end.
 func (q *Quarantine) suspectRuns() bool {
 	for _, item := range q.journal.Items {
-		if item.Running && item.Crashes >= crashLimit {
+		if item.Running && item.Crashes >= crashLimit && time.Since(q.started) <= item.duration()+observation {
 			return true
 		}
 	}

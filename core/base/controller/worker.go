@@ -19,6 +19,9 @@ type worker struct {
 	rates     *Rates // nil unless the work is rate limited
 	throttled time.Duration
 	calls     atomic.Int64 // see CountCall
+
+	memory   *Memory
+	reserved int // bytes; see Reserve
 }
 
 // workerKey finds the worker in the context that Reconcile is given.
@@ -32,6 +35,7 @@ func (w *worker) acquire(slots *Turns) (waited bool, err error) {
 }
 
 func (w *worker) release() {
+	w.shrink(0)
 	if w.held != nil {
 		w.held.release(w.account)
 		w.held = nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/s3/object"
@@ -24,6 +25,11 @@ const (
 
 	pagesPerFile = 1000    // ends a step that finds mostly delete markers
 	maxFiles     = 100_000 // of a report; a manifest must fit into memory
+
+	// dataMemory is for a data file of 32 MiB, the buffers of its format, and a page of entries.
+	dataMemory = 128 << 20
+	// A file takes manifestEntry bytes in the manifests besides its directory, and there are about manifestCopies.
+	manifestEntry, manifestCopies = 200, 8
 )
 
 // report is one step's view of a report.
@@ -72,6 +78,9 @@ func (r *report) writeData(ctx context.Context, batch *kv.Batch) error {
 	if err := r.mayPut(ctx, key); err != nil { // before the work of a scan
 		return err
 	}
+	if err := controller.Reserve(ctx, dataMemory); err != nil {
+		return err
+	}
 	var data bytes.Buffer
 	w, values, size := f.open(&data), make([]any, len(columns)), 0
 	for pages := 0; !r.Scanned && size < cmp.Or(r.FileBytes, 32<<20) && pages < pagesPerFile; pages++ {
@@ -101,6 +110,10 @@ func (r *report) writeData(ctx context.Context, batch *kv.Batch) error {
 
 // writeManifests writes the same objects however often it is repeated.
 func (r *report) writeManifests(ctx context.Context, batch *kv.Batch) error {
+	escaped, _ := json.Marshal(r.key("")) // a string cannot fail
+	if err := controller.Reserve(ctx, int(r.Files)*(len(escaped)+manifestEntry)*manifestCopies); err != nil {
+		return err
+	}
 	to := &r.config.Destination
 	m := manifest{
 		Source: r.name.Bucket, Destination: to.ARN, Version: "2016-11-30", Created: r.Started.UnixMilli(),

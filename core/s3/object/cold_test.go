@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/s3/object"
@@ -287,4 +288,22 @@ func TestRemoteComplianceLockIsExtendedInStepsAndNeverShortened(t *testing.T) {
 		testutil.Must(t, w.PutLegalHold(ctx, alice, "bkt", "k", version, object.HoldOn))
 		wantLock(0, 1000, true)
 	}, func(_ *testing.T, c *object.Config) { clock.Store, c.Store = c.Store, clock })
+}
+
+func TestTieringWaitsForTheRateLimitButNotForAClosedAccount(t *testing.T) {
+	withColdStores(t, func(t *testing.T, w coldWorld) {
+		var rate atomic.Int64
+		gate := controller.Gate{
+			Rates: controller.NewRates(func(string) int64 { return rate.Load() }), Pauses: new(controller.Pauses),
+		}
+		gate.Pauses.Set([]string{alice.AccountID})
+		testutil.Must(t, w.Service.Close())
+		w.Service = testutil.MustGet(object.Open(controller.WithGate(ctx, gate), w.cfg))(t)
+		w.bucket("bkt")
+		w.putCold("k", body(1, 550<<10), object.Encryption{})
+		w.wantBlobs(w.countBlobs(), 0, 0)
+		blobs := w.countBlobs()
+		rate.Store(1)
+		w.wantBlobs(0, blobs, 0)
+	})
 }

@@ -32,7 +32,7 @@ func (s *lifecycleStore) Bucket(ctx context.Context, name string) (*lifecycle.Bu
 	if err != nil {
 		return nil, err
 	}
-	found := &lifecycle.Bucket{Name: b.Name, ID: b.ID, Shards: b.shards}
+	found := &lifecycle.Bucket{Name: b.Name, Account: b.Owner.AccountID, ID: b.ID, Shards: b.shards}
 	// Without rules the pass ends. It continues after the account is reopened or the work is released.
 	closures, account := s.catalog.closures, b.Owner.AccountID
 	if !closures.Closed(account) && !closures.Pauses().Suspended(account, lifecycleWork+b.Name) {

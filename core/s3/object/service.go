@@ -155,6 +155,7 @@ func (s *Service) connectWorkers(cfg *Config, shards *rows.ShardMap) *replicatio
 	s.Replication = &ReplicationService{replicator, replicas}
 	s.outboxWorker = outbox.NewWorker(s.outbox, outbox.WorkerConfig{
 		Handlers: map[outbox.Kind]outbox.Handler{outbox.Notify: s.notifier, outbox.Replicate: replicator},
+		Owner:    coldStore{s.writer}.Owner,
 		Paused:   s.catalog.paused,
 		Logger:   cfg.Logger, Controllers: cfg.Controllers,
 	})

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -184,8 +185,28 @@ func (a *Alarm) logAction(b *kv.Batch, p pending, err error) {
 	a.log(b, "Action", summary, data)
 }
 
+// performer performs actions for as long as this node is the coordinator.
+type performer struct {
+	*Service
+	// throttled has for each id with failing actions how long they have waited for the rate limit. That time does not
+	// count towards retryFor.
+	throttled sync.Map
+}
+
+func (p *performer) reconcile(ctx context.Context, key id) (controller.Result, error) {
+	throttled := controller.ThrottledFor(ctx)
+	if earlier, ok := p.throttled.LoadAndDelete(key); ok {
+		throttled += earlier.(time.Duration)
+	}
+	result, err := p.performPending(ctx, key, retryFor+throttled)
+	if err != nil {
+		p.throttled.Store(key, throttled)
+	}
+	return result, err
+}
+
 // performPending attempts the actions of an alarm that are due. The actions with one ARN keep their order.
-func (s *Service) performPending(ctx context.Context, key id) (controller.Result, error) {
+func (s *Service) performPending(ctx context.Context, key id, maxAge time.Duration) (controller.Result, error) {
 	var a *Alarm
 	var queue *[]pending
 	err := controlstore.View(ctx, s.cfg.Store, "alarm.Actions", func(v kv.View) (err error) {
@@ -208,7 +229,7 @@ func (s *Service) performPending(ctx context.Context, key id) (controller.Result
 	for _, queue := range byAction {
 		calls.Go(func() (err error) {
 			for i := 0; i < len(queue) && err == nil; i++ {
-				err = s.attempt(ctx, a, queue[i])
+				err = s.attempt(ctx, a, queue[i], maxAge)
 			}
 			return err
 		})
@@ -217,11 +238,11 @@ func (s *Service) performPending(ctx context.Context, key id) (controller.Result
 }
 
 // attempt performs an action and moves it to the history. After an error, the action is still due.
-func (s *Service) attempt(ctx context.Context, a *Alarm, p pending) error {
+func (s *Service) attempt(ctx context.Context, a *Alarm, p pending, maxAge time.Duration) error {
 	result := s.perform(ctx, a, p)
 	temporary := slices.Contains([]errs.Kind{errs.Internal, errs.Unavailable, errs.Canceled, errs.NoSpace},
 		errs.KindOf(result))
-	if result != nil && temporary && time.Since(p.At) < retryFor {
+	if result != nil && temporary && time.Since(p.At) < maxAge {
 		return result
 	}
 	return s.Tables().Update(ctx, a.Account, func(tx table.Tx) error {
@@ -245,6 +266,7 @@ func (s *Service) perform(ctx context.Context, a *Alarm, p pending) error {
 	}
 	switch serviceOf(p.Action) {
 	case "autoscaling":
+		controller.CountCall(ctx)
 		return s.executePolicy(ctx, a, p.Action, p.Status, p.At)
 	case "automate", "swf":
 		if a.Author == nil || !a.Configured.Equal(p.Configured) { // the alarm may watch another instance now
@@ -254,12 +276,13 @@ func (s *Service) perform(ctx context.Context, a *Alarm, p pending) error {
 		if err != nil {
 			return err
 		}
-		return s.cfg.Instances.Perform(ctx, *a.Author, action, instance)
+		return s.cfg.Instances.Perform(ctx, *a.Author, action, instance) // counts its own call
 	}
 	from := notify.Source{
 		Account: a.Account, ARN: s.ARN(a.Account, a.Name),
 		Subject: fmt.Sprintf("%s: %q in %s", p.State, a.Name, s.cfg.Region),
 	}
+	controller.CountCall(ctx)
 	return s.cfg.Targets.Publish(ctx, from, p.Action, []byte(toJSON(s.notification(a, p))))
 }
 

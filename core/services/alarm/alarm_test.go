@@ -16,6 +16,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/resource/table"
@@ -36,6 +37,7 @@ type fixture struct {
 	*Service
 	t    *testing.T
 	stop func()
+	gate controller.Gate
 	down atomic.Bool // the webhook fails
 
 	mu       sync.Mutex
@@ -73,7 +75,7 @@ func newFixture(t *testing.T) *fixture {
 }
 
 func (f *fixture) start() {
-	ctx, cancel := context.WithCancel(f.t.Context())
+	ctx, cancel := context.WithCancel(controller.WithGate(f.t.Context(), f.gate))
 	var running sync.WaitGroup
 	running.Go(func() { f.Run(ctx, slog.New(slog.DiscardHandler), nil) })
 	f.stop = func() { cancel(); running.Wait() }
@@ -247,5 +249,25 @@ func TestOnlyACostlyEvaluationIsFollowedByARest(t *testing.T) {
 				t.Errorf("%d periods took %v, want a rest = %t", periods, time.Since(began), rests)
 			}
 		}
+	})
+}
+
+func TestThrottledAlarmChangesItsStateAndLosesNoAction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.stop()
+		var rate atomic.Int64
+		f.gate.Rates = controller.NewRates(func(string) int64 { return rate.Load() })
+		f.start()
+		d := above5("a", 60)
+		d.AlarmActions = []string{webhook}
+		testutil.Must(t, f.put(d))
+		f.measure("a", 9, time.Now())
+		f.expect(2 * time.Hour)
+		f.down.Store(true)
+		rate.Store(1)
+		f.expect(time.Minute)
+		f.down.Store(false)
+		f.expect(time.Minute, "ALARM")
 	})
 }

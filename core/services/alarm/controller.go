@@ -20,6 +20,9 @@ import (
 // evaluationTimeout is for reading the metrics of an alarm and acting on the result.
 const evaluationTimeout = 30 * time.Second
 
+// evaluationMemory is for the most datapoints that package metric lets one evaluation read and compute.
+const evaluationMemory = 64 << 20
+
 // leastStateAge is how long a state lasts at least, so that whoever has set the state can see it.
 const leastStateAge = 5 * time.Second
 
@@ -27,18 +30,19 @@ const leastStateAge = 5 * time.Second
 func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
 	kv.Coordinate(ctx, s.cfg.Store, func(ctx context.Context) {
 		newController := func(
-			name string, workers int, reconcile func(context.Context, id) (controller.Result, error),
+			name string, workers int, rateLimited bool, reconcile func(context.Context, id) (controller.Result, error),
 		) *controller.Controller[id] {
 			return controller.New(controller.Config[id]{
 				Name: name, Workers: workers, Reconcile: reconcile, Logger: log, Metrics: metrics,
-				MinBackoff: time.Second,
-				Account:    func(_ context.Context, key id) (string, error) { return key.account(), nil },
+				MinBackoff: time.Second, RateLimited: rateLimited,
+				Account: func(_ context.Context, key id) (string, error) { return key.account(), nil },
 			})
 		}
 		e := &evaluator{Service: s, log: log}
-		alarms := newController("alarms", 2, e.reconcile)
-		actions := newController("alarm-actions", 16, s.performPending)
-		history := newController("alarm-history", 1, s.trimHistory)
+		// An evaluation makes no call, and a late one would miss a breach. So only the actions wait for the rate limit.
+		alarms := newController("alarms", 2, false, e.reconcile)
+		actions := newController("alarm-actions", 16, true, (&performer{Service: s}).reconcile)
+		history := newController("alarm-history", 1, false, s.trimHistory)
 		changed := func(row []byte) {
 			switch n := min(len(row), len(alarmPrefix)); string(row[:n]) {
 			case alarmPrefix:
@@ -110,6 +114,9 @@ type evaluator struct {
 }
 
 func (e *evaluator) reconcile(ctx context.Context, key id) (controller.Result, error) {
+	if err := controller.Reserve(ctx, evaluationMemory); err != nil {
+		return controller.Result{}, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, evaluationTimeout)
 	defer cancel()
 	row, err := e.cfg.Store.Get(ctx, kv.Control, alarms.Key(key.account(), key.name()))

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
@@ -19,10 +20,15 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// checker performs health checks. The keys of its controller are those of their rows.
+// checker performs health checks. The keys of its controllers are those of their rows.
+//
+// Only probes wait for the rate limit. Meanwhile a check keeps its status and keeps reporting its metrics, so that the
+// delay causes neither a DNS failover nor an alarm on missing data.
 type checker struct {
 	*Service
-	alarms *alarm.Service
+	alarms  *alarm.Service
+	probes  *controller.Controller[string]
+	waiting sync.Map // the keys whose probe is due, and has not begun
 }
 
 // RunChecks performs the health checks of all accounts on the coordinator, until ctx is done.
@@ -44,13 +50,20 @@ func (s *Service) RunChecks(ctx context.Context, alarms *alarm.Service, log *slo
 			}
 		}
 	}
-	kv.Coordinate(ctx, s.Tables.KV, controller.New(controller.Config[string]{
-		Name: "dns-health-checks", Logger: log, Metrics: m, Workers: 256, Reconcile: checker{s, alarms}.reconcile,
-		Sources: []controller.Source[string]{controller.Watch(s.Tables.KV, list, changed)},
-		Account: func(_ context.Context, key string) (string, error) {
-			return controlstore.AccountInKey([]byte(key)), nil
-		},
-	}).Run)
+	account := func(_ context.Context, key string) (string, error) {
+		return controlstore.AccountInKey([]byte(key)), nil
+	}
+	kv.Coordinate(ctx, s.Tables.KV, func(term context.Context) {
+		k := &checker{Service: s, alarms: alarms}
+		k.probes = controller.New(controller.Config[string]{
+			Name: "dns-health-probes", Logger: log, Metrics: m, Workers: 256, Reconcile: k.probe, Account: account,
+			RateLimited: true,
+		})
+		controller.RunTogether(term, k.probes, controller.New(controller.Config[string]{
+			Name: "dns-health-checks", Logger: log, Metrics: m, Workers: 16, Reconcile: k.reconcile, Account: account,
+			Sources: []controller.Source[string]{controller.Watch(s.Tables.KV, list, changed)},
+		}))
+	})
 }
 
 // outcome is the result of one round of a check.
@@ -61,30 +74,55 @@ type outcome struct {
 	metrics []metric.Value
 }
 
-func (k checker) reconcile(ctx context.Context, key string) (controller.Result, error) {
-	account, began := controlstore.AccountInKey([]byte(key)), time.Now()
-	var c *Check
+// load returns a check, or nil if it has been deleted.
+func (k *checker) load(ctx context.Context, account, key string) (c *Check, _ error) {
 	err := k.Tables.View(ctx, func(v kv.View) (err error) {
 		c, err = Checks.Get(v, account, key[len(Checks.Key(account, "")):])
 		return err
 	})
+	return c, err
+}
+
+func (k *checker) reconcile(ctx context.Context, key string) (controller.Result, error) {
+	account, began := controller.AccountOf(ctx), time.Now()
+	c, err := k.load(ctx, account, key)
 	if c == nil || err != nil {
 		return controller.Result{}, err
+	}
+	interval := time.Duration(cmp.Or(c.Interval, 10)) * time.Second
+	if c.Connects() && !c.Disabled {
+		_, overdue := k.waiting.Swap(key, true)
+		k.probes.Add(key)
+		if !overdue {
+			return controller.Result{AgainAfter: interval}, nil
+		}
 	}
 	o, err := k.observe(ctx, account, c)
 	if err = cmp.Or(err, ctx.Err()); err == nil {
 		err = k.note(ctx, account, c, o)
 	}
-	interval := time.Duration(cmp.Or(c.Interval, 10)) * time.Second
 	return controller.Result{AgainAfter: max(interval-time.Since(began), time.Second)}, err
 }
 
-func (k checker) observe(ctx context.Context, account string, c *Check) (outcome, error) {
+func (k *checker) probe(ctx context.Context, key string) (controller.Result, error) {
+	k.waiting.Delete(key)
+	account := controller.AccountOf(ctx)
+	c, err := k.load(ctx, account, key)
+	if c == nil || err != nil || c.Disabled {
+		return controller.Result{}, err
+	}
+	o := c.probe(ctx, k.Egress.For(egress.HealthCheck, account))
+	if err := ctx.Err(); err != nil {
+		return controller.Result{}, err
+	}
+	return controller.Result{}, k.note(ctx, account, c, o)
+}
+
+// observe returns what is known about a check without a probe.
+func (k *checker) observe(ctx context.Context, account string, c *Check) (outcome, error) {
 	switch {
-	case c.Disabled:
+	case c.Disabled, c.Connects():
 		return outcome{unknown: true}, nil
-	case c.Connects():
-		return c.probe(ctx, k.Egress.For(egress.HealthCheck, controller.AccountOf(ctx))), nil
 	case c.Type == OfAlarm:
 		a, err := k.alarms.Get(ctx, account, c.Alarm)
 		if state := opt.Value(a).State; state == alarm.OK || state == alarm.InAlarm {
@@ -127,7 +165,7 @@ func (c *Check) after(s Status, o outcome) Status {
 }
 
 // note stores an outcome, unless the check has changed meanwhile, and records the metrics.
-func (k checker) note(ctx context.Context, account string, c *Check, o outcome) error {
+func (k *checker) note(ctx context.Context, account string, c *Check, o outcome) error {
 	var next *Status
 	err := k.Tables.Update(ctx, account, func(tx table.Tx) error {
 		if now, err := Checks.Load(tx, c.ID); now == nil || now.Version != c.Version {

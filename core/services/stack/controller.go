@@ -25,7 +25,8 @@ const accountLength = 12
 // Run works on the stacks that have an operation, on one node of a cluster, until ctx is done.
 func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
 	kv.Coordinate(ctx, s.Tables.KV, func(term context.Context) {
-		runs := &runCache{byAccount: map[string]accountRuns{}}
+		runs := &runCache{budget: controller.MemoryOf(term), byAccount: map[string]accountRuns{}}
+		defer runs.close()
 		controller.New(controller.Config[key]{
 			Name: "stacks", Logger: log, Metrics: metrics, Workers: 4, Sources: []controller.Source[key]{s.watch()},
 			RateLimited: true,

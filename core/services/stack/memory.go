@@ -4,15 +4,13 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
 const (
-	// maxAccountMemory is for the templates, resources and secrets of an account's operations, which may wait for
-	// hours.
-	maxAccountMemory = 384 << 20
-	// maxNestedMemory is how far nested stacks may exceed that budget while their ancestors hold all of it.
-	maxNestedMemory = maxAccountMemory * 3 / 2
+	// maxNestedMemory is how far nested stacks may exceed the account's budget while their ancestors hold all of it.
+	maxNestedMemory = controller.AccountMemory * 3 / 2
 	// secretCopies is about how many copies of a secret a step makes.
 	secretCopies = 8
 )
@@ -20,6 +18,8 @@ const (
 // runCache keeps runs between their rounds, within the memory budget of each account. A run that is not kept is loaded
 // again from the metadata store. A runCache is safe for concurrent use.
 type runCache struct {
+	budget *controller.Memory
+
 	mu        sync.Mutex
 	byAccount map[string]accountRuns
 }
@@ -35,11 +35,18 @@ type cachedRun struct {
 	phase  int
 }
 
+func (c cachedRun) held() int {
+	if c.run == nil {
+		return 0
+	}
+	return c.memory
+}
+
 // usedByOthers returns the bytes that the runs of other stacks hold.
 func (all accountRuns) usedByOthers(id string) (used int) {
 	for other, cached := range all {
-		if other != id && cached.run != nil {
-			used += cached.memory
+		if other != id {
+			used += cached.held()
 		}
 	}
 	return used
@@ -47,8 +54,8 @@ func (all accountRuns) usedByOthers(id string) (used int) {
 
 // mayStart reports whether an entry fits in the budget, or would wait forever: because it is alone, or because all runs
 // wait for nested stacks.
-func (all accountRuns) mayStart(id string) bool {
-	if used := all.usedByOthers(id); used == 0 || used+all[id].memory <= maxAccountMemory {
+func (all accountRuns) mayStart(id string, budget int) bool {
+	if used := all.usedByOthers(id); used == 0 || used+all[id].memory <= budget {
 		return true
 	}
 	if all[id].parent == "" {
@@ -72,12 +79,30 @@ func (c *runCache) get(k key, phase int) (r *run, waiting bool) {
 	defer c.mu.Unlock()
 	all := c.byAccount[k.account]
 	cached, ok := all[k.id]
-	return cached.run, ok && cached.run == nil && cached.phase == phase && !all.mayStart(k.id)
+	waiting = ok && cached.run == nil && cached.phase == phase && !all.mayStart(k.id, c.budget.Unreserved(k.account))
+	return cached.run, waiting
+}
+
+// set replaces an entry. The caller holds c.mu.
+func (c *runCache) set(k key, cached cachedRun) {
+	all := c.byAccount[k.account]
+	c.budget.Retain(k.account, cached.held()-all[k.id].held())
+	all[k.id] = cached
+}
+
+// close returns all memory to the budget. The controller must have stopped.
+func (c *runCache) close() {
+	for account, all := range c.byAccount {
+		for id := range all {
+			c.remove(key{account, id})
+		}
+	}
 }
 
 func (c *runCache) remove(k key) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.budget.Retain(k.account, -c.byAccount[k.account][k.id].held())
 	delete(c.byAccount[k.account], k.id)
 	if len(c.byAccount[k.account]) == 0 {
 		delete(c.byAccount, k.account)
@@ -94,15 +119,15 @@ func (c *runCache) admit(k key, r *run) bool {
 	}
 	all := c.byAccount[k.account]
 	cached := cachedRun{memory: r.templateMemory, parent: idIn(r.stack.Parent), phase: r.stack.Phase}
-	all[k.id] = cached
-	if !all.mayStart(k.id) {
+	c.set(k, cached)
+	if !all.mayStart(k.id, c.budget.Unreserved(k.account)) {
 		return false
 	}
 	if used := all.usedByOthers(k.id); used > 0 && used+cached.memory > maxNestedMemory && r.stack.advancing() {
 		r.failure = "The parents of nested stacks hold all of the account's memory. Use smaller templates."
 	}
 	cached.run = r
-	all[k.id] = cached
+	c.set(k, cached)
 	return true
 }
 
@@ -113,13 +138,13 @@ func (c *runCache) countSecrets(k key, r *run) {
 	all := c.byAccount[k.account]
 	cached := all[k.id]
 	cached.memory = r.templateMemory + secretCopies*int(r.secretBytes.Load())
-	if used := all.usedByOthers(k.id); used > 0 && used+cached.memory > maxAccountMemory {
+	if used := all.usedByOthers(k.id); used > 0 && used+cached.memory > c.budget.Unreserved(k.account) {
 		cached.memory = r.templateMemory
 		for _, t := range r.order {
 			t.secrets = nil
 		}
 	}
-	all[k.id] = cached
+	c.set(k, cached)
 }
 
 // estimateMemory returns about how many bytes a run takes by the end of its phase, without secrets.

@@ -24,6 +24,10 @@ const (
 	lease = 40 * time.Second
 	// searchInterval is how often a node looks for messages that it has not committed itself.
 	searchInterval = 15 * time.Second
+	// maxReceived is the size of a round's messages: a receive ends with the message that brings it to 1 MiB.
+	maxReceived = 2 * queue.MaxMessage
+	// expansion is the memory for each byte of a message. JSON escapes a byte in up to six, and is copied a few times.
+	expansion = 24
 )
 
 func (s *Service) newController() *controller.Controller[string] {
@@ -112,13 +116,24 @@ func (d *delivery) run(ctx context.Context) (*spool.Response, error) {
 			return nil, err
 		}
 	}
+	if err := controller.Reserve(ctx, expansion*maxReceived); err != nil { // before the lease begins
+		return nil, err
+	}
 	spec := d.specOf(d.to)
 	want := &spool.Receive{Max: min(most, perSecond), Hide: lease}
 	out, err := d.Spools.Do(ctx, &spool.Request{Spec: spec, Receive: want})
 	if err != nil || len(out.Messages) == 0 {
 		return out, err
 	}
+	size := 0
+	for _, m := range out.Messages {
+		size += len(m.Body)
+	}
+	if err := controller.Reserve(ctx, expansion*min(size, maxReceived)); err != nil {
+		return nil, err
+	}
 	_, err = d.Spools.Do(ctx, &spool.Request{Spec: spec, Change: d.settleAll(ctx, out.Messages)})
+	clear(out.Messages) // the reservation ends here, and only their number is still needed
 	return out, controller.Idle(ctx, func() error {
 		controller.Sleep(ctx, time.Duration(len(out.Messages))*time.Second/time.Duration(perSecond))
 		return err

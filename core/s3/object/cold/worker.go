@@ -30,8 +30,9 @@ func (s *Service) Run(ctx context.Context) {
 	period := max(s.cfg.Grace/4, 100*time.Millisecond)
 	controller.RunTogether(ctx, controller.New(controller.Config[rows.BucketID]{
 		Name: "cold-moves", Logger: s.cfg.Logger, Metrics: s.cfg.Controllers,
-		Reconcile: s.settleBucket, Workers: bucketsAtOnce, Account: s.cfg.Objects.Owner,
-		Sources: []controller.Source[rows.BucketID]{controller.Resync(min(period, 5*time.Second), s.listWork)},
+		Reconcile: s.settleBucket, Workers: bucketsAtOnce, Account: s.cfg.Objects.Owner, RateLimited: true,
+		IgnorePauses: true, // the operator must be able to empty a remote tier that has data of closed accounts
+		Sources:      []controller.Source[rows.BucketID]{controller.Resync(min(period, 5*time.Second), s.listWork)},
 	}), controller.New(controller.Config[kv.Shard]{
 		Name: "cold-deletions", Logger: s.cfg.Logger, Metrics: s.cfg.Controllers, Reconcile: s.collect,
 		Sources: []controller.Source[kv.Shard]{controller.Resync(period, s.shardsWith(tagGarbage))},
@@ -96,9 +97,14 @@ func (s *Service) bucketsWithWork(ctx context.Context, shards []kv.Shard, add fu
 
 func (s *Service) settleBucket(ctx context.Context, b rows.BucketID) (controller.Result, error) {
 	shard := s.cfg.Shards.Bucket(b).Home()
-	return controller.Result{}, s.walk(ctx, shard, workOf(b), func(_ *settings, work row) error {
+	err := s.walk(ctx, shard, workOf(b), func(_ *settings, work row) error {
+		controller.CountCall(ctx)
 		return s.settle(ctx, shard, work)
 	})
+	if controller.Throttled(ctx) {
+		return controller.Result{AgainAfter: time.Nanosecond}, err
+	}
+	return controller.Result{}, err
 }
 
 type row struct {
@@ -125,7 +131,7 @@ func (s *Service) nextPage(ctx context.Context, shard kv.Shard, rest *kv.ScanOpt
 
 // walk calls visit for the rows of a queue, with settings that are newer than the row, and returns the first error.
 // After many failures it stops, and the next walk continues there. So a store that is down gets few requests, and rows
-// that keep failing block no others.
+// that keep failing block no others. It also stops at the account's rate limit.
 func (s *Service) walk(
 	ctx context.Context, shard kv.Shard, rest kv.ScanOptions, visit func(*settings, row) error,
 ) (first error) {
@@ -135,7 +141,7 @@ func (s *Service) walk(
 	}
 	var failures atomic.Int64
 	for rest.Lower != nil && bytes.Compare(rest.Lower, rest.Upper) < 0 {
-		if failures.Load() >= rowsPerPage {
+		if failures.Load() >= rowsPerPage || controller.Throttled(ctx) {
 			s.cursors.Store(queue, cursor{rest.Lower, first})
 			break
 		}

@@ -32,10 +32,11 @@ type Objects interface {
 
 // Bucket is what a pass needs to know about a bucket.
 type Bucket struct {
-	Name   string
-	ID     rows.BucketID
-	Shards rows.BucketShards
-	Rules  *bucketconfig.Lifecycle // nil if the bucket has none
+	Name    string
+	Account string
+	ID      rows.BucketID
+	Shards  rows.BucketShards
+	Rules   *bucketconfig.Lifecycle // nil if the bucket has none
 }
 
 // Item is a version or an upload that was due when a pass read it.

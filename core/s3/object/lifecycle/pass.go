@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
@@ -52,7 +53,10 @@ type pass struct {
 // that the clock is in doubt.
 var errSuperseded = errors.New("lifecycle: the rules changed")
 
-// run continues the pass from state to its end.
+// errYielded means that the pass has saved its progress, and must pass the gate again.
+var errYielded = errors.New("lifecycle: the pass yields to other work")
+
+// run continues the pass from state. Unless the pass is forced, it yields after saveEvery or at the rate limit.
 func (p *pass) run(ctx context.Context) error {
 	p.saved = time.Now()
 	for p.state.Phase < phasesEnd {
@@ -64,6 +68,7 @@ func (p *pass) run(ctx context.Context) error {
 		if p.now = kv.TimeOf(p.w.cfg.Store); p.now.Doubt != nil {
 			return errSuperseded
 		}
+		controller.CountCall(ctx)
 		items, next, err := p.scan(ctx, b)
 		if err == nil {
 			err = p.throttle(ctx, time.Since(started))
@@ -79,9 +84,12 @@ func (p *pass) run(ctx context.Context) error {
 			p.state.Phase++
 			p.key = ""
 		}
-		if now := time.Now(); now.Sub(p.saved) > saveEvery {
+		if p.state.Phase < phasesEnd && (time.Since(p.saved) > saveEvery || controller.Throttled(ctx)) {
 			if err := p.save(ctx); err != nil {
 				return err
+			}
+			if !p.forced {
+				return errYielded
 			}
 		}
 	}
@@ -248,6 +256,7 @@ func (p *pass) upload(_ kv.View, b *Bucket, it kv.Iterator) (Item, bool, error) 
 func (p *pass) apply(ctx context.Context, b *Bucket, items []Item) error {
 	for len(items) > 0 {
 		started := time.Now()
+		controller.CountCall(ctx)
 		n := 1
 		var done Result
 		var err error

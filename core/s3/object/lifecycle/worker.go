@@ -10,14 +10,12 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
-
-// namesPerRead is the number of bucket names that are read at once.
-const namesPerRead = 256
 
 // Config configures a Worker.
 type Config struct {
@@ -55,110 +53,140 @@ func (w *Worker) Run(ctx context.Context) {
 	if w.cfg.Day < bucketconfig.CalendarDay {
 		interval = max(time.Duration(w.cfg.Day)/20, 10*time.Millisecond)
 	}
-	c := controller.New(controller.Config[controller.Singleton]{
-		Name: "lifecycle",
-		Reconcile: controller.Job(func(ctx context.Context) error {
-			_, err := w.passOverBuckets(ctx, false)
-			return err
-		}),
-		Sources:    []controller.Source[controller.Singleton]{controller.Every(interval)},
+	controller.New(controller.Config[bucketKey]{
+		Name: "lifecycle", Reconcile: w.reconcile, Account: w.account, RateLimited: true,
+		Sources:    []controller.Source[bucketKey]{controller.Resync(interval, w.listDue)},
 		MinBackoff: interval, MaxBackoff: interval, Logger: w.cfg.Logger, Metrics: w.cfg.Controllers,
-	})
-	c.Run(ctx)
+	}).Run(ctx)
 }
 
-// RunOnce makes a pass over every bucket with rules now, even if the bucket has had its pass today.
-func (w *Worker) RunOnce(ctx context.Context) (Result, error) { return w.passOverBuckets(ctx, true) }
+// bucketKey includes the ID, because another account may take the name of a deleted bucket whose key still waits.
+type bucketKey struct {
+	name string
+	id   rows.BucketID
+}
 
-// passOverBuckets makes a pass over the buckets that are due, or over all buckets with rules if force is set. A bucket
-// that fails does not keep the others from their pass.
-func (w *Worker) passOverBuckets(ctx context.Context, force bool) (res Result, _ error) {
+func (k bucketKey) String() string { return fmt.Sprintf("bucket %s (%d)", k.name, k.id) }
+
+func (w *Worker) account(ctx context.Context, k bucketKey) (string, error) {
+	b, err := w.cfg.Objects.Bucket(ctx, k.name)
+	if errs.KindOf(err) == errs.NotFound {
+		return "", nil
+	} else if err != nil {
+		return "", err
+	}
+	return b.Account, nil
+}
+
+// listDue adds this node's buckets that need a pass.
+func (w *Worker) listDue(ctx context.Context, add func(bucketKey)) error {
+	shards, err := kv.Assigned(ctx, w.cfg.Store)
+	now := kv.TimeOf(w.cfg.Store)
+	if err != nil || len(shards) == 0 || now.Doubt != nil {
+		return err
+	}
+	due, err := w.buckets(ctx, func(state *rows.Lifecycle) bool {
+		home := w.cfg.Shards.Bucket(rows.BucketID(state.Bucket)).Home()
+		return slices.Contains(shards, home) && w.due(state, now.Earliest)
+	})
+	for _, k := range due {
+		add(k)
+	}
+	return err
+}
+
+func (w *Worker) reconcile(ctx context.Context, k bucketKey) (controller.Result, error) {
+	switch _, err := w.passOverBucket(ctx, k.name, false); {
+	case errors.Is(err, errYielded):
+		return controller.Result{AgainAfter: time.Nanosecond}, nil
+	case errors.Is(err, errSuperseded):
+		return controller.Result{}, nil
+	default:
+		return controller.Result{}, err
+	}
+}
+
+// RunOnce makes a pass over every bucket with rules now, even if the bucket has had its pass today. It is the
+// operator's request, and does not pass the gate. A bucket that fails does not keep the others from their pass.
+func (w *Worker) RunOnce(ctx context.Context) (total Result, _ error) {
+	all, failures := w.buckets(ctx, func(*rows.Lifecycle) bool { return true })
+	for _, k := range all {
+		done, err := w.passOverBucket(ctx, k.name, true)
+		total.Add(done)
+		if err != nil && !errors.Is(err, errSuperseded) {
+			failures = errors.Join(failures, fmt.Errorf("lifecycle: bucket %s: %w", k.name, err))
+		}
+		if ctx.Err() != nil {
+			return total, errors.Join(failures, ctx.Err())
+		}
+	}
+	return total, failures
+}
+
+// passOverBucket begins a pass over a bucket, or continues a pass that was interrupted.
+func (w *Worker) passOverBucket(ctx context.Context, name string, force bool) (done Result, _ error) {
 	ctx = kv.WithReserve(ctx, kv.ReserveHalf) // in a versioned bucket, expiration first adds delete markers
 	select {
 	case w.passLock <- struct{}{}:
 	case <-ctx.Done():
-		return res, ctx.Err()
+		return done, ctx.Err()
 	}
 	defer func() {
 		<-w.passLock
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.totals.Add(res)
+		w.totals.Add(done)
 	}()
-	shards, err := kv.IndexShards(w.cfg.Store), error(nil)
-	if !force {
-		shards, err = kv.Assigned(ctx, w.cfg.Store)
-	}
-	if err != nil || len(shards) == 0 || kv.TimeOf(w.cfg.Store).Doubt != nil {
-		return res, err
-	}
-	var failures error
-	for from := ""; ; {
-		names, err := w.bucketNames(ctx, shards, from, namesPerRead)
-		if err != nil {
-			return res, errors.Join(failures, err)
-		}
-		for _, name := range names {
-			if err := w.passOverBucket(ctx, name, force, &res); err != nil && !errors.Is(err, errSuperseded) {
-				failures = errors.Join(failures, fmt.Errorf("lifecycle: bucket %s: %w", name, err))
-			}
-			if ctx.Err() != nil {
-				return res, errors.Join(failures, ctx.Err())
-			}
-		}
-		if len(names) < namesPerRead {
-			return res, failures
-		}
-		from = names[len(names)-1] + "\x00"
-	}
-}
-
-// passOverBucket begins a pass over a bucket, or continues a pass that was interrupted.
-func (w *Worker) passOverBucket(ctx context.Context, name string, force bool, res *Result) error {
 	v, err := w.cfg.Store.Get(ctx, kv.Control, rows.LifecycleKey(name))
 	if errors.Is(err, kv.ErrNotFound) {
-		return nil
+		return done, nil
 	} else if err != nil {
-		return err
+		return done, err
 	}
-	p := &pass{w: w, name: name, rev: v.Revision, done: res, forced: force}
+	p := &pass{w: w, name: name, rev: v.Revision, done: &done, forced: force}
 	if err := rows.Decode(v.Data, &p.state); err != nil {
-		return err
+		return done, err
 	}
-	now := kv.TimeOf(w.cfg.Store).Earliest
-	if interrupted := p.state.Started != 0 && p.state.Ended == 0; !interrupted {
-		if !force && !w.due(time.UnixMilli(p.state.Started), now) {
-			return nil
-		}
-		p.state = rows.Lifecycle{Bucket: p.state.Bucket, Started: now.UnixMilli(), Phase: phaseNoncurrent}
+	now := kv.TimeOf(w.cfg.Store)
+	if now.Doubt != nil || !force && !w.due(&p.state, now.Earliest) {
+		return done, nil
 	}
 	if _, err := p.bucket(ctx); err != nil {
-		return err
+		return done, err
 	}
-	res.Buckets++
-	return p.run(ctx)
+	if !interrupted(&p.state) {
+		p.state = rows.Lifecycle{Bucket: p.state.Bucket, Started: now.Earliest.UnixMilli(), Phase: phaseNoncurrent}
+	}
+	err = p.run(ctx)
+	if !errors.Is(err, errYielded) {
+		done.Buckets++
+	}
+	return done, err
 }
 
-// due reports whether rules may have become due since the last pass began, or the clock has gone back to an earlier
-// day.
-func (w *Worker) due(lastPass, now time.Time) bool {
-	return w.cfg.Day < bucketconfig.CalendarDay || !now.Truncate(24*time.Hour).Equal(lastPass.Truncate(24*time.Hour))
+func interrupted(state *rows.Lifecycle) bool { return state.Started != 0 && state.Ended == 0 }
+
+// due reports whether the last pass was interrupted, rules may have become due since it began, or the clock has gone
+// back to an earlier day.
+func (w *Worker) due(state *rows.Lifecycle, now time.Time) bool {
+	sameDay := now.Truncate(24 * time.Hour).Equal(time.UnixMilli(state.Started).Truncate(24 * time.Hour))
+	return interrupted(state) || w.cfg.Day < bucketconfig.CalendarDay || !sameDay
 }
 
-// bucketNames returns up to max names of buckets with rules in some shards, beginning at from.
-func (w *Worker) bucketNames(ctx context.Context, shards []kv.Shard, from string, max int) (names []string, err error) {
+// buckets returns the buckets with rules whose progress is wanted.
+func (w *Worker) buckets(ctx context.Context, wanted func(*rows.Lifecycle) bool) (found []bucketKey, _ error) {
 	view, err := w.cfg.Store.View(ctx, kv.Control)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Close()
-	it := view.Scan(kv.ScanOptions{Lower: rows.LifecycleKey(from), Upper: keys.PrefixEnd([]byte(rows.CtlLifecycle))})
-	for ok := it.First(); ok && len(names) < max; ok = it.Next() {
+	it := view.Scan(kv.ScanOptions{Lower: rows.LifecycleKey(""), Upper: keys.PrefixEnd([]byte(rows.CtlLifecycle))})
+	for ok := it.First(); ok; ok = it.Next() {
 		var state rows.Lifecycle
 		malformed := rows.Decode(it.Value(), &state) != nil // the pass reports the error
-		if malformed || slices.Contains(shards, w.cfg.Shards.Bucket(rows.BucketID(state.Bucket)).Home()) {
-			names = append(names, string(it.Key()[len(rows.CtlLifecycle):]))
+		if malformed || wanted(&state) {
+			found = append(found, bucketKey{string(it.Key()[len(rows.CtlLifecycle):]), rows.BucketID(state.Bucket)})
 		}
 	}
-	return names, it.Close()
+	return found, it.Close()
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/s3/object/lifecycle"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
@@ -53,7 +54,7 @@ func (o *objects) AbortUpload(context.Context, *lifecycle.Bucket, lifecycle.Item
 func newBucket(t *testing.T, n int) (lifecycle.Config, *objects) {
 	store, days := localtest.OpenShards(t, vfs.NewMem(), 2), 1
 	o := &objects{bucket: lifecycle.Bucket{
-		Name: "bucket", ID: bucketID, Shards: rows.NewShardMap(store.Shards()).Bucket(bucketID),
+		Name: "bucket", Account: "a", ID: bucketID, Shards: rows.NewShardMap(store.Shards()).Bucket(bucketID),
 		Rules: &bucketconfig.Lifecycle{Rules: []bucketconfig.LifecycleRule{
 			{Enabled: true, Expiration: &bucketconfig.Expiration{Days: &days}},
 		}},
@@ -130,6 +131,27 @@ func TestLongPassEndsOnAFullDisk(t *testing.T) {
 		cfg.Store, o.onApply = tight, func() error { time.Sleep(time.Second); return nil }
 		if res, err := lifecycle.New(cfg).RunOnce(t.Context()); err != nil || res.Expired != 300 {
 			t.Errorf("the pass has expired %d objects, with the error %v; want 300", res.Expired, err)
+		}
+	})
+}
+
+func TestRateLimitSlowsAPassWithoutRepeatingWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const total = 2000
+		cfg, _ := newBucket(t, total)
+		time.Sleep(48 * time.Hour)
+		w := lifecycle.New(cfg)
+		gate := controller.Gate{Rates: controller.NewRates(func(string) int64 { return 1 })}
+		var running sync.WaitGroup
+		running.Go(func() { w.Run(controller.WithGate(t.Context(), gate)) })
+		t.Cleanup(running.Wait)
+		time.Sleep(30 * time.Second)
+		if got := w.Totals().Expired; got == 0 || got > total/2 {
+			t.Errorf("%d objects have expired after 30 calls, want about 700", got)
+		}
+		time.Sleep(2 * time.Minute)
+		if got, want := w.Totals(), (lifecycle.Result{Buckets: 1, Versions: total, Expired: total}); got != want {
+			t.Errorf("the totals are %+v, want %+v", got, want)
 		}
 	})
 }

@@ -1,7 +1,7 @@
 // Package notify turns the entries of the outbox into S3 event messages and sends them to the targets of their buckets.
 //
 // It guarantees that a message has Amazon's format, that it goes to the target that the bucket has when the message is
-// sent, and that it is retried for a day and then discarded.
+// sent, and that it is discarded only if it is a day old and its target keeps failing.
 //
 // It needs the notification configurations of buckets and a [Publisher]. It may not know how objects are stored, or by
 // which protocol a target is reached.
@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,6 +27,9 @@ import (
 const (
 	maxAge         = 24 * time.Hour   // at which a notification is discarded
 	publishTimeout = 30 * time.Second // of one attempt
+	// minFailures is how many attempts in a row must have failed before anything expires. With the outbox's backoff,
+	// they take about ten minutes.
+	minFailures = 10
 )
 
 // Publisher sends notifications to the target with an ARN, on behalf of the account that owns the bucket.
@@ -66,6 +70,15 @@ type Sender struct {
 	now       func() kv.Time
 	log       *slog.Logger
 	expired   atomic.Int64
+	outages   sync.Map // outbox.Queue -> outage
+}
+
+// outage is a series of failed attempts for a target. Age alone must not expire a notification, which may have waited
+// for its account's rate limit or in quarantine. Nor can each get its own attempts: a target that hangs would then
+// collect notifications faster than they expire.
+type outage struct {
+	failures int
+	last     kv.Time
 }
 
 // New returns a Sender. If publisher is nil, no target exists.
@@ -83,13 +96,18 @@ func (s *Sender) Deliver(ctx context.Context, e *outbox.Entry) error {
 		return err
 	}
 	if b == nil || s.publisher == nil {
+		s.outages.Delete(e.Queue)
 		return outbox.ErrDrop
 	}
 	i := slices.IndexFunc(b.Targets, func(t bucketconfig.NotificationTarget) bool { return t.ID == e.Receiver })
 	if i < 0 {
+		s.outages.Delete(e.Queue)
 		return outbox.ErrDrop
 	}
-	if s.now().Passed(time.UnixMilli(e.Time).Add(maxAge)) {
+	stored, _ := s.outages.Load(e.Queue)
+	down, _ := stored.(outage)
+	deadline := time.UnixMilli(e.Time).Add(maxAge)
+	if down.failures >= minFailures && down.last.Passed(deadline) && s.now().Passed(deadline) {
 		s.expired.Add(1)
 		s.log.Warn("discarding a notification that is too old", "bucket", b.Name, "target", e.Receiver, "key", e.Key)
 		return outbox.ErrDrop
@@ -100,7 +118,12 @@ func (s *Sender) Deliver(ctx context.Context, e *outbox.Entry) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
-	return s.publisher.Publish(ctx, b.source(), b.Targets[i].ARN, message)
+	if err := s.publisher.Publish(ctx, b.source(), b.Targets[i].ARN, message); err != nil {
+		s.outages.Store(e.Queue, outage{down.failures + 1, s.now()})
+		return err
+	}
+	s.outages.Delete(e.Queue)
+	return nil
 }
 
 // TestTargets sends a test message to each target of n, as Amazon does. It returns an error if a target cannot be

@@ -17,7 +17,10 @@ import (
 )
 
 // target implements notify.Buckets and notify.Publisher for bucket 1, which has the target "hook".
-type target struct{ messages []string }
+type target struct {
+	messages []string
+	failure  error
+}
 
 func (*target) BucketByID(_ context.Context, id rows.BucketID) (*notify.Bucket, error) {
 	if id != 1 {
@@ -34,7 +37,7 @@ func (*target) Find(context.Context, string, string) error { return nil }
 func (p *target) Publish(_ context.Context, from notify.Source, arn string, message []byte) error {
 	account := from.Account
 	p.messages = append(p.messages, account+" "+arn+" "+string(message))
-	return nil
+	return p.failure
 }
 
 func entry(bucket rows.BucketID, receiver string, age time.Duration) *outbox.Entry {
@@ -66,14 +69,37 @@ func TestObsoleteEventsAreDropped(t *testing.T) {
 	for name, e := range map[string]*outbox.Entry{
 		"of a deleted bucket":  entry(2, "hook", 0),
 		"for a deleted target": entry(1, "other", 0),
-		"older than a day":     entry(1, "hook", 25*time.Hour),
 	} {
 		if err := s.Deliver(t.Context(), e); !errors.Is(err, outbox.ErrDrop) {
 			t.Errorf("delivering an event %s: %v, want %v", name, err, outbox.ErrDrop)
 		}
 	}
-	if len(p.messages) != 0 || s.Expired() != 1 {
-		t.Errorf("published %q and counted %d as expired, want no message and 1", p.messages, s.Expired())
+	if len(p.messages) != 0 || s.Expired() != 0 {
+		t.Errorf("published %q and counted %d as expired, want neither", p.messages, s.Expired())
+	}
+}
+
+func TestOldEventExpiresOnlyWhileItsTargetKeepsFailing(t *testing.T) {
+	p := &target{}
+	s := notify.New(p, p, now, slog.New(slog.DiscardHandler))
+	deliver := func(age time.Duration, want error) {
+		t.Helper()
+		if err := s.Deliver(t.Context(), entry(1, "hook", age)); !errors.Is(err, want) {
+			t.Fatalf("delivering an event that is %v old: %v, want %v", age, err, want)
+		}
+	}
+	deliver(25*time.Hour, nil)
+	p.failure = errors.New("the target is down")
+	for range 10 {
+		deliver(25*time.Hour, p.failure)
+	}
+	deliver(25*time.Hour, outbox.ErrDrop)
+	deliver(23*time.Hour, p.failure)
+	p.failure = nil
+	deliver(23*time.Hour, nil)
+	deliver(25*time.Hour, nil)
+	if got := s.Expired(); got != 1 {
+		t.Errorf("counted %d events as expired, want 1", got)
 	}
 }
 

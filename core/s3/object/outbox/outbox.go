@@ -11,10 +11,12 @@ package outbox
 import (
 	"bytes"
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -29,8 +31,9 @@ const (
 	Replicate Kind = "r" // the receiver is the name of a destination
 )
 
-// maxEntries is the size of the outbox at which further notifications are discarded.
-const maxEntries = 1_000_000
+// While the outbox has maxEntries, further notifications are discarded for the queues that have maxBacklog entries in
+// a shard. Other queues lose nothing, or one throttled account or dead receiver would stop everybody's notifications.
+const maxEntries, maxBacklog = 1_000_000, 1000
 
 // Outbox adds entries to commits and counts the entries. It is safe for concurrent use.
 type Outbox struct {
@@ -38,6 +41,7 @@ type Outbox struct {
 	wake      chan struct{}
 	waiting   atomic.Int64
 	discarded atomic.Int64
+	backlogs  atomic.Pointer[map[Queue]bool] // see findBacklogs
 
 	mu   sync.Mutex
 	last rows.VersionID // result of the last call of NextID
@@ -60,7 +64,7 @@ func (q Queue) prefix(family byte) []byte {
 // Enqueue adds an entry to a batch. Enqueue returns false if it has discarded the entry because the outbox is full,
 // which happens only to notifications. After the commit, the caller must call Committed.
 func (o *Outbox) Enqueue(batch *kv.Batch, q Queue, r *rows.Outbox) bool {
-	if q.Kind == Notify && o.waiting.Load() >= maxEntries {
+	if q.Kind == Notify && o.waiting.Load() >= maxEntries && opt.Value(o.backlogs.Load())[q] {
 		o.discarded.Add(1)
 		return false
 	}
@@ -111,5 +115,32 @@ func (o *Outbox) recount(ctx context.Context) error {
 	if err == nil {
 		o.waiting.Add(n - before)
 	}
+	return err
+}
+
+// findBacklogs notes the queues whose further notifications are to be discarded.
+func (o *Outbox) findBacklogs(ctx context.Context) error {
+	if o.waiting.Load() < maxEntries {
+		o.backlogs.Store(nil)
+		return nil
+	}
+	var queues []shardQueue
+	err := o.eachQueue(ctx, kv.IndexShards(o.store), allEntries(), func(q shardQueue) {
+		if q.Kind == Notify {
+			queues = append(queues, q)
+		}
+	})
+	found := map[Queue]bool{}
+	for _, q := range queues {
+		n := 0
+		err = errors.Join(err, o.scan(ctx, q, rows.FamOutbox, maxBacklog, func(*Entry) bool {
+			n++
+			return n < maxBacklog
+		}))
+		if n >= maxBacklog {
+			found[q.Queue] = true
+		}
+	}
+	o.backlogs.Store(&found)
 	return err
 }

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,7 +27,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
 
-const bucket rows.BucketID = 7
+const bucket, throttledBucket rows.BucketID = 7, 8
 
 var errDown = errors.New("the receiver is down")
 
@@ -57,21 +59,30 @@ type fixture struct {
 	outbox  *outbox.Outbox
 	worker  *outbox.Worker
 	metrics controller.Metrics
+	bucket  rows.BucketID
+	rate    atomic.Int64 // of the owner of throttledBucket
 }
 
 // run runs a test on a fake clock, with a worker whose receiver fails for the keys in refuse.
 func run(t *testing.T, refuse map[string]error, test func(*testing.T, *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fixture{receiver: receiver{refuse: refuse}, t: t, kind: outbox.Notify}
+		f := &fixture{receiver: receiver{refuse: refuse}, t: t, kind: outbox.Notify, bucket: bucket}
 		f.store = &kvtest.External{Store: localtest.OpenShards(t, vfs.NewMem(), 2)}
 		f.outbox = outbox.New(f.store)
 		f.worker = outbox.NewWorker(f.outbox, outbox.WorkerConfig{
+			Owner:       func(_ context.Context, id rows.BucketID) (string, error) { return fmt.Sprint(id), nil },
 			Controllers: &f.metrics,
 			Handlers:    map[outbox.Kind]outbox.Handler{outbox.Notify: &f.receiver, outbox.Replicate: &f.receiver},
 			Logger:      slog.New(slog.DiscardHandler),
 		})
+		gate := controller.Gate{Rates: controller.NewRates(func(account string) int64 {
+			if account == fmt.Sprint(throttledBucket) {
+				return f.rate.Load()
+			}
+			return math.MaxInt64
+		})}
 		var running sync.WaitGroup
-		running.Go(func() { f.worker.Run(t.Context()) })
+		running.Go(func() { f.worker.Run(controller.WithGate(t.Context(), gate)) })
 		t.Cleanup(running.Wait)
 		synctest.Wait()
 		test(t, f)
@@ -84,7 +95,7 @@ func (f *fixture) enqueue(receiver string, keys ...string) {
 	var b kv.Batch
 	for _, key := range keys {
 		key, version, _ := strings.Cut(key, "@")
-		f.outbox.Enqueue(&b, outbox.Queue{Bucket: bucket, Kind: f.kind, Receiver: receiver},
+		f.outbox.Enqueue(&b, outbox.Queue{Bucket: f.bucket, Kind: f.kind, Receiver: receiver},
 			&rows.Outbox{Key: key, VersionID: version})
 	}
 	testutil.MustGet(f.store.Commit(f.t.Context(), 1, &b))(f.t)
@@ -195,6 +206,51 @@ func TestQueueThatAgesIsATroubleUnlessItsOwnerIsAtFault(t *testing.T) {
 		f.wantAfter(6*time.Minute, 1, "a1")
 		if got := f.metrics.Troubles(); len(got) != 0 {
 			t.Errorf("after the delivery the troubles are %v, want none", got)
+		}
+	})
+}
+
+func numbers(n int) (keys []string) {
+	for i := range n {
+		keys = append(keys, strconv.Itoa(i))
+	}
+	return keys
+}
+
+func TestRateLimitDelaysOnlyTheQueuesOfItsAccount(t *testing.T) {
+	for _, kind := range []outbox.Kind{outbox.Notify, outbox.Replicate} {
+		run(t, nil, func(t *testing.T, f *fixture) {
+			f.kind, f.bucket = kind, throttledBucket
+			f.enqueue("a", numbers(1000)...)
+			f.bucket = bucket
+			f.enqueue("a", "other")
+			f.wantAfter(time.Minute, 1000, "other")
+			f.rate.Store(1)
+			time.Sleep(700 * time.Second)
+			if got, troubles := f.outbox.Waiting(), f.metrics.Troubles(); got < 230 || got > 310 || troubles != nil {
+				t.Errorf("%s: %d entries wait, with the troubles %v; want about 300 and none", kind, got, troubles)
+			}
+			time.Sleep(310 * time.Second)
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			if len(f.delivered) != 1001 {
+				t.Errorf("%s: delivered %d entries, want 1,001", kind, len(f.delivered))
+			}
+		})
+	}
+}
+
+func TestFullOutboxDiscardsOnlyForQueuesWithABacklog(t *testing.T) {
+	run(t, nil, func(t *testing.T, f *fixture) {
+		f.bucket = throttledBucket
+		f.enqueue("a", numbers(1000)...)
+		f.outbox.Committed(1_000_000)
+		time.Sleep(time.Minute)
+		for id, want := range map[rows.BucketID]bool{bucket: true, throttledBucket: false} {
+			q := outbox.Queue{Bucket: id, Kind: outbox.Notify, Receiver: "a"}
+			if got := f.outbox.Enqueue(new(kv.Batch), q, new(rows.Outbox)); got != want {
+				t.Errorf("a notification of bucket %d is accepted: %t, want %t", id, got, want)
+			}
 		}
 	})
 }

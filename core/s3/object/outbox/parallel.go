@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -27,6 +28,7 @@ type pass struct {
 	ready    [][]Entry       // each element has entries of one key, in order
 	busy     map[string]bool // keys that are being delivered
 	failed   map[string]bool
+	started  int // entries
 	streak   int
 	nextRead time.Time
 	progress bool
@@ -69,6 +71,9 @@ func (p *pass) next(ctx context.Context) []Entry {
 	if len(p.busy) == parallelKeys || p.streak >= maxStreak || ctx.Err() != nil {
 		return nil
 	}
+	if p.started >= batchSize && controller.Throttled(ctx) { // a smaller pass would not be worth its read
+		return nil
+	}
 	if len(p.ready) == 0 && (len(p.busy) == 0 || time.Now().After(p.nextRead)) && !p.worker.paused(ctx, p.queue) {
 		started := time.Now()
 		if err := p.read(ctx); err != nil {
@@ -81,6 +86,8 @@ func (p *pass) next(ctx context.Context) []Entry {
 	}
 	entries := p.ready[0]
 	p.ready, p.busy[entries[0].Key] = p.ready[1:], true
+	p.started += len(entries)
+	controller.CountCall(ctx) // not in the key's goroutine, or all keys would start before the first is counted
 	return entries
 }
 
@@ -119,6 +126,9 @@ func (p *pass) read(ctx context.Context) error {
 // deliverKey delivers and deletes entries in order, up to the first failure.
 func (w *Worker) deliverKey(ctx context.Context, q shardQueue, entries []Entry) error {
 	for i := range entries {
+		if i > 0 {
+			controller.CountCall(ctx)
+		}
 		e := &entries[i]
 		if err := w.deliver(ctx, e); err != nil {
 			return err

@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -45,6 +46,8 @@ type Handler interface {
 // WorkerConfig configures a Worker.
 type WorkerConfig struct {
 	Handlers map[Kind]Handler
+	// Owner returns the account of a bucket, or "" if the bucket no longer exists.
+	Owner func(context.Context, rows.BucketID) (string, error)
 	// Paused reports whether the entries of a queue are to wait. It may be nil.
 	Paused      func(context.Context, Queue) bool
 	Logger      *slog.Logger
@@ -73,6 +76,11 @@ type shardQueue struct {
 	shard kv.Shard
 }
 
+// String names the queue in logs and in the quarantine.
+func (q shardQueue) String() string {
+	return fmt.Sprintf("receiver %s of bucket %d in shard %d", q.Receiver, q.Bucket, q.shard)
+}
+
 // job returns the name under which the status and the metrics show the queue.
 func (q Queue) job() string {
 	if q.Kind == Replicate {
@@ -93,18 +101,18 @@ func (w *Worker) Failures() int64 { return w.failures.Load() }
 // and counts all entries from time to time, because other nodes add and delete entries too.
 func (w *Worker) Run(ctx context.Context) {
 	replicas := controller.New(controller.Config[shardQueue]{
-		Name: "replication", Reconcile: w.reconcile, Workers: parallelQueues,
+		Name: "replication", Reconcile: w.reconcile, Workers: parallelQueues, Account: w.account, RateLimited: true,
 		MinBackoff: minBackoff, MaxBackoff: retryInterval, Logger: w.cfg.Logger, Metrics: w.cfg.Controllers,
 	})
 	defer replicas.Start(ctx)()
 	find := func(ctx context.Context, c *controller.Controller[shardQueue]) { w.findQueues(ctx, c, replicas) }
 	queues := controller.New(controller.Config[shardQueue]{
 		Name: "outbox", Reconcile: w.reconcile, Sources: []controller.Source[shardQueue]{find},
-		Workers: workers, MinBackoff: minBackoff, MaxBackoff: maxBackoff,
+		Workers: workers, MinBackoff: minBackoff, MaxBackoff: maxBackoff, Account: w.account, RateLimited: true,
 		Logger: w.cfg.Logger, Metrics: w.cfg.Controllers,
 	})
 	counter := controller.New(controller.Config[controller.Singleton]{
-		Name: "outbox-count", Reconcile: w.recountIfShared,
+		Name: "outbox-count", Reconcile: w.recount,
 		MinBackoff: recountInterval, Logger: w.cfg.Logger, Metrics: w.cfg.Controllers,
 	})
 	if err := w.outbox.recount(ctx); err != nil && ctx.Err() == nil {
@@ -117,12 +125,19 @@ func (w *Worker) Run(ctx context.Context) {
 	queues.Run(ctx)
 }
 
-// recountIfShared takes at most a hundredth of the time, because all nodes count the same entries.
-func (w *Worker) recountIfShared(ctx context.Context, _ controller.Singleton) (_ controller.Result, err error) {
+// account is called when a queue arrives at the gate. While the gate holds a queue back, its age is no server's fault.
+func (w *Worker) account(ctx context.Context, q shardQueue) (string, error) {
+	w.cfg.Controllers.NoteQueue(q.job(), q, time.Time{})
+	return w.cfg.Owner(ctx, q.Bucket)
+}
+
+// recount takes at most a hundredth of the time, because all nodes count the same entries.
+func (w *Worker) recount(ctx context.Context, _ controller.Singleton) (_ controller.Result, err error) {
 	started := time.Now()
 	if !kv.Alone(w.outbox.store) {
 		err = w.outbox.recount(ctx)
 	}
+	err = errors.Join(err, w.outbox.findBacklogs(ctx))
 	return controller.Result{AgainAfter: min(max(recountInterval, 100*time.Since(started)), maxBackoff)}, err
 }
 
@@ -185,24 +200,32 @@ func (w *Worker) assign(ctx context.Context, shards []kv.Shard) {
 	}
 }
 
-// reconcile processes a queue until the queue is empty, an entry fails, or the shard goes to another node.
-func (w *Worker) reconcile(_ context.Context, q shardQueue) (result controller.Result, err error) {
+// reconcile processes a queue until the queue is empty, an entry fails, the account reaches its rate limit, or the
+// shard goes to another node.
+func (w *Worker) reconcile(ctx context.Context, q shardQueue) (result controller.Result, err error) {
 	defer func() {
-		if result.AgainAfter == 0 && !errs.OfServer(err) { // the queue is empty, another node's, or its owner's concern
+		// The age does not matter if the queue is empty, another node's, throttled, or its owner's concern.
+		if (result.AgainAfter == 0 || controller.Throttled(ctx)) && !errs.OfServer(err) {
 			w.cfg.Controllers.NoteQueue(q.job(), q, time.Time{})
 		}
 	}()
 	w.mu.Lock()
-	ctx := w.assigned[q.shard].ctx // ends with the controller's, too
+	assigned := w.assigned[q.shard].ctx
 	w.mu.Unlock()
-	if ctx == nil {
+	if assigned == nil {
 		return controller.Result{}, nil
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(assigned, cancel)()
 	deliver := w.deliverInOrder
 	if q.Kind == Replicate {
 		deliver = w.deliverByKey
 	}
 	progress, err := deliver(ctx, q)
+	if err == nil && controller.Throttled(ctx) {
+		return controller.Result{AgainAfter: time.Nanosecond}, nil
+	}
 	if ctx.Err() != nil || err == nil {
 		return controller.Result{}, nil
 	}
@@ -220,7 +243,7 @@ func (w *Worker) paused(ctx context.Context, q shardQueue) bool {
 
 // deliverInOrder processes a queue up to its first failure.
 func (w *Worker) deliverInOrder(ctx context.Context, q shardQueue) (progress bool, _ error) {
-	for ; ctx.Err() == nil && !w.paused(ctx, q); progress = true {
+	for ; ctx.Err() == nil && !w.paused(ctx, q) && !controller.Throttled(ctx); progress = true {
 		if n, err := w.deliverBatch(ctx, q); n == 0 || err != nil {
 			return progress || n > 0, err
 		}
@@ -244,6 +267,7 @@ func (w *Worker) deliverBatch(ctx context.Context, q shardQueue) (int, error) {
 	}
 	var done kv.Batch
 	for i := range entries {
+		controller.CountCall(ctx)
 		if err = w.deliver(ctx, &entries[i]); err != nil {
 			break
 		}
