@@ -8,5 +8,5 @@
 //
 // The randomized test (random_test.go) also uses testdata/random/*.stack. It chooses each value's version by itself,
 // unless the resource is marked "coupled". <=V> is a default, which that test spells out or omits. It puts an object
-// in each bucket that is marked "filled".
+// in each bucket that is marked "filled", and leaves its deletion to the stack if the bucket is also "autodeleted".
 package stacks

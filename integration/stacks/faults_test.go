@@ -68,6 +68,12 @@ func TestFailureOfAnyCallIsRolledBack(t *testing.T) {
 
 func TestRandomSequencesWithFailingCalls(t *testing.T) {
 	useFaults(t)
+	t.Run("faults reach nested stacks", func(t *testing.T) {
+		a := newAccount(t, harness.Start(t, options()))
+		a.fault = "fail-2"
+		stack := a.create(short(a.nested("Child", short("Q SQS::Queue:"))), "ROLLBACK_COMPLETE")
+		a.wantEvents(stack, "injected failure of CreateQueue")
+	})
 	runSequences(t, true)
 }
 

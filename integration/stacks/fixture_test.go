@@ -140,6 +140,7 @@ func (a *account) operation(action, stack, body string, params ...string) tenant
 func (a *account) await(stack string, want ...string) (status string) {
 	a.t.Helper()
 	err := testutil.Poll(testutil.Timeout, func() error {
+		time.Sleep(20 * time.Millisecond) // faster polling only takes CPU time from the operation
 		body, err := a.Do(request("cloudformation", "DescribeStacks", "StackName", stack))
 		if status = body.Text("StackStatus"); strings.HasSuffix(status, "IN_PROGRESS") {
 			return fmt.Errorf("still %s", status)
@@ -268,7 +269,10 @@ func parse(text string) (all resources) {
 	for line := range strings.Lines(strings.ReplaceAll(strings.TrimSpace(text), "\n  ", " ")) {
 		head, properties, _ := strings.Cut(strings.TrimSpace(line)+" ", ": ")
 		f := strings.SplitN(head+" ", " ", 3)
-		all = append(all, resource{f[0], "AWS::" + f[1], f[2], properties})
+		if !strings.HasPrefix(f[1], "Custom::") {
+			f[1] = "AWS::" + f[1]
+		}
+		all = append(all, resource{f[0], f[1], f[2], properties})
 	}
 	return all
 }

@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	sequences = flag.Int("stacks.sequences", testutil.Size(10, 50), "number of random sequences of stack operations")
+	sequences = flag.Int("stacks.sequences", testutil.Size(14, 54), "number of random sequences of stack operations")
 	seedFlag  = flag.Uint64("stacks.seed", 0, "seed of the random sequences")
 )
 
@@ -84,13 +84,16 @@ func (s *sequence) run(file variant) {
 			s.t.Logf("nested: %t\n%s", s.nest, strings.Join(s.history, "\n"))
 		}
 	}()
+	if strings.Contains(fmt.Sprint(file.all), "Custom::Thing") {
+		s.startProvider()
+	}
 	empty := s.inventory()
 	s.createStack(file.withChanges(s.random))
 	steps := []func(){
 		s.change, s.change, s.changeTags, s.changeTags, s.changeDefaults, s.failAndRollBack, s.failAndRollBack,
 		s.failAndStop,
 	}
-	if s.faults && !s.nest {
+	if s.faults {
 		steps = append(steps, s.failAnyCall, s.failAnyCall, s.failAnyCall)
 	}
 	for _, i := range s.random.Perm(len(steps))[:6] {
@@ -330,6 +333,9 @@ func (s *sequence) fill(r resource, now state) {
 // emptyBuckets lets the stack delete the buckets that a variant lacks.
 func (s *sequence) emptyBuckets(v variant) {
 	for _, r := range s.stable.all {
+		if strings.Contains(r.options, "autodeleted") {
+			continue
+		}
 		id := s.before.ids[r.name]
 		if strings.Contains(r.options, "filled") && s.data[id] != "" && (v.all == nil || v.omitted[r.name]) {
 			s.must(tenant.REST("s3", "DELETE", s.data[id], nil))

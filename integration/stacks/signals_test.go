@@ -76,7 +76,8 @@ func TestSignals(t *testing.T) {
 		"simulated": simulatedInstancesSignal, "instance": instanceWaits, "handle": handleTakesSignals,
 		"percent": groupNeedsItsShare, "refusals": unknownPoliciesAreRefused, "custom": topicServesCustomResource,
 		"replacing": groupIsReplaced, "schedule": scheduleKeepsSizes, "silence": silenceFailsABatch,
-		"rolling": func(a *account) { groupRollsAndReturns(a, func() {}) },
+		"default count": defaultCountKeepsCondition,
+		"rolling":       func(a *account) { groupRollsAndReturns(a, func() {}) },
 	})
 }
 
@@ -102,6 +103,15 @@ func simulatedInstancesSignal(a *account) {
 	a.wantEvents(stack, "Server CREATE_COMPLETE No signal was received", "Wait CREATE_COMPLETE No signal was received",
 		"Agent CREATE_COMPLETE The endpoint leads nowhere")
 	a.delete(stack)
+}
+
+func defaultCountKeepsCondition(a *account) {
+	all := parse("Wait CloudFormation::WaitCondition: Count: <|1>, Timeout: <3600|1>")
+	stack := a.begin("s", all.template(1))
+	a.awaitID(stack, "Wait")
+	a.signal(stack, "Wait", "a", "SUCCESS")
+	a.await(stack, "CREATE_COMPLETE")
+	a.update(stack, all.template(2), "UPDATE_COMPLETE")
 }
 
 func instanceWaits(a *account) {

@@ -99,8 +99,8 @@ func (o *observer) describe(a *account, kind, id string) (found []structure) {
 			continue
 		}
 		name, values := "{id}", []string{"{id}"}
-		if names := placeholder.FindAllString(f[2], -1); len(names) > 1 {
-			name, values = names[1], elements(previous, strings.Trim(names[1], "{}"))
+		if other := placeholder.FindString(strings.ReplaceAll(f[2], "{id}", "")); other != "" {
+			name, values = other, elements(previous, strings.Trim(other, "{}"))
 		}
 		for _, value := range values {
 			call := describeCall(f[0], f[1], strings.ReplaceAll(f[2], name, value), id)

@@ -42,11 +42,23 @@ func (p *Provider) waitTypes() map[string]*stack.Type {
 				"Timeout": between(1, int(longestWait.Seconds())),
 			}),
 			HasAttribute: func(name string) bool { return name == "Data" },
-			Replaces:     func(property string, _, _ *stack.Spec) bool { return property != "Timeout" },
+			Replaces:     replacesCondition,
 			Create:       p.step(nil, func(j *job) { j.ID = generatedName(j.Request, 128) }),
 			Apply:        p.step(nil, (*job).awaitCondition),
 		},
 	}
+}
+
+// replacesCondition compares counts after their default: a new condition would wait for signals that nobody sends.
+func replacesCondition(property string, before, after *stack.Spec) bool {
+	if property == "Count" {
+		return text(signalCount(before)) != text(signalCount(after))
+	}
+	return property != "Timeout"
+}
+
+func signalCount(condition *stack.Spec) any {
+	return either(condition.Properties["Count"], get(condition.CreationPolicy, "ResourceSignal.Count"), 1)
 }
 
 func (j *job) signalURL(endpoint, secret string) string {
@@ -232,7 +244,7 @@ func (j *job) awaitCondition() {
 		return
 	}
 	policy, st, token := get(j.CreationPolicy, "ResourceSignal"), j.Stack, j.Token
-	count := number(either(j.given["Count"], get(policy, "Count"), 1))
+	count := number(signalCount(&j.Spec))
 	timeout := cmp.Or(time.Duration(number(j.given["Timeout"]))*time.Second,
 		duration(get(policy, "Timeout"), signalTime))
 	if handle := j.given["Handle"]; handle != nil {
