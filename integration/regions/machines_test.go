@@ -291,8 +291,8 @@ func TestHowToForScheduledSnapshots(t *testing.T) {
 		}}},
 	})
 	steps := testutil.MustGet(testutil.ShellCommands("../../docs/how-to/scheduled-snapshots.md", "pair"))(t)
-	script := steps["Back up every volume"] + steps["Keep machines in a second region"] +
-		"b ec2 wait image-available --owners self\n" + steps["Fail over"] + steps["Go back"]
+	script := steps["Back up every volume"] + steps["Copy AMIs to a secondary region"] +
+		"b ec2 wait image-available --owners self\n" + steps["Fail over"] + steps["Fail back"]
 	harness.Run(t, harness.Command{Path: "/bin/bash", Args: []string{"-euc", script}, Timeout: 10 * time.Minute,
 		Env: append(p.a.AWSEnv(), "AWS_ACCESS_KEY_ID="+p.root.AccessKey, "AWS_SECRET_ACCESS_KEY="+p.root.SecretKey,
 			"SITE_A="+p.a.Endpoint, "SITE_B="+p.b.Endpoint,
