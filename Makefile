@@ -120,7 +120,7 @@ dist: ## archives, .deb, .rpm and container images in ./dist; ARCHS=amd64 SYSTEM
 release: ## the same, signed, with an apt repository, a Helm chart and the site, in ./release; see packaging/README.md
 	GO='$(GO)' SYSTEMS='$(SYSTEMS)' sh packaging/release.sh $(ARCHS)
 
-docs: ## the documentation as a site with search, in bin/site; needs Python with venv
+docs: ## the documentation as a site with search, in bin/site; needs Python with venv, and Node.js
 	sh docs/site/build.sh
 
 lint: ## formatting, vet, staticcheck and the house rules; with Node.js also the console

@@ -9,7 +9,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} does not respond to Prometheus."
-          description: Start the server, or read its log. Status 421 means that it needs --admin-host.
+          description: Start the server, or read its log. If scrapes get HTTP 421, add the host name to --admin-host.
           runbook_url: "docs/problems/process.md"
 
       - alert: AureoleNotReady
@@ -18,7 +18,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot serve requests."
-          description: /readyz and "aureole cluster status" name the reasons.
+          description: Check /readyz or run "aureole cluster status" for the reasons.
           runbook_url: "docs/problems/README.md"
 
       - alert: AureoleProblem
@@ -26,7 +26,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has a problem of the kind {{ $labels.kind }}."
+          summary: "{{ $labels.instance }} reports a problem of kind {{ $labels.kind }}."
           description: '"aureole cluster status" lists each problem with its remedy.'
           runbook_url: "docs/problems/{{ $labels.kind }}.md"
 
@@ -37,7 +37,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The cluster of {{ $labels.instance }} would not survive the loss of a node."
-          description: Stop no node. "aureole cluster status" says what is missing.
+          description: Do not stop any node. Run "aureole cluster status" to see why redundancy is reduced.
           runbook_url: "docs/problems/README.md"
 
       - alert: AureoleNodeUnreachable
@@ -46,7 +46,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot reach the node {{ $labels.member }}."
-          description: Start that node, or check the network. If it is lost, run "aureole cluster remove --force".
+          description: Start that node, or check the network. If it is permanently lost, run "aureole cluster remove --force".
           runbook_url: "docs/problems/unreachable.md"
 
       - alert: AureoleNoLeader
@@ -54,15 +54,15 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} knows no leader of a shard."
-          description: A majority of the nodes must run and reach each other.
+          summary: "{{ $labels.instance }} sees a metadata shard without a Raft leader."
+          description: Check that a majority of the nodes are running and can reach each other.
           runbook_url: "docs/problems/leader.md"
 
       - alert: AureoleStoresDiffer
         expr: aureole_cluster_differing_shards > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has found that the stores of the nodes differ."
+          summary: "{{ $labels.instance }} has found inconsistent metadata replicas."
           description: Make a backup, check the disks and the memory, and run "aureole admin scrub".
           runbook_url: "docs/problems/store.md"
 
@@ -70,15 +70,15 @@ groups:
         expr: aureole_store_damaged_files > 0
         labels: {severity: critical}
         annotations:
-          summary: "The store of {{ $labels.instance }} has damaged files."
-          description: Check the disk. Stop a single server, and run "aureole repair".
+          summary: "The metadata store on {{ $labels.instance }} has corrupt files."
+          description: Check the disk. On a standalone server, stop the server and run "aureole repair".
           runbook_url: "docs/problems/store.md"
 
       - alert: AureoleReplicasLost
         expr: aureole_repair_lost_copies > 0 or increase(aureole_repair_unrepairable_copies_total[1h]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has damaged bodies without a good replica."
+          summary: "{{ $labels.instance }} has corrupt object data with no healthy replica."
           description: Run "aureole admin scrub", and restore the objects from a backup.
           runbook_url: "docs/problems/loss.md"
 
@@ -97,7 +97,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The device {{ $labels.path }} of {{ $labels.instance }} has less than 15% free."
-          description: Add a disk by "aureole ring add", or delete objects and run "aureole admin compact".
+          description: Add a disk with "aureole ring add", or delete objects and run "aureole admin compact".
           runbook_url: "docs/problems/nearly_full.md"
 
       - alert: AureoleStoreAlmostFull
@@ -105,8 +105,8 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "The store of {{ $labels.instance }} has less than 1 GiB free."
-          description: Free space on the disks of the store. Writes stop at 128 MiB.
+          summary: "The metadata store on {{ $labels.instance }} has less than 1 GiB free."
+          description: Free space on the metadata disks. Writes stop at 128 MiB.
           runbook_url: "docs/problems/full.md"
 
       # Unlike the counters of 5xx and of failed jobs, these problems leave out what tenants cause themselves.
@@ -116,7 +116,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Requests keep failing or hanging in the region of {{ $labels.instance }}."
-          description: '"aureole status" names the nodes, the operations and the cause.'
+          description: '"aureole status" shows the nodes, the operations and the cause.'
           runbook_url: "docs/problems/requests.md"
 
       - alert: AureoleBackgroundWorkFails
@@ -124,14 +124,14 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Background work keeps failing or waiting in the region of {{ $labels.instance }}."
-          description: '"aureole status" names the node, the job and the cause.'
+          summary: "Background jobs are failing or delayed in the region of {{ $labels.instance }}."
+          description: '"aureole status" shows the node, the job and the cause.'
           runbook_url: "docs/problems/{{ $labels.kind }}.md"
 
       - alert: AureoleAuditLosesRecords
         expr: increase(aureole_audit_lost_records_total[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "The audit of {{ $labels.instance }} has lost records ({{ $labels.reason }})."
+          summary: "The audit log on {{ $labels.instance }} has lost records ({{ $labels.reason }})."
           description: Check the free space and --audit-bucket, or raise --audit-size.
           runbook_url: "docs/problems/audit.md"

@@ -12,4 +12,5 @@ rm -rf bin/site bin/site-source
 bin/zensical/bin/python docs/site/prepare.py bin/site-source
 bin/zensical/bin/zensical build --strict --config-file bin/site-source/mkdocs.yml
 mv bin/site-source/site bin/site
+node docs/site/check-search.mjs bin/site
 echo 'To read the site: python3 -m http.server --bind 127.0.0.1 --directory bin/site'

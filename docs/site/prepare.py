@@ -10,6 +10,8 @@ import yaml
 
 LINK = re.compile(r"\[([^][]*)\]\(([^):#\s]+)(#[^)]*)?\)")
 PAGES = {*Path().glob("*.md"), *Path().glob("docs/**/*.md"), *Path().glob("examples/*/README.md"), Path("packaging/README.md")}
+# Lab notes and decision records describe past builds, and would mislead readers who find them by searching.
+PAGES -= set(Path().glob("docs/decisions/*.md"))
 
 
 def target(page, link):
@@ -39,7 +41,7 @@ def convert(page):
 
 
 def navigation():
-    """Each section of docs/README.md is a tab, and each row of its tables a group."""
+    """Each section of docs/README.md is a tab, and each subsection a group."""
     index, problems = Path("docs/README.md"), Path("docs/problems/README.md")
     tabs = [{"Home": ["README.md", str(index)]}]
     for line in index.read_text().splitlines():
@@ -48,11 +50,11 @@ def navigation():
             pages += [str(target(problems, link)) for link in LINK.finditer(problems.read_text()) if "/" not in link[2]]
         if line.startswith("## "):
             tabs.append({line[3:]: (tab := [])})
-        elif pages and line.startswith("|"):
-            group = line.split("|")[1].strip()
-            tab.append({group[0].upper() + group[1:]: pages})
+            group = tab
+        elif line.startswith("### "):
+            tab.append({line[4:]: (group := [])})
         elif pages:
-            tab += pages
+            group += pages
     return tabs
 
 

@@ -18,7 +18,7 @@ type resourceRule struct {
 
 func readResourceRules(t *testing.T) (rules []resourceRule) {
 	text := testutil.MustGet(os.ReadFile("../../docs/reference/permissions.md"))(t)
-	_, page, _ := strings.Cut(string(text), "\n## Rights that")
+	_, page, _ := strings.Cut(string(text), "\n## Permissions that")
 	page, _, _ = strings.Cut(page, "\n## ")
 	for line := range strings.Lines(page) {
 		if cells := strings.Split(line, "|"); len(cells) == 5 {

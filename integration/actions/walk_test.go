@@ -79,7 +79,7 @@ type rule struct {
 
 func readRules(t *testing.T) (rules []rule) {
 	text := testutil.MustGet(os.ReadFile("../../docs/reference/permissions.md"))(t)
-	page, _, _ := strings.Cut(string(text), "\n## Rights that")
+	page, _, _ := strings.Cut(string(text), "\n## Permissions that")
 	for line := range strings.Lines(page) {
 		if cells := strings.Split(line, "|"); len(cells) == 5 && strings.Contains(cells[1], "`") {
 			rules = append(rules, rule{quoted(cells[1])[0], strings.Join(quoted(cells[2]), ""), quoted(cells[3])})
