@@ -111,7 +111,7 @@ def main():
                 server.terminate()
                 server.wait()
     print("| | Aureole | moto | ratio |\n|---|---|---|---|")
-    for n, what in enumerate(["from the start to the first response", "500 calls", "the last 250 of them", "processor time of boto3 itself"]):
+    for n, what in enumerate(["from the start to the first response", "500 calls", "the last 250 of them", "CPU time of boto3 itself"]):
         ours, theirs = ([r[n] for r in rounds[name]] for name in commands)
         cells = [f"{statistics.median(v):.3f} s ({min(v):.3f} to {max(v):.3f})" for v in (ours, theirs)]
         print(f"| {what} | {cells[0]} | {cells[1]} | {statistics.median(ours) / statistics.median(theirs):.2f} |")
