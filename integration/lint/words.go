@@ -19,8 +19,6 @@ var avoidEverywhere = map[string]string{
 	"answering":  "responding",
 	"answers":    "responses, or responds",
 	"duties":     "coordinator",
-	"folder":     "directory",
-	"folders":    "directories",
 	"mend":       "repair",
 	"mended":     "repaired",
 	"mending":    "repairing",
@@ -46,7 +44,7 @@ var avoidInNames = map[string]string{
 	"hoist":     "promote",
 	"hopeless":  "permanent, or unrepairable",
 	"hurry":     "retry now",
-	"intake":    "ingest, or stored body",
+	"intake":    "ingest",
 	"patiently": "with retry, or with keep-alive",
 	"presence":  "bucket state",
 	"question":  "request",
@@ -58,10 +56,70 @@ var avoidInNames = map[string]string{
 	"said":      "applied",
 	"taker":     "writer",
 	"tend":      "reconcile",
-	"toss":      "enqueue for the collector",
+	"toss":      "enqueue for garbage collection",
 	"vacate":    "release",
 	"wires":     "host network",
 	"wish":      "desired, or requested",
+}
+
+// term is nonstandard wording, with the term that readers know and search for.
+type term struct {
+	pattern *regexp.Regexp
+	use     string
+}
+
+// avoid matches a pattern as whole words, in any case and across line breaks. If the pattern's capturing group
+// matches too, the wording is fine, as in "the audit log". RE2 has no negative lookahead to say that directly.
+func avoid(pattern, use string) term {
+	return term{regexp.MustCompile(`(?i)\b(?:` + strings.ReplaceAll(pattern, " ", `\s+`) + `)\b`), use}
+}
+
+// terms has only wording that is wrong in every context. Words such as "list", "group", "body" and "ends" also
+// have a standard meaning, so they are left to review.
+var terms = []term{
+	avoid(`rights`, "permissions"),
+	avoid(`strangers?`, "unauthenticated client"),
+	avoid(`the audit( logs?| logging| records?| bucket| trail)?`, "the audit log"),
+	avoid(`the store`, "the metadata store"),
+	avoid(`(?:large|small|cold|stored) bod(?:y|ies)`, "object, or object data"),
+	avoid(`second site`, "secondary region, or disaster recovery"),
+	avoid(`cold (?:class|classes|stores?)`, "storage tiering, or remote tier"),
+	avoid(`move in from|comes? along`, "migrate"),
+	avoid(`node by node`, "rolling upgrade"),
+	avoid(`empty(?:ing)? (?:a|the|that) host`, "drain a host"),
+	avoid(`damaged bytes`, "corruption, or bit rot"),
+	avoid(`the collector`, "garbage collection"),
+	avoid(`(?:ends?|ended|deleted) by time`, "expires"),
+	avoid(`clocks? (?:is |are )?in doubt`, "clock skew"),
+	avoid(`(?:takes?|took|taking) turns`, "fair queuing, or alternate"),
+	avoid(`places? of (?:the )?backups`, "backup destination"),
+	avoid(`the program`, "the binary, or the application"),
+	avoid(`processor time`, "CPU time"),
+	avoid(`(?:a|the|each|every) balancers?`, "load balancer"),
+	avoid(`stacks? of CloudFormation`, "CloudFormation stack"),
+	avoid(`checklist for production`, "production checklist"),
+	avoid(`locks? of snapshots`, "snapshot lock"),
+	avoid(`wait of a receive`, "receive message wait time"),
+	avoid(`first cause`, "root cause"),
+}
+
+// checkTerms reports nonstandard terms by their byte offset. It takes plain text, so that it can check comments,
+// messages and console labels as well as pages.
+func checkTerms(text string, report func(offset int, what string)) {
+	for _, t := range terms {
+		for _, m := range t.pattern.FindAllStringSubmatchIndex(text, -1) {
+			if len(m) > 2 && m[2] >= 0 {
+				continue
+			}
+			report(m[0], "say "+t.use+" instead of "+strings.Join(strings.Fields(text[m[0]:m[1]]), " "))
+		}
+	}
+}
+
+// termsNotChecked lists the user pages that still have nonstandard terms. Remove a page when its text, or the
+// source from which it is generated, has been rewritten.
+var termsNotChecked = []string{
+	"docs/reference/commands.md", "docs/reference/ec2-actions.md", "docs/reference/settings.md",
 }
 
 // dnsPackage may say question and answer, which are the terms of RFC 1035.
@@ -179,6 +237,25 @@ func DocumentWords(name, text string) (found []Finding) {
 			}
 		}
 	}
+	return found
+}
+
+// DocumentTerms finds nonstandard terms in a page for users. Code, which may quote the server's output, link
+// targets and comments are not checked.
+func DocumentTerms(name, text string) (found []Finding) {
+	if !forUsers(name) || slices.Contains(termsNotChecked, name) {
+		return nil
+	}
+	for _, skipped := range []*regexp.Regexp{codeBlock, codeSpan, unseen} {
+		// The dot keeps the neighboring words apart, and the line breaks keep the line numbers.
+		text = skipped.ReplaceAllStringFunc(text, func(s string) string {
+			return "." + strings.Repeat("\n", strings.Count(s, "\n"))
+		})
+	}
+	text = strings.ReplaceAll(text, "[", "") // a phrase may continue into a link's text
+	checkTerms(text, func(offset int, what string) {
+		found = append(found, Finding{fmt.Sprintf("%s:%d", name, 1+strings.Count(text[:offset], "\n")), what})
+	})
 	return found
 }
 
