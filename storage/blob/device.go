@@ -48,12 +48,12 @@ type Device struct {
 	opaqueIndex any // see indexOf
 
 	compactMu lock.Mutex    // held during a compaction
-	reclaimMu sync.Mutex    // held while a segment gets holes or is removed
+	reclaimMu lock.Mutex    // held while a segment gets holes or is removed
 	reclaims  atomic.Uint64 // see find
 	noHoles   atomic.Bool   // the file system cannot punch holes
 
 	// removals is read-locked to delete blobs or segment files, and locked by a Hold.
-	removals sync.RWMutex
+	removals lock.RWMutex
 
 	// life is read-locked during all writes, and locked by Close.
 	life struct {
@@ -70,7 +70,7 @@ type Device struct {
 		names map[name]struct{}
 	}
 	fence struct { // see Fence
-		sync.RWMutex
+		lock.RWMutex
 		ringVersion uint64
 	}
 	failure atomic.Pointer[error] // the error after which the device refuses writes

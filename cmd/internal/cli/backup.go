@@ -192,7 +192,9 @@ or they are left out (--keys none; keep node.key elsewhere, no restore is of use
 		}
 		var m *backup.Manifest
 		if err == nil {
-			platform.YieldToOthers()
+			if p.network.Virtual == nil { // or the command shares its process with the servers of a test
+				platform.YieldToOthers()
+			}
 			m, err = recovery.Backup(ctx, repo, &s, o)
 		}
 		if cause := context.Cause(ctx); errors.Is(cause, adminapi.ErrSnapshotEnded) {

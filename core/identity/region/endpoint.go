@@ -12,10 +12,10 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"sync"
 	"unicode"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 // A call is a POST to protocol + name. The bodies of the request and of the response are a JSON document, whose length
@@ -177,7 +177,7 @@ func (t *transfer) send(to *Site, c call) (*http.Response, error) {
 
 // borrowedReader keeps net/http, which sends a body in the background, from reading after the call has returned.
 type borrowedReader struct {
-	mu  sync.Mutex
+	mu  lock.Mutex
 	r   io.Reader // nil means empty
 	err error
 }

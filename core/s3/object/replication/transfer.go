@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/s3/object/outbox"
 	"github.com/aureole-cloud/aureole/core/s3/object/storageclass"
+	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
 // transfer is the replication of one version by one rule.
@@ -117,7 +117,7 @@ func (t *transfer) annotate(ctx context.Context, name string) error {
 // sourceBody is a body that is being sent. An HTTP client may go on reading after its call has returned, and reports a
 // damaged body like a broken connection.
 type sourceBody struct {
-	mu   sync.Mutex
+	mu   lock.Mutex
 	body io.ReadCloser
 	err  error
 }
