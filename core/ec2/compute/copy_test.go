@@ -2,6 +2,7 @@ package compute_test
 
 import (
 	"context"
+	"crypto/sha256"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/snapshot"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/idempotency"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
@@ -91,5 +93,40 @@ func TestUploadOfADeletedSnapshotLeavesItsChunksToTheJob(t *testing.T) {
 		if time.Sleep(time.Second); c.objects.len() != before {
 			t.Errorf("a second after the upload has ended, %d chunks are left, want none", c.objects.len()-before)
 		}
+	})
+}
+
+func TestRetryOfAnUnfinishedStartSnapshotStartsOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := open(t, 2, 1024, quota.Limits{quota.Snapshots: 2}), t.Context()
+		snapshots, parent, bob := c.services.Snapshots, c.emptySnapshot(t), c.otherAccount(t)
+		sum := sha256.Sum256(block(0))
+		testutil.Must(t, snapshots.PutBlock(ctx, c.who, parent.ID, chunk.Block{Data: block(0)}, sum[:], 0))
+		testutil.Must(t, snapshots.CompleteSnapshot(ctx, parent.Account, parent.ID, 1, nil))
+		withBob := snapshot.Sharing{Share: []string{bob.AccountID}}
+		testutil.Must(t, snapshots.ShareSnapshot(ctx, parent.Account, parent.ID, withBob))
+		in := &snapshot.StartInput{
+			SizeGiB: parent.SizeGiB, Timeout: 10, Parent: parent.ID,
+			Token: idempotency.Token{Account: bob.AccountID, Action: "StartSnapshot", Token: "t", Time: time.Now()},
+		}
+		c.objects.stallSystemObjects()
+		first, hangUp := context.WithCancel(ctx)
+		go snapshots.StartSnapshot(first, bob, in)
+		synctest.Wait()
+		if c.objects.stalls.Load() != 1 {
+			t.Fatal("the first request has not stalled")
+		}
+		clear(c.objects.stalled)
+		time.AfterFunc(time.Second, hangUp)
+
+		retried := testutil.MustGet(snapshots.StartSnapshot(ctx, bob, in))(t)
+		if again := testutil.MustGet(snapshots.StartSnapshot(ctx, bob, in))(t); again.ID != retried.ID {
+			t.Errorf("one token has returned %s and %s", retried.ID, again.ID)
+		}
+		testutil.Must(t, snapshots.CompleteSnapshot(ctx, bob.AccountID, retried.ID, 0, nil))
+		if got := testutil.MustGet(snapshots.GetBlock(ctx, bob, retried.ID, 0))(t); sha256.Sum256(got) != sum {
+			t.Error("the snapshot lacks its parent's block")
+		}
+		testutil.Must(t, c.startChild(ctx, bob, "")) // the first request's snapshot would exhaust the quota
 	})
 }

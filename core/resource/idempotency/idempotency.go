@@ -201,3 +201,6 @@ func decode(data []byte) (r record, err error) {
 	}
 	return r, nil
 }
+
+// Forget deletes the token's record, in the batch that deletes what an unfinished request has created.
+func (t *Token) Forget(b *kv.Batch) { b.Delete(t.key()) }

@@ -53,30 +53,19 @@ func (s *Service) StartSnapshot(
 	case in.Timeout < minTimeout || in.Timeout > maxTimeout:
 		return nil, records.InvalidValuef("The timeout must be between %d and %d minutes.", minTimeout, maxTimeout)
 	}
-	repeated := false
-	err = s.store.Update(ctx, "compute.StartSnapshot", func(v kv.View, b *kv.Batch) (err error) {
-		var createdIDs []string
-		if createdIDs, repeated, err = in.Token.Lookup(v); err != nil {
-			return err
+	for p == nil {
+		err = s.store.Update(ctx, "compute.StartSnapshot", func(v kv.View, b *kv.Batch) (err error) {
+			tx := s.store.Begin(v, b, who.AccountID)
+			if p, err = s.findOrStart(ctx, tx, who, in); err != nil {
+				return err
+			}
+			return tx.Finish()
+		})
+		if err != nil {
+			return nil, err
 		}
-		if repeated {
-			p, _, err = s.store.FindSnapshot(v, who.AccountID, createdIDs[0])
-			return err
-		}
-		tx := s.store.Begin(v, b, who.AccountID)
-		if p, err = s.startSnapshot(ctx, tx, who, in); err != nil {
-			return err
-		}
-		in.Token.Record(b, p.ID)
-		return tx.Finish()
-	})
-	switch {
-	case err != nil:
-		return nil, err
-	case repeated && p.Written == 0:
-		return nil, errs.New(errs.Conflict, records.WrongState,
-			"The first request with this client token is under way or was interrupted.")
-	case repeated:
+	}
+	if p.Written != 0 { // an earlier request with this token has succeeded
 		return p, nil
 	}
 	key, err := s.keys.ChunkKey(ctx, p.Content())
@@ -90,12 +79,55 @@ func (s *Service) StartSnapshot(
 			return nil
 		})
 	}
-	if err != nil { // it can never take blocks, and must not count as a copy until its timeout
-		if err := s.FailSnapshot(context.WithoutCancel(ctx), p.ID, "The snapshot could not be started."); err != nil {
-			s.log.Warn("a snapshot that could not be started stays pending", "snapshot", p.ID, "err", err)
-		}
+	if errors.Is(err, ErrEnded) || errors.Is(err, chunk.ErrNoMap) {
+		return nil, errs.New(errs.Unavailable, "", "The snapshot or its parent was deleted, or another request with "+
+			"this client token has taken over. Repeat the request.")
+	}
+	if err != nil {
+		s.abandonStart(context.WithoutCancel(ctx), p.ID)
 	}
 	return p, blockError(p.ID, err)
+}
+
+// findOrStart returns the snapshot of an earlier request with the same token, or else adds a snapshot.
+//
+// If the earlier request has not finished, findOrStart removes its snapshot and returns nil, and the caller starts
+// over. No client has been told that snapshot's ID. Resuming it would be unsafe, because the earlier request may still
+// be copying the parent's blocks, and could overwrite those that the client puts.
+func (s *Service) findOrStart(
+	ctx context.Context, tx *records.Tx, who iam.Principal, in *StartInput,
+) (*records.Snapshot, error) {
+	createdIDs, repeated, err := in.Token.Lookup(tx.View)
+	if err != nil {
+		return nil, err
+	}
+	if !repeated {
+		p, err := s.startSnapshot(ctx, tx, who, in)
+		if err == nil {
+			in.Token.Record(tx.Batch, p.ID)
+		}
+		return p, err
+	}
+	p, revision, err := s.store.FindSnapshot(tx.View, who.AccountID, createdIDs[0])
+	if err != nil || p.Written != 0 {
+		return p, err
+	}
+	in.Token.Forget(tx.Batch)
+	return nil, Remove(tx, p, revision)
+}
+
+// abandonStart fails a snapshot that can never take blocks, so that it does not count as a copy until its timeout. If a
+// commit with an unknown outcome has completed the start after all, the snapshot stays for the client's retry.
+func (s *Service) abandonStart(ctx context.Context, id string) {
+	err := s.UpdatePending(ctx, id, func(_ *records.Tx, p *records.Snapshot) error {
+		if p.Written == 0 {
+			p.State, p.Message = records.SnapshotError, "The snapshot could not be started."
+		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, ErrEnded) {
+		s.log.Warn("a snapshot that could not be started stays pending", "snapshot", id, "err", err)
+	}
 }
 
 func (s *Service) startSnapshot(
