@@ -254,3 +254,24 @@ func TestFullOutboxDiscardsOnlyForQueuesWithABacklog(t *testing.T) {
 		}
 	})
 }
+
+func TestManyQueuesOfAnAccountShareALimitOfParallelKeys(t *testing.T) {
+	run(t, nil, func(t *testing.T, f *fixture) {
+		f.kind = outbox.Replicate
+		slow := numbers(128)
+		for i := range slow {
+			slow[i] = "slow" + slow[i]
+		}
+		for _, receiver := range numbers(16) {
+			f.enqueue(receiver, slow...)
+		}
+		time.Sleep(90 * time.Second)
+		if left := f.outbox.Waiting(); left < 900 || left > 1024 {
+			t.Errorf("%d of 2,048 entries are left after the first round, want about half", left)
+		}
+		time.Sleep(3 * time.Minute)
+		if left := f.outbox.Waiting(); left != 0 {
+			t.Errorf("%d entries are never delivered", left)
+		}
+	})
+}

@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
@@ -20,10 +21,15 @@ const (
 	retryInterval  = 15 * time.Second // the longest wait of a key that has failed
 )
 
+// While an account delivers accountKeys keys at once, its queues get only minKeys each. That bounds the memory for the
+// versions' metadata. A reservation from the account's budget would not work, because a pass may never end.
+const accountKeys, minKeys = 1024, 4
+
 // pass is one turn of a queue whose keys are delivered in parallel. Its memory does not depend on the queue's length.
 type pass struct {
-	worker *Worker
-	queue  shardQueue
+	worker      *Worker
+	queue       shardQueue
+	accountBusy *atomic.Int64 // busy keys in all queues of the account
 
 	ready    [][]Entry       // each element has entries of one key, in order
 	busy     map[string]bool // keys that are being delivered
@@ -44,6 +50,8 @@ type keyResult struct {
 // deliverByKey processes a queue until only entries remain that have failed or wait for those.
 func (w *Worker) deliverByKey(ctx context.Context, q shardQueue) (progress bool, err error) {
 	p := pass{worker: w, queue: q, busy: map[string]bool{}, failed: map[string]bool{}}
+	counter, _ := w.busyKeys.LoadOrStore(controller.AccountOf(ctx), new(atomic.Int64))
+	p.accountBusy = counter.(*atomic.Int64)
 	results := make(chan keyResult)
 	poll, retry := time.NewTicker(pollInterval), time.NewTicker(retryInterval)
 	defer poll.Stop()
@@ -71,6 +79,9 @@ func (p *pass) next(ctx context.Context) []Entry {
 	if len(p.busy) == parallelKeys || p.streak >= maxStreak || ctx.Err() != nil {
 		return nil
 	}
+	if len(p.busy) >= minKeys && p.accountBusy.Load() >= accountKeys {
+		return nil
+	}
 	if p.started >= batchSize && controller.Throttled(ctx) { // a smaller pass would not be worth its read
 		return nil
 	}
@@ -86,6 +97,7 @@ func (p *pass) next(ctx context.Context) []Entry {
 	}
 	entries := p.ready[0]
 	p.ready, p.busy[entries[0].Key] = p.ready[1:], true
+	p.accountBusy.Add(1)
 	p.started += len(entries)
 	controller.CountCall(ctx) // not in the key's goroutine, or all keys would start before the first is counted
 	return entries
@@ -93,6 +105,7 @@ func (p *pass) next(ctx context.Context) []Entry {
 
 func (p *pass) finish(r keyResult) {
 	delete(p.busy, r.key)
+	p.accountBusy.Add(-1)
 	if r.err == nil {
 		p.progress, p.streak = true, 0
 		return

@@ -59,6 +59,7 @@ type Worker struct {
 	outbox   *Outbox
 	cfg      WorkerConfig
 	failures atomic.Int64
+	busyKeys sync.Map // account -> *atomic.Int64; see accountKeys
 
 	mu       sync.Mutex
 	assigned map[kv.Shard]assignment
