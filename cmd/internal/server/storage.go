@@ -126,14 +126,16 @@ func (s *Server) openObjects(ctx context.Context) (err error) {
 		Ownership:         ownership, BlockPublic: s.cfg.BlockPublicAccess,
 		Keys: s.keys, DefaultEncryption: s.defaultEncryption(), Dialect: s.dialect(),
 		Cold:   cold.Access{Sealer: s.sealer, Bucket: s.coldBuckets.Named},
-		Logger: s.log.With("part", "object"), Controllers: &s.controllers,
+		Logger: s.log.With("part", "object"), Controllers: &s.controllers, Tally: s.metricRecorder.Usage(),
 	})
 	if err != nil {
 		return err
 	}
 	paired.DeliverTo(s.objects.Replication.Worker)
 	s.onClose("objects", s.objects.Close)
-	s.inventories = &inventory.Service{Store: s.store, Objects: s.objects, Region: s.cfg.Region}
+	s.inventories = &inventory.Service{
+		Store: s.store, Objects: s.objects, Region: s.cfg.Region, Tally: s.metricRecorder.Usage(),
+	}
 	if !s.node.ComputeOnly() {
 		s.background("S3 Inventory", func(ctx context.Context) {
 			s.inventories.Run(ctx, s.log.With("part", "inventory"), &s.controllers)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -27,6 +28,7 @@ type Service struct {
 	Store   kv.Store
 	Objects *object.Service
 	Region  string
+	Tally   *meter.Tally // may be nil
 	// FileBytes is the size of the values, before compression, after which a data file ends. 0 means 32 MiB.
 	FileBytes int
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 	"github.com/aureole-cloud/aureole/core/s3/object"
+	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -204,5 +205,8 @@ func (r *report) put(ctx context.Context, key, contentType string, data []byte) 
 		Bucket: r.destination(), Key: key, Body: bytes.NewReader(data), Size: int64(len(data)), Encryption: encryption,
 		Headers: object.Headers{ContentType: contentType}, ACL: object.ACLInput{Canned: cannedACL},
 	})
+	if err == nil {
+		r.Tally.Add(r.Objects.Configs.PayerOf(ctx, r.destination(), ""), rows.WritesAndLists, 1)
+	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/resource/closure"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/s3/object/cold"
@@ -78,6 +79,7 @@ type Config struct {
 
 	Logger      *slog.Logger        // nil discards all messages
 	Controllers *controller.Metrics // counts the background work; may be nil
+	Tally       *meter.Tally        // meters the requests of replication and lifecycle rules; may be nil
 }
 
 // Defaults of Config.

@@ -140,7 +140,7 @@ func (s *Service) connectWorkers(cfg *Config, shards *rows.ShardMap) *replicatio
 	s.Collector = collector.New(s.kv, shards, s.Leases, cfg.Grace)
 	s.lifecycleStore = &lifecycleStore{kv: s.kv, catalog: s.catalog, writer: s.writer, outbox: s.outbox}
 	s.Lifecycle = lifecycle.New(lifecycle.Config{
-		Store: s.kv, Shards: shards, Objects: s.lifecycleStore, Day: s.day,
+		Store: s.kv, Shards: shards, Objects: s.lifecycleStore, Day: s.day, Tally: cfg.Tally,
 		Logger: cfg.Logger, Controllers: cfg.Controllers,
 	})
 	now := func() kv.Time { return kv.TimeOf(s.kv) }
@@ -150,7 +150,7 @@ func (s *Service) connectWorkers(cfg *Config, shards *rows.ShardMap) *replicatio
 		reader: s.reader, writer: s.writer,
 	}
 	replicator := replication.New(replication.Config{
-		Objects: replicas, IAM: cfg.IAM, Remote: cfg.Replicator, Peer: cfg.Peer, Logger: cfg.Logger,
+		Objects: replicas, IAM: cfg.IAM, Remote: cfg.Replicator, Peer: cfg.Peer, Logger: cfg.Logger, Tally: cfg.Tally,
 	})
 	s.Replication = &ReplicationService{replicator, replicas}
 	s.outboxWorker = outbox.NewWorker(s.outbox, outbox.WorkerConfig{

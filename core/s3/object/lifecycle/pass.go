@@ -270,6 +270,7 @@ func (p *pass) apply(ctx context.Context, b *Bucket, items []Item) error {
 			done, err = p.w.cfg.Objects.Apply(ctx, b, items[:n])
 		}
 		p.done.Add(done)
+		p.w.cfg.Tally.Add(rows.Metered(b.Account, b.Name), rows.WritesAndLists, done.Transitioned) // deletions are free
 		if err == nil {
 			err = p.throttle(ctx, time.Since(started))
 		}

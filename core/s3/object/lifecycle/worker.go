@@ -11,6 +11,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/s3/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 	"github.com/aureole-cloud/aureole/storage/keys"
@@ -25,6 +26,7 @@ type Config struct {
 	Day         bucketconfig.Day
 	Logger      *slog.Logger
 	Controllers *controller.Metrics // may be nil
+	Tally       *meter.Tally        // may be nil
 }
 
 // Worker applies lifecycle rules, to one bucket at a time. It is safe for concurrent use.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
+	"github.com/aureole-cloud/aureole/core/resource/meter"
 	"github.com/aureole-cloud/aureole/core/s3/object/outbox"
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 )
@@ -22,6 +23,7 @@ type Config struct {
 	Remote  Replicator // nil if there are no targets
 	Peer    Peer       // nil if there can be no paired region
 	Logger  *slog.Logger
+	Tally   *meter.Tally // may be nil
 }
 
 // Worker is the outbox.Handler for replication. It is safe for concurrent use.
@@ -62,6 +64,9 @@ func (w *Worker) Deliver(ctx context.Context, e *outbox.Entry) error {
 		return err
 	}
 	w.activity.note(b, e, err)
+	if err == nil && !v.Marker { // deletions are free
+		w.cfg.Tally.Add(rows.Metered(b.Owner.AccountID, b.Name), rows.WritesAndLists, 1)
+	}
 	if isPermanent(err) {
 		w.cfg.Logger.Warn("replication has failed and is not retried",
 			"bucket", b.Name, "key", e.Key, "version", id.String(), "annotation", e.Annotation,
