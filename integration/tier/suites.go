@@ -92,6 +92,8 @@ func Suites() []Suite {
 		{"long/fuzz", 9, 2, 4, Random, ""},
 		{"long/second-faults", 7, 1.5, 4, Random, ""},
 		{"long/faults", 6, 1.5, 4, Random, ""},
+		{"long/model", 5, 1, 3, Random, ""},
+		{"long/model-mutants", 8, 1.5, 4, 0, ""},
 		{"long/damage", 2, 1, 2, Random, ""},
 		{"long/store-faults", 3, 1, 2, Random, ""},
 		{"long/failover", 2, 1, 2, Random, ""},
