@@ -167,6 +167,9 @@ func (a *actor) try(call tenant.Call, expected ...string) (r reply) {
 	} else {
 		r = reply{response.Body, response.Status, response.Header}
 	}
+	if r.ok() && call.Service == "s3" && call.Request.Method != "GET" && r.Text("Code") != "" {
+		r.status = http.StatusInternalServerError // as at AWS, a slow copy or completion fails after its status 200
+	}
 	result := ""
 	if !r.ok() {
 		result = r.code() + " " + cmp.Or(r.Text("Message"), string(r.Body))

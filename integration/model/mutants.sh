@@ -21,7 +21,7 @@ mutant() { # name, file, sed script, pattern of the actor that must find the vio
 mutant 'CloudFormation keeps a resource that it has replaced' core/services/stack/step.go \
 	's/case t.deleting() && q.ID == "":/case t.deleting() \&\& (q.ID == "" || t.Step == stepDiscard):/' stack
 mutant 'Auto Scaling forgets a member without terminating its instance' core/services/autoscaling/review.go \
-	's/i.State != records.Terminated {/false {/' autoscaling
+	's/r.terminated = append(r.terminated, m.ID)/r.release(m); return nil/' autoscaling
 mutant 'SQS does not deduplicate a repeated send' core/services/queue/spool/operations.go \
 	's/s.deduplicate(o.Key, &m)/false/' 'fifoqueue|fifotopic'
 mutant 'tiering leaves deleted data in the remote tier' core/s3/object/cold/collect.go \
