@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"strings"
@@ -24,7 +25,7 @@ func (a *AccessLog) Observe(e *awshttp.Event) {
 	switch {
 	case e.Status >= 500 && e.Status != 501 && e.Status != 503, e.Cut:
 		level = slog.LevelError
-	case e.Status == 503:
+	case e.Status == 503, failedByServer(e): // a copy or a batch can fail after its status 200
 		level = slog.LevelWarn
 	case a.mode != "all":
 		return
@@ -56,8 +57,8 @@ func (a *AccessLog) Observe(e *awshttp.Event) {
 	if e.Remote != nil {
 		attrs = append(attrs, slog.String("remote", e.Remote.String()))
 	}
-	if e.Err != nil { // an error may quote a parameter that is a presigned URL
-		attrs = append(attrs, slog.String("err", sigv4.Redact(e.Err.Error(), "REDACTED")))
+	if err := cmp.Or(e.PartErr, e.Err); err != nil { // an error may quote a parameter that is a presigned URL
+		attrs = append(attrs, slog.String("err", sigv4.Redact(err.Error(), "REDACTED")))
 	}
 	a.log.LogAttrs(ctx, level, "request", attrs...)
 }

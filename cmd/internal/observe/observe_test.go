@@ -180,3 +180,16 @@ func TestAccessLogHasNoSecretOfAURLInAnError(t *testing.T) {
 		t.Errorf("the log has %s, want the error without the token and the signature", line)
 	}
 }
+
+// The status tells the operator to search the log for such requests.
+func TestAccessLogHasFailuresThatFollowTheStatus200(t *testing.T) {
+	slowCopy, batch := event(200, "ServiceUnavailable"), event(200, "")
+	slowCopy.Err, batch.PartErr = errors.New("no quorum"), errors.New("no quorum")
+	var out bytes.Buffer
+	log := observe.NewAccessLog(slog.New(slog.NewTextHandler(&out, nil)), "errors")
+	log.Observe(slowCopy)
+	log.Observe(batch)
+	if strings.Count(out.String(), `err="no quorum"`) != 2 {
+		t.Errorf("the log is %q, want both failures", &out)
+	}
+}
