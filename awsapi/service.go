@@ -18,6 +18,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/closure"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/s3/object"
+	"github.com/aureole-cloud/aureole/core/services/hostedzone"
+	"github.com/aureole-cloud/aureole/core/services/loggroup"
+	"github.com/aureole-cloud/aureole/core/services/queue"
+	"github.com/aureole-cloud/aureole/core/services/topic"
 )
 
 // Service is all that the server must know about a service: its rows, and how to make its front end.
@@ -52,4 +56,10 @@ type Environment struct {
 	Pauses        *controller.Pauses // the background work that is paused or suspended
 	// Background runs a job from the time when the router has all services until the server closes.
 	Background func(name string, run func(context.Context, *slog.Logger, *controller.Metrics))
+
+	// The server opens these before any front end, because S3, EC2 and the DNS resolvers use them too.
+	Queues    *queue.Service
+	Topics    *topic.Service
+	LogGroups *loggroup.Service
+	Zones     *hostedzone.Service
 }

@@ -8,18 +8,28 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/logs/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/closure"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/services/loggroup"
 )
 
-// New returns the front end.
-func New(c awshttp.Config, s *loggroup.Service) (*awsjson.Server, error) {
+// Service returns CloudWatch Logs.
+func Service() awsapi.Service {
+	return awsapi.Service{
+		Declaration: loggroup.Declaration(), Open: open,
+		Hooks: func(env awsapi.Environment) closure.Hooks { return env.LogGroups.AccountHooks() },
+	}
+}
+
+func open(env awsapi.Environment) (awshttp.Service, error) {
+	s := env.LogGroups
 	actions := map[string]awsjson.Action{
 		"CreateLogGroup":                on(s, anyGroup, createLogGroup),
 		"DeleteLogGroup":                on(s, existing, deleteLogGroup),
@@ -55,7 +65,7 @@ func New(c awshttp.Config, s *loggroup.Service) (*awsjson.Server, error) {
 		"DeleteResourcePolicy":     on(s, optional, deleteResourcePolicy),
 		"DescribeResourcePolicies": on(s, optional, describeResourcePolicies),
 	}
-	return awsjson.New(c, awsjson.API{
+	return awsjson.New(env.Config, awsjson.API{
 		Model: model.Service(), Actions: actions, Invalid: string(loggroup.InvalidParameter), MaxBody: 4 << 20,
 		Gzip: true, Tagging: awshttp.Tagging{Service: "logs", Action: tagAction},
 	})

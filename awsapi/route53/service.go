@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/route53/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
@@ -20,9 +21,13 @@ import (
 
 type service struct{ zones *hostedzone.Service }
 
-// New returns the front end.
-func New(c awshttp.Config, zones *hostedzone.Service) (*awsjson.Server, error) {
-	s := service{zones}
+// Service returns Route 53.
+func Service() awsapi.Service {
+	return awsapi.Service{Declaration: hostedzone.Declaration(), Open: open}
+}
+
+func open(env awsapi.Environment) (awshttp.Service, error) {
+	s := service{env.Zones}
 	actions := map[string]awsjson.Action{
 		"CreateHostedZone":              awsjson.Do(findNewZone, s.createHostedZone),
 		"GetHostedZone":                 awsjson.Do(findZone, s.getHostedZone),
@@ -58,9 +63,9 @@ func New(c awshttp.Config, zones *hostedzone.Service) (*awsjson.Server, error) {
 		"ListTagsForResources":  awsjson.Do(findAllTagged, listTagsForResources),
 	}
 	for name, action := range actions {
-		actions[name] = awsjson.InTransaction(zones.Tables, action)
+		actions[name] = awsjson.InTransaction(s.zones.Tables, action)
 	}
-	return awsjson.New(c, awsjson.API{
+	return awsjson.New(env.Config, awsjson.API{
 		Model: model.Service(), Actions: actions, Invalid: string(hostedzone.InvalidInput),
 		Namespace: "https://route53.amazonaws.com/doc/2013-04-01/",
 		Tagging:   awshttp.Tagging{Service: "route53", Action: tagAction},

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/sns/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
@@ -90,10 +91,15 @@ func actions() map[string]awshttp.Action[*call] {
 	}
 }
 
-// New returns the front end.
-func New(c awshttp.Config, topics *topic.Service) (*queryserver.Server, error) {
+// Service returns SNS.
+func Service() awsapi.Service {
+	return awsapi.Service{Declaration: topic.Declaration(), Open: open}
+}
+
+func open(env awsapi.Environment) (awshttp.Service, error) {
+	topics := env.Topics
 	all := actions()
-	return queryserver.New(c, queryserver.Service{
+	return queryserver.New(env.Config, queryserver.Service{
 		Name: "SNS", Version: "2010-03-31", Namespace: "http://sns.amazonaws.com/doc/2010-03-31/",
 		Actions: model.Actions(), Links: []string{"ConfirmSubscription", "Unsubscribe"}, MaxBody: 4 * queue.MaxMessage,
 		Files:   map[string]func(context.Context) ([]byte, error){topic.CertificatePath: topics.Certificate},

@@ -10,11 +10,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/sqs/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/closure"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/core/services/queue"
 )
@@ -24,9 +26,16 @@ type service struct {
 	endpoint string
 }
 
-// New returns the front end. endpoint begins the URLs of queues that other services get.
-func New(c awshttp.Config, queues *queue.Service, endpoint string) (*awsjson.Server, error) {
-	s := &service{queues, endpoint}
+// Service returns SQS.
+func Service() awsapi.Service {
+	return awsapi.Service{
+		Declaration: queue.Declaration(), Open: open,
+		Hooks: func(env awsapi.Environment) closure.Hooks { return env.Queues.Spools.AccountHooks() },
+	}
+}
+
+func open(env awsapi.Environment) (awshttp.Service, error) {
+	s := &service{env.Queues, env.PublicURL}
 	actions := map[string]awsjson.Action{
 		"CreateQueue":                awsjson.Do(s.findNew, createQueue),
 		"DeleteQueue":                onQueue(s, deleteQueue),
@@ -43,7 +52,7 @@ func New(c awshttp.Config, queues *queue.Service, endpoint string) (*awsjson.Ser
 		"ListMessageMoveTasks":       awsjson.Do(s.findTasks, listMessageMoveTasks),
 	}
 	for name, action := range actions {
-		actions[name] = awsjson.InTransaction(queues.Tables, action)
+		actions[name] = awsjson.InTransaction(s.queues.Tables, action)
 	}
 	maps.Copy(actions, map[string]awsjson.Action{
 		"GetQueueUrl":                  awsjson.Do(s.findNamed, getQueueURL),
@@ -61,7 +70,7 @@ func New(c awshttp.Config, queues *queue.Service, endpoint string) (*awsjson.Ser
 	m.Status = map[errs.Reason]int{
 		"PurgeQueueInProgress": 403, "OverLimit": 403, "ResourceNotFoundException": 404, "ReceiptHandleIsInvalid": 404,
 	}
-	return awsjson.New(c, awsjson.API{
+	return awsjson.New(env.Config, awsjson.API{
 		Model: m, Actions: actions, Invalid: string(queue.InvalidValue), Compatible: compatible(),
 		MaxBody: 4 * queue.MaxMessage, Tagging: awshttp.Tagging{Service: "sqs", Action: tagAction},
 	})

@@ -106,7 +106,7 @@ func (s *Server) openGate(context.Context) error {
 
 // openClosures starts the work that suspends, reopens and deletes accounts.
 func (s *Server) openClosures(env awsapi.Environment) {
-	hooks := []closure.Hooks{s.objects.AccountHooks(), s.queues.Spools.AccountHooks(), s.logGroups.AccountHooks()}
+	hooks := []closure.Hooks{s.objects.AccountHooks()}
 	for _, service := range services.All(s.addressPool()) {
 		if service.Hooks != nil {
 			hooks = append(hooks, service.Hooks(env))

@@ -19,12 +19,9 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/iam"
 	"github.com/aureole-cloud/aureole/awsapi/instanceconnect"
 	"github.com/aureole-cloud/aureole/awsapi/kms"
-	"github.com/aureole-cloud/aureole/awsapi/logs"
 	"github.com/aureole-cloud/aureole/awsapi/organizations"
 	"github.com/aureole-cloud/aureole/awsapi/rbin"
 	"github.com/aureole-cloud/aureole/awsapi/signin"
-	"github.com/aureole-cloud/aureole/awsapi/sns"
-	"github.com/aureole-cloud/aureole/awsapi/sqs"
 	"github.com/aureole-cloud/aureole/awsapi/sts"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
@@ -87,14 +84,13 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		add(acm.New(c, s.balancers)),
 		add(instanceconnect.New(c, s.ec2Policy, connect.NewService(s.compute.Instances, s.hostCalls))),
 		add(kms.New(c, s.keys)),
-		add(logs.New(c, s.logGroups)),
 		add(organizations.New(c)),
 		add(rbin.New(c, s.compute.RecycleBin)),
-		add(s.newRoute53(c)),
 		add(signin.New(c, s.consoleFor)),
-		add(sns.New(c, s.topics)),
-		add(sqs.New(c, s.queues, s.publicURL())),
 		add(sts.New(c)),
+	)
+	s.startHealthChecks()
+	err = errors.Join(err,
 		s.openListed(c, r, complete),
 		r.Add(adminapi.NewService(c, s.adminServices())),
 		r.Add(awsjson.NewFallback(c)),
@@ -125,7 +121,7 @@ func (s *Server) openListed(c awshttp.Config, r *awshttp.Router, complete <-chan
 		Tagged: append(slices.Clip(s.declared.Tagged), s.keys.Tagged()), Regions: s.regions, Egress: s.cfg.Egress(),
 		Domains: s.cfg.Domains, WebsiteDomains: s.cfg.WebsiteDomains, PublicURL: s.publicURL(), GuestURL: s.guestURL(),
 		Instances: s.compute.Instances, Hosting: s.compute.Hosting, IdentifyGuest: s.identifyGuest,
-		Pauses: s.gate.Pauses,
+		Pauses: s.gate.Pauses, Queues: s.queues, Topics: s.topics, LogGroups: s.logGroups, Zones: s.zones,
 	}
 	env.Background = func(name string, run func(context.Context, *slog.Logger, *controller.Metrics)) {
 		s.background(name, func(ctx context.Context) {

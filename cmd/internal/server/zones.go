@@ -5,8 +5,6 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/aureole-cloud/aureole/awsapi/route53"
-	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/core/services/hostedzone"
 	"github.com/aureole-cloud/aureole/netfw/dns"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -25,12 +23,11 @@ func (s *Server) openZones(context.Context) error {
 	return nil
 }
 
-// newRoute53 also starts the health checks. It needs the alarms.
-func (s *Server) newRoute53(c awshttp.Config) (awshttp.Service, error) {
+// startHealthChecks starts Route 53's health checks. The alarms must be open.
+func (s *Server) startHealthChecks() {
 	s.background("health checks of Route 53", func(ctx context.Context) {
 		s.zones.RunChecks(ctx, s.alarms, s.log.With("part", "route53"), &s.controllers)
 	})
-	return route53.New(c, s.zones)
 }
 
 func (s *Server) localView(ctx context.Context) (kv.View, error) {

@@ -7,7 +7,11 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/cloudformation"
 	"github.com/aureole-cloud/aureole/awsapi/dlm"
+	"github.com/aureole-cloud/aureole/awsapi/logs"
+	"github.com/aureole-cloud/aureole/awsapi/route53"
 	"github.com/aureole-cloud/aureole/awsapi/secretsmanager"
+	"github.com/aureole-cloud/aureole/awsapi/sns"
+	"github.com/aureole-cloud/aureole/awsapi/sqs"
 	"github.com/aureole-cloud/aureole/awsapi/ssm"
 	"github.com/aureole-cloud/aureole/awsapi/tagging"
 	"github.com/aureole-cloud/aureole/core/base/opt"
@@ -36,14 +40,11 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 	"github.com/aureole-cloud/aureole/core/services/dashboard"
-	"github.com/aureole-cloud/aureole/core/services/hostedzone"
-	"github.com/aureole-cloud/aureole/core/services/loggroup"
-	"github.com/aureole-cloud/aureole/core/services/queue"
-	"github.com/aureole-cloud/aureole/core/services/topic"
 	"github.com/aureole-cloud/aureole/core/services/usage"
 )
 
-// All returns the services. pool holds the addresses that the network hands out.
+// All returns the services. pool holds the addresses that the network hands out. Front ends are opened, and hooks
+// run, in this order. Package server wires the entries without Open, because they depend on each other and on hosts.
 func All(pool network.Pool) []awsapi.Service {
 	return []awsapi.Service{
 		{Declaration: table.Join(table.Common(), closure.Declaration())},
@@ -52,8 +53,6 @@ func All(pool network.Pool) []awsapi.Service {
 		secretsmanager.Service(),
 		ssm.Service(),
 		tagging.Service(),
-
-		// Package server opens these services itself, because they depend on each other and on hosts.
 		{Declaration: table.Join(cluster.Declaration(), backups.Declaration())},
 		{Declaration: iam.Declaration()},
 		{Declaration: region.Declaration()},
@@ -68,11 +67,12 @@ func All(pool network.Pool) []awsapi.Service {
 		{Declaration: fleet.Declaration()},
 		{Declaration: reachability.Declaration()},
 		{Declaration: balancer.Declaration()},
-		{Declaration: hostedzone.Declaration()},
+		route53.Service(),
 		{Declaration: alarm.Declaration()},
-		{Declaration: table.Join(queue.Declaration(), topic.Declaration())},
+		sqs.Service(),
+		sns.Service(),
 		{Declaration: dashboard.Declaration()},
-		{Declaration: loggroup.Declaration()},
+		logs.Service(),
 		{Declaration: autoscaling.Declaration()},
 		{Declaration: usage.Declaration()},
 	}
