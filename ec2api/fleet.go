@@ -38,7 +38,7 @@ func (s *Server) createFleet(
 		id, err := s.createLastingFleet(ctx, c, ids.Fleet, spec, fleetTagKinds...)
 		return &model.CreateFleetResult{FleetId: id}, err
 	}
-	launched, err := s.cfg.Launch.RunFleet(ctx, launch.FleetRequest{
+	launched, err := s.cfg.Fleets.RunInstant(ctx, launch.FleetRequest{
 		Plan: spec.Plan, Caller: s.caller(c), Token: c.Token(), RequestID: c.RequestID, Time: c.Time,
 		Record: s.cfg.Fleets.RecordSpot,
 	})

@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/ids"
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
-	"github.com/aureole-cloud/aureole/core/ec2/launchtemplate"
+	"github.com/aureole-cloud/aureole/core/ec2/fleet"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -33,7 +33,7 @@ var fleetFilters = filter.Set[model.FleetData]{
 func (s *Server) storeFleet(
 	ctx context.Context, c *Call, in *model.CreateFleetRequest, out *model.CreateFleetResult,
 ) (err error) {
-	f := launchtemplate.Fleet{ID: *out.FleetId, Created: c.Time.UTC().Truncate(time.Second)}
+	f := fleet.Instant{ID: *out.FleetId, Created: c.Time.UTC().Truncate(time.Second)}
 	for _, launched := range out.Instances {
 		f.Instances = append(f.Instances, launched.InstanceIds...)
 	}
@@ -49,7 +49,7 @@ func (s *Server) storeFleet(
 	if f.Tags, err = newTags(ctx, in.TagSpecifications, "fleet", fleetTagKinds...); err != nil {
 		return err
 	}
-	return s.cfg.Templates.PutFleet(ctx, c.Account(), f)
+	return s.cfg.Fleets.PutInstant(ctx, c.Account(), f)
 }
 
 // fleet returns a fleet and those of its instances that are not terminated.
@@ -66,7 +66,7 @@ func (s *Server) fleet(ctx context.Context, c *Call, id string) (out model.Fleet
 	} else if errs.KindOf(err) != errs.NotFound {
 		return out, nil, err
 	}
-	f, err := s.cfg.Templates.Fleet(ctx, c.Account(), id)
+	f, err := s.cfg.Fleets.GetInstant(ctx, c.Account(), id)
 	if err != nil {
 		return out, nil, err
 	}
@@ -168,7 +168,7 @@ func (s *Server) deleteFleets(
 		return nil, err
 	}
 	for _, id := range instants {
-		if err := s.cfg.Templates.DeleteFleet(ctx, c.Account(), id); err != nil {
+		if err := s.cfg.Fleets.DeleteInstant(ctx, c.Account(), id); err != nil {
 			return nil, err
 		}
 	}

@@ -172,6 +172,7 @@ func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
 	})
 	fleets := fleet.NewService(fleet.Config{
 		Store: s.store, Records: s.compute.Records, IAM: c.IAM, Policy: policy, Launch: launcher,
+		Tables: s.tables(), Compute: s.compute.Instances,
 	})
 	s.background("fleets", func(ctx context.Context) {
 		fleets.Run(s.actingAs(ctx, "ec2fleet"), c.Logger, &s.controllers)

@@ -1,5 +1,6 @@
 // Package fleet keeps groups of instances at their target capacity. EC2 Fleets of the types request and maintain, Spot
-// Fleets and Spot Instance requests are all a [Fleet]: a Spot request is a fleet with the capacity 1.
+// Fleets and Spot Instance requests are all a [Fleet]: a Spot request is a fleet with the capacity 1. An EC2 Fleet of
+// the type instant is an [Instant]. It launches only once, and the guarantees below do not apply to it.
 //
 // # Guarantees
 //
@@ -16,10 +17,11 @@
 //
 // # What it may not know
 //
-// HTTP, XML and the generated model of EC2. Instant fleets, which package launch runs, need no controller.
+// HTTP, XML and the generated model of EC2.
 //
 // # Rows of the control shard
 //
 //	fleet.f<account><id>     a schema byte and the Fleet as JSON
 //	fleet.c<account><quota>  counter of those rows
+//	launch.f<account><id>    an Instant
 package fleet

@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/ids"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
@@ -41,7 +42,7 @@ var (
 
 // Declaration declares the rows of this package.
 func Declaration() table.Declaration {
-	return table.Join(fleets.Declaration(), table.Quotas(fleetQuota, spotQuota))
+	return table.Join(instantFleets.Declaration(), fleets.Declaration(), table.Quotas(fleetQuota, spotQuota))
 }
 
 func (f *Fleet) quota() quota.Name {
@@ -122,7 +123,7 @@ func remove(tx *records.Tx, f *Fleet) error {
 // TagOwner lets package tags find fleets.
 type TagOwner struct{}
 
-// TagRow implements tags.Owner. It leaves the IDs of EC2 Fleets that it does not have to the owner of instant fleets.
+// TagRow implements tags.Owner.
 func (TagOwner) TagRow(v kv.View, account, id string) (key []byte, mine bool, err error) {
 	kind, _ := ids.KindOf(id)
 	if kind != ids.Fleet && kind != ids.SpotFleet && kind != ids.SpotRequest {
@@ -130,7 +131,8 @@ func (TagOwner) TagRow(v kv.View, account, id string) (key []byte, mine bool, er
 	}
 	if _, err = v.Get(fleets.Key(account, id)); errors.Is(err, kv.ErrNotFound) {
 		if kind == ids.Fleet {
-			return nil, false, nil
+			_, err = findInstant(v, account, id)
+			return instantFleets.Key(account, id), true, controlstore.Failed("fleet.TagRow", err)
 		}
 		err = ids.NotFound(kind, id)
 	}

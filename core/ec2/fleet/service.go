@@ -10,6 +10,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/ec2/compute"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
@@ -24,6 +25,8 @@ import (
 // Config holds what a Service needs.
 type Config struct {
 	Store   kv.Store
+	Tables  table.Store
+	Compute *compute.Service
 	Records *records.Store
 	IAM     *iam.Service
 	Policy  *ec2policy.Authorizer

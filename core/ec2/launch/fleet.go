@@ -10,16 +10,11 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
-	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
-	"github.com/aureole-cloud/aureole/core/ec2/launchtemplate"
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 	"github.com/aureole-cloud/aureole/core/resource/idempotency"
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
-
-// fleetRetention is how long a fleet is kept at least. After that it stays while one of its instances is listed.
-const fleetRetention = time.Hour
 
 // FleetRequest asks for an instant fleet: some capacity, by whichever of several launches succeed.
 type FleetRequest struct {
@@ -30,6 +25,11 @@ type FleetRequest struct {
 	RequestID string
 	Time      time.Time
 	Record    Recorder
+}
+
+// FleetID returns the ID of the requested fleet. A retry with the same client token gets the same ID.
+func (r FleetRequest) FleetID() string {
+	return "fleet-" + uuid.NewSHA1(uuid.Nil, []byte(r.Caller.AccountID+cmp.Or(r.Token.Token, r.RequestID))).String()
 }
 
 // Attempt is the outcome of trying a choice.
@@ -49,16 +49,8 @@ type Fleet struct {
 // RunFleet tries one choice after the other until the fleet has enough instances. Each launch is authorized like any
 // other. A launch that fails is recorded in its attempt. RunFleet itself fails only if nothing was launched yet and the
 // failure is a refusal by policies, or one that no other choice would avoid. The caller stores the fleet.
-func (s *Service) RunFleet(ctx context.Context, r FleetRequest) (*Fleet, error) {
-	account := r.Caller.AccountID
-	choices, err := s.Choices(ctx, r.Caller.Principal, r.Plan)
-	if err != nil {
-		return nil, err
-	}
-	fleet := &Fleet{ID: "fleet-" + uuid.NewSHA1(uuid.Nil, []byte(account+cmp.Or(r.Token.Token, r.RequestID))).String()}
-	if err := s.pruneFleets(ctx, account, fleet.ID, r.Time); err != nil && !controlstore.IsDryRun(err) {
-		return nil, err
-	}
+func (s *Service) RunFleet(ctx context.Context, r FleetRequest, choices []Choice) (*Fleet, error) {
+	fleet := &Fleet{ID: r.FleetID()}
 	for _, spot := range []bool{false, true} {
 		if err := s.fill(ctx, r, fleet, choices, spot); err != nil {
 			return nil, err
@@ -111,16 +103,4 @@ func endsFleet(err error) bool {
 		general := errs.KindOf(err) == errs.Denied || ec2policy.StoreFailure(err) != nil
 		return controlstore.IsDryRun(err) || reason == "" && general
 	}
-}
-
-// pruneFleets removes some expired fleets, so that the fleet with the given ID does not add to their number.
-func (s *Service) pruneFleets(ctx context.Context, account, id string, now time.Time) error {
-	return s.cfg.Templates.PruneFleets(ctx, account, id, func(f *launchtemplate.Fleet) (bool, error) {
-		expired := now.Sub(f.Created) > fleetRetention
-		err := s.cfg.Compute.EachOf(ctx, account, f.Instances, func(*records.Instance, tags.Set) bool {
-			expired = false
-			return false
-		})
-		return expired, err
-	})
 }

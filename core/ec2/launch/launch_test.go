@@ -276,7 +276,11 @@ func (r *region) execute(t *testing.T, d *datadriven.TestData) string {
 		d.ScanArgs(t, "target", &request.OnDemand.Capacity)
 		request.OnDemand.SmallestFirst = d.HasArg("smallest")
 		d.MaybeScanArgs(t, "pools", &request.OnDemand.Pools)
-		fleet, err := r.service.RunFleet(ctx, request)
+		choices, err := r.service.Choices(ctx, request.Caller.Principal, request.Plan)
+		if err != nil {
+			return describeError(err)
+		}
+		fleet, err := r.service.RunFleet(ctx, request, choices)
 		if err != nil {
 			return describeError(err)
 		}

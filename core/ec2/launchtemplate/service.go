@@ -1,6 +1,6 @@
 // Package launchtemplate keeps the launch templates of accounts and their versions. A version never changes, and its
 // number is never used again. Every change is one commit. The package does not know what the parameters of a version
-// mean, except that UserData is secret. It also keeps the fleets that were launched by templates.
+// mean, except that UserData is secret.
 package launchtemplate
 
 import (
@@ -41,10 +41,6 @@ var (
 		Prefix: "launch.v", Secrets: func(v *storedVersion) []*[]byte { return []*[]byte{&v.SealedUserData} },
 		NoAuthority: true,
 	}
-	fleets = table.Table[Fleet]{
-		Prefix: "launch.f", EC2Tags: func(f *Fleet) *tags.Set { return &f.Tags },
-		NoAuthority: true,
-	}
 )
 
 // RowPrefix begins the key of a template's row, which every change of the template or its versions writes. The account
@@ -53,7 +49,7 @@ const RowPrefix = "launch.t"
 
 // Declaration declares the rows of this package.
 func Declaration() table.Declaration {
-	return table.Join(templates.Declaration(), idsByName.Declaration(), versions.Declaration(), fleets.Declaration())
+	return table.Join(templates.Declaration(), idsByName.Declaration(), versions.Declaration())
 }
 
 // Template is a launch template.
@@ -225,10 +221,6 @@ func (s *Service) EachVersion(ctx context.Context, sel Versions, f func(Template
 
 // TagRow implements tags.Owner.
 func (s *Service) TagRow(v kv.View, account, id string) (row []byte, mine bool, err error) {
-	if ids.Check(ids.Fleet, id) == nil {
-		_, err = findFleet(v, account, id)
-		return fleets.Key(account, id), true, controlstore.Failed("launchtemplate.TagRow", err)
-	}
 	if ids.Check(ids.LaunchTemplate, id) != nil {
 		return nil, false, nil
 	}
