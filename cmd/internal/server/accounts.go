@@ -31,7 +31,7 @@ func (s *Server) limitAccounts(ctx context.Context) error {
 	}
 	ledger, err := budget.Open(ctx, budget.Config{
 		Store: s.store, Logger: s.log.With("part", "budget"),
-		Limit:    func(account string) int64 { return s.quotas.Limit(account, quota.RecordBytes) },
+		Limit:    func(account string) int64 { return s.accounts.quotas.Limit(account, quota.RecordBytes) },
 		Families: s.declared.Families,
 		Numerous: []budget.Numerous{
 			{Prefix: records.InstancePrefix}, {Prefix: records.VolumePrefix}, {Prefix: tags.RowPrefix},
@@ -44,27 +44,28 @@ func (s *Server) limitAccounts(ctx context.Context) error {
 	}
 	s.onClose("budget", ledger.Close)
 	s.store.SetGuard(ledger.Admit)
-	s.quotas.AddMeter(quota.RecordBytes, ledger.Used)
+	s.accounts.quotas.AddMeter(quota.RecordBytes, ledger.Used)
 	limits := func(account string) throttle.Limits {
 		return throttle.Limits{
-			Rate: s.quotas.Limit(account, quota.CallRate), Concurrent: s.quotas.Limit(account, quota.ConcurrentCalls),
+			Rate:       s.accounts.quotas.Limit(account, quota.CallRate),
+			Concurrent: s.accounts.quotas.Limit(account, quota.ConcurrentCalls),
 		}
 	}
-	s.clients.Accounts = throttle.New(throttle.Config{Limits: limits, Load: s.cfg.Machine.CPULoad})
-	s.background("limits of calls", s.clients.Accounts.Run)
-	return s.registry.Register(observe.Accounts{
-		Calls: &s.clients.Accounts.Counts, RecordBytes: ledger.Total, PolicySteps: s.iam.CostlySteps,
+	s.front.clients.Accounts = throttle.New(throttle.Config{Limits: limits, Load: s.cfg.Machine.CPULoad})
+	s.background("limits of calls", s.front.clients.Accounts.Run)
+	return s.monitor.registry.Register(observe.Accounts{
+		Calls: &s.front.clients.Accounts.Counts, RecordBytes: ledger.Total, PolicySteps: s.identity.iam.CostlySteps,
 	})
 }
 
 // interfacesOf returns the ids of the network interfaces of an account.
 func (s *Server) interfacesOf(ctx context.Context, account string) (ids []string, err error) {
-	nets, err := s.networks.Account(account)
+	nets, err := s.ec2.networks.Account(account)
 	if err != nil {
 		return nil, err
 	}
 	defer nets.Release()
-	err = s.networks.CatchUp(ctx)
+	err = s.ec2.networks.CatchUp(ctx)
 	for _, e := range nets.InterfacesAfter("", 0) {
 		ids = append(ids, e.ID)
 	}
@@ -77,10 +78,10 @@ func (s *Server) followClosures(ctx context.Context) (err error) {
 	if s.hasShare() {
 		return nil
 	}
-	if s.closed, err = closure.Follow(ctx, s.store, s.log.With("part", "closure")); err != nil {
+	if s.accounts.closed, err = closure.Follow(ctx, s.store, s.log.With("part", "closure")); err != nil {
 		return err
 	}
-	s.onClose("closed accounts", func() error { s.closed.Close(); return nil })
+	s.onClose("closed accounts", func() error { s.accounts.closed.Close(); return nil })
 	return nil
 }
 
@@ -96,31 +97,34 @@ func (s *Server) openGate(context.Context) error {
 		}
 	})
 	s.onClose("quarantine", func() error { quarantine.Close(); return nil })
-	s.gate = controller.Gate{
-		Rates:  controller.NewRates(func(account string) int64 { return s.quotas.Limit(account, quota.CallRate) }),
-		Pauses: s.closed.Pauses(), Quarantine: quarantine, Memory: new(controller.Memory),
+	s.accounts.gate = controller.Gate{
+		Rates: controller.NewRates(func(account string) int64 {
+			return s.accounts.quotas.Limit(account, quota.CallRate)
+		}),
+		Pauses: s.accounts.closed.Pauses(), Quarantine: quarantine, Memory: new(controller.Memory),
 	}
-	s.symptoms.Gate.Store(&s.gate)
+	s.monitor.symptoms.Gate.Store(&s.accounts.gate)
 	return nil
 }
 
 // openClosures starts the work that suspends, reopens and deletes accounts.
 func (s *Server) openClosures(env awsapi.Environment) {
-	hooks := []closure.Hooks{s.objects.AccountHooks()}
+	hooks := []closure.Hooks{s.s3.objects.AccountHooks()}
 	for _, service := range services.All(s.addressPool()) {
 		if service.Hooks != nil {
 			hooks = append(hooks, service.Hooks(env))
 		}
 	}
-	hooks = append(hooks, s.compute.AccountHooks()...)
-	s.closures = &closure.Service{
-		Store: s.store, Closed: s.closed, Declared: s.declared, Quotas: s.quotas, Logger: s.log.With("part", "closure"),
-		Hooks: append(hooks, s.networks.AccountHooks(), s.series.AccountHooks(), s.keys.AccountHooks(),
-			s.usage.AccountHooks(), s.iam.AccountHooks()),
+	hooks = append(hooks, s.ec2.compute.AccountHooks()...)
+	s.accounts.closures = &closure.Service{
+		Store: s.store, Closed: s.accounts.closed, Declared: s.declared, Quotas: s.accounts.quotas,
+		Logger: s.log.With("part", "closure"),
+		Hooks: append(hooks, s.ec2.networks.AccountHooks(), s.cloudWatch.series.AccountHooks(),
+			s.identity.kms.AccountHooks(), s.accounts.usage.AccountHooks(), s.identity.iam.AccountHooks()),
 		Retains: retainedRow,
 	}
 	if !s.node.ComputeOnly() {
-		s.background("closing of accounts", func(ctx context.Context) { s.closures.Run(ctx, &s.controllers) })
+		s.background("closing of accounts", func(ctx context.Context) { s.accounts.closures.Run(ctx, &s.controllers) })
 	}
 }
 

@@ -23,17 +23,22 @@ import (
 // openAdmin starts the servers for operators. This is done early, so that operators can distinguish a slow start from a
 // dead process.
 func (s *Server) openAdmin(ctx context.Context) error {
-	s.registry = prometheus.NewRegistry()
+	s.monitor.registry = prometheus.NewRegistry()
 	log := s.log.With("part", "admin")
-	s.symptoms.Stalls, s.symptoms.Troubles = s.clients.Stalls, s.controllers.Troubles
-	s.health.Process, s.health.Symptoms = s.process, s.symptoms.List
-	s.health.Instances = func(ctx context.Context) ([]string, error) { return s.adminServices().InstanceProblems(ctx) }
-	s.health.Backups = s.backupProblems
+	s.monitor.symptoms.Stalls, s.monitor.symptoms.Troubles = s.front.clients.Stalls, s.controllers.Troubles
+	s.monitor.health.Process, s.monitor.health.Symptoms = s.process, s.monitor.symptoms.List
+	s.monitor.health.Instances = func(ctx context.Context) ([]string, error) {
+		return s.adminServices().InstanceProblems(ctx)
+	}
+	s.monitor.health.Backups = s.backupProblems
 	c := adminapi.Config{
-		Readiness:  s.health.Explain,
-		WaitingFor: func(ctx context.Context) []string { _, all := s.health.Survey(ctx).Messages(); return all },
-		Pprof:      s.cfg.Pprof, Hosts: s.cfg.AdminHosts, Logger: log,
-		Metrics: promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{
+		Readiness: s.monitor.health.Explain,
+		WaitingFor: func(ctx context.Context) []string {
+			_, all := s.monitor.health.Survey(ctx).Messages()
+			return all
+		},
+		Pprof: s.cfg.Pprof, Hosts: s.cfg.AdminHosts, Logger: log,
+		Metrics: promhttp.HandlerFor(s.monitor.registry, promhttp.HandlerOpts{
 			ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelWarn),
 			// if the store is damaged, serve the metrics that are still available
 			ErrorHandling: promhttp.ContinueOnError,
@@ -44,8 +49,8 @@ func (s *Server) openAdmin(ctx context.Context) error {
 	}
 	s.admin = adminapi.NewServer(c)
 	s.onClose("admin API", s.admin.Stop)
-	if s.adminListener != nil {
-		s.admin.ServeStatus(httpd.NewClients(config.AdminConnections, 0, nil).Listener(s.adminListener))
+	if s.listeners.admin != nil {
+		s.admin.ServeStatus(httpd.NewClients(config.AdminConnections, 0, nil).Listener(s.listeners.admin))
 	}
 	socket, err := s.listenAdminSocket(ctx)
 	if err != nil {
@@ -72,15 +77,16 @@ func (s *Server) adminServices() adminapi.Services {
 			Version: buildinfo.Read().Version,
 		},
 		SocketOnly: !s.cfg.RemoteAdmin, RemoteJoinTokens: s.cfg.RemoteJoinTokens, HasShare: s.hasShare(),
-		IAM: s.iam, Keys: s.keys, Objects: s.objects, Targets: s.targets, MasterKey: s.masterKey, Regions: s.regions,
-		Inventories: s.inventories, Series: s.series, Tracer: &s.tracer, Quarantine: s.gate.Quarantine,
-		ResourcePolicies: s.resourcePolicies(),
-		Compute:          s.compute.Instances, Images: s.compute.Images, Quotas: s.quotas, Closures: s.closures,
-		Node: s.node, Cluster: s.cluster, Store: s.store, Devices: s.devices, Repairer: s.repairer, Tasks: s.tasks,
-		CatchUp: s.store.CatchUp, PerformIAM: s.identity.InvokeForm, Why: s.denials.Why, Audit: s.recorder(),
-		Records: s.compute.Records, Hosting: s.compute.Hosting, Hypervisor: s.cfg.Hypervisor, Index: s.index,
-		Migrations:   migration.NewStore(s.store, s.objects.Imports),
-		TakeSnapshot: s.takeSnapshot, Backups: s.backups, ColdBuckets: s.coldBuckets, Zones: s.zones, Usage: s.usage,
+		IAM: s.identity.iam, Keys: s.identity.kms, Objects: s.s3.objects, Targets: s.s3.targets,
+		MasterKey: s.identity.masterKey, Regions: s.identity.regions, Inventories: s.s3.inventories,
+		Series: s.cloudWatch.series, Tracer: &s.monitor.tracer, Quarantine: s.accounts.gate.Quarantine,
+		ResourcePolicies: s.resourcePolicies(), Compute: s.ec2.compute.Instances, Images: s.ec2.compute.Images,
+		Quotas: s.accounts.quotas, Closures: s.accounts.closures, Node: s.node, Cluster: s.cluster, Store: s.store,
+		Devices: s.storage.devices, Repairer: s.storage.repairer, Tasks: s.tasks, CatchUp: s.store.CatchUp,
+		PerformIAM: s.front.iam.InvokeForm, Why: s.monitor.denials.Why, Audit: s.recorder(),
+		Records: s.ec2.compute.Records, Hosting: s.ec2.compute.Hosting, Hypervisor: s.cfg.Hypervisor, Index: s.index,
+		Migrations: migration.NewStore(s.store, s.s3.objects.Imports), TakeSnapshot: s.takeSnapshot,
+		Backups: s.storage.backups, ColdBuckets: s.s3.coldBuckets, Zones: s.ec2.zones, Usage: s.accounts.usage,
 	}
 }
 
@@ -91,17 +97,19 @@ func (s *Server) process() health.Process {
 	if !s.announced.Load() {
 		return health.Process{Starting: true}
 	}
-	return health.Process{AgentStarting: s.host.Starting(), Stopping: s.draining.Load(), Warnings: s.warnings()}
+	return health.Process{
+		AgentStarting: s.host.supervisor.Starting(), Stopping: s.draining.Load(), Warnings: s.warnings(),
+	}
 }
 
 // warnings collects what does not work although requests can be served.
 func (s *Server) warnings() []string {
-	ofHost, err := cluster.Within(context.Background(), &s.overdue, cluster.ReadTimeout/2,
-		func(context.Context) ([]string, error) { return s.host.Warnings(), nil })
+	ofHost, err := cluster.Within(context.Background(), &s.monitor.overdue, cluster.ReadTimeout/2,
+		func(context.Context) ([]string, error) { return s.host.supervisor.Warnings(), nil })
 	if err != nil {
 		ofHost = []string{"instances: the disk of --instance-dir does not respond; look whether it hangs"}
 	}
-	return slices.Concat(s.startWarnings, s.storeFiles.Warnings(), ofHost)
+	return slices.Concat(s.storage.startWarnings, s.storage.files.Warnings(), ofHost)
 }
 
 // resourcePolicies returns the services that store resource policies.
@@ -111,7 +119,8 @@ func (s *Server) resourcePolicies() []policycheck.Source {
 	}
 	secrets := &secret.Service{Tables: s.tables(), Region: s.cfg.Region}
 	return []policycheck.Source{
-		s.objects.Configs.EachPolicy, s.keys.EachPolicy, s.queues.EachPolicy, s.topics.EachPolicy,
-		s.logGroups.EachPolicy, s.networks.EachPolicy, secrets.EachPolicy,
+		s.s3.objects.Configs.EachPolicy, s.identity.kms.EachPolicy,
+		s.messaging.queues.EachPolicy, s.messaging.topics.EachPolicy,
+		s.cloudWatch.logGroups.EachPolicy, s.ec2.networks.EachPolicy, secrets.EachPolicy,
 	}
 }

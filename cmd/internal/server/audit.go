@@ -20,35 +20,35 @@ func (s *Server) openAudit(ctx context.Context) (err error) {
 		Disk: diskspace.Disk{Dir: s.dir.Path()}, Cluster: s.node, Delivered: s.cluster.NoteAuditDelivery,
 		Logger: s.log.With("part", "audit"), Controllers: &s.controllers,
 	}
-	if _, root := s.iam.Root(); s.cfg.AuditBucket != "" && !s.node.ComputeOnly() {
-		c.Deliver = audit.ToBucket(s.objects.Buckets, s.objects, root.Principal, s.cfg.AuditBucket)
+	if _, root := s.identity.iam.Root(); s.cfg.AuditBucket != "" && !s.node.ComputeOnly() {
+		c.Deliver = audit.ToBucket(s.s3.objects.Buckets, s.s3.objects, root.Principal, s.cfg.AuditBucket)
 	}
-	if s.audit, err = audit.OpenTrail(ctx, c); err != nil {
+	if s.monitor.audit, err = audit.OpenTrail(ctx, c); err != nil {
 		return err
 	}
-	s.onClose("audit", s.audit.Close)
-	close(s.auditOpened)
-	return s.registry.Register(observe.Audit(s.audit))
+	s.onClose("audit", s.monitor.audit.Close)
+	close(s.monitor.auditOpened)
+	return s.monitor.registry.Register(observe.Audit(s.monitor.audit))
 }
 
 // saveAudit has a node hand over its audit before it is removed. For a lost node it records instead from when on calls
 // may be missing.
 func (s *Server) saveAudit(ctx context.Context, node string, lost bool) error {
 	if !lost {
-		return s.audit.HandOver(ctx, node)
+		return s.monitor.audit.HandOver(ctx, node)
 	}
 	if s.cfg.Audit == "off" {
 		return nil
 	}
 	since := "unknown"
-	if copied := s.audit.CopiedAt(ctx, node); !copied.IsZero() {
+	if copied := s.monitor.audit.CopiedAt(ctx, node); !copied.IsZero() {
 		since = copied.UTC().Format(time.RFC3339)
 	}
 	s.log.Warn("the audit lacks the calls to a lost node since its last copy", "node", node, "since", since)
-	_, root := s.iam.Root()
-	err := s.audit.Management.Append(ctx, cloudtrail.Gap(s.cfg.Region, root.Principal.AccountID, node, since))
+	_, root := s.identity.iam.Root()
+	err := s.monitor.audit.Management.Append(ctx, cloudtrail.Gap(s.cfg.Region, root.Principal.AccountID, node, since))
 	if err != nil {
-		s.audit.RecordLost(err) // a failed disk must not prevent the repair of the cluster
+		s.monitor.audit.RecordLost(err) // a failed disk must not prevent the repair of the cluster
 	}
 	return nil
 }
@@ -56,9 +56,9 @@ func (s *Server) saveAudit(ctx context.Context, node string, lost bool) error {
 // observers returns the observers of a front end's requests: its metrics, the access log and the audit.
 func (s *Server) observers(requests awshttp.Observer, log *slog.Logger) observe.Tee {
 	return observe.Tee{
-		&s.requestHistory, &s.tracer,
-		requests, observe.NewAccessLog(log, s.cfg.AccessLog), &s.denials, s.recorder(),
-		observe.Clients(s.repairer.CountRequest), &s.symptoms,
+		&s.monitor.history, &s.monitor.tracer,
+		requests, observe.NewAccessLog(log, s.cfg.AccessLog), &s.monitor.denials, s.recorder(),
+		observe.Clients(s.storage.repairer.CountRequest), &s.monitor.symptoms,
 	}
 }
 
@@ -66,13 +66,13 @@ func (s *Server) recorder() awshttp.Observer {
 	if s.cfg.Audit == "off" {
 		return awshttp.NoObserver{}
 	}
-	_, root := s.iam.Root()
+	_, root := s.identity.iam.Root()
 	r := &cloudtrail.Recorder{
-		Region: s.cfg.Region, Account: root.Principal.AccountID, Management: s.audit.Management,
-		Failed: s.audit.RecordLost,
+		Region: s.cfg.Region, Account: root.Principal.AccountID, Management: s.monitor.audit.Management,
+		Failed: s.monitor.audit.RecordLost,
 	}
 	if s.cfg.Audit == "all" {
-		r.Data = s.audit.Data
+		r.Data = s.monitor.audit.Data
 	}
 	return r
 }
@@ -82,11 +82,11 @@ func (s *Server) actingAs(ctx context.Context, service string) context.Context {
 	recorder := sync.OnceValue(s.recorder)
 	return iam.WithService(ctx, service+".amazonaws.com", func(ctx context.Context, call *iam.ServiceCall) {
 		select {
-		case <-s.auditOpened: // imports begin earlier
+		case <-s.monitor.auditOpened: // imports begin earlier
 		case <-ctx.Done():
 		}
 		select {
-		case <-s.auditOpened:
+		case <-s.monitor.auditOpened:
 			if r, ok := recorder().(*cloudtrail.Recorder); ok {
 				r.ObserveServiceCall(call)
 			}

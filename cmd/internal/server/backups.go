@@ -10,16 +10,18 @@ import (
 )
 
 func (s *Server) openBackups(context.Context) error {
-	s.backups = backups.New(backups.Config{
-		Store: s.store, Sealer: s.sealer, Objects: s.objects, DataDir: s.dir.Path(), Program: buildinfo.Read().Version,
+	s.storage.backups = backups.New(backups.Config{
+		Store: s.store, Sealer: s.identity.sealer, Objects: s.s3.objects, DataDir: s.dir.Path(),
+		Program: buildinfo.Read().Version,
 		Snapshots: &recovery.Snapshotter{
-			Store: s.index, Pool: s.devices.Manager.Pool(), Dir: s.storeFiles.Snapshots, FoldShards: object.FoldShards,
-			SyncKeys: func(ctx context.Context) ([][]byte, error) { return s.node.Keyring().Sync(ctx) },
+			Store: s.index, Pool: s.storage.devices.Manager.Pool(), Dir: s.storage.files.Snapshots,
+			FoldShards: object.FoldShards,
+			SyncKeys:   func(ctx context.Context) ([][]byte, error) { return s.node.Keyring().Sync(ctx) },
 		},
 		Logger: s.log.With("part", "backup"), Controllers: &s.controllers, Network: s.cfg.Machine.Network,
 	})
 	if !s.node.ComputeOnly() {
-		s.background("backups", s.backups.Run)
+		s.background("backups", s.storage.backups.Run)
 	}
 	return nil
 }
@@ -28,12 +30,12 @@ func (s *Server) takeSnapshot(ctx context.Context, place string) (recovery.Snaps
 	if err := s.node.RequireStore("make a backup"); err != nil {
 		return recovery.Snapshot{}, nil, err
 	}
-	return s.backups.Snapshot(ctx, place)
+	return s.storage.backups.Snapshot(ctx, place)
 }
 
 func (s *Server) backupProblems(ctx context.Context) ([]string, error) {
 	if s.node.ComputeOnly() {
 		return nil, nil
 	}
-	return s.backups.Problems(ctx)
+	return s.storage.backups.Problems(ctx)
 }

@@ -16,7 +16,7 @@ import (
 // barrier returns what guests must not connect to.
 func (s *Server) barrier() netfw.Barrier {
 	b := netfw.Barrier{Open: prefixes(s.cfg.GuestReach), Pool: s.addressPool()}
-	if nodes := s.nodeAddresses.Load(); nodes != nil {
+	if nodes := s.host.nodeAddresses.Load(); nodes != nil {
 		b.Nodes = *nodes
 	}
 	return b
@@ -59,7 +59,7 @@ func (s *Server) followNodes(ctx context.Context) error {
 		}
 		all = opt.Map(all, func(a netip.Addr) netip.Addr { return a.Unmap().WithZone("") })
 		slices.SortFunc(all, netip.Addr.Compare)
-		s.nodeAddresses.Store(new(slices.Compact(all)))
+		s.host.nodeAddresses.Store(new(slices.Compact(all)))
 		return nil
 	}
 	err := read(ctx)

@@ -27,8 +27,8 @@ func (s *Server) openQuotas(ctx context.Context) (err error) {
 	if c.Defaults, err = s.cfg.QuotaDefaults(); err != nil {
 		return err
 	}
-	if s.quotas, err = quota.Open(ctx, c); err == nil {
-		s.onClose("quotas", s.quotas.Close)
+	if s.accounts.quotas, err = quota.Open(ctx, c); err == nil {
+		s.onClose("quotas", s.accounts.quotas.Close)
 	}
 	return err
 }
@@ -42,7 +42,9 @@ const cachedNetworkRecords = 400_000
 
 // openNetwork opens the virtual networks and creates the default VPC of the root account.
 func (s *Server) openNetwork(ctx context.Context) (err error) {
-	c := network.Config{Store: s.store, Logger: s.log.With("part", "network"), Region: s.cfg.Region, Quotas: s.quotas}
+	c := network.Config{
+		Store: s.store, Logger: s.log.With("part", "network"), Region: s.cfg.Region, Quotas: s.accounts.quotas,
+	}
 	if c.Limits, err = s.cfg.NetworkLimits(); err != nil {
 		return err
 	}
@@ -54,26 +56,27 @@ func (s *Server) openNetwork(ctx context.Context) (err error) {
 	if s.cfg.Hypervisor == "off" && !s.node.ComputeOnly() {
 		c.CachedRecords, c.Replica = cachedNetworkRecords, s.store.Store
 	}
-	if s.networks, err = network.Open(ctx, c); err != nil {
+	if s.ec2.networks, err = network.Open(ctx, c); err != nil {
 		return err
 	}
-	s.onClose("networks", func() error { s.networks.Close(); return nil })
-	s.flowLogs = &flowlog.Service{
-		Region: s.cfg.Region, Network: s.networks, Objects: s.objects, ToGroup: s.logGroups.DeliverFlows,
+	s.onClose("networks", func() error { s.ec2.networks.Close(); return nil })
+	s.ec2.flowLogs = &flowlog.Service{
+		Region: s.cfg.Region, Network: s.ec2.networks, Objects: s.s3.objects,
+		ToGroup: s.cloudWatch.logGroups.DeliverFlows,
 	}
-	s.balancers = balancer.NewService(balancer.Config{
-		Store: s.store, Region: s.cfg.Region, Network: s.networks, Quotas: s.quotas, Sealer: s.sealer,
-		CheckLogBucket: balancing.CheckLogBucket(s.flowLogs),
+	s.ec2.balancers = balancer.NewService(balancer.Config{
+		Store: s.store, Region: s.cfg.Region, Network: s.ec2.networks, Quotas: s.accounts.quotas,
+		Sealer: s.identity.sealer, CheckLogBucket: balancing.CheckLogBucket(s.ec2.flowLogs),
 		OpenObject: func(ctx context.Context, who iam.Principal, bucket, key, id string) (io.ReadCloser, int64, error) {
-			return s.images.OpenVersion(ctx, who, bucket, key, id) // which is opened later
+			return s.ec2.images.OpenVersion(ctx, who, bucket, key, id) // which is opened later
 		},
 	})
 	if s.hasShare() {
 		return nil
 	}
-	_, root := s.iam.Root()
-	s.quotas.SetOperatorDefaults(root.Principal.AccountID, s.cfg.OperatorQuotaDefaults())
-	return s.networks.Ensure(ctx, root.Principal.AccountID)
+	_, root := s.identity.iam.Root()
+	s.accounts.quotas.SetOperatorDefaults(root.Principal.AccountID, s.cfg.OperatorQuotaDefaults())
+	return s.ec2.networks.Ensure(ctx, root.Principal.AccountID)
 }
 
 // openCompute opens the service for instances and images.
@@ -82,40 +85,41 @@ func (s *Server) openCompute(ctx context.Context) error {
 		return fmt.Errorf("images that a crash cut off: %w", err)
 	}
 	images, err := systembucket.Open(ctx, systembucket.Config{
-		Buckets: s.objects.Buckets, Objects: s.objects, Uploads: s.objects.Uploads, Alone: s.store.Alone(),
+		Buckets: s.s3.objects.Buckets, Objects: s.s3.objects, Uploads: s.s3.objects.Uploads, Alone: s.store.Alone(),
 		NoIndex: s.index.Status().Failure != "", ComputeOnly: s.node.ComputeOnly(), Now: s.store.Time(),
 	})
 	if err != nil {
 		return err
 	}
-	s.images = images
+	s.ec2.images = images
 	if err := s.openControlPlane(ctx); err != nil {
 		return err
 	}
-	s.background("events", func(ctx context.Context) { observe.LogEvents(ctx, s.store, s.compute.Records, s.log) })
+	s.background("events", func(ctx context.Context) { observe.LogEvents(ctx, s.store, s.ec2.compute.Records, s.log) })
 	return nil
 }
 
 func (s *Server) openControlPlane(ctx context.Context) (err error) {
-	if s.types, err = s.cfg.LoadInstanceTypes(); err != nil {
+	if s.ec2.types, err = s.cfg.LoadInstanceTypes(); err != nil {
 		return err
 	}
 	c := controlplane.Config{
-		Store: s.store, Network: s.networks, IAM: s.iam, KMS: s.keys, Types: typesOf(s.types), Keys: keyPair,
-		Objects: s.images, Upload: s.images, Inspector: diskimage.Inspector{},
-		Disabled: s.hostCalls.WhyNoHost, Unresponsive: s.hostCalls.Unreachable,
+		Store: s.store, Network: s.ec2.networks, IAM: s.identity.iam, KMS: s.identity.kms, Types: typesOf(s.ec2.types),
+		Keys: keyPair, Objects: s.ec2.images, Upload: s.ec2.images, Inspector: diskimage.Inspector{},
+		Disabled: s.host.calls.WhyNoHost, Unresponsive: s.host.calls.Unreachable,
 		NoHypervisor: s.cfg.Hypervisor == "off" && !s.cfg.HypervisorGiven,
-		Console:      s.hostCalls.Console, Screenshot: s.hostCalls.Screenshot,
+		Console:      s.host.calls.Console, Screenshot: s.host.calls.Screenshot,
 		Visible: s.cfg.TerminatedFor, Logger: s.log.With("part", "compute"), Controllers: &s.controllers,
-		Quotas: s.quotas, Scratch: diskspace.Disk{Dir: s.scratchDir()}, Nested: s.cfg.NestedVirtualization,
-		Pauses: s.closed.Pauses(), Regions: s.regions,
+		Quotas: s.accounts.quotas, Scratch: diskspace.Disk{Dir: s.scratchDir()}, Nested: s.cfg.NestedVirtualization,
+		Pauses: s.accounts.closed.Pauses(), Regions: s.identity.regions,
 	}
 	if s.node.ComputeOnly() {
 		c.Chunks = hostapi.Chunks{Client: s.node.HostAPI()}
 	}
-	if s.compute, err = controlplane.Open(controller.WithGate(s.actingAs(ctx, "vmie"), s.gate), c); err != nil {
+	s.ec2.compute, err = controlplane.Open(controller.WithGate(s.actingAs(ctx, "vmie"), s.accounts.gate), c)
+	if err != nil {
 		return err
 	}
-	s.onClose("instances", func() error { s.compute.Close(); return nil })
+	s.onClose("instances", func() error { s.ec2.compute.Close(); return nil })
 	return nil
 }

@@ -14,26 +14,31 @@ import (
 // openSeries opens the store of CloudWatch's metrics, and the recorder of this node.
 func (s *Server) openSeries(context.Context) error {
 	log := s.log.With("part", "metric")
-	s.series = metric.NewStore(metric.Config{Store: s.index, Shards: s.store.Shards(), Quotas: s.quotas})
+	s.cloudWatch.series = metric.NewStore(metric.Config{
+		Store: s.index, Shards: s.store.Shards(), Quotas: s.accounts.quotas,
+	})
 	s.openRecorder()
-	s.background("retention of metrics", func(ctx context.Context) { s.series.RunSweeper(ctx, log, &s.controllers) })
+	s.background("retention of metrics", func(ctx context.Context) {
+		s.cloudWatch.series.RunSweeper(ctx, log, &s.controllers)
+	})
 	return nil
 }
 
 func (s *Server) openLogGroups(context.Context) error {
-	s.logGroups = loggroup.NewService(loggroup.Config{
-		Region: s.cfg.Region, Tables: s.tables(), Index: s.index, IAM: s.iam, KMS: s.keys, Series: s.series,
-		Recorder: s.metricRecorder, Logger: s.log.With("part", "logs"), Metrics: &s.controllers,
+	s.cloudWatch.logGroups = loggroup.NewService(loggroup.Config{
+		Region: s.cfg.Region, Tables: s.tables(), Index: s.index, IAM: s.identity.iam, KMS: s.identity.kms,
+		Series: s.cloudWatch.series, Recorder: s.cloudWatch.recorder, Logger: s.log.With("part", "logs"),
+		Metrics: &s.controllers,
 	})
 	if !s.node.ComputeOnly() {
-		s.background("log groups", s.logGroups.Run)
+		s.background("log groups", s.cloudWatch.logGroups.Run)
 	}
 	return nil
 }
 
 func (s *Server) openRecorder() {
-	accept := usage.Accept(s.ledger, s.declared.Products, s.series.Accept)
-	s.metricRecorder = metric.NewRecorder(metric.RecorderConfig{
+	accept := usage.Accept(s.accounts.ledger, s.declared.Products, s.cloudWatch.series.Accept)
+	s.cloudWatch.recorder = metric.NewRecorder(metric.RecorderConfig{
 		Node: s.dir.ID(), Store: s.store, Deliver: s.node.ForwardMetrics(accept, s.hostServes),
 		Logger: s.log.With("part", "metric"), Metrics: &s.controllers,
 	})
@@ -43,21 +48,24 @@ func (s *Server) openRecorder() {
 // EC2's authorizer.
 func (s *Server) openAlarms() {
 	if !s.node.ComputeOnly() {
-		s.metricRecorder.Collect((&survey.Survey{
-			Store: s.store, Buckets: s.objects.Quotas, Hosts: s.compute.Hosting, Recorder: s.metricRecorder,
+		s.cloudWatch.recorder.Collect((&survey.Survey{
+			Store: s.store, Buckets: s.s3.objects.Quotas, Hosts: s.ec2.compute.Hosting, Recorder: s.cloudWatch.recorder,
 			Logger: s.log.With("part", "metric"),
 		}).Collect)
-		s.metricRecorder.Collect(
-			survey.Replication(s.objects.Replication.Worker, s.metricRecorder, s.log.With("part", "metric")))
+		s.cloudWatch.recorder.Collect(
+			survey.Replication(s.s3.objects.Replication.Worker, s.cloudWatch.recorder, s.log.With("part", "metric")))
 	}
 	s.recordHistory()
-	s.background("recorder of metrics", s.metricRecorder.Run)
-	s.alarms = alarm.NewService(alarm.Config{
-		Store: s.store, Region: s.cfg.Region, Metrics: s.series, Quotas: s.quotas, Targets: s.sources(),
-		Instances: ec2action.Instances{Policy: s.ec2Policy, Compute: s.compute.Instances, Hosts: s.compute.Hosting},
-		Account:   s.iam.Account,
+	s.background("recorder of metrics", s.cloudWatch.recorder.Run)
+	s.cloudWatch.alarms = alarm.NewService(alarm.Config{
+		Store: s.store, Region: s.cfg.Region, Metrics: s.cloudWatch.series, Quotas: s.accounts.quotas,
+		Targets: s.sources(),
+		Instances: ec2action.Instances{
+			Policy: s.ec2.policy, Compute: s.ec2.compute.Instances, Hosts: s.ec2.compute.Hosting,
+		},
+		Account: s.identity.iam.Account,
 	})
 	s.background("alarms", func(ctx context.Context) {
-		s.alarms.Run(s.actingAs(ctx, "cloudwatch"), s.log.With("part", "alarm"), &s.controllers)
+		s.cloudWatch.alarms.Run(s.actingAs(ctx, "cloudwatch"), s.log.With("part", "alarm"), &s.controllers)
 	})
 }

@@ -13,15 +13,15 @@ import (
 
 // join runs before the store and the keys are opened, because a new node gets its secrets from the cluster.
 func (s *Server) join(ctx context.Context) (err error) {
-	s.hostKeys.Dir = s.dir
+	s.host.keys.Dir = s.dir
 	if m := s.dir.Membership(); s.cfg.IndexStore+s.cfg.IndexPassword != "" &&
 		(s.cfg.ComputeOnly || m != nil && m.ComputeOnly) {
 		return errors.New("index-store: a compute-only node does not use the database; " +
 			"take the setting and its password off this machine, and revoke the login")
 	}
 	var endpoint net.IP
-	if s.listener != nil {
-		endpoint = s.listener.Addr().(*net.TCPAddr).IP
+	if s.listeners.api != nil {
+		endpoint = s.listeners.api.Addr().(*net.TCPAddr).IP
 	}
 	s.node, err = cluster.Join(ctx, cluster.NodeConfig{
 		Dir: s.dir, DataDirs: s.cfg.Data, Token: s.cfg.Join, ComputeOnly: s.cfg.ComputeOnly,
@@ -29,13 +29,13 @@ func (s *Server) join(ctx context.Context) (err error) {
 		Name: s.cfg.NodeName, Zone: s.cfg.NodeZone, Region: s.cfg.Region, Host: s.cfg.Hypervisor != "off",
 		ElectionTimeout: s.cfg.ElectionTimeout, Peers: s.cfg.ClusterPeers, Logger: s.log, Shares: s.declared.Hosts,
 		NewGuard:          s.newHostGuard,
-		CreateSharedFiles: func() error { _, err := s.hostKeys.Identity(); return err },
+		CreateSharedFiles: func() error { _, err := s.host.keys.Identity(); return err },
 	})
 	if err != nil {
 		return err
 	}
 	s.onClose("listener for other nodes", s.node.CloseListener)
-	s.hostCalls = cluster.HostCalls{Node: s.node, Local: &s.host}
+	s.host.calls = cluster.HostCalls{Node: s.node, Local: &s.host.supervisor}
 	return s.node.CreateMasterKey()
 }
 
@@ -44,8 +44,8 @@ func (s *Server) hasShare() bool { return s.store.Share() != nil }
 
 func (s *Server) resumeNode(ctx context.Context) error {
 	s.onClose("node", s.node.Disconnect)
-	s.health.WatchNode(s.node)
-	return s.node.Resume(ctx, s.storeFiles)
+	s.monitor.health.WatchNode(s.node)
+	return s.node.Resume(ctx, s.storage.files)
 }
 
 // guardClock runs before any part that ends something by time is opened.
@@ -63,16 +63,17 @@ func (s *Server) guardClock(ctx context.Context) error {
 
 func (s *Server) openCluster(ctx context.Context) error {
 	s.cluster = cluster.New(cluster.Config{
-		Node: s.node, Ring: s.devices.Manager, Repairer: s.repairer, Hosts: s.compute.Hosting, Monitor: &s.health,
-		RevokeBlobLeases: s.objects.Leases.Revoke, SaveAudit: s.saveAudit, Version: buildinfo.Read().Version,
-		Logger: s.log.With("part", "cluster"), Controllers: &s.controllers, Index: s.index,
+		Node: s.node, Ring: s.storage.devices.Manager, Repairer: s.storage.repairer, Hosts: s.ec2.compute.Hosting,
+		Monitor: &s.monitor.health, RevokeBlobLeases: s.s3.objects.Leases.Revoke, SaveAudit: s.saveAudit,
+		Version: buildinfo.Read().Version, Logger: s.log.With("part", "cluster"), Controllers: &s.controllers,
+		Index: s.index,
 	})
 	return s.cluster.RemoveFormerHosts(ctx)
 }
 
 // activateNode is the last step of startup: the node begins to work for the other nodes.
 func (s *Server) activateNode(ctx context.Context) error {
-	s.hostCalls.Serve()
+	s.host.calls.Serve()
 	if err := s.serveHosts(ctx); err != nil {
 		return err
 	}

@@ -27,39 +27,39 @@ func (s *Server) listenConsole(ctx context.Context) (err error) {
 		if port != "0" {
 			port = defaultConsolePort
 		}
-		s.consoleListener, err = network.Listen(ctx, "tcp", net.JoinHostPort(host, port))
+		s.listeners.console, err = network.Listen(ctx, "tcp", net.JoinHostPort(host, port))
 		if errors.Is(err, syscall.EADDRINUSE) {
-			s.consoleListener, err = network.Listen(ctx, "tcp", net.JoinHostPort(host, "0"))
+			s.listeners.console, err = network.Listen(ctx, "tcp", net.JoinHostPort(host, "0"))
 		}
 	default:
-		s.consoleListener, err = network.Listen(ctx, "tcp", s.cfg.ConsoleListen)
+		s.listeners.console, err = network.Listen(ctx, "tcp", s.cfg.ConsoleListen)
 	}
 	if err != nil {
 		return fmt.Errorf("console-listen: %w", err)
 	}
-	s.onClose("console listener", s.consoleListener.Close)
+	s.onClose("console listener", s.listeners.console.Close)
 	return nil
 }
 
 // openConsole serves the console's files. They need no other part, so a browser can say that the server is starting.
 func (s *Server) openConsole(context.Context) error {
-	if s.consoleListener == nil {
+	if s.listeners.console == nil {
 		return nil
 	}
 	if s.node.RequireStore("serve the console") != nil { // other nodes respond at the endpoint of this node
-		return s.consoleListener.Close()
+		return s.listeners.console.Close()
 	}
 	origin := func(url string, l net.Listener) console.Origin {
-		return console.Origin{URL: url, TLS: s.tls != nil, Port: l.Addr().(*net.TCPAddr).Port}
+		return console.Origin{URL: url, TLS: s.listeners.tls != nil, Port: l.Addr().(*net.TCPAddr).Port}
 	}
-	s.console = console.New(console.Config{
-		Console: origin(s.cfg.ConsoleURL, s.consoleListener), Endpoint: origin(s.cfg.ConsoleEndpoint, s.listener),
-		Region: s.cfg.Region, Dir: s.cfg.ConsoleDir,
+	s.front.console = console.New(console.Config{
+		Console:  origin(s.cfg.ConsoleURL, s.listeners.console),
+		Endpoint: origin(s.cfg.ConsoleEndpoint, s.listeners.api), Region: s.cfg.Region, Dir: s.cfg.ConsoleDir,
 	})
-	s.info.Console = s.console.URL([]byte(s.addressByName(s.consoleListener)))
+	s.info.Console = s.front.console.URL([]byte(s.addressByName(s.listeners.console)))
 	log := s.log.With("part", "console")
 	server, err := httpd.New(httpd.Config{
-		Handler: s.console.Handle, Broken: console.Broken, Clients: s.clients, Logger: log,
+		Handler: s.front.console.Handle, Broken: console.Broken, Clients: s.front.clients, Logger: log,
 	})
 	if err != nil {
 		return err
@@ -68,16 +68,16 @@ func (s *Server) openConsole(context.Context) error {
 		var serving sync.WaitGroup
 		serving.Go(func() {
 			serve := server.Serve
-			if s.tls != nil {
-				serve = func(l net.Listener) error { return server.ServeTLS(l, s.tls) }
+			if s.listeners.tls != nil {
+				serve = func(l net.Listener) error { return server.ServeTLS(l, s.listeners.tls) }
 			}
-			if err := serve(s.consoleListener); ctx.Err() == nil {
+			if err := serve(s.listeners.console); ctx.Err() == nil {
 				log.Error("the console's listener failed", "err", err)
 			}
 		})
 		<-ctx.Done()
-		_ = server.Shutdown(ctx)      // at once: a browser asks for a file again
-		_ = s.consoleListener.Close() // in case Serve had only just begun
+		_ = server.Shutdown(ctx)        // at once: a browser asks for a file again
+		_ = s.listeners.console.Close() // in case Serve had only just begun
 		serving.Wait()
 	})
 	return nil

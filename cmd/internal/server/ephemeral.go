@@ -16,12 +16,12 @@ func (s *Server) addSimulatedImage(ctx context.Context) error {
 	if s.cfg.Hypervisor != "test" || s.node.Peer() != nil {
 		return nil
 	}
-	_, root := s.iam.Root()
+	_, root := s.identity.iam.Root()
 	spec, kernel := image.Simulated()
-	img, err := s.compute.Images.ImageNamed(ctx, root.Principal.AccountID, spec.Name)
+	img, err := s.ec2.compute.Images.ImageNamed(ctx, root.Principal.AccountID, spec.Name)
 	if img == nil && err == nil {
 		sent := false
-		_, err = s.compute.Images.AddImage(ctx, root.Principal.AccountID, spec, func() (image.Part, error) {
+		_, err = s.ec2.compute.Images.AddImage(ctx, root.Principal.AccountID, spec, func() (image.Part, error) {
 			if sent {
 				return image.Part{}, io.EOF
 			}
@@ -37,12 +37,12 @@ func (s *Server) addSimulatedImage(ctx context.Context) error {
 
 // PrepareEphemeral waits until a new server can launch instances and commands can find it. Run must be running.
 func (s *Server) PrepareEphemeral(ctx context.Context) error {
-	for s.host.Starting() || !s.announced.Load() {
+	for s.host.supervisor.Starting() || !s.announced.Load() {
 		if !controller.Sleep(ctx, time.Millisecond) {
 			return ctx.Err()
 		}
 	}
-	if problem := s.host.Problem(); problem != "" && s.RunsVMs() {
+	if problem := s.host.supervisor.Problem(); problem != "" && s.RunsVMs() {
 		return fmt.Errorf("no guests can run: %s", problem)
 	}
 	return nil

@@ -12,8 +12,9 @@ import (
 
 // ServeGuests serves a listener in place of netfw.Endpoint, which needs root.
 func (s *Server) ServeGuests(l net.Listener) error {
-	return s.node.ServeClients(s.front, cluster.Clients{
-		Name: "api", Additional: true, Listener: vpcListener{l}, Limit: s.clients.Listener, Refusal: s.s3.Unreachable(),
+	return s.node.ServeClients(s.front.api, cluster.Clients{
+		Name: "api", Additional: true, Listener: vpcListener{l}, Limit: s.front.clients.Listener,
+		Refusal: s.front.s3.Unreachable(),
 	})
 }
 
@@ -21,16 +22,16 @@ func (s *Server) ServeGuests(l net.Listener) error {
 func (s *Server) Cluster() (kv.Store, *cluster.Node) { return s.store, s.node }
 
 // Sealer returns what seals the secrets of the server.
-func (s *Server) Sealer() *iam.Sealer { return s.sealer }
+func (s *Server) Sealer() *iam.Sealer { return s.identity.sealer }
 
 // IAM returns the identities of the server.
-func (s *Server) IAM() *iam.Service { return s.iam }
+func (s *Server) IAM() *iam.Service { return s.identity.iam }
 
 // ServeClients serves a further listener of the endpoint, without TLS.
-func (s *Server) ServeClients(l net.Listener) error { return s.front.Serve(l) }
+func (s *Server) ServeClients(l net.Listener) error { return s.front.api.Serve(l) }
 
 // SystemBucket returns the bucket with the files of images.
-func (s *Server) SystemBucket() *systembucket.Bucket { return s.images }
+func (s *Server) SystemBucket() *systembucket.Bucket { return s.ec2.images }
 
 // Hosted returns what the resolvers of the server ask about hosted zones.
 func (s *Server) Hosted() dns.Hosted { return s.publicNames().Hosted }

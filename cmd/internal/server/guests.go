@@ -45,7 +45,7 @@ func (s *Server) guestEndpointPort() uint16 {
 	switch {
 	case s.cfg.GuestEndpoint == "off":
 		return 0
-	case s.cfg.TLSSelfSigned || s.tls != nil && s.cfg.GuestEndpoint != "on":
+	case s.cfg.TLSSelfSigned || s.listeners.tls != nil && s.cfg.GuestEndpoint != "on":
 		return 443
 	}
 	return 80
@@ -76,11 +76,11 @@ func (s *Server) identifyGuest(
 	if !ok || guest.Interface == "" || json.Unmarshal(document, &claimed) != nil {
 		return "", "", nil
 	}
-	nic, err := s.networks.AnyInterface(guest.Interface)
+	nic, err := s.ec2.networks.AnyInterface(guest.Interface)
 	if nic == nil || nic.Attachment == nil || nic.Attachment.Instance != claimed.InstanceID {
 		return "", "", err
 	}
-	identity, err := s.hostKeys.Identity()
+	identity, err := s.host.keys.Identity()
 	if err != nil || identity.Certificate.CheckSignature(x509.SHA256WithRSA, document, signature) != nil {
 		return "", "", err
 	}
@@ -107,14 +107,14 @@ func (s *Server) openGuestEndpoint(context.Context) error {
 			c.Names = append(c.Names, "*."+host)
 		}
 	}
-	s.guests = guestEndpoint{url: s.guestURL(), tls: c.Port == 443}
-	if s.guests.tls {
+	s.host.endpoint = guestEndpoint{url: s.guestURL(), tls: c.Port == 443}
+	if s.host.endpoint.tls {
 		if err := s.checkCertified(host); err != nil {
 			return fmt.Errorf("guest-endpoint: give a name that the certificate has: %w", err)
 		}
 	}
-	s.guests.listener = netfw.NewEndpoint(c)
-	s.onClose("listener of guests", s.guests.listener.Close)
+	s.host.endpoint.listener = netfw.NewEndpoint(c)
+	s.onClose("listener of guests", s.host.endpoint.listener.Close)
 	return nil
 }
 
@@ -125,7 +125,7 @@ func (s *Server) checkCertified(host string) error {
 	} else if len(s.cfg.TLSACME) > 0 {
 		return fmt.Errorf("tls-acme does not name %s", host)
 	}
-	cert, err := s.tls.GetCertificate(nil)
+	cert, err := s.listeners.tls.GetCertificate(nil)
 	if err != nil {
 		return err
 	}
@@ -134,19 +134,19 @@ func (s *Server) checkCertified(host string) error {
 
 // serveGuests serves the guests' connections in the background. stop closes their listener and waits.
 func (s *Server) serveGuests() (stop func()) {
-	if s.guests.listener == nil {
+	if s.host.endpoint.listener == nil {
 		return func() {}
 	}
 	c := cluster.Clients{
-		Name: "api", Additional: true, Listener: vpcListener{s.guests.listener}, Limit: s.clients.Listener,
-		Refusal: s.s3.Unreachable(),
+		Name: "api", Additional: true, Listener: vpcListener{s.host.endpoint.listener}, Limit: s.front.clients.Listener,
+		Refusal: s.front.s3.Unreachable(),
 	}
-	if s.guests.tls {
-		c.TLS = s.tls
+	if s.host.endpoint.tls {
+		c.TLS = s.listeners.tls
 	}
 	var serving sync.WaitGroup
-	serving.Go(func() { _ = s.node.ServeClients(s.front, c) }) // the listener fails only when it is closed
-	return func() { _ = s.guests.listener.Close(); serving.Wait() }
+	serving.Go(func() { _ = s.node.ServeClients(s.front.api, c) }) // the listener fails only when it is closed
+	return func() { _ = s.host.endpoint.listener.Close(); serving.Wait() }
 }
 
 // withEndpoint adds to the metadata of instances how they reach the endpoint.
@@ -156,7 +156,7 @@ func (s *Server) withEndpoint(source imds.Source) imds.Source {
 		if err != nil {
 			return nil, err
 		}
-		if i.Endpoint = s.guests.url; s.guests.tls && s.info.CABundle != "" {
+		if i.Endpoint = s.host.endpoint.url; s.host.endpoint.tls && s.info.CABundle != "" {
 			i.CABundle = func() ([]byte, error) { return os.ReadFile(s.info.CABundle) }
 		}
 		return i, nil
@@ -176,11 +176,11 @@ func (s *Server) publicNames() dns.PublicNames {
 func (s *Server) resolveBalancer(
 	ctx context.Context, name string, from dns.Client, mayAsk func() bool,
 ) ([]netip.Addr, error) {
-	if !s.networks.InFrontendDomain(name) {
+	if !s.ec2.networks.InFrontendDomain(name) {
 		return nil, nil
 	}
-	zone, _ := s.networks.Hosts.Locate(from.Network, from.Addr)
-	addrs, err := s.networks.ResolveFrontend(ctx, name, zone)
+	zone, _ := s.ec2.networks.Hosts.Locate(from.Network, from.Addr)
+	addrs, err := s.ec2.networks.ResolveFrontend(ctx, name, zone)
 	if err != nil || len(addrs) > 0 || !s.hasShare() {
 		return addrs, err
 	}

@@ -4,13 +4,13 @@ import "github.com/aureole-cloud/aureole/cmd/internal/history"
 
 // recordHistory adds the operator's charts to what this node records.
 func (s *Server) recordHistory() {
-	node := &history.NodeSampler{Node: s.dir.ID(), Recorder: s.metricRecorder}
+	node := &history.NodeSampler{Node: s.dir.ID(), Recorder: s.cloudWatch.recorder}
 	if !s.node.ComputeOnly() {
-		node.Requests = &s.requestHistory
-		s.metricRecorder.Collect(history.CapacitySampler{
-			Store: s.store, Pool: s.devices.Manager.Pool(), Hosts: s.compute.Hosting.Hosts, Recorder: s.metricRecorder,
-			Metrics: &s.controllers,
+		node.Requests = &s.monitor.history
+		s.cloudWatch.recorder.Collect(history.CapacitySampler{
+			Store: s.store, Pool: s.storage.devices.Manager.Pool(), Hosts: s.ec2.compute.Hosting.Hosts,
+			Recorder: s.cloudWatch.recorder, Metrics: &s.controllers,
 		}.Collect)
 	}
-	s.metricRecorder.Collect(node.Collect)
+	s.cloudWatch.recorder.Collect(node.Collect)
 }

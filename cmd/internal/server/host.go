@@ -45,10 +45,10 @@ func (s *Server) Hypervisor() string {
 }
 
 // HostStarting reports whether the first attempt to reach the hypervisor is still running.
-func (s *Server) HostStarting() bool { return s.host.Starting() }
+func (s *Server) HostStarting() bool { return s.host.supervisor.Starting() }
 
 // HostWarnings returns why this host cannot run the instances that it should.
-func (s *Server) HostWarnings() []string { return s.host.Warnings() }
+func (s *Server) HostWarnings() []string { return s.host.supervisor.Warnings() }
 
 // Dir returns the first data directory.
 func (s *Server) Dir() *datadir.Dir { return s.dir }
@@ -75,17 +75,18 @@ func (s *Server) startHost(ctx context.Context) error {
 	if s.cfg.Hypervisor == "off" {
 		return nil
 	}
-	if err := s.devices.PrepareInstances(s.cfg.InstanceDir); err != nil && !errors.Is(err, datadir.ErrInstanceDisk) {
+	if err := s.storage.devices.PrepareInstances(s.cfg.InstanceDir); err != nil &&
+		!errors.Is(err, datadir.ErrInstanceDisk) {
 		return fmt.Errorf("directory of instances: %w", err)
 	}
 	s.openCgroups()
-	s.host.Start(ctx, func(ctx context.Context) (supervisor.Agent, supervisor.Hypervisor, error) {
-		if err := s.devices.PrepareInstances(s.cfg.InstanceDir); err != nil {
+	s.host.supervisor.Start(ctx, func(ctx context.Context) (supervisor.Agent, supervisor.Hypervisor, error) {
+		if err := s.storage.devices.PrepareInstances(s.cfg.InstanceDir); err != nil {
 			return nil, nil, err
 		}
 		return s.openAgent(ctx)
 	}, s.log)
-	s.onClose("agent", s.host.Close)
+	s.onClose("agent", s.host.supervisor.Close)
 	return nil
 }
 
@@ -95,15 +96,15 @@ func (s *Server) openCgroups() {
 		return
 	}
 	var why error
-	if s.cgroups, why = cgroup.Open(s.dir.ID()); why != nil {
+	if s.host.cgroups, why = cgroup.Open(s.dir.ID()); why != nil {
 		s.log.Warn("accounts get no equal shares of the processors", "why", why)
 		return
 	}
 	s.background("empty cgroups", func(ctx context.Context) {
 		for controller.Sleep(ctx, 10*time.Second) {
-			s.cgroups.Tidy()
+			s.host.cgroups.Tidy()
 		}
-		s.cgroups.Tidy()
+		s.host.cgroups.Tidy()
 	})
 }
 
@@ -120,7 +121,7 @@ func (s *Server) shutDownGuests(cause error, force <-chan struct{}) error {
 		}
 	}()
 	if errors.Is(cause, ErrHostGoesDown) || s.RunsVMs() && supervisor.GoingDown(ctx) {
-		return s.host.ShutDownGuests(ctx)
+		return s.host.supervisor.ShutDownGuests(ctx)
 	}
 	return nil
 }
@@ -136,7 +137,7 @@ func (s *Server) openHypervisor(ctx context.Context) (hypervisor.Driver, error) 
 	}
 	log := s.log.With("part", "hypervisor")
 	return libvirt.Open(ctx, libvirt.Config{
-		Socket: s.cfg.LibvirtSocket, Owner: s.dir.ID(), Log: log, Cgroups: s.cgroups,
+		Socket: s.cfg.LibvirtSocket, Owner: s.dir.ID(), Log: log, Cgroups: s.host.cgroups,
 		CPUModel: s.cfg.CPUModel, MachineType: s.cfg.MachineType, Nested: s.cfg.NestedVirtualization,
 	})
 }
@@ -154,13 +155,14 @@ func (s *Server) openAgent(ctx context.Context) (_ supervisor.Agent, _ superviso
 	}()
 	c := agent.Config{
 		Host: s.dir.ID(), Zones: s.cfg.ZoneNames(), Region: s.cfg.Region, Dir: s.instanceDir(), Store: s.store,
-		Compute: s.compute, Network: s.networks, Hypervisor: driver, Objects: s.images,
+		Compute: s.ec2.compute, Network: s.ec2.networks, Hypervisor: driver, Objects: s.ec2.images,
 		Logger: s.log.With("part", "agent"), Kind: s.cfg.Hypervisor, MemoryMiB: s.cfg.HostMemory >> 20,
-		Overcommit: s.cfg.VCPUOvercommit, IAM: s.iam, RoleRotation: s.cfg.RoleRotation,
+		Overcommit: s.cfg.VCPUOvercommit, IAM: s.identity.iam, RoleRotation: s.cfg.RoleRotation,
 		ShutdownTimeout: s.cfg.GuestShutdown,
-		Address:         s.hostCalls.Address, Lease: s.cfg.HostLease, Keeper: []string{"/proc/self/exe", "fence"},
+		Address:         s.host.calls.Address, Lease: s.cfg.HostLease, Keeper: []string{"/proc/self/exe", "fence"},
 		Controllers: &s.controllers, ShareWarm: s.cfg.ShareWarmImages, Roles: s.node.Secrets(),
-		FlowLogs: s.node.DeliverFlowLogs(s.flowLogs.Deliver), Recorder: s.metricRecorder, Egress: s.cfg.Egress(),
+		FlowLogs: s.node.DeliverFlowLogs(s.ec2.flowLogs.Deliver), Recorder: s.cloudWatch.recorder,
+		Egress: s.cfg.Egress(),
 	}
 	if s.node.ComputeOnly() {
 		s.useHostAPI(&c)
@@ -170,10 +172,10 @@ func (s *Server) openAgent(ctx context.Context) (_ supervisor.Agent, _ superviso
 	}
 	switch s.cfg.Hypervisor {
 	case "libvirt":
-		c.Call, c.GoingDown, c.GroupProxy = s.hostCalls.Open, supervisor.GoingDown, s.cgroups.Add
+		c.Call, c.GoingDown, c.GroupProxy = s.host.calls.Open, supervisor.GoingDown, s.host.cgroups.Add
 		var key *ecdh.PrivateKey
 		if s.cfg.EncryptOverlay {
-			if key, err = s.hostKeys.Tunnel(); err != nil {
+			if key, err = s.host.keys.Tunnel(); err != nil {
 				return nil, nil, fmt.Errorf("the key that encrypts packets between hosts: %w", err)
 			}
 			c.TunnelKey = base64.StdEncoding.EncodeToString(key.PublicKey().Bytes())
@@ -182,7 +184,7 @@ func (s *Server) openAgent(ctx context.Context) (_ supervisor.Agent, _ superviso
 	case "test": // instances of the in-memory driver have no VMs, so they use no memory and no processors
 		c.NoGuests, c.VCPUs, c.MemoryMiB = true, 1<<20, 1<<30
 	}
-	for _, replace := range s.simulate {
+	for _, replace := range s.host.simulate {
 		replace(&c)
 	}
 	a, err := agent.Open(ctx, c)
@@ -192,7 +194,7 @@ func (s *Server) openAgent(ctx context.Context) (_ supervisor.Agent, _ superviso
 // hostServices returns the ports of this host that guests may reach: the endpoint, websites, and those in the settings.
 func (s *Server) hostServices() []netfw.Service {
 	var all []netfw.Service
-	for _, l := range []net.Listener{s.listener, s.websiteListener} {
+	for _, l := range []net.Listener{s.listeners.api, s.listeners.website} {
 		if l == nil {
 			continue
 		}

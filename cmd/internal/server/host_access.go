@@ -30,13 +30,13 @@ func (s *Server) newHostGuard(store *membership.Store, router *share.Router) rem
 		Logger: s.log.With("part", "cluster"),
 	})
 	router.OnLeave(g.NoteLeft)
-	s.hostGuard.Store(g)
+	s.host.guard.Store(g)
 	return g
 }
 
 // hostServes implements cluster.Serves. The guard exists before a host can call.
 func (s *Server) hostServes(ctx context.Context, host, account string) (bool, error) {
-	return s.hostGuard.Load().Serves(ctx, host, account)
+	return s.host.guard.Load().Serves(ctx, host, account)
 }
 
 // serveHosts begins to serve the calls of compute-only nodes.
@@ -44,18 +44,19 @@ func (s *Server) serveHosts(ctx context.Context) error {
 	if s.node.ComputeOnly() {
 		return nil
 	}
-	s.node.ServeBalancerNames(s.networks.ResolveFrontend)
-	s.node.ServeFlowLogs(s.flowLogs.Deliver, s.hostServes)
+	s.node.ServeBalancerNames(s.ec2.networks.ResolveFrontend)
+	s.node.ServeFlowLogs(s.ec2.flowLogs.Deliver, s.hostServes)
 	s.node.ServeCertificates(s.issueCertificate)
 	s.node.ServeSecrets(hostsecrets.Server{
-		Region: s.cfg.Region, IAM: s.iam, KMS: s.keys, Instances: s.compute.Hosting, CatchUp: s.store.CatchUp,
-		NeedsKey: s.balancers.HostNeedsKey, TokenKey: s.node.Keyring().TokenKey, Identity: s.hostKeys.Identity,
+		Region: s.cfg.Region, IAM: s.identity.iam, KMS: s.identity.kms, Instances: s.ec2.compute.Hosting,
+		CatchUp: s.store.CatchUp, NeedsKey: s.ec2.balancers.HostNeedsKey, TokenKey: s.node.Keyring().TokenKey,
+		Identity: s.host.keys.Identity,
 		NeedsDataKey: func(ctx context.Context, host, id string) (bool, error) {
 			return hostaccess.NeedsDataKey(ctx, s.store, host, id)
 		},
 	})
 	api := hostapi.NewServer(hostapi.Config{
-		Compute: s.compute, Files: s.images, Shares: func() hostapi.Shares { return s.hostGuard.Load() },
+		Compute: s.ec2.compute, Files: s.ec2.images, Shares: func() hostapi.Shares { return s.host.guard.Load() },
 	})
 	s.node.OnConnect(func(p *membership.Node) { api.Serve(p.Node) })
 	if s.store.Alone() {
@@ -63,7 +64,7 @@ func (s *Server) serveHosts(ctx context.Context) error {
 	}
 	// Hosts of earlier builds had blob leases. A row that is not renewed would keep orphans from being collected.
 	roster := s.node.Peer().Roster()
-	return s.objects.Leases.RevokeIf(ctx, func(node string) bool {
+	return s.s3.objects.Leases.RevokeIf(ctx, func(node string) bool {
 		m := roster.Find(node)
 		return m != nil && m.ComputeOnly
 	})
@@ -83,16 +84,16 @@ func (s *Server) issueCertificate(from netip.Addr, r *cluster.CertificateRequest
 		}
 	}
 	slices.Sort(names)
-	c.Leaf, c.Authority, err = tlscert.Issue(s.secrets, s.dir.TLS(), r.Key, slices.Compact(names))
+	c.Leaf, c.Authority, err = tlscert.Issue(s.identity.secrets, s.dir.TLS(), r.Key, slices.Compact(names))
 	return c, err
 }
 
 // certifyHost gets the certificate of a compute-only node with --tls-self-signed.
 func (s *Server) certifyHost(context.Context) error {
-	if s.startIssued == nil {
+	if s.listeners.startIssued == nil {
 		return nil
 	}
-	return s.startIssued(func(key []byte, names []string) (leaf, authority []byte, err error) {
+	return s.listeners.startIssued(func(key []byte, names []string) (leaf, authority []byte, err error) {
 		c, err := s.node.RequestCertificate(context.Background(), &cluster.CertificateRequest{Key: key, Names: names})
 		return c.Leaf, c.Authority, err
 	})
@@ -101,9 +102,9 @@ func (s *Server) certifyHost(context.Context) error {
 // useHostAPI makes the agent of a compute-only node send its reports and transfers to the other nodes.
 func (s *Server) useHostAPI(c *agent.Config) {
 	client := s.node.HostAPI()
-	c.Hosting = hostapi.Hosting{Service: s.compute.Hosting, Client: client, Network: s.networks}
-	c.Snapshots = hostapi.Snapshots{Service: s.compute.Snapshots, Client: client, Logger: c.Logger}
-	c.Images, c.Objects = hostapi.Images{Service: s.compute.Images, Client: client}, client
+	c.Hosting = hostapi.Hosting{Service: s.ec2.compute.Hosting, Client: client, Network: s.ec2.networks}
+	c.Snapshots = hostapi.Snapshots{Service: s.ec2.compute.Snapshots, Client: client, Logger: c.Logger}
+	c.Images, c.Objects = hostapi.Images{Service: s.ec2.compute.Images, Client: client}, client
 }
 
 // believesAddress implements cluster.Clients.Believes. A host may name the public addresses of its guests' VPCs. It
@@ -120,6 +121,6 @@ func (s *Server) believesAddress(ctx context.Context, node peer.Caller, guest *i
 	if !guest.HasPublic {
 		return guest.Endpoint != "" // policies do not see the address then
 	}
-	vpc, err := s.networks.VPCAt(guest.AddrPort().Addr().Unmap())
+	vpc, err := s.ec2.networks.VPCAt(guest.AddrPort().Addr().Unmap())
 	return err == nil && vpc == guest.VPC
 }

@@ -22,14 +22,14 @@ func (s *Server) openHostNetwork(
 		var err error
 		if s.node.ComputeOnly() {
 			metadata = s.node.Secrets().WithKeys(metadata)
-		} else if signer, err = s.hostKeys.Identity(); err != nil {
+		} else if signer, err = s.host.keys.Identity(); err != nil {
 			return nil, fmt.Errorf("the key that signs instance identity documents: %w", err)
 		}
 		return netfw.Open(ctx, netfw.Config{
 			Owner: s.dir.ID(), HasGuests: hasGuests,
 			Prefix: s.cfg.HostPrefix, Metadata: s.withEndpoint(metadata), Identity: signer,
 			TokenKey: s.node.Keyring().TokenKey(),
-			Endpoint: s.guests.listener, PublicNames: s.publicNames(),
+			Endpoint: s.host.endpoint.listener, PublicNames: s.publicNames(),
 			Masquerade: !s.cfg.PublicRouted, Services: s.hostServices(), Sockets: s.limits.GuestSockets,
 			TunnelKey: tunnelKey, Connections: s.cfg.HostConnections, Firewalls: hostfw.Mode(s.cfg.HostFirewall),
 			Pool: s.addressPool(), Barrier: s.barrier, Log: s.log.With("part", "netfw"),

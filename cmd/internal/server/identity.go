@@ -12,11 +12,11 @@ import (
 
 func (s *Server) openIAM(ctx context.Context) error {
 	var err error
-	s.sealer = s.node.Keyring().Sealer()
-	s.iam, err = iam.Open(ctx, iam.Config{
-		Store: s.store, Sealer: s.sealer, Logger: s.log.With("part", "iam"), PlainHTTP: s.cfg.OIDCPlainHTTP,
+	s.identity.sealer = s.node.Keyring().Sealer()
+	s.identity.iam, err = iam.Open(ctx, iam.Config{
+		Store: s.store, Sealer: s.identity.sealer, Logger: s.log.With("part", "iam"), PlainHTTP: s.cfg.OIDCPlainHTTP,
 		Egress: s.cfg.Egress(), Replica: s.replica(), DemandMFA: iam.Demand(s.cfg.RequireMFA),
-		Closures: s.closed, Sharing: s.pair.Sharing,
+		Closures: s.accounts.closed, Sharing: s.identity.pair.Sharing,
 		Root: iam.RootOptions{
 			AccessKeyID: s.cfg.RootAccessKeyID, Secret: iam.NewSecret(s.cfg.RootSecretAccessKey),
 			AccountID: s.cfg.RootAccountID,
@@ -25,15 +25,15 @@ func (s *Server) openIAM(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.onClose("identities", func() error { s.iam.Close(); return nil })
-	if s.sealer.Keyless() {
+	s.onClose("identities", func() error { s.identity.iam.Close(); return nil })
+	if s.identity.sealer.Keyless() {
 		return nil // the node does not know the root's secret
 	}
-	text, err := s.iam.CredentialsFile()
+	text, err := s.identity.iam.CredentialsFile()
 	if err != nil {
 		return err
 	}
-	return s.secrets.Write(s.dir.Credentials(), text)
+	return s.identity.secrets.Write(s.dir.Credentials(), text)
 }
 
 // replica returns the node's own copy of the store, which can be read without a quorum; nil on a compute-only node.
@@ -45,30 +45,30 @@ func (s *Server) replica() kv.Store {
 }
 
 func (s *Server) openKeys(ctx context.Context) (err error) {
-	s.keys, err = kms.Open(ctx, kms.Config{
-		Store: s.store, Sealer: s.sealer, Region: s.cfg.Region, Logger: s.log.With("part", "kms"),
-		Controllers: &s.controllers, Delegate: s.node.Secrets(), Pauses: s.closed.Pauses(),
+	s.identity.kms, err = kms.Open(ctx, kms.Config{
+		Store: s.store, Sealer: s.identity.sealer, Region: s.cfg.Region, Logger: s.log.With("part", "kms"),
+		Controllers: &s.controllers, Delegate: s.node.Secrets(), Pauses: s.accounts.closed.Pauses(),
 	})
 	if err != nil {
 		return err
 	}
-	s.onClose("keys", s.keys.Close)
-	s.masterKey = &masterkey.Rotator{Keyring: s.node.Keyring(), Rows: s.declared.Sealed}
-	s.background("master key", func(ctx context.Context) { s.masterKey.Run(ctx, s.log, &s.controllers) })
+	s.onClose("keys", s.identity.kms.Close)
+	s.identity.masterKey = &masterkey.Rotator{Keyring: s.node.Keyring(), Rows: s.declared.Sealed}
+	s.background("master key", func(ctx context.Context) { s.identity.masterKey.Run(ctx, s.log, &s.controllers) })
 	return s.rotateExposedKey(ctx)
 }
 
 // rotateExposedKey rotates the master key after a key command was enabled, because free blocks of the disk may still
 // have the key in the clear.
 func (s *Server) rotateExposedKey(ctx context.Context) error {
-	if !s.dir.RotationDue() || s.sealer.Keyless() {
+	if !s.dir.RotationDue() || s.identity.sealer.Keyless() {
 		return nil
 	}
 	before, err := s.node.Keyring().Sync(ctx)
 	if err != nil {
 		return err
 	}
-	_, failure := s.masterKey.Rotate(ctx, masterkey.MaxKeepSessions)
+	_, failure := s.identity.masterKey.Rotate(ctx, masterkey.MaxKeepSessions)
 	if after, err := s.node.Keyring().Sync(ctx); err != nil || len(after) == len(before) {
 		return cmp.Or(failure, err)
 	}

@@ -14,13 +14,13 @@ import (
 // services.
 func (s *Server) openLifecycle(r *awshttp.Router) {
 	authorize := func(ctx context.Context, account string, c *snapshot.Claim) (iam.Principal, error) {
-		return s.ec2Policy.AuthorizeCopy(s.actingAs(ctx, "ec2"), account, c)
+		return s.ec2.policy.AuthorizeCopy(s.actingAs(ctx, "ec2"), account, c)
 	}
-	s.compute.Snapshots.ServeCopies(authorize)
-	s.compute.Images.ServeCopies(authorize)
+	s.ec2.compute.Snapshots.ServeCopies(authorize)
+	s.ec2.compute.Images.ServeCopies(authorize)
 	policies := lifecycle.NewService(lifecycle.Config{
-		Region: s.cfg.Region, Tables: s.tables(), Records: s.compute.Records, IAM: s.iam, Regions: s.regions,
-		EC2: dlm.CallEC2(r), Unreachable: s.hostCalls.Unreachable,
+		Region: s.cfg.Region, Tables: s.tables(), Records: s.ec2.compute.Records, IAM: s.identity.iam,
+		Regions: s.identity.regions, EC2: dlm.CallEC2(r), Unreachable: s.host.calls.Unreachable,
 	})
 	s.background("lifecycle policies", func(ctx context.Context) {
 		policies.Run(ctx, s.log.With("part", "dlm"), &s.controllers)

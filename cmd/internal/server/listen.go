@@ -18,26 +18,26 @@ import (
 // unless the start takes long: see refuseClients.
 func (s *Server) listen(ctx context.Context) (err error) {
 	network := s.cfg.Machine.Network
-	if s.listener, err = network.Listen(ctx, "tcp", s.cfg.Listen); err != nil {
+	if s.listeners.api, err = network.Listen(ctx, "tcp", s.cfg.Listen); err != nil {
 		return fmt.Errorf("listen: %w", err)
 	}
-	s.onClose("listener", s.listener.Close)
-	s.info = datadir.Server{PID: pid(), Endpoint: "http://" + reachable(s.listener.Addr()), Region: s.cfg.Region}
+	s.onClose("listener", s.listeners.api.Close)
+	s.info = datadir.Server{PID: pid(), Endpoint: "http://" + reachable(s.listeners.api.Addr()), Region: s.cfg.Region}
 	if s.cfg.WebsiteListen != "" {
-		if s.websiteListener, err = network.Listen(ctx, "tcp", s.cfg.WebsiteListen); err != nil {
+		if s.listeners.website, err = network.Listen(ctx, "tcp", s.cfg.WebsiteListen); err != nil {
 			return fmt.Errorf("website-listen: %w", err)
 		}
-		s.onClose("website listener", s.websiteListener.Close)
+		s.onClose("website listener", s.listeners.website.Close)
 	}
 	if s.cfg.AdminListen == "off" {
 		return nil
 	}
-	if s.adminListener, err = network.Listen(ctx, "tcp", s.cfg.AdminListen); err != nil {
+	if s.listeners.admin, err = network.Listen(ctx, "tcp", s.cfg.AdminListen); err != nil {
 		return fmt.Errorf("admin-listen: %w", err)
 	}
-	s.onClose("admin listener", s.adminListener.Close)
-	s.info.Admin = "http://" + reachable(s.adminListener.Addr())
-	if a, ok := s.adminListener.Addr().(*net.TCPAddr); ok && !a.IP.IsLoopback() {
+	s.onClose("admin listener", s.listeners.admin.Close)
+	s.info.Admin = "http://" + reachable(s.listeners.admin.Addr())
+	if a, ok := s.listeners.admin.Addr().(*net.TCPAddr); ok && !a.IP.IsLoopback() {
 		s.log.Warn("metrics can be read from other hosts without a key: "+
 			"keep the admin listener on a private network", "address", a)
 	}
@@ -67,9 +67,9 @@ func (s *Server) openTLS(context.Context) error {
 	if s.cfg.TLSSelfSigned {
 		names := tlscert.Names(s.cfg.Listen, s.cfg.Domains, s.certificateNames())
 		if s.node.ComputeOnly() {
-			src, s.startIssued = tlscert.Issued(s.secrets, s.dir.TLS(), names, log)
+			src, s.listeners.startIssued = tlscert.Issued(s.identity.secrets, s.dir.TLS(), names, log)
 		} else {
-			src, err = tlscert.SelfSigned(s.secrets, s.dir.TLS(), names, log)
+			src, err = tlscert.SelfSigned(s.identity.secrets, s.dir.TLS(), names, log)
 		}
 		s.info.CABundle = tlscert.CAFile(s.dir.TLS())
 	} else {
@@ -78,7 +78,7 @@ func (s *Server) openTLS(context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.tls = src.Config()
+	s.listeners.tls = src.Config()
 	s.info.Endpoint = "https" + s.info.Endpoint[len("http"):]
 	return nil
 }
@@ -86,12 +86,12 @@ func (s *Server) openTLS(context.Context) error {
 func (s *Server) openACME(log *slog.Logger) {
 	certs := tlscert.NewACME(tlscert.ACMEConfig{
 		Names: s.cfg.TLSACME, Directory: s.cfg.TLSACMEDirectory, Email: s.cfg.TLSACMEEmail, Dir: s.dir.TLS(),
-		Secrets: s.secrets, Logger: log,
+		Secrets: s.identity.secrets, Logger: log,
 	})
 	s.background("certificates", func(ctx context.Context) { certs.Run(ctx, &s.controllers) })
-	s.tls = certs.Config()
+	s.listeners.tls = certs.Config()
 	// No certificate is for an address, so local clients need the name too.
-	s.info.Endpoint = "https://" + s.addressByName(s.listener)
+	s.info.Endpoint = "https://" + s.addressByName(s.listeners.api)
 }
 
 // addressByName returns the address at which local clients can connect to a listener and verify its certificate.
@@ -104,14 +104,14 @@ func (s *Server) addressByName(l net.Listener) string {
 
 // openFront opens the front ends and their common HTTP server.
 func (s *Server) openFront(context.Context) (err error) {
-	s.requests = observe.NewRequests("s3")
+	s.monitor.requests = observe.NewRequests("s3")
 	log := s.log.With("part", "s3")
-	s.s3, err = s3api.New(s3api.Config{
-		Objects: s.objects, IAM: s.iam, Region: s.cfg.Region, StrictRegion: s.cfg.StrictRegion,
+	s.front.s3, err = s3api.New(s3api.Config{
+		Objects: s.s3.objects, IAM: s.identity.iam, Region: s.cfg.Region, StrictRegion: s.cfg.StrictRegion,
 		DisableV2: s.cfg.SigV4Only, Domains: s.cfg.Domains, CustomerKeysNeedTLS: s.cfg.CustomerKeysTLS,
-		Observer: s.observers(s.requests, log), Logger: log, WebsiteDomains: s.cfg.WebsiteDomains,
-		Tally: s.metricRecorder.Usage(), ServerNames: s.ownNames(),
-		Dialect: s.dialect(), Recorder: s.metricRecorder,
+		Observer: s.observers(s.monitor.requests, log), Logger: log, WebsiteDomains: s.cfg.WebsiteDomains,
+		Tally: s.cloudWatch.recorder.Usage(), ServerNames: s.ownNames(),
+		Dialect: s.dialect(), Recorder: s.cloudWatch.recorder,
 	})
 	if err != nil {
 		return err
@@ -120,24 +120,25 @@ func (s *Server) openFront(context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	ready := func() bool { return s.health.Readiness(context.Background()).Ready() }
+	ready := func() bool { return s.monitor.health.Readiness(context.Background()).Ready() }
 	handler := awshttp.WithReadiness(awshttp.RefuseMinIOAdmin(s.withWelcome(s.withKnownHost(router.Handle))),
-		s.s3.NamesBucket, ready)
-	if s.console != nil {
-		handler = s.console.Allow(handler)
+		s.front.s3.NamesBucket, ready)
+	if s.front.console != nil {
+		handler = s.front.console.Allow(handler)
 	}
-	s.front, err = httpd.New(httpd.Config{
+	s.front.api, err = httpd.New(httpd.Config{
 		Handler: handler, Expect: router.Expect,
-		Broken: s.s3.Broken, Busy: s.s3.Busy(), ServerName: s3api.ServerName, Clients: s.clients, Logger: log,
+		Broken: s.front.s3.Broken, Busy: s.front.s3.Busy(), ServerName: s3api.ServerName, Clients: s.front.clients,
+		Logger: log,
 	})
 	if err != nil {
 		return err
 	}
-	s.background("requests with revoked credentials", s.front.CutRevoked)
-	if s.websiteListener != nil {
-		s.website, err = httpd.New(httpd.Config{
-			Handler: router.WhenCaughtUp(s.s3.WebsiteHandler()), Broken: s.s3.Broken, Busy: s.s3.Busy(),
-			ServerName: s3api.ServerName, Clients: s.clients, Logger: log,
+	s.background("requests with revoked credentials", s.front.api.CutRevoked)
+	if s.listeners.website != nil {
+		s.front.website, err = httpd.New(httpd.Config{
+			Handler: router.WhenCaughtUp(s.front.s3.WebsiteHandler()), Broken: s.front.s3.Broken,
+			Busy: s.front.s3.Busy(), ServerName: s3api.ServerName, Clients: s.front.clients, Logger: log,
 		})
 	}
 	return err

@@ -26,8 +26,8 @@ func (s *Server) followMachines(ctx context.Context) error {
 
 func (s *Server) excludeMachines(ctx context.Context) error {
 	var hosts []*records.Host
-	err := s.compute.Records.View(ctx, func(v kv.View) error {
-		return s.compute.Records.EachHost(v, func(h *records.Host) error {
+	err := s.ec2.compute.Records.View(ctx, func(v kv.View) error {
+		return s.ec2.compute.Records.EachHost(v, func(h *records.Host) error {
 			hosts = append(hosts, h)
 			return nil
 		})
@@ -46,6 +46,6 @@ func (s *Server) excludeMachines(ctx context.Context) error {
 			}
 		}
 	}
-	s.networks.Excluded.Set(taken)
+	s.ec2.networks.Excluded.Set(taken)
 	return nil
 }

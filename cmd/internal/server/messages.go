@@ -12,19 +12,21 @@ import (
 // openMessages opens the queues and the topics. They come before the services that send messages to them.
 func (s *Server) openMessages(context.Context) error {
 	log, spools := s.log.With("part", "messages"), &spool.Store{KV: s.index, Shards: s.store.Shards()}
-	s.queues = queue.NewService(queue.Config{
-		Region: s.cfg.Region, Tables: s.tables(), Spools: spools, IAM: s.iam, KMS: s.keys, Recorder: s.metricRecorder,
-		Logger: log, Metrics: &s.controllers,
+	s.messaging.queues = queue.NewService(queue.Config{
+		Region: s.cfg.Region, Tables: s.tables(), Spools: spools, IAM: s.identity.iam, KMS: s.identity.kms,
+		Recorder: s.cloudWatch.recorder, Logger: log, Metrics: &s.controllers,
 	})
-	s.topics = topic.NewService(s.queues, topic.Config{URL: s.publicURL(), Egress: s.cfg.Egress(), Mail: s.cfg.Mail})
+	s.messaging.topics = topic.NewService(s.messaging.queues, topic.Config{
+		URL: s.publicURL(), Egress: s.cfg.Egress(), Mail: s.cfg.Mail,
+	})
 	if s.node.ComputeOnly() {
 		return nil
 	}
-	spools.OnReady = s.topics.OnReady
+	spools.OnReady = s.messaging.topics.OnReady
 	s.background("long polls", s.node.ShareSpools(s.store, spools))
 	s.background("discarded messages", func(ctx context.Context) { spools.Run(ctx, log, &s.controllers) })
-	s.background("queues", s.queues.Run)
-	s.background("topics", s.topics.Run)
+	s.background("queues", s.messaging.queues.Run)
+	s.background("topics", s.messaging.topics.Run)
 	return nil
 }
 
@@ -34,5 +36,5 @@ func (s *Server) publicURL() string {
 }
 
 func (s *Server) sources() topic.Sources {
-	return topic.Sources{Topics: s.topics, Operator: s.publisher}
+	return topic.Sources{Topics: s.messaging.topics, Operator: s.s3.publisher}
 }

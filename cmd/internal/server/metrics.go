@@ -11,9 +11,9 @@ import (
 
 // registerMetrics registers the metrics of all parts.
 func (s *Server) registerMetrics() error {
-	r, ring := s.registry, s.devices.Manager
+	r, ring := s.monitor.registry, s.storage.devices.Manager
 	if !s.hasShare() { // the counts are those of the region
-		if err := errors.Join(r.Register(observe.Instances{Count: s.compute.Instances.Count}),
+		if err := errors.Join(r.Register(observe.Instances{Count: s.ec2.compute.Instances.Count}),
 			r.Register(observe.Redundancy(func(ctx context.Context) cluster.Redundancy {
 				now, _ := s.cluster.Redundancy(ctx, ring.Ring())
 				return now
@@ -23,13 +23,13 @@ func (s *Server) registerMetrics() error {
 	}
 	return errors.Join(
 		r.Register(observe.Cluster{Shards: s.cluster.Shards, Node: s.node.Peer, Differing: s.cluster.DifferingShards}),
-		r.Register(observe.Health(s.health.Survey)),
+		r.Register(observe.Health(s.monitor.health.Survey)),
 		r.Register(observe.Controllers(&s.controllers)),
-		r.Register(observe.Background(s.objects.Background)),
-		r.Register(observe.BucketLogs(s.s3.DroppedLogRecords)),
+		r.Register(observe.Background(s.s3.objects.Background)),
+		r.Register(observe.BucketLogs(s.front.s3.DroppedLogRecords)),
 		observe.Register(r, observe.Sources{
-			Build: buildinfo.Read(), Requests: s.requests, Conns: s.front.Conns, Store: s.store.Usage,
-			Devices: ring.Pool().Usage, Ring: ring.Ring, Repair: s.repairer.Counters(),
+			Build: buildinfo.Read(), Requests: s.monitor.requests, Conns: s.front.api.Conns, Store: s.store.Usage,
+			Devices: ring.Pool().Usage, Ring: ring.Ring, Repair: s.storage.repairer.Counters(),
 		}),
 	)
 }

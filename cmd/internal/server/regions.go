@@ -16,40 +16,40 @@ func (s *Server) followPair(ctx context.Context) (err error) {
 	if s.node.ComputeOnly() {
 		return nil
 	}
-	if s.pair, err = region.OpenState(ctx, s.store, s.log.With("part", "region")); err != nil {
+	if s.identity.pair, err = region.OpenState(ctx, s.store, s.log.With("part", "region")); err != nil {
 		return err
 	}
-	s.onClose("state of the pair", func() error { s.pair.Close(); return nil })
+	s.onClose("state of the pair", func() error { s.identity.pair.Close(); return nil })
 	return nil
 }
 
 func (s *Server) openRegions(ctx context.Context) (err error) {
 	c := region.Config{
-		Name: s.cfg.Region, State: s.pair, IAM: s.iam, Closed: s.closed, Logger: s.log.With("part", "region"),
-		Endpoint: s.listener.Addr().String(), Network: s.cfg.Machine.Network,
+		Name: s.cfg.Region, State: s.identity.pair, IAM: s.identity.iam, Closed: s.accounts.closed,
+		Logger: s.log.With("part", "region"), Endpoint: s.listeners.api.Addr().String(), Network: s.cfg.Machine.Network,
 	}
-	if s.cfg.RegionListen != "" && s.pair != nil {
-		if s.regionListener, err = c.Network.Listen(ctx, "tcp", s.cfg.RegionListen); err != nil {
+	if s.cfg.RegionListen != "" && s.identity.pair != nil {
+		if s.listeners.region, err = c.Network.Listen(ctx, "tcp", s.cfg.RegionListen); err != nil {
 			return fmt.Errorf("region-listen: %w", err)
 		}
-		s.onClose("listener for the paired region", s.regionListener.Close)
-		c.Listen = s.regionListener.Addr().String()
+		s.onClose("listener for the paired region", s.listeners.region.Close)
+		c.Listen = s.listeners.region.Addr().String()
 	}
-	s.regions = region.NewService(c)
+	s.identity.regions = region.NewService(c)
 	return nil
 }
 
 // serveRegions begins the work for the paired region. All services must have set their handlers.
 func (s *Server) serveRegions(context.Context) error {
-	if s.pair != nil {
+	if s.identity.pair != nil {
 		s.background("shared accounts", func(ctx context.Context) {
-			s.regions.Run(s.actingAs(ctx, "iam"), &s.controllers)
+			s.identity.regions.Run(s.actingAs(ctx, "iam"), &s.controllers)
 		})
 	}
-	if s.regionListener != nil {
-		limited := httpd.NewClients(regionConnections, 0, nil).Listener(s.regionListener)
+	if s.listeners.region != nil {
+		limited := httpd.NewClients(regionConnections, 0, nil).Listener(s.listeners.region)
 		s.background("calls of the paired region", func(ctx context.Context) {
-			s.regions.Serve(ctx, limited, s.store.CatchUp)
+			s.identity.regions.Serve(ctx, limited, s.store.CatchUp)
 		})
 	}
 	return nil

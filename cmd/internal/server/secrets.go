@@ -16,7 +16,7 @@ func (s *Server) startSecretSweeper(context.Context) error {
 		Name: "secrets", Logger: s.log.With("part", "secret"), Metrics: &s.controllers,
 		Sources: []controller.Source[controller.Singleton]{controller.Every(time.Hour)},
 		Reconcile: controller.TimedJob(s.store, func(ctx context.Context, now time.Time) error {
-			return secrets.Sweep(ctx, now, s.closed.Closed, s.metricRecorder)
+			return secrets.Sweep(ctx, now, s.accounts.closed.Closed, s.cloudWatch.recorder)
 		}),
 	})
 	s.background("deleted secrets", func(ctx context.Context) { kv.Coordinate(ctx, s.store, sweeper.Run) })

@@ -15,7 +15,6 @@ package server
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -26,59 +25,19 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
-	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
-	"github.com/aureole-cloud/aureole/cmd/internal/history"
-	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 	"github.com/aureole-cloud/aureole/cmd/internal/services"
-	"github.com/aureole-cloud/aureole/cmd/internal/tlscert"
-	"github.com/aureole-cloud/aureole/cmd/internal/trace"
-	"github.com/aureole-cloud/aureole/console"
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/cluster"
-	"github.com/aureole-cloud/aureole/core/cluster/backups"
-	"github.com/aureole-cloud/aureole/core/ec2/compute/controlplane"
-	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
-	"github.com/aureole-cloud/aureole/core/ec2/flowlog"
-	"github.com/aureole-cloud/aureole/core/ec2/instancetype"
-	"github.com/aureole-cloud/aureole/core/ec2/network"
-	"github.com/aureole-cloud/aureole/core/ec2/systembucket"
 	"github.com/aureole-cloud/aureole/core/host/agent"
-	"github.com/aureole-cloud/aureole/core/host/hostaccess"
-	"github.com/aureole-cloud/aureole/core/host/supervisor"
-	"github.com/aureole-cloud/aureole/core/identity/iam"
-	"github.com/aureole-cloud/aureole/core/identity/kms"
-	"github.com/aureole-cloud/aureole/core/identity/masterkey"
-	"github.com/aureole-cloud/aureole/core/identity/region"
-	"github.com/aureole-cloud/aureole/core/resource/closure"
-	"github.com/aureole-cloud/aureole/core/resource/quota"
 	"github.com/aureole-cloud/aureole/core/resource/table"
-	"github.com/aureole-cloud/aureole/core/s3/delivery"
-	"github.com/aureole-cloud/aureole/core/s3/inventory"
-	"github.com/aureole-cloud/aureole/core/s3/object"
-	"github.com/aureole-cloud/aureole/core/services/alarm"
-	"github.com/aureole-cloud/aureole/core/services/audit"
-	"github.com/aureole-cloud/aureole/core/services/autoscaling"
-	"github.com/aureole-cloud/aureole/core/services/balancer"
-	"github.com/aureole-cloud/aureole/core/services/hostedzone"
-	"github.com/aureole-cloud/aureole/core/services/loggroup"
-	"github.com/aureole-cloud/aureole/core/services/metric"
-	"github.com/aureole-cloud/aureole/core/services/queue"
-	"github.com/aureole-cloud/aureole/core/services/topic"
-	"github.com/aureole-cloud/aureole/core/services/usage"
-	"github.com/aureole-cloud/aureole/core/services/usage/ledger"
-	"github.com/aureole-cloud/aureole/hypervisor/cgroup"
-	"github.com/aureole-cloud/aureole/s3api"
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 	"github.com/aureole-cloud/aureole/storage/index"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
-	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
 // ErrForced means that a second signal ended the shutdown early, and connections with running requests were closed.
@@ -88,98 +47,37 @@ var ErrForced = errors.New("shutdown was forced, requests in flight were cut")
 // server does that by itself when systemd shuts the machine down.
 var ErrHostGoesDown = errors.New("the host goes down")
 
-// Server is a running server.
+// Server is a running server. Its parts are grouped by subject. The groups depend on each other, so they are not opened
+// one by one: the steps in [Server.open] define the order, and a field is nil until its step has run.
 type Server struct {
-	cfg config.Config
-	log *slog.Logger
+	cfg      config.Config
+	limits   config.Limits
+	log      *slog.Logger
+	declared table.Declaration // of all services
+	info     datadir.Server
 
-	simulate []func(*agent.Config) // see Open
-
-	declared       table.Declaration // of all services
-	dir            *datadir.Dir
-	secrets        datadir.Secrets
-	sealer         *iam.Sealer
-	masterKey      *masterkey.Rotator
-	storeFiles     *datadir.Store
-	store          *membership.Store
-	index          *index.Store
-	node           *cluster.Node
-	cluster        *cluster.Service
-	health         cluster.Monitor
-	iam            *iam.Service
-	closed         *closure.Set    // nil on a node with a share
-	gate           controller.Gate // empty on such a node
-	closures       *closure.Service
-	pair           *region.State // nil on a compute-only node
-	regions        *region.Service
-	regionListener net.Listener // may be nil
-	keys           *kms.Service
-	devices        *datadir.Devices
-	objects        *object.Service
-	quotas         *quota.Service
-	repairer       *repair.Repairer
-	backups        *backups.Service
-	series         *metric.Store
-	metricRecorder *metric.Recorder
-	ledger         *ledger.Ledger
-	usage          *usage.Service
-	alarms         *alarm.Service
-	queues         *queue.Service
-	topics         *topic.Service
-	logGroups      *loggroup.Service
-	groups         *autoscaling.Service
-
-	targets     *delivery.Targets
-	publisher   *delivery.Publisher
-	replicas    *delivery.Replicator
-	coldBuckets *delivery.ColdBuckets
-	inventories *inventory.Service
-	networks    *network.Service
-	flowLogs    *flowlog.Service
-	balancers   *balancer.Service
-	zones       *hostedzone.Service
-	types       *instancetype.Catalogue
-	compute     *controlplane.Services
-	ec2Policy   *ec2policy.Authorizer
-	host        supervisor.Supervisor
-	cgroups     *cgroup.Tree // nil without real guests, or if the host can have none
-	hostKeys    supervisor.Keys
-	hostCalls   cluster.HostCalls
-	hostGuard   atomic.Pointer[hostaccess.Guard] // nil until the node has the store of a cluster
-	guests      guestEndpoint
-	images      *systembucket.Bucket
-	s3          *s3api.Server
-	identity    *queryserver.Server
-	denials     observe.Denials
-	auditOpened chan struct{} // closed once audit is set
-	front       *httpd.Server
-	website     *httpd.Server // nil if websites have no listener of their own
-
-	console  *console.Console // nil if this node serves no console
-	requests *observe.Requests
-
-	requestHistory history.Requests
-	tracer         trace.Tracer
-
-	listener, adminListener, websiteListener, consoleListener net.Listener
-	tls                                                       *tls.Config
-	info                                                      datadir.Server
-
-	startIssued func(tlscert.Issuer) error // see certifyHost
-
-	audit       *audit.Trail
-	limits      config.Limits
-	clients     *httpd.Clients
-	registry    *prometheus.Registry
+	// The foundation that all groups use.
+	dir         *datadir.Dir
+	store       *membership.Store
+	index       *index.Store
+	node        *cluster.Node
+	cluster     *cluster.Service
 	controllers controller.Metrics
-	symptoms    observe.Symptoms
-	overdue     cluster.Overdue // see warnings
-	admin       *adminapi.Server
-	tasks       *adminapi.Tasks
 
-	nodeAddresses atomic.Pointer[[]netip.Addr] // see followNodes
+	storage    storageParts
+	identity   identityParts
+	accounts   accountParts
+	s3         s3Parts
+	ec2        ec2Parts
+	messaging  messagingParts
+	cloudWatch cloudWatchParts
+	host       hostParts
+	listeners  listeners
+	front      frontEnds
+	monitor    monitoring
 
-	startWarnings []string // what the status says until the next start
+	admin *adminapi.Server
+	tasks *adminapi.Tasks
 
 	announced atomic.Bool // server.json exists
 	draining  atomic.Bool
@@ -197,7 +95,7 @@ func (s *Server) onClose(what string, f func() error) { s.closers = append(s.clo
 // background calls run in a goroutine, and cancels it and waits for it when the server closes. The controllers that run
 // starts pass the gate with their tenants' work.
 func (s *Server) background(what string, run func(context.Context)) {
-	ctx, cancel := context.WithCancel(controller.WithGate(context.Background(), s.gate))
+	ctx, cancel := context.WithCancel(controller.WithGate(context.Background(), s.accounts.gate))
 	var running sync.WaitGroup
 	running.Go(func() { run(ctx) })
 	s.onClose(what, func() error { cancel(); running.Wait(); return nil })
@@ -208,7 +106,9 @@ func (s *Server) background(what string, run func(context.Context)) {
 // with many hosts in one process.
 func Open(ctx context.Context, cfg config.Config, log *slog.Logger, simulate ...func(*agent.Config)) (*Server, error) {
 	for {
-		s := &Server{cfg: cfg, log: log, simulate: simulate, auditOpened: make(chan struct{})}
+		s := &Server{cfg: cfg, log: log}
+		s.host.simulate = simulate
+		s.monitor.auditOpened = make(chan struct{})
 		err := s.open(ctx)
 		if err == nil {
 			return s, nil
@@ -228,9 +128,9 @@ func Open(ctx context.Context, cfg config.Config, log *slog.Logger, simulate ...
 func (s *Server) open(ctx context.Context) error {
 	s.limits, s.declared = s.cfg.Limits(), services.Declaration(s.addressPool())
 	s.log.Debug("limits", "limits", s.limits)
-	s.clients = httpd.NewClients(s.limits.Connections, s.limits.UnauthenticatedBytes, prefixes(s.cfg.SharedAddresses)).
-		Behind(prefixes(s.cfg.TrustedProxies))
-	s.clients.TrustPlainHTTP = s.cfg.TrustPlainHTTP
+	s.front.clients = httpd.NewClients(s.limits.Connections, s.limits.UnauthenticatedBytes,
+		prefixes(s.cfg.SharedAddresses)).Behind(prefixes(s.cfg.TrustedProxies))
+	s.front.clients.TrustPlainHTTP = s.cfg.TrustPlainHTTP
 	if err := runSteps(ctx, s.openDir, s.checkHypervisor, s.listen, s.listenConsole, s.openAdmin, s.join,
 		s.openTLS, s.openConsole); err != nil {
 		return err
@@ -247,7 +147,7 @@ func (s *Server) open(ctx context.Context) error {
 	); err != nil {
 		return err
 	}
-	if err := errors.Join(s.registerMetrics(), s.storeFiles.RecordStart(ctx)); err != nil {
+	if err := errors.Join(s.registerMetrics(), s.storage.files.RecordStart(ctx)); err != nil {
 		return err
 	}
 	s.watchDisks()
@@ -311,18 +211,18 @@ func (s *Server) serveAll() error {
 	ended := make(chan error, 2)
 	serve := func(name string, h *httpd.Server, ln net.Listener) {
 		ended <- s.node.ServeClients(h, cluster.Clients{
-			Name: name, Listener: ln, TLS: s.tls, Limit: s.clients.Listener, Refusal: s.s3.Unreachable(),
-			RunsGuest: s.runsGuest, Believes: s.believesAddress,
+			Name: name, Listener: ln, TLS: s.listeners.tls, Limit: s.front.clients.Listener,
+			Refusal: s.front.s3.Unreachable(), RunsGuest: s.runsGuest, Believes: s.believesAddress,
 		})
 	}
-	go serve("api", s.front, s.listener)
-	if s.website == nil {
+	go serve("api", s.front.api, s.listeners.api)
+	if s.front.website == nil {
 		return <-ended
 	}
-	go serve("website", s.website, s.websiteListener)
+	go serve("website", s.front.website, s.listeners.website)
 	err := <-ended
 	if err != nil {
-		err = errors.Join(err, s.listener.Close(), s.websiteListener.Close())
+		err = errors.Join(err, s.listeners.api.Close(), s.listeners.website.Close())
 	}
 	return errors.Join(err, <-ended)
 }
@@ -344,11 +244,7 @@ func (s *Server) drain(force <-chan struct{}) error {
 		case <-done:
 		}
 	}()
-	var website error
-	if s.website != nil {
-		website = s.website.Shutdown(ctx)
-	}
-	err := errors.Join(website, s.front.Shutdown(ctx), s.s3.Drain(ctx))
+	err := s.front.shutdown(ctx)
 	cause := context.Cause(ctx)
 	switch {
 	case errors.Is(cause, ErrForced):

@@ -48,44 +48,44 @@ import (
 // openServices returns the router with the front ends of all AWS services.
 func (s *Server) openServices() (*awshttp.Router, error) {
 	requests, log := new(observe.Services), s.log.With("part", "api")
-	billed := observe.BilledCalls{Products: s.declared.Products, Tally: s.metricRecorder.Usage()}
+	billed := observe.BilledCalls{Products: s.declared.Products, Tally: s.cloudWatch.recorder.Usage()}
 	c := awshttp.Config{
-		IAM: s.iam, Region: s.cfg.Region, StrictRegion: s.cfg.StrictRegion, DisableV2: s.cfg.SigV4Only,
+		IAM: s.identity.iam, Region: s.cfg.Region, StrictRegion: s.cfg.StrictRegion, DisableV2: s.cfg.SigV4Only,
 		Observer: append(s.observers(requests, log), billed), Logger: log, RemoteAdmin: s.cfg.RemoteAdmin,
 		Delegation: s.cfg.DelegateAccounts,
 	}
-	r, err := awshttp.NewRouter(c, s.s3, s.store.CatchUp)
+	r, err := awshttp.NewRouter(c, s.front.s3, s.store.CatchUp)
 	if err != nil {
 		return nil, err
 	}
 	r.RouteGuest = s.routeGuest
-	s.identity, err = iam.New(c)
-	s.denials.Connect(s.node)
-	s.tracer.Connect(s.node)
+	s.front.iam, err = iam.New(c)
+	s.monitor.denials.Connect(s.node)
+	s.monitor.tracer.Connect(s.node)
 	s.tasks = adminapi.NewTasks()
 	s.background("tasks of the operator", s.tasks.Run)
-	s.tracer.Services = []string{"s3", "admin", "json"} // see awshttp.Event
+	s.monitor.tracer.Services = []string{"s3", "admin", "json"} // see awshttp.Event
 	add, complete := s.adder(r), make(chan struct{})
 	err = errors.Join(
-		s.registry.Register(requests),
-		add(s.identity, err),
+		s.monitor.registry.Register(requests),
+		add(s.front.iam, err),
 		add(s.newEC2(c)),
-		add(ec2api.NewBootstrap(c, s.compute.Images)),
+		add(ec2api.NewBootstrap(c, s.ec2.compute.Images)),
 		add(scalingapi.New(scalingapi.Config{
-			Config: c, Groups: s.groups, Alarms: s.alarms, Network: s.networks, Quotas: s.quotas,
-			Images: s.compute.Images,
+			Config: c, Groups: s.ec2.groups, Alarms: s.cloudWatch.alarms, Network: s.ec2.networks,
+			Quotas: s.accounts.quotas, Images: s.ec2.compute.Images,
 		})),
-		add(cloudtrail.New(c, audit.NewSearch(s.audit, s.node))),
-		add(cloudwatch.New(c, s.series, s.alarms)),
-		add(costexplorer.New(c, s.usage)),
-		add(ebs.New(c, s.compute.Snapshots, s.compute.Instances)),
-		add(elbv2.New(c, s.balancers)),
-		add(elb.New(c, s.balancers)),
-		add(acm.New(c, s.balancers)),
-		add(instanceconnect.New(c, s.ec2Policy, connect.NewService(s.compute.Instances, s.hostCalls))),
-		add(kms.New(c, s.keys)),
+		add(cloudtrail.New(c, audit.NewSearch(s.monitor.audit, s.node))),
+		add(cloudwatch.New(c, s.cloudWatch.series, s.cloudWatch.alarms)),
+		add(costexplorer.New(c, s.accounts.usage)),
+		add(ebs.New(c, s.ec2.compute.Snapshots, s.ec2.compute.Instances)),
+		add(elbv2.New(c, s.ec2.balancers)),
+		add(elb.New(c, s.ec2.balancers)),
+		add(acm.New(c, s.ec2.balancers)),
+		add(instanceconnect.New(c, s.ec2.policy, connect.NewService(s.ec2.compute.Instances, s.host.calls))),
+		add(kms.New(c, s.identity.kms)),
 		add(organizations.New(c)),
-		add(rbin.New(c, s.compute.RecycleBin)),
+		add(rbin.New(c, s.ec2.compute.RecycleBin)),
 		add(signin.New(c, s.consoleFor)),
 		add(sts.New(c)),
 	)
@@ -106,22 +106,23 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 func (s *Server) adder(r *awshttp.Router) func(awshttp.Service, error) error {
 	return func(service awshttp.Service, err error) error {
 		if err == nil {
-			s.tracer.Services = append(s.tracer.Services, service.Route().SigningName)
+			s.monitor.tracer.Services = append(s.monitor.tracer.Services, service.Route().SigningName)
 		}
 		return r.Add(service, err)
 	}
 }
 
-func (s *Server) tables() table.Store { return table.Store{KV: s.store, Quotas: s.quotas} }
+func (s *Server) tables() table.Store { return table.Store{KV: s.store, Quotas: s.accounts.quotas} }
 
 // openListed adds the services that need no wiring of their own. Their jobs wait until complete is closed.
 func (s *Server) openListed(c awshttp.Config, r *awshttp.Router, complete <-chan struct{}) error {
 	env := awsapi.Environment{
-		Config: c, Tables: s.tables(), KMS: s.keys, Images: s.compute.Images, Buckets: s.objects.Buckets, Router: r,
-		Tagged: append(slices.Clip(s.declared.Tagged), s.keys.Tagged()), Regions: s.regions, Egress: s.cfg.Egress(),
-		Domains: s.cfg.Domains, WebsiteDomains: s.cfg.WebsiteDomains, PublicURL: s.publicURL(), GuestURL: s.guestURL(),
-		Instances: s.compute.Instances, Hosting: s.compute.Hosting, IdentifyGuest: s.identifyGuest,
-		Pauses: s.gate.Pauses, Queues: s.queues, Topics: s.topics, LogGroups: s.logGroups, Zones: s.zones,
+		Config: c, Tables: s.tables(), KMS: s.identity.kms, Images: s.ec2.compute.Images, Buckets: s.s3.objects.Buckets,
+		Router: r, Tagged: append(slices.Clip(s.declared.Tagged), s.identity.kms.Tagged()), Regions: s.identity.regions,
+		Egress: s.cfg.Egress(), Domains: s.cfg.Domains, WebsiteDomains: s.cfg.WebsiteDomains, PublicURL: s.publicURL(),
+		GuestURL: s.guestURL(), Instances: s.ec2.compute.Instances, Hosting: s.ec2.compute.Hosting,
+		IdentifyGuest: s.identifyGuest, Pauses: s.accounts.gate.Pauses, Queues: s.messaging.queues,
+		Topics: s.messaging.topics, LogGroups: s.cloudWatch.logGroups, Zones: s.ec2.zones,
 	}
 	env.Background = func(name string, run func(context.Context, *slog.Logger, *controller.Metrics)) {
 		s.background(name, func(ctx context.Context) {
@@ -149,48 +150,49 @@ func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
 		idempotency.RunSweeper(ctx, s.store, c.Logger, &s.controllers)
 	})
 	s.background("ended gateways and peerings", func(ctx context.Context) {
-		s.networks.RunSweeper(ctx, &s.controllers)
+		s.ec2.networks.RunSweeper(ctx, &s.controllers)
 	})
-	pairs, templates := keypair.NewService(s.tables()), launchtemplate.NewService(s.tables(), s.sealer)
+	pairs, templates := keypair.NewService(s.tables()), launchtemplate.NewService(s.tables(), s.identity.sealer)
 	_, endpoint, _ := strings.Cut(s.info.Endpoint, "://")
 	analyzer := reachability.NewService(reachability.ServiceConfig{
-		Store: s.store, Quotas: s.quotas, Network: s.networks, Instance: s.compute.Instances.Instance,
+		Store: s.store, Quotas: s.accounts.quotas, Network: s.ec2.networks, Instance: s.ec2.compute.Instances.Instance,
 		EndpointPort: int(s.guestEndpointPort()), Barrier: s.barrier,
 	})
-	tagged := tags.NewService(s.store, s.networks, s.compute.Instances, pairs, fleet.TagOwner{}, templates, analyzer)
+	tagged := tags.NewService(s.store,
+		s.ec2.networks, s.ec2.compute.Instances, pairs, fleet.TagOwner{}, templates, analyzer)
 	policy := ec2policy.New(ec2policy.Config{
-		Region: c.Region, IAM: c.IAM, Tags: tagged, Network: s.networks, KeyPairs: pairs,
-		Compute: s.compute.Instances, Images: s.compute.Images, Snapshots: s.compute.Snapshots,
+		Region: c.Region, IAM: c.IAM, Tags: tagged, Network: s.ec2.networks, KeyPairs: pairs,
+		Compute: s.ec2.compute.Instances, Images: s.ec2.compute.Images, Snapshots: s.ec2.compute.Snapshots,
 	})
-	s.ec2Policy = policy
+	s.ec2.policy = policy
 	s.openAlarms()
-	parameters := parameter.Service{Region: c.Region, Tables: s.tables(), IAM: c.IAM, KMS: s.keys}
+	parameters := parameter.Service{Region: c.Region, Tables: s.tables(), IAM: c.IAM, KMS: s.identity.kms}
 	launcher := launch.NewService(launch.Config{
 		ImageParameter: parameters.ImageID,
-		Policy:         policy, Templates: templates, Network: s.networks, Types: s.types,
-		Compute: s.compute.Instances, Images: s.compute.Images,
+		Policy:         policy, Templates: templates, Network: s.ec2.networks, Types: s.ec2.types,
+		Compute: s.ec2.compute.Instances, Images: s.ec2.compute.Images,
 	})
 	fleets := fleet.NewService(fleet.Config{
-		Store: s.store, Records: s.compute.Records, IAM: c.IAM, Policy: policy, Launch: launcher,
-		Tables: s.tables(), Compute: s.compute.Instances,
+		Store: s.store, Records: s.ec2.compute.Records, IAM: c.IAM, Policy: policy, Launch: launcher,
+		Tables: s.tables(), Compute: s.ec2.compute.Instances,
 	})
 	s.background("fleets", func(ctx context.Context) {
 		fleets.Run(s.actingAs(ctx, "ec2fleet"), c.Logger, &s.controllers)
 	})
-	s.groups = autoscaling.NewService(autoscaling.Config{
-		Region: c.Region, Store: s.store, Records: s.compute.Records, IAM: c.IAM, Policy: policy, Templates: templates,
-		Launch: launcher, RecordSpot: fleets.RecordSpot, Balancers: s.balancers, Alarms: s.alarms,
-		Recorder: s.metricRecorder, Metrics: s.series, Compute: s.compute.Instances, Types: s.types,
-		Notify: s.topics.Notify,
+	s.ec2.groups = autoscaling.NewService(autoscaling.Config{
+		Region: c.Region, Store: s.store, Records: s.ec2.compute.Records, IAM: c.IAM, Policy: policy,
+		Templates: templates, Launch: launcher, RecordSpot: fleets.RecordSpot, Balancers: s.ec2.balancers,
+		Alarms: s.cloudWatch.alarms, Recorder: s.cloudWatch.recorder, Metrics: s.cloudWatch.series,
+		Compute: s.ec2.compute.Instances, Types: s.ec2.types, Notify: s.messaging.topics.Notify,
 	})
 	s.background("Auto Scaling", func(ctx context.Context) {
-		s.groups.Run(s.actingAs(ctx, "autoscaling"), c.Logger, &s.controllers)
+		s.ec2.groups.Run(s.actingAs(ctx, "autoscaling"), c.Logger, &s.controllers)
 	})
 	return ec2api.New(ec2api.Config{
-		Config: c, Policy: policy, Launch: launcher, Tags: tagged, Network: s.networks, Compute: s.compute.Instances,
-		Snapshots: s.compute.Snapshots, Images: s.compute.Images, RecycleBin: s.compute.RecycleBin,
-		Hosting: s.compute.Hosting, KeyPairs: pairs, Templates: templates, Types: s.types, Endpoint: endpoint,
-		CheckHypervisor: s.compute.Records.CheckHypervisor, Fleets: fleets, FlowLogs: s.flowLogs,
-		Reachability: analyzer, Regions: s.regions,
+		Config: c, Policy: policy, Launch: launcher, Tags: tagged, Network: s.ec2.networks,
+		Compute: s.ec2.compute.Instances, Snapshots: s.ec2.compute.Snapshots, Images: s.ec2.compute.Images,
+		RecycleBin: s.ec2.compute.RecycleBin, Hosting: s.ec2.compute.Hosting, KeyPairs: pairs, Templates: templates,
+		Types: s.ec2.types, Endpoint: endpoint, CheckHypervisor: s.ec2.compute.Records.CheckHypervisor, Fleets: fleets,
+		FlowLogs: s.ec2.flowLogs, Reachability: analyzer, Regions: s.identity.regions,
 	})
 }

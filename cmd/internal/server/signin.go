@@ -8,15 +8,15 @@ import (
 
 // consoleFor returns the URL of the console for a client that has reached the endpoint by a host, or "".
 func (s *Server) consoleFor(host string) string {
-	if s.console == nil {
+	if s.front.console == nil {
 		return ""
 	}
-	return s.console.URL([]byte(host))
+	return s.front.console.URL([]byte(host))
 }
 
 // SignInLink returns a link that signs the root in to the console once. The server must have a console.
 func (s *Server) SignInLink(ctx context.Context) (string, error) {
-	_, root := s.iam.Root()
-	token, err := s.iam.SignIns.CreateLink(ctx, root.Principal)
+	_, root := s.identity.iam.Root()
+	token, err := s.identity.iam.SignIns.CreateLink(ctx, root.Principal)
 	return signin.Link(s.info.Console, token), err
 }

@@ -18,7 +18,7 @@ import (
 func OpenAgent(
 	ctx context.Context, cfg config.Config, log *slog.Logger, simulate func(*agent.Config),
 ) (stop func() error, err error) {
-	s := &Server{cfg: cfg, log: log, simulate: []func(*agent.Config){simulate}}
+	s := &Server{cfg: cfg, log: log, host: hostParts{simulate: []func(*agent.Config){simulate}}}
 	err = runSteps(ctx, s.openDir, s.join, s.openRemoteStore, s.resumeNode, s.openQuotas, s.openIAM, s.openNetwork,
 		s.openControlPlane, s.runAgent)
 	if err != nil {
@@ -28,8 +28,8 @@ func OpenAgent(
 }
 
 func (s *Server) openRemoteStore(ctx context.Context) (err error) {
-	if s.storeFiles, err = datadir.OpenRemoteStore(ctx, s.dir, s.log); err == nil {
-		s.store = s.storeFiles.KV
+	if s.storage.files, err = datadir.OpenRemoteStore(ctx, s.dir, s.log); err == nil {
+		s.store = s.storage.files.KV
 	}
 	return err
 }
@@ -44,6 +44,6 @@ func (s *Server) runAgent(ctx context.Context) error {
 		return err
 	}
 	s.onClose("agent", func() error { return errors.Join(a.Close(), driver.Close()) })
-	s.background("recorder of metrics", s.metricRecorder.Run)
+	s.background("recorder of metrics", s.cloudWatch.recorder.Run)
 	return s.node.Activate(ctx)
 }

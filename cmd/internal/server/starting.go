@@ -39,14 +39,14 @@ func (s *Server) refuseClients(ctx context.Context) (stop func()) {
 		if !peer.Sleep(ctx, ordinaryStart) {
 			return
 		}
-		l := s.clients.Listener(borrowedListener{tcp})
-		if s.tls != nil {
-			l = tls.NewListener(l, s.tls)
+		l := s.front.clients.Listener(borrowedListener{tcp})
+		if s.listeners.tls != nil {
+			l = tls.NewListener(l, s.listeners.tls)
 		}
 		_ = refuser.Serve(l) // returns when stop closes the refuser
 	}
 	var listeners []deadlineListener
-	for _, l := range []net.Listener{s.listener, s.websiteListener} {
+	for _, l := range []net.Listener{s.listeners.api, s.listeners.website} {
 		if tcp, ok := l.(deadlineListener); ok {
 			listeners = append(listeners, tcp)
 			serving.Go(func() { serve(tcp) })

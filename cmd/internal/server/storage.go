@@ -40,14 +40,14 @@ func (s *Server) openDir(ctx context.Context) error {
 	if command.Failure != nil {
 		s.log.Error("the recovery passphrase has opened the keys; the next start without it will fail",
 			"err", command.Failure)
-		s.startWarnings = append(s.startWarnings, "the key command has failed, so the next start needs the recovery "+
+		s.storage.startWarnings = append(s.storage.startWarnings, "the key command has failed, so the next start needs the recovery "+
 			"passphrase too; repair the command, or start with another --key-command")
 	}
 	if s.cfg.RecoveryPassphrase+s.cfg.NewRecoveryPassphrase != "" {
 		s.log.Warn("keep the recovery passphrase away from this machine: a start with a working key command does " +
 			"not need it")
 	}
-	if s.secrets, err = s.dir.Secrets(); err != nil {
+	if s.identity.secrets, err = s.dir.Secrets(); err != nil {
 		return err
 	}
 	return s.dir.RemoveSnapshots()
@@ -65,29 +65,29 @@ func (s *Server) openStore(ctx context.Context) (err error) {
 	// enough for a launch of 5,000 instances, so that a host that falls behind need not list all rows again
 	c.Engine.WatchBytes = 16 << 20
 	c.Engine.CacheBytes, c.Engine.OpenFiles = s.cfg.CacheSize, s.limits.StoreFiles
-	if s.storeFiles, err = datadir.OpenStore(ctx, s.dir, c); err != nil {
+	if s.storage.files, err = datadir.OpenStore(ctx, s.dir, c); err != nil {
 		return err
 	}
-	s.store = s.storeFiles.KV
-	s.onClose("store", s.storeFiles.Close)
+	s.store = s.storage.files.KV
+	s.onClose("store", s.storage.files.Close)
 	return nil
 }
 
 func (s *Server) openDevices(ctx context.Context) (err error) {
 	c := datadir.DevicesConfig{
-		Store: s.storeFiles, Replicas: s.cfg.Replicas, Zone: s.cfg.NodeZone, Joined: s.node.Joined(),
+		Store: s.storage.files, Replicas: s.cfg.Replicas, Zone: s.cfg.NodeZone, Joined: s.node.Joined(),
 		OpenFiles: s.limits.DeviceFiles, Remote: s.node.RemoteDevice, Logger: s.log, Coding: s.cfg.ErasureCode,
 		MaxUploads: s.limits.Uploads, Timeout: s.cfg.DiskTimeout,
 	}
 	if !s.node.ComputeOnly() {
 		c.DataDirs = s.cfg.Data
 	}
-	if s.devices, err = datadir.OpenDevices(ctx, s.dir, c); err != nil {
+	if s.storage.devices, err = datadir.OpenDevices(ctx, s.dir, c); err != nil {
 		return err
 	}
-	s.onClose("devices", s.devices.Close)
-	s.node.ServeDevices(s.devices.Manager.Pool())
-	return s.devices.ApplyConfig(ctx)
+	s.onClose("devices", s.storage.devices.Close)
+	s.node.ServeDevices(s.storage.devices.Manager.Pool())
+	return s.storage.devices.ApplyConfig(ctx)
 }
 
 // watchDisks starts two jobs, because copying the store may take long, and a disk may fail meanwhile.
@@ -98,7 +98,7 @@ func (s *Server) watchDisks() {
 	const interval = 2 * time.Second
 	for name, job := range map[string]func(context.Context) error{
 		"disks":        func(context.Context) error { s.dir.CheckDisks(); return nil },
-		"store-copies": s.devices.Reconcile,
+		"store-copies": s.storage.devices.Reconcile,
 	} {
 		s.background(name, controller.New(controller.Config[controller.Singleton]{
 			Name: name, Logger: s.log, Metrics: &s.controllers, Reconcile: controller.Job(job),
@@ -114,31 +114,31 @@ func (s *Server) openObjects(ctx context.Context) (err error) {
 	if s.node.ComputeOnly() { // it uses no blobs, and so needs no leases
 		node = ""
 	}
-	paired := delivery.Peer{Service: s.regions}
-	s.objects, err = object.Open(controller.WithGate(ctx, s.gate), object.Config{
-		Store: s.index, Blobs: s.devices.Manager.Pool(), IAM: s.iam, Region: s.cfg.Region, Grace: s.cfg.DeleteGrace,
-		InlineLimit:    cmp.Or(int(s.cfg.InlineLimit), -1),
+	paired := delivery.Peer{Service: s.identity.regions}
+	s.s3.objects, err = object.Open(controller.WithGate(ctx, s.accounts.gate), object.Config{
+		Store: s.index, Blobs: s.storage.devices.Manager.Pool(), IAM: s.identity.iam, Region: s.cfg.Region,
+		Grace: s.cfg.DeleteGrace, InlineLimit: cmp.Or(int(s.cfg.InlineLimit), -1),
 		EmbeddedShards: s.store.Shards(), ExternalIndex: s.index.External,
-		Publisher: s.sources(), Replicator: s.replicas, Peer: paired, Workers: !s.node.ComputeOnly(),
+		Publisher: s.sources(), Replicator: s.s3.replicas, Peer: paired, Workers: !s.node.ComputeOnly(),
 		LifecycleDay: s.cfg.LifecycleDay,
-		MaxUploads:   s.limits.Uploads, Node: node, Quotas: s.quotas, Closures: s.closed,
+		MaxUploads:   s.limits.Uploads, Node: node, Quotas: s.accounts.quotas, Closures: s.accounts.closed,
 		MinimumTransition: s.cfg.DefaultTransition,
 		Ownership:         ownership, BlockPublic: s.cfg.BlockPublicAccess,
-		Keys: s.keys, DefaultEncryption: s.defaultEncryption(), Dialect: s.dialect(),
-		Cold:   cold.Access{Sealer: s.sealer, Bucket: s.coldBuckets.Named},
-		Logger: s.log.With("part", "object"), Controllers: &s.controllers, Tally: s.metricRecorder.Usage(),
+		Keys: s.identity.kms, DefaultEncryption: s.defaultEncryption(), Dialect: s.dialect(),
+		Cold:   cold.Access{Sealer: s.identity.sealer, Bucket: s.s3.coldBuckets.Named},
+		Logger: s.log.With("part", "object"), Controllers: &s.controllers, Tally: s.cloudWatch.recorder.Usage(),
 	})
 	if err != nil {
 		return err
 	}
-	paired.DeliverTo(s.objects.Replication.Worker)
-	s.onClose("objects", s.objects.Close)
-	s.inventories = &inventory.Service{
-		Store: s.store, Objects: s.objects, Region: s.cfg.Region, Tally: s.metricRecorder.Usage(),
+	paired.DeliverTo(s.s3.objects.Replication.Worker)
+	s.onClose("objects", s.s3.objects.Close)
+	s.s3.inventories = &inventory.Service{
+		Store: s.store, Objects: s.s3.objects, Region: s.cfg.Region, Tally: s.cloudWatch.recorder.Usage(),
 	}
 	if !s.node.ComputeOnly() {
 		s.background("S3 Inventory", func(ctx context.Context) {
-			s.inventories.Run(ctx, s.log.With("part", "inventory"), &s.controllers)
+			s.s3.inventories.Run(ctx, s.log.With("part", "inventory"), &s.controllers)
 		})
 	}
 	return nil
@@ -165,21 +165,22 @@ func (s *Server) openRepair(ctx context.Context) (err error) {
 	c.AuditInterval, c.OrphanInterval = s.cfg.ScrubInterval, s.cfg.ScrubInterval/2
 	c.Logger, c.Observer = s.log.With("part", "repair"), &s.controllers
 	c.Node, c.Doubt = s.dir.ID(), s.doubt
-	var owners repair.Liveness = s.objects.Collector
+	var owners repair.Liveness = s.s3.objects.Collector
 	if s.dir.KeepOrphans() {
 		owners = nil // without owners no blob is removed: the records that refer to them may be lost
 	}
-	if s.repairer, err = repair.New(c, s.devices.Manager.Pool(), s.objects.Collector, owners); err != nil {
+	s.storage.repairer, err = repair.New(c, s.storage.devices.Manager.Pool(), s.s3.objects.Collector, owners)
+	if err != nil {
 		return err
 	}
-	s.devices.Manager.Attach(s.repairer)
+	s.storage.devices.Manager.Attach(s.storage.repairer)
 	if !s.node.ComputeOnly() {
-		if err := s.repairer.LoadHeldOrphans(ctx); err != nil {
+		if err := s.storage.repairer.LoadHeldOrphans(ctx); err != nil {
 			return err
 		}
 	}
-	s.repairer.Start()
-	s.onClose("repair", func() error { s.repairer.Stop(); return nil })
+	s.storage.repairer.Start()
+	s.onClose("repair", func() error { s.storage.repairer.Stop(); return nil })
 	return nil
 }
 
@@ -195,15 +196,15 @@ func (s *Server) doubt() error {
 }
 
 func (s *Server) openTargets(context.Context) error {
-	_, root := s.iam.Root()
-	s.targets = delivery.NewTargets(s.store, s.sealer, root.Principal.AccountID)
-	s.targets.Network = s.cfg.Machine.Network
-	s.publisher, s.replicas = delivery.NewPublisher(s.targets), delivery.NewReplicator(s.targets)
-	s.coldBuckets = delivery.NewColdBuckets(s.targets)
+	_, root := s.identity.iam.Root()
+	s.s3.targets = delivery.NewTargets(s.store, s.identity.sealer, root.Principal.AccountID)
+	s.s3.targets.Network = s.cfg.Machine.Network
+	s.s3.publisher, s.s3.replicas = delivery.NewPublisher(s.s3.targets), delivery.NewReplicator(s.s3.targets)
+	s.s3.coldBuckets = delivery.NewColdBuckets(s.s3.targets)
 	s.onClose("targets", func() error {
-		s.coldBuckets.Close()
-		s.publisher.Close()
-		s.replicas.Close()
+		s.s3.coldBuckets.Close()
+		s.s3.publisher.Close()
+		s.s3.replicas.Close()
 		return nil
 	})
 	return nil

@@ -13,26 +13,29 @@ import (
 
 // openMeters comes before all services, so that none of their commits is missing from the journal.
 func (s *Server) openMeters(context.Context) error {
-	s.ledger = &ledger.Ledger{
+	s.accounts.ledger = &ledger.Ledger{
 		Store: s.index, Meters: s.declared.Meters, Logger: s.log.With("part", "usage"),
-		Limit: func(account string) int64 { return s.quotas.Limit(account, ledger.Quota) },
+		Limit: func(account string) int64 { return s.accounts.quotas.Limit(account, ledger.Quota) },
 	}
 	if !s.node.ComputeOnly() {
 		s.store.SetJournal(meter.Journal{Store: s.store, Meters: s.declared.Meters}.Extend)
-		s.quotas.AddMeter(ledger.Quota, s.ledger.Used)
+		s.accounts.quotas.AddMeter(ledger.Quota, s.accounts.ledger.Used)
 	}
 	return nil
 }
 
 func (s *Server) openUsage(context.Context) error {
-	s.ledger.Stocks = map[string]meter.Locate{"s3": s.objects.Quotas.Stock, "logs": s.logGroups.Events.Stock}
-	types := opt.Map(s.types.All(), func(t instancetype.Type) string { return t.Name })
-	s.usage = usage.NewService(usage.Config{
-		Ledger: s.ledger, Catalog: price.Catalog{Products: s.declared.Products, InstanceTypes: types},
-		Region: s.cfg.Region, IAM: s.iam, Objects: s.objects, Recorder: s.metricRecorder, Metrics: &s.controllers,
+	s.accounts.ledger.Stocks = map[string]meter.Locate{
+		"s3": s.s3.objects.Quotas.Stock, "logs": s.cloudWatch.logGroups.Events.Stock,
+	}
+	types := opt.Map(s.ec2.types.All(), func(t instancetype.Type) string { return t.Name })
+	s.accounts.usage = usage.NewService(usage.Config{
+		Ledger: s.accounts.ledger, Catalog: price.Catalog{Products: s.declared.Products, InstanceTypes: types},
+		Region: s.cfg.Region, IAM: s.identity.iam, Objects: s.s3.objects, Recorder: s.cloudWatch.recorder,
+		Metrics: &s.controllers,
 	})
 	if !s.node.ComputeOnly() {
-		s.background("usage", s.usage.Run)
+		s.background("usage", s.accounts.usage.Run)
 	}
 	return nil
 }

@@ -38,9 +38,9 @@ func (l vpcListener) Accept() (net.Conn, error) {
 // routeGuest implements awshttp.Router.RouteGuest. As at AWS, an interface endpoint precedes all other ways.
 func (s *Server) routeGuest(guest iam.VPCClient, service string) (_ *iam.VPCClient, refusal string) {
 	var nets *network.Account
-	nic, err := s.networks.AnyInterface(guest.Interface)
+	nic, err := s.ec2.networks.AnyInterface(guest.Interface)
 	if nic != nil {
-		nets, err = s.networks.Account(nic.Account)
+		nets, err = s.ec2.networks.Account(nic.Account)
 	}
 	if err != nil {
 		s.log.Error("the network of a guest is unreadable", "interface", guest.Interface, "err", err)
@@ -77,21 +77,21 @@ func (s *Server) routeGuest(guest iam.VPCClient, service string) (_ *iam.VPCClie
 
 // runsGuest keeps a compute-only node from speaking for guests that the node does not have.
 func (s *Server) runsGuest(ctx context.Context, node string, guest *iam.VPCClient) bool {
-	if s.networks.CatchUp(ctx) != nil {
+	if s.ec2.networks.CatchUp(ctx) != nil {
 		return false
 	}
 	if guest.Endpoint != "" {
-		endpoint, err := s.networks.AnyEndpoint(guest.Endpoint)
+		endpoint, err := s.ec2.networks.AnyEndpoint(guest.Endpoint)
 		if err != nil || endpoint == nil || endpoint.VPC != guest.VPC {
 			return false
 		}
 	}
-	nic, err := s.networks.AnyInterface(guest.Interface)
+	nic, err := s.ec2.networks.AnyInterface(guest.Interface)
 	if err != nil || nic == nil || nic.Attachment == nil || nic.VPC != guest.VPC {
 		return false
 	}
 	owns := slices.ContainsFunc(nic.Addresses, func(a network.Address) bool { return a.Private == guest.Private }) ||
 		slices.ContainsFunc(nic.Prefixes, func(p netip.Prefix) bool { return p.Contains(guest.Private) })
-	i, err := s.compute.Instances.Instance(ctx, nic.Account, nic.Attachment.Instance)
+	i, err := s.ec2.compute.Instances.Instance(ctx, nic.Account, nic.Attachment.Instance)
 	return owns && err == nil && (i.Host == node || i.MoveTo == node)
 }

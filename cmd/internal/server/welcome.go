@@ -28,14 +28,14 @@ func (s *Server) withWelcome(next fiber.Handler) fiber.Handler {
 		h := &fctx.Request.Header
 		const chunked = -1
 		if string(h.RequestURI()) != "/" || !fctx.IsGet() || h.ContentLength() > 0 || h.ContentLength() == chunked ||
-			len(h.Peek("Authorization")) > 0 || s.s3.NamesBucket(string(fctx.Host())) ||
+			len(h.Peek("Authorization")) > 0 || s.front.s3.NamesBucket(string(fctx.Host())) ||
 			!bytes.HasPrefix(h.Peek("Accept"), []byte("text/html")) ||
 			bytes.HasPrefix(h.UserAgent(), []byte("Java/")) { // Java's HTTP client accepts text/html by default
 			return next(c)
 		}
 		fctx.Response.Header.Set("Cache-Control", "no-store")
-		if s.console != nil && s.console.URL(fctx.Host()) != "" {
-			return c.Redirect(s.console.URL(fctx.Host()) + "/")
+		if s.front.console != nil && s.front.console.URL(fctx.Host()) != "" {
+			return c.Redirect(s.front.console.URL(fctx.Host()) + "/")
 		}
 		fctx.SetContentType("text/html; charset=utf-8")
 		fctx.SetBodyString(welcomePage)

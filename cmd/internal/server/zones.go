@@ -12,13 +12,14 @@ import (
 
 // openZones opens the hosted zones, which the resolvers of this node read.
 func (s *Server) openZones(context.Context) error {
-	s.zones = &hostedzone.Service{
-		Region: s.cfg.Region, Tables: s.tables(), Network: s.networks, Balancers: s.balancers, Egress: s.cfg.Egress(),
-		Recorder: s.metricRecorder, NameServers: s.cfg.NameServers(), PublicDomain: s.publicNames().Domain,
-		WebsiteDomains: s.cfg.WebsiteDomains, WebsiteAddresses: s.cfg.AddressesOfWebsites(),
-		Local: s.localView, InSync: s.zonesInSync, Closed: s.closed.Closed,
+	s.ec2.zones = &hostedzone.Service{
+		Region: s.cfg.Region, Tables: s.tables(), Network: s.ec2.networks, Balancers: s.ec2.balancers,
+		Egress: s.cfg.Egress(), Recorder: s.cloudWatch.recorder, NameServers: s.cfg.NameServers(),
+		PublicDomain: s.publicNames().Domain, WebsiteDomains: s.cfg.WebsiteDomains,
+		WebsiteAddresses: s.cfg.AddressesOfWebsites(), Local: s.localView, InSync: s.zonesInSync,
+		Closed: s.accounts.closed.Closed,
 	}
-	s.metricRecorder.Collect(s.zones.CollectQueries)
+	s.cloudWatch.recorder.Collect(s.ec2.zones.CollectQueries)
 	s.node.ServeCatchUp(s.catchUpCopy)
 	return nil
 }
@@ -26,7 +27,7 @@ func (s *Server) openZones(context.Context) error {
 // startHealthChecks starts Route 53's health checks. The alarms must be open.
 func (s *Server) startHealthChecks() {
 	s.background("health checks of Route 53", func(ctx context.Context) {
-		s.zones.RunChecks(ctx, s.alarms, s.log.With("part", "route53"), &s.controllers)
+		s.ec2.zones.RunChecks(ctx, s.cloudWatch.alarms, s.log.With("part", "route53"), &s.controllers)
 	})
 }
 
@@ -64,7 +65,7 @@ func (s *Server) zonesInSync(ctx context.Context, account string, private bool) 
 func (s *Server) resolveHosted(
 	ctx context.Context, name string, qtype uint16, from dns.Client, mayAsk func() bool,
 ) (*dns.Message, error) {
-	return s.zones.Resolve(ctx, hostedzone.Query{
+	return s.ec2.zones.Resolve(ctx, hostedzone.Query{
 		Name: name, Type: qtype, Account: from.Account, VPC: from.Network,
 		Balancer: func(name string) ([]netip.Addr, error) { return s.resolveBalancer(ctx, name, from, mayAsk) },
 	})
