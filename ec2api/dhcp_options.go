@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-func encodeDHCP(o *network.DHCPOptions, t tags.Set) model.DhcpOptions {
-	out := model.DhcpOptions{
+func encodeDHCP(o *network.DHCPOptions, t tags.Set) *model.DhcpOptions {
+	out := &model.DhcpOptions{
 		DhcpConfigurations: []model.DhcpConfiguration{}, DhcpOptionsId: new(o.ID), OwnerId: new(o.Account),
 		Tags: encodeTags(t),
 	}
@@ -56,7 +56,7 @@ func (s *Server) createDhcpOptions(
 	if err != nil {
 		return nil, err
 	}
-	return &model.CreateDhcpOptionsResult{DhcpOptions: new(encodeDHCP(o, tagged))}, nil
+	return &model.CreateDhcpOptionsResult{DhcpOptions: encodeDHCP(o, tagged)}, nil
 }
 
 // deleteDhcpOptions deletes a set of DHCP options that no VPC uses.
@@ -70,22 +70,13 @@ func (s *Server) deleteDhcpOptions(
 func (s *Server) describeDhcpOptions(
 	ctx context.Context, c *Call, in *model.DescribeDhcpOptionsRequest,
 ) (*model.DescribeDhcpOptionsResult, error) {
-	tagged, err := s.described(ctx, c, ids.DHCPOptions)
-	if err != nil {
-		return nil, err
-	}
-	all := []model.DhcpOptions{}
-	for _, o := range c.nets.DHCPOptionSets() {
-		all = append(all, encodeDHCP(o, tagged[o.ID]))
-	}
-	page, next, err := listing[model.DhcpOptions]{
-		items: all, id: func(o *model.DhcpOptions) string { return opt.Value(o.DhcpOptionsId) }, kind: ids.DHCPOptions,
-		asked: in.DhcpOptionsIds, filters: dhcpFilters,
-	}.page(c)
-	if err != nil {
-		return nil, err
-	}
-	return &model.DescribeDhcpOptionsResult{DhcpOptions: page, NextToken: next}, nil
+	page, next, err := networkListing[network.DHCPOptions, model.DhcpOptions]{
+		kind: ids.DHCPOptions, asked: in.DhcpOptionsIds, filters: dhcpFilters,
+		records: c.nets.DHCPOptionSets, encode: encodeDHCP,
+		recordID: func(r *network.DHCPOptions) string { return r.ID },
+		itemID:   func(x *model.DhcpOptions) string { return *x.DhcpOptionsId },
+	}.page(ctx, s, c)
+	return &model.DescribeDhcpOptionsResult{DhcpOptions: neverNil(page), NextToken: next}, err
 }
 
 // associateDhcpOptions associates a set of DHCP options with a VPC.

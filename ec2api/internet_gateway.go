@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-func encodeGateway(g *network.Gateway, t tags.Set) model.InternetGateway {
-	out := model.InternetGateway{
+func encodeGateway(g *network.Gateway, t tags.Set) *model.InternetGateway {
+	out := &model.InternetGateway{
 		Attachments: []model.InternetGatewayAttachment{}, InternetGatewayId: new(g.ID), OwnerId: new(g.Account),
 		Tags: allTags(t),
 	}
@@ -40,7 +40,7 @@ func (s *Server) createInternetGateway(
 	if err != nil {
 		return nil, err
 	}
-	return &model.CreateInternetGatewayResult{InternetGateway: new(encodeGateway(g, tagged))}, nil
+	return &model.CreateInternetGatewayResult{InternetGateway: encodeGateway(g, tagged)}, nil
 }
 
 // deleteInternetGateway deletes an internet gateway that is not attached to a VPC.
@@ -54,22 +54,13 @@ func (s *Server) deleteInternetGateway(
 func (s *Server) describeInternetGateways(
 	ctx context.Context, c *Call, in *model.DescribeInternetGatewaysRequest,
 ) (*model.DescribeInternetGatewaysResult, error) {
-	tagged, err := s.described(ctx, c, ids.InternetGateway)
-	if err != nil {
-		return nil, err
-	}
-	all := []model.InternetGateway{}
-	for _, g := range c.nets.Gateways() {
-		all = append(all, encodeGateway(g, tagged[g.ID]))
-	}
-	page, next, err := listing[model.InternetGateway]{
-		items: all, id: func(g *model.InternetGateway) string { return opt.Value(g.InternetGatewayId) },
+	page, next, err := networkListing[network.Gateway, model.InternetGateway]{
 		kind: ids.InternetGateway, asked: in.InternetGatewayIds, filters: gatewayFilters,
-	}.page(c)
-	if err != nil {
-		return nil, err
-	}
-	return &model.DescribeInternetGatewaysResult{InternetGateways: page, NextToken: next}, nil
+		records: c.nets.Gateways, encode: encodeGateway,
+		recordID: func(r *network.Gateway) string { return r.ID },
+		itemID:   func(x *model.InternetGateway) string { return *x.InternetGatewayId },
+	}.page(ctx, s, c)
+	return &model.DescribeInternetGatewaysResult{InternetGateways: neverNil(page), NextToken: next}, err
 }
 
 // attachInternetGateway attaches an internet gateway to a VPC.
@@ -128,18 +119,11 @@ func (s *Server) deleteEgressOnlyInternetGateway(
 func (s *Server) describeEgressOnlyInternetGateways(
 	ctx context.Context, c *Call, in *model.DescribeEgressOnlyInternetGatewaysRequest,
 ) (*model.DescribeEgressOnlyInternetGatewaysResult, error) {
-	tagged, err := s.described(ctx, c, ids.EgressOnlyGateway)
-	if err != nil {
-		return nil, err
-	}
-	l := listing[model.EgressOnlyInternetGateway]{
+	page, next, err := networkListing[network.Gateway, model.EgressOnlyInternetGateway]{
 		kind: ids.EgressOnlyGateway, asked: in.EgressOnlyInternetGatewayIds, filters: egressOnlyFilters,
-		absent: func(string) error { return nil },
-		id:     func(x *model.EgressOnlyInternetGateway) string { return *x.EgressOnlyInternetGatewayId },
-	}
-	for _, x := range c.nets.EgressOnlyGateways() {
-		l.items = append(l.items, *encodeEgressOnly(x, tagged[x.ID]))
-	}
-	page, next, err := l.page(c)
+		records: c.nets.EgressOnlyGateways, encode: encodeEgressOnly, absent: func(string) error { return nil },
+		recordID: func(r *network.Gateway) string { return r.ID },
+		itemID:   func(x *model.EgressOnlyInternetGateway) string { return *x.EgressOnlyInternetGatewayId },
+	}.page(ctx, s, c)
 	return &model.DescribeEgressOnlyInternetGatewaysResult{EgressOnlyInternetGateways: page, NextToken: next}, err
 }

@@ -99,18 +99,12 @@ func (s *Server) deleteNatGateway(
 func (s *Server) describeNatGateways(
 	ctx context.Context, c *Call, in *model.DescribeNatGatewaysRequest,
 ) (*model.DescribeNatGatewaysResult, error) {
-	tagged, err := s.described(ctx, c, ids.NATGateway)
-	if err != nil {
-		return nil, err
-	}
-	l := listing[model.NatGateway]{
+	page, next, err := networkListing[network.NATGateway, model.NatGateway]{
 		kind: ids.NATGateway, asked: in.NatGatewayIds, filters: natFilters,
-		id: func(x *model.NatGateway) string { return *x.NatGatewayId },
-	}
-	for _, x := range c.nets.NATGateways() {
-		l.items = append(l.items, *c.encodeNAT(x, tagged[x.ID]))
-	}
-	page, next, err := l.page(c)
+		records: c.nets.NATGateways, encode: c.encodeNAT,
+		recordID: func(r *network.NATGateway) string { return r.ID },
+		itemID:   func(x *model.NatGateway) string { return *x.NatGatewayId },
+	}.page(ctx, s, c)
 	return &model.DescribeNatGatewaysResult{NatGateways: page, NextToken: next}, err
 }
 

@@ -17,8 +17,8 @@ import (
 // impliedEntry is the number of the last entry of every ACL, which denies all packets.
 const impliedEntry = 32767
 
-func (c *Call) encodeACL(a *network.ACL, t tags.Set) model.NetworkAcl {
-	out := model.NetworkAcl{
+func (c *Call) encodeACL(a *network.ACL, t tags.Set) *model.NetworkAcl {
+	out := &model.NetworkAcl{
 		Associations: []model.NetworkAclAssociation{}, Entries: []model.NetworkAclEntry{}, IsDefault: new(a.Default),
 		NetworkAclId: new(a.ID), Tags: allTags(t), VpcId: new(a.VPC), OwnerId: new(a.Account),
 	}
@@ -117,7 +117,7 @@ func (s *Server) createNetworkACL(
 	if err != nil {
 		return nil, err
 	}
-	return &model.CreateNetworkAclResult{NetworkAcl: new(c.encodeACL(a, tagged)), ClientToken: in.ClientToken}, nil
+	return &model.CreateNetworkAclResult{NetworkAcl: c.encodeACL(a, tagged), ClientToken: in.ClientToken}, nil
 }
 
 // deleteNetworkACL deletes a network ACL that no subnet uses.
@@ -131,22 +131,13 @@ func (s *Server) deleteNetworkACL(
 func (s *Server) describeNetworkAcls(
 	ctx context.Context, c *Call, in *model.DescribeNetworkAclsRequest,
 ) (*model.DescribeNetworkAclsResult, error) {
-	tagged, err := s.described(ctx, c, ids.NetworkACL)
-	if err != nil {
-		return nil, err
-	}
-	all := []model.NetworkAcl{}
-	for _, a := range c.nets.ACLs() {
-		all = append(all, c.encodeACL(a, tagged[a.ID]))
-	}
-	page, next, err := listing[model.NetworkAcl]{
-		items: all, id: func(a *model.NetworkAcl) string { return opt.Value(a.NetworkAclId) }, kind: ids.NetworkACL,
-		asked: in.NetworkAclIds, filters: aclFilters,
-	}.page(c)
-	if err != nil {
-		return nil, err
-	}
-	return &model.DescribeNetworkAclsResult{NetworkAcls: page, NextToken: next}, nil
+	page, next, err := networkListing[network.ACL, model.NetworkAcl]{
+		kind: ids.NetworkACL, asked: in.NetworkAclIds, filters: aclFilters,
+		records: c.nets.ACLs, encode: c.encodeACL,
+		recordID: func(r *network.ACL) string { return r.ID },
+		itemID:   func(x *model.NetworkAcl) string { return *x.NetworkAclId },
+	}.page(ctx, s, c)
+	return &model.DescribeNetworkAclsResult{NetworkAcls: neverNil(page), NextToken: next}, err
 }
 
 // createNetworkACLEntry adds an entry to a network ACL.

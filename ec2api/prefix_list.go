@@ -114,18 +114,12 @@ func (s *Server) deleteManagedPrefixList(
 func (s *Server) describeManagedPrefixLists(
 	ctx context.Context, c *Call, in *model.DescribeManagedPrefixListsRequest,
 ) (*model.DescribeManagedPrefixListsResult, error) {
-	tagged, err := s.described(ctx, c, ids.PrefixList)
-	if err != nil {
-		return nil, err
-	}
-	l := listing[model.ManagedPrefixList]{
+	page, next, err := networkListing[network.PrefixList, model.ManagedPrefixList]{
 		kind: ids.PrefixList, asked: in.PrefixListIds, filters: managedListFilters,
-		id: func(x *model.ManagedPrefixList) string { return *x.PrefixListId },
-	}
-	for _, x := range c.nets.PrefixLists() {
-		l.items = append(l.items, *s.encodePrefixList(x, tagged[x.ID]))
-	}
-	page, next, err := l.page(c)
+		records: c.nets.PrefixLists, encode: s.encodePrefixList,
+		recordID: func(r *network.PrefixList) string { return r.ID },
+		itemID:   func(x *model.ManagedPrefixList) string { return *x.PrefixListId },
+	}.page(ctx, s, c)
 	return &model.DescribeManagedPrefixListsResult{PrefixLists: page, NextToken: next}, err
 }
 

@@ -170,18 +170,12 @@ func (s *Server) deleteVpcEndpoints(
 func (s *Server) describeVpcEndpoints(
 	ctx context.Context, c *Call, in *model.DescribeVpcEndpointsRequest,
 ) (*model.DescribeVpcEndpointsResult, error) {
-	tagged, err := s.described(ctx, c, ids.VPCEndpoint)
-	if err != nil {
-		return nil, err
-	}
-	l := listing[model.VpcEndpoint]{
+	page, next, err := networkListing[network.Endpoint, model.VpcEndpoint]{
 		kind: ids.VPCEndpoint, asked: in.VpcEndpointIds, filters: endpointFilters,
-		id: func(x *model.VpcEndpoint) string { return *x.VpcEndpointId },
-	}
-	for _, x := range c.nets.Endpoints() {
-		l.items = append(l.items, *c.encodeEndpoint(x, tagged[x.ID]))
-	}
-	page, next, err := l.page(c)
+		records: c.nets.Endpoints, encode: c.encodeEndpoint,
+		recordID: func(r *network.Endpoint) string { return r.ID },
+		itemID:   func(x *model.VpcEndpoint) string { return *x.VpcEndpointId },
+	}.page(ctx, s, c)
 	return &model.DescribeVpcEndpointsResult{VpcEndpoints: page, NextToken: next}, err
 }
 

@@ -120,18 +120,12 @@ func (s *Server) deleteVpcPeeringConnection(
 func (s *Server) describeVpcPeeringConnections(
 	ctx context.Context, c *Call, in *model.DescribeVpcPeeringConnectionsRequest,
 ) (*model.DescribeVpcPeeringConnectionsResult, error) {
-	tagged, err := s.described(ctx, c, ids.Peering)
-	if err != nil {
-		return nil, err
-	}
-	l := listing[model.VpcPeeringConnection]{
+	page, next, err := networkListing[network.Peering, model.VpcPeeringConnection]{
 		kind: ids.Peering, asked: in.VpcPeeringConnectionIds, filters: peeringFilters,
-		id: func(x *model.VpcPeeringConnection) string { return *x.VpcPeeringConnectionId },
-	}
-	for _, x := range c.nets.Peerings() {
-		l.items = append(l.items, *c.encodePeering(x, tagged[x.ID]))
-	}
-	page, next, err := l.page(c)
+		records: c.nets.Peerings, encode: c.encodePeering,
+		recordID: func(r *network.Peering) string { return r.ID },
+		itemID:   func(x *model.VpcPeeringConnection) string { return *x.VpcPeeringConnectionId },
+	}.page(ctx, s, c)
 	return &model.DescribeVpcPeeringConnectionsResult{VpcPeeringConnections: page, NextToken: next}, err
 }
 

@@ -1,0 +1,37 @@
+package ec2api
+
+import (
+	"context"
+
+	"github.com/aureole-cloud/aureole/core/base/ids"
+	"github.com/aureole-cloud/aureole/core/resource/tags"
+	"github.com/aureole-cloud/aureole/ec2api/filter"
+)
+
+// networkListing is the Describe action of a network resource of which an account has few enough to encode them all;
+// the others use [networkSource]. R is the type of the records, T their type in responses.
+type networkListing[R, T any] struct {
+	// As in [listing].
+	kind    ids.Kind
+	asked   []string
+	absent  func(string) error
+	filters filter.Set[T]
+
+	records  func() []*R // a function, because the account's first call creates the default VPC before it is read
+	encode   func(*R, tags.Set) *T
+	recordID func(*R) string
+	itemID   func(*T) string
+}
+
+// page returns the requested page and the token for the next one. An empty page may be nil, which responses omit.
+func (n networkListing[R, T]) page(ctx context.Context, s *Server, c *Call) ([]T, *string, error) {
+	tagged, err := s.described(ctx, c, n.kind)
+	if err != nil {
+		return nil, nil, err
+	}
+	l := listing[T]{kind: n.kind, asked: n.asked, absent: n.absent, filters: n.filters, id: n.itemID}
+	for _, r := range n.records() {
+		l.items = append(l.items, *n.encode(r, tagged[n.recordID(r)]))
+	}
+	return l.page(c)
+}
