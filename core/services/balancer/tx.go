@@ -85,7 +85,7 @@ func (tx *Tx) flush(ctx context.Context) error {
 	if err := flushAll(tx, &balancerTable, tx.balancers, planBalancer); err != nil {
 		return err
 	}
-	if err := tx.hideClients(); err != nil {
+	if err := tx.disableClientIPPreservation(); err != nil {
 		return err
 	}
 	if err := tx.checkWeightedGroups(); err != nil {
