@@ -14,8 +14,9 @@ import (
 
 // Identity says where a server is.
 type Identity struct {
-	Endpoint string `json:"endpoint"`        // as clients on the server's machine reach it
-	Admin    string `json:"admin,omitempty"` // URL of health and metrics
+	Endpoint string `json:"endpoint"`          // as clients on the server's machine reach it
+	Admin    string `json:"admin,omitempty"`   // URL of health and metrics
+	Console  string `json:"console,omitempty"` // URL of the web console
 	Region   string `json:"region"`
 	Data     string `json:"data"` // the first data directory
 	Version  string `json:"version"`

@@ -93,6 +93,7 @@ func printReport(w io.Writer, r adminapi.Status) error {
 		ready = "NOT READY"
 	}
 	fmt.Fprintf(t, "endpoint\t%s   (region %s, %s)\n", r.Endpoint, r.Region, ready)
+	fmt.Fprintf(t, "console\t%s\n", orOff(r.Console))
 	fmt.Fprintf(t, "metrics\t%s\ndata\t%s\n", orOff(r.Admin), r.Data)
 	if r.Nodes > 1 {
 		fmt.Fprintf(t, "nodes\t%d of %d are up\n", r.NodesUp, r.Nodes)

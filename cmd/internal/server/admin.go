@@ -74,7 +74,7 @@ func (s *Server) adminServices() adminapi.Services {
 	return adminapi.Services{
 		Identity: adminapi.Identity{
 			Endpoint: s.info.Endpoint, Admin: s.info.Admin, Region: s.info.Region, Data: s.dir.Path(),
-			Version: buildinfo.Read().Version,
+			Version: buildinfo.Read().Version, Console: s.info.Console,
 		},
 		SocketOnly: !s.cfg.RemoteAdmin, RemoteJoinTokens: s.cfg.RemoteJoinTokens, HasShare: s.hasShare(),
 		IAM: s.identity.iam, Keys: s.identity.kms, Objects: s.s3.objects, Targets: s.s3.targets,
