@@ -118,9 +118,7 @@ func checkTerms(text string, report func(offset int, what string)) {
 
 // termsNotChecked lists the user pages that still have nonstandard terms. Remove a page when its text, or the
 // source from which it is generated, has been rewritten.
-var termsNotChecked = []string{
-	"docs/reference/commands.md", "docs/reference/ec2-actions.md", "docs/reference/settings.md",
-}
+var termsNotChecked = []string{"docs/reference/ec2-actions.md"}
 
 // dnsPackage may say question and answer, which are the terms of RFC 1035.
 const dnsPackage = "netfw/dns"

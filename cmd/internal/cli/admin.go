@@ -11,7 +11,7 @@ import (
 func (p *program) admin() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "admin",
-		Short: "Accounts, keys, quotas and housekeeping of a running server; the output is JSON",
+		Short: "Manage accounts, keys, quotas and maintenance on a running server; prints JSON",
 		Args:  args(0, ""),
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
@@ -20,20 +20,21 @@ func (p *program) admin() *cobra.Command {
 		p.adminQuota(), p.adminPrices(), p.adminCold(), p.adminReplication(),
 		p.adminPolicy(), p.adminDomain(), p.adminVolume(), p.adminTarget(), p.adminMasterKey(),
 		p.adminRecovery(), p.adminQuarantine(),
-		p.call("tasks", "Show which of scrub, compact, gc and lifecycle run now, and how their last runs have ended", 0,
+		p.call("tasks", "Show the running maintenance tasks (scrub, compact, gc, lifecycle) and their last results", 0,
 			"", func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ListTasks(ctx) }),
-		p.call("inventory", "Show the last reports of S3 Inventory for a bucket, and why one fails", 1, "BUCKET",
+		p.call("inventory", "Show a bucket's latest S3 Inventory reports and any errors", 1, "BUCKET",
 			func(ctx context.Context, cl *adminapi.Client, given []string) (any, error) {
 				return cl.InventoryStatus(ctx, given[0])
 			}),
-		p.call("confirm-clock", "Declare the clock of this node right, so that data and locks end by time again", 0, "",
+		p.call("confirm-clock",
+			"Confirm that this node's clock is correct, and resume expiration of data and locks", 0, "",
 			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ConfirmClock(ctx) }),
-		p.call("release-orphans", "Let this node remove the many bodies without a record that the status names", 0, "",
+		p.call("release-orphans", "Allow this node to delete the orphaned object data that status reports", 0, "",
 			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ReleaseOrphans(ctx) }),
-		p.task("scrub", "Verify every stored replica now, repair what is damaged, and list objects without a body"),
-		p.task("compact", "Return the space of deleted objects now"),
-		p.task("gc", "Remove what deleted objects and broken uploads left behind now"),
-		p.task("lifecycle", "Carry out the lifecycle rules of all buckets now"))
+		p.task("scrub", "Verify every replica now, repair corruption, and list objects whose data is lost"),
+		p.task("compact", "Reclaim the disk space of deleted objects now"),
+		p.task("gc", "Run garbage collection for deleted objects and interrupted uploads now"),
+		p.task("lifecycle", "Apply the lifecycle rules of all buckets now"))
 	return c
 }
 

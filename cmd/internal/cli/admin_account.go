@@ -22,7 +22,7 @@ func (p *program) adminAccount() *cobra.Command {
 	var root adminapi.NewAccount
 	create := &cobra.Command{
 		Use:   "create NAME",
-		Short: "Create an account and print the access key of its root, the secret for the only time",
+		Short: "Create an account and print its root access key; the secret is shown only once",
 		Args:  args(1, "NAME"),
 		RunE: func(c *cobra.Command, a []string) error {
 			root.Name = a[0]
@@ -43,8 +43,9 @@ func (p *program) adminAccount() *cobra.Command {
 		},
 	}
 	c.AddCommand(create, list, p.setAccountMirror(), p.deleteAccount(),
-		p.setAccountClosed("close", "Refuse the keys of an account, and stop its instances and its traffic; delete nothing", true),
-		p.setAccountClosed("reopen", "Open a closed account again, and start what closing has stopped", false))
+		p.setAccountClosed("close",
+			"Block an account's credentials and stop its instances and traffic; deletes nothing", true),
+		p.setAccountClosed("reopen", "Reopen a closed account and restart its resources", false))
 	return c
 }
 
@@ -66,7 +67,7 @@ func (p *program) deleteAccount() *cobra.Command {
 	var keyDays int
 	c := &cobra.Command{
 		Use:   "delete ID",
-		Short: "Show what an account has; with --yes, delete the closed account and all of that for good",
+		Short: "List an account's resources; with --yes, permanently delete the closed account and its resources",
 		Args:  args(1, "ID"),
 		RunE: func(c *cobra.Command, a []string) error {
 			return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error {
@@ -122,7 +123,7 @@ func (p *program) setAccountMirror() *cobra.Command {
 	var off bool
 	c := &cobra.Command{
 		Use:   "mirror ID",
-		Short: "Mirror the volumes that an account creates from now on to a second host",
+		Short: "Mirror an account's new volumes to a second host",
 		Args:  args(1, "ID"),
 		RunE: func(c *cobra.Command, a []string) error {
 			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {
@@ -130,6 +131,6 @@ func (p *program) setAccountMirror() *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&off, "off", false, "mirror only those that ask for it by a tag")
+	c.Flags().BoolVar(&off, "off", false, "mirror only volumes that request it with a tag")
 	return c
 }

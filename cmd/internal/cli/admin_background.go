@@ -11,20 +11,21 @@ import (
 func (p *program) adminRecovery() *cobra.Command {
 	var account string
 	var all bool
-	review := p.call("review", "List an account's background work, and what grants access to others", 0, "",
+	review := p.call("review", "List an account's background work and the access that it grants to others", 0, "",
 		func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) {
 			return cl.ReviewRecovery(ctx, account)
 		})
-	release := p.call("release [RESOURCE...]", "Let suspended background work continue", 0, "",
+	release := p.call("release [RESOURCE...]", "Resume suspended background work", 0, "",
 		func(ctx context.Context, cl *adminapi.Client, resources []string) (any, error) {
 			return nil, cl.ReleaseWork(ctx, account, adminapi.Release{Resources: resources, All: all})
 		})
 	release.Args = cobra.ArbitraryArgs
 	release.Flags().BoolVar(&all, "all", false, "release all suspended work of the account")
 	for _, c := range []*cobra.Command{review, release} {
-		c.Flags().StringVar(&account, "account", "", "`ID` of the account, on the server's machine; by default your own")
+		c.Flags().StringVar(&account, "account", "",
+			"account `ID`, when run on the server's machine; defaults to your own")
 	}
-	suspend := p.call("suspend ACCOUNT", "Suspend all background work that an account has stored", 1, "ACCOUNT",
+	suspend := p.call("suspend ACCOUNT", "Suspend all of an account's background work", 1, "ACCOUNT",
 		func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) {
 			return cl.SuspendWork(ctx, a[0])
 		})
@@ -39,10 +40,10 @@ account can run review and release from any machine, with --endpoint-url.`
 }
 
 func (p *program) adminQuarantine() *cobra.Command {
-	return parent("quarantine", "Background work that this node holds back because it ran during several crashes",
+	return parent("quarantine", "Manage background work that this node quarantined after repeated crashes",
 		p.call("list", "List the quarantined items, with their accounts", 0, "",
 			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ListQuarantine(ctx) }),
-		p.call("release ID", "Let a quarantined item run again now", 1, "ID",
+		p.call("release ID", "Retry a quarantined item now", 1, "ID",
 			func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) {
 				return nil, cl.ReleaseFromQuarantine(ctx, a[0])
 			}))

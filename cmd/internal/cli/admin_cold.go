@@ -12,36 +12,39 @@ import (
 func (p *program) adminCold() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cold",
-		Short: "Keep the bodies of storage classes in buckets of other S3 servers",
+		Short: "Manage storage tiering to buckets on other S3 servers",
 		Args:  args(0, ""),
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
-	unmap := p.call("unmap CLASS", "Move no more bodies of a storage class", 1, "CLASS",
+	unmap := p.call("unmap CLASS", "Stop tiering a storage class", 1, "CLASS",
 		func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) {
 			return cl.MapStorageClass(ctx, a[0], "")
 		})
-	unmap.Long = `Move no more bodies of a storage class.
+	unmap.Long = `Stop tiering a storage class.
 
-When a cold store has no class left, its bodies return to this server, which needs the space for them. They stay in the
-cold store too while a backup or a COMPLIANCE retention needs them. Then its target can be deleted.`
-	adopt := p.call("adopt", "Let a restored server write to its cold stores, and delete there", 0, "",
+When no storage class maps to a remote tier, its object data moves back to this server, which must have
+enough free space. The remote tier keeps a copy while a backup or COMPLIANCE retention needs it. After
+that you can delete the target.`
+	adopt := p.call("adopt", "Allow a restored server to write to and delete from its remote tiers", 0, "",
 		func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) {
 			return nil, cl.AdoptColdStores(ctx)
 		})
-	adopt.Long = `Let a restored server write to its cold stores, and delete there.
+	adopt.Long = `Allow a restored server to write to and delete from its remote tiers.
 
-Do this only if the original is gone for good: each of the two would delete bodies that the other needs.`
+Do this only if the original server is permanently gone. Otherwise each server would delete object data
+that the other needs.`
 	c.AddCommand(unmap, adopt,
-		p.call("map CLASS TARGET", "Move the bodies of a storage class, present and future, to a target", 2,
+		p.call("map CLASS TARGET", "Tier a storage class's existing and future object data to a target", 2,
 			"CLASS TARGET", func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) {
 				if a[1] == "" {
 					return nil, fmt.Errorf("%w: the name of the target is empty", errUsage)
 				}
 				return cl.MapStorageClass(ctx, a[0], a[1])
 			}),
-		p.call("status", "Show the cold stores, and the backups for which they keep deleted bodies", 0, "",
+		p.call("status", "Show the remote tiers, and the backups for which they retain deleted data", 0, "",
 			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ColdStores(ctx) }),
-		p.call("forget-backups PLACE", "Give up the deleted bodies that only the backups in a place need", 1, "PLACE",
+		p.call("forget-backups PLACE",
+			"Release deleted data that is retained only for one backup destination", 1, "PLACE",
 			func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) {
 				return nil, cl.ForgetBackups(ctx, a[0])
 			}))

@@ -10,18 +10,18 @@ import (
 
 // adminDomain returns the command that says whose public zones the name server serves.
 func (p *program) adminDomain() *cobra.Command {
-	grant := p.call("grant DOMAIN ACCOUNT", "Give a domain to the account with an ID", 2, "DOMAIN ACCOUNT",
+	grant := p.call("grant DOMAIN ACCOUNT", "Grant a domain to an account", 2, "DOMAIN ACCOUNT",
 		func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) {
 			return nil, cl.GrantDomain(ctx, a[0], a[1])
 		})
-	grant.Long = `Give a domain, with all names below it, to the account with an ID.
+	grant.Long = `Grant a domain and its subdomains to the account with the given ID.
 
-Any account can create any public zone in Route 53, but --dns-listen serves a zone only if its account has the domain.
-A subdomain can be given to another account.`
-	return parent("domain", "Say which accounts' public zones the name server serves", grant,
+Any account can create any public hosted zone in Route 53, but --dns-listen serves a zone only if its
+account has been granted the domain. You can grant a subdomain to a different account.`
+	return parent("domain", "Control which accounts' public hosted zones the DNS server serves", grant,
 		p.call("list", "List the domains and their accounts", 0, "",
 			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ListDomains(ctx) }),
-		p.call("revoke DOMAIN", "Take a domain back; the account keeps its zones", 1, "DOMAIN",
+		p.call("revoke DOMAIN", "Revoke a domain; the account keeps its hosted zones", 1, "DOMAIN",
 			func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) {
 				return nil, cl.RevokeDomain(ctx, a[0])
 			}))

@@ -11,7 +11,7 @@ import (
 func (p *program) adminKMS() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "kms",
-		Short: "Keys of the key service that encrypts objects",
+		Short: "Manage KMS keys",
 		Args:  args(0, ""),
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
@@ -26,14 +26,14 @@ func (p *program) adminKMS() *cobra.Command {
 			})
 		},
 	}
-	create.Flags().StringVar(&n.Alias, "alias", "", "alias `name`, with or without alias/ in front")
-	create.Flags().StringVar(&n.Description, "description", "", "`text` for people")
+	create.Flags().StringVar(&n.Alias, "alias", "", "alias `name`, with or without the alias/ prefix")
+	create.Flags().StringVar(&n.Description, "description", "", "`text` that describes the key")
 	create.Flags().StringVar(&n.AccountID, "account", "",
-		"12-digit `id` of the only account that may use it; all accounts may when not given")
+		"12-digit `id` of the only account that may use the key; by default all accounts may")
 	var account string
 	list := &cobra.Command{
 		Use:   "list-keys",
-		Short: "List keys; aureole/s3 is the store's own, for SSE-S3",
+		Short: "List keys; aureole/s3 is the built-in key for SSE-S3",
 		Args:  args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {
@@ -41,11 +41,11 @@ func (p *program) adminKMS() *cobra.Command {
 			})
 		},
 	}
-	list.Flags().StringVar(&account, "account", "", "12-digit `id` of one account; all when not given")
+	list.Flags().StringVar(&account, "account", "", "list only the keys of the account with this 12-digit `id`")
 	c.AddCommand(create, list,
-		p.changeKey("rotate", "Give a key new material; what the old material encrypted stays readable"),
-		p.changeKey("disable", "Disable a key: nothing can be written or read with it"),
-		p.changeKey("reset", "Give a key the default policy again, if its own one locks everybody out"),
+		p.changeKey("rotate", "Rotate a key's material; existing data stays readable"),
+		p.changeKey("disable", "Disable a key, which blocks encryption and decryption"),
+		p.changeKey("reset", "Restore the default key policy after a lockout"),
 		p.changeKey("enable", "Enable a disabled key"))
 	return c
 }
@@ -64,7 +64,7 @@ func (p *program) changeKey(verb, short string) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&ch.AccountID, "account", "",
-		"12-digit `id` of the account of an id or alias; the root's when not given")
+		"12-digit `id` of the account that owns the key ID or alias; defaults to the operator's")
 	return c
 }
 

@@ -11,11 +11,12 @@ import (
 
 func (p *program) adminMasterKey() *cobra.Command {
 	c := &cobra.Command{
-		Use: "master-key", Short: "The key in node.key, which seals all stored secrets", Args: args(0, ""),
+		Use: "master-key", Short: "Manage the master key in node.key, " +
+			"which encrypts all stored secrets", Args: args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	status := &cobra.Command{
-		Use: "status", Short: "Show the version of the key, and the rows that an older version has sealed",
+		Use: "status", Short: "Show the key version, and the records that still use an older version",
 		Args: args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) { return cl.MasterKey(ctx) })
@@ -23,15 +24,16 @@ func (p *program) adminMasterKey() *cobra.Command {
 	}
 	var in adminapi.Rotation
 	rotate := &cobra.Command{
-		Use: "rotate", Short: "Replace the key on all nodes, and seal all secrets again", Args: args(0, ""),
-		Long: `Replace the master key on all nodes while they serve, and seal all stored secrets with the new key. If the command is
-interrupted, the server finishes the work. Nodes that are unreachable get the key when they return.
+		Use: "rotate", Short: "Rotate the master key on all nodes and re-encrypt all secrets", Args: args(0, ""),
+		Long: `Rotate the master key on all nodes without downtime, and re-encrypt all stored secrets. If the command
+is interrupted, the server finishes the rotation. Unreachable nodes get the new key when they return.
 
-All temporary credentials end at once, those of instances too. For a rotation that is not caused by a leak, let them
-run out with --keep-sessions 36h.
+All temporary credentials are revoked immediately, including those of instances. For a routine rotation,
+add --keep-sessions 36h to let them expire normally.
 
-Background work, such as stacks and Auto Scaling groups, continues. If the key has leaked, add --compromised: an intruder
-may have stored work that restores their access later. See "aureole admin recovery".`,
+Background work, such as stacks and Auto Scaling groups, continues. If the key has leaked, add
+--compromised: an intruder may have stored work that restores their access later. See "aureole admin
+recovery".`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			err := p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {
 				return cl.RotateMasterKey(ctx, in)

@@ -10,10 +10,9 @@ import (
 
 func (p *program) adminMessage() *cobra.Command {
 	return &cobra.Command{
-		Use: "decode-authorization-message MESSAGE",
-		Short: "Tell what an encoded authorization failure message of EC2 says: who asked for what, " +
-			"and with which conditions",
-		Args: args(1, "MESSAGE"),
+		Use:   "decode-authorization-message MESSAGE",
+		Short: "Decode an EC2 authorization failure message: principal, action and conditions",
+		Args:  args(1, "MESSAGE"),
 		RunE: func(c *cobra.Command, a []string) error {
 			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {
 				return cl.DecodeMessage(ctx, a[0])
@@ -24,7 +23,7 @@ func (p *program) adminMessage() *cobra.Command {
 
 func (p *program) adminWhy() *cobra.Command {
 	return p.call("why REQUEST-ID",
-		"Tell why a recent request was denied: the statements that matched, or the missing allow; "+
-			"\"last\" is the latest", 1, "REQUEST-ID",
+		"Explain which policy statements denied a recent request, or which allow is missing; "+
+			`"last" selects the latest`, 1, "REQUEST-ID",
 		func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) { return cl.Why(ctx, a[0]) })
 }

@@ -11,14 +11,14 @@ import (
 func (p *program) adminMFA() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "mfa",
-		Short: "Help a user or a root who has lost an MFA device",
+		Short: "Recover from a lost MFA device",
 		Args:  args(0, ""),
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	var user adminapi.MFAUser
 	c.AddCommand(accountFlag(&cobra.Command{
 		Use:   "reset NAME",
-		Short: "Delete the MFA devices of a user or a root, and end the sign-ins and session tokens",
+		Short: "Delete an IAM or root user's MFA devices, and revoke their sign-ins and session tokens",
 		Args:  args(1, "NAME"),
 		RunE: func(c *cobra.Command, a []string) error {
 			user.Name = a[0]

@@ -15,7 +15,7 @@ import (
 // adminPolicy returns the command for AWS's managed policies, which IAM's API cannot create.
 func (p *program) adminPolicy() *cobra.Command {
 	var description string
-	put := p.call("put NAME FILE", "Give every account a managed policy of AWS, or replace one", 2, "NAME FILE",
+	put := p.call("put NAME FILE", "Add or replace an AWS managed policy for all accounts", 2, "NAME FILE",
 		func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) {
 			document, err := p.readPolicy(a[1])
 			if err != nil {
@@ -23,17 +23,18 @@ func (p *program) adminPolicy() *cobra.Command {
 			}
 			return nil, cl.PutPolicy(ctx, adminapi.Policy{ARN: a[0], Description: description, Document: document})
 		})
-	put.Long = `Give every account a managed policy of AWS, or replace its document.
+	put.Long = `Add an AWS managed policy for all accounts, or replace its document.
 
-NAME is the policy's ARN, or what follows arn:aws:iam::aws:policy/ in it, such as service-role/AWSGlueServiceRole.
-FILE has the document; - reads it from standard input. The change applies at once, at all nodes of a cluster.`
+NAME is the policy's ARN, or the part after arn:aws:iam::aws:policy/, such as
+service-role/AWSGlueServiceRole. FILE contains the policy document; use - for standard input. The change
+takes effect immediately on all nodes.`
 	put.Flags().StringVar(&description, "description", "", "`text` that get-policy shows")
-	return parent("policy", "Add managed policies of AWS that this server lacks, and check stored policies", put,
-		p.call("check", "Name the policies of all accounts whose condition keys or ARNs can never match", 0, "",
+	return parent("policy", "Add missing AWS managed policies, and check stored policies", put,
+		p.call("check", "List policies in any account whose condition keys or ARNs can never match", 0, "",
 			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.CheckPolicies(ctx) }),
 		p.call("list", "List the added policies", 0, "",
 			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ListPolicies(ctx) }),
-		p.call("delete NAME", "Delete an added policy; a built-in one that it has replaced applies again", 1, "NAME",
+		p.call("delete NAME", "Delete an added policy, restoring any built-in policy that it replaced", 1, "NAME",
 			func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) {
 				return nil, cl.DeletePolicy(ctx, a[0])
 			}))

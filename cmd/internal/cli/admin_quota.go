@@ -58,11 +58,12 @@ With neither flag it removes both limits of a bucket; for an account, write byte
 			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) { return cl.SetQuota(ctx, q) })
 		},
 	})
-	set.Flags().Int64Var(&q.MaxObjects, "objects", 0, "most `versions`, delete markers included; 0 for no limit")
-	set.Flags().StringVar(&size, "bytes", "0", "most bytes, as `size` (10GiB); 0 for no limit")
+	set.Flags().Int64Var(&q.MaxObjects, "objects", 0,
+		"maximum number of object `versions`, including delete markers; 0 for no limit")
+	set.Flags().StringVar(&size, "bytes", "0", "maximum total `size`, such as 10GiB; 0 for no limit")
 	get := of(&cobra.Command{
 		Use:   "get",
-		Short: "Show the quotas of a bucket or an account, and what is used",
+		Short: "Show a bucket's or account's quotas and usage",
 		Args:  args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {
@@ -73,7 +74,7 @@ With neither flag it removes both limits of a bucket; for an account, write byte
 	var all bool
 	list := &cobra.Command{
 		Use:   "list",
-		Short: "List the accounts and buckets that have quotas of their own, and what they use",
+		Short: "List accounts and buckets with custom quotas, and their usage",
 		Args:  args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {

@@ -31,12 +31,12 @@ func (p *program) adminReplication() *cobra.Command {
 	r := &replicationCommand{program: p}
 	c := &cobra.Command{
 		Use:   "replication",
-		Short: "Show the backlog of replication, and send what a destination lacks",
+		Short: "Show the replication backlog, and resynchronize destinations",
 		Args:  args(0, ""),
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	c.PersistentFlags().BoolVar(&r.own, "own", false,
-		"act on buckets of the caller's account, which needs no rights of the operator")
+		"act on your own account's buckets; needs no operator permissions")
 	run := func(f func(context.Context, *adminapi.Client, []string) error) func(*cobra.Command, []string) error {
 		return func(c *cobra.Command, buckets []string) error {
 			if r.own && len(buckets) == 0 {
@@ -47,28 +47,29 @@ func (p *program) adminReplication() *cobra.Command {
 	}
 	status := &cobra.Command{
 		Use:   "status [BUCKET...]",
-		Short: "Show what waits and what has failed, and why",
+		Short: "Show pending and failed replication, with the reasons",
 		RunE:  run(r.status),
 	}
 	status.Flags().BoolVar(&r.asJSON, "json", false, "print JSON")
 	send := &cobra.Command{
 		Use:   "sync [BUCKET...]",
-		Short: "Compare buckets with the destinations of their rules, and send what those lack",
-		Long: `Compare buckets with the destinations of their rules, and send what those lack: versions that are older
-than the rules, that have failed, or that a destination has lost. Replicas are sent too, so the command
-fills an empty region again. It deletes nothing. Without a BUCKET, it takes all buckets that have rules.
+		Short: "Compare buckets with their replication destinations, and send missing versions",
+		Long: `Compare buckets with their replication destinations, and send missing versions: those that predate the
+rules, failed to replicate, or were lost at the destination. Replicas are sent too, so the command can
+repopulate an empty region. It deletes nothing. Without BUCKET, it covers all buckets with replication
+rules.
 
 An object that is current on one side and behind a delete marker on the other is reported as a conflict.
 The command hides no current object unless you add --delete-markers.
 
-The command waits until the server has sent all, and can be interrupted and repeated. The exit status is 1
-if a destination still lacks something that a rule selects, or if there is a conflict.`,
+The command waits until everything is sent. You can interrupt it and run it again. The exit status is 1
+if a destination is still missing a version that a rule selects, or if there is a conflict.`,
 		RunE: run(r.sync),
 	}
 	send.Flags().BoolVar(&r.compare, "compare", false, "only compare, and send nothing")
 	send.Flags().BoolVar(&r.deleteMarkers, "delete-markers", false,
 		"also send delete markers that hide a current object at the destination")
-	send.Flags().BoolVar(&r.noWait, "no-wait", false, "return as soon as all is queued")
+	send.Flags().BoolVar(&r.noWait, "no-wait", false, "return as soon as everything is queued")
 	c.AddCommand(status, send)
 	return c
 }

@@ -12,7 +12,7 @@ import (
 func (p *program) adminTarget() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "target",
-		Short: "Manage the targets of notifications, replication and cold classes",
+		Short: "Manage external targets for notifications, replication and storage tiering",
 		Args:  args(0, ""),
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
@@ -20,18 +20,16 @@ func (p *program) adminTarget() *cobra.Command {
 	var all bool
 	put := &cobra.Command{
 		Use:   "put NAME",
-		Short: "Add a target, or replace the target of that name",
-		Long: "Add a target, or replace the target of that name.\n\n" +
-			"Notification configurations refer to it by an ARN that ends with its name: arn:aureole:KIND:::NAME or, " +
-			"for tools\n" +
-			"that know only Amazon's, arn:aws:sqs:REGION:ACCOUNT:NAME. " +
-			"Replication configurations refer to an s3 target by the\n" +
-			"destination arn:aws:s3:::NAME.\n\n" +
-			"A target serves the buckets of the accounts that are named, or of the root account when none are. " +
-			"Where several\n" +
-			"accounts replicate to one target, the replicas of each lie below its id; " +
-			"only those of the account that had the\n" +
-			"target for itself first have the keys of their originals.",
+		Short: "Add or replace an external target",
+		Long: `Add or replace an external target.
+
+Notification configurations refer to the target as arn:aureole:KIND:::NAME or, for tools that accept
+only AWS ARNs, as arn:aws:sqs:REGION:ACCOUNT:NAME. Replication configurations refer to an s3 target as
+arn:aws:s3:::NAME.
+
+Only the accounts that you specify can use the target; the default is the operator's account. If several
+accounts replicate to one target, each replica's key is prefixed with its account ID. The exception is
+an account that was the target's only user at first: its replicas keep their original keys.`,
 		Args: args(1, "NAME"),
 		RunE: func(c *cobra.Command, a []string) error {
 			if t.Name = a[0]; all {
@@ -44,20 +42,21 @@ func (p *program) adminTarget() *cobra.Command {
 	f.StringVar(&t.Kind, "kind", "", "webhook, nats, sqs or s3")
 	f.StringVar(&t.URL, "url", "", "`address` of the webhook, NATS server, queue or S3 endpoint")
 	f.StringVar(&t.Subject, "subject", "", "NATS `subject`")
-	f.BoolVar(&t.Stream, "stream", false, "the subject is one of a JetStream stream, which has to confirm each message")
-	f.StringVar(&t.Bucket, "bucket", "", "bucket that holds the replicas; `NAME` when not given")
-	f.StringVar(&t.Region, "region", "", "`region` to sign for; us-east-1 when not given")
+	f.BoolVar(&t.Stream, "stream", false,
+		"the subject belongs to a JetStream stream, which must acknowledge each message")
+	f.StringVar(&t.Bucket, "bucket", "", "destination bucket; defaults to `NAME`")
+	f.StringVar(&t.Region, "region", "", "signing `region`; defaults to us-east-1")
 	f.StringVar(&t.AccessKey, "access-key", "", "access key `id`, or NATS user")
 	f.Var(secretFlag{p.in, &t.Secret}, "secret",
 		"secret key, NATS password or token, or the bearer `token` of a webhook; - reads it from standard input")
-	f.Func("bandwidth", "`size` of the replicas that each node sends to an s3 target in a second, such as 10MiB",
+	f.Func("bandwidth", "replication bandwidth from each node to an s3 target, as a `size` per second, such as 10MiB",
 		func(size string) (err error) {
 			t.Bandwidth, err = config.ParseSize(size)
 			return err
 		})
 	f.StringSliceVar(&t.Accounts, "account", nil,
-		"`id` of an account that may use it, several times or with commas; the root's when not given")
-	f.BoolVar(&all, "all-accounts", false, "every account may use it, those of later included")
+		"`id` of an account that may use the target; repeatable or comma-separated; defaults to the operator's")
+	f.BoolVar(&all, "all-accounts", false, "allow all current and future accounts to use the target")
 	put.MarkFlagsMutuallyExclusive("account", "all-accounts")
 	list := &cobra.Command{
 		Use:   "list",

@@ -43,15 +43,15 @@ type placeFlags struct {
 
 func (f *placeFlags) define(c *cobra.Command, rate string) {
 	c.Flags().StringVar(&f.endpoint, "endpoint-url", "",
-		"`URL` of the S3 service of s3://…; AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or Amazon's when not given")
+		"S3 endpoint `URL` for s3:// destinations; defaults to AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or Amazon S3")
 	if rate != "" {
-		c.Flags().StringVar(&f.rate, "rate", rate, "`size` that is read a second at most; 0 for no limit")
+		c.Flags().StringVar(&f.rate, "rate", rate, "maximum read rate, as a `size` per second; 0 for no limit")
 	}
 }
 
 func (f *placeFlags) definePassphrase(c *cobra.Command) {
 	c.Flags().StringVar(&f.passphrase, "passphrase-file", "",
-		"`file` with the passphrase of the backups ("+passphraseEnv+")")
+		"`file` with the backup passphrase ("+passphraseEnv+")")
 }
 
 func (p *program) access(f *placeFlags) recovery.Access {
@@ -132,29 +132,33 @@ func (p *program) backup() *cobra.Command {
 	var newPassphrase, encrypt bool
 	c := &cobra.Command{
 		Use:   "backup DIRECTORY|s3://BUCKET/PREFIX",
-		Short: "Back up the server on the data directory, running or stopped",
-		Long: `Back up everything that the server on the data directory holds at this moment: objects, versions, buckets with all their
-settings, users, keys, and the records of EC2 (but not the disks of instances). The server may run and serve; a stopped one is
-backed up as well. Only what no earlier backup in the same place has is written.
+		Short: "Back up a running or stopped server",
+		Long: `Create a point-in-time backup of objects, versions, buckets and their settings, users, keys and EC2
+metadata. Instance disks are not included. The server may be running or stopped. Backups to the same
+destination are incremental.
 
-The keys of the server (node.key and its certificates) open users' secrets and encrypted objects. A passphrase seals them:
+The server's keys (node.key and its certificates) decrypt users' secrets and encrypted objects, so the
+backup protects them with a passphrase:
 
   AUREOLE_BACKUP_PASSPHRASE=… aureole backup /mnt/backups
   aureole backup s3://bucket/aureole --passphrase-file /root/passphrase --endpoint-url https://s3.example
 
-or they are left out (--keys none; keep node.key elsewhere, no restore is of use without it), or written as they are (--keys clear).`,
+Use --keys clear to store the keys unencrypted, or --keys none to omit them. If you omit them, keep
+node.key elsewhere: a restored server cannot start without it.`,
 		Args: args(1, "DIRECTORY|s3://BUCKET/PREFIX"),
 	}
 	addDataFlag(c)
 	f.define(c, "")
 	c.Flags().StringVar(&f.rate, "rate", autoRate,
-		"`size` that is read a second at most, 0 for no limit; auto is 32MiB, "+
-			"and a tenth of the disk's time where backups lie on the disk of the data")
+		"maximum read rate, as a `size` per second; 0 for no limit; auto is 32MiB, "+
+			"and 10% of disk time if the backups share a disk with the data")
 	f.definePassphrase(c)
-	c.Flags().StringVar(&keys, "keys", backup.KeysSealed, "what becomes of the `keys`: sealed, none or clear")
+	c.Flags().StringVar(&keys, "keys", backup.KeysSealed,
+		"how to store the server's `keys`: sealed (encrypted), none or clear")
 	c.Flags().BoolVar(&newPassphrase, "new-passphrase", false,
-		"seal the keys by another passphrase than that of earlier backups, which keep theirs")
-	c.Flags().BoolVar(&encrypt, "encrypt", false, "encrypt everything in the place with the passphrase; it stays so")
+		"allow a different passphrase; earlier backups keep theirs")
+	c.Flags().BoolVar(&encrypt, "encrypt", false,
+		"encrypt all data at the destination with the passphrase; cannot be turned off later")
 	c.MarkFlagsMutuallyExclusive("encrypt", "new-passphrase")
 	c.MarkFlagsMutuallyExclusive("encrypt", "keys")
 	c.RunE = func(c *cobra.Command, a []string) error {
@@ -369,7 +373,7 @@ func (p *program) backupVerify() *cobra.Command {
 	var f placeFlags
 	c := &cobra.Command{
 		Use:   "verify DIRECTORY|s3://BUCKET/PREFIX [ID]",
-		Short: "Read every file of all backups, or of one, and report damage",
+		Short: "Read every file of one or all backups, and report corruption",
 		Args:  atMost(2, "DIRECTORY|s3://BUCKET/PREFIX [ID]"),
 	}
 	f.define(c, "0")
@@ -420,7 +424,7 @@ func (p *program) backupPrune() *cobra.Command {
 	}
 	f.define(c, "")
 	f.definePassphrase(c)
-	c.Flags().IntVar(&keep, "keep", 0, "`number` of backups that stay, the newest")
+	c.Flags().IntVar(&keep, "keep", 0, "`number` of most recent backups to keep")
 	c.RunE = func(c *cobra.Command, a []string) error {
 		if (keep > 0) == (len(a) == 2) {
 			return fmt.Errorf("%w: name the backup to remove, or by --keep how many stay", errUsage)

@@ -47,18 +47,20 @@ type backupBucket struct {
 func (p *program) backupBucket() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "backup-bucket NAME",
-		Short: "Create a locked bucket for restic, pgBackRest and others, and print their settings",
-		Long: `Create a locked bucket for the backups of other programs, and print their settings as shell lines.
+		Short: "Create an Object Lock bucket for restic, pgBackRest and others, and print their settings",
+		Long: `Create an Object Lock bucket for other applications' backups, and print their settings as shell
+commands.
 
-The user backup-NAME gets a key for this bucket alone. The key can delete no version: what it deletes or replaces
-can be restored for --days days. The secret is printed only now.`,
+The user backup-NAME gets an access key for this bucket only. The key cannot delete object versions, so
+anything that it deletes or overwrites can be restored for --days days. The secret is shown only once.`,
 		Args: args(1, "NAME"),
 	}
 	addRemoteFlags(c)
 	var b backupBucket
 	c.Flags().IntVar(&b.days, "days", 30, "`number` of days that new versions are locked, and deleted ones are kept")
-	c.Flags().StringVar(&b.mode, "mode", "GOVERNANCE", "`mode` of the lock; not even the root can lift COMPLIANCE")
-	size := c.Flags().String("quota", "0", "most bytes, as `size` (500GiB); only for operators; 0 for no limit")
+	c.Flags().StringVar(&b.mode, "mode", "GOVERNANCE",
+		"Object Lock retention `mode`; not even the root user can bypass COMPLIANCE")
+	size := c.Flags().String("quota", "0", "maximum total `size`, such as 500GiB; operators only; 0 for no limit")
 	c.RunE = func(c *cobra.Command, a []string) (err error) {
 		b.name, b.mode = a[0], strings.ToUpper(b.mode)
 		switch b.quota, err = config.ParseSize(*size); {

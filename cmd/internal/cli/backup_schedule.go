@@ -53,20 +53,22 @@ func (p *program) backupSchedule() *cobra.Command {
 	var s adminapi.BackupSchedule
 	c := &cobra.Command{
 		Use:   "schedule DIRECTORY|s3://BUCKET/PREFIX",
-		Short: "Make the running server back itself up, now and then regularly",
-		Long: `Make the running server back itself up, now and then regularly. This replaces an earlier schedule.
+		Short: "Schedule regular backups of the running server, starting now",
+		Long: `Schedule regular backups of the running server, starting now. This replaces any existing schedule.
 
-The backups are encrypted whole with the passphrase. Keep a copy of it elsewhere: nobody can recover it. The server
-stores the passphrase, and for a bucket AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, sealed with its master key.`,
+Backups are fully encrypted with the passphrase. Keep a copy of it elsewhere, because it cannot be
+recovered. The server stores the passphrase encrypted with its master key. For an S3 destination it also
+stores AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY that way.`,
 		Args: args(1, "DIRECTORY|s3://BUCKET/PREFIX"),
 	}
 	addDataFlag(c)
 	f.define(c, "32MiB")
 	f.definePassphrase(c)
 	c.Flags().DurationVar(&s.Every, "every", 24*time.Hour, "`time` between two backups")
-	at := c.Flags().String("at", "03:00", "`time` of day, in UTC, from which the periods are counted")
-	c.Flags().IntVar(&s.Keep, "keep", 14, "`number` of complete backups that stay, the newest")
-	c.Flags().DurationVar(&s.VerifyEvery, "verify-every", 7*24*time.Hour, "`time` after which all files are read again")
+	at := c.Flags().String("at", "03:00", "`time` of day, in UTC, to which the schedule is aligned")
+	c.Flags().IntVar(&s.Keep, "keep", 14, "`number` of most recent complete backups to keep")
+	c.Flags().DurationVar(&s.VerifyEvery, "verify-every", 7*24*time.Hour,
+		"`time` between full verifications of the backups")
 	c.RunE = func(c *cobra.Command, a []string) error {
 		clock, err := time.Parse("15:04", *at)
 		if err != nil {
@@ -99,7 +101,7 @@ stores the passphrase, and for a bucket AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_
 
 func (p *program) backupUnschedule() *cobra.Command {
 	c := &cobra.Command{
-		Use: "unschedule", Short: "End the scheduled backups; those that exist stay", Args: args(0, ""),
+		Use: "unschedule", Short: "Stop scheduled backups; existing backups are kept", Args: args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return p.onSocket(c, func(ctx context.Context, cl *adminapi.Client) error {
 				return cl.DeleteBackupSchedule(ctx)
@@ -115,20 +117,22 @@ func (p *program) backupRestoreBucket() *cobra.Command {
 	var in backups.RestoreInput
 	c := &cobra.Command{
 		Use:   "restore-bucket BUCKET[/PREFIX]",
-		Short: "Add what a bucket of the running server lacks from a backup",
-		Long: `Add the objects and versions that a bucket of the running server lacks from a backup of that server.
+		Short: "Restore a bucket's missing objects from a backup into the running server",
+		Long: `Restore a bucket's missing objects and versions into the running server, from a backup of the same
+server.
 
-Nothing is replaced or deleted. To get the former content of objects that were overwritten, restore into another bucket
-with --to. A missing bucket is created, without its policy and its rules. After an interruption, run this again.
-Large versions that were deleted a moment ago come back after the server's --delete-grace; the command waits for that.`,
+Nothing is replaced or deleted. To recover overwritten objects, restore into another bucket with --to. A
+missing bucket is created without its policy and rules. If the command is interrupted, run it again.
+Large versions that were just deleted can be restored only after the server's --delete-grace; the
+command waits for that.`,
 		Args: args(1, "BUCKET[/PREFIX]"),
 	}
 	addDataFlag(c)
 	f.define(c, "")
 	f.definePassphrase(c)
-	from := c.Flags().String("from", "", "`place` of the backups; that of the schedule when not given")
-	c.Flags().StringVar(&in.ID, "id", "", "`backup` to read, as list shows it; the newest when not given")
-	c.Flags().StringVar(&in.To, "to", "", "`bucket` of the same account that gets the objects instead")
+	from := c.Flags().String("from", "", "backup `destination` to read; defaults to the scheduled one")
+	c.Flags().StringVar(&in.ID, "id", "", "ID of the `backup`, as shown by backup list; defaults to the latest")
+	c.Flags().StringVar(&in.To, "to", "", "restore into this `bucket` of the same account instead")
 	c.RunE = func(c *cobra.Command, a []string) (err error) {
 		in.Bucket, in.Prefix, _ = strings.Cut(strings.TrimPrefix(a[0], "s3://"), "/")
 		if *from != "" {

@@ -86,10 +86,9 @@ func MainOn(network platform.Network, args, environ []string, in, out, stderr *o
 
 func (p *program) root() *cobra.Command {
 	root := &cobra.Command{
-		Use:   "aureole",
-		Short: "Your own AWS region in one process",
-		Long: "Aureole serves S3 from plain directories and EC2 from virtual machines of this host, " +
-			"by the protocols of AWS.",
+		Use:           "aureole",
+		Short:         "Your own AWS region in one process",
+		Long:          "Aureole runs AWS-compatible services on your own hardware, including S3 on local disks and EC2 on KVM.",
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Args:          args(0, ""),
@@ -115,11 +114,11 @@ func (p *program) root() *cobra.Command {
 		root.AddCommand(commands...)
 	}
 	group("Start and use a server:", p.serve(), p.signIn(), p.env(), p.exec(), p.image(), p.enableInstances())
-	group("Reach a guest:", p.ssh(), p.console(), p.tunnel())
-	group("Find and solve problems:", p.status(), p.trace(), p.doctor(), p.removeGuests())
+	group("Connect to an instance:", p.ssh(), p.console(), p.tunnel())
+	group("Troubleshoot:", p.status(), p.trace(), p.doctor(), p.removeGuests())
 	group("Manage accounts, disks and nodes:", p.admin(), p.usage(), p.ring(), p.cluster(), p.index())
 	group("Protect and recover data:", p.backup(), p.restore(), p.repair(), p.region(), p.backupBucket())
-	group("Move in from another system:", p.migrate())
+	group("Migrate from another system:", p.migrate())
 	root.AddCommand(p.version(), p.fence(), p.acl(), p.serveLikeMinIO(), p.minioProgram())
 	return root
 }

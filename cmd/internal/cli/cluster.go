@@ -18,7 +18,7 @@ import (
 func (p *program) cluster() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cluster",
-		Short: "Combine servers into a cluster, and change its nodes",
+		Short: "Create a cluster and manage its nodes",
 		Args:  args(0, ""),
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
@@ -32,13 +32,13 @@ func (p *program) cluster() *cobra.Command {
 				})
 			}}
 	}
-	remove := change("remove", "Forget a node that is drained or lost")
-	remove.Flags().BoolVar(&force, "force", false, "the node does not respond and is lost for good")
-	drain := change("drain", "Move the instances, the votes and the blobs of a node to the others")
+	remove := change("remove", "Remove a drained or lost node")
+	remove.Flags().BoolVar(&force, "force", false, "remove a node that is unreachable and permanently lost")
+	drain := change("drain", "Move a node's instances, Raft votes and object data to the other nodes")
 	drain.Flags().BoolVar(&instancesOnly, "instances-only", false,
-		"move only instances and volumes, as before a reboot")
+		"move only instances and volumes, for example before a reboot")
 	plan := &cobra.Command{
-		Use: "plan drain|remove|promote NODE", Short: "Show what a change would move, and change nothing",
+		Use: "plan drain|remove|promote NODE", Short: "Preview the data movement that a change would cause",
 		Args: args(2, "VERB NODE"),
 		RunE: func(c *cobra.Command, a []string) error {
 			return p.changeNode(c, cluster.Change{Verb: a[0], Node: a[1], Plan: true})
@@ -46,17 +46,17 @@ func (p *program) cluster() *cobra.Command {
 	}
 	joining := cluster.Change{Verb: "join", Node: "of a node", Plan: true}
 	join := &cobra.Command{
-		Use: "join", Short: "Show what would move to an additional node", Args: args(0, ""),
+		Use: "join", Short: "Preview the data movement to a new node", Args: args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error { return p.changeNode(c, joining) },
 	}
-	join.Flags().StringVar(&joining.Zone, "zone", "", "its --node-zone")
+	join.Flags().StringVar(&joining.Zone, "zone", "", "the new node's --node-zone")
 	join.Flags().Float64Var(&joining.Weight, "weight", 0,
-		"size of its disk in `GiB`; that of the largest device if not given")
+		"the new node's disk size in `GiB`; defaults to the largest existing device")
 	plan.AddCommand(join)
 	c.AddCommand(p.clusterInit())
 	c.AddCommand(p.clusterToken(), p.clusterStatus(), plan, remove, p.clusterRecover(),
-		drain, change("cordon", "Give a host no further instances"),
-		change("promote", "Give a node that was cordoned, drained or unreachable for long its share of the work again"))
+		drain, change("cordon", "Stop scheduling new instances on a host"),
+		change("promote", "Return a cordoned, drained or long-unreachable node to service"))
 	return c
 }
 
@@ -64,10 +64,12 @@ func (p *program) clusterToken() *cobra.Command {
 	var in cluster.Invitation
 	c := &cobra.Command{
 		Use:   "token",
-		Short: "Print a token with which one more node can join",
-		Long: `Print a token for "aureole serve --join TOKEN" on one more node. Whoever uses it first gets all data and secrets.
+		Short: "Print a single-use join token",
+		Long: `Print a single-use token for "aureole serve --join TOKEN". Keep it secret: whoever uses it first gets
+all data and secrets.
 
-A server that is alone begins to listen for nodes, until it is restarted. It becomes a cluster when the first one joins.`,
+A standalone server starts listening for nodes until its next restart. It becomes a cluster when the
+first node joins.`,
 		Args: args(0, ""),
 	}
 	c.Flags().DurationVar(&in.Valid, "valid", time.Hour, "`time` after which the token expires")
@@ -95,8 +97,9 @@ A server that is alone begins to listen for nodes, until it is restarted. It bec
 
 func (p *program) clusterStatus() *cobra.Command {
 	c := &cobra.Command{
-		Use: "status", Short: "Show the nodes, their problems, and how many may fail", Args: args(0, ""),
-		Long: `Show the nodes, their problems, and how many may fail.
+		Use: "status", Short: "Show the nodes, their problems, " +
+			"and how many failures the cluster tolerates", Args: args(0, ""),
+		Long: `Show the nodes, their problems, and how many failures the cluster tolerates.
 
 The exit status is 0 even if there are problems, and 1 if this node is stopped or still starting.`,
 	}

@@ -11,12 +11,13 @@ import (
 func (p *program) clusterInit() *cobra.Command {
 	return &cobra.Command{
 		Use:   "init",
-		Short: "Let an empty data directory become the first node of a new cluster",
-		Long: `Let an empty data directory become the first node of a new cluster.
+		Short: "Initialize an empty data directory as the first node of a new cluster",
+		Long: `Initialize an empty data directory as the first node of a new cluster.
 
-A server with --cluster-address, --node-name or --node-zone does not start on an empty directory without --join, because
-it may be a node that has lost its disk. Run this command once, by hand, as the user that runs the server. Do not put it
-into a unit file or a start script: there it would found a second, empty region after the loss of a disk.`,
+A server with --cluster-address, --node-name or --node-zone does not start on an empty directory without
+--join, because it may be a node that has lost its disk. Run this command once, manually, as the user
+that runs the server. Do not put it in a unit file or startup script: after a disk failure it would
+create a second, empty region.`,
 		Args: args(0, ""), PreRunE: refuseEndpoint,
 		RunE: func(c *cobra.Command, _ []string) error {
 			path, _, err := p.dataDir(c)

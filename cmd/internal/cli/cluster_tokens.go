@@ -38,7 +38,7 @@ func (p *program) clusterTokenList() *cobra.Command {
 
 func (p *program) clusterTokenRevoke() *cobra.Command {
 	return &cobra.Command{
-		Use: "revoke ID|TOKEN|all", Short: "Make a token, or all tokens, useless", Args: args(1, "ID|TOKEN|all"),
+		Use: "revoke ID|TOKEN|all", Short: "Revoke one or all join tokens", Args: args(1, "ID|TOKEN|all"),
 		RunE: func(c *cobra.Command, a []string) error {
 			id := a[0]
 			if t, err := membership.ParseToken(id); err == nil {

@@ -22,8 +22,9 @@ import (
 
 const findsServer = `
 
-The endpoint and the keys come from AWS's variables (AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID, AWS_CA_BUNDLE, ...) or from a
-profile. Without them, the command uses the server of the data directory, as its root.`
+The endpoint and credentials come from the AWS environment variables (AWS_ENDPOINT_URL,
+AWS_ACCESS_KEY_ID, AWS_CA_BUNDLE, ...) or from a profile. Without them, the command uses the data
+directory's server as its root user.`
 
 // guestCommand holds what the commands that reach a guest have in common.
 type guestCommand struct {
@@ -46,13 +47,13 @@ func (p *program) newGuestCommand(c *cobra.Command) *guestCommand {
 func (p *program) addEndpointFlags(c *cobra.Command, o *remote.Options) {
 	c.Long += findsServer
 	config.AddFlags(c.Flags(), "data")
-	c.Flags().StringVar(&o.Profile, "profile", "", "`name` of a profile of AWS's tools")
+	c.Flags().StringVar(&o.Profile, "profile", "", "AWS profile `name`")
 	c.Flags().StringVar(&o.Endpoint, "endpoint-url", "", "`URL` of the server")
 	o.Local = func() (remote.Local, error) { return p.localServer(c) }
 }
 
 func (g *guestCommand) addDurationFlag(c *cobra.Command) {
-	c.Flags().DurationVar(&g.duration, "duration", time.Hour, "after which the server ends the session; at most 12h")
+	c.Flags().DurationVar(&g.duration, "duration", time.Hour, "maximum session duration, up to 12h")
 }
 
 // prepare checks the ID of the instance and finds the server.
@@ -88,9 +89,9 @@ func (p *program) tunnel() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "tunnel INSTANCE",
 		Short: "Connect standard input and output to the SSH port of an instance",
-		Long: `Connect standard input and output to the SSH port of an instance, through the endpoint. The
-instance needs no public address and no rule in a security group. With these lines in ~/.ssh/config, ssh, scp and rsync
-take the ID of an instance as the name of a host:
+		Long: `Connect standard input and output to an instance's SSH port through the API endpoint. The instance needs
+no public address or security group rule. With these lines in ~/.ssh/config, ssh, scp and rsync accept
+an instance ID as the host name:
 
   Host i-*
       ProxyCommand aureole tunnel %h`,
@@ -100,7 +101,7 @@ take the ID of an instance as the name of a host:
 	g.addDurationFlag(c)
 	port := c.Flags().Int("port", 22, "`port` of the guest: 22 or 3389")
 	keyFile := c.Flags().String("send-key", "", "`file` with a public key that --user may log in with for a minute")
-	user := c.Flags().String("user", defaultUser, "`name` of the guest's user, for --send-key")
+	user := c.Flags().String("user", defaultUser, "guest user `name`, for --send-key")
 	c.RunE = func(c *cobra.Command, given []string) (err error) {
 		ctx := c.Context()
 		var key []byte
@@ -140,9 +141,9 @@ func (p *program) console() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "console INSTANCE",
 		Short: "Open the serial console of an instance",
-		Long: `Open the serial console of an instance, through the endpoint. The guest needs no network. Press
-Ctrl-] to leave. A new session ends the previous one, and a session lasts an hour at most. If the input is no terminal,
-the command ends when the input has ended and the guest has been quiet for three seconds.`,
+		Long: `Open an instance's serial console through the API endpoint. The guest needs no network. Press Ctrl-] to
+exit. A new session closes the previous one, and a session lasts at most an hour. If standard input is
+not a terminal, the command exits at the end of input, once the guest has been quiet for three seconds.`,
 		Args: args(1, "INSTANCE"),
 	}
 	g := p.newGuestCommand(c)

@@ -25,7 +25,7 @@ import (
 func (p *program) usage() *cobra.Command {
 	var month string
 	var asCSV, asJSON bool
-	c := p.call("usage", "Print what all accounts have used in a month, and what that costs", 0, "",
+	c := p.call("usage", "Report monthly usage and costs for all accounts", 0, "",
 		func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) {
 			report, err := cl.MonthlyUsage(ctx, month)
 			switch e, refused := errors.AsType[*adminapi.Error](err); {
@@ -39,11 +39,12 @@ func (p *program) usage() *cobra.Command {
 				return nil, writeUsageTable(p.out, &report)
 			}
 		})
-	c.Long = `Print what all accounts have used in a month, and what that costs by the lists of "aureole admin prices".
+	c.Long = `Report monthly usage and costs for all accounts, using the price lists from "aureole admin prices".
 
-The table is rounded; CSV and JSON are exact. Months are those of UTC. A month is closed an hour after its end, and does
-not change afterwards.`
-	c.Example = "  aureole usage\n  aureole usage --month 2027-01 --csv"
+The table is rounded; CSV and JSON are exact. Months are in UTC. A month is closed an hour after it
+ends, and does not change afterwards.`
+	c.Example = `  aureole usage
+  aureole usage --month last --csv`
 	c.Flags().StringVar(&month, "month", "current", "the `month`: current, last, or one such as 2027-01")
 	c.Flags().BoolVar(&asCSV, "csv", false, "print CSV")
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
@@ -51,7 +52,7 @@ not change afterwards.`
 	c.AddCommand(p.configureUsage(),
 		p.call("export", "Run the daily export now, and print the URLs of its files", 0, "",
 			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.ExportUsage(ctx) }),
-		p.call("rewind", "Delete the usage that a wrong clock has dated in the future", 0, "",
+		p.call("rewind", "Delete usage records that a wrong clock dated in the future", 0, "",
 			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) {
 				return nil, cl.RewindUsage(ctx)
 			}))
@@ -61,7 +62,7 @@ not change afterwards.`
 
 func (p *program) configureUsage() (c *cobra.Command) {
 	var given usage.Settings
-	c = p.call("configure", "Show or set how long usage is kept, and where it is exported to", 0, "",
+	c = p.call("configure", "Show or set the usage retention period and export destination", 0, "",
 		func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) {
 			old, err := cl.UsageSettings(ctx)
 			if !c.Flags().Changed("months") {
@@ -77,7 +78,7 @@ func (p *program) configureUsage() (c *cobra.Command) {
 		})
 	c.Flags().IntVar(&given.Months, "months", 0, "`number` of closed months to keep; older ones are deleted within a day")
 	c.Flags().StringVar(&given.Export, "export", "",
-		"`s3://BUCKET/PREFIX` in the operator's account for the daily export in FOCUS; empty for none")
+		"`s3://BUCKET/PREFIX` in the operator's account for the daily FOCUS export; empty to disable")
 	return c
 }
 
@@ -159,12 +160,12 @@ func (p *program) adminPrices() *cobra.Command {
 		})
 	set.Long = `Add a price list, or replace the list with the same date.
 
-A list holds from its date until the date of the next list, and what it does not name is free. The date may be in the
-past, but not in a closed month.`
-	return parent("prices", "Say what usage costs", template, set,
+A price list applies from its date until the date of the next one. Usage types that it omits are free.
+The date may be in the past, but not in a closed month.`
+	return parent("prices", "Manage price lists", template, set,
 		p.call("list", "Print all price lists", 0, "",
 			func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) { return cl.Prices(ctx) }),
-		p.call("delete DATE", "Delete the price list with a date", 1, "DATE",
+		p.call("delete DATE", "Delete the price list with the given date", 1, "DATE",
 			func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) {
 				return nil, cl.DeletePrices(ctx, a[0])
 			}))

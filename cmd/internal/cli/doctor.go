@@ -41,12 +41,14 @@ type finding struct {
 func (p *program) doctor() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "doctor",
-		Short: "Check this machine, and say how to fix what is wrong",
-		Long: `Check the ports, disks and clock of this machine, and what virtual machines need: root, libvirt, KVM and nftables.
-It needs no server and leaves no change behind. It takes the settings that "aureole serve" would take,
-but does not know the flags with which a running server was started: repeat them, and see also "aureole status".
+		Short: "Check this machine for problems and suggest fixes",
+		Long: `Check this machine's ports, disks and clock, and the requirements for virtual machines: root, libvirt,
+KVM and nftables. The command needs no server and leaves the machine unchanged. It reads the same
+settings as "aureole serve", but cannot see a running server's flags, so pass them again. See also
+"aureole status".
 
-The exit status is 1 if there is a problem. What virtual machines lack is only a warning, unless the hypervisor is libvirt.`,
+The exit status is 1 if there is a problem. A missing requirement for virtual machines is only a
+warning, unless the hypervisor is libvirt.`,
 		Args: args(0, ""),
 	}
 	config.AddFlags(c.Flags(), "data", "listen", "admin-listen", "website-listen", "console-listen",

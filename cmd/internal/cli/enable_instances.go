@@ -28,12 +28,14 @@ const (
 func (p *program) enableInstances() *cobra.Command {
 	return &cobra.Command{
 		Use:   "enable-instances",
-		Short: "Let the packaged server run virtual machines",
-		Long: `Let the server of the .deb or .rpm package run virtual machines. This needs root, and can be repeated.
+		Short: "Enable virtual machines on a server installed from a package",
+		Long: `Enable virtual machines on a server installed from the .deb or .rpm package. Requires root, and is safe
+to repeat.
 
-It installs libvirt and qemu where there is apt, activates ` + guestsDropIn + `, gives the data
-directories to root, and restarts aureole.service if it runs. The server then runs as root, in a part of its sandbox.
-It opens the way for guests through Docker, ufw and firewalld, unless the setting host-firewall is check or off.`,
+The command installs libvirt and QEMU on systems with apt, activates ` + guestsDropIn + `,
+makes root the owner of the data directories, and restarts aureole.service if it is running. The server
+then runs as root, with a reduced sandbox. It allows guest traffic through Docker, ufw and firewalld,
+unless host-firewall is set to check or off.`,
 		Args: args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error {
 			if _, err := os.Stat(guestsDropIn); err != nil {

@@ -22,21 +22,23 @@ import (
 func (p *program) env() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "env",
-		Short: "Print shell lines that point AWS tools at the server",
-		Long: `Print shell lines that point AWS tools at the server on the data directory, with the root account's keys:
+		Short: "Print environment variables that point AWS tools at the server",
+		Long: `Print environment variables that point AWS tools at the data directory's server, with the operator's
+root credentials:
 
-  eval "$(aureole env)"                  sh, bash, zsh
-  aureole env --shell fish | source      fish
-  aureole env --shell dotenv > .env      NAME=value lines
-  aureole env --terraform > provider.tf  a provider block for Terraform and OpenTofu
-  eval "$(aureole env --eucalyptus)"     writes eucarc, aureole.ini and cloud-cert.pem for euca2ools
+  eval "$(aureole env)"                  # sh, bash, zsh
+  aureole env --shell fish | source      # fish
+  aureole env --shell dotenv > .env      # NAME=value lines
+  aureole env --terraform > provider.tf  # a provider block for Terraform and OpenTofu
+  eval "$(aureole env --eucalyptus)"     # writes eucarc, aureole.ini and cloud-cert.pem for euca2ools
 
-Tools of 2023 and later take the endpoint from AWS_ENDPOINT_URL. The AWS CLI before 1.29 and 2.13 does not know that
-variable (Debian 12 has 2.9), so for shells the lines also define a function "aws" that passes --endpoint-url.`,
+Tools released since 2023 read the endpoint from AWS_ENDPOINT_URL. The AWS CLI before 1.29 and 2.13
+ignores that variable (Debian 12 has 2.9), so the shell output also defines a function "aws" that passes
+--endpoint-url.`,
 		Args: args(0, ""),
 	}
 	config.AddFlags(c.Flags(), "data", "listen", "region", "tls-self-signed", "tls-cert", "tls-key", "tls-acme")
-	shell := c.Flags().String("shell", "sh", "`kind` of lines: sh, fish or dotenv")
+	shell := c.Flags().String("shell", "sh", "output `format`: sh, fish or dotenv")
 	terraform := c.Flags().Bool("terraform", false, "print a block that configures Terraform's AWS provider instead")
 	eucalyptus := c.Flags().Bool("eucalyptus", false,
 		"write the files for euca2ools, and print the line that loads them")

@@ -26,15 +26,19 @@ const ephemeralPrefix = "aureole-ephemeral-"
 func (p *program) exec() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "exec [settings] -- COMMAND [ARGUMENT]...",
-		Short: "Run a command against a new, empty server, and remove the server afterwards",
-		Long: `Start a server as "aureole serve --ephemeral" does, run a command with the variables of "aureole env", and remove the
-server with all its data. The exit status is that of the command. Instances are simulated: they have no guests.
-With --hypervisor libvirt, as root, they are real guests of the tiny image, which are removed too.
+		Short: "Run a command against a temporary, empty server",
+		Long: `Start a temporary server, run a command with the variables from "aureole env", and then delete the
+server and all its data. Aureole exits with the command's exit status. The data directory is created
+under TMPDIR.
+
+Instances are simulated by default. As root, add --hypervisor libvirt to run virtual machines from the
+tiny image; they are deleted too.
 
   aureole exec -- pytest
-  aureole exec --region eu-west-1 -- sh -c 'aws s3 mb s3://b && aws s3 ls'
+  aureole exec -- aureole status
+  aureole exec --region eu-west-1 -- sh -c 'aws s3 mb s3://my-bucket && aws s3 ls'
 
-The settings are those of "aureole serve".`,
+The command accepts the settings of "aureole serve", except --data, --instance-dir and --join.`,
 		Args: func(c *cobra.Command, given []string) error {
 			if len(given) == 0 {
 				return fmt.Errorf("%w: %s -- COMMAND [ARGUMENT]...", errUsage, c.CommandPath())
@@ -43,8 +47,8 @@ The settings are those of "aureole serve".`,
 		},
 		DisableFlagsInUseLine: true,
 	}
-	config.AddFlags(c.Flags())
-	c.SetUsageFunc(groupedUsage)
+	config.AddEphemeralFlags(c.Flags())
+	showCommonFlags(c, "region", "hypervisor", "listen", "log-level", "config")
 	c.Flags().SetInterspersed(false)
 	c.RunE = func(c *cobra.Command, command []string) error {
 		// The command decides what a signal does, and the server stays until the command has ended.

@@ -121,7 +121,7 @@ func bundleCertificate(
 	return who.Text("Account"), found.Text("serviceCertificates/item/certificate"), cmp.Or(unknown, err)
 }
 
-const bundleKeyUsage = "`file` with the private key of the old cloud, or of a bundle's maker, in PEM; repeatable"
+const bundleKeyUsage = "PEM `file` with the private key of the old cloud or of the bundle's creator; repeatable"
 
 func readBundleKeys(files []string) (keys []*rsa.PrivateKey, err error) {
 	for _, name := range files {

@@ -90,11 +90,12 @@ func serverRuns(ctx context.Context, dataDir string) bool {
 func (p *program) removeGuests() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove-guests",
-		Short: "Power off the guests that a stopped server has left, and remove their network",
-		Long: `Power off the guests of a data directory at once, remove them from libvirt, and remove their network from this machine.
-That includes what the server has added to the firewalls of Docker, ufw and firewalld.
-Their disks stay, so a server on the directory can start the instances again. The directory need not exist any more.
-This needs root, and refuses while a server runs on the directory.`,
+		Short: "Power off a stopped server's guests and remove their network",
+		Long: `Immediately power off a data directory's guests, remove them from libvirt, and remove their network from
+this machine, including the rules that the server added to Docker, ufw and firewalld.
+
+Disks are kept, so a server on the same directory can start the instances again. The directory does not
+have to exist. The command requires root, and fails while a server is running on the directory.`,
 		Args: args(0, ""),
 	}
 	config.AddFlags(c.Flags(), "data", "instance-dir", "host-prefix", "libvirt-socket")

@@ -25,7 +25,7 @@ import (
 func (p *program) image() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "image",
-		Short: "Machine images of a running server",
+		Short: "Manage machine images (AMIs) on a running server",
 		Args:  args(0, ""),
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
@@ -41,9 +41,12 @@ func (p *program) imageImport() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "import FILE|URL|s3://BUCKET/KEY",
 		Short: "Create a machine image from a disk image (qcow2, raw, vmdk, vhd) and print its id",
-		Long: `Create a machine image from a disk image and print its id. The image belongs to the root account; --public lets others launch it.
-Cloud images of the distributions work as they are: take the generic or ec2 flavour, in qcow2 or raw.
-FILE, --kernel and --initrd may be manifests of bundles (NAME.manifest.xml) that were made for another cloud.`,
+		Long: `Create a machine image from a disk image and print its ID. The image belongs to the operator's account;
+--public lets other accounts launch it. Linux cloud images work unmodified: use the generic or ec2
+variant, in qcow2 or raw format.
+
+FILE, --kernel and --initrd may be bundle manifests (NAME.manifest.xml) that were created for another
+cloud.`,
 		Args: args(1, "FILE|URL|s3://BUCKET/KEY"),
 		RunE: func(c *cobra.Command, a []string) error {
 			if n.Name == "" {
@@ -55,17 +58,18 @@ FILE, --kernel and --initrd may be manifests of bundles (NAME.manifest.xml) that
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&n.Name, "name", "", "`name` of the image; the file's when not given")
+	f.StringVar(&n.Name, "name", "", "image `name`; defaults to the file name")
 	f.StringVar(&n.Description, "description", "", "`text` that describes it")
 	f.StringVar(&n.Architecture, "arch", "x86_64", "`architecture`: x86_64 or arm64")
 	f.StringVar(&n.BootMode, "boot-mode", "", "`mode`: legacy-bios or uefi")
 	f.BoolVar(&n.Public, "public", false, "let all accounts launch it")
-	f.StringVar(&n.Owner, "owner", "", "account `id` under which searches find it, such as 099720109477; no account may have it")
+	f.StringVar(&n.Owner, "owner", "",
+		"owner `id` for image searches, such as 099720109477; must not belong to an existing account")
 	f.StringVar(&n.Alias, "owner-alias", "", "`alias` of the owner; with amazon, queries for Amazon's images find it")
-	f.StringVar(&kernel, "kernel", "", "`file` of a kernel that is booted instead of what the disk holds")
-	f.StringVar(&initrd, "initrd", "", "`file` of its initrd")
+	f.StringVar(&kernel, "kernel", "", "kernel `file` to boot instead of the kernel on the disk")
+	f.StringVar(&initrd, "initrd", "", "initrd `file` for --kernel")
 	f.StringArrayVar(&keyFiles, "bundle-key", nil, bundleKeyUsage)
-	f.StringVar(&n.Cmdline, "cmdline", "", "`arguments` of the kernel")
+	f.StringVar(&n.Cmdline, "cmdline", "", "kernel command line `arguments`")
 	return c
 }
 
@@ -150,10 +154,12 @@ func (p *program) imageTiny() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "tiny",
 		Short: "Build a small Linux image from Debian packages, make it a public machine image, and print its id",
-		Long: `Build a small Linux image from the packages of the Debian release that this runs on, and make it a public machine image
-unless it is one already. It boots in seconds, knows ssh, user data and instance metadata,
-and suits tests and first steps.
-If the server only simulates instances, nothing is built, and the id is that of the image aureole-simulated.`,
+		Long: `Build a small Linux image from the packages of this machine's Debian release, and register it as a
+public machine image unless it already exists. It boots in seconds and supports SSH, user data and
+instance metadata, which makes it useful for tests and tutorials.
+
+If the server only simulates instances, nothing is built, and the command prints the ID of the image
+aureole-simulated.`,
 		Args: args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error {
 			if dir == "" {
@@ -184,8 +190,8 @@ If the server only simulates instances, nothing is built, and the id is that of 
 		},
 	}
 	c.Flags().StringVar(&dir, "dir", "",
-		"`directory` to build in, kept for the next time; in the user's cache when not given")
-	c.Flags().StringVar(&cmdline, "cmdline", "", "additional `arguments` of the kernel, if the image is new")
+		"build `directory`, reused by later builds; defaults to one in the user's cache")
+	c.Flags().StringVar(&cmdline, "cmdline", "", "additional kernel `arguments`, if the image is new")
 	c.Flags().BoolVar(&force, "force", false, "build the image even if no host of the server runs real guests")
 	return c
 }
@@ -226,11 +232,11 @@ func (p *program) imageWarm() *cobra.Command {
 	var instanceType string
 	c := &cobra.Command{
 		Use:   "warm AMI",
-		Short: "Boot an image once, so that its instances start from memory",
-		Long: `Boot an image of the root account up to the point where it needs a network interface, and keep its memory and disk. Instances with the
-processors and the memory of --type then begin there. The guest must take part, as the tiny image does:
-see docs/reference/ec2-launch.md.
-"aws ec2 disable-fast-launch" undoes it.`,
+		Short: "Enable fast launch: boot an image once, so that its instances start from saved memory",
+		Long: `Boot one of the operator's images until it needs a network interface, and save its memory and disk.
+Instances with the same vCPUs and memory as --type then start from that state. The guest must support
+this, as the tiny image does: see docs/reference/ec2-launch.md. To undo it, run "aws ec2
+disable-fast-launch".`,
 		Args: args(1, "AMI"),
 		RunE: func(c *cobra.Command, a []string) error {
 			return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error {

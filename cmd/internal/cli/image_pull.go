@@ -29,10 +29,11 @@ func (p *program) imagePull() *cobra.Command {
 	var keyring string
 	c := &cobra.Command{
 		Use:   "pull [NAME]",
-		Short: "Fetch the cloud image of a Linux distribution and print its id, or list the distributions",
-		Long: `Fetch the newest cloud image of a distribution for x86_64, check its checksum and its signature, and print its id.
-All accounts can launch it, and find it by the owner, the name and the SSM parameters that it has on AWS.
-If the server has that image or a newer one, nothing is fetched. Without NAME, list the distributions.
+		Short: "Download a Linux cloud image and print its ID, or list the distributions",
+		Long: `Download a distribution's latest x86_64 cloud image, verify its checksum and signature, and print its
+ID. All accounts can launch the image, and find it by the same owner, name and SSM parameters as on AWS.
+Nothing is downloaded if the server already has this image or a newer one. Without NAME, list the
+distributions.
 
   aureole image pull debian-12`,
 		Args: func(c *cobra.Command, given []string) error { return args(min(len(given), 1), "[NAME]")(c, given) },

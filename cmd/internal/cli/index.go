@@ -12,23 +12,24 @@ import (
 
 func (p *program) index() *cobra.Command {
 	c := &cobra.Command{
-		Use: "index", Short: "Keep the records of objects in an external database", Args: args(0, ""),
+		Use: "index", Short: "Manage an object index in an external database", Args: args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	addRemoteFlags(c)
 	c.AddCommand(&cobra.Command{
-		Use: "move", Short: "Move the embedded index to the database of --index-store", Args: args(0, ""),
-		Long: `Move the records of objects from the nodes to the database, while the cluster serves.
+		Use: "move", Short: "Migrate the embedded object index to the --index-store database", Args: args(0, ""),
+		Long: `Migrate the object index from the nodes to the external database while the cluster stays online.
 
-First restart every node with --index-store. If the command is interrupted, the cluster goes on serving; run the
-command again, on any node that stores data. Only a backup and a restore undo the move.`,
+First restart every node with --index-store. If the command is interrupted, the cluster keeps serving;
+run the command again on any storage node. The only way to undo the migration is to back up and restore.`,
 		RunE: func(c *cobra.Command, _ []string) error { return p.remote(c, p.moveIndex) },
 	}, &cobra.Command{
-		Use: "accept-loss", Short: "Go on with a database that has lost commits", Args: args(0, ""),
-		Long: `Go on with a database that has lost commits, such as one that was restored from its own backup.
+		Use: "accept-loss", Short: "Continue with a database that has lost commits", Args: args(0, ""),
+		Long: `Continue with a database that has lost commits, such as one that was restored from its own backup.
 
-Newer objects and buckets are lost, and their bodies are removed as orphans. Objects that were deleted or replaced
-since come back, and may lack their bodies: "aureole admin scrub" lists them. Restart all nodes afterwards.`,
+Newer objects and buckets are lost, and their data is deleted as orphaned. Objects that were deleted or
+overwritten since then reappear, possibly without their data: "aureole admin scrub" lists them. Restart
+all nodes afterwards.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {
 				return cl.AcceptIndexLoss(ctx)

@@ -33,10 +33,11 @@ type migrateFlags struct {
 func (p *program) migrate() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "migrate",
-		Short: "Copy another store or cloud into the server of this machine",
-		Long: "Copy another store or cloud into the server of this machine.\n\n" +
-			"The same command resumes after an interruption, and copies only what has changed since the last run.\n" +
-			"It ends with a report, and with the exit status 6 if something could not come along.",
+		Short: "Migrate from another object store or cloud to this machine's server",
+		Long: `Migrate from another object store or cloud to this machine's server.
+
+Run the same command again to resume after an interruption, or to copy only what has changed since the
+last run. The command prints a report, and exits with status 6 if something could not be migrated.`,
 		Args: args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
@@ -52,12 +53,12 @@ func (p *program) migrate() *cobra.Command {
 func (f *migrateFlags) addCommonFlags(c *cobra.Command) {
 	addDataFlag(c)
 	s := c.Flags()
-	s.StringVar(&f.sourceProfile, "source-profile", "", "`name` of a profile with the keys of the source")
+	s.StringVar(&f.sourceProfile, "source-profile", "", "AWS profile `name` with credentials for the source")
 	s.StringVar(&f.sourceRegion, "source-region", "", "`region` of the source")
-	s.StringVar(&f.profile, "profile", "", "`name` of a profile with keys of the account that gets everything; "+
-		"the operator's account when not given")
+	s.StringVar(&f.profile, "profile", "",
+		"AWS profile `name` for the destination account; defaults to the operator's account")
 	s.BoolVar(&f.dryRun, "dry-run", false, "only report what a run would do")
-	s.StringVar(&f.rate, "rate", "0", "`size` that is read a second at most; 0 for no limit")
+	s.StringVar(&f.rate, "rate", "0", "maximum read rate, as a `size` per second; 0 for no limit")
 	s.BoolVar(&f.json, "json", false, "print the report as JSON")
 	s.StringVar(&f.report, "report", "", "also write the report as JSON to this `file`")
 }
@@ -66,9 +67,9 @@ const operatorAccountFlag = "operator-account"
 
 // addUserFlags adds the flags of a source with users.
 func (f *migrateFlags) addUserFlags(c *cobra.Command) {
-	c.Flags().BoolVar(&f.selection.NoUsers, "no-users", false, "leave out users, groups, roles and policies")
+	c.Flags().BoolVar(&f.selection.NoUsers, "no-users", false, "skip users, groups, roles and policies")
 	c.Flags().BoolVar(&f.operatorAccount, operatorAccountFlag, false,
-		"let the users of the source have their rights in the operator's account")
+		"allow migrated users to keep their permissions in the operator's account")
 }
 
 // checkAccount keeps the users of a source out of the operator's account, unless the operator has asked for them.
@@ -85,9 +86,10 @@ func (f *migrateFlags) checkAccount(c *cobra.Command, to *migrate.Target) error 
 func (f *migrateFlags) addBucketFlags(c *cobra.Command) {
 	s, to := c.Flags(), &f.selection
 	s.StringArrayVar(&to.Buckets, "bucket", nil, "copy only the bucket with this `name`; may be repeated")
-	s.BoolVar(&to.Overwrite, "overwrite", false, "write into buckets and over objects that are not from this source")
+	s.BoolVar(&to.Overwrite, "overwrite", false,
+		"write to existing buckets and overwrite objects that did not come from this source")
 	s.BoolVar(&to.KeepDeleted, "keep-deleted", false, "keep what the source has deleted since an earlier run")
-	s.IntVar(&to.Workers, "workers", 16, "`number` of objects that are read at once")
+	s.IntVar(&to.Workers, "workers", 16, "`number` of objects to read concurrently")
 }
 
 // migrateObjects runs the migration of a source of objects.

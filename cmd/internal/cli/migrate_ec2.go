@@ -19,10 +19,13 @@ func (p *program) migrateEC2(f *migrateFlags) *cobra.Command {
 	var keyFiles []string
 	c := &cobra.Command{
 		Use:   "ec2 URL",
-		Short: "Copy an account of Eucalyptus, or of any other EC2 endpoint",
-		Long: "Copy the key pairs, VPCs, security groups, IAM, images, snapshots, volumes and stopped instances of an account.\n\n" +
-			"The keys are those of --source-profile, else EC2_ACCESS_KEY and EC2_SECRET_KEY as a eucarc sets them, else those\n" +
-			"of AWS's tools. Each copy has its old id in the tag aureole:source-id.",
+		Short: "Migrate an account from Eucalyptus or any other EC2 endpoint",
+		Long: `Copy an account's key pairs, VPCs, security groups, IAM resources, images, snapshots, volumes and
+stopped instances.
+
+Source credentials come from --source-profile, then from EC2_ACCESS_KEY and EC2_SECRET_KEY as set by a
+eucarc file, then from the standard AWS configuration. Each copy records its original ID in the tag
+aureole:source-id.`,
 		Args: args(1, "URL"),
 		RunE: func(c *cobra.Command, a []string) (err error) {
 			source.EC2, err = s3client.LoadConfig(c.Context(), a[0], f.sourceProfile, f.sourceRegion,
@@ -52,13 +55,15 @@ func (p *program) migrateEC2(f *migrateFlags) *cobra.Command {
 	}
 	f.addUserFlags(c)
 	s := c.Flags()
-	s.BoolVar(&source.AllowSnapshots, "allow-snapshots", false, "read volumes by temporary snapshots in the source")
+	s.BoolVar(&source.AllowSnapshots, "allow-snapshots", false,
+		"create temporary snapshots in the source to read its volumes")
 	s.StringVar(&files, "files", "", "`directory` with ID.raw for volumes and snapshots, and NAME.pub for key pairs")
 	s.StringVar(&source.Stacks, "stacks", "", "save the templates and parameters of stacks in this `directory`")
 	s.StringArrayVar(&keyFiles, "bundle-key", nil, bundleKeyUsage)
-	s.StringVar(&source.IAM, "iam-url", "", "`URL` of the source's IAM, if it does not follow from that of EC2")
-	s.StringVar(&source.S3, "s3-url", "", "`URL` of the source's S3, likewise")
-	s.StringVar(&source.EBS, "ebs-url", "", "`URL` of the source's EBS direct APIs, likewise")
-	s.StringVar(&source.CloudFormation, "cloudformation-url", "", "`URL` of the source's CloudFormation, likewise")
+	s.StringVar(&source.IAM, "iam-url", "", "source IAM `URL`, if it cannot be derived from the EC2 URL")
+	s.StringVar(&source.S3, "s3-url", "", "source S3 `URL`, if it cannot be derived from the EC2 URL")
+	s.StringVar(&source.EBS, "ebs-url", "", "source EBS direct API `URL`, if it cannot be derived from the EC2 URL")
+	s.StringVar(&source.CloudFormation, "cloudformation-url", "",
+		"source CloudFormation `URL`, if it cannot be derived from the EC2 URL")
 	return c
 }

@@ -17,9 +17,10 @@ import (
 func (p *program) migrateS3(f *migrateFlags) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "s3 URL",
-		Short: "Copy the buckets of any S3 endpoint, with all versions and settings",
-		Long: "Copy the buckets of any S3 endpoint, with all versions and settings.\n\n" +
-			"The keys of the source are those of --source-profile, or else those that AWS's tools would use.",
+		Short: "Migrate buckets from any S3 endpoint, with all versions and settings",
+		Long: `Copy buckets from any S3 endpoint, with all versions and settings.
+
+Source credentials come from --source-profile, or else from the standard AWS configuration.`,
 		Args: args(1, "URL"),
 		RunE: func(c *cobra.Command, a []string) error {
 			cfg, err := s3client.LoadConfig(c.Context(), a[0], f.sourceProfile, f.sourceRegion, "", "")
@@ -39,18 +40,21 @@ func (p *program) migrateS3(f *migrateFlags) *cobra.Command {
 
 func (f *migrateFlags) addETagFlag(c *cobra.Command) {
 	c.Flags().BoolVar(&f.selection.OpaqueETags, "opaque-etags", false,
-		"accept bodies that do not match their ETags, for a source whose ETags are no MD5 sums")
+		"accept object data that does not match its ETag, for sources whose ETags are not MD5 hashes")
 }
 
 func (p *program) migrateMinIO(f *migrateFlags) *cobra.Command {
 	var listedOnly bool
 	c := &cobra.Command{
 		Use:   "minio URL|DIRECTORY...",
-		Short: "Copy the buckets, users and policies of a MinIO",
-		Long: "Copy the buckets, users and policies of a MinIO.\n\n" +
-			"The keys of MinIO's root are those of --source-profile, or else MINIO_ROOT_USER and MINIO_ROOT_PASSWORD." +
-			"\n\nDirectories are the drives of a stopped MinIO, also as /disk{1...4}. Drives may be missing up to\n" +
-			"the parity. If they are encrypted, set MINIO_KMS_SECRET_KEY.",
+		Short: "Migrate buckets, users and policies from MinIO",
+		Long: `Copy buckets, users and policies from MinIO.
+
+MinIO's root credentials come from --source-profile, or else from MINIO_ROOT_USER and
+MINIO_ROOT_PASSWORD.
+
+To read a stopped MinIO deployment, pass its drives as directories; /disk{1...4} works too. As many
+drives may be missing as the parity allows. If they are encrypted, set MINIO_KMS_SECRET_KEY.`,
 		RunE: func(c *cobra.Command, a []string) error {
 			if len(a) > 0 && !strings.Contains(a[0], "://") {
 				return p.migrateDrives(c, f, a)

@@ -20,11 +20,13 @@ import (
 func (p *program) migrateSwift(f *migrateFlags) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "swift URL",
-		Short: "Copy the containers of an account of OpenStack Swift",
-		Long: `Copy the containers of an account of OpenStack Swift, with their versions, expiry and public access.
+		Short: "Migrate containers from an OpenStack Swift account",
+		Long: `Copy containers from an OpenStack Swift account, with their versions, expiration and public access
+settings.
 
-URL is where the user signs in. The keys come from ST_USER and ST_KEY, from the OS_* variables of an openrc file, or
-from the cloud in clouds.yaml that --source-profile names. With only OS_AUTH_TOKEN, URL is that of the account.
+URL is the authentication URL. Credentials come from ST_USER and ST_KEY, from the OS_* variables of an
+openrc file, or from the clouds.yaml entry that --source-profile names. If you have only OS_AUTH_TOKEN,
+pass the account's storage URL.
 
   aureole migrate swift "$OS_AUTH_URL"`,
 		Args: args(1, "URL"),

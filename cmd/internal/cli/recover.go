@@ -21,22 +21,24 @@ var errStillRunning = errors.New("stop the server first")
 func (p *program) clusterRecover() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "recover",
-		Short: "Turn the stopped survivors into a single server, after the majority is lost for good",
-		Long: `Turn a stopped node into a single server, after the majority of its cluster is lost for good.
+		Short: "Rebuild a single server from the surviving nodes after permanent quorum loss",
+		Long: `Turn a stopped node into a single server after its cluster has permanently lost quorum.
 
-Stop all survivors, mount or copy their data directories on this machine, and name each with --survivor. The server gets
-the newest replica of each shard, and those directories become its devices. The last writes, and the bodies that no
-survivor has, are lost. Of a cluster of two nothing is lost. New nodes can join afterwards.
+Stop all surviving nodes, mount or copy their data directories onto this machine, and pass each with
+--survivor. The server uses the newest replica of each shard, and the directories become its devices.
+The most recent writes are lost, as is object data that no survivor has. A two-node cluster loses
+nothing. New nodes can join afterwards.
 
-With an erasure code, a body of 512 KiB or more needs the disks of several nodes: two for 2+1, three for 3+2, four for
-4+2. So name every data directory that can still be read, also those of dead machines. They cannot be added later.
+With erasure coding, an object of 512 KiB or more needs the disks of several nodes: two for 2+1, three
+for 3+2, four for 4+2. So pass every readable data directory, including those of failed machines. They
+cannot be added later.
 
 ` + lostNodesWarning + `
 
 If the command is interrupted, repeat it with the same directories.`,
 		Args: args(0, ""), PreRunE: refuseEndpoint,
 	}
-	accept := c.Flags().Bool("accept-loss", false, "go on without what only other nodes have")
+	accept := c.Flags().Bool("accept-loss", false, "accept the loss of data that exists only on other nodes")
 	survivors := c.Flags().StringArray("survivor", nil, "data `directory` of another stopped node; repeatable")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		dataPath, cfg, err := p.dataDir(c)

@@ -17,7 +17,7 @@ import (
 func (p *program) region() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "region",
-		Short: "Pair this installation with a second site, and fail over",
+		Short: "Pair with another region for disaster recovery, and fail over",
 		Args:  args(0, ""),
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
@@ -32,9 +32,10 @@ func (p *program) region() *cobra.Command {
 		})
 	status.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	c.AddCommand(p.regionToken(), p.regionPair(), status,
-		p.changePair("cut", "End the pair, without asking the other region; all data and guards stay", "",
+		p.changePair("cut", "Unpair without contacting the other region; data and lock guards are kept", "",
 			func(ctx context.Context, cl *adminapi.Client, _ string) error { return cl.CutRegion(ctx) }),
-		p.changePair("limit", "Limit the bytes a second between each node and the other region: 10MiB, or 0", "SIZE",
+		p.changePair("limit",
+			"Limit each node's bandwidth to the other region, in bytes per second: 10MiB, or 0", "SIZE",
 			func(ctx context.Context, cl *adminapi.Client, size string) error {
 				limit, err := config.ParseSize(size)
 				if err != nil {
@@ -74,28 +75,30 @@ func (p *program) sharingCommands() []*cobra.Command {
 			return cl.ChangeSharing(ctx, id, name, change)
 		})
 	}
-	follow := verb("follow", "Create an account that the other region shares, and follow its users, roles and keys")
+	follow := verb("follow", "Replicate a shared account's users, roles and keys from the other region")
 	follow.Flags().BoolVar(&change.Replace, "replace", false,
-		"the account is here from an earlier pair: keep its data, and replace its users, roles, policies and keys")
-	unlock := verb("unlock", "Let a shared account lift legal holds, bypass governance and change KMS keys for a while")
+		"reuse an account from an earlier pairing: keep its data, and replace its users, roles, policies and keys")
+	unlock := verb("unlock",
+		"Temporarily allow a shared account to remove legal holds, bypass governance retention and change KMS keys")
 	unlock.Flags().DurationVar(&lifted, "for", time.Hour, "`duration`, at most 24h; 0 restores the guard now")
 	return []*cobra.Command{
-		verb("share", "Let the other region follow an account of this region"), follow, unlock,
-		verb("home", "Make this region the home of a shared account, also while the other region is down"),
-		verb("unshare", "End the sharing of an account and its guard; the account and its data stay"),
+		verb("share", "Allow the other region to replicate an account"), follow, unlock,
+		verb("home", "Make this region a shared account's home region, even while the other region is down"),
+		verb("unshare", "Stop sharing an account and remove its lock guard; the account and its data are kept"),
 	}
 }
 
 func addReachFlags(c *cobra.Command, r *region.Reach) {
 	c.Flags().StringSliceVar(&r.Addresses, "address", nil,
-		"`host:port` by which the other region reaches --region-listen; once for each node of a cluster")
+		"`host:port` at which the other region reaches --region-listen; repeat for each node of a cluster")
 	c.Flags().StringVar(&r.Endpoint, "client-address", "",
 		"`host:port` of this region's endpoint, for DescribeRegions in the other region")
 }
 
 func (p *program) regionToken() *cobra.Command {
 	var n adminapi.NewRegionToken
-	c := p.call("token", `Print a token for "aureole region pair" in the other region; it works once, for an hour`, 0, "",
+	c := p.call("token",
+		`Print a single-use token for "aureole region pair" in the other region, valid for an hour`, 0, "",
 		func(ctx context.Context, cl *adminapi.Client, _ []string) (any, error) {
 			token, err := cl.CreateRegionToken(ctx, n)
 			if err == nil {
@@ -104,13 +107,14 @@ func (p *program) regionToken() *cobra.Command {
 			return nil, err
 		})
 	addReachFlags(c, &n.Reach)
-	c.Flags().StringSliceVar(&n.Accounts, "account", nil, "`id` of an account to share, several times or with commas")
+	c.Flags().StringSliceVar(&n.Accounts, "account", nil, "`id` of an account to share; repeatable or comma-separated")
 	return c
 }
 
 func (p *program) regionPair() *cobra.Command {
 	var pairing adminapi.Pairing
-	c := p.changePair("pair", "Pair with the region that has printed a token; - reads it from standard input", "TOKEN",
+	c := p.changePair("pair",
+		"Pair with the region that issued a token; - reads the token from standard input", "TOKEN",
 		func(ctx context.Context, cl *adminapi.Client, token string) error {
 			if err := (secretFlag{p.in, &pairing.Token}).Set(token); err != nil {
 				return err

@@ -22,9 +22,9 @@ func addDataFlag(c *cobra.Command) { config.AddFlags(c.PersistentFlags(), "data"
 // addRemoteFlags adds the flags by which a command finds a server on any machine.
 func addRemoteFlags(c *cobra.Command) {
 	addDataFlag(c)
-	c.PersistentFlags().String("endpoint-url", "", "`URL` of a server to call with AWS's credentials, instead of the "+
-		"server of the data directory")
-	c.PersistentFlags().String("profile", "", "`name` of a profile of AWS's tools, with an endpoint and credentials")
+	c.PersistentFlags().String("endpoint-url", "",
+		"`URL` of a server to call with AWS credentials, instead of using the local admin socket")
+	c.PersistentFlags().String("profile", "", "AWS profile `name` with an endpoint and credentials")
 }
 
 // namedEndpoint returns the flags of addRemoteFlags. ok is false if the command does not have them.

@@ -21,16 +21,17 @@ func (p *program) repair() *cobra.Command {
 	var accept, forget bool
 	c := &cobra.Command{
 		Use:   "repair DIR",
-		Short: "Check and repair the store of a stopped server",
-		Long: `Check the store of a stopped server, of which DIR is a data directory.
+		Short: "Check and repair a stopped server's metadata store",
+		Long: `Check and repair a stopped server's metadata store. DIR is one of its data directories.
 
-What can be put right without a loss is. Where something is lost, the command lists it and stops; a backup that is
-restored by "aureole restore" has it still. With --accept-loss it goes on with what is left. Damaged files are kept.`,
+Repairs that lose no data are made automatically. If data is lost, the command lists it and stops. You
+can then restore a backup with "aureole restore", or add --accept-loss to continue with the remaining
+data. Corrupt files are kept.`,
 		Args: args(1, "DIR"),
 	}
-	c.Flags().BoolVar(&accept, "accept-loss", false, "go on without what is lost")
+	c.Flags().BoolVar(&accept, "accept-loss", false, "continue without the lost data")
 	c.Flags().BoolVar(&forget, "forget-lost", false,
-		"let the server remove bodies whose records an earlier repair lost")
+		"allow the server to delete object data whose metadata was lost in an earlier repair")
 	c.RunE = func(c *cobra.Command, a []string) (err error) {
 		path, err := filepath.Abs(a[0])
 		if err != nil {

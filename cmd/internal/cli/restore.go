@@ -21,24 +21,26 @@ func (p *program) restore() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore DIRECTORY|s3://BUCKET/PREFIX --data DIR",
 		Short: "Restore a backup into empty data directories",
-		Long: `Restore the newest backup, or that of --id, into the directories of --data, which must be absent or empty. Each of them becomes a
-device; there may be more or fewer than the server had. A restore that was cut off is simply run again.
+		Long: `Restore the latest backup, or the one given by --id, into the --data directories, which must be empty or
+not exist. Each directory becomes a device; their number may differ from the original server's. If a
+restore is interrupted, run it again.
 
-A backup without keys needs the node.key of the server that was backed up (--node-key). Without it (--keys none) everything is
-restored but no server starts on the directories before the file is there: it opens users' secrets and encrypted objects.
+A backup without keys needs the original server's node.key (--node-key), which decrypts users' secrets
+and encrypted objects. With --keys none everything else is restored, but the server does not start until
+that file is in place.
 
-The passphrase, or the file of --node-key, also proves that nobody has changed the backup. Backups of early builds
-have no signature, and need --unsigned.`,
+The passphrase or the --node-key file also verifies that the backup has not been tampered with. Backups
+from early builds have no signature, and need --unsigned.`,
 		Args: args(1, "DIRECTORY|s3://BUCKET/PREFIX --data DIR"),
 	}
 	config.AddFlags(c.Flags(), "data")
 	f.define(c, "")
 	f.definePassphrase(c)
 	keys := ""
-	c.Flags().StringVar(&id, "id", "", "`backup` to restore, as list shows it; the newest when not given")
+	c.Flags().StringVar(&id, "id", "", "ID of the `backup`, as shown by backup list; defaults to the latest")
 	f.defineAuthentication(c)
 	c.Flags().StringVar(&keys, "keys", "", "none: restore without `keys`")
-	c.Flags().BoolVar(&o.Incomplete, "incomplete", false, "restore a backup although some objects lack their bodies")
+	c.Flags().BoolVar(&o.Incomplete, "incomplete", false, "restore a backup even if some objects' data is missing")
 	c.RunE = func(c *cobra.Command, a []string) error {
 		cfg, err := config.Load(c.Flags(), p.environ)
 		if err != nil {

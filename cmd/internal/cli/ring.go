@@ -23,19 +23,20 @@ type ringFlags struct {
 // defineDevice defines the flags for a new device.
 func (f *ringFlags) defineDevice(c *cobra.Command) {
 	c.Flags().Float64Var(&f.device.Weight, "weight", 0,
-		"share of the data relative to other devices; 0 takes the size of the file system in GiB")
-	c.Flags().StringVar(&f.device.Zone, "zone", "", "failure domain of the device; replicas go to different ones")
+		"share of the data relative to other devices; 0 uses the file system's size in GiB")
+	c.Flags().StringVar(&f.device.Zone, "zone", "",
+		"the device's failure domain; replicas are spread across failure domains")
 }
 
 func (p *program) ring() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "ring",
-		Short: "Show and change the devices of a running server",
-		Long: `Show how objects are placed, and change the devices while the server serves.
+		Short: "Manage a running server's disks and data placement",
+		Long: `Show data placement, and change devices while the server stays online.
 
-A drained device hands its blobs to the others and can then be removed; one marked failed is written off and its
-replicas are made again elsewhere. "ring plan" shows what a change would move and whether it fits.
-A change that does not fit is refused.`,
+Draining a device moves its data to the other devices, so that you can remove it. Marking a device as
+failed rebuilds its replicas elsewhere. "ring plan" previews how much data a change would move and
+whether there is enough space. A change that does not fit is rejected.`,
 		Args: args(0, ""),
 	}
 	addRemoteFlags(c)
@@ -57,18 +58,18 @@ A change that does not fit is refused.`,
 		p.ringChange(f, "drain", "Move everything off a device", "is being drained"),
 		p.ringChange(f, "fail", "Mark a device as failed; its replicas are recreated on other devices",
 			"is marked failed"),
-		p.ringChange(f, "activate", "Take a drained or failed device back", "is active"),
+		p.ringChange(f, "activate", "Return a drained or failed device to service", "is active"),
 		p.ringChange(f, "remove", "Remove a device that is drained or failed",
 			"is removed; take its directory out of --data before the next start"),
-		p.ringMovement(f, "pause", "Move no data for now, but go on repairing; then add several nodes or disks",
+		p.ringMovement(f, "pause", "Pause rebalancing, for example to add several nodes or disks; repair continues",
 			"the movement of data is paused until aureole ring resume"),
-		p.ringMovement(f, "resume", "Move data again", "data moves again; aureole ring shows the progress"),
+		p.ringMovement(f, "resume", "Resume rebalancing", "data moves again; aureole ring shows the progress"),
 		p.ringWeight(f), p.ringCode(f), p.ringPlan(f))
 	return c
 }
 
 func (p *program) ringAdd(f *ringFlags) *cobra.Command {
-	c := &cobra.Command{Use: "add DIR", Short: "Add a device in a data directory", Args: args(1, "DIR")}
+	c := &cobra.Command{Use: "add DIR", Short: "Add a data directory as a device", Args: args(1, "DIR")}
 	f.defineDevice(c)
 	c.RunE = func(c *cobra.Command, a []string) (err error) {
 		if f.device.Path, err = absolute(a[0]); err != nil {
@@ -87,12 +88,12 @@ func (p *program) ringAdd(f *ringFlags) *cobra.Command {
 
 func (p *program) ringReplace(f *ringFlags) *cobra.Command {
 	c := &cobra.Command{
-		Use: "replace ID [DIR] | DIR", Short: "Put an empty disk in the place of a lost one",
-		Long: `Put an empty disk in the place of a lost one. Mount it first, and run the command on its machine.
+		Use: "replace ID [DIR] | DIR", Short: "Replace a failed disk with an empty one",
+		Long: `Replace a failed disk with an empty one. Mount the new disk first, and run the command on its machine.
 
-The new disk gets the number and the share of the old one, and its copy of the store and the keys. Its bodies are
-rebuilt in the background. Name the lost disk by its number or its directory, which may be a --store-dir. A directory
-after the number is that of the new disk, if it is mounted elsewhere.`,
+The new disk takes over the old one's ID, weight, metadata replica and keys. Its object data is rebuilt
+in the background. Identify the failed disk by its ID or its directory, which may be a --store-dir. If
+the new disk is mounted elsewhere, pass its directory after the ID.`,
 	}
 	c.RunE = func(c *cobra.Command, a []string) (err error) {
 		if len(a) != 1 && len(a) != 2 {
@@ -132,7 +133,8 @@ func (p *program) ringChange(f *ringFlags, verb, short, done string) *cobra.Comm
 }
 
 func (p *program) ringWeight(f *ringFlags) *cobra.Command {
-	return &cobra.Command{Use: "weight ID WEIGHT", Short: "Change the share of a device", Args: args(2, "ID WEIGHT"),
+	return &cobra.Command{Use: "weight ID WEIGHT", Short: "Change a device's " +
+		"share of the data", Args: args(2, "ID WEIGHT"),
 		RunE: func(c *cobra.Command, a []string) error {
 			ch, err := weightChange(a[0], a[1])
 			if err != nil {
@@ -155,7 +157,7 @@ func (p *program) changeDevice(c *cobra.Command, f *ringFlags, ch adminapi.Chang
 func (p *program) ringPlan(f *ringFlags) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "plan [add DIR | weight ID WEIGHT | drain|fail|activate|remove ID | code CODE | replicas N]",
-		Short: "Show what a change would move, or what is under way",
+		Short: "Preview the data movement for a change, or show the rebalancing in progress",
 	}
 	f.defineDevice(c)
 	c.RunE = func(c *cobra.Command, a []string) error {

@@ -15,16 +15,17 @@ import (
 
 func (p *program) ringCode(f *ringFlags) *cobra.Command {
 	return &cobra.Command{
-		Use: "code auto|off|DATA+PARITY", Short: "Choose the erasure code of large objects, and convert them",
-		Long: `Choose how objects of 512 KiB or more are stored. The stored objects are converted in the background.
-They keep their code when nodes or disks are added, until this command is run again.
+		Use: "code auto|off|DATA+PARITY", Short: "Set the erasure code for large objects, and convert existing objects",
+		Long: `Choose how objects of 512 KiB or more are stored. Existing objects are converted in the background. They
+keep their code when you add nodes or disks, until you run this command again.
 
   auto   2+1 on three or four failure domains, 3+2 on five, 4+2 on six or more, and replicas on fewer than three
-  8+3    that many data and parity fragments, each in a failure domain of its own
+  8+3    that many data and parity fragments, each in a separate failure domain
   off    replicas
 
-Failure domains are the nodes of a cluster, or the disks of a single server. Data survives the loss of as many as its
-code has parity fragments: 2+1 takes half the space of three replicas, but survives one loss instead of two.`,
+Failure domains are the nodes of a cluster, or the disks of a single server. A code tolerates one
+failure for each parity fragment: 2+1 uses half the space of three replicas, but tolerates one failure
+instead of two.`,
 		Args: args(1, "auto|off|DATA+PARITY"),
 		RunE: func(c *cobra.Command, a []string) error {
 			return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error {

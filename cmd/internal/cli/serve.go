@@ -26,23 +26,24 @@ func (p *program) serve() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "serve",
 		Short: "Run the server",
-		Long: `Run the server. Without settings it keeps its data in ./data and listens on 127.0.0.1:9000.
+		Long: `Run the server. By default it stores its data in ./data and listens on 127.0.0.1:9000.
 
-Every setting can be given as a flag, as the environment variable named behind it, or in the YAML file of --config under
-the flag's name; flags win over the environment, the environment over the file. Without a file, the data directory
-remembers the addresses, the hypervisor and the region of its last start.
+You can give each setting as a flag, as the environment variable shown next to it, or under the flag's
+name in the --config YAML file. Flags override the environment, which overrides the file. Without a
+file, the server reuses the addresses, hypervisor and region from its last start.
 
-  aureole serve                                             S3 and IAM on this machine
-  sudo aureole serve --hypervisor libvirt                   with virtual machines
-  aureole serve --listen 0.0.0.0:9000 --tls-self-signed     for other machines`,
+  aureole serve                                             # S3 and IAM on this machine
+  sudo aureole serve --hypervisor libvirt                   # with virtual machines
+  aureole serve --listen 0.0.0.0:9000 --tls-self-signed     # for remote clients`,
 		Args: args(0, ""),
 	}
 	config.AddFlags(c.Flags())
-	ephemeral := c.Flags().Bool("ephemeral", false, "for tests: serve on free ports from a temporary directory, "+
-		"with simulated instances, print the variables for AWS tools, and remove all data at the end")
+	ephemeral := c.Flags().Bool("ephemeral", false, "run a temporary test server on free ports with simulated "+
+		"instances, print the variables for AWS tools, and delete all data on exit")
 	inspect := c.Flags().Bool("inspect", false, `check the settings, and print those that "make run" needs`)
 	c.Flag("inspect").Hidden = true
-	c.SetUsageFunc(groupedUsage)
+	showCommonFlags(c, "data", "listen", "console-listen", "admin-listen", "hypervisor", "region", "config",
+		"tls-self-signed", "tls-cert", "tls-key", "join", "ephemeral")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if *ephemeral && !*inspect {
 			return p.serveEphemeral(c)

@@ -12,8 +12,8 @@ func (p *program) signIn() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "sign-in",
 		Short: "Print a link that signs you in to the web console",
-		Long: `Print a link that signs the holder of an access key in to the web console. The link works once, within 15
-minutes. Whoever opens it first has the rights of the key.`,
+		Long: `Print a link that signs you in to the web console with your access key. The link works once and expires
+after 15 minutes. Whoever opens it first gets the access key's permissions.`,
 		Args: args(0, ""),
 	}
 	var options remote.Options

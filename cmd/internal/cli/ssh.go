@@ -36,16 +36,17 @@ func (p *program) ssh() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "ssh [USER@]INSTANCE [-- [SSH OPTIONS] [COMMAND]]",
 		Short: "Log in to an instance with ssh",
-		Long: `Run ssh through a tunnel at the endpoint. The instance needs no public address and no open port in its
-security groups.
+		Long: `Run ssh through a tunnel to the API endpoint. The instance needs no public address or security group
+rule.
 
-  aureole ssh i-0123456789abcdef0                        a shell
-  aureole ssh root@i-0123456789abcdef0 -- uname -a       a command
-  aureole ssh admin@i-0123456789abcdef0 -i key.pem       with the key pair of the launch
-  aureole ssh i-0123456789abcdef0 -- -N -L 8080:localhost:80
+  aureole ssh i-0123456789abcdef0                             # a shell
+  aureole ssh root@i-0123456789abcdef0 -- uname -a            # a command
+  aureole ssh admin@i-0123456789abcdef0 -i key.pem            # with the instance's key pair
+  aureole ssh i-0123456789abcdef0 -- -N -L 8080:localhost:80  # port forwarding
 
-Without -i, the command makes a key that the guest accepts for a minute. The tiny image takes such keys; other images
-need -i and the name of their user. The default user is ` + defaultUser + `. The exit status is that of ssh.`,
+Without -i, the command generates a key that the guest accepts for one minute. The tiny image supports
+such keys; other images need -i and their user name. The default user is ` + defaultUser + `.
+The exit status is that of ssh.`,
 		Args: func(c *cobra.Command, given []string) error {
 			if len(given) == 0 || c.ArgsLenAtDash() == 0 {
 				return fmt.Errorf("%w: aureole %s", errUsage, c.Use)
@@ -55,8 +56,8 @@ need -i and the name of their user. The default user is ` + defaultUser + `. The
 	}
 	g := p.newGuestCommand(c)
 	g.addDurationFlag(c)
-	identity := c.Flags().StringP("identity", "i", "", "`file` with a private key that the guest knows")
-	login := c.Flags().StringP("user", "l", "", "`name` of the guest's user")
+	identity := c.Flags().StringP("identity", "i", "", "private key `file` that the guest accepts")
+	login := c.Flags().StringP("user", "l", "", "guest user `name`")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 		defer stop()

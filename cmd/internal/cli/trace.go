@@ -24,11 +24,11 @@ const tracePeriod = 200 * time.Millisecond
 func (p *program) trace() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "trace",
-		Short: "Show the requests of all services and nodes as they come",
-		Long: `Show the requests of all services and nodes as they end, until Ctrl-C.
+		Short: "Stream live requests from all services and nodes",
+		Long: `Show requests from all services and nodes as they complete, until you press Ctrl-C.
 
-A request must pass all filters. No signature, token, secret key or body is shown. Requests never wait for a trace:
-standard error says what the trace has missed.`,
+A request must match all filters. Signatures, tokens, secret keys and bodies are never shown. Tracing
+never blocks requests; dropped entries are reported on standard error.`,
 		Example: "  aureole trace --errors\n  aureole trace --bucket photos --min-duration 500ms --json",
 		Args:    args(0, ""),
 	}

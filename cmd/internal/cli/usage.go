@@ -23,34 +23,57 @@ type FlagGroup struct{ Title, Flags string }
 // FlagGroups returns the groups of the flags of a server.
 func FlagGroups() []FlagGroup {
 	return []FlagGroup{
-		{"Get started", "data listen hypervisor region config remember ephemeral help"},
-		{"Serve other machines", "tls-self-signed tls-name tls-cert tls-key tls-acme tls-acme-directory " +
+		{"Get started", "data listen hypervisor region config remember ephemeral help help-all"},
+		{"Serve remote clients", "tls-self-signed tls-name tls-cert tls-key tls-acme tls-acme-directory " +
 			"tls-acme-email trust-plain-http domain website-domain website-listen " +
 			"trusted-proxy shared-addresses max-connections"},
 		{"Serve the web console", "console-listen console-url console-endpoint console-dir"},
 		{"Run instances", "zones instance-dir instance-types host-memory vcpu-overcommit libvirt-socket " +
 			"cpu-model machine-type nested-virtualization share-warm-images role-rotation terminated-for " +
 			"guest-shutdown-timeout"},
-		{"Connect instances", "public-addresses ipv6-addresses " +
+		{"Configure instance networking", "public-addresses ipv6-addresses " +
 			"public-routed relay-above host-service host-firewall host-prefix host-connections " +
 			"encrypt-overlay guest-reach guest-endpoint public-domain dns-listen dns-name website-address"},
 		{"Use several disks and machines", "replicas store-replicas store-dir region-listen " +
 			"join compute-only node-name node-zone host-zone " +
 			"cluster-address cluster-peers election-timeout host-lease device-timeout index-store erasure-code repair-share"},
-		{"Choose how S3 behaves", "s3-dialect default-encryption default-object-ownership block-public-access " +
+		{"Configure S3", "s3-dialect default-encryption default-object-ownership block-public-access " +
 			"default-transition-size"},
 		{"Deliver notifications", "public-url smtp-url smtp-from"},
 		{"Restrict and limit accounts", "sigv4-only strict-region sse-c-tls-only egress-addresses oidc-plain-http " +
 			"require-mfa remote-admin remote-join-tokens delegate-accounts quota"},
 		{"Protect the keys", "key-command"},
-		{"Watch the server", "admin-listen admin-host log-level log-format access-log audit audit-size audit-bucket " +
+		{"Monitor the server", "admin-listen admin-host log-level log-format access-log audit audit-size audit-bucket " +
 			"audit-interval pprof"},
 		{"Tune", "memory-limit cache-size inline-limit shutdown-timeout delete-grace orphan-grace " +
 			"disk-timeout scrub-interval scrub-rate repair-rate"},
 	}
 }
 
-// groupedUsage prints the flags of a command that starts a server, grouped by task.
+// helpColumns is the width of the short help. The full help has one line for each flag, so that grep finds all of it.
+const helpColumns = 120
+
+// showCommonFlags makes --help list only the named flags, and adds --help-all for the others.
+func showCommonFlags(c *cobra.Command, names ...string) {
+	c.Flags().BoolFunc("help-all", "show the help with all flags", func(value string) error {
+		return c.Flags().Set("help", value)
+	})
+	c.SetUsageFunc(func(c *cobra.Command) error {
+		if c.Flags().Changed("help-all") {
+			return groupedUsage(c)
+		}
+		common := pflag.NewFlagSet("", pflag.ContinueOnError)
+		common.SortFlags = false
+		for _, name := range names {
+			common.AddFlag(c.Flag(name))
+		}
+		_, err := fmt.Fprintf(c.OutOrStderr(), "Usage:\n  %s\n\nCommon flags:\n%s\nRun %q to see all flags.\n",
+			c.UseLine(), common.FlagUsagesWrapped(helpColumns), c.CommandPath()+" --help-all")
+		return err
+	})
+}
+
+// groupedUsage prints all flags of a command that starts a server, grouped by task.
 func groupedUsage(c *cobra.Command) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Usage:\n  %s\n", c.UseLine())

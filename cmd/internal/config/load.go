@@ -34,10 +34,7 @@ func Load(fs *pflag.FlagSet, environ []string) (Config, error) {
 // LoadEphemeral is like Load for a server that keeps all its files in the temporary directory dir, whatever the
 // environment and the file say. By default that server takes free ports, simulates instances and logs only problems.
 func LoadEphemeral(fs *pflag.FlagSet, environ []string, dir string) (Config, error) {
-	defaults := Default()
-	defaults.Listen, defaults.AdminListen = "127.0.0.1:0", "127.0.0.1:0"
-	defaults.Hypervisor, defaults.LogLevel = "test", "warn"
-	c, err := load(fs, environ, defaults, nil)
+	c, err := load(fs, environ, ephemeralDefaults(), nil)
 	switch {
 	case err != nil:
 	case fs.Changed("data") || fs.Changed("instance-dir"):
@@ -54,6 +51,13 @@ func LoadEphemeral(fs *pflag.FlagSet, environ []string, dir string) (Config, err
 		return Config{}, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	return c, nil
+}
+
+func ephemeralDefaults() Config {
+	defaults := Default()
+	defaults.Listen, defaults.AdminListen = "127.0.0.1:0", "127.0.0.1:0"
+	defaults.Hypervisor, defaults.LogLevel = "test", "warn"
+	return defaults
 }
 
 // load replaces the settings of c with those that are given. If m is not nil, it adds the remembered ones.
@@ -164,7 +168,7 @@ func readFile(name string) (*koanf.Koanf, error) {
 		if near := Suggest(key, known); near != "" {
 			return nil, fmt.Errorf("%s: unknown setting %q; did you mean %q?", name, key, near)
 		}
-		return nil, fmt.Errorf("%s: unknown setting %q; \"aureole serve --help\" lists the settings", name, key)
+		return nil, fmt.Errorf("%s: unknown setting %q; \"aureole serve --help-all\" lists the settings", name, key)
 	}
 	return k, nil
 }

@@ -105,7 +105,7 @@ func writeFlags(b *strings.Builder, c *cobra.Command) {
 	}
 	hasAll := !slices.ContainsFunc(ofServer, func(name string) bool { return c.Flag(name) == nil })
 	if hasAll {
-		b.WriteString("\nIt takes all [settings](settings.md#all-settings) as flags.\n")
+		b.WriteString("\nThe command accepts the [server settings](settings.md#all-settings) as flags.\n")
 	}
 	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
 		if f.Hidden || hasAll && slices.Contains(ofServer, f.Name) {
@@ -121,7 +121,7 @@ func writeFlags(b *strings.Builder, c *cobra.Command) {
 	if c.HasAvailablePersistentFlags() && c.HasAvailableSubCommands() {
 		var names []string
 		c.PersistentFlags().VisitAll(func(f *pflag.Flag) { names = append(names, code("--"+f.Name)) })
-		fmt.Fprintf(b, "\nIts commands also take %s.\n", strings.Join(names, ", "))
+		fmt.Fprintf(b, "\nIts subcommands also accept %s.\n", strings.Join(names, ", "))
 	}
 }
 
