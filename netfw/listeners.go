@@ -171,13 +171,14 @@ func (h *Host) Balanced(networkID string) (map[string]Balanced, error) {
 	var counters map[netip.Addr]nft.Balanced
 	var table *link.FlowTable
 	var listeners map[netip.Addr][]Listener
-	if err := n.whileOpen(func() (err error) {
+	err = n.whileOpen(func() (err error) {
 		listeners = n.balancing.listeners // replaced, but never changed
 		if counters, err = n.table.Balanced(); len(counters) > 0 {
 			table, err = link.OpenFlows(n.ns)
 		}
 		return err
-	}); table == nil {
+	})
+	if table == nil {
 		return nil, err
 	}
 	defer table.Close()

@@ -140,8 +140,9 @@ func TestPresignedURLOpensASessionThatIsObservedAtBothEnds(t *testing.T) {
 	time.Sleep(requestLimit + requestLimit/2) // the limits of requests do not apply to sessions
 	testutil.Must(t, client.Write(t.Context(), websocket.MessageText, []byte("ping")))
 	got := make([]byte, 4)
-	if _, err := io.ReadFull(guest, got); string(got) != "ping" {
-		t.Fatalf("the guest got %q and %v, want ping", got, err)
+	_, readErr := io.ReadFull(guest, got)
+	if string(got) != "ping" {
+		t.Fatalf("the guest got %q and %v, want ping", got, readErr)
 	}
 	testutil.MustGet(guest.Write([]byte("\xffpong")))(t)
 	guest.Close()

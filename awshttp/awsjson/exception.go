@@ -75,7 +75,8 @@ func exceptionOf(err error) *exception {
 	if e, ok := errors.AsType[*queryerr.Error](err); ok {
 		return &exception{status: 400, code: e.Code, message: e.Message}
 	}
-	switch e, _ := errors.AsType[*errs.E](err); errs.KindOf(err) {
+	e, _ := errors.AsType[*errs.E](err)
+	switch errs.KindOf(err) {
 	case errs.Internal, errs.Corrupt:
 	case errs.Unavailable, errs.Canceled, errs.NoSpace:
 		return &exception{

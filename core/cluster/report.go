@@ -61,7 +61,8 @@ func (s *Service) report() report {
 	} else if slices.ContainsFunc(s.Shards(), func(s replicated.ShardStatus) bool { return s.Outdated }) {
 		r.Failure = health.Outdated
 	}
-	if n := s.node.Peer(); s.node.ComputeOnly() {
+	if s.node.ComputeOnly() {
+		n := s.node.Peer()
 		r.CutOff = slices.ContainsFunc(n.Roster().Storing(), func(m membership.NodeInfo) bool { return !n.Up(m.ID) })
 	}
 	r.Round, r.Repair = s.round.Load(), s.repairer.Status()

@@ -71,10 +71,12 @@ func TestImagesCannotReadOtherFilesWithoutTheHeaderCheck(t *testing.T) {
 			if err := verify(ctx, img.path, info); !errors.Is(err, ErrReference) && !errors.Is(err, ErrFormat) {
 				t.Errorf("verify returned %v, want the image refused", err)
 			}
-			if err := convert(ctx, img.path, info, dir+"/converted"); hasCanary(dir + "/converted") {
+			err := convert(ctx, img.path, info, dir+"/converted")
+			if hasCanary(dir + "/converted") {
 				t.Errorf("convert (error %v) copied the canary", err)
 			}
-			if err := Pack(ctx, img.path, img.format, dir+"/packed", Raw); hasCanary(dir + "/packed") {
+			err = Pack(ctx, img.path, img.format, dir+"/packed", Raw)
+			if hasCanary(dir + "/packed") {
 				t.Errorf("Pack (error %v) copied the canary", err)
 			}
 			dev, err := Open(ctx, &hypervisor.Disk{

@@ -33,7 +33,8 @@ func copyScenario(name, title string, ontoItself bool) scenario {
 				workers[i] = func(seq int) (int64, error) { return 0, e.clients[i].copy(e.bucket, from, to, seq) }
 			}
 			s, err := drive(ctx, e.target, workers, e.duration, 0)
-			if _, to := keys(0); err == nil {
+			if err == nil {
+				_, to := keys(0)
 				err = e.clients[0].get(e.bucket, to, e.payloads(64*mib, 1).at(0))
 			}
 			return s, err

@@ -105,7 +105,8 @@ func While(ctx context.Context, wanted func(context.Context) (bool, error), work
 			}
 		}
 	})
-	if err := work(ctx); !errors.Is(context.Cause(ctx), errUnwanted) {
+	err := work(ctx)
+	if !errors.Is(context.Cause(ctx), errUnwanted) {
 		return err
 	}
 	return nil

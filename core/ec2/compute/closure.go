@@ -44,7 +44,8 @@ func (s *Service) changeWhere(
 ) (done bool, _ error) {
 	ids, failures := s.instancesWhere(ctx, account, match)
 	for some := range slices.Chunk(ids, size) {
-		if _, err := s.commitAll(ctx, "compute.CloseAccount", account, some, move); failures == nil {
+		_, err := s.commitAll(ctx, "compute.CloseAccount", account, some, move)
+		if failures == nil {
 			failures = err
 		}
 	}

@@ -58,14 +58,15 @@ func (s *Service) WithPresentNames(document string, ids map[string]string) (stri
 	var pairs []string
 	for arn, id := range ids {
 		r, err := s.cache.byARN(arn)
-		if account, _ := SplitARN(arn); err == nil && (r == nil || r.common().ID != id) {
+		account, _ := SplitARN(arn)
+		if err == nil && (r == nil || r.common().ID != id) {
 			err = s.cache.peekListed(Holder{Kind: KindUser, Account: account}, term("user-id", id),
 				func(d *directory) { r = d.byID[id] })
 		}
 		if err != nil {
 			return "", err
 		}
-		if account, _ := SplitARN(arn); r == nil || r.common().Account != account {
+		if r == nil || r.common().Account != account {
 			pairs = append(pairs, strconv.Quote(arn), strconv.Quote(id))
 		} else if e := r.common(); e.kind == KindUser && e.arn != arn {
 			pairs = append(pairs, strconv.Quote(arn), strconv.Quote(e.arn))

@@ -218,16 +218,18 @@ func federatedARN(account, name string) string {
 // or if an account of the session is closed.
 func (s *Service) sessionPrincipal(ses *session) (p Principal, err error) {
 	if in, valid := ses.SignIn, false; in != nil { // the sign-in may be in another account than the role
-		if err := s.cache.read(in.Account, func(d *directory) { valid = d.signedIn(in) }); !valid {
+		err := s.cache.read(in.Account, func(d *directory) { valid = d.signedIn(in) })
+		if !valid {
 			return p, cmp.Or(err, ErrToken)
 		}
 	}
 	for _, account := range ses.Via {
 		open := false
-		if err := s.cache.read(account, func(d *directory) {
+		err := s.cache.read(account, func(d *directory) {
 			a, ok := d.accounts[account]
 			open = ok && a.Closed == 0 && a.Revoked <= ses.Issued*1000+ses.Millis
-		}); !open {
+		})
+		if !open {
 			return p, cmp.Or(err, ErrToken)
 		}
 	}

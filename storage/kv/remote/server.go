@@ -81,11 +81,12 @@ func (sv *server) appendNews(m peer.Message, known uint64) peer.Message {
 // serve returns an error only if it has changed nothing.
 func (sv *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error) {
 	d := &peer.Decoder{Rest: request}
-	op, s := d.Uint(), d.Uint()
-	if d.Err != nil || s >= uint64(sv.store.Shards()) {
+	op, shard := d.Uint(), d.Uint()
+	if d.Err != nil || shard >= uint64(sv.store.Shards()) {
 		return orFailure(nil, errors.Join(kv.ErrNoShard, d.Err)), nil
 	}
-	switch s := kv.Shard(s); op {
+	s := kv.Shard(shard)
+	switch op {
 	case opCommit:
 		ctx := kv.WithReserve(ctx, kv.Reserve(min(d.Uint(), uint64(kv.ReserveAll))))
 		b := new(kv.Batch)

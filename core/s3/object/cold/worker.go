@@ -168,7 +168,8 @@ func (s *Service) walk(
 				return err
 			})
 		}
-		if err := visits.Wait(); first == nil {
+		err = visits.Wait()
+		if first == nil {
 			first = err
 		}
 	}

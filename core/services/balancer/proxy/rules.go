@@ -109,7 +109,8 @@ func (x *exchange) meets(c *balancer.Condition, path string) bool {
 			return x.affordRegex(r, text) && r.MatchString(text)
 		})
 	}
-	switch r := x.request; c.Field {
+	r := x.request
+	switch c.Field {
 	case balancer.FieldHost:
 		return matches(strings.TrimSuffix(x.hostname(), "."))
 	case balancer.FieldHeader:
