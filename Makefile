@@ -29,7 +29,7 @@ export GOFLAGS := $(FASTER) $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath
 
 .DEFAULT_GOAL := build
 .PHONY: help run uninstall cluster build build-as-user build-race console lint setup clean dist docs release
-.PHONY: test test-race test-system test-console test-long test-server test-all search build-gate bench
+.PHONY: test-quick test test-race test-system test-console test-long test-server test-all search build-gate bench
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' Makefile | expand -t 14
@@ -67,6 +67,9 @@ build-race:
 
 # The test tiers. integration/tier lists what each one runs; CONTRIBUTING.md says where a new test belongs.
 RUNTESTS := $(GO) run ./integration/runtests
+
+test-quick: ## one scenario for each service, in one test binary and in virtual time
+	$(GO) test -vet=off ./integration/quick $(TESTFLAGS)
 
 test: build ## go test ./...: all tests that need only Go
 	$(RUNTESTS) test $(TESTFLAGS)

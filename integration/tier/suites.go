@@ -53,6 +53,7 @@ func Suites() []Suite {
 	const reboots, upgrade = "Reboots|Debian12|AppArmor", "Upgrade|Cluster"
 	return []Suite{
 		// name, minutes, cores, GiB, traits, arguments of make
+		{"test-quick", 1, 2, 4, 0, ""},
 		{"lint", 3, 2, 6, Docs, ""},
 		{"test", 9, 2, 6, Docs, ""},
 		{"test-race", 6, 2, 6, Docs, ""},
