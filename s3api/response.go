@@ -105,7 +105,7 @@ func (r *request) respond(resp *response, err error) {
 	}
 	r.fctx.SetStatusCode(status)
 	if resp.slow != nil || resp.body != nil {
-		r.responded = time.Since(r.start)
+		r.responded = max(time.Since(r.start), time.Nanosecond) // zero would mean that nothing was streamed
 	}
 	switch {
 	case resp.slow != nil:
