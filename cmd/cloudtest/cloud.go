@@ -141,24 +141,6 @@ func (c *Cloud) Isolate(nodes ...*Node) {
 // Heal ends the partition.
 func (c *Cloud) Heal() { c.Network.Partition(nil) }
 
-// HTTPClient returns a client on the cloud's network, for example for the AWS SDK.
-func (c *Cloud) HTTPClient() *http.Client {
-	transport := &http.Transport{DialContext: c.Client.DialContext, IdleConnTimeout: 30 * time.Second}
-	return &http.Client{Transport: virtualDate{transport}}
-}
-
-// virtualDate corrects the Date header, which fasthttp takes from the real clock. The AWS SDK would conclude that its
-// own clock is wrong.
-type virtualDate struct{ *http.Transport }
-
-func (v virtualDate) RoundTrip(r *http.Request) (*http.Response, error) {
-	response, err := v.Transport.RoundTrip(r)
-	if err == nil {
-		response.Header.Set("Date", time.Now().UTC().Format(http.TimeFormat))
-	}
-	return response, err
-}
-
 // Serve runs an HTTP server until the test ends, and returns its URL. The address is public, so tenants may use it, for
 // example as an SNS subscriber.
 func (c *Cloud) Serve(h http.Handler) string {

@@ -62,12 +62,15 @@ func RegionFlags(name string, flags ...string) []string {
 	return append([]string{"--region", name, "--region-listen", "0.0.0.0" + regionPort}, flags...)
 }
 
+// RegionAddress returns where a node with RegionFlags listens for the other region.
+func (n *Node) RegionAddress() string { return n.Host.IP.String() + regionPort }
+
 // Pair pairs two regions that were started with RegionFlags, and shares accounts of the primary region.
 func (c *Cloud) Pair(primary, secondary []*Node, accountIDs ...string) {
 	c.t.Helper()
 	addresses := func(nodes []*Node) (flags []string) {
 		for _, n := range nodes {
-			flags = append(flags, "--address", n.Host.IP.String()+regionPort)
+			flags = append(flags, "--address", n.RegionAddress())
 		}
 		return flags
 	}

@@ -33,9 +33,6 @@ func (l *logBuffer) String() string {
 	return l.text.String()
 }
 
-// Log returns what all nodes have logged so far.
-func (c *Cloud) Log() string { return c.log.String() }
-
 func (l *logBuffer) logger(node string) *slog.Logger {
 	shortTime := func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.TimeKey && a.Value.Kind() == slog.KindTime {

@@ -49,7 +49,8 @@ type process struct {
 	stop          context.CancelFunc
 	force         chan struct{}
 	ready, exited chan struct{}
-	err           error // set before exited is closed
+	server        *server.Server // set before ready is closed
+	err           error          // set before exited is closed
 }
 
 // NewNode returns a node with an empty data directory, without starting it. flags are those of "aureole serve".
@@ -145,6 +146,7 @@ func (n *Node) serve(ctx context.Context, p *process) error {
 		}
 		return err
 	}
+	p.server = s
 	go func() {
 		if s.PrepareEphemeral(ctx) == nil {
 			close(p.ready)
@@ -166,6 +168,9 @@ func (n *Node) WaitReady() error {
 		return fmt.Errorf("%s is not ready after %v", n.Name, testutil.Timeout)
 	}
 }
+
+// Internals returns the server of a ready node, for the tests of package server.
+func (n *Node) Internals() *server.Server { return n.process.server }
 
 // Stop stops the node as SIGTERM does. It does nothing if the node is stopped.
 func (n *Node) Stop() error {

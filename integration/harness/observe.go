@@ -54,8 +54,12 @@ func (s *Server) Damage() error {
 
 // Metrics reads the metrics from the admin listener. The keys are the full names with labels.
 func (s *Server) Metrics() (map[string]float64, error) {
-	client := &http.Client{Timeout: 10 * time.Second}
-	resp, err := client.Get(s.Admin + "/metrics")
+	return ReadMetrics(&http.Client{Timeout: 10 * time.Second}, s.Admin)
+}
+
+// ReadMetrics is like [Server.Metrics], for the URL of any admin listener.
+func ReadMetrics(client *http.Client, admin string) (map[string]float64, error) {
+	resp, err := client.Get(admin + "/metrics")
 	if err != nil {
 		return nil, err
 	}
