@@ -40,7 +40,10 @@ func (f *fixture) awaitServiceCall(service, action, instance, caller string) {
 }
 
 func TestWorkInSomebodysNameIsInTheAudit(t *testing.T) {
-	f := newFixture(t)
+	inVirtualTime(t, testWorkInSomebodysNameIsInTheAudit)
+}
+
+func testWorkInSomebodysNameIsInTheAudit(t *testing.T, f *fixture) {
 	f.do(create, resize+"1")
 	member := f.settles(1)[0]
 	f.awaitServiceCall("autoscaling", "RunInstances", member, "assumed-role/AWSServiceRoleForAutoScaling")

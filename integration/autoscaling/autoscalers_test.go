@@ -15,14 +15,16 @@ import (
 	sdk "github.com/aws/aws-sdk-go-v2/service/autoscaling"
 	"github.com/aws/aws-sdk-go-v2/service/autoscaling/types"
 
+	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func (f *fixture) sdk() *sdk.Client {
-	return sdk.New(sdk.Options{Region: f.s.Region, BaseEndpoint: &f.s.Endpoint,
-		Credentials: credentials.NewStaticCredentialsProvider(f.client.Target.Access, f.client.Target.Secret, "")})
+	to := f.client.Target
+	return sdk.New(sdk.Options{Region: to.Region, BaseEndpoint: &to.Endpoint, HTTPClient: cloudtest.HTTPClient(to),
+		Credentials: credentials.NewStaticCredentialsProvider(to.Access, to.Secret, "")})
 }
 
 // growAndShrink makes the two changes that both autoscalers make, and leaves three members.
@@ -41,8 +43,11 @@ func (f *fixture) growAndShrink(c *sdk.Client) {
 // The calls are those in cloudprovider/aws of cluster-autoscaler 1.36.1, except those for EKS and for instance
 // requirements. The rights are those that its README recommends.
 func TestCallsOfClusterAutoscaler(t *testing.T) {
-	t.Parallel()
-	f, ctx := newFixture(t), t.Context()
+	inVirtualTime(t, testCallsOfClusterAutoscaler)
+}
+
+func testCallsOfClusterAutoscaler(t *testing.T, f *fixture) {
+	ctx := t.Context()
 	const tag = "k8s.io/cluster-autoscaler/"
 	f.do(create+" Tags#1.Key="+tag+"enabled Tags#2.Key="+tag+"main Tags#2.Value=owned",
 		create+" AutoScalingGroupName=other Tags#1.Key="+tag+"enabled",
@@ -88,8 +93,10 @@ func TestCallsOfClusterAutoscaler(t *testing.T) {
 
 // The calls and the rights are those of GitLab's fleeting-plugin-aws as of February 2024, for Linux.
 func TestCallsOfGitLabRunner(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testCallsOfGitLabRunner)
+}
+
+func testCallsOfGitLabRunner(t *testing.T, f *fixture) {
 	f.do(create+" NewInstancesProtectedFromScaleIn=true", create+" AutoScalingGroupName=other")
 	f.keep("arn", group, "AutoScalingGroupARN")
 	u := f.user("runner", allow("autoscaling:DescribeAutoScalingGroups ec2:DescribeInstances"),
@@ -111,8 +118,10 @@ func TestCallsOfGitLabRunner(t *testing.T) {
 }
 
 func TestGoSDKReadsPagesAndErrors(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testGoSDKReadsPagesAndErrors)
+}
+
+func testGoSDKReadsPagesAndErrors(t *testing.T, f *fixture) {
 	f.do(create+" MinSize=2", create+" MinSize=3 AutoScalingGroupName=web-2")
 	f.await("DescribeAutoScalingInstances", "LifecycleState", "(InService ?){5}")
 	var got []string

@@ -13,12 +13,12 @@ import (
 
 func TestCLIManagesAGroup(t *testing.T) {
 	for _, tool := range harness.AWSCLIs() {
-		f := newFixture(t)
+		f := newProcessFixture(t)
 		aws := func(line string) string {
 			t.Helper()
 			args := strings.Fields("autoscaling " + f.expand(line) + " --auto-scaling-group-name web --output text")
-			args = append(args, "--endpoint-url", f.s.Endpoint) // older versions ignore AWS_ENDPOINT_URL
-			command := harness.Command{Path: harness.Tool(t, tool), Env: f.s.AWSEnv(), Args: args}
+			args = append(args, "--endpoint-url", f.process.Endpoint) // older versions ignore AWS_ENDPOINT_URL
+			command := harness.Command{Path: harness.Tool(t, tool), Env: f.process.AWSEnv(), Args: args}
 			return strings.TrimSpace(harness.Run(t, command))
 		}
 		aws("create-auto-scaling-group --launch-template LaunchTemplateName=web --min-size 0 --max-size 3 " +
@@ -37,15 +37,15 @@ func TestCLIManagesAGroup(t *testing.T) {
 }
 
 func TestBoto3ManagesAGroup(t *testing.T) {
-	f := newFixture(t)
+	f := newProcessFixture(t)
 	harness.Run(t, harness.Command{
-		Path: harness.Tool(t, "python"), Env: f.s.AWSEnv(),
+		Path: harness.Tool(t, "python"), Env: f.process.AWSEnv(),
 		Args: []string{testutil.MustGet(filepath.Abs("testdata/groups.py"))(t), f.names["image"]},
 	})
 }
 
 func TestLargeGroupKeepsItsNewestActivities(t *testing.T) {
-	f := newFixture(t)
+	f := newProcessFixture(t)
 	f.do(create + " MaxSize=600 DesiredCapacity=600")
 	f.settles(600)
 	f.do(resize + "1")

@@ -17,7 +17,7 @@ import (
 
 // Cloud Custodian reads the tags of these three types only by the tagging API.
 func TestCloudCustodianListsAndTags(t *testing.T) {
-	f, dir := newFixture(t), t.TempDir()
+	f, dir := newProcessFixture(t), t.TempDir()
 	f.do(putAlarm+"a", "elb:CreateLoadBalancer LoadBalancerName=c Scheme=internal Subnets#1={a} Listeners#1.Protocol=TCP "+
 		"Listeners#1.LoadBalancerPort=80 Listeners#1.InstancePort=80")
 	testutil.MustGet(f.client.Do(tenant.JSON("kms", "TrentService.CreateKey", "{}")))(t)
@@ -30,7 +30,7 @@ func TestCloudCustodianListsAndTags(t *testing.T) {
 		testutil.Must(t, os.WriteFile(file, []byte(text), 0o600))
 		log := harness.Run(t, harness.Command{
 			Path: harness.Tool(t, "custodian"), Args: []string{"run", "--cache-period", "0", "-s", out, file},
-			Env: f.s.AWSEnv(), Timeout: 5 * time.Minute,
+			Env: f.process.AWSEnv(), Timeout: 5 * time.Minute,
 		})
 		for _, kind := range []string{"kms-key", "alarm", "elb"} {
 			var found []any

@@ -1,5 +1,3 @@
-//go:build long
-
 package autoscaling
 
 import (
@@ -8,7 +6,10 @@ import (
 )
 
 func TestGroupScalesByTheDepthOfAQueue(t *testing.T) {
-	f := newFixture(t)
+	inVirtualTime(t, testGroupScalesByTheDepthOfAQueue)
+}
+
+func testGroupScalesByTheDepthOfAQueue(t *testing.T, f *fixture) {
 	f.addQueue()
 	f.do(create, "sqs:SendMessage QueueUrl={url} MessageBody=job")
 	f.keep("policy", "PutScalingPolicy"+web+" PolicyName=p AdjustmentType=ExactCapacity ScalingAdjustment=2",

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
-	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
 // Calls are written as "[service:]Action Name=value ...". {name} is a value that the fixture has remembered, and # is
@@ -39,10 +39,11 @@ const (
 
 // fixture makes the calls of one principal to a server.
 type fixture struct {
-	t      testing.TB
-	s      *harness.Server
-	client *tenant.Client
-	names  map[string]string
+	t       testing.TB
+	s       cloudtest.Server
+	process *harness.Server // the same server; nil in virtual time
+	client  *tenant.Client
+	names   map[string]string
 }
 
 func startServer(t testing.TB, env ...string) *harness.Server {
@@ -50,10 +51,26 @@ func startServer(t testing.TB, env ...string) *harness.Server {
 		Args: []string{"--hypervisor", "test", "--public-addresses", "100.64.0.0/20"}})
 }
 
-// newFixture starts a server that has a VPC with the subnets {a} and {b}, and the launch template "web".
-func newFixture(t testing.TB, env ...string) *fixture {
-	f := &fixture{t: t, s: startServer(t, env...), names: map[string]string{}}
-	f = f.as(f.s.AccessKey, f.s.SecretKey)
+// newProcessFixture is for tests that kill or measure the server, or that run an external client.
+func newProcessFixture(t testing.TB, env ...string) *fixture {
+	s := startServer(t, env...)
+	f := newFixture(t, s)
+	f.process = s
+	return f
+}
+
+// inVirtualTime runs a test with its own server, in parallel with other tests.
+func inVirtualTime(t *testing.T, test func(*testing.T, *fixture)) {
+	t.Parallel()
+	cloudtest.Run(t, func(t *testing.T, c *cloudtest.Cloud) {
+		test(t, newFixture(t, c.Start("--public-addresses", "100.64.0.0/20")))
+	})
+}
+
+// newFixture creates a VPC with the subnets {a} and {b}, and the launch template "web".
+func newFixture(t testing.TB, s cloudtest.Server) *fixture {
+	f := &fixture{t: t, s: s, names: map[string]string{}}
+	f = f.as(s.Target().Access, s.Target().Secret)
 	testutil.MustGet(f.s.CLI("image", "tiny"))(t)
 	f.keep("image", "ec2:DescribeImages", "imageId")
 	f.keep("account", "sts:GetCallerIdentity", "Account")
@@ -67,9 +84,8 @@ func newFixture(t testing.TB, env ...string) *fixture {
 }
 
 func (f fixture) as(access, secret string) *fixture {
-	f.client = &tenant.Client{
-		Target: wire.Target{Endpoint: f.s.Endpoint, Access: access, Secret: secret, Region: f.s.Region},
-	}
+	f.client = &tenant.Client{Target: f.s.Target()}
+	f.client.Target.Access, f.client.Target.Secret = access, secret
 	f.t.Cleanup(f.client.Close)
 	return &f
 }

@@ -6,8 +6,10 @@ import (
 )
 
 func TestForecastRaisesTheCapacityAndLimitsScaleIn(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testForecastRaisesTheCapacityAndLimitsScaleIn)
+}
+
+func testForecastRaisesTheCapacityAndLimitsScaleIn(t *testing.T, f *fixture) {
 	const (
 		settings = " PredictiveScalingConfiguration."
 		datum    = " EntityMetricData#1.MetricData#1."

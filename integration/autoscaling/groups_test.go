@@ -12,8 +12,10 @@ import (
 )
 
 func TestGroupSpreadsReplacesAndShrinks(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testGroupSpreadsReplacesAndShrinks)
+}
+
+func testGroupSpreadsReplacesAndShrinks(t *testing.T, f *fixture) {
 	f.do(create + " DesiredCapacity=4 Tags#1.Key=team Tags#1.Value=blue Tags#2.Key=own Tags#2.PropagateAtLaunch=false")
 	f.settles(4)
 	f.has(group, "AvailabilityZone", "us-east-1a us-east-1a us-east-1b us-east-1b")
@@ -47,8 +49,10 @@ func TestGroupSpreadsReplacesAndShrinks(t *testing.T) {
 }
 
 func TestProtectionStandbySuspensionAndAttachment(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testProtectionStandbySuspensionAndAttachment)
+}
+
+func testProtectionStandbySuspensionAndAttachment(t *testing.T, f *fixture) {
 	const member = web + " InstanceIds#1={i}"
 	f.do(create + " DesiredCapacity=3")
 	f.settles(3)
@@ -76,8 +80,10 @@ func TestProtectionStandbySuspensionAndAttachment(t *testing.T) {
 }
 
 func TestMemberWaitsForHooksAndDrains(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testMemberWaitsForHooksAndDrains)
+}
+
+func testMemberWaitsForHooksAndDrains(t *testing.T, f *fixture) {
 	const complete = "CompleteLifecycleAction InstanceId={i} LifecycleActionResult=CONTINUE" + web +
 		" LifecycleHookName="
 	const classic = "elb:DescribeInstanceHealth LoadBalancerName=old"
@@ -118,8 +124,10 @@ func TestMemberWaitsForHooksAndDrains(t *testing.T) {
 }
 
 func TestRefreshPausesRollsBackAndSucceeds(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testRefreshPausesRollsBackAndSucceeds)
+}
+
+func testRefreshPausesRollsBackAndSucceeds(t *testing.T, f *fixture) {
 	const start = "StartInstanceRefresh DesiredConfiguration.LaunchTemplate.LaunchTemplateName=web " +
 		"DesiredConfiguration.LaunchTemplate.Version=2" + web
 	const halfway = " Preferences.CheckpointPercentages#1=50 Preferences.CheckpointPercentages#2=100"
@@ -147,8 +155,10 @@ func TestRefreshPausesRollsBackAndSucceeds(t *testing.T) {
 }
 
 func TestAlarmsAndSchedulesChangeTheCapacity(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testAlarmsAndSchedulesChangeTheCapacity)
+}
+
+func testAlarmsAndSchedulesChangeTheCapacity(t *testing.T, f *fixture) {
 	const policy = "PutScalingPolicy AdjustmentType=ChangeInCapacity" + web + " PolicyName="
 	f.do(create, "PutScalingPolicy PolicyName=track PolicyType=TargetTrackingScaling"+web+
 		" TargetTrackingConfiguration.TargetValue=40"+
@@ -170,13 +180,11 @@ func TestAlarmsAndSchedulesChangeTheCapacity(t *testing.T) {
 	f.has(history+" MaxRecords=1", "Cause", ".*alarm idle in state ALARM triggered policy simple.* from 5 to 3.*")
 	f.refuses("ExecutePolicy PolicyName={simple} HonorCooldown=true", "ScalingActivityInProgress", "cooldown")
 
-	f.names["yearly"] = "0 0 1 1 *" // with a recurrence, a start time that has just passed is no error
-	testutil.Eventually(t, "a start time that the server has seen in the future", func() bool {
-		start := time.Now().Add(500 * time.Millisecond)
-		f.do("PutScheduledUpdateGroupAction ScheduledActionName=night MaxSize=0 Recurrence={yearly}" + web +
-			" StartTime=" + start.Format(time.RFC3339Nano))
-		return time.Now().Before(start)
-	})
+	f.names["yearly"] = "0 0 1 1 *"
+	f.do("PutScheduledUpdateGroupAction ScheduledActionName=night MaxSize=0 Recurrence={yearly}" + web +
+		" StartTime=" + time.Now().Add(time.Minute).UTC().Format(time.RFC3339))
+	time.Sleep(58 * time.Second)
+	f.has(group, "MaxSize", "9")
 	f.settles(0)
 	f.has("DescribeScheduledActions", "StartTime", `\d+-01-01T00:00.*`)
 	f.do("DeleteAutoScalingGroup" + web)
@@ -184,8 +192,10 @@ func TestAlarmsAndSchedulesChangeTheCapacity(t *testing.T) {
 }
 
 func TestConfigurerMustBeAllowedTheLaunchAndMayThenLeave(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testConfigurerMustBeAllowedTheLaunchAndMayThenLeave)
+}
+
+func testConfigurerMustBeAllowedTheLaunchAndMayThenLeave(t *testing.T, f *fixture) {
 	onlyNano := statement("Deny", "ec2:RunInstances", "*", `"StringEquals":{"ec2:InstanceType":"t3.micro"}`)
 	owner, scaler := f.user("owner", allow("autoscaling:* ec2:*"), onlyNano), f.user("scaler", allow("autoscaling:*"))
 	const configure = "CreateLaunchConfiguration LaunchConfigurationName=c ImageId={image} InstanceType=t3.micro"
@@ -219,8 +229,10 @@ func (f *fixture) remove(name string, user *fixture) {
 }
 
 func TestVersionThatAGroupFollowsGainsNoRole(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testVersionThatAGroupFollowsGainsNoRole)
+}
+
+func testVersionThatAGroupFollowsGainsNoRole(t *testing.T, f *fixture) {
 	f.do(`iam:CreateRole RoleName=r AssumeRolePolicyDocument={"Statement":{"Effect":"Allow","Action":"sts:AssumeRole",`+
 		`"Principal":{"Service":"ec2.amazonaws.com"}}}`, "iam:CreateInstanceProfile InstanceProfileName=p",
 		"iam:AddRoleToInstanceProfile InstanceProfileName=p RoleName=r", create+" LaunchTemplate.Version=$Latest")
@@ -259,8 +271,10 @@ func TestVersionThatAGroupFollowsGainsNoRole(t *testing.T) {
 }
 
 func TestListValuedKeysAreComparedAsSets(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testListValuedKeysAreComparedAsSets)
+}
+
+func testListValuedKeysAreComparedAsSets(t *testing.T, f *fixture) {
 	f.do(create)
 	f.keep("policy", "PutScalingPolicy PolicyName=p AdjustmentType=ChangeInCapacity ScalingAdjustment=1"+web, "PolicyARN")
 	anyValue := func(action, key, value string) string {
@@ -274,8 +288,10 @@ func TestListValuedKeysAreComparedAsSets(t *testing.T) {
 }
 
 func TestBalancerWithoutSecurityGroupsIsDecidedWithTheDefaultGroup(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testBalancerWithoutSecurityGroupsIsDecidedWithTheDefaultGroup)
+}
+
+func testBalancerWithoutSecurityGroupsIsDecidedWithTheDefaultGroup(t *testing.T, f *fixture) {
 	f.keep("default", "ec2:DescribeSecurityGroups Filter.1.Name=vpc-id Filter.1.Value={vpc}", "groupId")
 	f.keep("other", "ec2:CreateSecurityGroup GroupName=g GroupDescription=d VpcId={vpc}", "groupId")
 	u := f.user("u", allow("*"),
@@ -293,8 +309,10 @@ func TestBalancerWithoutSecurityGroupsIsDecidedWithTheDefaultGroup(t *testing.T)
 }
 
 func TestPoliciesSeeTheRequestAndAccountsStayApart(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testPoliciesSeeTheRequestAndAccountsStayApart)
+}
+
+func testPoliciesSeeTheRequestAndAccountsStayApart(t *testing.T, f *fixture) {
 	f.do(create + " MinSize=1 Tags#1.Key=team Tags#1.Value=blue")
 	f.settles(1)
 	u := f.user("u", allow("*"))
@@ -323,8 +341,10 @@ func TestPoliciesSeeTheRequestAndAccountsStayApart(t *testing.T) {
 }
 
 func TestBadInputChangesNothing(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testBadInputChangesNothing)
+}
+
+func testBadInputChangesNothing(t *testing.T, f *fixture) {
 	const (
 		second    = create + " AutoScalingGroupName=web2"
 		configure = "CreateLaunchConfiguration LaunchConfigurationName=c ImageId={image} InstanceType=t3.nano"
@@ -392,8 +412,10 @@ func TestBadInputChangesNothing(t *testing.T) {
 }
 
 func TestLaunchConfigurationOutlivesTheMasterKey(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testLaunchConfigurationOutlivesTheMasterKey)
+}
+
+func testLaunchConfigurationOutlivesTheMasterKey(t *testing.T, f *fixture) {
 	f.do("CreateLaunchConfiguration LaunchConfigurationName=c InstanceType=t3.nano UserData=c2VjcmV0 ImageId=e" +
 		f.names["image"][1:]) // as Eucalyptus names an image
 	testutil.MustGet(f.s.CLI("admin", "master-key", "rotate"))(t)
@@ -402,8 +424,10 @@ func TestLaunchConfigurationOutlivesTheMasterKey(t *testing.T) {
 }
 
 func TestTagsOfAGroupEvadeNoConditionOnLaunches(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testTagsOfAGroupEvadeNoConditionOnLaunches)
+}
+
+func testTagsOfAGroupEvadeNoConditionOnLaunches(t *testing.T, f *fixture) {
 	const tag = " Tags#1.ResourceId=web Tags#1.Key=team"
 	u := f.user("u", allow("autoscaling:* ec2:*"), statement("Deny", "ec2:RunInstances", "arn:aws:ec2:*:*:instance/*",
 		`"StringNotEquals":{"aws:RequestTag/team":"dev"}`))

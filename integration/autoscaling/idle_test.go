@@ -17,7 +17,7 @@ var idleGroups = flag.Int("groups", 1000, "groups of BenchmarkIdleGroups, each w
 // BenchmarkIdleGroups measures a server whose groups do not change. Each group records all its metrics, and tracks the
 // processor load of its instances by two alarms. One iteration is a minute.
 func BenchmarkIdleGroups(b *testing.B) {
-	f := newFixture(b, "AUREOLE_PPROF=true")
+	f := newProcessFixture(b, "AUREOLE_PPROF=true")
 	testutil.MustGet(f.s.CLI("admin", "quota", "set", "--account", f.names["account"], "auto-scaling-groups=1000"))(b)
 	began := time.Now()
 	for n := range *idleGroups {
@@ -31,7 +31,8 @@ func BenchmarkIdleGroups(b *testing.B) {
 			return f.matches(fmt.Sprint(group, n), "LifecycleState", "(InService ?){10}")
 		}))
 	}
-	b.Logf("in service after %v and %v of processor time", time.Since(began), testutil.MustGet(f.s.Usage())(b).CPU)
+	b.Logf("in service after %v and %v of processor time", time.Since(began),
+		testutil.MustGet(f.process.Usage())(b).CPU)
 	// The alarms for scale-in need 15 datapoints. From then on each calls its policy every minute.
 	for deadline := time.Now().Add(25 * time.Minute); ; time.Sleep(10 * time.Second) {
 		in := func(state string) string {
@@ -50,12 +51,12 @@ func BenchmarkIdleGroups(b *testing.B) {
 	time.Sleep(time.Minute)
 
 	const reviews = `aureole_controller_reconciles_total{controller="auto-scaling-groups"}`
-	reviewed, before := testutil.MustGet(f.s.Metric(reviews))(b), testutil.MustGet(f.s.Usage())(b)
+	reviewed, before := testutil.MustGet(f.process.Metric(reviews))(b), testutil.MustGet(f.process.Usage())(b)
 	for b.Loop() {
 		time.Sleep(time.Minute)
 	}
-	after := testutil.MustGet(f.s.Usage())(b)
+	after := testutil.MustGet(f.process.Usage())(b)
 	b.ReportMetric((after.CPU-before.CPU).Seconds()/b.Elapsed().Seconds(), "cores")
 	b.ReportMetric(float64(after.RSS>>20), "MiB")
-	b.ReportMetric(testutil.MustGet(f.s.Metric(reviews))(b)-reviewed, "reviews")
+	b.ReportMetric(testutil.MustGet(f.process.Metric(reviews))(b)-reviewed, "reviews")
 }

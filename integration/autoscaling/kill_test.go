@@ -70,14 +70,14 @@ func (f *fixture) scaleThroughKills(random *rand.Rand, prepare func() (kill func
 }
 
 func TestKillsOfTheServerLaunchNothingTwice(t *testing.T) {
-	f, random := newFixture(t), rand.New(rand.NewPCG(testutil.Seed(t, 0), 0))
+	f, random := newProcessFixture(t), rand.New(rand.NewPCG(testutil.Seed(t, 0), 0))
 	f.addBalancer("1")
 	for range 8 {
 		f.scaleThroughKills(random, func() func() {
 			return func() {
-				f.s.Kill()
+				f.process.Kill()
 				f.client.Close()
-				testutil.Must(t, f.s.Start())
+				testutil.Must(t, f.process.Start())
 			}
 		})
 	}
@@ -86,13 +86,13 @@ func TestKillsOfTheServerLaunchNothingTwice(t *testing.T) {
 // newCluster returns the fixture of a cluster of three, and the nodes by their names. The fixture calls the node n0.
 func newCluster(t *testing.T, env ...string) (*fixture, map[string]*harness.Server) {
 	env = append(env, "AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0")
-	f := newFixture(t, append(slices.Clip(env), "AUREOLE_NODE_NAME=n0")...)
-	nodes := map[string]*harness.Server{"n0": f.s}
+	f := newProcessFixture(t, append(slices.Clip(env), "AUREOLE_NODE_NAME=n0")...)
+	nodes := map[string]*harness.Server{"n0": f.process}
 	for _, name := range []string{"n1", "n2"} {
-		token := testutil.MustGet(f.s.Token())(t)
+		token := testutil.MustGet(f.process.Token())(t)
 		nodes[name] = startServer(t, append(slices.Clip(env), "AUREOLE_NODE_NAME="+name, "AUREOLE_JOIN="+token)...)
 	}
-	testutil.MustGet(f.s.ClusterWhen(testutil.Timeout, harness.Cluster.Settled))(t)
+	testutil.MustGet(f.process.ClusterWhen(testutil.Timeout, harness.Cluster.Settled))(t)
 	return f, nodes
 }
 
@@ -118,13 +118,13 @@ func TestKillsOfTheLeaderLaunchNothingTwice(t *testing.T) {
 	random := rand.New(rand.NewPCG(testutil.Seed(t, 0), 0))
 	for range 2 {
 		f.scaleThroughKills(random, func() func() {
-			leader := coordinator(t, f.s, "")
+			leader := coordinator(t, f.process, "")
 			return func() {
 				nodes[leader].Kill()
 				f.client.Close()
 				coordinator(t, nodes[map[string]string{"n0": "n1", "n1": "n2", "n2": "n0"}[leader]], leader)
 				testutil.Must(t, nodes[leader].Start())
-				testutil.MustGet(f.s.ClusterWhen(testutil.Timeout, harness.Cluster.Settled))(t)
+				testutil.MustGet(f.process.ClusterWhen(testutil.Timeout, harness.Cluster.Settled))(t)
 			}
 		})
 	}
@@ -135,7 +135,7 @@ func TestGroupReplacesTheMembersOfALostHost(t *testing.T) {
 	f.do(create + " DesiredCapacity=3")
 	f.settles(3)
 	lost := "n2"
-	if coordinator(t, f.s, "") == lost { // a new coordinator would review all groups anyway
+	if coordinator(t, f.process, "") == lost { // a new coordinator would review all groups anyway
 		lost = "n1"
 	}
 	nodes[lost].Kill()

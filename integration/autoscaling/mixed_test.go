@@ -17,8 +17,10 @@ const (
 )
 
 func TestMixedGroupKeepsItsWeightsAndMarkets(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testMixedGroupKeepsItsWeightsAndMarkets)
+}
+
+func testMixedGroupKeepsItsWeightsAndMarkets(t *testing.T, f *fixture) {
 	f.do(createMixed + " DesiredCapacity=6" + override + "1.InstanceType=t3.small" + override + "1.WeightedCapacity=2" +
 		override + "2.InstanceType=t3.nano" + override + "2.WeightedCapacity=3" + distribution +
 		"OnDemandBaseCapacity=2" + distribution + "OnDemandPercentageAboveBaseCapacity=0")
@@ -36,8 +38,10 @@ func TestMixedGroupKeepsItsWeightsAndMarkets(t *testing.T) {
 }
 
 func TestRequirementsSelectOnlyWhatTheCallerMayLaunch(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testRequirementsSelectOnlyWhatTheCallerMayLaunch)
+}
+
+func testRequirementsSelectOnlyWhatTheCallerMayLaunch(t *testing.T, f *fixture) {
 	u := f.user("u", allow("autoscaling:* ec2:*"),
 		statement("Deny", "*", "*", `"StringEquals":{"ec2:InstanceType":"t3a.micro"}`))
 	u.refuses(createMixed+override+"1.InstanceType=t3.nano"+override+"2.InstanceType=t3a.micro", "AccessDenied", "")
@@ -64,8 +68,10 @@ func TestRequirementsSelectOnlyWhatTheCallerMayLaunch(t *testing.T) {
 }
 
 func TestWarmPoolSuppliesAndTakesBackItsInstances(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testWarmPoolSuppliesAndTakesBackItsInstances)
+}
+
+func testWarmPoolSuppliesAndTakesBackItsInstances(t *testing.T, f *fixture) {
 	const complete = "CompleteLifecycleAction LifecycleHookName=h LifecycleActionResult=CONTINUE InstanceId={w}" + web
 	f.addBalancer("0")
 	f.do(create+" TargetGroupARNs#1={targets}", putHook+"LAUNCHING LifecycleHookName=h",
@@ -99,7 +105,7 @@ func TestWarmPoolSuppliesAndTakesBackItsInstances(t *testing.T) {
 
 func TestWarmPoolHibernatesOrRunsAndSurvivesAKill(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t)
+	f := newProcessFixture(t)
 	f.do("ec2:EnableEbsEncryptionByDefault", "ec2:CreateLaunchTemplateVersion LaunchTemplateName=web SourceVersion=1 "+
 		"LaunchTemplateData.HibernationOptions.Configured=true", create+" MaxSize=1 LaunchTemplate.Version=3",
 		"PutWarmPool PoolState=Hibernated"+web)
@@ -109,17 +115,19 @@ func TestWarmPoolHibernatesOrRunsAndSurvivesAKill(t *testing.T) {
 	f.await(pool, "LifecycleState", "Warmed:Hibernated Warmed:Running")
 	warm := f.list(pool, "InstanceId")
 	f.do(resize + "2")
-	f.s.Kill()
+	f.process.Kill()
 	f.client.Close()
-	testutil.Must(t, f.s.Start())
+	testutil.Must(t, f.process.Start())
 	if got := f.settles(2); !slices.Equal(got, warm) {
 		t.Errorf("the members are %v, want %v from the pool", got, warm)
 	}
 }
 
 func TestGroupFromAnInstanceReplacesByItsMaintenancePolicy(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testGroupFromAnInstanceReplacesByItsMaintenancePolicy)
+}
+
+func testGroupFromAnInstanceReplacesByItsMaintenancePolicy(t *testing.T, f *fixture) {
 	f.keep("original", "ec2:RunInstances ImageId={image} InstanceType=t3.small SubnetId={b} UserData=aGk= "+
 		"MinCount=1 MaxCount=1", "instanceId")
 	f.await("ec2:DescribeInstances", "name", "running")
@@ -147,8 +155,10 @@ func TestGroupFromAnInstanceReplacesByItsMaintenancePolicy(t *testing.T) {
 }
 
 func TestBalancedOnlyWaitsForAZoneThatRefuses(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testBalancedOnlyWaitsForAZoneThatRefuses)
+}
+
+func testBalancedOnlyWaitsForAZoneThatRefuses(t *testing.T, f *fixture) {
 	const strategy = " AvailabilityZoneDistribution.CapacityDistributionStrategy=balanced-"
 	f.do(create+strategy+"only", "ec2:DeleteSubnet SubnetId={a}", resize+"4")
 	f.has(group, "CapacityDistributionStrategy", "balanced-only")
@@ -159,8 +169,10 @@ func TestBalancedOnlyWaitsForAZoneThatRefuses(t *testing.T) {
 }
 
 func TestGroupUsesItsReservationOnlyOrFirst(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testGroupUsesItsReservationOnlyOrFirst)
+}
+
+func testGroupUsesItsReservationOnlyOrFirst(t *testing.T, f *fixture) {
 	f.do(createMixed + override + "1.InstanceType=t3.micro DesiredCapacity=0")
 	f.keep("cr", "ec2:CreateCapacityReservation InstanceType=t3.micro InstancePlatform=Linux/UNIX InstanceCount=1 "+
 		"InstanceMatchCriteria=targeted AvailabilityZone=us-east-1a", "capacityReservationId")
@@ -178,8 +190,10 @@ func TestGroupUsesItsReservationOnlyOrFirst(t *testing.T) {
 }
 
 func TestFleetsSelectTypesByRequirements(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
+	inVirtualTime(t, testFleetsSelectTypesByRequirements)
+}
+
+func testFleetsSelectTypesByRequirements(t *testing.T, f *fixture) {
 	needs := func(prefix, suffix string) string {
 		return strings.ReplaceAll(" VCpuCount.Min=2 VCpuCount.Max=4 MemoryMiB.Min=1 AllowedInstanceType"+suffix+
 			".1=c5.*", " ", " "+prefix+"InstanceRequirements.")

@@ -15,9 +15,12 @@ func (f *fixture) addQueue() {
 }
 
 func TestGroupNotifiesTopicsAndQueues(t *testing.T) {
+	inVirtualTime(t, testGroupNotifiesTopicsAndQueues)
+}
+
+func testGroupNotifiesTopicsAndQueues(t *testing.T, f *fixture) {
 	const receive = "sqs:ReceiveMessage QueueUrl={url} WaitTimeSeconds=20 VisibilityTimeout=3600"
 	const hook = putHook + "LAUNCHING LifecycleHookName=h NotificationTargetARN={queue} RoleARN={role}"
-	f := newFixture(t)
 	f.addQueue()
 	f.keep("topic", "sns:CreateTopic Name=news", "TopicArn")
 	f.do(create, "sns:Subscribe TopicArn={topic} Protocol=sqs Endpoint={queue}",

@@ -9,8 +9,8 @@ import (
 )
 
 func TestTerraformManagesGroups(t *testing.T) {
-	f := newFixture(t)
-	tf := harness.NewTerraform(t, f.s, "testdata/groups.tf")
+	f := newProcessFixture(t)
+	tf := harness.NewTerraform(t, f.process, "testdata/groups.tf")
 	tf.Vars = map[string]any{"image": f.names["image"], "subnet": f.names["a"], "vpc": f.names["vpc"], "size": 1}
 	tf.Apply("12 added, 0 changed, 0 destroyed")
 	tf.Vars["size"] = 2

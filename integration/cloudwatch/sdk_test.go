@@ -3,13 +3,8 @@ package cloudwatch
 import (
 	"errors"
 	"fmt"
-	"io"
 	"math"
-	"net/http"
-	"net/http/httptest"
 	"slices"
-	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -109,54 +104,6 @@ func TestBadAlarmsAreRefusedByName(t *testing.T) {
 	wantError(t, err, "ResourceNotFound", "does not exist")
 	_, err = c.ListMetricStreams(t.Context(), nil)
 	wantError(t, err, "InvalidAction", "ListMetricStreams")
-}
-
-func TestAlarmActsWithTheRightsOfItsAuthor(t *testing.T) {
-	c, ctx := start(t), t.Context()
-	var message atomic.Pointer[[]byte]
-	hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body) // checked below
-		message.Store(&body)
-	}))
-	defer hook.Close()
-	testutil.MustGet(c.server.CLI("admin", "target", "put", "pager", "--kind", "webhook", "--url", hook.URL))(t)
-	id := c.launch(1, nil)[0]
-	account := testutil.MustGet(c.compute.DescribeVpcs(ctx, nil))(t).Vpcs[0].OwnerId
-	access, secret := "AKIAALARMAUTHOR00001", strings.Repeat("s", 40)
-	testutil.MustGet(c.server.CreateUser(*account, "author", access, secret))(t)
-	allow := func(action string) {
-		testutil.MustGet(c.server.IAM("PutUserPolicy", "UserName", "author", "PolicyName", "p", "PolicyDocument",
-			`{"Version":"2012-10-17","Statement":[
-			{"Effect":"Allow","Action":["cloudwatch:*","`+action+`"],"Resource":"*",
-				"Condition":{"IpAddress":{"aws:SourceIp":"127.0.0.0/8"}}},
-			{"Effect":"Deny","Action":"*","Resource":"*","Condition":{"StringEquals":{"aws:ResourceTag/kept":"yes"}}},
-			{"Effect":"Deny","Action":"*","Resource":"*","Condition":{"StringEquals":{"cloudwatch:namespace":"No"}}}
-			]}`))(t)
-	}
-	user := connect(t, c.server, access, secret)
-	in := cpuAlarm("busy", id, "arn:aws:automate:us-east-1:ec2:stop", "arn:aureole:webhook:::pager")
-	in.Tags = []types.Tag{{Key: new("kept"), Value: new("yes")}}
-	allow("ec2:RebootInstances")
-	_, err := user.PutMetricAlarm(ctx, in)
-	wantError(t, err, "AccessDenied", "ec2:StopInstances")
-	allow("ec2:StopInstances")
-	testutil.MustGet(user.PutMetricAlarm(ctx, in))(t)
-	_, err = user.DeleteAlarms(ctx, &cloudwatch.DeleteAlarmsInput{AlarmNames: []string{"absent", "busy"}})
-	wantError(t, err, "AccessDenied", "alarm:busy")
-	_, err = user.PutMetricData(ctx, &cloudwatch.PutMetricDataInput{Namespace: new("No")})
-	wantError(t, err, "AccessDenied", "PutMetricData")
-
-	allow("ec2:RebootInstances")
-	c.raise("busy")
-	c.awaitHistory("busy", "not authorized to perform: ec2:StopInstances")
-	c.awaitInstance(id, "running")
-	c.awaitHistory("busy", "Successfully executed action arn:aureole:webhook")
-	if got := string(*message.Load()); !strings.Contains(got, `"NewStateValue":"ALARM"`) || !strings.Contains(got, id) {
-		t.Errorf("the webhook got %s, want the state and the instance", got)
-	}
-	allow("ec2:StopInstances")
-	c.raise("busy")
-	c.awaitInstance(id, "stopped")
 }
 
 func TestCompositeAlarmsAndDashboardsSurviveAKill(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
@@ -128,8 +129,10 @@ func TestUnreadResponsesStayWithinTheMemoryBudget(t *testing.T) {
 }
 
 func TestStackIsDelayedByTheRateLimitAndReadsASecretOnce(t *testing.T) {
-	t.Parallel()
-	s := harness.Start(t, options())
+	inVirtualTime(t, testStackIsDelayedByTheRateLimitAndReadsASecretOnce)
+}
+
+func testStackIsDelayedByTheRateLimitAndReadsASecretOnce(t *testing.T, s *cloudtest.Node) {
 	a, other := newAccount(t, s), newAccount(t, s)
 	a.createSecret("s", "x")
 	stack := a.begin("s", short(`H CloudFormation::WaitConditionHandle:
@@ -138,9 +141,14 @@ P SSM::Parameter after=W: Type: String, Value: "`+strings.Repeat("{{resolve:secr
 	handle := a.awaitID(stack, "H")
 	wantReads := func(want float64) {
 		t.Helper()
-		got, _, err := s.SumMetric("aureole_secretsmanager_requests_total")
-		if err != nil || got-1 != want { // CreateSecret is one request
-			t.Errorf("the secret was read %v times, want %v (%v)", got-1, want, err)
+		got := 0.0
+		for name, value := range testutil.MustGet(s.Metrics())(t) {
+			if strings.HasPrefix(name, "aureole_secretsmanager_requests_total") {
+				got += value
+			}
+		}
+		if got-1 != want { // CreateSecret is one request
+			t.Errorf("the secret was read %v times, want %v", got-1, want)
 		}
 	}
 	testutil.MustGet(s.CLI("admin", "quota", "set", "--account", a.id, "call-rate=0"))(t)
@@ -154,8 +162,10 @@ P SSM::Parameter after=W: Type: String, Value: "`+strings.Repeat("{{resolve:secr
 }
 
 func TestBucketNotificationIsDelayedByTheRateLimit(t *testing.T) {
-	t.Parallel()
-	s := harness.Start(t, options())
+	inVirtualTime(t, testBucketNotificationIsDelayedByTheRateLimit)
+}
+
+func testBucketNotificationIsDelayedByTheRateLimit(t *testing.T, s *cloudtest.Node) {
 	a, other := newAccount(t, s), newAccount(t, s)
 	other.create(short(`Q SQS::Queue: QueueName: q
 P SQS::QueuePolicy: Queues: [$Q],

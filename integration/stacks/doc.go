@@ -1,4 +1,5 @@
-// Package stacks tests the resource types of CloudFormation on a real server with simulated instances.
+// Package stacks tests the resource types of CloudFormation on a real server with simulated instances. Tests that
+// neither kill nor measure the server run in virtual time, except for the randomized test.
 //
 // Each file testdata/*.stack is a template in short form, in three versions. A resource is "NAME TYPE: PROPERTIES",
 // and goes on in indented lines. $A is a Ref, $A.B a Fn::GetAtt, and %NAME% a value of the fixture. <1|2|3> is a value

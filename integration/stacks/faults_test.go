@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
@@ -29,9 +30,21 @@ func useFaults(t *testing.T) {
 	t.Setenv("AUREOLE_TEST_BINARY", dir+"/aureole")
 }
 
+// eachCaseWithFaults is like eachCase for the binary of useFaults. The cases run at once, because they mostly wait.
+func eachCaseWithFaults(t *testing.T, test func(*account, resources)) {
+	s := harness.Start(t, options())
+	var running sync.WaitGroup
+	for name, all := range readCases(t) {
+		running.Go(func() {
+			t.Run(name, func(t *testing.T) { newAccount(t, s).runCase(test, all) })
+		})
+	}
+	running.Wait()
+}
+
 func TestControllerDiesBetweenEveryCallAndItsCommit(t *testing.T) {
 	useFaults(t)
-	eachCase(t, func(a *account, all resources) {
+	eachCaseWithFaults(t, func(a *account, all resources) {
 		a.fault = "die"
 		wholeLife(a, all)
 	})
@@ -41,7 +54,7 @@ func TestFailureOfAnyCallIsRolledBack(t *testing.T) {
 	useFaults(t)
 	for _, fault := range []string{"fail", "crash"} {
 		t.Run(fault, func(t *testing.T) {
-			eachCase(t, func(a *account, all resources) {
+			eachCaseWithFaults(t, func(a *account, all resources) {
 				var stack string
 				for n := 1; ; n++ {
 					a.fault = fmt.Sprint(fault, "-", n)

@@ -22,6 +22,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
@@ -41,7 +42,7 @@ type account struct {
 // files has an authority's certificate, its key, and a revocation list.
 var files = sync.OnceValue(func() map[string]string {
 	key, _ := rsa.GenerateKey(rand.Reader, 2048)
-	from, until := time.Now().Add(-time.Hour), time.Now().Add(24*time.Hour)
+	from, until := time.Now().AddDate(0, 0, -7), time.Now().AddDate(0, 0, 7) // valid in real and in virtual time
 	ca := &x509.Certificate{
 		SerialNumber: big.NewInt(1), NotBefore: from, NotAfter: until, IsCA: true, BasicConstraintsValid: true,
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, SubjectKeyId: []byte{1}, DNSNames: []string{"a.test"},
@@ -59,7 +60,7 @@ var files = sync.OnceValue(func() map[string]string {
 	}
 })
 
-func newAccount(t testing.TB, s *harness.Server) *account {
+func newAccount(t testing.TB, s cloudtest.Server) *account {
 	var keys struct{ AccessKey, SecretKey string }
 	out := testutil.MustGet(s.CLI("admin", "account", "create", "a"+strings.ToLower(rand.Text())))(t)
 	testutil.Must(t, json.Unmarshal([]byte(out), &keys))
@@ -342,19 +343,36 @@ func readCasesIn(t *testing.T, dir string) map[string]resources {
 	return cases
 }
 
-// eachCase runs all files at once, because they mostly wait. Each has an account, and must leave nothing in it.
-func eachCase(t *testing.T, test func(*account, resources)) {
-	s := harness.Start(t, options())
-	var running sync.WaitGroup
-	for name, all := range readCases(t) {
-		running.Go(func() {
-			t.Run(name, func(t *testing.T) {
-				a := newAccount(t, s)
-				before := a.inventory()
-				test(a, all)
-				a.wantInventory(before)
-			})
-		})
+// inVirtualTime runs a test with its own server, in parallel with other tests.
+func inVirtualTime(t *testing.T, test func(*testing.T, *cloudtest.Node)) {
+	t.Parallel()
+	cloudtest.Run(t, func(t *testing.T, c *cloudtest.Cloud) { test(t, c.Start()) })
+}
+
+// runScenario runs a subtest with a new account, in virtual time.
+func runScenario(t *testing.T, name string, scenario func(*account)) {
+	t.Run(name, func(t *testing.T) {
+		inVirtualTime(t, func(t *testing.T, s *cloudtest.Node) { scenario(newAccount(t, s)) })
+	})
+}
+
+// together runs scenarios in parallel.
+func together(t *testing.T, scenarios map[string]func(*account)) {
+	for name, scenario := range scenarios {
+		runScenario(t, name, scenario)
 	}
-	running.Wait()
+}
+
+// eachCase runs a subtest for each file.
+func eachCase(t *testing.T, test func(*account, resources)) {
+	for name, all := range readCases(t) {
+		runScenario(t, name, func(a *account) { a.runCase(test, all) })
+	}
+}
+
+// runCase checks that a test leaves nothing in the account.
+func (a *account) runCase(test func(*account, resources), all resources) {
+	before := a.inventory()
+	test(a, all)
+	a.wantInventory(before)
 }

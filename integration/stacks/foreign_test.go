@@ -5,12 +5,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/integration/tenant"
 )
 
 func TestOperatorMapsForeignImages(t *testing.T) {
-	s := harness.Start(t, options())
+	inVirtualTime(t, testOperatorMapsForeignImages)
+}
+
+func testOperatorMapsForeignImages(t *testing.T, s *cloudtest.Node) {
 	a, operator := newAccount(t, s), &account{Client: &tenant.Client{Target: s.Target()}, t: t}
 	defer operator.Close()
 	own := a.values.Replace("%image%")
@@ -133,7 +136,11 @@ func TestServerDoesTheWorkOfTheCDKsFunctions(t *testing.T) {
 }
 
 func TestClassicBalancerReturnsToTheGroupThatItHadWithoutAny(t *testing.T) {
-	a := newAccount(t, harness.Start(t, options()))
+	inVirtualTime(t, testClassicBalancerReturnsToTheGroupThatItHadWithoutAny)
+}
+
+func testClassicBalancerReturnsToTheGroupThatItHadWithoutAny(t *testing.T, s *cloudtest.Node) {
+	a := newAccount(t, s)
 	all := parse(`Group EC2::SecurityGroup: GroupName: own, GroupDescription: d
 Balancer ElasticLoadBalancing::LoadBalancer: AvailabilityZones: [us-east-1a], SecurityGroups: <|[$Group.GroupId]>,
   Listeners: [{Protocol: TCP, LoadBalancerPort: 25, InstancePort: 25}]`)

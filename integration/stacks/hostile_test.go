@@ -5,14 +5,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestTemplateEvadesNeitherChecksNorAuditNorQuota(t *testing.T) {
-	t.Parallel()
-	s := harness.Start(t, options())
+	inVirtualTime(t, testTemplateEvadesNeitherChecksNorAuditNorQuota)
+}
+
+func testTemplateEvadesNeitherChecksNorAuditNorQuota(t *testing.T, s *cloudtest.Node) {
 	a := newAccount(t, s)
 	const parameter = "Parameters: {P: {Type: String, NoEcho: true, Default: backdoor}}"
 	a.wantRefused(a.operation("CreateStack", "s", short("W CloudFormation::WaitCondition: Count: $P")+parameter),

@@ -4,14 +4,17 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestStackChecksItsInput(t *testing.T) {
-	t.Parallel()
-	a := newAccount(t, harness.Start(t, options()))
+	inVirtualTime(t, testStackChecksItsInput)
+}
+
+func testStackChecksItsInput(t *testing.T, s *cloudtest.Node) {
+	a := newAccount(t, s)
 	bad := short(`Vpc EC2::VPC: Ipv4IpamPoolId: p, Typo: 1
 Bucket S3::Bucket: VersioningConfiguration: Enabled, NotificationConfiguration: {LambdaConfigurations: [{Event: e}]}
 Table EC2::RouteTable:`)
@@ -49,8 +52,11 @@ Rules: {R: {Assertions: [{Assert: {"Fn::Contains": [{"Fn::RefAll": "AWS::EC2::VP
 }
 
 func TestStackKeepsSecretsOutOfTheAudit(t *testing.T) {
-	t.Parallel()
-	a := newAccount(t, harness.Start(t, options()))
+	inVirtualTime(t, testStackKeepsSecretsOutOfTheAudit)
+}
+
+func testStackKeepsSecretsOutOfTheAudit(t *testing.T, s *cloudtest.Node) {
+	a := newAccount(t, s)
 	const secret = "open-sesame"
 	a.must(tenant.JSON("ssm", "AmazonSSM.PutParameter", `{"Name":"p","Type":"SecureString","Value":%q}`, secret))
 	a.create(short(`T SNS::Topic: DisplayName: "{{resolve:ssm:p}}"`), "ROLLBACK_COMPLETE")

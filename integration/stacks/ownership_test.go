@@ -99,7 +99,7 @@ func TestImportRecognizesAManagedResourceInAnySpelling(t *testing.T) {
 	}
 	together(t, map[string]func(*account){
 		"queue": refused("R SQS::Queue Retain:", "QueueUrl",
-			func(_ *account, id string) string { return strings.Replace(id, "127.0.0.1", "localhost", 1) }),
+			func(a *account, id string) string { return strings.Replace(id, a.Target.Host(), "localhost:9000", 1) }),
 		"key": refused("R KMS::Key Retain:", "KeyId",
 			func(a *account, id string) string { return "arn:aws:kms:us-east-1:" + a.id + ":key/" + id }),
 		"user": refused("R IAM::User Retain: UserName: bob", "UserName",

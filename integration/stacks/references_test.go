@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
@@ -120,8 +120,11 @@ Second CloudFormation::CustomResource: ServiceToken: %[1]q, ServiceTimeout: 1, P
 
 // CloudFormation User Guide, "CloudFormation template format": templates are YAML 1.1.
 func TestYesNoOnAndOffAreBooleans(t *testing.T) {
-	t.Parallel()
-	a := newAccount(t, harness.Start(t, options()))
+	inVirtualTime(t, testYesNoOnAndOffAreBooleans)
+}
+
+func testYesNoOnAndOffAreBooleans(t *testing.T, s *cloudtest.Node) {
+	a := newAccount(t, s)
 	stack := a.create(copyOf(`!Join [" ", [yes, No, ON, off, "yes", !!str no, y, n, nO]]`)+`
   Key: {Type: "AWS::KMS::Key", Properties: {Enabled: no}}
   Template: {Type: "AWS::EC2::LaunchTemplate", Properties: {LaunchTemplateData: {Monitoring: {Enabled: off}}}}

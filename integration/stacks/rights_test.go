@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/integration/tenant"
 )
 
@@ -41,8 +41,11 @@ func (a *account) wantRefused(call tenant.Call, want string) {
 }
 
 func TestStackHasOnlyTheRightsOfItsCallerOrRole(t *testing.T) {
-	t.Parallel()
-	root := newAccount(t, harness.Start(t, options()))
+	inVirtualTime(t, testStackHasOnlyTheRightsOfItsCallerOrRole)
+}
+
+func testStackHasOnlyTheRightsOfItsCallerOrRole(t *testing.T, s *cloudtest.Node) {
+	root := newAccount(t, s)
 	root.query("iam", "CreateUser", "UserName", "u")
 	root.query("iam", "PutUserPolicy", "UserName", "u", "PolicyName", "p", "PolicyDocument", policy(everything))
 	user := root.as(root.query("iam", "CreateAccessKey", "UserName", "u"))
@@ -54,7 +57,7 @@ func TestStackHasOnlyTheRightsOfItsCallerOrRole(t *testing.T) {
 			"NotAction":["ec2:CreateTags","s3:TagResource","iam:PassRole"],"Condition":{`+condition+`}}`)))
 	}
 	via := session(`"ForAnyValue:StringEquals":{"aws:CalledVia":"cloudformation.amazonaws.com"},
-		"IpAddress":{"aws:SourceIp":"127.0.0.0/8"},"Null":{"aws:TagKeys":"true"}`)
+		"IpAddress":{"aws:SourceIp":"203.0.113.0/24"},"Null":{"aws:TagKeys":"true"}`)
 	elsewhere := session(`"IpAddress":{"aws:SourceIp":"192.0.2.0/24"}`)
 	secure := session(`"Bool":{"aws:SecureTransport":"true"}`)
 	before := root.inventory()
@@ -82,8 +85,11 @@ func TestStackHasOnlyTheRightsOfItsCallerOrRole(t *testing.T) {
 }
 
 func TestStackLeavesAloneWhatExistedBefore(t *testing.T) {
-	t.Parallel()
-	a := newAccount(t, harness.Start(t, options()))
+	inVirtualTime(t, testStackLeavesAloneWhatExistedBefore)
+}
+
+func testStackLeavesAloneWhatExistedBefore(t *testing.T, s *cloudtest.Node) {
+	a := newAccount(t, s)
 	const statement = `PolicyDocument: {Statement: [{Effect: Allow, Action: "s3:<Get|Put>*", Resource: "*"}]}`
 	named := parse(`Bucket S3::Bucket: BucketName: taken
 Queue SQS::Queue: QueueName: taken

@@ -8,24 +8,13 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
-
-// together runs stories at once, because they mostly wait. Each has an account.
-func together(t *testing.T, stories map[string]func(*account)) {
-	s := harness.Start(t, options())
-	var running sync.WaitGroup
-	for name, story := range stories {
-		running.Go(func() { t.Run(name, func(t *testing.T) { story(newAccount(t, s)) }) })
-	}
-	running.Wait()
-}
 
 func (a *account) begin(name, body string) string {
 	a.t.Helper()
@@ -61,7 +50,7 @@ func (a *account) signal(stack, name, id, status string) {
 func (a *account) put(url, body string, want int) {
 	a.t.Helper()
 	r := testutil.MustGet(http.NewRequest("PUT", url, strings.NewReader(body)))(a.t)
-	response := testutil.MustGet(http.DefaultClient.Do(r))(a.t)
+	response := testutil.MustGet(cloudtest.HTTPClient(a.Target).Do(r))(a.t)
 	if response.Body.Close(); response.StatusCode != want {
 		a.t.Fatalf("PUT of %.100s to %s: got %s, want %d", body, url, response.Status, want)
 	}
