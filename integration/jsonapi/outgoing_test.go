@@ -64,24 +64,6 @@ func countRequests(t *testing.T, handle http.HandlerFunc) (string, *atomic.Int64
 	return web.URL, count
 }
 
-func TestConfirmationsIgnoreTheDeliveryPolicyAndAreMetered(t *testing.T) {
-	endpoint, requests := countRequests(t, func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusTooManyRequests)
-	})
-	s := startServer(t, "--egress-addresses", "127.0.0.1/32")
-	c := newClient(t, s.Target())
-	c.must(c.subscription(endpoint, "&Attributes.entry.1.key=DeliveryPolicy&Attributes.entry.1.value="+
-		url.QueryEscape(`{"healthyRetryPolicy":{"numRetries":100,"numNoDelayRetries":100}}`)))
-	testutil.Eventually(t, "the first attempt", func() bool { return requests.Load() > 0 })
-	time.Sleep(time.Second)
-	if got := requests.Load(); got > 4 {
-		t.Fatalf("an endpoint that has confirmed nothing got %d requests, want at most 4", got)
-	}
-	if got := usage(t, s)["DeliveryAttempts-HTTP"]; got < 1 {
-		t.Errorf("%v failed attempts were metered, want %d", got, requests.Load())
-	}
-}
-
 func TestEgressRuleAppliesOnlyToItsPortPurposeAndAccount(t *testing.T) {
 	endpoint, requests := countRequests(t, func(http.ResponseWriter, *http.Request) {})
 	port := testutil.MustGet(url.Parse(endpoint))(t).Port()

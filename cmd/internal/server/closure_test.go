@@ -144,7 +144,7 @@ func (s *cloud) rowsOfAllShards() map[string][]byte {
 func (s *cloud) anonymous(host, path string) string {
 	req := testutil.MustGet(http.NewRequestWithContext(s.t.Context(), "GET", s.Info().Endpoint+path, nil))(s.t)
 	req.Host, req.Close = host, true
-	resp := testutil.MustGet(http.DefaultTransport.RoundTrip(req))(s.t)
+	resp := testutil.MustGet(s.roundTrip(req))(s.t)
 	defer resp.Body.Close()
 	return fmt.Sprintf("%d %s", resp.StatusCode, testutil.MustGet(io.ReadAll(resp.Body))(s.t))
 }
@@ -161,9 +161,11 @@ func (s *cloud) wantNoDeletion(account, why string) {
 }
 
 func TestAccountIsClosedReopenedAndDeleted(t *testing.T) {
-	c, ctx := settings(t.TempDir()), t.Context()
-	c.WebsiteDomains = []string{"web.test"}
-	s := startCloud(t, c)
+	inVirtualTime(t, testAccountIsClosedReopenedAndDeleted, "--website-domain", "web.test")
+}
+
+func testAccountIsClosedReopenedAndDeleted(t *testing.T, s *cloud) {
+	ctx := t.Context()
 	other := s.newResident("B", 1)
 	other.ec2("DescribeVpcs", "")
 	// The server creates its own keys at their first use.
@@ -249,8 +251,10 @@ func TestAccountIsClosedReopenedAndDeleted(t *testing.T) {
 	if _, err := s.admin.SetAccountClosed(ctx, r.Account, false); err == nil {
 		t.Error("an account was reopened during its deletion")
 	}
-	s.close() // in the middle of the deletion
-	s = startCloud(t, c)
+	if testutil.MustGet(s.admin.AccountDeletion(ctx, r.Account))(t).Done {
+		t.Fatal("the deletion has finished before the restart that should interrupt it")
+	}
+	s.restart()
 	testutil.Eventually(t, "the account is deleted", func() bool {
 		return testutil.MustGet(s.admin.AccountDeletion(ctx, r.Account))(t).Done
 	})

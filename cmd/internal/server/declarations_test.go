@@ -164,116 +164,121 @@ func sealedIn(rows map[string][]byte, head []byte) (prefixes []string) {
 }
 
 func TestEverythingFollowsFromTheDeclarations(t *testing.T) {
-	s := startCloud(t, settings(t.TempDir()))
-	r, other := s.newResident("A", 1), s.newResident("B", 1)
-	r.useEveryService()
+	inVirtualTime(t, func(t *testing.T, s *cloud) {
+		r, other := s.newResident("A", 1), s.newResident("B", 1)
+		r.useEveryService()
+		checkDeclaredRows(t, s, other)
+		checkDeclaredTags(t, r, other)
+		checkDeclaredSecrets(t, s, r)
+		checkDeclaredQuotas(t, s, r)
+	})
+}
+
+func checkDeclaredRows(t *testing.T, s *cloud, other *resident) {
 	declared := services.Declaration(nil)
+	s.setQuota(other, "parameters", 1)
+	rows := s.rows()
+	for key := range rows {
+		if !declared.Has(key) {
+			t.Errorf("no service has declared the row %q", key)
+		}
+	}
+	// These prefixes need hosts, other nodes, the operator's commands, or a failure.
+	const rare = "scale.t elb.h elb.t elb.u stack.d stack.w stack.u stack.f stack.g " +
+		"alarm.p chunk. rm.t migration.r/ migration.b/ repair.held. clock. server.age " +
+		"closure.a closure.s region.p region.a dlm.e backup.s cold.s dns.d queue.m spool.d scale.n topic.k " +
+		"meter.i" // taken by the ledger at any moment
+	for _, prefix := range declared.Prefixes {
+		used := slices.ContainsFunc(slices.Collect(maps.Keys(rows)),
+			func(key string) bool { return strings.HasPrefix(key, prefix) })
+		if !used && !slices.Contains(strings.Fields(rare), prefix) {
+			t.Errorf("useEveryService makes no row with the prefix %s, so this test does not cover its service",
+				prefix)
+		}
+	}
+}
 
-	t.Run("rows", func(t *testing.T) {
-		s.setQuota(other, "parameters", 1)
-		rows := s.rows()
-		for key := range rows {
-			if !declared.Has(key) {
-				t.Errorf("no service has declared the row %q", key)
-			}
+func checkDeclaredTags(t *testing.T, r, other *resident) {
+	call := func(who *resident, action, body string, args ...any) (out struct {
+		ResourceTagMappingList []struct{ ResourceARN string }
+		FailedResourcesMap     map[string]struct{ ErrorCode, ErrorMessage string }
+	}) {
+		response := who.must(tenant.JSON("tagging", "ResourceGroupsTaggingAPI_20170126."+action, body, args...))
+		testutil.Must(t, json.Unmarshal(response, &out))
+		return out
+	}
+	find := func(who *resident, key string) (arns []string) {
+		for _, m := range call(who, "GetResources", `{"TagFilters":[{"Key":%q}]}`, key).ResourceTagMappingList {
+			arns = append(arns, m.ResourceARN)
 		}
-		// These prefixes need hosts, other nodes, the operator's commands, or a failure.
-		const rare = "scale.t elb.h elb.t elb.u stack.d stack.w stack.u stack.f stack.g " +
-			"alarm.p chunk. rm.t migration.r/ migration.b/ repair.held. clock. server.age " +
-			"closure.a closure.s region.p region.a dlm.e backup.s cold.s dns.d queue.m spool.d scale.n topic.k " +
-			"meter.i" // taken by the ledger at any moment
-		for _, prefix := range declared.Prefixes {
-			used := slices.ContainsFunc(slices.Collect(maps.Keys(rows)),
-				func(key string) bool { return strings.HasPrefix(key, prefix) })
-			if !used && !slices.Contains(strings.Fields(rare), prefix) {
-				t.Errorf("useEveryService makes no row with the prefix %s, so this test does not cover its service",
-					prefix)
-			}
-		}
+		return arns
+	}
+	arns := find(r, "team")
+	types := opt.Map(arns, func(text string) string {
+		a, _ := arn.Parse(text)
+		return a.Service + ":" + regexp.MustCompile(`^[a-zA-Z-]*`).FindString(a.Resource)
 	})
+	const want = "acm:certificate autoscaling:autoScalingGroup cloudwatch:dashboard cloudwatch:alarm " +
+		"dlm:policy ec2:instance " +
+		"ec2:launch-template ec2:network-insights-path ec2:subnet ec2:image elasticloadbalancing:listener " +
+		"elasticloadbalancing:loadbalancer elasticloadbalancing:loadbalancer elasticloadbalancing:targetgroup " +
+		"iam:mfa iam:policy iam:user kms:key logs:log-group " +
+		"rbin:rule route53:healthcheck route53:hostedzone s3:b " +
+		"secretsmanager:secret sns:t sqs:q ssm:parameter"
+	if got := strings.Join(types, " "); got != want {
+		t.Fatalf("found %s, want %s", got, want)
+	}
+	change := func(who *resident, action, member string) (failed []string) {
+		for some := range slices.Chunk(arns, 20) {
+			out := call(who, action, `{"ResourceARNList":%s,%s}`, testutil.MustGet(json.Marshal(some))(t), member)
+			failed = slices.AppendSeq(failed, maps.Keys(out.FailedResourcesMap))
+		}
+		return failed
+	}
+	failed := change(other, "TagResources", `"Tags":{"new":"x"}`)
+	if len(failed) != len(arns) || find(other, "team") != nil || find(r, "new") != nil {
+		t.Errorf("another account finds or tags resources; it was refused only %v", failed)
+	}
+	failed = change(r, "TagResources", `"Tags":{"new":"x"}`)
+	failed = append(failed, change(r, "UntagResources", `"TagKeys":["team"]`)...)
+	if got, left := find(r, "new"), find(r, "team"); len(failed) > 0 || !slices.Equal(got, arns) || left != nil {
+		t.Errorf("after changing the tags of all, %v have the new tag and %v the old one; failures: %v",
+			got, left, failed)
+	}
+}
 
-	t.Run("tags", func(t *testing.T) {
-		call := func(who *resident, action, body string, args ...any) (out struct {
-			ResourceTagMappingList []struct{ ResourceARN string }
-			FailedResourcesMap     map[string]struct{ ErrorCode, ErrorMessage string }
-		}) {
-			response := who.must(tenant.JSON("tagging", "ResourceGroupsTaggingAPI_20170126."+action, body, args...))
-			testutil.Must(t, json.Unmarshal(response, &out))
-			return out
-		}
-		find := func(who *resident, key string) (arns []string) {
-			for _, m := range call(who, "GetResources", `{"TagFilters":[{"Key":%q}]}`, key).ResourceTagMappingList {
-				arns = append(arns, m.ResourceARN)
-			}
-			return arns
-		}
-		arns := find(r, "team")
-		types := opt.Map(arns, func(text string) string {
-			a, _ := arn.Parse(text)
-			return a.Service + ":" + regexp.MustCompile(`^[a-zA-Z-]*`).FindString(a.Resource)
-		})
-		const want = "acm:certificate autoscaling:autoScalingGroup cloudwatch:dashboard cloudwatch:alarm " +
-			"dlm:policy ec2:instance " +
-			"ec2:launch-template ec2:network-insights-path ec2:subnet ec2:image elasticloadbalancing:listener " +
-			"elasticloadbalancing:loadbalancer elasticloadbalancing:loadbalancer elasticloadbalancing:targetgroup " +
-			"iam:mfa iam:policy iam:user kms:key logs:log-group " +
-			"rbin:rule route53:healthcheck route53:hostedzone s3:b " +
-			"secretsmanager:secret sns:t sqs:q ssm:parameter"
-		if got := strings.Join(types, " "); got != want {
-			t.Fatalf("found %s, want %s", got, want)
-		}
-		change := func(who *resident, action, member string) (failed []string) {
-			for some := range slices.Chunk(arns, 20) {
-				out := call(who, action, `{"ResourceARNList":%s,%s}`, testutil.MustGet(json.Marshal(some))(t), member)
-				failed = slices.AppendSeq(failed, maps.Keys(out.FailedResourcesMap))
-			}
-			return failed
-		}
-		failed := change(other, "TagResources", `"Tags":{"new":"x"}`)
-		if len(failed) != len(arns) || find(other, "team") != nil || find(r, "new") != nil {
-			t.Errorf("another account finds or tags resources; it was refused only %v", failed)
-		}
-		failed = change(r, "TagResources", `"Tags":{"new":"x"}`)
-		failed = append(failed, change(r, "UntagResources", `"TagKeys":["team"]`)...)
-		if got, left := find(r, "new"), find(r, "team"); len(failed) > 0 || !slices.Equal(got, arns) || left != nil {
-			t.Errorf("after changing the tags of all, %v have the new tag and %v the old one; failures: %v",
-				got, left, failed)
-		}
-	})
+func checkDeclaredSecrets(t *testing.T, s *cloud, r *resident) {
+	s.anonymous("", signingCertificate)
+	head := s.Sealer().Seal("", iam.Secret{})[:5] // names the version of the master key
+	const want = "compute.i elb.c fleet.f iam.d iam.e iam.k kms.k launch.v param.v scale.l secret.v " +
+		"stack.r stack.t stack.v topic.k topic.s"
+	if got := strings.Join(sealedIn(s.rows(), head), " "); got != want {
+		t.Errorf("the rows with secrets have the prefixes %s, want %s", got, want)
+	}
+	testutil.MustGet(s.admin.RotateMasterKey(t.Context(), adminapi.Rotation{}))(t)
+	if missed := sealedIn(s.rows(), head); missed != nil {
+		t.Errorf("the rotation has missed secrets in the rows with the prefixes %v", missed)
+	}
+	got := r.must(tenant.JSON("ssm", "AmazonSSM.GetParameter", `{"Name":"/a/b","WithDecryption":true}`))
+	if got.Text("Value") != "v" {
+		t.Errorf("after the rotation the parameter is %s", got)
+	}
+}
 
-	t.Run("rotation", func(t *testing.T) {
-		s.anonymous("", signingCertificate)
-		head := s.Sealer().Seal("", iam.Secret{})[:5] // names the version of the master key
-		const want = "compute.i elb.c fleet.f iam.d iam.e iam.k kms.k launch.v param.v scale.l secret.v " +
-			"stack.r stack.t stack.v topic.k topic.s"
-		if got := strings.Join(sealedIn(s.rows(), head), " "); got != want {
-			t.Errorf("the rows with secrets have the prefixes %s, want %s", got, want)
-		}
-		testutil.MustGet(s.admin.RotateMasterKey(t.Context(), adminapi.Rotation{}))(t)
-		if missed := sealedIn(s.rows(), head); missed != nil {
-			t.Errorf("the rotation has missed secrets in the rows with the prefixes %v", missed)
-		}
-		got := r.must(tenant.JSON("ssm", "AmazonSSM.GetParameter", `{"Name":"/a/b","WithDecryption":true}`))
-		if got.Text("Value") != "v" {
-			t.Errorf("after the rotation the parameter is %s", got)
-		}
-	})
-
-	t.Run("quota", func(t *testing.T) {
-		if got := testutil.MustGet(s.admin.Quota(t.Context(), "", r.Account))(t).Quotas["parameters"]; got.Used != 1 {
-			t.Errorf("the quota of parameters is listed as %+v, want 1 in use", got)
-		}
-		s.setQuota(r, "parameters", 1)
-		r.wantError(tenant.JSON("ssm", "AmazonSSM.PutParameter", `{"Name":"c","Value":"v","Type":"String"}`),
-			400, "ParameterLimitExceeded")
-		for _, name := range []string{"queues", "queue-bytes", "topics"} {
-			s.setQuota(r, name, 1)
-		}
-		const overLimit = "com.amazonaws.sqs#OverLimit"
-		r.wantError(tenant.JSON("sqs", "AmazonSQS.CreateQueue", `{"QueueName":"r"}`), 403, overLimit)
-		r.wantError(tenant.JSON("sqs", "AmazonSQS.SendMessage", `{"QueueUrl":"q","MessageBody":"m"}`), 403, overLimit)
-		r.wantError(tenant.Query("sns", "CreateTopic", "Name=u"), 403, "TopicLimitExceeded")
-	})
+func checkDeclaredQuotas(t *testing.T, s *cloud, r *resident) {
+	if got := testutil.MustGet(s.admin.Quota(t.Context(), "", r.Account))(t).Quotas["parameters"]; got.Used != 1 {
+		t.Errorf("the quota of parameters is listed as %+v, want 1 in use", got)
+	}
+	s.setQuota(r, "parameters", 1)
+	r.wantError(tenant.JSON("ssm", "AmazonSSM.PutParameter", `{"Name":"c","Value":"v","Type":"String"}`),
+		400, "ParameterLimitExceeded")
+	for _, name := range []string{"queues", "queue-bytes", "topics"} {
+		s.setQuota(r, name, 1)
+	}
+	const overLimit = "com.amazonaws.sqs#OverLimit"
+	r.wantError(tenant.JSON("sqs", "AmazonSQS.CreateQueue", `{"QueueName":"r"}`), 403, overLimit)
+	r.wantError(tenant.JSON("sqs", "AmazonSQS.SendMessage", `{"QueueUrl":"q","MessageBody":"m"}`), 403, overLimit)
+	r.wantError(tenant.Query("sns", "CreateTopic", "Name=u"), 403, "TopicLimitExceeded")
 }
 
 // BenchmarkReplaceMember measures the replacement of one instance in two groups of one account: the bytes of the rows

@@ -110,7 +110,11 @@ func (s *cloud) storeWork(r *resident) map[string]storedWork {
 }
 
 func TestSuspendedWorkWaitsForItsOwnRelease(t *testing.T) {
-	s, ctx := startCloud(t, settings(t.TempDir())), t.Context()
+	inVirtualTime(t, testSuspendedWorkWaitsForItsOwnRelease)
+}
+
+func testSuspendedWorkWaitsForItsOwnRelease(t *testing.T, s *cloud) {
+	ctx := t.Context()
 	r, other := s.newResident("A", 1), s.newResident("B", 1)
 	r.useEveryService()
 	r.exposeEverything(other)
@@ -143,7 +147,7 @@ func TestSuspendedWorkWaitsForItsOwnRelease(t *testing.T) {
 	for _, work := range waiting {
 		work.trigger()
 	}
-	time.Sleep(time.Second)               // in which work that is not suspended would be done
+	time.Sleep(time.Minute)               // in which work that is not suspended would be done
 	for kind, released := range waiting { // in random order
 		for other, work := range waiting {
 			if work.done() {

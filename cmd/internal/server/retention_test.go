@@ -43,7 +43,10 @@ func (r *resident) wantObject(path, want string) {
 }
 
 func TestAccountDeletionKeepsOnlyLockedData(t *testing.T) {
-	s := startCloud(t, settings(t.TempDir()))
+	inVirtualTime(t, testAccountDeletionKeepsOnlyLockedData)
+}
+
+func testAccountDeletionKeepsOnlyLockedData(t *testing.T, s *cloud) {
 	r := s.newResident("A", 1)
 	r.useEveryService()
 	locked := r.completedSnapshot()
@@ -74,7 +77,10 @@ func TestAccountDeletionKeepsOnlyLockedData(t *testing.T) {
 }
 
 func TestRetainedAccountIsDeletedAfterItsLegalHoldIsReleased(t *testing.T) {
-	s := startCloud(t, settings(t.TempDir()))
+	inVirtualTime(t, testRetainedAccountIsDeletedAfterItsLegalHoldIsReleased)
+}
+
+func testRetainedAccountIsDeletedAfterItsLegalHoldIsReleased(t *testing.T, s *cloud) {
 	r := s.newResident("A", 0)
 	r.put("/vault", "", "x-amz-bucket-object-lock-enabled", "true")
 	r.put("/vault/k", "held", "x-amz-object-lock-legal-hold", "ON")
@@ -89,7 +95,10 @@ func TestRetainedAccountIsDeletedAfterItsLegalHoldIsReleased(t *testing.T) {
 }
 
 func TestSharedKeysNeedConsentAndOutlastAccountDeletion(t *testing.T) {
-	s := startCloud(t, settings(t.TempDir()))
+	inVirtualTime(t, testSharedKeysNeedConsentAndOutlastAccountDeletion)
+}
+
+func testSharedKeysNeedConsentAndOutlastAccountDeletion(t *testing.T, s *cloud) {
 	owner, user := s.newResident("A", 0), s.newResident("B", 0)
 	newKey := func(accounts ...string) string {
 		create := tenant.JSON("kms", "TrentService.CreateKey", `{"Policy":%q}`, keyPolicy(accounts...))

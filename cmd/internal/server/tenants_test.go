@@ -33,6 +33,7 @@ import (
 	sqs "github.com/aureole-cloud/aureole/awsapi/sqs/model"
 	ssm "github.com/aureole-cloud/aureole/awsapi/ssm/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	ec2 "github.com/aureole-cloud/aureole/ec2api/model"
@@ -40,6 +41,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // cloud is a server in this process with simulated instances.
@@ -48,6 +50,9 @@ type cloud struct {
 	t     testing.TB
 	admin *adminapi.Client
 	close func()
+
+	node    *cloudtest.Node  // nil in real time
+	network platform.Network // of clients
 }
 
 func startCloud(t testing.TB, c config.Config) *cloud {
@@ -70,6 +75,31 @@ func startCloud(t testing.TB, c config.Config) *cloud {
 	return s
 }
 
+// inVirtualTime runs a test with a server of cloudtest. flags are those of "aureole serve".
+func inVirtualTime(t *testing.T, test func(*testing.T, *cloud), flags ...string) {
+	cloudtest.Run(t, func(t *testing.T, c *cloudtest.Cloud) { test(t, cloudOf(t, c.Start(flags...))) })
+}
+
+func cloudOf(t *testing.T, n *cloudtest.Node) *cloud {
+	s := &cloud{running: &running{Server: n.Internals()}, t: t, node: n, network: n.Target().Network}
+	s.admin = adminapi.NewClient(func(ctx context.Context) (net.Conn, error) {
+		return n.Host.DialContext(ctx, "unix", n.Data[0])
+	})
+	return s
+}
+
+// restart restarts a server that runs in virtual time.
+func (s *cloud) restart() {
+	s.admin.Close()
+	testutil.Must(s.t, s.node.Restart())
+	s.Server = s.node.Internals()
+}
+
+// roundTrip sends a request without following redirects.
+func (s *cloud) roundTrip(r *http.Request) (*http.Response, error) {
+	return (&http.Transport{DialContext: s.network.DialContext}).RoundTrip(r)
+}
+
 func (s *cloud) adminPage(path string) (status int, text string) {
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	resp := testutil.MustGet(client.Get(s.Info().Admin + path))(s.t)
@@ -87,6 +117,7 @@ type resident struct {
 func (s *cloud) connect(name string) *tenant.Client {
 	c := &tenant.Client{Target: wire.Target{
 		Endpoint: s.Info().Endpoint, Region: "us-east-1", Access: "AKID" + name, Secret: "secret-of-" + name,
+		Network: s.network,
 	}}
 	s.t.Cleanup(c.Close)
 	return c

@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/costexplorer/types"
 	"github.com/shopspring/decimal"
 
+	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/core/services/usage"
 	"github.com/aureole-cloud/aureole/integration/tenant"
@@ -23,6 +24,7 @@ import (
 func (r *resident) explorer() *costexplorer.Client {
 	return costexplorer.New(costexplorer.Options{
 		Region: "us-east-1", BaseEndpoint: &r.Target.Endpoint, RetryMaxAttempts: 1,
+		HTTPClient:  cloudtest.HTTPClient(r.Target),
 		Credentials: credentials.NewStaticCredentialsProvider(r.Target.Access, r.Target.Secret, ""),
 	})
 }
@@ -67,7 +69,10 @@ func (r *resident) awaitUsageTypes(filter *types.Expression, want ...string) {
 }
 
 func TestEveryServiceIsMeteredWithItsTags(t *testing.T) {
-	s := startCloud(t, settings(t.TempDir()))
+	inVirtualTime(t, testEveryServiceIsMeteredWithItsTags)
+}
+
+func testEveryServiceIsMeteredWithItsTags(t *testing.T, s *cloud) {
 	r, other := s.newResident("A", 1), s.newResident("B", 0)
 	r.useEveryService()
 	r.put("/"+r.Bucket+"/k", "body", "x-amz-storage-class", "GLACIER_IR")
@@ -115,8 +120,11 @@ func TestEveryServiceIsMeteredWithItsTags(t *testing.T) {
 }
 
 func TestWhoPaysForRequestsAndWhatOutlastsAnAccount(t *testing.T) {
-	c, ctx := settings(t.TempDir()), t.Context()
-	s := startCloud(t, c)
+	inVirtualTime(t, testWhoPaysForRequestsAndWhatOutlastsAnAccount)
+}
+
+func testWhoPaysForRequestsAndWhatOutlastsAnAccount(t *testing.T, s *cloud) {
+	ctx := t.Context()
 	owner, guest := s.newResident("A", 0), s.newResident("B", 0)
 	today := time.Now().UTC().Format(time.DateOnly)
 	testutil.Must(t, s.admin.PutPrices(ctx,
@@ -134,8 +142,7 @@ func TestWhoPaysForRequestsAndWhatOutlastsAnAccount(t *testing.T) {
 	}
 	owner.put("/shop?requestPayment", "<RequestPaymentConfiguration><Payer>Requester</Payer></RequestPaymentConfiguration>")
 	guest.must(get)
-	s.close() // stores the counts
-	s = startCloud(t, c)
+	s.restart() // stores the counts
 	owner.Client, guest.Client = s.connect("A"), s.connect("B")
 	reads := dimensionIs("USAGE_TYPE", "Requests-Tier2")
 	for r, want := range map[*resident]string{owner: "map[AmazonS3 shop:0.3]",
@@ -191,9 +198,10 @@ func TestCostExplorerRefusesInvalidQueries(t *testing.T) {
 }
 
 func TestBytesAreBilledWhateverTheStatus(t *testing.T) {
-	c := settings(t.TempDir())
-	c.WebsiteDomains = []string{"web.test"}
-	s := startCloud(t, c)
+	inVirtualTime(t, testBytesAreBilledWhateverTheStatus, "--website-domain", "web.test")
+}
+
+func testBytesAreBilledWhateverTheStatus(t *testing.T, s *cloud) {
 	r, mebibyte := s.newResident("A", 0), strings.Repeat("1234567\n", 1<<17)
 	for _, bucket := range []string{"form", "site", "query"} {
 		r.put("/"+bucket, "")
@@ -217,7 +225,7 @@ func TestBytesAreBilledWhateverTheStatus(t *testing.T) {
 		req := testutil.MustGet(http.NewRequest("POST", s.Info().Endpoint+"/form", strings.NewReader(body)))(t)
 		req.Header.Set("Content-Type", "multipart/form-data; boundary=b")
 		req.Close = true
-		resp := testutil.MustGet(http.DefaultTransport.RoundTrip(req))(t)
+		resp := testutil.MustGet(s.roundTrip(req))(t)
 		if resp.Body.Close(); resp.StatusCode != want {
 			t.Errorf("an anonymous form has the status %d, want %d", resp.StatusCode, want)
 		}

@@ -1,56 +1,64 @@
-package jsonapi
+package server_test
 
 import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/base64"
-	"encoding/json"
 	"fmt"
 	"math"
+	"net/http"
 	"net/url"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/integration/tenant"
-	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// usage restarts the server, which stores its counts, and returns the root's quantities by usage type.
-func usage(t *testing.T, s *harness.Server) map[string]float64 {
-	newClient(t, s.Target()).must(tenant.JSON("kms", "TrentService.ListKeys", "{}")) // marks the last counts
-	testutil.Must(t, s.Stop(t.Context()))
-	testutil.Must(t, s.Start())
-	c, all := newClient(t, s.Target()), map[string]float64{}
-	day := func(n int) string { return time.Now().UTC().AddDate(0, 0, n).Format(time.DateOnly) }
-	testutil.Eventually(t, "the usage", func() bool {
-		var out struct {
-			ResultsByTime []struct {
-				Groups []struct {
-					Keys    []string
-					Metrics map[string]struct {
-						Amount float64 `json:",string"`
-					}
-				}
-			}
-		}
-		testutil.Must(t, json.Unmarshal(c.must(tenant.JSON("ce", "AWSInsightsIndexService.GetCostAndUsage",
-			`{"TimePeriod":{"Start":%q,"End":%q},"Granularity":"DAILY","Metrics":["UsageQuantity"],`+
-				`"GroupBy":[{"Type":"DIMENSION","Key":"USAGE_TYPE"}]}`, day(-1), day(2))), &out))
-		clear(all)
-		for _, period := range out.ResultsByTime {
-			for _, g := range period.Groups {
-				all[g.Keys[0]] += g.Metrics["UsageQuantity"].Amount
-			}
-		}
-		return all["KMS-Requests"] > 0
-	})
+// quantities restarts the server, which stores its counts, and returns an account's quantities by usage type.
+func (s *cloud) quantities(r *resident) map[string]float64 {
+	r.must(tenant.JSON("kms", "TrentService.ListKeys", "{}")) // marks the last counts
+	s.restart()
+	r.awaitUsageTypes(nil, "awskms KMS-Requests")
+	all := map[string]float64{}
+	for key, quantity := range r.billed("UsageQuantity", "SERVICE_CODE", "USAGE_TYPE", nil) {
+		_, usageType, _ := strings.Cut(key, " ")
+		all[usageType] += quantity.InexactFloat64()
+	}
 	return all
 }
 
+func TestConfirmationsIgnoreTheDeliveryPolicyAndAreMetered(t *testing.T) {
+	cloudtest.Run(t, func(t *testing.T, c *cloudtest.Cloud) {
+		var requests atomic.Int64
+		endpoint := c.Serve(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			requests.Add(1)
+			w.WriteHeader(http.StatusTooManyRequests)
+		}))
+		s := cloudOf(t, c.Start())
+		r := s.newResident("A", 0)
+		topic := r.must(tenant.Query("sns", "CreateTopic", "Name=t")).Text("TopicArn")
+		r.must(tenant.Query("sns", "Subscribe", "TopicArn=%s&Protocol=http&Endpoint=%s&"+
+			"Attributes.entry.1.key=DeliveryPolicy&Attributes.entry.1.value=%s", topic, endpoint,
+			url.QueryEscape(`{"healthyRetryPolicy":{"numRetries":100,"numNoDelayRetries":100}}`)))
+		time.Sleep(5 * time.Minute)
+		if got := requests.Load(); got < 1 || got > 4 {
+			t.Fatalf("an endpoint that has confirmed nothing got %d requests, want 1 to 4", got)
+		}
+		if got := s.quantities(r)["DeliveryAttempts-HTTP"]; got != float64(requests.Load()) {
+			t.Errorf("%v failed attempts were metered, want %d", got, requests.Load())
+		}
+	})
+}
+
 func TestRestoresRetrievalsAndLargePayloadsAreMetered(t *testing.T) {
-	s := startServer(t)
-	c, data := newClient(t, s.Target()), bytes.Repeat([]byte("x"), 512<<10)
+	inVirtualTime(t, testRestoresRetrievalsAndLargePayloadsAreMetered)
+}
+
+func testRestoresRetrievalsAndLargePayloadsAreMetered(t *testing.T, s *cloud) {
+	c, data := s.newResident("A", 0), bytes.Repeat([]byte("x"), 512<<10)
 	c.must(tenant.REST("s3", "PUT", "/archive", nil))
 	for _, class := range []string{"DEEP_ARCHIVE", "GLACIER_IR"} {
 		put := tenant.REST("s3", "PUT", "/archive/"+class, data)
@@ -81,7 +89,7 @@ func TestRestoresRetrievalsAndLargePayloadsAreMetered(t *testing.T) {
 	c.must(tenant.REST("ebs", "GET", "/snapshots/"+id+"/blocks/0?blockToken="+url.QueryEscape(token), nil))
 
 	const size = 1.0 / 2048 // of data, in GiB
-	got := usage(t, s)
+	got := s.quantities(c)
 	for usageType, want := range map[string]float64{
 		"Retrieval-GDA": size, "Retrieval-GIR": size, "RestoredCopy-ByteDays": 3650 * size,
 		"EBS:directAPI.snapshot.Get": 1, "EBS:directAPI.snapshot.Put": 1, "EBS:directAPI.snapshot.List": 1,
