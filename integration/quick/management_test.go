@@ -50,10 +50,7 @@ func requestsAreMetered(c *client) {
 	for range 3 {
 		c.must(s3("GET", "/shop/key", ""))
 	}
-	today := time.Now().UTC()
-	c.await(api("ce:GetCostAndUsage", `{"TimePeriod":{"Start":%q,"End":%q},"Granularity":"DAILY",
-		"Metrics":["UsageQuantity"],"Filter":{"Dimensions":{"Key":"USAGE_TYPE","Values":["Requests-Tier2"]}}}`,
-		today.Format(time.DateOnly), today.AddDate(0, 0, 1).Format(time.DateOnly)), "Amount", "3")
+	c.wantUsage("Requests-Tier2", 3)
 }
 
 func tagsReachTheOwningService(c *client) {
