@@ -169,6 +169,7 @@ func (d *delivery) settleAll(ctx context.Context, messages []spool.Message) []sp
 func (d *delivery) settle(ctx context.Context, m spool.Message) (wait time.Duration, done bool) {
 	n, err := d.render(ctx, m)
 	if d.Metrics.NoteRound("topic-messages", err); err != nil { // for example, its key is disabled
+		d.recordFailure("The message could not be decrypted or signed. Check the topic's KMS key.", outcomeRetried)
 		return time.Minute, false
 	}
 	if d.to.Pending && n.Token == "" {
@@ -179,24 +180,31 @@ func (d *delivery) settle(ctx context.Context, m spool.Message) (wait time.Durat
 		d.count(d.topic, "NumberOfNotificationsDelivered", 1)
 		return 0, true
 	}
+	cause := d.to.explainFailure(err)
 	retry := d.policy.Retry
 	if n.Token != "" && d.to.isHTTP() { // the endpoint has not agreed to the subscriber's delivery policy
 		retry = new(retryPolicy).complete()
 	}
 	if wait, again := retry.delay(int(m.Receives)); again && queue.IsTemporary(err) {
+		d.recordFailure(cause, outcomeRetried)
 		return wait, false
 	}
+	outcome := outcomeDropped
 	var r redrive
 	if n.Token == "" && queue.DecodeStrictly(d.to.Settings[redrivePolicy], &r) {
 		if err := d.enqueue(ctx, r.Target, n); queue.IsTemporary(err) {
+			d.recordFailure(cause, outcomeRetried)
 			return time.Minute, false
 		} else if err != nil {
 			d.count(d.topic, "NumberOfNotificationsFailedToRedriveToDlq", 1)
+			cause += " The dead-letter queue also rejected the message."
 		} else {
 			d.count(d.topic, "NumberOfNotificationsRedrivenToDlq", 1)
+			outcome = outcomeRedriven
 		}
 	}
 	d.count(d.topic, "NumberOfNotificationsFailed", 1)
+	d.recordFailure(cause, outcome)
 	d.Logger.Debug("a notification was given up", "topic", d.ARN(d.topic.Ref), "message", m.ID, "err", err)
 	return 0, true
 }

@@ -20,6 +20,9 @@ import (
 // maxResponse limits the headers of a subscriber's response, and again what is read of its body.
 const maxResponse = 64 << 10
 
+// badStatus is the reason of the error for a response whose status is not 2xx.
+const badStatus errs.Reason = "BadStatus"
+
 // newClients returns a client for each account with egress rules of its own, and one under "" for all other accounts.
 // The guard does not see a connection that is reused.
 func newClients(guard egress.Guard) map[string]*http.Client {
@@ -96,9 +99,9 @@ func (d *delivery) post(ctx context.Context, n *notification) error {
 	_, _ = io.CopyN(io.Discard, resp.Body, maxResponse) // so that the connection can be used again
 	switch status := resp.StatusCode; {
 	case status >= 500 || status == http.StatusTooManyRequests:
-		return errs.New(errs.Unavailable, "", "status %d", status)
+		return errs.New(errs.Unavailable, badStatus, "status %d", status)
 	case status/100 != 2:
-		return errs.New(errs.Invalid, "", "status %d", status)
+		return errs.New(errs.Invalid, badStatus, "status %d", status)
 	}
 	return nil
 }

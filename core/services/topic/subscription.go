@@ -327,5 +327,9 @@ func (s *Service) SubscriptionAttributes(t *Topic, sub *Subscription) map[string
 	if sub.isHTTP() {
 		out["EffectiveDeliveryPolicy"] = toJSON(t.policyOf(sub))
 	}
+	if last, ok := s.failures.last.Peek(s.SubscriptionARN(sub)); ok { // AWS has no such attributes
+		out["LastDeliveryFailure"] = last.reason
+		out["LastDeliveryFailureTime"] = last.time.UTC().Format(time.RFC3339)
+	}
 	return out
 }

@@ -110,6 +110,7 @@ type Service struct {
 	clients    map[string]*http.Client
 	deliveries *controller.Controller[string] // by the ARN of a subscription or a topic
 	mailRates  sync.Map                       // account -> *rate.Limiter
+	failures   failureLog
 
 	signing lock.Mutex
 	signer  *signer // nil until it is needed
@@ -118,7 +119,7 @@ type Service struct {
 // NewService returns a Service. Messages are delivered only while [Service.Run] runs.
 func NewService(queues *queue.Service, c Config) *Service {
 	s := &Service{
-		Config: queues.Config, own: c, queues: queues, clients: newClients(c.Egress),
+		Config: queues.Config, own: c, queues: queues, clients: newClients(c.Egress), failures: newFailureLog(),
 		cipher: queue.Cipher{IAM: queues.IAM, KMS: queues.KMS, Via: "sns", ContextKey: "aws:sns:topicArn"},
 		tally:  metric.NewTally(queues.Recorder, "AWS/SNS", "TopicName"),
 	}
