@@ -10,9 +10,11 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
+	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
-// These actions need no Allow, because they tell callers only what their own reading calls would.
+// These actions need no Allow, because they tell callers only what their own reading calls would, and which actions
+// their own policies rule out.
 const (
 	getOwnAccess   = "GetOwnAccess"
 	listOwnBuckets = "ListOwnBuckets"
@@ -26,6 +28,8 @@ const (
 // readingCheck matches an action that only reads, and optionally a resource.
 var readingCheck = regexp.MustCompile(`^([a-z0-9-]{1,32}:(?:Describe|Get|List|Lookup)\w{1,64})(?: (arn:\S{1,200}))?$`)
 
+var actionName = regexp.MustCompile(`^[a-z0-9-]{1,32}:\w{1,72}$`)
+
 // caller returns the principal of a call. On the socket, that is the root.
 func (h *handler) caller(r *http.Request) iam.Principal {
 	if who := callOf(r).who; who != nil {
@@ -35,7 +39,7 @@ func (h *handler) caller(r *http.Request) iam.Principal {
 	return root.Principal
 }
 
-// ownAccess returns those of the checks that the caller's policies allow.
+// ownAccess returns those of the checks that the caller's policies allow, and those of the actions that they rule out.
 func (h *handler) ownAccess(r *http.Request) (any, error) {
 	checks := strings.FieldsFunc(r.URL.Query().Get("checks"), func(c rune) bool { return c == ',' })
 	if len(checks) > maxChecks {
@@ -58,7 +62,51 @@ func (h *handler) ownAccess(r *http.Request) (any, error) {
 			return nil, err
 		}
 	}
-	return map[string][]string{"allowed": allowed}, nil
+	denied, err := h.deniedActions(r)
+	if err != nil {
+		return nil, err
+	}
+	return map[string][]string{"allowed": allowed, "denied": denied}, nil
+}
+
+// deniedActions returns the requested actions that the caller's own policies allow on no resource. It takes no
+// resources, so that a stolen key cannot use it to find out which resources it could change.
+func (h *handler) deniedActions(r *http.Request) ([]string, error) {
+	actions := strings.FieldsFunc(r.URL.Query().Get("actions"), func(c rune) bool { return c == ',' })
+	if len(actions) > maxChecks {
+		return nil, errs.New(errs.Invalid, "", "a request may have at most %d actions", maxChecks)
+	}
+	denied := []string{}
+	for _, action := range actions {
+		if !actionName.MatchString(action) {
+			return nil, errs.New(errs.Invalid, "", "%q is not an action such as s3:PutObject", errs.Clip(action))
+		}
+		err := h.IAM.Authorize(r.Context(), iam.Request{Principal: h.caller(r), Action: action, Resource: "*"})
+		if err != nil && errs.KindOf(err) != errs.Denied {
+			return nil, err
+		}
+		if denial := iam.DenialOf(err); denial != nil && holdsForAllResources(denial) {
+			denied = append(denied, action)
+		}
+	}
+	return denied, nil
+}
+
+// holdsForAllResources reports whether a denial is independent of the resource and the condition keys: a statement
+// denies the action unconditionally, or a type of policy that must allow it has no Allow for it at all.
+func holdsForAllResources(d *iam.Denial) bool {
+	if d.Explicit {
+		return slices.ContainsFunc(d.Statements, func(m policy.Match) bool {
+			allResources := !m.NotResource && slices.Contains(m.Resources, "*")
+			return m.Effect == policy.Deny && allResources && len(m.Conditions) == 0
+		})
+	}
+	if d.By == policy.VPCEndpoint { // a denial does not list the statements of an endpoint policy
+		return false
+	}
+	return !slices.ContainsFunc(d.Statements, func(m policy.Match) bool {
+		return m.Effect == policy.Allow && m.Type == d.By
+	})
 }
 
 // reaches reports whether the endpoint serves a route to an account, on a suitable connection.

@@ -56,7 +56,7 @@ func Routes() []Route {
 		route("SyncOwnReplicas", "POST replication/own/sync", AnyAccount, h.syncReplicas),
 		route("GetOwnRecoveryReview", "GET recovery/own", AnyAccount, h.reviewRecovery),
 		route("ReleaseOwnWork", "POST recovery/own/release", AnyAccount, h.releaseWork),
-		route(getOwnAccess, "GET access?checks", AnyAccount, h.ownAccess),
+		route(getOwnAccess, "GET access?checks&actions", AnyAccount, h.ownAccess),
 		route(listOwnBuckets, "GET buckets?prefix&after", AnyAccount, h.ownBuckets),
 
 		route("GetStatus", "GET status", Operator, h.status),

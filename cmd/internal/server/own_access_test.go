@@ -74,3 +74,29 @@ func TestOwnAccessNamesTheReadingCallsThatWouldBeAllowed(t *testing.T) {
 		}
 	}
 }
+
+func TestOwnAccessDeniesOnlyActionsThatNoResourceWouldAllow(t *testing.T) {
+	s := startCloud(t, settings(t.TempDir()))
+	root := s.operator()
+	user := s.newUser(root, "user")
+	root.setPolicy("user",
+		`{"Effect":"Allow","Action":"s3:Put*","Resource":"arn:aws:s3:::reports/*"}`,
+		`{"Effect":"Allow","Action":"ec2:*","Resource":"*","Condition":{"Null":{"aws:ResourceTag/team":"false"}}}`,
+		`{"Effect":"Deny","Action":"ec2:DeleteVpc","Resource":"*"}`,
+		`{"Effect":"Deny","Action":"ec2:CreateVpc","Resource":"*","Condition":{"Null":{"aws:TagKeys":"true"}}}`)
+	actions := url.QueryEscape("s3:PutObject,s3:DeleteBucket,ec2:StopInstances,ec2:DeleteVpc,ec2:CreateVpc")
+	for r, want := range map[*resident]string{
+		user: `"denied":["s3:DeleteBucket","ec2:DeleteVpc"]`, root: `"denied":[]`,
+	} {
+		got := string(r.must(adminCall("GET", "access?actions="+actions, "")))
+		if !strings.Contains(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+	for _, invalid := range []string{"s3:*", strings.Repeat("a:B,", 201)} {
+		reply := user.send(adminCall("GET", "access?actions="+url.QueryEscape(invalid), ""))
+		if reply.Status != 400 {
+			t.Errorf("%.30s: got %d %s, want 400", invalid, reply.Status, reply.Body)
+		}
+	}
+}
