@@ -4,7 +4,7 @@ import { sections } from './sections';
 import { getSession } from './session';
 import { settings } from './settings';
 
-/** Returns a function that reports whether the user has a right that some view `needs`; undefined until that is known. */
+/** Returns a function that reports whether the user has a permission that some view `needs`; undefined until that is known. */
 export function useAccess() {
   const checks = sections
     .flatMap((section) => section.views.flatMap((view) => view.needs ?? []))

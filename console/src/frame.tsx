@@ -8,10 +8,12 @@ import { homeViews } from './home';
 import { SearchBox } from './home/search-box';
 import { Navigation } from './navigation';
 import { type Action, OpenContext, useOpen } from './parts/action';
+import { resourceOf } from './parts/arn';
 import { useBackgroundWork } from './parts/background';
 import { ErrorBoundary } from './parts/lazy';
 import { Notice, NotifyContext } from './parts/notices';
 import { Page, Stack } from './parts/page';
+import { useParameter } from './parts/url';
 import type { View } from './section';
 import { sections } from './sections';
 import type { Session } from './session';
@@ -79,11 +81,12 @@ function skipToContent(event: MouseEvent) {
 
 function Breadcrumbs({ path }: { path: string }) {
   const list = listOf(path);
+  const [name] = useParameter('name'); // of an alarm, a dashboard or a metric
   if (!list?.label || list.path === path) return null;
   const last = path.slice(list.path.length + 1).replace(/(%[0-7][0-9a-f])/gi, decodeURIComponent);
   const items = [
     { text: list.label, href: list.path },
-    { text: last, href: path },
+    { text: name || resourceOf(last)?.name || last, href: path },
   ];
   return <BreadcrumbGroup items={items} ariaLabel="Breadcrumbs" />;
 }

@@ -60,7 +60,7 @@ test('an instance passes a hook and standby, and a refresh replaces it @long', a
     await fill?.();
     await ui.submit(name, notice);
   }
-  const lower = () => page.getByLabel('Lower the desired capacity').check();
+  const lower = () => page.getByLabel('Decrement desired capacity').check();
   await ui.open('/autoscaling/groups/web?tab=lifecycle-hooks');
   await ui.act('Create hook', ui.region('Lifecycle hooks'));
   await ui.fill('Name', 'setup');
@@ -106,7 +106,7 @@ test('an instance passes a hook and standby, and a refresh replaces it @long', a
   await ui.submit('Cancel refresh', 'being cancelled');
   await ui.act('Start instance refresh', ui.region('Instance refreshes'));
   await ui.choose('Protected instances', 'Refresh');
-  await ui.fill('New version of the template (optional)', '2');
+  await ui.fill('Launch template version (optional)', '2');
   await ui.submit('Start instance refresh', 'has started');
   await expect(ui.row('Successful')).toContainText('100%');
   await ui.tab('Instances');
@@ -155,9 +155,9 @@ test('policies and scheduled actions are created, changed without loss and delet
   await ui.act('Create policy');
   await ui.fill('Name', 'requests');
   await ui.choose('Type', /^Step/);
-  await ui.fill('To threshold plus', '20');
+  await ui.fill('Metric interval upper bound', '20');
   await ui.act('Add step', ui.dialog);
-  await ui.fill('From threshold plus', '20');
+  await ui.fill('Metric interval lower bound', '20');
   await ui.fill('Adjustment', '3');
   await ui.submit('Create policy');
   await expect(ui.dialog).toContainText('The policy requests already exists');
@@ -188,10 +188,10 @@ test('policies and scheduled actions are created, changed without loss and delet
   await ui.fill('Name', 'morning');
   await ui.fill('Desired', '3');
   await ui.fill('Recurrence', '0 8 29 2 *');
-  await ui.fill('Time zone of the recurrence', 'Asia/Tokyo');
-  await ui.fill('End in UTC', '2099-02-30 00:00');
+  await ui.fill('Time zone', 'Asia/Tokyo');
+  await ui.fill('End time (UTC)', '2099-02-30 00:00');
   await expect(ui.dialog).toContainText('Write a time as');
-  await ui.fill('End in UTC', '2099-02-20 00:00');
+  await ui.fill('End time (UTC)', '2099-02-20 00:00');
   await ui.submit('Create scheduled action', 'morning is saved');
   await ui.select('morning');
   await ui.act('Edit scheduled action');
@@ -217,7 +217,7 @@ test('policies and scheduled actions are created, changed without loss and delet
   // The figures of a minute can be read soon after its end.
   for (const [path, metric, chart] of [
     ['/autoscaling/groups/web', 'GroupDesiredCapacity', 'Capacity'],
-    ['/elb/target-groups/blue', 'HealthyHostCount', 'Health of targets'],
+    ['/elb/target-groups/blue', 'HealthyHostCount', 'Target health'],
   ] as const) {
     const cloudwatch = new CloudWatch(server.config());
     await expect
@@ -273,7 +273,7 @@ test('a launch configuration is created and copied, and a group is changed to us
   await ui.tab('Settings');
   await ui.act('Edit settings');
   await ui.choose('Health checks', 'EBS,ELB');
-  await ui.fill('Cooldown in seconds', '30');
+  await ui.fill('Cooldown (seconds)', '30');
   await ui.submit('Save', 'The settings are saved');
   expect(await stored()).toMatchObject({
     LaunchConfigurationName: 'first',

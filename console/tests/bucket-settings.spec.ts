@@ -109,10 +109,10 @@ test('the properties of a bucket are set and removed @long', async ({ ui, page, 
   await change(ui, 'Default encryption', 'Edit encryption', key, async () => {
     await ui.choose('Method', /^SSE-KMS/);
     await ui.choose('KMS key', 'alias/photos');
-    await page.getByLabel('Refuse keys that clients provide').check();
+    await page.getByLabel('Block customer-provided keys').check();
     await ui.inspect('bucket-encryption');
   });
-  await expect(ui.region('Default encryption')).toContainText('Refuses SSE-CYes');
+  await expect(ui.region('Default encryption')).toContainText('SSE-C blockedYes');
   await change(ui, 'Object lock', 'Edit object lock', '2 years', async () => {
     await ui.choose('Default retention', 'Governance');
     await ui.fill('Or years', '2');
@@ -138,7 +138,7 @@ test('the properties of a bucket are set and removed @long', async ({ ui, page, 
 
   await change(ui, 'Static website', 'Edit website', 'index.html');
   await change(ui, 'Routing rules', 'Create routing rule', 'new/', async () => {
-    await ui.fill('If the key begins with', 'old/');
+    await ui.fill('Key prefix equals', 'old/');
     await ui.fill('Replace the prefix with', 'new/');
   });
   await change(ui, 'Static website', 'Edit website', '404.html', () => ui.fill('Error document', '404.html'));
@@ -197,18 +197,18 @@ test('a bucket is made public, opened to another site, and blocked @long', async
   await change(ui, 'Object ownership', 'Edit ownership', 'ACLs are enabled', () =>
     ui.choose('Ownership', 'Object writer'),
   );
-  await change(ui, acl, 'Create grant', 'Everybody', () => ui.choose('Grantee', 'Everybody'));
+  await change(ui, acl, 'Create grant', 'Everyone', () => ui.choose('Grantee', 'Everyone'));
   expect((await anonymous('')).status).toBe(200);
   await page.evaluate(() => scrollTo(0, 0));
   await ui.inspect('bucket-permissions');
-  await ui.row('Everybody').getByRole('checkbox').check();
+  await ui.row('Everyone').getByRole('checkbox').check();
   await change(ui, acl, 'Edit grant', 'READ_ACP', () => ui.choose('Permission', 'READ_ACP'));
   expect([(await anonymous('')).status, (await anonymous('?acl')).status]).toEqual([403, 200]);
   await change(ui, acl, 'Delete grant', '(1)');
   expect((await s3.getBucketAcl({ Bucket })).Grants).toMatchObject([{ Permission: 'FULL_CONTROL' }]);
 
-  await change(ui, 'Public access block', 'Edit public access block', 'Refuse new public ACLsNo', () =>
-    page.getByLabel('Refuse new public ACLs').uncheck(),
+  await change(ui, 'Public access block', 'Edit public access block', 'Block public ACLsNo', () =>
+    page.getByLabel('Block public ACLs').uncheck(),
   );
   expect((await anonymous('/a')).status).toBe(403);
   await change(ui, 'Bucket policy', 'Remove policy', 'has no policy');
@@ -281,7 +281,7 @@ test('new objects are replicated and announced by the rules of the forms @long',
   const { QueueConfigurations, TopicConfigurations } = await s3.getBucketNotificationConfiguration({ Bucket });
   expect([QueueConfigurations, TopicConfigurations]).toMatchObject([undefined, [topic]]);
   await page.getByRole('tab', { name: 'Management' }).click();
-  await expect(ui.region('Replication backlog')).toContainText('Nothing waits');
+  await expect(ui.region('Replication backlog')).toContainText('No pending or failed');
   await page.getByRole('button', { name: 'Sync replicas' }).click();
   await ui.submit('Sync replicas', 'Versions: 1 equal, 0 queued.');
   await ui.select('images');
@@ -297,7 +297,7 @@ test('a backup target has a lock, a quota and a key that deletes no version @lon
   await submit();
   await expect(ui.dialog).toContainText('The bucket photos exists.');
   await ui.fill('Name', 'vault');
-  await ui.fill('Quota in GiB', '1');
+  await ui.fill('Quota (GiB)', '1');
   await submit();
   const text = await ui.dialog.getByRole('figure', { name: 'settings' }).locator('pre').innerText();
   const value = (name: string) => text.match(`AWS_${name}='?([^'\\s]+)`)?.[1] ?? '';

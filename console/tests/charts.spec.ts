@@ -1,3 +1,4 @@
+import { CloudWatch } from '@aws-sdk/client-cloudwatch';
 import {
   CreateBucketCommand,
   DeleteBucketPolicyCommand,
@@ -51,7 +52,7 @@ test('requests appear in the charts of their bucket and of the operator @long', 
   await ui.inspect('request-metrics');
 
   await ui.open('/operator/charts');
-  for (const title of ['Requests per second', 'Errors per second', 'Throughput per second', 'Latency of S3']) {
+  for (const title of ['Requests per second', 'Errors per second', 'Throughput per second', 'S3 latency']) {
     await drawn(title);
   }
   await ui.inspect('charts');
@@ -67,4 +68,16 @@ test('requests appear in the charts of their bucket and of the operator @long', 
   await page.getByRole('button', { name: 'By objects' }).click();
   await expect(largest).toContainText('notes');
   await ui.inspect('charts-top');
+});
+
+test('a chart leaves a gap where there is no data', async ({ ui, server }) => {
+  const now = Date.now();
+  const MetricData = [40, 39, 38, 25, 10, 9].map((minutes) => ({
+    MetricName: 'Depth',
+    Value: minutes,
+    Timestamp: new Date(now - minutes * 60_000),
+  }));
+  await new CloudWatch(server.config()).putMetricData({ Namespace: 'App', MetricData });
+  await ui.open('/cloudwatch/metrics/details?namespace=App&name=Depth');
+  await expect(ui.region('Chart').locator('g[aria-label=Depth] > path')).toHaveCount(3);
 });

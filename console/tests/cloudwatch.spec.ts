@@ -35,7 +35,7 @@ test('a metric is found and drawn, and gets an alarm that is edited and deleted'
   await ui.confirm('Disable actions', 'The actions are disabled');
   await expect(ui.region('Details')).toContainText('Actions enabledNo'); // the form keeps what the page shows
   await ui.act('Edit alarm');
-  await ui.fill('Out of the last', '3');
+  await ui.fill('Evaluation periods', '3');
   await ui.submit('Save');
   await expect(ui.region('Details')).toContainText('p99 of Depth > 650.5 in 1 of 3 periods of 5 min');
   expect(await stored()).toMatchObject([{ Dimensions, ExtendedStatistic: 'p99', ActionsEnabled: false }]);
@@ -105,7 +105,7 @@ test('the pages of an instance, its volume and a bucket draw what the server mea
   await ui.page.getByRole('link', { name: /^vol-/ }).click();
   await ui.page.getByRole('heading', { name: /^vol-/ }).waitFor();
   await ui.tab('Monitoring');
-  await expect(ui.region('Traffic')).toContainText('There is no data'); // simulated instances have no disks
+  await expect(ui.region('Traffic')).toContainText('No data'); // simulated instances have no disks
   await ui.open('/s3/buckets/measured?tab=monitoring');
   await expect(ui.region('Size')).toContainText('KiB');
   await ui.inspect('bucket-monitoring');

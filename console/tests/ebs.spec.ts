@@ -12,7 +12,7 @@ test('a volume is created, attached, grown, snapshotted, detached and deleted @l
   await ui.act('Create volume');
   await ui.fill('Name', markup);
   await ui.choose('Availability Zone', 'us-east-1b');
-  await ui.fill('Size in GiB', '2');
+  await ui.fill('Size (GiB)', '2');
   await ui.submit('Create volume', 'is created');
   const id = idOf(page.url());
   const stored = async () => (await net.ec2.describeVolumes({ VolumeIds: [id] })).Volumes?.[0];
@@ -25,7 +25,7 @@ test('a volume is created, attached, grown, snapshotted, detached and deleted @l
   await ui.submit('Attach', 'is being attached');
   await expect(ui.row(instance)).toContainText('/dev/sdfattached');
   await ui.act('Modify');
-  await ui.fill('Size in GiB', '3');
+  await ui.fill('Size (GiB)', '3');
   await ui.submit('Modify', 'is being modified');
   await expect(details).toContainText('3 GiB');
   expect(await stored()).toMatchObject({ Size: 3, Attachments: [{ InstanceId: instance, Device: '/dev/sdf' }] });
@@ -100,7 +100,7 @@ test('a snapshot is shared, copied with encryption, restored and deleted @long',
   await ui.submit('Create volume');
   await expect(ui.dialog.getByRole('alert')).toContainText('Iops to volume size ratio');
   await expect(ui.dialog.getByRole('alert')).toBeInViewport({ ratio: 0.9 });
-  await ui.fill('Size in GiB', '8');
+  await ui.fill('Size (GiB)', '8');
   await ui.submit('Create volume', 'is created');
   expect(await restored()).toMatchObject([{ SnapshotId, Size: 8, Iops: 4000, Encrypted: true }]);
 

@@ -73,10 +73,10 @@ test('a page does not wait for ever for a server that hangs @long', async ({ ui,
   await expect(page.getByText('There are none.')).toBeVisible();
   server.process?.kill('SIGSTOP');
   await ui.act('Reload');
-  await expect(page.getByRole('alert')).toContainText('The server does not respond');
+  await expect(page.getByRole('alert')).toContainText('The request timed out');
   await move(page, '/iam/users'); // whose code has to be loaded
   await expect(page.getByRole('heading', { name: 'Key pairs' })).toHaveCount(0);
-  await expect(page.getByRole('alert')).toContainText('The server does not respond');
+  await expect(page.getByRole('alert')).toContainText('The request timed out');
 });
 
 test('every list passes axe-core @long', async ({ ui, page }) => {

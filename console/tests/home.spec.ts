@@ -1,6 +1,9 @@
 import { execFileSync } from 'node:child_process';
+import { CloudWatchLogs } from '@aws-sdk/client-cloudwatch-logs';
 import { CreateVolumeCommand, DescribeImagesCommand, EC2Client, RunInstancesCommand } from '@aws-sdk/client-ec2';
+import { Route53 } from '@aws-sdk/client-route-53';
 import { CreateBucketCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
+import { SecretsManager } from '@aws-sdk/client-secrets-manager';
 import { expect, test } from './fixtures';
 import { binary, type Server } from './server';
 
@@ -80,6 +83,7 @@ test('the search finds resources by ID, name and tag, by keyboard alone @long', 
   await ui.open('/');
   await search('shop');
   await expect(found).toContainText([/shop-photos/, /shop-web/, /shopper/]);
+  await ui.loaded();
   await expect(page.getByText('could not be searched')).toHaveCount(0);
   await ui.inspect('search');
   await search('sales');
@@ -104,4 +108,23 @@ test('the keyboard skips the navigation, and a dialog starts in its first field'
   await expect(ui.dialog.getByRole('textbox', { name: 'Name' })).toBeFocused();
   await page.keyboard.press('Escape');
   await expect(create).toBeFocused();
+});
+
+test('the search shows secrets, zones and log groups while another service hangs', async ({ ui, page, server }) => {
+  await new SecretsManager(server.config()).createSecret({ Name: 'shop-password', SecretString: 'x' });
+  await new Route53(server.config()).createHostedZone({ Name: 'shop.example', CallerReference: '1' });
+  await new CloudWatchLogs(server.config()).createLogGroup({ logGroupName: '/apps/shop' });
+  // The test ends the hanging request by firing its timeout, and so does not depend on the clock.
+  await page.addInitScript(() => {
+    AbortSignal.timeout = () => {
+      const timeout = new AbortController();
+      addEventListener('expire', () => timeout.abort(new DOMException('', 'TimeoutError')));
+      return timeout.signal;
+    };
+  });
+  await page.route(/x-id=ListBuckets/, () => {});
+  await ui.open('/search?for=shop');
+  await expect(ui.region('Results').getByRole('link')).toHaveText(['shop.example.', '/apps/shop', 'shop-password']);
+  await page.evaluate(() => dispatchEvent(new Event('expire')));
+  await expect(page.getByRole('main')).toContainText(/could not be searched:.*Buckets.*The request timed out/);
 });

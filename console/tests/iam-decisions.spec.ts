@@ -23,7 +23,7 @@ test('"why?" shows the statement that decided, to those who may see it', async (
   const ann = await server.user(
     'ann_b',
     allow('aureole:GetDenial', 'ec2:*', 'iam:Get*', 'iam:ListUserPolicies', 'iam:ListAttachedUserPolicies'),
-    { Sid: 'NoKeys', Effect: 'Deny', Action: 'ec2:CreateKeyPair', Resource: '*' },
+    { Sid: 'NoKeys', Effect: 'Deny', Action: 'ec2:CreateKeyPair', Resource: 'arn:aws:ec2:*:*:key-pair/*' },
     { ...allow('iam:ListRoles'), Condition: { StringEquals: { 'aws:SourceIp': markup } } },
   );
   await ui.open('/ec2/key-pairs', ann);
@@ -33,17 +33,17 @@ test('"why?" shows the statement that decided, to those who may see it', async (
   await why(ui, ui.dialog);
   await expect(ui.dialog).toHaveCount(0);
   await expect(main).toContainText('A statement denies ec2:CreateKeyPair');
-  await expect(ui.region('The statement that decided')).toContainText('"Sid": "NoKeys"');
-  await expect(ui.region('Statements that allow, but do not suffice')).toContainText('ec2:*');
+  await expect(ui.region('Deciding statement')).toContainText('"Sid": "NoKeys"');
+  await expect(ui.region('Insufficient Allow statements')).toContainText('ec2:*');
   await ui.inspect('iam-why');
-  await ui.act('inline policy rights of the user ann_b', ui.region('The statement that decided'));
+  await ui.act('inline policy rights of the user ann_b', ui.region('Deciding statement'));
   await expect(ui.region('Inline policy rights')).toContainText('NoKeys');
 
   await move(page, '/iam/roles');
   await expect(ui.region('Roles')).toContainText('iam:ListRoles');
   await why(ui);
   await expect(main).toContainText('No identity-based policy allows iam:ListRoles');
-  const unmatched = ui.region('Statements about the action that do not apply');
+  const unmatched = ui.region('Unmatched statements');
   await expect(unmatched).toContainText('The condition on aws:SourceIp is not met. The request had: 127.0.0.1.');
   await expect(unmatched).toContainText(markup);
 
@@ -56,7 +56,7 @@ test('"why?" shows the statement that decided, to those who may see it', async (
   await ui.open(new URL(link).pathname);
   await expect(main).toContainText('No identity-based policy allows iam:ListUsers');
   await expect(ui.region('Request')).toContainText('user/bob');
-  await expect(ui.region('The statement that is missing')).toContainText('"Action": "iam:ListUsers"');
+  await expect(ui.region('Missing statement')).toContainText('"Action": "iam:ListUsers"');
 });
 
 test('"why?" names bucket policies and boundaries, and says when it has forgotten @long', async ({
@@ -72,7 +72,7 @@ test('"why?" names bucket policies and boundaries, and says when it has forgotte
   await s3.send(new PutBucketPolicyCommand({ Bucket: 'pay', Policy: policy(deny) }));
   await ui.open('/s3/buckets/pay', ann);
   await why(ui);
-  await expect(ui.region('The statement that decided')).toContainText(/policy of the bucket pay.*"Sid": "Closed"/s);
+  await expect(ui.region('Deciding statement')).toContainText(/policy of the bucket pay.*"Sid": "Closed"/s);
   await ui.act('policy of the bucket pay');
   await expect(main).toContainText('"Closed"');
 
@@ -125,7 +125,7 @@ test('the simulator shows each decision with its statement @long', async ({ ui, 
   await ui.submit('Simulate');
   await expect(result('s3:GetObject')).toContainText(/Allowed.*resource policy.*"Principal": "\*"/s);
 
-  await ui.choose('Policies of', 'A custom policy');
+  await ui.choose('Policy source', 'A custom policy');
   await ui.fill('Policy', policy(allow('ec2:*'), { Sid: 'Typed', ...allow('s3:Get*') }));
   await ui.submit('Simulate');
   await expect(result('s3:GetObject')).toContainText(/Allowed.*custom policy.*"Sid": "Typed"/s);

@@ -289,7 +289,7 @@ test('roles trust instances, an account and an identity provider @long', async (
   await removeTag(ui);
 
   await createRole('staff');
-  await ui.choose('Who may assume the role', 'An identity provider');
+  await ui.choose('Trusted entity type', 'An identity provider');
   await ui.choose('Provider', 'id.example.com/realms/staff');
   await ui.choose('Audience', 'aureole');
   await ui.fill('Subject', 'ops-*');
@@ -306,7 +306,7 @@ test('roles trust instances, an account and an identity provider @long', async (
   });
 
   await createRole('partner');
-  await ui.choose('Who may assume the role', 'An account');
+  await ui.choose('Trusted entity type', 'An account');
   await ui.fill('External ID', 'agreed');
   await ui.submit('Create role', 'is created');
   const sts = new STSClient(server.config(await server.user('ann', allow('sts:AssumeRole'))));
@@ -326,7 +326,7 @@ test('roles trust instances, an account and an identity provider @long', async (
   await ui.inspect('iam-role');
 
   await createRole('custom');
-  await ui.choose('Who may assume the role', 'A custom trust policy');
+  await ui.choose('Trusted entity type', 'A custom trust policy');
   await expect(page.getByLabel('Trust policy', { exact: true })).toHaveValue(/ec2\.amazonaws\.com/);
   await ui.fill('Trust policy', policy({ ...ec2, Sid: 'Mine' }));
   await ui.submit('Create role', 'is created');
@@ -469,7 +469,7 @@ test('the alias and the password policy of the account are set and deleted @long
   await ui.submit('Save', 'is saved');
   await expect(ui.region('Password policy')).toContainText('Minimum length14');
   await ui.act('Edit password policy');
-  await ui.fill('Days until a password expires', '90');
+  await ui.fill('Password expiration (days)', '90');
   await ui.submit('Save', 'is saved');
   const wanted = { MinimumPasswordLength: 14, RequireNumbers: true, RequireSymbols: false, MaxPasswordAge: 90 };
   expect((await rules()).PasswordPolicy).toMatchObject(wanted);

@@ -216,7 +216,7 @@ test('the wizard creates its security group once, also after a launch that fails
   const { Subnets: [subnet] = [] } = await ec2.send(new DescribeSubnetsCommand());
   await ui.open('/ec2/launch');
   await ui.choose('Subnet', `${subnet?.SubnetId}`);
-  await check(ui, 'Assign a public address').uncheck();
+  await check(ui, 'Auto-assign public IP').uncheck();
   await check(ui, 'Allow hibernation').check();
   await ui.fill('Allow SSH from', 'nowhere');
   await expect(commandLine(ui)).toContainText(`"Groups":["'"$group"'"]`);
@@ -321,7 +321,7 @@ test('settings of a template that have no field survive a version and a launch @
   await ui.inspect('launch-template');
   await ui.act('Create version');
   await ui.page.getByRole('group', { name: '/dev/sdg' }).getByLabel('Encrypt').check();
-  await check(ui, 'Assign a public address').click();
+  await check(ui, 'Auto-assign public IP').click();
   await ui.submit('Create version', 'Version 2 is created');
   const second = await ec2.send(new DescribeLaunchTemplateVersionsCommand({ LaunchTemplateId, Versions: ['2'] }));
   expect(second.LaunchTemplateVersions?.[0]?.LaunchTemplateData).toMatchObject(data);

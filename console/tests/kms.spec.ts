@@ -50,7 +50,7 @@ test('a key is created, given a policy, and scheduled for deletion @long', async
 
   await ui.act('Schedule deletion');
   await expect(ui.dialog).toContainText(`It destroys:key ${KeyId} (alias/backups)`);
-  await ui.fill('Waiting period in days', '7');
+  await ui.fill('Waiting period (days)', '7');
   await ui.submit('Schedule deletion', 'To be deleted on');
   expect(Math.round((Number((await stored())?.DeletionDate) - Date.now()) / 86_400_000)).toBe(7);
   await page.goBack();
@@ -98,7 +98,7 @@ test('the aliases, rotation, grants, tags and description of a key are changed @
   const rotation = () => kms.send(new GetKeyRotationStatusCommand({ KeyId }));
   await ui.act('Edit rotation', ui.region('Rotation'));
   await page.getByLabel('Rotate automatically').check();
-  await ui.fill('Period in days', '100');
+  await ui.fill('Rotation period (days)', '100');
   await ui.submit('Save', 'rotation is enabled');
   expect(await rotation()).toMatchObject({ KeyRotationEnabled: true, RotationPeriodInDays: 100 });
   await ui.act('Rotate now');

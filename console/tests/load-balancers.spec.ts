@@ -103,7 +103,7 @@ test('rules are added, changed without loss and deleted @long', async ({ ui, pag
   await ui.act('Add target group', ui.dialog);
   await ui.choose('Target group', /green/);
   await ui.fill('Weight', '0');
-  await page.getByLabel('stays with its group').fill('60');
+  await page.getByLabel('stickiness duration').fill('60');
   await ui.inspect('add-rule');
   await ui.submit('Add rule', 'The rule 10 is saved');
   const [added] = await rules();
@@ -141,7 +141,7 @@ test('rules are added, changed without loss and deleted @long', async ({ ui, pag
   await ui.tab('Attributes');
   await ui.act('Edit attributes');
   await ui.dialog.getByLabel('Deletion protection').check();
-  await ui.fill('Idle timeout in seconds', '120');
+  await ui.fill('Idle timeout (seconds)', '120');
   await ui.submit('Save', 'The attributes are saved');
   expect((await elb.describeLoadBalancerAttributes({ LoadBalancerArn })).Attributes).toContainEqual({
     Key: 'idle_timeout.timeout_seconds',
@@ -177,8 +177,8 @@ test('a network load balancer and its target group are created, changed and dele
   await ui.act('Edit health check');
   await ui.choose('Protocol', 'HTTP');
   await ui.fill('Path', '/ready');
-  await ui.fill('Interval in seconds', '5');
-  await ui.fill('Timeout in seconds', '2');
+  await ui.fill('Interval (seconds)', '5');
+  await ui.fill('Timeout (seconds)', '2');
   await ui.submit('Save', 'The health check is saved');
   const [group] = (await elb.describeTargetGroups({})).TargetGroups ?? [];
   expect(group).toMatchObject({ Port: 5432, HealthCheckPath: '/ready', HealthCheckIntervalSeconds: 5 });
@@ -273,7 +273,7 @@ test('certificates of ACM and IAM serve a listener @long', async ({ ui, page, se
   await elb.deleteLoadBalancer({ LoadBalancerArn });
   await ui.submit('Delete', 'Deleted: shop.test');
   await ui.select('old+shop');
-  await ui.act('Delete', ui.region('Server certificates of IAM'));
+  await ui.act('Delete', ui.region('IAM server certificates'));
   await ui.submit('Delete', 'Deleted: old+shop');
   await expect(ui.row('shop')).toHaveCount(0);
 });

@@ -20,7 +20,7 @@ test('the operator follows a migration to its report @long', async ({ ui, server
     await ui.open('/operator/migrations');
     await ui.page.getByRole('link', { name: source.endpoint }).click();
     const main = ui.page.getByRole('main');
-    await expect(main).toContainText(/About \d+ minutes left/, { timeout: 30_000 });
+    await expect(main).toContainText(/About \d+ (minutes|hour).* left/, { timeout: 30_000 });
     await ui.inspect('operator-migration');
     slow.kill('SIGINT');
     await expect(main).toContainText('The same command resumes');

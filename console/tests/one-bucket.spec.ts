@@ -29,6 +29,10 @@ test('a key for one bucket takes one dialog, and its user meets no refusal', asy
   expect(await navigationURLs(page)).toEqual(['/', '/s3/buckets', '/s3/uploads']);
   await ui.inspect('one-bucket');
   await ui.act(Bucket);
+  await ui.region('Objects').getByRole('button', { name: 'Actions' }).click();
+  await expect(page.getByRole('menuitem')).toHaveText(['Download', 'Share', 'Copy', 'Create directory']);
+  await page.keyboard.press('Escape');
+  await expect(page.getByRole('button', { name: /Delete bucket|Empty bucket|Create access key/ })).toHaveCount(0);
   await page.getByRole('button', { name: 'Upload', exact: true }).click();
   const file = { name: 'april.csv', mimeType: 'text/csv', buffer: Buffer.alloc(1024) };
   await ui.dialog.locator('input[type=file]').first().setInputFiles(file);
@@ -53,4 +57,16 @@ test('a user of one directory, and one who is denied all but S3, find their way 
   await ui.open('/s3/buckets', await server.user('bob', allow, { Effect: 'Deny', NotAction: 's3:*', Resource: '*' }));
   await expect(ui.row('homes')).toBeVisible();
   expect(await navigationURLs(ui.page)).toContain('/s3/buckets');
+});
+
+test('a user whose access comes from a bucket policy is offered its actions', async ({ ui, server }) => {
+  const s3 = new S3(server.config());
+  const keys = await server.user('guest');
+  const Principal = { AWS: (await server.signIn(keys)).arn };
+  const Statement = { Effect: 'Allow', Principal, Action: 's3:*', Resource: 'arn:aws:s3:::shared' };
+  await s3.createBucket({ Bucket: 'shared' });
+  await s3.putBucketPolicy({ Bucket: 'shared', Policy: JSON.stringify({ Statement }) });
+  await ui.open('/s3/buckets/shared', keys);
+  await ui.page.getByRole('button', { name: 'Delete bucket' }).click();
+  await ui.submit('Delete bucket', 'Deleted: shared');
 });

@@ -106,6 +106,8 @@ test('a tenant and a user with few rights are told what they may not see', async
     await server.user('ann', { Effect: 'Allow', Action: 'aureole:GetRing', Resource: '*' }),
   );
   await expect(page.getByRole('img', { name: /^The ring/ })).toBeVisible();
+  await page.getByRole('button', { name: /^ann @/ }).click();
+  await Promise.all([page.waitForEvent('load'), page.getByRole('menuitem', { name: 'Show all actions' }).click()]);
   await ui.select('device 1');
   await ui.act('Set weight');
   await ui.submit('Set weight');
@@ -142,6 +144,7 @@ test('a device is drained and removed, and the ring shows it @long', async ({ ui
   await expect(ui.region('Needs attention')).toContainText(/device 3.*failed/is);
   await expect(ui.region('Needs attention')).toContainText('docs/problems/device.md');
   await expect(ui.region('Backups')).toContainText('There is no backup.');
+  await expect(ui.region('Backups').getByRole('figure')).toContainText('aureole backup schedule');
   await ui.inspect('operator-status');
   await ui.select('device 3');
   await ui.act('Activate');
@@ -179,12 +182,12 @@ test('a conversion shows its progress, and then the new redundancy @long', async
 test('a scrub runs in the background and names the objects that are lost @long', async ({ ui, server }) => {
   await fill(server, 1, () => markup);
   await ui.open('/operator/repair');
-  await expect(ui.region('Replicas')).toContainText('Replicas of blobs to create or remove: none left');
+  await expect(ui.region('Replicas')).toContainText('Blob replicas to create or remove: none left');
   const scrub = ui.region('Scrub');
   await ui.act('Run now', scrub);
   await expect(ui.dialog).toContainText('aureole admin scrub');
   await ui.submit('Run now', 'Scrub has begun');
-  await expect(scrub).toContainText(/Ended on.*Replicas verified1Damaged replicas0/);
+  await expect(scrub).toContainText(/Ended on.*Replicas verified1Corrupt replicas0/);
 
   await server.stop('SIGTERM');
   const blobs = join(server.data, 'blobs');
@@ -222,7 +225,7 @@ test.describe('in a cluster', () => {
   test('nodes join by a token; one is drained and removed, another is lost @long', async ({ ui, page, server }) => {
     const check = await fill(server, 20);
     await ui.open('/operator/nodes');
-    await expect(ui.region('Health')).toContainText('This server is alone');
+    await expect(ui.region('Health')).toContainText('This is a standalone server');
     await addNode(ui, 'second', '127.0.0.1:0');
     const third = await addNode(ui, 'third');
     await addNode(ui, 'fourth');

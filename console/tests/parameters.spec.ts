@@ -16,9 +16,9 @@ test('a secret parameter is created, shown on request, labeled and deleted', asy
   await page.getByRole('link', { name: '/app/password' }).click();
   await page.getByRole('button', { name: 'Show the decrypted value' }).click();
   await expect(page.getByText(markup)).toBeVisible();
-  await ui.act('Put value');
+  await ui.act('Set value');
   await ui.fill('Value', 'second');
-  await ui.submit('Put value', 'new version');
+  await ui.submit('Set value', 'new version');
   await ui.tab('Versions');
   await ui.select('1');
   await ui.act('Edit labels');

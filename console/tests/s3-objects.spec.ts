@@ -53,7 +53,7 @@ test('a bucket is created, browsed, copied from, emptied and deleted', async ({ 
   await page.getByRole('link', { name: 'Buckets' }).first().click();
   await ui.select(Bucket);
   await ui.act('Empty bucket');
-  await ui.fill('Name of the bucket', Bucket);
+  await ui.fill('Bucket name', Bucket);
   await ui.submit('Empty bucket', 'photos is empty');
   expect(await bucket.unfinished()).toEqual([]);
   await ui.act('Delete bucket');
@@ -135,9 +135,9 @@ test('versions are undeleted, made current, locked and deleted', { tag: '@long' 
   expect(edited).toMatchObject({ Metadata: { author: markup }, ServerSideEncryption: 'AES256', TagCount: 1 });
   const arn = (await new KMSClient(server.config()).send(new CreateKeyCommand())).KeyMetadata?.Arn ?? '';
   await ui.act('Change key');
-  await ui.fill('ARN of a KMS key', arn);
+  await ui.fill('KMS key ARN', arn);
   await ui.submit('Change key', 'The key is changed');
-  await expect(ui.region('Encryption')).toContainText(arn);
+  await expect(ui.region('Encryption').getByRole('link').getByTitle(arn)).toBeVisible();
   await ui.inspect('object-properties');
 
   await page.getByRole('tab', { name: 'Object lock' }).click();

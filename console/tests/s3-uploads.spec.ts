@@ -85,7 +85,7 @@ test('files and directories are picked, dropped, retried and canceled', async ({
 
   await s3.createMultipartUpload({ Bucket, Key: markup });
   await page.goBack();
-  await page.getByRole('tab', { name: 'Unfinished uploads' }).click();
+  await page.getByRole('tab', { name: 'Incomplete multipart uploads' }).click();
   await ui.select(markup);
   await ui.act('Abort');
   await ui.submit('Abort', 'Aborted: 1 upload');

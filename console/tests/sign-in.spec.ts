@@ -115,7 +115,7 @@ test('a user changes a first password, switches to a role and back, and signs ou
   };
   const choosePassword = async (password: string) => {
     await ui.fill('New password', password);
-    await ui.fill('New password again', password);
+    await ui.fill('Confirm new password', password);
     await page.keyboard.press('Enter');
   };
 

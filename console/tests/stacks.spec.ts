@@ -18,6 +18,9 @@ test('a stack is created, drawn, and explains a failed update', async ({ ui, pag
   await ui.act('Execute');
   await ui.submit('Execute');
   await expect(ui.region('Details')).toContainText('CREATE_COMPLETE');
+  await expect(page.getByRole('navigation', { name: 'Breadcrumbs' })).not.toContainText('arn:');
+  await ui.tab('Resources');
+  await expect(ui.row('Web').getByRole('link')).toHaveAttribute('href', /^\/vpc\/subnets\/subnet-/);
   await ui.tab('Graph');
   await expect(page.getByRole('img', { name: 'Dependencies' }).locator('polyline title')).toHaveText([
     'Web depends on Network',
@@ -33,7 +36,7 @@ test('a stack is created, drawn, and explains a failed update', async ({ ui, pag
   await ui.act('Execute');
   await ui.submit('Execute');
   await expect(ui.region('Details')).toContainText('UPDATE_ROLLBACK_COMPLETE');
-  await expect(page.getByText('First cause: Web of shop')).toBeVisible();
+  await expect(page.getByText('Root cause: Web of shop')).toBeVisible();
   await ui.inspect('stack-failure');
 
   await ui.confirm('Delete', 'has been requested');

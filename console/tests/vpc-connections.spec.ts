@@ -245,10 +245,10 @@ test('a VPC gets IPv6, from its block to routes and rules @long', async ({ ui, p
   expect((await net.ec2.createNetworkInterface({ SubnetId: subnet })).NetworkInterface?.Ipv6Addresses).toHaveLength(1);
 
   await ui.region('Details').getByRole('link', { name: 'acl-' }).click();
-  await ui.act('Add entry', ui.region('Inbound entries'));
+  await ui.act('Add rule', ui.region('Inbound rules'));
   await ui.choose('Type', 'All ICMPv6');
   await ui.fill('Source', '2001:db8::/32');
-  await ui.submit('Add entry', 'is saved');
+  await ui.submit('Add rule', 'is saved');
   expect((await net.ec2.describeNetworkAcls({ Filters })).NetworkAcls?.[0]?.Entries).toContainEqual(
     expect.objectContaining({ Protocol: '58', Ipv6CidrBlock: '2001:db8::/32' }),
   );
@@ -302,7 +302,7 @@ test('an interface gets addresses and reserved prefixes, and is attached and det
   await ui.row(InstanceId).waitFor();
   await ui.act('Create network interface');
   await ui.choose('Subnet', /pods/);
-  await ui.fill('Private address', '10.0.0.9');
+  await ui.fill('Private IPv4 address', '10.0.0.9');
   await ui.submit('Create network interface', 'interface is created');
   const nic = ui.id;
   const stored = async () =>
@@ -368,7 +368,7 @@ test('a VPC gets DHCP options and a flow log @long', async ({ ui, page, server }
   await ui.choose('Traffic', 'REJECT');
   await ui.fill('Bucket', 'logs/flows');
   await ui.fill('Fields', 'srcaddr action');
-  await page.getByRole('checkbox', { name: 'each hour' }).check();
+  await page.getByRole('checkbox', { name: 'by hour' }).check();
   await ui.submit('Create flow log');
   await expect(ui.dialog.getByRole('alert')).toContainText('LogDestination: logs');
   await new S3(server.config()).createBucket({ Bucket: 'logs' });

@@ -229,7 +229,7 @@ test('analyses lead from one obstacle to the next, across a peering and from the
     CidrBlock: '10.0.0.0/8',
   });
   await again();
-  await expect(node(page, 'data-a')).toContainText('The inbound entry 7 of the network ACL denies TCP port 5432');
+  await expect(node(page, 'data-a')).toContainText('The inbound rule 7 of the network ACL denies TCP port 5432');
 
   await ui.tab('All analyses');
   await ui.row('has no route').getByRole('checkbox').check();

@@ -28,7 +28,7 @@ test('a VPC with a public subnet is built and taken apart @long', async ({ ui, p
   await ui.submit('Attach internet gateway', 'The gateway is attached');
   await ui.tab('Details');
   await ui.act('Edit DNS settings', ui.region('DNS'));
-  await page.getByRole('checkbox', { name: 'DNS host names' }).check();
+  await page.getByRole('checkbox', { name: 'DNS hostnames' }).check();
   await ui.submit('Save', 'The DNS settings are saved');
   const dns = await ec2.describeVpcAttribute({ VpcId: vpc, Attribute: 'enableDnsHostnames' });
   expect(dns.EnableDnsHostnames?.Value).toBe(true);
@@ -59,7 +59,7 @@ test('a VPC with a public subnet is built and taken apart @long', async ({ ui, p
   await expect(ui.region('Details')).toContainText('AccessPublic');
   await ui.inspect('subnet');
   await ui.act('Edit settings');
-  await page.getByRole('checkbox', { name: 'Assign public addresses' }).check();
+  await page.getByRole('checkbox', { name: 'Auto-assign public IPv4' }).check();
   await ui.submit('Save', 'The settings are saved');
   expect((await ec2.describeSubnets({ SubnetIds: [front] })).Subnets?.[0]?.MapPublicIpOnLaunch).toBe(true);
   await ui.act('Change route table');
@@ -125,28 +125,28 @@ test('a network ACL gets entries and a subnet @long', async ({ ui, page, server 
   await ui.submit('Create network ACL', 'The network ACL is created');
   const id = ui.id;
   const stored = async () => (await net.ec2.describeNetworkAcls({ NetworkAclIds: [id] })).NetworkAcls?.[0];
-  const [inbound, outbound] = [ui.region('Inbound entries'), ui.region('Outbound entries')];
-  await ui.act('Add entry', inbound);
+  const [inbound, outbound] = [ui.region('Inbound rules'), ui.region('Outbound rules')];
+  await ui.act('Add rule', inbound);
   await ui.choose('Type', 'SSH');
   await expect(ui.dialog).toContainText('--ingress --rule-number 100 --protocol 6');
-  await ui.submit('Add entry', 'The entry 100 is saved');
+  await ui.submit('Add rule', 'The rule 100 is saved');
   await expect(inbound).toContainText('SSH');
-  await ui.act('Add entry', inbound);
-  await ui.submit('Add entry', 'The entry 200 is saved');
-  await ui.act('Add entry', outbound);
+  await ui.act('Add rule', inbound);
+  await ui.submit('Add rule', 'The rule 200 is saved');
+  await ui.act('Add rule', outbound);
   await ui.choose('Type', 'Custom ICMP');
   await ui.fill('Ports', '3/4');
-  await ui.submit('Add entry', 'The entry 100 is saved');
+  await ui.submit('Add rule', 'The rule 100 is saved');
   await ui.select('inbound 100');
-  await ui.act('Edit entry', inbound);
+  await ui.act('Edit rule', inbound);
   await ui.fill('Source', '192.0.2.0/24');
   await ui.choose('Action', 'deny');
-  await ui.submit('Save', 'The entry 100 is saved');
+  await ui.submit('Save', 'The rule 100 is saved');
   await ui.inspect('network-acl');
   await page.getByRole('checkbox', { name: 'Select inbound 100' }).uncheck();
   await ui.select('inbound 200');
-  await ui.act('Delete entry', inbound);
-  await ui.submit('Delete entry', 'Deleted: entry 200');
+  await ui.act('Delete rule', inbound);
+  await ui.submit('Delete rule', 'Deleted: rule 200');
   const entries = (await stored())?.Entries?.filter((entry) => entry.RuleNumber !== 32767);
   expect(entries?.sort((a, b) => Number(a.Egress) - Number(b.Egress))).toMatchObject([
     { Egress: false, RuleAction: 'deny', Protocol: '6', PortRange: { From: 22, To: 22 }, CidrBlock: '192.0.2.0/24' },
@@ -241,7 +241,7 @@ test('the search finds networks, volumes and images by tag, name and ID @long', 
   await ec2.createTags({ Resources, Tags: [{ Key: 'team', Value: 'payments' }] });
   const found = async (text: string) => {
     await ui.open(`/search?for=${text}`);
-    await expect(ui.region('Results')).toBeVisible();
+    await expect(ui.region('Results')).toContainText('Search complete');
     await expect(page.getByRole('alert')).toHaveCount(0);
     return (await ui.region('Results').locator('td:first-of-type').allInnerTexts()).sort();
   };

@@ -24,7 +24,7 @@ import { launchConfigurations } from './lists';
 import { configurationURL } from './urls';
 
 const publicAddress = [
-  { value: 'subnet', label: 'As the subnet says' },
+  { value: 'subnet', label: 'Use the subnet setting' },
   { value: 'true', label: 'Yes' },
   { value: 'false', label: 'No' },
 ];
@@ -59,7 +59,7 @@ function ConfigurationFields({ form: { values, bind, set } }: { form: Form<Retur
       <ImageFields {...props} />
       <KeyField {...props} />
       <MultiselectField label="Security groups" choices={groups.choices()} {...bind('groups')} />
-      <SelectField label="Public address" choices={publicAddress} {...bind('isPublic')} />
+      <SelectField label="Public IPv4 address" choices={publicAddress} {...bind('isPublic')} />
       <VolumesField {...props} />
       <RoleField {...bind('profile')} />
       <CheckField label="Detailed monitoring" {...bind('detailed')} />
@@ -77,13 +77,14 @@ function ConfigurationFields({ form: { values, bind, set } }: { form: Form<Retur
 const create = (old?: LaunchConfiguration) =>
   action({
     label: old ? 'Copy' : 'Create launch configuration',
+    needs: 'autoscaling:CreateLaunchConfiguration',
     primary: true,
     wide: true,
     initial: formOf(old ?? {}),
     fields: (form) => <ConfigurationFields form={form} />,
     calls: (v) => {
       if (!v.name || !v.data.ImageId || !v.data.InstanceType)
-        throw new Error('Give a name, and choose an image and a type.');
+        throw new Error('Enter a name, and choose an image and a type.');
       const input = {
         LaunchConfigurationName: v.name,
         ...(v.data as Partial<CreateLaunchConfigurationType>),
@@ -111,6 +112,7 @@ const create = (old?: LaunchConfiguration) =>
 const remove = (rows: LaunchConfiguration[]) =>
   deletion(rows, {
     noun: 'launch configuration',
+    needs: 'autoscaling:DeleteLaunchConfiguration',
     name: (c) => c.LaunchConfigurationName,
     call: ({ LaunchConfigurationName }) => autoscaling(DeleteLaunchConfigurationCommand, { LaunchConfigurationName }),
     next: '/autoscaling/configurations',
@@ -130,7 +132,7 @@ export const Configurations = () => (
       'Instance type': (c) => c.InstanceType,
       Created: (c) => time(c.CreatedTime),
     }}
-    actions={(rows) => [forOne('Copy', rows, create), remove(rows), create()]}
+    actions={(rows) => [forOne('Copy', 'autoscaling:CreateLaunchConfiguration', rows, create), remove(rows), create()]}
   />
 );
 
@@ -147,12 +149,12 @@ export function ConfigurationPage() {
         'Instance type': c.InstanceType,
         'Key pair': c.KeyName,
         'Security groups': unlessEmpty(c.SecurityGroups)?.map((group) => <div key={group}>{linkTo(group)}</div>),
-        'Public address': publicAddress.find((choice) => choice.value === formOf(c).isPublic)?.label,
+        'Public IPv4 address': publicAddress.find((choice) => choice.value === formOf(c).isPublic)?.label,
         'IAM instance profile': c.IamInstanceProfile,
         Volumes:
           c.BlockDeviceMappings?.filter((m) => m.Ebs)
             .map((m) => `${m.DeviceName}${m.Ebs?.VolumeSize ? ` (${m.Ebs.VolumeSize} GiB)` : ''}`)
-            .join(', ') || 'Those of the image',
+            .join(', ') || 'Image defaults',
         'Detailed monitoring': yesNo(c.InstanceMonitoring?.Enabled),
         Created: time(c.CreatedTime),
       })}

@@ -19,7 +19,7 @@ import { classicBalancers, targetGroupChoices } from '../elb/lists';
 import { action } from '../parts/action';
 import { Columns, numbers } from '../parts/field-groups';
 import { CheckField, type Form, MultiselectField, SelectField, TextField } from '../parts/fields';
-import { yesNo } from '../parts/format';
+import { duration, yesNo } from '../parts/format';
 import { changes, forMissing } from '../parts/named';
 import { subnets } from '../vpc/kinds';
 import { configurationNames } from './lists';
@@ -95,7 +95,7 @@ const healthTypes = [
   { value: 'EBS,ELB', description: 'All of these' },
 ];
 
-const grace = numbers({ HealthCheckGracePeriod: 'Grace period in seconds' });
+const grace = numbers({ HealthCheckGracePeriod: 'Grace period (seconds)' });
 
 const HealthFields = ({ form }: { form: Form<{ HealthCheckType: string; HealthCheckGracePeriod: string }> }) => (
   <Columns>
@@ -119,10 +119,11 @@ const BalancersFields = ({ form: { bind } }: { form: Form<{ arns: string[]; clas
   </>
 );
 
-const rights = 'The group will launch instances with your rights, for as long as your user or role exists.';
+const permissions = 'The group will launch instances with your permissions, for as long as your user or role exists.';
 
 export const createGroup = action({
   label: 'Create group',
+  needs: 'autoscaling:CreateAutoScalingGroup',
   primary: true,
   wide: true,
   initial: {
@@ -141,12 +142,12 @@ export const createGroup = action({
       <Columns>{groupSizes.fields(form)}</Columns>
       <BalancersFields form={form} />
       <HealthFields form={form} />
-      {rights}
+      {permissions}
     </>
   ),
   calls: (v) =>
     autoscaling(CreateAutoScalingGroupCommand, {
-      AutoScalingGroupName: required(v.name, 'Give a name.'),
+      AutoScalingGroupName: required(v.name, 'Enter a name.'),
       ...readLaunch(v),
       ...groupSizes.read(v),
       TargetGroupARNs: unlessEmpty(v.arns),
@@ -161,6 +162,7 @@ export const createGroup = action({
 export const editCapacity = ({ AutoScalingGroupName, ...g }: AutoScalingGroup) =>
   action({
     label: 'Edit capacity',
+    needs: 'autoscaling:UpdateAutoScalingGroup',
     primary: true,
     initial: groupSizes.initial(g),
     fields: (form) => <Columns>{groupSizes.fields(form)}</Columns>,
@@ -176,12 +178,13 @@ export const editCapacity = ({ AutoScalingGroupName, ...g }: AutoScalingGroup) =
 export const editLaunch = (g: AutoScalingGroup) =>
   action({
     label: 'Edit launch settings',
+    needs: 'autoscaling:UpdateAutoScalingGroup',
     wide: true,
     initial: launchOf(g),
     fields: (form) => (
       <>
         <LaunchFields form={form} />
-        {rights} To replace the present instances, start an instance refresh afterwards.
+        {permissions} To replace the present instances, start an instance refresh afterwards.
       </>
     ),
     calls: (v) =>
@@ -189,17 +192,17 @@ export const editLaunch = (g: AutoScalingGroup) =>
     done: 'The launch settings are saved.',
   });
 
-const delays = numbers({ DefaultCooldown: 'Cooldown in seconds', DefaultInstanceWarmup: 'Warmup in seconds' });
+const delays = numbers({ DefaultCooldown: 'Cooldown (seconds)', DefaultInstanceWarmup: 'Warmup (seconds)' });
 
 export const settingsOf = (g: AutoScalingGroup) => ({
   'Health checks': g.HealthCheckType,
   ...grace.properties(g),
   ...delays.properties(g),
   'Termination policies': g.TerminationPolicies?.join(', '),
-  'New instances are protected': yesNo(g.NewInstancesProtectedFromScaleIn),
+  'Instance scale-in protection': yesNo(g.NewInstancesProtectedFromScaleIn),
   'Deletion protection': g.DeletionProtection,
-  'Maximum lifetime in seconds': g.MaxInstanceLifetime,
-  'Capacity during replacements':
+  'Maximum instance lifetime': duration(g.MaxInstanceLifetime || undefined),
+  'Instance maintenance policy':
     g.InstanceMaintenancePolicy &&
     `${g.InstanceMaintenancePolicy.MinHealthyPercentage} to ${g.InstanceMaintenancePolicy.MaxHealthyPercentage} %`,
   'Instance types': g.MixedInstancesPolicy?.LaunchTemplate?.Overrides?.map(
@@ -210,6 +213,7 @@ export const settingsOf = (g: AutoScalingGroup) => ({
 export const editSettings = ({ AutoScalingGroupName, ...g }: AutoScalingGroup) =>
   action({
     label: 'Edit settings',
+    needs: 'autoscaling:UpdateAutoScalingGroup',
     initial: {
       HealthCheckType: g.HealthCheckType ?? 'EC2',
       ...grace.initial(g),
@@ -256,6 +260,12 @@ export const editBalancers = ({
 }: AutoScalingGroup) =>
   action({
     label: 'Edit load balancing',
+    needs: [
+      'autoscaling:AttachLoadBalancerTargetGroups',
+      'autoscaling:AttachLoadBalancers',
+      'autoscaling:DetachLoadBalancerTargetGroups',
+      'autoscaling:DetachLoadBalancers',
+    ],
     initial: { arns, classic },
     fields: (form) => <BalancersFields form={form} />,
     calls: (v) =>
@@ -285,6 +295,7 @@ export function editSuspended(g: AutoScalingGroup) {
   );
   return action({
     label: 'Edit suspended processes',
+    needs: ['autoscaling:SuspendProcesses', 'autoscaling:ResumeProcesses'],
     initial: { names: old },
     fields: (form) => <MultiselectField label="Suspended processes" choices={processes} {...form.bind('names')} />,
     calls: ({ names }) =>
@@ -303,6 +314,7 @@ export function editSuspended(g: AutoScalingGroup) {
 export const deleteGroups = (rows: AutoScalingGroup[]) =>
   action({
     label: 'Delete',
+    needs: 'autoscaling:DeleteAutoScalingGroup',
     disabled: rows.length === 0,
     destroys: rows.map(
       (g) =>

@@ -93,6 +93,7 @@ function GroupCharts({ group: { AutoScalingGroupName = '', EnabledMetrics = [] }
   const enabled = EnabledMetrics.length > 0;
   const toggle = action({
     label: enabled ? 'Disable group metrics' : 'Enable group metrics',
+    needs: ['autoscaling:DisableMetricsCollection', 'autoscaling:EnableMetricsCollection'],
     fields: () => 'Group metrics record the capacity and the numbers of instances each minute.',
     calls: () =>
       enabled
@@ -121,6 +122,7 @@ function GroupTags({ group }: { group: AutoScalingGroup }) {
   });
   const edit = action({
     label: 'Edit tags',
+    needs: ['autoscaling:DeleteTags', 'autoscaling:CreateOrUpdateTags'],
     wide: true,
     initial: { all: old },
     fields: (form) => (
@@ -152,7 +154,7 @@ function GroupTags({ group }: { group: AutoScalingGroup }) {
       columns={{
         Key: (tag) => tag.Key,
         Value: (tag) => tag.Value,
-        'On new instances': (tag) => yesNo(tag.PropagateAtLaunch),
+        'Tag new instances': (tag) => yesNo(tag.PropagateAtLaunch),
       }}
       actions={() => [edit]}
     />
@@ -169,7 +171,7 @@ export function GroupPage() {
       properties={(g) => ({
         Status: groupStatus(g),
         Capacity: `${g.DesiredCapacity} desired, from ${g.MinSize} to ${g.MaxSize}`,
-        'Launches from': sourceLink(g),
+        'Launch template or configuration': sourceLink(g),
         Subnets:
           subnets.link(...listed(g.VPCZoneIdentifier ?? '')) ??
           `The default subnets of ${g.AvailabilityZones?.join(', ')}`,

@@ -62,10 +62,14 @@ export function Groups() {
         Name: (g) => g.AutoScalingGroupName,
         Status: groupStatus,
         Size: (g) => `${g.MinSize} to ${g.MaxSize}`,
-        'Launches from': sourceLink,
-        Zones: (g) => g.AvailabilityZones?.join(', '),
+        'Launch template or configuration': sourceLink,
+        'Availability Zones': (g) => g.AvailabilityZones?.join(', '),
       }}
-      actions={(rows) => [forOne('Edit capacity', rows, editCapacity), deleteGroups(rows), createGroup]}
+      actions={(rows) => [
+        forOne('Edit capacity', 'autoscaling:UpdateAutoScalingGroup', rows, editCapacity),
+        deleteGroups(rows),
+        createGroup,
+      ]}
     />
   );
 }

@@ -7,6 +7,7 @@ import {
 import { autoscaling } from '../aws/autoscaling';
 import { required } from '../ec2/kind';
 import { action } from '../parts/action';
+import { arnLinks } from '../parts/arn';
 import { numbers } from '../parts/field-groups';
 import { SelectField, TextField } from '../parts/fields';
 import { deletion, forOne, unlessExists } from '../parts/named';
@@ -21,18 +22,19 @@ const transitions = [
 ];
 
 export const hookResults = [
-  { value: 'CONTINUE', description: 'The launch or termination goes on' },
+  { value: 'CONTINUE', description: 'The launch or termination continues' },
   { value: 'ABANDON', description: 'The instance is terminated' },
 ];
 
 export const hooksOf = (AutoScalingGroupName: string | undefined) =>
   autoscaling(DescribeLifecycleHooksCommand, { AutoScalingGroupName }).map((out) => out.LifecycleHooks ?? []);
 
-const timeout = numbers({ HeartbeatTimeout: 'Timeout in seconds' });
+const timeout = numbers({ HeartbeatTimeout: 'Timeout (seconds)' });
 
 const put = (AutoScalingGroupName: string, old?: LifecycleHook) =>
   action({
     label: old ? 'Edit hook' : 'Create hook',
+    needs: 'autoscaling:PutLifecycleHook',
     initial: {
       name: old?.LifecycleHookName ?? '',
       LifecycleTransition: old?.LifecycleTransition ?? atLaunch,
@@ -46,13 +48,13 @@ const put = (AutoScalingGroupName: string, old?: LifecycleHook) =>
         {!old && <TextField label="Name" {...form.bind('name')} />}
         <SelectField label="Transition" choices={transitions} {...form.bind('LifecycleTransition')} />
         {timeout.fields(form)}
-        <SelectField label="Result after the timeout" choices={hookResults} {...form.bind('DefaultResult')} />
-        <TextField label="Topic or queue to notify" placeholder="ARN" {...form.bind('target')} />
-        {form.values.target && <TextField label="Role that may send to it" placeholder="ARN" {...form.bind('role')} />}
+        <SelectField label="Default result" choices={hookResults} {...form.bind('DefaultResult')} />
+        <TextField label="Notification target ARN" placeholder="ARN" {...form.bind('target')} />
+        {form.values.target && <TextField label="Role ARN" placeholder="ARN" {...form.bind('role')} />}
       </>
     ),
     calls: ({ name, target, role, ...v }) => {
-      required(name, 'Give a name.');
+      required(name, 'Enter a name.');
       const call = autoscaling(PutLifecycleHookCommand, {
         AutoScalingGroupName,
         LifecycleHookName: name,
@@ -78,12 +80,14 @@ export const Hooks = ({ name }: { name: string }) => (
       Name: (h) => h.LifecycleHookName,
       Transition: (h) => transitions.find((t) => t.value === h.LifecycleTransition)?.label,
       ...timeout.columns,
-      'Result after the timeout': (h) => h.DefaultResult,
+      'Default result': (h) => h.DefaultResult,
+      'Notification target': (h) => arnLinks(h.NotificationTargetARN),
     }}
     actions={(rows) => [
-      forOne('Edit hook', rows, (h) => put(name, h)),
+      forOne('Edit hook', 'autoscaling:PutLifecycleHook', rows, (h) => put(name, h)),
       deletion(rows, {
         noun: 'hook',
+        needs: 'autoscaling:DeleteLifecycleHook',
         name: (h) => h.LifecycleHookName,
         call: ({ LifecycleHookName }) =>
           autoscaling(DeleteLifecycleHookCommand, { AutoScalingGroupName: name, LifecycleHookName }),

@@ -34,7 +34,7 @@ function memberActions(AutoScalingGroupName: string | undefined, rows: Instance[
     initial: { ShouldDecrementDesiredCapacity: false },
     fields: (form: Form<{ ShouldDecrementDesiredCapacity: boolean }>) => (
       <CheckField
-        label="Lower the desired capacity"
+        label="Decrement desired capacity"
         description="Otherwise the group launches replacements."
         {...form.bind('ShouldDecrementDesiredCapacity')}
       />
@@ -45,6 +45,7 @@ function memberActions(AutoScalingGroupName: string | undefined, rows: Instance[
   return [
     action({
       label: 'Attach instances',
+      needs: 'autoscaling:AttachInstances',
       initial: { chosen: [] as string[] },
       fields: (form) => (
         <MultiselectField
@@ -60,6 +61,7 @@ function memberActions(AutoScalingGroupName: string | undefined, rows: Instance[
     action({
       ...leaving,
       label: 'Detach',
+      needs: 'autoscaling:DetachInstances',
       disabled: !allIn(/^(InService|Standby)$/),
       calls: (v) => batches(ids).map((batch) => autoscaling(DetachInstancesCommand, { ...batch, ...v })),
       done: 'The instances are being detached, and keep running.',
@@ -67,12 +69,14 @@ function memberActions(AutoScalingGroupName: string | undefined, rows: Instance[
     action({
       ...leaving,
       label: 'Enter standby',
+      needs: 'autoscaling:EnterStandby',
       disabled: !allIn(/^InService$/),
       calls: (v) => batches(ids).map((batch) => autoscaling(EnterStandbyCommand, { ...batch, ...v })),
       done: 'The instances are entering standby.',
     }),
     action({
       label: 'Exit standby',
+      needs: 'autoscaling:ExitStandby',
       disabled: !allIn(/^Standby$/),
       fields: () => 'The desired capacity grows by the number of these instances.',
       calls: () => batches(ids).map((batch) => autoscaling(ExitStandbyCommand, batch)),
@@ -80,6 +84,7 @@ function memberActions(AutoScalingGroupName: string | undefined, rows: Instance[
     }),
     action({
       label: protect ? 'Protect from scale-in' : 'Remove protection',
+      needs: 'autoscaling:SetInstanceProtection',
       disabled: rows.length === 0,
       calls: () =>
         batches(ids).map((batch) =>
@@ -89,6 +94,7 @@ function memberActions(AutoScalingGroupName: string | undefined, rows: Instance[
     }),
     action({
       label: 'Complete lifecycle action',
+      needs: 'autoscaling:CompleteLifecycleAction',
       disabled: !transition,
       initial: { hook: '', LifecycleActionResult: 'CONTINUE' },
       fields: (form) => (
@@ -117,6 +123,7 @@ function memberActions(AutoScalingGroupName: string | undefined, rows: Instance[
     action({
       ...leaving,
       label: 'Terminate',
+      needs: 'autoscaling:TerminateInstanceInAutoScalingGroup',
       disabled: rows.length === 0,
       destroys: ids.map((id) => `instance ${id}`),
       calls: (v) =>
@@ -136,7 +143,7 @@ export const Members = ({ group }: { group: AutoScalingGroup }) => (
       Lifecycle: (i) => <State value={i.LifecycleState} />,
       Health: (i) => <State value={i.HealthStatus} />,
       Type: (i) => i.InstanceType,
-      Zone: (i) => i.AvailabilityZone,
+      'Availability Zone': (i) => i.AvailabilityZone,
       'Launched from': sourceLink,
       Protected: (i) => yesNo(i.ProtectedFromScaleIn),
     }}
@@ -159,7 +166,7 @@ export const WarmPool = ({ name }: { name: string }) => (
     columns={{
       Instance: (i) => instances.link(i.InstanceId),
       Lifecycle: (i) => i.LifecycleState,
-      Zone: (i) => i.AvailabilityZone,
+      'Availability Zone': (i) => i.AvailabilityZone,
     }}
   />
 );

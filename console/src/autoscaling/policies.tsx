@@ -43,8 +43,8 @@ const types = [
 
 const metrics = [
   { value: 'ASGAverageCPUUtilization', label: 'CPU utilization in percent' },
-  { value: 'ASGAverageNetworkIn', label: 'Received bytes per instance' },
-  { value: 'ASGAverageNetworkOut', label: 'Sent bytes per instance' },
+  { value: 'ASGAverageNetworkIn', label: 'Average network in (bytes)' },
+  { value: 'ASGAverageNetworkOut', label: 'Average network out (bytes)' },
   { value: 'ALBRequestCountPerTarget', label: 'Requests per target' },
 ];
 
@@ -55,11 +55,11 @@ const adjustmentTypes = [
 ];
 
 const target = numbers({ TargetValue: 'Target value' });
-const warmup = numbers({ EstimatedInstanceWarmup: 'Warmup in seconds (optional)' });
-const simple = numbers({ ScalingAdjustment: 'Adjustment', Cooldown: 'Cooldown in seconds (optional)' });
+const warmup = numbers({ EstimatedInstanceWarmup: 'Warmup (seconds, optional)' });
+const simple = numbers({ ScalingAdjustment: 'Adjustment', Cooldown: 'Cooldown (seconds, optional)' });
 const step = numbers({
-  MetricIntervalLowerBound: 'From threshold plus',
-  MetricIntervalUpperBound: 'To threshold plus',
+  MetricIntervalLowerBound: 'Metric interval lower bound',
+  MetricIntervalUpperBound: 'Metric interval upper bound',
   ScalingAdjustment: 'Adjustment',
 });
 
@@ -122,7 +122,7 @@ function PolicyFields({ form, group }: { form: Form<Values>; group: AutoScalingG
         {values.metric === 'ALBRequestCountPerTarget' && (
           <SelectField label="Target group" preselect choices={resourceLabels(group)} {...bind('resource')} />
         )}
-        <CheckField label="Only scale out" {...bind('DisableScaleIn')} />
+        <CheckField label="Disable scale-in" {...bind('DisableScaleIn')} />
       </>
     );
   }
@@ -147,6 +147,7 @@ function PolicyFields({ form, group }: { form: Form<Values>; group: AutoScalingG
 const put = (group: AutoScalingGroup, old?: ScalingPolicy) =>
   action({
     label: old ? 'Edit policy' : 'Create policy',
+    needs: 'autoscaling:PutScalingPolicy',
     primary: true,
     wide: true,
     initial: formOf(old),
@@ -163,7 +164,7 @@ const put = (group: AutoScalingGroup, old?: ScalingPolicy) =>
       </>
     ),
     calls: (v) => {
-      required(v.name, 'Give a name.');
+      required(v.name, 'Enter a name.');
       const call = autoscaling(PutScalingPolicyCommand, {
         AutoScalingGroupName: group.AutoScalingGroupName,
         PolicyName: v.name,
@@ -205,6 +206,7 @@ const createAlarm = ({ AutoScalingGroupName, PolicyARN = '' }: ScalingPolicy) =>
 const execute = ({ AutoScalingGroupName, PolicyName, PolicyType }: ScalingPolicy) =>
   action({
     label: 'Execute',
+    needs: 'autoscaling:ExecutePolicy',
     disabled: PolicyType !== 'SimpleScaling',
     calls: () => autoscaling(ExecutePolicyCommand, { AutoScalingGroupName, PolicyName }),
     done: `The policy ${PolicyName} is executed.`,
@@ -229,11 +231,18 @@ export const Policies = ({ group }: { group: AutoScalingGroup }) => (
       ARN: (p) => <Copy name={`the ARN of ${p.PolicyName}`} text={p.PolicyARN ?? ''} />,
     }}
     actions={(rows) => [
-      forOne('Edit policy', rows, (p) => ({ ...put(group, p), disabled: !!p.PredictiveScalingConfiguration })),
-      forOne('Create CPU alarm', rows, (p) => ({ ...createAlarm(p), disabled: !p.AdjustmentType })),
-      forOne('Execute', rows, execute),
+      forOne('Edit policy', 'autoscaling:PutScalingPolicy', rows, (p) => ({
+        ...put(group, p),
+        disabled: !!p.PredictiveScalingConfiguration,
+      })),
+      forOne('Create CPU alarm', 'cloudwatch:PutMetricAlarm', rows, (p) => ({
+        ...createAlarm(p),
+        disabled: !p.AdjustmentType,
+      })),
+      forOne('Execute', 'autoscaling:ExecutePolicy', rows, execute),
       deletion(rows, {
         noun: 'policy',
+        needs: 'autoscaling:DeletePolicy',
         name: (p) => p.PolicyName,
         call: ({ AutoScalingGroupName, PolicyName }) =>
           autoscaling(DeletePolicyCommand, { AutoScalingGroupName, PolicyName }),

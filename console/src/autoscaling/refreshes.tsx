@@ -19,12 +19,13 @@ import { groupPeriod } from './lists';
 const pace = numbers({
   MinHealthyPercentage: 'Minimum healthy percentage',
   MaxHealthyPercentage: 'Maximum healthy percentage',
-  InstanceWarmup: 'Warmup in seconds (optional)',
+  InstanceWarmup: 'Warmup (seconds, optional)',
 });
 
 const start = ({ AutoScalingGroupName, LaunchTemplate }: AutoScalingGroup) =>
   action({
     label: 'Start instance refresh',
+    needs: 'autoscaling:StartInstanceRefresh',
     wide: true,
     initial: {
       ...pace.initial({ MinHealthyPercentage: 100, MaxHealthyPercentage: 110 }),
@@ -45,7 +46,7 @@ const start = ({ AutoScalingGroupName, LaunchTemplate }: AutoScalingGroup) =>
             {...form.bind('ScaleInProtectedInstances')}
           />
           <SelectField
-            label="Instances in standby"
+            label="Standby instances"
             choices={['Ignore', 'Wait', 'Terminate']}
             {...form.bind('StandbyInstances')}
           />
@@ -53,8 +54,8 @@ const start = ({ AutoScalingGroupName, LaunchTemplate }: AutoScalingGroup) =>
         <CheckField label="Skip instances that are up to date" {...form.bind('SkipMatching')} />
         {LaunchTemplate && (
           <TextField
-            label="New version of the template (optional)"
-            description="The group keeps this version if the refresh succeeds, and launches it with your rights."
+            label="Launch template version (optional)"
+            description="The group keeps this version if the refresh succeeds, and launches it with your permissions."
             {...form.bind('Version')}
           />
         )}
@@ -80,12 +81,14 @@ export function Refreshes({ group }: { group: AutoScalingGroup }) {
   const running = useCall(refreshes).data?.find((r) => !r.EndTime);
   const cancel = action({
     label: 'Cancel refresh',
+    needs: 'autoscaling:CancelInstanceRefresh',
     fields: () => 'The instances that were launched so far stay.',
     calls: () => autoscaling(CancelInstanceRefreshCommand, { AutoScalingGroupName }),
     done: 'The instance refresh is being cancelled.',
   });
   const rollBack = action({
     label: 'Roll back',
+    needs: 'autoscaling:RollbackInstanceRefresh',
     fields: () => 'The new instances are replaced by instances of the former configuration.',
     calls: () => autoscaling(RollbackInstanceRefreshCommand, { AutoScalingGroupName }),
     done: 'The instance refresh is being rolled back.',

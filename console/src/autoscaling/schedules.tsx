@@ -36,6 +36,7 @@ function readUTC(text: string) {
 const put = (AutoScalingGroupName: string, old?: ScheduledUpdateGroupAction) =>
   action({
     label: old ? 'Edit scheduled action' : 'Create scheduled action',
+    needs: 'autoscaling:PutScheduledUpdateGroupAction',
     initial: {
       name: old?.ScheduledActionName ?? '',
       ...groupSizes.initial(old),
@@ -53,29 +54,25 @@ const put = (AutoScalingGroupName: string, old?: ScheduledUpdateGroupAction) =>
           <Columns>{groupSizes.fields(form)}</Columns>
           <TextField
             label="Recurrence"
-            description="Five fields of cron. Without them, the action runs once."
+            description="A five-field cron expression. Without one, the action runs once."
             placeholder="0 8 * * 1-5"
             value={form.values.recurrence}
             onChange={(recurrence) => form.set({ recurrence, start })}
           />
           {form.values.recurrence && (
-            <TextField
-              label="Time zone of the recurrence"
-              value={form.values.zone}
-              onChange={(zone) => form.set({ zone, start })}
-            />
+            <TextField label="Time zone" value={form.values.zone} onChange={(zone) => form.set({ zone, start })} />
           )}
           <Columns>
-            <TextField label="Start in UTC" placeholder="YYYY-MM-DD HH:MM" {...form.bind('start')} />
+            <TextField label="Start time (UTC)" placeholder="YYYY-MM-DD HH:MM" {...form.bind('start')} />
             {form.values.recurrence && (
-              <TextField label="End in UTC" placeholder="YYYY-MM-DD HH:MM" {...form.bind('end')} />
+              <TextField label="End time (UTC)" placeholder="YYYY-MM-DD HH:MM" {...form.bind('end')} />
             )}
           </Columns>
         </>
       );
     },
     calls: ({ name, ...v }) => {
-      required(name, 'Give a name.');
+      required(name, 'Enter a name.');
       const call = autoscaling(PutScheduledUpdateGroupActionCommand, {
         AutoScalingGroupName,
         ScheduledActionName: name,
@@ -102,9 +99,10 @@ export const Schedules = ({ name }: { name: string }) => (
       ...groupSizes.columns,
     }}
     actions={(rows) => [
-      forOne('Edit scheduled action', rows, (s) => put(name, s)),
+      forOne('Edit scheduled action', 'autoscaling:PutScheduledUpdateGroupAction', rows, (s) => put(name, s)),
       deletion(rows, {
         noun: 'scheduled action',
+        needs: 'autoscaling:DeleteScheduledAction',
         name: (s) => s.ScheduledActionName,
         call: ({ ScheduledActionName }) =>
           autoscaling(DeleteScheduledActionCommand, { AutoScalingGroupName: name, ScheduledActionName }),

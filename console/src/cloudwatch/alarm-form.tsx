@@ -32,6 +32,7 @@ const lines = (text: string) => text.split('\n').flatMap((line) => line.trim() |
 export const putAlarm = (old: MetricAlarm, statistic = 'Average') =>
   action({
     label: old.AlarmName ? 'Edit alarm' : 'Create alarm',
+    needs: 'cloudwatch:PutMetricAlarm',
     primary: true,
     wide: true,
     initial: {
@@ -53,25 +54,25 @@ export const putAlarm = (old: MetricAlarm, statistic = 'Average') =>
         <TextField label="Description" {...form.bind('description')} />
         <ColumnLayout columns={2}>
           {!old.Metrics && <SelectField label="Statistic" choices={statistics} {...form.bind('statistic')} />}
-          {!old.Metrics && <TextField label="Period in seconds" type="number" {...form.bind('period')} />}
+          {!old.Metrics && <TextField label="Period (seconds)" type="number" {...form.bind('period')} />}
           <SelectField label="Comparison" choices={comparisons} {...form.bind('comparison')} />
           <TextField label="Threshold" {...form.bind('threshold')} />
           <TextField label="Datapoints to alarm" type="number" {...form.bind('needed')} />
-          <TextField label="Out of the last" type="number" {...form.bind('periods')} />
+          <TextField label="Evaluation periods" type="number" {...form.bind('periods')} />
         </ColumnLayout>
         <SelectField label="Missing data" choices={missingData} {...form.bind('missing')} />
         <TextField
-          label="Actions in the state ALARM"
+          label="Alarm actions"
           description={`One ARN on each line: a topic, a scaling policy, arn:aureole:webhook:::TARGET, or arn:aws:automate:${settings.region}:ec2:stop (or reboot, terminate).`}
           rows={2}
           {...form.bind('onAlarm')}
         />
-        <TextField label="Actions in the state OK" rows={2} {...form.bind('onOK')} />
+        <TextField label="OK actions" rows={2} {...form.bind('onOK')} />
       </>
     ),
     calls: (v) => {
       if (!v.name || !v.threshold.trim() || !Number.isFinite(+v.threshold))
-        throw new Error('Give a name, and a number as the threshold.');
+        throw new Error('Enter a name, and a number as the threshold.');
       const { Namespace, MetricName, Dimensions, Unit, Metrics, EvaluateLowSampleCountPercentile } = old;
       const summary =
         v.statistic in Statistic

@@ -15,8 +15,9 @@ import Link from '@cloudscape-design/components/link';
 import StatusIndicator from '@cloudscape-design/components/status-indicator';
 import { cloudwatch } from '../aws/cloudwatch';
 import { action } from '../parts/action';
+import { arnLinks } from '../parts/arn';
 import { SelectField } from '../parts/fields';
-import { time, yesNo } from '../parts/format';
+import { time, Wrapped, yesNo } from '../parts/format';
 import { Load } from '../parts/load';
 import { DetailPage, Panel, Stack } from '../parts/page';
 import { pageSize, ResourceTable } from '../parts/table';
@@ -50,7 +51,7 @@ export const alarmColumns = {
       {state}
     </StatusIndicator>
   ),
-  Since: (a: MetricAlarm) => time(a.StateUpdatedTimestamp),
+  'Last state update': (a: MetricAlarm) => time(a.StateUpdatedTimestamp),
   Condition: conditionOf,
 };
 
@@ -60,6 +61,7 @@ function actionsOf(alarms: MetricAlarm[]) {
   return [
     action({
       label: 'Delete',
+      needs: 'cloudwatch:DeleteAlarms',
       disabled: alarms.length === 0,
       destroys: input.AlarmNames.map((name) => `alarm ${name}`),
       calls: () => cloudwatch(DeleteAlarmsCommand, input),
@@ -68,6 +70,7 @@ function actionsOf(alarms: MetricAlarm[]) {
     }),
     action({
       label: enabled ? 'Disable actions' : 'Enable actions',
+      needs: ['cloudwatch:DisableAlarmActions', 'cloudwatch:EnableAlarmActions'],
       disabled: alarms.length === 0,
       calls: () =>
         enabled ? cloudwatch(DisableAlarmActionsCommand, input) : cloudwatch(EnableAlarmActionsCommand, input),
@@ -79,6 +82,7 @@ function actionsOf(alarms: MetricAlarm[]) {
 const setState = (AlarmName: string) =>
   action({
     label: 'Set state',
+    needs: 'cloudwatch:SetAlarmState',
     initial: { StateValue: 'ALARM' as StateValue },
     fields: (form) => (
       <SelectField
@@ -161,13 +165,14 @@ const History = ({ name }: { name: string }) => (
     columns={{
       Time: (item) => time(item.Timestamp),
       Type: (item) => item.HistoryItemType,
-      Summary: (item) => item.HistorySummary,
+      Summary: (item) => <Wrapped>{item.HistorySummary}</Wrapped>,
     }}
   />
 );
 
 export const Tags = ({ arn: ResourceARN }: { arn: string | undefined }) => (
   <TagsPanel
+    needs={['cloudwatch:UntagResource', 'cloudwatch:TagResource']}
     tags={cloudwatch(ListTagsForResourceCommand, { ResourceARN }).map((out) => toTags(out.Tags))}
     save={({ changed, removed }) => [
       ...(removed.length > 0 ? [cloudwatch(UntagResourceCommand, { ResourceARN, TagKeys: removed })] : []),
@@ -185,7 +190,7 @@ export function AlarmPage() {
       refresh={refresh}
       properties={(a) => ({
         State: alarmColumns.State(a),
-        Since: time(a.StateUpdatedTimestamp),
+        'Last state update': time(a.StateUpdatedTimestamp),
         Reason: a.StateReason,
         Condition: conditionOf(a),
         Metric: a.MetricName && (
@@ -196,10 +201,10 @@ export function AlarmPage() {
         Description: a.AlarmDescription,
         'Actions enabled': yesNo(a.ActionsEnabled),
         ...(a.ActionsSuppressedBy && { 'Actions suppressed by': a.ActionsSuppressedBy }),
-        'Actions in ALARM': a.AlarmActions?.join(', '),
-        'Actions in OK': a.OKActions?.join(', '),
+        'Alarm actions': arnLinks(...(a.AlarmActions ?? [])),
+        'OK actions': arnLinks(...(a.OKActions ?? [])),
         ...(!!a.InsufficientDataActions?.length && {
-          'Actions in INSUFFICIENT_DATA': a.InsufficientDataActions.join(', '),
+          'Insufficient data actions': arnLinks(...a.InsufficientDataActions),
         }),
       })}
       actions={(a) => [...actionsOf([a]), setState(name), ...(a.AlarmRule ? [] : [putAlarm(a)])]}

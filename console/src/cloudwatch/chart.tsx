@@ -3,7 +3,7 @@ import Box from '@cloudscape-design/components/box';
 import LineChart from '@cloudscape-design/components/line-chart';
 import Link from '@cloudscape-design/components/link';
 import SegmentedControl from '@cloudscape-design/components/segmented-control';
-import { colorChartsThresholdNegative } from '@cloudscape-design/design-tokens';
+import * as tokens from '@cloudscape-design/design-tokens';
 import { Call } from '../aws/call';
 import { aws } from '../aws/cli';
 import { cloudwatch } from '../aws/cloudwatch';
@@ -12,6 +12,7 @@ import { Load } from '../parts/load';
 import { Panel, Stack } from '../parts/page';
 import { useParameter } from '../parts/url';
 import type { ChartSpec, MonitoringProps } from './monitoring';
+import { segments } from './segments';
 import { metricURL } from './urls';
 
 /** In seconds. The period keeps a chart to a few hundred points. */
@@ -43,7 +44,9 @@ export function recentData(MetricDataQueries: MetricDataQuery[], length: number,
     const EndTime = new Date();
     const StartTime = new Date(Math.floor((+EndTime / 1000 - length) / period) * period * 1000);
     const out = await cloudwatch(GetMetricDataCommand, { MetricDataQueries, StartTime, EndTime }).run(signal);
-    return { results: out.MetricDataResults ?? [], domain: [StartTime, EndTime], period };
+    // A dashboard's query can have a longer period than its widget. Its datapoints must not look like gaps.
+    const longest = Math.max(period, ...MetricDataQueries.map((q) => q.MetricStat?.Period ?? q.Period ?? 0));
+    return { results: out.MetricDataResults ?? [], domain: [StartTime, EndTime], period: longest };
   };
   return Call.of(`${aws} cloudwatch get-metric-data`, send, `metrics ${length} ${JSON.stringify(MetricDataQueries)}`);
 }
@@ -69,16 +72,45 @@ interface ChartProps {
   height?: number;
 }
 
-/** Draws the results of recentData as lines. */
+const palette = [
+  tokens.colorChartsPaletteCategorical1,
+  tokens.colorChartsPaletteCategorical2,
+  tokens.colorChartsPaletteCategorical3,
+  tokens.colorChartsPaletteCategorical4,
+  tokens.colorChartsPaletteCategorical5,
+  tokens.colorChartsPaletteCategorical6,
+  tokens.colorChartsPaletteCategorical7,
+  tokens.colorChartsPaletteCategorical8,
+  tokens.colorChartsPaletteCategorical9,
+  tokens.colorChartsPaletteCategorical10,
+];
+
+const Legend = ({ of }: { of: { title: string; color: string | undefined }[] }) => (
+  <ul aria-label="Legend" className="legend">
+    {of.map(({ title, color }) => (
+      <li key={`${title} ${color}`}>
+        <span style={{ background: color }} />
+        {title}
+      </li>
+    ))}
+  </ul>
+);
+
+/**
+ * Draws the results of recentData as lines, with gaps where there is no data. LineChart cannot interrupt a line, so
+ * each segment is a series. Its own legend would list every segment.
+ */
 export function Chart({ title, results, domain, period, unit, threshold, height = 160 }: ChartProps) {
   const valueFormatter = (value: number) => format(value, unit);
   const [start = 0, end = 0] = domain.map(Number);
-  const lines = results.map(({ Label = '', Timestamps = [], Values = [] }) => {
-    const data = Timestamps.map((x, i) => ({ x, y: Values[i] ?? 0 })).reverse();
-    // A line needs two points, so a single datapoint is drawn over its period.
-    if (data[0] && data.length === 1) data.push({ ...data[0], x: new Date(Math.min(end, +data[0].x + period * 1000)) });
-    return { type: 'line' as const, title: Label, data, valueFormatter };
-  });
+  const metrics = results.map(({ Label = '', Timestamps = [], Values = [] }, index) => ({
+    title: Label,
+    color: palette[index % palette.length],
+    points: Timestamps.map((x, i) => ({ x, y: Values[i] ?? 0 })).reverse(),
+  }));
+  const lines = metrics.flatMap(({ points, ...metric }) =>
+    segments(points, period, end).map((data) => ({ ...metric, type: 'line' as const, data, valueFormatter })),
+  );
   const limits = threshold === undefined ? [] : [threshold];
   const values = results.flatMap((result) => result.Values ?? []);
   const extreme = (pick: typeof Math.max) => 1.1 * values.concat(limits).reduce((a, b) => pick(a, b), 0);
@@ -86,27 +118,30 @@ export function Chart({ title, results, domain, period, unit, threshold, height 
     type: 'threshold' as const,
     title: 'Threshold',
     y,
-    color: colorChartsThresholdNegative,
+    color: tokens.colorChartsThresholdNegative,
   }));
   return (
-    <LineChart
-      ariaLabel={title}
-      series={values.length > 0 ? [...lines, ...thresholds] : []}
-      height={height}
-      hideFilter
-      hideLegend={lines.length + limits.length < 2}
-      xScaleType="time"
-      xDomain={domain}
-      yDomain={[extreme(Math.min), extreme(Math.max) || 1]}
-      xTickFormatter={(at) => (end - start > 2 * 86400_000 ? `${date.format(at)}\n` : '') + clock.format(at)}
-      yTickFormatter={valueFormatter}
-      i18nStrings={{
-        legendAriaLabel: 'Legend',
-        detailPopoverDismissAriaLabel: 'Close',
-        chartAriaRoleDescription: 'line chart',
-      }}
-      empty={<Box color="text-body-secondary">There is no data in this time.</Box>}
-    />
+    <div className="chart">
+      <LineChart
+        ariaLabel={title}
+        series={values.length > 0 ? [...lines, ...thresholds] : []}
+        height={height}
+        hideFilter
+        hideLegend
+        xScaleType="time"
+        xDomain={domain}
+        yDomain={[extreme(Math.min), extreme(Math.max) || 1]}
+        xTickFormatter={(at) => (end - start > 2 * 86400_000 ? `${date.format(at)}\n` : '') + clock.format(at)}
+        yTickFormatter={valueFormatter}
+        i18nStrings={{
+          legendAriaLabel: 'Legend',
+          detailPopoverDismissAriaLabel: 'Close',
+          chartAriaRoleDescription: 'line chart',
+        }}
+        empty={<Box color="text-body-secondary">No data in this time range.</Box>}
+      />
+      {values.length > 0 && metrics.length + limits.length > 1 && <Legend of={[...metrics, ...thresholds]} />}
+    </div>
   );
 }
 

@@ -18,6 +18,7 @@ const example = { widgets: [{ type: 'metric', width: 24, properties: { title: 'C
 const putDashboard = (name = '', body = JSON.stringify(example, null, 2)) =>
   action({
     label: name ? 'Edit dashboard' : 'Create dashboard',
+    needs: 'cloudwatch:PutDashboard',
     primary: true,
     wide: true,
     initial: { DashboardName: name, DashboardBody: body },
@@ -39,6 +40,7 @@ const putDashboard = (name = '', body = JSON.stringify(example, null, 2)) =>
 const deleteDashboards = (DashboardNames: string[]) =>
   action({
     label: 'Delete',
+    needs: 'cloudwatch:DeleteDashboards',
     disabled: DashboardNames.length === 0,
     destroys: DashboardNames.map((name) => `dashboard ${name}`),
     calls: () => cloudwatch(DeleteDashboardsCommand, { DashboardNames }),
@@ -54,7 +56,7 @@ export const Dashboards = () => (
     rows={listDashboards}
     id={(d) => d.DashboardName ?? ''}
     href={(d) => dashboardURL(d.DashboardName)}
-    columns={{ Name: (d) => d.DashboardName, Modified: (d) => time(d.LastModified) }}
+    columns={{ Name: (d) => d.DashboardName, 'Last modified': (d) => time(d.LastModified) }}
     actions={(selected) => [deleteDashboards(selected.map((d) => d.DashboardName ?? '')), putDashboard()]}
   />
 );

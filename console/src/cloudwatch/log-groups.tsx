@@ -12,6 +12,7 @@ import {
 import type { Call } from '../aws/call';
 import { logs } from '../aws/logs';
 import { action } from '../parts/action';
+import { kmsKeyLink } from '../parts/arn';
 import { SelectField, TextField } from '../parts/fields';
 import { bytes, yesNo } from '../parts/format';
 import { deletion, useName } from '../parts/named';
@@ -21,7 +22,7 @@ import { TagsPanel } from '../parts/tags';
 import { Events, MetricFilters, moment, Streams } from './log-tabs';
 import { logGroupURL } from './urls';
 
-const retention = (days?: number) => (days ? `${days} day${days > 1 ? 's' : ''}` : 'Forever');
+const retention = (days?: number) => (days ? `${days} day${days > 1 ? 's' : ''}` : 'Never expire');
 const retentions = [
   0, 1, 3, 5, 7, 14, 30, 60, 90, 120, 150, 180, 365, 400, 545, 731, 1096, 1827, 2192, 2557, 2922, 3288, 3653,
 ].map((days) => ({ value: String(days), label: retention(days) }));
@@ -29,6 +30,7 @@ const retentions = [
 const create = () =>
   action({
     label: 'Create log group',
+    needs: 'logs:CreateLogGroup',
     primary: true,
     initial: { name: '', key: '' },
     fields: (form) => (
@@ -44,6 +46,7 @@ const create = () =>
 const editRetention = ({ logGroupName, retentionInDays = 0 }: LogGroup) =>
   action({
     label: 'Edit retention',
+    needs: ['logs:DeleteRetentionPolicy', 'logs:PutRetentionPolicy'],
     initial: { days: String(retentionInDays) },
     fields: (form) => (
       <SelectField
@@ -64,6 +67,7 @@ const editRetention = ({ logGroupName, retentionInDays = 0 }: LogGroup) =>
 const remove = (rows: LogGroup[]) =>
   deletion(rows, {
     noun: 'log group',
+    needs: 'logs:DeleteLogGroup',
     name: (g) => g.logGroupName,
     call: ({ logGroupName }) => logs(DeleteLogGroupCommand, { logGroupName }),
     next: '/cloudwatch/log-groups',
@@ -87,13 +91,14 @@ export const LogGroups = () => (
       Retention: (g) => retention(g.retentionInDays),
       Stored: (g) => bytes(g.storedBytes),
     }}
-    empty="There are no log groups yet. A log group holds what programs and flow logs write."
+    empty="There are no log groups yet. A log group holds log events from applications and flow logs."
     actions={(selected) => [remove(selected), create()]}
   />
 );
 
 const Tags = (of: { resourceArn: string | undefined }) => (
   <TagsPanel
+    needs={['logs:UntagResource', 'logs:TagResource']}
     tags={logs(ListTagsForResourceCommand, of).map(({ tags = {} }) =>
       Object.entries(tags).map(([Key, Value]) => ({ Key, Value })),
     )}
@@ -121,7 +126,7 @@ export function LogGroupPage() {
         ARN: g.logGroupArn,
         Retention: retention(g.retentionInDays),
         Stored: bytes(g.storedBytes),
-        'KMS key': g.kmsKeyId,
+        'KMS key': kmsKeyLink(g.kmsKeyId),
         'Deletion protection': yesNo(g.deletionProtectionEnabled),
         Created: moment(g.creationTime),
       })}

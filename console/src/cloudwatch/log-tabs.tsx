@@ -64,6 +64,7 @@ export const Streams = (of: Of) => (
     actions={(rows) => [
       deletion(rows, {
         noun: 'stream',
+        needs: 'logs:DeleteLogStream',
         name: (s) => s.logStreamName,
         call: ({ logStreamName }) => logs(DeleteLogStreamCommand, { ...of, logStreamName }),
       }),
@@ -73,7 +74,8 @@ export const Streams = (of: Of) => (
 
 const putFilter = (of: Of) =>
   action({
-    label: 'Put metric filter',
+    label: 'Create metric filter',
+    needs: 'logs:PutMetricFilter',
     initial: { filterName: '', filterPattern: '', metricNamespace: '', metricName: '', metricValue: '1' },
     fields: ({ bind }) => (
       <>
@@ -110,6 +112,7 @@ export const MetricFilters = (of: Of) => (
     actions={(rows) => [
       deletion(rows, {
         noun: 'metric filter',
+        needs: 'logs:DeleteMetricFilter',
         name: (f) => f.filterName,
         call: ({ filterName }) => logs(DeleteMetricFilterCommand, { ...of, filterName }),
       }),

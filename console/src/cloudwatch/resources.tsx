@@ -22,7 +22,7 @@ export const VolumeCharts = ({ id }: { id: string }) => (
       { title: 'Traffic', metrics: ['VolumeReadBytes', 'VolumeWriteBytes'], statistic: 'Sum', unit: 'Bytes' },
       { title: 'Operations', metrics: ['VolumeReadOps', 'VolumeWriteOps'], statistic: 'Sum' },
       {
-        title: 'Time of operations',
+        title: 'Total read and write time',
         metrics: ['VolumeTotalReadTime', 'VolumeTotalWriteTime'],
         statistic: 'Sum',
         unit: 'Seconds',

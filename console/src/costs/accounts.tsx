@@ -48,7 +48,7 @@ export function AccountCosts() {
     </>
   );
   return (
-    <Page title="Costs of all accounts" description={<code>{call.cli}</code>}>
+    <Page title="Costs by account" description={<code>{call.cli}</code>}>
       <Container>
         <Toolbar total={data && total}>{field}</Toolbar>
       </Container>

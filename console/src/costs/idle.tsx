@@ -83,7 +83,7 @@ export const Idle = ({ month, currency }: { month: string; currency: string | un
                 These are idle now, and have cost <Money amount={costOf(rows)} currency={currency} /> in this month.{' '}
               </>
             )}
-            {denied.length > 0 && `Your rights do not suffice to check: ${denied.join(', ')}.`}
+            {denied.length > 0 && `You do not have permission to check: ${denied.join(', ')}.`}
           </>
         }
         rows={rows}

@@ -12,7 +12,7 @@ export const costs: Section = {
     },
     {
       path: '/billing/accounts',
-      label: 'Costs of all accounts',
+      label: 'Costs by account',
       needs: 'aureole:GetMonthlyUsage',
       page: lazy(() => import('./accounts'), 'AccountCosts'),
     },

@@ -25,6 +25,7 @@ function draft(latest: PriceList | undefined) {
 const addList = (latest: PriceList | undefined) =>
   action({
     label: 'Add price list',
+    needs: 'aureole:PutPrices',
     primary: true,
     wide: true,
     initial: { document: draft(latest) },
@@ -45,6 +46,7 @@ const addList = (latest: PriceList | undefined) =>
 const deleteList = (list: PriceList) =>
   deletion([list], {
     noun: 'price list',
+    needs: 'aureole:DeletePrices',
     name: ({ from }) => from,
     call: ({ from }) => command(['admin', 'prices', 'delete', from], 'DELETE', `/prices/${from}`),
     note: 'The earlier list then holds for its days, also for past ones. The list of a closed month cannot be deleted.',

@@ -28,7 +28,7 @@ export function CapacityFields({ form, size }: { form: Pick<Form<Capacity>, 'val
   const limit = values.type === 'gp3' ? 'Optional. A limit is enforced only if it is given.' : undefined;
   return (
     <>
-      <TextField label="Size in GiB" description={size} {...bind('size')} />
+      <TextField label="Size (GiB)" description={size} {...bind('size')} />
       <SelectField
         label="Type"
         choices={['gp3', 'gp2', 'io2', 'io1', 'st1', 'sc1', 'standard']}
@@ -36,7 +36,7 @@ export function CapacityFields({ form, size }: { form: Pick<Form<Capacity>, 'val
         onChange={(type) => set({ type })}
       />
       {hasIops(values.type) && <TextField label="IOPS" description={limit} {...bind('iops')} />}
-      {values.type === 'gp3' && <TextField label="Throughput in MiB/s" {...bind('throughput')} />}
+      {values.type === 'gp3' && <TextField label="Throughput (MiB/s)" {...bind('throughput')} />}
     </>
   );
 }
@@ -52,6 +52,7 @@ export const readCapacity = ({ size, type, iops, throughput }: Capacity) => ({
 export const createVolume = (from?: Snapshot) =>
   action({
     label: 'Create volume',
+    needs: 'ec2:CreateVolume',
     primary: !from,
     disabled: from && from.State !== 'completed',
     initial: {
@@ -107,6 +108,7 @@ export const createVolume = (from?: Snapshot) =>
 export const createSnapshot = (volume = '') =>
   action({
     label: 'Create snapshot',
+    needs: 'ec2:CreateSnapshot',
     primary: !volume,
     initial: { volume, name: '', description: '' },
     fields: (form) => (

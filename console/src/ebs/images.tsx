@@ -28,13 +28,14 @@ import { Sharing, useScope } from './sharing';
 
 const register = action({
   label: 'Register image',
+  needs: 'ec2:RegisterImage',
   initial: { name: '', location: '' },
   fields: (form) => (
     <>
       <TextField label="Name" {...form.bind('name')} />
       <TextField
         label="Disk file"
-        description="An object in one of your buckets: raw, qcow2, vmdk, vhd or vhdx. Take a disk that is made for clouds."
+        description="An object in one of your buckets: raw, qcow2, vmdk, vhd or vhdx. Use a cloud image."
         placeholder="bucket/debian.qcow2"
         {...form.bind('location')}
       />
@@ -51,6 +52,7 @@ const register = action({
 
 const launch = (image: Image | undefined): Action => ({
   label: 'Launch instance',
+  needs: 'ec2:RunInstances',
   primary: true,
   disabled: image?.State !== 'available',
   href: url('/ec2/launch', { image: image?.ImageId }),
@@ -59,6 +61,7 @@ const launch = (image: Image | undefined): Action => ({
 const copy = (source: Image | undefined) =>
   action({
     label: 'Copy',
+    needs: 'ec2:CopyImage',
     disabled: source?.State !== 'available',
     initial: { name: `${source?.Name}-copy`, description: source?.Description ?? '', encryption: {} as Encryption },
     fields: (form) => (
@@ -86,6 +89,7 @@ function deregister(rows: Image[]) {
   const ids = rows.flatMap(snapshotsOf);
   return action({
     label: 'Deregister',
+    needs: 'ec2:DeregisterImage',
     disabled: rows.length === 0,
     destroys: images.names(rows),
     initial: { snapshots: false },
@@ -152,7 +156,9 @@ export function Images() {
         columns={{
           Name: images.label,
           ID: images.id,
-          State: (image) => <State value={image.State} />,
+          State: (image) => (
+            <State value={image.State} reason={image.State === 'failed' ? image.StateReason?.Message : undefined} />
+          ),
           Owner: ownerOf,
           Public: (image) => yesNo(image.Public),
           Architecture: (image) => image.Architecture,
@@ -202,6 +208,7 @@ export function ImagePage() {
         ),
         Sharing: (
           <Sharing
+            needs="ec2:ModifyImageAttribute"
             description="These accounts can launch instances from the image."
             permissions={ec2(DescribeImageAttributeCommand, { ImageId, Attribute: 'launchPermission' }).map(
               (out) => out.LaunchPermissions ?? [],

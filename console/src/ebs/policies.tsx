@@ -5,6 +5,7 @@ import {
   type LifecyclePolicy,
   type LifecyclePolicySummary,
   type PolicyDetails,
+  type Schedule,
   TagResourceCommand,
   UntagResourceCommand,
   UpdateLifecyclePolicyCommand,
@@ -13,12 +14,14 @@ import { DescribeRegionsCommand } from '@aws-sdk/client-ec2';
 import { dlm } from '../aws/dlm';
 import { ec2 } from '../aws/ec2';
 import { action } from '../parts/action';
+import { arnLinks } from '../parts/arn';
 import { SelectField, TextField } from '../parts/fields';
 import { State, time } from '../parts/format';
 import { deletion, forOne, useName } from '../parts/named';
 import { DetailPage, Panel } from '../parts/page';
 import { ResourceTable } from '../parts/table';
 import { TagsPanel } from '../parts/tags';
+import { count } from '../s3/keys';
 import { getSession } from '../session';
 import { settings } from '../settings';
 import { policies, policyURL } from './search';
@@ -81,6 +84,7 @@ const otherRegions = () =>
 const create = () =>
   action({
     label: 'Create policy',
+    needs: 'dlm:CreateLifecyclePolicy',
     primary: true,
     initial,
     fields: (form) => (
@@ -91,10 +95,10 @@ const create = () =>
           <>
             <TextField label="Target tag key" {...form.bind('Key')} />
             <TextField label="Target tag value" {...form.bind('Value')} />
-            <SelectField label="Hours between runs" choices={'1 2 3 4 6 8 12 24'.split(' ')} {...form.bind('hours')} />
+            <SelectField label="Frequency (hours)" choices={'1 2 3 4 6 8 12 24'.split(' ')} {...form.bind('hours')} />
           </>
         )}
-        <TextField label="Days to keep" type="number" {...form.bind('days')} />
+        <TextField label="Retention (days)" type="number" {...form.bind('days')} />
         <SelectField
           label="Copy to"
           description="Copies are locked for as many days."
@@ -123,6 +127,7 @@ const create = () =>
 const toggle = ({ PolicyId, State: state }: LifecyclePolicySummary) =>
   action({
     label: state === 'DISABLED' ? 'Enable' : 'Disable',
+    needs: 'dlm:UpdateLifecyclePolicy',
     fields: () => 'A disabled policy makes no backups and no copies.',
     calls: () => dlm(UpdateLifecyclePolicyCommand, { PolicyId, State: state === 'DISABLED' ? 'ENABLED' : 'DISABLED' }),
     done: 'The policy is saved.',
@@ -131,6 +136,7 @@ const toggle = ({ PolicyId, State: state }: LifecyclePolicySummary) =>
 const edit = ({ PolicyId, Description = '', ExecutionRoleArn = '', PolicyDetails: details }: LifecyclePolicy) =>
   action({
     label: 'Edit policy',
+    needs: 'dlm:UpdateLifecyclePolicy',
     initial: { Description, ExecutionRoleArn, json: JSON.stringify(details, null, 2) },
     fields: (form) => (
       <>
@@ -147,6 +153,7 @@ const edit = ({ PolicyId, Description = '', ExecutionRoleArn = '', PolicyDetails
 const remove = (rows: LifecyclePolicySummary[]) =>
   deletion(rows, {
     noun: 'policy',
+    needs: 'dlm:DeleteLifecyclePolicy',
     name: (p) => p.PolicyId,
     call: ({ PolicyId }) => dlm(DeleteLifecyclePolicyCommand, { PolicyId }),
     next: '/ec2/lifecycle-policies',
@@ -165,11 +172,15 @@ export function Policies() {
         ID: (p) => p.PolicyId,
         Description: (p) => p.Description,
         State: (p) => <State value={p.State} />,
-        Makes: (p) => (p.PolicyType === 'IMAGE_MANAGEMENT' ? 'Images' : 'Snapshots'),
+        'Policy type': (p) => (p.PolicyType === 'IMAGE_MANAGEMENT' ? 'Images' : 'Snapshots'),
         Targets: (p) => (p.DefaultPolicy ? 'All' : 'By tags'),
       }}
       empty="There are no policies yet. A policy makes snapshots or images on a schedule, and deletes the old ones."
-      actions={(rows) => [forOne('Enable or disable', rows, toggle), remove(rows), create()]}
+      actions={(rows) => [
+        forOne('Enable or disable', 'dlm:UpdateLifecyclePolicy', rows, toggle),
+        remove(rows),
+        create(),
+      ]}
     />
   );
 }
@@ -177,6 +188,7 @@ export function Policies() {
 function Tags({ PolicyArn: ResourceArn, Tags: tags = {} }: LifecyclePolicy) {
   return (
     <TagsPanel
+      needs={['dlm:UntagResource', 'dlm:TagResource']}
       tags={Object.entries(tags).map(([Key, Value]) => ({ Key, Value }))}
       save={({ changed, removed }) => [
         ...(removed.length > 0 ? [dlm(UntagResourceCommand, { ResourceArn, TagKeys: removed })] : []),
@@ -187,6 +199,23 @@ function Tags({ PolicyArn: ResourceArn, Tags: tags = {} }: LifecyclePolicy) {
     />
   );
 }
+
+const interval = (rule?: { Interval?: number; IntervalUnit?: string }) =>
+  count(rule?.Interval ?? 0, rule?.IntervalUnit?.toLowerCase().slice(0, -1) ?? 'day');
+
+const Schedules = ({ of }: { of: Schedule[] }) => (
+  <ResourceTable
+    title="Schedules"
+    rows={of}
+    id={(s) => `${of.indexOf(s)}`}
+    columns={{
+      Name: (s) => s.Name,
+      Frequency: (s) => s.CreateRule?.CronExpression ?? `Every ${interval(s.CreateRule)}`,
+      Retention: (s) => (s.RetainRule?.Count ? `The latest ${s.RetainRule.Count}` : interval(s.RetainRule)),
+      'Cross-Region copy': (s) => s.CrossRegionCopyRules?.map((rule) => rule.Target ?? rule.TargetRegion).join(', '),
+    }}
+  />
+);
 
 export function PolicyPage() {
   const PolicyId = useName();
@@ -199,13 +228,15 @@ export function PolicyPage() {
         Description: p.Description,
         State: <State value={p.State} />,
         ...(p.StatusMessage !== p.State && { Problem: p.StatusMessage }),
-        Role: p.ExecutionRoleArn,
+        Role: arnLinks(p.ExecutionRoleArn),
+        'Target resource tags': p.PolicyDetails?.TargetTags?.map((tag) => `${tag.Key}=${tag.Value}`).join(', '),
         Created: time(p.DateCreated),
-        Modified: time(p.DateModified),
+        'Last modified': time(p.DateModified),
       })}
       actions={(p) => [edit(p), toggle(p), remove([p])]}
       tabs={(p) => ({
         Snapshots: <SnapshotTable where={{ 'tag:aws:dlm:lifecycle-policy-id': PolicyId }} />,
+        ...(p.PolicyDetails?.Schedules && { Schedules: <Schedules of={p.PolicyDetails.Schedules} /> }),
         Document: (
           <Panel title="Document">
             <pre>{JSON.stringify(p.PolicyDetails, null, 2)}</pre>

@@ -3,6 +3,7 @@ import type { Call } from '../aws/call';
 import type { Where } from '../ec2/kind';
 import { action } from '../parts/action';
 import { CheckField, TextField } from '../parts/fields';
+import type { Needs } from '../parts/permissions';
 import { ResourceTable } from '../parts/table';
 import { useParameter } from '../parts/url';
 import { getSession } from '../session';
@@ -15,6 +16,7 @@ interface Permission {
 }
 
 interface Props {
+  needs: Needs;
   description: string;
   permissions: Call<Permission[]>;
   change: (change: { Add?: Permission[]; Remove?: Permission[] }) => Call<unknown>;
@@ -23,9 +25,10 @@ interface Props {
 const nameOf = (permission: Permission) => permission.UserId ?? permission.OrganizationArn ?? 'All accounts';
 
 /** Shows and changes with whom a snapshot or an image is shared. */
-export function Sharing({ description, permissions, change }: Props) {
+export function Sharing({ needs, description, permissions, change }: Props) {
   const share = action({
     label: 'Share',
+    needs,
     initial: { account: '', all: false },
     fields: (form) => (
       <>
@@ -43,6 +46,7 @@ export function Sharing({ description, permissions, change }: Props) {
   const stop = (rows: Permission[]) =>
     action({
       label: 'Stop sharing',
+      needs,
       disabled: rows.length === 0,
       fields: () => 'Other accounts keep the volumes, copies and instances that they have made.',
       calls: () => change({ Remove: rows }),

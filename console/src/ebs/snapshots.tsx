@@ -23,11 +23,11 @@ import { type Encryption, EncryptionFields, keyLink } from './encryption';
 import { gib, refreshWhile, snapshots, volumes } from './kinds';
 import { Sharing, useScope } from './sharing';
 
-const stateOf = ({ State: state, Progress = '' }: Snapshot) =>
+const stateOf = ({ State: state, StateMessage, Progress = '' }: Snapshot) =>
   state === 'pending' ? (
     <ProgressBar value={Number.parseInt(Progress, 10) || 0} ariaLabel="pending" />
   ) : (
-    <State value={state} />
+    <State value={state} reason={StateMessage} />
   );
 
 /** A copy, or the disk of an imported image, names a volume that never existed. */
@@ -36,6 +36,7 @@ const volumeOf = ({ VolumeId }: Snapshot) => (VolumeId === 'vol-ffffffff' ? unde
 const copy = (source: Snapshot | undefined) =>
   action({
     label: 'Copy',
+    needs: 'ec2:CopySnapshot',
     disabled: source?.State !== 'completed',
     initial: { name: '', Description: `Copy of ${source?.SnapshotId}`, encryption: {} as Encryption },
     fields: (form) => (
@@ -61,6 +62,7 @@ const actionsOf = (rows: Snapshot[]) => [
   createVolume(only(rows) ?? {}),
   copy(only(rows)),
   snapshots.deletion(
+    'ec2:DeleteSnapshot',
     rows,
     (SnapshotId) => ec2(DeleteSnapshotCommand, { SnapshotId }),
     'Other snapshots of the volume stay complete. A snapshot that an image uses cannot be deleted.',
@@ -100,6 +102,7 @@ export function SnapshotPage() {
   const { id: SnapshotId } = useParams<{ id: string }>();
   const sharing = (
     <Sharing
+      needs="ec2:ModifySnapshotAttribute"
       description="These accounts can create volumes from the snapshot, and copy it."
       permissions={ec2(DescribeSnapshotAttributeCommand, { SnapshotId, Attribute: 'createVolumePermission' }).map(
         (out) => out.CreateVolumePermissions ?? [],
@@ -115,11 +118,11 @@ export function SnapshotPage() {
       properties={(snapshot) => ({
         Name: snapshots.name(snapshot),
         State: stateOf(snapshot),
-        ...(snapshot.StateMessage && { Reason: snapshot.StateMessage }),
+
         Description: snapshot.Description,
         Volume: volumeOf(snapshot),
         'Volume size': gib(snapshot.VolumeSize),
-        'Size of the data': bytes(snapshot.FullSnapshotSizeInBytes),
+        'Full snapshot size': bytes(snapshot.FullSnapshotSizeInBytes),
         Started: time(snapshot.StartTime),
         Completed: time(snapshot.CompletionTime),
         'KMS key': keyLink(snapshot),

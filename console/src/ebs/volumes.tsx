@@ -43,6 +43,7 @@ function UsedDevices({ id }: { id: string }) {
 const attach = (volume: Volume | undefined) =>
   action({
     label: 'Attach',
+    needs: 'ec2:AttachVolume',
     disabled: !(volume?.State === 'available' || (volume?.State === 'in-use' && volume.MultiAttachEnabled)),
     initial: { instance: '', Device: '/dev/sdf' },
     fields: (form) => (
@@ -77,6 +78,7 @@ function detach(volume: Volume = {}) {
   const holders = attachedTo(volume);
   return action({
     label: 'Detach',
+    needs: 'ec2:DetachVolume',
     disabled: holders.length === 0,
     initial: { InstanceId: holders[0] ?? '', force: false },
     fields: (form) => (
@@ -99,6 +101,7 @@ function detach(volume: Volume = {}) {
 const modify = (volume: Volume | undefined) =>
   action({
     label: 'Modify',
+    needs: 'ec2:ModifyVolume',
     disabled: !volume,
     initial: { size: `${volume?.Size}`, type: volume?.VolumeType ?? 'gp3', iops: '', throughput: '' } as Capacity,
     fields: (form) => (
@@ -125,6 +128,7 @@ function actionsOf(rows: Volume[]) {
     modify(volume),
     { ...createSnapshot(volume?.VolumeId), primary: false, disabled: !volume },
     volumes.deletion(
+      'ec2:DeleteVolume',
       rows,
       (VolumeId) => ec2(DeleteVolumeCommand, { VolumeId }),
       'A volume can be deleted when it is detached. Its snapshots stay.',
@@ -148,7 +152,7 @@ export function Volumes() {
         State: stateOf,
         Size: (volume) => gib(volume.Size),
         Type: (volume) => volume.VolumeType,
-        Zone: (volume) => volume.AvailabilityZone,
+        'Availability Zone': (volume) => volume.AvailabilityZone,
         'Attached to': (volume) => instances.link(...attachedTo(volume)),
         Encrypted: (volume) => yesNo(volume.Encrypted),
       }}
@@ -170,7 +174,7 @@ function Status({ id }: { id: string }) {
               of={{
                 Status: <State value={status?.VolumeStatus?.Status} />,
                 ...Object.fromEntries(details),
-                ...(progress !== undefined && { 'Copied from the snapshot': `${progress}%` }),
+                ...(progress !== undefined && { 'Initialization progress': `${progress}%` }),
                 Events: status?.Events?.map((event) => event.Description).join(' '),
               }}
             />
@@ -212,8 +216,8 @@ export function VolumePage() {
               Instance: (a) => instances.link(a.InstanceId),
               'Device name': (a) => a.Device,
               State: (a) => <State value={a.State} />,
-              'Deleted with the instance': (a) => yesNo(a.DeleteOnTermination),
-              Since: (a) => time(a.AttachTime),
+              'Delete on termination': (a) => yesNo(a.DeleteOnTermination),
+              'Attachment time': (a) => time(a.AttachTime),
             }}
             empty="The volume is not attached."
           />

@@ -70,7 +70,7 @@ export function RoleField({ value, onChange }: Binding<string>) {
   return (
     <SelectField
       label="IAM instance profile"
-      description="Programs in the guest get the rights of the profile's role."
+      description="Applications on the instance get the permissions of the profile's role."
       choices={choices}
       value={value || none}
       onChange={(name) => onChange(name.trim())}

@@ -6,6 +6,7 @@ import { allPages, type Call, type Page } from '../aws/call';
 import { action } from '../parts/action';
 import { type Binding, CheckField, type Form, MultiselectField, SelectField, TextField } from '../parts/fields';
 import { State, time } from '../parts/format';
+import type { Needs } from '../parts/permissions';
 import { ResourceTable } from '../parts/table';
 import { instances, subnets } from '../vpc/kinds';
 import { containing, templates, where } from './calls';
@@ -60,7 +61,7 @@ export function FleetFields({ bind, instant }: { bind: Form<typeof newFleet>['bi
       <TextField label="Name" {...bind('name')} />
       <SelectField
         label="Launch template"
-        description="Each launch reads the default version, and acts with your rights."
+        description="Each launch reads the default version, and acts with your permissions."
         choices={templateChoices}
         {...bind('template')}
       />
@@ -103,11 +104,13 @@ export function templateConfigs(values: typeof newFleet) {
 
 /** Changes the target of a fleet. Without the old target, the action is disabled. */
 export const editCapacity = (
+  needs: Needs,
   old: { total?: number; onDemand?: number; terminate: boolean } | false,
   save: (capacity: ReturnType<typeof readCapacity>, terminate: boolean) => Call<unknown>,
 ) =>
   action({
     label: 'Edit capacity',
+    needs,
     disabled: !old,
     initial: old ? { ...old, total: `${old.total}`, onDemand: `${old.onDemand ?? 0}` } : undefined,
     fields: (form) => (
@@ -121,9 +124,10 @@ export const editCapacity = (
   });
 
 /** Ends fleets or Spot requests, and asks whether their instances end too. */
-export const ending = (label: string, names: string[], calls: (terminate: boolean) => Call<unknown>[]) =>
+export const ending = (label: string, needs: Needs, names: string[], calls: (terminate: boolean) => Call<unknown>[]) =>
   action({
     label,
+    needs,
     disabled: names.length === 0,
     destroys: names,
     initial: { terminate: true },

@@ -32,6 +32,7 @@ import { EC2Tags, named } from './tags';
 
 const createFleet = action({
   label: 'Create fleet',
+  needs: 'ec2:CreateFleet',
   primary: true,
   initial: newFleet,
   fields: (form) => <FleetFields bind={form.bind} instant />,
@@ -66,14 +67,17 @@ function actionsOf(rows: FleetData[]) {
     terminate: excess !== 'no-termination',
   };
   return [
-    editCapacity(Type === 'maintain' && FleetState === 'active' && old, ({ total, onDemand }, terminate) =>
-      ec2(ModifyFleetCommand, {
-        FleetId,
-        TargetCapacitySpecification: { TotalTargetCapacity: total, OnDemandTargetCapacity: onDemand },
-        ExcessCapacityTerminationPolicy: terminate ? 'termination' : 'no-termination',
-      }),
+    editCapacity(
+      'ec2:ModifyFleet',
+      Type === 'maintain' && FleetState === 'active' && old,
+      ({ total, onDemand }, terminate) =>
+        ec2(ModifyFleetCommand, {
+          FleetId,
+          TargetCapacitySpecification: { TotalTargetCapacity: total, OnDemandTargetCapacity: onDemand },
+          ExcessCapacityTerminationPolicy: terminate ? 'termination' : 'no-termination',
+        }),
     ),
-    ending('Delete', fleets.names(rows), (TerminateInstances) => [
+    ending('Delete', 'ec2:DeleteFleets', fleets.names(rows), (TerminateInstances) => [
       ec2(DeleteFleetsCommand, { FleetIds: rows.map(fleets.id), TerminateInstances }).map((out) =>
         throwFirst(out.UnsuccessfulFleetDeletions),
       ),

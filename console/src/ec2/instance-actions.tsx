@@ -43,6 +43,7 @@ function stateActions(all: Instance[]): Action[] {
   return [
     action({
       label: 'Start',
+      needs: 'ec2:StartInstances',
       disabled: unless('stopped'),
       fields: () => `This starts ${names}.`,
       calls: () => ec2(StartInstancesCommand, { InstanceIds }),
@@ -50,6 +51,7 @@ function stateActions(all: Instance[]): Action[] {
     }),
     action({
       label: 'Stop',
+      needs: 'ec2:StopInstances',
       disabled: unless('running', 'stopping'),
       initial: { skip: false },
       fields: (form) => (
@@ -67,6 +69,7 @@ function stateActions(all: Instance[]): Action[] {
     }),
     action({
       label: 'Hibernate',
+      needs: 'ec2:StopInstances',
       disabled: unless('running') || !all.every((i) => i.HibernationOptions?.Configured),
       fields: () => `This saves the memory of ${names}. The next start resumes with the same processes.`,
       calls: () => ec2(StopInstancesCommand, { InstanceIds, Hibernate: true }),
@@ -74,6 +77,7 @@ function stateActions(all: Instance[]): Action[] {
     }),
     action({
       label: 'Reboot',
+      needs: 'ec2:RebootInstances',
       disabled: unless('running'),
       fields: () => `This reboots ${names}. Addresses and volumes stay.`,
       calls: () => ec2(RebootInstancesCommand, { InstanceIds }),
@@ -81,6 +85,7 @@ function stateActions(all: Instance[]): Action[] {
     }),
     action({
       label: 'Terminate',
+      needs: 'ec2:TerminateInstances',
       disabled: unless('pending', 'running', 'stopping', 'stopped'),
       destroys: all.flatMap((i) => [`instance ${title(i)}`, ...volumes(i, true)]),
       fields: () => kept.length > 0 && `These stay: ${kept.join(', ')}.`,
@@ -94,6 +99,7 @@ function changeType(i: Instance) {
   const { InstanceId } = i;
   return action({
     label: 'Change instance type',
+    needs: 'ec2:ModifyInstanceAttribute',
     initial: { Value: `${i.InstanceType}` },
     fields: (form) => <TypeField architecture={i.Architecture} {...form.bind('Value')} />,
     calls: (InstanceType) => {
@@ -113,6 +119,7 @@ function changeProtection(i: Instance) {
   const { InstanceId } = i;
   return action({
     label: 'Change protection',
+    needs: 'ec2:ModifyInstanceAttribute',
     initial: {} as { DisableApiTermination?: boolean; DisableApiStop?: boolean },
     fields: (form) =>
       protections.map(([label, Attribute, name]) => (
@@ -141,6 +148,11 @@ function changeRole(i: Instance) {
   }).map((out) => out.IamInstanceProfileAssociations?.[0]?.AssociationId ?? '');
   return action({
     label: 'Change IAM role',
+    needs: [
+      'ec2:AssociateIamInstanceProfile',
+      'ec2:ReplaceIamInstanceProfileAssociation',
+      'ec2:DisassociateIamInstanceProfile',
+    ],
     initial: { Name: old },
     fields: (form) => <RoleField {...form.bind('Name')} />,
     calls: (IamInstanceProfile): Call<unknown> => {
@@ -162,6 +174,7 @@ export const groupIds = (i: Instance) => i.SecurityGroups?.map((group) => group.
 export const changeGroups = (i: Instance) =>
   action({
     label: 'Change security groups',
+    needs: 'ec2:ModifyInstanceAttribute',
     initial: { Groups: groupIds(i) },
     fields: (form) => <GroupsField vpc={i.VpcId} {...form.bind('Groups')} />,
     calls: ({ Groups }) => {
@@ -174,6 +187,7 @@ export const changeGroups = (i: Instance) =>
 const createImage = (i: Instance) =>
   action({
     label: 'Create image',
+    needs: 'ec2:CreateImage',
     initial: { Name: '', description: '', reboot: true },
     fields: (form) => (
       <>

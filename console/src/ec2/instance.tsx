@@ -49,7 +49,7 @@ function Storage({ instance: i }: { instance: Instance }) {
         Type: (v) => v.VolumeType,
         State: (v) => <State value={v.Ebs?.Status} />,
         Encrypted: (v) => yesNo(v.Encrypted),
-        'Deleted on termination': (v) => yesNo(v.Ebs?.DeleteOnTermination),
+        'Delete on termination': (v) => yesNo(v.Ebs?.DeleteOnTermination),
       }}
     />
   );
@@ -78,7 +78,7 @@ function Network({ instance: i }: { instance: Instance }) {
           of={{
             VPC: vpcs.link(i.VpcId),
             Subnet: subnets.link(i.SubnetId),
-            'Source and destination check': yesNo(i.SourceDestCheck),
+            'Source/destination check': yesNo(i.SourceDestCheck),
             'Private DNS name': i.PrivateDnsName,
             'Public DNS name': i.PublicDnsName,
           }}
@@ -106,8 +106,8 @@ function Network({ instance: i }: { instance: Instance }) {
           ID: (n) => n.NetworkInterfaceId,
           Index: (n) => n.Attachment?.DeviceIndex,
           Status: (n) => <State value={n.Attachment?.Status} />,
-          'Private addresses': (n) => n.PrivateIpAddresses?.map((a) => a.PrivateIpAddress).join(', '),
-          'Public address': (n) => n.Association?.PublicIp,
+          'Private IPv4 addresses': (n) => n.PrivateIpAddresses?.map((a) => a.PrivateIpAddress).join(', '),
+          'Public IPv4 address': (n) => n.Association?.PublicIp,
           'IPv6 addresses': (n) => n.Ipv6Addresses?.map((a) => a.Ipv6Address).join(', '),
           'MAC address': (n) => n.MacAddress,
           Subnet: (n) => subnets.link(n.SubnetId),
@@ -126,9 +126,9 @@ function StatusChecks({ id }: { id: string }) {
           <Panel title="Status checks" description="The checks apply while the instance runs.">
             <Properties
               of={{
-                'System (the host)': <State value={status.SystemStatus?.Status} />,
-                'Instance (the guest)': <State value={status.InstanceStatus?.Status} />,
-                'Attached volumes': <State value={status.AttachedEbsStatus?.Status} />,
+                'System status check': <State value={status.SystemStatus?.Status} />,
+                'Instance status check': <State value={status.InstanceStatus?.Status} />,
+                'Attached EBS status check': <State value={status.AttachedEbsStatus?.Status} />,
               }}
             />
           </Panel>
@@ -153,15 +153,10 @@ export function InstancePage() {
       refresh={(i) => (i?.NetworkInterfaces?.some(isPlugging) ? 1000 : statePeriod(i && [i]))}
       properties={(i) => ({
         Name: nameOf(i),
-        State: (
-          <>
-            <State value={i.State?.Name} />
-            <div>{i.StateReason?.Message}</div>
-          </>
-        ),
+        State: <State value={i.State?.Name} reason={i.StateReason?.Message} />,
         'Type and zone': `${i.InstanceType} in ${i.Placement?.AvailabilityZone}`,
-        'Public address': i.PublicIpAddress,
-        'Private address': i.PrivateIpAddress,
+        'Public IPv4 address': i.PublicIpAddress,
+        'Private IPv4 address': i.PrivateIpAddress,
         Image: images.link(i.ImageId),
         'Key pair': i.KeyName,
         'IAM instance profile': profileName(i.IamInstanceProfile),

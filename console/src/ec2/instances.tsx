@@ -31,16 +31,21 @@ export function Instances() {
       href={(i) => `/ec2/instances/${i.InstanceId}`}
       name={nameOf}
       columns={{
-        State: (i) => <State value={i.State?.Name} />,
+        State: (i) => (
+          <State
+            value={i.State?.Name}
+            reason={i.StateReason?.Code?.includes('UserInitiated') ? undefined : i.StateReason?.Message}
+          />
+        ),
         Type: (i) => i.InstanceType,
-        Zone: (i) => i.Placement?.AvailabilityZone,
-        'Public address': (i) => i.PublicIpAddress,
-        'Private address': (i) => i.PrivateIpAddress,
+        'Availability Zone': (i) => i.Placement?.AvailabilityZone,
+        'Public IPv4 address': (i) => i.PublicIpAddress,
+        'Private IPv4 address': (i) => i.PrivateIpAddress,
         Launched: (i) => time(i.LaunchTime),
       }}
       actions={(selected) => [
         ...instanceActions(selected),
-        { label: 'Launch instances', href: '/ec2/launch', primary: true },
+        { label: 'Launch instances', needs: 'ec2:RunInstances', href: '/ec2/launch', primary: true },
       ]}
     />
   );

@@ -22,6 +22,7 @@ export const keyPairs = ec2(DescribeKeyPairsCommand, {}).map((out) => out.KeyPai
 export const createKeyPair = (created?: (name: string) => void) =>
   action({
     label: 'Create key pair',
+    needs: 'ec2:CreateKeyPair',
     primary: true,
     initial: { KeyName: '', KeyType: 'ed25519' as KeyType },
     fields: (form) => (
@@ -48,6 +49,7 @@ export const createKeyPair = (created?: (name: string) => void) =>
 
 const importKeyPair = action({
   label: 'Import key pair',
+  needs: 'ec2:ImportKeyPair',
   initial: { KeyName: '', key: '' },
   fields: (form) => (
     <>
@@ -62,6 +64,7 @@ const importKeyPair = action({
 const deleteKeyPairs = (keys: KeyPairInfo[]) =>
   action({
     label: 'Delete',
+    needs: 'ec2:DeleteKeyPair',
     disabled: keys.length === 0,
     destroys: keys.map((key) => `key pair ${key.KeyName}`),
     calls: () => keys.map(({ KeyPairId }) => ec2(DeleteKeyPairCommand, { KeyPairId })),

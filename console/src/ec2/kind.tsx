@@ -4,6 +4,7 @@ import { allPages, Call, type Page } from '../aws/call';
 import { action } from '../parts/action';
 import type { Choice } from '../parts/fields';
 import { NameLink } from '../parts/named';
+import type { Needs } from '../parts/permissions';
 import { pageSize } from '../parts/table';
 import type { Hit } from '../section';
 import { anyOf, containing, exactly } from './calls';
@@ -141,9 +142,10 @@ export class Kind<T extends { Tags?: Tag[] | undefined }> {
     rows.map((row) => `${this.definition.noun} ${this.id(row)}${this.name(row) ? ` (${this.name(row)})` : ''}`);
 
   /** Returns the action that deletes resources. `note` says what the deletion needs or causes. */
-  deletion(rows: T[], call: (id: string, row: T) => Call<unknown> | Call<unknown>[], note?: string) {
+  deletion(needs: Needs, rows: T[], call: (id: string, row: T) => Call<unknown> | Call<unknown>[], note?: string) {
     return action({
       label: 'Delete',
+      needs,
       disabled: rows.length === 0,
       destroys: this.names(rows),
       fields: () => note,

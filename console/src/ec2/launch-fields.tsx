@@ -138,7 +138,7 @@ export function NetworkFields({ data, set }: Props) {
     <>
       <SelectField label="Subnet" choices={choices} value={SubnetId ?? none} onChange={choose} />
       <CheckField
-        label="Assign a public address"
+        label="Auto-assign public IP"
         description="Traffic passes only if the subnet has a route to an internet gateway."
         value={isPublic ?? !!subnet?.MapPublicIpOnLaunch}
         onChange={(AssociatePublicIpAddress) => set(changePrimary(data, { AssociatePublicIpAddress }))}

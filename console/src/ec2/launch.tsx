@@ -91,8 +91,8 @@ function Obstacles() {
       )}
       {all?.length === 0 && (
         <Alert type="warning" header="There is no image to launch">
-          The operator adds images on the machine of the server. The first command builds a small Linux that boots in
-          seconds, and the second downloads Debian.
+          The operator adds images on the server. The first command builds a small Linux that boots in seconds, and the
+          second downloads Debian.
           <Code name="commands for an image" text={'aureole image tiny\naureole image pull debian-12'} />
         </Alert>
       )}

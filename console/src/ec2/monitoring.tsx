@@ -10,6 +10,7 @@ export function InstanceMonitoring({ instance }: { instance: Instance }) {
   const input = { InstanceIds: [InstanceId] };
   const toggle = action({
     label: `Turn ${detailed ? 'off' : 'on'} detailed monitoring`,
+    needs: ['ec2:UnmonitorInstances', 'ec2:MonitorInstances'],
     fields: () => `The instance and its volumes will be measured every ${detailed ? 'five minutes' : 'minute'}.`,
     calls: () => (detailed ? ec2(UnmonitorInstancesCommand, input) : ec2(MonitorInstancesCommand, input)),
     done: `Detailed monitoring is ${detailed ? 'off' : 'on'}.`,

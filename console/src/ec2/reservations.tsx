@@ -20,13 +20,14 @@ const zones = ec2(DescribeAvailabilityZonesCommand, {}).map((out) =>
 
 const create = action({
   label: 'Create reservation',
+  needs: 'ec2:CreateCapacityReservation',
   primary: true,
   initial: { name: '', type: 't3.micro', zone: '', count: '1', criteria: 'open' as InstanceMatchCriteria },
   fields: ({ bind }) => (
     <>
       <TextField label="Name" {...bind('name')} />
       <TextField label="Instance type" {...bind('type')} />
-      <SelectField label="Zone" choices={zones} {...bind('zone')} />
+      <SelectField label="Availability Zone" choices={zones} {...bind('zone')} />
       <TextField label="Instances" {...bind('count')} />
       <SelectField
         label="Match criteria"
@@ -51,6 +52,7 @@ const create = action({
 const cancel = (rows: CapacityReservation[]) =>
   action({
     label: 'Cancel reservation',
+    needs: 'ec2:CancelCapacityReservation',
     disabled: rows.length === 0,
     destroys: rows.map((row) => `capacity reservation ${row.CapacityReservationId}`),
     calls: () =>
@@ -69,7 +71,7 @@ export function Reservations() {
       columns={{
         State: (row) => <State value={row.State} />,
         Type: (row) => row.InstanceType,
-        Zone: (row) => row.AvailabilityZone,
+        'Availability Zone': (row) => row.AvailabilityZone,
         Available: (row) => `${row.AvailableInstanceCount} of ${row.TotalInstanceCount}`,
         'Match criteria': (row) => row.InstanceMatchCriteria,
         Ends: (row) => time(row.EndDate),

@@ -34,6 +34,7 @@ import { EC2Tags, named } from './tags';
 
 const requestFleet = action({
   label: 'Request Spot Fleet',
+  needs: 'ec2:RequestSpotFleet',
   primary: true,
   initial: { ...newFleet, role: 'aws-ec2-spot-fleet-tagging-role' },
   fields: (form) => (
@@ -71,15 +72,18 @@ function actionsOf(rows: SpotFleetRequestConfig[]) {
     terminate: config?.ExcessCapacityTerminationPolicy?.toLowerCase() !== 'notermination',
   };
   return [
-    editCapacity(config?.Type === 'maintain' && state === 'active' && old, ({ total, onDemand }, terminate) =>
-      ec2(ModifySpotFleetRequestCommand, {
-        SpotFleetRequestId,
-        TargetCapacity: total,
-        OnDemandTargetCapacity: onDemand,
-        ExcessCapacityTerminationPolicy: terminate ? 'default' : 'noTermination',
-      }),
+    editCapacity(
+      'ec2:ModifySpotFleetRequest',
+      config?.Type === 'maintain' && state === 'active' && old,
+      ({ total, onDemand }, terminate) =>
+        ec2(ModifySpotFleetRequestCommand, {
+          SpotFleetRequestId,
+          TargetCapacity: total,
+          OnDemandTargetCapacity: onDemand,
+          ExcessCapacityTerminationPolicy: terminate ? 'default' : 'noTermination',
+        }),
     ),
-    ending('Cancel request', spotFleets.names(rows), (TerminateInstances) => [
+    ending('Cancel request', 'ec2:CancelSpotFleetRequests', spotFleets.names(rows), (TerminateInstances) => [
       ec2(CancelSpotFleetRequestsCommand, { SpotFleetRequestIds: rows.map(spotFleets.id), TerminateInstances }).map(
         (out) => throwFirst(out.UnsuccessfulFleetRequests),
       ),

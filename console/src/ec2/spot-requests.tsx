@@ -9,6 +9,7 @@ import {
 } from '@aws-sdk/client-ec2';
 import { useParams } from 'wouter';
 import { ec2 } from '../aws/ec2';
+import { images as imageKind } from '../ebs/kinds';
 import { action } from '../parts/action';
 import { type Form, SelectField, TextField } from '../parts/fields';
 import { State, time } from '../parts/format';
@@ -71,6 +72,7 @@ function RequestFields({ values, set, bind }: Form<typeof initial>) {
 
 const requestInstances = action({
   label: 'Request Spot Instances',
+  needs: 'ec2:RequestSpotInstances',
   primary: true,
   initial,
   fields: (form) => <RequestFields {...form} />,
@@ -94,7 +96,7 @@ function cancelRequests(selected: SpotInstanceRequest[]) {
   const rows = selected.filter((request) => /^(open|active|disabled)$/.test(request.State ?? ''));
   // An open request may name an instance that has ended long ago.
   const InstanceIds = rows.filter((request) => request.State !== 'open').flatMap((request) => request.InstanceId ?? []);
-  return ending('Cancel request', spotRequests.names(rows), (terminate) => [
+  return ending('Cancel request', 'ec2:CancelSpotInstanceRequests', spotRequests.names(rows), (terminate) => [
     ec2(CancelSpotInstanceRequestsCommand, { SpotInstanceRequestIds: rows.map(spotRequests.id) }),
     ...(terminate && InstanceIds.length > 0 ? [ec2(TerminateInstancesCommand, { InstanceIds })] : []),
   ]);
@@ -113,7 +115,7 @@ export function SpotRequests() {
       href={spotRequests.href}
       name={spotRequests.name}
       columns={{
-        State: (request) => <State value={request.State} />,
+        State: (request) => <State value={request.State} reason={request.Fault?.Message} />,
         Status: (request) => request.Status?.Code,
         Type: (request) => request.Type,
         Instance: (request) => instances.link(request.InstanceId),
@@ -137,7 +139,7 @@ export function SpotRequestPage() {
         Type: request.Type,
         Instance: instances.link(request.InstanceId),
         'Instance type': request.LaunchSpecification?.InstanceType,
-        Image: request.LaunchSpecification?.ImageId,
+        Image: imageKind.link(request.LaunchSpecification?.ImageId),
         Created: time(request.CreateTime),
         'Valid until': time(request.ValidUntil),
       })}

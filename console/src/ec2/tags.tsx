@@ -14,6 +14,7 @@ export function EC2Tags({ id, tags }: { id: string; tags: Tag[] | undefined }) {
   const Resources = [id];
   return (
     <TagsPanel
+      needs={['ec2:DeleteTags', 'ec2:CreateTags']}
       tags={toTags(tags)}
       save={({ changed, removed }) => [
         ...(removed.length ? [ec2(DeleteTagsCommand, { Resources, Tags: removed.map((Key) => ({ Key })) })] : []),

@@ -10,7 +10,9 @@ import {
 } from '@aws-sdk/client-ec2';
 import { useParams } from 'wouter';
 import { ec2 } from '../aws/ec2';
+import { images } from '../ebs/kinds';
 import { type Action, action } from '../parts/action';
+import { arnLinks } from '../parts/arn';
 import { Failure, notFound } from '../parts/failure';
 import { type Binding, TextField } from '../parts/fields';
 import { Code, time, yesNo } from '../parts/format';
@@ -33,6 +35,9 @@ import { EC2Tags } from './tags';
 
 const list = '/ec2/launch-templates';
 
+/** A template can also name its image by an SSM parameter. */
+const imageLink = (id?: string) => (images.hasId(id) ? images.link(id) : id);
+
 function DataFields({ value: data, onChange }: Binding<Data>) {
   const fields = {
     data,
@@ -53,6 +58,7 @@ function DataFields({ value: data, onChange }: Binding<Data>) {
 
 const createTemplate = action({
   label: 'Create launch template',
+  needs: 'ec2:CreateLaunchTemplate',
   primary: true,
   wide: true,
   initial: { name: '', data: {} as Data },
@@ -70,6 +76,7 @@ const createTemplate = action({
 const deleteTemplates = (all: LaunchTemplate[]) =>
   action({
     label: 'Delete',
+    needs: 'ec2:DeleteLaunchTemplate',
     disabled: all.length === 0,
     destroys: all.map((t) => `launch template ${t.LaunchTemplateName}, with all its versions`),
     fields: () => 'Instances that were launched from a template stay.',
@@ -80,6 +87,7 @@ const deleteTemplates = (all: LaunchTemplate[]) =>
 
 const launch = (template: string | undefined, version?: number): Action => ({
   label: version ? 'Launch this version' : 'Launch instances',
+  needs: 'ec2:RunInstances',
   disabled: !template,
   href: url('/ec2/launch', { template, version: version?.toString() }),
 });
@@ -88,6 +96,7 @@ const launch = (template: string | undefined, version?: number): Action => ({
 const createVersion = ({ LaunchTemplateId, LaunchTemplateData, VersionNumber }: LaunchTemplateVersion) =>
   action({
     label: 'Create version',
+    needs: 'ec2:CreateLaunchTemplateVersion',
     wide: true,
     initial: { description: '', data: (LaunchTemplateData ?? {}) as Data },
     fields: (form) => (
@@ -112,6 +121,7 @@ function versionActions(LaunchTemplateId: string, selected: LaunchTemplateVersio
   const [first = {}] = selected;
   const setDefault = action({
     label: 'Set as default',
+    needs: 'ec2:ModifyLaunchTemplate',
     disabled: selected.length !== 1 || first.DefaultVersion,
     fields: () => `Launches that name no version will use version ${Versions}.`,
     calls: () => ec2(ModifyLaunchTemplateCommand, { LaunchTemplateId, DefaultVersion: Versions[0] }),
@@ -119,6 +129,7 @@ function versionActions(LaunchTemplateId: string, selected: LaunchTemplateVersio
   });
   const remove = action({
     label: 'Delete versions',
+    needs: 'ec2:DeleteLaunchTemplateVersions',
     disabled: selected.length === 0 || selected.some((v) => v.DefaultVersion),
     destroys: Versions.map((number) => `version ${number} of launch template ${first.LaunchTemplateName}`),
     calls: () =>
@@ -184,7 +195,7 @@ function Versions({ id }: { id: string }) {
         Version: (v) => v.VersionNumber,
         Default: (v) => yesNo(v.DefaultVersion),
         Description: (v) => v.VersionDescription,
-        Image: (v) => v.LaunchTemplateData?.ImageId,
+        Image: (v) => imageLink(v.LaunchTemplateData?.ImageId),
         Type: (v) => v.LaunchTemplateData?.InstanceType,
         Created: (v) => time(v.CreateTime),
       }}
@@ -208,7 +219,9 @@ function Settings({ id }: { id: string }) {
             actions={[launch(id, v.VersionNumber), createVersion(v)]}
           >
             <Stack>
-              <Properties of={{ Image: data.ImageId, 'Instance type': data.InstanceType, 'Key pair': data.KeyName }} />
+              <Properties
+                of={{ Image: imageLink(data.ImageId), 'Instance type': data.InstanceType, 'Key pair': data.KeyName }}
+              />
               {userData && <Properties of={{ 'User data': <Code name="user data" text={userData} /> }} />}
               <Code name="template data" text={JSON.stringify(data, null, 2)} />
             </Stack>
@@ -230,7 +243,7 @@ export function Template() {
         'Default version': t.DefaultVersionNumber,
         'Latest version': t.LatestVersionNumber,
         Created: time(t.CreateTime),
-        'Created by': t.CreatedBy,
+        'Created by': arnLinks(t.CreatedBy),
       })}
       actions={(t) => [deleteTemplates([t]), { ...launch(id), primary: true }]}
       tabs={(t) => ({

@@ -1,10 +1,11 @@
 import type { Call } from '../aws/call';
 import { action } from '../parts/action';
 import { CheckField, SelectField, TextField } from '../parts/fields';
-import { yesNo } from '../parts/format';
+import { withUnit, yesNo } from '../parts/format';
 import { Load } from '../parts/load';
 import { changes } from '../parts/named';
 import { Panel, Properties } from '../parts/page';
+import type { Needs } from '../parts/permissions';
 import { preparedAction } from '../parts/prepared';
 
 type Values = Record<string, string>;
@@ -17,13 +18,14 @@ export const valuesOf = (out: {
 }): Values => Object.fromEntries((out.Attributes ?? []).map(({ Key, Value = '' }) => [Key, Value]));
 
 interface Props {
+  needs: Needs;
   labels: Labels;
   call: Call<Values>;
   save: (changed: { Key: string; Value: string }[], all: Values) => Call<unknown>;
 }
 
 /** Shows and edits the attributes that have labels. */
-export function AttributesPanel({ labels, call, save }: Props) {
+export function AttributesPanel({ needs, labels, call, save }: Props) {
   const all = Object.entries(labels).map(([key, [label, ...choices]]) => ({
     key,
     label,
@@ -61,10 +63,10 @@ export function AttributesPanel({ labels, call, save }: Props) {
     });
   const shown = (values: Values) =>
     Object.fromEntries(
-      all.map(({ key, label, isSwitch }) => [label, isSwitch ? yesNo(values[key] === 'true') : values[key]]),
+      all.map(({ key, label, isSwitch }) => withUnit(label, isSwitch ? yesNo(values[key] === 'true') : values[key])),
     );
   return (
-    <Panel title="Attributes" actions={[preparedAction({ label: 'Edit attributes', call, define })]}>
+    <Panel title="Attributes" actions={[preparedAction({ label: 'Edit attributes', needs, call, define })]}>
       <Load call={call}>{(values) => <Properties of={shown(values)} />}</Load>
     </Panel>
   );

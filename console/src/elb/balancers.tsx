@@ -43,6 +43,7 @@ const types = [
 
 const create = action({
   label: 'Create load balancer',
+  needs: 'elasticloadbalancing:CreateLoadBalancer',
   primary: true,
   wide: true,
   initial: { ...newBalancer, Type: 'application' as LoadBalancerTypeEnum },
@@ -60,6 +61,7 @@ const create = action({
 const remove = (rows: LoadBalancer[]) =>
   deletion(rows, {
     noun: 'load balancer',
+    needs: 'elasticloadbalancing:DeleteLoadBalancer',
     name: (b) => b.LoadBalancerName,
     call: ({ LoadBalancerArn }) => elbv2(DeleteLoadBalancerCommand, { LoadBalancerArn }),
     note: 'The listeners and their rules are deleted too. The target groups stay.',
@@ -71,6 +73,7 @@ const subnetsOf = (b: LoadBalancer) => b.AvailabilityZones?.flatMap((zone) => zo
 const editSubnets = (b: LoadBalancer) =>
   action({
     label: 'Edit subnets',
+    needs: 'elasticloadbalancing:SetSubnets',
     initial: { ids: subnetsOf(b) },
     fields: (form) => <SubnetsField vpc={b.VpcId} {...form.bind('ids')} />,
     calls: ({ ids }) => elbv2(SetSubnetsCommand, { LoadBalancerArn: b.LoadBalancerArn, Subnets: ids }),
@@ -80,6 +83,7 @@ const editSubnets = (b: LoadBalancer) =>
 const editGroups = ({ LoadBalancerArn, VpcId, SecurityGroups = [] }: LoadBalancer) =>
   action({
     label: 'Edit security groups',
+    needs: 'elasticloadbalancing:SetSecurityGroups',
     disabled: SecurityGroups.length === 0, // a network load balancer that was created without groups cannot get any
     initial: { SecurityGroups },
     fields: (form) => <SecurityGroupsField vpc={VpcId} {...form.bind('SecurityGroups')} />,
@@ -98,7 +102,7 @@ export function Balancers() {
       href={(b) => balancerURL(b.LoadBalancerArn)}
       columns={{
         Name: (b) => b.LoadBalancerName,
-        State: (b) => <State value={b.State?.Code} />,
+        State: (b) => <State value={b.State?.Code} reason={b.State?.Reason} />,
         Type: (b) => b.Type,
         Scheme: (b) => b.Scheme,
         'DNS name': (b) => b.DNSName,
@@ -111,20 +115,20 @@ export function Balancers() {
 
 const logLabels: Labels = {
   'access_logs.s3.enabled': ['Access logs'],
-  'access_logs.s3.bucket': ['Bucket of the logs'],
-  'access_logs.s3.prefix': ['Prefix of the logs'],
+  'access_logs.s3.bucket': ['Access log bucket'],
+  'access_logs.s3.prefix': ['Access log prefix'],
 };
 
 const networkLabels: Labels = { 'load_balancing.cross_zone.enabled': ['Cross-zone load balancing'], ...logLabels };
 
 const applicationLabels: Labels = {
-  'idle_timeout.timeout_seconds': ['Idle timeout in seconds'],
+  'idle_timeout.timeout_seconds': ['Idle timeout (seconds)'],
   'routing.http2.enabled': ['HTTP/2'],
   'routing.http.drop_invalid_header_fields.enabled': ['Drop invalid headers'],
   'routing.http.preserve_host_header.enabled': ['Preserve the Host header'],
   'routing.http.xff_client_port.enabled': ['Client port in X-Forwarded-For'],
   'routing.http.xff_header_processing.mode': ['X-Forwarded-For', 'append', 'preserve', 'remove'],
-  'client_keep_alive.seconds': ['Client keep-alive in seconds'],
+  'client_keep_alive.seconds': ['Client keep-alive (seconds)'],
   ...logLabels,
 };
 
@@ -136,18 +140,13 @@ export function BalancerPage() {
       call={balancerNamed(name)}
       refresh={healthPeriod}
       properties={(b) => ({
-        State: (
-          <>
-            <State value={b.State?.Code} />
-            <div>{b.State?.Reason}</div>
-          </>
-        ),
+        State: <State value={b.State?.Code} reason={b.State?.Reason} />,
         Type: `${b.Type}, ${b.Scheme}`,
         'DNS name': b.DNSName && <Code name="DNS name" text={b.DNSName} />,
         VPC: vpcs.link(b.VpcId),
         Subnets: subnets.link(...subnetsOf(b)),
         'Security groups': groups.link(...(b.SecurityGroups ?? [])),
-        Zones: b.AvailabilityZones?.map((zone) => zone.ZoneName).join(', '),
+        'Availability Zones': b.AvailabilityZones?.map((zone) => zone.ZoneName).join(', '),
         Created: time(b.CreatedTime),
         ARN: <Code name="ARN" text={b.LoadBalancerArn ?? ''} />,
       })}
@@ -158,6 +157,7 @@ export function BalancerPage() {
         Monitoring: <BalancerCharts balancer={b.LoadBalancerArn} />,
         Attributes: (
           <AttributesPanel
+            needs="elasticloadbalancing:ModifyLoadBalancerAttributes"
             labels={{
               'deletion_protection.enabled': ['Deletion protection'],
               ...(b.Type === 'network' ? networkLabels : applicationLabels),

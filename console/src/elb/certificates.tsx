@@ -64,6 +64,7 @@ const encode = (text: string) => (text ? new TextEncoder().encode(text) : undefi
 const importCertificate = (CertificateArn?: string) =>
   action({
     label: CertificateArn ? 'Reimport' : 'Import certificate',
+    needs: 'acm:ImportCertificate',
     primary: true,
     wide: true,
     initial: noPEM,
@@ -88,6 +89,7 @@ const importCertificate = (CertificateArn?: string) =>
 
 const upload = action({
   label: 'Upload server certificate',
+  needs: 'iam:UploadServerCertificate',
   wide: true,
   initial: { ServerCertificateName: '', ...noPEM },
   fields: (form) => (
@@ -117,6 +119,7 @@ const nameOf = (c: Named) => `${c.DomainName} (${lastPart(c.CertificateArn)})`;
 const removeImported = (rows: Named[]) =>
   deletion(rows, {
     noun: 'certificate',
+    needs: 'acm:DeleteCertificate',
     name: nameOf,
     call: ({ CertificateArn }) => acm(DeleteCertificateCommand, { CertificateArn }),
     next: '/elb/certificates',
@@ -125,6 +128,7 @@ const removeImported = (rows: Named[]) =>
 const removeUploaded = (rows: Pick<ServerCertificateMetadata, 'ServerCertificateName'>[]) =>
   deletion(rows, {
     noun: 'server certificate',
+    needs: 'iam:DeleteServerCertificate',
     name: (c) => c.ServerCertificateName,
     call: ({ ServerCertificateName }) => iam(DeleteServerCertificateCommand, { ServerCertificateName }),
     next: '/elb/certificates',
@@ -137,7 +141,7 @@ export function Certificates() {
       description="A listener takes either kind. Certificates are neither issued nor renewed here."
     >
       <ResourceTable
-        title="Certificates of ACM"
+        title="ACM certificates"
         rows={certificates}
         id={nameOf}
         href={(c) => certificateURL(c.CertificateArn)}
@@ -151,7 +155,7 @@ export function Certificates() {
         actions={(rows) => [removeImported(rows), importCertificate()]}
       />
       <ResourceTable
-        title="Server certificates of IAM"
+        title="IAM server certificates"
         rows={serverCertificates}
         id={(c) => c.ServerCertificateName ?? ''}
         href={(c) => certificateURL(c.Arn)}
@@ -191,6 +195,7 @@ export function CertificatePage() {
       tabs={() => ({
         Tags: (
           <TagsPanel
+            needs={['acm:AddTagsToCertificate', 'acm:RemoveTagsFromCertificate']}
             tags={acm(ListTagsForCertificateCommand, { CertificateArn }).map((out) => toTags(out.Tags))}
             save={tagCalls(
               (Tags) => acm(AddTagsToCertificateCommand, { CertificateArn, Tags }),
@@ -223,6 +228,7 @@ export function ServerCertificatePage() {
       tabs={(c) => ({
         Tags: (
           <IAMTags
+            needs={['iam:TagServerCertificate', 'iam:UntagServerCertificate']}
             tags={c.Tags}
             tag={(Tags) => iam(TagServerCertificateCommand, { ServerCertificateName, Tags })}
             untag={(TagKeys) => iam(UntagServerCertificateCommand, { ServerCertificateName, TagKeys })}

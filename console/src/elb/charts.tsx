@@ -6,7 +6,7 @@ const sum = (title: string, ...metrics: ChartSpec['metrics']): ChartSpec => ({ t
 const traffic = (metric: string): ChartSpec => ({ ...sum('Traffic', metric), unit: 'Bytes' });
 
 const health: ChartSpec = {
-  title: 'Health of targets',
+  title: 'Target health',
   metrics: ['HealthyHostCount', 'UnHealthyHostCount'],
   statistic: 'Average',
 };
@@ -14,7 +14,7 @@ const health: ChartSpec = {
 const requests = (latency: string, responses: (digit: number) => string): ChartSpec[] => [
   sum('Requests', 'RequestCount'),
   { title: 'Response time', metrics: [latency], statistic: 'p95', unit: 'Seconds' },
-  sum('Responses of targets', responses(2), responses(3), responses(4), responses(5)),
+  sum('Target response codes', responses(2), responses(3), responses(4), responses(5)),
 ];
 
 const targetRequests = requests('TargetResponseTime', (digit) => `HTTPCode_Target_${digit}XX_Count`);
@@ -24,7 +24,7 @@ const application = {
   ofGroup: [health, ...targetRequests],
   ofBalancer: [
     ...targetRequests,
-    sum('Errors of the balancer', 'HTTPCode_ELB_4XX_Count', 'HTTPCode_ELB_5XX_Count', 'TargetConnectionErrorCount'),
+    sum('Load balancer errors', 'HTTPCode_ELB_4XX_Count', 'HTTPCode_ELB_5XX_Count', 'TargetConnectionErrorCount'),
     sum('Connections', 'NewConnectionCount', 'ActiveConnectionCount', 'RejectedConnectionCount'),
     traffic('ProcessedBytes'),
   ],
@@ -61,7 +61,7 @@ export const ClassicCharts = ({ name }: { name: string }) => (
     charts={[
       health,
       ...requests('Latency', (digit) => `HTTPCode_Backend_${digit}XX`),
-      sum('Errors of the balancer', 'HTTPCode_ELB_4XX', 'HTTPCode_ELB_5XX', 'BackendConnectionErrors'),
+      sum('Load balancer errors', 'HTTPCode_ELB_4XX', 'HTTPCode_ELB_5XX', 'BackendConnectionErrors'),
       traffic('EstimatedProcessedBytes'),
     ]}
   />

@@ -77,6 +77,10 @@ function edit(LoadBalancerName: string | undefined, { Listener: l, PolicyNames: 
   const certificate = l?.SSLCertificateId ?? '';
   return action({
     label: 'Edit listener',
+    needs: [
+      'elasticloadbalancing:SetLoadBalancerListenerSSLCertificate',
+      'elasticloadbalancing:SetLoadBalancerPoliciesOfListener',
+    ],
     initial: { SSLCertificateId: certificate, PolicyNames: old },
     fields: (form) => (
       <>
@@ -108,6 +112,7 @@ export function ClassicListeners({
 }) {
   const add = action({
     label: 'Add listener',
+    needs: 'elasticloadbalancing:CreateLoadBalancerListeners',
     wide: true,
     initial: newListener,
     fields: (form) => <ListenerFields form={form} />,
@@ -126,9 +131,18 @@ export function ClassicListeners({
         Policies: (l) => l.PolicyNames?.join(', '),
       }}
       actions={(rows) => [
-        forOne('Edit listener', rows, (l) => edit(LoadBalancerName, l)),
+        forOne(
+          'Edit listener',
+          [
+            'elasticloadbalancing:SetLoadBalancerListenerSSLCertificate',
+            'elasticloadbalancing:SetLoadBalancerPoliciesOfListener',
+          ],
+          rows,
+          (l) => edit(LoadBalancerName, l),
+        ),
         deletion(rows, {
           noun: 'listener',
+          needs: 'elasticloadbalancing:DeleteLoadBalancerListeners',
           name: nameOf,
           call: (l) =>
             elb(DeleteLoadBalancerListenersCommand, {
@@ -142,18 +156,22 @@ export function ClassicListeners({
   );
 }
 
-const expiry = numbers({ CookieExpirationPeriod: 'Seconds until the cookie expires (optional)' });
+const expiry = numbers({ CookieExpirationPeriod: 'Cookie expiration period (seconds, optional)' });
 
 export function ClassicPolicies({ name: LoadBalancerName }: { name: string }) {
   const create = action({
     label: 'Create stickiness policy',
+    needs: [
+      'elasticloadbalancing:CreateAppCookieStickinessPolicy',
+      'elasticloadbalancing:CreateLBCookieStickinessPolicy',
+    ],
     initial: { PolicyName: '', CookieName: '', ...expiry.initial() },
     fields: (form) => (
       <>
         <TextField label="Name" {...form.bind('PolicyName')} />
         <TextField
-          label="Cookie of the application"
-          description="Without a name, the balancer sets its own cookie."
+          label="Application cookie name"
+          description="Without a name, the load balancer sets its own cookie."
           {...form.bind('CookieName')}
         />
         {!form.values.CookieName && expiry.fields(form)}
@@ -185,6 +203,7 @@ export function ClassicPolicies({ name: LoadBalancerName }: { name: string }) {
       actions={(rows) => [
         deletion(rows, {
           noun: 'policy',
+          needs: 'elasticloadbalancing:DeleteLoadBalancerPolicy',
           name: (p) => p.PolicyName,
           call: ({ PolicyName }) => elb(DeleteLoadBalancerPolicyCommand, { LoadBalancerName, PolicyName }),
         }),

@@ -45,6 +45,7 @@ import { classicURL } from './urls';
 
 const create = action({
   label: 'Create classic load balancer',
+  needs: 'elasticloadbalancing:CreateLoadBalancer',
   primary: true,
   wide: true,
   initial: { ...newBalancer, ...newListener },
@@ -63,6 +64,7 @@ const create = action({
 const remove = (rows: LoadBalancerDescription[]) =>
   deletion(rows, {
     noun: 'load balancer',
+    needs: 'elasticloadbalancing:DeleteLoadBalancer',
     name: (b) => b.LoadBalancerName,
     call: ({ LoadBalancerName }) => elb(DeleteLoadBalancerCommand, { LoadBalancerName }),
     next: '/elb/classic',
@@ -71,6 +73,7 @@ const remove = (rows: LoadBalancerDescription[]) =>
 const editSubnets = ({ LoadBalancerName, VPCId, Subnets: old = [] }: LoadBalancerDescription) =>
   action({
     label: 'Edit subnets',
+    needs: ['elasticloadbalancing:AttachLoadBalancerToSubnets', 'elasticloadbalancing:DetachLoadBalancerFromSubnets'],
     initial: { ids: old },
     fields: (form) => <SubnetsField vpc={VPCId} {...form.bind('ids')} />,
     calls: ({ ids }) => {
@@ -89,6 +92,7 @@ const editSubnets = ({ LoadBalancerName, VPCId, Subnets: old = [] }: LoadBalance
 const editGroups = ({ LoadBalancerName, VPCId, SecurityGroups = [] }: LoadBalancerDescription) =>
   action({
     label: 'Edit security groups',
+    needs: 'elasticloadbalancing:ApplySecurityGroupsToLoadBalancer',
     initial: { SecurityGroups },
     fields: (form) => <SecurityGroupsField vpc={VPCId} {...form.bind('SecurityGroups')} />,
     calls: (values) => elb(ApplySecurityGroupsToLoadBalancerCommand, { LoadBalancerName, ...values }),
@@ -134,12 +138,14 @@ function Instances({ balancer: { LoadBalancerName, VPCId } }: { balancer: LoadBa
       actions={(rows) => [
         action({
           label: 'Deregister',
+          needs: 'elasticloadbalancing:DeregisterInstancesFromLoadBalancer',
           disabled: rows.length === 0,
           calls: () => elb(DeregisterInstancesFromLoadBalancerCommand, input(rows.map((i) => i.InstanceId))),
           done: 'The instances are being deregistered.',
         }),
         action({
           label: 'Register instances',
+          needs: 'elasticloadbalancing:RegisterInstancesWithLoadBalancer',
           primary: true,
           initial: { ids: [] as string[] },
           fields: (form) => <InstancesField vpc={VPCId} {...form.bind('ids')} />,
@@ -152,8 +158,8 @@ function Instances({ balancer: { LoadBalancerName, VPCId } }: { balancer: LoadBa
 }
 
 const timing = numbers({
-  Interval: 'Interval in seconds',
-  Timeout: 'Timeout in seconds',
+  Interval: 'Interval (seconds)',
+  Timeout: 'Timeout (seconds)',
   HealthyThreshold: 'Healthy threshold',
   UnhealthyThreshold: 'Unhealthy threshold',
 });
@@ -161,6 +167,7 @@ const timing = numbers({
 function HealthCheck({ balancer: { LoadBalancerName, HealthCheck: old } }: { balancer: LoadBalancerDescription }) {
   const edit = action({
     label: 'Edit health check',
+    needs: 'elasticloadbalancing:ConfigureHealthCheck',
     wide: true,
     initial: { Target: old?.Target ?? '', ...timing.initial(old) },
     fields: (form) => (
@@ -181,15 +188,16 @@ function HealthCheck({ balancer: { LoadBalancerName, HealthCheck: old } }: { bal
 
 const ClassicAttributes = ({ name: LoadBalancerName }: { name: string }) => (
   <AttributesPanel
+    needs="elasticloadbalancing:ModifyLoadBalancerAttributes"
     labels={{
       'crossZone.enabled': ['Cross-zone load balancing'],
-      idle: ['Idle timeout in seconds'],
+      idle: ['Idle timeout (seconds)'],
       'draining.enabled': ['Connection draining'],
-      draining: ['Draining timeout in seconds'],
+      draining: ['Draining timeout (seconds)'],
       'logs.enabled': ['Access logs'],
-      bucket: ['Bucket of the logs'],
-      prefix: ['Prefix of the logs'],
-      minutes: ['Minutes between logs', '5', '60'],
+      bucket: ['Access log bucket'],
+      prefix: ['Access log prefix'],
+      minutes: ['Access log interval (minutes)', '5', '60'],
     }}
     call={elb(DescribeLoadBalancerAttributesCommand, { LoadBalancerName }).map(({ LoadBalancerAttributes: a }) => ({
       'crossZone.enabled': `${a?.CrossZoneLoadBalancing?.Enabled}`,
@@ -253,6 +261,7 @@ export function ClassicPage() {
         Attributes: <ClassicAttributes name={name} />,
         Tags: (
           <TagsPanel
+            needs={['elasticloadbalancing:AddTags', 'elasticloadbalancing:RemoveTags']}
             tags={elb(DescribeTagsCommand, { LoadBalancerNames }).map((out) => toTags(out.TagDescriptions?.[0]?.Tags))}
             save={tagCalls(
               (Tags) => elb(AddTagsCommand, { LoadBalancerNames, Tags }),

@@ -19,6 +19,7 @@ function admits(rule: IpPermission, transport: string, port: number, internal: b
 const openPort = (own: SecurityGroup[], transports: string[], port: number, internal: boolean) =>
   action({
     label: `Open port ${port}`,
+    needs: 'ec2:AuthorizeSecurityGroupIngress',
     initial: { GroupId: own[0]?.GroupId ?? '', from: internal ? '' : '0.0.0.0/0' },
     fields: ({ bind }) => (
       <>

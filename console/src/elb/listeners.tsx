@@ -44,6 +44,7 @@ const usualPort = (protocol: string) => (isSecure(protocol) ? '443' : '80');
 const put = (balancer: LoadBalancer, old?: Listener) =>
   action({
     label: old ? 'Edit listener' : 'Add listener',
+    needs: ['elasticloadbalancing:ModifyListener', 'elasticloadbalancing:CreateListener'],
     primary: true,
     wide: true,
     initial: {
@@ -95,6 +96,7 @@ const put = (balancer: LoadBalancer, old?: Listener) =>
 const remove = (rows: Listener[], next?: string) =>
   deletion(rows, {
     noun: 'listener',
+    needs: 'elasticloadbalancing:DeleteListener',
     name: nameOf,
     call: ({ ListenerArn }) => elbv2(DeleteListenerCommand, { ListenerArn }),
     next,
@@ -107,7 +109,7 @@ export function Listeners({ balancer }: { balancer: LoadBalancer }) {
       <ResourceTable
         title="Listeners"
         description={balancer.Type === 'application' && 'Open a listener to see its rules.'}
-        empty="Without a listener, the balancer accepts no connections."
+        empty="Without a listener, the load balancer accepts no connections."
         rows={listenersOf(balancer)}
         id={nameOf}
         href={listenerURL}
@@ -116,7 +118,11 @@ export function Listeners({ balancer }: { balancer: LoadBalancer }) {
           'Default action': (l) => routingSummary(l.DefaultActions),
           Certificate: (l) => certificateLink(l.Certificates?.[0]?.CertificateArn),
         }}
-        actions={(rows) => [forOne('Edit listener', rows, (l) => put(balancer, l)), remove(rows), put(balancer)]}
+        actions={(rows) => [
+          forOne('Edit listener', 'elasticloadbalancing:ModifyListener', rows, (l) => put(balancer, l)),
+          remove(rows),
+          put(balancer),
+        ]}
       />
     </Stack>
   );
@@ -141,12 +147,14 @@ function AdditionalCertificates({ listener: { ListenerArn } }: { listener: Liste
       actions={(arns) => [
         action({
           label: 'Remove',
+          needs: 'elasticloadbalancing:RemoveListenerCertificates',
           disabled: arns.length === 0,
           calls: () => elbv2(RemoveListenerCertificatesCommand, input(arns)),
           done: 'The certificates are removed from the listener.',
         }),
         action({
           label: 'Add certificate',
+          needs: 'elasticloadbalancing:AddListenerCertificates',
           initial: { arn: '' },
           fields: (form) => <SelectField label="Certificate" choices={certificateChoices} {...form.bind('arn')} />,
           calls: ({ arn }) => elbv2(AddListenerCertificatesCommand, input([required(arn, 'Choose a certificate.')])),

@@ -26,7 +26,7 @@ export const newBalancer = {
 type NewBalancer = typeof newBalancer;
 
 export function readBalancer({ name, Scheme, Subnets, SecurityGroups }: NewBalancer) {
-  if (!name || Subnets.length === 0) throw new Error('Give a name, and choose a VPC and its subnets.');
+  if (!name || Subnets.length === 0) throw new Error('Enter a name, and choose a VPC and its subnets.');
   return { Scheme, Subnets, SecurityGroups: unlessEmpty(SecurityGroups) };
 }
 
@@ -42,7 +42,7 @@ export const SubnetsField = ({ vpc = '', ...binding }: Binding<string[]> & { vpc
 export const SecurityGroupsField = ({ vpc = '', ...binding }: Binding<string[]> & { vpc: string | undefined }) => (
   <MultiselectField
     label="Security groups"
-    description="The groups must admit clients to the ports of the listeners."
+    description="The security groups must allow inbound traffic to the listener ports."
     choices={groups.choices({ 'vpc-id': vpc })}
     {...binding}
   />
@@ -80,6 +80,7 @@ export function ELBTags({ arn = '' }: { arn: string | undefined }) {
   const ResourceArns = [arn];
   return (
     <TagsPanel
+      needs={['elasticloadbalancing:AddTags', 'elasticloadbalancing:RemoveTags']}
       tags={elbv2(DescribeTagsCommand, { ResourceArns }).map((out) => toTags(out.TagDescriptions?.[0]?.Tags))}
       save={tagCalls(
         (Tags) => elbv2(AddTagsCommand, { ResourceArns, Tags }),

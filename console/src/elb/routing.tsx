@@ -8,7 +8,7 @@ import { isHTTP } from './parts';
 import { targetGroupLink } from './urls';
 
 const weight = numbers({ Weight: 'Weight' });
-const stickiness = numbers({ DurationSeconds: 'Seconds for which a client stays with its group (optional)' });
+const stickiness = numbers({ DurationSeconds: 'Target group stickiness duration (seconds, optional)' });
 const newGroup = { arn: '', Weight: '1' };
 
 /** Returns the values of the form for the actions of a listener or rule, which has only one. */

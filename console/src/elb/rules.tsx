@@ -26,7 +26,7 @@ const fields = [
   { value: 'http-header', label: 'Header', config: 'HttpHeaderConfig', example: '*Firefox*' },
   { value: 'http-request-method', label: 'Method', config: 'HttpRequestMethodConfig', example: 'GET' },
   { value: 'query-string', label: 'Query', config: 'QueryStringConfig', example: 'key=value' },
-  { value: 'source-ip', label: 'Source address', config: 'SourceIpConfig', example: '192.0.2.0/24' },
+  { value: 'source-ip', label: 'Source IP address', config: 'SourceIpConfig', example: '192.0.2.0/24' },
 ] as const;
 
 const fieldOf = (name: string | undefined) => fields.find((field) => field.value === name) ?? fields[0];
@@ -82,6 +82,11 @@ const priority = numbers({ Priority: 'Priority' });
 const put = (balancer: LoadBalancer, ListenerArn: string | undefined, old: Rule) =>
   action({
     label: old.RuleArn ? 'Edit rule' : 'Add rule',
+    needs: [
+      'elasticloadbalancing:CreateRule',
+      'elasticloadbalancing:SetRulePriorities',
+      'elasticloadbalancing:ModifyRule',
+    ],
     wide: true,
     initial: {
       Priority: old.Priority ?? '',
@@ -140,9 +145,10 @@ export function Rules({ balancer, listener }: { balancer: LoadBalancer; listener
         Action: (rule) => routingSummary(rule.Actions),
       }}
       actions={(rows) => [
-        forOne('Edit rule', rows, (rule) => put(balancer, listener, rule)),
+        forOne('Edit rule', 'elasticloadbalancing:ModifyRule', rows, (rule) => put(balancer, listener, rule)),
         deletion(rows, {
           noun: 'rule',
+          needs: 'elasticloadbalancing:DeleteRule',
           name: (rule) => rule.Priority,
           call: ({ RuleArn }) => elbv2(DeleteRuleCommand, { RuleArn }),
         }),

@@ -36,6 +36,7 @@ const targetTypes = [
 
 const create = action({
   label: 'Create target group',
+  needs: 'elasticloadbalancing:CreateTargetGroup',
   primary: true,
   initial: {
     Name: '',
@@ -64,7 +65,7 @@ const create = action({
       {isHTTP(form.values.Protocol) && (
         <Columns>
           <SelectField label="HTTP version" choices={['HTTP1', 'HTTP2', 'GRPC']} {...form.bind('ProtocolVersion')} />
-          <TextField label="Path of the health check" {...form.bind('HealthCheckPath')} />
+          <TextField label="Health check path" {...form.bind('HealthCheckPath')} />
         </Columns>
       )}
     </>
@@ -83,6 +84,7 @@ const create = action({
 const remove = (rows: TargetGroup[]) =>
   deletion(rows, {
     noun: 'target group',
+    needs: 'elasticloadbalancing:DeleteTargetGroup',
     name: (g) => g.TargetGroupName,
     call: ({ TargetGroupArn }) => elbv2(DeleteTargetGroupCommand, { TargetGroupArn }),
     next: '/elb/target-groups',
@@ -108,6 +110,7 @@ export const TargetGroups = () => (
 function Targets({ group: { TargetGroupArn, TargetType, VpcId, Port } }: { group: TargetGroup }) {
   const register = action({
     label: 'Register targets',
+    needs: 'elasticloadbalancing:RegisterTargets',
     primary: true,
     initial: { ids: [] as string[], addresses: '', ...port.initial({ Port }) },
     fields: (form) => (
@@ -130,8 +133,9 @@ function Targets({ group: { TargetGroupArn, TargetType, VpcId, Port } }: { group
   const deregister = (rows: TargetHealthDescription[]) =>
     action({
       label: 'Deregister',
+      needs: 'elasticloadbalancing:DeregisterTargets',
       disabled: rows.length === 0,
-      fields: () => 'The targets get no new requests. Open requests may go on until the deregistration delay ends.',
+      fields: () => 'The targets get no new requests. Open requests may continue until the deregistration delay ends.',
       calls: () => elbv2(DeregisterTargetsCommand, { TargetGroupArn, Targets: rows.flatMap((t) => t.Target ?? []) }),
       done: 'The targets are being deregistered.',
     });
@@ -153,8 +157,8 @@ function Targets({ group: { TargetGroupArn, TargetType, VpcId, Port } }: { group
 }
 
 const timing = numbers({
-  HealthCheckIntervalSeconds: 'Interval in seconds',
-  HealthCheckTimeoutSeconds: 'Timeout in seconds',
+  HealthCheckIntervalSeconds: 'Interval (seconds)',
+  HealthCheckTimeoutSeconds: 'Timeout (seconds)',
   HealthyThresholdCount: 'Healthy threshold',
   UnhealthyThresholdCount: 'Unhealthy threshold',
 });
@@ -162,6 +166,7 @@ const timing = numbers({
 function HealthCheck({ group: g }: { group: TargetGroup }) {
   const edit = action({
     label: 'Edit health check',
+    needs: 'elasticloadbalancing:ModifyTargetGroup',
     wide: true,
     initial: {
       protocol: g.HealthCheckProtocol ?? 'TCP',
@@ -216,29 +221,30 @@ function HealthCheck({ group: g }: { group: TargetGroup }) {
 const httpLabels: Labels = {
   'load_balancing.algorithm.type': ['Algorithm', 'round_robin', 'least_outstanding_requests', 'weighted_random'],
   'load_balancing.algorithm.anomaly_mitigation': ['Anomaly mitigation', 'off', 'on'],
-  'slow_start.duration_seconds': ['Slow start in seconds'],
+  'slow_start.duration_seconds': ['Slow start (seconds)'],
   'stickiness.enabled': ['Stickiness'],
-  'stickiness.type': ['Type of stickiness', 'lb_cookie', 'app_cookie'],
-  'stickiness.lb_cookie.duration_seconds': ["Seconds of the balancer's cookie"],
-  'stickiness.app_cookie.cookie_name': ["Name of the application's cookie"],
-  'stickiness.app_cookie.duration_seconds': ["Seconds of the application's cookie"],
+  'stickiness.type': ['Stickiness type', 'lb_cookie', 'app_cookie'],
+  'stickiness.lb_cookie.duration_seconds': ['Load balancer cookie duration (seconds)'],
+  'stickiness.app_cookie.cookie_name': ['Application cookie name'],
+  'stickiness.app_cookie.duration_seconds': ['Application cookie duration (seconds)'],
 };
 
 const udpLabels: Labels = {
-  'deregistration_delay.connection_termination.enabled': ['Close connections after the delay'],
+  'deregistration_delay.connection_termination.enabled': ['Terminate connections on deregistration'],
   'stickiness.enabled': ['Stickiness by source address'],
 };
 
 const tcpLabels: Labels = {
   ...udpLabels,
-  'preserve_client_ip.enabled': ["Preserve the client's address"],
+  'preserve_client_ip.enabled': ['Preserve client IP addresses'],
   'proxy_protocol_v2.enabled': ['Proxy protocol v2'],
 };
 
 const GroupAttributes = ({ group: { TargetGroupArn, Protocol } }: { group: TargetGroup }) => (
   <AttributesPanel
+    needs="elasticloadbalancing:ModifyTargetGroupAttributes"
     labels={{
-      'deregistration_delay.timeout_seconds': ['Deregistration delay in seconds'],
+      'deregistration_delay.timeout_seconds': ['Deregistration delay (seconds)'],
       ...(isHTTP(Protocol) ? httpLabels : Protocol?.endsWith('UDP') ? udpLabels : tcpLabels),
     }}
     call={elbv2(DescribeTargetGroupAttributesCommand, { TargetGroupArn }).map(valuesOf)}

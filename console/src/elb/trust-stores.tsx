@@ -17,13 +17,18 @@ const trustStores = allPages((Marker) =>
 
 const create = action({
   label: 'Create trust store',
+  needs: 'elasticloadbalancing:CreateTrustStore',
   primary: true,
   initial: { Name: '', CaCertificatesBundleS3Bucket: '', CaCertificatesBundleS3Key: '' },
   fields: ({ bind }) => (
     <>
       <TextField label="Name" {...bind('Name')} />
       <TextField label="Bucket" {...bind('CaCertificatesBundleS3Bucket')} />
-      <TextField label="Key" description="Of a bundle in PEM format." {...bind('CaCertificatesBundleS3Key')} />
+      <TextField
+        label="Key"
+        description="The object key of a CA bundle in PEM format."
+        {...bind('CaCertificatesBundleS3Key')}
+      />
     </>
   ),
   calls: (v) => elbv2(CreateTrustStoreCommand, v),
@@ -33,6 +38,7 @@ const create = action({
 const remove = (rows: TrustStore[]) =>
   deletion(rows, {
     noun: 'trust store',
+    needs: 'elasticloadbalancing:DeleteTrustStore',
     name: (s) => s.Name,
     call: ({ TrustStoreArn }) => elbv2(DeleteTrustStoreCommand, { TrustStoreArn }),
     next: '/elb/trust-stores',
@@ -46,7 +52,7 @@ export const TrustStores = () => (
     id={(s) => s.Name ?? ''}
     columns={{
       Name: (s) => s.Name,
-      Authorities: (s) => s.NumberOfCaCertificates,
+      'CA certificates': (s) => s.NumberOfCaCertificates,
       'Revoked certificates': (s) => s.TotalRevokedEntries,
     }}
     actions={(rows) => [remove(rows), create]}

@@ -1,11 +1,11 @@
 import Box from '@cloudscape-design/components/box';
-import Button from '@cloudscape-design/components/button';
 import Link from '@cloudscape-design/components/link';
 import ProgressBar from '@cloudscape-design/components/progress-bar';
 import StatusIndicator from '@cloudscape-design/components/status-indicator';
 import type { ReactNode } from 'react';
 import { useAccess } from '../access';
 import { attentionOf, status } from '../operator/api';
+import { Actions } from '../parts/action';
 import { Failure, isDenied } from '../parts/failure';
 import { bytes } from '../parts/format';
 import { lazy } from '../parts/lazy';
@@ -58,15 +58,24 @@ function Figures({ of }: { of: Usage }) {
           {buckets === 0 && (
             <div>
               <Box variant="p">A bucket holds files, for you and for any tool that speaks S3.</Box>
-              <Button variant="primary" href="/s3/buckets?dialog=create">
-                Create your first bucket
-              </Button>
+              <Actions
+                actions={[
+                  {
+                    label: 'Create your first bucket',
+                    needs: 's3:CreateBucket',
+                    primary: true,
+                    href: '/s3/buckets?dialog=create',
+                  },
+                ]}
+              />
             </div>
           )}
           {instances === 0 && (
             <div>
               <Box variant="p">An instance is a virtual machine. The defaults give one that you can log in to.</Box>
-              <Button href="/ec2/launch">Launch your first instance</Button>
+              <Actions
+                actions={[{ label: 'Launch your first instance', needs: 'ec2:RunInstances', href: '/ec2/launch' }]}
+              />
             </div>
           )}
         </Columns>
@@ -131,9 +140,9 @@ function Welcome() {
   return (
     <>
       <Panel title="Welcome" actions={[{ label: 'Open buckets', href: '/s3/buckets' }]}>
-        <Box variant="p">The navigation has what your policies let you list.</Box>
+        <Box variant="p">The navigation pane shows the resources that you have permission to list.</Box>
         <Box variant="p" color="text-body-secondary">
-          The figures of this account are left out, because they need the right aureole:GetAccountUsage.
+          Account usage is hidden because it requires the permission aureole:GetAccountUsage.
         </Box>
       </Panel>
       {!!buckets?.length && (

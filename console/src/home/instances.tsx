@@ -23,7 +23,7 @@ export function Instances() {
         Instance: (i) => nameOf(i) || i.InstanceId,
         State: (i) => <State value={i.State?.Name} />,
         Type: (i) => i.InstanceType,
-        'Public address': (i) => i.PublicIpAddress,
+        'Public IPv4 address': (i) => i.PublicIpAddress,
       }}
       empty="No instance is running."
     />

@@ -1,30 +1,63 @@
 import Box from '@cloudscape-design/components/box';
-import { Call } from '../aws/call';
+import { useEffect, useState } from 'react';
 import { Failure, isDenied } from '../parts/failure';
-import { Load } from '../parts/load';
+import { Loading, readTimeout } from '../parts/load';
 import { Page } from '../parts/page';
 import { ResourceTable } from '../parts/table';
 import { useParameter } from '../parts/url';
 import type { Hit } from '../section';
 import { sections } from '../sections';
 
-/** Asks every section, a few calls at a time. A kind of resource that cannot be listed does not fail the search. */
-async function searchAll(text: string, signal: AbortSignal) {
-  const modules = await Promise.all(sections.map((section) => section.search?.()));
-  const queue = modules.flatMap((module) => Object.entries(module?.search(text) ?? {})).values();
-  const hits: (Hit & { kind: string })[] = [];
-  const failures: { kind: string; error: Error }[] = [];
+/** Leaves some of the browser's six connections to the server free. */
+const concurrency = 4;
+
+/** The result for one resource type. */
+interface Outcome {
+  kind: string;
+  hits?: Hit[];
+  error?: Error;
+}
+
+/** Reports each resource type as soon as it is searched. Each has its own timeout, so a slow one fails no other. */
+async function searchAll(text: string, signal: AbortSignal, report: (outcome: Outcome) => void) {
+  const limited = () => AbortSignal.any([signal, AbortSignal.timeout(readTimeout)]);
+  async function* searches() {
+    for (const { title, search } of sections) {
+      try {
+        yield* Object.entries((await search?.())?.search(text) ?? {});
+      } catch (error) {
+        report({ kind: title, error: error as Error });
+      }
+    }
+  }
+  const queue = searches();
   const work = async () => {
-    for (const [kind, call] of queue) {
-      await call.run(signal).then(
-        (found) => hits.push(...found.map((hit) => ({ ...hit, kind }))),
-        (error) => failures.push({ kind, error }),
+    for await (const [kind, call] of queue) {
+      if (signal.aborted) return;
+      await call.run(limited()).then(
+        (hits) => report({ kind, hits }),
+        (error) => report({ kind, error }),
       );
     }
   };
-  await Promise.all([work(), work(), work(), work()]);
+  await Promise.all(Array.from({ length: concurrency }, work));
+}
+
+function useSearch(text: string) {
+  const [outcomes, setOutcomes] = useState<Outcome[]>([]);
+  const [done, setDone] = useState(false);
+  useEffect(() => {
+    const left = new AbortController();
+    void searchAll(text, left.signal, (outcome) => setOutcomes((old) => [...old, outcome])).then(() => setDone(true));
+    return () => left.abort();
+  }, [text]);
   const exact = (hit: Hit) => Number(hit.id === text || hit.name === text);
-  return { hits: hits.sort((a, b) => exact(b) - exact(a) || a.kind.localeCompare(b.kind)), failures };
+  const hits = outcomes.flatMap(({ kind, hits = [] }) => hits.map((hit) => ({ ...hit, kind })));
+  return {
+    done,
+    hits: hits.sort((a, b) => exact(b) - exact(a) || a.kind.localeCompare(b.kind)),
+    failures: outcomes.flatMap(({ kind, error }) => (error ? { kind, error } : [])),
+  };
 }
 
 function Incomplete({ failures }: { failures: { kind: string; error: Error }[] }) {
@@ -43,26 +76,31 @@ function Incomplete({ failures }: { failures: { kind: string; error: Error }[] }
   );
 }
 
+function Results({ text }: { text: string }) {
+  const { hits, failures, done } = useSearch(text);
+  return (
+    <>
+      <ResourceTable
+        title="Results"
+        description={done ? 'Search complete.' : <Loading />}
+        rows={hits}
+        id={(hit) => hit.href + hit.id}
+        href={(hit) => hit.href}
+        columns={{ Name: (hit) => hit.name || hit.id, ID: (hit) => hit.id, 'Resource type': (hit) => hit.kind }}
+        empty={done ? 'Nothing was found. To find objects, search for BUCKET/PREFIX.' : 'No results yet.'}
+      />
+      <Incomplete failures={failures} />
+    </>
+  );
+}
+
 export function SearchResults() {
   const [text] = useParameter('for');
+  const [attempt, setAttempt] = useState(0);
   if (!text) return <Page title="Search">Type an ID, a name or a tag into the search box.</Page>;
   return (
-    <Page title={`Search for ${text}`}>
-      <Load call={Call.of('', (signal) => searchAll(text, signal), `search ${text}`)}>
-        {({ hits, failures }) => (
-          <>
-            <ResourceTable
-              title="Results"
-              rows={hits}
-              id={(hit) => hit.href + hit.id}
-              href={(hit) => hit.href}
-              columns={{ Name: (hit) => hit.name || hit.id, ID: (hit) => hit.id, 'Found in': (hit) => hit.kind }}
-              empty="Nothing was found. To find objects, search for BUCKET/PREFIX."
-            />
-            <Incomplete failures={failures} />
-          </>
-        )}
-      </Load>
+    <Page title={`Search for ${text}`} onReload={() => setAttempt(attempt + 1)}>
+      <Results key={`${attempt} ${text}`} text={text} />
     </Page>
   );
 }

@@ -25,6 +25,7 @@ const passwordPolicy = iam(GetAccountPasswordPolicyCommand, {})
 const setAlias = (AccountAlias = '') =>
   action({
     label: 'Set alias',
+    needs: 'iam:CreateAccountAlias',
     initial: { AccountAlias },
     fields: (form) => (
       <TextField label="Alias" description="Lowercase letters, digits and hyphens." {...form.bind('AccountAlias')} />
@@ -36,6 +37,7 @@ const setAlias = (AccountAlias = '') =>
 const deleteAlias = (AccountAlias: string | undefined) =>
   action({
     label: 'Delete alias',
+    needs: 'iam:DeleteAccountAlias',
     disabled: !AccountAlias,
     destroys: [`account alias ${AccountAlias}`],
     calls: () => iam(DeleteAccountAliasCommand, { AccountAlias }),
@@ -45,8 +47,8 @@ const deleteAlias = (AccountAlias: string | undefined) =>
 /** The members of a password policy, with their labels. */
 const numbers = [
   ['MinimumPasswordLength', 'Minimum length'],
-  ['MaxPasswordAge', 'Days until a password expires'],
-  ['PasswordReusePrevention', 'Earlier passwords that cannot be used again'],
+  ['MaxPasswordAge', 'Password expiration (days)'],
+  ['PasswordReusePrevention', 'Number of passwords to remember'],
 ] as const;
 
 const flags = [
@@ -61,6 +63,7 @@ const flags = [
 const editPasswordPolicy = ({ ExpirePasswords: _, ...initial }: PasswordPolicy = { MinimumPasswordLength: 8 }) =>
   action({
     label: 'Edit password policy',
+    needs: 'iam:UpdateAccountPasswordPolicy',
     initial,
     fields: ({ values, set }) => (
       <>
@@ -87,6 +90,7 @@ const editPasswordPolicy = ({ ExpirePasswords: _, ...initial }: PasswordPolicy =
 const deletePasswordPolicy = (policy: PasswordPolicy | undefined) =>
   action({
     label: 'Use the default',
+    needs: 'iam:DeleteAccountPasswordPolicy',
     disabled: !policy,
     destroys: ['password policy of the account'],
     calls: () => iam(DeleteAccountPasswordPolicyCommand, {}),
@@ -123,7 +127,7 @@ export function Account() {
       >
         <Load call={passwordPolicy}>{(current) => <Rules policy={current} />}</Load>
       </Panel>
-      {session?.arn.endsWith(':root') && <MFADevices user={session.account} title="MFA devices of the root" />}
+      {session?.arn.endsWith(':root') && <MFADevices user={session.account} title="Root user MFA devices" />}
     </Page>
   );
 }

@@ -137,7 +137,10 @@ export function Audit() {
   const query = parseQuery(search);
   const input = lookupInput(query);
   return (
-    <Page title="Audit" description="Who has called what, the newest first. Calls about objects are not listed here.">
+    <Page
+      title="Audit log"
+      description="CloudTrail management events, newest first. S3 data events are not listed here."
+    >
       <Panel title="Search">
         <Stack>
           <SearchForm key={search} query={query} />
@@ -185,7 +188,7 @@ export function AuditEvent() {
           Result: <Outcome event={event} />,
           'Event source': event.EventSource,
           'Access key ID': event.AccessKeyId,
-          'Source address': record.sourceIPAddress,
+          'Source IP address': record.sourceIPAddress,
           'Request ID': record.requestID,
           Resources: resourceNames(event, 20),
           ...(record.errorMessage && { Message: record.errorMessage.replace(/ Encoded authorization .*/s, '') }),

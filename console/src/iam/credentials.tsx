@@ -68,6 +68,7 @@ endpoint_url = ${settings.endpoint}
 const createAccessKey = (UserName: string) =>
   action({
     label: 'Create access key',
+    needs: 'iam:CreateAccessKey',
     primary: true,
     fields: () => `Whoever has the key can do all that ${UserName} may do. A user can have two keys.`,
     calls: () => iam(CreateAccessKeyCommand, { UserName }),
@@ -81,6 +82,7 @@ function setStatus(label: string, Status: StatusType, selected: AccessKeyMetadat
   const keys = selected.filter((key) => key.Status !== Status);
   return action({
     label,
+    needs: 'iam:UpdateAccessKey',
     disabled: keys.length === 0,
     fields: () => `The server will ${Status === 'Active' ? 'accept' : 'refuse'} requests signed with ${idsOf(keys)}.`,
     calls: () =>
@@ -92,6 +94,7 @@ function setStatus(label: string, Status: StatusType, selected: AccessKeyMetadat
 const deleteAccessKeys = (keys: AccessKeyMetadata[]) =>
   action({
     label: 'Delete',
+    needs: 'iam:DeleteAccessKey',
     disabled: keys.length === 0,
     destroys: keys.map((key) => `access key ${key.AccessKeyId}`),
     calls: () => keys.map(({ UserName, AccessKeyId }) => iam(DeleteAccessKeyCommand, { UserName, AccessKeyId })),
@@ -130,6 +133,7 @@ export function PasswordFields({ form, description }: { form: Pick<Form<NewPassw
 const setPassword = (UserName: string, login: LoginProfile | undefined) =>
   action({
     label: 'Set password',
+    needs: ['iam:UpdateLoginProfile', 'iam:CreateLoginProfile'],
     initial: { Password: '', PasswordResetRequired: false },
     fields: (form) => <PasswordFields form={form} />,
     calls: (values): Call<unknown>[] => {
@@ -146,6 +150,7 @@ const setPassword = (UserName: string, login: LoginProfile | undefined) =>
 const deletePassword = (UserName: string, login: LoginProfile | undefined) =>
   action({
     label: 'Delete password',
+    needs: 'iam:DeleteLoginProfile',
     disabled: !login,
     destroys: [`console password of ${UserName}`],
     calls: () => iam(DeleteLoginProfileCommand, { UserName }),
@@ -165,7 +170,7 @@ export function Credentials({ user }: { user: string }) {
                 of={{
                   'Password created': time(profile.CreateDate),
                   'Must choose a new password': yesNo(profile.PasswordResetRequired),
-                  'Signs in at': (
+                  'Console sign-in link': (
                     <Code name="sign-in link" text={`${location.origin}/?account=${getSession()?.account}`} />
                   ),
                 }}

@@ -1,5 +1,6 @@
 import { Call } from '../aws/call';
 import { action } from '../parts/action';
+import type { Needs } from '../parts/permissions';
 import { preparedAction } from '../parts/prepared';
 import { type Holder, policiesOf, removalOf } from './holders';
 
@@ -20,7 +21,7 @@ interface Plan {
 }
 
 /** Returns the action that deletes entities of a kind together with all that depends on them, and names each part. */
-export function deletion(kind: string, next: string, plans: Plan[]) {
+export function deletion(needs: Needs, kind: string, next: string, plans: Plan[]) {
   const read = async (signal: AbortSignal) => {
     const [destroys, calls]: [string[], Call<unknown>[]] = [[], []];
     // One entity at a time, to stay below the account's limit of concurrent calls.
@@ -34,6 +35,7 @@ export function deletion(kind: string, next: string, plans: Plan[]) {
   const done = `Deleted: ${plans.map((plan) => plan.name).join(', ')}.`;
   return preparedAction({
     label: 'Delete',
+    needs,
     disabled: plans.length === 0,
     call: Call.of('', read),
     define: ({ destroys, calls }) => action({ label: 'Delete', destroys, calls: () => calls, done, next }),

@@ -15,6 +15,7 @@ import { Permissions, simulate } from './permissions';
 
 const createGroup = action({
   label: 'Create group',
+  needs: 'iam:CreateGroup',
   primary: true,
   initial: { GroupName: '', users: [] as string[], arns: [] as string[] },
   fields: (form) => (
@@ -35,6 +36,7 @@ const createGroup = action({
 
 const deleteGroups = (all: GroupInfo[]) =>
   deletion(
+    'iam:DeleteGroup',
     'group',
     '/iam/groups',
     all.map(({ GroupName = '' }) => ({

@@ -43,7 +43,7 @@ export const iam: Section = {
     { path: '/iam/why/:requestId', page: lazy(() => import('./why'), 'Why') },
     {
       path: '/iam/audit',
-      label: 'Audit',
+      label: 'Audit log',
       needs: 'cloudtrail:LookupEvents',
       page: lazy(() => import('./audit'), 'Audit'),
     },

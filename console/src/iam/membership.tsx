@@ -31,6 +31,7 @@ export function Membership({ of, name }: { of: 'user' | 'group'; name: string })
   const pair = (otherName: string): [string, string] => (of === 'user' ? [name, otherName] : [otherName, name]);
   const add = action({
     label: of === 'user' ? 'Add to groups' : 'Add users',
+    needs: 'iam:AddUserToGroup',
     initial: { names: [] as string[] },
     fields: (form) => <MultiselectField label={title} choices={choices} {...form.bind('names')} />,
     calls: ({ names }) => {
@@ -42,6 +43,7 @@ export function Membership({ of, name }: { of: 'user' | 'group'; name: string })
   const remove = (names: string[]) =>
     action({
       label: 'Remove',
+      needs: 'iam:RemoveUserFromGroup',
       disabled: names.length === 0,
       fields: () => names.map((n) => `${pair(n).join(' will leave the group ')}.`).join(' '),
       calls: () => names.map((n) => leave(...pair(n))),

@@ -22,6 +22,7 @@ export const deviceSteps = ({ UserName, SerialNumber }: MFADevice): Step[] => [
 const removeDevices = (devices: MFADevice[]) =>
   action({
     label: 'Remove',
+    needs: 'iam:DeactivateMFADevice',
     disabled: devices.length === 0,
     destroys: devices.map((device) => `MFA device ${device.SerialNumber}`),
     calls: () => devices.flatMap(deviceSteps).map(([, call]) => call),

@@ -18,12 +18,16 @@ export const heldURL = ({ holder, name, arn }: HeldPolicy) =>
 
 export const simulate = (principal: string | undefined) => ({
   label: 'Simulate',
+  needs: 'iam:SimulatePrincipalPolicy',
   href: url('/iam/simulator', { principal }),
 });
+
+const entityTypes = { user: 'User', group: 'Group', role: 'Role' };
 
 const attachPolicies = (holder: Holder) =>
   action({
     label: 'Attach policies',
+    needs: `iam:Attach${entityTypes[holder.kind]}Policy`,
     initial: { arns: [] as string[] },
     fields: (form) => <MultiselectField label="Policies" choices={policyChoices} {...form.bind('arns')} />,
     calls: ({ arns }) => {
@@ -36,6 +40,7 @@ const attachPolicies = (holder: Holder) =>
 const createInline = (holder: Holder, existing: HeldPolicy[] = []) =>
   action({
     label: 'Create inline policy',
+    needs: `iam:Put${entityTypes[holder.kind]}Policy`,
     wide: true,
     initial: { name: '', document: examplePolicy },
     fields: (form) => (
@@ -57,6 +62,7 @@ const createInline = (holder: Holder, existing: HeldPolicy[] = []) =>
 const editInline = (policy: HeldPolicy) =>
   preparedAction({
     label: 'Edit policy',
+    needs: `iam:Put${entityTypes[policy.holder.kind]}Policy`,
     call: documentOf(policy),
     define: (document) =>
       action({
@@ -69,11 +75,12 @@ const editInline = (policy: HeldPolicy) =>
       }),
   });
 
-function removePolicies(policies: HeldPolicy[]) {
+function removePolicies(holder: Holder, policies: HeldPolicy[]) {
   const inline = policies.filter((p) => !p.arn).map((p) => `inline policy ${p.name}`);
   const attached = policies.filter((p) => p.arn).map((p) => p.name);
   return action({
     label: 'Remove',
+    needs: [`iam:Detach${entityTypes[holder.kind]}Policy`, `iam:Delete${entityTypes[holder.kind]}Policy`],
     disabled: policies.length === 0,
     destroys: inline.length > 0 ? inline : undefined,
     fields: () => attached.length > 0 && `These policies are detached, and continue to exist: ${attached.join(', ')}.`,
@@ -91,6 +98,7 @@ function Boundary({ boundary }: { boundary: NonNullable<Holder['boundary']> }) {
   const { data: current = '' } = useCall(boundary.arn);
   const set = action({
     label: 'Set boundary',
+    needs: ['iam:PutUserPermissionsBoundary', 'iam:PutRolePermissionsBoundary'],
     initial: { arn: current },
     fields: (form) => <SelectField label="Policy" choices={policyChoices} {...form.bind('arn')} />,
     calls: ({ arn }) => {
@@ -101,6 +109,7 @@ function Boundary({ boundary }: { boundary: NonNullable<Holder['boundary']> }) {
   });
   const remove = action({
     label: 'Remove boundary',
+    needs: ['iam:DeleteUserPermissionsBoundary', 'iam:DeleteRolePermissionsBoundary'],
     disabled: !current,
     fields: () => `The policy ${lastName(current)} will no longer limit what the other policies allow.`,
     calls: () => boundary.delete,
@@ -141,7 +150,7 @@ export function Permissions({ holder, readOnly }: { holder: Holder; readOnly?: b
         columns={columns}
         empty={`The ${holder.kind} has no policies.`}
         actions={(selected) =>
-          readOnly ? [] : [removePolicies(selected), createInline(holder, policies), attachPolicies(holder)]
+          readOnly ? [] : [removePolicies(holder, selected), createInline(holder, policies), attachPolicies(holder)]
         }
       />
       {holder.kind === 'user' && (

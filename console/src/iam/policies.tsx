@@ -26,6 +26,7 @@ import { IAMTags } from './tags';
 
 const createPolicy = action({
   label: 'Create policy',
+  needs: 'iam:CreatePolicy',
   primary: true,
   wide: true,
   initial: { PolicyName: '', description: '', PolicyDocument: examplePolicy },
@@ -41,7 +42,7 @@ const createPolicy = action({
   next: (out) => policyURL(out.Policy?.Arn),
 });
 
-/** Finds what depends on a policy. A boundary is not removed on the way, since that would give its holders rights. */
+/** Finds what depends on a policy. A boundary is not removed on the way, since that would give its holders permissions. */
 const dependents = (arn: string): Call<Step[]>[] => [
   holdersOf(arn, 'PermissionsBoundary').map((bounded) => {
     if (bounded.length === 0) return [];
@@ -58,6 +59,7 @@ const dependents = (arn: string): Call<Step[]>[] => [
 
 const deletePolicies = (all: PolicyInfo[]) =>
   deletion(
+    'iam:DeletePolicy',
     'policy',
     '/iam/policies',
     (all.some((policy) => isAWSManaged(policy.Arn)) ? [] : all).map(({ PolicyName, Arn = '' }) => ({
@@ -80,7 +82,7 @@ export function Policies() {
         Name: (policy) => policy.PolicyName,
         Type: (policy) => policyType(policy.Arn),
         Attachments: (policy) => policy.AttachmentCount,
-        Changed: (policy) => !isAWSManaged(policy.Arn) && time(policy.UpdateDate),
+        'Last modified': (policy) => !isAWSManaged(policy.Arn) && time(policy.UpdateDate),
       }}
       actions={(selected) => [deletePolicies(selected), createPolicy]}
     />
@@ -99,7 +101,7 @@ export function Policy() {
         ARN: <ARN value={policy.Arn} />,
         Type: policyType(policy.Arn),
         Description: policy.Description,
-        ...(own && { Created: time(policy.CreateDate), Changed: time(policy.UpdateDate) }),
+        ...(own && { Created: time(policy.CreateDate), 'Last modified': time(policy.UpdateDate) }),
       })}
       actions={(policy) => (own ? [deletePolicies([policy])] : [])}
       tabs={(policy) => ({
@@ -119,6 +121,7 @@ export function Policy() {
           Versions: <PolicyVersions arn={PolicyArn} />,
           Tags: (
             <IAMTags
+              needs={['iam:TagPolicy', 'iam:UntagPolicy']}
               tags={policy.Tags}
               tag={(Tags) => iam(TagPolicyCommand, { PolicyArn, Tags })}
               untag={(TagKeys) => iam(UntagPolicyCommand, { PolicyArn, TagKeys })}

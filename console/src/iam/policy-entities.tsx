@@ -29,6 +29,7 @@ const roleNames = roles.map((all) => all.map(({ RoleName = '' }) => RoleName));
 const attach = (arn: string) =>
   action({
     label: 'Attach',
+    needs: ['iam:AttachUserPolicy', 'iam:AttachGroupPolicy', 'iam:AttachRolePolicy'],
     initial: { user: [] as string[], group: [] as string[], role: [] as string[] },
     fields: (form) => (
       <>
@@ -48,6 +49,7 @@ const attach = (arn: string) =>
 const detach = (arn: string, entities: Entity[]) =>
   action({
     label: 'Detach',
+    needs: ['iam:DetachUserPolicy', 'iam:DetachGroupPolicy', 'iam:DetachRolePolicy'],
     disabled: entities.length === 0,
     fields: () => `The policy will no longer apply to: ${entities.map(describe).join(', ')}.`,
     calls: () => entities.map(({ kind, name }) => holderOf(kind, name).detach(arn)),
@@ -70,7 +72,11 @@ export function PolicyEntities({ arn }: { arn: string }) {
         rows={holdersOf(arn, 'PermissionsPolicy')}
         actions={(selected) => [detach(arn, selected), attach(arn)]}
       />
-      <ResourceTable<Entity> {...table} title="Permissions boundary of" rows={holdersOf(arn, 'PermissionsBoundary')} />
+      <ResourceTable<Entity>
+        {...table}
+        title="Attached as a permissions boundary"
+        rows={holdersOf(arn, 'PermissionsBoundary')}
+      />
     </Stack>
   );
 }

@@ -31,6 +31,7 @@ export const deleteVersion = (PolicyArn: string, { VersionId }: PolicyVersion) =
 export const editPolicy = (PolicyArn: string) =>
   preparedAction({
     label: 'Edit policy',
+    needs: 'iam:CreatePolicyVersion',
     call: managedDocument(PolicyArn).chain('versions', async (document, signal) => ({
       document: indentJSON(document),
       versions: await versionsOf(PolicyArn).run(signal),
@@ -56,6 +57,7 @@ export const editPolicy = (PolicyArn: string) =>
 const setDefault = (PolicyArn: string, [version, ...others]: PolicyVersion[]) =>
   action({
     label: 'Set as default',
+    needs: 'iam:SetDefaultPolicyVersion',
     disabled: !version || version.IsDefaultVersion || others.length > 0,
     fields: () => `Version ${version?.VersionId} will apply at once to all that use the policy.`,
     calls: () => iam(SetDefaultPolicyVersionCommand, { PolicyArn, VersionId: version?.VersionId }),
@@ -65,6 +67,7 @@ const setDefault = (PolicyArn: string, [version, ...others]: PolicyVersion[]) =>
 const deleteVersions = (arn: string, versions: PolicyVersion[]) =>
   action({
     label: 'Delete versions',
+    needs: 'iam:DeletePolicyVersion',
     disabled: versions.length === 0 || versions.some((v) => v.IsDefaultVersion),
     destroys: versions.map((v) => `version ${v.VersionId}`),
     calls: () => versions.map((v) => deleteVersion(arn, v)),

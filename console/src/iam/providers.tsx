@@ -40,6 +40,7 @@ function ProviderFields({ form }: { form: Pick<Form<{ audiences: string; thumbpr
 
 const addProvider = action({
   label: 'Add provider',
+  needs: 'iam:CreateOpenIDConnectProvider',
   primary: true,
   initial: { Url: '', audiences: '', thumbprints: '' },
   fields: (form) => (
@@ -63,6 +64,11 @@ function editProvider(OpenIDConnectProviderArn: string, provider: GetOpenIDConne
   const target = { OpenIDConnectProviderArn };
   return action({
     label: 'Edit',
+    needs: [
+      'iam:AddClientIDToOpenIDConnectProvider',
+      'iam:RemoveClientIDFromOpenIDConnectProvider',
+      'iam:UpdateOpenIDConnectProviderThumbprint',
+    ],
     initial: { audiences: old.join('\n'), thumbprints: oldThumbprints.join('\n') },
     fields: (form) => <ProviderFields form={form} />,
     calls: (values) => {
@@ -85,6 +91,7 @@ function editProvider(OpenIDConnectProviderArn: string, provider: GetOpenIDConne
 const deleteProviders = (arns: string[]) =>
   action({
     label: 'Delete',
+    needs: 'iam:DeleteOpenIDConnectProvider',
     disabled: arns.length === 0,
     destroys: arns.map((arn) => `identity provider ${providerName(arn)}`),
     fields: () => 'Roles that trust a deleted provider remain, but its tokens no longer get them.',
@@ -126,6 +133,7 @@ export function Provider() {
       tabs={(provider) => ({
         Tags: (
           <IAMTags
+            needs={['iam:TagOpenIDConnectProvider', 'iam:UntagOpenIDConnectProvider']}
             tags={provider.Tags}
             tag={(Tags) => iam(TagOpenIDConnectProviderCommand, { ...target, Tags })}
             untag={(TagKeys) => iam(UntagOpenIDConnectProviderCommand, { ...target, TagKeys })}

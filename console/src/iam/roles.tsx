@@ -18,7 +18,7 @@ import type { Call } from '../aws/call';
 import { iam } from '../aws/iam';
 import { action } from '../parts/action';
 import { MultiselectField, TextField } from '../parts/fields';
-import { time } from '../parts/format';
+import { duration, time } from '../parts/format';
 import { DetailPage, Panel, Stack } from '../parts/page';
 import { PolicyDocument, PolicyField, policyText } from '../parts/policy';
 import { ResourceTable } from '../parts/table';
@@ -47,6 +47,7 @@ const newProfile = (RoleName: string | undefined): Call<unknown>[] => [
 const createRole = () =>
   action({
     label: 'Create role',
+    needs: 'iam:CreateRole',
     primary: true,
     wide: true,
     initial: { RoleName: '', description: '', arns: [] as string[], ...initialTrust() },
@@ -74,6 +75,7 @@ const createRole = () =>
 const editRole = (role: RoleInfo) =>
   action({
     label: 'Edit',
+    needs: 'iam:UpdateRole',
     initial: { Description: role.Description ?? '', seconds: `${role.MaxSessionDuration}` },
     fields: (form) => (
       <>
@@ -98,6 +100,7 @@ const editRole = (role: RoleInfo) =>
 const editTrust = ({ RoleName, AssumeRolePolicyDocument }: RoleInfo) =>
   action({
     label: 'Edit trust policy',
+    needs: 'iam:UpdateAssumeRolePolicy',
     wide: true,
     initial: { PolicyDocument: policyText(AssumeRolePolicyDocument ?? '') },
     fields: (form) => <PolicyField label="Trust policy" kind="trust" {...form.bind('PolicyDocument')} />,
@@ -108,6 +111,7 @@ const editTrust = ({ RoleName, AssumeRolePolicyDocument }: RoleInfo) =>
 const createProfile = ({ RoleName }: RoleInfo) =>
   action({
     label: 'Create instance profile',
+    needs: 'iam:CreateInstanceProfile',
     fields: () => 'The profile gets the name of the role. The trust policy must allow the service ec2.amazonaws.com.',
     calls: () => newProfile(RoleName),
     done: `The instance profile ${RoleName} is created.`,
@@ -128,6 +132,7 @@ const profileSteps = (RoleName: string | undefined) =>
 
 const deleteRoles = (all: RoleInfo[]) =>
   deletion(
+    ['iam:DeleteServiceLinkedRole', 'iam:DeleteRole'],
     'role',
     '/iam/roles',
     all.map((role) => {
@@ -191,7 +196,7 @@ export function Role() {
         ARN: <ARN value={role.Arn} />,
         Description: role.Description,
         'Trusted entities': trustedEntities(role.AssumeRolePolicyDocument),
-        'Maximum session duration': `${role.MaxSessionDuration} seconds`,
+        'Maximum session duration': duration(role.MaxSessionDuration),
         'Last used': time(role.RoleLastUsed?.LastUsedDate) ?? 'Never',
         Created: time(role.CreateDate),
       })}
@@ -201,6 +206,7 @@ export function Role() {
         'Trust relationships': <Trust role={role} />,
         Tags: (
           <IAMTags
+            needs={['iam:TagRole', 'iam:UntagRole']}
             tags={role.Tags}
             tag={(Tags) => iam(TagRoleCommand, { RoleName, Tags })}
             untag={(TagKeys) => iam(UntagRoleCommand, { RoleName, TagKeys })}

@@ -111,13 +111,13 @@ export function Simulator() {
     if (current) reloadAll();
   }
   return (
-    <Page title="Policy simulator" description="Decides requests as the server would, without carrying them out.">
+    <Page title="Policy simulator" description="Evaluates policies for requests without running them.">
       <Panel title="Requests">
         <Stack>
           <ColumnLayout columns={2}>
             <Stack>
               <SelectField
-                label="Policies of"
+                label="Policy source"
                 choices={sources}
                 value={source}
                 onChange={(chosen) => form.set({ source: chosen, principal: '' })}

@@ -7,7 +7,11 @@ import { decode, newPolicy, providers } from './lists';
 import { providerName } from './names';
 
 const presets = [
-  { value: 'ec2', label: 'EC2 instances', description: 'Programs on an instance get credentials from its metadata.' },
+  {
+    value: 'ec2',
+    label: 'EC2 instances',
+    description: 'Applications on an instance get credentials from its metadata.',
+  },
   { value: 'account', label: 'An account', description: 'Its users and roles, if their own policies allow it too.' },
   {
     value: 'provider',
@@ -69,7 +73,7 @@ export function TrustFields({ form }: { form: Form<Trust> }) {
   return (
     <>
       <SelectField
-        label="Who may assume the role"
+        label="Trusted entity type"
         choices={presets}
         value={preset}
         onChange={(chosen) => form.set({ preset: chosen, custom: trustPolicy(form.values) })}

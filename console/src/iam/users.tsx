@@ -32,6 +32,7 @@ import { IAMTags } from './tags';
 
 const createUser = action({
   label: 'Create user',
+  needs: 'iam:CreateUser',
   primary: true,
   initial: { UserName: '', groups: [] as string[], arns: [] as string[], Password: '', PasswordResetRequired: false },
   fields: (form) => (
@@ -88,6 +89,7 @@ const dependents = (UserName: string): Call<Step[]>[] => [
 
 const deleteUsers = (all: UserInfo[]) =>
   deletion(
+    'iam:DeleteUser',
     'user',
     '/iam/users',
     all.map(({ UserName = '' }) => ({
@@ -131,6 +133,7 @@ export function User() {
         'Security credentials': <Credentials user={UserName} />,
         Tags: (
           <IAMTags
+            needs={['iam:TagUser', 'iam:UntagUser']}
             tags={user.Tags}
             tag={(Tags) => iam(TagUserCommand, { UserName, Tags })}
             untag={(TagKeys) => iam(UntagUserCommand, { UserName, TagKeys })}

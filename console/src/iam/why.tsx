@@ -142,22 +142,19 @@ function Explanation({ denial }: { denial: Denial }) {
           }}
         />
       </Panel>
-      <Statements title="The statement that decided" of={denying.slice(0, 1)} denial={denial} />
+      <Statements title="Deciding statement" of={denying.slice(0, 1)} denial={denial} />
       {denial.decision === 'implicitDeny' && denial.policyType !== 'resource-based policy' && (
-        <Panel
-          title="The statement that is missing"
-          description={`If the request is wanted, the ${denial.policyType} needs this.`}
-        >
+        <Panel title="Missing statement" description={`If the request is wanted, the ${denial.policyType} needs this.`}>
           <PolicyDocument document={JSON.stringify({ Effect: 'Allow', Action: action, Resource: resource }, null, 2)} />
         </Panel>
       )}
-      <Statements title="Further statements that deny" of={denying.slice(1)} denial={denial} />
+      <Statements title="Other Deny statements" of={denying.slice(1)} denial={denial} />
       <Statements
-        title="Statements that allow, but do not suffice"
+        title="Insufficient Allow statements"
         of={matched.filter((s) => s.effect === 'Allow')}
         denial={denial}
       />
-      <Statements title="Statements about the action that do not apply" of={unmatched} denial={denial} />
+      <Statements title="Unmatched statements" of={unmatched} denial={denial} />
     </>
   );
 }
@@ -168,8 +165,8 @@ function AskAdministrator() {
     <div role="alert">
       <Alert header="An administrator can tell you why">
         <Stack>
-          Only those with the right aureole:GetDenial see the policies that decided. Give this link to an administrator
-          of your account soon: the server remembers only its latest refusals.
+          Only those with the permission aureole:GetDenial see the policies that decided. Give this link to an
+          administrator of your account soon: the server remembers only its latest refusals.
           <Code name="link" text={location.href} />
         </Stack>
       </Alert>

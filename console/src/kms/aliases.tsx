@@ -12,6 +12,7 @@ export const aliasName = (typed: string) => `alias/${typed.replace(/^alias\//, '
 const createAlias = (TargetKeyId: string) =>
   action({
     label: 'Create alias',
+    needs: 'kms:CreateAlias',
     initial: { alias: '' },
     fields: (form) => <TextField label="Alias" description="Letters, digits, /, _ and -." {...form.bind('alias')} />,
     calls: ({ alias }) => kms(CreateAliasCommand, { AliasName: aliasName(alias), TargetKeyId }),
@@ -21,6 +22,7 @@ const createAlias = (TargetKeyId: string) =>
 const moveAlias = (TargetKeyId: string) =>
   action({
     label: 'Move alias here',
+    needs: 'kms:UpdateAlias',
     initial: { AliasName: '' },
     fields: (form) => (
       <SelectField
@@ -44,6 +46,7 @@ const moveAlias = (TargetKeyId: string) =>
 const deleteAliases = (names: string[]) =>
   action({
     label: 'Delete alias',
+    needs: 'kms:DeleteAlias',
     disabled: names.length === 0,
     destroys: names,
     fields: () => 'The key stays. Requests that name the alias will fail.',
@@ -57,7 +60,7 @@ export function Aliases({ id, managed }: { id: string; managed: boolean }) {
       title="Aliases"
       rows={listAliases(id)}
       id={(alias) => alias.AliasName ?? ''}
-      columns={{ Name: (a) => a.AliasName, ARN: (a) => a.AliasArn, Changed: (a) => time(a.LastUpdatedDate) }}
+      columns={{ Name: (a) => a.AliasName, ARN: (a) => a.AliasArn, 'Last modified': (a) => time(a.LastUpdatedDate) }}
       actions={(selected) =>
         managed ? [] : [deleteAliases(selected.map((a) => a.AliasName ?? '')), moveAlias(id), createAlias(id)]
       }

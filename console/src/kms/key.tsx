@@ -14,6 +14,7 @@ import { useParams } from 'wouter';
 import { allPages } from '../aws/call';
 import { kms } from '../aws/kms';
 import { action } from '../parts/action';
+import { arnLinks } from '../parts/arn';
 import { TextField } from '../parts/fields';
 import { Code, State, time } from '../parts/format';
 import { Load, useCall } from '../parts/load';
@@ -31,6 +32,7 @@ function KeyPolicy({ id: KeyId, managed }: { id: string; managed: boolean }) {
   const { data } = useCall(policy);
   const edit = action({
     label: 'Edit policy',
+    needs: 'kms:PutKeyPolicy',
     wide: true,
     initial: { Policy: policyText(data ?? '') },
     fields: (form) => (
@@ -58,11 +60,18 @@ function KeyPolicy({ id: KeyId, managed }: { id: string; managed: boolean }) {
 const revokeGrants = (KeyId: string, grants: GrantListEntry[]) =>
   action({
     label: 'Revoke',
+    needs: 'kms:RevokeGrant',
     disabled: grants.length === 0,
     destroys: grants.map((grant) => `grant ${grant.Name || grant.GrantId} for ${grant.GranteePrincipal}`),
     calls: () => grants.map(({ GrantId }) => kms(RevokeGrantCommand, { KeyId, GrantId })),
     done: `Revoked: ${grants.map((grant) => grant.Name || grant.GrantId).join(', ')}.`,
   });
+
+function constraintsOf({ Constraints = {} }: GrantListEntry) {
+  const { EncryptionContextEquals: equals, EncryptionContextSubset: subset } = Constraints;
+  const pairs = Object.entries(equals ?? subset ?? {}).map(([key, value]) => `${key}=${value}`);
+  return pairs.length > 0 && `Encryption context ${equals ? 'equals' : 'includes'} ${pairs.join(', ')}`;
+}
 
 function Grants({ id: KeyId }: { id: string }) {
   return (
@@ -75,9 +84,9 @@ function Grants({ id: KeyId }: { id: string }) {
       id={(grant) => grant.GrantId ?? ''}
       columns={{
         Name: (grant) => grant.Name || grant.GrantId,
-        Grantee: (grant) => grant.GranteePrincipal,
+        Grantee: (grant) => arnLinks(grant.GranteePrincipal),
         Operations: (grant) => grant.Operations?.join(', '),
-        Constraints: (grant) => grant.Constraints && JSON.stringify(grant.Constraints),
+        Constraints: (grant) => constraintsOf(grant),
         Created: (grant) => time(grant.CreationDate),
       }}
       actions={(grants) => [revokeGrants(KeyId, grants)]}
@@ -100,6 +109,7 @@ function PublicKey({ id: KeyId }: { id: string }) {
 function KeyTags({ id: KeyId }: { id: string }) {
   return (
     <TagsPanel
+      needs={['kms:UntagResource', 'kms:TagResource']}
       tags={listTags(KeyId).map((tags) => tags.map((tag) => ({ Key: tag.TagKey ?? '', Value: tag.TagValue ?? '' })))}
       save={({ changed, removed }) => [
         ...(removed.length ? [kms(UntagResourceCommand, { KeyId, TagKeys: removed })] : []),
@@ -120,6 +130,7 @@ export function Key() {
   const managed = key?.KeyManager === 'AWS';
   const editDescription = action({
     label: 'Edit description',
+    needs: 'kms:UpdateKeyDescription',
     disabled: managed || key?.KeyState === 'PendingDeletion',
     initial: { Description: key?.Description ?? '' },
     fields: (form) => <TextField label="Description" {...form.bind('Description')} />,
@@ -133,10 +144,10 @@ export function Key() {
       properties={(k) => ({
         Aliases: aliases.join(', '),
         State: <State value={k.KeyState} />,
-        ...(k.DeletionDate && { 'To be deleted': time(k.DeletionDate) }),
+        ...(k.DeletionDate && { 'Scheduled deletion date': time(k.DeletionDate) }),
         Description: k.Description,
         Usage: usageOf(k),
-        Spec: k.KeySpec,
+        'Key spec': k.KeySpec,
         Algorithms: (k.SigningAlgorithms ?? k.MacAlgorithms ?? k.EncryptionAlgorithms)?.join(', '),
         'Managed by': managed ? 'The server' : 'The account',
         Created: time(k.CreationDate),

@@ -54,6 +54,7 @@ function createKey() {
   let created: string | undefined;
   return action({
     label: 'Create key',
+    needs: 'kms:CreateKey',
     primary: true,
     initial: {
       alias: '',
@@ -104,12 +105,14 @@ export function stateActions(keys: Pick<ListedKey, 'id' | 'aliases' | 'metadata'
   return [
     action({
       label: 'Enable',
+      needs: 'kms:EnableKey',
       disabled: unless('Disabled'),
       calls: () => keys.map((key) => kms(EnableKeyCommand, { KeyId: key.id })),
       done: `Enabled: ${names.join(', ')}.`,
     }),
     action({
       label: 'Disable',
+      needs: 'kms:DisableKey',
       disabled: unless('Enabled'),
       fields: () => 'While a key is disabled, nothing that it has encrypted can be read. You can enable it again.',
       calls: () => keys.map((key) => kms(DisableKeyCommand, { KeyId: key.id })),
@@ -117,12 +120,13 @@ export function stateActions(keys: Pick<ListedKey, 'id' | 'aliases' | 'metadata'
     }),
     action({
       label: 'Schedule deletion',
+      needs: 'kms:ScheduleKeyDeletion',
       disabled: unless('Enabled', 'Disabled'),
       destroys: names.map((name) => `key ${name} and all data that it has encrypted, when the waiting period ends`),
       initial: { days: '30' },
       fields: (form) => (
         <TextField
-          label="Waiting period in days"
+          label="Waiting period (days)"
           description="7 to 30. During this period, the key cannot be used, and you can cancel the deletion."
           type="number"
           {...form.bind('days')}
@@ -134,6 +138,7 @@ export function stateActions(keys: Pick<ListedKey, 'id' | 'aliases' | 'metadata'
     }),
     action({
       label: 'Cancel deletion',
+      needs: 'kms:CancelKeyDeletion',
       disabled: unless('PendingDeletion'),
       fields: () => 'A key stays disabled until you enable it.',
       calls: () => keys.map((key) => kms(CancelKeyDeletionCommand, { KeyId: key.id })),
@@ -163,7 +168,7 @@ export function Keys() {
         ID: (key) => key.id,
         State: ({ metadata }) => (metadata ? <State value={metadata.KeyState} /> : 'You may not describe this key'),
         Usage: ({ metadata }) => usageOf(metadata),
-        Spec: ({ metadata }) => metadata?.KeySpec,
+        'Key spec': ({ metadata }) => metadata?.KeySpec,
         Description: ({ metadata }) => metadata?.Description,
       }}
       empty="There are no keys yet. A key encrypts objects, volumes or your own data, or signs messages."

@@ -18,12 +18,13 @@ import { ResourceTable } from '../parts/table';
 const editRotation = (KeyId: string, status: GetKeyRotationStatusResponse) =>
   action({
     label: 'Edit rotation',
+    needs: ['kms:EnableKeyRotation', 'kms:DisableKeyRotation'],
     initial: { enabled: !!status.KeyRotationEnabled, days: `${status.RotationPeriodInDays ?? 365}` },
     fields: (form) => (
       <>
         <CheckField label="Rotate automatically" {...form.bind('enabled')} />
         {form.values.enabled && (
-          <TextField label="Period in days" description="90 to 2,560." type="number" {...form.bind('days')} />
+          <TextField label="Rotation period (days)" description="90 to 2,560." type="number" {...form.bind('days')} />
         )}
       </>
     ),
@@ -37,6 +38,7 @@ const editRotation = (KeyId: string, status: GetKeyRotationStatusResponse) =>
 const rotateNow = (KeyId: string) =>
   action({
     label: 'Rotate now',
+    needs: 'kms:RotateKeyOnDemand',
     fields: () => 'The key gets new material. The schedule of automatic rotations stays as it is.',
     calls: () => kms(RotateKeyOnDemandCommand, { KeyId }),
     done: 'The key is rotated.',

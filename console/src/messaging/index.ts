@@ -2,7 +2,7 @@ import { lazy } from '../parts/lazy';
 import type { Section } from '../section';
 
 export const messaging: Section = {
-  title: 'Messaging',
+  title: 'SQS and SNS',
   views: [
     {
       path: '/sqs/queues',

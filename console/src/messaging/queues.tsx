@@ -3,7 +3,9 @@ import {
   DeleteQueueCommand,
   GetQueueAttributesCommand,
   GetQueueUrlCommand,
+  ListMessageMoveTasksCommand,
   ListQueueTagsCommand,
+  type Message,
   PurgeQueueCommand,
   ReceiveMessageCommand,
   SendMessageCommand,
@@ -15,13 +17,16 @@ import {
 import { sqs } from '../aws/sqs';
 import { Monitoring } from '../cloudwatch/monitoring';
 import { action } from '../parts/action';
-import { Code } from '../parts/format';
+import { arnLinks } from '../parts/arn';
+import { SelectField, TextField } from '../parts/fields';
+import { age, bytes, Code, State, time, Wrapped } from '../parts/format';
 import { Load } from '../parts/load';
 import { deletion, useName } from '../parts/named';
 import { DetailPage } from '../parts/page';
 import { ResourceTable } from '../parts/table';
 import { TagsPanel, tagCalls } from '../parts/tags';
 import {
+  type Attributes,
   creation,
   editPolicy,
   editSettings,
@@ -32,44 +37,117 @@ import {
   sending,
   typeOf,
 } from './parts';
-import { findQueues, nameOf, queuePage } from './search';
+import { findQueues, nameOf, queueChoices, queuePage } from './search';
 
 const settings = {
-  VisibilityTimeout: 'Visibility timeout in seconds',
-  MessageRetentionPeriod: 'Retention in seconds',
-  DelaySeconds: 'Delay in seconds',
-  ReceiveMessageWaitTimeSeconds: 'Wait of a receive in seconds',
-  MaximumMessageSize: 'Largest message in bytes',
+  VisibilityTimeout: 'Visibility timeout (seconds)',
+  MessageRetentionPeriod: 'Message retention period (seconds)',
+  DelaySeconds: 'Delivery delay (seconds)',
+  ReceiveMessageWaitTimeSeconds: 'Receive message wait time (seconds)',
+  MaximumMessageSize: 'Maximum message size (bytes)',
   KmsMasterKeyId: 'KMS key',
-  RedrivePolicy: 'Redrive policy',
 };
 
 const remove = (urls: string[]) =>
   deletion(urls, {
     noun: 'queue',
+    needs: 'sqs:DeleteQueue',
     name: nameOf,
     call: (QueueUrl) => sqs(DeleteQueueCommand, { QueueUrl }),
     next: '/sqs/queues',
     note: 'All messages are deleted too.',
   });
 
+const redrivePolicy = (a: Attributes): { deadLetterTargetArn?: string; maxReceiveCount?: number } =>
+  JSON.parse(a.RedrivePolicy || '{}');
+
+function editDeadLetterQueue(attributes: Attributes, set: Setter) {
+  const { deadLetterTargetArn = '', maxReceiveCount = 10 } = redrivePolicy(attributes);
+  const choices = (prefix: string) =>
+    queueChoices(prefix).map((all) => [
+      { value: '', label: 'None' },
+      ...all.filter((q) => q.value !== attributes.QueueArn),
+    ]);
+  return action({
+    label: 'Edit dead-letter queue',
+    needs: 'sqs:SetQueueAttributes',
+    initial: { arn: deadLetterTargetArn, receives: `${maxReceiveCount}` },
+    fields: ({ values, bind }) => (
+      <>
+        <SelectField label="Dead-letter queue" choices={choices} {...bind('arn')} />
+        {values.arn && <TextField label="Maximum receives" type="number" {...bind('receives')} />}
+      </>
+    ),
+    calls: ({ arn, receives }) =>
+      set('RedrivePolicy', arn && JSON.stringify({ deadLetterTargetArn: arn, maxReceiveCount: Number(receives) })),
+    done: 'The dead-letter queue is saved.',
+  });
+}
+
+const attributesOf = ({ MessageAttributes = {} }: Message) =>
+  Object.entries(MessageAttributes)
+    .map(([name, value]) => `${name}: ${value.StringValue ?? `${bytes(value.BinaryValue?.length)} of binary data`}`)
+    .join('\n');
+
+const MessageTable = ({ messages }: { messages: Message[] }) => (
+  <ResourceTable
+    title="Messages"
+    rows={messages}
+    id={(m) => m.MessageId ?? ''}
+    columns={{
+      ID: (m) => <Wrapped>{m.MessageId}</Wrapped>,
+      Age: (m) => age(Number(m.Attributes?.SentTimestamp)),
+      'Receive count': (m) => m.Attributes?.ApproximateReceiveCount,
+      Attributes: (m) => <Wrapped>{attributesOf(m) || '–'}</Wrapped>,
+      Body: (m) => (
+        <Wrapped>
+          <Code name="message" text={m.Body ?? ''} />
+        </Wrapped>
+      ),
+    }}
+    empty="No messages are available."
+  />
+);
+
+const RedriveTasks = ({ SourceArn }: { SourceArn: string | undefined }) => (
+  <ResourceTable
+    title="Redrive tasks"
+    rows={sqs(ListMessageMoveTasksCommand, { SourceArn, MaxResults: 10 }).map((out) => out.Results ?? [])}
+    refresh={5000}
+    id={(task) => `${task.StartedTimestamp}`}
+    columns={{
+      Started: (task) => time(new Date(task.StartedTimestamp ?? 0)),
+      Status: (task) => <State value={task.Status} reason={task.FailureReason} />,
+      'Messages moved': (task) => task.ApproximateNumberOfMessagesMoved,
+      Destination: (task) => arnLinks(task.DestinationArn) ?? 'Source queues',
+    }}
+  />
+);
+
 const receive = (QueueUrl: string) =>
   action({
-    label: 'Show messages',
+    label: 'Poll for messages',
+    wide: 'very',
+    needs: 'sqs:ReceiveMessage',
     fields: () =>
-      'Up to ten messages are received and stay visible. This counts towards the limit of a redrive policy.',
+      'Receives up to 10 messages and leaves them in the queue. This raises their receive count, which can move them to a dead-letter queue.',
     calls: () =>
-      sqs(ReceiveMessageCommand, { QueueUrl, MaxNumberOfMessages: 10, VisibilityTimeout: 0, WaitTimeSeconds: 2 }),
+      sqs(ReceiveMessageCommand, {
+        QueueUrl,
+        MaxNumberOfMessages: 10,
+        VisibilityTimeout: 0,
+        WaitTimeSeconds: 2,
+        MessageSystemAttributeNames: ['All'],
+        MessageAttributeNames: ['All'],
+      }),
     done: '',
-    result: ({ Messages }) =>
-      Messages?.length
-        ? Messages.map((m) => <Code key={m.MessageId} name="message" text={m.Body ?? ''} />)
-        : 'No message is visible.',
+    result: ({ Messages }) => <MessageTable messages={Messages ?? []} />,
   });
 
 const purge = (QueueUrl: string) =>
   action({
     label: 'Purge',
+    needs: 'sqs:PurgeQueue',
     destroys: [`all messages of ${nameOf(QueueUrl)}`],
     calls: () => sqs(PurgeQueueCommand, { QueueUrl }),
     done: 'The queue is empty.',
@@ -77,7 +155,8 @@ const purge = (QueueUrl: string) =>
 
 const redrive = (SourceArn?: string) =>
   action({
-    label: 'Return dead letters',
+    label: 'Start DLQ redrive',
+    needs: 'sqs:StartMessageMoveTask',
     fields: () => 'Each message moves back to the queue that it came from.',
     calls: () => sqs(StartMessageMoveTaskCommand, { SourceArn }),
     done: 'The messages are being moved.',
@@ -92,10 +171,10 @@ export const Queues = () => (
     id={nameOf}
     href={queuePage}
     columns={{ Name: nameOf, Type: typeOf, URL: (url) => url }}
-    empty="There are no queues yet. A queue keeps messages until a program has processed them."
+    empty="There are no queues yet. A queue keeps messages until a consumer has processed them."
     actions={(urls) => [
       remove(urls),
-      creation('queue', (QueueName) =>
+      creation('queue', 'sqs:CreateQueue', (QueueName) =>
         sqs(CreateQueueCommand, { QueueName, Attributes: isFifo(QueueName) ? { FifoQueue: 'true' } : undefined }),
       ),
     ]}
@@ -111,32 +190,36 @@ function Details({ QueueUrl }: { QueueUrl: string }) {
       properties={(a) => ({
         URL: QueueUrl,
         ARN: a.QueueArn,
-        'Visible messages': a.ApproximateNumberOfMessages,
+        'Messages available': a.ApproximateNumberOfMessages,
         'Messages in flight': a.ApproximateNumberOfMessagesNotVisible,
-        'Delayed messages': a.ApproximateNumberOfMessagesDelayed,
+        'Messages delayed': a.ApproximateNumberOfMessagesDelayed,
         ...labeled(settings, a),
+        'Dead-letter queue': arnLinks(redrivePolicy(a).deadLetterTargetArn),
+        'Maximum receives': redrivePolicy(a).maxReceiveCount,
       })}
       actions={(a) => [
-        sending('Send message', QueueUrl, (MessageBody, order) =>
+        sending('Send message', 'sqs:SendMessage', QueueUrl, (MessageBody, order) =>
           sqs(SendMessageCommand, { QueueUrl, MessageBody, ...order }),
         ),
         receive(QueueUrl),
-        editSettings(settings, a, set),
-        editPolicy(a, set),
+        editSettings('sqs:SetQueueAttributes', settings, a, set),
+        editDeadLetterQueue(a, set),
+        editPolicy('sqs:SetQueueAttributes', a, set),
         redrive(a.QueueArn),
         purge(QueueUrl),
         remove([QueueUrl]),
       ]}
       tabs={(a) => ({
-        Policy: <PolicyPanel text={a.Policy} />,
+        'Access policy': <PolicyPanel text={a.Policy} />,
+        'Redrive tasks': <RedriveTasks SourceArn={a.QueueArn} />,
         Monitoring: (
           <Monitoring
             namespace="AWS/SQS"
             dimensions={{ QueueName: nameOf(QueueUrl) }}
             charts={[
-              { title: 'Visible messages', metrics: ['ApproximateNumberOfMessagesVisible'], statistic: 'Maximum' },
+              { title: 'Messages available', metrics: ['ApproximateNumberOfMessagesVisible'], statistic: 'Maximum' },
               {
-                title: 'Oldest message',
+                title: 'Age of oldest message',
                 metrics: ['ApproximateAgeOfOldestMessage'],
                 statistic: 'Maximum',
                 unit: 'Seconds',
@@ -147,6 +230,7 @@ function Details({ QueueUrl }: { QueueUrl: string }) {
         ),
         Tags: (
           <TagsPanel
+            needs={['sqs:TagQueue', 'sqs:UntagQueue']}
             tags={sqs(ListQueueTagsCommand, { QueueUrl }).map(({ Tags = {} }) =>
               Object.entries(Tags).map(([Key, Value]) => ({ Key, Value })),
             )}

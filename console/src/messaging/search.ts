@@ -4,6 +4,8 @@ import { allPages } from '../aws/call';
 import { sns } from '../aws/sns';
 import { sqs } from '../aws/sqs';
 import type { Search } from '../section';
+import { getSession } from '../session';
+import { settings } from '../settings';
 
 /** Returns the name in the URL of a queue or in the ARN of a topic. */
 export const nameOf = (id: string) => id.split(/[/:]/).at(-1) ?? '';
@@ -30,3 +32,11 @@ export const search: Search = (text) => ({
     all.map((arn) => ({ id: nameOf(arn), href: topicPage(arn) })).filter((t) => t.id.includes(text)),
   ),
 });
+
+/** Lists this account's queues as the choices of a field. The values are ARNs. */
+export const queueChoices = (prefix: string) =>
+  findQueues(prefix).map(({ items }) =>
+    items
+      .map(nameOf)
+      .map((label) => ({ label, value: `arn:aws:sqs:${settings.region}:${getSession()?.account}:${label}` })),
+  );

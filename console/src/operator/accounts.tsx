@@ -11,12 +11,13 @@ import { AccountQuotas } from './quotas';
 
 const createAccount = action({
   label: 'Create account',
+  needs: 'aureole:CreateAccount',
   primary: true,
   initial: { name: '', email: '' },
   fields: (form) => (
     <>
       <TextField label="Name" {...form.bind('name')} />
-      <TextField label="E-mail address" description="Optional." {...form.bind('email')} />
+      <TextField label="Email address" description="Optional." {...form.bind('email')} />
     </>
   ),
   calls: ({ name, email }) => {
@@ -44,6 +45,7 @@ const createAccount = action({
 const setClosed = (selected: Account[], closed: boolean) =>
   action({
     label: closed ? 'Close account' : 'Reopen account',
+    needs: 'aureole:SetAccountClosed',
     disabled: selected.length === 0 || selected.some((account) => account.closed === closed),
     fields: () =>
       `The keys and sessions of ${selected.map(({ id, name }) => `${name} (${id})`).join(', ')} ` +
@@ -70,7 +72,7 @@ export function Accounts() {
       name={(account) => account.name}
       columns={{
         State: state,
-        'E-mail address': (account) => account.email,
+        'Email address': (account) => account.email,
         Created: (account) => time(account.root?.created),
       }}
       actions={(selected) => [setClosed(selected, true), setClosed(selected, false), createAccount]}
@@ -87,9 +89,9 @@ export function AccountPage() {
       properties={(account) => ({
         Name: account.name,
         State: state(account),
-        'E-mail address': account.email,
+        'Email address': account.email,
         Created: time(account.root?.created),
-        'Access keys of the root': account.root?.accessKeys?.join(', '),
+        'Root user access keys': account.root?.accessKeys?.join(', '),
       })}
       actions={(account) => [setClosed([account], !account.closed)]}
       tabs={(account) => ({ Quotas: <AccountQuotas account={account.id} /> })}

@@ -98,7 +98,16 @@ export interface Status {
 export interface Backups {
   last: { id: string; time: string; place: string } | null;
   /** The period is in nanoseconds. */
-  schedule: { every: number; keep: number; suspended?: boolean; verified?: string; damaged?: number } | null;
+  schedule: {
+    place: string;
+    failed?: string;
+    failure?: string;
+    every: number;
+    keep: number;
+    suspended?: boolean;
+    verified?: string;
+    damaged?: number;
+  } | null;
 }
 
 export interface ColdStore {

@@ -54,7 +54,7 @@ const requestCharts: Spec[] = [
   { title: 'Requests per second', lines: { requests: 'Requests' } },
   { title: 'Errors per second', lines: { clientErrors: 'Client (4xx)', serverErrors: 'Server (5xx)' } },
   { title: 'Throughput per second', lines: { bytesIn: 'Received', bytesOut: 'Sent' }, unit: 'Bytes' },
-  { title: 'Latency of S3', lines: latency('s3Latency'), unit: 'Seconds' },
+  { title: 'S3 latency', lines: latency('s3Latency'), unit: 'Seconds' },
   { title: 'Latency of other services', lines: latency('apiLatency'), unit: 'Seconds' },
 ];
 
@@ -216,7 +216,7 @@ function Largest() {
             {partial && <StatusIndicator type="warning">Only the first 50,000 buckets were read.</StatusIndicator>}
             <ResourceTable
               title="Largest accounts"
-              description="What their buckets hold now, with all versions and unfinished uploads."
+              description="Current S3 usage, including all versions and incomplete multipart uploads."
               rows={accounts}
               filter={false}
               id={(row) => row.account}

@@ -5,11 +5,11 @@ import { coldStores } from './api';
 
 export function ColdPanel() {
   return (
-    <Panel title="Cold stores">
+    <Panel title="Remote tiers">
       <Load call={coldStores} refresh={30_000}>
         {({ stores }) =>
           stores.length === 0 ? (
-            'The objects of all storage classes are on the devices; see aureole admin cold.'
+            'Storage tiering is not configured. To set it up, see "aureole admin cold".'
           ) : (
             <Properties
               of={Object.fromEntries(

@@ -38,6 +38,7 @@ function deviceActions(selected: Device[]) {
   const change = (label: string, verb: string, enabled: boolean, effect: string, done: string, destroys?: string) =>
     action({
       label,
+      needs: verb === 'remove' ? 'aureole:RemoveDevice' : 'aureole:ChangeDevice',
       disabled: !device || !enabled,
       destroys: destroys ? [destroys] : undefined,
       fields: () => (
@@ -55,6 +56,7 @@ function deviceActions(selected: Device[]) {
   const weightOf = (text: string) => (text.trim() && Number(text) >= 0 ? Number(text) : undefined);
   const setWeight = action({
     label: 'Set weight',
+    needs: 'aureole:ChangeDevice',
     disabled: !device,
     initial: { text: `${device?.weight}` },
     fields: (form) => (

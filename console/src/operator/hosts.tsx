@@ -8,7 +8,7 @@ import { count, Meter } from './gauges';
 import { hostActions } from './node-actions';
 
 export const Processors = ({ of: { usedVcpus, vcpus } }: { of: Host | Compute }) => (
-  <Meter label="Processors" used={usedVcpus} total={vcpus}>
+  <Meter label="vCPUs" used={usedVcpus} total={vcpus}>
     {`${count(usedVcpus)} of ${count(vcpus)} vCPUs`}
   </Meter>
 );
@@ -40,7 +40,7 @@ export function ComputeCapacity({ compute }: { compute: Compute }) {
         of={{
           Hypervisor: hypervisor(compute),
           'Instances of all accounts': states.join(', ') || 'none',
-          ...(compute.hosts > 0 && { Processors: <Processors of={compute} />, Memory: <Memory of={compute} /> }),
+          ...(compute.hosts > 0 && { vCPUs: <Processors of={compute} />, Memory: <Memory of={compute} /> }),
         }}
       />
     </Panel>
@@ -57,8 +57,8 @@ export function HostInstances({ host, state }: { host: Host; state: Cluster }) {
       columns={{
         ID: (instance) => instance.id,
         State: (instance) => <State value={instance.state} />,
-        'Moves to': (instance) => instance.moveError ?? nameOf(instance.movesTo),
-        'Would recover on': (instance) => nameOf(instance.recoversOn),
+        'Migration target': (instance) => instance.moveError ?? nameOf(instance.movesTo),
+        'Recovery host': (instance) => nameOf(instance.recoversOn),
       }}
     />
   );
@@ -71,16 +71,16 @@ export function Hosts() {
         {({ compute }) => compute && <ComputeCapacity compute={compute} />}
       </Load>
       <ResourceTable
-        title="Hosts of the cluster"
+        title="Cluster hosts"
         rows={cluster.map((state) => state.hosts ?? [])}
         refresh={live}
         id={(host) => host.name}
         href={(host) => nodeURL(host.name)}
-        empty="There are none. A server that is alone shows its capacity above."
+        empty="There are none. A standalone server shows its capacity above."
         columns={{
           Name: (host) => host.name,
           State: (host) => <HostState host={host} />,
-          Processors: (host) => <Processors of={host} />,
+          vCPUs: (host) => <Processors of={host} />,
           Memory: (host) => <Memory of={host} />,
           Instances: (host) => host.instances.length,
           Volumes: (host) => host.volumes,

@@ -2,12 +2,12 @@ import Alert from '@cloudscape-design/components/alert';
 import ProgressBar from '@cloudscape-design/components/progress-bar';
 import StatusIndicator from '@cloudscape-design/components/status-indicator';
 import { useParams } from 'wouter';
-import { bytes, time } from '../parts/format';
+import { bytes, duration, time } from '../parts/format';
 import { Load } from '../parts/load';
 import { Page, Panel, Properties } from '../parts/page';
 import { ResourceTable } from '../parts/table';
 import { command, live } from './api';
-import { capitalize, count, some } from './gauges';
+import { capitalize, count } from './gauges';
 
 const indicators = {
   running: 'in-progress',
@@ -36,9 +36,7 @@ const stateOf = ({ state }: Report) => <StatusIndicator type={indicators[state]}
 
 function timeLeft(seconds: number) {
   if (seconds < 0) return 'The time left is not known yet';
-  if (seconds < 120) return `About ${some(seconds, 'second')} left`;
-  if (seconds < 7200) return `About ${Math.round(seconds / 60)} minutes left`;
-  return `About ${Math.round(seconds / 3600)} hours left`;
+  return `About ${duration(seconds, 2)} left`;
 }
 
 function Numbers({ title, of }: { title: string; of: Record<string, number> }) {
@@ -106,7 +104,7 @@ export function MigrationPage() {
 }
 
 export const Migrations = () => (
-  <Page title="Migrations" description="Start a migration with aureole migrate, on the machine of a server.">
+  <Page title="Migrations" description="Start a migration with aureole migrate, on a server.">
     <ResourceTable
       title="Sources"
       rows={command<Report[]>(['migrate', 'report'], 'GET', '/migrations')}

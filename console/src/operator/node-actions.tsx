@@ -47,6 +47,7 @@ function changeNode(label: string, enabled: boolean, change: Change, effect: str
   const words = ['cluster', verb, member, force && '--force', instancesOnly && '--instances-only'];
   return action({
     label,
+    needs: 'aureole:ChangeNode',
     disabled: !enabled,
     destroys: destroys ? [destroys] : undefined,
     fields: () => (

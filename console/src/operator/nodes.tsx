@@ -29,7 +29,7 @@ export function Nodes() {
       <Load call={cluster} refresh={live}>
         {(state) => (
           <>
-            <Panel title="Health" description={state.members ? state.summary : 'This server is alone.'}>
+            <Panel title="Health" description={state.members ? state.summary : 'This is a standalone server.'}>
               <Problems problems={state.problems ?? []} />
             </Panel>
             {state.members && (
@@ -69,7 +69,7 @@ function Drain({ node, host }: { node: ClusterNode; host: Host | undefined }) {
   const left = {
     ...(host && { Instances: host.instances.length, Volumes: host.volumes }),
     ...(whole && { 'Metadata shards': node.votes, Blobs: node.blobs }),
-    ...(devices && { 'Replicas of partitions': devices.reduce((sum, device) => sum + device.partitions, 0) }),
+    ...(devices && { 'Partition replicas': devices.reduce((sum, device) => sum + device.partitions, 0) }),
   };
   const empty = Object.values(left).every((n) => n === 0);
   return (
@@ -117,7 +117,7 @@ export function NodePage() {
             ID: node.id,
             ...(host && {
               Host: <HostState host={host} />,
-              Processors: <Processors of={host} />,
+              vCPUs: <Processors of={host} />,
               Memory: <Memory of={host} />,
               Hypervisor: `${host.hypervisor}, ${host.architecture}`,
               'Availability zones': host.zones?.join(', '),

@@ -50,12 +50,14 @@ function quotaActions(account: string, selected: Quota[]) {
   return [
     action({
       label: 'Use the default',
+      needs: 'aureole:SetQuota',
       disabled: !selected.some((quota) => quota.own),
       calls: () => set(selected.map(({ name }) => [name, null])),
       done: 'The defaults apply again.',
     }),
     action({
       label: 'Set quota',
+      needs: 'aureole:SetQuota',
       disabled: selected.length === 0,
       initial: Object.fromEntries(selected.map(({ name, limit }) => [name, limitText(name, limit)])),
       fields: (form) => (
@@ -107,6 +109,7 @@ interface BucketQuota {
 const setBucketQuota = (old: BucketQuota | undefined) =>
   action({
     label: 'Set quota',
+    needs: 'aureole:SetQuota',
     primary: true,
     initial: {
       bucket: old?.bucket ?? '',
@@ -115,7 +118,7 @@ const setBucketQuota = (old: BucketQuota | undefined) =>
     },
     fields: (form) => (
       <>
-        <TextField label="Bucket" description="Of any account." {...form.bind('bucket')} />
+        <TextField label="Bucket" description="The bucket can belong to any account." {...form.bind('bucket')} />
         <TextField label="Bytes" description="A size such as 10GiB, or unlimited." {...form.bind('bytes')} />
         <TextField label="Objects" description="Versions and delete markers, or unlimited." {...form.bind('objects')} />
       </>
@@ -152,6 +155,7 @@ export function BucketQuotas() {
       actions={(selected) => [
         action({
           label: 'Remove quota',
+          needs: 'aureole:SetQuota',
           disabled: selected.length === 0,
           calls: () =>
             selected.map(({ bucket }) =>

@@ -2,11 +2,10 @@ import ProgressBar from '@cloudscape-design/components/progress-bar';
 import StatusIndicator from '@cloudscape-design/components/status-indicator';
 import { action } from '../parts/action';
 import { TextField } from '../parts/fields';
-import { bytes } from '../parts/format';
+import { bytes, duration } from '../parts/format';
 import { Load, useCall } from '../parts/load';
 import { Panel, Properties, Stack } from '../parts/page';
 import { command, type Redundancy, status } from './api';
-import { some } from './gauges';
 
 /** Says that a change converts all large bodies, if it does. */
 export const conversion = (to: string | undefined) =>
@@ -23,11 +22,6 @@ export function fit(forecast: Forecast | undefined) {
   if (!forecast) return '';
   if (forecast.refusal) return `The change would be refused: ${forecast.refusal}.`;
   return `About ${bytes(forecast.bytes)} are to be written. ${forecast.fits ? 'It fits.' : 'It does not fit.'}`;
-}
-
-function duration(seconds: number) {
-  if (seconds < 120) return some(seconds, 'second');
-  return seconds < 7200 ? some(Math.round(seconds / 60), 'minute') : some(Math.round(seconds / 3600), 'hour');
 }
 
 function Survival({ of: { tolerates, store, keys, short, repair } }: { of: Redundancy }) {
@@ -47,6 +41,7 @@ export function RedundancyPanel({ of }: { of: Redundancy | undefined }) {
   const { code, coding, repair } = of;
   const change = action({
     label: 'Change erasure coding',
+    needs: 'aureole:SetErasureCode',
     initial: { code: coding },
     fields: ({ bind, values }) => (
       <>
@@ -90,7 +85,7 @@ export function RedundancyPanel({ of }: { of: Redundancy | undefined }) {
             label={repair.restoring ? 'Rebuilding' : 'Moving or converting'}
             value={(100 * repair.bytesDone) / (repair.bytesDone + repair.bytesLeft)}
             description={`${bytes(repair.bytesLeft)} to go`}
-            additionalInfo={repair.secondsLeft > 0 && `About ${duration(repair.secondsLeft)} left`}
+            additionalInfo={repair.secondsLeft > 0 && `About ${duration(repair.secondsLeft, 2)} left`}
           />
         )}
       </Stack>

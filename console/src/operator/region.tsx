@@ -38,7 +38,7 @@ const Details = ({ peer, problem, limit, accounts }: Pair) => (
       id={(account) => account.id}
       columns={{
         Account: (account) => <AccountLink value={account.id} />,
-        Home: (account) => account.home,
+        'Home region': (account) => account.home,
         Guard: (account) => (account.liftedUntil ? `Lifted until ${time(account.liftedUntil)}` : 'On'),
         Identities: (account) => capitalize(account.state),
       }}
@@ -47,7 +47,7 @@ const Details = ({ peer, problem, limit, accounts }: Pair) => (
 );
 
 export const PairedRegion = () => (
-  <Page title="Paired region" description="Pair regions with aureole region, on the machine of a server.">
+  <Page title="Paired region" description="Pair regions with aureole region, on a server.">
     <Load call={command<Pair>(['region', 'status'], 'GET', '/region')} refresh={live}>
       {(pair) => <Details {...pair} />}
     </Load>

@@ -1,7 +1,7 @@
 import ProgressBar from '@cloudscape-design/components/progress-bar';
 import StatusIndicator from '@cloudscape-design/components/status-indicator';
 import { action } from '../parts/action';
-import { bytes, time } from '../parts/format';
+import { bytes, duration, time } from '../parts/format';
 import { Load } from '../parts/load';
 import { Page, Panel, Properties, Stack } from '../parts/page';
 import { ResourceTable } from '../parts/table';
@@ -24,7 +24,7 @@ interface Task {
 }
 
 const descriptions: Record<string, [title: string, effect: string]> = {
-  scrub: ['Scrub', 'Verifies every replica, repairs what is damaged, and lists objects with missing data.'],
+  scrub: ['Scrub', 'Verifies every replica, repairs corruption (bit rot), and lists objects with missing data.'],
   compact: ['Compaction', 'Returns the space of deleted objects to the file system.'],
   gc: ['Garbage collection', 'Removes what deleted objects and broken uploads have left behind.'],
   lifecycle: ['Lifecycle', 'Carries out the lifecycle rules of all buckets, which may delete objects.'],
@@ -35,12 +35,12 @@ const harmful = ['storeDamaged', 'unrepairable', 'unreadable', 'shardsDiffering'
 
 const labels: Record<string, string> = {
   blobsChecked: 'Blobs checked',
-  bytes: 'Size of the replicas',
+  bytes: 'Replica size',
   copies: 'Replicas verified',
-  corrupt: 'Damaged replicas',
+  corrupt: 'Corrupt replicas',
   repaired: 'Repaired replicas',
-  storeTables: 'Files of the store verified',
-  storeDamaged: 'Damaged files of the store',
+  storeTables: 'Metadata files verified',
+  storeDamaged: 'Corrupt metadata files',
   unreadable: 'Unreadable replicas',
   unrepairable: 'Unrepairable replicas',
 };
@@ -58,7 +58,8 @@ function Outcome({ task: { running, progress, ended, error, result } }: { task: 
   return (
     <Stack>
       <StatusIndicator type={harm ? 'error' : 'success'}>
-        Ended on {time(ended)}, after {result.seconds.toFixed(1)} s{harm && ', and found damage that remains'}
+        Ended on {time(ended)}, after {duration(Math.ceil(result.seconds))}
+        {harm && ', and found damage that remains'}
       </StatusIndicator>
       <Properties
         of={Object.fromEntries(counts.map(([name, n]) => [labelOf(name), /bytes$/i.test(name) ? bytes(n) : count(n)]))}
@@ -66,7 +67,7 @@ function Outcome({ task: { running, progress, ended, error, result } }: { task: 
       {result.missing && (
         <ResourceTable
           title="Objects with missing data"
-          description="The first hundred. The log of the server has all."
+          description="The first 100. The server log lists all of them."
           rows={result.missing}
           id={(body) => JSON.stringify(body)}
           columns={{
@@ -85,6 +86,7 @@ function TaskPanel({ task }: { task: Task }) {
   const [title, effect] = descriptions[task.task] ?? [task.task, ''];
   const run = action({
     label: 'Run now',
+    needs: 'aureole:RunTask',
     disabled: task.running,
     fields: () => effect,
     calls: () => command(['admin', task.task], 'POST', `/tasks/${task.task}?wait=false`),
@@ -109,11 +111,11 @@ function Replicas() {
             description="After a failure or a change of the ring, blobs go to their devices. Fragments count too."
           >
             <Stack>
-              <Remaining label="Replicas of partitions to assign" left={pendingMoves} />
+              <Remaining label="Partition replicas to assign" left={pendingMoves} />
               {pendingCopies < 0 ? (
                 <StatusIndicator type="in-progress">Copying and counting blobs for the new ring</StatusIndicator>
               ) : (
-                <Remaining label="Replicas of blobs to create or remove" left={pendingCopies} />
+                <Remaining label="Blob replicas to create or remove" left={pendingCopies} />
               )}
             </Stack>
           </Panel>
@@ -128,7 +130,7 @@ export function Repair() {
   return (
     <Page
       title="Repair"
-      description="The server does all of this by itself. In a cluster, a task runs on the node that gets the request."
+      description="These tasks run automatically. In a cluster, a task runs on the node that gets the request."
     >
       <Replicas />
       <Load call={tasks} refresh={(all) => (all?.some((task) => task.running) ? 1000 : live)}>

@@ -26,7 +26,7 @@ export function RingPage() {
                     Imbalance: `${r.balance.toFixed(2)} %`,
                     Placement: (
                       <Link variant="primary" href="/operator/repair">
-                        {r.pendingMoves === 0 && r.pendingCopies === 0 ? 'All replicas are in place' : 'Under way'}
+                        {r.pendingMoves === 0 && r.pendingCopies === 0 ? 'All replicas are in place' : 'Rebalancing'}
                       </Link>
                     ),
                   }}

@@ -17,12 +17,13 @@ const lifetimes = [
 export const addNode = (alone: boolean) =>
   action({
     label: 'Add node',
+    needs: 'aureole:CreateJoinToken',
     primary: true,
     initial: { minutes: '60', address: '' },
     fields: (form) => (
       <>
         <div>A token lets one more server join. Whoever uses the token first gets all data and secrets.</div>
-        <div>Unless the server runs with --remote-join-tokens, run the command on the machine of the server.</div>
+        <div>Unless the server runs with --remote-join-tokens, run the command on the server.</div>
         <SelectField label="Valid for" choices={lifetimes} {...form.bind('minutes')} />
         {alone && (
           <TextField
@@ -60,6 +61,7 @@ interface Token {
 const revoke = (tokens: Token[]) =>
   action({
     label: 'Revoke',
+    needs: 'aureole:RevokeJoinToken',
     disabled: tokens.length === 0,
     destroys: tokens.map(({ id }) => `token ${id}`),
     fields: () => 'A node that has joined stays in the cluster.',

@@ -13,6 +13,7 @@ import { type Form, useForm } from './fields';
 import { Code } from './format';
 import { useReloadAll } from './load';
 import { useNotify } from './notices';
+import { type Needs, usePermitted } from './permissions';
 import { navigate } from './url';
 
 /** Shows how far a long action has come. */
@@ -21,6 +22,7 @@ export type Report = (progress: string) => void;
 interface Definition<V, R> {
   /** The text of the button, and the title of the dialog: "Create key pair". */
   label: string;
+  needs?: Needs | undefined;
   /** The initial values of the form. */
   initial?: V;
   /** The fields of the form, or a sentence about the effect. */
@@ -46,6 +48,7 @@ interface Definition<V, R> {
 /** A button or menu item. It opens a dialog or a URL. */
 export interface Action {
   label: string;
+  needs?: Needs | undefined;
   disabled?: boolean | undefined;
   primary?: boolean | undefined;
   href?: string;
@@ -54,8 +57,8 @@ export interface Action {
 
 /** Defines an action whose dialog shows a form and the command line, and makes the calls. */
 export function action<V = object, R = unknown>(definition: Definition<V, R>): Action {
-  const { label, disabled, primary } = definition;
-  return { label, disabled, primary, dialog: (close) => <Dialog {...definition} close={close} /> };
+  const { label, needs, disabled, primary } = definition;
+  return { label, needs, disabled, primary, dialog: (close) => <Dialog {...definition} close={close} /> };
 }
 
 /** Shows the command lines of calls. */
@@ -188,9 +191,10 @@ export const OpenContext = createContext((_action: Action) => {});
 
 export const useOpen = () => useContext(OpenContext);
 
-/** Shows actions as buttons. More than three go into a menu "Actions", except the primary ones. */
-export function Actions({ actions, before }: { actions: Action[]; before?: ReactNode }) {
+/** Shows the permitted actions as buttons. More than three go into a menu "Actions", except the primary ones. */
+export function Actions({ actions: all, before }: { actions: Action[]; before?: ReactNode }) {
   const open = useOpen();
+  const actions = usePermitted(all);
   const inMenu = actions.length > 3 ? actions.filter((a) => !a.primary) : [];
   const buttons = actions.filter((a) => !inMenu.includes(a)).sort((a, b) => +!!a.primary - +!!b.primary);
   return (

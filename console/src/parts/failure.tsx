@@ -23,12 +23,17 @@ function describe(error: ServiceError): [header: string, message: string] {
     return ['You are not allowed to do this', error.message.replace(/ Encoded authorization failure message:.*/s, '')];
   }
   if (isGone(error)) return ['This does not exist, or no longer exists', error.message];
-  if (error.$metadata?.httpStatusCode) return ['The server has refused the request', error.message];
-  if (error.name === 'TimeoutError' || /fetch|NetworkError|Load failed/i.test(error.message)) {
+  // The SDK may have added an earlier response's status to a timeout, so this test comes first.
+  if (error.name === 'TimeoutError') {
+    return ['The request timed out', `The server at ${settings.endpoint} is busy or unreachable.`];
+  }
+  const status = error.$metadata?.httpStatusCode;
+  if (status) return [status >= 500 ? 'Server error' : 'The server rejected the request', error.message];
+  if (/fetch|NetworkError|Load failed/i.test(error.message)) {
     const tls = settings.endpoint.startsWith('https:') ? ', and that this browser trusts its certificate' : '';
     return ['The server does not respond', `Check that the server runs at ${settings.endpoint}${tls}.`];
   }
-  return ['This has failed', error.message];
+  return ['The operation failed', error.message];
 }
 
 /** Explains an error with the server's message and request ID. A refusal has a link to the statement that decided. */

@@ -1,6 +1,7 @@
 import Button from '@cloudscape-design/components/button';
 import type { ReactNode } from 'react';
 import { type Binding, TextField } from './fields';
+import { withUnit } from './format';
 
 /** Puts short fields side by side, as far as the width allows. */
 export const Columns = ({ children }: { children: ReactNode }) => (
@@ -26,8 +27,10 @@ export function numbers<K extends string>(labels: Record<K, string>) {
         if (!Number.isFinite(+values[key])) throw new Error(`${labels[key]} must be a number.`);
         return values[key].trim() ? +values[key] : undefined;
       }),
-    properties: (source: Source = {}) => Object.fromEntries(keys.map((key) => [labels[key], source[key]])),
-    columns: Object.fromEntries(keys.map((key) => [labels[key], (row: Source) => row[key]])),
+    properties: (source: Source = {}) => Object.fromEntries(keys.map((key) => withUnit(labels[key], source[key]))),
+    columns: Object.fromEntries(
+      keys.map((key) => [withUnit(labels[key])[0], (row: Source) => withUnit(labels[key], row[key])[1]]),
+    ),
   };
 }
 

@@ -11,6 +11,36 @@ export function bytes(size: number | undefined) {
   return `${Number((size / 1024 ** power).toFixed(1))} ${['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'][power]}`;
 }
 
+const timeUnits = [
+  ['day', 86_400],
+  ['hour', 3600],
+  ['minute', 60],
+  ['second', 1],
+] as const;
+
+/** Formats seconds: 345600 is "4 days", and 90 is "1 minute 30 seconds". Units beyond `maxUnits` are left out. */
+export function duration(seconds: number | string | undefined, maxUnits: number = timeUnits.length) {
+  if (seconds === undefined || seconds === '') return undefined;
+  let rest = Math.max(0, Number(seconds));
+  const parts: string[] = [];
+  for (const [unit, length] of timeUnits) {
+    const count = Math.floor(rest / length);
+    rest %= length;
+    if (count > 0) parts.push(`${count} ${unit}${count === 1 ? '' : 's'}`);
+  }
+  return parts.slice(0, maxUnits).join(' ') || '0 seconds';
+}
+
+/** Formats the time that has passed since `at`. */
+export const age = (at: number | string) => duration((Date.now() - new Date(at).getTime()) / 1000, 2);
+
+/** Moves the unit of a form's label to the value: "Timeout (seconds)" and 300 become "Timeout" and "5 minutes". */
+export function withUnit(label: string, value?: number | string): [label: string, value: number | string | undefined] {
+  const [, name = label, unit] = label.match(/^(.*) \((seconds|bytes)\)$/) ?? [];
+  if (!unit || value === undefined) return [name, value];
+  return [name, unit === 'bytes' ? bytes(Number(value)) : duration(value)];
+}
+
 const timeFormat = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'medium' });
 
 /** Formats a time in the zone of the browser. */
@@ -20,7 +50,7 @@ export const yesNo = (value: boolean | undefined) => (value ? 'Yes' : 'No');
 
 const states: [RegExp, StatusIndicatorProps.Type][] = [
   [/^(running|available|in-use|attached|completed|active|enabled|ok|passed|associated|healthy|ready)$/i, 'success'],
-  [/^(success|succeeded|fulfilled|reachable)$/i, 'success'],
+  [/^(success|confirmed|succeeded|fulfilled|reachable)$/i, 'success'],
   [/_IN_PROGRESS$/, 'in-progress'],
   [/_FAILED$/, 'error'],
   [/ROLLBACK_COMPLETE$|^MODIFIED$/, 'warning'],
@@ -39,20 +69,23 @@ const states: [RegExp, StatusIndicatorProps.Type][] = [
   [/ing$|ing-down$/i, 'in-progress'],
 ];
 
-/** Shows the state of a resource with the icon that fits its name. */
-export function State({ value }: { value: string | undefined }) {
+/** Shows the state of a resource with the icon that fits its name, and the reason for that state below. */
+export function State({ value, reason }: { value: string | undefined; reason?: string | undefined }) {
   if (!value) return '–';
   const type = states.find(([names]) => names.test(value))?.[1] ?? 'stopped';
   return (
-    <StatusIndicator type={type} wrapText={false}>
-      {value}
-    </StatusIndicator>
+    <>
+      <StatusIndicator type={type} wrapText={false}>
+        {value}
+      </StatusIndicator>
+      {reason && <Wrapped>{reason}</Wrapped>}
+    </>
   );
 }
 
 /** Lets the sentences in a cell of a table take several lines. */
-export const Wrapped = ({ children }: { children: string | undefined }) => (
-  <div style={{ whiteSpace: 'pre-line', overflowWrap: 'anywhere', minWidth: 240 }}>{children}</div>
+export const Wrapped = ({ children }: { children: ReactNode }) => (
+  <div style={{ whiteSpace: 'pre-line', overflowWrap: 'anywhere', minWidth: 200 }}>{children}</div>
 );
 
 /** Shows a name, with a detail such as the ID below. */

@@ -6,6 +6,7 @@ import { usePathname } from 'wouter/use-browser-location';
 import type { Call } from '../aws/call';
 import { type Action, action } from './action';
 import { useCall } from './load';
+import type { Needs } from './permissions';
 
 /** Returns the last part of the page's path. The router would leave some characters encoded. */
 export const useName = () => decodeURIComponent(usePathname().split('/').at(-1) ?? '');
@@ -38,6 +39,7 @@ export function NameLink({ value, href, name }: { value: string; href: string; n
 
 interface Deletion<T> {
   noun: string;
+  needs: Needs;
   name: (row: T) => string | undefined;
   call: (row: T) => Call<unknown>;
   /** The URL of the list. A resource without a list is part of a page, so its button names the noun. */
@@ -46,9 +48,10 @@ interface Deletion<T> {
   note?: string;
 }
 
-export const deletion = <T,>(rows: T[], { noun, name, call, next, note }: Deletion<T>) =>
+export const deletion = <T,>(rows: T[], { noun, needs, name, call, next, note }: Deletion<T>) =>
   action({
     label: next ? 'Delete' : `Delete ${noun}`,
+    needs,
     disabled: rows.length === 0,
     destroys: rows.map((row) => `${noun} ${name(row)}`),
     fields: () => note,
@@ -79,5 +82,5 @@ export function changes<T>(...lists: T[][]) {
 }
 
 /** Returns an action that needs exactly one selected row. */
-export const forOne = <T,>(label: string, [row, ...others]: T[], define: (row: T) => Action): Action =>
-  row && others.length === 0 ? { ...define(row), label, primary: false } : { label, disabled: true };
+export const forOne = <T,>(label: string, needs: Needs, [row, ...others]: T[], define: (row: T) => Action): Action =>
+  row && others.length === 0 ? { ...define(row), label, needs, primary: false } : { label, needs, disabled: true };

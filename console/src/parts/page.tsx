@@ -18,7 +18,10 @@ export function useTitle(title: string | undefined) {
   }, [title]);
 }
 
-export const Reload = () => <Button iconName="refresh" ariaLabel="Reload" onClick={useReloadAll()} />;
+export function Reload({ onClick }: { onClick?: (() => void) | undefined }) {
+  const reloadAll = useReloadAll();
+  return <Button iconName="refresh" ariaLabel="Reload" onClick={onClick ?? reloadAll} />;
+}
 
 interface HeadedProps {
   title: string;
@@ -32,12 +35,22 @@ export const Stack = ({ children }: { children: ReactNode }) => (
   <div style={{ display: 'grid', gap: 20, gridTemplateColumns: 'minmax(0, 1fr)' }}>{children}</div>
 );
 
-/** A page with a heading. */
-export function Page({ title, description, actions = [], children }: HeadedProps) {
+/** A page with a heading. `onReload` is for a page that does not load its data with useCall. */
+export function Page({
+  title,
+  description,
+  actions = [],
+  children,
+  onReload,
+}: HeadedProps & { onReload?: () => void }) {
   useTitle(title);
   return (
     <Stack>
-      <Header variant="h1" description={description} actions={<Actions actions={actions} before={<Reload />} />}>
+      <Header
+        variant="h1"
+        description={description}
+        actions={<Actions actions={actions} before={<Reload onClick={onReload} />} />}
+      >
         <span style={{ overflowWrap: 'anywhere' }}>{title}</span>
       </Header>
       {children}

@@ -4,9 +4,11 @@ import type { Call } from '../aws/call';
 import type { Action } from './action';
 import { Failure } from './failure';
 import { Loading } from './load';
+import type { Needs } from './permissions';
 
 interface Definition<T> {
   label: string;
+  needs: Needs;
   disabled?: boolean;
   /** Reads what the action needs. It is sent when the dialog opens, so its result never comes from the cache. */
   call: Call<T>;
@@ -15,8 +17,8 @@ interface Definition<T> {
 
 /** Defines an action that has to read first: the document that it edits, or all that it destroys. */
 export function preparedAction<T>(definition: Definition<T>): Action {
-  const { label, disabled } = definition;
-  return { label, disabled, dialog: (close) => <Preparation {...definition} close={close} /> };
+  const { label, needs, disabled } = definition;
+  return { label, needs, disabled, dialog: (close) => <Preparation {...definition} close={close} /> };
 }
 
 function Preparation<T>({ label, call, define, close }: Definition<T> & { close: () => void }) {

@@ -4,6 +4,7 @@ import { Call } from '../aws/call';
 import { action } from './action';
 import type { Binding } from './fields';
 import { useCall } from './load';
+import type { Needs } from './permissions';
 import { ResourceTable } from './table';
 
 export interface Tag {
@@ -35,6 +36,7 @@ export function TagsField({ value, onChange }: Binding<Tag[]>) {
 }
 
 interface Props {
+  needs: Needs;
   tags: Tag[] | Call<Tag[]>;
   /** Returns the calls that store a change. */
   save: (change: { all: Tag[]; changed: Tag[]; removed: string[] }) => Call<unknown>[];
@@ -46,11 +48,12 @@ export const tagCalls =
   ({ changed, removed }) => [...(removed.length ? [untag(removed)] : []), ...(changed.length ? [tag(changed)] : [])];
 
 /** Shows and edits the tags of a resource. */
-export function TagsPanel({ tags, save }: Props) {
+export function TagsPanel({ needs, tags, save }: Props) {
   const { data } = useCall(tags instanceof Call ? tags : undefined);
   const old = tags instanceof Call ? data : tags;
   const edit = action({
     label: 'Edit tags',
+    needs,
     initial: { all: old ?? [] },
     fields: (form) => <TagsField {...form.bind('all')} />,
     calls: ({ all }) => {

@@ -16,6 +16,7 @@ import { ResourceTable } from '../parts/table';
 const create = () =>
   action({
     label: 'Create health check',
+    needs: 'route53:CreateHealthCheck',
     primary: true,
     initial: { Type: 'HTTP' as HealthCheckType, host: '', port: '80', path: '/' },
     fields: (form) => (
@@ -73,6 +74,7 @@ export function Checks() {
       actions={(selected) => [
         deletion(selected, {
           noun: 'health check',
+          needs: 'route53:DeleteHealthCheck',
           name: (c) => c.Id,
           call: ({ Id }) => route53(DeleteHealthCheckCommand, { HealthCheckId: Id }),
         }),

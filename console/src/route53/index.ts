@@ -18,4 +18,5 @@ export const route53: Section = {
       page: lazy(() => import('./checks'), 'Checks'),
     },
   ],
+  search: () => import('./search'),
 };

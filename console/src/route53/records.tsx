@@ -8,6 +8,7 @@ import {
 import { route53 } from '../aws/route53';
 import { action } from '../parts/action';
 import { CheckField, SelectField, TextField } from '../parts/fields';
+import { duration } from '../parts/format';
 import { deletion, forOne } from '../parts/named';
 import { ResourceTable } from '../parts/table';
 
@@ -27,6 +28,7 @@ const change = (HostedZoneId: string, ...steps: [ChangeAction, ResourceRecordSet
 const edit = (zone: string, old?: ResourceRecordSet) =>
   action({
     label: old ? 'Edit record' : 'Create record',
+    needs: 'route53:ChangeResourceRecordSets',
     primary: !old,
     initial: {
       Name: old?.Name ?? '',
@@ -54,16 +56,16 @@ const edit = (zone: string, old?: ResourceRecordSet) =>
               {...form.bind('values')}
             />
             <TextField
-              label="Zone of the target"
+              label="Alias hosted zone ID"
               description="This zone for a record, and otherwise Z00000000AUREOLE."
               {...form.bind('targetZone')}
             />
-            <CheckField label="Evaluate the health of the target" {...form.bind('evaluate')} />
+            <CheckField label="Evaluate target health" {...form.bind('evaluate')} />
           </>
         ) : (
           <>
             <TextField label="Values" description="One on each line." rows={3} {...form.bind('values')} />
-            <TextField label="TTL in seconds" {...form.bind('ttl')} />
+            <TextField label="TTL (seconds)" {...form.bind('ttl')} />
           </>
         )}
         <SelectField
@@ -120,13 +122,18 @@ export function Records({ zone }: { zone: string }) {
         Name: nameOf,
         Type: (r) => r.Type,
         Values: (r) => valuesOf(r).join(', '),
-        TTL: (r) => r.TTL ?? 'Alias',
+        TTL: (r) => duration(r.TTL) ?? 'Alias',
         Routing: (r) => [routingOf(r), r.Weight, r.SetIdentifier].join(' '),
       }}
       actions={(selected) => [
-        forOne('Edit record', selected, (r) => edit(zone, r)),
+        forOne('Edit record', 'route53:ChangeResourceRecordSets', selected, (r) => edit(zone, r)),
         {
-          ...deletion(selected, { noun: 'record', name: nameOf, call: (r) => change(zone, ['DELETE', r]) }),
+          ...deletion(selected, {
+            noun: 'record',
+            needs: 'route53:ChangeResourceRecordSets',
+            name: nameOf,
+            call: (r) => change(zone, ['DELETE', r]),
+          }),
           label: 'Delete records',
         },
         edit(zone),

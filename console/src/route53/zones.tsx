@@ -6,7 +6,6 @@ import {
   DisassociateVPCFromHostedZoneCommand,
   GetHostedZoneCommand,
   type HostedZone,
-  ListHostedZonesCommand,
   ListTagsForResourceCommand,
   type VPCRegion,
 } from '@aws-sdk/client-route-53';
@@ -22,8 +21,8 @@ import { TagsPanel } from '../parts/tags';
 import { settings } from '../settings';
 import { vpcs } from '../vpc/kinds';
 import { Records } from './records';
+import { idOf, listZones, zoneURL } from './search';
 
-const idOf = (zone: HostedZone) => zone.Id?.split('/').at(-1) ?? '';
 const typeOf = (zone?: HostedZone) => (zone?.Config?.PrivateZone ? 'Private' : 'Public');
 const inRegion = (VPCId: string) => ({ VPCId, VPCRegion: settings.region as VPCRegion });
 const needsDomain = 'A public zone is served only if the operator has given its domain to this account.';
@@ -31,6 +30,7 @@ const needsDomain = 'A public zone is served only if the operator has given its 
 const create = () =>
   action({
     label: 'Create hosted zone',
+    needs: 'route53:CreateHostedZone',
     primary: true,
     initial: { Name: '', type: 'Public', vpc: '' },
     fields: (form) => (
@@ -55,6 +55,7 @@ const create = () =>
 const remove = (rows: HostedZone[]) =>
   deletion(rows, {
     noun: 'hosted zone',
+    needs: 'route53:DeleteHostedZone',
     name: (z) => z.Name,
     call: ({ Id }) => route53(DeleteHostedZoneCommand, { Id }),
     next: '/route53/zones',
@@ -63,6 +64,7 @@ const remove = (rows: HostedZone[]) =>
 const editVPCs = (HostedZoneId: string, old: string[]) =>
   action({
     label: 'Edit VPCs',
+    needs: ['route53:AssociateVPCWithHostedZone', 'route53:DisassociateVPCFromHostedZone'],
     initial: { ids: old },
     fields: (form) => <MultiselectField label="VPCs" choices={vpcs.choices()} {...form.bind('ids')} />,
     calls: ({ ids }) =>
@@ -78,16 +80,14 @@ const editVPCs = (HostedZoneId: string, old: string[]) =>
   });
 
 export function Zones() {
-  const rows = (_: string, Marker?: string) =>
-    route53(ListHostedZonesCommand, { Marker }).map((out) => ({ items: out.HostedZones ?? [], next: out.NextMarker }));
   return (
     <ResourceTable
       page
       title="Hosted zones"
       filter={false}
-      rows={rows}
+      rows={(_, marker) => listZones(marker)}
       id={idOf}
-      href={(z) => `/route53/zones/${idOf(z)}`}
+      href={zoneURL}
       columns={{ Name: (z) => z.Name, Type: typeOf, Records: (z) => z.ResourceRecordSetCount, ID: idOf }}
       empty="There are no hosted zones yet. A zone holds the DNS records of a domain."
       actions={(selected) => [remove(selected), create()]}
@@ -99,6 +99,7 @@ function Tags({ id }: { id: string }) {
   const of = { ResourceType: 'hostedzone' as const, ResourceId: id };
   return (
     <TagsPanel
+      needs="route53:ChangeTagsForResource"
       tags={route53(ListTagsForResourceCommand, of).map((out) =>
         (out.ResourceTagSet?.Tags ?? []).map(({ Key = '', Value = '' }) => ({ Key, Value })),
       )}

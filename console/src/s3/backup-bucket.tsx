@@ -41,12 +41,13 @@ function toolSettings(bucket: string, { AccessKeyId: key = '', SecretAccessKey: 
 
 export const createBackupBucket = action({
   label: 'Create backup target',
+  needs: 'iam:CreateUser',
   initial: { Bucket: '', days: '30', quota: '', compliance: false },
   fields: (form) => (
     <>
       <TextField
         label="Name"
-        description="Of a new bucket. It gets a lock, and a user whose key can delete no version."
+        description="Creates a bucket with Object Lock, and a user whose access key cannot delete versions."
         {...form.bind('Bucket')}
       />
       <TextField
@@ -54,10 +55,10 @@ export const createBackupBucket = action({
         description="How long new versions are locked, and deleted ones can be restored."
         {...form.bind('days')}
       />
-      <TextField label="Quota in GiB" description="Optional. Only operators may set it." {...form.bind('quota')} />
+      <TextField label="Quota (GiB)" description="Optional. Only operators may set it." {...form.bind('quota')} />
       <CheckField
         label="Compliance mode"
-        description="Not even the root can lift the lock."
+        description="Not even the root user can remove the lock."
         {...form.bind('compliance')}
       />
     </>

@@ -90,13 +90,14 @@ export function createBucketKey(bucket: string) {
   const usualName = (level: string) => `${bucket.slice(0, 57)}-${level}`;
   return action({
     label: 'Create access key',
+    needs: 'iam:CreateUser',
     wide: true,
     initial: { level: 'read', user: '' },
     fields: ({ values, bind, set }) => (
       <>
         <FormField
           label={`Access to ${bucket}`}
-          constraintText="For objects that a KMS key of yours encrypts, also give the user rights to that key."
+          constraintText="For objects that a KMS key of yours encrypts, also give the user permissions to that key."
         >
           <RadioGroup items={levels} value={values.level} onChange={({ detail }) => set({ level: detail.value })} />
         </FormField>

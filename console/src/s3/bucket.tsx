@@ -1,5 +1,4 @@
 import { useParams } from 'wouter';
-import { useAccess } from '../access';
 import { BucketCharts } from '../cloudwatch/resources';
 import { bytes } from '../parts/format';
 import { useCall } from '../parts/load';
@@ -15,26 +14,26 @@ import { ownBuckets } from './own-buckets';
 import { settingsTabs } from './settings';
 import { UnfinishedUploads } from './upload/unfinished';
 
-/** The page of a bucket. A user needs only the rights for the tab that is open. */
+/** The page of a bucket. A user needs only the permissions for the tab that is open. */
 export function Bucket() {
   const { name } = useParams<{ name: string }>();
   const [[Key], [version]] = [useParameter('key'), useParameter('version')];
   const object = { Bucket: name, Key, VersionId: version || undefined };
-  const may = useAccess();
+
   const held = useCall(Key ? undefined : ownBuckets(name)).data?.items.find((bucket) => bucket.name === name);
   if (Key) return <ObjectPage key={`${Key} ${version}`} object={object} />;
   const tabs = {
     Objects: <Objects bucket={name} />,
     ...settingsTabs,
     Monitoring: <BucketCharts name={name} />,
-    'Unfinished uploads': <UnfinishedUploads bucket={name} />,
+    'Incomplete multipart uploads': <UnfinishedUploads bucket={name} />,
   };
   return (
     <Page
       title={name}
       // The line is kept free, so that the tabs do not move when the figures arrive.
       description={held?.objects === undefined ? '\u00a0' : `${count(held.objects, 'object')}, ${bytes(held.bytes)}`}
-      actions={[...(may?.('iam:ListUsers') ? [createBucketKey(name)] : []), emptyBucket(name), deleteBuckets([name])]}
+      actions={[createBucketKey(name), emptyBucket(name), deleteBuckets([name])]}
     >
       <PageTabs tabs={tabs} />
     </Page>

@@ -23,6 +23,7 @@ import { bucketTable, type OwnBucket } from './own-buckets';
 
 export const createBucket = action({
   label: 'Create bucket',
+  needs: 's3:CreateBucket',
   primary: true,
   initial: { Bucket: '', versioning: false, lock: false },
   fields: (form) => (
@@ -64,6 +65,7 @@ export const createBucket = action({
 export const deleteBuckets = (names: string[]) =>
   action({
     label: 'Delete bucket',
+    needs: 's3:DeleteBucket',
     disabled: names.length === 0,
     destroys: names.map((name) => `bucket ${name}`),
     fields: () => 'Only an empty bucket can be deleted. Afterwards, any account may take its name.',

@@ -113,6 +113,7 @@ export function copyObjects(entries: Entry[], prefix = parentOf(entries[0]?.Key 
   };
   return action({
     label: 'Copy',
+    needs: 's3:PutObject',
     disabled: !first || entries.some((entry) => entry.kind === 'delete marker'),
     long: true,
     initial: { Bucket: first?.Bucket ?? '', to: single ? first.Key : prefix },

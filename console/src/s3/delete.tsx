@@ -102,6 +102,7 @@ const bypassField = {
 export const deleteObjects = (entries: Entry[], versions: boolean, next?: string) =>
   action({
     label: versions ? 'Delete permanently' : 'Delete',
+    needs: versions ? 's3:DeleteObjectVersion' : 's3:DeleteObject',
     disabled: entries.length === 0,
     long: true,
     destroys: entries.map((entry) => describe(entry, versions)),
@@ -130,13 +131,14 @@ async function abortUploads(Bucket: string, signal: AbortSignal) {
 export const emptyBucket = (Bucket: string | undefined = '') =>
   action({
     label: 'Empty bucket',
+    needs: 's3:DeleteObjectVersion',
     disabled: !Bucket,
     long: true,
     destroys: [`all objects, versions and unfinished uploads in the bucket ${Bucket}`],
     initial: { name: '', bypass: false },
     fields: (form) => (
       <>
-        <TextField label="Name of the bucket" placeholder={Bucket} {...form.bind('name')} />
+        <TextField label="Bucket name" placeholder={Bucket} {...form.bind('name')} />
         <CheckField {...bypassField} {...form.bind('bypass')} />
       </>
     ),

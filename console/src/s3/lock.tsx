@@ -17,7 +17,7 @@ import type { Address } from './keys';
 
 const modes = [
   { value: 'GOVERNANCE', label: 'Governance', description: 'Users with s3:BypassGovernanceRetention can lift it.' },
-  { value: 'COMPLIANCE', label: 'Compliance', description: 'Nobody can shorten or lift it, not even the root.' },
+  { value: 'COMPLIANCE', label: 'Compliance', description: 'Nobody can shorten or lift it, not even the root user.' },
   { value: 'none', label: 'No retention' },
 ];
 
@@ -31,6 +31,7 @@ function editRetention(object: Address, { Mode, RetainUntilDate }: ObjectLockRet
   const day = RetainUntilDate?.toISOString().slice(0, 10) ?? '';
   return action({
     label: 'Edit retention',
+    needs: 's3:PutObjectRetention',
     initial: { mode: (Mode ?? 'GOVERNANCE') as ObjectLockRetentionMode | 'none', until: day, bypass: false },
     fields: (form) => (
       <>
@@ -64,6 +65,7 @@ function editRetention(object: Address, { Mode, RetainUntilDate }: ObjectLockRet
 const setLegalHold = (object: Address, on: boolean) =>
   action({
     label: on ? 'Place legal hold' : 'Remove legal hold',
+    needs: 's3:PutObjectLegalHold',
     calls: () => s3(PutObjectLegalHoldCommand, { ...object, LegalHold: { Status: on ? 'ON' : 'OFF' } }),
     done: `The legal hold is ${on ? 'placed' : 'removed'}.`,
   });

@@ -1,9 +1,9 @@
 import { type HeadObjectOutput, UpdateObjectEncryptionCommand } from '@aws-sdk/client-s3';
 import AttributeEditor from '@cloudscape-design/components/attribute-editor';
 import Input from '@cloudscape-design/components/input';
-import Link from '@cloudscape-design/components/link';
 import { s3 } from '../aws/s3';
 import { action } from '../parts/action';
+import { kmsKeyLink } from '../parts/arn';
 import { type Binding, TextField } from '../parts/fields';
 import { yesNo } from '../parts/format';
 import { Panel, Properties } from '../parts/page';
@@ -75,6 +75,7 @@ function HeadersField({ value, onChange }: Binding<Header[]>) {
 const editMetadata = ({ object, head }: Props) =>
   action({
     label: 'Edit metadata',
+    needs: 's3:PutObject',
     long: true,
     wide: true,
     initial: { headers: headersOf(head) },
@@ -103,18 +104,19 @@ export function Metadata({ object, head }: Props) {
 }
 
 const encryptionNames: Record<string, string> = {
-  AES256: 'SSE-S3: a key of the server',
-  'aws:kms': 'SSE-KMS: a key of KMS',
-  'aws:kms:dsse': 'DSSE-KMS: two layers with a key of KMS',
+  AES256: 'SSE-S3: server-managed key',
+  'aws:kms': 'SSE-KMS: a KMS key',
+  'aws:kms:dsse': 'DSSE-KMS: two layers with a KMS key',
 };
 
 const changeKey = ({ object, head }: Props) =>
   action({
     label: 'Change key',
+    needs: 's3:UpdateObjectEncryption',
     initial: { KMSKeyArn: head.SSEKMSKeyId ?? '' },
     fields: (form) => (
       <TextField
-        label="ARN of a KMS key"
+        label="KMS key ARN"
         description="The object's data key is encrypted with this key. The content is not written again."
         {...form.bind('KMSKeyArn')}
       />
@@ -129,7 +131,7 @@ const changeKey = ({ object, head }: Props) =>
 export function Encryption({ object, head }: Props) {
   const { ServerSideEncryption: type, SSEKMSKeyId: arn } = head;
   if (!type) return <Panel title="Encryption">The object is not encrypted.</Panel>;
-  const key = arn && <Link href={`/kms/keys/${encodeURIComponent(arn.replace(/.*\//, ''))}`}>{arn}</Link>;
+  const key = kmsKeyLink(arn);
   return (
     <Panel title="Encryption" actions={[changeKey({ object, head })]}>
       <Properties of={{ Type: encryptionNames[type] ?? type, Key: key, 'Bucket key': yesNo(head.BucketKeyEnabled) }} />

@@ -27,6 +27,7 @@ import { makeCurrent, Versions } from './versions';
 const restoreArchived = (object: Address) =>
   action({
     label: 'Restore from archive',
+    needs: 's3:RestoreObject',
     initial: { days: '7' },
     fields: (form) => (
       <TextField label="Days" type="number" description="How long the object can be read." {...form.bind('days')} />
@@ -63,7 +64,7 @@ function Details({ object, head }: { object: Address; head: HeadObjectOutput }) 
         of={{
           Size: size < 1024 ? bytes(size) : `${bytes(size)} (${count(size, 'byte')})`,
           Type: head.ContentType,
-          Modified: time(head.LastModified),
+          'Last modified': time(head.LastModified),
           'S3 URI': <Code name="S3 URI" text={s3URI(object.Bucket, object.Key)} />,
           ETag: head.ETag?.replaceAll('"', ''),
           'Storage class': head.StorageClass ?? 'STANDARD',
@@ -77,6 +78,7 @@ function Details({ object, head }: { object: Address; head: HeadObjectOutput }) 
 function Tags({ object }: { object: Address }) {
   return (
     <TagsPanel
+      needs={['s3:PutObjectTagging', 's3:PutObjectVersionTagging']}
       tags={s3(GetObjectTaggingCommand, object).map((out) => toTags(out.TagSet))}
       save={({ all }) => [s3(PutObjectTaggingCommand, { ...object, Tagging: { TagSet: all } })]}
     />

@@ -20,6 +20,7 @@ import { onlyObjects, undelete, versionState } from './versions';
 const createDirectory = (Bucket: string, prefix: string) =>
   action({
     label: 'Create directory',
+    needs: 's3:PutObject',
     initial: { name: '' },
     fields: (form) => (
       <TextField
@@ -94,7 +95,7 @@ export function Objects({ bucket: Bucket }: { bucket: string }) {
           Name: (entry) => <Name entry={entry} prefix={prefix} />,
           ...(versions && { State: versionState, 'Version ID': (entry: Entry) => entry.VersionId }),
           Size: (entry) => bytes(entry.Size),
-          Modified: (entry) => time(entry.LastModified),
+          'Last modified': (entry) => time(entry.LastModified),
           'Storage class': (entry) => entry.StorageClass,
         }}
         empty='There are no objects here. Drop files and directories on this table, or choose "Upload".'

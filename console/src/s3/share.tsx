@@ -29,6 +29,7 @@ async function save(object: Address) {
 export const download = (objects: Address[]) =>
   action({
     label: 'Download',
+    needs: ['s3:GetObject', 's3:GetObjectVersion'],
     disabled: objects.length === 0,
     calls: () =>
       objects.map((object) =>
@@ -61,6 +62,7 @@ export function share(object: Address | undefined) {
   const { Bucket = '', Key = '' } = object ?? {};
   return action({
     label: 'Share',
+    needs: 's3:GetObject',
     disabled: !object || !!object.VersionId,
     initial: { seconds: '3600' },
     fields: (form) => (

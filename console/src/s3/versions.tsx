@@ -29,6 +29,7 @@ function removeMarkers(marker: Entry) {
 export const undelete = (entries: Entry[]) =>
   action({
     label: 'Undelete',
+    needs: 's3:DeleteObjectVersion',
     disabled: entries.length === 0 || !entries.every((entry) => entry.kind === 'delete marker' && entry.IsLatest),
     long: true,
     fields: () => 'The delete marker is removed, and the newest version becomes the object again.',
@@ -39,6 +40,7 @@ export const undelete = (entries: Entry[]) =>
 export const makeCurrent = (version: Address, head: HeadObjectOutput) =>
   action({
     label: 'Make current',
+    needs: 's3:PutObject',
     long: true,
     fields: () =>
       'A copy of this version becomes the newest version. While versioning is enabled, all others are kept.',
@@ -74,7 +76,7 @@ export function Versions({ object: { Bucket, Key } }: { object: Address }) {
         'Version ID': (entry) => entry.VersionId,
         State: versionState,
         Size: (entry) => bytes(entry.Size),
-        Modified: (entry) => time(entry.LastModified),
+        'Last modified': (entry) => time(entry.LastModified),
       }}
       actions={(entries) => [download(onlyObjects(entries)), undelete(entries), deleteObjects(entries, true)]}
     />

@@ -12,4 +12,5 @@ export const secrets: Section = {
     },
     { path: '/secretsmanager/secrets/:name', page: lazy(() => import('./secrets'), 'Secret') },
   ],
+  search: () => import('./search'),
 };

@@ -5,7 +5,6 @@ import {
   DescribeSecretCommand,
   GetResourcePolicyCommand,
   GetSecretValueCommand,
-  ListSecretsCommand,
   ListSecretVersionIdsCommand,
   PutResourcePolicyCommand,
   PutSecretValueCommand,
@@ -19,6 +18,7 @@ import { useState } from 'react';
 import type { Call } from '../aws/call';
 import { secrets } from '../aws/secretsmanager';
 import { action } from '../parts/action';
+import { kmsKeyLink } from '../parts/arn';
 import { TextField } from '../parts/fields';
 import { time } from '../parts/format';
 import { Load } from '../parts/load';
@@ -27,6 +27,7 @@ import { DetailPage, Panel } from '../parts/page';
 import { PolicyDocument, PolicyField } from '../parts/policy';
 import { ResourceTable } from '../parts/table';
 import { TagsPanel } from '../parts/tags';
+import { findSecrets, secretURL } from './search';
 
 type Of = { SecretId: string | undefined };
 
@@ -37,6 +38,7 @@ const withValue = (value: string, call: (value?: string) => Call<unknown>) =>
 const create = () =>
   action({
     label: 'Create secret',
+    needs: 'secretsmanager:CreateSecret',
     primary: true,
     initial: { Name: '', value: '', key: '', description: '' },
     fields: (form) => (
@@ -62,7 +64,8 @@ const create = () =>
 
 const put = (of: Of) =>
   action({
-    label: 'Put value',
+    label: 'Set value',
+    needs: 'secretsmanager:PutSecretValue',
     initial: { value: '' },
     fields: (form) => <TextField label="Value" rows={3} {...form.bind('value')} />,
     calls: ({ value }) => [withValue(value, (SecretString) => secrets(PutSecretValueCommand, { ...of, SecretString }))],
@@ -70,11 +73,17 @@ const put = (of: Of) =>
   });
 
 const restore = (of: Of) =>
-  action({ label: 'Restore', calls: () => [secrets(RestoreSecretCommand, of)], done: 'The secret is restored.' });
+  action({
+    label: 'Restore',
+    needs: 'secretsmanager:RestoreSecret',
+    calls: () => [secrets(RestoreSecretCommand, of)],
+    done: 'The secret is restored.',
+  });
 
 const remove = (rows: SecretListEntry[]) =>
   deletion(rows, {
     noun: 'secret',
+    needs: 'secretsmanager:DeleteSecret',
     name: (s) => s.Name,
     call: ({ ARN }) => secrets(DeleteSecretCommand, { SecretId: ARN }),
     next: '/secretsmanager/secrets',
@@ -84,6 +93,7 @@ const remove = (rows: SecretListEntry[]) =>
 const editPolicy = (of: Of, ResourcePolicy = '') =>
   action({
     label: 'Edit policy',
+    needs: ['secretsmanager:PutResourcePolicy', 'secretsmanager:DeleteResourcePolicy'],
     initial: { ResourcePolicy },
     fields: (form) => (
       <PolicyField
@@ -102,27 +112,21 @@ const editPolicy = (of: Of, ResourcePolicy = '') =>
   });
 
 export function Secrets() {
-  const rows = (text: string, NextToken?: string) =>
-    secrets(ListSecretsCommand, {
-      Filters: text ? [{ Key: 'all', Values: [text] }] : undefined,
-      IncludePlannedDeletion: true,
-      NextToken,
-    }).map((out) => ({ items: out.SecretList ?? [], next: out.NextToken }));
   return (
     <ResourceTable
       page
       title="Secrets"
       filter="Find by words of the name, the description or the tags"
-      rows={rows}
+      rows={findSecrets}
       id={(s) => s.Name ?? ''}
-      href={(s) => `/secretsmanager/secrets/${encodeURIComponent(s.Name ?? '')}`}
+      href={(s) => secretURL(s.Name)}
       columns={{
         Name: (s) => s.Name,
         Description: (s) => s.Description,
-        Changed: (s) => time(s.LastChangedDate),
+        'Last modified': (s) => time(s.LastChangedDate),
         Deleted: (s) => time(s.DeletedDate),
       }}
-      empty="There are no secrets yet. A secret holds a password or a key that programs read by its name."
+      empty="There are no secrets yet. A secret holds a password or a key that applications read by name."
       actions={(selected) => [remove(selected), create()]}
     />
   );
@@ -168,6 +172,7 @@ const Policy = (of: Of) => (
 
 const Tags = (of: Of) => (
   <TagsPanel
+    needs={['secretsmanager:UntagResource', 'secretsmanager:TagResource']}
     tags={secrets(DescribeSecretCommand, of).map(({ Tags = [] }) =>
       Tags.map(({ Key = '', Value = '' }) => ({ Key, Value })),
     )}
@@ -186,9 +191,9 @@ export function Secret() {
       call={secrets(DescribeSecretCommand, of)}
       properties={(s) => ({
         ARN: s.ARN,
-        'KMS key': s.KmsKeyId ?? 'alias/aws/secretsmanager',
+        'KMS key': kmsKeyLink(s.KmsKeyId) ?? 'alias/aws/secretsmanager',
         Description: s.Description,
-        Changed: time(s.LastChangedDate),
+        'Last modified': time(s.LastChangedDate),
         Deleted: time(s.DeletedDate),
       })}
       actions={(s) => (s.DeletedDate ? [restore(of)] : [put(of), remove([s])])}

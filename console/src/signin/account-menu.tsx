@@ -3,6 +3,7 @@ import { Call, clientConfig } from '../aws/call';
 import { aws, commandLine } from '../aws/cli';
 import { type Action, action } from '../parts/action';
 import { TextField } from '../parts/fields';
+import { showsAllActions, toggleAllActions } from '../parts/permissions';
 import { type Session, setNotice, setSession } from '../session';
 import { newSession, post } from './api';
 import { CodeField } from './code';
@@ -92,6 +93,9 @@ export function accountMenu(session: Session, open: (action: Action) => void): T
   if (session.base) choices[`Switch back to ${nameOf(base)}`] = () => setSession(base);
   if (session.arn.includes(':user/')) choices['Change password'] = () => open(changePassword(session));
   if (!session.arn.includes(':assumed-role/')) choices['Add MFA device'] = () => open(addMFADevice(ownName(session)));
+  if (!session.arn.endsWith(':root')) {
+    choices[showsAllActions() ? 'Hide denied actions' : 'Show all actions'] = toggleAllActions;
+  }
   choices['Sign out'] = () => signOut(base);
   const text = `${nameOf(session)} @ ${session.account}`;
   return {

@@ -40,7 +40,7 @@ export function Consent() {
     <Card title="Let the AWS CLI act as you?">
       <SubmitForm label="Allow" submit={() => consent.run().then(respond)}>
         <Box>
-          A program on {remote ? 'another' : 'this'} computer asks for all rights of <b>{session?.arn}</b>, until{' '}
+          A program on {remote ? 'another' : 'this'} computer asks for all permissions of <b>{session?.arn}</b>, until{' '}
           {new Date(session?.expiration ?? '').toLocaleString()} or until you sign out of the console.
         </Box>
         <Box>

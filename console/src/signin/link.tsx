@@ -36,8 +36,8 @@ export function ByLink() {
       <SignInForm key={token} label="Sign in with the link" submit={(code) => signIn({ token, ...code })}>
         {session && <Box>You are signed in as {session.arn}.</Box>}
         <Box>
-          The link signs you in to the account <b>{token.slice(0, 12)}</b>, as whoever has made the link. Go on only if
-          you have asked for it: the owner of that account sees all that you store there.
+          The link signs you in to the account <b>{token.slice(0, 12)}</b>, as whoever has made the link. Continue only
+          if you have asked for it: the owner of that account sees all that you store there.
         </Box>
       </SignInForm>
       <Box color="text-body-secondary">

@@ -29,5 +29,6 @@ function Dialog({ user, close }: { user: string; close: () => void }) {
 
 export const addMFADevice = (user: string): Action => ({
   label,
+  needs: 'iam:EnableMFADevice',
   dialog: (close) => <Dialog user={user} close={close} />,
 });

@@ -15,7 +15,7 @@ export function MustEnrol() {
   };
   return (
     <Card title="Add an MFA device">
-      <Box>The operator of this server demands a second factor for signing in.</Box>
+      <Box>The operator of this server requires multi-factor authentication (MFA).</Box>
       <Enrolment user={ownName(session)} done={done} />
       <Button variant="link" fullWidth onClick={() => signOut(session)}>
         Sign out

@@ -15,7 +15,7 @@ export function NewPassword({ form }: { form: Pick<Form<Values>, 'values' | 'set
       <TextField {...common} label="New password" value={newPassword} onChange={(v) => form.set({ newPassword: v })} />
       <TextField
         {...common}
-        label="New password again"
+        label="Confirm new password"
         value={repeated}
         onChange={(v) => form.set({ repeated: v })}
         errorText={!newPassword.startsWith(repeated) && 'The two passwords differ.'}

@@ -18,6 +18,7 @@ import Button from '@cloudscape-design/components/button';
 import { useState } from 'react';
 import { ssm } from '../aws/ssm';
 import { action } from '../parts/action';
+import { arnLinks, kmsKeyLink } from '../parts/arn';
 import { SelectField, TextField } from '../parts/fields';
 import { time } from '../parts/format';
 import { Load } from '../parts/load';
@@ -37,6 +38,7 @@ function put({ Value, ...settings }: PutParameterRequest) {
 const create = () =>
   action({
     label: 'Create parameter',
+    needs: 'ssm:PutParameter',
     primary: true,
     initial: { Name: '', Type: 'String' as ParameterType, Value: '', key: '', description: '', tags: [] as Tag[] },
     fields: (form) => (
@@ -64,7 +66,8 @@ const create = () =>
 
 const edit = ({ Name, Type, KeyId }: ParameterMetadata) =>
   action({
-    label: 'Put value',
+    label: 'Set value',
+    needs: 'ssm:PutParameter',
     initial: { Value: '' },
     fields: (form) => <TextField label="Value" rows={3} {...form.bind('Value')} />,
     calls: ({ Value }) => [put({ Name, Type, KeyId, Value, Overwrite: true })],
@@ -74,6 +77,7 @@ const edit = ({ Name, Type, KeyId }: ParameterMetadata) =>
 const remove = (rows: ParameterMetadata[]) =>
   deletion(rows, {
     noun: 'parameter',
+    needs: 'ssm:DeleteParameter',
     name: (p) => p.Name,
     call: ({ Name }) => ssm(DeleteParameterCommand, { Name }),
     next: '/ssm/parameters',
@@ -83,6 +87,7 @@ const remove = (rows: ParameterMetadata[]) =>
 const editLabels = ({ Name, Version: ParameterVersion, Labels: old = [] }: ParameterHistory) =>
   action({
     label: 'Edit labels',
+    needs: ['ssm:UnlabelParameterVersion', 'ssm:LabelParameterVersion'],
     initial: { text: old.join(' ') },
     fields: (form) => <TextField label="Labels" description="With spaces between them." {...form.bind('text')} />,
     calls: ({ text }) => {
@@ -113,11 +118,11 @@ export function Parameters() {
         Name: (p) => p.Name,
         Type: (p) => p.Type,
         Version: (p) => p.Version,
-        Modified: (p) => time(p.LastModifiedDate),
+        'Last modified': (p) => time(p.LastModifiedDate),
         Description: (p) => p.Description,
       }}
-      empty="There are no parameters yet. A parameter holds a setting or a secret that programs read by its name."
-      actions={(rows) => [forOne('Put value', rows, edit), remove(rows), create()]}
+      empty="There are no parameters yet. A parameter holds a setting or a secret that applications read by name."
+      actions={(rows) => [forOne('Set value', 'ssm:PutParameter', rows, edit), remove(rows), create()]}
     />
   );
 }
@@ -154,10 +159,12 @@ function Versions({ Name }: ParameterMetadata) {
         Version: (v) => v.Version,
         Value: (v) => (v.Type === 'SecureString' ? 'Encrypted' : v.Value),
         Labels: (v) => v.Labels?.join(', '),
-        Modified: (v) => time(v.LastModifiedDate),
-        'Modified by': (v) => v.LastModifiedUser,
+        'Last modified': (v) => time(v.LastModifiedDate),
+        'Modified by': (v) => arnLinks(v.LastModifiedUser),
       }}
-      actions={(selected) => [forOne('Edit labels', selected, editLabels)]}
+      actions={(selected) => [
+        forOne('Edit labels', ['ssm:UnlabelParameterVersion', 'ssm:LabelParameterVersion'], selected, editLabels),
+      ]}
     />
   );
 }
@@ -169,6 +176,7 @@ function Tags({ Name }: ParameterMetadata) {
   );
   return (
     <TagsPanel
+      needs={['ssm:RemoveTagsFromResource', 'ssm:AddTagsToResource']}
       tags={tags}
       save={({ changed, removed }) => [
         ...(removed.length > 0 ? [ssm(RemoveTagsFromResourceCommand, { ...of, TagKeys: removed })] : []),
@@ -194,9 +202,9 @@ export function Parameter() {
         Type: p.Type,
         Tier: p.Tier,
         'Data type': p.DataType,
-        'KMS key': p.KeyId,
+        'KMS key': kmsKeyLink(p.KeyId),
         Version: p.Version,
-        Modified: time(p.LastModifiedDate),
+        'Last modified': time(p.LastModifiedDate),
         Description: p.Description,
       })}
       actions={(p) => [edit(p), remove([p])]}

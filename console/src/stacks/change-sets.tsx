@@ -70,6 +70,7 @@ function execute(set: DescribeChangeSetOutput) {
   const lost = changesOf(set).filter(destroys);
   return action({
     label: 'Execute',
+    needs: 'cloudformation:ExecuteChangeSet',
     primary: true,
     disabled: set.ExecutionStatus !== 'AVAILABLE',
     destroys: lost.length > 0 ? lost.map((c) => `${c.LogicalResourceId} (${c.PhysicalResourceId})`) : undefined,
@@ -88,12 +89,13 @@ export function ChangeSet() {
       call={cloudformation(DescribeChangeSetCommand, { ChangeSetName, IncludePropertyValues: true })}
       properties={(set) => ({
         Stack: links([set.StackId], stackURL, nameIn),
-        Execution: <State value={set.ExecutionStatus} />,
+        Execution: <State value={set.ExecutionStatus} reason={set.StatusReason} />,
         Created: time(set.CreationTime),
       })}
       actions={(set) => [
         deletion([set], {
           noun: 'change set',
+          needs: 'cloudformation:DeleteChangeSet',
           name: () => set.ChangeSetName,
           call: () => cloudformation(DeleteChangeSetCommand, { ChangeSetName }),
           next: stackURL(set.StackId),
@@ -128,7 +130,7 @@ export const ChangeSets = ({ StackName }: { StackName?: string }) => (
     href={(set) => changeSetURL(set.ChangeSetId)}
     columns={{
       Name: (set) => set.ChangeSetName,
-      Execution: (set) => <State value={set.ExecutionStatus} />,
+      Execution: (set) => <State value={set.ExecutionStatus} reason={set.StatusReason} />,
       Created: (set) => time(set.CreationTime),
       Description: (set) => set.Description,
     }}

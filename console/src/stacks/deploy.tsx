@@ -33,6 +33,7 @@ function Parameters({ body, stack, value, onChange }: Binding<Map<string, string
 export const deploy = (stack?: Stack, body = '') =>
   action({
     label: stack ? 'Update stack' : 'Create stack',
+    needs: 'cloudformation:CreateChangeSet',
     primary: true,
     wide: true,
     initial: {
@@ -56,7 +57,7 @@ export const deploy = (stack?: Stack, body = '') =>
         <Parameters body={form.values.body} stack={stack} {...form.bind('given')} />
         <TextField
           label="Role ARN"
-          description="Without a role, the stack has your own rights."
+          description="Without a role, the stack has your own permissions."
           placeholder={stack?.RoleARN}
           {...form.bind('role')}
         />
@@ -93,6 +94,7 @@ export const deploy = (stack?: Stack, body = '') =>
 export const update = (stack: Stack) =>
   preparedAction({
     label: 'Update stack',
+    needs: 'cloudformation:CreateChangeSet',
     disabled: !/^(CREATE|UPDATE|IMPORT)_(FAILED|(ROLLBACK_)?COMPLETE)$/.test(stack.StackStatus ?? ''),
     call: cloudformation(GetTemplateCommand, { StackName: stack.StackId, TemplateStage: 'Original' }),
     define: (out) => deploy(stack, out.TemplateBody),

@@ -21,11 +21,7 @@ const events = (StackName?: string, NextToken?: string) =>
   }));
 
 /** Finds the oldest failure of the last operation that had one, also within nested stacks. */
-async function firstCause(
-  id: string | undefined,
-  signal: AbortSignal,
-  nested = false,
-): Promise<StackEvent | undefined> {
+async function rootCause(id: string | undefined, signal: AbortSignal, nested = false): Promise<StackEvent | undefined> {
   let cause: StackEvent | undefined;
   let token: string | undefined;
   do {
@@ -42,17 +38,17 @@ async function firstCause(
     }
   } while (token);
   const child = cause?.ResourceStatusReason?.startsWith('Embedded stack') && cause.ResourceType?.endsWith('::Stack');
-  return (child && (await firstCause(cause?.PhysicalResourceId, signal, true).catch(() => undefined))) || cause;
+  return (child && (await rootCause(cause?.PhysicalResourceId, signal, true).catch(() => undefined))) || cause;
 }
 
 export function Events({ stack }: { stack: Stack }) {
-  const search = Call.of('', (signal) => firstCause(stack.StackId, signal), `cause ${stack.StackId}`);
+  const search = Call.of('', (signal) => rootCause(stack.StackId, signal), `cause ${stack.StackId}`);
   const failed = /FAILED|ROLLBACK/.test(stack.StackStatus ?? '');
   const { data: cause } = useCall(failed ? following(stack, search) : undefined);
   return (
     <Column>
       {failed && cause && (
-        <Alert type="error" header={`First cause: ${cause.LogicalResourceId} of ${cause.StackName}`}>
+        <Alert type="error" header={`Root cause: ${cause.LogicalResourceId} of ${cause.StackName}`}>
           <Wrapped>{cause.ResourceStatusReason}</Wrapped>
         </Alert>
       )}

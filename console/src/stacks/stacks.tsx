@@ -15,6 +15,7 @@ import {
 import { allPages, type Call } from '../aws/call';
 import { cloudformation } from '../aws/cloudformation';
 import { action } from '../parts/action';
+import { arnLinks } from '../parts/arn';
 import { Code, State, time, Wrapped, yesNo } from '../parts/format';
 import { Load } from '../parts/load';
 import { links, useName } from '../parts/named';
@@ -24,11 +25,13 @@ import { ChangeSets, Differences } from './change-sets';
 import { deploy, update } from './deploy';
 import { Events, following, refreshOf } from './events';
 import { Graph } from './graph';
+import { physicalID } from './physical-id';
 import { busy, listStacks, nameIn, stackURL } from './search';
 
 const remove = (rows: Pick<Stack, 'StackName' | 'StackId'>[]) =>
   action({
     label: 'Delete',
+    needs: 'cloudformation:DeleteStack',
     disabled: rows.length === 0,
     destroys: rows.map((s) => `stack ${s.StackName}`),
     fields: () => 'All resources are deleted too, unless their DeletionPolicy retains them.',
@@ -46,35 +49,51 @@ export const Stacks = () => (
     href={(s) => stackURL(s.StackId)}
     columns={{
       Name: (s) => s.StackName,
-      Status: (s) => <State value={s.StackStatus} />,
-      Changed: (s) => time(s.LastUpdatedTime ?? s.CreationTime),
+      Status: (s) => <State value={s.StackStatus} reason={s.StackStatusReason} />,
+      'Last modified': (s) => time(s.LastUpdatedTime ?? s.CreationTime),
       Description: (s) => <Wrapped>{s.TemplateDescription}</Wrapped>,
     }}
-    empty="There are no stacks yet. A stack makes, changes and deletes the resources of a template together."
+    empty="There are no stacks yet. A stack creates, updates and deletes the resources of a template together."
     actions={(rows) => [remove(rows), deploy()]}
   />
 );
 
 function actions(stack: Stack) {
+  if (stack.StackStatus === 'DELETE_COMPLETE') return [];
   const of = { StackName: stack.StackId };
-  const when = (statuses: RegExp, label: string, call: Call<unknown>, done = 'The rollback has begun.') =>
-    statuses.test(stack.StackStatus ?? '') ? [action({ label, calls: () => call, done })] : [];
+  const when = (
+    statuses: RegExp,
+    label: string,
+    operation: string,
+    call: Call<unknown>,
+    done = 'The rollback has begun.',
+  ) =>
+    statuses.test(stack.StackStatus ?? '')
+      ? [action({ label, needs: `cloudformation:${operation}`, calls: () => call, done })]
+      : [];
   const protect = !stack.EnableTerminationProtection;
   return [
-    ...when(/^UPDATE_IN_PROGRESS/, 'Cancel update', cloudformation(CancelUpdateStackCommand, of)),
-    ...when(/^UPDATE_ROLLBACK_FAILED/, 'Continue rollback', cloudformation(ContinueUpdateRollbackCommand, of)),
-    ...when(/^(CREATE|UPDATE)_FAILED/, 'Roll back', cloudformation(RollbackStackCommand, of)),
+    ...when(/^UPDATE_IN_PROGRESS/, 'Cancel update', 'CancelUpdateStack', cloudformation(CancelUpdateStackCommand, of)),
+    ...when(
+      /^UPDATE_ROLLBACK_FAILED/,
+      'Continue rollback',
+      'ContinueUpdateRollback',
+      cloudformation(ContinueUpdateRollbackCommand, of),
+    ),
+    ...when(/^(CREATE|UPDATE)_FAILED/, 'Roll back', 'RollbackStack', cloudformation(RollbackStackCommand, of)),
     ...when(
       /^(CREATE|UPDATE|IMPORT)\w+COMPLETE$/,
       'Detect drift',
+      'DetectStackDrift',
       cloudformation(DetectStackDriftCommand, of),
-      'The tab Drift has the result.',
+      'The Drift tab shows the result.',
     ),
     ...when(
       /^(?!DELETE)/,
-      protect ? 'Protect from deletion' : 'Allow deletion',
+      protect ? 'Activate termination protection' : 'Deactivate termination protection',
+      'UpdateTerminationProtection',
       cloudformation(UpdateTerminationProtectionCommand, { ...of, EnableTerminationProtection: protect }),
-      'The protection is changed.',
+      'Termination protection is changed.',
     ),
     remove([stack]),
     update(stack),
@@ -139,8 +158,8 @@ function tabs(stack: Stack) {
         columns={{
           'Logical ID': (r) => r.LogicalResourceId,
           Type: (r) => r.ResourceType,
-          Status: (r) => <State value={r.ResourceStatus} />,
-          'Physical ID': (r) => <Wrapped>{r.PhysicalResourceId}</Wrapped>,
+          Status: (r) => <State value={r.ResourceStatus} reason={r.ResourceStatusReason} />,
+          'Physical ID': (r) => <Wrapped>{physicalID(r)}</Wrapped>,
         }}
       />
     ),
@@ -185,11 +204,11 @@ export function StackPage() {
       call={cloudformation(DescribeStacksCommand, { StackName }).map((out) => out.Stacks?.[0])}
       refresh={refreshOf}
       properties={(s) => ({
-        Status: <State value={s.StackStatus} />,
-        Changed: time(s.LastUpdatedTime ?? s.CreationTime),
+        Status: <State value={s.StackStatus} reason={s.StackStatusReason} />,
+        'Last modified': time(s.LastUpdatedTime ?? s.CreationTime),
         Description: s.Description,
-        Role: s.RoleARN,
-        'Protected from deletion': yesNo(s.EnableTerminationProtection),
+        Role: arnLinks(s.RoleARN),
+        'Termination protection': yesNo(s.EnableTerminationProtection),
         Parent: links([s.ParentId], stackURL, nameIn),
       })}
       actions={actions}

@@ -43,6 +43,7 @@ const blockOf = (entry: NetworkAclEntry) => entry.CidrBlock ?? entry.Ipv6CidrBlo
 
 const createAcl = action({
   label: 'Create network ACL',
+  needs: 'ec2:CreateNetworkAcl',
   primary: true,
   initial: { name: '', vpc: '' },
   fields: (form) => (
@@ -56,12 +57,13 @@ const createAcl = action({
       VpcId: required(vpc, 'Choose a VPC.'),
       TagSpecifications: named('network-acl', name),
     }),
-  done: 'The network ACL is created. It denies everything until it has entries.',
+  done: 'The network ACL is created. It denies everything until it has rules.',
   next: (out) => acls.url(out.NetworkAcl?.NetworkAclId),
 });
 
 const deleteAcls = (rows: NetworkAcl[]) =>
   acls.deletion(
+    'ec2:DeleteNetworkAcl',
     rows,
     (NetworkAclId) => ec2(DeleteNetworkAclCommand, { NetworkAclId }),
     'A network ACL can be deleted when it is not the default and has no subnets.',
@@ -70,7 +72,8 @@ const deleteAcls = (rows: NetworkAcl[]) =>
 /** Adds an entry with the values of `entry`, or replaces the entry with its number. */
 const putEntry = (NetworkAclId: string, verb: 'Add' | 'Edit', entry: NetworkAclEntry) =>
   action({
-    label: `${verb} entry`,
+    label: `${verb} rule`,
+    needs: ['ec2:CreateNetworkAclEntry', 'ec2:ReplaceNetworkAclEntry'],
     disabled: !entry.RuleNumber || isLast(entry),
     initial: {
       ...toText(trafficOf(entry)),
@@ -107,7 +110,7 @@ const putEntry = (NetworkAclId: string, verb: 'Add' | 'Edit', entry: NetworkAclE
       };
       return verb === 'Add' ? ec2(CreateNetworkAclEntryCommand, input) : ec2(ReplaceNetworkAclEntryCommand, input);
     },
-    done: (_, { number }) => `The entry ${number} is saved.`,
+    done: (_, { number }) => `The rule ${number} is saved.`,
   });
 
 function Entries({ acl, Egress, readOnly }: { acl: NetworkAcl; Egress: boolean; readOnly?: boolean | undefined }) {
@@ -119,18 +122,19 @@ function Entries({ acl, Egress, readOnly }: { acl: NetworkAcl; Egress: boolean; 
   const actions = (rows: NetworkAclEntry[]) => [
     putEntry(NetworkAclId, 'Edit', only(rows) ?? {}),
     action({
-      label: 'Delete entry',
+      label: 'Delete rule',
+      needs: 'ec2:DeleteNetworkAclEntry',
       disabled: rows.length === 0 || rows.some(isLast),
-      destroys: rows.map((entry) => `${direction} entry ${entry.RuleNumber} (${entry.RuleAction} ${blockOf(entry)})`),
+      destroys: rows.map((entry) => `${direction} rule ${entry.RuleNumber} (${entry.RuleAction} ${blockOf(entry)})`),
       calls: () =>
         rows.map(({ RuleNumber }) => ec2(DeleteNetworkAclEntryCommand, { NetworkAclId, Egress, RuleNumber })),
-      done: `Deleted: entry ${rows.map((entry) => entry.RuleNumber).join(', ')}.`,
+      done: `Deleted: rule ${rows.map((entry) => entry.RuleNumber).join(', ')}.`,
     }),
     putEntry(NetworkAclId, 'Add', { Egress, RuleNumber, CidrBlock: '0.0.0.0/0', RuleAction: 'allow' }),
   ];
   return (
     <ResourceTable
-      title={Egress ? 'Outbound entries' : 'Inbound entries'}
+      title={Egress ? 'Outbound rules' : 'Inbound rules'}
       rows={entries.sort((a, b) => (a.RuleNumber ?? 0) - (b.RuleNumber ?? 0))}
       id={(entry) => `${direction} ${entry.RuleNumber}`}
       columns={{
@@ -162,7 +166,7 @@ export function Acls() {
     <ResourceTable
       page
       title="Network ACLs"
-      description="A network ACL filters what enters or leaves its subnets. Replies need entries of their own."
+      description="A network ACL filters what enters or leaves its subnets. Replies need rules of their own."
       rows={acls.all()}
       id={acls.id}
       href={acls.href}
@@ -186,7 +190,7 @@ export function AclPage() {
       properties={(acl) => ({ Name: acls.name(acl), VPC: vpcs.link(acl.VpcId), Default: yesNo(acl.IsDefault) })}
       actions={(acl) => [deleteAcls([acl])]}
       tabs={(acl) => ({
-        Entries: <EntryTables acl={acl} />,
+        Rules: <EntryTables acl={acl} />,
         Subnets: (
           <ResourceTable
             title="Subnets"

@@ -17,6 +17,7 @@ import { addresses, instances, interfaces } from './kinds';
 
 const allocate = action({
   label: 'Allocate address',
+  needs: 'ec2:AllocateAddress',
   primary: true,
   initial: { name: '' },
   fields: (form) => <TextField label="Name" {...form.bind('name')} />,
@@ -27,6 +28,7 @@ const allocate = action({
 const associate = (address: Address | undefined) =>
   action({
     label: 'Associate',
+    needs: 'ec2:AssociateAddress',
     disabled: !address,
     initial: { type: 'Instance', id: '' },
     fields: ({ values, set, bind }) => (
@@ -65,6 +67,7 @@ function actionsOf(rows: Address[]) {
     associate(only(rows)),
     action({
       label: 'Disassociate',
+      needs: 'ec2:DisassociateAddress',
       disabled: rows.length === 0 || rows.some((address) => !address.AssociationId),
       fields: () => `Connections to ${list} end. The account keeps the address.`,
       calls: () => rows.map(({ AssociationId }) => ec2(DisassociateAddressCommand, { AssociationId })),
@@ -72,6 +75,7 @@ function actionsOf(rows: Address[]) {
     }),
     action({
       label: 'Release',
+      needs: 'ec2:ReleaseAddress',
       disabled: rows.length === 0,
       destroys: addresses.names(rows),
       fields: () => 'The address returns to the pool, where any account can get it. Disassociate it first.',
@@ -96,7 +100,7 @@ export function Addresses() {
         Name: nameOf,
         'Allocation ID': addresses.id,
         Instance: (address) => instances.link(address.InstanceId),
-        'Private address': (address) => address.PrivateIpAddress,
+        'Private IPv4 address': (address) => address.PrivateIpAddress,
       }}
       actions={(rows) => [...actionsOf(rows), allocate]}
     />
@@ -115,7 +119,7 @@ export function AddressPage() {
         'Association ID': address.AssociationId,
         Instance: instances.link(address.InstanceId),
         'Network interface': interfaces.link(address.NetworkInterfaceId),
-        'Private address': address.PrivateIpAddress,
+        'Private IPv4 address': address.PrivateIpAddress,
       })}
       actions={(address) => actionsOf([address])}
       tabs={(address) => ({ Tags: <EC2Tags id={id} tags={address.Tags} /> })}

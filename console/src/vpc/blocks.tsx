@@ -43,6 +43,7 @@ export function VpcBlocks({ vpc }: { vpc: Vpc }) {
       actions={(rows) => [
         action({
           label: 'Remove block',
+          needs: 'ec2:DisassociateVpcCidrBlock',
           disabled: rows.length === 0 || rows.some((a) => a.block === vpc.CidrBlock),
           destroys: rows.map((a) => `block ${a.block}`),
           fields: () => 'A block can be removed when no subnet has a part of it.',
@@ -51,6 +52,7 @@ export function VpcBlocks({ vpc }: { vpc: Vpc }) {
         }),
         action({
           label: 'Add IPv4 block',
+          needs: 'ec2:AssociateVpcCidrBlock',
           initial: { block: '' },
           fields: (form) => (
             <TextField label="IPv4 CIDR block" description="From /16 to /28." {...form.bind('block')} />
@@ -61,6 +63,7 @@ export function VpcBlocks({ vpc }: { vpc: Vpc }) {
         }),
         action({
           label: 'Add IPv6 block',
+          needs: 'ec2:AssociateVpcCidrBlock',
           fields: () => "The VPC gets a /56 block from the operator's pool.",
           calls: () => ec2(AssociateVpcCidrBlockCommand, { VpcId, AmazonProvidedIpv6CidrBlock: true }),
           done: 'The IPv6 block is added. Give each subnet a part of it next.',
@@ -96,6 +99,7 @@ export function changeIPv6Block(subnet: Subnet) {
   if (old) {
     return action({
       label: 'Remove IPv6 block',
+      needs: 'ec2:DisassociateSubnetCidrBlock',
       fields: () =>
         `${old.Ipv6CidrBlock} can be removed when the subnet no longer assigns IPv6 addresses and none is in use.`,
       calls: () => ec2(DisassociateSubnetCidrBlockCommand, { AssociationId: old.AssociationId }),
@@ -104,6 +108,7 @@ export function changeIPv6Block(subnet: Subnet) {
   }
   return action({
     label: 'Add IPv6 block',
+    needs: 'ec2:AssociateSubnetCidrBlock',
     initial: { block: '' },
     fields: (form) => <IPv6BlockField vpc={subnet.VpcId ?? ''} {...form.bind('block')} />,
     calls: ({ block }) =>
@@ -123,6 +128,7 @@ const reservationTypes = [
 const reserve = (SubnetId: string) =>
   action({
     label: 'Create reservation',
+    needs: 'ec2:CreateSubnetCidrReservation',
     initial: { block: '', type: 'prefix' as SubnetCidrReservationType, description: '' },
     fields: (form) => (
       <>
@@ -148,6 +154,7 @@ const reserve = (SubnetId: string) =>
 const deleteReservations = (rows: SubnetCidrReservation[]) =>
   action({
     label: 'Delete reservation',
+    needs: 'ec2:DeleteSubnetCidrReservation',
     disabled: rows.length === 0,
     destroys: rows.map((r) => `reservation ${r.Cidr}`),
     calls: () =>

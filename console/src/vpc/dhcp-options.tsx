@@ -11,6 +11,7 @@ import { listed } from '../ec2/kind';
 import { EC2Tags, named } from '../ec2/tags';
 import { action } from '../parts/action';
 import { SelectField, TextField } from '../parts/fields';
+import { withUnit } from '../parts/format';
 import { DetailPage } from '../parts/page';
 import { ResourceTable } from '../parts/table';
 import { dhcpOption, dhcpSets, vpcs } from './kinds';
@@ -23,11 +24,12 @@ const options = [
   { key: 'ntp-servers', label: 'NTP servers', hint: servers },
   { key: 'netbios-name-servers', label: 'NetBIOS name servers', hint: servers },
   { key: 'netbios-node-type', label: 'NetBIOS node type', hint: '1, 2, 4 or 8.' },
-  { key: 'ipv6-address-preferred-lease-time', label: 'IPv6 lease time', hint: 'In seconds, 140 or more.' },
+  { key: 'ipv6-address-preferred-lease-time', label: 'IPv6 preferred lease time (seconds)', hint: '140 or more.' },
 ];
 
 const createSet = action({
   label: 'Create DHCP option set',
+  needs: 'ec2:CreateDhcpOptions',
   primary: true,
   initial: { 'domain-name-servers': 'AmazonProvidedDNS' } as Record<string, string>,
   fields: (form) =>
@@ -48,6 +50,7 @@ const createSet = action({
 export const changeDhcpSet = ({ VpcId, DhcpOptionsId = 'default' }: Vpc) =>
   action({
     label: 'Change DHCP options',
+    needs: 'ec2:AssociateDhcpOptions',
     initial: { DhcpOptionsId },
     fields: (form) => (
       <SelectField
@@ -63,6 +66,7 @@ export const changeDhcpSet = ({ VpcId, DhcpOptionsId = 'default' }: Vpc) =>
 
 const deleteSets = (rows: DhcpOptions[]) =>
   dhcpSets.deletion(
+    'ec2:DeleteDhcpOptions',
     rows,
     (DhcpOptionsId) => ec2(DeleteDhcpOptionsCommand, { DhcpOptionsId }),
     'A set can be deleted when no VPC uses it.',
@@ -95,7 +99,7 @@ export function DhcpSetPage() {
       call={dhcpSets.one(id)}
       properties={(set) => ({
         Name: dhcpSets.name(set),
-        ...Object.fromEntries(options.map(({ key, label }) => [label, dhcpOption(set, key)])),
+        ...Object.fromEntries(options.map(({ key, label }) => withUnit(label, dhcpOption(set, key)))),
       })}
       actions={(set) => [deleteSets([set])]}
       tabs={(set) => ({

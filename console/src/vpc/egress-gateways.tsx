@@ -16,6 +16,7 @@ import { egressGateways, vpcs } from './kinds';
 export const createEgressGateway = (vpc = '') =>
   action({
     label: 'Create egress-only gateway',
+    needs: 'ec2:CreateEgressOnlyInternetGateway',
     primary: !vpc,
     initial: { name: '', vpc },
     fields: (form) => (
@@ -35,6 +36,7 @@ export const createEgressGateway = (vpc = '') =>
 
 const deleteGateways = (rows: EgressOnlyInternetGateway[]) =>
   egressGateways.deletion(
+    'ec2:DeleteEgressOnlyInternetGateway',
     rows,
     (id) => ec2(DeleteEgressOnlyInternetGatewayCommand, { EgressOnlyInternetGatewayId: id }),
     'Routes to the gateway become blackholes.',

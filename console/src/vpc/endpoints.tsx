@@ -30,6 +30,7 @@ const TablesField = ({ vpc, ...binding }: Binding<string[]> & { vpc: string }) =
 export const createEndpoint = (vpc = '') =>
   action({
     label: 'Create endpoint',
+    needs: 'ec2:CreateVpcEndpoint',
     primary: !vpc,
     initial: { name: '', vpc, tables: [] as string[] },
     fields: ({ values, set, bind }) => (
@@ -64,6 +65,7 @@ const services = ec2(DescribeVpcEndpointServicesCommand, {
 
 const createInterfaceEndpoint = action({
   label: 'Create interface endpoint',
+  needs: 'ec2:CreateVpcEndpoint',
   initial: { name: '', service: '', vpc: '', subnets: [] as string[], groups: [] as string[] },
   fields: ({ values, set, bind }) => (
     <>
@@ -85,7 +87,7 @@ const createInterfaceEndpoint = action({
           />
           <MultiselectField
             label="Security groups"
-            description="They must admit the instances to port 443."
+            description="They must allow inbound traffic from the instances on port 443."
             choices={groups.all({ 'vpc-id': values.vpc }).map((all) => all.map(groups.choice))}
             {...bind('groups')}
           />
@@ -109,6 +111,7 @@ const createInterfaceEndpoint = action({
 const editTables = ({ VpcEndpointId, VpcEndpointType, VpcId = '', RouteTableIds: old = [] }: VpcEndpoint) =>
   action({
     label: 'Edit route tables',
+    needs: 'ec2:ModifyVpcEndpoint',
     disabled: VpcEndpointType !== 'Gateway',
     initial: { tables: old },
     fields: (form) => <TablesField vpc={VpcId} {...form.bind('tables')} />,
@@ -124,6 +127,7 @@ const editTables = ({ VpcEndpointId, VpcEndpointType, VpcId = '', RouteTableIds:
 function Policy({ endpoint: { VpcEndpointId, PolicyDocument: document = '' } }: { endpoint: VpcEndpoint }) {
   const reset = action({
     label: 'Reset policy',
+    needs: 'ec2:ModifyVpcEndpoint',
     destroys: [`the policy of ${VpcEndpointId}`],
     fields: () => 'The endpoint will let all requests pass.',
     calls: () => ec2(ModifyVpcEndpointCommand, { VpcEndpointId, ResetPolicy: true }),
@@ -131,6 +135,7 @@ function Policy({ endpoint: { VpcEndpointId, PolicyDocument: document = '' } }: 
   });
   const edit = action({
     label: 'Edit policy',
+    needs: 'ec2:ModifyVpcEndpoint',
     wide: true,
     initial: { text: policyText(document) },
     fields: (form) => <PolicyField label="Policy document" kind="resource" {...form.bind('text')} />,
@@ -151,6 +156,7 @@ function Policy({ endpoint: { VpcEndpointId, PolicyDocument: document = '' } }: 
 
 const deleteEndpoints = (rows: VpcEndpoint[]) =>
   endpoints.deletion(
+    'ec2:DeleteVpcEndpoints',
     rows,
     (id) => ec2(DeleteVpcEndpointsCommand, { VpcEndpointIds: [id] }).map((out) => throwFirst(out.Unsuccessful)),
     'The routes to the endpoint are deleted too.',

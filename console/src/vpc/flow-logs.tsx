@@ -7,7 +7,7 @@ import { required, throwFirst } from '../ec2/kind';
 import { EC2Tags, named } from '../ec2/tags';
 import { action } from '../parts/action';
 import { CheckField, SelectField, TextField } from '../parts/fields';
-import { State, yesNo } from '../parts/format';
+import { duration, State, yesNo } from '../parts/format';
 import { DetailPage } from '../parts/page';
 import { ResourceTable } from '../parts/table';
 import { bucketURL } from '../s3/keys';
@@ -31,6 +31,7 @@ const intervals = [
 const createLog = (of: Resource | undefined) =>
   action({
     label: 'Create flow log',
+    needs: 'ec2:CreateFlowLogs',
     primary: !of,
     initial: {
       name: '',
@@ -70,8 +71,8 @@ const createLog = (of: Resource | undefined) =>
           placeholder="The default format"
           {...bind('format')}
         />
-        <CheckField label="A folder for each hour" {...bind('hourly')} />
-        <CheckField label="Hive-compatible folder names" {...bind('hive')} />
+        <CheckField label="Partition logs by hour" {...bind('hourly')} />
+        <CheckField label="Hive-compatible S3 prefix" {...bind('hive')} />
       </>
     ),
     calls: ({ hourly, hive, ...values }) =>
@@ -98,6 +99,7 @@ const createLog = (of: Resource | undefined) =>
 
 const deleteLogs = (rows: FlowLog[]) =>
   flowLogs.deletion(
+    'ec2:DeleteFlowLogs',
     rows,
     (id) => ec2(DeleteFlowLogsCommand, { FlowLogIds: [id] }).map((out) => throwFirst(out.Unsuccessful)),
     'The files in the bucket stay.',
@@ -126,7 +128,7 @@ export function FlowLogTable({ of }: { of?: Resource }) {
         ...(!of && { Resource: (log: FlowLog) => linkTo(log.ResourceId) }),
         Traffic: (log) => log.TrafficType,
         Destination: destination,
-        Delivery: (log) => <State value={log.DeliverLogsStatus} />,
+        Delivery: (log) => <State value={log.DeliverLogsStatus} reason={log.DeliverLogsErrorMessage} />,
       }}
       actions={(rows) => (of ? [createLog(of)] : [deleteLogs(rows), createLog(of)])}
     />
@@ -146,15 +148,10 @@ export function FlowLogPage() {
         Resource: linkTo(log.ResourceId),
         Traffic: log.TrafficType,
         Destination: destination(log),
-        Delivery: (
-          <>
-            <State value={log.DeliverLogsStatus} />
-            <div>{log.DeliverLogsErrorMessage}</div>
-          </>
-        ),
-        'Aggregation interval': `${log.MaxAggregationInterval} seconds`,
-        'A folder for each hour': yesNo(log.DestinationOptions?.PerHourPartition),
-        'Hive-compatible folder names': yesNo(log.DestinationOptions?.HiveCompatiblePartitions),
+        Delivery: <State value={log.DeliverLogsStatus} reason={log.DeliverLogsErrorMessage} />,
+        'Aggregation interval': duration(log.MaxAggregationInterval),
+        'Partition logs by hour': yesNo(log.DestinationOptions?.PerHourPartition),
+        'Hive-compatible S3 prefix': yesNo(log.DestinationOptions?.HiveCompatiblePartitions),
         Format: log.LogFormat,
       })}
       actions={(log) => [deleteLogs([log])]}

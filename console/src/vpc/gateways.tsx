@@ -21,6 +21,7 @@ const vpcOf = (gateway: InternetGateway | undefined) => gateway?.Attachments?.[0
 export const createGateway = (vpc?: string) =>
   action({
     label: 'Create internet gateway',
+    needs: 'ec2:CreateInternetGateway',
     primary: !vpc,
     initial: { name: '' },
     fields: (form) => <TextField label="Name" {...form.bind('name')} />,
@@ -33,6 +34,7 @@ export const createGateway = (vpc?: string) =>
 export const attachGateway = ({ vpc = '', gateway = '' }) =>
   action({
     label: vpc ? 'Attach internet gateway' : 'Attach to VPC',
+    needs: 'ec2:AttachInternetGateway',
     disabled: !vpc && !gateway,
     initial: { vpc, gateway },
     fields: (form) =>
@@ -60,12 +62,14 @@ function actionsOf(rows: InternetGateway[]) {
     attachGateway({ gateway: VpcId ? '' : InternetGatewayId }),
     action({
       label: 'Detach',
+      needs: 'ec2:DetachInternetGateway',
       disabled: !VpcId,
       fields: () => `The subnets of ${VpcId} lose their route to the internet.`,
       calls: () => ec2(DetachInternetGatewayCommand, { InternetGatewayId, VpcId }),
       done: 'The gateway is detached.',
     }),
     gateways.deletion(
+      'ec2:DeleteInternetGateway',
       rows,
       (id) => ec2(DeleteInternetGatewayCommand, { InternetGatewayId: id }),
       'A gateway can be deleted when it is detached.',

@@ -25,6 +25,7 @@ import { examples, portsText, protocolText, toText, traffic } from './traffic';
 const createGroup = (vpc = '') =>
   action({
     label: 'Create security group',
+    needs: 'ec2:CreateSecurityGroup',
     primary: !vpc,
     initial: { name: '', description: '', vpc },
     fields: (form) => (
@@ -54,6 +55,7 @@ const createGroup = (vpc = '') =>
 
 const deleteGroups = (rows: SecurityGroup[]) =>
   groups.deletion(
+    'ec2:DeleteSecurityGroup',
     rows,
     (GroupId) => ec2(DeleteSecurityGroupCommand, { GroupId }),
     'A group can be deleted when no network interface has it and no rule of another group names it.',
@@ -111,6 +113,11 @@ function Rules({ group, egress }: { group: SecurityGroup; egress: boolean }) {
     stored &&
     action({
       label: `Edit ${direction} rules`,
+      needs: [
+        'ec2:ModifySecurityGroupRules',
+        `ec2:AuthorizeSecurityGroup${egress ? 'Egress' : 'Ingress'}`,
+        `ec2:RevokeSecurityGroup${egress ? 'Egress' : 'Ingress'}`,
+      ],
       wide: 'very',
       initial: { drafts: stored.map(toDraft) },
       fields: (form) => <RuleEditor vpc={group.VpcId ?? ''} egress={egress} {...form.bind('drafts')} />,

@@ -28,6 +28,7 @@ function GroupsOfSubnet({ subnet, ...binding }: Binding<string[]> & { subnet: st
 
 export const createInterface = action({
   label: 'Create network interface',
+  needs: 'ec2:CreateNetworkInterface',
   primary: true,
   initial: { name: '', subnet: '', address: '', groups: [] as string[] },
   fields: ({ values, set, bind }) => (
@@ -39,7 +40,7 @@ export const createInterface = action({
         value={values.subnet}
         onChange={(subnet) => set({ subnet, groups: [] })}
       />
-      <TextField label="Private address" placeholder="Any free address" {...bind('address')} />
+      <TextField label="Private IPv4 address" placeholder="Any free address" {...bind('address')} />
       {values.subnet && <GroupsOfSubnet subnet={values.subnet} {...bind('groups')} />}
     </>
   ),
@@ -58,6 +59,7 @@ export const createInterface = action({
 const attach = ({ nic = '', instance = '', zone = '', index = 1 }) =>
   action({
     label: instance ? 'Attach network interface' : 'Attach',
+    needs: 'ec2:AttachNetworkInterface',
     disabled: !nic && !instance,
     initial: { nic, instance, index: `${index}` },
     fields: (form) => (
@@ -103,6 +105,7 @@ export function attachInterface({ InstanceId, Placement, NetworkInterfaces = [] 
 export const detachInterface = ({ NetworkInterfaceId, Attachment }: Attached = {}) =>
   action({
     label: 'Detach',
+    needs: 'ec2:DetachNetworkInterface',
     disabled: !Attachment?.DeviceIndex, // the primary interface has the index 0
     initial: { force: false },
     fields: (form) => (
@@ -124,6 +127,7 @@ export function editInterface({ NetworkInterfaceId, ...nic }: NetworkInterface =
   const old = { groups: nic.Groups?.map((group) => group.GroupId ?? '') ?? [], check: !!nic.SourceDestCheck };
   return action({
     label: 'Edit settings',
+    needs: 'ec2:ModifyNetworkInterfaceAttribute',
     disabled: !NetworkInterfaceId || nic.RequesterManaged,
     initial: old,
     fields: (form) => (

@@ -48,6 +48,7 @@ const rowsOf = ({
 const assign = ({ NetworkInterfaceId }: NetworkInterface) =>
   action<{ type: Row['type']; text: string }, unknown>({
     label: 'Assign',
+    needs: ['ec2:AssignPrivateIpAddresses', 'ec2:AssignIpv6Addresses'],
     initial: { type: 'IPv4 address', text: '' },
     fields: (form) => (
       <>
@@ -77,6 +78,7 @@ const assign = ({ NetworkInterfaceId }: NetworkInterface) =>
 const unassign = ({ NetworkInterfaceId }: NetworkInterface, rows: Row[]) =>
   action({
     label: 'Unassign',
+    needs: ['ec2:UnassignPrivateIpAddresses', 'ec2:UnassignIpv6Addresses'],
     disabled: rows.length === 0 || rows.some((row) => row.primary),
     fields: () => `The interface no longer gets packets for ${rows.map((row) => row.value).join(', ')}.`,
     calls: () =>
@@ -98,7 +100,7 @@ export function InterfaceAddresses({ nic }: { nic: NetworkInterface }) {
       columns={{
         Address: (row) => row.value,
         Type: (row) => (row.primary ? `Primary ${row.type}` : row.type),
-        'Public address': (row) => row.publicAddress,
+        'Public IPv4 address': (row) => row.publicAddress,
       }}
       actions={nic.RequesterManaged ? undefined : (rows) => [unassign(nic, rows), assign(nic)]}
     />

@@ -13,6 +13,7 @@ import { groups, instances, interfaces, subnets, vpcs } from './kinds';
 
 const deleteInterfaces = (rows: NetworkInterface[]) =>
   interfaces.deletion(
+    'ec2:DeleteNetworkInterface',
     rows,
     (NetworkInterfaceId) => ec2(DeleteNetworkInterfaceCommand, { NetworkInterfaceId }),
     'A network interface can be deleted when no instance has it.',
@@ -42,8 +43,8 @@ export function InterfaceTable({ where }: { where?: Where }) {
       columns={{
         Status: status,
         Instance: (nic) => instances.link(nic.Attachment?.InstanceId),
-        'Private address': (nic) => nic.PrivateIpAddress,
-        'Public address': (nic) => nic.Association?.PublicIp,
+        'Private IPv4 address': (nic) => nic.PrivateIpAddress,
+        'Public IPv4 address': (nic) => nic.Association?.PublicIp,
         Subnet: (nic) => subnets.link(nic.SubnetId),
       }}
       actions={where ? undefined : (rows) => [...actionsOf(rows), createInterface]}
@@ -64,8 +65,8 @@ export function InterfacePage() {
         Name: interfaces.name(nic),
         Status: status(nic),
         Instance: instances.link(nic.Attachment?.InstanceId),
-        'Private addresses': nic.PrivateIpAddresses?.map((address) => address.PrivateIpAddress).join(', '),
-        'Public address': nic.Association?.PublicIp,
+        'Private IPv4 addresses': nic.PrivateIpAddresses?.map((address) => address.PrivateIpAddress).join(', '),
+        'Public IPv4 address': nic.Association?.PublicIp,
         'MAC address': nic.MacAddress,
         VPC: vpcs.link(nic.VpcId),
         Subnet: subnets.link(nic.SubnetId),

@@ -56,6 +56,7 @@ const connectivities = [
 export const createNatGateway = (vpc?: string) =>
   action({
     label: 'Create NAT gateway',
+    needs: 'ec2:CreateNatGateway',
     primary: !vpc,
     initial: { name: '', subnet: '', type: 'public' as ConnectivityType, address: none },
     fields: (form) => (
@@ -90,6 +91,7 @@ export const createNatGateway = (vpc?: string) =>
 
 const deleteGateways = (rows: NatGateway[]) =>
   natGateways.deletion(
+    'ec2:DeleteNatGateway',
     rows.filter((gateway) => gateway.State !== 'deleted'),
     (NatGatewayId) => ec2(DeleteNatGatewayCommand, { NatGatewayId }),
     'Routes to the gateway become blackholes. Its Elastic IP addresses stay allocated.',
@@ -105,6 +107,7 @@ function GatewayAddresses({ gateway }: { gateway: NatGateway }) {
   const isPrivate = gateway.ConnectivityType === 'private';
   const add = action({
     label: 'Add address',
+    needs: ['ec2:AssignPrivateNatGatewayAddress', 'ec2:AssociateNatGatewayAddress'],
     initial: { address: none },
     fields: (form) =>
       isPrivate ? (
@@ -121,6 +124,7 @@ function GatewayAddresses({ gateway }: { gateway: NatGateway }) {
   const remove = (rows: NatGatewayAddress[]) =>
     action({
       label: 'Remove address',
+      needs: ['ec2:UnassignPrivateNatGatewayAddress', 'ec2:DisassociateNatGatewayAddress'],
       disabled: rows.length === 0 || rows.some((a) => a.IsPrimary),
       fields: () => `The connections from ${rows.map((a) => a.PublicIp ?? a.PrivateIp).join(', ')} end.`,
       calls: () =>
@@ -142,11 +146,11 @@ function GatewayAddresses({ gateway }: { gateway: NatGateway }) {
       rows={gateway.NatGatewayAddresses ?? []}
       id={(a) => a.PrivateIp ?? ''}
       columns={{
-        'Private address': (a) => a.PrivateIp,
-        'Public address': (a) => a.PublicIp,
+        'Private IPv4 address': (a) => a.PrivateIp,
+        'Public IPv4 address': (a) => a.PublicIp,
         Allocation: (a) => addresses.link(a.AllocationId),
         Primary: (a) => yesNo(a.IsPrimary),
-        Status: (a) => <State value={a.Status} />,
+        Status: (a) => <State value={a.Status} reason={a.FailureMessage} />,
       }}
       actions={gateway.State === 'available' ? (rows) => [remove(rows), add] : undefined}
     />
@@ -166,9 +170,9 @@ export function NatGateways() {
       href={natGateways.href}
       name={natGateways.name}
       columns={{
-        State: (gateway) => <State value={gateway.State} />,
+        State: (gateway) => <State value={gateway.State} reason={gateway.FailureMessage} />,
         Connectivity: (gateway) => gateway.ConnectivityType,
-        'Public address': (gateway) => gateway.NatGatewayAddresses?.[0]?.PublicIp,
+        'Public IPv4 address': (gateway) => gateway.NatGatewayAddresses?.[0]?.PublicIp,
         Subnet: (gateway) => subnets.link(gateway.SubnetId),
       }}
       actions={(rows) => [deleteGateways(rows), createNatGateway()]}
@@ -185,12 +189,7 @@ export function NatGatewayPage() {
       refresh={(gateway) => (isChanging(gateway) ? 1000 : 0)}
       properties={(gateway) => ({
         Name: natGateways.name(gateway),
-        State: (
-          <>
-            <State value={gateway.State} />
-            <div>{gateway.FailureMessage}</div>
-          </>
-        ),
+        State: <State value={gateway.State} reason={gateway.FailureMessage} />,
         Connectivity: gateway.ConnectivityType,
         VPC: vpcs.link(gateway.VpcId),
         Subnet: subnets.link(gateway.SubnetId),

@@ -83,6 +83,7 @@ const anInstance = { type: instances.title, id: '' };
 export const analyzePath = (vpc?: string) =>
   action({
     label: 'Analyze a path',
+    needs: 'ec2:CreateNetworkInsightsPath',
     primary: !vpc,
     initial: { name: '', from: anInstance, to: anInstance, protocol: 'tcp' as Protocol, port: '' },
     fields: (form) => (
@@ -116,6 +117,7 @@ export const analyzePath = (vpc?: string) =>
 const actionsOf = (path: NetworkInsightsPath = {}, id = paths.id(path)) => [
   action({
     label: 'Analyze again',
+    needs: 'ec2:StartNetworkInsightsAnalysis',
     disabled: !id,
     fields: () => 'The analysis reads the current routes and rules, and sends no packet.',
     calls: () => start(id),
@@ -124,10 +126,12 @@ const actionsOf = (path: NetworkInsightsPath = {}, id = paths.id(path)) => [
   }),
   preparedAction({
     label: 'Delete',
+    needs: 'ec2:DeleteNetworkInsightsPath',
     disabled: !id,
     call: analysesOf(id),
     define: (all) =>
       paths.deletion(
+        'ec2:DeleteNetworkInsightsPath',
         [path],
         () => [...all.map(remove), ec2(DeleteNetworkInsightsPathCommand, { NetworkInsightsPathId: id })],
         'The analyses of the path are deleted too.',
@@ -178,6 +182,7 @@ function Analyses({ path }: { path: string }) {
   const deletion = (rows: NetworkInsightsAnalysis[]) =>
     action({
       label: 'Delete analysis',
+      needs: 'ec2:DeleteNetworkInsightsAnalysis',
       disabled: rows.length === 0,
       destroys: rows.map((analysis) => `analysis ${idOf(analysis)}`),
       calls: () => rows.map(remove),

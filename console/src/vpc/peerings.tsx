@@ -26,6 +26,7 @@ const resolves = (side: Side | undefined) => !!side?.PeeringOptions?.AllowDnsRes
 export const createPeering = (vpc = '') =>
   action({
     label: 'Create peering connection',
+    needs: 'ec2:CreateVpcPeeringConnection',
     primary: !vpc,
     initial: { name: '', vpc, account: '', peer: '' },
     fields: (form) => (
@@ -59,6 +60,7 @@ function editDns(peering: Peering) {
   const own = (['Requester', 'Accepter'] as const).filter((side) => isOwn(peering[`${side}VpcInfo`]));
   return action({
     label: 'Edit DNS settings',
+    needs: 'ec2:ModifyVpcPeeringConnectionOptions',
     disabled: peering.Status?.Code !== 'active',
     initial: { Requester: resolves(peering.RequesterVpcInfo), Accepter: resolves(peering.AccepterVpcInfo) },
     fields: (form) =>
@@ -90,6 +92,7 @@ function actionsOf(rows: Peering[]) {
   return [
     action({
       label: 'Accept',
+      needs: 'ec2:AcceptVpcPeeringConnection',
       disabled,
       fields,
       calls: () => ec2(AcceptVpcPeeringConnectionCommand, { VpcPeeringConnectionId }),
@@ -97,6 +100,7 @@ function actionsOf(rows: Peering[]) {
     }),
     action({
       label: 'Reject',
+      needs: 'ec2:RejectVpcPeeringConnection',
       disabled,
       fields,
       calls: () => ec2(RejectVpcPeeringConnectionCommand, { VpcPeeringConnectionId }),
@@ -104,6 +108,7 @@ function actionsOf(rows: Peering[]) {
     }),
     editDns(peering),
     peerings.deletion(
+      'ec2:DeleteVpcPeeringConnection',
       rows,
       (id) => ec2(DeleteVpcPeeringConnectionCommand, { VpcPeeringConnectionId: id }),
       'Routes to the peering connection become blackholes in both VPCs.',
@@ -157,7 +162,7 @@ export function PeeringPage() {
             {peering.Status?.Code !== 'active' && <div>{peering.Status?.Message}</div>}
           </>
         ),
-        'The request expires': time(peering.ExpirationTime),
+        'Expiration time': time(peering.ExpirationTime),
         ...sideProperties('Requester', peering.RequesterVpcInfo),
         ...sideProperties('Accepter', peering.AccepterVpcInfo),
       })}

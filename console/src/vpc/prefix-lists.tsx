@@ -49,6 +49,7 @@ const readSize = (text: string) => integer(required(text, 'Enter the maximum num
 
 const createList = action({
   label: 'Create prefix list',
+  needs: 'ec2:CreateManagedPrefixList',
   primary: true,
   initial: { name: '', family: 'IPv4', size: '10', entries: '' },
   fields: (form) => (
@@ -73,6 +74,7 @@ const createList = action({
 const editList = ({ PrefixListId, PrefixListName = '', MaxEntries }: ManagedPrefixList) =>
   action({
     label: 'Edit settings',
+    needs: 'ec2:ModifyManagedPrefixList',
     initial: { name: PrefixListName, size: `${MaxEntries}` },
     fields: (form) => (
       <>
@@ -99,6 +101,7 @@ const entriesOf = (PrefixListId: string | undefined, TargetVersion: number | und
 const restoreList = ({ PrefixListId, Version = 1 }: ManagedPrefixList) =>
   action({
     label: 'Restore version',
+    needs: 'ec2:RestoreManagedPrefixListVersion',
     disabled: Version < 2,
     initial: { version: `${Version - 1}` },
     fields: ({ values, bind }) => (
@@ -125,6 +128,7 @@ const restoreList = ({ PrefixListId, Version = 1 }: ManagedPrefixList) =>
 
 const deleteLists = (rows: ManagedPrefixList[]) =>
   prefixLists.deletion(
+    'ec2:DeleteManagedPrefixList',
     rows.filter(isOwn),
     (PrefixListId) => ec2(DeleteManagedPrefixListCommand, { PrefixListId }),
     'A prefix list can be deleted when no rule or route names it.',
@@ -135,6 +139,7 @@ function Entries({ list }: { list: ManagedPrefixList }) {
   const actions = (rows: PrefixListEntry[]) => [
     action({
       label: 'Remove entries',
+      needs: 'ec2:ModifyManagedPrefixList',
       disabled: rows.length === 0,
       fields: () => `Rules and routes with the list no longer match ${rows.map((entry) => entry.Cidr).join(', ')}.`,
       calls: () =>
@@ -143,6 +148,7 @@ function Entries({ list }: { list: ManagedPrefixList }) {
     }),
     action({
       label: 'Add entries',
+      needs: 'ec2:ModifyManagedPrefixList',
       initial: { text: '' },
       fields: (form) => <EntriesField {...form.bind('text')} />,
       calls: ({ text }) =>

@@ -23,6 +23,7 @@ import { associateTable } from './subnets';
 export const createRouteTable = (vpc = '') =>
   action({
     label: 'Create route table',
+    needs: 'ec2:CreateRouteTable',
     primary: !vpc,
     initial: { name: '', vpc },
     fields: (form) => (
@@ -42,6 +43,7 @@ export const createRouteTable = (vpc = '') =>
 
 const deleteTables = (rows: RouteTable[]) =>
   routeTables.deletion(
+    'ec2:DeleteRouteTable',
     rows,
     (RouteTableId) => ec2(DeleteRouteTableCommand, { RouteTableId }),
     'A route table can be deleted when it is not the main table and has no subnets.',
@@ -50,6 +52,7 @@ const deleteTables = (rows: RouteTable[]) =>
 const setMain = (table: RouteTable, tables: RouteTable[] | undefined) =>
   action({
     label: 'Set as main table',
+    needs: 'ec2:ReplaceRouteTableAssociation',
     disabled: !tables || isMain(table),
     fields: () => 'All subnets of the VPC that are associated with no route table will use this table.',
     calls: () =>
@@ -87,6 +90,7 @@ function Associations({ table, tables }: { table: RouteTable; tables: RouteTable
   const associationOf = (subnet: Subnet) => table.Associations?.find((a) => a.SubnetId === subnet.SubnetId);
   const associate = action<{ ids: string[] }, unknown>({
     label: 'Associate subnets',
+    needs: ['ec2:AssociateRouteTable', 'ec2:ReplaceRouteTableAssociation'],
     initial: { ids: [] },
     fields: (form) => (
       <MultiselectField
@@ -105,6 +109,7 @@ function Associations({ table, tables }: { table: RouteTable; tables: RouteTable
   const disassociate = (rows: Subnet[]) =>
     action({
       label: 'Disassociate',
+      needs: 'ec2:DisassociateRouteTable',
       disabled: rows.length === 0 || !rows.every(associationOf),
       fields: () => `These subnets will use the main route table: ${rows.map(subnets.label).join(', ')}.`,
       calls: () =>

@@ -82,6 +82,7 @@ const isFixed = (route: Route) => route.GatewayId === 'local' || endpoints.hasId
 const putRoute = ({ RouteTableId, VpcId = '' }: RouteTable, verb: 'Add' | 'Edit', route: Route) =>
   action({
     label: `${verb} route`,
+    needs: ['ec2:CreateRoute', 'ec2:ReplaceRoute'],
     disabled: !destinationOf(route) || isFixed(route),
     initial: { byList: false, destination: destinationOf(route), member: memberOf(route), target: targetOf(route) },
     fields: ({ values: { byList, member }, set, bind }) => (
@@ -133,6 +134,7 @@ const putRoute = ({ RouteTableId, VpcId = '' }: RouteTable, verb: 'Add' | 'Edit'
 const deleteRoutes = ({ RouteTableId }: RouteTable, routes: Route[]) =>
   action({
     label: 'Delete route',
+    needs: 'ec2:DeleteRoute',
     disabled: routes.length === 0 || routes.some(isFixed),
     destroys: routes.map((route) => `route ${destinationOf(route)} to ${targetOf(route)}`),
     calls: () =>

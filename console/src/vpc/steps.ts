@@ -55,8 +55,8 @@ export function explain(e: Explanation) {
       return `No security group of ${owner} allows ${what}. Add an ${direction} rule.`;
     case 'SUBNET_ACL_RESTRICTION':
       return entry < 32767
-        ? `The ${direction} entry ${entry} of the network ACL denies ${what}.`
-        : `No ${direction} entry of the network ACL allows ${what}.`;
+        ? `The ${direction} rule ${entry} of the network ACL denies ${what}.`
+        : `No ${direction} rule of the network ACL allows ${what}.`;
     case 'NO_ROUTE_TO_DESTINATION':
       if (!egress) return 'The subnet is private: its route table has no route to the internet gateway.';
       return route
@@ -104,7 +104,7 @@ const between = (header: AnalysisPacketHeader) =>
 
 function describe({ AclRule: entry, SecurityGroupRule: rule, ...c }: PathComponent) {
   if (entry)
-    return `Entry ${entry.RuleNumber} allows ${packets(entry.Protocol, entry.PortRange, !!entry.Egress, entry.Cidr)}.`;
+    return `Rule ${entry.RuleNumber} allows ${packets(entry.Protocol, entry.PortRange, !!entry.Egress, entry.Cidr)}.`;
   if (rule) {
     const peer = rule.SecurityGroupId ?? rule.PrefixListId ?? rule.Cidr;
     return `A rule allows ${packets(rule.Protocol, rule.PortRange, rule.Direction === 'egress', peer)}.`;

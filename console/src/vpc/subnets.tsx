@@ -32,6 +32,7 @@ import { Routes } from './routes';
 export const createSubnet = (vpc = '', block = '') =>
   action({
     label: 'Create subnet',
+    needs: 'ec2:CreateSubnet',
     primary: true,
     initial: { name: '', vpc, zone: `${settings.region}a`, block, ipv6: '' },
     fields: (form) => (
@@ -70,6 +71,7 @@ export const createSubnet = (vpc = '', block = '') =>
 
 const deleteSubnets = (rows: Subnet[]) =>
   subnets.deletion(
+    'ec2:DeleteSubnet',
     rows,
     (SubnetId) => ec2(DeleteSubnetCommand, { SubnetId }),
     'A subnet can be deleted when it has no instances or other network interfaces.',
@@ -86,6 +88,7 @@ export function associateTable(SubnetId: string, RouteTableId: string, tables: R
 const changeRouteTable = (subnet: Subnet, tables: RouteTable[] | undefined) =>
   action<{ table: string }, unknown>({
     label: 'Change route table',
+    needs: ['ec2:AssociateRouteTable', 'ec2:ReplaceRouteTableAssociation'],
     disabled: !tables,
     initial: { table: tableOf(subnet, tables)?.RouteTableId ?? '' },
     fields: (form) => (
@@ -98,6 +101,7 @@ const changeRouteTable = (subnet: Subnet, tables: RouteTable[] | undefined) =>
 const changeAcl = (subnet: Subnet, old: NetworkAcl | undefined) =>
   action({
     label: 'Change network ACL',
+    needs: 'ec2:ReplaceNetworkAclAssociation',
     disabled: !old,
     initial: { NetworkAclId: old?.NetworkAclId ?? '' },
     fields: (form) => (
@@ -123,16 +127,17 @@ function editSettings(subnet: Subnet) {
   };
   return action({
     label: 'Edit settings',
+    needs: 'ec2:ModifySubnetAttribute',
     initial: old,
     fields: (form) => (
       <>
         <CheckField
-          label="Assign public addresses at launch"
+          label="Auto-assign public IPv4 address"
           description="An instance needs a public address to use an internet gateway with IPv4."
           {...form.bind('MapPublicIpOnLaunch')}
         />
         {ipv6Blocks(subnet).length > 0 && (
-          <CheckField label="Assign IPv6 addresses at launch" {...form.bind('AssignIpv6AddressOnCreation')} />
+          <CheckField label="Auto-assign IPv6 address" {...form.bind('AssignIpv6AddressOnCreation')} />
         )}
       </>
     ),
@@ -169,9 +174,9 @@ export function SubnetTable({ vpc }: { vpc?: string }) {
       columns={{
         'CIDR block': (subnet) => subnet.CidrBlock,
         'IPv6 block': (subnet) => ipv6Blocks(subnet)[0],
-        Zone: (subnet) => subnet.AvailabilityZone,
+        'Availability Zone': (subnet) => subnet.AvailabilityZone,
         Access: (subnet) => access(tableOf(subnet, tables)),
-        'Free addresses': freeAddresses,
+        'Available IPv4 addresses': freeAddresses,
         ...(!vpc && { VPC: (subnet: Subnet) => vpcs.link(subnet.VpcId) }),
       }}
       actions={vpc ? undefined : (rows) => [deleteSubnets(rows), createSubnet()]}
@@ -200,9 +205,9 @@ export function SubnetPage() {
         'Route table': routeTables.link(tableOf(subnet, tables)?.RouteTableId),
         'Network ACL': acls.link(acl?.NetworkAclId),
         Access: access(tableOf(subnet, tables)),
-        'Public addresses at launch': yesNo(subnet.MapPublicIpOnLaunch),
-        'IPv6 addresses at launch': yesNo(subnet.AssignIpv6AddressOnCreation),
-        'Free addresses': freeAddresses(subnet),
+        'Auto-assign public IPv4 address': yesNo(subnet.MapPublicIpOnLaunch),
+        'Auto-assign IPv6 address': yesNo(subnet.AssignIpv6AddressOnCreation),
+        'Available IPv4 addresses': freeAddresses(subnet),
       })}
       actions={(subnet) => [
         editSettings(subnet),
@@ -222,8 +227,8 @@ export function SubnetPage() {
             name={instances.name}
             columns={{
               State: (instance) => <State value={instance.State?.Name} />,
-              'Private address': (instance) => instance.PrivateIpAddress,
-              'Public address': (instance) => instance.PublicIpAddress,
+              'Private IPv4 address': (instance) => instance.PrivateIpAddress,
+              'Public IPv4 address': (instance) => instance.PublicIpAddress,
             }}
           />
         ),

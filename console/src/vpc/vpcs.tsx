@@ -40,6 +40,7 @@ const blocksOf = (vpc: Vpc) =>
 
 const createVpc = action({
   label: 'Create VPC',
+  needs: 'ec2:CreateVpc',
   primary: true,
   initial: { name: '', block: '10.0.0.0/16', ipv6: false },
   fields: (form) => (
@@ -65,6 +66,7 @@ const createVpc = action({
 
 const createDefaultVpc = action({
   label: 'Create default VPC',
+  needs: 'ec2:CreateDefaultVpc',
   fields: () => 'The default VPC has a public subnet in each zone. A launch that names no subnet uses this VPC.',
   calls: () => ec2(CreateDefaultVpcCommand, {}),
   done: 'The default VPC is created.',
@@ -73,6 +75,7 @@ const createDefaultVpc = action({
 
 const deleteVpcs = (rows: Vpc[]) =>
   vpcs.deletion(
+    'ec2:DeleteVpc',
     rows,
     (VpcId) => ec2(DeleteVpcCommand, { VpcId }),
     'First delete the subnets and what else was created in the VPC, and detach its internet gateway.',
@@ -111,6 +114,7 @@ function Dns({ VpcId }: { VpcId: string }) {
     old &&
     action({
       label: 'Edit DNS settings',
+      needs: 'ec2:ModifyVpcAttribute',
       initial: old,
       fields: (form) => (
         <>
@@ -120,7 +124,7 @@ function Dns({ VpcId }: { VpcId: string }) {
             {...form.bind('EnableDnsSupport')}
           />
           <CheckField
-            label="DNS host names"
+            label="DNS hostnames"
             description="Instances with a public address get a public name."
             {...form.bind('EnableDnsHostnames')}
           />
@@ -138,7 +142,7 @@ function Dns({ VpcId }: { VpcId: string }) {
       <Load call={call}>
         {(dns) => (
           <Properties
-            of={{ 'DNS resolution': yesNo(dns.EnableDnsSupport), 'DNS host names': yesNo(dns.EnableDnsHostnames) }}
+            of={{ 'DNS resolution': yesNo(dns.EnableDnsSupport), 'DNS hostnames': yesNo(dns.EnableDnsHostnames) }}
           />
         )}
       </Load>

@@ -19,10 +19,10 @@ import type { Draft } from './draft';
 import { RulesTable, SettingPanel } from './setting';
 
 const blocks = [
-  ['BlockPublicAcls', 'Refuse new public ACLs'],
-  ['IgnorePublicAcls', 'Ignore existing public ACLs'],
-  ['BlockPublicPolicy', 'Refuse a new public policy'],
-  ['RestrictPublicBuckets', 'Restrict a public policy to this account'],
+  ['BlockPublicAcls', 'Block public ACLs'],
+  ['IgnorePublicAcls', 'Ignore public ACLs'],
+  ['BlockPublicPolicy', 'Block public policy'],
+  ['RestrictPublicBuckets', 'Restrict public buckets'],
 ] as const;
 
 export function PublicAccessBlock({ Bucket }: { Bucket: string }) {
@@ -30,6 +30,7 @@ export function PublicAccessBlock({ Bucket }: { Bucket: string }) {
     <SettingPanel<PublicAccessBlockConfiguration>
       title="Public access block"
       name="public access block"
+      needs="s3:PutBucketPublicAccessBlock"
       description="Keeps policies and access control lists (ACLs) from making the bucket public. A block of the account applies too."
       read={s3(GetPublicAccessBlockCommand, { Bucket })
         .optional('NoSuchPublicAccessBlockConfiguration')
@@ -71,6 +72,7 @@ export function Ownership({ Bucket }: { Bucket: string }) {
     <SettingPanel<OwnershipControls>
       title="Object ownership"
       name="ownership"
+      needs="s3:PutBucketOwnershipControls"
       description="Decides who owns the objects that other accounts write, and whether ACLs count."
       read={readOwnership(Bucket)}
       write={(OwnershipControls) => s3(PutBucketOwnershipControlsCommand, { Bucket, OwnershipControls })}
@@ -93,9 +95,12 @@ export function Ownership({ Bucket }: { Bucket: string }) {
 
 const grantees = [
   { value: '', label: 'An account' },
-  { value: 'http://acs.amazonaws.com/groups/global/AllUsers', label: 'Everybody (public)' },
-  { value: 'http://acs.amazonaws.com/groups/global/AuthenticatedUsers', label: 'All accounts (public)' },
-  { value: 'http://acs.amazonaws.com/groups/s3/LogDelivery', label: 'The delivery of access logs' },
+  { value: 'http://acs.amazonaws.com/groups/global/AllUsers', label: 'Everyone (public access)' },
+  {
+    value: 'http://acs.amazonaws.com/groups/global/AuthenticatedUsers',
+    label: 'Authenticated users group (public access)',
+  },
+  { value: 'http://acs.amazonaws.com/groups/s3/LogDelivery', label: 'S3 log delivery group' },
 ];
 
 const permissions = [
@@ -130,8 +135,9 @@ export function ACL({ Bucket }: { Bucket: string }) {
     <RulesTable<AccessControlPolicy, Grant>
       title="Access control list"
       name="grant"
+      needs="s3:PutBucketAcl"
       description={
-        disabled ? 'The object ownership has disabled ACLs.' : 'Grants rights on the bucket, not on its objects.'
+        disabled ? 'The object ownership has disabled ACLs.' : 'Grants permissions on the bucket, not on its objects.'
       }
       readOnly={disabled}
       read={s3(GetBucketAclCommand, { Bucket }).map(({ Owner, Grants }) => ({ Owner, Grants }))}
@@ -144,7 +150,7 @@ export function ACL({ Bucket }: { Bucket: string }) {
         'Canonical user ID': (grant) => grant.Grantee?.ID,
       }}
       fields={grantFields}
-      empty="The list grants nothing."
+      empty="The ACL has no grants."
     />
   );
 }

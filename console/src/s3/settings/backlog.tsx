@@ -3,7 +3,7 @@ import { Call } from '../../aws/call';
 import { endpointOption, quote } from '../../aws/cli';
 import { type Action, action, type Report } from '../../parts/action';
 import { CheckField } from '../../parts/fields';
-import { bytes, Wrapped } from '../../parts/format';
+import { bytes, duration, Wrapped } from '../../parts/format';
 import { ResourceTable } from '../../parts/table';
 
 /** What the destination of a rule lacks; see docs/reference/replication.md. */
@@ -26,13 +26,11 @@ interface SyncPage {
   next: object | null;
 }
 
-const age = (seconds: number) => (seconds < 120 ? `${Math.round(seconds)} s` : `${Math.round(seconds / 60)} min`);
-
 export function BacklogTable({ rows, actions }: { rows: Call<Backlog[]>; actions?: Action[] }) {
   return (
     <ResourceTable
       title="Replication backlog"
-      description="What waits is sent by itself. What has failed, or is older than its rule, needs a sync."
+      description="Pending versions are replicated automatically. Failed versions, and those older than their rule, need a sync."
       rows={rows}
       refresh={10_000}
       filter={false}
@@ -41,12 +39,12 @@ export function BacklogTable({ rows, actions }: { rows: Call<Backlog[]>; actions
         Buckets: (row) => `${row.bucket} to ${row.destination}`,
         Rule: (row) => row.rule,
         Waiting: (row) => `${row.partial ? 'at least ' : ''}${row.pending} (${bytes(row.pendingBytes)})`,
-        Oldest: (row) => (row.pending ? age(row.ageSeconds) : undefined),
+        Oldest: (row) => (row.pending ? duration(row.ageSeconds, 2) : undefined),
         Failed: (row) => row.failed,
         Reason: (row) => <Wrapped>{[row.delay, row.refusal].join(' ').trim()}</Wrapped>,
       }}
       {...(actions && { actions: () => actions })}
-      empty="Nothing waits, and nothing has failed."
+      empty="No pending or failed replications."
     />
   );
 }
@@ -77,6 +75,7 @@ export function BucketBacklog({ Bucket }: { Bucket: string }) {
   );
   const run = action({
     label: 'Sync replicas',
+    needs: 'aureole:SyncOwnReplicas',
     initial: { send: true },
     fields: (form) => (
       <CheckField

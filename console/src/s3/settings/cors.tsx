@@ -30,7 +30,7 @@ const fields = (rule: Draft<CORSRule>) => (
       placeholder="ETag"
       {...rule.at('ExposeHeaders').list()}
     />
-    <TextField label="Seconds that a browser may cache the rule" {...rule.at('MaxAgeSeconds').number()} />
+    <TextField label="Max age (seconds)" {...rule.at('MaxAgeSeconds').number()} />
   </>
 );
 
@@ -39,6 +39,7 @@ export function CORS({ Bucket }: { Bucket: string }) {
     <RulesTable<{ CORSRules: CORSRule[] | undefined }, CORSRule>
       title="Cross-origin resource sharing"
       name="CORS rule"
+      needs="s3:PutBucketCORS"
       description="Lets the scripts of other sites call the bucket. The first rule that matches applies. The console needs none."
       read={s3(GetBucketCorsCommand, { Bucket })
         .map(({ CORSRules }) => ({ CORSRules }))

@@ -5,9 +5,9 @@ import {
   type ServerSideEncryptionConfiguration,
   type ServerSideEncryptionRule,
 } from '@aws-sdk/client-s3';
-import Link from '@cloudscape-design/components/link';
 import { s3 } from '../../aws/s3';
-import { encryptionKeys, keyURL } from '../../kms/listing';
+import { encryptionKeys } from '../../kms/listing';
+import { kmsKeyLink } from '../../parts/arn';
 import { CheckField, SelectField } from '../../parts/fields';
 import { yesNo } from '../../parts/format';
 import { Properties } from '../../parts/page';
@@ -18,12 +18,12 @@ const methods = [
   {
     value: 'AES256',
     label: 'SSE-S3',
-    description: 'With a key of the server. Whoever may read an object can decrypt it.',
+    description: 'With a server-managed key. Whoever may read an object can decrypt it.',
   },
   {
     value: 'aws:kms',
     label: 'SSE-KMS',
-    description: 'With a key of KMS, which readers and writers must be allowed to use.',
+    description: 'With a KMS key, which readers and writers must be allowed to use.',
   },
   { value: 'aws:kms:dsse', label: 'DSSE-KMS', description: 'Like SSE-KMS, with two layers of encryption.' },
 ];
@@ -51,7 +51,7 @@ function fields(document: Draft<ServerSideEncryptionConfiguration>) {
         />
       )}
       <CheckField
-        label="Refuse keys that clients provide (SSE-C)"
+        label="Block customer-provided keys (SSE-C)"
         value={blocksCustomerKeys(rule.value)}
         onChange={(on) => rule.merge({ BlockedEncryptionTypes: { EncryptionType: [on ? 'SSE-C' : 'NONE'] } })}
       />
@@ -61,17 +61,13 @@ function fields(document: Draft<ServerSideEncryptionConfiguration>) {
 
 function show({ Rules: [rule] = [] }: ServerSideEncryptionConfiguration) {
   const { SSEAlgorithm, KMSMasterKeyID: key } = rule?.ApplyServerSideEncryptionByDefault ?? {};
-  const link = key && (
-    <Link variant="primary" href={keyURL(key)}>
-      {key}
-    </Link>
-  );
+  const link = kmsKeyLink(key);
   return (
     <Properties
       of={{
         Method: methods.find((method) => method.value === SSEAlgorithm)?.label,
         'KMS key': link || (SSEAlgorithm?.startsWith('aws:kms') && defaultKey.label),
-        'Refuses SSE-C': yesNo(blocksCustomerKeys(rule)),
+        'SSE-C blocked': yesNo(blocksCustomerKeys(rule)),
       }}
     />
   );
@@ -82,6 +78,7 @@ export function Encryption({ Bucket }: { Bucket: string }) {
     <SettingPanel<ServerSideEncryptionConfiguration>
       title="Default encryption"
       name="encryption"
+      needs="s3:PutEncryptionConfiguration"
       description="Applies to new objects whose writer asks for no encryption. Existing objects stay as they are."
       read={s3(GetBucketEncryptionCommand, { Bucket })
         .optional('ServerSideEncryptionConfigurationNotFoundError')

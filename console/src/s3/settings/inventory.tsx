@@ -65,6 +65,7 @@ function edit(label: string, Bucket: string, old?: InventoryConfiguration) {
   const to = destinationOf(old);
   return action({
     label,
+    needs: 's3:PutInventoryConfiguration',
     wide: true,
     initial: {
       Id: old?.Id ?? '',
@@ -151,6 +152,7 @@ export function Inventory({ Bucket }: { Bucket: string }) {
   const remove = (rows: InventoryConfiguration[]) =>
     action({
       label: 'Delete inventory',
+      needs: 's3:PutInventoryConfiguration',
       disabled: rows.length === 0,
       destroys: rows.map(({ Id }) => `inventory ${Id}; its reports stay`),
       calls: () => rows.map(({ Id }) => s3(DeleteBucketInventoryConfigurationCommand, { Bucket, Id })),

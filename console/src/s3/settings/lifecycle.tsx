@@ -141,6 +141,7 @@ export function Lifecycle({ Bucket }: { Bucket: string }) {
     <RulesTable<GetBucketLifecycleConfigurationOutput, LifecycleRule>
       title="Lifecycle rules"
       name="lifecycle rule"
+      needs="s3:PutLifecycleConfiguration"
       description="Delete old objects, or change their storage class. Rules run when they are saved, and after each midnight (UTC)."
       read={s3(GetBucketLifecycleConfigurationCommand, { Bucket })
         .map(({ $metadata, ...document }) => document)

@@ -47,6 +47,7 @@ export function Logging({ Bucket }: { Bucket: string }) {
     <SettingPanel<BucketLoggingStatus>
       title="Server access logging"
       name="logging"
+      needs="s3:PutBucketLogging"
       description="Writes a record of each request into a bucket, once a minute."
       read={s3(GetBucketLoggingCommand, { Bucket }).map(({ LoggingEnabled }) => LoggingEnabled && { LoggingEnabled })}
       write={(document) => {

@@ -7,6 +7,7 @@ import {
   type TopicConfiguration,
 } from '@aws-sdk/client-s3';
 import { s3 } from '../../aws/s3';
+import { arnLinks } from '../../parts/arn';
 import { MultiselectField, TextField } from '../../parts/fields';
 import type { Draft } from './draft';
 import { RulesTable } from './setting';
@@ -52,7 +53,7 @@ function fields(rule: Draft<Notification>, _: unknown, list: keyof NotificationC
       <TextField label="Name" {...rule.at('Id').text()} />
       <TextField
         label="Target ARN"
-        description="Its last part is the name of a webhook, NATS subject or queue that the operator has given to this account. Saving sends a test event."
+        description="An SQS queue, an SNS topic, or an external target that the operator has registered for this account. Saving sends a test event."
         placeholder="arn:aureole:webhook:::NAME"
         {...rule.at(arn).text()}
       />
@@ -68,6 +69,7 @@ export function Notifications({ Bucket }: { Bucket: string }) {
     <RulesTable<NotificationConfiguration, Notification>
       title="Event notifications"
       name="notification"
+      needs="s3:PutBucketNotification"
       description="Sends a message when objects change."
       read={s3(GetBucketNotificationConfigurationCommand, { Bucket }).map(({ $metadata, ...document }) => document)}
       write={(NotificationConfiguration) =>
@@ -80,7 +82,7 @@ export function Notifications({ Bucket }: { Bucket: string }) {
         Name: (rule) => rule.Id,
         Events: (rule) => rule.Events?.join(', '),
         Keys: (rule) => `${affixOf(rule, 'prefix')}*${affixOf(rule, 'suffix')}`,
-        Target: (rule) => rule.QueueArn ?? rule.TopicArn ?? rule.LambdaFunctionArn,
+        Target: (rule) => arnLinks(rule.QueueArn ?? rule.TopicArn ?? rule.LambdaFunctionArn),
       }}
       fields={fields}
       empty="No messages are sent."

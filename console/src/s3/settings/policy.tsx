@@ -61,6 +61,7 @@ export function BucketPolicy({ Bucket }: { Bucket: string }) {
   const statements = examples(Bucket);
   const edit = action({
     label: 'Edit policy',
+    needs: 's3:PutBucketPolicy',
     wide: true,
     initial: { Policy: policyText(data ?? '{"Version": "2012-10-17", "Statement": []}') },
     fields: (form) => (
@@ -79,6 +80,7 @@ export function BucketPolicy({ Bucket }: { Bucket: string }) {
   });
   const remove = action({
     label: 'Remove policy',
+    needs: 's3:DeleteBucketPolicy',
     destroys: [`the policy of the bucket ${Bucket}`],
     calls: () => s3(DeleteBucketPolicyCommand, { Bucket }),
     done: 'Removed: Bucket policy.',

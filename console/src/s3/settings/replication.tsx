@@ -31,7 +31,7 @@ const roles = allPages((Marker) =>
     .map((role) => ({ value: role.Arn ?? '', label: role.RoleName })),
 );
 
-const classes = [{ value: '', label: 'That of the original' }, 'STANDARD', ...colderClasses];
+const classes = [{ value: '', label: 'Same as source' }, 'STANDARD', ...colderClasses];
 
 function fields(rule: Draft<ReplicationRule>, document: Draft<ReplicationConfiguration>) {
   const destination = rule.at('Destination');
@@ -77,7 +77,7 @@ function fields(rule: Draft<ReplicationRule>, document: Draft<ReplicationConfigu
       />
 
       <TextField
-        label="Key in the destination"
+        label="Destination KMS key"
         description="For the paired region or a target, enter the ARN or the alias of a key there."
         {...key.text()}
       />
@@ -107,6 +107,7 @@ export function Replication({ Bucket }: { Bucket: string }) {
     <RulesTable<ReplicationConfiguration, ReplicationRule>
       title="Replication rules"
       name="replication rule"
+      needs="s3:PutReplicationConfiguration"
       description="Copy new versions to another bucket or server. The bucket needs versioning."
       read={configuration(Bucket)}
       write={(ReplicationConfiguration) => {

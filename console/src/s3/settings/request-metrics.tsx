@@ -38,6 +38,7 @@ export function RequestMetrics() {
 
   const create = action({
     label: 'Create filter',
+    needs: 's3:PutMetricsConfiguration',
     initial: { Id: first ? '' : 'EntireBucket', Prefix: '', Tags: [] as Tag[] },
     fields: (form) => (
       <>
@@ -62,6 +63,7 @@ export function RequestMetrics() {
   const remove = (rows: MetricsConfiguration[]) =>
     action({
       label: 'Delete filter',
+      needs: 's3:PutMetricsConfiguration',
       disabled: rows.length === 0,
       destroys: rows.map(({ Id }) => `filter ${Id}`),
       calls: () => rows.map(({ Id }) => s3(DeleteBucketMetricsConfigurationCommand, { Bucket, Id })),

@@ -5,11 +5,13 @@ import { action } from '../../parts/action';
 import { Code } from '../../parts/format';
 import { Load, useCall } from '../../parts/load';
 import { Panel } from '../../parts/page';
+import type { Needs } from '../../parts/permissions';
 import { ResourceTable } from '../../parts/table';
 import { Draft } from './draft';
 
 /** A document of a bucket, which S3 reads and writes only as a whole. */
 export interface Setting<D> {
+  needs: Needs;
   title: string;
   description: ReactNode;
   /** The result is undefined if the bucket has no such document. */
@@ -33,6 +35,7 @@ const column = { display: 'grid', gap: 16, gridTemplateColumns: 'minmax(0, 1fr)'
 function edit<D>(label: string, setting: Setting<D>, seen: D | undefined, initial: D, fields: Fields<D>) {
   return action({
     label,
+    needs: setting.needs,
     wide: true,
     initial: { document: initial },
     fields: ({ values: { document }, set }) => (
@@ -73,6 +76,7 @@ export function SettingPanel<D>({ name, initial, fields, show, absent, remove, .
     actions.unshift(
       action({
         label: `Remove ${name}`,
+        needs: setting.needs,
         destroys: [`this configuration of ${name}: ${JSON.stringify(data)}`],
         calls: () => unlessChanged(setting.read, data, remove),
         done: `Removed: ${setting.title}.`,
@@ -129,6 +133,7 @@ export function RulesTable<D, R extends object>(props: RulesProps<D, R>) {
   const remove = (rows: Row[]) =>
     action({
       label: `Delete ${name}`,
+      needs: props.needs,
       disabled: rows.length === 0,
       destroys: rows.map((row) => `${name} ${row.id}: ${JSON.stringify(row.rule)}`),
       calls: () => {

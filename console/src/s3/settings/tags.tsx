@@ -13,5 +13,7 @@ export function BucketTags({ Bucket }: { Bucket: string }) {
       ? s3(PutBucketTaggingCommand, { Bucket, Tagging: { TagSet } })
       : s3(DeleteBucketTaggingCommand, { Bucket });
   const { data = [] } = useCall(read);
-  return <TagsPanel tags={read} save={({ all }) => [unlessChanged(read, data, write(all))]} />;
+  return (
+    <TagsPanel needs="s3:PutBucketTagging" tags={read} save={({ all }) => [unlessChanged(read, data, write(all))]} />
+  );
 }

@@ -28,6 +28,7 @@ export function Versioning({ Bucket }: { Bucket: string }) {
     <SettingPanel<VersioningConfiguration>
       title="Versioning"
       name="versioning"
+      needs="s3:PutBucketVersioning"
       description="Keeps objects that are replaced or deleted, so that they can be restored."
       read={s3(GetBucketVersioningCommand, { Bucket }).map(({ Status }) => Status && { Status })}
       write={(VersioningConfiguration) => s3(PutBucketVersioningCommand, { Bucket, VersioningConfiguration })}
@@ -42,7 +43,7 @@ export function Versioning({ Bucket }: { Bucket: string }) {
 const modes = [
   { value: '', label: 'None', description: 'Only the versions that are given a retention are protected.' },
   { value: 'GOVERNANCE', label: 'Governance', description: 'Users with a special permission may delete a version.' },
-  { value: 'COMPLIANCE', label: 'Compliance', description: 'Nobody may delete a version, not even the root.' },
+  { value: 'COMPLIANCE', label: 'Compliance', description: 'Nobody may delete a version, not even the root user.' },
 ];
 
 function lockFields(document: Draft<ObjectLockConfiguration>) {
@@ -76,6 +77,7 @@ export function ObjectLock({ Bucket }: { Bucket: string }) {
     <SettingPanel<ObjectLockConfiguration>
       title="Object lock"
       name="object lock"
+      needs="s3:PutBucketObjectLockConfiguration"
       description="Protects versions from deletion for a period. The default retention applies to new versions."
       read={s3(GetObjectLockConfigurationCommand, { Bucket })
         .optional('ObjectLockConfigurationNotFoundError')

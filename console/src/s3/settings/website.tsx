@@ -12,7 +12,7 @@ import { Properties } from '../../parts/page';
 import type { Draft } from './draft';
 import { RulesTable, SettingPanel } from './setting';
 
-const protocols = [{ value: '', label: 'That of the request' }, 'http', 'https'];
+const protocols = [{ value: '', label: 'Same as request' }, 'http', 'https'];
 
 const staticSite = { IndexDocument: { Suffix: 'index.html' } };
 
@@ -57,17 +57,17 @@ function ruleFields(rule: Draft<RoutingRule>) {
   const [condition, redirect] = [rule.at('Condition'), rule.at('Redirect')];
   return (
     <>
-      <TextField label="If the key begins with" {...condition.at('KeyPrefixEquals').text()} />
+      <TextField label="Key prefix equals" {...condition.at('KeyPrefixEquals').text()} />
       <TextField
-        label="If the status would be"
+        label="HTTP error code equals"
         placeholder="404"
         {...condition.at('HttpErrorCodeReturnedEquals').text()}
       />
       <TextField label="Replace the prefix with" {...redirect.at('ReplaceKeyPrefixWith').text()} />
       <TextField label="Or replace the key with" {...redirect.at('ReplaceKeyWith').text()} />
-      <TextField label="Host name" placeholder="That of the request" {...redirect.at('HostName').text()} />
+      <TextField label="Host name" placeholder="Same as request" {...redirect.at('HostName').text()} />
       <SelectField label="Protocol" choices={protocols} {...redirect.at('Protocol').text()} />
-      <TextField label="Status of the redirect" placeholder="301" {...redirect.at('HttpRedirectCode').text()} />
+      <TextField label="HTTP redirect code" placeholder="301" {...redirect.at('HttpRedirectCode').text()} />
     </>
   );
 }
@@ -84,6 +84,7 @@ export function Website({ Bucket }: { Bucket: string }) {
       <SettingPanel<WebsiteConfiguration>
         title="Static website"
         name="website"
+        needs="s3:PutBucketWebsite"
         description="Serves the objects that the bucket policy makes public, at the address that the operator has set for websites."
         read={read}
         write={write}
@@ -105,6 +106,7 @@ export function Website({ Bucket }: { Bucket: string }) {
         <RulesTable<WebsiteConfiguration, RoutingRule>
           title="Routing rules"
           name="routing rule"
+          needs="s3:PutBucketWebsite"
           description="The first rule that matches a request of the website redirects it."
           read={read}
           write={write}

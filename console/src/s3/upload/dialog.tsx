@@ -52,6 +52,7 @@ function commandLine(bucket: string, prefix: string, files: Files, replace: bool
 export const uploadFiles = (bucket: string, prefix: string, dropped: Files = new Map()) =>
   action({
     label: 'Upload',
+    needs: 's3:PutObject',
     primary: true,
     initial: { files: dropped, replace: true },
     fields: (form) => (

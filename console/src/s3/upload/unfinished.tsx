@@ -9,6 +9,7 @@ import { listUploads } from '../listing';
 const abort = (Bucket: string, uploads: MultipartUpload[]) =>
   action({
     label: 'Abort',
+    needs: 's3:AbortMultipartUpload',
     disabled: uploads.length === 0,
     destroys: uploads.map((upload) => `the parts of ${upload.Key}, begun ${time(upload.Initiated)}`),
     calls: () => uploads.map(({ Key, UploadId }) => s3(AbortMultipartUploadCommand, { Bucket, Key, UploadId })),
@@ -18,15 +19,15 @@ const abort = (Bucket: string, uploads: MultipartUpload[]) =>
 export function UnfinishedUploads({ bucket }: { bucket: string }) {
   return (
     <ResourceTable
-      title="Unfinished uploads"
+      title="Incomplete multipart uploads"
       description="Multipart uploads of any client. Their parts take space until they are completed or aborted."
       filter="Find by prefix"
       rows={(Prefix, token) => listUploads({ Bucket: bucket, Prefix, MaxUploads: pageSize }, token)}
       id={(upload) => `${upload.Key} ${upload.UploadId}`}
       columns={{
         Key: (upload) => upload.Key,
-        Begun: (upload) => time(upload.Initiated),
-        By: (upload) => upload.Initiator?.DisplayName ?? upload.Initiator?.ID,
+        Initiated: (upload) => time(upload.Initiated),
+        Initiator: (upload) => upload.Initiator?.DisplayName ?? upload.Initiator?.ID,
       }}
       actions={(uploads) => [abort(bucket, uploads)]}
     />
