@@ -34,7 +34,8 @@ type frontEnds struct {
 }
 
 func (f *frontEnds) Observe(e *awshttp.Event) {
-	if f.input = ""; e.Input != nil {
+	f.input = ""
+	if e.Input != nil {
 		f.input = string(testutil.MustGet(json.Marshal(e.Input.Members()))(f.t))
 	}
 }

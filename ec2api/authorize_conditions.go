@@ -204,7 +204,8 @@ func attributeKeys(c *Call, p *permission) ec2policy.Keys {
 			name, params = in.Get(name), []string{"Value"}
 			name = strings.ToUpper(name[:1]) + name[1:]
 		case "OperationType", "UserId", "UserGroup", "OrganizationArn", "OrganizationalUnitArn": // the older form
-			if name, params = "LaunchPermission", nil; c.Action == "ModifySnapshotAttribute" {
+			name, params = "LaunchPermission", nil
+			if c.Action == "ModifySnapshotAttribute" {
 				name = "CreateVolumePermission"
 			}
 		default:

@@ -107,7 +107,8 @@ func (c *Call) makeForm(shown *instanceView) {
 	if i.SpotRequest != "" {
 		f.InstanceLifecycle, f.SpotInstanceRequestId = new(spot), &i.SpotRequest
 	}
-	if f.CapacityReservationId = opt.NonZero(i.ReservedBy); !i.Capacity.IsZero() {
+	f.CapacityReservationId = opt.NonZero(i.ReservedBy)
+	if !i.Capacity.IsZero() {
 		f.CapacityReservationSpecification = encodeCapacityChoice(i.Capacity)
 	}
 	if i.NoRecovery || i.NoRebootMigration {

@@ -373,7 +373,8 @@ func (s *Server) getLaunchTemplateData(
 	if own := slices.DeleteFunc(encodeTags(tagged), reserved); len(own) > 0 {
 		data.TagSpecifications = []model.LaunchTemplateTagSpecification{{ResourceType: new("instance"), Tags: own}}
 	}
-	if cpu := s.encodeCPU(i); !i.CPU.IsZero() || i.Nested {
+	cpu := s.encodeCPU(i)
+	if !i.CPU.IsZero() || i.Nested {
 		data.CpuOptions = &model.LaunchTemplateCpuOptions{
 			CoreCount: cpu.CoreCount, ThreadsPerCore: cpu.ThreadsPerCore,
 			NestedVirtualization: cpu.NestedVirtualization,

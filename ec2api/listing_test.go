@@ -41,7 +41,8 @@ func (l listing[T]) streamed(handed *int) listing[T] {
 				if l.id(&i) <= after {
 					continue
 				}
-				if *handed++; !yield(i) {
+				*handed++
+				if !yield(i) {
 					break
 				}
 			}
@@ -52,7 +53,8 @@ func (l listing[T]) streamed(handed *int) listing[T] {
 				if !slices.Contains(ids, l.id(&i)) {
 					continue
 				}
-				if *handed++; !yield(i) {
+				*handed++
+				if !yield(i) {
 					break
 				}
 			}
@@ -136,7 +138,8 @@ func TestPaginationReturnsEveryItem(t *testing.T) {
 		page, next, err := l.page(c)
 		testutil.Must(t, err)
 		all = append(all, page...)
-		if c.common.NextToken = next; next == nil {
+		c.common.NextToken = next
+		if next == nil {
 			break
 		}
 		// The deletion of the last item of a page must not hide other items.

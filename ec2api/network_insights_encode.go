@@ -111,7 +111,8 @@ func (x *insightsCodec) encodePath(p *reachability.Path) (all []model.PathCompon
 		}
 	}
 	for k := range all {
-		if all[k].SequenceNumber = new(k + 1); k == 0 {
+		all[k].SequenceNumber = new(k + 1)
+		if k == 0 {
 			all[k].OutboundHeader = encodeAnalysisHeader(&p.Hops[0].Header)
 		} else if k == len(all)-1 && p.End == reachability.AtInterface {
 			all[k].InboundHeader = encodeAnalysisHeader(&p.Last.Header)
@@ -133,7 +134,8 @@ func (x *insightsCodec) encodeExplanation(code string, at *reachability.Hop) mod
 	}
 	if h := &at.Header; h.Dst.IsValid() {
 		e.Direction, e.Address = analysisDirection(at.Egress), textIfValid(h.Src)
-		if e.Protocols, e.PortRanges = []string{*analysisProtocol(h.Protocol)}, encodePorts(h.DstPorts); at.Egress {
+		e.Protocols, e.PortRanges = []string{*analysisProtocol(h.Protocol)}, encodePorts(h.DstPorts)
+		if at.Egress {
 			e.Address = textIfValid(h.Dst)
 		}
 	}

@@ -76,7 +76,8 @@ func (s *Server) assignIPv6Addresses(
 	if err != nil {
 		return nil, err
 	}
-	if x.IPv6Count, x.IPv6PrefixCount = in.Ipv6AddressCount, opt.Value(in.Ipv6PrefixCount); x.Empty() {
+	x.IPv6Count, x.IPv6PrefixCount = in.Ipv6AddressCount, opt.Value(in.Ipv6PrefixCount)
+	if x.Empty() {
 		return nil, queryerr.Missing("ipv6Addresses, ipv6AddressCount, ipv6Prefixes or ipv6PrefixCount")
 	}
 	addresses, prefixes, err := s.network.AssignExtra(ctx, c.Account(), *in.NetworkInterfaceId, x)

@@ -49,7 +49,8 @@ func (s *Server) run(ctx context.Context, r *queryserver.Request) (result, error
 			cmp.Or(row.refusal, "The action "+row.name+" is not supported by this server."))
 	}
 	c := &Call{Request: *r, srv: s}
-	if account := c.Account(); !strings.HasPrefix(r.Action, "Describe") && !strings.HasPrefix(r.Action, "Get") {
+	account := c.Account()
+	if !strings.HasPrefix(r.Action, "Describe") && !strings.HasPrefix(r.Action, "Get") {
 		if !s.changes.Take(account, 1) {
 			return nil, queryerr.New(queryerr.RequestLimitExceeded, "Request limit exceeded.")
 		}

@@ -132,7 +132,8 @@ func (h *Host) take(c *census, table *link.FlowTable, size int, s sharing) error
 		if n < limit {
 			continue
 		}
-		if full[owner] = true; !c.full[owner] && time.Since(c.logged) > censusInterval {
+		full[owner] = true
+		if !c.full[owner] && time.Since(c.logged) > censusInterval {
 			c.logged = time.Now()
 			h.log.Warn("the limit of tracked connections is reached; new ones are dropped", c.kind, owner,
 				"connections", n, "limit", limit)

@@ -142,7 +142,8 @@ func TestHostsConnectionsEndWithThePublicAddress(t *testing.T) {
 			g.flow(outsideAddr + ":8000")
 			g.begin(outsideAddr, 500)
 			sendUDP(t, ext, public+":7", []byte("from outside"))
-			if release(c, n, g); tracked(t, nil, public) != 0 {
+			release(c, n, g)
+			if tracked(t, nil, public) != 0 {
 				t.Errorf("the host tracks %d connections of the address, want none", tracked(t, nil, public))
 			}
 			if _, ok := ask(kept); !ok {

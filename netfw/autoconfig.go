@@ -53,7 +53,8 @@ func (n *Network) dhcpOptions() DHCPOptions {
 		o = *n.DHCP
 	}
 	named := o.DNS
-	if o.DNS = nil; len(named) == 0 && !n.NoDNS {
+	o.DNS = nil
+	if len(named) == 0 && !n.NoDNS {
 		named = []netip.Addr{linkLocalResolver}
 	}
 	for _, a := range named {
@@ -78,7 +79,8 @@ func (n *network) serveAutoconfig(s *link.GuestSocket) {
 	ctx, stop := context.WithCancel(n.host.done)
 	n.run("router advertisements", func() error { n.advertise(ctx, s); return nil }, stop)
 	n.run("DHCPv6 and neighbour discovery", func() error {
-		if err := s.Serve(func(index int, p link.Packet) { n.respond(s, index, p) }); ctx.Err() == nil {
+		err := s.Serve(func(index int, p link.Packet) { n.respond(s, index, p) })
+		if ctx.Err() == nil {
 			return err
 		}
 		return nil

@@ -80,7 +80,8 @@ func (n *network) ensureBalancer(want *Network, id string, interfaces []Interfac
 	for k, tap := range taps {
 		err = errors.Join(err, n.setUp(tap, interfaces[k], want.mtu()))
 	}
-	if n.publishPlugged(); err == nil {
+	n.publishPlugged()
+	if err == nil {
 		g.nics, g.blocks = nics, slices.Clone(want.CIDRs)
 	}
 	return err

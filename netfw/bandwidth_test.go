@@ -76,7 +76,8 @@ func TestInterfacesOfAnInstanceShareItsBandwidth(t *testing.T) {
 		if found := testutil.MustGet(c.host.Verify(t.Context()))(t); (len(found.Losses) == 0) != (damage == "true") {
 			t.Fatalf("after %q, Verify found %v, want losses only after a deletion", damage, found.Losses)
 		}
-		if c.apply(n); damage != "true" {
+		c.apply(n)
+		if damage != "true" {
 			holds("sending after "+damage, sending...)
 		}
 	}

@@ -65,7 +65,8 @@ func TestGuestsStayOutOfPrivateNetworksAndNodes(t *testing.T) {
 			rejected = append(rejected, f.Dst.String())
 		}
 	}
-	if slices.Sort(rejected); !slices.Equal(slices.Compact(rejected), closed) {
+	slices.Sort(rejected)
+	if !slices.Equal(slices.Compact(rejected), closed) {
 		t.Errorf("the flow log has rejected flows to %v, want %v", rejected, closed)
 	}
 	shell(t, &link.Namespace{Name: "au-d7"}, "nft list ruleset")

@@ -96,7 +96,8 @@ func (h *Host) Track(ctx context.Context, networkID, iface string, all []Connect
 // owns reports whether the interface is an end of a connection, and still has the public address that it uses.
 func (i *Interface) owns(c Connection) bool {
 	return slices.ContainsFunc(i.Addresses, func(a Address) bool {
-		if block := constraint.Block(a.IP); a.IP.Is6() {
+		block := constraint.Block(a.IP)
+		if a.IP.Is6() {
 			return block.Contains(c.Src.Addr()) || block.Contains(c.Dst.Addr())
 		}
 		leavesAs, calledAs := c.ReplyDst.Addr(), c.Dst.Addr()

@@ -33,7 +33,8 @@ func TestPacketWithoutAReplyDoesNotMoveAsAConnection(t *testing.T) {
 	sender := r.guest(1, "vpc-1", "10.1.0.10", "", "sg-1")
 	read := g.inbox()
 	send := func(text string) { sender.send(udp(sender.iface.MAC, routerMAC(), sender.ip(), g.ip(), 7, 7, text)) }
-	if send("allowed"); read(30*time.Second) != "allowed" {
+	send("allowed")
+	if read(30*time.Second) != "allowed" {
 		t.Fatal("a packet that the group allows does not arrive")
 	}
 	r.groups = []netfw.Group{{ID: "sg-1", Egress: []netfw.Rule{everywhere()}}}

@@ -42,7 +42,8 @@ func (n *network) translate(want *Network, desired map[string]Interface) []nft.T
 		if !ok || seen[i.ID] || len(i.Addresses) == 0 {
 			continue
 		}
-		if seen[i.ID] = true; i.FlowLog {
+		seen[i.ID] = true
+		if i.FlowLog {
 			n.logged[i.ID] = true
 		}
 		t := nft.Tap{Name: TapName(n.host.cfg.Prefix, i.ID), MAC: i.MAC, Groups: i.Groups, AnySource: i.AnySource,

@@ -24,8 +24,9 @@ func (h *Host) Flows(ctx context.Context, networkID string) (map[string]Interfac
 		}
 		for id := range n.logged {
 			tap := TapName(h.cfg.Prefix, id)
-			if all[id] = (InterfaceFlows{byTap[tap], err != nil ||
-				slices.Contains(skipped, tap)}); !n.desired[id].FlowLog {
+			all[id] = (InterfaceFlows{byTap[tap], err != nil ||
+				slices.Contains(skipped, tap)})
+			if !n.desired[id].FlowLog {
 				delete(n.logged, id)
 			}
 		}

@@ -132,7 +132,8 @@ func (n *network) local(want *Network) []netip.Addr {
 		local = slices.AppendSeq(append(local, nft.EndpointAddr), maps.Keys(want.Endpoints))
 	}
 	for _, s := range want.Subnets {
-		if local = append(local, gateway(s.CIDR)); s.IPv6.IsValid() {
+		local = append(local, gateway(s.CIDR))
+		if s.IPv6.IsValid() {
 			local = append(local, gateway(s.IPv6))
 		}
 	}

@@ -85,12 +85,14 @@ func TestGatewayPassesOnlyOwnAddressesWhateverIsTracked(t *testing.T) {
 		},
 	} {
 		before := leaving(t, n)
-		if send(); leaving(t, n) != before {
+		send()
+		if leaving(t, n) != before {
 			t.Errorf("%s left the network, want it dropped", name)
 		}
 	}
 	before := leaving(t, n)
-	if a.sendUDP(a.ip(), outsideAddr, 9, 9); leaving(t, n) != before+1 {
+	a.sendUDP(a.ip(), outsideAddr, 9, 9)
+	if leaving(t, n) != before+1 {
 		t.Error("a packet from the guest's own address did not leave the network, want it to pass")
 	}
 }
@@ -114,11 +116,13 @@ func TestHostChecksTheSourcesOfUplinks(t *testing.T) {
 	n, other := c.tenant("vpc-17c", "203.0.113.0/25"), c.tenant("vpc-17d", "10.0.0.0/16")
 	a := c.publicGuest(n, "203.0.113.10", "203.0.113.205")
 	got := c.publicGuest(other, "10.0.0.10", "203.0.113.206").watch(udpTo(7))
-	if a.sendUDP(a.ip(), "203.0.113.206", 6, 7); waitForCount(got, 1) != 1 {
+	a.sendUDP(a.ip(), "203.0.113.206", 6, 7)
+	if waitForCount(got, 1) != 1 {
 		t.Fatal("a packet from a public address did not arrive, want it to pass")
 	}
 	shell(t, namespaceOf(n), "nft flush ruleset")
-	if a.sendUDP(a.ip(), "203.0.113.206", 7, 7); waitForCount(got, 2) != 1 {
+	a.sendUDP(a.ip(), "203.0.113.206", 7, 7)
+	if waitForCount(got, 2) != 1 {
 		t.Error("an untranslated packet of a network without rules arrived, want the host to drop it")
 	}
 }

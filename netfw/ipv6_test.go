@@ -190,7 +190,8 @@ func TestServicesRespondByIPv6(t *testing.T) {
 			hops.Store(int32(frame[21]))
 		}
 	}))
-	if a.prints(get + "api/token -X PUT -H " + ttlHeader + ":60"); hops.Load() != 3 {
+	a.prints(get + "api/token -X PUT -H " + ttlHeader + ":60")
+	if hops.Load() != 3 {
 		t.Errorf("the token came with the hop limit %d, want 3", hops.Load())
 	}
 
@@ -199,7 +200,8 @@ func TestServicesRespondByIPv6(t *testing.T) {
 	b.prints("ip addr del fd06::b/128 dev eth0; ip addr add fd06::a dev eth0 nodad")
 	const accepted = "nstat -asz TcpInSegs"
 	before := shell(t, namespaceOf(n), accepted)
-	if b.mustNotReach("[fd00:ec2::254]:80"); shell(t, namespaceOf(n), accepted) != before {
+	b.mustNotReach("[fd00:ec2::254]:80")
+	if shell(t, namespaceOf(n), accepted) != before {
 		t.Error("the metadata service got a packet with a forged source")
 	}
 }

@@ -140,7 +140,8 @@ func (w *world) addPeer(r *rand.Rand) {
 		}}
 	}
 	for k := range w.Networks {
-		if n := &w.Networks[k]; r.IntN(3) > 0 {
+		n := &w.Networks[k]
+		if r.IntN(3) > 0 {
 			id := "pcx" + strings.TrimPrefix(n.ID, "vpc")
 			n.Peerings = []netfw.Peering{side(id, peer.ID, "10.9.0.")}
 			n.Routes["subnet-1"] = append(n.Routes["subnet-1"], routeTo(netfw.PeeredNetwork, id, block.String()))
@@ -373,7 +374,8 @@ func normalRules(out []byte) (string, error) {
 				head += fmt.Sprint(" ", place[head])
 			}
 			elems, _ := m["elem"].([]any)
-			if delete(m, "elem"); m["name"] == "rates" { // the kernel fills this set
+			delete(m, "elem")
+			if m["name"] == "rates" { // the kernel fills this set
 				elems = nil
 			}
 			b, err := json.Marshal(m)

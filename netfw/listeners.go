@@ -52,7 +52,8 @@ func (n *network) setListeners(want *Network) (err error) {
 	} else if !maps.Equal(b.remote, remote) || !reflect.DeepEqual(b.listeners, listeners) {
 		b.checked = false
 	}
-	if b.listeners, b.remote = listeners, remote; len(listeners) == 0 {
+	b.listeners, b.remote = listeners, remote
+	if len(listeners) == 0 {
 		return nil
 	}
 	if b.reached == nil { // former targets may have connections from the time of an earlier process

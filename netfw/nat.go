@@ -81,7 +81,8 @@ func (n *network) ensureGateway(want *Network, i Interface) error {
 	}
 	err = errors.Join(n.setUp(l, i, spec.MTU),
 		g.ns.EndFlows(func(f link.Flow) bool { return !slices.Contains(spec.Addrs, f.ReplyDst) }))
-	if n.publishPlugged(); err == nil {
+	n.publishPlugged()
+	if err == nil {
 		g.applied = spec
 	}
 	return err

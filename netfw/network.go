@@ -209,7 +209,8 @@ func (n *network) validInterfaces(want *Network) (map[string]Interface, []error)
 		}
 		order = append(order, desired[i.ID])
 	}
-	if n.order = order; len(errs) > 0 {
+	n.order = order
+	if len(errs) > 0 {
 		n.order = nil // so that the next Apply reports the errors again
 	}
 	return desired, errs
@@ -380,7 +381,8 @@ func (n *network) ensurePlugged(want *Network) error {
 		errs = append(errs, n.setUp(l, i, want.mtu()))
 		found = true
 	}
-	if n.mtu = want.mtu(); found {
+	n.mtu = want.mtu()
+	if found {
 		n.publishPlugged()
 	}
 	err := errors.Join(errs...)

@@ -167,7 +167,8 @@ func TestOffloadedConnectionsAreCountedAndOutliveTheOffload(t *testing.T) {
 	testutil.Must(t, o.c.host.Close())
 	o.c.open()
 	o.n.Interfaces[0].FlowLog = true
-	if o.c.apply(o.n); o.offloaded() {
+	o.c.apply(o.n)
+	if o.offloaded() {
 		t.Error("the offload of an earlier process has outlived Apply")
 	}
 	if got := traffic(); min(got.NAT.Bytes, got.NAT.ReplyBytes, got.BytesIn/2, got.BytesOut/2) < size ||
@@ -262,7 +263,8 @@ func TestChangesApplyToOffloadedConnectionsAtOnce(t *testing.T) {
 		for _, f := range testutil.MustGet(o.c.host.Flows(t.Context(), o.n.ID))(t)[i.ID].Flows {
 			logged += f.Bytes
 		}
-		if i.FlowLog = false; logged < passes*size {
+		i.FlowLog = false
+		if logged < passes*size {
 			t.Errorf("%s: offload: the flow log has %d bytes, want %d or more", i.ID, logged, passes*size)
 		}
 	}

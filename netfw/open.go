@@ -237,7 +237,8 @@ func (h *Host) lockNetwork(id string) (*network, error) {
 		if err != nil {
 			return nil, err
 		}
-		if n.mu.Lock(); !n.removed {
+		n.mu.Lock()
+		if !n.removed {
 			return n, nil
 		}
 		n.mu.Unlock()

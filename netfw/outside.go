@@ -21,7 +21,8 @@ func (h *Host) prepare(ipv6 bool) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if ipv6 && !h.mu.ipv6 && !h.cfg.Isolated {
-		if h.mu.ipv6, h.mu.prepared = true, false; !h.hasIPv6 {
+		h.mu.ipv6, h.mu.prepared = true, false
+		if !h.hasIPv6 {
 			h.log.Warn("guests on this host get only IPv4, because its kernel lacks IPv6; boot without ipv6.disable=1")
 		}
 	}
@@ -107,7 +108,8 @@ func (h *Host) followBarrier(t *link.Topology) *Barrier {
 	for _, p := range t.Addresses {
 		b.Hosts = append(b.Hosts, p.Addr())
 	}
-	if slices.SortFunc(b.Hosts, netip.Addr.Compare); !b.Equal(h.barrier.Load()) {
+	slices.SortFunc(b.Hosts, netip.Addr.Compare)
+	if !b.Equal(h.barrier.Load()) {
 		h.barrier.Store(b)
 	}
 	return h.barrier.Load()

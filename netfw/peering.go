@@ -56,7 +56,8 @@ func newPeering(want Peering) *peering {
 	var behind [2][]Remote
 	for _, r := range want.Interfaces {
 		k := 1
-		if r.AnySource = false; !r.Host.IsValid() {
+		r.AnySource = false
+		if !r.Host.IsValid() {
 			k, r.Host = 0, link.ThisHost()
 		}
 		behind[k] = append(behind[k], r)
@@ -81,7 +82,8 @@ func (n *network) ensurePeerings() (err error) {
 			continue
 		}
 		failed := errors.Join(n.routeLocalPeer(p), n.routeRemotePeer(p))
-		if p.routed = failed == nil; failed != nil {
+		p.routed = failed == nil
+		if failed != nil {
 			clear(p.devices[:])
 			err = errors.Join(err, fmt.Errorf("%s: %w", p.ID, failed))
 		}

@@ -100,7 +100,8 @@ func (n *Network) dropUnrouted() {
 		}
 		out := make([]Address, len(addresses))
 		for k, a := range addresses {
-			if out[k] = a; a.IP.Is4() {
+			out[k] = a
+			if a.IP.Is4() {
 				out[k] = Address{IP: a.IP, Name: a.Name}
 			}
 		}

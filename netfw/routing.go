@@ -174,7 +174,8 @@ func (n *network) setRoutes(id string, blocks []netip.Prefix, before []nft.Route
 	for _, p := range blocks {
 		routes = append(routes, nft.Route{Destination: p.Masked(), Mark: nft.Direct})
 	}
-	if r.policy.Routes[id] = routes; !slices.Equal(before, routes) && r.tables[id].Exits().Internet {
+	r.policy.Routes[id] = routes
+	if !slices.Equal(before, routes) && r.tables[id].Exits().Internet {
 		r.rerouted.Store(true)
 	}
 }

@@ -179,7 +179,8 @@ func (n *Network) zone(interfaces map[string]Interface) *dns.Zone {
 	add("instance-data."+z.Domain, nft.MetadataAddr)
 	for _, r := range n.Records {
 		for _, a := range r.Addresses {
-			if name := add(r.Name, a); a.Is6() {
+			name := add(r.Name, a)
+			if a.Is6() {
 				z.Addrs[a] = name
 			}
 		}

@@ -45,7 +45,8 @@ func TestSocketsAreSharedByAccountAndInstance(t *testing.T) {
 		for iface := range 8 {
 			got += takeAll("a", instance, iface)
 		}
-		if held += got; got > guestSockets {
+		held += got
+		if got > guestSockets {
 			t.Errorf("an instance with eight interfaces got %d sockets, want at most %d", got, guestSockets)
 		}
 	}

@@ -140,13 +140,15 @@ func (n *network) verify(f *Findings, outside *hostInventory) error {
 	}
 	for id, g := range n.gateways {
 		changed, err := g.verify()
-		if tableErr = errors.Join(tableErr, err); changed {
+		tableErr = errors.Join(tableErr, err)
+		if changed {
 			lose("NAT gateway of " + id)
 		}
 	}
 	for id, g := range n.balancers {
 		changed, err := g.verify()
-		if tableErr = errors.Join(tableErr, err); changed {
+		tableErr = errors.Join(tableErr, err)
+		if changed {
 			lose("namespace of " + id)
 		}
 	}
@@ -186,7 +188,8 @@ func (n *network) verify(f *Findings, outside *hostInventory) error {
 			continue
 		}
 		lose(o.String())
-		if n.plugged[id] = (Interface{ID: id}); inside.Links[name] == nil { // differs from what is desired
+		n.plugged[id] = (Interface{ID: id})
+		if inside.Links[name] == nil { // differs from what is desired
 			delete(n.plugged, id)
 			n.publishPlugged()
 		}

@@ -53,8 +53,11 @@ func TestInheritedValuesAreDecidedAsIfNamed(t *testing.T) {
 		for _, has := range []bool{true, false} {
 			if !has {
 				w.must("PUT", "/bkt/source", "x")
-			} else if w.must("PUT", "/bkt/source", "x", tc.header); tc.header == annotated {
-				w.must("PUT", "/bkt/source?annotation&annotationName=n", "x")
+			} else {
+				w.must("PUT", "/bkt/source", "x", tc.header)
+				if tc.header == annotated {
+					w.must("PUT", "/bkt/source?annotation&annotationName=n", "x")
+				}
 			}
 			w.deny(tc.action, tc.key, tc.value)
 			put := call{Row: s3api.Row{Method: "PUT", Signed: true}, path: "/bkt/k"}
@@ -66,7 +69,8 @@ func TestInheritedValuesAreDecidedAsIfNamed(t *testing.T) {
 			}
 			check("copy", put.withHeaders("x-amz-copy-source: bkt/source"), has && tc.copied)
 			rename := put.withParams("renameObject=").withHeaders("x-amz-rename-source: source")
-			if check("rename", rename, has); has {
+			check("rename", rename, has)
+			if has {
 				w.deny(tc.action, "s3:RequestObjectTag/team", "other")
 				check("rename under another Deny", rename, false)
 			}

@@ -158,7 +158,8 @@ func TestInventoryNeedsTheConsentOfItsDestination(t *testing.T) {
 	fails("must allow", "<Format>", "<Encryption><SSE-S3/></Encryption><Format>")
 	f.acceptInventories(t, "src")
 	manifest := f.do("GET", strings.TrimPrefix(f.stepInventory(2).Manifest, "s3:/"), "")
-	if wantBody(t, manifest, 200, `"files": []`); manifest.header.Get("x-amz-server-side-encryption") != "AES256" {
+	wantBody(t, manifest, 200, `"files": []`)
+	if manifest.header.Get("x-amz-server-side-encryption") != "AES256" {
 		t.Errorf("the manifest has the headers %v, want SSE-S3", manifest.header)
 	}
 

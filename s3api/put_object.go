@@ -70,7 +70,8 @@ func (r *request) objectOptions() (object.ACLInput, error) {
 		if !hasPrefixFold(name, "x-amz-") {
 			continue
 		}
-		switch value := r.headers[i].Value; strings.ToLower(name) {
+		value := r.headers[i].Value
+		switch strings.ToLower(name) {
 		case "x-amz-write-offset-bytes":
 			return object.ACLInput{}, s3err.Header("x-amz-write-offset-bytes")
 		case hdrEventHold, hdrEventHoldDays, hdrEventHoldYears:

@@ -168,7 +168,8 @@ func (w *walker) prepare(row s3api.Row, with string) call {
 		case row.Name == "RestoreObject":
 			header = append(header, "x-amz-storage-class: GLACIER")
 		}
-		if a := w.must("PUT", bucket+"/k", "x", header...); with == "versionId" || bypass {
+		a := w.must("PUT", bucket+"/k", "x", header...)
+		if with == "versionId" || bypass {
 			version = a.header.Get("x-amz-version-id")
 		}
 	}

@@ -101,13 +101,15 @@ func TestIgnoredInputChangesNeitherDecisionNorRecord(t *testing.T) {
 				strings.Contains(fmt.Sprint(c.header), name+":") {
 				continue
 			}
-			if empty = empty.withHeaders(name + ": "); !slices.Contains(row.Headers, name) {
+			empty = empty.withHeaders(name + ": ")
+			if !slices.Contains(row.Headers, name) {
 				ignored = ignored.withHeaders(name + ": a/b=c")
 			}
 		}
 		for _, name := range params {
 			if !strings.Contains(fmt.Sprint(c.query), name+"=") {
-				if empty = empty.withParams(name + "="); !slices.Contains(row.Params, name) {
+				empty = empty.withParams(name + "=")
+				if !slices.Contains(row.Params, name) {
 					ignored = ignored.withParams(name + "=1")
 				}
 			}

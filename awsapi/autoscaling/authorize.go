@@ -130,7 +130,8 @@ func onTags[In any](ctx context.Context, c *call, _ In) (_ *call, err error) {
 func (c *call) requestKeys() map[string][]string {
 	in, keys := c.Input(), map[string][]string{}
 	add := func(name string, values ...string) {
-		if key := "autoscaling:" + strings.ToLower(name); len(values) > 0 {
+		key := "autoscaling:" + strings.ToLower(name)
+		if len(values) > 0 {
 			keys[key] = append(keys[key], values...)
 		}
 	}

@@ -24,7 +24,8 @@ func decodeLauncher(
 	if l.Source, err = decodeSource(nil, template.LaunchTemplateSpecification); err != nil {
 		return l, err
 	}
-	if l.Source = cmp.Or(l.Source, old.Source); configuration != nil || t != nil || l.TemplateID+l.TemplateName == "" {
+	l.Source = cmp.Or(l.Source, old.Source)
+	if configuration != nil || t != nil || l.TemplateID+l.TemplateName == "" {
 		return l, autoscaling.Invalid("A MixedInstancesPolicy needs a LaunchTemplateSpecification, and cannot be " +
 			"used with LaunchTemplate or LaunchConfigurationName.")
 	}

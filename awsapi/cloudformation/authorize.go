@@ -137,7 +137,8 @@ func onStackOrChangeSet[In any](ctx context.Context, c *call, in In) (*call, err
 	if c.Input().Get("ChangeSetName") != "" {
 		return onChangeSet(ctx, c, in)
 	}
-	if _, err := onStack(ctx, c, in); c.stack == nil || c.stack.Name != "" {
+	_, err := onStack(ctx, c, in)
+	if c.stack == nil || c.stack.Name != "" {
 		return c, err
 	}
 	return nil, template.Invalid("StackName is required if ChangeSetName is not specified.")

@@ -98,7 +98,8 @@ func (c *call) compile(ctx context.Context, who iam.Principal, d deployment) (*s
 				return nil, template.Invalid("Invalid input for parameter key %s. Cannot specify usePreviousValue as "+
 					"true with a value, or for a parameter key not in the previous template", errs.Clip(key))
 			}
-			if value = previous.Value; previous.NoEcho {
+			value = previous.Value
+			if previous.NoEcho {
 				in.Secret = append(in.Secret, key)
 			}
 		}

@@ -181,7 +181,8 @@ func (s *service) applyNested(ctx context.Context, r *stack.Request) error {
 	outputs, err := s.stacks.Outputs(ctx, child)
 	r.Attributes, r.Confidential = template.Object{}, nil
 	for _, o := range outputs {
-		if r.Attributes["Outputs."+o.Key] = o.Value; o.Secret {
+		r.Attributes["Outputs."+o.Key] = o.Value
+		if o.Secret {
 			r.Confidential = append(r.Confidential, "Outputs."+o.Key)
 		}
 	}

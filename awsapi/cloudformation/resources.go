@@ -58,7 +58,8 @@ func describeStackResources(
 	drift, err := c.resourceDrift(ctx)
 	out := &model.DescribeStackResourcesOutput{StackResources: []model.StackResource{}}
 	for _, name := range template.Names(all) {
-		if r := all[name]; opt.Or(in.LogicalResourceId, name) == name {
+		r := all[name]
+		if opt.Or(in.LogicalResourceId, name) == name {
 			out.StackResources = append(out.StackResources, model.StackResource{
 				StackName: &c.stack.Name, StackId: &c.stack.ARN, LogicalResourceId: &name, ResourceType: &r.Type,
 				PhysicalResourceId: opt.NonZero(r.PhysicalID), Timestamp: &r.Updated, ResourceStatus: &r.Status,

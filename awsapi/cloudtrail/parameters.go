@@ -90,7 +90,8 @@ func (c *cleaner) document(members map[string]any) map[string]any {
 		members["Value"], c.hid = hidden, true
 	}
 	most := maxParameters
-	if c.longest = maxValue; c.refused {
+	c.longest = maxValue
+	if c.refused {
 		c.longest, most = shortValue, refusedParameters
 	}
 	out, _ := fit(c.clean("", members), most).(map[string]any)

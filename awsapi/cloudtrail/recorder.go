@@ -140,7 +140,8 @@ func forUse(call *audit.Record, u iam.ServiceUse) *audit.Record {
 		Source: service + ".amazonaws.com", Name: name, ReadOnly: readOnly(name),
 		Management: true, Category: "Management",
 	}, u.Account)
-	if r.Identity.InvokedBy = call.Source; u.Denied {
+	r.Identity.InvokedBy = call.Source
+	if u.Denied {
 		r.ErrorCode = "AccessDenied"
 	}
 	if object, ok := strings.CutPrefix(u.Resource, "arn:aws:s3:::"); ok {
@@ -214,7 +215,8 @@ func (c *Recorder) record(t *translator, e *awshttp.Event, name string, data boo
 	case *net.TCPAddr:
 		r.SourceIP = from.IP.String()
 	case *iam.VPCClient:
-		if r.SourceIP = from.IP.String(); from.Endpoint != "" {
+		r.SourceIP = from.IP.String()
+		if from.Endpoint != "" {
 			r.SourceIP, r.VPCEndpoint = from.Private.String(), from.Endpoint
 		}
 	}
@@ -238,14 +240,16 @@ func (c *Recorder) record(t *translator, e *awshttp.Event, name string, data boo
 		r.Request = request
 	}
 	if e.Code == "" && !r.ReadOnly {
-		if r.Response = w.response(t, e.Output); assumedByToken(e) {
+		r.Response = w.response(t, e.Output)
+		if assumedByToken(e) {
 			addWebIdentity(r)
 		}
 	}
 	if e.Operation == "signin:ConsoleLogin" {
 		addLoginResult(r)
 	}
-	if r.ErrorMessage = clip(e.Message); e.Code != "" && e.Status != 403 && w.hid {
+	r.ErrorMessage = clip(e.Message)
+	if e.Code != "" && e.Status != 403 && w.hid {
 		r.ErrorMessage = hidden // it may quote a secret
 	}
 	return r

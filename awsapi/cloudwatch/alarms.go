@@ -79,7 +79,8 @@ func (s *service) encodeAlarm(a *alarm.Alarm) model.MetricAlarm {
 		return out
 	}
 	out.Namespace, out.MetricName, out.Dimensions = &stat.Namespace, &stat.Name, encodeDimensions(stat.Dimensions)
-	if out.Period, out.Unit = &stat.Period, opt.NonZero(stat.Unit); metric.IsExtended(stat.Statistic) {
+	out.Period, out.Unit = &stat.Period, opt.NonZero(stat.Unit)
+	if metric.IsExtended(stat.Statistic) {
 		out.ExtendedStatistic = &stat.Statistic
 	} else {
 		out.Statistic = &stat.Statistic

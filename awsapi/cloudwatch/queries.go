@@ -110,11 +110,15 @@ func encodeResults(in *model.GetMetricDataInput, results []metric.Series, first 
 	})
 	limit := min(opt.Or(in.MaxDatapoints, metric.MaxPoints), metric.MaxPoints)
 	for n, p := range points {
-		if to := &out.MetricDataResults[p.series]; n < limit {
+		to := &out.MetricDataResults[p.series]
+		if n < limit {
 			to.Timestamps = append(to.Timestamps, timeOf(p.time))
 			to.Values = append(to.Values, results[p.series].Values[p.time])
-		} else if *to.StatusCode = "PartialData"; n == limit {
-			out.NextToken = new(fmt.Sprintf(tokenFormat, p.time, p.series))
+		} else {
+			*to.StatusCode = "PartialData"
+			if n == limit {
+				out.NextToken = new(fmt.Sprintf(tokenFormat, p.time, p.series))
+			}
 		}
 	}
 	return out

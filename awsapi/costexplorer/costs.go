@@ -148,7 +148,8 @@ func (s *service) sumUp(ctx context.Context, q *query, cuts []int64, by []attrib
 			to = &sum{period: next - 1, keys: keys, unit: i.Unit.Name}
 			sums[position] = to
 		}
-		if to.cost, to.quantity = to.cost.Add(i.Cost()), to.quantity.Add(i.Quantity); to.unit != i.Unit.Name {
+		to.cost, to.quantity = to.cost.Add(i.Cost()), to.quantity.Add(i.Quantity)
+		if to.unit != i.Unit.Name {
 			to.unit = noUnit
 		}
 		if len(sums) > 2*pageGroups {

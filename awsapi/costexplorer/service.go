@@ -102,7 +102,8 @@ func (s *service) each(ctx context.Context, q *query, found func(*item) error) e
 	defer cancel()
 	current := item{region: s.usage.Region}
 	return q.book.ChargesOf(ctx, q.account, q.Period, q.step, func(c *usage.Charge) error {
-		if current.Charge = c; !q.matches(&current) {
+		current.Charge = c
+		if !q.matches(&current) {
 			return nil
 		}
 		return found(&current)

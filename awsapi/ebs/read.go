@@ -94,7 +94,8 @@ func (s *service) listChangedBlocks(
 	}
 	for n, c := range page {
 		b := &out.ChangedBlocks[n]
-		if b.BlockIndex = new(int(c.Index)); c.First != (chunk.Hash{}) {
+		b.BlockIndex = new(int(c.Index))
+		if c.First != (chunk.Hash{}) {
 			b.FirstBlockToken = new(token(first, c.Index))
 		}
 		if c.Index*chunk.Size < *out.VolumeSize<<30 {

@@ -38,7 +38,8 @@ func text(p *string, byDefault string) field {
 	return field{
 		get: func() string { return cmp.Or(*p, byDefault) },
 		set: func(value string) {
-			if *p = value; value == byDefault {
+			*p = value
+			if value == byDefault {
 				*p = ""
 			}
 		},
@@ -76,7 +77,8 @@ func header(p *map[string]string, name string) field {
 			if *p == nil {
 				*p = map[string]string{}
 			}
-			if (*p)[name] = value; value == "" {
+			(*p)[name] = value
+			if value == "" {
 				delete(*p, name)
 			}
 		},
@@ -90,7 +92,8 @@ func (all attributes) set(key, value string) error {
 		return balancer.Invalid("The attribute key '%s' is not recognized for this resource", key)
 	}
 	old := f.get()
-	if f.set(value); !strings.EqualFold(f.get(), value) {
+	f.set(value)
+	if !strings.EqualFold(f.get(), value) {
 		f.set(old)
 		return unsupported(key, value)
 	}

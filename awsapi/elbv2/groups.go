@@ -30,7 +30,8 @@ func createTargetGroup(c *call, in *model.CreateTargetGroupInput, out *model.Cre
 	g.IPv6 = opt.Value(in.IpAddressType) == ipv6
 	g.HideClient = (g.ByIP || g.IPv6) && g.Protocol == balancer.TCP || g.Protocol == balancer.TLS
 	if g.ToBalancer = targetType == "alb"; g.ToBalancer {
-		if g.SetCheckProtocol(balancer.HTTP); g.Protocol != balancer.TCP {
+		g.SetCheckProtocol(balancer.HTTP)
+		if g.Protocol != balancer.TCP {
 			return balancer.Invalid("The target type alb needs the protocol TCP")
 		}
 	}

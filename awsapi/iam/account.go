@@ -72,7 +72,8 @@ func (s *server) getAccountSummary(
 	devices, unread := s.iam.MFA.List(ctx, a.ID)
 	c.note(unread)
 	for _, d := range devices {
-		if m["MFADevices"]++; d.User != nil {
+		m["MFADevices"]++
+		if d.User != nil {
 			m["MFADevicesInUse"]++
 		}
 	}

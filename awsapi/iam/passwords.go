@@ -55,7 +55,8 @@ func (s *server) changePassword(ctx context.Context, c *call, in *model.ChangePa
 	}
 	err := s.iam.SignIns.ReplacePassword(ctx, c.on, iam.NewSecret(*in.OldPassword), iam.NewSecret(*in.NewPassword),
 		c.Origin.IP())
-	if e, _ := errors.AsType[*errs.E](err); errs.ReasonOf(err) == iam.TooManyAttempts { // IAM's API has no such code
+	e, _ := errors.AsType[*errs.E](err)
+	if errs.ReasonOf(err) == iam.TooManyAttempts { // IAM's API has no such code
 		return nil, errs.New(errs.Limit, iam.LimitExceeded, "%s", e.Msg)
 	}
 	return nil, err

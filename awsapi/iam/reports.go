@@ -84,7 +84,8 @@ func (s *server) reportRow(ctx context.Context, c *call, u iam.User, name string
 	}
 	used, next := "N/A", time.Time{}
 	if u.Login != nil {
-		if used = "no_information"; val(u.Account.Passwords).MaxAge > 0 {
+		used = "no_information"
+		if val(u.Account.Passwords).MaxAge > 0 {
 			next = u.Login.Changed.AddDate(0, 0, u.Account.Passwords.MaxAge)
 		}
 	}
@@ -131,14 +132,16 @@ func (s *server) job(
 	entity, at, _ := strings.Cut(id, "-")
 	millis, err := strconv.ParseInt(at, 10, 44)
 	of, absent := s.iam.EntityByID(ctx, c.Account(), entity)
-	if c.note(absent); absent != nil || err != nil {
+	c.note(absent)
+	if absent != nil || err != nil {
 		return of, nil, created, errs.New(errs.NotFound, iam.NoSuchEntity, "The job %s cannot be found.", id)
 	}
 	holders, _, absent := s.iam.PolicyHolders(ctx, c.Account(), of.ARN)
 	c.note(absent)
 	has := map[iam.Holder]bool{}
 	for _, e := range append(holders, of) {
-		if has[e.Holder()] = true; e.Kind == iam.KindRole {
+		has[e.Holder()] = true
+		if e.Kind == iam.KindRole {
 			actors = append(actors, e)
 		}
 	}
@@ -186,7 +189,8 @@ func (s *server) getServiceLastAccessedDetails(
 			}
 			for _, e := range actors {
 				if at := s.lastCall(ctx, c, e, service); at != nil {
-					if *m.TotalAuthenticatedEntities++; at.After(val(m.LastAuthenticated)) {
+					*m.TotalAuthenticatedEntities++
+					if at.After(val(m.LastAuthenticated)) {
 						m.LastAuthenticated, m.LastAuthenticatedEntity, m.LastAuthenticatedRegion =
 							at, &e.ARN, &s.region
 					}

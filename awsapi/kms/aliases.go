@@ -58,7 +58,8 @@ func (s *service) findMove(
 		return m, nil
 	}
 	to, err := s.key(ctx, r, target, kms.Use{})
-	if m.to = to.key; err == nil && exists {
+	m.to = to.key
+	if err == nil && exists {
 		err = m.to.CheckReplaces(m.from)
 	}
 	return m, err

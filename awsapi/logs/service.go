@@ -129,7 +129,8 @@ func (c *call) find(r *awsjson.Request, in any) (err error) {
 	}
 	set, removed := tagsOf(in)
 	conditions, stream := tags.Conditions{}, awshttp.Text(in, "LogStreamName")
-	if tags.AddRequest(conditions, tags.FromMap(set)...); len(removed) > 0 {
+	tags.AddRequest(conditions, tags.FromMap(set)...)
+	if len(removed) > 0 {
 		conditions["aws:tagkeys"] = removed
 	}
 	q, err := c.Permission(c.tx, r.Action, c.g, stream, conditions)

@@ -92,7 +92,8 @@ func (s service) configure(c *hostedzone.Check, in *model.UpdateHealthCheckReque
 		}
 	}
 	if a := in.AlarmIdentifier; a != nil {
-		if c.Alarm = a.Name; a.Region != s.zones.Region {
+		c.Alarm = a.Name
+		if a.Region != s.zones.Region {
 			return invalid("The alarm must be in the region %s.", s.zones.Region)
 		}
 	}
@@ -103,7 +104,8 @@ func (s service) createHealthCheck(
 	_ context.Context, l checkListing, in *model.CreateHealthCheckRequest,
 ) (*model.CreateHealthCheckResponse, error) {
 	c, h := &hostedzone.Check{ID: uuid.NewString(), Reference: in.CallerReference}, in.HealthCheckConfig
-	if c.Type = h.Type; c.Connects() {
+	c.Type = h.Type
+	if c.Connects() {
 		c.Interval, c.Threshold, c.MeasureLatency = opt.Or(h.RequestInterval, 30), 3, opt.Value(h.MeasureLatency)
 	}
 	if strings.HasPrefix(c.Type, "HTTPS") {

@@ -46,7 +46,8 @@ func findZones[In any](_ context.Context, r *awsjson.Request, in In) (zoneListin
 }
 
 func findNewZone(_ context.Context, r *awsjson.Request, in *model.CreateHostedZoneRequest) (table.Tx, error) {
-	if r.Require(iam.Request{Context: conditions(in)}); in.VPC != nil {
+	r.Require(iam.Request{Context: conditions(in)})
+	if in.VPC != nil {
 		r.Require(iam.Request{Action: "ec2:DescribeVpcs"})
 	}
 	return r.Tx, nil

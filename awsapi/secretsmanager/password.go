@@ -30,7 +30,8 @@ func getRandomPassword(
 		allowed := slices.DeleteFunc([]byte(class), func(c byte) bool {
 			return excluded || strings.IndexByte(opt.Value(in.ExcludeCharacters), c) >= 0
 		})
-		if alphabet = append(alphabet, allowed...); len(allowed) > 0 && opt.Or(in.RequireEachIncludedType, true) {
+		alphabet = append(alphabet, allowed...)
+		if len(allowed) > 0 && opt.Or(in.RequireEachIncludedType, true) {
 			password = append(password, allowed[random.IntN(len(allowed))])
 		}
 	}

@@ -39,7 +39,8 @@ func (s *service) getSecretValue(
 		ARN: &c.arn, Name: &c.Name, VersionId: &v.ID, VersionStages: c.StagesByVersion()[v.ID],
 		CreatedDate: date(v.Created),
 	}
-	if out.SecretBinary, err = s.secrets.Read(ctx, c.tx, c.who, c.Secret, v); !v.Binary {
+	out.SecretBinary, err = s.secrets.Read(ctx, c.tx, c.who, c.Secret, v)
+	if !v.Binary {
 		out.SecretString, out.SecretBinary = new(string(out.SecretBinary)), nil
 	}
 	return out, err

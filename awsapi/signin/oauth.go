@@ -99,7 +99,8 @@ func (s *service) createToken(ctx context.Context, r *awsjson.Request, in *token
 		Verifier: iam.NewSecret(in.CodeVerifier), RefreshToken: iam.NewSecret(in.RefreshToken), DPoPKey: key,
 		Region: s.region, Facts: r,
 	})
-	if r.Who = c.Principal; err != nil {
+	r.Who = c.Principal
+	if err != nil {
 		return nil, oauthError(err)
 	}
 	out := map[string]any{

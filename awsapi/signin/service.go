@@ -142,7 +142,8 @@ func (s *service) byPassword(ctx context.Context, r *awsjson.Request, in *passwo
 		Account: in.Account, User: in.UserName, Password: iam.NewSecret(in.Password),
 		NewPassword: iam.NewSecret(in.NewPassword), Code: iam.NewSecret(in.TokenCode), Source: r.Source(), Facts: r,
 	})
-	if r.Who = who; who.UserName == "" { // as at AWS, because people type their password into the wrong field
+	r.Who = who
+	if who.UserName == "" { // as at AWS, because people type their password into the wrong field
 		r.Who.UserName, in.UserName = "HIDDEN_DUE_TO_SECURITY_REASONS", ""
 	}
 	return signedIn(r, c, err)

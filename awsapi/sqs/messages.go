@@ -38,7 +38,8 @@ func digestOf(attributes map[string]queue.Attribute) *string {
 		a := attributes[name]
 		add(name)
 		add(a.Type)
-		if b = append(b, 1); a.Kind() == "Binary" {
+		b = append(b, 1)
+		if a.Kind() == "Binary" {
 			b[len(b)-1] = 2
 		}
 		add(a.Value)
@@ -143,7 +144,8 @@ func sendMessageBatch(
 		if refusal, ok := errors.AsType[*errs.E](c.q.CheckOrdering(m)); ok {
 			return nil, queue.Invalid("%s", refusal.Msg)
 		}
-		if size += m.Size(); err != nil {
+		size += m.Size()
+		if err != nil {
 			out.Failed = append(out.Failed, failure(e.Id, err))
 		} else {
 			valid, ids = append(valid, m), append(ids, e.Id)
@@ -223,7 +225,8 @@ func changeBatch[Entry any](
 	}
 	refusals, err := c.queues.Change(ctx, c.q, opt.Map(entries, decode)...)
 	for i, refusal := range refusals {
-		if id := new(awshttp.Text(&entries[i], "Id")); refusal != nil {
+		id := new(awshttp.Text(&entries[i], "Id"))
+		if refusal != nil {
 			failed = append(failed, failure(id, refusal))
 		} else {
 			done = append(done, id)

@@ -136,7 +136,8 @@ func (s *service) find(
 		ref = queue.Ref{Account: r.Who.AccountID} // no queue has that name
 	}
 	c = call{Request: r, service: s, ref: ref}
-	if r.Tx.Account = ref.Account; r.Tx.View != nil {
+	r.Tx.Account = ref.Account
+	if r.Tx.View != nil {
 		c.q, err = queue.Load(r.Tx, ref.Name)
 	} else {
 		c.q, err = s.queues.Get(ctx, ref)

@@ -58,7 +58,8 @@ func (c *collector[T]) add(item T, position string) {
 	if position <= c.After || c.last != "" && position > c.last {
 		return
 	}
-	if c.items[position] = item; len(c.items) > 4*pageSize {
+	c.items[position] = item
+	if len(c.items) > 4*pageSize {
 		c.last = slices.Sorted(maps.Keys(c.items))[c.limit]
 		maps.DeleteFunc(c.items, func(position string, _ T) bool { return position > c.last })
 	}

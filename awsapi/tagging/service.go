@@ -67,7 +67,8 @@ func (s *service) parse(account string, list []string) (all []arn.ARN, _ error) 
 		if !ok {
 			return nil, invalid("%s is not a valid AmazonResourceName (ARN)", errs.Clip(text))
 		}
-		if own := s.arnOf(a.Service, account, a.Resource); a.Account == account && a.Service == "ec2" {
+		own := s.arnOf(a.Service, account, a.Resource)
+		if a.Account == account && a.Service == "ec2" {
 			a.Account = own.Account
 		}
 		all = append(all, a)

@@ -82,7 +82,8 @@ func (s *service) change(ctx context.Context, r *awsjson.Request, change awshttp
 
 // changeBucket calls core, because S3 has no actions that can be invoked.
 func (s *service) changeBucket(ctx context.Context, who iam.Principal, change awshttp.TagChange) (err error) {
-	if bucket := change.Resource.Resource; len(change.Add) > 0 {
+	bucket := change.Resource.Resource
+	if len(change.Add) > 0 {
 		list := opt.Map(change.Add, func(t tags.Tag) buckettags.Tag { return buckettags.Tag(t) })
 		err = s.Buckets.TagResource(ctx, who, bucket, list)
 	} else {

@@ -171,7 +171,8 @@ func exceedsDefault(v reflect.Value, hasMax bool) string {
 	case kind == reflect.Map:
 		size := 0
 		for key, value := range v.Seq2() {
-			if size += key.Len(); value.Kind() == reflect.String {
+			size += key.Len()
+			if value.Kind() == reflect.String {
 				size += value.Len()
 			}
 		}

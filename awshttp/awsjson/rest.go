@@ -60,7 +60,8 @@ func (r *Request) decodeLocated(in reflect.Value) (name, must string) {
 			member.SetBytes([]byte(r.body))
 		case "path", "rest":
 			i, _ := strconv.Atoi(arg) // a constant of the program, which the route of the action has
-			if values = strings.Split(string(r.fctx.Path()), "/")[i:]; where == "rest" {
+			values = strings.Split(string(r.fctx.Path()), "/")[i:]
+			if where == "rest" {
 				values[0] = strings.Join(values, "/")
 			}
 			values = values[:1]

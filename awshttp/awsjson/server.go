@@ -167,7 +167,8 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	if ok && err == nil {
 		reply.write(fctx)
 	}
-	if e.Input = r.input; r.protocol == cborProtocol {
+	e.Input = r.input
+	if r.protocol == cborProtocol {
 		e.Output = nil // observers read only XML and JSON
 	} else if r.protocol == xmlProtocol && err == nil && !fctx.IsGet() {
 		e.Output, _ = json.Marshal(out) // observers know only the lists of the Query protocol
@@ -209,7 +210,8 @@ func (s *Server) Invoke(ctx context.Context, caller awshttp.Caller, name string,
 	if err == nil {
 		e.Output, err = r.encode(out)
 	}
-	if e.Input = r.input; err != nil {
+	e.Input = r.input
+	if err != nil {
 		x := s.exceptionOf(err)
 		e.Status, e.Code, e.Message, e.Err = x.status, x.code, x.message, x.cause
 		out, err = nil, &awshttp.Failure{Status: x.status, Code: x.code, Message: x.message}
@@ -277,7 +279,8 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 		body.Kind = queryauth.Data
 	}
 	if op.Unsigned {
-		if r.signed = func(string) bool { return true }; !httpd.Admit(r.fctx, throttle.Anonymous, throttle.Streamed) {
+		r.signed = func(string) bool { return true }
+		if !httpd.Admit(r.fctx, throttle.Anonymous, throttle.Streamed) {
 			return nil, throttled()
 		}
 		return action(ctx, r)
@@ -300,7 +303,8 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 		if err = r.inflate(); err == nil {
 			name, err = s.identify(r, e)
 		}
-		if action = s.api.Actions[name]; err != nil {
+		action = s.api.Actions[name]
+		if err != nil {
 			return nil, err
 		}
 	}

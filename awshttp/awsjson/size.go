@@ -69,7 +69,8 @@ func measureCBOR(body string) (steps int) {
 		} else if argument > 27 { // no length follows
 			argument = 0
 		}
-		switch body = body[size:]; major {
+		body = body[size:]
+		switch major {
 		case byteString, textString:
 			body, steps = body[min(argument, uint64(len(body))):], steps+stepsOfValue
 		case array, pairs:

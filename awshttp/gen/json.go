@@ -41,7 +41,8 @@ func (g *generator) jsonTypes(overrides []string) (string, error) {
 				tag += fmt.Sprintf(` item:"%s"`, cmp.Or(item.LocationName, "member"))
 			}
 			constraints, ok := replaced[name+"."+m.name]
-			if delete(replaced, name+"."+m.name); !ok {
+			delete(replaced, name+"."+m.name)
+			if !ok {
 				constraints = g.jsonConstraints(s, m)
 			}
 			if g.in[name] && constraints != "" {

@@ -179,7 +179,8 @@ func TestRequestLearnsThatItsClientHasLeft(t *testing.T) {
 	c := dial(t, s)
 	testutil.MustGet(io.WriteString(c, "GET / HTTP/1.1\r\nHost: h\r\n\r\n"))(t)
 	client := <-clients
-	if testutil.MustGet(io.WriteString(c, "GET /"))(t); client.HasLeft() {
+	testutil.MustGet(io.WriteString(c, "GET /"))(t)
+	if client.HasLeft() {
 		t.Error("a client that sends its next request counts as gone")
 	}
 	testutil.Must(t, c.Close())

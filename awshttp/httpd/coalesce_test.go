@@ -68,7 +68,8 @@ func TestLargeBodiesOverTLSArriveWholeInFewWrites(t *testing.T) {
 	for range 2 { // on one connection
 		response := testutil.MustGet(client.Get("https://" + ln.Addr().String()))(t)
 		got, err := io.ReadAll(response.Body)
-		if response.Body.Close(); err != nil || !bytes.Equal(got, data) {
+		response.Body.Close()
+		if err != nil || !bytes.Equal(got, data) {
 			t.Fatalf("read %d bytes, %v; want the %d that were sent", len(got), err, len(data))
 		}
 		if writes := ln.writes.Swap(0); writes > 40 {

@@ -29,7 +29,8 @@ func TestOnlyWaitingForTheServerIsAStall(t *testing.T) {
 		defer done()
 		GiveUpTurn(ctx)
 		for range 5 {
-			if time.Sleep(long / 5); progresses {
+			time.Sleep(long / 5)
+			if progresses {
 				progress()
 			}
 		}

@@ -92,7 +92,8 @@ func nest(params []param, offset int) any {
 		for n < len(params) && params[n].part(offset) == part {
 			n++
 		}
-		switch value := nest(params[:n], offset+len(part)+1); {
+		value := nest(params[:n], offset+len(part)+1)
+		switch {
 		case part == "member":
 			return value
 		case part != "" && part[0] >= '0' && part[0] <= '9':

@@ -48,7 +48,8 @@ func (r *exchange) render(buf []byte, out Result, err error) (document []byte, f
 		failure = queryerr.From(err)
 		return failure.AppendXML(buf, r.RequestID), failure
 	}
-	if failure = actionError(err); r.service.BadRequest {
+	failure = actionError(err)
+	if r.service.BadRequest {
 		failure = asBadRequest(*failure)
 	}
 	return r.errorDocument(failure), failure

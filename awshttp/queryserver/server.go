@@ -264,7 +264,8 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 		return nil, queryerr.New(queryerr.RequestEntityTooLarge, "The request is larger than this server takes.")
 	}
 	if r.fctx.IsPut() && r.service.Put != nil {
-		if r.Action = "Put"; !httpd.Admit(r.fctx, throttle.Anonymous, throttle.BufferedFor(false)) {
+		r.Action = "Put"
+		if !httpd.Admit(r.fctx, throttle.Anonymous, throttle.BufferedFor(false)) {
 			return nil, r.throttled()
 		}
 		return nil, r.service.Put(ctx, string(r.fctx.Path()), body)

@@ -92,7 +92,8 @@ func New(c Config) *Gate {
 		c.Limits = func(string) Limits { return Limits{Unlimited, Unlimited} }
 	}
 	g := &Gate{cfg: c, wake: make(chan struct{}, 1), accounts: map[string]*account{}, active: map[string]*account{}}
-	if g.processors.count = runtime.GOMAXPROCS(0); c.Load == nil {
+	g.processors.count = runtime.GOMAXPROCS(0)
+	if c.Load == nil {
 		g.cfg.Load = g.processors.load
 	}
 	g.tick.Store(2) // 0 stands for never, so it must not be the previous interval
@@ -201,7 +202,8 @@ func (g *Gate) nextTurns(now int64, waited bool) int64 {
 	if g.measured != now-1 {
 		load = 0 // it is the mean of a longer time
 	}
-	if g.measured = now; load >= 1 || waited {
+	g.measured = now
+	if load >= 1 || waited {
 		g.pressed = now
 	}
 	switch {

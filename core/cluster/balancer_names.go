@@ -88,7 +88,8 @@ func (c *nameCache) resolve(name string, mayAsk func() bool, ask func() ([]netip
 func (c *nameCache) put(name string, addrs []netip.Addr) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if delete(c.names, name); len(addrs) == 0 {
+	delete(c.names, name)
+	if len(addrs) == 0 {
 		return
 	}
 	if c.names == nil {

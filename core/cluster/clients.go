@@ -260,7 +260,8 @@ func (n *Node) serveClient(ctx context.Context, c *peer.Conn, request []byte) ([
 	if local := from.Address.IsLoopback() && client.Addr().IsLoopback(); !local &&
 		(believes == nil || !believes(ctx, from, guest)) {
 		standIn := net.TCPAddrFromAddrPort(netip.AddrPortFrom(standInAddress(from.ID), client.Port()))
-		if conn.client = standIn; guest != nil {
+		conn.client = standIn
+		if guest != nil {
 			guest.TCPAddr, conn.client = standIn, guest
 			if guest.Endpoint == "" { // nothing shows that the node has this interface
 				guest.Interface = ""

@@ -131,7 +131,8 @@ func TestMonitorStartsAPassForPartitionsThatNoNodeHasChecked(t *testing.T) {
 	} {
 		reports, passes := map[string]report{"a": checked(0x0f, false), "b": c.second}, 0
 		m := replicaMonitor{latest: reports, observed: reports, wake: func() { passes++ }}
-		if m.coverAll(rg); passes != c.passes {
+		m.coverAll(rg)
+		if passes != c.passes {
 			t.Errorf("the second node has checked %s: %d passes, want %d", name, passes, c.passes)
 		}
 	}

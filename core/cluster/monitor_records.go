@@ -43,7 +43,8 @@ func (c *recordsCache) refresh(ctx context.Context, search func(context.Context)
 	found, err := Within(ctx, &c.overdue, ReadTimeout, search)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.last = (health.Records{Instances: found}); err != nil {
+	c.last = (health.Records{Instances: found})
+	if err != nil {
 		c.last.Unreadable = err.Error()
 	} else {
 		c.expires = time.Now().Add(min(200*time.Since(began), 30*time.Second))

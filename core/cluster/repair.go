@@ -153,7 +153,8 @@ func (s *Service) Redundancy(ctx context.Context, rg *ring.Ring) (r Redundancy, 
 
 func (s *Service) redundancyIn(reports map[string]report, rg *ring.Ring) Redundancy {
 	r := Redundancy{Code: rg.Code().String(), Coding: rg.Coding().String(), Repair: progressIn(reports)}
-	if r.Paused = rg.Paused(); rg.BestCode() != rg.Code() {
+	r.Paused = rg.Paused()
+	if rg.BestCode() != rg.Code() {
 		r.Best = cmp.Or(rg.BestCode().String(), "replicas")
 	}
 	if b := blobsIn(reports, rg.Version()); b != nil || r.Repair.Tolerates > 0 {
@@ -172,7 +173,8 @@ func (s *Service) redundancyIn(reports map[string]report, rg *ring.Ring) Redunda
 			r.Bodies = new(-1)
 		}
 	}
-	if r.Store, r.Keys = survivedByStore(reports, rg); r.Bodies != nil {
+	r.Store, r.Keys = survivedByStore(reports, rg)
+	if r.Bodies != nil {
 		r.Tolerates = new(min(*r.Bodies, r.Store, r.Keys))
 	}
 	return r
@@ -187,7 +189,8 @@ func survivedByStore(reports map[string]report, rg *ring.Ring) (store, keys int)
 		if !byDisk {
 			c.Store, c.Keys = min(c.Store, 1), min(c.Keys, 1)
 		}
-		if keys += c.Keys; r.Failure == "" && r.DamagedFiles == 0 {
+		keys += c.Keys
+		if r.Failure == "" && r.DamagedFiles == 0 {
 			store += c.Store
 		}
 	}

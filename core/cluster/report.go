@@ -38,7 +38,8 @@ func (s *Service) report() report {
 	}
 	r.Full, r.DamagedFiles, r.MayFoundAgain = s.store.Full(), len(s.store.Damaged()), s.node.mayFoundAgain()
 	r.DifferingShards, r.LostBodies, r.Unrepairable = s.differingShards.Load(), s.lostBodies.Load(), c.Lost.Load()
-	if r.Clock.Wall = time.Now().UTC(); s.store.Clock() != nil {
+	r.Clock.Wall = time.Now().UTC()
+	if s.store.Clock() != nil {
 		r.Clock = s.store.Clock().Status()
 	}
 	r.HeldOrphans = c.OrphansHeld.Load()

@@ -31,7 +31,8 @@ func (n *Node) RevokeTokens(ctx context.Context, id string) (revoked []membershi
 		if len(revoked) == 0 && id != AllTokens {
 			return errs.New(errs.NotFound, "", "there is no such token, or it has expired")
 		}
-		if r.RevokeToken(id); id == AllTokens {
+		r.RevokeToken(id)
+		if id == AllTokens {
 			r.Invitations = nil
 		}
 		return nil

@@ -46,7 +46,8 @@ func compile(s string) pattern {
 // match reports whether s matches the pattern. After a mismatch it only retries from the last star, so the time is at
 // most the length of s times the length of the pattern. match adds its work to steps.
 func (p *pattern) match(s string, steps *int) bool {
-	if *steps++; p.wild == nil {
+	*steps++
+	if p.wild == nil {
 		return p.plain == s
 	}
 	text := []rune(s)

@@ -92,7 +92,8 @@ func (t *Tree) findHierarchies() {
 		if !e.IsDir() || e.Name() == "systemd" || kind != version1 && kind != version2 {
 			continue
 		}
-		if t.hierarchies = append(t.hierarchies, dir); slices.Contains(strings.Split(e.Name(), ","), "cpu") {
+		t.hierarchies = append(t.hierarchies, dir)
+		if slices.Contains(strings.Split(e.Name(), ","), "cpu") {
 			t.cpu = dir
 		}
 	}
@@ -206,7 +207,8 @@ func (t *Tree) Tidy() {
 	// The kernel refuses to remove a group that is in use. Such a group then stays in the other hierarchies too.
 	groups, _ := filepath.Glob(filepath.Join(t.cpu, parent, t.prefix+"*"))
 	for _, dir := range groups {
-		if _ = unix.Rmdir(filepath.Join(dir, processes)); unix.Rmdir(dir) == nil {
+		_ = unix.Rmdir(filepath.Join(dir, processes))
+		if unix.Rmdir(dir) == nil {
 			for _, h := range t.hierarchies {
 				_ = unix.Rmdir(filepath.Join(h, parent, filepath.Base(dir)))
 			}

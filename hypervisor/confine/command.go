@@ -106,7 +106,8 @@ func (c *Command) Run(ctx context.Context, program string, args ...string) (err 
 			return lendErr
 		}
 		defer func() {
-			if endErr := l.end(); err == nil {
+			endErr := l.end()
+			if err == nil {
 				err = endErr
 			}
 		}()

@@ -56,7 +56,8 @@ func TestStopsAtTheDeadlineThoughTheKeeperHangs(t *testing.T) {
 	testutil.Must(t, f.child.Process.Signal(syscall.SIGSTOP))
 	awaitStop(t, pid)
 	late := Now() - deadline
-	if t.Logf("stopped %v after the deadline", late); late < 0 {
+	t.Logf("stopped %v after the deadline", late)
+	if late < 0 {
 		t.Error("the process was stopped before the deadline")
 	}
 }
@@ -77,7 +78,8 @@ func TestCheckOfAnEndedLeaseDoesNotCount(t *testing.T) {
 	if err == nil || !Stopped(pid) {
 		t.Fatalf("the process was continued: %v", err)
 	}
-	if testutil.Must(t, f.Guard(t.Context(), pid, allow)); Stopped(pid) {
+	testutil.Must(t, f.Guard(t.Context(), pid, allow))
+	if Stopped(pid) {
 		t.Error("the process was not continued")
 	}
 }

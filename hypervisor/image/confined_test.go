@@ -85,7 +85,8 @@ func TestImagesCannotReadOtherFilesWithoutTheHeaderCheck(t *testing.T) {
 			if err == nil {
 				sector := make([]byte, 512)
 				_, err := dev.ReadAt(sector, 0)
-				if dev.Close(); bytes.Contains(sector, []byte(canaryText)) {
+				dev.Close()
+				if bytes.Contains(sector, []byte(canaryText)) {
 					t.Errorf("the device (error %v) read the canary", err)
 				}
 			}

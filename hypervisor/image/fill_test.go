@@ -105,7 +105,8 @@ func TestFillResumesAndKeepsEarlierWrites(t *testing.T) {
 	d.Backing = nil
 	dev, err = image.Open(ctx, d)
 	noErrors(t, err)
-	if noErrors(t, errorOf(dev.ReadAt(got, 0)), dev.Close()); !bytes.Equal(got, want) {
+	noErrors(t, errorOf(dev.ReadAt(got, 0)), dev.Close())
+	if !bytes.Equal(got, want) {
 		t.Error("the disk's content changed during Fill")
 	}
 }
@@ -124,7 +125,8 @@ func TestEncryptedRawDiskStartsAsZeros(t *testing.T) {
 	dev, err := image.Open(t.Context(), d)
 	noErrors(t, err)
 	got := make([]byte, 2*block)
-	if noErrors(t, errorOf(dev.ReadAt(got, 0)), dev.Close()); !bytes.Equal(got[:block], make([]byte, block)) {
+	noErrors(t, errorOf(dev.ReadAt(got, 0)), dev.Close())
+	if !bytes.Equal(got[:block], make([]byte, block)) {
 		t.Error("the disk's content differs from the expected bytes")
 	}
 }

@@ -83,7 +83,8 @@ func TestMergedLayersReadAsBefore(t *testing.T) {
 			dev, err := image.Open(ctx, d)
 			noErrors(t, err)
 			got := make([]byte, len(want))
-			if noErrors(t, errorOf(dev.ReadAt(got, 0)), dev.Close()); !bytes.Equal(got, want) {
+			noErrors(t, errorOf(dev.ReadAt(got, 0)), dev.Close())
+			if !bytes.Equal(got, want) {
 				t.Error("after the merge the disk reads differently than before")
 			}
 		})

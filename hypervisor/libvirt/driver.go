@@ -119,7 +119,8 @@ func Open(ctx context.Context, cfg Config) (*Driver, error) {
 		return nil, err
 	}
 	why := d.host.separateUsers()
-	if d.host.ownUsers = why == nil; why != nil {
+	d.host.ownUsers = why == nil
+	if why != nil {
 		d.cfg.Log.Warn("all emulators run as one user, so a guest that escapes has the disks of all", "why", why)
 	}
 	d.hub = newHub(d)

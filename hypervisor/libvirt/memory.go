@@ -218,7 +218,8 @@ func arrangeAsSaved(x, saved *lx.Domain) error {
 		x.CPU.Check = "none" // see checkFeatures
 	}
 	have.Controllers, have.RNGs, have.MemBalloon, have.Videos = had.Controllers, had.RNGs, had.MemBalloon, had.Videos
-	if have.Channels = nil; len(had.Channels) > 0 { // without the path of the old socket
+	have.Channels = nil
+	if len(had.Channels) > 0 { // without the path of the old socket
 		have.Channels = agentChannels()
 	}
 	for i, old := range had.Disks {

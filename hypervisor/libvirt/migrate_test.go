@@ -76,7 +76,8 @@ func TestMigrationLosesNoWrite(t *testing.T) {
 		for output := []byte(nil); !bytes.HasSuffix(output, []byte("..")); {
 			var c [1]byte
 			_, err := rw.Read(c[:])
-			if output = append(output, c[0]); err != nil || c[0] == 'X' {
+			output = append(output, c[0])
+			if err != nil || c[0] == 'X' {
 				t.Fatalf("the guest says %q: %v", output, err)
 			}
 		}

@@ -80,7 +80,8 @@ func (r request) respond(ctx context.Context, export Export) net.Buffers {
 	var kind uint16
 	var body []byte
 	var err error
-	switch w, _ := export.(Writable); r.command {
+	w, _ := export.(Writable)
+	switch r.command {
 	case cmdRead:
 		kind, body = chunkData, make([]byte, 8+r.length)
 		be.PutUint64(body, uint64(r.offset))

@@ -28,7 +28,8 @@ func (f *fixture) lookup(who wire.Signer, name string) (records []string, code s
 		for _, e := range page.Events {
 			records = append(records, e.CloudTrailEvent)
 		}
-		if in["NextToken"] = page.NextToken; page.NextToken == "" {
+		in["NextToken"] = page.NextToken
+		if page.NextToken == "" {
 			return records, r.code()
 		}
 	}

@@ -27,7 +27,8 @@ func costlyCondition() object {
 
 // largest returns a value in which each outermost list has as many items as its model allows, up to 100.
 func (f *fixture) largest(a action, member, shapeName string, value any) any {
-	switch s := a.Shapes[shapeName]; v := value.(type) {
+	s := a.Shapes[shapeName]
+	switch v := value.(type) {
 	case object:
 		for name := range v {
 			v[name] = f.largest(a, name, s.Members[name].Shape, v[name])

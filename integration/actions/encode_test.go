@@ -96,7 +96,8 @@ func (a action) encode(in object, noisy bool) *wire.Request {
 	inXML := a.Metadata.Protocol == "rest-xml"
 	for _, name := range a.members(a.input()) {
 		m, v := s.Members[name], in[name]
-		switch text, _ := json.Marshal(v); {
+		text, _ := json.Marshal(v)
+		switch {
 		case v == nil && noisy && m.Location == "querystring" && a.Shapes[m.Shape].Type != "list":
 			query = append(query, param{m.LocationName, ""})
 		case inXML && m.Location == "":
@@ -117,7 +118,8 @@ func (a action) encode(in object, noisy bool) *wire.Request {
 			for _, item := range list {
 				query = append(query, param{m.LocationName, fmt.Sprint(item)})
 			}
-			if p := (param{m.LocationName, fmt.Sprint(v)}); !isList && noisy {
+			p := (param{m.LocationName, fmt.Sprint(v)})
+			if !isList && noisy {
 				query = append(query, param{p.name, ""}, p, p)
 			} else if !isList {
 				query = append(query, p)
@@ -134,7 +136,8 @@ func (a action) encode(in object, noisy bool) *wire.Request {
 	if noisy {
 		query = append(query, param{"pad", "x"})
 	}
-	if r.Query = encodeParams(query); s.Payload == "" && (members != nil || r.Method == "POST") {
+	r.Query = encodeParams(query)
+	if s.Payload == "" && (members != nil || r.Method == "POST") {
 		r.Body = []byte("{" + strings.Join(members, ",") + "}")
 		if inXML {
 			r.Body = []byte(a.element(a.input(), "", strings.Join(members, "")))
@@ -149,7 +152,8 @@ func (a action) encode(in object, noisy bool) *wire.Request {
 // element returns a value in the REST XML protocol.
 func (s *service) element(name, shapeName string, value any) string {
 	var content strings.Builder
-	switch of := s.Shapes[shapeName]; v := value.(type) {
+	of := s.Shapes[shapeName]
+	switch v := value.(type) {
 	case object:
 		for _, m := range slices.Sorted(maps.Keys(v)) {
 			content.WriteString(s.element(m, of.Members[m].Shape, v[m]))

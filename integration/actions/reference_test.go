@@ -118,7 +118,8 @@ func TestResourceTypesAndKeysOfAWSAreSuppliedOrListedAsAbsent(t *testing.T) {
 		})
 		seen := o.observe(name, rows, func(f fact) bool { return absent.have(f) || unobserved.have(f) })
 		for _, r := range rows {
-			if f := (fact{name, r.resourceType, none}); r.resourceType != none {
+			f := (fact{name, r.resourceType, none})
+			if r.resourceType != none {
 				check(f, seen[f])
 				if !seen[f] {
 					continue

@@ -262,12 +262,14 @@ func TestEveryValueHasABound(t *testing.T) {
 		}
 		walk = func(name, shown, shapeName string, with func(any) object) {
 			s, ok := a.Shapes[shapeName], true
-			switch size := int(min(s.Max, 1<<20)) + 1; s.Type {
+			size := int(min(s.Max, 1<<20)) + 1
+			switch s.Type {
 			case "structure":
 				for _, m := range a.members(shapeName) {
 					if key := a.service.name + a.version + shapeName + "." + m; !checked[key] {
 						checked[key] = true
-						if shown = m; a.isQuery() {
+						shown = m
+						if a.isQuery() {
 							shown = a.queryName(shapeName, m)
 						}
 						walk(m, shown, s.Members[m].Shape, func(v any) object {

@@ -23,7 +23,8 @@ func testGroupSpreadsReplacesAndShrinks(t *testing.T, f *fixture) {
 	for _, end := range []string{"ec2:StopInstances InstanceId={i}", "ec2:TerminateInstances InstanceId={i}",
 		"SetInstanceHealth InstanceId={i} HealthStatus=Unhealthy"} {
 		id := f.names["i"]
-		if f.do(end); slices.Contains(f.settles(4), id) {
+		f.do(end)
+		if slices.Contains(f.settles(4), id) {
 			t.Errorf("after %s the instance is still a member", end)
 		}
 		f.has("ec2:DescribeInstances InstanceId="+id, "name", "terminated")

@@ -201,7 +201,8 @@ func TestCopiesThatShareABodyAreRestored(t *testing.T) {
 		t.Helper()
 		to := s.Target()
 		r, err := to.Do(&wire.Request{Method: method, Path: "/data/" + key, Body: body, Headers: headers})
-		if testutil.Must(t, err); r.Status > 204 {
+		testutil.Must(t, err)
+		if r.Status > 204 {
 			t.Fatalf("%s %s returned %d %s", method, key, r.Status, r.Body)
 		}
 		return r.Body

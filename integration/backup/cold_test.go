@@ -28,7 +28,8 @@ func awaitCold(t *testing.T, s *harness.Server, bodies int) {
 			Stores []struct{ Bodies int }
 		}
 		out := testutil.MustGet(s.CLI("admin", "cold", "status"))(t)
-		if testutil.Must(t, json.Unmarshal([]byte(out), &got)); got.Busy || got.Stores[0].Bodies != bodies {
+		testutil.Must(t, json.Unmarshal([]byte(out), &got))
+		if got.Busy || got.Stores[0].Bodies != bodies {
 			return errors.New(out)
 		}
 		return nil

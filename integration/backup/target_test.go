@@ -49,7 +49,8 @@ func TestBackupBucketSurvivesTheThiefOfItsKey(t *testing.T) {
 		t.Errorf("the restore printed %q, want the letter", out)
 	}
 	configure("rescued.env")
-	if db.Restore(); db.SQL("SELECT count(*) FROM letters") != "1000" {
+	db.Restore()
+	if db.SQL("SELECT count(*) FROM letters") != "1000" {
 		t.Error("the restored table does not have its 1000 rows")
 	}
 }

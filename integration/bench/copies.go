@@ -13,7 +13,8 @@ import (
 func copyScenario(name, title string, ontoItself bool) scenario {
 	const clients = 4
 	keys := func(i int) (from, to string) {
-		if from = fmt.Sprint(name, "/", i); ontoItself {
+		from = fmt.Sprint(name, "/", i)
+		if ontoItself {
 			return from, from
 		}
 		return from, from + "-copy"
@@ -45,7 +46,8 @@ func copyScenario(name, title string, ontoItself bool) scenario {
 func (c *client) copy(bucket, from, to string, mtime int) error {
 	r := c.reset("PUT", "/"+bucket+"/"+to, "")
 	r.SHA256 = wire.EmptySHA256
-	if r.Set("x-amz-copy-source", "/"+bucket+"/"+from); from == to {
+	r.Set("x-amz-copy-source", "/"+bucket+"/"+from)
+	if from == to {
 		r.Set("x-amz-metadata-directive", "REPLACE")
 		r.Set("x-amz-meta-mtime", fmt.Sprint(mtime))
 	}

@@ -65,7 +65,8 @@ func listScenarios() []scenario {
 					if err != nil {
 						return 0, err
 					}
-					if seen += n; next == "" {
+					seen += n
+					if next == "" {
 						if seen != e.objects {
 							return 0, fmt.Errorf("the listing gave %d keys, want %d", seen, e.objects)
 						}

@@ -100,7 +100,8 @@ func profile(s *harness.Server, file string, d time.Duration) func() error {
 			return
 		}
 		_, err = io.Copy(f, resp.Body)
-		if cerr := f.Close(); err == nil {
+		cerr := f.Close()
+		if err == nil {
 			err = cerr
 		}
 		done <- err

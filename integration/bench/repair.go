@@ -175,7 +175,8 @@ func repairWithoutClients(ctx context.Context, e *env) error {
 	}
 	begun := time.Now()
 	for e.sumMetric("replicated_blobs_total") < earlier+float64(device.Blobs) {
-		if time.Sleep(200 * time.Millisecond); time.Since(begun) > 10*time.Minute || ctx.Err() != nil {
+		time.Sleep(200 * time.Millisecond)
+		if time.Since(begun) > 10*time.Minute || ctx.Err() != nil {
 			return errors.New("the repair has not ended")
 		}
 	}

@@ -200,7 +200,8 @@ func browserForm(t *testing.T, s *harness.Server, page *chromium, c *s3.Client, 
 	page.run(`return location.href`, nil, &at)
 	link := testutil.MustGet(url.Parse(at))(t)
 	q, key := link.Query(), ""
-	if key = q.Get("key"); link.Path != "/landed" || q.Get("from") != "form" || q.Get("bucket") != b ||
+	key = q.Get("key")
+	if link.Path != "/landed" || q.Get("from") != "form" || q.Get("bucket") != b ||
 		q.Get("etag") != `"`+hexMD5([]byte("what was chosen"))+`"` {
 		t.Errorf("the form redirected to the unexpected address %s", at)
 	}

@@ -76,7 +76,8 @@ func TestOperatorSetsAndListsNamedQuotasOfAnAccount(t *testing.T) {
 		testutil.Must(t, json.Unmarshal([]byte(out), into))
 	}
 	var all []account
-	if run(&all, "list", "--all"); len(all) != 1 || all[0].Quotas["volume-bytes"] != (status{Limit: 1 << 40}) {
+	run(&all, "list", "--all")
+	if len(all) != 1 || all[0].Quotas["volume-bytes"] != (status{Limit: 1 << 40}) {
 		t.Fatalf("all accounts have the quotas %+v, want one account with the default of 1 TiB of volumes", all)
 	}
 	id := all[0].Account
@@ -92,7 +93,8 @@ func TestOperatorSetsAndListsNamedQuotasOfAnAccount(t *testing.T) {
 	_, err := c.PutObject(t.Context(), put)
 	wantCode(t, err, "QuotaExceeded", 403)
 
-	if run(&all, "list"); len(all) != 1 || all[0].MaxBytes != 1024 {
+	run(&all, "list")
+	if len(all) != 1 || all[0].MaxBytes != 1024 {
 		t.Fatalf("the list is %+v, want one account with 1024 bytes", all)
 	}
 	for name, want := range map[string]status{

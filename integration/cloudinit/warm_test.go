@@ -67,7 +67,8 @@ func TestWarmDebianInstancesAreDistinct(t *testing.T) {
 			own[value] = true
 		}
 	}
-	if t.Logf("both have run their user data after %v", time.Since(began).Round(time.Second)); len(own) != 8 {
+	t.Logf("both have run their user data after %v", time.Since(began).Round(time.Second))
+	if len(own) != 8 {
 		t.Errorf("two names, machine ids, host keys and random numbers: %v", own)
 	}
 }

@@ -51,7 +51,8 @@ func TestFormsAndMalformedBodies(t *testing.T) {
 	} {
 		r, signer := &wire.Request{Method: "POST", Host: to.Host(), Path: "/" + c.path, Body: []byte(c.body)},
 			to.Signer()
-		if signer.Service = "monitoring"; strings.HasPrefix(c.body, "\x1f\x8b") {
+		signer.Service = "monitoring"
+		if strings.HasPrefix(c.body, "\x1f\x8b") {
 			r.Set("Content-Encoding", "gzip")
 		}
 		signer.SignV4(r, time.Now())

@@ -170,7 +170,8 @@ func (c *client) read(method, path string) {
 	if r == nil {
 		return
 	}
-	if c.seen[path] = r.Header.Get("ETag"); method == "GET" {
+	c.seen[path] = r.Header.Get("ETag")
+	if method == "GET" {
 		c.seen[path] = c.etagOf(path, r)
 	}
 	c.add(path, call, access{value: c.seen[path]})

@@ -87,7 +87,8 @@ func TestWrongClocks(t *testing.T) {
 		c.wantKept(remove)
 		a.awaitStatus("the clock on node " + c.name + " differs from that of the majority")
 		ready := testutil.MustGet(http.Get(c.Admin + "/readyz"))(t)
-		if ready.Body.Close(); ready.StatusCode != 503 {
+		ready.Body.Close()
+		if ready.StatusCode != 503 {
 			t.Errorf("/readyz of the node with the wrong clock returned %s, want 503", ready.Status)
 		}
 		c.wantRefusal("differs", "admin", "confirm-clock")

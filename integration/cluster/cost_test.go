@@ -229,7 +229,8 @@ func BenchmarkJoin(b *testing.B) {
 				b.Error("interrupted; the metrics are of a part of the join")
 			}
 			c, err := x.ClusterWhen(0, func(harness.Cluster) bool { return true })
-			if testutil.Must(b, err); c.Settled() {
+			testutil.Must(b, err)
+			if c.Settled() {
 				return
 			}
 		}

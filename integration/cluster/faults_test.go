@@ -243,7 +243,8 @@ func runHistory(t *testing.T, n *nemesis) {
 			clients.Go(func() { c.run(ctx, round) })
 		}
 		for _, m := range append(slices.Clip(all), computeOnly) {
-			if to := m.target(); *more {
+			to := m.target()
+			if *more {
 				clients.Go(func() { h.launch(ctx, to, image, round) })
 			}
 		}
@@ -330,7 +331,8 @@ func TestUpgrade(t *testing.T) {
 	} {
 		limited, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		out, err := exec.CommandContext(limited, before, refusal[1:]...).CombinedOutput()
-		if cancel(); err == nil || !strings.Contains(string(out), refusal[0]) {
+		cancel()
+		if err == nil || !strings.Contains(string(out), refusal[0]) {
 			t.Errorf("the older program printed %q for %v, want a failure with %q", out, refusal[1:4], refusal[0])
 		}
 	}

@@ -112,7 +112,8 @@ func TestUnusableIndexGives503AndLosesNoBody(t *testing.T) {
 		m.awaitStatus(c.reason)
 		health := testutil.MustGet(http.Get(m.Admin + "/readyz"))(t)
 		text := testutil.MustGet(io.ReadAll(health.Body))(t)
-		if health.Body.Close(); !bytes.Contains(text, []byte(c.reason)) || (health.StatusCode == 200) != c.ready {
+		health.Body.Close()
+		if !bytes.Contains(text, []byte(c.reason)) || (health.StatusCode == 200) != c.ready {
 			t.Errorf("%s: /readyz has %s %s, want the reason and ready = %v", c.reason, health.Status, text, c.ready)
 		}
 		var calls sync.WaitGroup
@@ -334,7 +335,8 @@ func TestLargeShardIsMovedAndBackedUp(t *testing.T) {
 	a.SetData(filepath.Join(t.TempDir(), "restored"))
 	a.cli("restore", backups)
 	testutil.Must(t, a.relaunchWith("").WaitReady())
-	if a.check(7); a.countObjects() < before {
+	a.check(7)
+	if a.countObjects() < before {
 		t.Errorf("the restored bucket has %d objects, want at least %d", a.countObjects(), before)
 	}
 }
@@ -343,7 +345,8 @@ func (m *node) countObjects() (n int) {
 	for marker := ""; ; {
 		var page struct{ Contents []struct{ Key string } }
 		reply := m.want(200, wire.Request{Method: "GET", Path: "/data", Query: "marker=" + marker})
-		if testutil.Must(m.t, xml.Unmarshal(reply.Body, &page)); len(page.Contents) == 0 {
+		testutil.Must(m.t, xml.Unmarshal(reply.Body, &page))
+		if len(page.Contents) == 0 {
 			return n
 		}
 		n, marker = n+len(page.Contents), page.Contents[len(page.Contents)-1].Key
@@ -382,7 +385,8 @@ func TestBackupsBetweenIndexes(t *testing.T) {
 		admin := testutil.MustGet(db.Admin(database))(t)
 		var shards int
 		testutil.Must(t, admin.QueryRow("SELECT COUNT(DISTINCT shard) FROM kv WHERE k LIKE '%key'").Scan(&shards))
-		if admin.Close(); shards <= 15 {
+		admin.Close()
+		if shards <= 15 {
 			t.Errorf("the new buckets are in %d shards, want more than the embedded store has", shards)
 		}
 		for _, m := range append(others, a) {

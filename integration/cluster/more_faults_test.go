@@ -189,7 +189,8 @@ func (h *history) verifyInstances(m *node) {
 			h.t.Errorf("the token %s has launched %s, and now belongs to %q", token, id, holders[token])
 		}
 	}
-	if h.t.Logf("%d instances", len(h.instances)); len(h.instances) == 0 {
+	h.t.Logf("%d instances", len(h.instances))
+	if len(h.instances) == 0 {
 		h.t.Error("no instance was launched")
 	}
 }

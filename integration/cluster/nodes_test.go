@@ -200,7 +200,8 @@ func TestAnyNodeServesCurrentState(t *testing.T) {
 					return do(t, m.target(), wire.Request{Method: method, Path: path}).Status
 				}
 				for own, i := "/race/"+m.name, 0; i < 30; i++ {
-					if status("PUT", "/race"); status("PUT", own) == 200 && status("GET", own) != 200 {
+					status("PUT", "/race")
+					if status("PUT", own) == 200 && status("GET", own) != 200 {
 						t.Error("an object has vanished with its bucket")
 					}
 					status("DELETE", own)
@@ -220,7 +221,8 @@ func TestAnyNodeServesCurrentState(t *testing.T) {
 			t.Errorf("GET: %v, %v; want ServiceUnavailable", r, err)
 		}
 		r := testutil.MustGet(http.Get(a.Admin + "/readyz"))(t)
-		if r.Body.Close(); r.StatusCode != 503 || !strings.Contains(a.cli("cluster", "status"), "serves no requests") {
+		r.Body.Close()
+		if r.StatusCode != 503 || !strings.Contains(a.cli("cluster", "status"), "serves no requests") {
 			t.Errorf("/readyz says %s, and status %s", r.Status, a.cli("cluster", "status"))
 		}
 		a.dropPacketsFrom()
@@ -312,7 +314,8 @@ func TestBackupOfOneNodeRestoresTheCluster(t *testing.T) {
 	b.fillDuring(21, func() {
 		testutil.EventuallySucceeds(t, "backup", func() error { // a backup needs stable leaders for a moment
 			out, err := d.CLI("backup", place)
-			if t.Log(out); strings.Contains(out, "without the bodies") {
+			t.Log(out)
+			if strings.Contains(out, "without the bodies") {
 				t.FailNow()
 			}
 			return err

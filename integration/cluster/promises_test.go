@@ -114,7 +114,8 @@ func (p *promises) requireService(m *node) {
 		if err != nil {
 			return err
 		}
-		if r.Body.Close(); r.StatusCode != http.StatusOK {
+		r.Body.Close()
+		if r.StatusCode != http.StatusOK {
 			return fmt.Errorf("the endpoint's readiness is %s", r.Status)
 		}
 		return nil

@@ -28,7 +28,8 @@ func (m *node) addLike(model *node) *node { return m.add(model.opts.Args[2:]...)
 // replaceFirst replaces the first node, which is lost. Among five nodes the new node joins before the removal.
 // Otherwise the bodies would get the code 2+1, and keep that code until "aureole ring code".
 func replaceFirst(all []*node) {
-	if lost := all[0]; len(all) < 5 {
+	lost := all[0]
+	if len(all) < 5 {
 		all[1].removeLost(lost)
 		all[0] = all[2].addLike(lost)
 	} else {

@@ -17,7 +17,8 @@ func (m *node) boto3(t *testing.T, args ...string) {
 	out, problems, err := harness.Try(t, harness.Command{
 		Path: harness.Tool(t, "python"), Args: append([]string{"-B", "testdata/waiting.py"}, args...), Env: m.AWSEnv(),
 	})
-	if t.Log(out); err != nil {
+	t.Log(out)
+	if err != nil {
 		t.Errorf("boto3 with its defaults: %v: %s", err, problems)
 	}
 }

@@ -35,7 +35,8 @@ func TestServerServesWhileItsFirstDiskIsBad(t *testing.T) {
 			s, disks := onFaultyDisks(t, 3)
 			s.put(6)
 			release := func() { disks[0].Set(faultfs.None) }
-			if disks[0].Set(fault); fault == faultfs.None {
+			disks[0].Set(fault)
+			if fault == faultfs.None {
 				release = faultfs.Fill(t, disks[0].Backing)
 			}
 			const buckets = 8

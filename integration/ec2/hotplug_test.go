@@ -111,7 +111,8 @@ func TestHotPluggedInterfaceCarriesTrafficUntilItIsDetached(t *testing.T) {
 		c.carriesTraffic(t)
 		listed := c.inMetadata(t)
 		c.remove(t, false)
-		if c.awaitGone(t); !listed || c.inMetadata(t) {
+		c.awaitGone(t)
+		if !listed || c.inMetadata(t) {
 			t.Fatalf("the metadata has the attached interface: %t, the detached one: %t", listed, c.inMetadata(t))
 		}
 	}

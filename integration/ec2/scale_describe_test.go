@@ -44,7 +44,8 @@ func (w *stopwatch) Do(r *http.Request) (*http.Response, error) {
 }
 
 func joinClose(err error, c io.Closer) error {
-	if cerr := c.Close(); err == nil {
+	cerr := c.Close()
+	if err == nil {
 		err = cerr
 	}
 	return err

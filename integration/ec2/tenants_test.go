@@ -117,7 +117,8 @@ func TestHostileGuestsDoNotDisturbAnotherTenant(t *testing.T) {
 		testutil.MustGet(fmt.Sscan(m.background(t, "hostile take "+addresses[k]+" "+victim.public(t))(), &idle,
 			&connections))(t)
 		t.Logf("%s got %d of %d sockets and %d connections", m.id, idle, sockets, connections)
-		if held += idle; connections == 0 || connections >= table {
+		held += idle
+		if connections == 0 || connections >= table {
 			t.Errorf("a guest made %d connections, want some, and fewer than the table's %d", connections, table)
 		}
 	}

@@ -55,7 +55,8 @@ func (v *visitors) visit(address string) (stop func()) {
 				page, err := fetchPage(address)
 				v.mu.Lock()
 				defer v.mu.Unlock()
-				if v.pages = append(v.pages, page); err != nil {
+				v.pages = append(v.pages, page)
+				if err != nil {
 					v.failures = append(v.failures, time.Now().Format(time.TimeOnly)+" "+err.Error())
 				}
 			})

@@ -41,7 +41,8 @@ func TestWarmSpeed(t *testing.T) {
 	slices.Sort(warm)
 	ratio := warm[len(warm)/2].Seconds() / cold[len(cold)/2].Seconds()
 	const limit = 0.275
-	if t.Logf("cold %v, warm %v: the ratio of the medians is %.3f", cold, warm, ratio); ratio > limit {
+	t.Logf("cold %v, warm %v: the ratio of the medians is %.3f", cold, warm, ratio)
+	if ratio > limit {
 		t.Errorf("a warm launch takes %.3f of the time of a cold one, want at most %v", ratio, limit)
 	}
 }
@@ -66,7 +67,8 @@ func TestWarmInstancesShareNoIdentity(t *testing.T) {
 		}
 	}
 	each := private / *warmCopies / 1e6
-	if t.Logf("%d copies, %d different values, %d MB of memory for each", *warmCopies, len(seen), each); each > 100 {
+	t.Logf("%d copies, %d different values, %d MB of memory for each", *warmCopies, len(seen), each)
+	if each > 100 {
 		t.Error("a copy takes more than 100 MB")
 	}
 }

@@ -28,7 +28,8 @@ func TestCLIManagesResources(t *testing.T) {
 				}
 			}
 			var who struct{ Account, Arn string }
-			if aws(&who, "sts", "get-caller-identity"); !strings.HasSuffix(who.Arn, who.Account+":root") {
+			aws(&who, "sts", "get-caller-identity")
+			if !strings.HasSuffix(who.Arn, who.Account+":root") {
 				t.Errorf("get-caller-identity returned %+v, want the root of the account", who)
 			}
 			var made struct{ KeyName, KeyMaterial string }

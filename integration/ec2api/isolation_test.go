@@ -89,7 +89,8 @@ func TestAccountsAreIsolated(t *testing.T) {
 	if after := victim.state(t); after != before {
 		t.Errorf("another account changed something:\n%s", difference(before, after))
 	}
-	if t.Logf("%d actions, %d pairs of requests", len(tables), pairs); pairs < 400 {
+	t.Logf("%d actions, %d pairs of requests", len(tables), pairs)
+	if pairs < 400 {
 		t.Error("too few")
 	}
 }

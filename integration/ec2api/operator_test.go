@@ -95,7 +95,8 @@ func TestOnlyBrowsersGetAPage(t *testing.T) {
 	} {
 		r := testutil.MustGet(http.NewRequestWithContext(t.Context(), http.MethodGet, tc.url, nil))(t)
 		r.Header.Set("Accept", "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8")
-		if r.Close = true; tc.header == "Host" {
+		r.Close = true
+		if tc.header == "Host" {
 			r.Host = tc.value
 		} else if tc.header != "" {
 			r.Header.Set(tc.header, tc.value)

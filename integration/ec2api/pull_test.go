@@ -143,7 +143,8 @@ func newMirror(t *testing.T) *mirror {
 			return
 		}
 		if ext := path.Ext(r.URL.Path); ext == ".qcow2" || ext == ".img" {
-			if m.downloads++; m.cutOff {
+			m.downloads++
+			if m.cutOff {
 				io.WriteString(w, text[:len(text)/2])
 				panic(http.ErrAbortHandler)
 			}

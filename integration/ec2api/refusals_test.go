@@ -86,7 +86,8 @@ func (r *refusals) cases(f *fixture) []bad {
 	parts := strings.Split(r.good, "&")
 	with := func(i int, part string) string {
 		all := slices.Clone(parts)
-		if all[i] = part; part == "" {
+		all[i] = part
+		if part == "" {
 			all = slices.Delete(all, i, i+1)
 		}
 		return strings.ReplaceAll(strings.Join(all, "&"), "?", "")

@@ -148,7 +148,8 @@ func (c client) register(name string, files map[string][]byte, parameters string
 	c.t.Helper()
 	c.put("/"+name, nil)
 	for file, body := range files {
-		if c.put("/"+name+"/"+file, body); strings.HasSuffix(file, ".xml") {
+		c.put("/"+name+"/"+file, body)
+		if strings.HasSuffix(file, ".xml") {
 			parameters += " ImageLocation=" + name + "/" + file
 		}
 	}

@@ -373,7 +373,8 @@ func TestMigrationSurvivesKills(t *testing.T) {
 			to.Kill()
 		}
 		_ = cmd.Process.Kill() // the command may have noticed the death of the server
-		if <-ended; !to.Running() {
+		<-ended
+		if !to.Running() {
 			testutil.Must(t, to.Start())
 		}
 	}

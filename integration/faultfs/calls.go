@@ -37,7 +37,8 @@ func (f faulty) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *f
 func (f faulty) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (r fuse.ReadResult, s fuse.Status) {
 	d := f.d
 	d.mu.Lock()
-	if d.reads.Bytes += int64(in.Size); in.NodeId != d.file || in.Offset != d.end {
+	d.reads.Bytes += int64(in.Size)
+	if in.NodeId != d.file || in.Offset != d.end {
 		d.reads.Seeks++
 	}
 	d.file, d.end = in.NodeId, in.Offset+uint64(in.Size)

@@ -67,7 +67,8 @@ func (i *Interactive) await(t testing.TB, want string) {
 // WantEnd waits until the command has failed with a text in its output.
 func (i *Interactive) WantEnd(t testing.TB, want string) {
 	t.Helper()
-	if i.await(t, want); i.cmd.Wait() == nil {
+	i.await(t, want)
+	if i.cmd.Wait() == nil {
 		t.Errorf("%s has succeeded, want a failure", i.cmd)
 	}
 }

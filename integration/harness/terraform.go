@@ -143,7 +143,8 @@ func (tf *Terraform) Import(rest string, except ...string) {
 			if r.Type == "aws_s3_object" { // before version 6, its ID is only the key
 				id = i.Attributes.Bucket + "/" + i.Attributes.Key
 			}
-			if a := i.Attributes; strings.HasSuffix(r.Type, "_policy_attachment") {
+			a := i.Attributes
+			if strings.HasSuffix(r.Type, "_policy_attachment") {
 				id = a.User + a.Group + a.Role + "/" + a.Policy
 			}
 			forget = append(forget, at)

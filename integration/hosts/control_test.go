@@ -92,14 +92,16 @@ func placeDrainAndRemove(t *testing.T, r *region) {
 	testutil.MustGet(r.ec2.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{on[b].id}}))(t)
 	a.awaitEmpty(t)
 	public := on[a].public
-	if on[a].await(t, "running"); r.hostOf(t, on[a].id) != b || on[a].public != public {
+	on[a].await(t, "running")
+	if r.hostOf(t, on[a].id) != b || on[a].public != public {
 		t.Fatalf("after the drain: %+v, before at %s\n%s", on[a], public, table(t))
 	}
 
 	// Starting an instance moves it to another host if necessary.
 	r.cluster(t, "promote", a.name)
 	testutil.MustGet(r.ec2.StartInstances(ctx, &ec2.StartInstancesInput{InstanceIds: []string{on[b].id}}))(t)
-	if on[b].await(t, "running"); r.hostOf(t, on[b].id) != a {
+	on[b].await(t, "running")
+	if r.hostOf(t, on[b].id) != a {
 		t.Fatalf("after the start:\n%s", table(t))
 	}
 

@@ -87,7 +87,8 @@ func (w *trial) outages() []fault {
 
 func (w *trial) powerCut(t testing.TB, hosts ...*host) {
 	for _, h := range hosts {
-		if h.halt(t); h == w.host {
+		h.halt(t)
+		if h == w.host {
 			w.closeConsole(t)
 		}
 		h.dropUnsynced(t)
@@ -132,7 +133,8 @@ func (w *trial) death(t testing.TB, n int) {
 		awaitText(t, "running impaired", w.plain.checks)
 	}
 	awaitText(t, "ready "+w.id, w.consoleOutput)
-	if checkSilence(); !w.check(t) {
+	checkSilence()
+	if !w.check(t) {
 		t.Fatal("the old guest still responds")
 	}
 	ssh := time.Since(died)

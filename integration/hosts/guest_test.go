@@ -171,7 +171,8 @@ func wantRefusal(t testing.TB, err error, want string) {
 func (g *guest) consoleOutput(t testing.TB) string {
 	out, err := g.region.ec2.GetConsoleOutput(t.Context(),
 		&ec2.GetConsoleOutputInput{InstanceId: &g.id, Latest: new(true)})
-	if testutil.Must(t, err); out.Output == nil {
+	testutil.Must(t, err)
+	if out.Output == nil {
 		return ""
 	}
 	text := testutil.MustGet(base64.StdEncoding.DecodeString(*out.Output))(t)

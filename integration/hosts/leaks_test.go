@@ -50,7 +50,8 @@ func (r *region) clean(t testing.TB) {
 		out, err := r.ec2.DescribeVolumes(ctx, &ec2.DescribeVolumesInput{})
 		testutil.Must(t, err)
 		for _, v := range out.Volumes {
-			if err = fmt.Errorf("%s is %s", *v.VolumeId, v.State); v.State == types.VolumeStateAvailable ||
+			err = fmt.Errorf("%s is %s", *v.VolumeId, v.State)
+			if v.State == types.VolumeStateAvailable ||
 				v.State == types.VolumeStateError {
 				_, derr := r.ec2.DeleteVolume(ctx, &ec2.DeleteVolumeInput{VolumeId: v.VolumeId})
 				err = errors.Join(err, derr)

@@ -165,7 +165,8 @@ func TestMigrationKeepsGuestRunning(t *testing.T) {
 			victim.kill(t)
 			victim.revive(t)
 		}
-		if from.awaitEmpty(t); round == 0 {
+		from.awaitEmpty(t)
+		if round == 0 {
 			took = time.Since(began) * 2 / 3
 		}
 		c.goesOn(t)
@@ -176,7 +177,8 @@ func TestMigrationKeepsGuestRunning(t *testing.T) {
 	}
 	c.verify(t, g, plain, mirrored)
 	<-download.ended
-	if testutil.Must(t, download.err); g.sh(t, "cat /tmp/sent") != fmt.Sprint(download.last.Load()) {
+	testutil.Must(t, download.err)
+	if g.sh(t, "cat /tmp/sent") != fmt.Sprint(download.last.Load()) {
 		t.Fatalf("the download has ended early, after %d lines", download.last.Load())
 	}
 
@@ -186,7 +188,8 @@ func TestMigrationKeepsGuestRunning(t *testing.T) {
 	g.await(t, "stopped")
 	r.cluster(t, "cordon", from.name)
 	testutil.MustGet(r.ec2.StartInstances(ctx, &ec2.StartInstancesInput{InstanceIds: []string{g.id}}))(t)
-	if c.verify(t, g, plain, mirrored); r.hostOf(t, g.id) == from {
+	c.verify(t, g, plain, mirrored)
+	if r.hostOf(t, g.id) == from {
 		t.Fatal("the instance has started on a cordoned host")
 	}
 	if g.sh(t, bootID) != boot || strings.Count(g.consoleOutput(t), "ready "+g.id) != 1 {

@@ -44,7 +44,8 @@ func TestAddressesOfMachinesAreNotGivenOut(t *testing.T) {
 		}
 	}
 	const want = "10.99.0.227 10.99.0.228 10.99.0.229 10.99.0.230 2001:db8:6:100::/56"
-	if slices.Sort(got); strings.Join(got, " ") != want {
+	slices.Sort(got)
+	if strings.Join(got, " ") != want {
 		t.Errorf("the pools gave %v, want %s", got, want)
 	}
 }
@@ -88,7 +89,8 @@ func (h *host) awaitGateways(t *testing.T) int {
 			}
 			a := g.NatGatewayAddresses[0]
 			want = append(want, namespaceOf(g.VpcId), namespaceOf(a.NetworkInterfaceId), "auu")
-			if gateways++; a.PublicIp != nil {
+			gateways++
+			if a.PublicIp != nil {
 				want = append(want, *a.PublicIp, *a.PublicIp) // the route and the entry for proxy ARP
 			}
 		}
@@ -108,7 +110,8 @@ func (h *host) awaitGateways(t *testing.T) int {
 			script += "; nft list tables | grep aureole; grep -x 2 /proc/sys/net/ipv?/conf/*/forwarding"
 		}
 		got := strings.Fields(h.run(t, "sh", "-c", script+"; true"))
-		if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+		slices.Sort(got)
+		if !slices.Equal(got, slices.Sorted(slices.Values(want))) {
 			return fmt.Errorf("the kernel has %v, want %v", got, want)
 		}
 		return nil

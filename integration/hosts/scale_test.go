@@ -188,7 +188,8 @@ func launchMany(b *testing.B, r *region) {
 			}
 		})
 	}
-	if clients.Wait(); responses.instances.Load() != int64(*instances) {
+	clients.Wait()
+	if responses.instances.Load() != int64(*instances) {
 		b.Errorf("the responses list %d instances, want all that were launched", responses.instances.Load())
 	}
 }

@@ -29,7 +29,8 @@ type volume struct {
 
 func (g *guest) newVolume(t testing.TB, in ec2.CreateVolumeInput) *volume {
 	t.Helper()
-	if in.AvailabilityZone = &g.zone; in.SnapshotId == nil {
+	in.AvailabilityZone = &g.zone
+	if in.SnapshotId == nil {
 		in.Size = aws.Int32(1)
 	}
 	out := testutil.MustGet(g.region.ec2.CreateVolume(t.Context(), &in))(t)
@@ -44,7 +45,8 @@ func (v *volume) device() string {
 
 func (v *volume) state(t testing.TB) string {
 	out, err := v.region.ec2.DescribeVolumes(t.Context(), &ec2.DescribeVolumesInput{VolumeIds: []string{v.id}})
-	if testutil.Must(t, err); len(out.Volumes[0].Attachments) > 0 {
+	testutil.Must(t, err)
+	if len(out.Volumes[0].Attachments) > 0 {
 		return string(out.Volumes[0].Attachments[0].State)
 	}
 	return string(out.Volumes[0].State)

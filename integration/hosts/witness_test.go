@@ -54,7 +54,8 @@ func (w *witness) listen(t testing.TB) string {
 }
 
 func (w *witness) closeConsole(t testing.TB) {
-	if w.listen(t); w.console != nil {
+	w.listen(t)
+	if w.console != nil {
 		testutil.Must(t, w.console.Close())
 		w.console = nil
 	}

@@ -52,7 +52,8 @@ func start(t *testing.T, env []string, program string, args ...string) (stop fun
 	testutil.Must(t, cmd.Start())
 	stop = sync.OnceFunc(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	t.Cleanup(func() {
-		if stop(); t.Failed() {
+		stop()
+		if t.Failed() {
 			t.Logf("%s:\n%s", program, &output)
 		}
 	})

@@ -95,7 +95,8 @@ func (c *script) checkPages(action string, members []string) {
 		page, _ := c.call("root", action, slices.Concat(members, marker, []string{"MaxItems=1"}))
 		paged = append(paged, page...)
 		next, more := member(page, "Marker=*")
-		if marker = []string{"Marker=" + next}; !more {
+		marker = []string{"Marker=" + next}
+		if !more {
 			break
 		}
 	}

@@ -153,7 +153,8 @@ root CreateRole RoleName=dev AssumeRolePolicyDocument=Allow(sts:AssumeRoleWithWe
 	body := strings.NewReader(c.expand(`{"flowToken":"$flow","state":"$state","code":"$code",` +
 		`"redirectUri":"https://console.test/signin/oidc/$account"}`))
 	response := testutil.MustGet(http.Post(c.server.Endpoint+"/_aureole/signin/oidc/roles", "text/plain", body))(t)
-	if response.Body.Close(); response.StatusCode != http.StatusBadRequest {
+	response.Body.Close()
+	if response.StatusCode != http.StatusBadRequest {
 		t.Errorf("a code as text/plain gets the status %d, want 400", response.StatusCode)
 	}
 	c.run(strings.Repeat(wrong+" => !IDPCommunicationError\n", 10) + strings.Repeat(wrong+" => !TooManyAttempts\n", 2))

@@ -148,7 +148,8 @@ anonymous signin.password account=$account userName=%s password=x => !Authentica
 	// A form on another site can send only other types.
 	body := strings.NewReader(`{"account":"acme","userName":"bob","password":"Right-password-1"}`)
 	response := testutil.MustGet(http.Post(c.server.Endpoint+"/_aureole/signin/password", "text/plain", body))(t)
-	if response.Body.Close(); response.StatusCode != http.StatusBadRequest {
+	response.Body.Close()
+	if response.StatusCode != http.StatusBadRequest {
 		t.Errorf("a password as text/plain gets the status %d, want 400", response.StatusCode)
 	}
 }

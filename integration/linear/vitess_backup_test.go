@@ -62,7 +62,8 @@ func TestVitessBackupOutlastsAFailover(t *testing.T) {
 		}
 		return nil
 	}))
-	if v.Run(t, "freeze", primary); len(backup) > 0 {
+	v.Run(t, "freeze", primary)
+	if len(backup) > 0 {
 		t.Fatalf("the backup has ended before the fault: %v", <-backup)
 	}
 	v.AwaitFailover(t, "-80", primary)

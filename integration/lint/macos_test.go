@@ -41,7 +41,8 @@ func TestProgramCompilesForMacOS(t *testing.T) {
 			GoFiles         []string
 			Standard        bool
 		}
-		if testutil.Must(t, d.Decode(&p)); p.ImportPath == "unsafe" {
+		testutil.Must(t, d.Decode(&p))
+		if p.ImportPath == "unsafe" {
 			continue
 		}
 		var files []*ast.File
@@ -52,7 +53,8 @@ func TestProgramCompilesForMacOS(t *testing.T) {
 		}
 		checker := types.Config{Importer: all, IgnoreFuncBodies: p.Standard}
 		checked, err := checker.Check(p.ImportPath, positions, files, nil)
-		if all[p.ImportPath] = checked; err != nil {
+		all[p.ImportPath] = checked
+		if err != nil {
 			t.Fatalf("for macOS: %v; use package platform, or give a file for hosts the build tag linux", err)
 		}
 	}

@@ -76,7 +76,8 @@ func TestKillsDuringTransitionsToMinIO(t *testing.T) {
 			steps := int64(1)
 			for ; r.round(steps); steps++ {
 			}
-			if t.Logf("killed at each of %d steps", steps-1); steps < 15 {
+			t.Logf("killed at each of %d steps", steps-1)
+			if steps < 15 {
 				t.Error("a transition and a deletion have more steps")
 			}
 			if r.locked {

@@ -270,7 +270,8 @@ func migrateWithKills(
 			due = n > counts["versions"]*kill/25 && begun(started)
 			testutil.Must(t, cmd.Process.Signal(syscall.SIGCONT))
 		}
-		if at = append(at, n); kill%2 == 0 {
+		at = append(at, n)
+		if kill%2 == 0 {
 			server.Kill()
 			testutil.Must(t, server.Start())
 			continue

@@ -162,7 +162,8 @@ func (s *store) send(t *testing.T, key, request string) int {
 	path, query, _ := strings.Cut(strings.TrimSuffix(w[1], "&"), "?")
 	target := wire.Target{Endpoint: s.url, Region: "us-east-1", Access: key, Secret: key + "-secret"}
 	r := &wire.Request{Method: w[0], Host: target.Host(), Path: path, Query: query, Body: []byte(w[2])}
-	if sum := md5.Sum(r.Body); len(r.Body) > 0 {
+	sum := md5.Sum(r.Body)
+	if len(r.Body) > 0 {
 		r.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
 	}
 	if name, value, ok := strings.Cut(header, ": "); ok {
@@ -228,7 +229,8 @@ func TestKeysGainNoRightAndLoseOnlyWhatTheReportNames(t *testing.T) {
 	for n, statements := range comparedPolicies() {
 		key, file := fmt.Sprint("key", n), policyFile(t, statements, "")
 		user, create := "admin user add old "+key+" "+key+"-secret", "admin policy create old "+key+" "+file
-		switch policies[key] = statements; n % 41 {
+		policies[key] = statements
+		switch n % 41 {
 		case 0:
 			m.mc(t, user, create, "admin group add old g"+key+" "+key, "admin policy attach old "+key+" --group g"+key)
 		case 1, 2:
@@ -281,7 +283,8 @@ func TestKeysGainNoRightAndLoseOnlyWhatTheReportNames(t *testing.T) {
 	for _, policy := range public {
 		m.mc(t, "anonymous set-json "+policyFile(t, policy, `"Principal":"*",`)+" old/data")
 		r = migrate(t, server, m.variables, "minio", trusted, m.url)
-		if compare("", "everybody: "+policy); to.send(t, "", "PUT /data/k3 x") != http.StatusOK {
+		compare("", "everybody: "+policy)
+		if to.send(t, "", "PUT /data/k3 x") != http.StatusOK {
 			t.Errorf("%s: the target refuses an unsigned upload", policy)
 		}
 		compare("key0", "a narrow key beside "+policy)

@@ -55,12 +55,14 @@ func (s *store) fill(t *testing.T, n int) {
 			in.ChecksumAlgorithm, in.StorageClass = "SHA256", "REDUCED_REDUNDANCY"
 		})
 		s.put(t, "plain", key+"-encrypted", size, func(in *s3.PutObjectInput) {
-			if in.ServerSideEncryption = "AES256"; i%100 == 0 {
+			in.ServerSideEncryption = "AES256"
+			if i%100 == 0 {
 				in.ServerSideEncryption = "aws:kms"
 			}
 		})
 		for version := range 4 {
-			if s.put(t, "versioned", key, size+version); version == i%4 {
+			s.put(t, "versioned", key, size+version)
+			if version == i%4 {
 				s.remove(t, "versioned", key, "")
 			}
 		}
@@ -83,7 +85,8 @@ func (s *store) checkFilled(t *testing.T) {
 	s.wantParts(t, "versioned", "parts", 1, 2, 3)
 	for key, want := range map[string]int{"0/0.txt": 200, "1/1.txt": 403} {
 		resp := testutil.MustGet(http.Get(s.url + "/plain/" + key))(t)
-		if resp.Body.Close(); resp.StatusCode != want {
+		resp.Body.Close()
+		if resp.StatusCode != want {
 			t.Errorf("an anonymous GET of %s: got %s, want %d", key, resp.Status, want)
 		}
 	}
@@ -113,7 +116,8 @@ func TestSecondRunBringsOnlyTheChanges(t *testing.T) {
 	}
 	to.checkFilled(t)
 	second := run()
-	if second.wantWork(t, nil); !maps.Equal(first.Counts, second.Counts) {
+	second.wantWork(t, nil)
+	if !maps.Equal(first.Counts, second.Counts) {
 		t.Errorf("the second report has %v, want %v", second.Counts, first.Counts)
 	}
 

@@ -218,7 +218,8 @@ func (c *comparison) all(t *testing.T, to *store) (versions int64) {
 		want, got := c.source.list(t, *b.Name, 1000), to.list(t, *b.Name, 7)
 		for name, n := range c.hidden {
 			if key, ok := strings.CutPrefix(name, *b.Name+"/"); ok && want[key] == nil {
-				if want[key] = got[key]; len(got[key]) != n {
+				want[key] = got[key]
+				if len(got[key]) != n {
 					t.Errorf("the hidden key %s has the versions %v, want %d", name, got[key], n)
 				}
 			}
@@ -263,7 +264,8 @@ func (r report) wantSkipped(t *testing.T, names ...string) {
 	for _, f := range skipped {
 		got = append(got, f.Name)
 	}
-	if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(names))) {
+	slices.Sort(got)
+	if !slices.Equal(got, slices.Sorted(slices.Values(names))) {
 		t.Errorf("the migration has skipped %+v, want %q", skipped[:min(len(skipped), 20)], names)
 	}
 }

@@ -87,7 +87,8 @@ func (b siteBucket) putMany(prefix string, n, size int) {
 			if err != nil {
 				return err
 			}
-			if response.Body.Close(); response.StatusCode != http.StatusOK {
+			response.Body.Close()
+			if response.StatusCode != http.StatusOK {
 				return fmt.Errorf("PUT %s: %s", r.URL, response.Status)
 			}
 			return nil

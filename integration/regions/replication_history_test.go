@@ -106,7 +106,8 @@ func TestHistoriesInBothRegionsConvergeThroughCutsAndKills(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, uint64(4*round+i)))
 			clients.Go(func() {
 				for range 40 {
-					if h.step(bucket, random); steps.Add(1) == 90 {
+					h.step(bucket, random)
+					if steps.Add(1) == 90 {
 						fault()
 					}
 					time.Sleep(5 * time.Millisecond)

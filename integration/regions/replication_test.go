@@ -147,7 +147,8 @@ func TestTargetsInBothDirectionsGetLocksAndDoNotLoop(t *testing.T) {
 	a.put("kms", strings.Repeat("k", 1<<20+64<<10),
 		s3.PutObjectInput{ServerSideEncryption: "aws:kms", ObjectLockLegalHoldStatus: "ON"})
 	b.put("back", "text", s3.PutObjectInput{})
-	if p.awaitReplicas(); time.Since(started) < time.Second {
+	p.awaitReplicas()
+	if time.Since(started) < time.Second {
 		t.Errorf("more than 1 MiB took %v at 1 MiB a second", time.Since(started))
 	}
 	p.cli(p.b, "admin", "replication", "sync")

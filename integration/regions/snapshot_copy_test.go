@@ -44,7 +44,8 @@ func TestSnapshotCopySendsOnlyChangedBlocks(t *testing.T) {
 		newer := testutil.MustGet(b.copyFrom(a, second))(t)
 		got := b.awaitSnapshots(1, "snapshot-id", newer)[0]
 		sent := 100 * float64(p.link.Bytes()-before) / (count * blockSize)
-		if t.Logf("encrypted %v: %.3f %% were sent", encrypted, sent); sent > 2 {
+		t.Logf("encrypted %v: %.3f %% were sent", encrypted, sent)
+		if sent > 2 {
 			t.Errorf("after a change of 1 %%, the copy has sent %.2f %%, want at most 2", sent)
 		}
 		if *got.Encrypted != encrypted || encrypted && !strings.Contains(*got.KmsKeyId, ":site-b:") {

@@ -41,7 +41,8 @@ func TestSnapshotCopyResumesAfterKillsAndCuts(t *testing.T) {
 	b.awaitSnapshots(1)
 	b.wantContent(id, want)
 	sent := float64(p.link.Bytes()) / size
-	if t.Logf("%.3f times the size was sent", sent); sent > 1.24 {
+	t.Logf("%.3f times the size was sent", sent)
+	if sent > 1.24 {
 		t.Errorf("%.2f times the size was sent, so a quarter was sent twice", sent)
 	}
 }

@@ -94,7 +94,8 @@ func TestPolicyKeepsABacklogAndLocksItsCopies(t *testing.T) {
 		in := dailyPolicy(role, "VOLUME", "backup")
 		change(&in.PolicyDetails.Schedules[0])
 		_, err := a.dlm.CreateLifecyclePolicy(ctx, in)
-		if a.wantCode(want, "InvalidRequestException", err); !strings.Contains(fmt.Sprint(err), want) {
+		a.wantCode(want, "InvalidRequestException", err)
+		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("an invalid policy got %v, want a message with %q", err, want)
 		}
 	}

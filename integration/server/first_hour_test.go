@@ -63,7 +63,8 @@ func TestFirstHour(t *testing.T) {
 		m.put(t, newer, ".", "dist")
 		const pid = `systemctl show --value -p MainPID aureole`
 		before := m.sh(t, pid)
-		if m.follow(t, "Upgrade the Debian package"); m.sh(t, pid) == before {
+		m.follow(t, "Upgrade the Debian package")
+		if m.sh(t, pid) == before {
 			t.Error("the upgrade has not restarted the server")
 		}
 		m.awaitHost(t)

@@ -205,7 +205,8 @@ func (m *machine) await(t *testing.T, what string, try func() error) {
 		if err == nil {
 			return
 		}
-		if m.mustRun(t); time.Now().After(deadline) {
+		m.mustRun(t)
+		if time.Now().After(deadline) {
 			t.Fatalf("waited %v until %s: %v", *stepTimeout, what, err)
 		}
 	}

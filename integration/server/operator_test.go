@@ -42,7 +42,8 @@ func (m *machine) prepare(t *testing.T) {
 		if m.off() {
 			return
 		}
-		if m.checkLogs(t); t.Failed() {
+		m.checkLogs(t)
+		if t.Failed() {
 			log, _ := m.try(`journalctl --no-pager -n 60 -u aureole -u libvirtd -u libvirt-guests | cut -c1-400`)
 			t.Logf("the journal of %s:\n%s", m.address, log)
 		}

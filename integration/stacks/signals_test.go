@@ -51,7 +51,8 @@ func (a *account) put(url, body string, want int) {
 	a.t.Helper()
 	r := testutil.MustGet(http.NewRequest("PUT", url, strings.NewReader(body)))(a.t)
 	response := testutil.MustGet(cloudtest.HTTPClient(a.Target).Do(r))(a.t)
-	if response.Body.Close(); response.StatusCode != want {
+	response.Body.Close()
+	if response.StatusCode != want {
 		a.t.Fatalf("PUT of %.100s to %s: got %s, want %d", body, url, response.Status, want)
 	}
 }

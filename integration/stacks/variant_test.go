@@ -74,7 +74,8 @@ func (v variant) toggled(random *rand.Rand, ofKind func(choice string) bool) var
 	for _, r := range v.all {
 		for n, c := range choice.FindAllString(r.properties, -1) {
 			independent := !strings.Contains(r.options, "coupled") || isTag(c) || isDefault(c)
-			if at := (position{r.name, n}); independent && ofKind(c) && random.IntN(4) > 0 {
+			at := (position{r.name, n})
+			if independent && ofKind(c) && random.IntN(4) > 0 {
 				v.versions[at] = (v.versions[at] + 1) % 2
 			}
 		}

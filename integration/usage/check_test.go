@@ -44,7 +44,8 @@ func (r *region) wantEqual(what string, got, want sums) {
 			return
 		}
 	}
-	if r.Logf("%s: %d sums agree", what, len(want)); len(want) == 0 {
+	r.Logf("%s: %d sums agree", what, len(want))
+	if len(want) == 0 {
 		r.Errorf("%s: the model is empty", what)
 	}
 }
@@ -155,7 +156,8 @@ func (a *account) checkCommand(out report, rows [][]string) {
 	a.wantEqual(a.name+": seconds and byte-seconds", measured, used)
 	a.wantEqual(a.name+": JSON", total, a.costs(func(entry) string { return a.name }))
 	a.wantEqual(a.name+": CSV", inCSV, a.costs(func(e entry) string { return e.usageType }))
-	if a.Logf("%s: %d of %d reads", a.name, reads, a.reads); reads > a.reads || reads < a.reads-a.atRisk {
+	a.Logf("%s: %d of %d reads", a.name, reads, a.reads)
+	if reads > a.reads || reads < a.reads-a.atRisk {
 		a.Errorf("%s has %d reads, want %d, or up to %d fewer", a.name, reads, a.reads, a.atRisk)
 	}
 }

@@ -163,7 +163,8 @@ func (a *account) changeOtherResource() {
 	size := 1 + a.random.Int64N(3)
 	kind := []string{"vol-", "snap-", "eipalloc-"}[a.random.IntN(3)]
 	id := a.pick(kind)
-	switch delete(a.held, id); {
+	delete(a.held, id)
+	switch {
 	case kind == "vol-" && id == "":
 		id = a.ec2("CreateVolume", "AvailabilityZone=us-east-1a&VolumeType=gp3&Size=%d&TagSpecification.1.ResourceType=volume&"+
 			"TagSpecification.1.Tag.1.Key=team&TagSpecification.1.Tag.1.Value=disks", size).Text("volumeId")
@@ -226,7 +227,8 @@ func (a *account) changeObject() {
 }
 
 func (a *account) endUpload(upload string) {
-	if url := strings.TrimPrefix(upload, "upload "); a.random.IntN(2) == 0 {
+	url := strings.TrimPrefix(upload, "upload ")
+	if a.random.IntN(2) == 0 {
 		a.s3("DELETE", url, "")
 	} else {
 		a.s3("POST", url, "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"+

@@ -54,7 +54,8 @@ func TestMonthWithFaultsHasTheBillOfTheModel(t *testing.T) {
 	r.storeCounts()
 	r.advance(april + 2*3600)
 	testutil.Must(t, testutil.Poll(12*time.Minute, func() error {
-		if time.Sleep(time.Second); r.asOperator(tenant.REST("s3", "GET",
+		time.Sleep(time.Second)
+		if r.asOperator(tenant.REST("s3", "GET",
 			"/reports?prefix=focus%2Fbilling_period%3D2026-04",
 			nil)).Text("Key") == "" {
 			return fmt.Errorf("the daily export has no file for April")

@@ -61,7 +61,8 @@ func newRegion(t *testing.T) *region {
 			Alone: true, Env: []string{"TEST_TIME=" + r.dir + "/time", "AUREOLE_CLUSTER_ADDRESS=" + address},
 			Args: []string{"--hypervisor", "test", "--node-name", fmt.Sprint("n", n), "--host-lease", "20s"},
 		}
-		if o.Env = append(o.Env, database...); n > 0 {
+		o.Env = append(o.Env, database...)
+		if n > 0 {
 			o.Env = append(o.Env, "AUREOLE_JOIN="+testutil.MustGet(r.nodes[0].Token())(t))
 		}
 		r.nodes = append(r.nodes, harness.Start(t, o))
@@ -89,7 +90,8 @@ func (r *region) node() *harness.Server { return r.running()[rand.IntN(len(r.run
 
 func (r *region) cli(out any, args ...string) {
 	r.Helper()
-	if text := testutil.MustGet(r.node().CLI(args...))(r); out != nil {
+	text := testutil.MustGet(r.node().CLI(args...))(r)
+	if out != nil {
 		testutil.Must(r, json.Unmarshal([]byte(text), out))
 	}
 }

@@ -74,7 +74,8 @@ func TestCompactReturnsAllDeadSpace(t *testing.T) {
 	}
 	used := func() int64 { return testutil.MustGet(harness.DiskUsage(n.Data[0] + "/blobs/segments"))(t) }
 	before := used()
-	if n.cli("admin", "compact"); before-used() < 5*packSize-4096 {
+	n.cli("admin", "compact")
+	if before-used() < 5*packSize-4096 {
 		t.Errorf("admin compact has freed %d bytes, want those of five objects", before-used())
 	}
 }

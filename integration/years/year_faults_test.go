@@ -35,7 +35,8 @@ func (y *year) drawFaults(rng *rand.Rand) {
 	for first := true; len(faults) > 0; first = false {
 		names := slices.Sorted(maps.Keys(faults))
 		for _, i := range rng.Perm(len(names)) {
-			if time.Sleep(*day); !first && time.Since(y.began)+2*outage > time.Duration(*days)**day {
+			time.Sleep(*day)
+			if !first && time.Since(y.began)+2*outage > time.Duration(*days)**day {
 				return
 			}
 			v := victim{node: y.nodes[rng.IntN(len(y.nodes))], length: []time.Duration{outage / 2, outage}[rng.IntN(2)]}

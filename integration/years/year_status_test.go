@@ -95,7 +95,8 @@ func (y *year) checkStatus(ctx context.Context) {
 				continue
 			}
 			s, err := n.status()
-			if compared++; len(s.faults()) > 0 {
+			compared++
+			if len(s.faults()) > 0 {
 				continue
 			}
 			if failing := y.symptoms.persisting(limit); len(failing) > 0 && n.PID() == pid && n.Running() {
@@ -104,7 +105,8 @@ func (y *year) checkStatus(ctx context.Context) {
 			}
 		}
 	}
-	if y.logf("the status was compared with failing requests %d times", compared); compared == 0 && *onlySome == "" {
+	y.logf("the status was compared with failing requests %d times", compared)
+	if compared == 0 && *onlySome == "" {
 		y.t.Error("no fault has made requests fail")
 	}
 }
@@ -128,7 +130,8 @@ func (y *year) recover() {
 		if time.Since(began) > waitTimeout {
 			y.t.Fatalf("%s is not calm: %+v, %v; failing: %v", y.nodes[i].name, s, err, failing)
 		}
-		if time.Sleep(2 * time.Second); time.Since(acted) < 15*time.Second {
+		time.Sleep(2 * time.Second)
+		if time.Since(acted) < 15*time.Second {
 			continue
 		}
 		acted = time.Now()

@@ -91,7 +91,8 @@ func TestYear(t *testing.T) {
 		cancel()
 		observers.Wait()
 
-		if y.logf("%d backups have succeeded", backups); backups < *days*3/4 {
+		y.logf("%d backups have succeeded", backups)
+		if backups < *days*3/4 {
 			t.Errorf("want three quarters of %d", *days)
 		}
 		testutil.Must(t, y.restic(waitTimeout, "unlock", "--remove-all"))

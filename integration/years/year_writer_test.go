@@ -62,7 +62,8 @@ func (w *writer) send(n *node, method string, v version, body []byte, headers ..
 	for pair := range slices.Chunk(headers, 2) {
 		r.Set(pair[0], pair[1])
 	}
-	if sum := md5.Sum(body); body != nil {
+	sum := md5.Sum(body)
+	if body != nil {
 		r.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
 	}
 	to.Signer().SignV4(r, time.Now().Add(time.Duration(n.skew.Load())*time.Second))
@@ -240,7 +241,8 @@ func (w *writer) liveBytes(buckets ...string) (sum int64, _ error) {
 					sum, seen[v.ETag] = sum+v.Size, true
 				}
 			}
-			if query = ""; page.IsTruncated {
+			query = ""
+			if page.IsTruncated {
 				query = "key-marker=" + wire.Escape(page.NextKeyMarker, false) + "&version-id-marker=" +
 					page.NextVersionIDMarker + "&versions"
 			}

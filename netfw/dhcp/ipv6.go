@@ -32,7 +32,8 @@ func RespondIPv6(b []byte, lease Lease, serverMAC net.HardwareAddr) []byte {
 		return nil
 	}
 	r := &dhcpv6.Message{MessageType: dhcpv6.MessageTypeReply, TransactionID: m.TransactionID}
-	if r.AddOption(dhcpv6.OptServerID(server)); client != nil {
+	r.AddOption(dhcpv6.OptServerID(server))
+	if client != nil {
 		r.AddOption(dhcpv6.OptClientID(client))
 	}
 	switch m.MessageType {

@@ -35,7 +35,8 @@ func TestGuestKeepsOnlyItsOwnIPv6Address(t *testing.T) {
 		l, got := lease(), ""
 		l.IPv6, _ = netip.ParseAddr(c.has)
 		if r, err := dhcpv6.MessageFromBytes(RespondIPv6(c.message, l, mac)); err == nil {
-			if got = r.MessageType.String(); r.Options.Status() != nil {
+			got = r.MessageType.String()
+			if r.Options.Status() != nil {
 				got += " " + r.Options.Status().StatusCode.String()
 			}
 			for _, ia := range r.Options.IANA() {

@@ -238,7 +238,8 @@ func (s *Server) Respond(q *dns.Msg, from netip.Addr) *dns.Msg {
 		}
 	}
 	if z.Domain != "" && (name == z.Domain || strings.HasSuffix(name, "."+z.Domain)) {
-		if m.Authoritative = true; name == z.Domain {
+		m.Authoritative = true
+		if name == z.Domain {
 			return m
 		}
 		return m.SetRcode(q, dns.RcodeNameError)

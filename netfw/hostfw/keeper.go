@@ -85,7 +85,8 @@ func (k *Keeper) wait(ctx context.Context, again <-chan time.Time) {
 	for legacy := time.Tick(legacyInterval); ; {
 		select {
 		case <-k.changed:
-			if quiet, again = time.After(quietTime), nil; limit == nil {
+			quiet, again = time.After(quietTime), nil
+			if limit == nil {
 				limit = time.After(maxWait)
 			}
 			continue
@@ -124,7 +125,8 @@ func (k *Keeper) round(ctx context.Context) bool {
 		return k.round(ctx)
 	}
 	problem := ""
-	if k.reopened = k.reopened && len(blocked) > 0; len(blocked) > 0 {
+	k.reopened = k.reopened && len(blocked) > 0
+	if len(blocked) > 0 {
 		problem = Describe(blocked) + "; " + k.firewalls.Cure(k.mode, active)
 	}
 	if was := k.Problem(); problem != "" && problem != was {

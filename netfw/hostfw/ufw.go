@@ -33,7 +33,8 @@ func (f Firewalls) setUFW(ctx context.Context, want []string) (changed bool, _ e
 	asAllowed := strings.NewReplacer("deny ", "allow ", "reject ", "allow ", "limit ", "allow ")
 	for line := range strings.Lines(listing) {
 		rule, comment, _ := strings.Cut(strings.TrimPrefix(strings.TrimSpace(line), "ufw "), " comment ")
-		if present = append(present, asAllowed.Replace(rule)); comment != "'"+f.label()+"'" ||
+		present = append(present, asAllowed.Replace(rule))
+		if comment != "'"+f.label()+"'" ||
 			slices.Contains(want, rule) {
 			continue
 		}

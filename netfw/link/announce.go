@@ -66,8 +66,11 @@ func (a *Announcer) Hold(want map[netip.Addr]int) (failed error) {
 		}
 		if err := a.listen(socketKey{index, addr.Is6()}); err != nil {
 			failed = fmt.Errorf("announce %s: %w", addr, err)
-		} else if a.held[addr] = index; a.claimed[addr].IsZero() { // another interface wins no address back
-			fresh = append(fresh, addr)
+		} else {
+			a.held[addr] = index
+			if a.claimed[addr].IsZero() { // another interface wins no address back
+				fresh = append(fresh, addr)
+			}
 		}
 	}
 	if len(fresh) > 0 {

@@ -333,7 +333,8 @@ func ends(tuple []byte) (src, dst netip.Addr) {
 			continue
 		}
 		for kind, a := range attributes(part[unix.NLA_HDRLEN:]) {
-			if addr, _ := netip.AddrFromSlice(a[unix.NLA_HDRLEN:]); kind%2 == filterSrc {
+			addr, _ := netip.AddrFromSlice(a[unix.NLA_HDRLEN:])
+			if kind%2 == filterSrc {
 				src = addr
 			} else {
 				dst = addr

@@ -69,7 +69,8 @@ func setIPv6Forwarding(value string) error {
 		if router.Value == borrowed { // left by a killed process
 			router.Value = "0"
 		}
-		if restore = append(restore, router, present("force_forwarding")); accepts.Value == "1" && router.Value == "0" {
+		restore = append(restore, router, present("force_forwarding"))
+		if accepts.Value == "1" && router.Value == "0" {
 			protect, unprotect = append(protect, Sysctl{accepts.Path, "2"}), append(unprotect, accepts)
 		}
 	}

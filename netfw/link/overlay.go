@@ -179,7 +179,8 @@ func (o *Overlay) RouteWithRelays(want map[netip.Addr]netip.Addr, relays map[net
 	ofPrefixes := map[netip.Addr]bool{}
 	var failed error // a route that cannot be added must not keep others from being added or removed
 	for a, host := range want {
-		if used[host] = true; neighbourOf(a) != a {
+		used[host] = true
+		if neighbourOf(a) != a {
 			ofPrefixes[neighbourOf(a)] = true
 		}
 		if err := o.add(a, host); err != nil {
@@ -246,7 +247,8 @@ func prune[K comparable, V any](have map[K]V, unused func(K) bool, remove func(K
 // route does not have the host as its gateway, because the address of a host may also be one of the network.
 func (o *Overlay) route(a netip.Addr) *netlink.Route {
 	r := directRoute(o.index, a)
-	if r.Priority, r.Table = overlayMetric, int(o.Table); a.Is4() {
+	r.Priority, r.Table = overlayMetric, int(o.Table)
+	if a.Is4() {
 		r.Src = ip(o.source)
 	}
 	return &r

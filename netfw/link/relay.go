@@ -47,7 +47,8 @@ func (o *Overlay) routeBlocks(relays map[netip.Prefix]netip.Addr) (failed error)
 
 func (o *Overlay) blockRoute(block netip.Prefix, via netip.Addr) *netlink.Route {
 	r := routeVia(o.index, block, via)
-	if r.Priority, r.Table = relayMetric, int(o.Table); via.Is4() {
+	r.Priority, r.Table = relayMetric, int(o.Table)
+	if via.Is4() {
 		r.Src = ip(o.source)
 	}
 	return &r

@@ -249,7 +249,8 @@ func (l Listener) compile() (rules []rule) {
 	}
 	n, ends := uint32(0), make([]uint32, len(l.Targets)) // a target gets the numbers below its end
 	for k := range ends {
-		if n++; l.Weights != nil {
+		n++
+		if l.Weights != nil {
 			n += uint32(l.Weights[k] - 1)
 		}
 		ends[k] = n
@@ -299,7 +300,8 @@ func (t *Table) Balanced() (map[netip.Addr]Balanced, error) {
 			return nil, fmt.Errorf("read counters of %s: %w", name, err)
 		}
 		for _, e := range elements {
-			if a, _ := netip.AddrFromSlice(e.Key); e.Counter != nil && name == lbFlows {
+			a, _ := netip.AddrFromSlice(e.Key)
+			if e.Counter != nil && name == lbFlows {
 				all[a] = Balanced{Flows: e.Counter.Packets}
 			} else if e.Counter != nil {
 				all[a] = Balanced{all[a].Flows, e.Counter.Packets, e.Counter.Bytes}

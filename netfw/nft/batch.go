@@ -130,7 +130,8 @@ func (b *batch) send(t *Table) error {
 	}
 	tables := map[nftables.TableFamily]*nftables.Table{}
 	for _, fam := range []nftables.TableFamily{inet, arp} {
-		if tables[fam] = (&nftables.Table{Family: fam, Name: t.name}); !t.mu.claimed {
+		tables[fam] = (&nftables.Table{Family: fam, Name: t.name})
+		if !t.mu.claimed {
 			conn.AddTable(tables[fam])
 		}
 	}
@@ -273,7 +274,8 @@ func shape(o object) *nftables.Set {
 		if o.name == offloadOut {
 			key = slices.Insert(key, 0, nftables.TypeIFName, nftables.TypeEtherAddr)
 		}
-		if s.KeyType, s.DataType = concat(key...), nftables.TypeMark; o.name == offloadGuests {
+		s.KeyType, s.DataType = concat(key...), nftables.TypeMark
+		if o.name == offloadGuests {
 			s.DataType = nftables.TypeIPAddr
 		}
 	case hosts6:

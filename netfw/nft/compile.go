@@ -265,7 +265,8 @@ const peered = "peered"
 // of the rules does not depend on their number.
 func compileMembers(id string, g Group) (u desiredObjects) {
 	for _, a := range g.Remote {
-		if u.elements = append(u.elements, member(id, a)); g.Peered {
+		u.elements = append(u.elements, member(id, a))
+		if g.Peered {
 			u.elements = append(u.elements, member(peered, a))
 		}
 	}

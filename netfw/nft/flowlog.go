@@ -76,7 +76,8 @@ func (t *Table) flowLogChanges(p *plan, taps []Tap) {
 	t.mu.logs = slices.ContainsFunc(taps, func(tap Tap) bool { return tap.FlowLog })
 	generation := ""
 	if texts := t.mu.kernel.chains[object{inet, "count_" + acceptOut}]; len(texts) > 0 || t.mu.logs {
-		if generation = "a"; len(texts) > 0 && strings.HasSuffix(texts[0], "_b") {
+		generation = "a"
+		if len(texts) > 0 && strings.HasSuffix(texts[0], "_b") {
 			generation = "b"
 		}
 	}
@@ -185,7 +186,8 @@ func (t *Table) take(sets []object) (all []nftables.SetElement, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		if all = append(all, elements...); len(elements) > 0 {
+		all = append(all, elements...)
+		if len(elements) > 0 {
 			conn.FlushSet(set)
 		}
 	}

@@ -77,7 +77,8 @@ func (s *spanSet) elements() []nftables.SetElement {
 		out = append(out, nftables.SetElement{Key: make([]byte, len(first)), IntervalEnd: true})
 	}
 	for k, sp := range s.spans {
-		if out = append(out, nftables.SetElement{Key: []byte(sp.from)}); s.marks != nil {
+		out = append(out, nftables.SetElement{Key: []byte(sp.from)})
+		if s.marks != nil {
 			out[len(out)-1].Val = native32(s.marks[k])
 		}
 		if end, ok := after(sp.to); ok {

@@ -20,7 +20,8 @@ func allows(t *testing.T, r rule, addr, port string) bool {
 		case *expr.Meta:
 			loaded = map[expr.MetaKey][]byte{expr.MetaKeyNFPROTO: {2}, expr.MetaKeyL4PROTO: {6}}[e.Key]
 		case *expr.Payload:
-			if loaded = []byte(addr); e.Base == expr.PayloadBaseTransportHeader {
+			loaded = []byte(addr)
+			if e.Base == expr.PayloadBaseTransportHeader {
 				loaded = []byte(port)
 			}
 		case *expr.Cmp:

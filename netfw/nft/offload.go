@@ -104,7 +104,8 @@ func (u *desiredObjects) addOffloading(addrs []gatewayAddr, blocks []netip.Prefi
 		out = append(out, verdict(text, goTo(offloadedOut+a.tap), marked, portFromMark(tcpSource),
 			match{&expr.Immediate{Register: reg, Data: a.Public.AsSlice()}, storeIP(ipSource, 4)}))
 	}
-	if u.chains = append(u.chains, twoHopsChain()); len(out) == 0 {
+	u.chains = append(u.chains, twoHopsChain())
+	if len(out) == 0 {
 		return
 	}
 	for k := range u.chains {

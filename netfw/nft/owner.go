@@ -106,7 +106,8 @@ func (t *Table) deletion() (all []netlink.Message) {
 func tableMessage(kind int, family nftables.TableFamily, name string, flags Flags) netlink.Message {
 	e := netlink.NewAttributeEncoder()
 	e.ByteOrder = binary.BigEndian
-	if e.String(unix.NFTA_TABLE_NAME, name); flags != 0 {
+	e.String(unix.NFTA_TABLE_NAME, name)
+	if flags != 0 {
 		e.Uint32(unix.NFTA_TABLE_FLAGS, uint32(flags))
 	}
 	attrs, _ := e.Encode() // fails only for a name of 64 KiB

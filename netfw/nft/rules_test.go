@@ -74,7 +74,8 @@ func scanGroup(input string) Group {
 func scanACL(input string) (acl ACL) {
 	for line := range strings.Lines(input) {
 		words := strings.Fields(line)
-		if entry := (ACLEntry{Allow: words[0] == "allow", Rule: scanRule(words[2:])}); words[1] == "in" {
+		entry := (ACLEntry{Allow: words[0] == "allow", Rule: scanRule(words[2:])})
+		if words[1] == "in" {
 			acl.Ingress = append(acl.Ingress, entry)
 		} else {
 			acl.Egress = append(acl.Egress, entry)

@@ -152,7 +152,8 @@ func (t *Table) Update(groups []Group, policy Policy) error {
 		if g = g.clone(); g.validate() != nil {
 			return ErrNeedsApply
 		}
-		if t.changeGroup(p, g); len(g.Remote) > 0 {
+		t.changeGroup(p, g)
+		if len(g.Remote) > 0 {
 			members[g.ID] = g
 		}
 	}

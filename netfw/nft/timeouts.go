@@ -60,7 +60,8 @@ func timeoutOf(set string) *expr.CtTimeout {
 	c := &expr.CtTimeout{L3Proto: unix.NFPROTO_INET}
 	var replied, unreplied uint32
 	_, _ = fmt.Sscanf(set, timeoutName, &c.L4Proto, &replied, &unreplied) // the kernel refuses the protocol 0
-	if c.Policy = (expr.CtStatePolicyTimeout{expr.CtStateTCPESTABLISHED: replied}); c.L4Proto == UDP {
+	c.Policy = (expr.CtStatePolicyTimeout{expr.CtStateTCPESTABLISHED: replied})
+	if c.L4Proto == UDP {
 		c.Policy = expr.CtStatePolicyTimeout{expr.CtStateUDPREPLIED: replied, expr.CtStateUDPUNREPLIED: unreplied}
 	}
 	return c

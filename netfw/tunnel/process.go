@@ -53,7 +53,8 @@ func persist(dev tun.Device) error {
 func (p process) configure(changes []wgtypes.PeerConfig) error {
 	for _, c := range changes {
 		var text strings.Builder
-		if fmt.Fprintf(&text, "public_key=%x\n", c.PublicKey[:]); c.Remove {
+		fmt.Fprintf(&text, "public_key=%x\n", c.PublicKey[:])
+		if c.Remove {
 			text.WriteString("remove=true\n")
 		} else {
 			fmt.Fprintf(&text, "endpoint=%s\npersistent_keepalive_interval=%.0f\nreplace_allowed_ips=true\n",
@@ -65,7 +66,8 @@ func (p process) configure(changes []wgtypes.PeerConfig) error {
 		if err := p.device.IpcSet(text.String()); err != nil {
 			return err
 		}
-		if p.known[c.PublicKey] = addressesOf(c.AllowedIPs); c.Remove {
+		p.known[c.PublicKey] = addressesOf(c.AllowedIPs)
+		if c.Remove {
 			delete(p.known, c.PublicKey)
 		}
 	}

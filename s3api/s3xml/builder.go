@@ -147,7 +147,8 @@ func (d *Doc) TimeText(t time.Time) {
 // ModifiedText is TimeText for the time of a version. An imported version keeps the milliseconds that the listings of
 // its source have shown, because tools that synchronize compare them.
 func (d *Doc) ModifiedText(t time.Time, imported bool) {
-	if d.TimeText(t); imported {
+	d.TimeText(t)
+	if imported {
 		ms := t.Nanosecond() / 1e6
 		d.b = append(d.b[:len(d.b)-len("000Z")], digit(ms/100), digit(ms/10), digit(ms), 'Z')
 	}

@@ -52,7 +52,8 @@ func describeField(path string, f reflect.StructField) Element {
 		return Element{Name: name, Children: []Element{describeField(rest, f)}}
 	}
 	e := describe(path, f.Type)
-	if most, _ := strconv.Atoi(cmp.Or(f.Tag.Get("max"), "0")); e.Many {
+	most, _ := strconv.Atoi(cmp.Or(f.Tag.Get("max"), "0"))
+	if e.Many {
 		e.MaxCount = most
 	} else {
 		e.MaxText = most
@@ -77,7 +78,8 @@ func (g *tokenFilter) begin(start xml.StartElement) error {
 	e, name := g.root, start.Name.Local
 	if len(g.open) > 0 {
 		at := g.open[len(g.open)-1]
-		if e = at.Element; at.Type != Ignored {
+		e = at.Element
+		if at.Type != Ignored {
 			i := at.index(name)
 			if i < 0 {
 				return fmt.Errorf("element %q in %q", clip(name), at.Name)

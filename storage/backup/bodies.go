@@ -33,7 +33,8 @@ func (w *Writer) AddBodies(devices []blobpool.Device, partitions int) error {
 		if err := b.partitions(blobref.Partition(p), blobref.Partition(end)); err != nil {
 			return err
 		}
-		if p = end; w.m.Blobs-before < 1000 {
+		p = end
+		if w.m.Blobs-before < 1000 {
 			span = min(2*span, 64)
 		}
 	}

@@ -147,7 +147,8 @@ func (c *pieceCache) blob(ctx context.Context, e *Entry) (*Blob, error) {
 		data = data[l.offset : l.offset+l.length]
 		k := min(owner, int64(len(data)))
 		b.Owner = append(b.Owner, data[:k]...)
-		if owner -= k; k < int64(len(data)) {
+		owner -= k
+		if k < int64(len(data)) {
 			b.Body = append(b.Body, data[k:])
 		}
 	}

@@ -46,7 +46,8 @@ func (s *Selection) Select(ctx context.Context, refs []blobref.Ref) error {
 		}
 		if _, wanted := s.entries[e.Ref.ID]; wanted {
 			e = new(*e) // so that the rest of its chunk can be freed
-			if s.entries[e.Ref.ID] = e; e.Ref.Size < alone {
+			s.entries[e.Ref.ID] = e
+			if e.Ref.Size < alone {
 				small = append(small, e)
 			}
 		}

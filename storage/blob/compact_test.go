@@ -75,7 +75,8 @@ func TestCompact(t *testing.T) {
 			}
 			testutil.Must(t, r.Verify(t.Context(), b, nil))
 		}
-		if p := make([]byte, 100); true {
+		p := make([]byte, 100)
+		if true {
 			if _, err := reader.ReadAt(p, 1000); err != nil ||
 				string(p) != string(body(keep[0].ID, keep[0].Size)[1000:1100]) {
 				t.Errorf("a reader lost its blob to the compactor: %v", err)

@@ -281,7 +281,8 @@ func (d *Device) close() error {
 	if d.failed() == nil {
 		err = indexOf(d).sync()
 	}
-	if rerr := d.release(); err == nil {
+	rerr := d.release()
+	if err == nil {
 		err = rerr
 	}
 	if err != nil {

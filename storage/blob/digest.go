@@ -39,7 +39,8 @@ func (ds Digests) merge(g Group, d Digest) {
 	old := ds[g]
 	subtle.XORBytes(d.IDs[:], d.IDs[:], old.IDs[:])
 	d.Blobs, d.Bytes = d.Blobs+old.Blobs, d.Bytes+old.Bytes
-	if ds[g] = d; d == (Digest{}) {
+	ds[g] = d
+	if d == (Digest{}) {
 		delete(ds, g)
 	}
 }

@@ -158,7 +158,8 @@ func writeSynced(fsys vfs.FS, name string, p []byte) error {
 	if _, err = f.Write(p); err == nil {
 		err = f.Sync()
 	}
-	if cerr := f.Close(); err == nil {
+	cerr := f.Close()
+	if err == nil {
 		err = cerr
 	}
 	return err

@@ -65,7 +65,8 @@ func (c *handles) acquire(n uint32) (*handle, error) {
 		c.mu.Unlock() // a disk that hangs must not block put
 		var err error
 		f, err = c.open(n)
-		if c.mu.Lock(); err != nil {
+		c.mu.Lock()
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -63,7 +63,8 @@ func (d *Device) find(ref blobref.Ref) (*Reader, error) {
 		h, err := d.handles.acquire(p.segment)
 		if err == nil {
 			r := &Reader{d: d, h: h, ref: ref, place: p, seed: blockSeed(nameOf(ref))}
-			if h.pin(p, 1); reclaims == d.reclaims.Load() {
+			h.pin(p, 1)
+			if reclaims == d.reclaims.Load() {
 				return r, nil
 			}
 			_ = r.Close() // Reclaim may have seen the deletion of the blob, but not the reader
@@ -223,7 +224,8 @@ func (r *Reader) each(off, n int64, fn func(blocks [][]byte) error) error {
 				return err
 			}
 		}
-		if at := (block + good) * blockSize; good*stride < int64(len(run)) {
+		at := (block + good) * blockSize
+		if good*stride < int64(len(run)) {
 			return r.d.damage(r.ref, at, "block does not verify", nil)
 		} else if good < count {
 			return r.d.damage(r.ref, at, shortReason(rerr), rerr)

@@ -36,7 +36,8 @@ func (d *Device) reclaim(ctx context.Context) (freed int64, failed error) {
 			continue
 		}
 		n, err := d.reclaimSegment(s)
-		if freed += n; errors.Is(err, errors.ErrUnsupported) {
+		freed += n
+		if errors.Is(err, errors.ErrUnsupported) {
 			d.noHoles.Store(true)
 			d.log.Warn("the file system cannot punch holes, so only compaction frees space", "dir", d.opts.Dir)
 		} else if err != nil && !oserror.IsNotExist(err) { // the auditor finds a missing file
@@ -108,7 +109,8 @@ func (d *Device) punch(s *segment, dead []extent) (holes []extent, failed error)
 		// The header of the first region stays, because it has the only trustworthy copy of the segment's nonce.
 		call := d.writes.begin()
 		err := punchHole(f, extent{max(e.off, 2*pageSize), e.end})
-		if call.end(); err == nil {
+		call.end()
+		if err == nil {
 			holes = append(holes, e)
 		} else if !errors.Is(err, errInUse) {
 			failed = err

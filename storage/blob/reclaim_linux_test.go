@@ -62,7 +62,8 @@ func TestReclaimFreesDeletedAndAbortedBlobs(t *testing.T) {
 			t.Fatalf("round %d: %d bytes are allocated, with the usage %+v", round, r.allocated(), u)
 		}
 	}
-	if r.reopen(); r.Usage().Dead != 0 {
+	r.reopen()
+	if r.Usage().Dead != 0 {
 		t.Errorf("after a restart %d bytes are dead again", r.Usage().Dead)
 	}
 	testutil.Must(t, r.Close())

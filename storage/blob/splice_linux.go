@@ -188,7 +188,8 @@ func (r *Reader) fill(pipe *pipe, m *mapping, off, length int64) error {
 		m.load(start, end)
 	}
 	ok = ok && m.guard(func() bool { return intact(run, r.seed, block) == count })
-	if m.release(end, r.d.pipes.inUse() > maxResident); !ok {
+	m.release(end, r.d.pipes.inUse() > maxResident)
+	if !ok {
 		return errNoSplice
 	}
 	return nil

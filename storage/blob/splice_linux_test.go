@@ -43,7 +43,8 @@ func (s *pipeSink) WritePipe(fd, n int) (int, error) {
 		got += k
 	}
 	s.Write(p)
-	if s.piped += len(p); s.after != nil {
+	s.piped += len(p)
+	if s.after != nil {
 		s.after()
 	}
 	if len(p) < n {
@@ -165,7 +166,8 @@ func TestWaitingSplicesKeepFewPagesResident(t *testing.T) {
 	for range readers {
 		s := &pipeSink{}
 		s.after = func() {
-			if s.Reset(); s.piped > 5<<20 {
+			s.Reset()
+			if s.piped > 5<<20 {
 				s.after = s.Reset
 				waiting <- struct{}{}
 				<-resume

@@ -136,7 +136,8 @@ func (d *Device) Prefetch(ctx context.Context, refs ...blobref.Ref) error {
 			if end := last.extent().end; p.segment == last.segment && e.off-end <= min(seekBytes, maxWaste*p.region()) {
 				e.off = end
 			}
-			if last = p; ctx.Err() == nil {
+			last = p
+			if ctx.Err() == nil {
 				d.readExtent(p.segment, e)
 			}
 		}

@@ -137,7 +137,8 @@ func (d *Device) newWriter(h header) (*Writer, error) {
 	w.crc = blockStart(w.seed, 0)
 	size := min(w.region, fourBlocks)
 	if h.size > d.opts.SmallLimit {
-		if w.class = large; d.writers() > maxWriters {
+		w.class = large
+		if d.writers() > maxWriters {
 			size = oneBlock
 		}
 	}
@@ -184,7 +185,8 @@ func (w *Writer) Write(p []byte) (int, error) {
 			if errors.Is(err, ErrHung) {
 				w.done, w.hung = true, err
 			}
-			if w.err = err; err != nil {
+			w.err = err
+			if err != nil {
 				return total, err
 			}
 			continue

@@ -33,7 +33,8 @@ type Capacity struct {
 func CapacityOf(rg *ring.Ring, devices []DeviceUsage) (c Capacity) {
 	free, domains := make(map[blobref.DeviceID]int64), make(map[int]bool)
 	for _, u := range devices {
-		if s := u.Space(); u.Works && u.Device.State != ring.Failed {
+		s := u.Space()
+		if u.Works && u.Device.State != ring.Failed {
 			c.Space = Space{c.Usable + s.Usable, c.Used + s.Used, c.Reclaimable + s.Reclaimable, c.Free + s.Free}
 			if _, inRing := rg.Device(u.Device.ID); inRing {
 				free[u.Device.ID], domains[rg.Domain(u.Device.ID)] = s.Free, true

@@ -38,7 +38,8 @@ func TestSmallBlobsShareNearDevicesAndStayBalanced(t *testing.T) {
 		for i := range 9 {
 			id := testutil.MustGet(b.Add(ring.Device{Node: fmt.Sprint(i), Name: fmt.Sprint(i), Weight: 1}))(t)
 			d := countedDevice{id: id, live: &live[id]}
-			if devices[id] = d; id != 1 {
+			devices[id] = d
+			if id != 1 {
 				devices[id] = countedRemote{d}
 			}
 		}

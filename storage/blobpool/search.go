@@ -177,7 +177,8 @@ func (r *Reader) fault(d *device, ref blobref.Ref, err error) {
 		r.corrupt = err
 		r.p.report(Damage{ref, d.id, err})
 	default:
-		if r.down = fmt.Errorf("device %d: %w", d.id, err); d.health() != Broken {
+		r.down = fmt.Errorf("device %d: %w", d.id, err)
+		if d.health() != Broken {
 			r.p.report(Damage{ref, d.id, err})
 		}
 	}

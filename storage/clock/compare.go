@@ -52,7 +52,8 @@ func (g *Guard) compare(samples []Sample, others int) {
 	})
 	switch {
 	case shared || confirmed && winner < 0:
-		if g.verdict = nil; own.Jumped && witnesses > 0 {
+		g.verdict = nil
+		if own.Jumped && witnesses > 0 {
 			g.correct(own.Wall)
 		}
 	case winner >= 0:

@@ -115,7 +115,8 @@ func (g *Guard) Time() kv.Time {
 	defer g.mu.RUnlock()
 	wall, steady, ahead := g.read()
 	t := kv.TrustedTime(wall)
-	switch t.Doubt, t.Corrected = g.verdict, g.corrected; {
+	t.Doubt, t.Corrected = g.verdict, g.corrected
+	switch {
 	case errors.Is(g.verdict, ErrOutvoted): // the steady time is that of the majority
 		t.Steady, t.Latest = steady, steady
 	case ahead > noise:

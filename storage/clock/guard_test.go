@@ -116,7 +116,8 @@ func TestJumpIsDoubtedAtOnceAndAfterRestarts(t *testing.T) {
 func TestSmallJumpsEndNothingEarlyAndAddUp(t *testing.T) {
 	r, n := newRegion(t, 1)
 	n.off = 4 * time.Minute
-	if r.want("after a small jump", nil); n.Time().Passed(r.now.Add(time.Second)) {
+	r.want("after a small jump", nil)
+	if n.Time().Passed(r.now.Add(time.Second)) {
 		t.Error("a small jump has ended a period early")
 	}
 	r.now = r.now.Add(day)

@@ -44,7 +44,8 @@ func (g *Guard) load(ctx context.Context) error {
 	if last.Boot != "" && last.Boot == g.checked.boot && last.SinceBoot <= g.checked.sinceBoot {
 		stop = g.checked.sinceBoot - last.SinceBoot
 	}
-	if g.confirmed, g.lagging = last.Confirmed, last.Lagging; !plausibleStop(stop) {
+	g.confirmed, g.lagging = last.Confirmed, last.Lagging
+	if !plausibleStop(stop) {
 		stop, g.lagging = 0, true
 	}
 	g.origin, g.opened = last.Steady.Add(stop-monotonic), monotonic

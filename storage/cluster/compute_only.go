@@ -125,7 +125,8 @@ func (n *Node) copyRoster(ctx context.Context) error {
 	n.refreshing.Lock()
 	defer n.refreshing.Unlock()
 	latest := n.Roster()
-	if n.saveRoster(latest); n.store.Store == nil {
+	n.saveRoster(latest)
+	if n.store.Store == nil {
 		return nil
 	}
 	keep := func(r *Roster) error {

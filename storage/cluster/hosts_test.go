@@ -77,7 +77,8 @@ func TestRestrictedNodesAreKnownOnDemand(t *testing.T) {
 		}
 		c.wantUp("after the start", "r3", true)
 		dials := c.net.Dials("r1", "r2", "r3")
-		if c.wantUp("at rest", "r1", true); c.net.Dials("r1", "r2", "r3") != dials {
+		c.wantUp("at rest", "r1", true)
+		if c.net.Dials("r1", "r2", "r3") != dials {
 			t.Errorf("%d connections were dialed at rest", c.net.Dials("r1", "r2", "r3")-dials)
 		}
 		if r := c.running["r2"]; len(r.Connected()) != 1 || r.Roster().Find("r1") != nil {
@@ -140,7 +141,8 @@ func TestConcurrentAdmissionsLeaveTheCommonPartUnchanged(t *testing.T) {
 			t.Errorf("revision %d, %d nodes, %d names, %d tokens; want %d, %d, %[6]d, %d", after, r.Size(), len(names),
 				len(r.Tokens()), before, hosts+4, 2*hosts)
 		}
-		if time.Sleep(10 * time.Second); len(c.running["b"].Down()) != hosts {
+		time.Sleep(10 * time.Second)
+		if len(c.running["b"].Down()) != hosts {
 			t.Errorf("%d nodes are down, want the %d that have never started", len(c.running["b"].Down()), hosts)
 		}
 	})

@@ -107,7 +107,8 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 		return nil, err
 	}
 	m := &a.Node
-	if m.State = Joining; m.ID == "" || m.Name == "" ||
+	m.State = Joining
+	if m.ID == "" || m.Name == "" ||
 		max(len(m.ID), len(m.Name), len(m.Address), len(m.Zone)) > maxNameLen {
 		return nil, errBadName
 	}
@@ -115,7 +116,8 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 		defer n.Refresh()
 	}
 	concerned := func(s *stored) {
-		if s.readAround(*m); a.Secret != nil {
+		s.readAround(*m)
+		if a.Secret != nil {
 			s.readInvitation(invitation{Hash: hashOf(a.Secret)}.row())
 		}
 	}

@@ -58,7 +58,8 @@ func (n *Node) followLiveness() {
 			if n.Calling(id) || !s.silent && (leader != n.ID() || time.Since(s.heard) < maxUnheard*n.cfg.Election) {
 				continue
 			}
-			if silent = append(silent, id); !n.isSilent(id) {
+			silent = append(silent, id)
+			if !n.isSilent(id) {
 				n.cfg.Logger.Warn("node does not respond", "node", id, "address", s.node.Address)
 			}
 		}
@@ -81,7 +82,8 @@ func (n *Node) probeSuspects(before map[string]*suspect) map[string]*suspect {
 			continue
 		}
 		if s := before[m.ID]; s != nil {
-			if s.node, now[m.ID] = m, s; s.silent || time.Since(s.probed) > 4*n.cfg.Election {
+			s.node, now[m.ID] = m, s
+			if s.silent || time.Since(s.probed) > 4*n.cfg.Election {
 				due = append(due, s)
 			}
 		} else {

@@ -140,7 +140,8 @@ func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) 
 		n.announce(ctx)
 		// A timeout also ends the handshakes, so on a slow network or machine no later attempt would get further.
 		err := n.check(ctx, shards, max(checkTimeout, n.cfg.Election*3/2))
-		switch release(); { // the other nodes with the store may be among those that wait
+		release()
+		switch { // the other nodes with the store may be among those that wait
 		case err == nil && n.cfg.Self.ComputeOnly:
 			if err := n.followShare(ctx); err != nil {
 				return err

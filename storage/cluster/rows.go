@@ -161,7 +161,8 @@ func (s *stored) readNamed(what string) (found bool) {
 // readAround reads all that Roster.put and Roster.update look at for a node.
 func (s *stored) readAround(m NodeInfo) {
 	s.readNamed(m.Address)
-	if s.readNamed(m.ID); s.hosts[m.ID].ID != "" {
+	s.readNamed(m.ID)
+	if s.hosts[m.ID].ID != "" {
 		s.readNamed(s.hosts[m.ID].Address)
 		return
 	}
@@ -245,7 +246,8 @@ func (s *stored) write(r *Roster, b *kv.Batch) {
 		if !i.ownRow {
 			continue
 		}
-		if delete(gone, i.row()); i != s.invitations[i.row()] {
+		delete(gone, i.row())
+		if i != s.invitations[i.row()] {
 			putJSON(b, i.row(), i)
 		}
 	}
@@ -348,7 +350,8 @@ func commitChange(
 		if err := change(r, b); err != nil {
 			return err
 		}
-		if s.write(r, b); len(b.Ops) == 0 {
+		s.write(r, b)
+		if len(b.Ops) == 0 {
 			return nil
 		}
 		if _, err := store.Commit(ctx, kv.Control, b); !errors.Is(err, kv.ErrConditionFailed) {

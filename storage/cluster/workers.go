@@ -131,7 +131,8 @@ func (n *Node) updateWorkers(ctx context.Context, missed map[string]int) error {
 	asking.Wait()
 	var workers []string
 	for i, m := range nodes {
-		if missed[m.ID]++; works[i] {
+		missed[m.ID]++
+		if works[i] {
 			delete(missed, m.ID)
 		}
 		if works[i] || missed[m.ID] < maxMissedPolls && slices.Contains(before, m.ID) {

@@ -44,7 +44,8 @@ func (c *testCluster) assignment(cutOff string) map[string][]kv.Shard {
 	}
 	maps.DeleteFunc(byNode, func(_ string, shards []kv.Shard) bool { return len(shards) == 0 })
 	all := slices.Concat(slices.Collect(maps.Values(byNode))...)
-	if slices.Sort(all); !slices.Equal(all, kv.IndexShards(wideStore{})) {
+	slices.Sort(all)
+	if !slices.Equal(all, kv.IndexShards(wideStore{})) {
 		c.t.Fatalf("the assignment is %v, want each shard once", byNode)
 	}
 	return byNode

@@ -54,7 +54,8 @@ func findRunning(paths []string) (working string) {
 	for _, path := range paths {
 		if c, err := net.DialUnix("unix", nil, announcement(path)); err == nil {
 			ok := trusted(c) && json.NewDecoder(io.LimitReader(c, 1<<16)).Decode(&working) == nil
-			if _ = c.Close(); ok && firstResponding([]string{working}) != "" {
+			_ = c.Close()
+			if ok && firstResponding([]string{working}) != "" {
 				return working
 			}
 		}

@@ -71,7 +71,8 @@ type Devices struct {
 func OpenDevices(ctx context.Context, dir *Dir, cfg DevicesConfig) (_ *Devices, err error) {
 	ds := &Devices{dir: dir, cfg: cfg, labeled: make(map[blobref.DeviceID][]string)}
 	for _, k := range dir.all() {
-		if id := blobref.DeviceID(k.label.ID); k.label.Region == dir.ID() {
+		id := blobref.DeviceID(k.label.ID)
+		if k.label.Region == dir.ID() {
 			ds.labeled[id] = append(ds.labeled[id], k.path)
 		}
 	}
@@ -84,7 +85,8 @@ func OpenDevices(ctx context.Context, dir *Dir, cfg DevicesConfig) (_ *Devices, 
 	}
 	c.Ring.Replicas, c.Pool.Logger = cmp.Or(cfg.Replicas, DefaultReplicas), cfg.Logger.With("part", "blobs")
 	c.Pool.MaxFragments = cfg.MaxUploads
-	if c.Ring.Coding.On = cfg.Replicas == 0; cfg.Coding != "" {
+	c.Ring.Coding.On = cfg.Replicas == 0
+	if cfg.Coding != "" {
 		if c.Ring.Coding, err = ring.ParseCoding(cfg.Coding); err != nil {
 			return nil, err
 		}
@@ -301,7 +303,8 @@ func (ds *Devices) followLabels(ctx context.Context) error {
 			ds.awaited.Store(d.ID, nil)
 		}
 	}
-	if ds.labeled = nil; len(moved) == 0 {
+	ds.labeled = nil
+	if len(moved) == 0 {
 		return nil
 	}
 	_, err := ds.Manager.Change(ctx, func(b *ring.Builder) (err error) {

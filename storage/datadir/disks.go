@@ -48,7 +48,8 @@ func (k *disk) hold(c io.Closer) {
 	k.mu.Lock()
 	closed := k.closed
 	k.held = append(k.held, c)
-	if k.mu.Unlock(); closed {
+	k.mu.Unlock()
+	if closed {
 		k.release()
 	}
 }
@@ -180,7 +181,8 @@ func (d *Dir) setFault(k *disk, err error) {
 	if !slices.ContainsFunc(d.disks, func(o *disk) bool { return o != k && o.current }) {
 		return
 	}
-	if k.current = false; !errors.Is(err, syscall.ENOSPC) {
+	k.current = false
+	if !errors.Is(err, syscall.ENOSPC) {
 		k.fault = err
 		k.calls.Add(1)
 		go func() { k.release(); k.calls.Add(-1) }() // so that the disk can be unmounted; this may hang with it

@@ -141,7 +141,8 @@ func RunKeyCommand(ctx context.Context, paths []string, s KeySettings) (k KeyCom
 	if k, err = unlock(old, secret, s.Passphrase); err != nil || off {
 		return KeyCommand{key: k.key}, err
 	}
-	if k.Failure = failure; failure == nil {
+	k.Failure = failure
+	if failure == nil {
 		k.wrapping.Command, k.wrapping.ByCommand = cmp.Or(s.Command,
 			k.wrapping.Command), wrappingKey(secret).seal(k.key)
 	}
@@ -179,7 +180,8 @@ func (d *Dir) UseKeyCommand(k KeyCommand) error {
 	if old != nil && k.key == nil {
 		return errors.New("the data directory has got a key command during this start; start again")
 	}
-	if d.secrets.Store(&to); k.key == nil {
+	d.secrets.Store(&to)
+	if k.key == nil {
 		return nil
 	}
 	if old == nil && k.wrapping != nil {

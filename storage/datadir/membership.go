@@ -65,7 +65,8 @@ func (d *Dir) Join(m *Membership, masterKeys [][]byte, files map[string][]byte) 
 		return fmt.Errorf("%s: %w", d.path, fs.ErrExist)
 	}
 	for _, name := range sharedFiles() {
-		if path := filepath.Join(d.path, name); files[name] != nil {
+		path := filepath.Join(d.path, name)
+		if files[name] != nil {
 			s, err := d.Secrets()
 			if err != nil {
 				return err

@@ -108,7 +108,8 @@ func (d *Dir) listenIn(k *disk) error {
 			}
 		})
 	}
-	if d.mu.Unlock(); l == nil {
+	d.mu.Unlock()
+	if l == nil {
 		return socket.Close()
 	}
 	k.hold(socket)

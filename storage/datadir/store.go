@@ -151,7 +151,8 @@ func (s *Store) logConfig(shards int, mustExist bool) local.Config {
 // OpenLog opens the store for the replicated logs of a node. If empty is set, it removes an existing one first.
 func (s *Store) OpenLog(empty bool) (*local.Store, error) {
 	c := s.logConfig(s.KV.Shards(), !empty && s.dir.Started() && !exists(s.dir.Log()+damagedSuffix))
-	if c.FS = s.mirror; empty {
+	c.FS = s.mirror
+	if empty {
 		if err := errors.Join(c.FS.RemoveAll(c.Dir), s.dir.save(func(path string) error {
 			return os.RemoveAll((&Dir{storePath: path}).ReplayedLog())
 		})); err != nil {

@@ -249,7 +249,8 @@ func (s *Store) attach(ctx context.Context, path string) bool {
 		return false
 	}
 	err := s.mirror.Attach(ctx, StoreDir(path))
-	if s.retryAt[path] = time.Now().Add(2 * time.Since(began)); err == nil { // a bad disk must not take all time
+	s.retryAt[path] = time.Now().Add(2 * time.Since(began))
+	if err == nil { // a bad disk must not take all time
 		s.cfg.Logger.Info("the store has an up-to-date copy", "data", path)
 	}
 	return err == nil

@@ -65,7 +65,8 @@ func inspectAll(paths []string) []contents {
 		}
 		return nil
 	}) {
-		if found[i] = (contents{path: paths[i], err: err}); !errors.Is(err, mirrorfs.ErrHangs) {
+		found[i] = (contents{path: paths[i], err: err})
+		if !errors.Is(err, mirrorfs.ErrHangs) {
 			found[i] = running[i]
 		}
 	}
@@ -211,7 +212,8 @@ func openHome(own []*disk, newest contents) (*Dir, error) {
 	var homes []*disk
 	var failure error
 	for i, err := range onEach(own, 1, (*disk).claim) {
-		if own[i].fault, failure = err, cmp.Or(failure, err); errors.Is(err, ErrInUse) {
+		own[i].fault, failure = err, cmp.Or(failure, err)
+		if errors.Is(err, ErrInUse) {
 			return nil, err
 		} else if err == nil {
 			homes = append(homes, own[i])

@@ -67,7 +67,8 @@ func (d *Decoder) WriteRange(ctx context.Context, w io.Writer, off, n int64) (do
 			}
 		}
 		k, err := w.Write(d.cells[index][within:][:min(left, n-done)])
-		if done += int64(k); err != nil {
+		done += int64(k)
+		if err != nil {
 			return done, err
 		}
 	}

@@ -127,7 +127,8 @@ func (e *Export) tryCut(ctx context.Context, checkpoint func() error) (still boo
 		if time.Now().After(end) {
 			return false, nil
 		}
-		if e.cut, called = heads, still; !still {
+		e.cut, called = heads, still
+		if !still {
 			peer.Sleep(ctx, 20*time.Millisecond) // let commits that had already begun finish
 		} else if err := checkpoint(); err != nil {
 			return false, err

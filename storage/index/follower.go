@@ -152,7 +152,8 @@ func (f *follower) write(ctx context.Context, rows []row) error {
 	for len(rows) > 0 {
 		b, revisions := new(kv.Batch), []kv.Index(nil)
 		for ; len(rows) > 0 && len(b.Ops) < pageRows && b.Len() < pageBytes; rows = rows[1:] {
-			if revisions = append(revisions, rows[0].revision); rows[0].revision == 0 {
+			revisions = append(revisions, rows[0].revision)
+			if rows[0].revision == 0 {
 				b.Delete([]byte(rows[0].key))
 			} else {
 				b.Put([]byte(rows[0].key), rows[0].value)

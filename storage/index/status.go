@@ -111,7 +111,8 @@ func (s *Store) checkDatabase(ctx context.Context) error {
 	}
 	for shard := 1; shard < Shards; shard++ { // after an outage, the database may come back as an older copy
 		current := heads != nil && heads[shard] >= recorded[shard]
-		if s.verified[shard].Store(current); !current && err == nil {
+		s.verified[shard].Store(current)
+		if !current && err == nil {
 			err = ErrOlder
 		}
 	}

@@ -77,7 +77,8 @@ func (s *Subscription) list(ctx context.Context, w Watcher) error {
 		}
 	})
 	err := s.List(ctx)
-	if stop(); !slow.Stop() {
+	stop()
+	if !slow.Stop() {
 		<-collected
 	}
 	return err
@@ -86,7 +87,8 @@ func (s *Subscription) list(ctx context.Context, w Watcher) error {
 func (s *Subscription) watch(ctx context.Context) (w Watcher, err error) {
 	if own := ShareOf(s.Store); own != nil {
 		for _, err = own.Sync(ctx); err == nil || errors.Is(err, ErrCompacted); {
-			if s.from = own.Index(); own.Covers(s.Prefix) {
+			s.from = own.Index()
+			if own.Covers(s.Prefix) {
 				w, err = own.Watch(s.from)
 			} else {
 				w, err = s.Store.Watch(ctx, Control, s.from)

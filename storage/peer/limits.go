@@ -80,7 +80,8 @@ func (a *methodAllowance) wait(ctx context.Context, size int) error {
 // readRequest reads the first frame of a call. Unless it fails, the caller must call done when the call has ended.
 func (n *Node) readRequest(c *Conn, multiplexed bool) (m Method, request []byte, done func(), err error) {
 	kind, size, err := c.readHeader()
-	if m, done = Method(kind), func() {}; err == nil && c.Restricted() {
+	m, done = Method(kind), func() {}
+	if err == nil && c.Restricted() {
 		done, err = n.reserve(c, m, size, multiplexed)
 		if size > callBytes {
 			defer c.Expect(arrivalTimeout)()

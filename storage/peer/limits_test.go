@@ -98,7 +98,8 @@ func TestFloodOfRestrictedNodeDelaysOnlyThatNode(t *testing.T) {
 		if took := time.Since(began); took != time.Millisecond {
 			t.Errorf("the call of another node took %v, want only the time of its handler", took)
 		}
-		if flood.Wait(); served.Load() > 520 || most.Load() != 3 {
+		flood.Wait()
+		if served.Load() > 520 || most.Load() != 3 {
 			t.Errorf("the flood got %d calls, %d at a time; want at most 520 and 3", served.Load(), most.Load())
 		}
 	})

@@ -88,7 +88,8 @@ func (l *link) watch() {
 		l.closeIdle(idleTimeout)
 		err := l.ping()
 		pause := l.n.cfg.Timeout / 8
-		if l.record(err); err != nil {
+		l.record(err)
+		if err != nil {
 			l.closeAll()
 			l.endSession(errNoResponse)
 			pause /= 2

@@ -88,7 +88,8 @@ func (l *link) currentSession() *session {
 	l.session.Store(s)
 	l.n.tasks.Go(func() {
 		s.end(s.run())
-		if s.failCalls(context.Cause(s.life)); context.Cause(s.life) != errUnused && !l.down.Load() {
+		s.failCalls(context.Cause(s.life))
+		if context.Cause(s.life) != errUnused && !l.down.Load() {
 			signal(l.suspect)
 		}
 	})
@@ -107,7 +108,8 @@ func (s *session) run() error {
 	l := s.link
 	ctx, cancel := context.WithTimeout(s.life, l.n.cfg.Timeout)
 	c, err := l.connect(ctx)
-	if cancel(); err != nil {
+	cancel()
+	if err != nil {
 		return err
 	}
 	defer c.Close()

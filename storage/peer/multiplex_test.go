@@ -45,7 +45,8 @@ func TestMultiplexedCallsShareOneConnection(t *testing.T) {
 				}
 			})
 		}
-		if all.Wait(); time.Since(start) != 3*time.Second {
+		all.Wait()
+		if time.Since(start) != 3*time.Second {
 			t.Errorf("600 calls of a second took %v, want three rounds", time.Since(start))
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
@@ -105,7 +106,8 @@ func TestCallsStandInForPingsAndASlowNodeIsNotDialedAgain(t *testing.T) {
 		}
 		call(3)
 		dials, writes := network.Dials("a"), network.Writes()
-		if call(20); network.Writes()-writes != 40 || !b.Calling("a") {
+		call(20)
+		if network.Writes()-writes != 40 || !b.Calling("a") {
 			t.Errorf("20 calls took %d writes, want 40; calling: %t", network.Writes()-writes, b.Calling("a"))
 		}
 		network.Cut(func(_, _ string) bool { return true })
@@ -114,12 +116,14 @@ func TestCallsStandInForPingsAndASlowNodeIsNotDialedAgain(t *testing.T) {
 		if err == nil || errors.Is(err, peer.ErrUnreachable) || time.Since(start) > 2500*time.Millisecond {
 			t.Errorf("a call that was sent to a node that hangs: %v after %v", err, time.Since(start))
 		}
-		if time.Sleep(15 * time.Second); a.Up("b") || b.Calling("a") {
+		time.Sleep(15 * time.Second)
+		if a.Up("b") || b.Calling("a") {
 			t.Errorf("while nothing arrives, up: %t, calling: %t", a.Up("b"), b.Calling("a"))
 		}
 		network.Cut(nil)
 		a.AwaitUp(t.Context(), "b")
-		if call(1); network.Dials("a") != dials {
+		call(1)
+		if network.Dials("a") != dials {
 			t.Errorf("%d further connections were dialed, want none", network.Dials("a")-dials)
 		}
 	})

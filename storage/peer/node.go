@@ -334,10 +334,12 @@ func (n *Node) serve(raw net.Conn, known func()) {
 			return // frames of the call may be unread
 		}
 		err = c.respond(frameData, response)
-		if done(); err != nil || c.nodeID == "" {
+		done()
+		if err != nil || c.nodeID == "" {
 			return
 		}
-		if c.freeResponse(); m == multiplex {
+		c.freeResponse()
+		if m == multiplex {
 			n.serveMultiplexed(c)
 			return
 		}

@@ -63,7 +63,8 @@ func (l *link) retire() {
 	if l.used.Load() {
 		return
 	}
-	if l.endSession(errUnused); l.n.links[l.id] == l && l.n.addressOnDemand(l.id) != "" {
+	l.endSession(errUnused)
+	if l.n.links[l.id] == l && l.n.addressOnDemand(l.id) != "" {
 		l.cancel()
 		delete(l.n.links, l.id)
 	}

@@ -111,7 +111,8 @@ func TestCallersShareConnectionsWhenConcurrent(t *testing.T) {
 				}
 			})
 		}
-		if all.Wait(); connections.Load() > 50 {
+		all.Wait()
+		if connections.Load() > 50 {
 			t.Errorf("100 short calls have taken %d connections", connections.Load())
 		}
 	})

@@ -100,7 +100,8 @@ func (p *pending) drop(source netip.Addr, number uint64) {
 	if p.count--; p.count >= crowd {
 		p.crowded = time.Now()
 	}
-	if p.bySource[source] = rest; len(rest) == 0 {
+	p.bySource[source] = rest
+	if len(rest) == 0 {
 		delete(p.bySource, source)
 	}
 }
@@ -134,7 +135,8 @@ func sourcesOf(nodes map[string]Trusted) map[netip.Addr]bool {
 	all := make(map[netip.Addr]bool, len(nodes))
 	for _, m := range nodes {
 		if ip := ipOf(m.Address); ip.IsValid() && !m.Removed {
-			if all[ip] = true; ip.IsLoopback() { // Linux dials all of 127.0.0.0/8 from one address
+			all[ip] = true
+			if ip.IsLoopback() { // Linux dials all of 127.0.0.0/8 from one address
 				all[netip.AddrFrom4([4]byte{127, 0, 0, 1})] = true
 			}
 		}

@@ -37,7 +37,8 @@ func (l *link) watchQuietly(pings Pings) {
 		timeout *= tolerance
 	}
 	err := l.pingMultiplexed(timeout)
-	if l.record(err); err == nil {
+	l.record(err)
+	if err == nil {
 		l.heard.Store(l.n.uptime())
 		l.backoff = 0
 		return

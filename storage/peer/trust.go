@@ -127,7 +127,8 @@ func (n *Node) examine(c *Conn, certs []*x509.Certificate) error {
 	for {
 		t := n.trust.Load()
 		v := t.examine(certs, n.identity.authority) // without the lock, because anybody can cause this work
-		if c.verdict.Store(&v); v.refusal != nil {
+		c.verdict.Store(&v)
+		if v.refusal != nil {
 			return v.refusal
 		}
 		n.trusting.Lock()

@@ -140,7 +140,8 @@ func TestComputeOnlyNodeCannotDeclareOthersRemoved(t *testing.T) {
 		host, caller := open(t, &network, "host", "host", nil), open(t, &network, "storing", "storing", nil)
 		host.SetNodes(nil, []string{"storing"})
 		caller.SetNodes(map[string]string{"host": "host"}, nil)
-		if time.Sleep(2 * time.Second); caller.Removed() {
+		time.Sleep(2 * time.Second)
+		if caller.Removed() {
 			t.Error("the node believes a compute-only node that it was removed")
 		}
 	})

@@ -20,7 +20,8 @@ func TestOnlyAProcessOfThisNamespaceCountsAsEnded(t *testing.T) {
 	if h.gone() {
 		t.Error("this process counts as ended")
 	}
-	if h.PID = math.MaxInt32; !h.gone() {
+	h.PID = math.MaxInt32
+	if !h.gone() {
 		t.Error("a process that does not exist counts as running")
 	}
 	h.Boot = strings.TrimSpace(string(testutil.MustGet(os.ReadFile("/proc/sys/kernel/random/boot_id"))(t)))
@@ -45,7 +46,8 @@ func TestWorkEndsBeforeAnotherMayTakeItsLock(t *testing.T) {
 		service := new(silentService)
 		client := testutil.MustGet(minio.New("s3.test", &minio.Options{Region: "r", Transport: service}))(t)
 		held, unlock := (&bucket{client: client, name: "backups"}).hold(t.Context(), holder{})
-		if time.Sleep(lockStale); held.Err() == nil {
+		time.Sleep(lockStale)
+		if held.Err() == nil {
 			t.Error("the lock counts as held, although its renewal hangs")
 		}
 		if err := unlock(); err == nil || service.deletes.Load() != 0 {

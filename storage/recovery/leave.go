@@ -200,7 +200,8 @@ func (l *leaving) salvage(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if logs = append(logs, log); dir != l.dir {
+		logs = append(logs, log)
+		if dir != l.dir {
 			states = append(states, dir.Store(), dir.DamagedStore())
 		}
 	}
@@ -340,7 +341,8 @@ func removeOthers(ctx context.Context, state *local.Store, self string) error {
 	return cluster.ChangeRoster(ctx, state, func(r *cluster.Roster) error {
 		r.Invitations = nil
 		for i, m := range r.Nodes {
-			if r.Nodes[i].State = cluster.Removed; m.ID == self {
+			r.Nodes[i].State = cluster.Removed
+			if m.ID == self {
 				r.Nodes[i].State = cluster.Active
 			}
 		}

@@ -58,7 +58,8 @@ func (r *Repairer) audit(ctx context.Context, all bool) (sum AuditResult, _ erro
 			sum.Blobs + res.Blobs, sum.Bytes + res.Bytes, sum.Corrupt + res.Corrupt, sum.Repaired + res.Repaired,
 			sum.Unrepairable + res.Unrepairable, sum.Unreadable + res.Unreadable,
 		}
-		if lost += max(p.Damaged, p.Walk.Damaged); complete {
+		lost += max(p.Damaged, p.Walk.Damaged)
+		if complete {
 			completed++
 		}
 		return nil

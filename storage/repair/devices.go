@@ -223,7 +223,8 @@ func (m *Manager) Converged(version uint64) {
 	defer cancel()
 	errRest := errors.New("nothing to move")
 	_, err := m.changeIf(ctx, func(b *ring.Builder) error {
-		if b.Settle(); m.Ring() != rg || rg.Report().Misplaced == 0 {
+		b.Settle()
+		if m.Ring() != rg || rg.Report().Misplaced == 0 {
 			return errRest
 		}
 		return nil

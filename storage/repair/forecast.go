@@ -113,14 +113,16 @@ func (c *census) count(rg *ring.Ring) {
 		device, _ := rg.Device(id)
 		for g, d := range digests {
 			g.Fragment.Index = 0
-			if most[g] = larger(most[g], d); device.State != ring.Failed {
+			most[g] = larger(most[g], d)
+			if device.State != ring.Failed {
 				all[g] = sum(all[g], d)
 			}
 		}
 	}
 	for g, d := range most {
 		width := int64(cmp.Or(g.Fragment.Code.Width(), rg.Replicas()))
-		if d = larger(d, blob.Digest{Blobs: all[g].Blobs / width, Bytes: all[g].Bytes / width}); g.Large {
+		d = larger(d, blob.Digest{Blobs: all[g].Blobs / width, Bytes: all[g].Bytes / width})
+		if g.Large {
 			c.codes[g.Fragment.Code] += d.Bytes
 		}
 		g.Fragment = blobref.Fragment{}
@@ -181,7 +183,8 @@ func (c *census) forecast(rg *ring.Ring, spaceOf func(ring.Device) int64) (f For
 		if grows {
 			d.Usable -= total / 10
 		}
-		if d.Usable = max(d.Usable, 1); total == 0 {
+		d.Usable = max(d.Usable, 1)
+		if total == 0 {
 			d.Usable = 0
 		}
 		for g, digest := range held {

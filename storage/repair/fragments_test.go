@@ -287,7 +287,8 @@ func TestUploadsBeyondTheLimitOfFragmentsAreEncodedLater(t *testing.T) {
 	data := body(1, blobref.MinCoded)
 	ref := mc.mustPut(data)
 	stalled.Abort()
-	if mc.quiet(); mc.verified(ref).Count(blobref.Code{}) != 3 || mc.rep.Counters().DamageReports.Load() == 0 {
+	mc.quiet()
+	if mc.verified(ref).Count(blobref.Code{}) != 3 || mc.rep.Counters().DamageReports.Load() == 0 {
 		t.Errorf("the second upload is on %v, want three replicas and a report", mc.verified(ref))
 	}
 	mc.settle()

@@ -112,7 +112,8 @@ func (s *orphanSearch) check(ctx context.Context, at blobpool.Location, owner bl
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.result.Checked += checked; err != nil {
+	s.result.Checked += checked
+	if err != nil {
 		s.result.Unknown++
 	} else if !used && len(s.candidates) < maxCandidates {
 		if s.candidates == nil {
@@ -239,7 +240,8 @@ func (r *Repairer) LoadHeldOrphans(ctx context.Context) error {
 func (r *Repairer) holdOrphans(ctx context.Context, bodies int64) error {
 	if r.store != nil && bodies != r.counters.OrphansHeld.Load() {
 		var b kv.Batch
-		if row := HeldOrphansPrefix + r.cfg.Node; bodies == 0 {
+		row := HeldOrphansPrefix + r.cfg.Node
+		if bodies == 0 {
 			b.Delete([]byte(row))
 		} else {
 			b.Put([]byte(row), kv.EncodeCounter(bodies))

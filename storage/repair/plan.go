@@ -106,10 +106,12 @@ func (pl planner) plan(have blobpool.Locations) plan {
 	p.write, p.blocked = pl.missing(keep, have)
 	if !code.IsZero() && (degraded || p.blocked > 0) { // a conversion could not be finished
 		possible := slices.Concat(have.WithCode(code), p.write)
-		switch replicas := blobpool.ReplicaPlacement(rg, ref); {
+		replicas := blobpool.ReplicaPlacement(rg, ref)
+		switch {
 		case have.Count(blobref.Code{}) > 0:
 			write, blocked := pl.missing(replicas, have)
-			if p.write = write; degraded {
+			p.write = write
+			if degraded {
 				keep, p.blocked = append(keep, replicas...), blocked
 			}
 		case !have.WithCode(code).Readable() && possible.Tolerates(rg) < p.tolerates:

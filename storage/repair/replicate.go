@@ -120,7 +120,8 @@ func (ps *pass) run(ctx context.Context) {
 
 // repair calls place, in the background if that has to read or write.
 func (ps *pass) repair(ctx context.Context, h holders, next plan, count bool, pace *pacer) {
-	switch size := h.have[0].Ref.Blob().Size; {
+	size := h.have[0].Ref.Blob().Size
+	switch {
 	case ps.outdated(ctx):
 	case len(next.write)+len(next.replacements(h.have)) == 0:
 		ps.place(ctx, h, next, count)
@@ -226,7 +227,8 @@ func (r *Repairer) rebuild(ctx context.Context, from, to blobpool.Locations) (do
 	for pause := 10 * time.Millisecond; ; pause *= 4 {
 		var written blobpool.Locations
 		written, err = r.pool.Rebuild(ctx, from, to.Without(done...))
-		if done = append(done, written...); !errors.Is(err, blob.ErrBusy) || pause > time.Second || !sleep(ctx, pause) {
+		done = append(done, written...)
+		if !errors.Is(err, blob.ErrBusy) || pause > time.Second || !sleep(ctx, pause) {
 			break
 		}
 	}

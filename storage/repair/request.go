@@ -69,7 +69,8 @@ func (m *Manager) Propose(
 		}
 		return nil
 	})
-	if p.Forecast.Fits = true; err != nil || old == nil {
+	p.Forecast.Fits = true
+	if err != nil || old == nil {
 		return p, err
 	}
 	p.Forecast = m.forecast(&c, p.Ring)
@@ -79,7 +80,8 @@ func (m *Manager) Propose(
 
 // forecast returns the forecast for the last step of a ring.
 func (m *Manager) forecast(c *census, rg *ring.Ring) Forecast {
-	if b := rg.Edit(); len(c.blobs) > 0 {
+	b := rg.Edit()
+	if len(c.blobs) > 0 {
 		b.Finish()
 		last, _, _ := b.Build(time.Now(), 1) // a ring that exists can be built
 		rg = cmp.Or(last, rg)

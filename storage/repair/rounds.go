@@ -35,7 +35,8 @@ func (w *rounds) run(ctx context.Context, interval time.Duration, f func(context
 	err := f(ctx)
 	further.Stop()
 	note(err)
-	if w.took = time.Since(began); err == nil || ctx.Err() != nil {
+	w.took = time.Since(began)
+	if err == nil || ctx.Err() != nil {
 		return interval
 	}
 	w.counters.Errors.Add(1)

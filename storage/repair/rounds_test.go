@@ -17,7 +17,8 @@ type failedRounds struct {
 }
 
 func (f *failedRounds) NoteRound(_ string, err error) {
-	if f.Add(1); err == nil {
+	f.Add(1)
+	if err == nil {
 		f.Store(0)
 	}
 }
@@ -35,7 +36,8 @@ func TestFailedRoundIsReportedUntilAnEarlyRetryGetsFurther(t *testing.T) {
 		})
 		time.Sleep(time.Until(repaired))
 		before := failed.Load()
-		if time.Sleep(time.Minute); before != 2 || failed.Load() != 0 {
+		time.Sleep(time.Minute)
+		if before != 2 || failed.Load() != 0 {
 			t.Errorf("got %d failures during the fault and %d after it, want 2 and 0", before, failed.Load())
 		}
 	})

@@ -86,7 +86,8 @@ func newMachineAt(t testing.TB, root string, devices, replicas int) *machine {
 func (mc *machine) newDisk(path string) ring.Device {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
-	if mc.disks[path] = vfs.FS(vfs.NewMem()); mc.root != "" {
+	mc.disks[path] = vfs.FS(vfs.NewMem())
+	if mc.root != "" {
 		mc.disks[path] = vfs.Default
 	}
 	return ring.Device{Name: path, Hint: path, Node: "n", Zone: "z", Weight: 1}

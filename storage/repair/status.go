@@ -72,7 +72,8 @@ func (p *PassResult) Add(o PassResult) {
 // count adds blobs that have a plan.
 func (p *PassResult) count(next plan, blobs int64) {
 	p.Left += blobs * int64(len(next.write)+next.blocked)
-	if p.Tolerates = min(p.Tolerates, next.tolerates); next.short {
+	p.Tolerates = min(p.Tolerates, next.tolerates)
+	if next.short {
 		p.Short += blobs
 	}
 	if next.needsSpace {
@@ -120,7 +121,8 @@ func (m *progressMeter) expect(blobs, bytes int64) {
 func (m *progressMeter) begin(next plan) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.now.Restoring, m.now.Tolerates = next.priority() < movePriority, next.tolerates; m.started.IsZero() {
+	m.now.Restoring, m.now.Tolerates = next.priority() < movePriority, next.tolerates
+	if m.started.IsZero() {
 		m.started = time.Now()
 	}
 }

@@ -108,7 +108,8 @@ func (ps *pass) assess(ctx context.Context, p *partition) (priorities map[int]bo
 	counts := ps.noCounts()
 	note := func(have blobpool.Locations, blobs, bytes int64) {
 		next := ps.plan(have)
-		if counts.count(next, blobs); !next.idle() || next.tolerates < 0 {
+		counts.count(next, blobs)
+		if !next.idle() || next.tolerates < 0 {
 			priorities[next.priority()] = true
 		}
 		if len(next.write) > 0 {

@@ -40,7 +40,8 @@ func TestPassDoesNotAskAnUnavailableNodeForEachPartition(t *testing.T) {
 				near := testutil.MustGet(network.Node("n", time.Minute))(t)
 				far := testutil.MustGet(network.Node("far", time.Minute))(t) // serves no devices
 				t.Cleanup(func() { near.Close(); far.Close() })
-				if near.SetNodes(map[string]string{"far": "far"}, nil); state == "stopped" {
+				near.SetNodes(map[string]string{"far": "far"}, nil)
+				if state == "stopped" {
 					far.Close()
 				}
 				mc := newMachine(t, 3, 3)

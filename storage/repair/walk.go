@@ -53,11 +53,13 @@ func (l *walkLock) background(ctx context.Context, run func(context.Context) err
 	}
 	free := l.running.TryLock()
 	l.interrupt = cancel
-	if l.mu.Unlock(); !free {
+	l.mu.Unlock()
+	if !free {
 		return nil
 	}
 	defer l.running.Unlock()
-	if err := run(ctx); ctx.Err() == nil {
+	err := run(ctx)
+	if ctx.Err() == nil {
 		return err
 	}
 	return nil

@@ -40,7 +40,8 @@ func TestScrubResumesAfterARestart(t *testing.T) {
 		t.Errorf("the scrub has read %d blobs before the restart and %d after it, want %d in all", first, rest, blobs)
 	}
 	mc.stop()
-	if mc.start(); !verified() {
+	mc.start()
+	if !verified() {
 		t.Error("the time of the scrub is lost in a restart")
 	}
 }

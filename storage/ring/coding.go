@@ -124,7 +124,8 @@ func (r *Ring) Tolerates(usable map[blobref.DeviceID]bool) int {
 	}
 	least := r.width
 	for p := range blobref.Partition(r.Partitions()) {
-		if least = min(least, count(r.Devices(p))-1); !r.code.IsZero() {
+		least = min(least, count(r.Devices(p))-1)
+		if !r.code.IsZero() {
 			least = min(least, count(r.FragmentDevices(p))-int(r.code.Data))
 		}
 	}

@@ -148,7 +148,8 @@ func decodeBody(b []byte) (*Ring, error) {
 	d := decoder{b: b}
 	r := new(Ring)
 	f := d.byte()
-	if r.paused = f&pausedBit != 0; f&^pausedBit == codedFormat {
+	r.paused = f&pausedBit != 0
+	if f&^pausedBit == codedFormat {
 		r.coding = Coding{On: true, Code: blobref.Code{Data: d.byte(), Parity: d.byte()}}
 		r.code = blobref.Code{Data: d.byte(), Parity: d.byte()}
 	}

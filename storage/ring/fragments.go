@@ -64,7 +64,8 @@ func (l *fragmentLayout) subtractShares() {
 				func(t *tier, share float64) { t.share = share })
 		})
 	for i, d := range r.devices {
-		if t := domains[r.domains.of[i]]; d.Takes() {
+		t := domains[r.domains.of[i]]
+		if d.Takes() {
 			l.over[i] -= float64(r.Partitions()) * t.share * d.Weight / t.weight
 		}
 	}
@@ -137,7 +138,8 @@ func (l *fragmentLayout) complete(d int, occupied map[blobref.Partition]bool) {
 	share, has := -l.over[d], 0.0
 	for i, holder := range l.table {
 		if holder == d {
-			if share++; occupied[blobref.Partition(i/l.width)] {
+			share++
+			if occupied[blobref.Partition(i/l.width)] {
 				has++
 			}
 		}
@@ -179,7 +181,8 @@ func (b *Builder) placeFragments(next *Ring, rng *rand.Rand) {
 		}
 	}
 	for p := range next.Partitions() {
-		if row := l.row(p); !same { // the same devices as far as possible, because readers look there first
+		row := l.row(p)
+		if !same { // the same devices as far as possible, because readers look there first
 			rng.Shuffle(len(row), func(i, j int) { row[i], row[j] = row[j], row[i] })
 		}
 		l.fill(p, rng, func(_ int, d *Device) bool { return d.Takes() })

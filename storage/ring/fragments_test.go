@@ -40,7 +40,8 @@ func changeCoded(t *testing.T, r *ring.Ring, change func(*ring.Builder) error) (
 			!slices.Equal(r.FragmentDevices(1), next.FragmentDevices(1)) {
 			t.Fatal("the decoded ring differs")
 		}
-		if moves += len(plan.FragmentMoves); step > 0 && len(plan.FragmentMoves) == 0 {
+		moves += len(plan.FragmentMoves)
+		if step > 0 && len(plan.FragmentMoves) == 0 {
 			return r, moves
 		}
 		b = r.Edit()

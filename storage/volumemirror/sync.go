@@ -68,7 +68,8 @@ func (s *Set) Sync(ctx context.Context, c *peer.Conn, equal []string, inSync Rec
 func (s *Set) connect(ctx context.Context, c *peer.Conn) error {
 	done := c.Expect(responseTimeout)
 	_, err := c.Receive(nil)
-	if done(); err != nil {
+	done()
+	if err != nil {
 		return err
 	}
 	return s.locked(ctx, func() error {

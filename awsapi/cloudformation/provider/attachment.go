@@ -88,7 +88,8 @@ func byCalls(items, parent, value, read, add, remove string) attachment {
 		},
 		get: func(j *job, place object) any { return first(j.with(place, read)) },
 		put: func(j *job, place object, value any) {
-			if place["Value"] = value; value == nil {
+			place["Value"] = value
+			if value == nil {
 				j.with(place, remove)
 			} else {
 				j.with(place, add)

@@ -178,7 +178,8 @@ func deriveBucket(j *job, p object) {
 	}
 	// Templates from before 2023 give an ACL without enabling ACLs.
 	acl := strings.ToLower(innerCapital.ReplaceAllString(text(p["AccessControl"]), "-$0"))
-	if p["AccessControl"] = nil; acl != "" && !among(acl, "private bucket-owner-full-control bucket-owner-read") {
+	p["AccessControl"] = nil
+	if acl != "" && !among(acl, "private bucket-owner-full-control bucket-owner-read") {
 		p["AccessControl"] = acl
 		p["OwnershipControls"] = either(p["OwnershipControls"],
 			object{"Rules": object{"ObjectOwnership": "ObjectWriter"}})

@@ -104,7 +104,8 @@ func (r cdkResource) check(t *template.Template, logicalID string, spec *stack.S
 // asFunction calls f with the role of the function that the ServiceToken names.
 func (j *job) asFunction(f func(*job)) {
 	function, err := j.provider.stacks.Resource(j.ctx, j.Stack, after(j.given["ServiceToken"], "-"))
-	if j.err = err; function == nil || function.Current == nil {
+	j.err = err
+	if function == nil || function.Current == nil {
 		j.fail("The function of the ServiceToken does not exist.")
 		return
 	}
@@ -135,7 +136,8 @@ func (j *job) asRole(action, function string, role any, f func(*job)) {
 	if errs.KindOf(err) == errs.Denied {
 		err = template.Invalid("The role defined for the function cannot be assumed by Lambda.")
 	}
-	if j.err = err; err == nil {
+	j.err = err
+	if err == nil {
 		j.Who = session.Principal
 		j.Who.Facts = iam.RequestKeys{"aws:requestedregion": {env.Region}, "aws:securetransport": {"true"}}
 		f(j)

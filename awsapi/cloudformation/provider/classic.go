@@ -98,7 +98,8 @@ func deriveClassic(j *job, p object) {
 func applyPolicies(j *job) {
 	bind := func(binding, names any, options string) {
 		in, action := copyOf(document(get(binding, "Key"))), "SetLoadBalancerPoliciesOfListener"
-		if in["PolicyNames"] = names; in["InstancePort"] != nil {
+		in["PolicyNames"] = names
+		if in["InstancePort"] != nil {
 			action = "SetLoadBalancerPoliciesForBackendServer"
 		}
 		j.with(in, action+classic+"*=item "+options)

@@ -33,7 +33,8 @@ func (p *Provider) customResource() *stack.Type {
 		NoSecrets: true,
 		Prepare:   p.step(nil, func(j *job) { j.Memo[memoTopic] = text(j.given["ServiceToken"]) }),
 		Create: p.step(nil, func(j *job) {
-			if j.request("Create"); j.err == nil {
+			j.request("Create")
+			if j.err == nil {
 				name(j)
 			}
 		}),
@@ -67,7 +68,8 @@ func asStrings(v any) any {
 
 // request publishes the request of the step, unless that has been done.
 func (j *job) request(kind string) {
-	if j.AddSecret(j.StepID); j.Memo[memoSent] == j.StepID {
+	j.AddSecret(j.StepID)
+	if j.Memo[memoSent] == j.StepID {
 		return
 	}
 	message := object{
@@ -94,7 +96,8 @@ func (j *job) request(kind string) {
 // ask returns the provider's response, also if that reports a failure.
 func (j *job) ask(kind string) any {
 	var all []stack.Signal
-	if j.request(kind); j.err == nil {
+	j.request(kind)
+	if j.err == nil {
 		all, j.err = j.provider.stacks.Signals(j.ctx, j.Stack, j.Token)
 	}
 	if s := signalOf(all, j.StepID); s != nil {
@@ -134,7 +137,8 @@ func (j *job) applyCustom() {
 	}
 	j.Replaced, j.ID = id != j.ID, id
 	j.Attributes, j.Confidential = copyOf(get(response, "Data")), nil
-	if delete(j.Attributes, ""); isSet(get(response, "NoEcho")) {
+	delete(j.Attributes, "")
+	if isSet(get(response, "NoEcho")) {
 		j.Confidential = template.Names(j.Attributes)
 	}
 }

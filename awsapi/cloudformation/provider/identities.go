@@ -224,7 +224,8 @@ func inlinePolicy(j *job, place object) any {
 
 func putInlinePolicy(j *job, place object, policy any) {
 	action := "Put"
-	if place["PolicyDocument"] = policy; policy == nil {
+	place["PolicyDocument"] = policy
+	if policy == nil {
 		action = "Delete"
 	}
 	j.with(place, naming(text(place["Kind"]), action+"%Policy *=item %Name={item.Name}")[0])

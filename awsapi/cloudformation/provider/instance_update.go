@@ -299,7 +299,8 @@ func (u *instanceUpdate) updateProfile() {
 	filters := slices.Concat(where("instance-id", u.ID), where("state", "associated"))
 	have := head(fetch[ec2.DescribeIamInstanceProfileAssociationsResult](u.job,
 		&ec2.DescribeIamInstanceProfileAssociationsRequest{Filters: filters}).IamInstanceProfileAssociations)
-	switch profile := profileSpecification(want); {
+	profile := profileSpecification(want)
+	switch {
 	case have != nil && *want == "":
 		u.call(&ec2.DisassociateIamInstanceProfileRequest{AssociationId: have.AssociationId})
 	case have != nil:

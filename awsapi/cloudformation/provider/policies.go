@@ -27,7 +27,8 @@ const (
 func (p *Provider) step(kind *resource, f func(*job)) stack.Step {
 	return func(ctx context.Context, r *stack.Request) error {
 		j := p.newJob(ctx, r)
-		if j.given = r.Properties; kind != nil {
+		j.given = r.Properties
+		if kind != nil {
 			j.kind = kind
 		}
 		if r.Previous != nil {

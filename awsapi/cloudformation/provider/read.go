@@ -50,10 +50,13 @@ func (j *job) description(more calls) object {
 	for _, member := range parseCall("", " "+j.kind.view).members {
 		if name, hidden := strings.CutPrefix(member[0], "-"); hidden {
 			delete(d, name)
-		} else if v := j.expand(member[1], d); strings.Contains(name, ".") {
-			set(d, name, v)
 		} else {
-			d[name] = v
+			v := j.expand(member[1], d)
+			if strings.Contains(name, ".") {
+				set(d, name, v)
+			} else {
+				d[name] = v
+			}
 		}
 	}
 	return d
@@ -113,7 +116,8 @@ func (j *job) observed() object {
 // ownTags returns tags as a list, without the reserved ones.
 func ownTags(v any) any {
 	return mapItems(pairs(v), func(tag object) any {
-		if rename(tag, "TagKey=Key TagValue=Value"); tags.IsReserved(text(tag["Key"])) {
+		rename(tag, "TagKey=Key TagValue=Value")
+		if tags.IsReserved(text(tag["Key"])) {
 			return nil
 		}
 		return tag

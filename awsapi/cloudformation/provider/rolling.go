@@ -239,7 +239,8 @@ func (r *roller) usualCapacity() int {
 func (r *roller) awaitMembers() {
 	launched, active := 0, 0
 	for _, m := range r.members() {
-		if launched += weightOf(m); inService(m) || slices.Contains(r.Known, idOf(m)) {
+		launched += weightOf(m)
+		if inService(m) || slices.Contains(r.Known, idOf(m)) {
 			active += weightOf(m)
 		}
 	}
@@ -289,7 +290,8 @@ func (r *roller) judgeBatch() {
 		}
 	}
 	silent, over := len(r.Awaited)-len(passed)-failed, r.Elapsed-r.Since >= pause
-	if r.Suspects = except(r.Suspects, passed); silent > 0 && over && r.err == nil {
+	r.Suspects = except(r.Suspects, passed)
+	if silent > 0 && over && r.err == nil {
 		r.note("Failed to receive %d resource signal(s) for the current batch. Each resource signal timeout is "+
 			"counted as a FAILURE.", silent)
 		failed += silent
@@ -322,7 +324,8 @@ func (r *roller) planBatch(old []any) {
 	case spare < n && pendingIn(r.members()) > 0 && r.Elapsed-r.Since < readyTime:
 		return // more instances are on their way
 	case spare < n && r.desired() < most:
-		if r.Grow = min(most, r.desired()+n-spare); r.Desired == nil {
+		r.Grow = min(most, r.desired()+n-spare)
+		if r.Desired == nil {
 			r.Desired = new(r.desired())
 		}
 		r.note("Temporarily setting autoscaling group DesiredCapacity to %d.", r.Grow)
@@ -340,7 +343,8 @@ func (r *roller) finish() {
 	if r.Desired != nil {
 		r.setCapacity(r.usualCapacity())
 	}
-	if r.onProcesses("ResumeProcesses"); r.err != nil {
+	r.onProcesses("ResumeProcesses")
+	if r.err != nil {
 		return
 	}
 	if r.Simulated {

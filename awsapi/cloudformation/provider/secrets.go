@@ -31,7 +31,8 @@ func secretTypes() resources {
 				}
 			},
 			settle: func(j *job) {
-				if j.Confidential = nil; text(j.Shown()["Value"]) != text(j.given["Value"]) {
+				j.Confidential = nil
+				if text(j.Shown()["Value"]) != text(j.given["Value"]) {
 					j.Confidential = []string{"Value"}
 				}
 			},

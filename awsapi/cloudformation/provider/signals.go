@@ -252,7 +252,8 @@ func (j *job) awaitCondition() {
 		if errs.KindOf(err) == errs.Denied || err == nil && (r.Type != handleType || to.stack.Account != st.Account) {
 			err = template.Invalid("The Handle must be a WaitConditionHandle of this account.")
 		}
-		if j.err = err; err != nil {
+		j.err = err
+		if err != nil {
 			return
 		}
 		st, token = to.stack, r.Subject().Token

@@ -35,7 +35,8 @@ func (t typed[P, D]) resource(r resource) *resource {
 	r.construct = func(j *job) string { return t.create(j, desired[P](j)) }
 	r.deleting = func(j *job) { t.remove(j, stored[P](j, j.given)) }
 	r.apply = func(j *job) {
-		switch want := desired[P](j); {
+		want := desired[P](j)
+		switch {
 		case j.err != nil:
 		case j.Previous != nil:
 			t.update(j, stored[P](j, j.old), want)

@@ -53,7 +53,8 @@ func (c *Call) FindNamed() (named Named, missing error) {
 			} else {
 				c.Resource, err = c.Find(p.kind, arn)
 			}
-			if named[arn], missing = nil, cmp.Or(missing, err); err == nil {
+			named[arn], missing = nil, cmp.Or(missing, err)
+			if err == nil {
 				named[arn] = *c.Resource.Tags()
 			}
 		}

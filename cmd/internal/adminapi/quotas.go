@@ -70,7 +70,8 @@ func (h *handler) setAccountQuota(ctx context.Context, q *Quota) error {
 	var reset []quota.Name
 	if len(q.Set) == 0 {
 		for name, limit := range (quota.Limits{quota.Objects: q.MaxObjects, quota.Bytes: q.MaxBytes}) {
-			if reset = append(reset, name); limit != 0 {
+			reset = append(reset, name)
+			if limit != 0 {
 				limits[name] = limit
 			}
 		}

@@ -68,7 +68,8 @@ func (h *handler) changeSharing(r *http.Request) (any, error) {
 	if err := readJSON(r, &c); err != nil {
 		return nil, err
 	}
-	switch ctx, id := r.Context(), r.PathValue("id"); r.PathValue("verb") {
+	ctx, id := r.Context(), r.PathValue("id")
+	switch r.PathValue("verb") {
 	case "share":
 		return nil, h.Regions.Share(ctx, id)
 	case "follow":

@@ -96,7 +96,8 @@ func parseLimits(given []string) (map[string]*int64, error) {
 		if !ok {
 			return nil, fmt.Errorf("%q: want NAME=LIMIT with one of %v", arg, services.Quotas())
 		}
-		if all[text] = nil; value == "default" {
+		all[text] = nil
+		if value == "default" {
 			continue
 		}
 		limit, err := config.ParseLimit(name, value)

@@ -32,7 +32,8 @@ accounts replicate to one target, each replica's key is prefixed with its accoun
 an account that was the target's only user at first: its replicas keep their original keys.`,
 		Args: args(1, "NAME"),
 		RunE: func(c *cobra.Command, a []string) error {
-			if t.Name = a[0]; all {
+			t.Name = a[0]
+			if all {
 				t.Accounts = []string{"*"}
 			}
 			return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error { return cl.PutTarget(ctx, t) })

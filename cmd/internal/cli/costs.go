@@ -109,7 +109,8 @@ func writeUsageTable(out io.Writer, r *usage.Report) error {
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	row := func(account, service, usageType, quantity, unit, cost string) {
-		if fmt.Fprintf(w, "%s\t%s\t%s\t%16s\t%s", account, service, usageType, quantity, unit); r.Currency != "" {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%16s\t%s", account, service, usageType, quantity, unit)
+		if r.Currency != "" {
 			fmt.Fprintf(w, "\t%12s", cost)
 		}
 		fmt.Fprintln(w)

@@ -89,7 +89,8 @@ func locate(dir string, cfg config.Config) (datadir.Server, error) {
 	if _, port, err := net.SplitHostPort(cfg.Listen); err == nil && len(cfg.TLSACME) > 0 {
 		s.Endpoint = "https://" + net.JoinHostPort(cfg.TLSACME[0], port)
 	}
-	if ca := tlscert.CAFile(datadir.TLSDir(dir)); cfg.TLSSelfSigned {
+	ca := tlscert.CAFile(datadir.TLSDir(dir))
+	if cfg.TLSSelfSigned {
 		if _, err := os.Stat(ca); err == nil {
 			s.CABundle = ca
 		}

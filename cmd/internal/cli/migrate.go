@@ -159,7 +159,8 @@ func (p *program) runMigration(
 
 func (p *program) printReport(f *migrateFlags, r migration.Report) error {
 	data, err := json.MarshalIndent(r, "", "  ")
-	if data = append(data, '\n'); err == nil && f.report != "" {
+	data = append(data, '\n')
+	if err == nil && f.report != "" {
 		err = os.WriteFile(f.report, data, 0o600)
 	}
 	if !f.json {

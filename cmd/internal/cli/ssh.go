@@ -119,7 +119,8 @@ func parseSSHArguments(all []string) sshArguments {
 			a.values[letter] = cmp.Or(a.values[letter], value)
 		}
 	}
-	if a.options, a.command = slices.Clone(all[:n]), all[n:]; n < len(all) && all[n] == "--" {
+	a.options, a.command = slices.Clone(all[:n]), all[n:]
+	if n < len(all) && all[n] == "--" {
 		a.command = all[n+1:]
 	}
 	return a

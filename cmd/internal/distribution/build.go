@@ -96,7 +96,8 @@ func (b *Build) Open(ctx context.Context) (*Download, error) {
 	if err != nil {
 		return nil, err
 	}
-	if d.checksum, d.hash = b.Checksum, sha256.New(); len(b.Checksum) == 2*sha512.Size {
+	d.checksum, d.hash = b.Checksum, sha256.New()
+	if len(b.Checksum) == 2*sha512.Size {
 		d.hash = sha512.New()
 	}
 	if b.keys != nil {

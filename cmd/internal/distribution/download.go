@@ -61,7 +61,8 @@ func open(ctx context.Context, u *url.URL, limit int64) (_ *Download, err error)
 	ctx, stalled := context.WithCancelCause(ctx)
 	d.ctx, d.stall = ctx, time.AfterFunc(stallTimeout, func() { stalled(fmt.Errorf("no data for %v", stallTimeout)) })
 	defer func() {
-		if d.stall.Stop(); err != nil {
+		d.stall.Stop()
+		if err != nil {
 			err = d.failed(err)
 			d.Close()
 		}
@@ -149,7 +150,8 @@ func (d *Download) Progress() (read, size int64) { return d.read.Load(), d.size 
 
 // Close ends the download.
 func (d *Download) Close() error {
-	if d.cancel(); d.verifier != nil {
+	d.cancel()
+	if d.verifier != nil {
 		_ = d.verifier.Close() // Read reports the result
 	}
 	if d.body == nil {

@@ -201,7 +201,8 @@ func (c *bucketCopy) create(ctx context.Context) error {
 
 // send changes the bucket in the target, unless the run is a dry run.
 func (c *bucketCopy) send(ctx context.Context, r s3client.Request) (err error) {
-	if r.Path = c.bucket.Name; !c.run.DryRun {
+	r.Path = c.bucket.Name
+	if !c.run.DryRun {
 		_, err = callTarget(ctx, func() ([]byte, error) { return c.s3.Read(ctx, r, 1<<20) })
 	}
 	return err

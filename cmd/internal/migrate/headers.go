@@ -59,7 +59,8 @@ func (ch *change) describe(o *Object) (err error) {
 	switch method := get("X-Amz-Server-Side-Encryption"); method {
 	case "":
 	case "aws:kms", "aws:kms:dsse":
-		if ch.Encryption = object.EncryptKMS; method != "aws:kms" {
+		ch.Encryption = object.EncryptKMS
+		if method != "aws:kms" {
 			ch.Encryption = object.EncryptKMSTwice
 		}
 		ch.notes = append(ch.notes, "is encrypted with the account's default KMS key instead of the source's key")

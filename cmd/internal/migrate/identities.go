@@ -57,7 +57,8 @@ func (e *engine) copyIdentities(ctx context.Context, source IdentitySource) erro
 		if !wanted[id] && (have.Path == "" || have.Path == c.path) {
 			failure = change(have)
 		}
-		if wanted[id] = true; failure == nil {
+		wanted[id] = true
+		if failure == nil {
 			c.done[kind+" "+name] = true
 			e.run.Count(plural, 1)
 		}

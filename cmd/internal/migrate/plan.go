@@ -168,7 +168,8 @@ func (c *bucketCopy) label(n object.VersionName) string {
 func (c *bucketCopy) plan(ctx context.Context, keys []Key, to chan<- *task) error {
 	byKey := make([][]*task, len(keys))
 	for i, k := range keys {
-		if whole := (object.VersionName{Key: k.Name}); k.Err != nil {
+		whole := (object.VersionName{Key: k.Name})
+		if k.Err != nil {
 			c.listed.Add(entry(whole))
 			c.run.Skip("object", c.label(whole), k.Err.Error())
 		}

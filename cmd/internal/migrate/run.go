@@ -217,7 +217,8 @@ func (r *Run) End(err error) migration.Report {
 		out.State, out.Error = migration.Interrupted, printable(err.Error())
 		return out
 	}
-	if out.State = migration.Complete; out.Skipped > 0 {
+	out.State = migration.Complete
+	if out.Skipped > 0 {
 		out.State = migration.Incomplete
 	}
 	p := out.Progress

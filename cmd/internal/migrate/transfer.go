@@ -75,7 +75,8 @@ func (c *bucketCopy) attempt(ctx context.Context, t *task, read *atomic.Int64) (
 			return nil, err
 		}
 		if ch.Content == t.have.Content {
-			if ch.Action, ch.Verified = object.ImportUpdate, t.have.Verified; ch.Metadata != t.have.Metadata {
+			ch.Action, ch.Verified = object.ImportUpdate, t.have.Verified
+			if ch.Metadata != t.have.Metadata {
 				return ch, nil
 			}
 			ch.Action = ""

@@ -21,7 +21,8 @@ func TestStrangersDoNotCountAsClients(t *testing.T) {
 		"a page to sign in": {awshttp.Event{Status: 200}, false},
 	} {
 		counted := false
-		if observe.Clients(func() { counted = true }).Observe(&c.event); counted != c.want {
+		observe.Clients(func() { counted = true }).Observe(&c.event)
+		if counted != c.want {
 			t.Errorf("%s: counted = %v, want %v", name, counted, c.want)
 		}
 	}

@@ -82,7 +82,8 @@ func (d *Denials) keep(account string, one denial) {
 	defer d.mu.Unlock()
 	q := d.byAccount[account]
 	if q == nil {
-		if q = new(denialQueue); d.byAccount == nil {
+		q = new(denialQueue)
+		if d.byAccount == nil {
 			d.byAccount = map[string]*denialQueue{}
 		}
 		d.byAccount[strings.Clone(account)] = q

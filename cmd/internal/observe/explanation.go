@@ -42,7 +42,8 @@ type statement struct {
 // add adds the decision of a denial, and some of its statements.
 func (x *explanation) add(d *iam.Denial, statements []policy.Match) {
 	x.PolicyType, x.Principal, x.Action, x.Resource = d.By, d.Principal, d.Action, d.Resource
-	if x.Decision = "implicitDeny"; d.Explicit {
+	x.Decision = "implicitDeny"
+	if d.Explicit {
 		x.Decision = "explicitDeny"
 	}
 	for _, m := range statements {
@@ -61,7 +62,8 @@ func (x explanation) withoutOtherAccounts(d *iam.Denial, account string) *explan
 	if d.Account == account && d.ResourceAccount == account && d.PolicyAccount == account {
 		return nil
 	}
-	if x.OtherAccount = true; d.Account != account {
+	x.OtherAccount = true
+	if d.Account != account {
 		return &x
 	}
 	d = d.ForCaller()
@@ -97,7 +99,8 @@ func describeStatement(m policy.Match) statement {
 	conditions := map[string]map[string][]string{}
 	for _, c := range m.Conditions {
 		operator := c.Operator.String()
-		if s.Elements[operator+" "+c.Name] = c.Values; conditions[operator] == nil {
+		s.Elements[operator+" "+c.Name] = c.Values
+		if conditions[operator] == nil {
 			conditions[operator] = map[string][]string{}
 		}
 		conditions[operator][c.Name], s.Text["Condition"] = c.Values, conditions

@@ -85,7 +85,8 @@ func (m *measurement) say(format string, args ...any) {
 
 func (m *measurement) report(name string, value float64) {
 	m.say("%s: %.2f", name, value)
-	if m.results.add(m.column, name, value); *plot != "" {
+	m.results.add(m.column, name, value)
+	if *plot != "" {
 		m.expect("the plot", os.WriteFile(*plot, m.results.plot(), 0o644))
 	}
 }
@@ -246,7 +247,8 @@ func (m *measurement) run(b *testing.B, size, reference int, awaitMeasurements b
 		m.avoidMeasurements(8 * beat)
 		small = newReference(b, reference)
 	}
-	if m.measureCalls(small); small != nil {
+	m.measureCalls(small)
+	if small != nil {
 		small.kill() // a large region needs the memory
 	}
 	if awaitMeasurements && m.measurements.seconds == 0 {
@@ -283,7 +285,8 @@ func (m *measurement) launchAll(ctx context.Context) {
 			return err
 		}
 		err := errors.Join(launch(perAccount*9/10, ""), launch(perAccount/10, mirrored))
-		if m.expect("a launch", err); err != nil && failures.Add(1) >= 100 {
+		m.expect("a launch", err)
+		if err != nil && failures.Add(1) >= 100 {
 			return errors.New("too many launches have failed")
 		}
 		return m.awaitRacks(&m.launched)

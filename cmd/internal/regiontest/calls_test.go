@@ -58,12 +58,14 @@ func (m *measurement) measureCalls(small *measurement) {
 		for round := first; round < first+count; round++ {
 			m.avoidMeasurements(4 * beat)
 			cost := m.cost(a, round, within)
-			if costs = append(costs, cost); small != nil {
+			costs = append(costs, cost)
+			if small != nil {
 				ratios = append(ratios, cost/small.cost(a, round, within))
 			}
 		}
 		m.say("%s: the rounds took %.2f, side by side %.2f", measurement, costs, ratios)
-		if m.report(measurement, median(costs)); small != nil {
+		m.report(measurement, median(costs))
+		if small != nil {
 			m.report(measurement+", side by side with the smallest size", median(ratios))
 		}
 	}
@@ -96,7 +98,8 @@ func (m *measurement) cost(a action, round int, within time.Duration) float64 {
 				return err
 			}))
 		}
-		if m.launched.Add(int64(a.added) * done.Load()); a.added != 0 {
+		m.launched.Add(int64(a.added) * done.Load())
+		if a.added != 0 {
 			m.expect(a.name, m.awaitVMs(running+a.added*int(done.Load())))
 			time.Sleep(time.Second) // for the first status checks
 		}

@@ -92,7 +92,8 @@ func (r *region) launchWhileLeaderDies(allMirrored bool) {
 			if launches.Add(1) == int64(5*len(r.accounts)) {
 				r.stores[at].Kill()
 			}
-			if _, err = a.launch(perAccount/10, params); !allMirrored {
+			_, err = a.launch(perAccount/10, params)
+			if !allMirrored {
 				params = ""
 			}
 		}

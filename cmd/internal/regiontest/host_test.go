@@ -94,7 +94,8 @@ func (h *host) open() error {
 	}
 	h.stop = func() {
 		end()
-		if h.stop = nil; stop() != nil {
+		h.stop = nil
+		if stop() != nil {
 			h.rack.unclean.Add(1)
 		}
 	}

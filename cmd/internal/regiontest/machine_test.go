@@ -83,7 +83,8 @@ func (m *machine) change(vm string, f func() error) error {
 	} else if ran && !runs {
 		m.running.Add(-1)
 	}
-	if m.record(vm, runs && !m.guarded[vm], now); !after.State.On() {
+	m.record(vm, runs && !m.guarded[vm], now)
+	if !after.State.On() {
 		delete(m.guarded, vm)
 	}
 	return err
@@ -125,7 +126,8 @@ func (m *machine) Extend(_ context.Context, deadline time.Duration) error {
 func (m *machine) Guard(_ context.Context, vm string, check func() error) error {
 	var lapses int
 	err := m.change(vm, func() error {
-		if lapses, m.guarded[vm] = m.lapses, m.guarded[vm] || m.expired; m.expired {
+		lapses, m.guarded[vm] = m.lapses, m.guarded[vm] || m.expired
+		if m.expired {
 			return fence.ErrExpired
 		}
 		return nil

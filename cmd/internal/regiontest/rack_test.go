@@ -34,7 +34,8 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	if flag.Parse(); !*isRack {
+	flag.Parse()
+	if !*isRack {
 		m.Run()
 		return
 	}
@@ -169,7 +170,8 @@ func (k *Rack) Stop(count int, _ *bool) error {
 			all.Go(h.stop)
 		}
 	}
-	if all.Wait(); k.unclean.Load() > 0 {
+	all.Wait()
+	if k.unclean.Load() > 0 {
 		return fmt.Errorf("%d hosts did not stop cleanly", k.unclean.Load())
 	}
 	return nil
@@ -227,7 +229,8 @@ func (k *Rack) Leases(first int, l *Leases) error {
 		}
 	}
 	for n, h := range k.all() {
-		if h.vms.lock(); n >= first {
+		h.vms.lock()
+		if n >= first {
 			l.add(Leases{h.vms.lapses, h.vms.renewed, h.vms.margin, 0})
 		}
 		h.vms.mu.Unlock()

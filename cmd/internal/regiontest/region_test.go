@@ -102,7 +102,8 @@ func newStores(t testing.TB, stores int, flags ...string) *region {
 		}
 		s := testutil.MustGet(harness.New(harness.Options{Dir: t.TempDir(), Args: args, StartWait: *timeout}))(t)
 		t.Cleanup(func() {
-			if s.Kill(); t.Failed() {
+			s.Kill()
+			if t.Failed() {
 				t.Logf("the end of the log of node %d:\n%s", n, s.LogTail(2<<10))
 			}
 		})
@@ -129,7 +130,8 @@ func (r *region) startHosts(count int) {
 	}
 	testutil.Must(r.t, start(0)) // may found the cluster
 	testutil.Must(r.t, inParallel(count-1, func(n int) error { return start(n + 1) }))
-	if r.size = max(r.size, count); r.image == "" {
+	r.size = max(r.size, count)
+	if r.image == "" {
 		r.image = r.clientOf(r.front.AccessKey, r.front.SecretKey).publishImage()
 	}
 }

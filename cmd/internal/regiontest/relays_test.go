@@ -35,7 +35,8 @@ func (r *region) hostAt(a netip.Addr) *host {
 func (r *region) deliver(from *host, to netip.Addr) *host {
 	c := from.routes()
 	for block, address := range c.Relays {
-		if relay := r.hostAt(address); block.Contains(to) && !c.Public[to].IsValid() {
+		relay := r.hostAt(address)
+		if block.Contains(to) && !c.Public[to].IsValid() {
 			if next, ok := relay.routes().Public[to]; ok {
 				return r.hostAt(next)
 			}
@@ -60,7 +61,8 @@ func (r *region) awaitRoutes(want int) {
 				}
 			}
 		}
-		if delete(holders, netip.Addr{}); len(holders) != want {
+		delete(holders, netip.Addr{})
+		if len(holders) != want {
 			return fmt.Errorf("the hosts have %d addresses, want %d", len(holders), want)
 		}
 		for a, holder := range holders {

@@ -36,7 +36,8 @@ func (r *results) addColumn(size int) map[string]float64 {
 }
 
 func (r *results) add(column map[string]float64, name string, value float64) {
-	if column[name] = value; !slices.Contains(r.names, name) {
+	column[name] = value
+	if !slices.Contains(r.names, name) {
 		r.names = append(r.names, name)
 	}
 }

@@ -20,7 +20,8 @@ func (s *Server) openAudit(ctx context.Context) (err error) {
 		Disk: diskspace.Disk{Dir: s.dir.Path()}, Cluster: s.node, Delivered: s.cluster.NoteAuditDelivery,
 		Logger: s.log.With("part", "audit"), Controllers: &s.controllers,
 	}
-	if _, root := s.identity.iam.Root(); s.cfg.AuditBucket != "" && !s.node.ComputeOnly() {
+	_, root := s.identity.iam.Root()
+	if s.cfg.AuditBucket != "" && !s.node.ComputeOnly() {
 		c.Deliver = audit.ToBucket(s.s3.objects.Buckets, s.s3.objects, root.Principal, s.cfg.AuditBucket)
 	}
 	if s.monitor.audit, err = audit.OpenTrail(ctx, c); err != nil {

@@ -22,7 +22,8 @@ func TestAuditKeepsTheCallsToRemovedNodes(t *testing.T) {
 	var clients []*tenant.Client
 	for _, n := range []string{"1", "2", "3", "4"} {
 		c := nodeSettings(t, "n"+n, "127.0.8."+n)
-		if c.AuditInterval = time.Hour; len(nodes) > 0 {
+		c.AuditInterval = time.Hour
+		if len(nodes) > 0 {
 			c.Join = token(t, configs[0])
 		}
 		r := start(t, c)

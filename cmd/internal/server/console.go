@@ -71,7 +71,8 @@ func (s *Server) openConsole(context.Context) error {
 			if s.listeners.tls != nil {
 				serve = func(l net.Listener) error { return server.ServeTLS(l, s.listeners.tls) }
 			}
-			if err := serve(s.listeners.console); ctx.Err() == nil {
+			err := serve(s.listeners.console)
+			if ctx.Err() == nil {
 				log.Error("the console's listener failed", "err", err)
 			}
 		})

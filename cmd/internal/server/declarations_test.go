@@ -301,7 +301,8 @@ func BenchmarkReplaceMember(b *testing.B) {
 				}
 			}
 			for _, key := range commit.Deletes {
-				if written.Add(int64(len(key))); bytes.HasPrefix(key, []byte("scale.m")) {
+				written.Add(int64(len(key)))
+				if bytes.HasPrefix(key, []byte("scale.m")) {
 					left <- string(key)
 				}
 			}

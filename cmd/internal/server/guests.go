@@ -103,7 +103,8 @@ func (s *Server) openGuestEndpoint(context.Context) error {
 	}
 	c := netfw.EndpointConfig{Port: s.guestEndpointPort(), Connections: max(s.limits.Connections/2, 1)}
 	if host == s.cfg.GuestEndpoint {
-		if c.Names = []string{host}; slices.Contains(s.cfg.Domains, host) {
+		c.Names = []string{host}
+		if slices.Contains(s.cfg.Domains, host) {
 			c.Names = append(c.Names, "*."+host)
 		}
 	}
@@ -156,7 +157,8 @@ func (s *Server) withEndpoint(source imds.Source) imds.Source {
 		if err != nil {
 			return nil, err
 		}
-		if i.Endpoint = s.host.endpoint.url; s.host.endpoint.tls && s.info.CABundle != "" {
+		i.Endpoint = s.host.endpoint.url
+		if s.host.endpoint.tls && s.info.CABundle != "" {
 			i.CABundle = func() ([]byte, error) { return os.ReadFile(s.info.CABundle) }
 		}
 		return i, nil

@@ -126,7 +126,8 @@ func writeRelease(t *testing.T, archive string) {
 	content := releaseContent{Objects: r.putEveryKindOfObject(), Resources: r.lastingResources()}
 	s.checkEveryFamilyHasARow()
 	runCommand(t, "backup", dir+"/backup", "--data", dir+"/data", "--encrypt", "--rate", "0")
-	if s.close(); t.Failed() {
+	s.close()
+	if t.Failed() {
 		t.FailNow()
 	}
 	testutil.Must(t, os.WriteFile(dir+"/content.json", testutil.MustGet(json.Marshal(content))(t), 0o644))

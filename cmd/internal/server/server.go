@@ -118,7 +118,8 @@ func Open(ctx context.Context, cfg config.Config, log *slog.Logger, simulate ...
 		}
 		noMajority := s.node != nil && s.node.Peer() != nil &&
 			(errors.Is(err, kv.ErrUnavailable) || errors.Is(err, kv.ErrUnknownOutcome))
-		if err = errors.Join(err, s.close()); !noMajority || !peer.Sleep(ctx, time.Second) {
+		err = errors.Join(err, s.close())
+		if !noMajority || !peer.Sleep(ctx, time.Second) {
 			return nil, err
 		}
 		log.Warn("the other nodes were lost during the start; starting again", "err", err)

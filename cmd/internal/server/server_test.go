@@ -178,7 +178,8 @@ func (r *running) upload(t *testing.T, key string) (*slow, chan error) {
 	go func() {
 		resp, err := tr.RoundTrip(req)
 		if err == nil {
-			if resp.Body.Close(); resp.StatusCode != http.StatusOK {
+			resp.Body.Close()
+			if resp.StatusCode != http.StatusOK {
 				err = errors.New(resp.Status)
 			}
 		}

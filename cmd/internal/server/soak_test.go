@@ -63,7 +63,8 @@ func TestSoak(t *testing.T) {
 	for _, g := range gauges { // the first quarter fills caches, and a minimum leaves out work in progress
 		quarter := len(g.samples) / 4
 		early, late := slices.Min(g.samples[quarter:2*quarter]), slices.Min(g.samples[3*quarter:])
-		if t.Logf("%s: %d in the second quarter, %d in the last", g.name, early, late); late > early+g.slack {
+		t.Logf("%s: %d in the second quarter, %d in the last", g.name, early, late)
+		if late > early+g.slack {
 			t.Errorf("the %s have grown by %d, want at most %d", g.name, late-early, g.slack)
 		}
 	}

@@ -73,7 +73,8 @@ func (th *thief) useDevices(m peer.Method) {
 	for op := range uint64(16) {
 		for device := range uint64(2) {
 			request := peer.Message{}.Uint(op, device).Bytes(make([]byte, 16)).Uint(0, 0, 0, 1<<20)
-			if _, err := th.call(m, request); op != opUsage {
+			_, err := th.call(m, request)
+			if op != opUsage {
 				th.wantRefusal(fmt.Sprint("operation ", op, " of a device"), err)
 			}
 		}

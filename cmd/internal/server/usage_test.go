@@ -226,7 +226,8 @@ func testBytesAreBilledWhateverTheStatus(t *testing.T, s *cloud) {
 		req.Header.Set("Content-Type", "multipart/form-data; boundary=b")
 		req.Close = true
 		resp := testutil.MustGet(s.roundTrip(req))(t)
-		if resp.Body.Close(); resp.StatusCode != want {
+		resp.Body.Close()
+		if resp.StatusCode != want {
 			t.Errorf("an anonymous form has the status %d, want %d", resp.StatusCode, want)
 		}
 	}

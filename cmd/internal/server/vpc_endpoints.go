@@ -56,7 +56,8 @@ func (s *Server) routeGuest(guest iam.VPCClient, service string) (_ *iam.VPCClie
 	id, admitted := nets.InterfaceEndpoint(nic, netip.AddrPortFrom(guest.Private, uint16(guest.Port)), service, direct)
 	switch ofSubnet := nets.Endpoint(guest.Endpoint); {
 	case id != "":
-		if guest.Endpoint = id; !admitted {
+		guest.Endpoint = id
+		if !admitted {
 			return &guest, "The security groups or the network ACLs of the VPC endpoint " + id +
 				" do not admit this address to port 443."
 		}

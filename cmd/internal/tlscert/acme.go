@@ -108,7 +108,8 @@ func (a *ACME) Run(ctx context.Context, metrics *controller.Metrics) {
 			return
 		}
 		err := errors.Join(failures...)
-		if metrics.NoteRound("certificates", err); err != nil {
+		metrics.NoteRound("certificates", err)
+		if err != nil {
 			a.cfg.Logger.Error("no new certificate: can the ACME server reach this server at port 443?",
 				"directory", a.cfg.Directory, "err", err, "again_in", wait)
 		}

@@ -264,7 +264,8 @@ func growStack(use bool) {
 func (c *engine) schedule(ctx context.Context, key any, e *entry, backoff, wait time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch e.backoff = backoff; {
+	e.backoff = backoff
+	switch {
 	case ctx.Err() != nil, wait <= 0 && !e.due:
 		c.forget(key)
 	case e.mayRun():
@@ -285,7 +286,8 @@ func (c *engine) schedule(ctx context.Context, key any, e *entry, backoff, wait 
 // forget removes a key. The caller holds c.mu.
 func (c *engine) forget(key any) {
 	c.counters.keys.Add(-1)
-	if delete(c.keys, key); c.grown && len(c.keys) == 0 {
+	delete(c.keys, key)
+	if c.grown && len(c.keys) == 0 {
 		c.keys, c.grown = map[any]*entry{}, false
 	}
 }

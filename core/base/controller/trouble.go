@@ -56,7 +56,8 @@ func (all *troubles) add(name string, age time.Duration, err error) {
 		i, *all = len(*all), append(*all, Trouble{Name: name})
 	}
 	t := &(*all)[i]
-	if t.Count++; age > t.Age {
+	t.Count++
+	if age > t.Age {
 		t.Age, t.Err = age, err
 	}
 }
@@ -79,7 +80,8 @@ func (c *engine) examine(all *troubles) {
 	all.failing(c.cfg.Name, c.listing)
 	served := map[string]bool{} // accounts whose keys wait for their own other keys
 	for key, e := range c.keys {
-		if all.failing(c.cfg.Name, e.failing); e.active && key == (Singleton{}) && e.due {
+		all.failing(c.cfg.Name, e.failing)
+		if e.active && key == (Singleton{}) && e.due {
 			all.waiting(c.cfg.Name, e.since, longestJob)
 		} else if e.active && e.account != "" {
 			served[e.account] = true

@@ -62,11 +62,13 @@ func TestAccountsTakeTurnsWhateverTheirBacklog(t *testing.T) {
 					return nil
 				})
 			})
-			if synctest.Wait(); account == 'x' {
+			synctest.Wait()
+			if account == 'x' {
 				leave()
 			}
 		}
-		if all.Wait(); order != "abcabaa" {
+		all.Wait()
+		if order != "abcabaa" {
 			t.Errorf("the accounts were served in the order %s, want abcabaa", order)
 		}
 	})
@@ -115,7 +117,8 @@ func TestWhileCancelsWorkThatIsNoLongerWanted(t *testing.T) {
 		} {
 			step.change()
 			time.Sleep(time.Minute)
-			if synctest.Wait(); working.Load() != step.want {
+			synctest.Wait()
+			if working.Load() != step.want {
 				t.Fatalf("after %s the work runs: %t, want %t", step.what, working.Load(), step.want)
 			}
 		}

@@ -120,7 +120,8 @@ func Check(k Kind, id string) error {
 // Require returns EC2's error for the first ID that is not a valid ID of kind k.
 func Require(k Kind, list ...string) error {
 	for _, id := range list {
-		switch shown := errs.Clip(id); {
+		shown := errs.Clip(id)
+		switch {
 		case Check(k, id) == nil:
 		case k.Names().Malformed == "":
 			return NotFound(k, shown)

@@ -48,7 +48,8 @@ func (v *Verifier) parseQueryV2(r *Request, a *Auth) *Error {
 		if !ok {
 			return refuse(InvalidArgument, "Timestamp %q must be in ISO8601 format", clip(timestamp))
 		}
-		if a.time = t; tooSkewed(t, r.Now) {
+		a.time = t
+		if tooSkewed(t, r.Now) {
 			return skewed(clip(timestamp), r.Now)
 		}
 	default:
@@ -56,7 +57,8 @@ func (v *Verifier) parseQueryV2(r *Request, a *Auth) *Error {
 		if !ok {
 			return refuse(InvalidArgument, "Expires %q must be in ISO8601 format", clip(expires))
 		}
-		if a.expires = t; r.Now.After(t) {
+		a.expires = t
+		if r.Now.After(t) {
 			return expired(t, r.Now, "")
 		}
 	}

@@ -44,7 +44,8 @@ func (s *Service) reconcile(ctx context.Context, _ controller.Singleton) (contro
 		s.cfg.Logger.Error("the scheduled backup has failed", "place", st.Schedule.Place, "err", failure)
 	}
 	return controller.Result{}, r.note(ctx, func(c *Schedule) {
-		if c.Failed, c.Failure = (time.Time{}), ""; failure != nil {
+		c.Failed, c.Failure = (time.Time{}), ""
+		if failure != nil {
 			c.Failed = time.Now().UTC()
 			c.Failure = fmt.Sprintf("%.500s", strings.Join(strings.Fields(failure.Error()), " "))
 		}

@@ -171,7 +171,8 @@ func TestVerdictSaysWhatCanBeDoneNow(t *testing.T) {
 					t.Errorf("the problem %+v has no remedy, or a kind that the metrics lack", p)
 				}
 			}
-			if s.Shards = nil; health.Assess(s.Observation).Ready() != v.Ready() {
+			s.Shards = nil
+			if health.Assess(s.Observation).Ready() != v.Ready() {
 				t.Errorf("without a survey the server is ready: %t; want the same as with it", !v.Ready())
 			}
 		})
@@ -192,7 +193,8 @@ func TestLostMajorityComesFirstAndNoRemovalIsAdvised(t *testing.T) {
 		s := healthy(t, 3)
 		s.stop(2)
 		s.stop(3)
-		if s.Unreadable = "kv: shard 0"; !survey {
+		s.Unreadable = "kv: shard 0"
+		if !survey {
 			s.Shards = nil
 		}
 		all := health.Assess(s.Observation).Problems

@@ -215,7 +215,8 @@ func (b *boundedXML) Read(p []byte) (int, error) {
 		return 0, errBound
 	}
 	n, err := b.source.Read(p)
-	if b.tokenBytes += n; err != nil && !errors.Is(err, io.EOF) {
+	b.tokenBytes += n
+	if err != nil && !errors.Is(err, io.EOF) {
 		b.failure = err
 	}
 	return n, err
@@ -226,7 +227,8 @@ func (b *boundedXML) Token() (xml.Token, error) {
 	token, err := b.decoder.Token()
 	switch t := token.(type) {
 	case xml.StartElement:
-		if b.depth++; t.Name.Local == "part" {
+		b.depth++
+		if t.Name.Local == "part" {
 			b.parts++
 		}
 	case xml.EndElement:

@@ -72,7 +72,8 @@ func (r *reader) begin() bool {
 // end reads the remaining parts. Their faults come first, so that the error does not tell how far decryption got.
 func (r *reader) end(intact bool) {
 	_, err := io.Copy(io.Discard, r.parts)
-	if r.err = cmp.Or[error](err, ErrContent); err == nil && intact {
+	r.err = cmp.Or[error](err, ErrContent)
+	if err == nil && intact {
 		r.err = io.EOF
 	}
 }

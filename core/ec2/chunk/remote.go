@@ -83,7 +83,8 @@ func (s *Store) nonZero(ctx context.Context, id string, from int64) iter.Seq2[in
 				return
 			}
 			for _, index := range some {
-				if next = index + 1; !yield(index, nil) {
+				next = index + 1
+				if !yield(index, nil) {
 					return
 				}
 			}

@@ -197,7 +197,8 @@ func (t *tx) replacePage(row string, p *page) (released []Hash) {
 			value = append(append(value, byte(i)), h[:]...)
 		}
 	}
-	if id = ""; value != nil {
+	id = ""
+	if value != nil {
 		id = rand.Text()
 		t.set(rowPage+id, string(value))
 		t.set(rowPageRefs+id, counted(1, ""))

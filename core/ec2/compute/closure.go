@@ -120,7 +120,8 @@ func (s *Service) deleteVolumes(ctx context.Context, account string) (done bool,
 	done = true
 	err := s.store.View(ctx, func(v kv.View) error {
 		return records.Scan(v, records.VolumePrefix+account, func(_ []byte, d *records.Volume) error {
-			if done = false; !d.Deleting {
+			done = false
+			if !d.Deleting {
 				ids = append(ids, d.ID)
 			}
 			return nil

@@ -55,7 +55,8 @@ func TestCreateSnapshotsReturnsWithTheCommitOfTheFreeze(t *testing.T) {
 					c.services.Hosting.VolumesFrozen(ctx, v.Host, v.Account, map[string]uint32{v.ID: uint32(frozen)},
 						false))
 			}
-			if synctest.Wait(); len(results) != frozen {
+			synctest.Wait()
+			if len(results) != frozen {
 				t.Fatalf("after %d freezes, %d calls have returned, want %d", frozen, len(results), frozen)
 			}
 		}
@@ -138,11 +139,13 @@ func TestHostThatRenewsItsLeaseIsLostOnlyAfterItStops(t *testing.T) {
 		}
 		for range 5 {
 			testutil.Must(t, hosts.RenewLease(ctx, host, length, true))
-			if time.Sleep(length + length/4 - time.Millisecond); state() != records.HostUp {
+			time.Sleep(length + length/4 - time.Millisecond)
+			if state() != records.HostUp {
 				t.Fatalf("within the lease and a quarter the host is %s, want %s", state(), records.HostUp)
 			}
 		}
-		if time.Sleep(2 * time.Second); state() != records.HostLost {
+		time.Sleep(2 * time.Second)
+		if state() != records.HostLost {
 			t.Errorf("after the lease and a quarter the host is %s, want %s", state(), records.HostLost)
 		}
 	})

@@ -90,7 +90,8 @@ func TestUploadOfADeletedSnapshotLeavesItsChunksToTheJob(t *testing.T) {
 		before := c.objects.len()
 		testutil.Must(t, chunks.Write(ctx, p.ID, chunk.Plain(p.Account), chunk.Block{Data: block(0)}))
 		testutil.Must(t, snapshots.FinishUpload(context.WithValue(ctx, mayNotDelete{}, true), p.ID, nil))
-		if time.Sleep(time.Second); c.objects.len() != before {
+		time.Sleep(time.Second)
+		if c.objects.len() != before {
 			t.Errorf("a second after the upload has ended, %d chunks are left, want none", c.objects.len()-before)
 		}
 	})

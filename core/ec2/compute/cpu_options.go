@@ -20,7 +20,8 @@ func (s *Service) CPUOf(i *records.Instance) records.CPUOptions {
 	}
 	t, ok := s.cfg.Types(i.Type)
 	if !ok || t.VCPUs != i.VCPUs {
-		if t = (InstanceType{VCPUs: i.VCPUs}); i.VCPUs%2 == 0 && i.Architecture == "x86_64" {
+		t = (InstanceType{VCPUs: i.VCPUs})
+		if i.VCPUs%2 == 0 && i.Architecture == "x86_64" {
 			t.ThreadsPerCore = 2
 		}
 	}
@@ -47,7 +48,8 @@ type CPUChange struct {
 
 // setCPU gives an instance of a type the requested processors. It does nothing if the request names none.
 func (s *Service) setCPU(i *records.Instance, t InstanceType, c CPUChange) error {
-	switch set(&i.Nested, c.Nested); {
+	set(&i.Nested, c.Nested)
+	switch {
 	case c.Nested == nil || !i.Nested:
 	case !s.cfg.Nested:
 		return records.Unsupportedf("Nested virtualization is not allowed in this region. The operator can allow it " +

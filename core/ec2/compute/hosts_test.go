@@ -94,7 +94,8 @@ func TestHostLeaseDoesNotEndEarly(t *testing.T) {
 		if h := get(); h.State != records.HostLost {
 			t.Fatalf("after SetHostState with an expired record the host is %+v, want it lost", h)
 		}
-		if testutil.Must(t, c.services.Hosting.SetHostState(ctx, get(), "")); get().State != records.HostUp {
+		testutil.Must(t, c.services.Hosting.SetHostState(ctx, get(), ""))
+		if get().State != records.HostUp {
 			t.Fatalf("after SetHostState with the current record the host is %+v, want it up", get())
 		}
 	})
@@ -160,7 +161,8 @@ func TestMovesReleaseAllCapacity(t *testing.T) {
 		}
 	}
 	groups, err := c.PlacementGroups(ctx, account)
-	if testutil.Must(t, err); len(groups[0].Places) > 0 || moves < 5 {
+	testutil.Must(t, err)
+	if len(groups[0].Places) > 0 || moves < 5 {
 		t.Errorf("after %d moves: %+v", moves, groups[0])
 	}
 	testutil.Must(t, c.DeletePlacementGroup(ctx, account, "g"))

@@ -86,7 +86,8 @@ func TestNoAccountKeepsTheQuotaOfAnotherInUse(t *testing.T) {
 	testutil.MustGet(c.Run(ctx, bob, c.input(1, 1)))(t)
 	stored := c.objects.len()
 	testutil.Must(t, c.services.Images.Deregister(ctx, shared.Account, shared.ID))
-	if testutil.Must(t, c.sweep(ctx)); c.objects.len() != stored {
+	testutil.Must(t, c.sweep(ctx))
+	if c.objects.len() != stored {
 		t.Errorf("%d objects were deleted that another account needs", stored-c.objects.len())
 	}
 	c.wantUsage(t, "deregistering what only another account uses", quota.Limits{quota.ImageBytes: kernelSize})

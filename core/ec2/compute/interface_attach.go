@@ -39,7 +39,8 @@ func (s *Service) AttachInterface(
 		if err != nil {
 			return err
 		}
-		if attachment = nic.Attachment.ID; at.State != "" {
+		attachment = nic.Attachment.ID
+		if at.State != "" {
 			i.InterfaceChanges = append(i.InterfaceChanges,
 				records.InterfaceChange{Interface: eni, Attachment: attachment, MAC: nic.MAC})
 		}

@@ -32,7 +32,8 @@ func (s *Service) ChangeMetadataDefaults(ctx context.Context, account string, c 
 }
 
 func setDefault[T comparable](to *T, v, none T) {
-	if setIf(to, v); v == none {
+	setIf(to, v)
+	if v == none {
 		*to = *new(T)
 	}
 }

@@ -46,7 +46,8 @@ func TestNATGatewayLeavesDrainedLostAndRemovedHosts(t *testing.T) {
 		testutil.Must(t, hosts.DrainHost(ctx, "host-1", false))
 		want("after a drain", "host-2", "available")
 		before := testutil.MustGet(hosts.NATGatewaysOn(ctx, "host-1"))(t)
-		if serve(); before != 1 || testutil.MustGet(hosts.NATGatewaysOn(ctx, "host-1"))(t) != 0 {
+		serve()
+		if before != 1 || testutil.MustGet(hosts.NATGatewaysOn(ctx, "host-1"))(t) != 0 {
 			t.Error("the drain does not last exactly until the new host reports the gateway")
 		}
 

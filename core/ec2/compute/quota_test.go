@@ -86,7 +86,8 @@ func TestConcurrentBlocksOfASnapshotFillTheQuotaExactly(t *testing.T) {
 				}
 			})
 		}
-		if all.Wait(); c.objects.len()-before != fit {
+		all.Wait()
+		if c.objects.len()-before != fit {
 			t.Fatalf("with a quota of %s, %d blocks were stored, want %d", name, c.objects.len()-before, fit)
 		}
 		testutil.Must(t, snapshots.CompleteSnapshot(ctx, p.Account, p.ID, fit, nil))
@@ -119,7 +120,8 @@ func TestBucketsAndSnapshotsShareTheQuotaOfBytes(t *testing.T) {
 type memoryDisk struct{ io.Closer }
 
 func (memoryDisk) ReadAt(p []byte, offset int64) (int, error) {
-	if clear(p); offset/chunk.Size%2 == 0 {
+	clear(p)
+	if offset/chunk.Size%2 == 0 {
 		copy(p, block(int(offset/chunk.Size)))
 	}
 	return len(p), nil
@@ -280,7 +282,8 @@ func TestAnImportNeitherWaitsForAnotherAccountNorOutlivesItsCancellation(t *test
 		_, err := images.Import(ctx, c.who, image.ImportInput{Location: "in/endless"})
 		wantRefusal(t, "the 21st import", err, "ResourceCountLimitExceeded")
 
-		if time.Sleep(2 * time.Second); slow.reads.Load() == 0 {
+		time.Sleep(2 * time.Second)
+		if slow.reads.Load() == 0 {
 			t.Fatal("no import of the first account is running, want one")
 		}
 		_, key, err := c.people.CreateUser(ctx, "bob", iam.CreateUserOptions{})
@@ -298,7 +301,8 @@ func TestAnImportNeitherWaitsForAnotherAccountNorOutlivesItsCancellation(t *test
 		}
 		time.Sleep(2 * time.Second)
 		before := slow.reads.Load()
-		if time.Sleep(5 * time.Second); slow.reads.Load() != before {
+		time.Sleep(5 * time.Second)
+		if slow.reads.Load() != before {
 			t.Error("a cancelled import goes on reading its object")
 		}
 		c.wantUsage(t, "the cancellations", quota.Limits{quota.ImportTasks: 0, quota.Images: 1})

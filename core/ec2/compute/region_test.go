@@ -43,7 +43,8 @@ func tenantID(n int) string { return fmt.Sprint(100000000000 + n) }
 
 func (c *cloud) launchFor(t testing.TB, tenant, count int, mirrored bool) (*compute.Reservation, error) {
 	in := c.input(count, count)
-	if in.Interfaces[0].AutoPublic = new(false); mirrored {
+	in.Interfaces[0].AutoPublic = new(false)
+	if mirrored {
 		in.VolumeTags = tags.Set{{Key: compute.MirrorTag, Value: "true"}}
 	}
 	return c.Run(t.Context(), iam.Principal{AccountID: tenantID(tenant)}, in)
@@ -192,10 +193,12 @@ func TestBacklogOfOneAccountThrottlesNoOther(t *testing.T) {
 			return c.services.Records.AdmitStarts(t.Context(), tenantID(tenant), n) == nil
 		}
 		pending(1, 5000)
-		if pending(50, 1); admits(0, 1) || !admits(98, 100) {
+		pending(50, 1)
+		if admits(0, 1) || !admits(98, 100) {
 			t.Error("while one account has the backlog, want only that account to be throttled")
 		}
-		if pending(50, 100); admits(99, 100) || !admits(99, 10) {
+		pending(50, 100)
+		if admits(99, 100) || !admits(99, 10) {
 			t.Error("while many accounts have a backlog, want a further account to get just its part")
 		}
 	})

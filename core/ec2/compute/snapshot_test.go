@@ -52,7 +52,8 @@ func TestInstanceWithSeveralSnapshotVolumesTerminates(t *testing.T) {
 	for _, v := range c.volumes(t) {
 		testutil.Must(t, c.services.Hosting.VolumeCreated(ctx, v.Volume, ""))
 	}
-	if c.end(t, res.Instances[0]); len(c.volumes(t)) != 0 {
+	c.end(t, res.Instances[0])
+	if len(c.volumes(t)) != 0 {
 		t.Error("its volumes are left")
 	}
 }

@@ -70,11 +70,13 @@ func TestImportAndExportBackOffDuringAnOutageAndThenComplete(t *testing.T) {
 		images, account := c.services.Images, c.who.AccountID
 		checkTask := func(what string, status func() string) {
 			t.Helper()
-			if synctest.Wait(); status() != records.ImportActive {
+			synctest.Wait()
+			if status() != records.ImportActive {
 				t.Fatalf("before any time has passed the %s is %s, want %s", what, status(), records.ImportActive)
 			}
 			time.Sleep(time.Minute)
-			if synctest.Wait(); status() != records.ImportCompleted {
+			synctest.Wait()
+			if status() != records.ImportCompleted {
 				t.Fatalf("after the outage the %s is %s, want %s", what, status(), records.ImportCompleted)
 			}
 		}

@@ -122,7 +122,8 @@ func (c *cloud) wantBothAccountsFirst(t *testing.T, all []*records.Volume, is fu
 			if err != nil || !is(now) {
 				t.Errorf("a volume is %+v, error %v; want it changed", now, err)
 			}
-			if commits = append(commits, rev); first[d.Account] == 0 || rev < first[d.Account] {
+			commits = append(commits, rev)
+			if first[d.Account] == 0 || rev < first[d.Account] {
 				first[d.Account] = rev
 			}
 		}

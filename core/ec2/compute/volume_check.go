@@ -124,7 +124,8 @@ func MergeDisks(rootName string, have []records.Mapping, requested []DiskRequest
 
 // override takes what another request names. IOPS and throughput are kept only if the new type can have them.
 func (r *DiskRequest) override(by *DiskRequest) {
-	if t, _ := typeOfVolume(by.Type); by.Type != "" && by.Type != r.Type {
+	t, _ := typeOfVolume(by.Type)
+	if by.Type != "" && by.Type != r.Type {
 		r.Type, r.Throughput = by.Type, nil
 		if r.IOPS != nil && (*r.IOPS < t.minIOPS || *r.IOPS > t.maxIOPS) {
 			r.IOPS = nil

@@ -19,7 +19,8 @@ func (c *cloud) mirrorRoot(t *testing.T, i *records.Instance) *records.Volume {
 	v, err := c.Volume(t.Context(), i.Account, i.Disks[0].Volume)
 	testutil.Must(t, err)
 	v, err = c.services.Hosting.PlaceVolume(t.Context(), v)
-	if testutil.Must(t, err); v.MirrorHost != "" {
+	testutil.Must(t, err)
+	if v.MirrorHost != "" {
 		testutil.Must(t, c.services.Hosting.MarkMirrorInSync(t.Context(), v))
 	}
 	return v

@@ -249,7 +249,8 @@ func (p *Plan) Update(d *network.Delta) netfw.Delta {
 	for k := range p.Desired.Subnets {
 		s := &p.Desired.Subnets[k]
 		if routes, ok := d.Routes[s.Table]; ok {
-			if s.Routes = routes; out.Routes[s.Table] == nil {
+			s.Routes = routes
+			if out.Routes[s.Table] == nil {
 				out.Routes[s.Table] = translateRoutes(routes)
 			}
 		}
@@ -363,13 +364,15 @@ func translateInterface(nets *network.Service, e *network.Interface, v *network.
 		i.NATGateway, i.Instance, i.Groups = true, e.NATGateway, []string{natGroup}
 	}
 	if e.Balancer != "" {
-		if i.Balancer, i.Instance = e.Balancer, e.Balancer; len(e.Groups) == 0 {
+		i.Balancer, i.Instance = e.Balancer, e.Balancer
+		if len(e.Groups) == 0 {
 			i.Groups = []string{natGroup}
 		}
 	}
 	if e.Attachment != nil {
 		i.Mbps = e.Attachment.Mbps
-		if i.Instance = e.Attachment.Instance; e.Attachment.ResourceName {
+		i.Instance = e.Attachment.Instance
+		if e.Attachment.ResourceName {
 			i.Hostname = i.Instance
 		}
 	}

@@ -34,7 +34,8 @@ func TestInstancesThatNeverRunMakeTheFleetBackOff(t *testing.T) {
 				i := &records.Instance{Desired: records.Terminated, Reason: records.NewReason(reason, "")}
 				testutil.Must(t, f.observeMember(&records.Tx{Now: time.Now()}, &Member{}, i))
 			}
-			if f.reviewed = time.Now(); f.mayAct() {
+			f.reviewed = time.Now()
+			if f.mayAct() {
 				return 0
 			}
 			return sleepUntilReview(t, f)

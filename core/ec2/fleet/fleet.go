@@ -142,7 +142,8 @@ func (f *Fleet) end(why End) {
 // fail reports a problem, and begins a backoff unless one is running.
 func (f *Fleet) fail(p Problem) {
 	// No action shows the history of a Spot request, of which an account may have very many.
-	if f.Problem, f.dirty = &p, true; f.kind() != ids.SpotRequest {
+	f.Problem, f.dirty = &p, true
+	if f.kind() != ids.SpotRequest {
 		f.log(Event{Type: Failure, SubType: p.Code, Message: p.Message})
 	}
 	f.BackOff()

@@ -115,7 +115,8 @@ func (c *Collector) Watch(p *dataplane.Plan) {
 		return
 	} else if w == nil {
 		w = &watched{next: newSample()}
-		if c.mu.vpcs[n.ID] = w; len(c.mu.vpcs) == 1 {
+		c.mu.vpcs[n.ID] = w
+		if len(c.mu.vpcs) == 1 {
 			c.rounds.Add(controller.Singleton{})
 		}
 	}
@@ -181,11 +182,13 @@ func (c *Collector) read(ctx context.Context, vpc string) *sample {
 		s.flows += len(of.Flows)
 	}
 	if err != nil {
-		if c.cfg.Logger.Warn("the counters of flow logs were not read", "vpc", vpc, "err", err); len(counts) == 0 {
+		c.cfg.Logger.Warn("the counters of flow logs were not read", "vpc", vpc, "err", err)
+		if len(counts) == 0 {
 			s.skipAll()
 		}
 	}
-	if w.busy = s.flows >= busyFlows; len(w.logs) == 0 && c.mu.vpcs[vpc] == w {
+	w.busy = s.flows >= busyFlows
+	if len(w.logs) == 0 && c.mu.vpcs[vpc] == w {
 		delete(c.mu.vpcs, vpc)
 	}
 	return s

@@ -140,7 +140,8 @@ func ParseFormat(text string) (f Format, _ error) {
 func (f Format) Line(r *Record) string {
 	values := make([]string, len(f.fields))
 	for k, column := range f.fields {
-		if values[k] = "-"; r.Status == "" || !column.ofFlow {
+		values[k] = "-"
+		if r.Status == "" || !column.ofFlow {
 			values[k] = cmp.Or(column.value(r), "-")
 		}
 	}

@@ -75,7 +75,8 @@ func (p *spool) write(from *sample) {
 			p.streams[id] = s
 		}
 		gap := s.lostSince
-		if s.lostSince = (time.Time{}); s.text == nil {
+		s.lostSince = (time.Time{})
+		if s.text == nil {
 			s.opened = from.start
 		}
 		for id, counts := range from.counts {
@@ -94,7 +95,8 @@ func (p *spool) writeInterface(
 		r.Status, r.Start, r.End = SkipData, gap, from.start
 		p.add(s, &r)
 	}
-	if r.Start, r.End = from.start, from.end; counts.Skipped || len(counts.Flows) == 0 {
+	r.Start, r.End = from.start, from.end
+	if counts.Skipped || len(counts.Flows) == 0 {
 		r.Status = either(counts.Skipped, SkipData, NoData)
 		p.add(s, &r)
 	}
@@ -135,12 +137,14 @@ func (p *spool) add(s *stream, r *Record) {
 		s.lose(r.Start)
 		return
 	}
-	if s.end = r.End; s.text == nil || r.Start.Before(s.start) {
+	s.end = r.End
+	if s.text == nil || r.Start.Before(s.start) {
 		s.start = r.Start
 	}
 	line := linePrefix(&s.log.Settings, r) + s.format.Line(r)
 	s.text = append(append(s.text, line...), '\n')
-	if p.charge(s, len(line)+1); len(s.text) >= maxFile || p.isFull(s) {
+	p.charge(s, len(line)+1)
+	if len(s.text) >= maxFile || p.isFull(s) {
 		p.finish(s)
 	}
 }
@@ -171,7 +175,8 @@ func (p *spool) deliver(ctx context.Context, active map[string]bool) (err error)
 		if s.text != nil && (!active[id] || time.Since(s.opened) > interval-tick || p.isFull(s)) {
 			p.finish(s)
 		}
-		if err = errors.Join(err, p.deliverFiles(ctx, s)); !active[id] && len(s.files) == 0 {
+		err = errors.Join(err, p.deliverFiles(ctx, s))
+		if !active[id] && len(s.files) == 0 {
 			delete(p.streams, id)
 		}
 	}

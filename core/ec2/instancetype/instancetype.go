@@ -72,7 +72,8 @@ func New(more ...Type) (*Catalogue, error) {
 		if err := t.check(); err != nil {
 			return nil, err
 		}
-		if own = slices.DeleteFunc(own, func(other Type) bool { return other.Name == t.Name }); !t.Hidden {
+		own = slices.DeleteFunc(own, func(other Type) bool { return other.Name == t.Name })
+		if !t.Hidden {
 			own = append(own, t)
 		}
 	}

@@ -122,7 +122,8 @@ func readInterface(r *reader, total int) compute.InterfaceRequest {
 	r.fail(cmp.Or(requireOptionalID(ids.Subnet, n.Subnet), ids.Require(ids.SecurityGroup, n.Groups...)))
 	n.Private = r.address("PrivateIpAddress", "PrivateIpAddress")
 	for _, item := range r.list("PrivateIpAddresses") {
-		switch a := item.address("PrivateIpAddress", "PrivateIpAddresses.PrivateIpAddress"); {
+		a := item.address("PrivateIpAddress", "PrivateIpAddresses.PrivateIpAddress")
+		switch {
 		case !item.bool("Primary"):
 			n.Secondary = append(n.Secondary, a)
 		case n.Private.IsValid():

@@ -206,7 +206,8 @@ func (t Target) Next(choices []Choice, inPool map[int]float64, wanted float64) (
 		return cmp.Or(cmp.Compare(a.priority, b.priority), cmp.Compare(a.price, b.price), a.Pool-b.Pool)
 	})
 	if n := slices.IndexFunc(choices, func(c Choice) bool { return c.reserved > 0 }); n >= 0 && t.ReservationsFirst {
-		if count = choices[n].count(wanted); !t.SingleLaunch {
+		count = choices[n].count(wanted)
+		if !t.SingleLaunch {
 			count = min(count, choices[n].reserved)
 		}
 		choices[n].reserved = 0

@@ -149,7 +149,8 @@ func (c *accountCache) remove(tag byte, id string) {
 
 // idsOf returns the ids of an account's records in a table.
 func (c *accountCache) idsOf(tag byte, account string) []string {
-	switch ids := c.tables[tag].idsOf(account); tag {
+	ids := c.tables[tag].idsOf(account)
+	switch tag {
 	case tagDefaults:
 		return []string{account}
 	case tagPeering:
@@ -221,7 +222,8 @@ func (s *Service) rlockLoaded(needed owners) error {
 		}
 		s.mu.RUnlock()
 		a, err := c.Load(accounts[k])
-		if s.mu.RLock(); err != nil {
+		s.mu.RLock()
+		if err != nil {
 			return controlstore.Failed("network.LoadAccount", err)
 		}
 		defer a.Unpin()

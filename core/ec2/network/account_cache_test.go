@@ -147,7 +147,8 @@ func TestAFailedLoadIsNotAnEmptyAccount(t *testing.T) {
 	}
 	failure = nil
 	testutil.Must(t, terminateHolder(t.Context(), s, nic))
-	if audit(t, full); must(full.AnyInterface(nic.ID)) != nil {
+	audit(t, full)
+	if must(full.AnyInterface(nic.ID)) != nil {
 		t.Error("the interface has outlasted its instance")
 	}
 }
@@ -264,7 +265,8 @@ func TestControllersAndForeignIDsLoadNoAccount(t *testing.T) {
 	for _, want := range []int{1, 0} {
 		gateways, _, err := s.UnsettledNATGateways(ctx, placed)
 		frontends, _, err2 := s.UnsettledFrontends(ctx, placed)
-		if testutil.Must(t, errors.Join(err, err2)); len(gateways) != want || len(frontends) != want {
+		testutil.Must(t, errors.Join(err, err2))
+		if len(gateways) != want || len(frontends) != want {
 			t.Fatalf("%d gateways and %d frontends lack a host, want %d of each", len(gateways), len(frontends), want)
 		}
 		for k := range want {
@@ -318,7 +320,8 @@ func crossingReads(t *testing.T, s *Service, account string) string {
 		seen = append(seen, v)
 	}
 	due, load, err := s.UnsettledNATGateways(t.Context(), func(p Placement) bool { return p.Host == "h0" })
-	if testutil.Must(t, err); len(due) > 0 {
+	testutil.Must(t, err)
+	if len(due) > 0 {
 		seen = append(seen, len(due), load)
 	}
 	seen = append(seen, testutil.MustGet(s.NATGatewaysOn(t.Context(), "h1"))(t))
@@ -371,7 +374,8 @@ func TestRandomCallsAcrossAccountsMatchACompleteState(t *testing.T) {
 		if want, got := calls[k](full), calls[k](s); fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Fatalf("step %d: call %d returned %v, want %v", step, k, got, want)
 		}
-		if testutil.Must(t, full.CatchUp(ctx)); step%3 > 0 {
+		testutil.Must(t, full.CatchUp(ctx))
+		if step%3 > 0 {
 			continue
 		}
 		if got, want := crossingReads(t, s, other.Account), crossingReads(t, full, other.Account); got != want {
@@ -423,11 +427,13 @@ func TestAnAccountIsReadableUntilItsRelease(t *testing.T) {
 	a := testutil.MustGet(s.Account(alice))(t)
 	defer testutil.MustGet(s.Account(bob))(t).Release()
 	failure = kv.ErrFailed
-	if evictAll(s); a.Interface(nic.ID) == nil || a.Interface(theirs.ID) != nil {
+	evictAll(s)
+	if a.Interface(nic.ID) == nil || a.Interface(theirs.ID) != nil {
 		t.Error("the account has lost its interface, or sees that of another account")
 	}
 	a.Release()
-	if evictAll(s); !errors.Is(errOf(s.Account(alice)), failure) {
+	evictAll(s)
+	if !errors.Is(errOf(s.Account(alice)), failure) {
 		t.Error("the account stays in memory after its release")
 	}
 }

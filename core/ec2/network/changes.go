@@ -51,7 +51,8 @@ func (st *state) markChanged(key []byte, version uint64) {
 	case tagCounter, tagPrivate, tagName, tagRule, tagDefaults, tagIPv6Block, tagListVersion, tagReservation:
 	case tagElasticIP: // an association changes the interface too
 	case tagVPC:
-		if mark(id); st.withVNI.count(vniDigits(id))+st.peeringVNIs.count(vniDigits(id)) > 1 {
+		mark(id)
+		if st.withVNI.count(vniDigits(id))+st.peeringVNIs.count(vniDigits(id)) > 1 {
 			st.allChanged = version
 		}
 	case tagDHCP:

@@ -74,8 +74,11 @@ func (s *Service) desiredFor(
 	for vpc := range byVPC {
 		if stale(vpc) || st.vpcs.get(vpc) == nil {
 			changed = append(changed, vpc)
-		} else if unchanged = append(unchanged, vpc); st.inVPC.peerings.count(vpc) == 0 {
-			delete(byVPC, vpc)
+		} else {
+			unchanged = append(unchanged, vpc)
+			if st.inVPC.peerings.count(vpc) == 0 {
+				delete(byVPC, vpc)
+			}
 		}
 	}
 	d = s.desired(byVPC, slices.Values(changed), st.nics.pin)
@@ -168,7 +171,8 @@ func (s *Service) editClaims(ctx context.Context, op string, addrs []netip.Addr,
 					continue
 				}
 				h := &holderRecord{ID: old.ID, Hosts: slices.Clone(old.Hosts)}
-				if edit(h); len(h.Hosts) != len(old.Hosts) {
+				edit(h)
+				if len(h.Hosts) != len(old.Hosts) {
 					tx.putPublic(a, h)
 				}
 			}

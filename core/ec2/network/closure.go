@@ -135,7 +135,8 @@ func (st *state) countersOf(account string) (names []string) {
 	used := slices.Concat(st.groups.byAccount[account], st.tables.byAccount[account], st.acls.byAccount[account],
 		st.dhcps.byAccount[account])
 	for _, id := range st.subnets.byAccount[account] {
-		if used = append(used, id); st.subnets.get(id).IPv6 != nil {
+		used = append(used, id)
+		if st.subnets.get(id).IPv6 != nil {
 			used = append(used, st.subnets.get(id).IPv6.ID)
 		}
 	}

@@ -267,7 +267,8 @@ func TestDeletedNATGatewayReleasesEverythingAndIsListedForAnHour(t *testing.T) {
 	}
 	testutil.Must(t, errors.Join(s.ReleaseAddress(ctx, alice, eip), s.DeleteSubnet(ctx, alice, sub.ID)))
 	for gone, after := range []time.Duration{59 * time.Minute, 61 * time.Minute} {
-		if testutil.Must(t, s.Sweep(ctx, time.Now().Add(after))); len(s.of(alice).NATGateways()) != 1-gone {
+		testutil.Must(t, s.Sweep(ctx, time.Now().Add(after)))
+		if len(s.of(alice).NATGateways()) != 1-gone {
 			t.Errorf("after %s the gateways are %v, want %d", after, s.of(alice).NATGateways(), 1-gone)
 		}
 	}
@@ -287,7 +288,8 @@ func recountConnections(t testing.TB, st *state, want map[string]int64, claim fu
 			all = append(all, rowsOfPrefix(p)...)
 		}
 		for _, a := range all {
-			if claim("private", privateName(r.v.Subnet, a), id); a.Is6() {
+			claim("private", privateName(r.v.Subnet, a), id)
+			if a.Is6() {
 				want[usersOf(st.subnets.get(r.v.Subnet).IPv6.ID)]++
 			}
 		}

@@ -191,7 +191,8 @@ func (st *state) desiredRoutes(t *RouteTable) []DesiredRoute {
 	}
 	for _, r := range t.Routes {
 		for _, e := range st.prefixListEntries(r.PrefixList) {
-			if r.Destination = e.CIDR; !taken[e.CIDR] {
+			r.Destination = e.CIDR
+			if !taken[e.CIDR] {
 				all, taken[e.CIDR] = append(all, st.resolveRoute(t.VPC, &r)), true
 			}
 		}

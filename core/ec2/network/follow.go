@@ -59,7 +59,8 @@ func (s *Service) apply(ev kv.Event) {
 	if st.cache != nil {
 		st.cache.Applied(ev)
 	}
-	if s.applied(ev.Index, changed); changed {
+	s.applied(ev.Index, changed)
+	if changed {
 		s.mu.journal.note(s.mu.version, replaced, further)
 	}
 }

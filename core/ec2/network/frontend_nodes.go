@@ -66,7 +66,8 @@ func (f *Frontend) State(now time.Time) (code, reason string) {
 	var hasNew, wasServed bool
 	for _, n := range f.Nodes() {
 		hasNew, wasServed = hasNew || n.ServedBy == "", wasServed || n.ServedBy != ""
-		if reason = cmp.Or(reason, n.Failure); n.Host == "" {
+		reason = cmp.Or(reason, n.Failure)
+		if n.Host == "" {
 			reason = "No host can serve the load balancer. A load balancer needs a host that can run instances."
 		} else if n.ServedBy != "" && n.ServedBy != n.Host {
 			reason = cmp.Or(reason, "An address of the load balancer is moving to another host.")
@@ -111,7 +112,8 @@ func (s *Service) ReportFrontend(
 		if n.Host != host {
 			continue
 		}
-		if n.Failure = failure; failure == "" {
+		n.Failure = failure
+		if failure == "" {
 			n.ServedBy = host
 		}
 		if value, changes := withdrawn[n.Interface]; changes {

@@ -227,10 +227,12 @@ func (f *Frontend) published(zone string) []string {
 		if !n.Serves() {
 			continue
 		}
-		if served = append(served, n.Interface); n.Withdrawn {
+		served = append(served, n.Interface)
+		if n.Withdrawn {
 			continue
 		}
-		if healthy = append(healthy, n.Interface); f.Zones[k] == zone && rand.IntN(100) < f.ZoneAffinity {
+		healthy = append(healthy, n.Interface)
+		if f.Zones[k] == zone && rand.IntN(100) < f.ZoneAffinity {
 			return []string{n.Interface}
 		}
 	}

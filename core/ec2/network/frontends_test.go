@@ -33,7 +33,8 @@ func TestFrontendKeepsItsInterfacesAndLeavesNothing(t *testing.T) {
 	}
 	refused(t, s.DeleteInterface(ctx, owner, after[0].ID), OperationDenied)
 	testutil.Must(t, s.inTx(ctx, owner, func(tx *Tx) error { return tx.DeleteFrontend(id) }))
-	if audit(t, s); resolve() != nil || must(s.AnyInterface(after[0].ID)) != nil {
+	audit(t, s)
+	if resolve() != nil || must(s.AnyInterface(after[0].ID)) != nil {
 		t.Error("the name or an interface has outlived the frontend")
 	}
 }

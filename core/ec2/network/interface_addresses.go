@@ -264,7 +264,8 @@ func (tx *Tx) releaseExtra(subnet string, addresses []netip.Addr, prefixes []net
 		addresses = slices.Concat(addresses, rowsOfPrefix(p))
 	}
 	for _, a := range addresses {
-		if drop(tx, st.private, privateName(subnet, a)); a.Is6() {
+		drop(tx, st.private, privateName(subnet, a))
+		if a.Is6() {
 			tx.use(peek(tx, st.subnets, subnet).IPv6.ID, -1)
 		}
 	}

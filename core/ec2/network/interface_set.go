@@ -121,7 +121,8 @@ func (s *interfaceSet) put(id string, data []byte, rev kv.Index) (err error) {
 	if err := schema.Decode(data, n); err != nil {
 		return fmt.Errorf("row of the interface %q: %w", id, err)
 	}
-	if n.ID = id; s.scratch.at == (Attachment{}) {
+	n.ID = id
+	if s.scratch.at == (Attachment{}) {
 		n.Attachment = nil
 	}
 	e := entry{packed: pack(n, rev)}
@@ -134,7 +135,8 @@ func (s *interfaceSet) put(id string, data []byte, rev kv.Index) (err error) {
 	if int(k) > len(s.pinned) {
 		s.pinned = append(s.pinned, atomic.Pointer[Interface]{})
 	}
-	if s.byID[e.id] = k; n.Attachment != nil {
+	s.byID[e.id] = k
+	if n.Attachment != nil {
 		s.entries.at(k).next, s.byInstance[e.instance] = s.byInstance[e.instance], k
 	}
 	t := *s.templates.at(e.template)
@@ -227,7 +229,8 @@ func (s *interfaceSet) removeSlot(k slot) {
 			link = &s.entries.at(*link).next
 		}
 		*link = e.next
-		if s.byInstance[e.instance] = first; first == 0 {
+		s.byInstance[e.instance] = first
+		if first == 0 {
 			delete(s.byInstance, e.instance)
 		}
 	}

@@ -55,7 +55,8 @@ func pickBlock(r netip.Prefix, bits int, free func(netip.Prefix) bool) (netip.Pr
 		tries = 1 << width
 	}
 	for range tries {
-		if n += stride; !exhaustive {
+		n += stride
+		if !exhaustive {
 			n = rand.Uint64() // with a short stride, all tries could lie in one reservation
 		}
 		raw := r.Addr().AsSlice()

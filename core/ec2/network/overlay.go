@@ -90,7 +90,8 @@ func (st *state) peeringVNI(p *Peering, vpc string) (own, peer int) {
 	var vnis [2]int
 	for k, digits := range peeringDigits(p.ID) {
 		n, _ := strconv.ParseUint(digits, 16, 24) // 0 after an error
-		if vnis[k] = int(n); n == 0 || st.withVNI.count(digits)+st.peeringVNIs.count(digits) > 1 {
+		vnis[k] = int(n)
+		if n == 0 || st.withVNI.count(digits)+st.peeringVNIs.count(digits) > 1 {
 			return 0, 0
 		}
 	}

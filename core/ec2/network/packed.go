@@ -137,7 +137,8 @@ func (c compact) unpack() *Interface {
 	n := &all.nic
 	n.ID, n.MAC, n.Created = text[:idEnd], text[idEnd:macEnd], time.Unix(0, c.created)
 	n.Addresses = append(all.primary[:0], n.Addresses...)
-	if n.Addresses[0].Private = netip.AddrFrom4(c.private); c.hasPublic {
+	n.Addresses[0].Private = netip.AddrFrom4(c.private)
+	if c.hasPublic {
 		n.Addresses[0].Public = netip.AddrFrom4(c.public)
 	}
 	if n.Attachment != nil {
@@ -165,7 +166,8 @@ func (c compact) compare(o compact) int {
 // appendKeys is like [Interface.AppendKeys].
 func (c compact) appendKeys(all []netip.Addr) []netip.Addr {
 	first := len(all)
-	if all = c.template.AppendKeys(all); !c.whole {
+	all = c.template.AppendKeys(all)
+	if !c.whole {
 		all[first] = netip.AddrFrom4(c.private)
 	}
 	return all

@@ -224,7 +224,8 @@ func (tx *Tx) setPeeringState(p Peering, state string) *Peering {
 	if p.State == PeeringPending {
 		tx.count(quotaOf(p.Account, quotaRequests), -1)
 	}
-	if p.State = state; state != PeeringActive {
+	p.State = state
+	if state != PeeringActive {
 		p.Ended, p.EndedBy = tx.now, tx.account
 	}
 	update(tx, tx.state().peerings, p.ID, &p)

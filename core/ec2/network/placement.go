@@ -122,7 +122,8 @@ func unsettledInIndex[T any](
 			return nil, nil, err
 		}
 		p := parse(text)
-		if load[p.Host] += len(ids); !settled(p) {
+		load[p.Host] += len(ids)
+		if !settled(p) {
 			for _, id := range ids {
 				due[id] = true
 			}

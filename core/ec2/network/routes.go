@@ -97,7 +97,8 @@ func (tx *Tx) setTarget(r *Route, t *RouteTable, spec RouteSpec) (vpc string, _ 
 		if !p.Ended.IsZero() {
 			return "", invalid("The VPC peering connection %s is in the state %s.", p.ID, p.State)
 		}
-		if r.Peering = p.ID; p.PeerVPC == t.VPC {
+		r.Peering = p.ID
+		if p.PeerVPC == t.VPC {
 			return p.PeerVPC, nil
 		}
 		return p.VPC, nil

@@ -175,7 +175,8 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 
 // Close stops following the store. Reads still return what the Service has in memory.
 func (s *Service) Close() {
-	if s.rows.Close(); s.index != nil {
+	s.rows.Close()
+	if s.index != nil {
 		s.index.Close()
 	}
 }

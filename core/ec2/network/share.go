@@ -90,7 +90,8 @@ func (p Pool) routeInterface(key, value []byte, to *share.Routes, instanceRow fu
 	} else if nic.Balancer != "" || nic.NATGateway != "" || nic.Attachment != nil && nic.Attachment.DeviceIndex != 0 {
 		to.Link(topics[0], AllHostsTopic)
 	}
-	if to.Add(key, topics...); nic.Balancer != "" {
+	to.Add(key, topics...)
+	if nic.Balancer != "" {
 		to.Add(key, balancersTopic)
 		to.Add(rowKey(tagFrontend, nic.Balancer), topics...)
 	}
@@ -121,7 +122,8 @@ func routePeering(key, value []byte, to *share.Routes) error {
 	}
 	digits := peeringDigits(p.ID)
 	own, peer := vniTopic(digits[0]), vniTopic(digits[1])
-	if to.Add(key, own, peer); p.State == PeeringActive {
+	to.Add(key, own, peer)
+	if p.State == PeeringActive {
 		to.Link(MemberTopic(p.VPC), own, peer, vpcTopic(p.PeerVPC))
 		to.Link(MemberTopic(p.PeerVPC), own, peer, vpcTopic(p.VPC))
 	}

@@ -92,7 +92,8 @@ func (r Records[T]) create(
 	common.ID, common.Created = ids.New(r.kind), time.Now().UTC().Truncate(time.Millisecond)
 	err := r.store.Update(ctx, account, func(tx table.Tx) error {
 		id, made, err := r.table.Create(tx, tok, func() (string, *T, error) { return common.ID, record, build(tx) })
-		if out = made; made == nil && err == nil {
+		out = made
+		if made == nil && err == nil {
 			return ids.NotFound(r.kind, id)
 		}
 		return err

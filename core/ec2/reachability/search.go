@@ -56,7 +56,8 @@ func (s *Service) newSearch(ctx context.Context, account string, q *Query) (_ *s
 			id := cmp.Or(n.Attachment, &network.Attachment{Instance: n.NATGateway}).Instance
 			if _, known := running[id]; !known && n.Attachment != nil {
 				i, err := s.cfg.Instance(ctx, account, id)
-				if running[id] = err == nil && i.State == records.Running; errs.KindOf(err) != errs.NotFound {
+				running[id] = err == nil && i.State == records.Running
+				if errs.KindOf(err) != errs.NotFound {
 					x.unread = cmp.Or(x.unread, err)
 				}
 			}

@@ -114,7 +114,8 @@ func indexVPC(p *dataplane.Plan) *vpc {
 			slices.IndexFunc(p.Network.Subnets, func(s netfw.Subnet) bool { return s.ID == record.Subnet })}
 		v.byID[n.ID] = n
 		for _, a := range n.Addresses {
-			if v.byAddr[a.IP] = n; a.Public.IsValid() {
+			v.byAddr[a.IP] = n
+			if a.Public.IsValid() {
 				v.byPublic[a.Public] = n
 			}
 		}

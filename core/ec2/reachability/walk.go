@@ -62,7 +62,8 @@ func (t *Tracer) trace(h Header, origin End, id string, first func(*walk)) (r Re
 	} else {
 		first(w)
 	}
-	if r.Forward = w.path; w.respond == nil {
+	r.Forward = w.path
+	if w.respond == nil {
 		return r
 	}
 	got := w.header
@@ -117,7 +118,8 @@ func (w *walk) send(n *nic) {
 	case foreign && !w.isReplyAt(n) && n.vpc.trusts(w.header.Src) && (n.NATGateway || !n.vpc.nextHops[n.ID]):
 		w.drop(NotItsAddress, hop)
 	default:
-		if w.pass(hop); w.passGroups(n, true) && w.passACL(n, true) {
+		w.pass(hop)
+		if w.passGroups(n, true) && w.passACL(n, true) {
 			w.tracked[w.sighting(n)] = true
 			w.route(n)
 		}
@@ -200,7 +202,8 @@ func (w *walk) receive(n *nic) {
 		w.drop(NoPath, hop)
 	case w.reply && translated:
 		w.forwarded[w.sighting(n)] = true
-		if h.Dst = original.Src; n.NATGateway {
+		h.Dst = original.Src
+		if n.NATGateway {
 			h.DstPorts = original.SrcPorts
 			w.pass(hop)
 		}
@@ -224,7 +227,8 @@ func (w *walk) receive(n *nic) {
 
 func (w *walk) forward(n *nic, guest Guest, hop Hop) {
 	w.forwarded[w.sighting(n)] = true
-	if original := w.header; guest == Masquerades && !w.reply {
+	original := w.header
+	if guest == Masquerades && !w.reply {
 		w.header.Src = n.first(original.Src)
 		w.before[w.sighting(n)] = original
 	}
@@ -277,7 +281,8 @@ func (w *walk) toInternet(n *nic, gateway Hop) {
 		if h.Src.Is4() {
 			h.Src = n.public(h.Src)
 		}
-		if w.pass(gateway); w.vpc(w.vpcAt(h.Dst)) != nil {
+		w.pass(gateway)
+		if w.vpc(w.vpcAt(h.Dst)) != nil {
 			w.fromInternet()
 		} else {
 			w.end(AtInternet, w.fromInternet)

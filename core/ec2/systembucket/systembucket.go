@@ -214,7 +214,8 @@ func (s *Bucket) OpenVersion(
 ) (io.ReadCloser, int64, error) {
 	call := beginCall(ctx, &who, "s3:GetObject")
 	res, err := s.objects.Get(ctx, who, &object.GetInput{Bucket: bucket, Key: key, VersionID: version})
-	if call.End(objectMembers(bucket, key), nil, err); err != nil {
+	call.End(objectMembers(bucket, key), nil, err)
+	if err != nil {
 		return nil, 0, err
 	}
 	return res.Body, res.Size, nil

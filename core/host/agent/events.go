@@ -18,7 +18,8 @@ import (
 
 // enqueueChanged passes each row of a commit to the controller that the row concerns.
 func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
-	if a.balancers.Changed(ev); a.inventory.Apply(ev) {
+	a.balancers.Changed(ev)
+	if a.inventory.Apply(ev) {
 		a.checks.RecordsChanged()
 	}
 	for _, row := range ev.Deletes {

@@ -64,7 +64,8 @@ func bootID() string {
 // storeAddresses brings the addresses in the record of this host up to date.
 func storeAddresses(ctx context.Context, cfg *Config, h records.Host) error {
 	stored := h
-	if setAddresses(cfg, &h); reflect.DeepEqual(h, stored) {
+	setAddresses(cfg, &h)
+	if reflect.DeepEqual(h, stored) {
 		return nil
 	}
 	_, err := cfg.Hosting.SetHost(ctx, h)

@@ -59,7 +59,8 @@ func (l *hostLease) run(ctx context.Context) {
 	})
 	controller.RunAll(ctx, checks.Run, func(ctx context.Context) {
 		for pause := leaseRetry; controller.Sleep(ctx, pause); {
-			if pause = leaseRetry; !l.held.Load() && kv.Alone(l.cfg.Store) || l.renew(ctx) != nil {
+			pause = leaseRetry
+			if !l.held.Load() && kv.Alone(l.cfg.Store) || l.renew(ctx) != nil {
 				continue
 			}
 			pause = peer.UntilTick(l.cfg.Lease / 8) // all hosts at once, so that the nodes store the renewals together

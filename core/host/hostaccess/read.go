@@ -74,7 +74,8 @@ func (c *call) declared(key []byte) (ok bool, span int, err error) {
 		return false, 0, nil
 	}
 	f := c.readable[at]
-	switch rest := key[len(f.prefix):]; f.reach {
+	rest := key[len(f.prefix):]
+	switch f.reach {
 	case allRows:
 		ok, span = true, len(f.prefix)
 	case oneRow:
@@ -135,7 +136,8 @@ func (c *call) filter(key []byte, v kv.Value, result error) (kv.Value, error) {
 	}
 	ok, err := c.mayRead(key)
 	if !ok && err == nil {
-		if err = refuse("read", key); c.isLate(key) {
+		err = refuse("read", key)
+		if c.isLate(key) {
 			return kv.Value{}, err
 		}
 	}

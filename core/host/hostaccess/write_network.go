@@ -37,7 +37,8 @@ func (w *write) decodeHolder(data []byte) (owner string, others []string, ok boo
 	hosts, isList := fields["h"].([]any)
 	for _, h := range hosts {
 		host, isText := h.(string)
-		if ok = ok && isText; host != w.host {
+		ok = ok && isText
+		if host != w.host {
 			others = append(others, host)
 		}
 	}
@@ -63,7 +64,8 @@ func (w *write) frontend(op kv.Op, _ string) bool {
 	nodes := c.before.Nodes()
 	for k, given := range c.after.Placed {
 		if n := &nodes[k]; n.Host == w.host && len(given.Failure) <= maxText {
-			if n.Failure, n.Withdrawn = given.Failure, given.Withdrawn; given.ServedBy == w.host {
+			n.Failure, n.Withdrawn = given.Failure, given.Withdrawn
+			if given.ServedBy == w.host {
 				n.ServedBy = w.host
 			}
 		}

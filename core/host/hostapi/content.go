@@ -60,7 +60,8 @@ func (s *Server) read(ctx context.Context, host string, r *Transfer) (out Outcom
 	if err != nil {
 		return out, err
 	}
-	switch c := s.cfg.Compute; r.Kind {
+	c := s.cfg.Compute
+	switch r.Kind {
 	case readFile:
 		out.Data, out.Number, err = s.cfg.Files.ReadRange(ctx, r.ID, min(r.Number, math.MaxInt64-pieceLen), pieceLen)
 	case readStored:
@@ -213,7 +214,8 @@ func (s *Server) write(ctx context.Context, p *records.Snapshot, count int64, r 
 		if index < 0 || index >= count {
 			return malformed(r.Kind)
 		}
-		if blocks = append(blocks, chunk.Block{Index: index}); n < len(r.Blocks) {
+		blocks = append(blocks, chunk.Block{Index: index})
+		if n < len(r.Blocks) {
 			blocks[n].Data = r.Data[n*chunk.Size:][:chunk.Size]
 		}
 	}

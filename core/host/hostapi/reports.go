@@ -108,7 +108,8 @@ func instanceKinds(c *controlplane.Services) map[string]reportKind {
 		kindStatus: {ownRows, func(ctx context.Context, host string, r *Report, _ *Outcome) error {
 			for n := range r.Statuses {
 				checks := &r.Statuses[n].Checks
-				if checks.Host = host; checks.Msgsize() > maxText {
+				checks.Host = host
+				if checks.Msgsize() > maxText {
 					return malformed(r.Kind)
 				}
 			}

@@ -81,7 +81,8 @@ func (s *Supervisor) openWithRetry(ctx context.Context, open OpenFunc, log *slog
 	for wait := minBackoff; ; wait = min(2*wait, maxBackoff) {
 		a, h, err := open(ctx)
 		s.mu.Lock()
-		if s.failure = err; err == nil {
+		s.failure = err
+		if err == nil {
 			s.agent, s.hypervisor = a, h
 		}
 		s.mu.Unlock()

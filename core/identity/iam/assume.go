@@ -106,7 +106,8 @@ func (o *SessionOptions) permissions(
 ) (actions []string, keys map[string][]string) {
 	actions, keys = []string{action}, map[string][]string{"sts:transitivetagkeys": o.Transitive}
 	maps.Copy(keys, given)
-	if AddRequestTags(keys, o.Tags); len(o.Tags) > 0 {
+	AddRequestTags(keys, o.Tags)
+	if len(o.Tags) > 0 {
 		actions = append(actions, "sts:TagSession")
 	}
 	if o.SourceIdentity != "" {

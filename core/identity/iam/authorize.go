@@ -64,7 +64,8 @@ func (s *Service) decide(r *Request, outsider *policy.Principal) error {
 	var refusal error
 	err := s.withinBudget(r, func(limit int) int {
 		e := s.evaluate(r)
-		if e.query.Limit = limit; outsider != nil {
+		e.query.Limit = limit
+		if outsider != nil {
 			e.query.Principal = *outsider
 		}
 		refusal = e.decide()

@@ -89,7 +89,8 @@ func (s *Service) withinBudget(r *Request, decide func(limit int) (steps int)) e
 	defer b.costly.Unlock()
 	if r.Principal.Anonymous && b.Client != nil && !b.charged {
 		// All unsigned requests share their turns, so the policy of one account would slow the objects of all.
-		if b.charged = true; !b.Client.Charge(cmp.Or(r.PolicyAccount, r.ResourceAccount)) {
+		b.charged = true
+		if !b.Client.Charge(cmp.Or(r.PolicyAccount, r.ResourceAccount)) {
 			b.throttled.Store(true)
 		}
 	}
@@ -101,7 +102,8 @@ func (s *Service) withinBudget(r *Request, decide func(limit int) (steps int)) e
 		return overBudget(r)
 	}
 	steps := max(0, min(decide(freeSteps+rest)-freeSteps, rest+1))
-	if s.costlySteps.Add(int64(steps)); !b.Spend(steps) {
+	s.costlySteps.Add(int64(steps))
+	if !b.Spend(steps) {
 		return overBudget(r)
 	}
 	return nil

@@ -33,7 +33,8 @@ func TestDecisionsEndSoonAfterTheClientHasLeft(t *testing.T) {
 	if n := allowed(); n != 10_000 {
 		t.Errorf("%d of 10,000 decisions were made for a client that waits", n)
 	}
-	if client.left = true; allowed() > 100 {
+	client.left = true
+	if allowed() > 100 {
 		t.Error("more than 100 decisions were made for a client that has left")
 	}
 }

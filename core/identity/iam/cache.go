@@ -208,7 +208,8 @@ func (d *directory) readAccount(v kv.View, account string) error {
 	var rows []string // those whose keys do not have the account
 	for _, r := range d.entities[scope{KindUser, account}] {
 		u := r.(*userRecord)
-		if rows = append(rows, rowUsage+u.ID); u.Owner {
+		rows = append(rows, rowUsage+u.ID)
+		if u.Owner {
 			rows = append(rows, rowOwner+u.Name)
 		}
 		for _, id := range u.Keys {

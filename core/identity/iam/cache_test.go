@@ -255,7 +255,8 @@ func TestSmallCachesAgreeWithACompleteDirectory(t *testing.T) {
 			}
 		}
 	}
-	if r.settle(nodes[0]); iam.Entries(nodes[0]) != empty {
+	r.settle(nodes[0])
+	if iam.Entries(nodes[0]) != empty {
 		t.Errorf("after dropping all tenants the cache has %d entries, want %d", iam.Entries(nodes[0]), empty)
 	}
 }
@@ -433,7 +434,8 @@ func TestDeletedAccountLeavesNothingInMemory(t *testing.T) {
 	b.Delete([]byte("iam.a" + owner.AccountID))
 	b.Delete([]byte("iam.oowner"))
 	testutil.MustGet(r.store.Commit(ctx, kv.Control, &b))(t)
-	if r.settle(r.full); iam.Entries(r.full) != before {
+	r.settle(r.full)
+	if iam.Entries(r.full) != before {
 		t.Errorf("the cache has %d entries, want %d as before the account", iam.Entries(r.full), before)
 	}
 }

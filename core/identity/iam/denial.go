@@ -92,7 +92,8 @@ func (e *evaluation) denied(decision policy.Decision, by policy.Type) error {
 	// The owner of an endpoint could otherwise test the tags of any object by conditions and anonymous requests.
 	hidden := foreign || q.Anonymous && by == policy.VPCEndpoint
 	if hidden || by == policy.ResourceBased && (q.Anonymous || q.AccountID != e.ResourceAccount) {
-		if message = d.refusal(); strings.HasPrefix(e.Action, "s3:") {
+		message = d.refusal()
+		if strings.HasPrefix(e.Action, "s3:") {
 			message = "Access Denied"
 		}
 	}

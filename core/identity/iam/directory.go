@@ -75,7 +75,8 @@ func setIn[A, B comparable, V any](x *index[A, B, V], a A, b B, v V) {
 }
 
 func deleteIn[A, B comparable, V any](x *index[A, B, V], a A, b B) {
-	if delete((*x)[a], b); len((*x)[a]) == 0 {
+	delete((*x)[a], b)
+	if len((*x)[a]) == 0 {
 		delete(*x, a)
 	}
 }
@@ -306,7 +307,8 @@ func (d *directory) putPolicy(rest string, value []byte) error {
 	}
 	var p heldPolicy
 	err := schema.Decode(value, &p.policyRecord)
-	if p.Name = name; isARN(name) {
+	p.Name = name
+	if isARN(name) {
 		setIn(&d.holders, attachment{h.Account, name}, h, true)
 	} else {
 		var broken error
@@ -356,7 +358,8 @@ func (d *directory) compileHolder(h Holder) {
 	for _, arn := range d.attached(h) {
 		docs = append(docs, d.managedDocument(arn))
 	}
-	if d.docs[h] = docs; len(docs) == 0 {
+	d.docs[h] = docs
+	if len(docs) == 0 {
 		delete(d.docs, h)
 	}
 }

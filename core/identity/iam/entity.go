@@ -322,7 +322,8 @@ func (s *Service) planEntity(b *kv.Batch, h Holder, o Options, r record) error {
 
 func setARN(r record) {
 	e := r.common()
-	if e.arn = e.kind.ARN(e.Account, e.Path, e.Name); isOwner(r) {
+	e.arn = e.kind.ARN(e.Account, e.Path, e.Name)
+	if isOwner(r) {
 		e.arn = "arn:aws:iam::" + e.Account + ":root"
 	}
 }
@@ -355,7 +356,8 @@ func (s *Service) Rename(ctx context.Context, h Holder, name, path string) error
 		if err := cmp.Or(checkNotOwner(r), d.checkName(e)); err != nil {
 			return err
 		}
-		if putRecord(b, r); e.Name == old.Name {
+		putRecord(b, r)
+		if e.Name == old.Name {
 			return nil
 		}
 		b.Delete(old.row())

@@ -204,7 +204,8 @@ func (all identities) dependentRows() map[string]bool {
 		case *keyRecord:
 			rows[rowUsage+r.ID] = true
 		case record:
-			if rows[rowUsage+r.common().ID] = true; isOwner(r) {
+			rows[rowUsage+r.common().ID] = true
+			if isOwner(r) {
 				rows[rowOwner+r.common().Name] = true
 			}
 		}

@@ -49,7 +49,8 @@ func (s *Service) parseExport(account string, export []byte) (*directory, error)
 		if err == nil {
 			err = d.put([]byte(row), d.encodeSealed(row, r), 0)
 		}
-		if last = row; err != nil {
+		last = row
+		if err != nil {
 			return nil, refuse(row, err)
 		}
 	}

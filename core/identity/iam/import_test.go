@@ -100,7 +100,8 @@ func TestImportedAccountEqualsItsHomeAndKeepsWhatIsRegional(t *testing.T) {
 			t.Error("a code works again after an import")
 		}
 		before := other.Version()
-		if testutil.Must(t, importChanged(t, home, other, nil)); other.Version() != before {
+		testutil.Must(t, importChanged(t, home, other, nil))
+		if other.Version() != before {
 			t.Error("an import without a change has made a commit")
 		}
 	}

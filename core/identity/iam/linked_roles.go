@@ -40,7 +40,8 @@ var linkedRoles = map[string]struct {
 
 // LinkedRoleName returns the path and the name of a service's role. The suffix may be empty.
 func LinkedRoleName(service, suffix string) (path, name string) {
-	if name = "AWSServiceRoleFor" + linkedRoles[service].name; suffix != "" {
+	name = "AWSServiceRoleFor" + linkedRoles[service].name
+	if suffix != "" {
 		name += "_" + suffix
 	}
 	return linkedPath + service + "/", name

@@ -45,7 +45,8 @@ func (m *MFADevices) Verify(ctx context.Context, who *Principal, code Code) erro
 		return refuse(notUsersDevice)
 	}
 	err := m.use(ctx, who.AccountID, who.entity.ID, code)
-	switch e, _ := errors.AsType[*errs.E](err); errs.ReasonOf(err) {
+	e, _ := errors.AsType[*errs.E](err)
+	switch errs.ReasonOf(err) {
 	case InvalidAuthenticationCode:
 		return refuse("MultiFactorAuthentication failed with invalid MFA one time pass code.")
 	case TooManyAttempts:

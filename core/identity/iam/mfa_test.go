@@ -55,7 +55,8 @@ func TestACodeWorksOnceAmongAllNodes(t *testing.T) {
 				}
 			})
 		}
-		if all.Wait(); used.Load() != 1 {
+		all.Wait()
+		if used.Load() != 1 {
 			t.Errorf("the code has worked %d times, want once", used.Load())
 		}
 		if c.MFA.Verify(ctx, &c.who, p.code(-step)) == nil {

@@ -75,7 +75,8 @@ func (s *Service) setLogin(ctx context.Context, user Holder, l Login) (r *loginR
 		}
 		r = u.Login
 		rules := d.accounts[u.Account].Passwords
-		if r.ResetRequired = *cmp.Or(l.ResetRequired, &r.ResetRequired); hash == nil {
+		r.ResetRequired = *cmp.Or(l.ResetRequired, &r.ResetRequired)
+		if hash == nil {
 			return nil
 		}
 		if i := slices.IndexFunc(r.Hashes, func(h []byte) bool { return bytes.Equal(h, hash) }); rules != nil &&

@@ -135,7 +135,8 @@ func (si *SessionIssuer) trustIdentity(
 	prefix := strings.ToLower(p.Name) + ":"
 	keys, kept := map[string][]string{}, map[string][]string{"aws:federatedprovider": {p.ARN}}
 	for claim, values := range id.Claims {
-		if keys[prefix+claim] = values; claim == "aud" || claim == "sub" || claim == "amr" {
+		keys[prefix+claim] = values
+		if claim == "aud" || claim == "sub" || claim == "amr" {
 			kept[prefix+claim] = values
 		}
 	}

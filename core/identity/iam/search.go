@@ -317,7 +317,8 @@ func (c *cache) checkAccountQuota() error {
 	n := 0
 	if !c.ifComplete(func(d *directory) { n = len(d.accounts) }) {
 		ids, err := c.accountIDs("", MaxAccounts)
-		if n = len(ids); err != nil {
+		n = len(ids)
+		if err != nil {
 			return err
 		}
 	}

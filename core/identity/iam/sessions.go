@@ -329,7 +329,8 @@ func (si *SessionIssuer) issue(
 	if ses.Issued == 0 { // a refresh keeps the time, so that it does not get past a policy that revokes older sessions
 		ses.Issued, ses.Millis = now.Unix(), now.UnixMilli()%1000
 	}
-	if ses.Expires = now.Unix() + int64(seconds); ses.SignIn != nil {
+	ses.Expires = now.Unix() + int64(seconds)
+	if ses.SignIn != nil {
 		ses.Expires = min(ses.Expires, ses.SignIn.Ends)
 	}
 	if ses.ParentKey != "" {

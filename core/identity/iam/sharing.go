@@ -132,7 +132,8 @@ func (d *directory) planRevokeUsers(b *kv.Batch, account string) (root *userReco
 	for _, r := range d.entities[scope{KindUser, account}] {
 		u := *r.(*userRecord)
 		changes := u.Login != nil || len(u.Devices) > 0
-		switch u.Login, u.Devices = nil, nil; {
+		u.Login, u.Devices = nil, nil
+		switch {
 		case u.Owner:
 			root = &u
 			continue

@@ -142,7 +142,8 @@ func TestALinkWorksOnceAmongAllNodes(t *testing.T) {
 			}
 		})
 	}
-	if all.Wait(); used.Load() != 1 {
+	all.Wait()
+	if used.Load() != 1 {
 		t.Errorf("the link has signed in %d times, want once", used.Load())
 	}
 }
@@ -193,7 +194,8 @@ func TestSignInsOfAUserDisplaceOnlyTheirOwnAndExpiredRowsGo(t *testing.T) {
 			t.Errorf("after 101 sign-ins of a user there are %d rows, and more or less than the first has ended", rows())
 		}
 		time.Sleep(iam.SignInLifetime)
-		if testutil.MustGet(c.SignIns.WithKey(ctx, c.who, iam.Secret{}))(t); rows() != 1 {
+		testutil.MustGet(c.SignIns.WithKey(ctx, c.who, iam.Secret{}))(t)
+		if rows() != 1 {
 			t.Errorf("there are %d rows after all but one have expired", rows())
 		}
 	})

@@ -78,7 +78,8 @@ func (s *Service) Simulator(_ context.Context, in Simulation) (sim *Simulator, e
 		docs.Boundary = parse("PermissionsBoundaryPolicyInputList.1", in.Boundary, policy.Identity)
 	}
 	if in.ResourcePolicy != "" {
-		if docs.Resource = parse("ResourcePolicy", in.ResourcePolicy, policy.Resource); sim.who.ARN == "" {
+		docs.Resource = parse("ResourcePolicy", in.ResourcePolicy, policy.Resource)
+		if sim.who.ARN == "" {
 			return nil, invalidInput("CallerArn is required with a ResourcePolicy.")
 		}
 	}
@@ -113,7 +114,8 @@ func (s *Simulator) decide(action, resource string, limit int) (_ Simulated, ste
 		Principal: s.who.namedIn(nil), Action: action, Resource: resource, ResourceAccount: owner, Context: s.Context,
 		Keys: e, Limit: limit,
 	}
-	if q.Principal.Bounded = s.Documents.Boundary != nil; s.who.RoleName != "" {
+	q.Principal.Bounded = s.Documents.Boundary != nil
+	if s.who.RoleName != "" {
 		q.Principal.ARN, q.Principal.RoleARN = "", s.who.ARN
 	}
 	out := Simulated{Decision: policy.Decide(&q, &s.Documents)}

@@ -22,7 +22,8 @@ func (t *turns) take(ctx context.Context, account string) (done func(), err erro
 	t.mu.Lock()
 	own := t.byAccount[account]
 	if own == nil {
-		if own = (&turn{held: make(chan struct{}, 1)}); t.byAccount == nil {
+		own = (&turn{held: make(chan struct{}, 1)})
+		if t.byAccount == nil {
 			t.byAccount = map[string]*turn{}
 		}
 		t.byAccount[strings.Clone(account)] = own

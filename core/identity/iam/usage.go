@@ -62,7 +62,8 @@ func (s *Service) LastUsed(_ context.Context, account, id string) ([]Use, error)
 	err := s.cache.read(account, func(d *directory) { u = d.usage[id] })
 	all := make([]Use, len(services))
 	for i := range all {
-		if all[i].Service = services[i]; u != nil && u.millis[i].Load() != 0 {
+		all[i].Service = services[i]
+		if u != nil && u.millis[i].Load() != 0 {
 			all[i].Time = time.UnixMilli(u.millis[i].Load()).UTC()
 		}
 	}

@@ -89,7 +89,8 @@ func (t Type) Algorithms(usage string) []string {
 
 // WithDefaults returns the type that a request for a new key asks for. Only symmetric keys have a default usage.
 func (t Type) WithDefaults() Type {
-	if t.Spec = cmp.Or(t.Spec, Symmetric); t.IsSymmetric() {
+	t.Spec = cmp.Or(t.Spec, Symmetric)
+	if t.IsSymmetric() {
 		t.Usage = cmp.Or(t.Usage, ForEncryption)
 	}
 	return t

@@ -217,7 +217,8 @@ func TestInterruptedRotationIsFinished(t *testing.T) {
 				t.Errorf("after %d commits the status is %+v", commits, status)
 			}
 			go restarted.Run(t.Context(), quiet, nil)
-			if time.Sleep(time.Second); commits > 0 {
+			time.Sleep(time.Second)
+			if commits > 0 {
 				s.wantOnlyNewest(id, check)
 			}
 		})
@@ -255,7 +256,8 @@ func TestUnreachableNodeLearnsTheKeysAndRemovedNodeDoesNot(t *testing.T) {
 		t.Error("Sync succeeded although node.key cannot be written")
 	}
 	s.files["b"].full = false
-	if testutil.MustGet(b.Keyring.Sync(ctx))(t); !slices.EqualFunc(s.files["a"].keys, s.files["b"].keys, bytes.Equal) {
+	testutil.MustGet(b.Keyring.Sync(ctx))(t)
+	if !slices.EqualFunc(s.files["a"].keys, s.files["b"].keys, bytes.Equal) {
 		t.Errorf("the nodes have different files with %d and %d keys", len(s.files["a"].keys), len(s.files["b"].keys))
 	}
 	if err := s.node("c").Keyring.Start(ctx); !errors.Is(err, iam.ErrNodeKey) {
@@ -319,7 +321,8 @@ func TestRestartAfterASettledRotationReadsNoSecret(t *testing.T) {
 				Rewrite: func(_, _ []byte, _ func(string, *[]byte)) ([]byte, error) { reads = true; return nil, nil }})
 			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Second)
 			restarted.Run(ctx, quiet, nil)
-			if cancel(); reads != wantReads {
+			cancel()
+			if reads != wantReads {
 				t.Errorf("start %d has read secrets: %t, want %t", start, reads, wantReads)
 			}
 		}

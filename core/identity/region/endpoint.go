@@ -166,7 +166,8 @@ func (t *transfer) send(to *Site, c call) (*http.Response, error) {
 	request.Header.Set(accountHeader, c.account)
 	request.Header.Set(lengthHeader, strconv.Itoa(len(document)))
 	response, err := t.link.transportTo(to).RoundTrip(request)
-	if own := source.release(); err != nil {
+	own := source.release()
+	if err != nil {
 		if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" {
 			err = errors.New("the server there refuses this region: it has cut the pair, or the token has ended")
 		}
@@ -200,7 +201,8 @@ func (b *borrowedReader) release() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	failure := b.err
-	if b.err = cmp.Or(failure, io.ErrClosedPipe); errors.Is(failure, io.EOF) {
+	b.err = cmp.Or(failure, io.ErrClosedPipe)
+	if errors.Is(failure, io.EOF) {
 		return nil
 	}
 	return failure

@@ -129,7 +129,8 @@ func TestOnlyThePeerCallsAndOnlyForSharedAccounts(t *testing.T) {
 		sending := from.link.begin(ctx, "") // without the caller's own checks
 		defer sending.end()
 		if response, err := sending.send(to, call{name: probe.Name, account: account}); err == nil {
-			if response.Body.Close(); response.StatusCode != 503 {
+			response.Body.Close()
+			if response.StatusCode != 503 {
 				t.Errorf("%s got the status %d, want 503", what, response.StatusCode)
 			}
 		}

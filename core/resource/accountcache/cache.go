@@ -152,7 +152,8 @@ func (c *Cache) Load(account string) (*Account, error) {
 		merge, err := c.read(a.ID)
 		c.finish(a, merge, err)
 	}
-	if <-a.done; a.err != nil {
+	<-a.done
+	if a.err != nil {
 		return nil, a.err
 	}
 	return a, nil
@@ -180,7 +181,8 @@ func (c *Cache) finish(a *Account, merge Merge, err error) {
 	if err == nil {
 		weight, err = merge(a, missed)
 	}
-	if a.err = err; err != nil {
+	a.err = err
+	if err != nil {
 		c.drop(a)
 		return
 	}

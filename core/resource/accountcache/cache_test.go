@@ -54,7 +54,8 @@ func TestCallersShareALoadThatLearnsOfTheCommitsMeanwhile(t *testing.T) {
 			}
 			synctest.Wait()
 			s.Lock.Lock()
-			if s.Applied(kv.Event{Index: 7}); s.Get("a") != nil || !s.Follows("a") {
+			s.Applied(kv.Event{Index: 7})
+			if s.Get("a") != nil || !s.Follows("a") {
 				t.Error("an account that is being loaded counts as loaded, or is not followed")
 			}
 			s.Lock.Unlock()
@@ -74,7 +75,8 @@ func TestFewAccountsAreReadAtATime(t *testing.T) {
 		for n := range 20 {
 			go func() { testutil.MustGet(s.Load(fmt.Sprint(n)))(t) }()
 		}
-		if synctest.Wait(); len(begun) != 8 {
+		synctest.Wait()
+		if len(begun) != 8 {
 			t.Errorf("%d reads at a time, want 8", len(begun))
 		}
 		close(end)
@@ -98,7 +100,8 @@ func TestTrimSparesWhatIsPinnedKeptOrUsed(t *testing.T) {
 	if s.Weight() != 35 {
 		t.Errorf("weight %d after the large account has shrunk to 5, want 35", s.Weight())
 	}
-	if s.Clear(); s.Len() != 1 || s.Get("k") == nil || s.Weight() != 10 {
+	s.Clear()
+	if s.Len() != 1 || s.Get("k") == nil || s.Weight() != 10 {
 		t.Errorf("after Clear, %d accounts weigh %d; want k alone", s.Len(), s.Weight())
 	}
 }

@@ -163,7 +163,8 @@ func TestRestartReadsOnlyTheRowsThatHaveChanged(t *testing.T) {
 			},
 		}))(t)
 		got, want := testutil.MustGet(l.Used(t.Context(), ann))(t), int64((100-2*n)*(budget.RowOverhead+18))
-		if testutil.Must(t, l.Close()); got != want || read != 100+n {
+		testutil.Must(t, l.Close())
+		if got != want || read != 100+n {
 			t.Errorf("start %d: %d bytes after %d rows were read, want %d after %d", n, got, read, want, 100+n)
 		}
 	}

@@ -204,7 +204,8 @@ func (c charge) addTimes(n int64) {
 	if c.to == nil {
 		return
 	}
-	if c.to.used += n * int64(c.bytes); c.numerous {
+	c.to.used += n * int64(c.bytes)
+	if c.numerous {
 		c.to.numerous += n * int64(c.bytes)
 	}
 }
@@ -281,7 +282,8 @@ func (l *Ledger) charges(puts []kv.KV, deletes [][]byte) (all map[rowID]charge, 
 				continue
 			}
 			c, known := l.price(l.book, all, f, put.Key, put.Value)
-			if all[l.idOf(f, put.Key)] = c; !known {
+			all[l.idOf(f, put.Key)] = c
+			if !known {
 				unknown = put.Key
 			}
 		}
@@ -294,7 +296,8 @@ func (l *Ledger) apply(ev kv.Event) {
 	defer l.mu.Unlock()
 	all, _ := l.charges(ev.Puts, ev.Deletes)
 	for row, c := range all {
-		if l.book.set(row, c); l.book.changes != nil && row.key == "" {
+		l.book.set(row, c)
+		if l.book.changes != nil && row.key == "" {
 			l.book.changes[row.hash] = c
 		}
 	}

@@ -94,7 +94,8 @@ func (l *Ledger) countInTurn(ctx context.Context, id string) (int64, error) {
 		l.mu.Unlock()
 		rows, err := l.readNumerous(ctx, a)
 		l.mu.Lock()
-		if b.changes = nil; err != nil {
+		b.changes = nil
+		if err != nil {
 			return 0, err
 		}
 		maps.Copy(rows, changes)

@@ -83,7 +83,8 @@ func View(ctx context.Context, store kv.Store, op string, read func(kv.View) err
 		return Failed(op, err)
 	}
 	defer func() {
-		if closeErr := v.Close(); err == nil {
+		closeErr := v.Close()
+		if err == nil {
 			err = Failed(op, closeErr)
 		}
 	}()

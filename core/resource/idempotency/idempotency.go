@@ -150,7 +150,8 @@ func sweepSome(ctx context.Context, s kv.Store, before time.Time, from *[]byte) 
 			n++
 		}
 	}
-	if *from = nil; ok {
+	*from = nil
+	if ok {
 		*from = append(*from, it.Key()...)
 	}
 	if err := it.Close(); err != nil || n == 0 {

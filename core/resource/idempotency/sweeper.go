@@ -21,7 +21,8 @@ func RunSweeper(ctx context.Context, store kv.Store, log *slog.Logger, metrics *
 			if now.Doubt != nil {
 				return next, nil
 			}
-			if _, err = Sweep(ctx, store, now.Earliest.Add(-Retention), &position); position != nil {
+			_, err = Sweep(ctx, store, now.Earliest.Add(-Retention), &position)
+			if position != nil {
 				next.AgainAfter = 10 * time.Second // or one account's tokens would hold up the others' for days
 			}
 			return next, err

@@ -152,7 +152,8 @@ func TestLimitsAndReservationsHoldBeyondTheCache(t *testing.T) {
 		for n := range int64(10) {
 			s.Limit(account(n), quota.Bytes) // caches the old limit
 			testutil.Must(t, s.Set(ctx, account(n), quota.Limits{quota.Bytes: n + round + 1}))
-			if done := testutil.MustGet(s.Reserve(ctx, account(n), quota.Bytes, n+round+1))(t); n%2 == 0 {
+			done := testutil.MustGet(s.Reserve(ctx, account(n), quota.Bytes, n+round+1))(t)
+			if n%2 == 0 {
 				done(false)
 			}
 		}

@@ -96,7 +96,8 @@ func (s *Service) Reserve(ctx context.Context, account string, name Name, n int6
 	return func(committed bool) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if r.open -= n; !committed {
+		r.open -= n
+		if !committed {
 			r.used -= n
 		}
 	}, nil

@@ -111,7 +111,8 @@ func TestConcurrentCreationsStayWithinTheQuota(t *testing.T) {
 			}
 		})
 	}
-	if all.Wait(); created.Load() != 3 {
+	all.Wait()
+	if created.Load() != 3 {
 		t.Errorf("%d notes were created, want 3", created.Load())
 	}
 }
@@ -121,7 +122,8 @@ func TestPlanRunsAgainIfARowThatItHasLoadedChanges(t *testing.T) {
 	var seen []bool
 	testutil.Must(t, s.Update(t.Context(), alice, func(tx table.Tx) error {
 		a, err := notes.Load(tx, "a")
-		if seen = append(seen, a != nil); a == nil {
+		seen = append(seen, a != nil)
+		if a == nil {
 			err = errors.Join(err, put(t, s, alice, "a"))
 		}
 		return errors.Join(err, notes.Put(tx, "b", &note{}))

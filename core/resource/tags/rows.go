@@ -118,11 +118,13 @@ func Decode(data []byte) (Set, error) {
 // SetReserved adds to a batch the change of a tag that the server gives. An empty value removes the tag.
 func SetReserved(v kv.View, b *kv.Batch, account, id string, t Tag) error {
 	s, revision, err := read(v, account, id)
-	if s = s.without(t.Key, nil); t.Value != "" {
+	s = s.without(t.Key, nil)
+	if t.Value != "" {
 		s = s.with(t)
 	}
 	b.IfRevision(row(account, id), revision)
-	if Put(b, account, id, s); len(s) == 0 {
+	Put(b, account, id, s)
+	if len(s) == 0 {
 		Delete(b, account, id)
 	}
 	return err

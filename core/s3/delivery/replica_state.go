@@ -68,7 +68,8 @@ func (r *Replicator) LockReplica(ctx context.Context, v replication.RemoteVersio
 		return nil
 	}
 	inForce := have.Lock.Until.After(time.Now())
-	if l.Compliance = l.Compliance || inForce && have.Lock.Compliance; l.Until.Before(have.Lock.Until) {
+	l.Compliance = l.Compliance || inForce && have.Lock.Compliance
+	if l.Until.Before(have.Lock.Until) {
 		l.Until = have.Lock.Until
 	}
 	mode, until := retentionOf(l)

@@ -126,7 +126,8 @@ func (r *Replicator) PutReplica(
 	}
 	options.Internal.ReplicationStatus = at.mark()
 	var stored minio.UploadInfo
-	switch body := r.limit(ctx, to.Name, at.bandwidth, o.Body); {
+	body := r.limit(ctx, to.Name, at.bandwidth, o.Body)
+	switch {
 	case len(o.Parts) > 0:
 		stored, err = putParts(ctx, at, body, o.Parts, options)
 	case o.Size > object.MaxPutSize:

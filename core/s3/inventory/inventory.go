@@ -97,7 +97,8 @@ func (s *Service) Step(ctx context.Context, n object.InventoryName) (controller.
 	}
 	var batch kv.Batch
 	failure := r.advance(ctx, &batch)
-	if r.Failure = ""; failure != nil {
+	r.Failure = ""
+	if failure != nil {
 		r.state = before
 		if r.Failure = explain(failure); r.Failure == before.Failure || ctx.Err() != nil {
 			return controller.Result{}, failure

@@ -156,7 +156,8 @@ func (s *Store) Claim(ctx context.Context, c Claim) (res ClaimResult, err error)
 		if c.Settings != nil {
 			r.Settings = c.Settings
 		}
-		if res.Settings = r.Settings; c.DryRun {
+		res.Settings = r.Settings
+		if c.DryRun {
 			return nil
 		}
 		b.IfRevision([]byte(row), stored.Revision)

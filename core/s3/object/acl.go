@@ -175,7 +175,8 @@ func decodeGrants(data []byte) (grantList, error) {
 // toACL returns the list in the form that callers read.
 func (az *authorizer) toACL(ctx context.Context, l grantList, owner Owner) ACL {
 	acl := ACL{Owner: owner}
-	if l = l.explicit(owner); az.dialect.GrantsByGrantee {
+	l = l.explicit(owner)
+	if az.dialect.GrantsByGrantee {
 		l = l.byGrantee()
 	}
 	for _, g := range l {

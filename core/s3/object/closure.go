@@ -67,7 +67,8 @@ func (s *Service) eachPage(
 				}
 				err = errors.Join(err, visit(key, id, it.Value()))
 			}
-			if from = nil; ok {
+			from = nil
+			if ok {
 				from = bytes.Clone(it.Key())
 			}
 			return errors.Join(err, it.Close())

@@ -75,7 +75,8 @@ func (s coldStore) Version(ctx context.Context, n cold.Name) (*cold.Version, err
 	}
 	v := &cold.Version{Class: f.Class, Body: f.Cold, Blobs: m.refs, Open: m.open, Switch: m.switchTo, Recall: m.recall}
 	l := lockOf(&f.Detail)
-	if v.Lock.Hold = l.Hold == HoldOn; l.Retention.active(kv.TimeOf(s.writer.kv)) {
+	v.Lock.Hold = l.Hold == HoldOn
+	if l.Retention.active(kv.TimeOf(s.writer.kv)) {
 		v.Lock.Until, v.Lock.Compliance = (f.Detail.LockUntil+999)/1000, l.Retention.Mode == LockCompliance
 	}
 	return v, nil

@@ -107,7 +107,8 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 		batch.Add(rows.CounterKey(b.ID, rows.CntUploads), 1)
 		return nil
 	})
-	if done(err == nil); err != nil {
+	done(err == nil)
+	if err != nil {
 		return nil, err
 	}
 	out := s.toUpload(ctx, b, in.Key, u)

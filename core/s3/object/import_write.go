@@ -255,10 +255,13 @@ func (tx *keyTx) insert(r, old *record) error {
 			tx.batch.Delete(rows.VersionKey(tx.b.ID, tx.key, old.ID))
 		} else if next, row, rev, err := tx.latestNoncurrent(); err != nil {
 			return err
-		} else if other = next; next != nil {
-			tx.batch.IfRevision(row, rev)
-			if r.ID.Before(next.ID) {
-				tx.batch.Delete(row)
+		} else {
+			other = next
+			if next != nil {
+				tx.batch.IfRevision(row, rev)
+				if r.ID.Before(next.ID) {
+					tx.batch.Delete(row)
+				}
 			}
 		}
 	}
@@ -269,7 +272,8 @@ func (tx *keyTx) insert(r, old *record) error {
 		}
 		tx.batch.Put(rows.VersionKey(tx.b.ID, tx.key, other.ID), other.Encode())
 	}
-	if current.NullBelow = null; current.Is(rows.FlagNull) {
+	current.NullBelow = null
+	if current.Is(rows.FlagNull) {
 		current.NullBelow = rows.VersionID{}
 	}
 	tx.batch.Put(tx.row, current.Encode())

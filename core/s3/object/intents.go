@@ -36,7 +36,8 @@ func (s *BucketService) resumeIntents(ctx context.Context) error {
 		names = append(names, string(it.Key()[len(rows.CtlIntent):]))
 	}
 	err = it.Close()
-	if cerr := view.Close(); err == nil {
+	cerr := view.Close()
+	if err == nil {
 		err = cerr
 	}
 	if err != nil {

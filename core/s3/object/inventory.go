@@ -91,7 +91,8 @@ func (s *Service) ScanInventory(
 			return
 		}
 		e := InventoryEntry{Info: s.reader.info(ctx, b, key, found{record: r, latest: latest})}
-		if e.Lock = lockOf(&r.Detail); latest {
+		e.Lock = lockOf(&r.Detail)
+		if latest {
 			e.Expires = b.settings.lifecycle.Expiry(r.toVersion(key))
 		}
 		if b.settings.ownership.aclsEnabled() && malformed == nil {

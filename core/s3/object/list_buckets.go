@@ -65,7 +65,8 @@ func (s *BucketService) listBuckets(
 		}
 		page.Buckets = append(page.Buckets, b)
 	}
-	if cerr := it.Close(); err == nil {
+	cerr := it.Close()
+	if err == nil {
 		err = cerr
 	}
 	return page, err

@@ -67,7 +67,8 @@ func (b *bucket) countClasses(
 				break
 			}
 			var version rows.Version
-			if err = version.Decode(it.Value()); version.Class != 0 {
+			err = version.Decode(it.Value())
+			if version.Class != 0 {
 				found[storageclass.UsageType(version.Class)] += storedBytes(&version)
 			}
 		}

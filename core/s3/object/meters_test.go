@@ -41,7 +41,8 @@ func (w *world) checkMeters() {
 				return err
 			}))
 		}
-		if maps.DeleteFunc(levels, func(_ string, n int64) bool { return n == 0 }); len(levels) > 0 {
+		maps.DeleteFunc(levels, func(_ string, n int64) bool { return n == 0 })
+		if len(levels) > 0 {
 			w.t.Errorf("the meters of %v differ from its rows by %v", r, levels)
 		}
 	}

@@ -132,7 +132,8 @@ func (rd *reader) openOrProbeSource(
 			}
 		}
 		src.probed = probe && f.Size > 0 && !f.Is(rows.FlagInRecord|rows.FlagInline)
-		if get.Range = in.SrcRange; src.probed {
+		get.Range = in.SrcRange
+		if src.probed {
 			get.Range = Range{Kind: RangeFromTo}
 		}
 		res := &GetResult{Length: src.f.Size}

@@ -120,7 +120,8 @@ func (r *bucketRecovery) write(ctx context.Context, v *savedVersion) (err error)
 		}
 		return tx.insert(rec, nil)
 	})
-	if v.annotations = nil; err != nil {
+	v.annotations = nil
+	if err != nil {
 		wr.bodies.dropUnlessCommitted(ctx, err, c.written)
 	}
 	return err
@@ -156,7 +157,8 @@ func (r *bucketRecovery) copyContent(
 		return value.Data, err
 	}
 	for _, a := range v.annotations {
-		if a.Detail.Replication, a.Detail.ReplicationLeft = 0, 0; a.Is(rows.FlagInline) {
+		a.Detail.Replication, a.Detail.ReplicationLeft = 0, 0
+		if a.Is(rows.FlagInline) {
 			a.inline, err = row(v.PayloadRow(r.from.ID, v.key, a.ID))
 		} else {
 			err = c.copyParts(ctx, storedParts{{Pieces: a.pieces}},

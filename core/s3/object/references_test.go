@@ -99,7 +99,8 @@ func TestFindMissingNamesEveryBodyThatIsGone(t *testing.T) {
 		"bkt/open " + upload + " ", "bkt/versions " + old + " ", "bkt/versions " + current + " note",
 		"plain/null null ",
 	}
-	if slices.Sort(got); err != nil || !slices.Equal(got, want) {
+	slices.Sort(got)
+	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("FindMissing found %q, %v; want %q", got, err, want)
 	}
 }

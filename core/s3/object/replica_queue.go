@@ -63,7 +63,8 @@ func (s *replicaStore) versionsOf(
 			return err
 		}
 		v := s.describe(key, found{r, len(versions) == 0})
-		if versions = append(versions, v); r.AnnotationSet().Count == 0 {
+		versions = append(versions, v)
+		if r.AnnotationSet().Count == 0 {
 			return nil
 		}
 		all, err := annotationsIn(view, b, key, r, "")
@@ -225,7 +226,8 @@ func (s *replicaStore) ForgetRefusals(ctx context.Context, in *replication.Bucke
 	err := s.changeVersion(ctx, in, v.Key, v.ID, func(tx *keyTx, r *record) error {
 		tx.forgetRefusals(r, "")
 		if d := &r.Detail; len(d.RefusedBy) == 0 && d.Replication == uint8(ReplicationFailed) {
-			if d.Replication = uint8(ReplicationNone); len(tx.replicationRules(r)) > 0 {
+			d.Replication = uint8(ReplicationNone)
+			if len(tx.replicationRules(r)) > 0 {
 				d.Replication = uint8(settledStatus(d))
 			}
 		}

@@ -148,7 +148,8 @@ func annotationEntry(name string, a *annotation) rows.Outbox {
 func (tx *keyTx) enqueueReplica(r *record, d *rows.Detail, rule *bucketconfig.ReplicationRule, entry rows.Outbox) {
 	entry.Key, entry.ID, entry.Time, entry.Rule = tx.key, r.ID[:], tx.now.Latest.UnixMilli(), rule.ID
 	tx.enqueue(outbox.Replicate, rule.Destination(), &entry)
-	if d.ReplicationLeft++; ReplicationStatus(d.Replication) != ReplicationReplica {
+	d.ReplicationLeft++
+	if ReplicationStatus(d.Replication) != ReplicationReplica {
 		d.Replication = uint8(ReplicationPending)
 	}
 }

@@ -68,7 +68,8 @@ func (w *world) wantNothingLeft() {
 		w.deleteKey(e.Key, e.VersionID)
 	}
 	testutil.Must(w.t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
-	if w.collectEntries(); w.countBlobs() != 0 {
+	w.collectEntries()
+	if w.countBlobs() != 0 {
 		w.t.Errorf("%d blobs are left without an object", w.countBlobs())
 	}
 	for _, shard := range kv.IndexShards(w.store) {
@@ -157,7 +158,8 @@ func TestCopyThatChangesKeysOrChecksumsHasItsOwnBody(t *testing.T) {
 			Bucket: "bkt", Key: name, Body: bytes.NewReader(data), Size: int64(len(data)), Encryption: c.from,
 		}))(t)
 		in, before := copyOf(name, name), w.countBlobs()
-		if in.SrcCustomer, in.Encryption = c.from.Customer, c.to; c.change != nil {
+		in.SrcCustomer, in.Encryption = c.from.Customer, c.to
+		if c.change != nil {
 			c.change(in)
 		}
 		testutil.MustGet(w.Copy(ctx, alice, in))(t)

@@ -112,7 +112,8 @@ func trim(e *env, _ string, args []value) (value, error) {
 	s, chars := e.text(args[2]), e.text(args[1])
 	set := map[rune]bool{} // strings.Trim would search chars again for each character of s, unless all are ASCII
 	for _, c := range chars {
-		if set[c] = true; !e.spend(1) {
+		set[c] = true
+		if !e.spend(1) {
 			return nil, e.err
 		}
 	}

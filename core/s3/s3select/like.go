@@ -69,7 +69,8 @@ func (p *pattern) match(s string, spend func(int) bool) bool {
 	if n < 0 {
 		return false
 	}
-	if s = s[n:]; len(p.texts) == 1 {
+	s = s[n:]
+	if len(p.texts) == 1 {
 		return s == ""
 	}
 	if n = last.suffix(s, spend); n < 0 {

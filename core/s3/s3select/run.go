@@ -190,7 +190,8 @@ func (r *Runner) skipLine() error {
 		if err != nil {
 			return err
 		}
-		if n++; b == '\n' {
+		n++
+		if b == '\n' {
 			break
 		}
 		if n > MaxRecord {

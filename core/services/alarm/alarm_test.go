@@ -139,7 +139,8 @@ func (f *fixture) history(filter HistoryFilter) (all []Event) {
 	for token := ""; ; {
 		page, next, err := f.History(f.t.Context(), account, filter, token, 100)
 		testutil.Must(f.t, err)
-		if all, token = append(all, page...), next; next == "" {
+		all, token = append(all, page...), next
+		if next == "" {
 			return all
 		}
 	}
@@ -188,7 +189,8 @@ func TestPolicyIsExecutedInEachPeriodWithoutACommit(t *testing.T) {
 		}
 		f.expect(15*time.Second, "scale:7")
 		commits := f.cfg.Store.Usage().Commits
-		if f.expect(20*time.Second, "scale:8", "scale:9"); f.cfg.Store.Usage().Commits != commits {
+		f.expect(20*time.Second, "scale:8", "scale:9")
+		if f.cfg.Store.Usage().Commits != commits {
 			t.Error("evaluations that changed nothing have committed")
 		}
 		f.expect(20*time.Second, "OK")
@@ -245,7 +247,8 @@ func TestOnlyACostlyEvaluationIsFollowedByARest(t *testing.T) {
 		for periods, rests := range map[int]bool{3: false, 1440: true} {
 			began := time.Now()
 			a.EvaluationPeriods = periods
-			if testutil.MustGet(f.evaluate(t.Context(), a, began.Unix()))(t); time.Now().After(began) != rests {
+			testutil.MustGet(f.evaluate(t.Context(), a, began.Unix()))(t)
+			if time.Now().After(began) != rests {
 				t.Errorf("%d periods took %v, want a rest = %t", periods, time.Since(began), rests)
 			}
 		}

@@ -43,7 +43,8 @@ const bySuppressor = "Alarm"
 func inSeconds(n int) time.Time { return time.Now().Add(time.Duration(n) * time.Second) }
 
 func (s *Suppression) hold(from State, c *Composite) {
-	if s.From = from; s.By != bySuppressor {
+	s.From = from
+	if s.By != bySuppressor {
 		s.By, s.Until = "WaitPeriod", inSeconds(c.Wait)
 	}
 }

@@ -81,7 +81,8 @@ func (s *Service) listRows(ctx context.Context, found func(row []byte)) error {
 	return controlstore.View(ctx, s.cfg.Store, "alarm.Run", func(v kv.View) error {
 		it := v.Scan(below("alarm."))
 		for ok := it.First(); ok; {
-			if found(it.Key()); bytes.HasPrefix(it.Key(), []byte(historyPrefix)) {
+			found(it.Key())
+			if bytes.HasPrefix(it.Key(), []byte(historyPrefix)) {
 				ok = it.SeekGE(keys.PrefixEnd(it.Key()[:len(historyPrefix)+accountLength]))
 			} else {
 				ok = it.Next()

@@ -75,7 +75,8 @@ func (s *Service) History(
 	ctx context.Context, account string, f HistoryFilter, token string, limit int,
 ) (page []Event, next string, err error) {
 	bounds := below(historyPrefix + account)
-	if bounds.Lower = historyAt(account, f.Start); !f.End.IsZero() {
+	bounds.Lower = historyAt(account, f.Start)
+	if !f.End.IsZero() {
 		if f.End.Before(f.Start) {
 			return nil, "", invalid("The parameter StartDate must not be after EndDate.")
 		}

@@ -36,7 +36,8 @@ func TestAlarmsAndTheirHistoryAreBounded(t *testing.T) {
 			strings.Contains(all[0].Summary, "created") {
 			t.Errorf("the history has %d events from %v on, want the newest %d", len(all), all[0], maxEvents)
 		}
-		if time.Sleep(historyRetention + 25*time.Hour); len(f.history(HistoryFilter{})) > 0 {
+		time.Sleep(historyRetention + 25*time.Hour)
+		if len(f.history(HistoryFilter{})) > 0 {
 			t.Error("the history has events after their retention")
 		}
 		testutil.Must(t, f.put(above5("more", 60)))

@@ -47,7 +47,8 @@ func (p *ruleParser) or(depth int) (value bool) {
 
 func (p *ruleParser) operand(depth int) (value bool) {
 	const maxDepth = 500
-	switch p.require(depth < maxDepth); {
+	p.require(depth < maxDepth)
+	switch {
 	case p.accept("TRUE"):
 		return true
 	case p.accept("FALSE"):
@@ -78,7 +79,8 @@ func (p *ruleParser) atLeast() bool {
 	p.require(p.accept(",") && p.accept("("))
 	var matching, all uint64
 	for more := true; more; more = p.accept(",") {
-		if all++; p.stateOf(p.text()) == state != negated {
+		all++
+		if p.stateOf(p.text()) == state != negated {
 			matching++
 		}
 	}
@@ -104,7 +106,8 @@ var ruleText = regexp.MustCompile(`^\s*(?:"((?:\\.|[^"\\])+)"|'([^']+)'|([^\s"()
 // text reads a name or a number, which may be in quotes.
 func (p *ruleParser) text() string {
 	match := ruleText.FindStringSubmatch(p.rest)
-	if p.require(match != nil); match == nil {
+	p.require(match != nil)
+	if match == nil {
 		return ""
 	}
 	p.rest = p.rest[len(match[0]):]

@@ -100,7 +100,8 @@ func put(tx table.Tx, a *Alarm) error {
 	if err := putReferences(tx, a.Name, opt.Value(old).Composite, a.Composite); err != nil {
 		return err
 	}
-	if a.Configured = time.Now(); old != nil {
+	a.Configured = time.Now()
+	if old != nil {
 		a.Tags, a.Status, a.Changed, a.Suppression = old.Tags, old.Status, old.Changed, old.Suppression
 		a.logConfiguration(tx.Batch, "Update")
 	} else {

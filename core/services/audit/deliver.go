@@ -149,7 +149,8 @@ func deliver(ctx context.Context, lines []byte, put Put) error {
 			continue
 		}
 		prefix := "AWSLogs/" + r.Account + "/CloudTrail/" + r.Region + r.Time.Format("/2006/01/02/")
-		if id := strings.ReplaceAll(r.ID, "-", ""); names[prefix] == "" {
+		id := strings.ReplaceAll(r.ID, "-", "")
+		if names[prefix] == "" {
 			names[prefix] = fmt.Sprintf("%s_CloudTrail_%s_%sZ_%s.json.gz", r.Account, r.Region,
 				r.Time.Format("20060102T1504"), id[max(0, len(id)-16):]) // the end of an ID is random
 		}

@@ -190,7 +190,8 @@ func (l *Log) write(s *allotment, pieces [][]byte, millis int64) error {
 	}
 	err := l.writeTo(f, line)
 	if err != nil && (len(l.dirs()) > 1 || !l.reachable(f.path)) {
-		if l.line = nil; f.size > 0 { // a write that hangs still has the buffer
+		l.line = nil
+		if f.size > 0 { // a write that hangs still has the buffer
 			f = l.newFile(s, l.number+1)
 		}
 		err = l.onAnyDisk(func(dir string) error {
@@ -222,7 +223,8 @@ func (l *Log) place(root string, s *allotment, number int64) string {
 // writeTo writes at the end of a file.
 func (l *Log) writeTo(f *file, data []byte) error {
 	w, err := l.openFile(f)
-	if end := f.size; err == nil {
+	end := f.size
+	if err == nil {
 		err = l.disks.Call(f.path, func() error { _, err := w.WriteAt(data, end); return err })
 	}
 	if err != nil {

@@ -34,7 +34,8 @@ func all(t *testing.T, lookup func(context.Context, audit.Query) (audit.Page, er
 			r, _ := e.Record()
 			records = append(records, r)
 		}
-		if q.Before = page.Next; page.Next == "" {
+		q.Before = page.Next
+		if page.Next == "" {
 			return records
 		}
 	}

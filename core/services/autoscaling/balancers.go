@@ -143,7 +143,8 @@ func (s *Service) syncAttachment(ctx context.Context, g *Group, a Attachment, t 
 			join = append(join, m.ID)
 		}
 	}
-	if t.states[a.Name] = states; len(join)+len(leave) == 0 {
+	t.states[a.Name] = states
+	if len(join)+len(leave) == 0 {
 		return nil
 	}
 	if len(leave) > 0 {

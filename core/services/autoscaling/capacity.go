@@ -143,7 +143,8 @@ func (r *review) choose(candidates []*Member, n int) (chosen []*Member) {
 		}
 		c := class{next.Zone, next.Spot}
 		chosen, queues[c] = append(chosen, next), queues[c][1:]
-		if counts[next.Zone]--; !next.Spot {
+		counts[next.Zone]--
+		if !next.Spot {
 			onDemand -= next.capacity()
 		}
 	}

@@ -151,7 +151,8 @@ func TestHookTimesOutWithItsDefaultResult(t *testing.T) {
 		testutil.Must(t, errors.Join(r.putHook(Hook{Name: "h", Transition: OnLaunch, DefaultResult: result}),
 			r.advance(m, i), r.advance(m, i)))
 		r.now = r.now.Add(r.again)
-		if testutil.Must(t, r.advance(m, i)); m.State != want || r.again != time.Hour {
+		testutil.Must(t, r.advance(m, i))
+		if m.State != want || r.again != time.Hour {
 			t.Errorf("with %s the member is %s after %v, want %s after an hour", result, m.State, r.again, want)
 		}
 	}
@@ -164,12 +165,14 @@ func TestFailedChecksCountAfterTheGracePeriod(t *testing.T) {
 		r.hosts = map[string]*records.Host{"": {State: records.HostUp}}
 		r.traffic.states = map[string]map[string]string{"": {"0": balancer.Unhealthy}}
 		m, i := r.Members[0], &records.Instance{State: records.Running, Desired: records.Running}
-		if i.Checks.Volumes.Status = records.CheckFailed; kind == "EC2" {
+		i.Checks.Volumes.Status = records.CheckFailed
+		if kind == "EC2" {
 			i.Checks.Guest.Status = records.CheckFailed
 		}
 		testutil.Must(t, r.advance(m, i))
 		r.now = r.now.Add(r.again)
-		if testutil.Must(t, r.advance(m, i)); r.again != time.Hour || !m.terminating() ||
+		testutil.Must(t, r.advance(m, i))
+		if r.again != time.Hour || !m.terminating() ||
 			!strings.Contains(r.Cause, kind) {
 			t.Errorf("with %s the member is %s after %v (%s), want its end after an hour", kind, m.State, r.again,
 				r.Cause)
@@ -282,7 +285,8 @@ func TestOldMembersAreReplacedWithinTheMaintenancePolicy(t *testing.T) {
 	}{{nil, 9, 10}, {&Maintenance{100, 120}, 10, 12}, {&Maintenance{50, 100}, 5, 10}} {
 		r := inService(10)
 		r.MaxLifetime, r.Maintenance, r.GracePeriod, r.Members[0].Protected = 86400, c.policy, 60, true
-		if r.step(time.Second); len(r.added) != 10 {
+		r.step(time.Second)
+		if len(r.added) != 10 {
 			t.Fatal("members are replaced while the clock is in doubt")
 		}
 		began, fewest, most := r.now, 10, 0
@@ -322,7 +326,8 @@ func TestLargeScaleOutUsesTheWholeWarmPool(t *testing.T) {
 		m.State, m.Warm = InPool, poolStopped
 	}
 	r.scale()
-	if r.scale(); r.count((*Member).active) != r.Desired {
+	r.scale()
+	if r.count((*Member).active) != r.Desired {
 		t.Errorf("%d members have come from the pool, want %d", r.count((*Member).active), r.Desired)
 	}
 }

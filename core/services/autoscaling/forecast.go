@@ -153,7 +153,8 @@ func (s *Service) predict(ctx context.Context, g *Group) error {
 				e.reportFailure("Computing a forecast", "a predictive scaling policy was due",
 					"Its metrics could not be read in time. The last forecast stays.")
 			}
-			if p.Floor, p.Until = floor, present.Add(time.Hour); coming.Equal(present) {
+			p.Floor, p.Until = floor, present.Add(time.Hour)
+			if coming.Equal(present) {
 				p.Until = p.Until.Add(-seconds(p.Ahead))
 			}
 			if p.Headroom != nil {

@@ -95,7 +95,8 @@ func (s *Service) DeleteHook(ctx context.Context, ref Ref, name string) error {
 		}
 		e.Hooks = without(e.Hooks, name)
 		for _, m := range e.members(func(m *Member) bool { return !m.Waits[name].IsZero() }) {
-			if delete(m.Waits, name); m.pending() {
+			delete(m.Waits, name)
+			if m.pending() {
 				e.complete(m, name, resultAbandon, "Lifecycle Hook Deleted")
 			}
 		}

@@ -178,7 +178,8 @@ func (s *Service) trySubnets(ctx context.Context, g *Group, want growth) (failur
 	slices.SortStableFunc(left, func(a, b Subnet) int { return counts[a.Zone] - counts[b.Zone] })
 	for n, subnet := range left {
 		if n > 0 && g.BalancedOnly {
-			if want.count = 1; counts[subnet.Zone] > counts[left[0].Zone] {
+			want.count = 1
+			if counts[subnet.Zone] > counts[left[0].Zone] {
 				break
 			}
 		}
@@ -229,7 +230,8 @@ func (s *Service) recorder(g *Group, src Source, want growth, afterRefusal bool)
 			}
 			for _, i := range made {
 				m := e.add(i, launching+": ", want.cause)
-				if m.Source, m.Extra = src, want.zone != ""; want.warm {
+				m.Source, m.Extra = src, want.zone != ""
+				if want.warm {
 					m.Warm = e.Pool.State
 				}
 			}

@@ -18,11 +18,13 @@ func (l *listeners) set(key string, g *Group) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, row := range l.rows[key] {
-		if delete(l.groups[row], key); len(l.groups[row]) == 0 {
+		delete(l.groups[row], key)
+		if len(l.groups[row]) == 0 {
 			delete(l.groups, row)
 		}
 	}
-	if delete(l.rows, key); !g.checks("ELB") {
+	delete(l.rows, key)
+	if !g.checks("ELB") {
 		return
 	}
 	if l.rows == nil {

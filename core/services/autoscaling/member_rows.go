@@ -85,7 +85,8 @@ func (e *edit) saveMembers() error {
 		if len(rest) > 0 {
 			old, rest = rest[0], rest[1:]
 		}
-		if next[n] = old; hasRows && old.equal(m) {
+		next[n] = old
+		if hasRows && old.equal(m) {
 			continue
 		}
 		next[n] = new(m.clone())

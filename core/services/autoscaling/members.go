@@ -32,7 +32,8 @@ func (e *edit) enter(m *Member, s State) { m.State, m.Since, m.Waits = s, e.now,
 func (e *edit) move(m *Member, s State, description, cause string) {
 	e.enter(m, s)
 	e.startActivity(m, description, cause)
-	if m.Extra, m.Reused, m.Starting, m.FromPool = false, false, false, false; s == Pending {
+	m.Extra, m.Reused, m.Starting, m.FromPool = false, false, false, false
+	if s == Pending {
 		e.report(m, "PreInService", "")
 	} else if len(e.Balancers) > 0 {
 		e.report(m, "WaitingForELBConnectionDraining", "")
@@ -52,7 +53,8 @@ func (e *edit) abandon(m *Member, status, message string) {
 
 // setGroup writes the name of its group, or none, to an instance and its tags.
 func (e *edit) setGroup(i *records.Instance, name string) error {
-	if i.Fleet = ""; name != "" {
+	i.Fleet = ""
+	if name != "" {
 		i.Fleet = membership.Owner(name)
 	}
 	return tags.SetReserved(e.tx.View, e.tx.Batch, e.Account, i.ID, tags.Tag{Key: groupTag, Value: name})
@@ -201,7 +203,8 @@ func (e *edit) adopt(i *records.Instance, vpc string) error {
 // Protect sets whether members are protected from scale-in.
 func (s *Service) Protect(ctx context.Context, ref Ref, instances []string, on bool) error {
 	_, err := s.changeMembers(ctx, ref, instances, func(_ *edit, m *Member) error {
-		if m.Protected = on; !m.active() && !m.standby() {
+		m.Protected = on
+		if !m.active() && !m.standby() {
 			return Invalid("The instance %s is not in InService or EnteringStandby or Standby.", m.ID)
 		}
 		return nil

@@ -125,10 +125,12 @@ func (s *Service) choices(ctx context.Context, account string, l *Launcher) (all
 }
 
 func (x *Mixed) inMarkets(c choice) (all []choice) {
-	if c.market = (launch.Parameters{}); x.uses(false) {
+	c.market = (launch.Parameters{})
+	if x.uses(false) {
 		all = append(all, c)
 	}
-	if c.market = (launch.Parameters{"MarketType": "spot", "SpotOptions.MaxPrice": x.SpotMaxPrice}); x.uses(true) {
+	c.market = (launch.Parameters{"MarketType": "spot", "SpotOptions.MaxPrice": x.SpotMaxPrice})
+	if x.uses(true) {
 		all = append(all, c)
 	}
 	return all

@@ -185,7 +185,8 @@ func (s *Service) createAlarms(e *edit, p *Policy) error {
 		{Name: "High", Comparison: "GreaterThanThreshold", Threshold: t.Target, EvaluationPeriods: 3},
 		{Name: "Low", Comparison: "LessThanThreshold", Threshold: t.Target / 10 * 7, EvaluationPeriods: 15},
 	}
-	if t.Alarms = nil; t.NoScaleIn {
+	t.Alarms = nil
+	if t.NoScaleIn {
 		alarms = alarms[:1]
 	}
 	for _, a := range alarms {

@@ -175,7 +175,8 @@ func (g *Group) checkReversible(f *Refresh) error {
 // member is pending or draining.
 func (s *Service) CancelRefresh(ctx context.Context, ref Ref, wait bool) (string, error) {
 	return s.changeRefresh(ctx, ref, func(e *edit, f *Refresh) error {
-		if f.Status, f.Reason = cancelling, "Cancelled due to user request."; !wait {
+		f.Status, f.Reason = cancelling, "Cancelled due to user request."
+		if !wait {
 			e.endRefresh(f, cancelled, f.Reason)
 		}
 		return nil
@@ -267,13 +268,15 @@ func (r *review) advanceRefresh() (surge int) {
 	}
 	leaving := r.count(func(m *Member) bool { return m.Outdated && (m.terminating() && !m.Ending || m.pooled()) })
 	if todo <= 0 && available >= r.Desired {
-		if f.Reason = "Waiting for the replaced instances to drain and terminate."; leaving == 0 {
+		f.Reason = "Waiting for the replaced instances to drain and terminate."
+		if leaving == 0 {
 			r.finishStage(f)
 		}
 		return 0
 	}
 	old = slices.DeleteFunc(old, f.waitsFor)
-	if f.Reason = "Waiting for instances to warm up and pass their health checks."; todo > 0 && len(old) == 0 {
+	f.Reason = "Waiting for instances to warm up and pass their health checks."
+	if todo > 0 && len(old) == 0 {
 		f.Reason = "Waiting for instances that are protected from scale-in or in standby."
 	}
 	if r.due(f.Progressed.Add(refreshTimeout + seconds(*f.Warmup))) {

@@ -80,8 +80,10 @@ func (r *review) run() error {
 
 // advance moves a member by at most one state, so that syncTargets sees each state.
 func (r *review) advance(m *Member, i *records.Instance) error {
-	if before := m.State; len(m.Waits) > 0 {
-		if r.expireHooks(m); m.State != before {
+	before := m.State
+	if len(m.Waits) > 0 {
+		r.expireHooks(m)
+		if m.State != before {
 			return nil
 		}
 	}
@@ -113,7 +115,8 @@ func (r *review) advance(m *Member, i *records.Instance) error {
 		r.enter(m, Standby)
 		r.report(m, successful, "")
 	case m.State == Detaching:
-		if r.release(m); i.State != records.Terminated {
+		r.release(m)
+		if i.State != records.Terminated {
 			return r.tx.UpdateInstance(m.ID, func(i *records.Instance) error { return r.setGroup(i, "") })
 		}
 	case !r.startHooks(m, OnTerminate, TerminatingWait):
@@ -134,7 +137,8 @@ func (r *review) shutDown(m *Member, i *records.Instance) error {
 		return nil
 	}
 	m.Ending = true
-	if r.report(m, inProgress, ""); i.Desired == records.Terminated {
+	r.report(m, inProgress, "")
+	if i.Desired == records.Terminated {
 		return nil
 	}
 	r.terminated = append(r.terminated, m.ID)

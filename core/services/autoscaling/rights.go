@@ -62,7 +62,8 @@ func (s *Service) setRole(ctx context.Context, e *edit, caller ec2policy.Caller,
 
 // newLauncher completes a launcher, if the caller may launch all its choices.
 func (s *Service) newLauncher(ctx context.Context, e *edit, caller ec2policy.Caller, l Launcher) (Launcher, error) {
-	if l.Author = caller.Author(); l.Configuration != "" {
+	l.Author = caller.Author()
+	if l.Configuration != "" {
 		var err error
 		if e.draft == nil {
 			err = useConfiguration(e.tx, l.Configuration)

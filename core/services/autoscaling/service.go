@@ -268,7 +268,8 @@ func (s *Service) place(e *edit, zones, subnets []string) error {
 		if sub == nil {
 			return Invalid("The subnet ID '%s' does not exist", errs.Clip(id))
 		}
-		if e.Subnets = append(e.Subnets, Subnet{id, sub.Zone}); sub.VPC != vpcOf(nets, e.Group) {
+		e.Subnets = append(e.Subnets, Subnet{id, sub.Zone})
+		if sub.VPC != vpcOf(nets, e.Group) {
 			return Invalid("The subnets of an Auto Scaling group must belong to the same VPC.")
 		}
 	}
@@ -367,7 +368,8 @@ func (s *Service) Delete(ctx context.Context, ref Ref, force bool) error {
 			e.Deleting, e.removed, e.Min, e.Max, e.Desired = true, len(e.Members) == 0, 0, 0, 0
 			e.Policies, e.Schedules, e.Hooks, e.Suspended, e.Pool = nil, nil, nil, nil, nil
 			for _, m := range e.Members {
-				if m.Waits, m.Reused = nil, false; !m.terminating() && m.State != Detaching {
+				m.Waits, m.Reused = nil, false
+				if !m.terminating() && m.State != Detaching {
 					e.terminate(m, e.because("a user request force deleted the AutoScalingGroup"))
 				}
 			}

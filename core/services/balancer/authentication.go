@@ -88,7 +88,8 @@ func (tx *Tx) SetClientSecret(b *Balancer, r *Rule, secret iam.Secret) error {
 		return Invalid("The client secret must have 1 to %d printable ASCII characters", maxProviderText)
 	}
 	row := string(BalancerRow(b.Account, b.ID))
-	if r.SealedSecret = tx.cfg.Sealer.Seal(row, secret); b.SealedSeed == nil {
+	r.SealedSecret = tx.cfg.Sealer.Seal(row, secret)
+	if b.SealedSeed == nil {
 		b.SealedSeed = tx.cfg.Sealer.Seal(row, iam.NewSecret(rand.Text()+rand.Text()))
 	}
 	return nil

@@ -65,7 +65,8 @@ func (tx *Tx) NewGroup(name, vpc string, protocol Protocol, port int) (*TargetGr
 // SetCheckProtocol sets the protocol of the health check, and gives the path and the codes values that suit it.
 func (g *TargetGroup) SetCheckProtocol(p Protocol) {
 	c := &g.Check
-	switch c.Protocol = p; {
+	c.Protocol = p
+	switch {
 	case !p.IsHTTP():
 		c.Path, c.Codes = "", ""
 	case c.Path != "":

@@ -136,7 +136,8 @@ func (s *Service) HostNeedsKey(ctx context.Context, host, sealContext string, se
 			c, err := tx.serverCertificate(func(c iam.StoredCertificate) bool {
 				return c.SealContext == sealContext && bytes.Equal(c.SealedKey, sealed)
 			})
-			if ref = c.ID; err != nil {
+			ref = c.ID
+			if err != nil {
 				return err
 			}
 		}

@@ -122,7 +122,8 @@ func (b *Balancer) SetBackendPolicies(port int, names []string) error {
 	if b.BackendPolicies == nil {
 		b.BackendPolicies = map[int][]string{}
 	}
-	if b.BackendPolicies[port] = names; len(names) == 0 {
+	b.BackendPolicies[port] = names
+	if len(names) == 0 {
 		delete(b.BackendPolicies, port)
 	}
 	return cmp.Or(checkRange("The instance port", port, 1, 65535),
@@ -175,7 +176,8 @@ func (p Policy) negotiation() (t TLSPolicy, err error) {
 	t.Name = p.Name
 	versions := 0
 	for i, name := range versionNames {
-		if version := tls.VersionTLS10 + uint16(i); p.isOn("Protocol-" + name) {
+		version := tls.VersionTLS10 + uint16(i)
+		if p.isOn("Protocol-" + name) {
 			t.MinVersion, t.MaxVersion, versions = cmp.Or(t.MinVersion, version), version, versions+1
 		}
 	}

@@ -64,7 +64,8 @@ func checkConditions(all []Condition) error {
 		seen[c.Field], values = true, values+len(c.Values)+len(c.Regexes)+len(c.Query)
 		texts := slices.Clone(c.Values)
 		for _, p := range c.Query {
-			if texts = append(texts, p.Value); p.Key != "" {
+			texts = append(texts, p.Value)
+			if p.Key != "" {
 				texts = append(texts, p.Key)
 			}
 		}

@@ -158,7 +158,8 @@ func (c *Check) after(s Status, o outcome) Status {
 	if s.Streak++; o.failed == s.Failing || s.Streak >= c.Threshold {
 		s.Failing, s.Streak = o.failed, 0
 	}
-	if s.Unhealthy, s.Report = c.unhealthy(s), "Success: "+o.report; o.failed {
+	s.Unhealthy, s.Report = c.unhealthy(s), "Success: "+o.report
+	if o.failed {
 		s.Report = "Failure: " + o.report
 	}
 	return s

@@ -49,7 +49,8 @@ func (c *Check) probe(ctx context.Context, guard egress.Guard) (o outcome) {
 		return fail("The connection was refused, or has timed out.")
 	}
 	defer raw.Close()
-	if measure("ConnectionTime"); c.Type == "TCP" {
+	measure("ConnectionTime")
+	if c.Type == "TCP" {
 		o.report = "Connected."
 		return o
 	}
@@ -63,7 +64,8 @@ func (c *Check) probe(ctx context.Context, guard egress.Guard) (o outcome) {
 			config.ServerName = c.Host
 		}
 		secured := tls.Client(raw, config)
-		if conn, usualPort = secured, ":443"; secured.HandshakeContext(reading) != nil {
+		conn, usualPort = secured, ":443"
+		if secured.HandshakeContext(reading) != nil {
 			return fail("The TLS handshake has failed.")
 		}
 		measure("SSLHandshakeTime")

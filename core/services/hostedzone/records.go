@@ -90,7 +90,8 @@ func (r *RecordSet) valueBytes() (n int) {
 func (r *RecordSet) same(o *RecordSet) bool {
 	plain := func(r RecordSet) RecordSet {
 		r.Values = opt.Map(r.Values, func(v string) string { return strings.TrimSuffix(v, ".") })
-		if slices.Sort(r.Values); r.Alias != nil {
+		slices.Sort(r.Values)
+		if r.Alias != nil {
 			r.Alias = &Alias{Zone: r.Alias.Zone, Name: r.Alias.Name, EvaluateHealth: r.Alias.EvaluateHealth}
 		}
 		return r

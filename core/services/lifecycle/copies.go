@@ -70,7 +70,8 @@ func (r *pass) nextCopies() (next map[series]*backup, backlog int, behind bool) 
 			!has(copyWaiting) && !has(copyStarted) {
 			continue
 		}
-		if counts[b.series]++; next[b.series] == nil || has(copyStarted) {
+		counts[b.series]++
+		if next[b.series] == nil || has(copyStarted) {
 			next[b.series] = b
 		}
 		backlog, behind = backlog+1, behind || counts[b.series] >= behindFrom
@@ -94,7 +95,8 @@ func (r *pass) sendCopies(ctx context.Context) {
 		if err == nil && len(*outcomes) != len(some) {
 			err = errs.New(errs.Internal, "", "The paired region has sent an invalid response.")
 		}
-		if r.problems.note(subject, err); err != nil {
+		r.problems.note(subject, err)
+		if err != nil {
 			return
 		}
 		for n, o := range some {

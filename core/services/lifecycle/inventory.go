@@ -176,7 +176,8 @@ func (s *Service) readTargets(ctx context.Context, account string, p *Plan) (map
 	) (bool, error) {
 		t := &target{id: d.ID, host: d.Host, tags: tagged}
 		t.selected = !d.Deleting && p.selects(tagged) && !slices.Contains(p.ExcludeTypes, d.Type)
-		if all[d.ID] = t; t.selected && p.ExcludeBoot && d.Instance != "" {
+		all[d.ID] = t
+		if t.selected && p.ExcludeBoot && d.Instance != "" {
 			i, _, err := records.GetInstance(v, account, d.Instance)
 			if err != nil {
 				return false, err

@@ -46,7 +46,8 @@ func TestOneRunMakesUpForAnOutageAndAWrongClockStopsNothing(t *testing.T) {
 	r := &pass{status: new(Status), policy: &Policy{Plan: Plan{Schedules: []Schedule{{Timing: Timing{Hours: 2}}}}}}
 	for _, step := range [][2]int64{{0, 1}, {1, 1}, {2, 2}, {9001, 3}, {9001, 3}, {3, 3}, {4, 4}} {
 		r.now = monday.Add(time.Duration(step[0]) * time.Hour)
-		if r.beginRuns(); r.status.Runs != step[1] {
+		r.beginRuns()
+		if r.status.Runs != step[1] {
 			t.Errorf("at hour %d there were %d runs, want %d", step[0], r.status.Runs, step[1])
 		}
 	}

@@ -92,7 +92,8 @@ func (r *pass) perform(ctx context.Context) error {
 	}
 	_, err := r.assumeRole(ctx)
 	r.status.NoRole = errs.KindOf(err) == errs.Denied
-	if r.problems.note("ExecutionRoleArn", err); err == nil {
+	r.problems.note("ExecutionRoleArn", err)
+	if err == nil {
 		if r.policy.Enabled {
 			for n := range r.policy.Schedules {
 				r.continueRun(ctx, &r.policy.Schedules[n])
@@ -170,7 +171,8 @@ func (r *pass) beginRuns() {
 func (r *pass) continueRun(ctx context.Context, s *Schedule) {
 	p, attempts := r.status.Schedules[s.Name], map[string][]*backup{}
 	for _, b := range r.backups {
-		if r.busy = r.busy || b.pending(); b.run == p.Run {
+		r.busy = r.busy || b.pending()
+		if b.run == p.Run {
 			attempts[b.target] = append(attempts[b.target], b)
 		}
 	}
@@ -276,7 +278,8 @@ func (r *pass) create(ctx context.Context, s *Schedule, run int64, t *target) er
 func (r *pass) rest() time.Duration {
 	wait, age := longestRest, time.Since(r.policy.Modified).Abs()
 	for _, p := range r.status.Schedules {
-		if age = min(age, time.Since(p.Began).Abs()); !p.Next.IsZero() {
+		age = min(age, time.Since(p.Began).Abs())
+		if !p.Next.IsZero() {
 			wait = min(wait, time.Until(p.Next))
 		}
 	}

@@ -41,7 +41,8 @@ var retentions = []int{
 
 // SetRetention sets the days after which events expire. With nil they never do.
 func (g *Group) SetRetention(tx table.Tx, days *int) error {
-	if g.Retention = opt.Value(days); days == nil {
+	g.Retention = opt.Value(days)
+	if days == nil {
 		return errors.Join(expiring.Delete(tx, g.Name), g.Save(tx))
 	}
 	if !slices.Contains(retentions, *days) {

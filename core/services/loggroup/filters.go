@@ -183,7 +183,8 @@ func (s *Service) measure(ctx context.Context, tx table.Tx, g *Group, events []l
 		for _, e := range events {
 			message := &pattern.Message{Text: e.Message}
 			for _, m := range matchers {
-				if found.add(m, e.Time, message); time.Since(began) > maxMatchTime {
+				found.add(m, e.Time, message)
+				if time.Since(began) > maxMatchTime {
 					return errs.New(errs.Limit, "ThrottlingException", "The metric filters take too long.")
 				}
 			}

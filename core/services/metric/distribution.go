@@ -108,7 +108,8 @@ func roundBits(x float64, lowBits uint8) float64 {
 // Statistic returns SampleCount, Sum, Average, Minimum, Maximum, or an extended statistic. ok is false without
 // samples. As at AWS, there is no extended one of samples that include a negative value or a set of statistics.
 func (d *Distribution) Statistic(name string) (_ float64, ok bool) {
-	switch ok = d.Count > 0; name {
+	ok = d.Count > 0
+	switch name {
 	case "SampleCount":
 		return d.Count, ok
 	case "Sum":

@@ -180,7 +180,8 @@ func (p *parser) primary() operand {
 		return all
 	case `"`, "'":
 		text, rest, closed := cutQuoted(p.rest, token[0])
-		if p.rest = rest; !closed {
+		p.rest = rest
+		if !closed {
 			return p.fail("Invalid syntax: a string has no end")
 		}
 		return operand{kind: literal, text: text}

@@ -123,7 +123,8 @@ func (p *parser) pick(function string, all []Series, args []operand) operand {
 			return p.fail("SORT needs one of AVG, MIN, MAX and SUM, and then ASC or DESC")
 		}
 		for i, s := range all {
-			if all[i].rank = math.Inf(1); len(s.Values) > 0 {
+			all[i].rank = math.Inf(1)
+			if len(s.Values) > 0 {
 				all[i].rank = sign * aggregate(by, singleOf(s)).number
 			}
 		}
@@ -147,7 +148,8 @@ func transform(function string, in, out *Series) {
 	sum, previous, previousTime := 0.0, math.NaN(), math.NaN()
 	for _, t := range in.Times() {
 		x := in.Values[t]
-		switch sum += x; function {
+		sum += x
+		switch function {
 		case "ABS":
 			out.set(t, math.Abs(x))
 		case "CEIL":
@@ -244,7 +246,8 @@ func (p *parser) fill(o, filler operand) operand {
 // PeriodOf returns the longest period of some queries in seconds, or 0 if none has a period.
 func PeriodOf(queries []Query) (seconds int) {
 	for _, q := range queries {
-		if seconds = max(seconds, q.Period); q.Stat != nil {
+		seconds = max(seconds, q.Period)
+		if q.Stat != nil {
 			seconds = max(seconds, q.Stat.Period)
 		}
 	}

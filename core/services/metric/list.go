@@ -111,8 +111,10 @@ func listPage(it kv.Iterator, f *Filter, from position, steps *int) (page []Metr
 			if err != nil {
 				return nil, nil, err
 			}
-			if rows++; prefix == nil {
-				if source, prefix = l.Source, l.listingKey(""); rows > pageRows {
+			rows++
+			if prefix == nil {
+				source, prefix = l.Source, l.listingKey("")
+				if rows > pageRows {
 					return page, &position{Source: prefix}, nil
 				}
 			}

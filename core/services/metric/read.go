@@ -79,7 +79,8 @@ func (s *reader) read(ctx context.Context, account string, q *Stat, start, end i
 		merge = (*Distribution).Merge
 	}
 	add := func(at int64, unit string, d Distribution) {
-		if s.steps += len(d.Bins); q.Unit != "" && q.Unit != unit {
+		s.steps += len(d.Bins)
+		if q.Unit != "" && q.Unit != unit {
 			return
 		}
 		at -= (at - start) % int64(q.Period)
@@ -93,7 +94,8 @@ func (s *reader) read(ctx context.Context, account string, q *Stat, start, end i
 		s.held += len(points[i].Data.Bins) - before
 	}
 	var err error
-	switch source := (&Source{account, q.Namespace, q.Dimensions}); {
+	source := (&Source{account, q.Namespace, q.Dimensions})
+	switch {
 	case Reserved(q.Namespace):
 		err = s.readRecorded(ctx, source, q.Name, start, end, add)
 	case q.Period < 60:
@@ -122,7 +124,8 @@ func (s *reader) readSeconds(ctx context.Context, source *Source, q *Stat, start
 	}
 	hasSeconds := map[int64]bool{}
 	err = s.readCustom(ctx, secondRows, source, q.Name, start, end+60, func(at int64, unit string, d Distribution) {
-		if hasSeconds[at-at%60] = true; at < end {
+		hasSeconds[at-at%60] = true
+		if at < end {
 			visit(at, unit, d)
 		}
 	})
@@ -181,7 +184,8 @@ func (s *reader) scan(
 			for ok := it.First(); ok && err == nil; ok = it.Next() {
 				rest := it.Key()[len(prefix):]
 				err = row(int64(binary.BigEndian.Uint64(rest)), rest[8:], it.Value())
-				if s.steps += 1 + len(it.Value())>>10; s.held > maxHeld {
+				s.steps += 1 + len(it.Value())>>10
+				if s.held > maxHeld {
 					err = tooManyDatapoints()
 				}
 			}

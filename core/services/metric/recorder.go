@@ -123,7 +123,8 @@ func (r *Recorder) Record(source Source, at time.Time, values ...Value) {
 		b = new(blockBuilder)
 		r.open[slot] = b
 	}
-	if b.add(id.source, values); len(b.entries) >= blockBytes {
+	b.add(id.source, values)
+	if len(b.entries) >= blockBytes {
 		r.closeBlock(slot)
 	}
 }
@@ -161,7 +162,8 @@ func (r *Recorder) Collect(c Collector) (remove func()) {
 func (r *Recorder) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		minute := time.Now().Truncate(time.Minute)
-		if controller.Sleep(ctx, time.Until(minute.Add(time.Minute+time.Millisecond))); ctx.Err() == nil {
+		controller.Sleep(ctx, time.Until(minute.Add(time.Minute+time.Millisecond)))
+		if ctx.Err() == nil {
 			r.collect(ctx, minute)
 		}
 		if !kv.Alone(r.cfg.Store) {

@@ -127,7 +127,8 @@ func (s *searchParser) alternatives(property string, depth int) predicate {
 }
 
 func (s *searchParser) term(property string, depth int) predicate {
-	switch s.require(depth < maxDepth); {
+	s.require(depth < maxDepth)
+	switch {
 	case s.accept("NOT"):
 		inner := s.term(property, depth+1)
 		return func(m *Metric) bool { return !inner(m) }
@@ -147,7 +148,8 @@ func (s *searchParser) term(property string, depth int) predicate {
 	}
 	wanted := words(text, true)
 	has := func(name, value string) bool {
-		if s.work++; property != "" && property != name {
+		s.work++
+		if property != "" && property != name {
 			return false
 		} else if exact {
 			return value == text

@@ -141,7 +141,8 @@ func (s *Store) Put(ctx context.Context, account, namespace string, data []Datum
 			sum.Merge(d.Data)
 			points[key] = sum
 		}
-		if add(minuteRows, at-at%60); d.HighResolution && at >= secondRows.oldest() {
+		add(minuteRows, at-at%60)
+		if d.HighResolution && at >= secondRows.oldest() {
 			add(secondRows, at)
 		}
 	}
@@ -174,7 +175,8 @@ func (s *Store) planSeries(v kv.View, b *kv.Batch, account string, listings map[
 
 // charge adds to the counter of a quota. Only growth can be refused.
 func (s *Store) charge(v kv.View, b *kv.Batch, account string, name quota.Name, counter []byte, added int64) error {
-	if b.Add(counter, added); added <= 0 {
+	b.Add(counter, added)
+	if added <= 0 {
 		return nil
 	}
 	limit := s.cfg.Quotas.Limit(account, name)
@@ -204,7 +206,8 @@ func (s *Store) planPoints(v kv.View, b *kv.Batch, account string, points map[st
 		b.IfRevision([]byte(key), old.Revision)
 		data := sum.appendTo(nil)
 		b.Put([]byte(key), data)
-		if bySpan[key[:spanLength]] += int64(len(data) - len(old.Data)); old.Revision == 0 {
+		bySpan[key[:spanLength]] += int64(len(data) - len(old.Data))
+		if old.Revision == 0 {
 			bySpan[key[:spanLength]] += int64(len(key))
 		}
 	}

@@ -129,7 +129,8 @@ func TestRowsOfAMinuteDoNotGrowWithItsSources(t *testing.T) {
 				want(t, "listed before", seen[fmt.Sprint(m)], "false")
 				seen[fmt.Sprint(m)] = true
 			}
-			if token = next; next == "" {
+			token = next
+			if next == "" {
 				return len(seen)
 			}
 		}

@@ -81,7 +81,8 @@ func (s *Store) sweepRange(
 			for n := 0; ok && n < sweepRows && err == nil; n, ok = n+1, it.Next() {
 				err = plan(it, b)
 			}
-			if next = nil; ok {
+			next = nil
+			if ok {
 				next = bytes.Clone(it.Key())
 			}
 			return errors.Join(err, it.Close())

@@ -65,7 +65,8 @@ func (t trimmed) of(d *Distribution) (_ float64, ok bool) {
 			inside = b.Count
 		}
 		if t.percent && inside > 0 {
-			if most = b.Value; count == 0 {
+			most = b.Value
+			if count == 0 {
 				least = b.Value
 			}
 		}

@@ -191,7 +191,8 @@ func (s *Service) moveSome(ctx context.Context, q *Queue, m *Move) (moved int, d
 		if err != nil {
 			return moved, false, err
 		}
-		switch moved += out.Moved; {
+		moved += out.Moved
+		switch {
 		case !out.More:
 			return moved, true, nil
 		case out.Unrouted == nil:

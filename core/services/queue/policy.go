@@ -54,7 +54,8 @@ func (p Policy) Permission(
 	action, resource string, have map[string]string, given tags.Conditions,
 ) (r iam.Request, err error) {
 	r = iam.Request{Action: action, Resource: resource, Named: p.Named, Context: given, ServicesAreAnybody: true}
-	if r.ResourceAccount, _ = iam.SplitARN(resource); len(have) > 0 {
+	r.ResourceAccount, _ = iam.SplitARN(resource)
+	if len(have) > 0 {
 		r.Context = maps.Collect(maps.All(given))
 		tags.AddResource(r.Context, tags.FromMap(have))
 	}

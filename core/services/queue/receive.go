@@ -55,7 +55,8 @@ func (s *Service) Receive(ctx context.Context, who iam.Principal, q *Queue, r Re
 		Park: func() <-chan struct{} { parked = true; return r.Caller.Park() },
 		Receive: func() (_ *spool.Response, err error) {
 			if parked {
-				if parked = false; !r.Caller.Unpark(ctx) {
+				parked = false
+				if !r.Caller.Unpark(ctx) {
 					return nil, nil
 				}
 				if q, err = s.Find(ctx, name); err != nil {
@@ -168,7 +169,8 @@ func (s *Service) Change(ctx context.Context, q *Queue, changes ...Change) (refu
 	var valid []int
 	for i, c := range changes {
 		parsed, err := q.parseChange(c)
-		if refusals = append(refusals, err); err == nil {
+		refusals = append(refusals, err)
+		if err == nil {
 			r.Change, valid = append(r.Change, parsed), append(valid, i)
 		}
 	}

@@ -34,7 +34,8 @@ func (m *Outgoing) Identify(fifo, perGroup bool) spool.Outgoing {
 	if o.Key = opt.Value(m.Deduplication); o.Key == "" {
 		o.Key = fmt.Sprintf("%x", sha256.Sum256([]byte(m.Body)))
 	}
-	if m.System["MessageDeduplicationId"] = o.Key; perGroup {
+	m.System["MessageDeduplicationId"] = o.Key
+	if perGroup {
 		o.Key += " " + o.Group
 	}
 	return o
@@ -157,7 +158,8 @@ func (s *Service) Send(ctx context.Context, who iam.Principal, q *Queue, all ...
 	}
 	for _, m := range all {
 		o := m.Identify(q.FIFO(), q.Setting(deduplicationScope) == "messageGroup")
-		if o.Delay = seconds(q.Number(delay)); m.Delay != nil && !q.FIFO() {
+		o.Delay = seconds(q.Number(delay))
+		if m.Delay != nil && !q.FIFO() {
 			o.Delay = seconds(*m.Delay)
 		}
 		m.System["SenderId"] = who.UserID

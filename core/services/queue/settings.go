@@ -108,7 +108,8 @@ func (s *Service) apply(ctx context.Context, tx table.Tx, q *Queue, given map[st
 		if err != nil {
 			return err
 		}
-		if q.Settings[name] = value; value == settings[name].byDefault {
+		q.Settings[name] = value
+		if value == settings[name].byDefault {
 			delete(q.Settings, name)
 		}
 	}

@@ -74,7 +74,8 @@ func (svc *Service) encrypt(
 	if err != nil {
 		return keyError(encryptionFailure, err)
 	}
-	if v.Key = key.ARN; s.KeyID == "" {
+	v.Key = key.ARN
+	if s.KeyID == "" {
 		v.Key = ""
 	}
 	name := s.valueName(v.ID)

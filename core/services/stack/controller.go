@@ -233,7 +233,8 @@ func (r *run) commit(ctx context.Context, end transition) error {
 	var woken *int
 	err := r.Tables.Update(ctx, r.stack.Account, func(tx table.Tx) error {
 		owner, err := working.Load(tx, r.stack.ID)
-		if st = nil; owner == nil || *owner != r.owner {
+		st = nil
+		if owner == nil || *owner != r.owner {
 			return err
 		}
 		if st, err = stacks.Load(tx, r.stack.ID); st == nil {
@@ -248,7 +249,8 @@ func (r *run) commit(ctx context.Context, end transition) error {
 		return err
 	}
 	for _, t := range r.order {
-		if t.dirty = false; opt.Value(woken) != r.wakeups && t.faults == 0 {
+		t.dirty = false
+		if opt.Value(woken) != r.wakeups && t.faults == 0 {
 			t.due = time.Time{}
 		}
 	}
@@ -258,7 +260,8 @@ func (r *run) commit(ctx context.Context, end transition) error {
 
 func (r *run) write(tx table.Tx, st *Stack, end transition) error {
 	for _, t := range r.order {
-		switch row := st.row(t.LogicalID); {
+		row := st.row(t.LogicalID)
+		switch {
 		case !t.dirty:
 		case t.dropped:
 			tx.Batch.Delete(resources.Key(st.Account, row))
@@ -282,7 +285,8 @@ func (r *run) write(tx table.Tx, st *Stack, end transition) error {
 			return err
 		}
 	}
-	if st.Abandoned += r.abandoned; end != nil && st.Phase == r.stack.Phase {
+	st.Abandoned += r.abandoned
+	if end != nil && st.Phase == r.stack.Phase {
 		if err := end(tx, st); err != nil {
 			return err
 		}
@@ -295,7 +299,8 @@ func (r *run) write(tx table.Tx, st *Stack, end transition) error {
 	if len(tx.Batch.Ops) == 0 && st.Notified >= r.notified {
 		return nil
 	}
-	if st.Notified = max(st.Notified, r.notified); st.idle() {
+	st.Notified = max(st.Notified, r.notified)
+	if st.idle() {
 		if err := endWork(tx, st.ID); err != nil {
 			return err
 		}

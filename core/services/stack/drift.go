@@ -76,7 +76,8 @@ func (s *Service) DetectDrift(ctx context.Context, who iam.Principal, known *Sta
 		}
 		st.Drift = Detection{Time: time.Now().UTC()}
 		for _, d := range found {
-			if statuses[d.LogicalID] = d.Status; d.Status == "UNKNOWN" {
+			statuses[d.LogicalID] = d.Status
+			if d.Status == "UNKNOWN" {
 				st.Drift.Failed = append(st.Drift.Failed, d.LogicalID)
 			}
 			if err := drifts.Put(tx, st.row(d.LogicalID), d); err != nil {
@@ -139,7 +140,8 @@ func (c *comparison) covers(at string, expected, actual any, record bool) bool {
 	}
 	same := true
 	differ := func(at, kind string, expected, actual any) {
-		if same = false; record && len(c.found) < maxDifferences {
+		same = false
+		if record && len(c.found) < maxDifferences {
 			text := func(v any) string { return clipReason(opt.Or(shownValue(v), "null")) }
 			c.found = append(c.found, Difference{at, text(expected), text(actual), kind})
 		}

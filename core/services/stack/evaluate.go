@@ -121,7 +121,8 @@ func (e *evaluator) connect(ctx context.Context, who iam.Principal, physical fun
 			live[name] = r.Attributes
 		}
 		secret := slices.Contains(p.Confidential, attribute)
-		switch e.secret = e.secret || secret; {
+		e.secret = e.secret || secret
+		switch {
 		case secret && e.Mask:
 			return template.Hidden, nil
 		case live[name][attribute] != nil:
@@ -139,7 +140,8 @@ func (e *evaluator) connect(ctx context.Context, who iam.Principal, physical fun
 func (e *evaluator) evaluate(section string, expression any) (v, masked any, err error) {
 	e.Mask, e.secret = true, false
 	masked, err = e.Evaluate(section, expression)
-	if e.Mask = false; err != nil || !e.secret {
+	e.Mask = false
+	if err != nil || !e.secret {
 		return masked, masked, err
 	}
 	if v, err = e.Evaluate(section, expression); err != nil && !transient(err) {

@@ -51,7 +51,8 @@ func clipReason(text string) string { return strings.ToValidUTF8(text[:min(len(t
 
 // addEvent stores an event. The caller must put the stack, whose row orders the events.
 func (st *Stack) addEvent(tx table.Tx, e Event) error {
-	if st.Events++; len(st.Topics) == 0 {
+	st.Events++
+	if len(st.Topics) == 0 {
 		st.Notified = st.Events
 	}
 	// Clients sort events by their times, which have only milliseconds.

@@ -42,7 +42,8 @@ func (s *Service) importValue(ctx context.Context, account, name string, importe
 		if x == nil || importer != nil && x.Stack == importer.ARN {
 			return cmp.Or(err, template.Invalid("No export named %.255s found.", name))
 		}
-		if value = x.Value; importer == nil || x.Importers[importer.ID] != "" {
+		value = x.Value
+		if importer == nil || x.Importers[importer.ID] != "" {
 			return nil
 		}
 		st, err := stacks.Load(tx, importer.ID)

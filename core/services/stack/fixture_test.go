@@ -115,7 +115,8 @@ func (f *fixture) find(r *stack.Request, want thing) error {
 }
 
 func (f *fixture) prepare(r *stack.Request, want thing) error {
-	if _ = f.find(r, want); r.ID != "" {
+	_ = f.find(r, want)
+	if r.ID != "" {
 		return errs.New(errs.Exists, "", "%s already exists", want.name)
 	}
 	return nil
@@ -134,7 +135,8 @@ func (f *fixture) create(r *stack.Request, want thing) error {
 func (f *fixture) apply(r *stack.Request, want thing) error {
 	t := f.things[r.ID]
 	t.value, t.uses = want.value, want.uses
-	if f.things[r.ID] = t; want.value == "refused" {
+	f.things[r.ID] = t
+	if want.value == "refused" {
 		return template.Invalid("half applied")
 	}
 	if signals, _ := f.Signals(f.t.Context(), r.Stack, r.Token); want.value == "slow" && len(signals) == 0 {
@@ -151,7 +153,8 @@ func (f *fixture) remove(r *stack.Request, _ thing) error {
 	}
 	late := f.things[r.ID].value == "late"
 	delete(f.things, r.ID)
-	if r.Deleting = true; late {
+	r.Deleting = true
+	if late {
 		return template.Invalid("timed out")
 	}
 	return nil
@@ -221,7 +224,8 @@ func (f *fixture) expect(values ...string) {
 	for _, t := range f.world() {
 		got = append(got, t.value)
 	}
-	if slices.Sort(got); !slices.Equal(got, values) {
+	slices.Sort(got)
+	if !slices.Equal(got, values) {
 		f.t.Fatalf("the things have the values %q, want %q", got, values)
 	}
 }

@@ -29,7 +29,8 @@ func (e *evaluator) graph() (*graph, error) {
 			continue
 		}
 		spec, err := e.spec(name)
-		if invalid = cmp.Or(invalid, err); err != nil { // its properties can still be named
+		invalid = cmp.Or(invalid, err)
+		if err != nil { // its properties can still be named
 			spec = &Spec{Properties: template.Object{}}
 			written, _ := e.Resource(name)["Properties"].(template.Object)
 			for property := range written {

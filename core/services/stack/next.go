@@ -84,7 +84,8 @@ func (r *run) planReturn(ctx context.Context, t *task) error {
 	}
 	t.restore()
 	if slices.Contains(r.stack.Operation.Skip, t.LogicalID) {
-		if t.Done = true; t.Current != nil {
+		t.Done = true
+		if t.Current != nil {
 			t.Current.Spec, t.Current.Previous = t.Former.Spec, nil
 		}
 		r.report(t, UpdateComplete, "Resource skipped during UpdateRollback")
@@ -149,7 +150,8 @@ func (r *run) planTowards(ctx context.Context, t *task, spec *Spec) error {
 			r.remember(t)
 			p.Spec, t.dirty = *spec, true
 		}
-		if t.Done = true; len(d.attributes) > 0 || !strings.HasSuffix(t.Status, "_COMPLETE") {
+		t.Done = true
+		if len(d.attributes) > 0 || !strings.HasSuffix(t.Status, "_COMPLETE") {
 			r.report(t, UpdateInProgress, "")
 			r.report(t, UpdateComplete, "")
 		}
@@ -242,7 +244,8 @@ func (r *run) planRemoval(t *task) {
 		return
 	}
 	for len(t.Obsolete) > 0 || unwanted && t.Current != nil {
-		if t.Step = stepDelete; len(t.Obsolete) > 0 {
+		t.Step = stepDelete
+		if len(t.Obsolete) > 0 {
 			t.Step = stepDiscard
 		}
 		if r.disposal(t) != policyRetain {

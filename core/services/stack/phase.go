@@ -155,7 +155,8 @@ func (r *run) advance(ctx context.Context) (transition, error) {
 			if t.retrying = err != nil && r.retry(t, err); err != nil && !t.retrying {
 				r.fail(t, Message(err))
 			}
-			if abort = fragile && t.Failed; t.dirty {
+			abort = fragile && t.Failed
+			if t.dirty {
 				planned++
 			}
 			if t.dirty && controller.Throttled(ctx) {

@@ -89,7 +89,8 @@ func (st *Stack) permit(action string, r *Resource) error {
 		if !s.applies(action, r) {
 			continue
 		}
-		if allowed = true; s.Effect == "Deny" {
+		allowed = true
+		if s.Effect == "Deny" {
 			return template.Invalid("Action denied by stack policy: Statement [#%d] does not allow [%s] for resource "+
 				"[LogicalResourceId/%s];", n+1, action, r.LogicalID)
 		}

@@ -54,7 +54,8 @@ func TestNothingLeaksOrIsMadeTwice(t *testing.T) {
 			st := f.await(testutil.MustGet(f.begin("s", body, f.operation()))(t), "")
 			now, got := f.world(), map[string]thing{}
 			for id, made := range now {
-				if made.token, made.uses = "", now[made.uses].logicalID; id != "foreign" {
+				made.token, made.uses = "", now[made.uses].logicalID
+				if id != "foreign" {
 					got[made.logicalID] = made
 				}
 			}
@@ -102,13 +103,15 @@ func TestFailedUpdatesReturnToTheLastStableState(t *testing.T) {
 		}
 		f.deploy("s", one("", "Fixed: 3, Value: slow"), stack.UpdateInProgress)
 		testutil.Must(t, f.RollBack(t.Context(), st, f.operation(), stack.UpdateInProgress))
-		if f.await(st, stack.UpdateRollbackComplete); !maps.Equal(f.world(), before) {
+		f.await(st, stack.UpdateRollbackComplete)
+		if !maps.Equal(f.world(), before) {
 			t.Errorf("the rollback has left %v, want %v", f.world(), before)
 		}
 		op := f.operation()
 		op.OnFailure = stack.OnFailureDoNothing
 		f.await(testutil.MustGet(f.begin("s", one("", "Fixed: 2, Value: refused"), op))(t), stack.UpdateFailed)
-		if f.deploy("s", one("", "Fixed: 1, Value: a"), stack.UpdateComplete); !maps.Equal(f.world(), before) {
+		f.deploy("s", one("", "Fixed: 1, Value: a"), stack.UpdateComplete)
+		if !maps.Equal(f.world(), before) {
 			t.Errorf("the old template has left %v, want %v", f.world(), before)
 		}
 	})
@@ -121,7 +124,8 @@ func TestRollbackOfAReplacementWhoseDeletionHasFailed(t *testing.T) {
 		simulate(t, func(t *testing.T, f *fixture) {
 			f.deploy("s", fmt.Sprintf(body, 1, uses), stack.CreateComplete)
 			f.deploy("s", fmt.Sprintf(body, 2, uses), stack.UpdateRollbackComplete)
-			if f.expect("late", "other"); f.made != wantMade {
+			f.expect("late", "other")
+			if f.made != wantMade {
 				t.Errorf("B uses %s: %d things were created, want %d", uses, f.made, wantMade)
 			}
 		})

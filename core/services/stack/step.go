@@ -82,7 +82,8 @@ func (r *run) endStep(t *task) {
 // forget ends a step, and removes its subject from the stack.
 func (r *run) forget(t *task) {
 	obsolete := t.Step == stepDiscard
-	if r.endStep(t); obsolete {
+	r.endStep(t)
+	if obsolete {
 		t.Obsolete = t.Obsolete[1:]
 	} else {
 		t.Current = nil
@@ -204,7 +205,8 @@ func (r *run) perform(ctx context.Context, t *task, q *Request) error {
 	}
 	if q.ID == "" {
 		err := t.kind.Create.call(ctx, q)
-		if t.unmade = q.ID == "" && (errors.Is(err, ErrPending) || !transient(err)); err != nil {
+		t.unmade = q.ID == "" && (errors.Is(err, ErrPending) || !transient(err))
+		if err != nil {
 			return err
 		}
 	}

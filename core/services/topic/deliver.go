@@ -146,7 +146,8 @@ func (d *delivery) settleAll(ctx context.Context, messages []spool.Message) []sp
 	defer cancel()
 	changes, groups := make([]spool.Change, len(messages)), map[string][]int{}
 	for i, m := range messages {
-		if changes[i].Receipt = m.Receipt; !d.topic.FIFO() {
+		changes[i].Receipt = m.Receipt
+		if !d.topic.FIFO() {
 			m.Group = strconv.Itoa(i)
 		}
 		groups[m.Group] = append(groups[m.Group], i)
@@ -168,7 +169,8 @@ func (d *delivery) settleAll(ctx context.Context, messages []spool.Message) []sp
 // settle attempts a message, and says whether it is done or when it is due again.
 func (d *delivery) settle(ctx context.Context, m spool.Message) (wait time.Duration, done bool) {
 	n, err := d.render(ctx, m)
-	if d.Metrics.NoteRound("topic-messages", err); err != nil { // for example, its key is disabled
+	d.Metrics.NoteRound("topic-messages", err)
+	if err != nil { // for example, its key is disabled
 		d.recordFailure("The message could not be decrypted or signed. Check the topic's KMS key.", outcomeRetried)
 		return time.Minute, false
 	}

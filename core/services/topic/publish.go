@@ -184,7 +184,8 @@ func (s *Service) fanOut(
 	ctx context.Context, t *Topic, to []*Subscription, messages []spool.Outgoing,
 ) ([]spool.Message, error) {
 	send := &spool.Send{Messages: messages, FanOut: true, Targets: opt.Map(to, s.specOf)}
-	if send.Limit = s.Tables.Quotas.Limit(t.Account, bytesQuota); send.Bytes() > spool.MaxSendBytes {
+	send.Limit = s.Tables.Quotas.Limit(t.Account, bytesQuota)
+	if send.Bytes() > spool.MaxSendBytes {
 		return nil, Invalid("Message too long: its copies for all subscriptions can have at most %d MiB together.",
 			spool.MaxSendBytes>>20)
 	}

@@ -49,10 +49,12 @@ func (s *Service) Notify(ctx context.Context, who iam.Principal, to, subject, bo
 	}
 	return s.withTopic(ctx, to, func(tx table.Tx, t *Topic) error {
 		request, err := t.Policy.Permission("sns:Publish", to, t.Tags, nil)
-		if request.Principal = who; err == nil {
+		request.Principal = who
+		if err == nil {
 			err = s.IAM.Authorize(ctx, request)
 		}
-		if m.System = map[string]string{Subject: fmt.Sprintf("%.100s", subject)}; err == nil {
+		m.System = map[string]string{Subject: fmt.Sprintf("%.100s", subject)}
+		if err == nil {
 			_, err = s.Publish(ctx, tx, who, t, m)
 		}
 		return err

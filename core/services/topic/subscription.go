@@ -262,7 +262,8 @@ func (s *Service) SetSubscription(sub *Subscription, attributes map[string]strin
 		if err != nil {
 			return err
 		}
-		if sub.Settings[name] = value; value == "" {
+		sub.Settings[name] = value
+		if value == "" {
 			delete(sub.Settings, name)
 		}
 	}
@@ -321,7 +322,8 @@ func (s *Service) SubscriptionAttributes(t *Topic, sub *Subscription) map[string
 		"PendingConfirmation":          strconv.FormatBool(sub.Pending),
 		"ConfirmationWasAuthenticated": strconv.FormatBool(sub.Authenticated),
 	}
-	if maps.Copy(out, sub.Settings); out[filterPolicy] == "" {
+	maps.Copy(out, sub.Settings)
+	if out[filterPolicy] == "" {
 		delete(out, filterScope)
 	}
 	if sub.isHTTP() {

@@ -243,7 +243,8 @@ var feedback = regexp.MustCompile(
 // Set checks an attribute and gives it to t. An empty value restores the default.
 func (s *Service) Set(ctx context.Context, t *Topic, name, value string) (err error) {
 	valid := true
-	switch n, notNumber := strconv.Atoi(value); {
+	n, notNumber := strconv.Atoi(value)
+	switch {
 	case name == "Policy":
 		t.Policy, err = queue.NewPolicy(ctx, s.IAM, cmp.Or(value, s.defaultPolicy(t)))
 		if errors.Is(err, policy.ErrMalformed) {
@@ -279,7 +280,8 @@ func (s *Service) Set(ctx context.Context, t *Topic, name, value string) (err er
 	default:
 		return Invalid("AttributeName")
 	}
-	if t.Settings[name] = value; value == "" {
+	t.Settings[name] = value
+	if value == "" {
 		delete(t.Settings, name)
 	} else if !valid || len(value) > 2048 {
 		return Invalid("%s: Invalid value [%s].", name, errs.Clip(value))

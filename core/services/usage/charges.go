@@ -39,7 +39,8 @@ const Month = 0
 // Cuts returns the bounds of the period's parts. step is ledger.Hour, ledger.Day or Month.
 func (p Period) Cuts(step int64) (cuts []int64) {
 	for at := p.Start; at < p.End; {
-		if cuts = append(cuts, at); step == Month {
+		cuts = append(cuts, at)
+		if step == Month {
 			at = ledger.MonthOf(at, 1)
 		} else {
 			at += step - at%step

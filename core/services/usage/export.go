@@ -49,7 +49,8 @@ func (s *Service) Configure(ctx context.Context, settings Settings) error {
 // destination refuses the bucket of a tenant, who could have taken the name after the operator's bucket was deleted.
 func (s *Service) destination(ctx context.Context, url string) (bucket, prefix string, _ error) {
 	rest, ok := strings.CutPrefix(url, "s3://")
-	if bucket, prefix, _ = strings.Cut(rest, "/"); !ok || len(url) > maxExportURL {
+	bucket, prefix, _ = strings.Cut(rest, "/")
+	if !ok || len(url) > maxExportURL {
 		return "", "", errs.New(errs.Invalid, "", "the export needs a URL of the form s3://BUCKET/PREFIX")
 	}
 	found, err := s.Objects.Quotas.BucketQuota(ctx, bucket)

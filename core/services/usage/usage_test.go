@@ -59,7 +59,8 @@ func newWorld(t testing.TB, instances int) *world {
 		v := records.Volume{ID: fmt.Sprintf("vol-%017x", n), Account: i.Account, SizeGiB: 1, Type: "gp2"}
 		b.Put(records.InstanceRow(i.Account, i.ID), records.Schema.Encode(&i))
 		b.Put(records.VolumeRow(v.Account, v.ID), records.Schema.Encode(&v))
-		if tags.Put(&b, i.Account, i.ID, tags.Set{{Key: "Name", Value: i.ID}}); n%1000 == 0 || n == instances-1 {
+		tags.Put(&b, i.Account, i.ID, tags.Set{{Key: "Name", Value: i.ID}})
+		if n%1000 == 0 || n == instances-1 {
 			testutil.MustGet(w.Commit(t.Context(), kv.Control,
 				meter.Journal{Store: w, Meters: declared.Meters}.Extend(&b)))(t)
 			b = kv.Batch{}
@@ -143,7 +144,8 @@ func TestEstimatedChargesHaveTheTotalAndEachService(t *testing.T) {
 	testutil.Must(t, w.Estimate(t.Context(), w.now))
 	testutil.Must(t, w.Recorder.Flush(t.Context()))
 	want := "[AWS/Billing[{Currency EUR} {ServiceName AmazonEC2}] [EstimatedCharges] AWS/Billing[{Currency EUR}] [EstimatedCharges]]"
-	if slices.Sort(sources); fmt.Sprint(sources) != want {
+	slices.Sort(sources)
+	if fmt.Sprint(sources) != want {
 		t.Errorf("the metrics are %s, want %s", sources, want)
 	}
 }

@@ -70,7 +70,8 @@ func (d *Device) poll() {
 	for pause := time.Duration(0); peer.Sleep(d.life, pause); {
 		u := *d.usage.Load()
 		response, err := d.askUsage()
-		if u.Failed, pause = err, usageEvery/10; err == nil {
+		u.Failed, pause = err, usageEvery/10
+		if err == nil {
 			u, pause = decodeUsage(response), usageEvery
 		}
 		d.usage.Store(&u)
@@ -224,7 +225,8 @@ func (d *Device) Each(ctx context.Context, from, to blobref.Partition, fn func(b
 	return d.stream(ctx, d.request(opList, blobref.Ref{}).Uint(uint64(from), uint64(to)), func(p []byte) error {
 		infos := peer.Decoder{Rest: p}
 		for len(infos.Rest) > 0 && infos.Err == nil {
-			if in := decodeInfo(&infos); infos.Err == nil {
+			in := decodeInfo(&infos)
+			if infos.Err == nil {
 				infos.Err = fn(in)
 			}
 		}
@@ -332,7 +334,8 @@ func (d *Device) Create(_ context.Context, ref blobref.Ref, back blobref.BackRef
 		return nil, fmt.Errorf("%w: %d bytes free", blob.ErrNoSpace, u.Free)
 	}
 	w := &writer{d: d, left: ref.Size, streams: ref.Size > blob.DefaultSmallLimit}
-	if w.request = d.request(opWrite, ref).Bytes(back).Bool(w.streams); !w.streams {
+	w.request = d.request(opWrite, ref).Bytes(back).Bool(w.streams)
+	if !w.streams {
 		w.request = slices.Grow(w.request, int(ref.Size))
 	}
 	w.ctx, w.cancel = context.WithCancel(d.life)
@@ -373,7 +376,8 @@ func (w *writer) Write(p []byte) (_ int, err error) {
 func (w *writer) Commit(ctx context.Context) (err error) {
 	defer w.Abort()
 	defer context.AfterFunc(ctx, w.cancel)()
-	switch c := w.conn; {
+	c := w.conn
+	switch {
 	case w.request == nil:
 		return blob.ErrClosed
 	case w.left != 0:

@@ -106,7 +106,8 @@ func decodeStatus(d *peer.Decoder) error {
 	if code == statusOK {
 		return d.Err
 	}
-	switch text := string(d.Bytes()); {
+	text := string(d.Bytes())
+	switch {
 	case code == statusCorrupt:
 		return &blob.CorruptError{
 			Reason: text, Ref: decodeRef(d), Device: blobref.DeviceID(d.Uint()), Offset: int64(d.Uint()),

@@ -41,7 +41,8 @@ func TestWriteNeedsTwoNodes(t *testing.T) {
 		id := testutil.MustGet(b.Add(ring.Device{Node: node, Name: dir, Hint: dir, Weight: 1}))(t)
 		local := testutil.MustGet(blobpool.OpenLocal(t.Context(), blob.Options{Dir: dir, Device: id, Reserve: -1}))(t)
 		t.Cleanup(func() { _ = local.Close() })
-		if devices[id] = local; node == "far" {
+		devices[id] = local
+		if node == "far" {
 			devices[id], far = connect(t, local)
 		}
 	}

@@ -53,7 +53,8 @@ func (t *Table) Follow(ctx context.Context, sub *kv.Subscription) {
 		}()
 		err := t.awaitFailure(ended)
 		stop()
-		if <-ended; err == nil || ctx.Err() != nil || errors.Is(err, kv.ErrClosed) {
+		<-ended
+		if err == nil || ctx.Err() != nil || errors.Is(err, kv.ErrClosed) {
 			return
 		}
 		sub.Logger.Warn("a derived table is unreadable, and is computed again", "err", err)
@@ -118,7 +119,8 @@ func (t *Table) Resume(ctx context.Context, v kv.View, s Source) error {
 			t.failure.Store(&err) // the entries are those of no commit
 			return err
 		}
-		if s.Set([]byte(key), value); t.due() {
+		s.Set([]byte(key), value)
+		if t.due() {
 			t.saveOrSlowDown() // with the old index, so that the same rows are read again after a crash
 		}
 	}
@@ -126,7 +128,8 @@ func (t *Table) Resume(ctx context.Context, v kv.View, s Source) error {
 }
 
 func (t *Table) finish(v kv.View) error {
-	if t.index = v.Index(); t.spilled {
+	t.index = v.Index()
+	if t.spilled {
 		t.saveOrSlowDown()
 	}
 	return t.Err()
@@ -142,7 +145,8 @@ func (t *Table) Changed(after, upTo kv.Index, f func(key, end []byte, index kv.I
 
 // Advance says that the entries include a commit. The owner calls Advance after each commit.
 func (t *Table) Advance(index kv.Index) {
-	if t.index = index; t.due() {
+	t.index = index
+	if t.due() {
 		_ = t.save()
 	}
 }

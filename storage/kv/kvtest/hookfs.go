@@ -95,7 +95,8 @@ func (f hookFile) SyncTo(length int64) (bool, error) {
 
 func (f hookFile) Close() error {
 	err := f.before(fsClose, f.path)
-	if cerr := f.File.Close(); err == nil {
+	cerr := f.File.Close()
+	if err == nil {
 		err = cerr
 	}
 	return err

@@ -239,7 +239,8 @@ func TestSeekPastDamageDoesNotHideTheError(t *testing.T) {
 	for ok := it.First(); ok; ok = it.Next() {
 		rows++
 	}
-	if it.SeekGE([]byte("key99")); !errors.Is(it.Close(), local.ErrDamaged) {
+	it.SeekGE([]byte("key99"))
+	if !errors.Is(it.Close(), local.ErrDamaged) {
 		t.Errorf("a scan has skipped %d rows without an error", 100-rows)
 	}
 }

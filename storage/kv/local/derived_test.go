@@ -49,13 +49,15 @@ func (c *copier) close() { testutil.Must(c.t, c.store.Close()) }
 func (c *copier) commit(key, value string, follow bool) {
 	var b kv.Batch
 	var data []byte
-	if delete(c.want, key); value == "" {
+	delete(c.want, key)
+	if value == "" {
 		b.DeleteRange([]byte(key), []byte(key+"\x00"))
 	} else {
 		data, c.want[key] = []byte(value), value
 		b.Put([]byte(key), data)
 	}
-	if index := testutil.MustGet(c.store.Commit(c.t.Context(), kv.Control, &b))(c.t).Index; follow {
+	index := testutil.MustGet(c.store.Commit(c.t.Context(), kv.Control, &b))(c.t).Index
+	if follow {
 		c.table.Set(key, data)
 		c.table.Advance(index)
 	}
@@ -113,7 +115,8 @@ func TestDerivedTableReadsOnlyTheChangesAfterAPowerLoss(t *testing.T) {
 		c.cfg.FS = c.cfg.FS.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{})
 		c.close()
 		// The table was five commits behind, and had up to seven entries in memory.
-		if c.open(); c.load() > 5+7 {
+		c.open()
+		if c.load() > 5+7 {
 			t.Fatalf("round %d: more than 12 rows were read", round)
 		}
 	}

@@ -64,7 +64,8 @@ func (sh *shard) renewFilter() {
 	}
 	words := filterWords
 	if old != nil {
-		if words = len(old.words); old.small.Load() {
+		words = len(old.words)
+		if old.small.Load() {
 			words *= 8
 		}
 	}

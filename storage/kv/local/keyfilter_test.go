@@ -28,7 +28,8 @@ func TestKeyFilterHidesNoKey(t *testing.T) {
 		b := new(kv.Batch)
 		for i := range 100 {
 			key := fmt.Append(nil, name, position, "/", i)
-			if b.IfAbsent(key); i%2 == 0 {
+			b.IfAbsent(key)
+			if i%2 == 0 {
 				b.Put(key, nil)
 			} else {
 				b.Add(key, 1)

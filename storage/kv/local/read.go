@@ -55,7 +55,8 @@ func get(r fsm.Reader, s kv.Shard, key []byte) (kv.Value, error) {
 	}
 	rev, data, err := fsm.Split(stored)
 	data = bytes.Clone(data)
-	if cerr := closer.Close(); err == nil {
+	cerr := closer.Close()
+	if err == nil {
 		err = cerr
 	}
 	return kv.Value{Data: data, Revision: rev}, err

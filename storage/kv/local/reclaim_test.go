@@ -28,7 +28,8 @@ func mostlyDeleted(t *testing.T) (st *local.Store, before uint64) {
 	testutil.MustGet(st.Compact(t.Context()))(t)
 	before = st.Size(0, nil, nil)
 	for i := range rows {
-		if b := new(kv.Batch); i%10 != 0 {
+		b := new(kv.Batch)
+		if i%10 != 0 {
 			b.Delete(fmt.Append(nil, i))
 			testutil.MustGet(st.Commit(t.Context(), 0, b))(t)
 		}

@@ -251,7 +251,8 @@ func (st *pebbleStore) closeFiles() error {
 		err = nil // the error was already reported
 	}
 	for _, c := range []io.Closer{st.mark, st.lock} {
-		if cerr := c.Close(); err == nil {
+		cerr := c.Close()
+		if err == nil {
 			err = cerr
 		}
 	}

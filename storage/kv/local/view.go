@@ -130,7 +130,8 @@ func (i *iterator) SeekLT(key []byte) bool {
 }
 
 func (i *iterator) moved(ok bool) bool {
-	if i.value = nil; !ok && i.err == nil {
+	i.value = nil
+	if !ok && i.err == nil {
 		i.err = i.it.Error() // Pebble forgets its error at the next seek
 	}
 	return ok && i.err == nil

@@ -210,7 +210,8 @@ func (c *changes) apply(ctx context.Context, b batch) error {
 		if b.revisions != nil && b.revisions[i] != 0 {
 			revision = b.revisions[i]
 		}
-		switch key := dataKey(o.Key); o.Kind {
+		key := dataKey(o.Key)
+		switch o.Kind {
 		case kv.OpPut:
 			c.put(key, o.Value, revision)
 		case kv.OpAdd:

@@ -143,7 +143,8 @@ func recountShard(ctx context.Context, tx *transaction) error {
 	tx.setHead(head[0].Value)
 	const keys = "k >= ? AND k < ?"
 	beyond, err := tx.query(ctx, 0, keys+" ORDER BY k LIMIT ?, 1", []byte(dataClass), []byte(dataEnd), maxCounted)
-	if tx.keys = uncounted; err == nil && len(beyond) == 0 {
+	tx.keys = uncounted
+	if err == nil && len(beyond) == 0 {
 		err = tx.conn.QueryRowContext(ctx, selectFresh+"COUNT(*) FROM kv WHERE shard = ? AND "+keys+" FOR UPDATE",
 			int64(tx.number), []byte(dataClass), []byte(dataEnd)).Scan(&tx.keys)
 	}

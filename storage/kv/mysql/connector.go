@@ -98,7 +98,8 @@ func (c connector) configure(ctx context.Context, conn driver.Conn) error {
 	// The operator of a vtgate can choose the version, but not the comment.
 	text := fmt.Sprintf("%s", version)
 	vitess := strings.Contains(text, "Vitess") || strings.Contains(text, "(Git revision ")
-	if _ = rows.Close(); err != nil {
+	_ = rows.Close()
+	if err != nil {
 		return err
 	}
 	c.vitess.Store(vitess)

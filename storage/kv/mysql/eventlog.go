@@ -125,7 +125,8 @@ func (c *changes) keysIn(ctx context.Context, from, to string) (keys [][]byte, e
 	for {
 		rows, err := c.tx.query(ctx, 0, "k >= ? AND k < ? ORDER BY k LIMIT ?", []byte(from), []byte(to), statementRows)
 		for _, r := range rows {
-			if from = r.key + "\x00"; !c.dirty[r.key] {
+			from = r.key + "\x00"
+			if !c.dirty[r.key] {
 				keys = append(keys, []byte(r.key[len(dataClass):]))
 			}
 		}

@@ -86,7 +86,8 @@ func (c *client) perform(ctx context.Context, unique string) (op operation) {
 		result, err := c.store.Commit(ctx, c.shard, b)
 		value, op.err = kv.Value{Data: []byte(unique), Revision: result.Index}, err
 	}
-	if op.value, op.revision = string(value.Data), value.Revision; op.err == nil {
+	op.value, op.revision = string(value.Data), value.Revision
+	if op.err == nil {
 		c.seen.Store(uint64(op.revision))
 	} else if errors.Is(op.err, kv.ErrNotFound) || errors.Is(op.err, kv.ErrConditionFailed) {
 		op.err = nil
@@ -119,7 +120,8 @@ func startWorkload(t *testing.T, stores []*mysql.Store, shards []kv.Shard, pause
 				call := time.Since(start)
 				op := c.perform(t.Context(), fmt.Sprint(id, "/", n))
 				op.call, op.returned = int64(call), int64(time.Since(start))
-				if c.history = append(c.history, op); op.err == nil {
+				c.history = append(c.history, op)
+				if op.err == nil {
 					c.successes.Add(1)
 				}
 				time.Sleep(rand.N(2*pause + 1))
@@ -176,24 +178,29 @@ func (w *workload) judge(t *testing.T, s *mysql.Store, shard kv.Shard, v *verdic
 			continue
 		}
 		for _, op := range c.history {
-			switch applied := receipts[op.value]; {
+			applied := receipts[op.value]
+			switch {
 			case errors.Is(op.err, kv.ErrUnknownOutcome):
-				if v.unknown++; applied == 0 {
+				v.unknown++
+				if applied == 0 {
 					continue
 				}
 				op.revision, op.returned = applied, math.MaxInt64
 			case op.err != nil:
-				if v.unavailable++; !errors.Is(op.err, kv.ErrUnavailable) || op.write && applied != 0 {
+				v.unavailable++
+				if !errors.Is(op.err, kv.ErrUnavailable) || op.write && applied != 0 {
 					report(&v.illegal, "%+v returned %v, and has receipt %d", op, op.err, applied)
 				}
 				continue
 			case op.write && op.revision != 0:
 				v.completed++
-				if v.acknowledged++; applied != op.revision {
+				v.acknowledged++
+				if applied != op.revision {
 					report(&v.lost, "the acknowledged write %+v has receipt %d", op, applied)
 				}
 			default:
-				if v.completed++; applied != op.revision {
+				v.completed++
+				if applied != op.revision {
 					report(&v.illegal, "the value of %+v has receipt %d", op, applied)
 				}
 			}

@@ -52,10 +52,12 @@ func (sh *shard) readGroup(group []*request[string, readResult]) {
 		return err
 	})
 	for _, r := range group {
-		if r.err = err; err != nil {
+		r.err = err
+		if err != nil {
 			continue
 		}
-		if r.out = (readResult{values[r.in], head}); len(keys) < len(group) {
+		r.out = (readResult{values[r.in], head})
+		if len(keys) < len(group) {
 			r.out.Data = bytes.Clone(r.out.Data) // each caller owns its data
 		}
 	}

@@ -87,7 +87,8 @@ func (v *view) Scan(o kv.ScanOptions) kv.Iterator {
 func (v *view) Close() error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if s := v.tx.store; !v.closed {
+	s := v.tx.store
+	if !v.closed {
 		v.closed = true
 		s.views.Add(-1)
 		if v.err == nil {
@@ -159,7 +160,8 @@ func (it *iterator) search(key string) int {
 
 // load reads about size rows from the start of [from, to), or from the end, and moves to the row at that edge.
 func (it *iterator) load(from, to string, size int, backward bool) bool {
-	if it.at = -1; from >= to || it.err != nil {
+	it.at = -1
+	if from >= to || it.err != nil {
 		return false
 	}
 	var more bool
@@ -168,12 +170,14 @@ func (it *iterator) load(from, to string, size int, backward bool) bool {
 		return err
 	})
 	it.from, it.to, it.at = from, to, 0
-	switch last := len(it.page) - 1; {
+	last := len(it.page) - 1
+	switch {
 	case it.err != nil:
 		it.page = nil
 	case backward:
 		slices.Reverse(it.page)
-		if it.at = last; more {
+		it.at = last
+		if more {
 			it.from = it.page[0].key
 		}
 	case more:

@@ -44,7 +44,8 @@ func TestConcurrentGetsShareCalls(t *testing.T) {
 					}
 				})
 			}
-			if all.Wait(); size == 1 && messages.Load() > keys/4 {
+			all.Wait()
+			if size == 1 && messages.Load() > keys/4 {
 				t.Errorf("%d Gets took %d messages", keys, messages.Load())
 			}
 		})

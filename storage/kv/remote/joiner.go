@@ -56,7 +56,8 @@ func (m *member) finish(result kv.Result, err error) {
 func (j *joiner) Commit(ctx context.Context, b *kv.Batch) (kv.Result, error) {
 	m := &member{Batch: b, reserve: kv.ReserveOf(ctx), done: make(chan struct{})}
 	j.mu.Lock()
-	if j.waiting = append(j.waiting, m); !j.running {
+	j.waiting = append(j.waiting, m)
+	if !j.running {
 		j.running = true
 		go j.run()
 	}

@@ -165,7 +165,8 @@ func (s scan) encode() peer.Message {
 }
 
 func decodeScan(d *peer.Decoder) (s scan) {
-	if s.Lower, s.Upper = d.Bytes(), d.Bytes(); !d.Bool() {
+	s.Lower, s.Upper = d.Bytes(), d.Bytes()
+	if !d.Bool() {
 		s.Upper = nil
 	}
 	s.from, s.backward, s.rows = d.Bytes(), d.Bool(), d.Uint()

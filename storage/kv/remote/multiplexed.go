@@ -59,7 +59,8 @@ func (sv *server) openView(ctx context.Context, c *peer.Conn, s kv.Shard) (peer.
 	var unbind func() bool
 	held.close = sync.OnceFunc(func() {
 		all.mu.Lock()
-		if delete(all.byNode[node], id); len(all.byNode[node]) == 0 {
+		delete(all.byNode[node], id)
+		if len(all.byNode[node]) == 0 {
 			delete(all.byNode, node)
 		}
 		all.mu.Unlock()

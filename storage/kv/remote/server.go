@@ -72,7 +72,8 @@ func (sv *server) appendNews(m peer.Message, known uint64) peer.Message {
 		silent = &silentNodes{ids, xxh3.Hash(ids), time.Now()}
 		sv.silent.Store(silent)
 	}
-	if m = m.Bytes([]byte(sv.store.Leader(kv.Control))); known == silent.sum {
+	m = m.Bytes([]byte(sv.store.Leader(kv.Control)))
+	if known == silent.sum {
 		return m.Bytes([]byte(sameNews))
 	}
 	return m.Bytes(silent.ids)
@@ -90,7 +91,8 @@ func (sv *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]by
 	case opCommit:
 		ctx := kv.WithReserve(ctx, kv.Reserve(min(d.Uint(), uint64(kv.ReserveAll))))
 		b := new(kv.Batch)
-		if replicated.DecodeBatch(d, b); d.Err == nil {
+		replicated.DecodeBatch(d, b)
+		if d.Err == nil {
 			if err := sv.authorizeBatch(ctx, c, s, b); err != nil {
 				return refusal(err), nil
 			}
@@ -115,7 +117,8 @@ func (sv *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]by
 	case opView:
 		return sv.view(ctx, c, s)
 	case opEvents:
-		if after, wait := kv.Index(d.Uint()), time.Duration(d.Uint())*time.Millisecond; d.Err == nil {
+		after, wait := kv.Index(d.Uint()), time.Duration(d.Uint())*time.Millisecond
+		if d.Err == nil {
 			pack := d.Bool() // an older version does not request compression
 			return orFailure(sv.events(ctx, c, s, after, min(wait, time.Minute), pack)), nil
 		}
@@ -220,7 +223,8 @@ const maxViewAge = time.Hour
 func (sv *server) view(ctx context.Context, c *peer.Conn, s kv.Shard) ([]byte, error) {
 	opening, cancel := context.WithTimeout(ctx, sv.Timeout)
 	v, err := sv.store.View(opening, s)
-	if cancel(); err != nil {
+	cancel()
+	if err != nil {
 		return orFailure(nil, unable(err)), nil
 	}
 	defer v.Close()

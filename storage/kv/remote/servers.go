@@ -28,7 +28,8 @@ type servers struct {
 func (s *servers) set(ids []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ids = slices.Clone(ids); !slices.Contains(ids, s.chosen) {
+	s.ids = slices.Clone(ids)
+	if !slices.Contains(ids, s.chosen) {
 		s.next()
 	}
 }
@@ -60,7 +61,8 @@ func (s *servers) avoid(id string) {
 	if s.avoided == nil {
 		s.avoided = make(map[string]time.Time)
 	}
-	if s.avoided[id] = time.Now(); id == s.chosen {
+	s.avoided[id] = time.Now()
+	if id == s.chosen {
 		s.next()
 	}
 }

@@ -108,7 +108,8 @@ func (f *follower) run() {
 func (f *follower) advance(ctx context.Context, interrupt context.CancelFunc, server string) error {
 	var wanted listing
 	f.mu.Lock()
-	if f.interrupt = interrupt; len(f.listings) > 0 {
+	f.interrupt = interrupt
+	if len(f.listings) > 0 {
 		wanted = f.listings[0]
 	}
 	f.mu.Unlock()
@@ -196,7 +197,8 @@ func (f *follower) Sync(ctx context.Context) (kv.Index, error) {
 		if err != nil && ctx.Err() != nil {
 			return 0, err
 		}
-		if f.ended, f.failure = number, err; err == nil {
+		f.ended, f.failure = number, err
+		if err == nil {
 			f.mu.Lock()
 			f.succeeded = number
 			f.mu.Unlock()
@@ -216,7 +218,8 @@ func (f *follower) sync(ctx context.Context) error {
 			return err
 		}
 		index, unchanged := kv.Index(d.Uint()), d.Bool()
-		if f.st.readNews(d); d.Err != nil {
+		f.st.readNews(d)
+		if d.Err != nil {
 			return d.Err
 		} else if unchanged {
 			f.copy.Advance(token, index)
@@ -284,7 +287,8 @@ func (sv *server) serveShare(ctx context.Context, c *peer.Conn, op uint64, d *pe
 	if single {
 		op, known = d.Uint(), d.Uint()
 	}
-	switch node := c.NodeID(); op {
+	node := c.NodeID()
+	switch op {
 	case opSync:
 		err := sv.catchUp(ctx, kv.Control)
 		index := sv.store.Index(kv.Control)

@@ -94,7 +94,8 @@ func TestHeartbeatsShareDurableCommits(t *testing.T) {
 			beating.Wait()
 		}
 		before := put(t, c, "before")
-		if all(true); put(t, c, "after") > before+10 {
+		all(true)
+		if put(t, c, "after") > before+10 {
 			t.Error("100 heartbeats took ten commits or more")
 		}
 		if err := beat(0, kv.Cond{Kind: kv.CondAbsent, Key: []byte("beat.0")}); !errors.Is(err, kv.ErrConditionFailed) {
@@ -120,13 +121,15 @@ func TestBusyNodeQueuesItsCallsButNotItsHeartbeat(t *testing.T) {
 				}
 				v := testutil.MustGet(c.View(t.Context(), kv.Control))(t)
 				defer v.Close()
-				if time.Sleep(20 * time.Millisecond); c.Usage().Views > 5 { // one may be closing
+				time.Sleep(20 * time.Millisecond)
+				if c.Usage().Views > 5 { // one may be closing
 					t.Errorf("%d views are open at a time", c.Usage().Views)
 				}
 			})
 		}
 		time.Sleep(50 * time.Millisecond)
-		if put(t, c, "beat.0"); viewed.Load() > 100 {
+		put(t, c, "beat.0")
+		if viewed.Load() > 100 {
 			t.Errorf("a heartbeat has waited for %d views", viewed.Load())
 		}
 		work.Wait()
@@ -236,7 +239,8 @@ func TestViewThatIsKeptInUseEnds(t *testing.T) {
 				testutil.Must(t, c.Close())
 				time.Sleep(time.Hour) // for the goroutines of the Raft library
 			}()
-			if put(t, c, "row"); multiplexed {
+			put(t, c, "row")
+			if multiplexed {
 				c.FollowShare(rules)
 			}
 			v := testutil.MustGet(c.View(t.Context(), kv.Control))(t)

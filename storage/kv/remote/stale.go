@@ -19,7 +19,8 @@ import (
 func (f *follower) saw(index kv.Index) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.floor = max(f.floor, index); index == 0 {
+	f.floor = max(f.floor, index)
+	if index == 0 {
 		f.due = f.begun.Load() + 1
 	}
 }

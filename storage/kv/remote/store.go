@@ -130,7 +130,8 @@ func (st *Store) retry(ctx context.Context, s kv.Shard, f func(ctx context.Conte
 		if !again {
 			return err
 		}
-		if st.servers.wait(limited, pause/2+rand.N(pause)); limited.Err() != nil {
+		st.servers.wait(limited, pause/2+rand.N(pause))
+		if limited.Err() != nil {
 			if ended := st.check(ctx, s); ended != nil {
 				return ended
 			}

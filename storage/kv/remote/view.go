@@ -73,7 +73,8 @@ func (v *view) open(ctx context.Context, server string, s kv.Shard) (err error) 
 	var response []byte
 	c, err := v.st.cfg.Node.Open(life, server, method, request(opView, s))
 	if err == nil {
-		if response, err = c.Receive(nil); !stop() {
+		response, err = c.Receive(nil)
+		if !stop() {
 			err = ctx.Err()
 		}
 	}
@@ -83,7 +84,8 @@ func (v *view) open(ctx context.Context, server string, s kv.Shard) (err error) 
 		err = d.Err
 	}
 	if err != nil {
-		if cancel(); c != nil {
+		cancel()
+		if c != nil {
 			c.Close()
 		}
 	}
@@ -96,7 +98,8 @@ func (v *view) exchange(frame []byte) (response []byte, err error) {
 		return nil, v.err
 	}
 	if response, err = v.call(frame); err != nil {
-		if v.err = fmt.Errorf("%w: the server of a view is lost: %v", kv.ErrUnavailable, err); v.st.life.Err() != nil {
+		v.err = fmt.Errorf("%w: the server of a view is lost: %v", kv.ErrUnavailable, err)
+		if v.st.life.Err() != nil {
 			v.err = kv.ErrClosed
 		}
 	}

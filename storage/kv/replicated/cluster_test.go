@@ -144,7 +144,8 @@ func TestWriteWaitsForReadLeases(t *testing.T) {
 					time.Sleep(8 * time.Second)
 					c.want("c", 0, "k", i)
 					before := time.Now()
-					if c.want("c", 0, "k", i); time.Since(before) == 0 {
+					c.want("c", 0, "k", i)
+					if time.Since(before) == 0 {
 						free++
 					}
 					between(c)

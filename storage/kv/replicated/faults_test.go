@@ -47,7 +47,8 @@ func (a *access) perform(st kv.Store) {
 	key := fmt.Append(nil, "key", a.key)
 	if !a.write {
 		v, err := st.Get(context.Background(), a.shard(), key)
-		if a.value = string(v.Data); !errors.Is(err, kv.ErrNotFound) {
+		a.value = string(v.Data)
+		if !errors.Is(err, kv.ErrNotFound) {
 			a.err = err
 		}
 		return
@@ -93,7 +94,8 @@ func (c *cluster) client(ctx context.Context, clock *atomic.Int64) (history []po
 				value: fmt.Sprint(call),
 			}
 			a.old = seen[a.key]
-			if a.perform(m); m.off.Load() {
+			a.perform(m)
+			if m.off.Load() {
 				a.err = kv.ErrUnknownOutcome
 			}
 			if a.err == nil {

@@ -83,7 +83,8 @@ func (l *leadership) promptHeartbeats() {
 func (g *group) exchange(ctx context.Context, to string, b *heartbeatBatch) {
 	b.sent = time.Now()
 	d := g.call(ctx, to, append(g.request(opHeartbeats).Uint(uint64(b.count)), b.fields...))
-	if b.taken, b.err = d.Rest, d.Err; len(d.Rest) > b.count {
+	b.taken, b.err = d.Rest, d.Err
+	if len(d.Rest) > b.count {
 		d.Rest = d.Rest[b.count:]
 		b.committed, b.terms = decodePositions(d), decodePositions(d)
 	}
@@ -118,7 +119,8 @@ func (st *Store) serveHeartbeats(leader string, d *peer.Decoder) (response peer.
 	for range d.Len() {
 		s, term := d.Uint(), d.Uint()
 		taken := d.Err == nil && s < uint64(len(st.groups)) && term == st.groups[s].raft.CurrentTerm()
-		if response = response.Bool(taken); taken {
+		response = response.Bool(taken)
+		if taken {
 			st.groups[s].offer(&raft.AppendEntriesRequest{RPCHeader: header(leader), Term: term})
 		}
 	}

@@ -202,7 +202,8 @@ func (l *leadership) recordTerm(id string, at time.Time) {
 	voters := l.g.voters()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if now := time.Now(); l.g.leads(l.term) {
+	now := time.Now()
+	if l.g.leads(l.term) {
 		l.termConfirmed[l.g.st.id] = now
 	}
 	if id != l.g.st.id && at.After(l.termConfirmed[id]) {

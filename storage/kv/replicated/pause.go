@@ -45,7 +45,8 @@ func (st *Store) tryPause(ctx context.Context, f func() error) (still bool, err 
 		if time.Now().After(end) {
 			return false, nil
 		}
-		if before, called = now, still; !still {
+		before, called = now, still
+		if !still {
 			peer.Sleep(ctx, retryPause) // let commits that had already begun finish
 		} else if err := f(); err != nil {
 			return false, err

@@ -127,7 +127,8 @@ func (g *group) requestReadPoint(ctx context.Context) (*readPoint, error) {
 	for i, p := range points {
 		p.term, p.position = d.Uint(), d.Uint()
 		lease := time.Duration(d.Uint())
-		if p.until, p.granted = requested.Add(lease), lease > 0; d.Err == nil && p.term > 0 {
+		p.until, p.granted = requested.Add(lease), lease > 0
+		if d.Err == nil && p.term > 0 {
 			groups[i].reading.last.Store(p)
 			groups[i].learn(p)
 		}

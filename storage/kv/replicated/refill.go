@@ -195,7 +195,8 @@ func (r *refill) fetchFrom(ctx context.Context, id string, s kv.Shard, least uin
 	defer c.Close()
 	done := c.Expect(r.cfg.Timeout)
 	frame, err := c.Receive(nil)
-	if done(); err == nil {
+	done()
+	if err == nil {
 		_, err = r.received[s].state(ctx, c, &r.cfg, s, (&peer.Decoder{Rest: frame}).Uint())
 	}
 	return err

@@ -87,7 +87,8 @@ func (c *cluster) refill(id string, parts ...string) error {
 		cfg.Node.SetNodes(addresses, nil)
 		ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
 		defer cancel()
-		if err = replicated.Refill(ctx, cfg, d, others); d.State != nil {
+		err = replicated.Refill(ctx, cfg, d, others)
+		if d.State != nil {
 			err = errors.Join(err, d.State.Close())
 		}
 		if err != nil {

@@ -86,7 +86,8 @@ func (st *Store) trimLogs() {
 		for s, g := range st.groups {
 			p, last := &plans[s], g.raft.LastIndex()
 			p.own = min(g.log.snapshot.Load().Index, last-min(last, st.cfg.Kept))
-			if p.needed = p.own; p.own < p.first+step {
+			p.needed = p.own
+			if p.own < p.first+step {
 				continue
 			}
 			p.first, _ = g.log.FirstIndex() // after an error the log is trimmed from 0

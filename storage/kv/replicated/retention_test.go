@@ -20,7 +20,8 @@ import (
 func newClusterWith(t *testing.T, configure func(*replicated.Config)) *cluster {
 	c := newCluster(t, 1, 1)
 	c.configure = func(cfg *replicated.Config) {
-		if cfg.Compress = false; configure != nil {
+		cfg.Compress = false
+		if configure != nil {
 			configure(cfg)
 		}
 	}

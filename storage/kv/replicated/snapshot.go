@@ -245,7 +245,8 @@ func (r *received) state(ctx context.Context, c *peer.Conn, cfg *Config, s kv.Sh
 			if frame, err = receive(frame); err != nil {
 				return nil, nil, err
 			}
-			if d.Rest = frame; len(frame) == 0 {
+			d.Rest = frame
+			if len(frame) == 0 {
 				return nil, nil, io.EOF
 			}
 		}

@@ -141,7 +141,8 @@ func (t transport) sendEntries(to string, req *raft.AppendEntriesRequest, resp *
 			index, term = e.Index, e.Term
 		}
 		d := t.call(t.st.life, to, m)
-		if *buf = m; d.Err == nil {
+		*buf = m
+		if d.Err == nil {
 			t.st.encodings.Put(buf)
 		}
 		resp.Term, resp.LastLog, resp.Success, resp.NoRetryBackoff = d.Uint(), d.Uint(), d.Bool(), d.Bool()

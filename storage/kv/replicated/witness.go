@@ -108,7 +108,8 @@ func (g *group) remind(id string) (applied positions, outdated bool, err error) 
 	ctx, cancel := context.WithTimeout(g.st.life, 2*g.st.cfg.Election)
 	defer cancel()
 	d := g.call(ctx, id, g.st.witnessed(id).append(g.request(opProgress)))
-	if decodeProgress(d); len(d.Rest) > 0 {
+	decodeProgress(d)
+	if len(d.Rest) > 0 {
 		g.st.recall(id, decodePositions(d))
 		applied, outdated = decodePositions(d), d.Bool()
 		g.st.followers.observe(id, decodePositions(d))

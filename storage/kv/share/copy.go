@@ -156,7 +156,8 @@ func (c *Copy) apply(d Delta, relist string) {
 			ev.Revisions = append(ev.Revisions, change.Revision)
 		}
 	}
-	if slices.Sort(d.Stale); len(d.Stale) > 0 {
+	slices.Sort(d.Stale)
+	if len(d.Stale) > 0 {
 		c.eachSum(relist, func(key []byte, sum uint64) {
 			if _, stale := slices.BinarySearch(d.Stale, sum); !stale {
 				return

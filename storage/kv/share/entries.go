@@ -174,7 +174,8 @@ func (c *rowCache) put(key string, r row, size int) {
 		*c = rowCache{young: make(map[string]row, len(c.young)), old: c.young}
 	}
 	before := len(c.young)
-	if c.young[key] = r; len(c.young) > before {
+	c.young[key] = r
+	if len(c.young) > before {
 		c.bytes += cachedOverhead + len(key) + size
 	}
 }
@@ -191,7 +192,8 @@ func (g *graph) row(key string) row {
 		return rowByNode(rule, key)
 	}
 	value := g.table.Get(rowEntry + key)
-	if r = decodeRow(value); value != nil {
+	r = decodeRow(value)
+	if value != nil {
 		g.rows.put(key, r, len(value))
 	}
 	return r
@@ -205,7 +207,8 @@ func rowByNode(rule *Rule, key string) row {
 
 func (g *graph) putRow(key string, r row) {
 	value := r.encode()
-	if g.table.Set(rowEntry+key, value); value == nil {
+	g.table.Set(rowEntry+key, value)
+	if value == nil {
 		r = row{} // nothing keeps the sum up to date any more
 	}
 	g.rows.put(key, r, len(value))

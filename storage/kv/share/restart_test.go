@@ -36,7 +36,8 @@ func TestRestartedRouterReadsOnlyTheChanges(t *testing.T) {
 				testutil.MustGet(store.Commit(t.Context(), kv.Control, randomBatch(random)))(t)
 			}
 		}
-		if change(); round == 0 {
+		change()
+		if round == 0 {
 			putOthers(t, store)
 		}
 		r := NewRouter(store, Rules{{Prefix: "r", Route: func(key, value []byte, to *Routes) error {
@@ -79,7 +80,8 @@ func TestRouterThatHasFallenBehindKeepsItsSessions(t *testing.T) {
 	for _, change := range testutil.MustGet(r.Next(ctx, "0", token))(t).Changes {
 		got = append(got, change.Key)
 	}
-	if slices.Sort(got); !slices.Equal(got, []string{"p", "r0"}) {
+	slices.Sort(got)
+	if !slices.Equal(got, []string{"p", "r0"}) {
 		t.Errorf("the delta has the rows %q, want p and r0", got)
 	}
 }

@@ -146,8 +146,11 @@ func (g *graph) markMissing(s *session, stale map[uint64]bool) {
 			kind, sum := decodeMember(value)
 			if _, has := stale[sum]; !has || sum == 0 {
 				s.mark(string(key))
-			} else if stale[sum] = false; kind == Held {
-				whole[maphash.Bytes(seed, key)] = true
+			} else {
+				stale[sum] = false
+				if kind == Held {
+					whole[maphash.Bytes(seed, key)] = true
+				}
 			}
 		}
 	}

@@ -183,7 +183,8 @@ func TestCopiesAndWatchersHaveExactlyTheirShares(t *testing.T) {
 			t.Fatalf("step %d: node %s has\n%q, want\n%q of\n%q", step, id, got, kept, rows)
 		}
 		maps.DeleteFunc(rows, func(key, _ string) bool { return key[0] != 'p' })
-		if maps.Copy(want, rows); !maps.Equal(n.watched, want) {
+		maps.Copy(want, rows)
+		if !maps.Equal(n.watched, want) {
 			t.Fatalf("step %d: the watcher of node %s has\n%q, want\n%q", step, id, n.watched, want)
 		}
 	}
@@ -285,7 +286,8 @@ func TestTableKeepsManyKeysApart(t *testing.T) {
 		if r == 0 || *all.at(r) != n || string(all.appendKey(nil, r)) != string(key(n)) {
 			t.Fatalf("%s has the entry %+v", key(n), all.entries.at(r))
 		}
-		if all.remove(r); all.find(key(n)) != 0 {
+		all.remove(r)
+		if all.find(key(n)) != 0 {
 			t.Fatalf("%s was not removed", key(n))
 		}
 	}
@@ -305,7 +307,8 @@ func TestBusyNodePutsOffReadingForALimitedTime(t *testing.T) {
 			r, begun := NewRouter(store, rules), time.Now()
 			r.Busy = func() bool { return time.Since(begun) < busy }
 			r.Need()
-			if testutil.Must(t, r.list(t.Context(), derived.Open(store, "test", ""))); time.Since(begun) != want {
+			testutil.Must(t, r.list(t.Context(), derived.Open(store, "test", "")))
+			if time.Since(begun) != want {
 				t.Errorf("a node that is busy for %v has read its rows after %v, want %v", busy, time.Since(begun),
 					want)
 			}

@@ -146,7 +146,8 @@ func (t *table[V]) remove(r ref) {
 		link = &t.entries.at(*link).next
 	}
 	*link = t.entries.at(r).next
-	if t.byHash[hash] = first; first == 0 {
+	t.byHash[hash] = first
+	if first == 0 {
 		delete(t.byHash, hash)
 	}
 	t.prefixes.release(t.entries.at(r).prefix)

@@ -39,7 +39,8 @@ func (m *FS) Attach(ctx context.Context, dir string) error {
 		if err := m.check(&s); err != nil {
 			return err
 		}
-		if s.live = append(slices.Clone(s.live), r); !slices.Contains(s.members, r.id) {
+		s.live = append(slices.Clone(s.live), r)
+		if !slices.Contains(s.members, r.id) {
 			s.members = append(slices.Clone(s.members), r.id)
 		}
 		return cmp.Or(m.publish(s, nil), r.failure())
@@ -55,7 +56,8 @@ func (m *FS) Attach(ctx context.Context, dir string) error {
 func (m *FS) markFirst() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if s := m.state.Load(); m.epoch == 0 {
+	s := m.state.Load()
+	if m.epoch == 0 {
 		if err := writeRecord(m.FS, s.live[0].dir, record{1, s.live[0].id, s.members}); err != nil {
 			return err
 		}
@@ -99,7 +101,8 @@ func (m *FS) fill(ctx context.Context, r *replica, rec record, done func() error
 		}
 	}
 	defer func() {
-		if m.takeChanged(nil); !errors.Is(err, ErrHangs) {
+		m.takeChanged(nil)
+		if !errors.Is(err, ErrHangs) {
 			_ = f.clean() // the next fill removes what is left
 		}
 	}()
@@ -175,7 +178,8 @@ func (f *filler) visit(ctx context.Context, name, to string, changed, seen map[s
 	if err = cmp.Or(ctx.Err(), err); err != nil {
 		return ofSource(err)
 	}
-	if f.have[to] = info.IsDir(); !info.IsDir() {
+	f.have[to] = info.IsDir()
+	if !info.IsDir() {
 		return f.copyFile(name, to, info.Size())
 	}
 	names, err := f.m.List(name)

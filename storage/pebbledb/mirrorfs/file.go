@@ -61,7 +61,8 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 		p = bytes.Clone(p) // a write that hangs outlives this call
 	}
 	err := f.all(true, func(c vfs.File) error { _, err := c.WriteAt(p, off); return err })
-	if f.m.note(*f.name.Load()); err != nil {
+	f.m.note(*f.name.Load())
+	if err != nil {
 		return 0, err
 	}
 	return len(p), nil
@@ -134,7 +135,8 @@ func (f *file) ReadAt(p []byte, off int64) (int, error) {
 
 func (f *file) Read(p []byte) (int, error) {
 	n, err := f.ReadAt(p, f.offset)
-	if f.offset += int64(n); n > 0 && err == io.EOF {
+	f.offset += int64(n)
+	if n > 0 && err == io.EOF {
 		err = nil
 	}
 	return n, err

@@ -51,7 +51,8 @@ func (m *FS) change(from, to string, f func(*replica) error) error {
 	m.gate.RLock()
 	defer m.gate.RUnlock()
 	err := m.all(false, f)
-	if m.note(to); err == nil && from != "" {
+	m.note(to)
+	if err == nil && from != "" {
 		m.moved(from, to)
 	}
 	return err

@@ -115,7 +115,8 @@ func Open(ctx context.Context, cfg Config) (*FS, error) {
 	}
 	first := newReplica(cfg.Dirs[source], records[source].ID)
 	next := state{[]uint64{first.id}, []*replica{first}}
-	if m.state.Store(new(next)); m.epoch == 0 {
+	m.state.Store(new(next))
+	if m.epoch == 0 {
 		return m, nil
 	}
 	for i, rec := range records {
@@ -166,7 +167,8 @@ func (m *FS) publish(next state, failed map[*replica]error) error {
 	}
 	for rounds := 0; ; rounds++ {
 		live := slices.DeleteFunc(slices.Clone(next.live), func(r *replica) bool { return failed[r] != nil })
-		if next.live = live; rounds == 2 || len(live) < next.quorum() {
+		next.live = live
+		if rounds == 2 || len(live) < next.quorum() {
 			break
 		}
 		m.epoch++
@@ -279,7 +281,8 @@ func (m *FS) Erase(dir string) error {
 	if err != nil || slices.Contains(m.state.Load().members, rec.ID) || slices.Contains(m.InUse(), dir) {
 		return err
 	}
-	if m.left.Delete(dir); rec.ID == 0 && rec.Epoch == 0 {
+	m.left.Delete(dir)
+	if rec.ID == 0 && rec.Epoch == 0 {
 		return nil
 	}
 	for _, part := range m.parts {

@@ -102,7 +102,8 @@ func TestDisksFail(t *testing.T) {
 			}
 		}
 		for i := range rows {
-			if broken.Store(int32(2 * i / rows)); put(i) != nil {
+			broken.Store(int32(2 * i / rows))
+			if put(i) != nil {
 				t.Fatalf("commit %d while disk %c fails: %v", i, order[0], put(i))
 			}
 		}
@@ -144,7 +145,8 @@ func TestReplicaThatJoinsUnderWritesHasEveryCommit(t *testing.T) {
 			b.Put(fmt.Append(nil, rows), make([]byte, 5000))
 			testutil.MustGet(st.Commit(t.Context(), 1, b))(t)
 		}
-		if testutil.Must(t, <-attached); i < 2 {
+		testutil.Must(t, <-attached)
+		if i < 2 {
 			continue
 		}
 		testutil.Must(t, m.Shrink(mirrorfs.Replicas, strings.Split(disks[i-2:i+1], "")))

@@ -156,7 +156,8 @@ func (m *migration) snapshotDisk(ctx context.Context, id string, sizeGiB int64) 
 					batch[n], err = m.getBlock(ctx, id, listed[n].BlockIndex, listed[n].BlockToken)
 					return err
 				})
-				if next = listed[len(listed)-1].BlockIndex + 1; err == nil {
+				next = listed[len(listed)-1].BlockIndex + 1
+				if err == nil {
 					err = yield(batch)
 				}
 				if err != nil {

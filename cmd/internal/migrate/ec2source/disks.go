@@ -95,7 +95,8 @@ func (m *migration) removeSourceSnapshot(ctx context.Context, id string) {
 func (m *migration) snapshots(ctx context.Context) {
 	var all []*node
 	for _, old := range m.originals(ctx, snapshot) {
-		switch id := old.Text("snapshotId"); {
+		id := old.Text("snapshotId")
+		switch {
 		case old.Text("description") != m.marker():
 			all = append(all, old)
 		case m.AllowSnapshots && !m.run.DryRun:
@@ -132,7 +133,8 @@ func (m *migration) snapshots(ctx context.Context) {
 func (m *migration) reportSharing(ctx context.Context, k kind, id, attribute string) {
 	shared, err := m.from.ec2.Call(ctx, "Describe"+capitalize(k.tagType)+"Attribute",
 		params{capitalize(k.id): id, "Attribute": attribute})
-	if m.check("attribute", id+" "+attribute, unlessUnsupported(err)); len(shared.List(attribute)) > 0 {
+	m.check("attribute", id+" "+attribute, unlessUnsupported(err))
+	if len(shared.List(attribute)) > 0 {
 		m.run.Note(k.noun, id, "it was shared with other accounts; its copy is private")
 	}
 }

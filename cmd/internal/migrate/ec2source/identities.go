@@ -37,7 +37,8 @@ func (m *migration) identities(ctx context.Context) {
 		}
 		m.each(k.noun, k.entity+"Name", all, func(old *node) error {
 			err := k.copyOne(ctx, old)
-			if name := old.Text(k.entity + "Name"); err == nil {
+			name := old.Text(k.entity + "Name")
+			if err == nil {
 				m.ids[k.entity+" "+name] = name
 			}
 			return err
@@ -55,7 +56,8 @@ func (m *migration) reportRemoved(ctx context.Context, entity string, originals 
 	for _, name := range texts(all, entity+"Name") {
 		if find(originals, entity+"Name", name) == nil {
 			out, unread := m.to.iam.Call(ctx, "Get"+entity, params{entity + "Name": name})
-			if err = cmp.Or(err, unread); m.isCopy(out.At(entity)) {
+			err = cmp.Or(err, unread)
+			if m.isCopy(out.At(entity)) {
 				m.run.Note(strings.ToLower(entity), name, "the source no longer lists it; its copy stays")
 			}
 		}

@@ -46,7 +46,8 @@ func (m *migration) images(ctx context.Context) {
 		p["ImdsSupport"] = old.Text("imdsSupport")
 		disks, err := m.imageDisks(old)
 		if location := old.Text("imageLocation"); err != nil && strings.HasSuffix(location, bundle.Suffix) {
-			if err = nil; have == nil {
+			err = nil
+			if have == nil {
 				p["ImageLocation"], err = m.stageBundle(ctx, location)
 			}
 		}

@@ -170,7 +170,8 @@ func (m *migration) attachVolumes(ctx context.Context, old *node, id string) (*n
 	for _, n := range attached {
 		disk := n.Text("volumeId")
 		n, unsettled := volume.get(ctx, m.to, disk) // an interrupted run may have begun to detach the volume
-		if err = cmp.Or(err, unsettled); want[disk] == nil && tag(n, sourceTag) == m.source &&
+		err = cmp.Or(err, unsettled)
+		if want[disk] == nil && tag(n, sourceTag) == m.source &&
 			n.Text("status") == "in-use" {
 			step("DetachVolume", disk, nil)
 		}

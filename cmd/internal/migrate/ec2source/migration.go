@@ -141,7 +141,8 @@ func Copy(ctx context.Context, run *migrate.Run, c Config, target aws.Config, ac
 		m.removeLeftovers, m.keyPairs, m.vpcs, m.subnets, m.gateways, m.routeTables, m.networkACLs, m.securityGroups,
 		m.snapshots, m.images, m.volumes, m.stoppedInstances, m.identities, m.stacks, m.reportRest, m.removeLeftovers,
 	} {
-		if step(ctx); m.failure != nil {
+		step(ctx)
+		if m.failure != nil {
 			break
 		}
 	}
@@ -156,7 +157,8 @@ func (m *migration) identify(ctx context.Context) error {
 	}
 	own, err := securityGroup.list(ctx, m.to, nil)
 	for _, g := range groups {
-		if m.from.account = g.Text("ownerId"); find(own, "groupId", g.Text("groupId")) != nil {
+		m.from.account = g.Text("ownerId")
+		if find(own, "groupId", g.Text("groupId")) != nil {
 			return errors.New("the source and the target are the same account")
 		}
 	}

@@ -134,7 +134,8 @@ func (m *migration) associate(ctx context.Context, k kind, old, have *node) (err
 	to := params{id: have.Text(k.id)}
 	for _, a := range old.List("associationSet") {
 		element, text := "subnetId", m.ids[a.Text("subnetId")]
-		if wanted[text] = true; a.Is("main") {
+		wanted[text] = true
+		if a.Is("main") {
 			element, text = "main", "true"
 		}
 		if text == "" || find(have.List("associationSet"), element, text) != nil {

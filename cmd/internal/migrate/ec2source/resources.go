@@ -115,7 +115,8 @@ func (m *migration) copyAll(ctx context.Context, k kind, all []*node, copyOne fu
 	m.each(k.noun, k.id, all, func(old *node) error {
 		id := old.Text(k.id)
 		have, err := copyOne(old, cmp.Or(copies[id]...))
-		if delete(copies, id); err != nil {
+		delete(copies, id)
+		if err != nil {
 			return err
 		}
 		if k != keyPair { // whose name may look like any id

@@ -64,7 +64,8 @@ func Identities(run *migrate.Run, files map[string][]byte, rootUser, rootPasswor
 	} {
 		if err := decodeFile(files[name], into); err != nil {
 			run.Skip("file", name, err.Error())
-			if t.Partial = true; into == &users || into == &accounts || into == &external {
+			t.Partial = true
+			if into == &users || into == &accounts || into == &external {
 				clear(*into.(*map[string]record))
 			} else {
 				unknownRights = true
@@ -77,7 +78,8 @@ func Identities(run *migrate.Run, files map[string][]byte, rootUser, rootPasswor
 	}
 	for name, document := range policies {
 		_, builtIn := t.originals[name]
-		if t.originals[name] = document; !builtIn {
+		t.originals[name] = document
+		if !builtIn {
 			t.usePolicy(name)
 		}
 	}
@@ -163,7 +165,8 @@ func (t *translation) mapped(mapping record) (names []string) {
 
 func (t *translation) addGroups(groups, mappings map[string]record) {
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
-		if t.Groups[name] = t.mapped(mappings[name]); groups[name].disabled() {
+		t.Groups[name] = t.mapped(mappings[name])
+		if groups[name].disabled() {
 			t.Groups[name] = nil
 			t.run.Note("group", name, "is disabled, so it has no policies, and its members have no active keys")
 		}

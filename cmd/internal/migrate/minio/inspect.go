@@ -227,7 +227,8 @@ func (s *search) leave(ctx context.Context) {
 			}
 		}
 		if status := s3client.Status(err); status >= 400 && status < 500 {
-			if d.prefix = ""; s.refused.Swap(true) {
+			d.prefix = ""
+			if s.refused.Swap(true) {
 				return nil
 			}
 		}
@@ -272,7 +273,8 @@ func (s *search) hidden(ctx context.Context, key string, versions []xl.Summary) 
 	slices.SortStableFunc(versions, func(a, b xl.Summary) int { return b.Modified.Compare(a.Modified) })
 	for _, v := range versions {
 		exists, err := migrate.Retry(ctx, func() (bool, error) { return s.Exists(ctx, s.bucket, key, v.ID) })
-		if k.Err = cmp.Or(k.Err, err); !s.versioned {
+		k.Err = cmp.Or(k.Err, err)
+		if !s.versioned {
 			v.ID = ""
 		}
 		if exists {

@@ -149,7 +149,8 @@ func Settings(run *migrate.Run, bucket string, files map[string][]byte) migrate.
 	}
 	if original := files["policy.json"]; len(original) > 0 {
 		document, notes, err := translatePolicy(original, true)
-		if s.Documents["policy"] = []byte(document); err != nil {
+		s.Documents["policy"] = []byte(document)
+		if err != nil {
 			s.Documents["policy"] = nil
 			run.Skip("setting", bucket+"?policy", err.Error())
 		} else if document == "" {

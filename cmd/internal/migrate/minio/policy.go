@@ -101,7 +101,8 @@ func translatePolicy(original []byte, ofBucket bool) (document string, notes []s
 	}
 	slices.Sort(notes)
 	notes = slices.Compact(notes)
-	if slices.Sort(dropped); len(dropped) > 0 {
+	slices.Sort(dropped)
+	if len(dropped) > 0 {
 		notes = append(notes, "without the actions "+strings.Join(slices.Compact(dropped), ", "))
 	}
 	if len(kept) == 0 {

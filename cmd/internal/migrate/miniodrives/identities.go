@@ -84,7 +84,8 @@ func (e export) add(name string, document []byte) (err error) {
 	case "groups":
 		file = "groups.json"
 	case "policies":
-		if file = "policies.json"; doc.Policy != nil { // old servers stored the document alone
+		file = "policies.json"
+		if doc.Policy != nil { // old servers stored the document alone
 			value = doc.Policy
 		}
 	case "policydb":

@@ -25,7 +25,8 @@ func TestListFollowsPagesAndRefusesWhatIsNoList(t *testing.T) {
 		}))
 		c := Client{Config: Static(s.URL, "region", "key", "secret"), Service: "ec2"}
 		all, err := c.List(t.Context(), "List", "set", nil)
-		if s.Close(); len(all) != want || errors.Is(err, ErrMalformed) != (want == 0) {
+		s.Close()
+		if len(all) != want || errors.Is(err, ErrMalformed) != (want == 0) {
 			t.Errorf("the page %s gave %d members and %v, want %d", last, len(all), err, want)
 		}
 	}

@@ -88,7 +88,8 @@ func (c *Client) send(ctx context.Context, method, path string, header Params, b
 	ctx, cancel := context.WithCancelCause(ctx)
 	silence := time.AfterFunc(timeout, func() { cancel(context.DeadlineExceeded) })
 	response, err := c.Config.HTTPClient.Do(r.WithContext(ctx))
-	if silence.Stop(); err != nil {
+	silence.Stop()
+	if err != nil {
 		cancel(nil)
 		return nil, err
 	}

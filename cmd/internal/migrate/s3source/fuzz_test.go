@@ -64,7 +64,8 @@ func TestOnlySettingsWithAnEffectAreKept(t *testing.T) {
 		"<ListBucketResult><Name>b</Name></ListBucketResult>": 0,
 	} {
 		s := migrate.Settings{Documents: map[string][]byte{}}
-		if AddSetting(migrate.NewRun(migrate.Options{}), &s, "b", "any", []byte(document)); len(s.Documents) != want {
+		AddSetting(migrate.NewRun(migrate.Options{}), &s, "b", "any", []byte(document))
+		if len(s.Documents) != want {
 			t.Errorf("%s gave the settings %s, want %d", document, s.Documents, want)
 		}
 	}

@@ -63,7 +63,8 @@ func (p *listing) normalize() error {
 		return e.XMLName.Local != "Contents" && e.XMLName.Local != "Version" && !e.marker()
 	})
 	for _, e := range p.Entries {
-		if unescape(&e.Key); len(e.ETag) > maxETag {
+		unescape(&e.Key)
+		if len(e.ETag) > maxETag {
 			e.ETag = "" // the headers of the version decide
 		}
 	}
@@ -120,7 +121,8 @@ func (l *lister) pages(ctx context.Context, query url.Values, f func(*listing) e
 		switch {
 		case query.Has("versions"):
 			query.Set("key-marker", p.NextKeyMarker)
-			if query.Del("version-id-marker"); p.NextID != "" {
+			query.Del("version-id-marker")
+			if p.NextID != "" {
 				query.Set("version-id-marker", p.NextID)
 			}
 		case p.NextContinuationToken != "":

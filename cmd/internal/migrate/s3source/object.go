@@ -64,7 +64,8 @@ func (s *Source) open(ctx context.Context, v version, body bool, etag string, si
 	if err == nil && body && !early {
 		var second *migrate.Object
 		if second, err = s.read(ctx, v, true); err == nil {
-			if o.Body = second.Body; second.ETag != o.ETag {
+			o.Body = second.Body
+			if second.ETag != o.ETag {
 				err = migrate.ErrChanged
 			}
 		}

@@ -108,7 +108,8 @@ func (e *element) child(name string) *element {
 
 // clean removes the elements of a setting that S3 does not have, or that name something of the source.
 func (e *element) clean(setting string, removed func(what string)) {
-	if e.XMLName.Space = ""; len(e.Children) > 0 {
+	e.XMLName.Space = ""
+	if len(e.Children) > 0 {
 		e.Text = ""
 	}
 	e.Children = slices.DeleteFunc(e.Children, func(c *element) bool {

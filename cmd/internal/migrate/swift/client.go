@@ -66,7 +66,8 @@ func roundTrip(t http.RoundTripper, r *http.Request) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	timer := time.AfterFunc(timeout, func() { cancel(errors.New("no data for a minute")) })
 	resp, err := t.RoundTrip(r.WithContext(ctx))
-	if timer.Stop(); err != nil {
+	timer.Stop()
+	if err != nil {
 		cancel(nil)
 		return nil, fmt.Errorf("%w: %w", migrate.ErrTransient, err)
 	}
@@ -83,7 +84,8 @@ type watchedBody struct {
 func (b *watchedBody) Read(p []byte) (int, error) {
 	b.timer.Reset(timeout)
 	n, err := b.ReadCloser.Read(p)
-	if b.timer.Stop(); err != nil && !errors.Is(err, io.EOF) {
+	b.timer.Stop()
+	if err != nil && !errors.Is(err, io.EOF) {
 		err = fmt.Errorf("%w: %v", migrate.ErrTransient, err)
 	}
 	return n, err
@@ -106,7 +108,8 @@ func (c *client) do(ctx context.Context, method string, r resource, query url.Va
 		}
 	}
 	all := url.Values{}
-	if maps.Copy(all, query); r.version != "" {
+	maps.Copy(all, query)
+	if r.version != "" {
 		all.Set("version-id", r.version)
 	}
 	var refused string
@@ -226,7 +229,8 @@ func (c *client) list(ctx context.Context, container, prefix string, versions bo
 			}
 			last = it
 		}
-		if query.Set("marker", last.Name); last.Version == nullVersion {
+		query.Set("marker", last.Name)
+		if last.Version == nullVersion {
 			// After version_marker=null, Swift 2.30 leaves out all versions that have an ID; 2.38 does not.
 			query.Set("version_marker", "9999999999.99999")
 		} else if versions {

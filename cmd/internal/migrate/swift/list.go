@@ -69,7 +69,8 @@ func (s *Source) List(parent context.Context, _ migrate.Bucket, emit func(migrat
 		})
 	}
 	err := c.listKeys(ctx, inspect)
-	if last := ""; err == nil && c.archive != "" { // keys that have only older versions
+	last := ""
+	if err == nil && c.archive != "" { // keys that have only older versions
 		err = c.listArchive(ctx, "", func(key string, _ stored) error {
 			if key != last {
 				inspect(key, nil)

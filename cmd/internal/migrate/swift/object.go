@@ -43,7 +43,8 @@ func (c *container) inspect(ctx context.Context, v *stored, keep bool) error {
 		c.mu.Unlock()
 	}
 	at, etag := v.at, o.ETag
-	if v.Size = o.Size; !keep {
+	v.Size = o.Size
+	if !keep {
 		o = nil
 	}
 	v.Open = func(ctx context.Context, body bool) (*migrate.Object, error) {
@@ -83,7 +84,8 @@ func (c *container) open(ctx context.Context, at resource, body bool) (*migrate.
 		resp.Body.Close()
 		return o, err
 	}
-	if o.Body = resp.Body; sizes != nil {
+	o.Body = resp.Body
+	if sizes != nil {
 		o.Verified, o.Body = true, &segmentVerifier{
 			ReadCloser: resp.Body, sizes: sizes, want: strings.TrimSuffix(o.ETag, largeSuffix),
 			segment: md5.New(), total: md5.New(),

@@ -198,7 +198,8 @@ func referrers(host string) (patterns []string) {
 // setLifecycle makes a rule for each day on which objects expire.
 func (c *container) setLifecycle() {
 	days := slices.Sorted(maps.Keys(c.expiries))
-	if delete(c.documents, "lifecycle"); len(days) == 0 {
+	delete(c.documents, "lifecycle")
+	if len(days) == 0 {
 		return
 	}
 	if len(days) > maxRules {

@@ -147,7 +147,8 @@ func (b *body) Read(p []byte) (int, error) {
 func (b *body) openPart(p Part) (err error) {
 	v := b.v
 	var r io.Reader
-	switch b.left = p.Size; {
+	b.left = p.Size
+	switch {
 	case p.stored == 0:
 		b.reader = strings.NewReader("")
 		return nil

@@ -178,7 +178,8 @@ func (w *walker) handle(at, listed []location, e fs.DirEntry, dir string, childr
 			return
 		}
 	}
-	switch child := path.Join(dir, name); {
+	child := path.Join(dir, name)
+	switch {
 	case e.IsDir():
 		select {
 		case w.slots <- struct{}{}:

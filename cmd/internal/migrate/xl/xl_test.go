@@ -37,7 +37,8 @@ func unpack(t testing.TB) *recording {
 	packed := testutil.MustGet(os.ReadFile("testdata/drives.tar.gz"))(t)
 	archive := tar.NewReader(testutil.MustGet(gzip.NewReader(bytes.NewReader(packed)))(t))
 	for h, err := archive.Next(); !errors.Is(err, io.EOF); h, err = archive.Next() {
-		if testutil.Must(t, err); h.Typeflag == tar.TypeReg {
+		testutil.Must(t, err)
+		if h.Typeflag == tar.TypeReg {
 			r.write(t, h.Name, testutil.MustGet(io.ReadAll(archive))(t))
 		}
 	}

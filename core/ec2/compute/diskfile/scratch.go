@@ -116,7 +116,8 @@ func (w *Workspace) measure() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	grown := size > w.size
-	switch w.size = size; {
+	w.size = size
+	switch {
 	case !grown:
 	case err != nil:
 		w.stop(err)

@@ -71,7 +71,8 @@ func (l *Locations) Addresses() *HostAddresses {
 		all := &HostAddresses{ByID: make(map[string]netip.Addr, len(l.hosts.known))}
 		var others []netip.Addr
 		for id, h := range l.hosts.known {
-			if others = append(others, h.others...); h.address.IsValid() {
+			others = append(others, h.others...)
+			if h.address.IsValid() {
 				all.ByID[id] = h.address
 			}
 		}
@@ -170,7 +171,8 @@ func (l *Locations) hostMemory() controlstore.Memory {
 					l.hosts.known[string(id)], changed = h, true
 				}
 			}
-			if l.hosts.index = ev.Index; changed {
+			l.hosts.index = ev.Index
+			if changed {
 				l.addressesChanged()
 			}
 		}}

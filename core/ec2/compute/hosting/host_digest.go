@@ -41,7 +41,8 @@ func (s *Service) digestHosts(ctx context.Context, _ controller.Singleton) (cont
 		}
 		var all []netip.Addr
 		for _, h := range hosts {
-			if all = append(all, h.others[:min(len(h.others), maxOtherAddresses/len(hosts))]...); h.address.IsValid() {
+			all = append(all, h.others[:min(len(h.others), maxOtherAddresses/len(hosts))]...)
+			if h.address.IsValid() {
 				all = append(all, h.address)
 			}
 		}

@@ -61,7 +61,8 @@ func (s *Service) changeHost(ctx context.Context, id string, f func(*records.Hos
 			return records.IgnoreNotFound(err)
 		}
 		before := h
-		if f(&h); !reflect.DeepEqual(before, h) {
+		f(&h)
+		if !reflect.DeepEqual(before, h) {
 			b.IfRevision(records.HostRow(id), rev)
 			b.Put(records.HostRow(id), records.Schema.Encode(&h))
 		}

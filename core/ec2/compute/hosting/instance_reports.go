@@ -84,7 +84,8 @@ func (s *Service) Report(ctx context.Context, account, id string, observation re
 // observe applies an observation to an instance, its network and its volumes.
 func observe(tx *records.Tx, i *records.Instance, observation records.Observation) (changed bool, err error) {
 	before := i.State
-	switch changed = i.Observe(tx.Now, observation); i.State {
+	changed = i.Observe(tx.Now, observation)
+	switch i.State {
 	case before:
 	case records.Terminated:
 		if err = tx.Network().ReleaseInstance(i.ID); err == nil {

@@ -44,7 +44,8 @@ func (s *Service) SetHostState(ctx context.Context, observed *records.HostUsage,
 		if observed.Expired || h.LostAt != observed.LostAt {
 			return
 		}
-		if h.State, h.Problem = records.HostUp, problem; problem != "" {
+		h.State, h.Problem = records.HostUp, problem
+		if problem != "" {
 			h.State = records.HostDown
 		}
 	})

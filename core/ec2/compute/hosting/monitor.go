@@ -99,7 +99,8 @@ func (m *hostMonitor) host(id []byte) *watchedHost {
 // put takes note of a row. Whoever lists the hosts reports a row that cannot be decoded.
 func (m *hostMonitor) put(key, value []byte, revision kv.Index) {
 	split := min(len(key), len(records.HostPrefix))
-	switch rest := key[split:]; string(key[:split]) {
+	rest := key[split:]
+	switch string(key[:split]) {
 	case records.LeasePrefix:
 		h := m.host(rest)
 		if revision <= h.revision {
@@ -159,7 +160,8 @@ func (m *hostMonitor) tick(now time.Time) (ended map[string]kv.Index, next time.
 	defer m.mu.Unlock()
 	// A long step counts as a short step: the clock may have jumped, or the hosts could not reach the store either.
 	step := min(now.Sub(m.checked), 2*hostTick)
-	if m.checked = now; !m.due.IsZero() && now.Sub(m.due) > 2*hostTick {
+	m.checked = now
+	if !m.due.IsZero() && now.Sub(m.due) > 2*hostTick {
 		m.starved = now
 	}
 	if m.changed && m.listed {
@@ -173,10 +175,12 @@ func (m *hostMonitor) tick(now time.Time) (ended map[string]kv.Index, next time.
 		if h.lease.Expired || h.lease.Millis == 0 && !h.removed {
 			continue
 		}
-		if leases++; !h.renewed {
+		leases++
+		if !h.renewed {
 			h.silent += step
 		}
-		if h.renewed = false; h.silent > h.length()/2 {
+		h.renewed = false
+		if h.silent > h.length()/2 {
 			late++
 		}
 		if h.silent >= h.length()*5/4 {

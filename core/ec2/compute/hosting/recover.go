@@ -62,7 +62,8 @@ func (s *Service) hostReconciler() func(context.Context, string) (controller.Res
 			return result, err
 		}
 		if reason := fmt.Sprint(err); last[id].reason != reason {
-			if last[id] = (outcome{reason, time.Now()}); err != nil && ctx.Err() == nil {
+			last[id] = (outcome{reason, time.Now()})
+			if err != nil && ctx.Err() == nil {
 				s.log.Warn("instances cannot leave a host yet; it is tried again", "host", id, "err", err)
 			}
 		}

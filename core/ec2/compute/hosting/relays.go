@@ -26,8 +26,10 @@ func (c *relayCandidates) add(h *records.Host) {
 			c.lans[lan] = true
 		}
 	}
-	if c.count++; h.State == records.HostUp && !h.Draining {
-		if c.ipv4 = append(c.ipv4, h.ID); !h.NoIPv6 {
+	c.count++
+	if h.State == records.HostUp && !h.Draining {
+		c.ipv4 = append(c.ipv4, h.ID)
+		if !h.NoIPv6 {
 			c.ipv6 = append(c.ipv6, h.ID)
 		}
 	}

@@ -139,7 +139,8 @@ func (s *Service) rescueVolumes(ctx context.Context, host string) (count int, wa
 			return err
 		}
 		for _, d := range volumes {
-			switch count++; {
+			count++
+			switch {
 			case d.Host != host:
 			case d.Protected() && hosts[d.MirrorHost].State == records.HostUp:
 				all = append(all, d)

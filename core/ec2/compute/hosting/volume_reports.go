@@ -74,7 +74,8 @@ func (s *Service) VolumeCounts(ctx context.Context, hosts ...string) (map[string
 		for _, account := range accounts {
 			prefix := records.VolumePrefix + account
 			err = errors.Join(err, records.Scan(v, prefix, func(_ []byte, d *records.Volume) error {
-				if counts[d.Host]++; d.MirrorHost != "" && d.MirrorHost != d.Host {
+				counts[d.Host]++
+				if d.MirrorHost != "" && d.MirrorHost != d.Host {
 					counts[d.MirrorHost]++
 				}
 				return nil
@@ -175,7 +176,8 @@ func (s *Service) VolumeFilled(ctx context.Context, observed *records.Volume, to
 // add one.
 func (s *Service) NextLayer(ctx context.Context, observed *records.Volume) (n uint32, err error) {
 	err = s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
-		if n = 0; d.LayerState() != records.LayersFreezing {
+		n = 0
+		if d.LayerState() != records.LayersFreezing {
 			d.Layer++
 			n = d.Layer
 		}
@@ -231,7 +233,8 @@ func (s *Service) VolumesFrozen(
 		if !d.MarkFrozen(layers[d.ID]) {
 			return nil
 		}
-		if d.HasFiles = true; !f.Quiesce {
+		d.HasFiles = true
+		if !f.Quiesce {
 			return nil
 		}
 		return tags.SetReserved(tx.View, tx.Batch, account, f.Snapshot,

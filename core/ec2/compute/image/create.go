@@ -197,7 +197,8 @@ func (s *Service) snapshotDisks(
 		if err != nil {
 			return nil, err
 		}
-		if m := compute.MappingOf(d); !disk.Leaving() && (in.task == nil || disk.Device == i.RootName) {
+		m := compute.MappingOf(d)
+		if !disk.Leaving() && (in.task == nil || disk.Device == i.RootName) {
 			m.Device, m.Delete, m.Snapshot = disk.Device, disk.Delete, ids.New(ids.Snapshot)
 			have, volumes[m.Snapshot] = append(have, m), d
 		}
@@ -350,7 +351,8 @@ func (s *Service) EnableImage(ctx context.Context, account, id string, on bool) 
 			return errs.New(errs.Conflict, records.ImageUnavailable,
 				"The image ID '%s' is not available: it is %s.", id, img.State).On(id)
 		}
-		if img.State = records.ImageAvailable; !on {
+		img.State = records.ImageAvailable
+		if !on {
 			img.State, img.Public, img.Shared = records.ImageDisabled, false, nil
 		}
 		b.Put(records.ImageRow(id), records.Schema.Encode(img))

@@ -144,7 +144,8 @@ func (s *Service) changeExport(ctx context.Context, account, id string, f func(*
 		if t.Status != records.ImportActive {
 			return errs.New(errs.Conflict, records.WrongState, "The task '%s' has ended.", id).On(id)
 		}
-		if f(t); t.Instance != "" {
+		f(t)
+		if t.Instance != "" {
 			t.Updated = records.Millis(time.Now())
 		}
 		b.IfRevision(records.ExportRow(account, id), val.Revision)
@@ -215,7 +216,8 @@ func (s *Service) runExport(ctx context.Context, t *records.Export) error {
 		}
 	}
 	err := s.changeExport(ctx, t.Account, t.ID, func(t *records.Export) {
-		if t.Status, t.Message = status, message; failure == nil {
+		t.Status, t.Message = status, message
+		if failure == nil {
 			t.Progress = 100
 		}
 	})

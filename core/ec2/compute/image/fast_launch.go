@@ -96,7 +96,8 @@ func (s *Service) ImageWarmed(ctx context.Context, observed *records.Image, prob
 		_ kv.View, b *kv.Batch, img *records.Image,
 	) error {
 		if f := img.FastLaunch; f != nil && f.RequestedAt == observed.FastLaunch.RequestedAt {
-			if f.State, f.Problem, f.Changed = records.FastEnabled, problem, records.Millis(time.Now()); problem != "" {
+			f.State, f.Problem, f.Changed = records.FastEnabled, problem, records.Millis(time.Now())
+			if problem != "" {
 				f.State = records.FastFailed
 			}
 		}

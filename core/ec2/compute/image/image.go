@@ -150,7 +150,8 @@ func (s *Service) ModifyImage(ctx context.Context, account, id string, c Change)
 		return err
 	}
 	if c.Organization != nil {
-		if organization, _ := s.Organization(); *c.Organization {
+		organization, _ := s.Organization()
+		if *c.Organization {
 			c.Share = append(slices.Clip(c.Share), organization)
 		} else {
 			c.Unshare = append(slices.Clip(c.Unshare), organization)

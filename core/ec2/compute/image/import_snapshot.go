@@ -92,7 +92,8 @@ func (s *Service) convertSnapshot(ctx context.Context, t *records.Import, id, pa
 func (s *Service) convertSet(
 	ctx context.Context, who iam.Principal, t *records.Import, img *records.Image, paths []string,
 ) (format string, err error) {
-	if img.Disks = t.Stored; len(t.Stored) == 0 {
+	img.Disks = t.Stored
+	if len(t.Stored) == 0 {
 		for n := range paths {
 			img.Disks = append(img.Disks,
 				records.Mapping{Device: fmt.Sprintf("/dev/sd%c", 'a'+n), Snapshot: paths[n], Delete: true})

@@ -125,7 +125,8 @@ func (s *Service) fetchVolume(ctx context.Context, who iam.Principal, t *records
 		w.CloseWithError(err)
 	})
 	err = errors.Join(s.unpackDisk(ctx, u, r), r.Close())
-	if copying.Wait(); err != nil {
+	copying.Wait()
+	if err != nil {
 		return "", badBundle(err)
 	}
 	id, err := s.snapshotFor(ctx, who, t, 0, false)

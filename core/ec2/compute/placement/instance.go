@@ -65,7 +65,8 @@ func PickHost(tx *records.Tx, i *records.Instance, diskGiB int) error {
 	}
 	h := &tx.Hosts[n]
 	h.Take(r)
-	if i.Host = h.ID; i.Zone == "" && len(h.Zones) == 1 && len(tx.Zones()) > 1 {
+	i.Host = h.ID
+	if i.Zone == "" && len(h.Zones) == 1 && len(tx.Zones()) > 1 {
 		i.Zone = h.Zones[0]
 	}
 	return nil

@@ -128,7 +128,8 @@ func BeginMove(tx *records.Tx, i *records.Instance) (why string, err error) {
 
 // CancelMove leaves an instance on its host. A pending one is stopped if it cannot start there.
 func CancelMove(tx *records.Tx, i *records.Instance) error {
-	if i.MoveTo = ""; i.State != records.Pending {
+	i.MoveTo = ""
+	if i.State != records.Pending {
 		return nil
 	}
 	r, err := requirements(tx, i)

@@ -50,7 +50,8 @@ func (all HostsByID) pick(tx *records.Tx, d *records.Volume, preferred ...string
 	}
 	seed, highest := cmp.Or(d.Instance, d.ID), ""
 	_, err = tx.FindPair(seed, func(h *records.Host) (bool, error) {
-		if all[h.ID] = *h; !all.takes(h.ID, d) {
+		all[h.ID] = *h
+		if !all.takes(h.ID, d) {
 			return false, nil
 		}
 		if rank := sha256.Sum256([]byte(seed + h.ID)); string(rank[:]) > highest {

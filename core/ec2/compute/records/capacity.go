@@ -83,7 +83,8 @@ func (x *capacityIndex) apply(commit kv.Event) {
 
 func (x *capacityIndex) put(key, value []byte) {
 	split := min(len(key), len(HostPrefix))
-	switch rest := key[split:]; string(key[:split]) {
+	rest := key[split:]
+	switch string(key[:split]) {
 	case InstancePrefix:
 		x.backlog.put(rest, value)
 	case HostPrefix:
@@ -227,7 +228,8 @@ func (tx *Tx) LoadCandidates(good func(*schedule.Host) bool) error {
 		for _, h := range chosen {
 			tx.addHost(*h)
 		}
-		if tx.fewGood = len(chosen) < missing; have+len(chosen) == 0 {
+		tx.fewGood = len(chosen) < missing
+		if have+len(chosen) == 0 {
 			tx.addAll(x)
 		}
 	})

@@ -139,7 +139,8 @@ func (h *Host) candidate(usedVCPUs, usedMiB int64) schedule.Host {
 
 // LoadHosts adds all hosts of the region to Hosts.
 func (tx *Tx) LoadHosts() error {
-	if tx.allHosts = true; tx.store.capacity.isLarge() {
+	tx.allHosts = true
+	if tx.store.capacity.isLarge() {
 		return tx.fromIndex(tx.addAll)
 	}
 	return tx.store.EachHost(tx.View, func(h *Host) error {

@@ -39,7 +39,8 @@ func (s *Store) OpenIndex(ctx context.Context, log *slog.Logger) (err error) {
 
 // Close closes the index.
 func (s *Store) Close() {
-	if s.index.Close(); s.capacity != nil {
+	s.index.Close()
+	if s.capacity != nil {
 		s.capacity.rows.Close()
 	}
 }

@@ -98,7 +98,8 @@ func (tx *Tx) PutInstance(before *Instance, rev kv.Index, after *Instance) error
 	tx.Batch.IfRevision(row, rev)
 	tx.Batch.Put(row, Schema.Encode(after))
 	tx.uses.add(after.Account, after.things(), before.things())
-	if tx.deltas[string(StateRow(after.State))]++; before != nil {
+	tx.deltas[string(StateRow(after.State))]++
+	if before != nil {
 		tx.deltas[string(StateRow(before.State))]--
 	}
 	wasActive := before != nil && before.Active()

@@ -69,7 +69,8 @@ func (d *Volume) Instances() []string {
 
 // SetInstances replaces the instances that the volume is attached to.
 func (d *Volume) SetInstances(all []string) {
-	if d.Instance, d.OtherInstances = "", nil; len(all) > 0 {
+	d.Instance, d.OtherInstances = "", nil
+	if len(all) > 0 {
 		d.Instance, d.OtherInstances = all[0], all[1:]
 	}
 }

@@ -37,7 +37,8 @@ func (m *Mirror) Protected() bool { return m.Mirrored && m.MirrorState() == Mirr
 // SetMirrorHost chooses the host of the mirror, or none. moving says that the volume is to move there once the mirror
 // is in sync.
 func (m *Mirror) SetMirrorHost(host string, moving bool) {
-	if m.Moving = moving && host != ""; m.MirrorHost != host {
+	m.Moving = moving && host != ""
+	if m.MirrorHost != host {
 		m.MirrorHost = host
 		m.DiscardMirror()
 	}
@@ -54,7 +55,8 @@ func (m *Mirror) DiscardMirror() {
 func (d *Volume) PromoteMirror(lost bool) {
 	d.Host, d.MirrorHost, d.InSync, d.Moving = d.MirrorHost, d.Host, !lost, false
 	d.Diverged, d.FailedOver = d.Diverged && !lost, false
-	if d.PlacementEpoch++; !d.Mirrored {
+	d.PlacementEpoch++
+	if !d.Mirrored {
 		d.SetMirrorHost("", false)
 	}
 }

@@ -55,7 +55,8 @@ func (s *Service) leaveBin(
 	err = s.store.Update(ctx, "compute.leaveBin", func(v kv.View, b *kv.Batch) error {
 		row := records.RecycledRow(account, id)
 		val, err := v.Get(row)
-		if kind, _ := ids.KindOf(id); errors.Is(err, kv.ErrNotFound) {
+		kind, _ := ids.KindOf(id)
+		if errors.Is(err, kv.ErrNotFound) {
 			return errs.New(errs.NotFound, kind.Names().Absent, "'%s' is not in the Recycle Bin.", id).On(id)
 		}
 		if err != nil {

@@ -148,7 +148,8 @@ func (s *Service) startSnapshot(
 				"The volume size must be at least that of the parent snapshot, %d GiB.", from.SizeGiB)
 		}
 		p.Ancestor = from.Lineage()
-		if p.Disk = from.Disk; !from.IsImportedDisk() {
+		p.Disk = from.Disk
+		if !from.IsImportedDisk() {
 			p.From, p.Bytes = *from.Content(), from.Bytes
 		}
 	}

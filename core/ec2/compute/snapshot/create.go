@@ -47,7 +47,8 @@ func (s *Service) CreateSnapshots(
 		all, tagged = nil, map[string]tags.Set{}
 		for _, id := range group {
 			p := &records.Snapshot{ID: ids.New(ids.Snapshot), Volume: id, Description: in.Description}
-			if tagged[p.ID] = in.Tags; in.CopyTags != nil {
+			tagged[p.ID] = in.Tags
+			if in.CopyTags != nil {
 				if tagged[p.ID], err = tx.InheritTags(id, in.Tags, in.CopyTags); err != nil {
 					return nil, err
 				}

@@ -32,7 +32,8 @@ func (s *Service) SetFastRestore(
 		err := records.Scan(tx.View, records.FastRestorePrefix+account, func(
 			_ []byte, have *records.FastRestore,
 		) error {
-			if snapshots[have.From.Snapshot] = true; have.From.Snapshot == id && have.Zone == zone {
+			snapshots[have.From.Snapshot] = true
+			if have.From.Snapshot == id && have.Zone == zone {
 				f = have
 			}
 			return nil

@@ -60,7 +60,8 @@ func TestCompletedCopyKeepsAComplianceLockThatCoolsOff(t *testing.T) {
 		Expires: records.Millis(now.Add(day))}
 	p, want := &records.Snapshot{Lock: old, Remote: &records.RemoteSource{LockDays: 7}}, old
 	want.Expires = records.Millis(now.Add(7 * day))
-	if lockCopy(p, kv.Time{Latest: now}); p.Lock != want {
+	lockCopy(p, kv.Time{Latest: now})
+	if p.Lock != want {
 		t.Errorf("the copy has the lock %+v, want %+v", p.Lock, want)
 	}
 }

@@ -176,7 +176,8 @@ func TestNATGatewayCarries50000Flows(t *testing.T) {
 			t.Logf("the first packet of flow %d was dropped", len(seen)+1)
 			from, err = send(c)
 		}
-		if seen[from] = true; err != nil || from.Addr() != gateway.public {
+		seen[from] = true
+		if err != nil || from.Addr() != gateway.public {
 			return fmt.Errorf("flow %d came from %s: %w", len(seen), from, err)
 		}
 		_, err = far.WriteToUDPAddrPort(buf, from)

@@ -128,7 +128,8 @@ func (w *world) addInstance(s *subnet, last byte) {
 	private[3] = last
 	n := &nic{subnet: s, noCheck: w.chance(60), stopped: w.chance(8), host: w.r.IntN(w.hosts)}
 	spec := network.InterfaceSpec{Private: netip.AddrFrom4(private), AutoPublic: new(w.chance(65))}
-	if spec.Extra.IPv6Count = new(1); w.chance(30) {
+	spec.Extra.IPv6Count = new(1)
+	if w.chance(30) {
 		spec.Extra.IPv4PrefixCount, spec.Extra.IPv6PrefixCount = 1, 1
 	}
 	for _, k := range w.r.Perm(3)[:pick(w, 1, 2, 2)] {
@@ -303,7 +304,8 @@ func (w *world) authorize(g *group, r rule) {
 		spec.IPv6 = r.blocks[0].String()
 	}
 	_, err := w.nets.Authorize(w.t.Context(), g.vpc.account, g.id, r.egress, []network.RuleSpec{spec}, nil)
-	if g.rules = append(g.rules, r); errs.ReasonOf(err) != network.PermissionDuplicate {
+	g.rules = append(g.rules, r)
+	if errs.ReasonOf(err) != network.PermissionDuplicate {
 		testutil.Must(w.t, err)
 	}
 }
@@ -350,7 +352,8 @@ func (w *world) replaceRoutes(s *subnet, keepExits bool) {
 			add(anywhere(family), pick(w, targets...))
 		}
 		for _, p := range v.peerings {
-			if targets = append(targets, p); w.chance(75) {
+			targets = append(targets, p)
+			if w.chance(75) {
 				add(pick(w, p.other(v).blocks, p.other(v).blocks, pick(w, p.other(v).subnets...).blocks)[family], p)
 			}
 		}
@@ -420,7 +423,8 @@ func (w *world) randomProbe() (p probe, ok bool) {
 		}
 	}
 	ok = !from.stopped && !to.stopped && from != to && !from.has(dst)
-	switch outside, public := w.addressIn(internet(family)), []netip.Addr{to.public, dst}[family]; w.r.IntN(12) {
+	outside, public := w.addressIn(internet(family)), []netip.Addr{to.public, dst}[family]
+	switch w.r.IntN(12) {
 	case 0, 1, 2:
 		dst = outside
 	case 3, 4:

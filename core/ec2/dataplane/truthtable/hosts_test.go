@@ -75,7 +75,8 @@ func serveHost(name string) error {
 }
 
 func (h *Host) Do(c Call, out *Call) (err error) {
-	switch ctx := context.Background(); c.Method {
+	ctx := context.Background()
+	switch c.Method {
 	case "ApplyCluster":
 		return h.host.ApplyCluster(ctx, c.Cluster)
 	case "Apply":
@@ -230,7 +231,8 @@ func (r *region) apply(w *world) {
 		h.plans = map[string]*dataplane.Plan{}
 		for _, v := range d.VPCs {
 			id := v.VPC.ID
-			if plan := before[id]; onlyRules && deltas[id] != nil {
+			plan := before[id]
+			if onlyRules && deltas[id] != nil {
 				delta := plan.Update(deltas[id])
 				if h.client.Call("Host.Do", Call{Method: "Update", VPC: id, Delta: delta}, &Call{}) == nil {
 					h.plans[id], r.deltas = plan, r.deltas+1

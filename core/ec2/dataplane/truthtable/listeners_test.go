@@ -173,7 +173,8 @@ func TestNetworkBalancerAcrossHosts(t *testing.T) {
 		forwardTo(true, targets...)
 		for k := range 24 {
 			c, seenAs := connect(k/6, []string{"tcp", "udp"}[k/3%2])
-			if expectName(t, "in turn", c, hostName(k%3)+seenAs); k/3%2 == 0 { // larger than the MTU between hosts
+			expectName(t, "in turn", c, hostName(k%3)+seenAs)
+			if k/3%2 == 0 { // larger than the MTU between hosts
 				go c.Write(bytes.Repeat([]byte{'+'}, 100_001))
 				testutil.MustGet(io.CopyN(io.Discard, c, 100_000))(t)
 			}

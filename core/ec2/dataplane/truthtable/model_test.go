@@ -137,7 +137,8 @@ func (p packet) reversed() packet { return packet{p.protocol, p.dst, p.src, true
 // outline returns what the model can know of a packet, which is not the port that a NAT gateway chooses.
 func (p packet) outline() packet {
 	for _, end := range []*netip.AddrPort{&p.src, &p.dst} {
-		if *end = netip.AddrPortFrom(end.Addr(), min(end.Port(), ephemeral)); !p.hasPorts() {
+		*end = netip.AddrPortFrom(end.Addr(), min(end.Port(), ephemeral))
+		if !p.hasPorts() {
 			*end = netip.AddrPortFrom(end.Addr(), 0)
 		}
 	}
@@ -240,7 +241,8 @@ func (j *journey) filter(n *nic, egress bool) bool {
 		rejectedBy += "ACL"
 	}
 	p.reply = false
-	if j.records = append(j.records, record{n.id, egress, rejectedBy != "", p.outline()}); rejectedBy != "" {
+	j.records = append(j.records, record{n.id, egress, rejectedBy != "", p.outline()})
+	if rejectedBy != "" {
 		j.step(fmt.Sprintf("%s, egress=%t", rejectedBy, egress))
 	}
 	return rejectedBy == ""
@@ -317,7 +319,8 @@ func (j *journey) crossInternet() {
 			default:
 				continue
 			}
-			if j.step("inbound"); open {
+			j.step("inbound")
+			if open {
 				j.enter(n)
 			}
 			return
@@ -328,7 +331,8 @@ func (j *journey) crossInternet() {
 
 func (j *journey) enter(n *nic) {
 	p := &j.packet
-	if j.undefined = j.visited[n].IsValid(); p.reply {
+	j.undefined = j.visited[n].IsValid()
+	if p.reply {
 		client := j.request.visited[n].Addr()
 		if n.gateway != "" && client.IsValid() {
 			client = n.primary() // a reply to the public address is known only after the internet gateway
@@ -338,7 +342,8 @@ func (j *journey) enter(n *nic) {
 	if j.undefined {
 		return
 	}
-	if j.visited[n] = p.src; !j.filter(n, false) {
+	j.visited[n] = p.src
+	if !j.filter(n, false) {
 		return
 	}
 	switch own := n.has(p.dst.Addr()); {

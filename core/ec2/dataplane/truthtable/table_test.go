@@ -101,7 +101,8 @@ func (r *region) exchange(w *world, probes []probe) []packet {
 	t, first, got := w.t, r.sent+1, make([]packet, len(probes))
 	awaited, missing := 0, map[record]int{}
 	for _, p := range probes {
-		if r.send(t, p.from, p.packet); p.want.delivered {
+		r.send(t, p.from, p.packet)
+		if p.want.delivered {
 			awaited++
 		}
 		for _, line := range p.want.records {
@@ -113,7 +114,8 @@ func (r *region) exchange(w *world, probes []probe) []packet {
 			t.Fatalf("wire: the earlier packet %s reached %s", a.packet, a.at)
 		}
 		p := probes[a.number-first]
-		if a.packet.reply = p.packet.reply; !p.want.delivered {
+		a.packet.reply = p.packet.reply
+		if !p.want.delivered {
 			t.Fatalf("wire: %s reached %s, want it dropped", p, a.at)
 		}
 		if a.at != p.want.receiver || a.packet.outline() != p.want.packet.outline() ||
@@ -158,8 +160,9 @@ func (r *region) readLogs(w *world, missing map[record]int) bool {
 			for nic, counted := range h.do(w.t, Call{Method: "Flows", VPC: id}).Flows {
 				for _, f := range counted.Flows {
 					// The host reports by ICMP that a public address has no route.
-					if line, packets := w.parseRecord(nic,
-						f); !netip.MustParsePrefix("192.0.2.0/24").Contains(f.Src.Addr()) {
+					line, packets := w.parseRecord(nic,
+						f)
+					if !netip.MustParsePrefix("192.0.2.0/24").Contains(f.Src.Addr()) {
 						missing[line] -= packets
 					}
 				}

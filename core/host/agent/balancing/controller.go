@@ -125,7 +125,8 @@ func (c *Controller) Adopt(ctx context.Context) error {
 		if err := c.load(ctx, s); err != nil {
 			return err
 		}
-		if s.counted = nil; s.records.Load() != nil {
+		s.counted = nil
+		if s.records.Load() != nil {
 			want, _ := c.resolve(s.records.Load(), f, time.Now())
 			c.setListeners(s, want)
 		}
@@ -231,7 +232,8 @@ func (c *Controller) group(ctx context.Context, f *network.Frontend, pid int) {
 func (c *Controller) forget(s *served) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if delete(c.served, s.id); len(c.served) == 0 {
+	delete(c.served, s.id)
+	if len(c.served) == 0 {
 		c.stopCollecting()
 	}
 }
@@ -280,7 +282,8 @@ func (c *Controller) reconcile(ctx context.Context, id string) (result controlle
 		later, failed := c.report(ctx, s, r, want, unusable)
 		err, postponed = errors.Join(err, failed), postponed || later
 	}
-	if result.AgainAfter = want.nextDrain(); postponed {
+	result.AgainAfter = want.nextDrain()
+	if postponed {
 		result.AgainAfter = min(cmp.Or(result.AgainAfter, time.Second), time.Second)
 	}
 	return result, errors.Join(loadErr, err)
@@ -296,7 +299,8 @@ func (c *Controller) serve(ctx context.Context, s *served, f *network.Frontend, 
 	if !s.watched.Load() || !reflect.DeepEqual(s.configured, want.Config) {
 		err = errors.Join(c.cfg.HostNetwork.Serve(ctx, f),
 			s.proxy.Configure(ctx, want.Config, func() { c.lastCall(ctx, s) }))
-		if s.configured = want.Config; err != nil {
+		s.configured = want.Config
+		if err != nil {
 			s.configured = nil
 		}
 	}

@@ -40,7 +40,8 @@ func (c *Controller) collect(ctx context.Context, minute time.Time) {
 		}
 		var kernel netfw.Balanced
 		if total, ok := byVPC[s.vpc][s.id]; ok {
-			if kernel.Active = total.Active; s.counted != nil && total.Flows >= s.counted.Flows &&
+			kernel.Active = total.Active
+			if s.counted != nil && total.Flows >= s.counted.Flows &&
 				total.Bytes >= s.counted.Bytes && total.Packets >= s.counted.Packets {
 				kernel.Flows, kernel.Bytes = total.Flows-s.counted.Flows, total.Bytes-s.counted.Bytes
 				kernel.Packets = total.Packets - s.counted.Packets
@@ -118,7 +119,8 @@ func (c *Controller) recordTraffic(ctx context.Context, s *served, now *state, a
 	total.Latency = map[int16]proxy.Bucket{}
 	for id, g := range now.Groups {
 		f := cmp.Or(byGroup[id], &proxy.Metrics{})
-		if total.Add(f); b.Type == balancer.Application && len(g.Members) > 0 {
+		total.Add(f)
+		if b.Type == balancer.Application && len(g.Members) > 0 {
 			healthy, unhealthy := now.count(g)
 			requests, from := f.Counts[proxy.Requests], source(b, id)
 			perTarget := metric.One("RequestCountPerTarget", "None", float64(requests)/cmp.Or(healthy, unhealthy, 1))

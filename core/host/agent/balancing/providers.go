@@ -42,7 +42,8 @@ func (c *Controller) serveLookups(s *served) {
 	calls.SetLimit(lookupsAtOnce)
 	for c.find(s.id) == s && pace.Wait(c.life) == nil {
 		q, err := s.proxy.Lookup(c.life)
-		if r := s.records.Load(); err != nil { // reconcile starts the proxy again
+		r := s.records.Load()
+		if err != nil { // reconcile starts the proxy again
 			controller.Sleep(c.life, time.Second)
 		} else if rule := r.authenticating[opt.Value(q).Rule]; rule != nil {
 			calls.Go(func() error {

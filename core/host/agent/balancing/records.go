@@ -79,7 +79,8 @@ func (c *Controller) load(ctx context.Context, s *served) error {
 		c.loadSecrets(r, cmp.Or(s.records.Load(), r))
 		return nil
 	})
-	if s.stale.CompareAndSwap(false, err != nil || r.keyErr != nil); err == nil && r.balancer != nil {
+	s.stale.CompareAndSwap(false, err != nil || r.keyErr != nil)
+	if err == nil && r.balancer != nil {
 		for kind, settings := range r.balancer.Attributes.Logs() {
 			if settings.Enabled || s.logged[kind].Load() == nil {
 				s.logged[kind].Store(r.balancer)
@@ -101,7 +102,8 @@ func (c *Controller) loadKeys(v kv.View, r, old *records) {
 			pair, known := old.keys[ref]
 			if !known || !current {
 				chain, key, err := balancer.KeyPair(v, c.cfg.IAM.Sealer(), r.balancer, ref)
-				if r.keyErr = errors.Join(r.keyErr, err); err == nil {
+				r.keyErr = errors.Join(r.keyErr, err)
+				if err == nil {
 					pair = proxy.KeyPair{Chain: chain, Key: key.Reveal()}
 				}
 			}
@@ -218,7 +220,8 @@ func (c *Controller) simulate(s *state) {
 func (s *state) nextDrain() (wait time.Duration) {
 	for _, g := range s.Groups {
 		for _, m := range g.Members {
-			if left := max(time.Until(m.DrainUntil), 1); !m.DrainUntil.IsZero() {
+			left := max(time.Until(m.DrainUntil), 1)
+			if !m.DrainUntil.IsZero() {
 				wait = min(cmp.Or(wait, left), left)
 			}
 		}
@@ -235,10 +238,12 @@ func (s *state) listeners() (all []netfw.Listener) {
 		for _, n := range s.Nodes {
 			out, closes := s.listenerAt(l, n)
 			// A flow of UDP has no end of its own, and would stay with a former target for as long as the client sends.
-			if out.Protocol = netfw.UDP; l.Protocol != balancer.TCP {
+			out.Protocol = netfw.UDP
+			if l.Protocol != balancer.TCP {
 				all = append(all, out)
 			}
-			if out.Protocol, out.KeepOthers = netfw.TCP, !closes; l.Protocol != balancer.UDP {
+			out.Protocol, out.KeepOthers = netfw.TCP, !closes
+			if l.Protocol != balancer.UDP {
 				all = append(all, out)
 			}
 		}
@@ -263,7 +268,8 @@ func (s *state) listenerAt(l *balancer.Listener, n proxy.Node) (out netfw.Listen
 		}
 		usable := s.Usable(g, n, s.results)
 		for _, m := range usable {
-			if out.Targets = append(out.Targets, at(m)); len(groups) > 1 {
+			out.Targets = append(out.Targets, at(m))
+			if len(groups) > 1 {
 				out.Weights = append(out.Weights, w.Weight*100*balancer.MaxTargets/len(usable))
 			}
 		}

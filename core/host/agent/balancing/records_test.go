@@ -29,7 +29,8 @@ func TestChangesOfHealthAreCommittedWithinTheShareOfAnAccount(t *testing.T) {
 		if same, other := postponed("a", "second"), postponed("b", "third"); !same || other {
 			t.Errorf("after 100 changes, the account waits = %t and another = %t, want true and false", same, other)
 		}
-		if time.Sleep(3 * time.Second); postponed("a", "first") {
+		time.Sleep(3 * time.Second)
+		if postponed("a", "first") {
 			t.Error("the account still waits after three seconds")
 		}
 	})

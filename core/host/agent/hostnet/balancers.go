@@ -18,7 +18,8 @@ func (h *Network) SetListeners(vpc, balancer string, listeners []netfw.Listener)
 	if h.listeners[vpc] == nil {
 		h.listeners[vpc] = map[string][]netfw.Listener{}
 	}
-	if h.listeners[vpc][balancer] = listeners; len(listeners) == 0 {
+	h.listeners[vpc][balancer] = listeners
+	if len(listeners) == 0 {
 		delete(h.listeners[vpc], balancer)
 	}
 	if len(h.listeners[vpc]) == 0 {

@@ -347,7 +347,8 @@ func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
 		plan = dataplane.Translate(h.cfg.Network, d, plan)
 		plan.Network.Listeners = h.listenersOf(id)
 		err := h.driver.Apply(ctx, plan.Network)
-		if h.flowLogs.Watch(plan); err != nil {
+		h.flowLogs.Watch(plan)
+		if err != nil {
 			failed[id] = err
 			h.applied[id] = h.failedVPC(d, old)
 			continue

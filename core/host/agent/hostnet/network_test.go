@@ -207,7 +207,8 @@ func TestRulesReachTheHostAsDeltas(t *testing.T) {
 	}
 	p.allow(p.group, 80)
 	p.allow(p.group, 81)
-	if expect("two rules", 1, 1); len(r.deltas[0].Groups) != 1 || len(r.deltas[0].Groups[0].Ingress) != 2 {
+	expect("two rules", 1, 1)
+	if len(r.deltas[0].Groups) != 1 || len(r.deltas[0].Groups[0].Ingress) != 2 {
 		t.Errorf("the delta is %+v, want one group with both rules", r.deltas[0])
 	}
 	testutil.MustGet(p.nets.Authorize(ctx, account, p.group, false,

@@ -56,7 +56,8 @@ func addressHolders(v *network.DesiredVPC) map[netip.Addr]string {
 	holders := map[netip.Addr]string{}
 	for _, e := range v.Interfaces {
 		for _, addr := range e.RoutedAddresses() {
-			if holders[addr] = e.ID; e.Attachment != nil {
+			holders[addr] = e.ID
+			if e.Attachment != nil {
 				holders[addr] = e.Attachment.Instance
 			}
 		}
@@ -75,7 +76,8 @@ func (h *Network) applyCluster(ctx context.Context, d *network.Desired, hosts *h
 	c.Keys = maps.Clone(hosts.Keys)
 	delete(c.Keys, c.Self)
 	other := func(host string) netip.Addr {
-		if h.resolved[host] = addresses[host]; addresses[host] == c.Self {
+		h.resolved[host] = addresses[host]
+		if addresses[host] == c.Self {
 			return netip.Addr{}
 		}
 		return addresses[host]
@@ -92,7 +94,8 @@ func (h *Network) applyCluster(ctx context.Context, d *network.Desired, hosts *h
 				"vpc", v.VPC.ID)
 		}
 	}
-	if c.Public, c.Relays = d.Public, hosts.Relays; !h.hasShare { // Public is complete
+	c.Public, c.Relays = d.Public, hosts.Relays
+	if !h.hasShare { // Public is complete
 		c.Relays = maps.Clone(c.Relays)
 		maps.DeleteFunc(c.Relays, func(_ netip.Prefix, relay netip.Addr) bool { return relay != c.Self })
 	}

@@ -198,7 +198,8 @@ func (w *addressWorld) restart(fault string) {
 	w.net = &faultyNetwork{host, fault}
 	w.Network = newHostNetwork(w.TB, w.nets, w.net)
 	w.flips = map[string]bool{}
-	if err := w.apply(w.Context(), maps.Clone(w.running)); fault == "" {
+	err := w.apply(w.Context(), maps.Clone(w.running))
+	if fault == "" {
 		testutil.Must(w, err)
 	}
 	w.checkOwners()

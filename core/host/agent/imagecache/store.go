@@ -104,7 +104,8 @@ func (s *Store) Fetch(ctx context.Context, src *records.Source) error {
 // SetBoot tells spec how to boot an image. It downloads the kernel and the initrd if they are not cached, and copies
 // them to the directory of spec.ConsoleLog, because each VM needs its own.
 func (s *Store) SetBoot(ctx context.Context, src *records.Source, spec *hypervisor.Spec) (err error) {
-	if dir := filepath.Dir(spec.ConsoleLog); src.Kernel.Key != "" {
+	dir := filepath.Dir(spec.ConsoleLog)
+	if src.Kernel.Key != "" {
 		spec.Boot.Kernel = filepath.Join(dir, "kernel")
 		if err := s.copyTo(ctx, src.Kernel, spec.Boot.Kernel); err != nil {
 			return err

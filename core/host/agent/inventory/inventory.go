@@ -132,7 +132,8 @@ func (v *Inventory) note(key, value []byte) bool {
 	if !bytes.Contains(value, []byte(v.host)) { // cheaper than decoding the rows of all other hosts
 		_, isInstance := v.find(string(key[idAt:]))
 		_, isVolume := v.volumes[string(key[idAt:])]
-		if value = nil; !isInstance && !isVolume && v.changed[string(key)] == nil {
+		value = nil
+		if !isInstance && !isVolume && v.changed[string(key)] == nil {
 			return false
 		}
 	}
@@ -161,7 +162,8 @@ func (v *Inventory) setInstance(id string, i *records.Instance) {
 
 func (v *Inventory) setVolume(id string, d *records.Volume) {
 	s := volume{failed: d.Error != "" || d.FillError != "", mirrored: d.Mirrored, work: d.Host == v.host && d.HasWork()}
-	if delete(v.volumes, id); d.Host != v.host && d.MirrorHost != v.host || !s.failed && !s.work {
+	delete(v.volumes, id)
+	if d.Host != v.host && d.MirrorHost != v.host || !s.failed && !s.work {
 		return
 	}
 	if d.Protected() && !d.Moving && !d.Creating && !d.Deleting && !d.Modifying() &&

@@ -154,7 +154,8 @@ func (src *Source) describeInterface(e *network.Interface) imds.Interface {
 		}
 	}
 	if s := src.cfg.Network.Hosts.Subnet(e.Subnet); s != nil {
-		if out.SubnetCIDR = s.CIDR; s.IPv6 != nil {
+		out.SubnetCIDR = s.CIDR
+		if s.IPv6 != nil {
 			out.SubnetIPv6 = []netip.Prefix{s.IPv6.CIDR}
 		}
 	}

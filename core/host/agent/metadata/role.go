@@ -97,7 +97,8 @@ func (src *Source) credentialsOf(
 	if now := given.byAssociation[name]; now.Token != before.Token && now.Token != "" {
 		return now, nil // a concurrent request has renewed them
 	}
-	if maps.DeleteFunc(given.byAssociation, due); given.byAssociation == nil {
+	maps.DeleteFunc(given.byAssociation, due)
+	if given.byAssociation == nil {
 		given.byAssociation = map[string]imds.Credentials{}
 	}
 	given.byAssociation[name] = c

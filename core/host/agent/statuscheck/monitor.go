@@ -137,7 +137,8 @@ func (m *Monitor) load() error {
 		}
 		c := &m.instances[at]
 		if c.instance == nil || c.instance.Boot != i.Boot || c.instance.Rebooted != i.Rebooted {
-			if *c = newInstanceChecks(i); !c.booting() { // it has migrated, and has no status until this host reports
+			*c = newInstanceChecks(i)
+			if !c.booting() { // it has migrated, and has no status until this host reports
 				m.next = time.Time{}
 			}
 		}

@@ -229,7 +229,8 @@ func (r *round) countTraffic(ctx context.Context, s *instanceState) {
 	for _, e := range r.cfg.InterfacesOf(s.ID) {
 		before, known := s.sent[e.ID]
 		if now, ok := r.trafficOf(ctx, e.VPC, e.ID); ok {
-			if sent[e.ID] = now.BytesOut; known {
+			sent[e.ID] = now.BytesOut
+			if known {
 				r.cfg.Tally.Add(meter.EC2(s.Account, s.ID), records.TrafficOut, int64(growth(before, now.BytesOut)))
 			}
 		} else if known {

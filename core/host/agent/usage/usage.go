@@ -73,7 +73,8 @@ func (s *Sampler) Collect(ctx context.Context, minute time.Time) {
 		Sampler: s, minute: minute, traffic: map[string]map[string]netfw.Traffic{}, groups: map[group][]metric.Value{},
 	}
 	r.collectGateways(ctx)
-	if r.collectInstances(ctx); r.problem != nil && ctx.Err() == nil {
+	r.collectInstances(ctx)
+	if r.problem != nil && ctx.Err() == nil {
 		s.cfg.Logger.Warn("some metrics cannot be measured", "err", r.problem)
 	}
 }
@@ -110,7 +111,8 @@ func (r *round) collectGateways(ctx context.Context) {
 		}
 		last, known := previous[g.ID]
 		if t, ok := r.trafficOf(ctx, g.VPC, g.Interface); ok {
-			if r.gateways[g.ID] = t; known || g.Created.After(r.started) {
+			r.gateways[g.ID] = t
+			if known || g.Created.After(r.started) {
 				r.cfg.Record(metric.SourceOf(g.Account, "AWS/NATGateway", "NatGatewayId", g.ID), r.minute,
 					gatewayValues(last, t)...)
 				r.cfg.Tally.Add(meter.EC2(g.Account, g.ID), network.NATTraffic,

@@ -64,7 +64,8 @@ func TestCountersBecomeDatapointsOfTheirPeriods(t *testing.T) {
 			},
 		})
 		for n := range 6 {
-			if instances[0].Checks.Guest.Status = records.CheckPassed; n == 1 {
+			instances[0].Checks.Guest.Status = records.CheckPassed
+			if n == 1 {
 				instances[0].Checks.Guest.Status = records.CheckFailed
 			}
 			time.Sleep(time.Minute)

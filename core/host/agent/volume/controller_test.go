@@ -78,11 +78,13 @@ func TestDeletingAVolumeStopsItsCreation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, _, put := startSlowHost(t)
 		v := records.Volume{ID: "a1", Creating: true, MultiAttach: true}
-		if put(v); h.writing != 1 {
+		put(v)
+		if h.writing != 1 {
 			t.Fatalf("%d volumes are being written, want 1", h.writing)
 		}
 		v.Deleting = true
-		if put(v); h.writing != 0 || len(h.volumes) != 0 {
+		put(v)
+		if h.writing != 0 || len(h.volumes) != 0 {
 			t.Errorf("after the deletion %d volumes are being written and %d are left, want none", h.writing,
 				len(h.volumes))
 		}
@@ -148,7 +150,8 @@ func TestSweepDoesNotTakeDeletedFilesForLost(t *testing.T) {
 	} {
 		h := &tc.host
 		c := New(Config{Compute: Services{Hosting: h}, Files: h, Logger: slog.New(slog.DiscardHandler)})
-		if testutil.MustGet(c.Sweep(t.Context()))(t); h.reported != tc.lost {
+		testutil.MustGet(c.Sweep(t.Context()))(t)
+		if h.reported != tc.lost {
 			t.Errorf("%s: a loss is reported: %v, want %v", name, h.reported, tc.lost)
 		}
 	}
@@ -193,7 +196,8 @@ func TestFilesWithoutARecordAreKept(t *testing.T) {
 		t.Errorf("the orphans are %v, want vol-new", got)
 	}
 	testutil.Must(t, st.remove("vol-new"))
-	if testutil.MustGet(c.Sweep(t.Context()))(t); len(c.Orphans()) > 0 {
+	testutil.MustGet(c.Sweep(t.Context()))(t)
+	if len(c.Orphans()) > 0 {
 		t.Errorf("without files the orphans are %v, want none", c.Orphans())
 	}
 }

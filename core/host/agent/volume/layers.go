@@ -147,7 +147,8 @@ func (st *Store) stackOf(ctx context.Context, v *records.Volume) (*stack, error)
 		return nil, err
 	}
 	if v.Mirrored {
-		if s.through = st.socket; st.socket == "" {
+		s.through = st.socket
+		if st.socket == "" {
 			return nil, errNoSocket
 		}
 	}

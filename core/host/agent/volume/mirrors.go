@@ -40,7 +40,8 @@ func (c *Controller) reconcileMirror(ctx context.Context, id string) error {
 	if err != nil || v == nil || v.MirrorState() == records.MirrorNone || v.Creating || v.Deleting || v.Error != "" {
 		return err
 	}
-	switch ctx = controller.ForAccount(ctx, v.Account); {
+	ctx = controller.ForAccount(ctx, v.Account)
+	switch {
 	case !v.HasFiles:
 		return c.Create(ctx, v.Account, id) // its report causes another call
 	case c.cfg.Files.check(v) != nil:

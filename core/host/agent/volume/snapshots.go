@@ -37,7 +37,8 @@ func (c *Controller) freeze(ctx context.Context, v *records.Volume, off bool) er
 		if err != nil {
 			return err
 		}
-		if layers[m.ID] = f.Layer; d != nil {
+		layers[m.ID] = f.Layer
+		if d != nil {
 			disks[m.Instance] = append(disks[m.Instance], *d)
 		}
 	}

@@ -43,7 +43,8 @@ func TestFailingMergeHoldsUpNoSnapshotAndIsReported(t *testing.T) {
 		})
 		go c.snapshots.Run(t.Context())
 		c.snapshots.Enqueue(ID(v.ID), true)
-		if synctest.Wait(); len(h.stored) != 1 {
+		synctest.Wait()
+		if len(h.stored) != 1 {
 			t.Error("the snapshot was not stored")
 		}
 		c.snapshots.Enqueue(ID(v.ID), true) // as the change of the record does

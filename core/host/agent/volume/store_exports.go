@@ -179,7 +179,8 @@ func (l *layer) Read(_ context.Context, p []byte, offset int64) error {
 	if set != nil && set.Closed() {
 		return volumemirror.ErrClosed
 	}
-	if clear(p[n:]); errors.Is(err, io.EOF) {
+	clear(p[n:])
+	if errors.Is(err, io.EOF) {
 		return nil
 	}
 	return err

@@ -86,7 +86,8 @@ func DecideByType(r *Request, d *Documents) (Decision, Type) {
 			identity, itself.Principal.RoleARN = Allowed, ""
 			decision = d.Resource.evaluate(&itself)
 		}
-		if r.steps = itself.steps; decision == Allowed {
+		r.steps = itself.steps
+		if decision == Allowed {
 			return Allowed, ""
 		}
 	}

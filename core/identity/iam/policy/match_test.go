@@ -18,7 +18,8 @@ func TestWildcardsAgreeWithRegexp(t *testing.T) {
 		size := []int{4, 12, 300}[i%3]
 		for range r.IntN(size) {
 			letter := letters[r.IntN(len(letters))]
-			switch text += letter; r.IntN(size/2 + 6) {
+			text += letter
+			switch r.IntN(size/2 + 6) {
 			case 0, 1:
 				pat, text = pat+"*", text+text[strings.LastIndexByte(text, 'b')+1:]
 			case 2:

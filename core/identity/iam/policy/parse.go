@@ -177,7 +177,8 @@ func checkShape(data []byte, repeats bool) (braces []Position, err error) {
 		}
 		if t == json.Delim('{') && inStatements(open) || t == json.Delim('}') && inStatements(open[:len(open)-1]) {
 			for ; read < int(dec.InputOffset()); read++ {
-				if at.Column++; data[read] == '\n' {
+				at.Column++
+				if data[read] == '\n' {
 					at = Position{at.Line + 1, 0}
 				}
 			}

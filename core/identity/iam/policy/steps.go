@@ -23,7 +23,8 @@ func (r *Request) Steps() int { return r.steps }
 
 // begin starts a decision.
 func (r *Request) begin() {
-	if r.end = r.steps + maxSteps; r.Limit > 0 {
+	r.end = r.steps + maxSteps
+	if r.Limit > 0 {
 		r.end = min(r.end, r.Limit)
 	}
 }

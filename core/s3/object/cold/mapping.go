@@ -45,7 +45,8 @@ func (s *Service) Map(ctx context.Context, class, target string) error {
 		}
 	}
 	err = update(ctx, s.cfg.Store, func(all *settings) error {
-		if all.unmap(class); probed == nil {
+		all.unmap(class)
+		if probed == nil {
 			return nil
 		}
 		st := all.ofTarget(target)

@@ -88,7 +88,8 @@ func (r *remote) upload(ctx context.Context, ref blobref.Ref, content io.Reader)
 	writing.Go(func() { to.CloseWithError(encrypt(to, content, ref.Size, aead)) })
 	o, err := r.bucket.Put(ctx, r.keyOf(ref), from, sealedSize(ref.Size))
 	from.Close()
-	if writing.Wait(); err != nil {
+	writing.Wait()
+	if err != nil {
 		return o, err
 	}
 	back, err := r.open(ctx, ref, o.Version, ref.Size)
@@ -218,7 +219,8 @@ func (r *Reader) WriteRange(_ context.Context, w io.Writer, off, n int64) (done 
 			return done, err
 		}
 		k, err := w.Write(plain[:min(int64(len(plain)), n-done)])
-		if done += int64(k); err != nil {
+		done += int64(k)
+		if err != nil {
 			return done, err
 		}
 	}

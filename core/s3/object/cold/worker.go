@@ -123,7 +123,8 @@ func (s *Service) nextPage(ctx context.Context, shard kv.Shard, rest *kv.ScanOpt
 		}
 		return it.Close()
 	})
-	if rest.Lower = nil; len(page) == n {
+	rest.Lower = nil
+	if len(page) == n {
 		rest.Lower = keys.Next(page[n-1].key)
 	}
 	return page, err

@@ -67,12 +67,14 @@ func (c *Collector) Due(ctx context.Context, now time.Time, max int) ([]repair.E
 			it := view.Scan(due)
 			for ok := it.First(); ok && err == nil && len(entries) < max; ok = it.Next() {
 				var id rows.VersionID
-				if copy(id[:], it.Key()[9:]); leases.ReadsVersion(id) {
+				copy(id[:], it.Key()[9:])
+				if leases.ReadsVersion(id) {
 					continue
 				}
 				var e repair.Entry
 				e, err = readEntry(view, shard, it.Key(), it.Value())
-				if entries = append(entries, e); ctx.Err() != nil || time.Since(started) > kv.ReadBudget {
+				entries = append(entries, e)
+				if ctx.Err() != nil || time.Since(started) > kv.ReadBudget {
 					break
 				}
 			}

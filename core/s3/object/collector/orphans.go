@@ -130,7 +130,8 @@ func (c *referenceSearch) inVersions() (live bool, err error) {
 	for ok := it.First(); ok && !live && err == nil; ok = it.Next() {
 		live, err = c.inRecord(it.Value())
 	}
-	if cerr := it.Close(); err == nil {
+	cerr := it.Close()
+	if err == nil {
 		err = cerr
 	}
 	return live, err

@@ -111,7 +111,8 @@ func releaseHolder(view kv.View, b *kv.Batch, e repair.Entry, released map[rows.
 		g.Shared.ReleaseHolder(b)
 		released[g.Shared]++
 	}
-	if b.Delete(row); g.Key != "" {
+	b.Delete(row)
+	if g.Key != "" {
 		deleteChunks(b, g)
 	}
 	return nil

@@ -193,7 +193,8 @@ func (p *SyncPage) count(history []comparison, from Position, send bool) {
 			continue // the previous page has counted it
 		}
 		settled := c.State == Equal || send && (c.State == Missing || c.State == Different)
-		if p.States[c.State]++; !settled && len(p.Differences) < maxDifferences {
+		p.States[c.State]++
+		if !settled && len(p.Differences) < maxDifferences {
 			p.Differences = append(p.Differences, c.Difference)
 		}
 	}

@@ -87,7 +87,8 @@ func (t *transfer) put(ctx context.Context) error {
 
 // send makes the offer to a bucket of this store or of the paired region.
 func (t *transfer) send(ctx context.Context, step Step, body io.Reader) (*Receipt, error) {
-	if t.offer.Step = step; t.rule.Peer {
+	t.offer.Step = step
+	if t.rule.Peer {
 		return t.sendToPeer(ctx, body)
 	}
 	writer := replicaWriter(t.who, t.from, t.to, t.version.KMS && t.rule.KMSKey != "")
@@ -103,7 +104,8 @@ func (t *transfer) annotate(ctx context.Context, name string) error {
 		return err
 	}
 	body := &sourceBody{body: payload}
-	switch t.offer.Annotation = a; {
+	t.offer.Annotation = a
+	switch {
 	case !t.toTarget():
 		_, err = t.send(ctx, StepAnnotate, body)
 	case t.version.Latest:

@@ -54,7 +54,8 @@ func DecodeGarbage(data []byte) (Garbage, error) {
 		if id := r.Bytes(8); id != nil {
 			g.Bucket = BucketID(binary.BigEndian.Uint64(id))
 		}
-		if g.ID = r.id(); g.Kind == GarbageShared {
+		g.ID = r.id()
+		if g.Kind == GarbageShared {
 			g.Shared = r.sharedBody()
 		}
 		g.Key = string(r.Rest)

@@ -96,7 +96,8 @@ func EncodeManifest(parts []Part) [][]byte {
 		}
 		body = appendPart(body, &parts[i])
 		offset += parts[i].Size
-		if n++; len(body) >= chunkTarget {
+		n++
+		if len(body) >= chunkTarget {
 			flush()
 		}
 	}

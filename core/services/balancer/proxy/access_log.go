@@ -59,11 +59,13 @@ func (l *accessLog) write(line string, compress bool) {
 	}
 	if l.body == nil {
 		l.body, l.opened = new(bytes.Buffer), time.Now()
-		if l.writer = l.body; compress {
+		l.writer = l.body
+		if compress {
 			l.writer, _ = gzip.NewWriterLevel(l.body, gzip.BestSpeed)
 		}
 	}
-	if _, _ = io.WriteString(l.writer, line); l.body.Len() >= maxFile {
+	_, _ = io.WriteString(l.writer, line)
+	if l.body.Len() >= maxFile {
 		l.finish()
 	}
 }

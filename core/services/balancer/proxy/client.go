@@ -119,7 +119,8 @@ func (c Client) start(id string) (pid int, _ error) {
 	go func() { // ends with the proxy, which may outlive this process
 		message, _ := io.ReadAll(io.LimitReader(stderr, 2<<10))
 		_ = stderr.Close()
-		if err := cmd.Wait(); len(message) > 0 {
+		err := cmd.Wait()
+		if len(message) > 0 {
 			c.Logger.Error("the proxy of a load balancer has ended", "balancer", id, "err", err, "output",
 				string(message))
 		}

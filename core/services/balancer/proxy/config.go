@@ -121,7 +121,8 @@ func (c *Config) Usable(g *Group, n Node, results map[string]Result) []Member {
 func (c *Config) preferred(g *Group, n Node, results map[string]Result) (all, healthy []Member) {
 	for _, m := range g.Members {
 		if m.DrainUntil.IsZero() && (m.Zone == n.Zone || c.crossesZones(g, n)) {
-			if all = append(all, m); results[m.Key].Healthy {
+			all = append(all, m)
+			if results[m.Key].Healthy {
 				healthy = append(healthy, m)
 			}
 		}

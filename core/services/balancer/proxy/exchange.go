@@ -96,7 +96,8 @@ func (x *exchange) use(t *target) {
 	if x.target != nil {
 		x.target.outstanding.Add(-1)
 	}
-	if x.target = t; t != nil {
+	x.target = t
+	if t != nil {
 		t.outstanding.Add(1)
 	}
 }

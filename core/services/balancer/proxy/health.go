@@ -33,7 +33,8 @@ func (p *Proxy) checkHealth(ctx context.Context, t *target, c checker) {
 	for inARow, next := 0, time.Now(); sleep(ctx, time.Until(next)); {
 		next = time.Now().Add(time.Duration(max(c.IntervalSeconds, 1)) * time.Second)
 		r := p.probe(ctx, t, c)
-		if inARow++; r.Healthy != last.Healthy {
+		inARow++
+		if r.Healthy != last.Healthy {
 			inARow = 1
 		}
 		last = r
@@ -52,7 +53,8 @@ func (p *Proxy) checkHealth(ctx context.Context, t *target, c checker) {
 
 // setResult makes the traffic follow a new result. The caller holds p.mu.
 func (p *Proxy) setResult(t *target, group string, r Result) {
-	if p.results[t.key] = r; r.Healthy {
+	p.results[t.key] = r
+	if r.Healthy {
 		t.healthySince.Store(new(time.Now()))
 	}
 	table := p.table.Load()

@@ -133,7 +133,8 @@ func (x *exchange) rewrite(r *httputil.ProxyRequest) {
 			h[name] = values
 		}
 	}
-	switch client := x.request.RemoteAddr; settings.ForwardedFor {
+	client := x.request.RemoteAddr
+	switch settings.ForwardedFor {
 	case "remove":
 		delete(h, forwardedFor)
 	case "preserve":
@@ -171,7 +172,8 @@ func (x *exchange) setTLSHeaders(h http.Header) {
 		values[0], values[1] = describeTLS(x.tls)
 	}
 	for k, name := range []string{balancer.TLSCipherHeader, balancer.TLSVersionHeader} {
-		if h.Del(name); x.tls != nil {
+		h.Del(name)
+		if x.tls != nil {
 			h.Set(cmp.Or(x.listener.RenamedHeaders[name], name), values[k])
 		}
 	}
@@ -238,7 +240,8 @@ func (x *exchange) WriteHeader(status int) {
 	}
 	keepAlive := cmp.Or(x.table.Balancer.Attributes.KeepAliveSeconds, balancer.DefaultKeepAliveSeconds)
 	aged := !x.classic() && time.Since(x.conn().opened) > time.Duration(keepAlive)*time.Second
-	if x.status = status; aged || x.ambiguous || x.proxy.retired.Load() {
+	x.status = status
+	if aged || x.ambiguous || x.proxy.retired.Load() {
 		x.Header().Set("Connection", "close")
 	}
 	x.ResponseWriter.WriteHeader(status)

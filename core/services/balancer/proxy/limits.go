@@ -89,7 +89,8 @@ func (p *Proxy) followState(client net.Conn, state http.ConnState) {
 	if c.trace != "" && state != http.StateNew && !c.logged.Swap(true) {
 		p.logConnection(c, s)
 	}
-	if c.header.Store(either[int64](waits, 1, 0)); c.long.Swap(false) {
+	c.header.Store(either[int64](waits, 1, 0))
+	if c.long.Swap(false) {
 		c.set.long.Add(-1)
 	}
 }

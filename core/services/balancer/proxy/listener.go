@@ -35,12 +35,14 @@ func newListener(c *Config, l *balancer.Listener) (_ *listener, err error) {
 		return &listener{Listener: l}, nil
 	}
 	conf := &tls.Config{MinVersion: l.TLS.MinVersion, MaxVersion: l.TLS.MaxVersion, CipherSuites: l.TLS.CipherSuites}
-	if conf.NextProtos = l.NextProtocols(); l.Protocol.IsHTTP() {
+	conf.NextProtos = l.NextProtocols()
+	if l.Protocol.IsHTTP() {
 		conf.NextProtos = either(c.Balancer.Attributes.HTTP2, []string{"h2", "http/1.1"}, []string{"http/1.1"})
 	}
 	for _, ref := range append([]string{l.Certificate}, l.SNICertificates...) {
 		pair, failed := tls.X509KeyPair([]byte(c.Keys[ref].Chain), []byte(c.Keys[ref].Key))
-		if err = errors.Join(err, failed); failed == nil {
+		err = errors.Join(err, failed)
+		if failed == nil {
 			conf.Certificates = append(conf.Certificates, pair)
 		}
 	}
@@ -151,7 +153,8 @@ func (s *socket) Accept() (net.Conn, error) {
 		if t.Balancer.Attributes.ConnectionLog.Enabled {
 			client.trace = fmt.Sprintf("TID_%016x%016x", rand.Uint64(), rand.Uint64())
 		}
-		if c = client; l.tls != nil {
+		c = client
+		if l.tls != nil {
 			c = tls.Server(c, s.tls)
 		}
 		if l.Protocol.IsHTTP() {

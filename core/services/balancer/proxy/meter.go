@@ -82,7 +82,8 @@ func (m *meter) count(x *exchange) {
 	defer m.mu.Unlock()
 	if x.target != nil {
 		f := m.of(x.pool.ID)
-		if f.Counts[Requests]++; !x.responded.IsZero() {
+		f.Counts[Requests]++
+		if !x.responded.IsZero() {
 			seconds := max(x.responded.Sub(x.forwarded).Seconds(), 1e-6)
 			k := int16(math.Log(seconds) * 50)
 			f.Latency[k] = Bucket{f.Latency[k].Count + 1, f.Latency[k].Seconds + seconds}

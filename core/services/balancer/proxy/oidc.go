@@ -168,7 +168,8 @@ func (x *exchange) keepSession(o *balancer.OIDC, s *session, a Reply) int {
 	}
 	for n := range maxShards {
 		name, shard := fmt.Sprint(o.Cookie, "-", n), sealed[:min(len(sealed), shardBytes)]
-		if sealed = sealed[len(shard):]; shard != "" || x.cookie(name) != "" {
+		sealed = sealed[len(shard):]
+		if shard != "" || x.cookie(name) != "" {
 			x.setSecretCookie(name, shard, week)
 		}
 	}

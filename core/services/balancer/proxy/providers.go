@@ -84,7 +84,8 @@ func NewProviders(guard egress.Guard) Providers {
 func (p Providers) Reply(ctx context.Context, q *Lookup, action *balancer.Action, secret string) (a Reply) {
 	ctx, cancel := context.WithTimeout(ctx, providerTimeout)
 	defer cancel()
-	if a.ID = q.ID; action.JWT != nil {
+	a.ID = q.ID
+	if action.JWT != nil {
 		a.Failure = p.call(ctx, action.JWT.KeysURL, nil, "", &a.Document)
 		return a
 	}
@@ -105,7 +106,8 @@ func (p Providers) call(ctx context.Context, address string, form url.Values, be
 	if err != nil {
 		return http.StatusInternalServerError
 	}
-	if r.Header.Set("Accept", "application/json"); form != nil {
+	r.Header.Set("Accept", "application/json")
+	if form != nil {
 		r.Method = http.MethodPost
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	} else if bearer != "" {

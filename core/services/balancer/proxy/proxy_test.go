@@ -422,7 +422,8 @@ func TestStreamsWithTheProxyProtocol(t *testing.T) {
 func TestBadRequestsReachNoTarget(t *testing.T) {
 	r := newRig(t)
 	r.add("one", "a", func(_ http.ResponseWriter, in *http.Request) {
-		if <-in.Context().Done(); in.URL.Path != "/slow" {
+		<-in.Context().Done()
+		if in.URL.Path != "/slow" {
 			t.Errorf("the target got %s %.50s", in.Method, in.URL)
 		}
 	})

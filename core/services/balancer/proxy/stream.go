@@ -26,7 +26,8 @@ func (x *exchange) relay(client net.Conn) {
 		x.tls, x.handshake = new(c.ConnectionState()), time.Since(x.began)
 	}
 	defer x.end()
-	if x.rule = x.listener.Rules[len(x.listener.Rules)-1]; !x.route() {
+	x.rule = x.listener.Rules[len(x.listener.Rules)-1]
+	if !x.route() {
 		return
 	}
 	var server net.Conn
@@ -38,7 +39,8 @@ func (x *exchange) relay(client net.Conn) {
 	}
 	defer server.Close()
 	server.(*conn).port.Store(int32(x.listener.Port))
-	if x.responded = time.Now(); x.backend.ProxyProtocol {
+	x.responded = time.Now()
+	if x.backend.ProxyProtocol {
 		// A failure shows at the next use of the connection.
 		_, _ = fmt.Fprintf(server, "PROXY TCP4 %s %s %d %d\r\n", x.client.Addr(), x.node.Addr(), x.client.Port(),
 			x.node.Port())

@@ -61,7 +61,8 @@ func (p *Proxy) ensureTarget(to *target, t *table, g *Group, m Member) *target {
 		to.stopChecks()
 		var ctx context.Context
 		ctx, to.stopChecks = context.WithCancel(p.life)
-		if to.checker = c; !c.draining {
+		to.checker = c
+		if !c.draining {
 			p.work.Go(func() { p.checkHealth(ctx, to, c) })
 		}
 	}

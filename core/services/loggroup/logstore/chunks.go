@@ -80,7 +80,8 @@ func unpack(k chunk, b []byte) (events []Event, _ error) {
 		var length int64
 		for _, sum := range [...]*int64{&e.Time, &e.Number, &e.Ingested, &length} {
 			n, size := binary.Varint(b)
-			if *sum += n; size <= 0 || length < 0 || length > int64(len(b)-size) {
+			*sum += n
+			if size <= 0 || length < 0 || length > int64(len(b)-size) {
 				return nil, controlstore.ErrMalformed
 			}
 			b = b[size:]

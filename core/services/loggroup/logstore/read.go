@@ -156,7 +156,8 @@ func (r *reader) start(of Range) Position {
 
 // endBefore ends the page before a range.
 func (r *reader) endBefore(next Range) {
-	if r.Rest = new(r.start(next)); r.Backward {
+	r.Rest = new(r.start(next))
+	if r.Backward {
 		r.From = *r.Rest
 	} else {
 		r.To = *r.Rest

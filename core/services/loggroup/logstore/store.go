@@ -142,7 +142,8 @@ func (s *Store) update(ctx context.Context, g GroupID, plan func(*change) error)
 func (s *Store) charge(c *change) error {
 	counter, limit := accountKey(c.Account), s.quotas.Limit(c.Account, Bytes)
 	s.meter(c, c.grown)
-	if c.batch.Add(counter, c.grown); c.grown < 0 {
+	c.batch.Add(counter, c.grown)
+	if c.grown < 0 {
 		return nil
 	}
 	used, err := controlstore.Counter(c.view, counter)

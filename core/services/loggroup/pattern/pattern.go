@@ -101,7 +101,8 @@ func (p *parser) expect(token string) {
 func (p *parser) word(ends string) (text string) {
 	p.more()
 	n := strings.IndexAny(p.rest+" ", spaces+ends)
-	if text, p.rest = p.rest[:n], p.rest[n:]; n == 0 {
+	text, p.rest = p.rest[:n], p.rest[n:]
+	if n == 0 {
 		p.fail("a word")
 	}
 	return text

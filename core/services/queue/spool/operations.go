@@ -31,7 +31,8 @@ func (tx *transaction) apply(r *Request) *Response {
 	default:
 		out.Outcomes = opt.Map(r.Change, s.change)
 	}
-	if out.Depth = s.Depth; s.hasTimers() {
+	out.Depth = s.Depth
+	if s.hasTimers() {
 		out.Next = time.Duration(max(s.Due-tx.now, 1)) * time.Millisecond
 	}
 	return out
@@ -128,7 +129,8 @@ func (s *spool) retire(m *message, r *Receive) bool {
 	body := s.body(m)
 	s.remove(m)
 	dead := *m
-	if dead.origin = s.ARN; s.FIFO { // as at AWS, only there the retention begins again
+	dead.origin = s.ARN
+	if s.FIFO { // as at AWS, only there the retention begins again
 		dead.Sent = 0
 	}
 	s.tx.open(*r.DeadLetters).add(dead, body, 0)

@@ -155,7 +155,8 @@ func (tx *transaction) open(spec Spec) *spool {
 	if s == nil {
 		s = &spool{tx: tx, earliest: math.MaxInt64}
 		row := tx.get(headPrefix + string(spec.ID))
-		if s.revision = row.Revision; row.Data != nil {
+		s.revision = row.Revision
+		if row.Data != nil {
 			tx.fail(decode(row.Data, &s.head, new(string)))
 			s.stored = s.head
 		} else {

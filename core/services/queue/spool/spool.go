@@ -123,7 +123,8 @@ func (s *spool) lift(m *message) {
 // add adds a message that is in no spool. It gets the next number.
 func (s *spool) add(m message, body []byte, delay time.Duration) {
 	m.Number = s.Numbers.End
-	if s.Numbers.End = m.Number + 1; s.Total() == 0 {
+	s.Numbers.End = m.Number + 1
+	if s.Total() == 0 {
 		s.Numbers.First = m.Number
 	}
 	m.Nonce, m.Size, m.Arrived = rand.Int64(), int64(len(body)+overhead), s.tx.clock.Latest.UnixMilli()

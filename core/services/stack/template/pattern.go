@@ -61,7 +61,8 @@ func compilePattern(text string, steps *int) (*pattern, error) {
 		return nil, err
 	}
 	size := instructions(tree)
-	if *steps += size * instructionSteps; size > maxPatternInstructions || p.exhausted() {
+	*steps += size * instructionSteps
+	if size > maxPatternInstructions || p.exhausted() {
 		return nil, tooLarge
 	}
 	if err := p.takeLookaheads(tree); err != nil {
@@ -114,7 +115,8 @@ func (p *pattern) run(program *syntax.Prog, text []rune, at int) bool {
 	now, next := []uint32{uint32(program.Start)}, []uint32{}
 	for ; at < len(text) && len(now) > 0; at, now, next = at+1, next, now[:0] {
 		for n := 0; n < len(now) && !p.exhausted(); n++ {
-			if *p.steps++; seenAt[now[n]] == at {
+			*p.steps++
+			if seenAt[now[n]] == at {
 				continue
 			}
 			seenAt[now[n]] = at

@@ -87,7 +87,8 @@ func (s *Scope) Condition(name string) (bool, error) {
 	inner := *s // a condition has the same value in every evaluation
 	inner.section, inner.Mask, inner.Used, inner.Lookup = "Conditions", false, nil, nil
 	value, err := inner.truth(expression)
-	if s.left = inner.left; err != nil {
+	s.left = inner.left
+	if err != nil {
 		delete(s.conditions, name)
 		return false, err
 	}
@@ -178,7 +179,8 @@ func (s *Scope) reference(name, attribute string) (any, error) {
 		s.Used(name, attribute)
 	}
 	if v, ok := s.Values[name]; ok && attribute == "" {
-		if s.readSecret = s.readSecret || s.Secret(name); s.Mask && s.Secret(name) {
+		s.readSecret = s.readSecret || s.Secret(name)
+		if s.Mask && s.Secret(name) {
 			return Hidden, nil
 		}
 		return v, nil

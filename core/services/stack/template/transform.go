@@ -25,7 +25,8 @@ func (t *Template) Transforms() (names []string, problems []Problem) {
 		}
 		for _, transform := range List(v) {
 			name := transformName(transform)
-			if names = append(names, name); name != LanguageExtensions && name != Include &&
+			names = append(names, name)
+			if name != LanguageExtensions && name != Include &&
 				len(problems) <= maxProblems {
 				problems = append(problems, Problem{slices.Clone(path),
 					"the transform " + errs.Clip(name) + " is not supported: SAM and macros need Lambda"})
@@ -47,7 +48,8 @@ func transformName(transform any) string {
 // the object at a URL of S3. The other functions of AWS::LanguageExtensions need no transform here.
 func (s *Scope) Expand(read func(url string) (string, error)) (*Template, error) {
 	root := maps.Clone(s.Root)
-	if delete(root, "Transform"); s.Root["Transform"] != nil {
+	delete(root, "Transform")
+	if s.Root["Transform"] != nil {
 		root["Fn::Transform"] = append(slices.Clone(List(s.Root["Transform"])), List(root["Fn::Transform"])...)
 	}
 	e := expander{scope: NewScope(s.Template, s.Values), read: read, left: maxExpanded}
@@ -135,7 +137,8 @@ func (e *expander) expand(v any, variables map[string]string, depth int) (any, e
 				return part, nil
 			}
 			want := len(out) + len(members)
-			if maps.Copy(out, members); !ok || len(out) != want {
+			maps.Copy(out, members)
+			if !ok || len(out) != want {
 				return nil, formatError("%s must make an object whose keys are unique.", errs.Clip(name))
 			}
 		}

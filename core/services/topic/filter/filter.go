@@ -174,7 +174,8 @@ func nestAll(value any, depth int) {
 			nestAll(item, depth)
 		}
 	case object:
-		if nest(v); depth < maxDepth {
+		nest(v)
+		if depth < maxDepth {
 			for _, member := range v {
 				nestAll(member, depth+1)
 			}

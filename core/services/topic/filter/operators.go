@@ -77,7 +77,8 @@ func parseOperator(name string, operand any) (test, error) {
 	}
 	return func(value any, steps *int) bool {
 		s, ok := value.(string)
-		if *steps -= len(text); name == "wildcard" || name == "cidr" {
+		*steps -= len(text)
+		if name == "wildcard" || name == "cidr" {
 			*steps -= len(s)
 		}
 		return ok && matches(s, text)

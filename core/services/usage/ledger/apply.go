@@ -129,7 +129,8 @@ func (t *tx) addReading(r *meter.Reading, at int64) {
 }
 
 func (t *tx) setOutages(host string, times outages) {
-	if t.lost[host] = times; len(times) == 0 {
+	t.lost[host] = times
+	if len(times) == 0 {
 		t.set([]byte(outagePrefix+host), nil)
 	} else {
 		t.set([]byte(outagePrefix+host), &times)

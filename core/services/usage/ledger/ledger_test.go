@@ -97,7 +97,8 @@ func TestUsageEqualsAModelWhateverCommitsFailOrOverlap(t *testing.T) {
 			case 2:
 				change[key] = nil
 			case 3:
-				if change["row."+host] = nil; m.rows["row."+host] == nil {
+				change["row."+host] = nil
+				if m.rows["row."+host] == nil {
 					change["row."+host] = &meter.Reading{Host: host}
 				}
 			case 4, 5:
@@ -115,7 +116,8 @@ func TestUsageEqualsAModelWhateverCommitsFailOrOverlap(t *testing.T) {
 			default:
 				_ = w.ledger.Maintain(t.Context(), w.now, 2)
 			}
-			if maps.Copy(m.rows, change); len(change) > 0 {
+			maps.Copy(m.rows, change)
+			if len(change) > 0 {
 				w.set(change)
 			}
 			next := w.now + 1 + random.Int64N([]int64{2, 100, hour, 3 * hour}[random.IntN(4)])

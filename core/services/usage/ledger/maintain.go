@@ -77,7 +77,8 @@ func (p *pass) fold(ctx context.Context, before int64) error {
 	err := p.rewrite(ctx, months, func(t *tx, it kv.Iterator) (err error) {
 		if day := dayOfSheet(it.Key()); t.head.Folded <= day && day < before {
 			s := new(sheet)
-			if err = schema.Decode(it.Value(), s); s.fold() {
+			err = schema.Decode(it.Value(), s)
+			if s.fold() {
 				t.set(it.Key(), s)
 			}
 		}
@@ -124,7 +125,8 @@ func (l *Ledger) Rewind(ctx context.Context) (wasAhead bool, _ error) {
 				}
 			}
 		}
-		if t.set(it.Key(), nil); kept.Lines != nil {
+		t.set(it.Key(), nil)
+		if kept.Lines != nil {
 			t.set(it.Key(), kept)
 		}
 		return err
@@ -145,7 +147,8 @@ func (l *Ledger) Rewind(ctx context.Context) (wasAhead bool, _ error) {
 	return true, p.commit(ctx, func(t *tx) error {
 		for host, times := range t.lost {
 			for i, o := range times {
-				if times[i].From = min(o.From, now); o.To != math.MaxInt64 {
+				times[i].From = min(o.From, now)
+				if o.To != math.MaxInt64 {
 					times[i].To = min(o.To, now)
 				}
 			}

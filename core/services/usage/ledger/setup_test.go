@@ -77,7 +77,8 @@ func (w *world) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Res
 func batchOf(rows map[string]*meter.Reading) *kv.Batch {
 	b := new(kv.Batch)
 	for key, r := range rows {
-		if value, _ := json.Marshal(r); r == nil {
+		value, _ := json.Marshal(r)
+		if r == nil {
 			b.Delete([]byte(key))
 		} else {
 			b.Put([]byte(key), value)

@@ -97,7 +97,8 @@ func (p *pass) surveyRows(ctx context.Context, m meter.Meter, from []byte) (next
 	bounds.Lower, bounds.Upper = append([]byte(readingPrefix), from...), append([]byte(readingPrefix), bounds.Upper...)
 	err = p.rewrite(ctx, bounds, func(_ *tx, it kv.Iterator) error {
 		key := string(it.Key()[len(readingPrefix):])
-		if known[key] = bytes.Clone(it.Value()); rows[key].Revision == 0 {
+		known[key] = bytes.Clone(it.Value())
+		if rows[key].Revision == 0 {
 			rows[key] = kv.Value{}
 		}
 		return nil
@@ -199,7 +200,8 @@ func (p *pass) subtractStock(ctx context.Context, r meter.Resource, stock *meter
 			clear(s.Levels)
 			return err
 		}
-		if s.addLevel(stock.Type, -total); stock.Count == nil {
+		s.addLevel(stock.Type, -total)
+		if stock.Count == nil {
 			return nil
 		}
 		return count(v)
@@ -217,7 +219,8 @@ func (p *pass) subtractStock(ctx context.Context, r meter.Resource, stock *meter
 // addsUpTo reports whether the levels are a possible division of a total.
 func (s *state) addsUpTo(total int64) bool {
 	for _, n := range s.Levels {
-		if total -= n; n < 0 {
+		total -= n
+		if n < 0 {
 			return false
 		}
 	}

@@ -156,8 +156,11 @@ func load[T any, P interface {
 }](t *tx, key []byte) (record P, exists bool) {
 	if changed, ok := t.rows[string(key)]; ok && changed != nil {
 		return changed.(P), true
-	} else if record = new(T); ok {
-		return record, false
+	} else {
+		record = new(T)
+		if ok {
+			return record, false
+		}
 	}
 	revision, err := get(t.view, key, record)
 	t.err = cmp.Or(t.err, err)

@@ -114,7 +114,8 @@ func (c Catalog) parseMember(l *List, key, value *yaml.Node) error {
 		}
 	case "from":
 		day, err := time.Parse(time.DateOnly, value.Value)
-		if l.From, l.FromLine = value.Value, value.Line; err != nil || day.Unix() < 0 {
+		l.From, l.FromLine = value.Value, value.Line
+		if err != nil || day.Unix() < 0 {
 			return invalid(value, "%q is no date of the form 2027-01-31", errs.Clip(value.Value))
 		}
 	case "prices":
