@@ -17,7 +17,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 	"github.com/aws/aws-sdk-go-v2/service/iam"
 
-	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
@@ -33,10 +32,10 @@ type diskClient struct {
 	iam    *iam.Client
 }
 
-func (p *pair) disks(s *harness.Server, k accessKey) *diskClient {
+func (p *pair[S]) disks(s S, k accessKey) *diskClient {
 	c := k.config(s)
 	return &diskClient{
-		ec2.NewFromConfig(c), p.t, s.Region, ebs.NewFromConfig(c), dlm.NewFromConfig(c), iam.NewFromConfig(c),
+		ec2.NewFromConfig(c), p.t, s.Target().Region, ebs.NewFromConfig(c), dlm.NewFromConfig(c), iam.NewFromConfig(c),
 	}
 }
 

@@ -62,7 +62,7 @@ func TestDrillForRepositories(t *testing.T) {
 	backUp(p.a, "monday")
 	p.awaitReplicas()
 	p.awaitListing(p.b, key, "")
-	p.destroyA()
+	p.destroy(p.a)
 
 	p.cli(p.b, "region", "home", p.account)
 	restore(p.b, "monday")

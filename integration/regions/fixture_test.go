@@ -12,62 +12,101 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 
+	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // pair is the regions site-a and site-b, which share an account whose home is site-a.
-type pair struct {
+type pair[S cloudtest.Server] struct {
 	t       testing.TB
-	a, b    *harness.Server
+	a, b    S
 	link    *link
 	account string
 	root    accessKey // of the account
 
-	flags     func(region string) []string
-	addresses map[*harness.Server]string // by which the other region reaches a server
+	// start starts an empty region, whose operator has a secret of its own.
+	start     func(region string) S
+	destroy   func(S)           // stops a server abruptly and for good
+	addresses map[string]string // by which the other region reaches a region
 }
+
+type (
+	processPair = pair[*harness.Server] // for tests with kill -9, guests or external programs
+	virtualPair = pair[*cloudtest.Node]
+)
 
 type accessKey struct{ AccessKey, SecretKey string }
 
-// startPair starts both regions with the same further flags, and pairs them.
-func startPair(t testing.TB, flags ...string) *pair {
+// startPair starts both regions as processes with the same further flags, and pairs them.
+func startPair(t testing.TB, flags ...string) *processPair {
 	return startPairWith(t, func(string) []string { return flags })
 }
 
 // startPairWith is like startPair, with flags for each region.
-func startPairWith(t testing.TB, flags func(region string) []string) *pair {
+func startPairWith(t testing.TB, flags func(region string) []string) *processPair {
 	p := startUnpaired(t, flags)
 	p.join(p.a, p.b)
 	return p
 }
 
-func startUnpaired(t testing.TB, flags func(region string) []string) *pair {
-	p := &pair{t: t, link: new(link), flags: flags, addresses: map[*harness.Server]string{}}
-	p.a, p.b = p.start("site-a"), p.start("site-b")
-	p.account, p.root = p.createAccount(p.a, "acme")
+// startUnpaired starts two processes, which a test may leave killed.
+func startUnpaired(t testing.TB, flags func(region string) []string) *processPair {
+	p := &processPair{t: t, link: new(link)}
+	p.start = func(name string) *harness.Server {
+		listen := fmt.Sprint("127.0.0.1:", testutil.MustGet(testutil.FreePort())(t))
+		s := harness.Start(t, harness.Options{
+			Alone: true, MayDie: true, SecretKey: rand.Text(),
+			Args: slices.Concat([]string{"--region", name, "--region-listen", listen}, flags(name)),
+		})
+		s.Region, p.addresses[name] = name, p.link.proxy(t, listen)
+		return s
+	}
+	p.destroy = func(s *harness.Server) {
+		s.Kill()
+		testutil.Must(t, os.RemoveAll(s.Data[0]))
+	}
+	p.startRegions()
 	return p
 }
 
-// start starts an empty region, whose operator has a secret of its own. A test may leave the server killed.
-func (p *pair) start(name string) *harness.Server {
-	t := p.t
-	listen := fmt.Sprint("127.0.0.1:", testutil.MustGet(testutil.FreePort())(t))
-	s := harness.Start(t, harness.Options{
-		Alone: true, MayDie: true, SecretKey: rand.Text(),
-		Args: slices.Concat([]string{"--region", name, "--region-listen", listen}, p.flags(name)),
+// inVirtualTime runs a test with two paired regions, in parallel with other tests.
+func inVirtualTime(t *testing.T, test func(*testing.T, *virtualPair), flags ...string) {
+	unpairedInVirtualTime(t, func(t *testing.T, p *virtualPair) {
+		p.join(p.a, p.b)
+		test(t, p)
+	}, flags...)
+}
+
+func unpairedInVirtualTime(t *testing.T, test func(*testing.T, *virtualPair), flags ...string) {
+	t.Parallel()
+	cloudtest.Run(t, func(t *testing.T, c *cloudtest.Cloud) {
+		p := &virtualPair{t: t, link: &link{network: platform.Network{Virtual: c.Client}}}
+		p.start = func(name string) *cloudtest.Node {
+			n := c.Start(cloudtest.RegionFlags(name, flags...)...)
+			p.addresses[name] = p.link.proxy(t, n.RegionAddress())
+			return n
+		}
+		p.destroy = func(n *cloudtest.Node) { testutil.Must(t, n.Abort()) }
+		p.startRegions()
+		test(t, p)
 	})
-	s.Region, p.addresses[s] = name, p.link.proxy(t, listen)
-	return s
+}
+
+func (p *pair[S]) startRegions() {
+	p.addresses = map[string]string{}
+	p.a, p.b = p.start("site-a"), p.start("site-b")
+	p.account, p.root = p.createAccount(p.a, "acme")
 }
 
 // cli runs a command of the operator, which must succeed.
-func (p *pair) cli(s *harness.Server, args ...string) string {
+func (p *pair[S]) cli(s S, args ...string) string {
 	p.t.Helper()
 	return strings.TrimSpace(testutil.MustGet(s.CLI(args...))(p.t))
 }
 
-func (p *pair) createAccount(s *harness.Server, name string) (id string, root accessKey) {
+func (p *pair[S]) createAccount(s S, name string) (id string, root accessKey) {
 	var made struct {
 		Account string
 		accessKey
@@ -76,31 +115,26 @@ func (p *pair) createAccount(s *harness.Server, name string) (id string, root ac
 	return made.Account, made.accessKey
 }
 
-func (p *pair) join(home, other *harness.Server) {
-	token := p.cli(home, "region", "token", "--address", p.addresses[home], "--account", p.account)
-	p.cli(other, "region", "pair", token, "--address", p.addresses[other])
-}
-
-// destroyA kills site-a, and deletes its data.
-func (p *pair) destroyA() {
-	p.a.Kill()
-	testutil.Must(p.t, os.RemoveAll(p.a.Data[0]))
+func (p *pair[S]) join(home, other S) {
+	token := p.cli(home, "region", "token", "--address", p.addresses[home.Target().Region], "--account", p.account)
+	p.cli(other, "region", "pair", token, "--address", p.addresses[other.Target().Region])
 }
 
 // replaceA destroys site-a, and pairs site-b with an empty region of that name. The account's home is then site-b.
-func (p *pair) replaceA() {
-	p.destroyA()
+func (p *pair[S]) replaceA() {
+	p.destroy(p.a)
 	p.a = p.start("site-a")
 	p.cli(p.b, "region", "cut")
 	p.join(p.b, p.a)
 }
 
 // config returns the settings for clients of the shared account's root.
-func (p *pair) config(s *harness.Server) aws.Config { return p.root.config(s) }
+func (p *pair[S]) config(s S) aws.Config { return p.root.config(s) }
 
-func (k accessKey) config(s *harness.Server) aws.Config {
+func (k accessKey) config(s cloudtest.Server) aws.Config {
+	to := s.Target()
 	return aws.Config{
-		Region: s.Region, BaseEndpoint: &s.Endpoint,
+		Region: to.Region, BaseEndpoint: &to.Endpoint, HTTPClient: cloudtest.HTTPClient(to),
 		Credentials: credentials.NewStaticCredentialsProvider(k.AccessKey, k.SecretKey, ""),
 	}
 }

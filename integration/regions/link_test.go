@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // link is the network between two sites: TCP proxies that can delay and cut. The zero value passes all at once.
 type link struct {
+	network      platform.Network
 	delay, bytes atomic.Int64
 	cut          atomic.Bool
 	conns        sync.Map // of net.Conn
@@ -37,7 +39,7 @@ func (l *link) Restore() { l.cut.Store(false) }
 
 // proxy returns an address that leads to target over the link.
 func (l *link) proxy(t testing.TB, target string) string {
-	listener := testutil.MustGet(net.Listen("tcp", "127.0.0.1:0"))(t)
+	listener := testutil.MustGet(l.network.Listen(t.Context(), "tcp", "127.0.0.1:0"))(t)
 	context.AfterFunc(t.Context(), func() { listener.Close() })
 	go func() {
 		for {
@@ -58,7 +60,7 @@ func (l *link) connect(client net.Conn, target string) {
 	if l.cut.Load() {
 		return
 	}
-	if server, err := net.Dial("tcp", target); err == nil {
+	if server, err := l.network.DialTCP(context.Background(), target); err == nil {
 		go l.forward(server, client)
 		l.forward(client, server)
 	}

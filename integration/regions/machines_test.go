@@ -104,7 +104,7 @@ func writerInput(image *string, hookCases string) ec2.RunInstancesInput {
 }
 
 // launchWriter launches the tiny image with an encrypted second volume, which has Debian's qemu-ga.
-func (p *pair) launchWriter(hookCases string) string {
+func (p *pair[S]) launchWriter(hookCases string) string {
 	t, a, cache := p.t, p.disks(p.a, p.root), testutil.MustGet(testutil.Cache())(p.t)
 	image := p.cli(p.a, "image", "tiny", "--force",
 		"--dir", filepath.Join(cache, "tiny"), "--cmdline", harness.QuickBoot)
@@ -182,7 +182,7 @@ func TestDrillForMachines(t *testing.T) {
 	a.awaitSnapshots(2, runFilter, "2", frozenFilter, "true")
 	t.Logf("the first copy has sent %d KiB, and the second %d KiB", first>>10, (p.link.Bytes()-first)>>10)
 
-	p.destroyA()
+	p.destroy(p.a)
 	hosts["site-a"].destroy()
 	b.wantClean(last)
 	guest = b.launch(writerInput(last.ImageId, ""))

@@ -11,12 +11,13 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 
+	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // createUser creates a user with a policy of AWS, and returns the user's key.
-func (p *pair) createUser(s *harness.Server, name, policy string) accessKey {
+func (p *pair[S]) createUser(s S, name, policy string) accessKey {
 	t, ctx, c := p.t, p.t.Context(), iam.NewFromConfig(p.config(s))
 	testutil.MustGet(c.CreateUser(ctx, &iam.CreateUserInput{UserName: &name}))(t)
 	testutil.MustGet(c.AttachUserPolicy(ctx, &iam.AttachUserPolicyInput{
@@ -27,10 +28,10 @@ func (p *pair) createUser(s *harness.Server, name, policy string) accessKey {
 }
 
 // awaitListing waits until ListBuckets with a key has an error code, or succeeds if the code is empty.
-func (p *pair) awaitListing(s *harness.Server, k accessKey, code string) {
+func (p *pair[S]) awaitListing(s S, k accessKey, code string) {
 	p.t.Helper()
 	c := s3.NewFromConfig(k.config(s))
-	testutil.EventuallySucceeds(p.t, "ListBuckets in "+s.Region, func() error {
+	testutil.EventuallySucceeds(p.t, "ListBuckets in "+s.Target().Region, func() error {
 		if _, err := c.ListBuckets(p.t.Context(), nil); (err == nil) != (code == "") ||
 			err != nil && testutil.ErrorCode(err) != code {
 			return fmt.Errorf("got %w, want the code %q", err, code)
@@ -40,14 +41,14 @@ func (p *pair) awaitListing(s *harness.Server, k accessKey, code string) {
 }
 
 // refuses runs a command of the operator, which must fail with a text.
-func (p *pair) refuses(s *harness.Server, want string, args ...string) {
+func (p *pair[S]) refuses(s S, want string, args ...string) {
 	p.t.Helper()
 	if out, err := s.CLI(args...); err == nil || !strings.Contains(out, want) {
-		p.t.Errorf("%s in %s printed %q, want a refusal with %q", args[:2], s.Region, out, want)
+		p.t.Errorf("%s in %s printed %q, want a refusal with %q", args[:2], s.Target().Region, out, want)
 	}
 }
 
-func operatorOf(s *harness.Server) accessKey { return accessKey{s.AccessKey, s.SecretKey} }
+func operatorOf(s cloudtest.Server) accessKey { return accessKey{s.Target().Access, s.Target().Secret} }
 
 func TestIdentitiesFollowTheirHome(t *testing.T) {
 	t.Parallel()
@@ -58,7 +59,7 @@ func TestIdentitiesFollowTheirHome(t *testing.T) {
 			got = append(got, *r.RegionName, *r.Endpoint)
 		}
 		if want := []string{"site-a", p.a.Host, "site-b", p.b.Host}; fmt.Sprint(got) != fmt.Sprint(want) {
-			t.Errorf("DescribeRegions in %s = %v, want %v", s.Region, got, want)
+			t.Errorf("DescribeRegions in %s = %v, want %v", s.Target().Region, got, want)
 		}
 	}
 	ann := p.createUser(p.a, "ann", "AmazonS3ReadOnlyAccess")
@@ -71,7 +72,7 @@ func TestIdentitiesFollowTheirHome(t *testing.T) {
 		t.Helper()
 		_, err := iam.NewFromConfig(p.config(s)).CreateUser(ctx, &iam.CreateUserInput{UserName: new("lost")})
 		if !strings.Contains(fmt.Sprint(err), "at the endpoint of "+home) {
-			t.Errorf("CreateUser in %s: %v, want a refusal that names %s", s.Region, err, home)
+			t.Errorf("CreateUser in %s: %v, want a refusal that names %s", s.Target().Region, err, home)
 		}
 	}
 	follows(p.b, "site-a")
@@ -106,8 +107,10 @@ func TestIdentitiesFollowTheirHome(t *testing.T) {
 }
 
 func TestPairingRefusesWhatWouldLoseOrLeak(t *testing.T) {
-	t.Parallel()
-	p := startUnpaired(t, func(string) []string { return nil })
+	unpairedInVirtualTime(t, testPairingRefusesWhatWouldLoseOrLeak)
+}
+
+func testPairingRefusesWhatWouldLoseOrLeak(t *testing.T, p *virtualPair) {
 	operator := testutil.MustGet(sts.NewFromConfig(operatorOf(p.a).config(p.a)).GetCallerIdentity(t.Context(), nil))(t)
 	p.refuses(p.a, "never shared", "region", "token", "--account", *operator.Account)
 	replaced := p.cli(p.a, "region", "token")

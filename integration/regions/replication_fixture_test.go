@@ -16,7 +16,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
-	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
@@ -82,14 +81,14 @@ func (b siteBucket) tryReplicateTo(destination string, role *string) error {
 }
 
 // mirroredBuckets returns a bucket with Object Lock in each region, with rules in both directions.
-func (p *pair) mirroredBuckets() (a, b siteBucket) {
+func (p *pair[S]) mirroredBuckets() (a, b siteBucket) {
 	a, b = newSiteBucket(p.t, p.config(p.a)).withLock(), newSiteBucket(p.t, p.config(p.b)).withLock()
 	role := p.sharedReplicationRole()
 	testutil.Must(p.t, errors.Join(a.tryReplicateTo("data", role), b.tryReplicateTo("data", role)))
 	return a, b
 }
 
-func (p *pair) sharedReplicationRole() *string {
+func (p *pair[S]) sharedReplicationRole() *string {
 	role, name := newReplicationRole(p.t, p.config(p.a)), new("replication")
 	testutil.EventuallySucceeds(p.t, "the role does not follow", func() error {
 		_, err := iam.NewFromConfig(p.config(p.b)).GetRolePolicy(p.t.Context(),
@@ -212,18 +211,18 @@ func (b siteBucket) wantSame(other siteBucket, exact bool) []string {
 }
 
 // awaitBacklog waits until the status of replication has a text.
-func (p *pair) awaitBacklog(s *harness.Server, want string) {
+func (p *pair[S]) awaitBacklog(s S, want string) {
 	p.t.Helper()
 	testutil.Must(p.t, testutil.Poll(2*time.Minute, func() error {
 		if got := p.cli(s, "admin", "replication", "status"); !strings.Contains(got, want) {
 			time.Sleep(100 * time.Millisecond)
-			return fmt.Errorf("the replication of %s is %q, want %q", s.Region, got, want)
+			return fmt.Errorf("the replication of %s is %q, want %q", s.Target().Region, got, want)
 		}
 		return nil
 	}))
 }
 
-func (p *pair) awaitReplicas() {
+func (p *pair[S]) awaitReplicas() {
 	p.t.Helper()
 	p.awaitBacklog(p.a, "Nothing waits")
 	p.awaitBacklog(p.b, "Nothing waits")

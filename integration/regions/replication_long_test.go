@@ -18,10 +18,12 @@ import (
 )
 
 func TestPeerThatIsDownShowsInStatusAndMetrics(t *testing.T) {
-	t.Parallel()
-	p := startPair(t)
+	inVirtualTime(t, testPeerThatIsDownShowsInStatusAndMetrics)
+}
+
+func testPeerThatIsDownShowsInStatusAndMetrics(t *testing.T, p *virtualPair) {
 	a, _ := p.mirroredBuckets()
-	p.b.Kill()
+	p.destroy(p.b)
 	a.put("k", "12345", s3.PutObjectInput{})
 	c := cloudwatch.NewFromConfig(p.config(p.a))
 	for name, want := range map[string]float64{
@@ -46,8 +48,8 @@ func TestPeerThatIsDownShowsInStatusAndMetrics(t *testing.T) {
 			return nil
 		}))
 	}
-	if got, err := p.a.Metric("aureole_replication_pending"); got != 1 {
-		t.Errorf("aureole_replication_pending = %v, %v, want 1", got, err)
+	if got := testutil.MustGet(p.a.Metrics())(t)["aureole_replication_pending"]; got != 1 {
+		t.Errorf("aureole_replication_pending = %v, want 1", got)
 	}
 }
 

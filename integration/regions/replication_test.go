@@ -9,13 +9,14 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestReplicaEqualsItsOriginalAndFillsAnEmptyRegion(t *testing.T) {
-	t.Parallel()
-	p := startPair(t)
+	inVirtualTime(t, testReplicaEqualsItsOriginalAndFillsAnEmptyRegion)
+}
+
+func testReplicaEqualsItsOriginalAndFillsAnEmptyRegion(t *testing.T, p *virtualPair) {
 	a, b, role := newSiteBucket(t, p.config(p.a)), newSiteBucket(t, p.config(p.b)), p.sharedReplicationRole()
 	a.put("old", "the null version", s3.PutObjectInput{})
 	a.withLock().put("old", "older than the rule", s3.PutObjectInput{})
@@ -126,7 +127,7 @@ func TestBacklogAndFailuresOfReplicationShowUntilTheyEnd(t *testing.T) {
 	}
 }
 
-func (p *pair) putTarget(s *harness.Server, url, region string, k accessKey, flags ...string) {
+func (p *pair[S]) putTarget(s S, url, region string, k accessKey, flags ...string) {
 	p.cli(s, append([]string{
 		"admin", "target", "put", "far", "--kind", "s3", "--url", url, "--bucket", "data", "--region", region,
 		"--access-key", k.AccessKey, "--secret", k.SecretKey,
@@ -134,8 +135,10 @@ func (p *pair) putTarget(s *harness.Server, url, region string, k accessKey, fla
 }
 
 func TestTargetsInBothDirectionsGetLocksAndDoNotLoop(t *testing.T) {
-	t.Parallel()
-	p := startUnpaired(t, func(string) []string { return nil })
+	unpairedInVirtualTime(t, testTargetsInBothDirectionsGetLocksAndDoNotLoop)
+}
+
+func testTargetsInBothDirectionsGetLocksAndDoNotLoop(t *testing.T, p *virtualPair) {
 	inA, inB := operatorOf(p.a).config(p.a), operatorOf(p.b).config(p.b)
 	a, b := newSiteBucket(t, inA).withLock(), newSiteBucket(t, inB).withLock()
 	p.putTarget(p.b, p.a.Endpoint, "site-a", operatorOf(p.a))
@@ -156,7 +159,7 @@ func TestTargetsInBothDirectionsGetLocksAndDoNotLoop(t *testing.T) {
 }
 
 // exerciseTarget makes b the target of a, which is the operator's bucket in site-a.
-func (p *pair) exerciseTarget(a, b siteBucket, key accessKey) {
+func (p *pair[S]) exerciseTarget(a, b siteBucket, key accessKey) {
 	t, url, region := p.t, *b.Options().BaseEndpoint, b.Options().Region
 	a.put("old", "1", s3.PutObjectInput{})
 	a.put("old", "2", s3.PutObjectInput{})

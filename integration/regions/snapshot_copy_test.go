@@ -60,8 +60,12 @@ func TestSnapshotCopySendsOnlyChangedBlocks(t *testing.T) {
 }
 
 func TestSnapshotCopyNeedsTheRightsOfBothRegionsAndTheQuota(t *testing.T) {
-	t.Parallel()
-	p, ctx := startPair(t, "--hypervisor", "off", "--quota", "snapshot-bytes=4MiB"), t.Context()
+	inVirtualTime(t, testSnapshotCopyNeedsTheRightsOfBothRegionsAndTheQuota,
+		"--hypervisor", "off", "--quota", "snapshot-bytes=4MiB")
+}
+
+func testSnapshotCopyNeedsTheRightsOfBothRegionsAndTheQuota(t *testing.T, p *virtualPair) {
+	ctx := t.Context()
 	a, b := p.disks(p.a, p.root), p.disks(p.b, p.root)
 	id := a.write(1, "", false, randomBlocks(1, 5, 1))
 	key := p.createUser(p.a, "ann", "AmazonS3ReadOnlyAccess")

@@ -109,7 +109,7 @@ func TestSnapshotRetentionOverDays(t *testing.T) {
 	b.awaitSnapshots(2)
 	a.awaitSnapshots(1)
 
-	p.destroyA()
+	p.destroy(p.a)
 	pass(100*time.Hour, p.b)
 	b.awaitSnapshots(0, runFilter, "2")
 	b.awaitSnapshots(1, runFilter, "3")

@@ -110,8 +110,10 @@ func TestPolicyKeepsABacklogAndLocksItsCopies(t *testing.T) {
 }
 
 func TestPoliciesForInstances(t *testing.T) {
-	t.Parallel()
-	p := startPair(t, "--hypervisor", "test")
+	inVirtualTime(t, testPoliciesForInstances)
+}
+
+func testPoliciesForInstances(t *testing.T, p *virtualPair) {
 	a, b := p.disks(p.a, p.root), p.disks(p.b, p.root)
 	const consent = "aureole:freeze-file-systems"
 	role, disk := a.createRole(), &types.EbsBlockDevice{VolumeSize: new(int32(1))}

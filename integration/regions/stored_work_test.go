@@ -8,13 +8,16 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestRecoverySuspendsAnIntrudersStack(t *testing.T) {
-	t.Parallel()
-	p := startPair(t)
+	inVirtualTime(t, testRecoverySuspendsAnIntrudersStack)
+}
+
+func testRecoverySuspendsAnIntrudersStack(t *testing.T, p *virtualPair) {
 	root := &tenant.Client{Target: p.b.Target()}
 	root.Target.Access, root.Target.Secret = p.root.AccessKey, p.root.SecretKey
 	defer root.Close()
@@ -48,7 +51,7 @@ func TestRecoverySuspendsAnIntrudersStack(t *testing.T) {
 	path := testutil.MustGet(url.Parse(handle))(t).Path // its host is an address for guests
 	signal := testutil.MustGet(http.NewRequest("PUT", p.b.Endpoint+path,
 		strings.NewReader(`{"Status":"SUCCESS","UniqueId":"a"}`)))(t)
-	response := testutil.MustGet(http.DefaultClient.Do(signal))(t)
+	response := testutil.MustGet(cloudtest.HTTPClient(root.Target).Do(signal))(t)
 	response.Body.Close()
 	if response.StatusCode != http.StatusOK {
 		t.Fatalf("the signal to %s got %s, want success", path, response.Status)

@@ -16,19 +16,20 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 
+	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/integration/tenant"
 	"github.com/aureole-cloud/aureole/integration/testutil"
-	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
 // TestStolenKeysDestroyNothingThatIsLocked attacks site-b with all keys of site-a. Then its operator recovers alone.
 func TestStolenKeysDestroyNothingThatIsLocked(t *testing.T) {
-	t.Parallel()
-	p, ctx, bucket := startPair(t), t.Context(), new("vault")
+	inVirtualTime(t, testStolenKeysDestroyNothingThatIsLocked)
+}
+
+func testStolenKeysDestroyNothingThatIsLocked(t *testing.T, p *virtualPair) {
+	ctx, bucket := t.Context(), new("vault")
 	store := s3.NewFromConfig(p.config(p.b))
-	root := tenant.Client{Target: wire.Target{
-		Endpoint: p.b.Endpoint, Region: p.b.Region, Access: p.root.AccessKey, Secret: p.root.SecretKey,
-	}}
+	root := p.b.ClientOf(cloudtest.Account{AccessKey: p.root.AccessKey, SecretKey: p.root.SecretKey})
 	defer root.Close()
 	keyPolicy := `{"Statement":[{"Effect":"Allow","Principal":{"AWS":"` + p.account +
 		`"},"Action":"kms:*","Resource":"*"}]}`
