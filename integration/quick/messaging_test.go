@@ -11,7 +11,8 @@ import (
 type queue struct{ url, arn string }
 
 func (c *client) createQueue(name, attributes string, args ...any) queue {
-	created := c.must(api("sqs:CreateQueue", `{"QueueName":%q,"Attributes":{%s}}`, name, fmt.Sprintf(attributes, args...)))
+	created := c.must(api("sqs:CreateQueue", `{"QueueName":%q,"Attributes":{%s}}`, name,
+		fmt.Sprintf(attributes, args...)))
 	return queue{created.Text("QueueUrl"), "arn:aws:sqs:us-east-1:" + c.accountID() + ":" + name}
 }
 

@@ -70,7 +70,8 @@ func secretKeepsPreviousVersionAndIsRestored(c *client) {
 	c.wantError(get, "InvalidRequestException")
 	c.must(api("secretsmanager:RestoreSecret", `{"SecretId":"db"}`))
 	c.want(get, "SecretString", "new")
-	c.want(api("secretsmanager:GetSecretValue", `{"SecretId":"db","VersionStage":"AWSPREVIOUS"}`), "SecretString", "old")
+	c.want(api("secretsmanager:GetSecretValue", `{"SecretId":"db","VersionStage":"AWSPREVIOUS"}`),
+		"SecretString", "old")
 }
 
 func secureParameterSurvivesKeyRotation(c *client) {

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -15,7 +16,6 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/testutil"
-	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
 // pair is the regions site-a and site-b, which share an account whose home is site-a.
@@ -53,7 +53,7 @@ func startPairWith(t testing.TB, flags func(region string) []string) *processPai
 
 // startUnpaired starts two processes, which a test may leave killed.
 func startUnpaired(t testing.TB, flags func(region string) []string) *processPair {
-	p := &processPair{t: t, link: new(link)}
+	p := &processPair{t: t, link: &link{listen: new(net.ListenConfig).Listen, dial: new(net.Dialer).DialContext}}
 	p.start = func(name string) *harness.Server {
 		listen := fmt.Sprint("127.0.0.1:", testutil.MustGet(testutil.FreePort())(t))
 		s := harness.Start(t, harness.Options{
@@ -82,7 +82,7 @@ func inVirtualTime(t *testing.T, test func(*testing.T, *virtualPair), flags ...s
 func unpairedInVirtualTime(t *testing.T, test func(*testing.T, *virtualPair), flags ...string) {
 	t.Parallel()
 	cloudtest.Run(t, func(t *testing.T, c *cloudtest.Cloud) {
-		p := &virtualPair{t: t, link: &link{network: platform.Network{Virtual: c.Client}}}
+		p := &virtualPair{t: t, link: &link{listen: c.Client.Listen, dial: c.Client.DialContext}}
 		p.start = func(name string) *cloudtest.Node {
 			n := c.Start(cloudtest.RegionFlags(name, flags...)...)
 			p.addresses[name] = p.link.proxy(t, n.RegionAddress())

@@ -10,12 +10,13 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/integration/testutil"
-	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
-// link is the network between two sites: TCP proxies that can delay and cut. The zero value passes all at once.
+// link is the network between two sites: TCP proxies that can delay and cut. A new link has no delay.
 type link struct {
-	network      platform.Network
+	listen func(ctx context.Context, network, address string) (net.Listener, error)
+	dial   func(ctx context.Context, network, address string) (net.Conn, error)
+
 	delay, bytes atomic.Int64
 	cut          atomic.Bool
 	conns        sync.Map // of net.Conn
@@ -39,7 +40,7 @@ func (l *link) Restore() { l.cut.Store(false) }
 
 // proxy returns an address that leads to target over the link.
 func (l *link) proxy(t testing.TB, target string) string {
-	listener := testutil.MustGet(l.network.Listen(t.Context(), "tcp", "127.0.0.1:0"))(t)
+	listener := testutil.MustGet(l.listen(t.Context(), "tcp", "127.0.0.1:0"))(t)
 	context.AfterFunc(t.Context(), func() { listener.Close() })
 	go func() {
 		for {
@@ -60,7 +61,7 @@ func (l *link) connect(client net.Conn, target string) {
 	if l.cut.Load() {
 		return
 	}
-	if server, err := l.network.DialTCP(context.Background(), target); err == nil {
+	if server, err := l.dial(context.Background(), "tcp", target); err == nil {
 		go l.forward(server, client)
 		l.forward(client, server)
 	}
