@@ -28,7 +28,7 @@ var (
 
 // newWatchdog must be called outside the bubble. stalled gets the stacks of the goroutines that hold up the clock.
 func newWatchdog(stalled func(stacks string)) *watchdog {
-	const interval, confirmations = 3 * time.Second, 4
+	const interval, confirmations = 10 * time.Second, 2
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &watchdog{stop: cancel}
 	go func() {
