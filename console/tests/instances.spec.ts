@@ -100,7 +100,7 @@ test('the wizard launches an instance, whose page shows it until it is terminate
   await tab(ui, 'Storage');
   await expect(ui.row('/dev/sdf')).toContainText('3 GiB');
   await tab(ui, 'Status checks');
-  await expect(ui.region('Status checks')).toContainText(/System \(the host\)\s*ok/);
+  await expect(ui.region('Status checks')).toContainText(/System status check\s*ok/);
   await tab(ui, 'Serial console');
   await ui.act('Connect', ui.region('Serial console'));
   await expect(page.getByRole('alert')).toContainText('is simulated, and has no guest');

@@ -28,7 +28,7 @@ export function Events(of: Of) {
   return (
     <ResourceTable<FilteredLogEvent>
       title="Events"
-      description={`Of ${stream ? `the stream ${stream}` : 'all streams'}, the newest first.`}
+      description={`From ${stream ? `the stream ${stream}` : 'all streams'}, newest first.`}
       filter="Find by a filter pattern"
       rows={(filterPattern, nextToken) =>
         logs(FilterLogEventsCommand, { ...query, filterPattern, nextToken }).map((out) => ({

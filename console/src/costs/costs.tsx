@@ -76,7 +76,7 @@ export function Costs() {
     !!lines?.length && 'The operator has set no prices for this month, so there are only quantities.'
   );
   return (
-    <Page title="Costs" description="What this account has used. Days and months are those of UTC.">
+    <Page title="Costs" description="What this account has used. Dates are in UTC.">
       <Container>
         <Stack>
           <Toolbar total={total}>

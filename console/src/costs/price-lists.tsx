@@ -60,7 +60,7 @@ export function PriceLists() {
   return (
     <Page
       title="Prices"
-      description="A usage type that ends in * stands for all that begin so. What has no price is free."
+      description="A usage type that ends in * matches by prefix. Usage without a price is free."
       actions={data && operator ? [addList(data.at(-1))] : []}
     >
       <Load call={priceLists}>

@@ -16,7 +16,7 @@ import { integer, listed, required, unlessEmpty } from './kind';
 /** Milliseconds between reloads. Fleets and Spot requests launch instances at any time. */
 export const fleetPeriod = 3000;
 
-export const ordinaryCapacity = 'Spot is ordinary capacity here: it is never interrupted, and nothing is billed.';
+export const ordinaryCapacity = 'Spot is ordinary capacity here: it is never interrupted.';
 
 export const newFleet = {
   name: '',

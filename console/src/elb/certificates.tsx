@@ -138,7 +138,7 @@ export function Certificates() {
   return (
     <Page
       title="Certificates"
-      description="A listener takes either kind. Certificates are neither issued nor renewed here."
+      description="Listeners can use ACM or IAM certificates. Certificates are neither issued nor renewed here."
     >
       <ResourceTable
         title="ACM certificates"
