@@ -171,7 +171,7 @@ func (d *delivery) settle(ctx context.Context, m spool.Message) (wait time.Durat
 	n, err := d.render(ctx, m)
 	d.Metrics.NoteRound("topic-messages", err)
 	if err != nil { // for example, its key is disabled
-		d.recordFailure("The message could not be decrypted or signed. Check the topic's KMS key.", outcomeRetried)
+		d.recordFailure(ctx, "The message could not be decrypted or signed. Check its KMS key.", outcomeRetried)
 		return time.Minute, false
 	}
 	if d.to.Pending && n.Token == "" {
@@ -188,14 +188,14 @@ func (d *delivery) settle(ctx context.Context, m spool.Message) (wait time.Durat
 		retry = new(retryPolicy).complete()
 	}
 	if wait, again := retry.delay(int(m.Receives)); again && queue.IsTemporary(err) {
-		d.recordFailure(cause, outcomeRetried)
+		d.recordFailure(ctx, cause, outcomeRetried)
 		return wait, false
 	}
 	outcome := outcomeDropped
 	var r redrive
 	if n.Token == "" && queue.DecodeStrictly(d.to.Settings[redrivePolicy], &r) {
 		if err := d.enqueue(ctx, r.Target, n); queue.IsTemporary(err) {
-			d.recordFailure(cause, outcomeRetried)
+			d.recordFailure(ctx, cause, outcomeRetried)
 			return time.Minute, false
 		} else if err != nil {
 			d.count(d.topic, "NumberOfNotificationsFailedToRedriveToDlq", 1)
@@ -206,7 +206,7 @@ func (d *delivery) settle(ctx context.Context, m spool.Message) (wait time.Durat
 		}
 	}
 	d.count(d.topic, "NumberOfNotificationsFailed", 1)
-	d.recordFailure(cause, outcome)
+	d.recordFailure(ctx, cause, outcome)
 	d.Logger.Debug("a notification was given up", "topic", d.ARN(d.topic.Ref), "message", m.ID, "err", err)
 	return 0, true
 }

@@ -43,7 +43,10 @@ func newFailureLog() failureLog {
 }
 
 // recordFailure remembers a failed attempt, and logs a warning unless it repeats a recent failure.
-func (d *delivery) recordFailure(cause, outcome string) {
+func (d *delivery) recordFailure(ctx context.Context, cause, outcome string) {
+	if outcome == outcomeRetried && errors.Is(ctx.Err(), context.Canceled) {
+		return // the server is shutting down, which says nothing about the subscription
+	}
 	name := d.SubscriptionARN(d.to)
 	current := failure{time: time.Now(), reason: cause + " " + outcome}
 	previous, _ := d.failures.last.Peek(name)
