@@ -248,7 +248,7 @@ test('the AWS CLI gets keys only with consent', async ({ ui, page, server }) => 
   const local = request('same-device', callback);
   await page.goto(`${server.endpoint}/v1/authorize?${local}`);
   await signInWithKey(ui, server.root);
-  await expect(page.getByRole('main')).toContainText(/asks for all rights of arn:aws:iam::\d+:root/);
+  await expect(page.getByRole('main')).toContainText(/asks for all permissions of arn:aws:iam::\d+:root/);
   await ui.inspect('consent');
   await ui.act('Deny');
   await expect(page).toHaveURL(`${callback}?error=access_denied&state=my+state`);
