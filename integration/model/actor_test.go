@@ -30,8 +30,8 @@ const (
 	workSucceeds  invariant = "faults delay valid work, and do not fail it"
 )
 
-// patience is how long an actor waits for a result while faults continue.
-const patience = 10 * time.Minute
+// resultTimeout is how long an actor waits for a result while faults continue.
+const resultTimeout = 10 * time.Minute
 
 // actor is a sequential client: of a tenant, or the operator's.
 type actor struct {
@@ -119,8 +119,8 @@ func (a *actor) eventually(i invariant, check func() error) {
 	start := time.Now()
 	for err := check(); err != nil; err = check() {
 		waited := time.Since(start)
-		if waited > patience {
-			a.violated(i, "after %v: %v", patience, err)
+		if waited > resultTimeout {
+			a.violated(i, "after %v: %v", resultTimeout, err)
 		}
 		a.sleep(min(time.Second/2+waited/2, 20*time.Second))
 	}
@@ -174,7 +174,8 @@ func (a *actor) try(call tenant.Call, expected ...string) (r reply) {
 	if !r.ok() {
 		result = r.code() + " " + cmp.Or(r.Text("Message"), string(r.Body))
 	}
-	a.record("%s %.160s at %s: %d %.300s (%v)", call.Name, summary(call), node.Name, r.status, result, time.Since(start))
+	a.record("%s %.160s at %s: %d %.300s (%v)",
+		call.Name, summary(call), node.Name, r.status, result, time.Since(start))
 	a.requests.Add(1)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):

@@ -78,7 +78,9 @@ func (m *machines) stopAndStart() {
 	}
 	id := m.instances[0]
 	m.changeState("StopInstances", id)
-	m.eventually(workSucceeds, func() error { return same("the stopped instances", m.instancesIn("stopped"), []string{id}) })
+	m.eventually(workSucceeds, func() error {
+		return same("the stopped instances", m.instancesIn("stopped"), []string{id})
+	})
 	m.changeState("StartInstances", id)
 	m.verify()
 }
@@ -114,7 +116,9 @@ func (m *machines) deleteRetained() {
 
 func (m *machines) verify() {
 	m.eventually(nothingLeaks, func() error { return same("the instances", m.liveInstances(), m.instances) })
-	m.eventually(workSucceeds, func() error { return same("the running instances", m.instancesIn("running"), m.instances) })
+	m.eventually(workSucceeds, func() error {
+		return same("the running instances", m.instancesIn("running"), m.instances)
+	})
 	m.eventually(nothingLeaks, func() error {
 		got, want := m.ownVolumes(), 2*len(m.instances)+m.retained
 		if len(got) < want {

@@ -40,7 +40,9 @@ func (tenantFeatures) Queue(a *actor) workload     { return newQueue(a, a.name).
 func (tenantFeatures) FIFOQueue(a *actor) workload { return newQueue(a, a.name+".fifo").workload() }
 
 func newQueue(a *actor, name string) *queue {
-	q := &queue{actor: a, fifo: strings.HasSuffix(name, ".fifo"), arn: "arn:aws:sqs:us-east-1:" + a.account.ID + ":" + name}
+	q := &queue{
+		actor: a, fifo: strings.HasSuffix(name, ".fifo"), arn: "arn:aws:sqs:us-east-1:" + a.account.ID + ":" + name,
+	}
 	attributes := fmt.Sprintf(`"Policy":%q`, `{"Statement":{"Effect":"Allow","Action":"sqs:SendMessage",`+
 		`"Principal":{"Service":"sns.amazonaws.com"},"Resource":"`+q.arn+`"}}`)
 	if q.fifo {

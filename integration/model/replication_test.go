@@ -24,8 +24,8 @@ func (tenantFeatures) Replication(a *actor) workload {
 		return workload{}
 	}
 	b := &replicatedBucket{actor: a}
-	role := a.must(tenant.Query("iam", "CreateRole", "RoleName=replication&AssumeRolePolicyDocument=%s", url.QueryEscape(
-		`{"Statement":{"Effect":"Allow","Principal":{"Service":"s3.amazonaws.com"},"Action":"sts:AssumeRole"}}`)))
+	role := a.must(tenant.Query("iam", "CreateRole", "RoleName=replication&AssumeRolePolicyDocument=%s",
+		url.QueryEscape(`{"Statement":{"Effect":"Allow","Principal":{"Service":"s3.amazonaws.com"},"Action":"sts:AssumeRole"}}`)))
 	const rolePolicy = "RoleName=replication&PolicyName=p"
 	a.must(tenant.Query("iam", "PutRolePolicy", rolePolicy+"&PolicyDocument=%s", policy("Allow", "s3:*")))
 	a.eventually(workSucceeds, func() error {

@@ -33,7 +33,8 @@ func (tenantFeatures) Stack(a *actor) workload {
 	s.deploy("CreateStack", s.deployed, "CREATE_COMPLETE")
 	s.volume = s.ownVolumes()
 	return workload{
-		operations: []func(){s.update, s.update, s.rollBack}, pause: 10 * time.Second, verify: s.verify, cleanUp: s.delete,
+		operations: []func(){s.update, s.update, s.rollBack}, pause: 10 * time.Second,
+		verify: s.verify, cleanUp: s.delete,
 	}
 }
 
