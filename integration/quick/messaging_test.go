@@ -2,8 +2,14 @@ package quick
 
 import (
 	"fmt"
+	"io"
+	"net/http"
 	"net/url"
+	"strings"
+	"testing"
 	"time"
+
+	"github.com/aureole-cloud/aureole/cmd/cloudtest"
 
 	"github.com/aureole-cloud/aureole/integration/tenant"
 )
@@ -34,9 +40,11 @@ func messageIsDelayedRedeliveredAndDeadLettered(c *client) {
 	c.want(failed.receive(), "Body", "job")
 }
 
+const allowSNS = `{"Statement":{"Effect":"Allow",` +
+	`"Principal":{"Service":"sns.amazonaws.com"},"Action":"sqs:SendMessage","Resource":"*"}}`
+
 func topicDeliversMatchingMessages(c *client) {
-	q := c.createQueue("alerts", `"Policy":%q`, `{"Statement":{"Effect":"Allow",`+
-		`"Principal":{"Service":"sns.amazonaws.com"},"Action":"sqs:SendMessage","Resource":"*"}}`)
+	q := c.createQueue("alerts", `"Policy":%q`, allowSNS)
 	topic := c.must(api("sns:CreateTopic", "Name=events")).Text("TopicArn")
 	c.must(api("sns:Subscribe", "TopicArn=%s&Protocol=sqs&Endpoint=%s&"+
 		"Attributes.entry.1.key=RawMessageDelivery&Attributes.entry.1.value=true&"+
@@ -49,4 +57,35 @@ func topicDeliversMatchingMessages(c *client) {
 	}
 	c.want(q.receive(), "Body", "error")
 	c.want(q.receive(), "Body")
+}
+
+func TestHangingEndpointsDoNotDelayDeliveriesToQueues(t *testing.T) {
+	t.Parallel()
+	cloudtest.Run(t, func(t *testing.T, cloud *cloudtest.Cloud) {
+		c, tokens := newClient(t, cloud.Start()), make(chan string, 1)
+		endpoint := cloud.Serve(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			if r.Header.Get("X-Amz-Sns-Message-Type") == "SubscriptionConfirmation" {
+				tokens <- tenant.Body(body).Text("Token")
+				return
+			}
+			<-r.Context().Done()
+		}))
+		slow := c.must(api("sns:CreateTopic", "Name=slow")).Text("TopicArn")
+		for i := range 16 {
+			c.must(api("sns:Subscribe", "TopicArn=%s&Protocol=http&Endpoint=%s/%d", slow, endpoint, i))
+			c.must(api("sns:ConfirmSubscription", "TopicArn=%s&Token=%s", slow, <-tokens))
+		}
+		for range 7 {
+			c.must(api("sns:Publish", "TopicArn=%s&Message=%s", slow, strings.Repeat("x", 250_000)))
+		}
+		time.Sleep(16 * time.Second) // the second round of each subscription has a full batch
+
+		q := c.createQueue("alerts", `"Policy":%q`, allowSNS)
+		fast := c.must(api("sns:CreateTopic", "Name=fast")).Text("TopicArn")
+		c.must(api("sns:Subscribe", "TopicArn=%s&Protocol=sqs&Endpoint=%s&"+
+			"Attributes.entry.1.key=RawMessageDelivery&Attributes.entry.1.value=true", fast, q.arn))
+		c.must(api("sns:Publish", "TopicArn=%s&Message=urgent", fast))
+		c.want(api("sqs:ReceiveMessage", `{"QueueUrl":%q,"WaitTimeSeconds":2}`, q.url), "Body", "urgent")
+	})
 }

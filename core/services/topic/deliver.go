@@ -24,10 +24,6 @@ const (
 	lease = 40 * time.Second
 	// searchInterval is how often a node looks for messages that it has not committed itself.
 	searchInterval = 15 * time.Second
-	// maxReceived is the size of a round's messages: a receive ends with the message that brings it to 1 MiB.
-	maxReceived = 2 * queue.MaxMessage
-	// expansion is the memory for each byte of a message. JSON escapes a byte in up to six, and is copied a few times.
-	expansion = 24
 )
 
 func (s *Service) newController() *controller.Controller[string] {
@@ -116,9 +112,11 @@ func (d *delivery) run(ctx context.Context) (*spool.Response, error) {
 			return nil, err
 		}
 	}
-	if err := controller.Reserve(ctx, expansion*maxReceived); err != nil { // before the lease begins
+	memory, err := d.reserve(ctx) // before the lease begins
+	if err != nil {
 		return nil, err
 	}
+	defer memory.shrink(ctx, 0)
 	spec := d.specOf(d.to)
 	want := &spool.Receive{Max: min(most, perSecond), Hide: lease}
 	out, err := d.Spools.Do(ctx, &spool.Request{Spec: spec, Receive: want})
@@ -129,11 +127,10 @@ func (d *delivery) run(ctx context.Context) (*spool.Response, error) {
 	for _, m := range out.Messages {
 		size += len(m.Body)
 	}
-	if err := controller.Reserve(ctx, expansion*min(size, maxReceived)); err != nil {
-		return nil, err
-	}
+	memory.shrink(ctx, size)
 	_, err = d.Spools.Do(ctx, &spool.Request{Spec: spec, Change: d.settleAll(ctx, out.Messages)})
-	clear(out.Messages) // the reservation ends here, and only their number is still needed
+	clear(out.Messages) // only their number is still needed
+	memory.shrink(ctx, 0)
 	return out, controller.Idle(ctx, func() error {
 		controller.Sleep(ctx, time.Duration(len(out.Messages))*time.Second/time.Duration(perSecond))
 		return err

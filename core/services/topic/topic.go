@@ -110,6 +110,7 @@ type Service struct {
 	clients    map[string]*http.Client
 	deliveries *controller.Controller[string] // by the ARN of a subscription or a topic
 	mailRates  sync.Map                       // account -> *rate.Limiter
+	external   sync.Map                       // account -> *semaphore.Weighted; see externalMemory
 	failures   failureLog
 
 	signing lock.Mutex

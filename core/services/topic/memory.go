@@ -1,0 +1,53 @@
+package topic
+
+import (
+	"context"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/aureole-cloud/aureole/core/base/controller"
+	"github.com/aureole-cloud/aureole/core/services/queue"
+)
+
+const (
+	// maxReceived is the size of a round's messages: a receive ends with the message that brings it to 1 MiB.
+	maxReceived = 2 * queue.MaxMessage
+	// expansion is the memory for each byte of a message. JSON escapes a byte in up to six, and is copied a few times.
+	expansion = 24
+	// externalMemory is the part of an account's budget that HTTP and mail deliveries may hold. Their endpoints can
+	// hang, and the rest keeps the account's alarms and queue deliveries running meanwhile.
+	externalMemory = controller.AccountMemory / 2
+)
+
+// reservation is the memory that one round holds.
+type reservation struct {
+	external *semaphore.Weighted // nil for a delivery to a queue
+	bytes    int
+}
+
+// reserve waits for the memory of the largest possible round. The caller must finally shrink it to zero.
+func (d *delivery) reserve(ctx context.Context) (*reservation, error) {
+	r := &reservation{bytes: expansion * maxReceived}
+	if d.to.Protocol != toQueue {
+		limit, _ := d.external.LoadOrStore(d.to.Topic.Account, semaphore.NewWeighted(externalMemory))
+		r.external = limit.(*semaphore.Weighted)
+		if err := r.external.Acquire(ctx, int64(r.bytes)); err != nil {
+			return nil, err
+		}
+	}
+	if err := controller.Reserve(ctx, r.bytes); err != nil {
+		r.shrink(ctx, 0)
+		return nil, err
+	}
+	return r, nil
+}
+
+// shrink keeps only the memory for messages of a total size.
+func (r *reservation) shrink(ctx context.Context, size int) {
+	bytes := min(r.bytes, expansion*size)
+	if r.external != nil {
+		r.external.Release(int64(r.bytes - bytes))
+	}
+	r.bytes = bytes
+	_ = controller.Reserve(ctx, bytes) // a smaller reservation cannot fail
+}
