@@ -83,7 +83,7 @@ test-system: build setup/system ## networks, guests, a cluster and the main clie
 test-console: console build ## the console in Chromium against a real server; after "make setup WHAT=console"
 	WORKERS=2 sh console/make.sh test $(ARGS)
 
-test-long: $(addprefix long/,$(or $(WHAT),fuzz tier core cluster race-server guests)) ## the long tier, or the long suites that WHAT names; needs root
+test-long: $(addprefix long/,$(or $(WHAT),fuzz tier core cluster race-server guests)) ## the long tier, or the long suites that WHAT names; most need root
 
 # SCENARIO selects tests by name, such as SCENARIO=Reboots, and SKIP excludes tests. Without nested KVM, a scenario takes
 # ten to forty minutes.
@@ -92,11 +92,15 @@ test-server: build ## the package on stock Debian servers with systemd, AppArmor
 	GO='$(GO)' sh packaging/build.sh amd64
 	$(GO) test -tags system,long,server -count=1 -timeout 8h -v -exec 'unshare --net' ./integration/server -run='$(SCENARIO)' -skip='$(SKIP)' $(TESTFLAGS)
 
+REJECT_WHAT = $(if $(WHAT),$(error $@ takes SUITES instead of WHAT, such as SUITES=long/model))
+
 # Both test COMMIT (by default HEAD) in separate git worktrees. SUITES selects rows of integration/tier/suites.go.
 test-all: build-gate ## the release gate: every suite once, resumable; needs root and hours; ARGS=-dry-run prints the schedule
+	$(REJECT_WHAT)
 	@exec bin/gate -commit '$(COMMIT)' $(ARGS) $(SUITES)
 
-search: build-gate ## repeat the randomized suites with new seeds and record the results; needs root; FOR=2h sets the duration
+search: build-gate ## repeat the randomized suites with new seeds and record the results; needs root; FOR=30m sets the duration (default 2h)
+	$(REJECT_WHAT)
 	@exec bin/gate -commit '$(COMMIT)' -search $(or $(FOR),2h) $(ARGS) $(SUITES)
 
 build-gate:

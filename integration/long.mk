@@ -53,10 +53,10 @@ long/stacks: ## SEQUENCES random sequences of CloudFormation updates, failures a
 	$(GO) test -tags system,long -timeout 4h -v -run TestRandomSequencesWithFailingCalls ./integration/stacks -stacks.sequences $(SEQUENCES)
 
 # In virtual time, a second thread mostly spins.
-long/model: ## the model-based test across services: histories of 100 faults, 1,000 faults with FULL=1; a second of CPU each
+long/model: ## the model-based test across services: 300 faults, or 1,000 with FULL=1; needs only Go
 	GOGC=400 $(GO) test -tags system,long -count=1 -cpu 1 -timeout 80m -v ./integration/model -model.faults 100 -model.histories $(call size,3,10) $(ARGS)
 
-long/model-mutants: ## six services with a deliberate bug each, which the model must catch
+long/model-mutants: ## services with a deliberate bug each, which the model must catch
 	sh integration/model/mutants.sh
 
 long/store-faults: ## fault injection in the replicated metadata store; see docs/explanation/faults.md

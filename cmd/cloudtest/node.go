@@ -55,6 +55,7 @@ type process struct {
 
 // NewNode returns a node with an empty data directory, without starting it. flags are those of "aureole serve".
 func (c *Cloud) NewNode(flags ...string) *Node {
+	c.t.Helper()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	number := len(c.nodes) + 1
@@ -70,7 +71,7 @@ func (c *Cloud) NewNode(flags ...string) *Node {
 	return n
 }
 
-// Start starts a single server, and waits until it is ready.
+// Start starts a single server, and waits until it is ready. For a setting without a flag, use NewNode and Node.Env.
 func (c *Cloud) Start(flags ...string) *Node {
 	c.t.Helper()
 	n := c.NewNode(flags...)

@@ -48,7 +48,7 @@ func run() error {
 	searching := false
 	flag.Visit(func(f *flag.Flag) { searching = searching || f.Name == "search" })
 	if searching && *dryRun {
-		return errors.New("-dry-run applies only to the gate; leave out -search")
+		return errors.New("the search has no dry run; only the gate has a fixed schedule")
 	}
 	suites, err := selectSuites(tier.Suites(), flag.Args(), searching)
 	if err != nil {
@@ -89,7 +89,7 @@ func selectSuites(all []tier.Suite, names []string, searching bool) ([]tier.Suit
 	}
 	for _, name := range names {
 		if !slices.Contains(known, name) {
-			return nil, fmt.Errorf("unknown suite %q; choose from %v", name, known)
+			return nil, fmt.Errorf("cannot run the suite %q here; choose from %v", name, known)
 		}
 	}
 	return selected, nil

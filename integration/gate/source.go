@@ -22,7 +22,7 @@ func openSource(repository, revision string) (*source, error) {
 	s := &source{repository: repository}
 	commit, err := s.git("rev-parse", "--verify", revision+"^{commit}")
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("find the commit %q: %w", revision, err)
 	}
 	tree, err := s.git("ls-tree", "-r", "-z", commit)
 	if err != nil {

@@ -19,7 +19,7 @@ func TestInvariantsHoldAcrossServicesUnderFaults(t *testing.T) {
 	first := testutil.Seed(t, *firstSeed)
 	for seed := first; seed < first+*histories; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			t.Logf("to repeat: go test ./integration/model -model.seed %d -model.faults %d", seed, *faultCount)
+			t.Logf("to repeat: go test ./integration/model -cpu 1 -model.seed %d -model.faults %d", seed, *faultCount)
 			cloudtest.Run(t, func(t *testing.T, c *cloudtest.Cloud) {
 				w := newWorld(t, c, seed)
 				w.together(w.runHistory)
