@@ -185,7 +185,8 @@ func aboutObjects(e *awshttp.Event) bool {
 // or by which the console follows the state of the server.
 func operatorReads(e *awshttp.Event) bool {
 	if e.Service == "admin" {
-		return e.Method == "GET" && e.Code == ""
+		// GetOwnAccess is always recorded, because it is how a thief would find out what a stolen key can do.
+		return e.Method == "GET" && e.Code == "" && !strings.HasSuffix(e.Operation, ":GetOwnAccess")
 	}
 	action, ok := strings.CutPrefix(e.Operation, "IAM:")
 	return ok && e.AccessKey == "" && readOnly(action)

@@ -226,12 +226,14 @@ func TestAdminCallsOnTheEndpointAreAuditedAndThrottled(t *testing.T) {
 		t.Errorf("PutTarget: got %d %s, want 204", reply.Status, reply.Body)
 	}
 	user.must(adminCall("GET", "ring", ""))
+	user.must(adminCall("GET", "access?actions=iam%3ACreateAccessKey", ""))
 	user.send(adminCall("PUT", "accounts/"+made.Text("account")+"/closed", "true"))
 	records := strings.ReplaceAll(string(operator.must(tenant.JSON("cloudtrail", "CloudTrail_20131101.LookupEvents",
 		`{"LookupAttributes":[{"AttributeKey":"EventSource","AttributeValue":"admin.aureole"}]}`))), `\`, "")
 	for _, want := range []string{
 		`"CreateAccount"`, `"CreateJoinToken"`, `"PutTarget"`, `"SetAccountClosed"`, `"AccessDeniedException"`,
 		`"userName":"olga"`, `"name":"red"`, `"id":"` + made.Text("account"), `"sourceIPAddress":"127.0.0.1"`,
+		`"GetOwnAccess"`,
 	} {
 		if !strings.Contains(records, want) {
 			t.Errorf("the audit lacks %s: %s", want, records)
