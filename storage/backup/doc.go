@@ -1,5 +1,5 @@
-// Package backup keeps backups of a store and its blobs in a directory or a bucket. It defines the format, and writes,
-// reads, verifies and prunes backups. docs/reference/backup-format.md describes the files.
+// Package backup keeps backups of a metadata store and its blobs in a directory or a bucket. It defines the format, and
+// writes, reads, verifies and prunes backups. docs/reference/backup-format.md describes the files.
 //
 // # Guarantees
 //
@@ -9,8 +9,8 @@
 //     a file never changes after it was written.
 //   - An encrypted repository shows only the number, the sizes and the times of its files.
 //   - A signature of the manifest covers every byte of the backup. The caller chooses the secrets that sign.
-//   - Data that an earlier backup has is not written again. Files of the store are recognized by name, size and time,
-//     and bodies by the ID of their blob.
+//   - Data that an earlier backup has is not written again. Metadata files are recognized by name, size and time,
+//     and object data by blob ID.
 //   - [Repository.Prune] removes a file only when no backup that stays refers to it.
 //   - Memory use does not grow with the number of blobs, except for 40 bytes for each file of the repository.
 //
@@ -33,7 +33,7 @@ import (
 var (
 	// ErrDamaged means that a file of the backup is missing or has changed. The message names the file.
 	ErrDamaged = errors.New("backup is damaged")
-	// ErrNewerFormat means that a newer version of the program has written the backup.
+	// ErrNewerFormat means that a newer release has written the backup.
 	ErrNewerFormat = errors.New("backup has a newer format than this program knows")
 	// ErrNoBackup means that the backup does not exist.
 	ErrNoBackup = errors.New("no such backup")

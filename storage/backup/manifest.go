@@ -49,7 +49,7 @@ type Manifest struct {
 	signatures map[string]Hash
 }
 
-// File is a file of the store.
+// File is a file of the metadata store.
 type File struct {
 	Name     string    `json:"name"`
 	Size     int64     `json:"size"`

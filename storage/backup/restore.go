@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// RestoreFiles writes the files of the store durably to the directory dir.
+// RestoreFiles writes the files of the metadata store durably to the directory dir.
 func (r *Repository) RestoreFiles(ctx context.Context, m *Manifest, dir string) error {
 	if err := mkdirSynced(dir); err != nil {
 		return fmt.Errorf("backup: %w", err)

@@ -20,7 +20,7 @@ import (
 // Options are the options of a new backup.
 type Options struct {
 	Created time.Time       // when the snapshot was taken
-	Program string          // version of the program
+	Program string          // version of the binary
 	Server  json.RawMessage // stored unchanged in the manifest
 	Source  string          // see Manifest
 
@@ -215,7 +215,7 @@ func (w *Writer) AddFile(name, path string, check func(ctx context.Context, path
 // SetKeys records how the backup contains the keys of the server.
 func (w *Writer) SetKeys(k Keys) { w.m.Keys = k }
 
-// Finish writes the manifest, which completes the backup. missing names the objects whose bodies the backup lacks.
+// Finish writes the manifest, which completes the backup. missing names the objects whose data the backup lacks.
 func (w *Writer) Finish(missing []string) (*Manifest, error) {
 	if err := w.uploads.Wait(); err != nil {
 		return nil, err

@@ -66,8 +66,9 @@ func (d *Device) digests(ctx context.Context, ringVersion uint64) (Digests, erro
 	return maps.Clone(x.digests), nil
 }
 
-// loadDigests computes x.digests, unless that was done before. Writers go on meanwhile, and record their changes. The
-// function has no context, because a caller that gives up comes back, and a large index would never be read to its end.
+// loadDigests computes x.digests, unless that was done before. Writers continue meanwhile, and record their changes.
+// The function has no context, because a caller that gives up comes back, and a large index would never be read to its
+// end.
 func (x *index) loadDigests() error {
 	x.loading.Lock()
 	defer x.loading.Unlock()

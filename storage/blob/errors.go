@@ -31,7 +31,7 @@ var (
 	ErrClosed = errors.New("blob: closed")
 	// ErrLocked means that the directory is open, in this process or in another one.
 	ErrLocked = errors.New("blob: device directory is locked")
-	// ErrNewerFormat means that a newer version of the program has written the directory.
+	// ErrNewerFormat means that a newer release has written the directory.
 	ErrNewerFormat = errors.New("blob: device directory has a newer format")
 	// ErrWrongDevice means that the directory belongs to another device.
 	ErrWrongDevice = errors.New("blob: device directory belongs to another device")

@@ -9,8 +9,8 @@ import (
 )
 
 // A call to a disk cannot be interrupted. So the methods of a device do their work in another goroutine, and return
-// ErrHung when any call to the disk is overdue. That work goes on as if the disk were only slow, with its locks and its
-// buffers, and cleans up when it ends. So a disk that responds again is used again, without a recovery.
+// ErrHung when any call to the disk is overdue. That work continues as if the disk were only slow, with its locks and
+// its buffers, and cleans up when it ends. So a disk that responds again is used again, without a recovery.
 
 // ticks is the number of steps in which Options.Timeout passes. Steps are counted, so a process that was stopped, or a
 // clock that jumps, makes no call overdue.

@@ -136,8 +136,8 @@ func (c *commitment) giveUp(state outcome) {
 	}
 }
 
-// remove deletes replicas of a blob whose write has failed. If that fails, they are orphans, which the collector
-// deletes later.
+// remove deletes replicas of a blob whose write has failed. If that fails, they are orphans, which are garbage
+// collected later.
 func (c *commitment) remove(rs []*replica) {
 	for _, r := range rs {
 		if !r.d.acquire() {

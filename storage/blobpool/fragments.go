@@ -42,7 +42,7 @@ func (w *Writer) startFragments(ctx context.Context, v *view) bool {
 		}
 		ids[i] = all[handoff]
 	}
-	// With that many fragments the write can go on, but it is not acknowledged: see ensureRedundancy.
+	// With that many fragments the write can continue, but it is not acknowledged: see ensureRedundancy.
 	w.view, w.skipped, w.quorum = v, skipped, int(v.ring.Code().Data)
 	return len(ids) > 0
 }

@@ -251,7 +251,7 @@ func (w *Writer) errs() []error {
 }
 
 // Commit returns nil when a majority of the replicas is durable, or one fragment more than a read needs. The others are
-// completed in the background. After an error the blob does not exist, or is an orphan for the collector.
+// completed in the background. After an error the blob does not exist, or is an orphan for garbage collection.
 func (w *Writer) Commit(ctx context.Context) error {
 	if w.ended {
 		return ErrClosed

@@ -55,7 +55,7 @@ type Ref struct {
 // MaxOwnerLen is the maximum length of a BackRef.
 const MaxOwnerLen = 1400
 
-// BackRef is an opaque back reference in the header of a blob. It names the record that refers to the blob. The
-// collector passes it to the owner of the record to find out whether the blob is still needed. It has at most
+// BackRef is an opaque back reference in the header of a blob. It names the record that refers to the blob. Garbage
+// collection passes it to the owner of the record to find out whether the blob is still needed. It has at most
 // MaxOwnerLen bytes.
 type BackRef []byte

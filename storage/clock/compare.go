@@ -9,7 +9,7 @@ import (
 // Sample is what a node says about its clock. The JSON names are on the wire between nodes.
 type Sample struct {
 	Wall      time.Time `json:"wall"`
-	Jumped    bool      `json:"jumped,omitempty"` // so the node is no witness
+	Jumped    bool      `json:"jumped,omitempty"` // if set, the node cannot vouch for another clock
 	Confirmed bool      `json:"confirmed,omitempty"`
 }
 
@@ -39,7 +39,7 @@ func support(samples []Sample, wall time.Time) (witnesses int, confirmed bool) {
 	return witnesses, confirmed
 }
 
-// compare sets the verdict. The operator's word counts only where no majority exists. The caller has the lock mu.
+// compare sets the verdict. Operator confirmation counts only without a majority. The caller has the lock mu.
 func (g *Guard) compare(samples []Sample, others int) {
 	own, majority := g.sample(), (others+1)/2+1
 	witnesses, confirmed := support(samples, own.Wall)

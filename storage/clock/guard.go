@@ -1,18 +1,20 @@
-// Package clock decides whether a server may trust its clock.
+// Package clock detects clock skew and clock jumps. A wrong clock could expire objects or Object Lock retention early,
+// which cannot be undone. So expiration is paused while the clock is untrusted (see kv.Time.Doubt).
 //
-// A [Guard] keeps a steady time, which advances with the monotonic clock and is recorded in the store. A wall clock
-// that differs from the steady time has jumped. Nodes also compare their clocks, and only those that have not jumped
-// count as witnesses, so a jump of all nodes together is noticed too.
+// A [Guard] keeps a "steady time", which advances with the monotonic clock and is saved in the metadata store. A wall
+// clock that differs from the steady time has jumped. Nodes also compare their clocks. Only a node whose clock has not
+// jumped can vouch for another, so a simultaneous jump on all nodes is detected too.
 //
 // # Guarantees
 //
 //   - Every reading compares the two clocks, so no decision falls between a jump and its detection.
-//   - A node is in doubt from its start until a majority shares its clock.
-//   - Doubt outlasts a restart. It ends when the clock returns, when a majority vouches for the clock, or with Confirm.
+//   - After startup, a node's clock is untrusted until a majority of the nodes agrees with it.
+//   - A restart does not restore trust. The clock is trusted again when it returns to the expected time, when a
+//     majority vouches for it, or after [Guard.Confirm].
 //
 // # Dependencies
 //
-// The package needs the control shard. It knows neither how nodes call each other nor what is decided by time.
+// The package needs the control shard. It knows neither how nodes call each other nor what expires.
 package clock
 
 import (
@@ -28,20 +30,20 @@ import (
 )
 
 const (
-	// Tolerance is the largest jump, and the largest difference between two nodes, that raises no doubt.
+	// Tolerance is the largest clock jump, and the largest skew between two nodes, at which a clock stays trusted.
 	Tolerance = 5 * time.Minute
-	// MaxStop is the longest stop of a server that raises no doubt.
+	// MaxStop is the longest server downtime after which the clock is still trusted.
 	MaxStop = 7 * 24 * time.Hour
 
 	// The steady time follows a tolerated jump by one part in slew, so that many small jumps add up to a large one.
 	slew = 100
-	// noise is a difference between two clocks that means nothing.
+	// noise is the largest clock difference that is ignored.
 	noise = time.Second
 	// firstComparison is how long a node may take for its first comparison before Status reports that.
 	firstComparison = 30 * time.Second
 )
 
-// The reasons for doubt. Each completes "the clock".
+// The reasons why a clock is untrusted. Each message continues a sentence that starts with "the clock".
 var (
 	ErrJumped      = errors.New("has jumped, or the server was stopped for more than a week")
 	ErrNotCompared = errors.New("has not been compared with those of a majority of the nodes")
@@ -74,7 +76,7 @@ type Guard struct {
 	corrected time.Time
 	verdict   error // of the last comparison
 	confirmed bool  // by the operator, and no majority has shared the clock since
-	lagging   bool  // the steady time lacks a stop of unknown length
+	lagging   bool  // see kv.Time.Lagging
 }
 
 // Open reads what earlier starts have recorded, and makes the first Check. The caller must call Run.
@@ -133,7 +135,7 @@ func (g *Guard) Time() kv.Time {
 	return t
 }
 
-// Status describes a clock that is in doubt. The JSON names are on the wire between nodes.
+// Status describes an untrusted clock. The JSON names are on the wire between nodes.
 type Status struct {
 	Doubt    string    `json:"doubt,omitempty"` // completes "the clock"; empty if the clock is trusted
 	Outvoted bool      `json:"outvoted,omitempty"`

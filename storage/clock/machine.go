@@ -42,7 +42,7 @@ func (s system) Boot() (string, time.Duration) {
 	return s.boot, time.Duration(since.Nano())
 }
 
-// uptime has the clocks that nobody sets, at one moment.
+// uptime is a reading of the clocks that cannot be set.
 type uptime struct {
 	boot                 string
 	sinceBoot, monotonic time.Duration

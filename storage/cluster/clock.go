@@ -18,8 +18,8 @@ const methodClock peer.Method = 61
 
 const clockTimeout = 2 * time.Second
 
-// GuardClock makes Time follow a new guard, which the caller must run. node returns nil while the server is no node.
-// Only nodes that have the store have a guard.
+// GuardClock creates the clock guard that Time uses. The caller must run it. node returns nil while the server is not a
+// cluster node. Only storage nodes have a guard.
 func (s *Store) GuardClock(
 	ctx context.Context, id string, machine clock.Machine, node func() *Node, log *slog.Logger,
 ) (*clock.Guard, error) {
@@ -39,7 +39,7 @@ func (s *Store) GuardClock(
 // Clock returns the result of GuardClock, or nil.
 func (s *Store) Clock() *clock.Guard { return s.clock.Load() }
 
-// Time implements kv.TimeOf. A node without a guard, such as a compute-only node, ends nothing by time.
+// Time implements kv.TimeOf. A node without a guard, such as a compute-only node, never expires anything.
 func (s *Store) Time() kv.Time {
 	if g := s.Clock(); g != nil {
 		return g.Time()

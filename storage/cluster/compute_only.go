@@ -52,7 +52,7 @@ type servers struct {
 	Nodes    []NodeInfo `json:"members"`
 }
 
-// TellServers tells a compute-only node which nodes have the store, because all nodes that it knows may have been
+// TellServers tells a compute-only node the current storage nodes, because all nodes that it knows may have been
 // replaced, or have moved.
 func (n *Node) TellServers(ctx context.Context, id string) error {
 	_, err := n.Call(ctx, id, methodServers, n.serversRequest())

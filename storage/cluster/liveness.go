@@ -13,7 +13,7 @@ import (
 )
 
 // Nobody pings a restricted node. Such a node calls the leader of the control shard every few seconds. The leader
-// probes the nodes that have stopped calling, and the other nodes with the store ask the leader. They probe by
+// probes the nodes that have stopped calling, and the other storage nodes ask the leader. They probe by
 // themselves only while they cannot.
 
 const (

@@ -62,7 +62,7 @@ func (n *Node) fetchRoster(ctx context.Context, ids ...string) (*Roster, kv.Inde
 	return &Roster{Nodes: e.Nodes, Version: e.Version, partial: true, unread: e.Unread}, e.Revision, nil
 }
 
-// lookUp adopts the result of fetchRoster. Calls take turns, so that an old result cannot undo a removal.
+// lookUp adopts the result of fetchRoster. Calls are serialized, so that an old result cannot undo a removal.
 func (n *Node) lookUp(ctx context.Context, ids ...string) error {
 	select {
 	case n.lookingUp <- struct{}{}:

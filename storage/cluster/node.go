@@ -104,7 +104,7 @@ func newNode(store *Store, cfg Config, p *peer.Node) *Node {
 }
 
 // Resume rejoins the cluster, and waits until the store can be read. seeds are the addresses of nodes by their ids,
-// and are used until this node has the roster. If the cluster has a version that this program does not know, the error
+// and are used until this node has the roster. If the cluster has a version that this binary does not know, the error
 // is ErrNewerVersion.
 func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) {
 	defer func() { err = cmp.Or(n.store.checkVersion(), err) }()

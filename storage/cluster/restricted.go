@@ -23,17 +23,17 @@ import (
 // RowPrefix begins the rows of the roster and of the master key.
 const RowPrefix = "cluster."
 
-// NewGuard returns what limits the reads and writes of restricted nodes on a node that has the store.
+// NewGuard returns the guard with which a storage node limits the reads and writes of restricted nodes.
 type NewGuard func(*Store, *share.Router) remote.Guard
 
-// Servers returns the nodes with the store that respond, in random order.
+// Servers returns the storage nodes that respond, in random order.
 func (n *Node) Servers() []NodeInfo {
 	all := slices.DeleteFunc(n.Roster().Storing(), func(m NodeInfo) bool { return !n.Up(m.ID) })
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all
 }
 
-// CallStoring calls the nodes that have the store until one responds without an error. The call must be safe to
+// CallStoring calls the storage nodes until one responds without an error. The call must be safe to
 // repeat. If no node responds for as long as a commit would wait, the error is kv.ErrUnavailable.
 func (n *Node) CallStoring(ctx context.Context, m peer.Method, request []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.timeout())

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// MaxStoringNodes is the maximum number of nodes with a replica of the store, which each apply every write.
+	// MaxStoringNodes is the maximum number of storage nodes, which each apply every write.
 	MaxStoringNodes = 32
 	// MaxStoringNodesExternal replaces MaxStoringNodes once the index is external.
 	MaxStoringNodesExternal = 128
@@ -119,7 +119,7 @@ func (r *Roster) Current() []NodeInfo {
 	return slices.DeleteFunc(slices.Clone(r.Nodes), func(m NodeInfo) bool { return m.State == Removed })
 }
 
-// Storing returns the current nodes that have a replica of the store.
+// Storing returns the current storage nodes, which have a replica of the metadata store.
 func (r *Roster) Storing() (all []NodeInfo) {
 	if r.byID != nil {
 		return slices.Clone(r.storing)
@@ -132,7 +132,7 @@ func (r *Roster) Storing() (all []NodeInfo) {
 	return all
 }
 
-// ComputeOnly returns the current nodes that have no replica of the store.
+// ComputeOnly returns the current nodes that have no replica of the metadata store.
 func (r *Roster) ComputeOnly() []NodeInfo {
 	return slices.DeleteFunc(r.Current(), func(m NodeInfo) bool { return !m.ComputeOnly })
 }

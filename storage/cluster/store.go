@@ -1,6 +1,6 @@
 // Package cluster makes a server a node of a cluster: it keeps the list of nodes (the roster), admits new nodes, and
-// switches the store from the local engine to the replicated engine while the server runs. A compute-only node uses the
-// replicas of the other nodes.
+// switches the metadata store from the local engine to the replicated engine while the server runs. A compute-only node
+// uses the replicas of the other nodes.
 //
 // # Guarantees
 //
@@ -11,12 +11,12 @@
 //   - Only an admission adds a node to the roster. A node is recognized by its own key, which the roster lists:
 //     the secret of the cluster admits nobody, and the key of a removed node is of no use.
 //   - After [Store.CatchUp], the caches of this node include all that was acknowledged by any node.
-//   - [Store.Version] is never above the version of a node, and never falls. A program that does not know the version
+//   - [Store.Version] is never above the version of a node, and never falls. A binary that does not know the version
 //     neither starts, joins nor commits.
 //
 // # Dependencies
 //
-// The package knows nothing about directories, devices or the protocols of AWS.
+// The package knows nothing about directories, devices or AWS protocols.
 package cluster
 
 import (
@@ -36,8 +36,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// Store is the store of a server, alone or in a cluster. The methods that it gets from the embedded local store concern
-// only this node's state.
+// Store is a server's metadata store, standalone or in a cluster. The methods that it gets from the embedded local
+// store concern only this node's state.
 type Store struct {
 	*local.Store
 

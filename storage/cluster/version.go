@@ -28,14 +28,14 @@ const methodVersion peer.Method = 15
 // versionInterval is how often the coordinator asks the nodes while the cluster has a lower version than it has itself.
 const versionInterval = 2 * time.Second
 
-// ErrNewerVersion means that the data directory or the cluster has a version that this program does not know.
+// ErrNewerVersion means that the data directory or the cluster has a version that this binary does not know.
 var ErrNewerVersion = errors.New("this program is too old")
 
 // Version implements kv.Shared.
 func (s *Store) Version() kv.Version { return max(kv.OldestVersion, kv.Version(s.version.Load())) }
 
 // LoadVersion reads the version from this node's own state, and returns ErrNewerVersion or kv.ErrOlderVersion if this
-// program does not know that version. It must be called before the store is used.
+// binary does not know that version. It must be called before the store is used.
 func (s *Store) LoadVersion(ctx context.Context) error {
 	if s.Store == nil { // see Config.localRoster
 		return nil
@@ -60,7 +60,7 @@ func (r *Roster) retired() bool {
 	return r.Size() > 1 && slices.ContainsFunc(r.Current(), func(m NodeInfo) bool { return m.Key.IsZero() })
 }
 
-// UseProgramVersion raises the version to that of this program. It is for a server that neither belongs to a cluster
+// UseProgramVersion raises the version to that of this binary. It is for a server that neither belongs to a cluster
 // nor is about to join one. On a full disk the version stays, because the server must start so that objects can be
 // deleted.
 func (s *Store) UseProgramVersion(ctx context.Context) error {

@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ErrOtherStore means that a data directory contains an older copy of its store, or the store of another server. If
-// that store were used, bodies that it does not know would be removed as orphans.
+// ErrOtherStore means that a data directory contains an outdated metadata store, or that of another server. Using it
+// would lose data: blobs that it has no records for would be garbage collected as orphans.
 var ErrOtherStore = errors.New("this is not the store that was served last")
 
 // Age distinguishes copies of a store. The number of starts of a server is recorded both in a row of the store and in

@@ -63,7 +63,7 @@ import (
 var (
 	// ErrInUse means that another process has locked the directory.
 	ErrInUse = errors.New("data directory is in use by another process")
-	// ErrNewerSchema means that a newer version of the program wrote the directory.
+	// ErrNewerSchema means that a newer release wrote the directory.
 	ErrNewerSchema = errors.New("data directory was written by a newer version")
 	// ErrForeign means that the directory contains other files.
 	ErrForeign = errors.New("not a data directory of aureole")
@@ -81,7 +81,7 @@ type Manifest struct {
 	// Initialized says that the operator has asked for a new region in this directory; see Init.
 	Initialized bool `json:"initialized,omitempty"`
 
-	// KeepOrphans says that a repair has lost records of objects. Bodies without a record are then kept.
+	// KeepOrphans means that a repair has lost object records, so orphaned blobs must not be deleted.
 	KeepOrphans bool `json:"keepOrphans,omitempty"`
 
 	// Starts is the number of starts of the server, which its store counts as well. 0 means unknown.

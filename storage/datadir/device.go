@@ -148,10 +148,10 @@ func SameFileSystem(a, b string) bool {
 	return unix.Stat(a, &x) == nil && unix.Stat(b, &y) == nil && x.Dev == y.Dev
 }
 
-// KeepOrphans reports whether bodies without a record must be kept.
+// KeepOrphans reports whether orphaned blobs must be kept.
 func (d *Dir) KeepOrphans() bool { return d.manifest.KeepOrphans }
 
-// SetKeepOrphans sets whether bodies without a record must be kept.
+// SetKeepOrphans sets whether orphaned blobs must be kept.
 func (d *Dir) SetKeepOrphans(keep bool) error {
 	if d.manifest.KeepOrphans == keep {
 		return nil

@@ -86,7 +86,7 @@ func runRecorded(ctx context.Context, path string, w *Wrapping) ([]byte, error) 
 
 // KeyCommand is the result of [RunKeyCommand].
 type KeyCommand struct {
-	// Failure is the error of the command if the passphrase has opened the keys in its place, and nil otherwise.
+	// Failure is the command's error if the keys were decrypted with the passphrase instead, and nil otherwise.
 	Failure error
 
 	key      wrappingKey // of the files as they are, or for a directory that has none yet

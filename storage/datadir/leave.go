@@ -46,7 +46,7 @@ func (d *Dir) DiscardLog() error {
 	return discard(d.Log() + ".replaying")
 }
 
-// RestoreDamagedStore puts a store that was set aside in the place of the incomplete one, which is kept.
+// RestoreDamagedStore replaces the incomplete metadata store with the one that was set aside. It keeps both.
 func (d *Dir) RestoreDamagedStore() error {
 	if err := keep(d.Store()); err != nil {
 		return err

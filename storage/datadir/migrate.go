@@ -2,7 +2,7 @@ package datadir
 
 import "fmt"
 
-// layout describes the schemas that a version of the program supports.
+// layout describes the schemas that a release supports.
 type layout struct {
 	schema int // the schema that it writes
 	steps  []step
@@ -61,7 +61,7 @@ func (l layout) from(schema int) (step, bool) {
 }
 
 // LeaveToOlderProgram undoes the migration from schema 4, after the store was refused with kv.ErrOlderVersion. The
-// program that this error names can then open the directory.
+// release that this error names can then open the directory.
 func (d *Dir) LeaveToOlderProgram() error {
 	d.manifest.Schema = 4
 	return d.writeManifest()

@@ -28,8 +28,8 @@ func birth(name string) (string, error) {
 	return fmt.Sprintf("inode %d\n", s.Ino), nil
 }
 
-// Copied reports whether the directory is a copy of the directory for which MarkOriginal was called last. In doubt it
-// returns true.
+// Copied reports whether the directory is a copy of the directory for which MarkOriginal was called last. If it cannot
+// tell, it returns true.
 func (d *Dir) Copied() bool {
 	name := filepath.Join(d.storePath, originalFile)
 	recorded, err := os.ReadFile(name)

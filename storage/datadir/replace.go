@@ -55,7 +55,7 @@ func (ds *Devices) Remove(ctx context.Context, id blobref.DeviceID) (repair.Fore
 }
 
 // Replace gives the number and the share of a lost device of this server to the empty directory at path, which is the
-// device's own path if it is "". The bodies are rebuilt in the background. The errors are ring.ErrNoDevice,
+// device's own path if it is "". Object data is rebuilt in the background. The errors are ring.ErrNoDevice,
 // ErrUnusable, ErrDeviceExists and repair.ErrRefused. After any other error, or a crash, Replace can be repeated.
 func (ds *Devices) Replace(ctx context.Context, id blobref.DeviceID, path string) error {
 	ds.changing.Lock()

@@ -19,7 +19,7 @@ const firstKey, endKey = "\x01", "\xff"
 
 // The values of a marker.
 const (
-	markerFrozen = "frozen" // reads go on and commits wait; any node may remove this marker
+	markerFrozen = "frozen" // reads continue and commits wait; any node may remove this marker
 	markerMoved  = "moved"  // for ever
 )
 

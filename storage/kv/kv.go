@@ -1,5 +1,5 @@
-// Package kv defines the interface of the store for all data except the bodies of objects. The store has ordered keys
-// and values. It is split into shards, and each shard has atomic transactions in a total order.
+// Package kv defines the interface of the metadata store, which holds everything except large objects' data. It has
+// ordered keys and values. It is split into shards, and each shard has atomic transactions in a total order.
 //
 // # Guarantees
 //

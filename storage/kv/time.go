@@ -2,21 +2,21 @@ package kv
 
 import "time"
 
-// Time is what a process knows about the time of day at one moment. All its times are equal while the clock is right.
-// Whatever deletes data or ends a protection by the time of day must use a Time that was read for that decision, and is
-// listed in docs/reference/deletion.md.
+// Time is a wall clock reading that accounts for clock skew. Earliest, Latest and Steady are equal while the clock is
+// correct. Code that expires data or a protection must read a fresh Time for each decision, and must be listed in
+// docs/reference/deletion.md.
 type Time struct {
-	// Doubt says why the clock cannot be trusted. Unless Doubt is nil, nothing may end by time.
+	// Doubt says why the clock cannot be trusted. Unless Doubt is nil, nothing may expire.
 	Doubt error
-	// Earliest is for deciding that a period has ended. It is the zero time in doubt.
+	// Earliest is for deciding that a period has expired. It is the zero time while the clock is untrusted.
 	Earliest time.Time
 	// Latest is for the beginning of a period, so that a clock that was set back does not shorten the period.
 	Latest time.Time
-	// Steady ignores jumps of the clock. It is for grace periods of minutes, which must also end in doubt.
+	// Steady ignores clock jumps. It is for grace periods of minutes, which must expire even on an untrusted clock.
 	Steady time.Time
-	// Lagging says that Steady lacks a stop of unknown length, until the doubt ends.
+	// Lagging means that Steady is behind by a downtime of unknown length, until the clock is trusted again.
 	Lagging bool
-	// Corrected is the value of time.Now when Steady last made a step, because the other nodes or the operator said so.
+	// Corrected is the value of time.Now when Steady was last stepped to match the other nodes or the operator.
 	Corrected time.Time
 }
 

@@ -275,7 +275,7 @@ func cutNumber(payload []byte) (number uint32, rest []byte, err error) {
 // serveMultiplexed serves calls until the connection breaks.
 func (n *Node) serveMultiplexed(c *Conn) {
 	if older, ok := n.callers.Swap(c.nodeID, c); ok && c.Restricted() {
-		_ = older.(*Conn).raw.Close() // if it is broken, its calls would keep their turns for minutes
+		_ = older.(*Conn).raw.Close() // if it is broken, its calls would keep their slots for minutes
 	}
 	defer n.callers.CompareAndDelete(c.nodeID, c)
 	var inProgress atomic.Int32

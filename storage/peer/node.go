@@ -210,7 +210,7 @@ func (n *Node) SetPings(by map[string]Pings) {
 	defer n.mu.RUnlock()
 	for id, l := range n.links {
 		if (*before)[id] != by[id] {
-			l.markUsed() // so that the link does not rest
+			l.markUsed() // so that the link does not go idle
 		}
 	}
 }

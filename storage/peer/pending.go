@@ -107,7 +107,7 @@ func (p *pending) drop(source netip.Addr, number uint64) {
 }
 
 // addPending counts a new connection. Connections from the addresses of nodes have a limit of their own, so that
-// strangers cannot displace them, however many addresses the strangers have.
+// unauthenticated clients cannot displace them, however many addresses those clients have.
 func (n *Node) addPending(raw net.Conn) (remove func()) {
 	ip := ipOf(raw.RemoteAddr().String())
 	if t := n.trust.Load(); t.sources[ip] || n.isNodeAddress(ip) {

@@ -109,7 +109,7 @@ func (n *Node) SetTrust(t Trust) {
 	for c, certs := range n.examined {
 		v := t.examine(certs, n.identity.authority)
 		if v.refusal != nil {
-			v.restricted = c.Restricted() // a running call must gain no rights
+			v.restricted = c.Restricted() // a running call must gain no permissions
 		}
 		switch was := c.verdict.Swap(&v); {
 		case v.refusal == nil || was.refusal != nil:

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Linux reports whether the program can keep data and run guests. Otherwise it runs only ephemeral servers.
+// Linux reports whether the binary can persist data and run guests. Otherwise it runs only ephemeral servers.
 const Linux = true
 
 // Constants of Linux.

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Linux is false: the program runs only ephemeral servers and clients.
+// Linux is false: the binary runs only ephemeral servers and clients.
 const Linux = false
 
 // What takes the place of the constants of Linux. The kernel refuses the number -1.

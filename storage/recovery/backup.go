@@ -32,7 +32,7 @@ type Options struct {
 	Log     *slog.Logger
 	Network platform.Network // to the devices of other nodes
 
-	Program string // version of the program, for the manifest
+	Program string // version of the binary, for the manifest
 	// References calls visit for every blob that a row in a view of an index shard refers to. name identifies the
 	// object to which the blob belongs.
 	References func(ctx context.Context, view kv.View, visit func(ref blobref.Ref, name string) error) error

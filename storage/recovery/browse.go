@@ -20,8 +20,8 @@ func MadeWith(m *backup.Manifest, masterKeys [][]byte) bool {
 	return slices.ContainsFunc(masterKeys, func(key []byte) bool { return m.SignedBy(byMasterKey, key) })
 }
 
-// Browse calls read with a temporary copy of the store of a backup, and with a way to its blobs. The copy is made below
-// parent. The caller has authenticated the backup.
+// Browse calls read with a temporary copy of a backup's metadata store, and with access to its blobs. The copy is made
+// below parent. The caller has authenticated the backup.
 func Browse(
 	ctx context.Context, repo *backup.Repository, m *backup.Manifest, parent string, log *slog.Logger,
 	read func(kv.Store, *backup.Selection) error,

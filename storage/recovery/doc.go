@@ -1,7 +1,7 @@
 // Package recovery backs up the data directories of a running or stopped server and restores them.
 //
-// A backup contains the state of the store and all devices at one moment, even if the server writes, deletes and
-// compacts data at the same time. It is complete, or lists the objects whose bodies are missing. It contains keys only
+// A backup contains the state of the metadata store and all devices at one moment, even if the server writes, deletes
+// and compacts data at the same time. It is complete, or lists the objects whose data is missing. It contains keys only
 // as requested. After a successful restore, a server starts on the directories and has the state of that moment. After
 // a failed one, no server starts on them.
 //

@@ -24,7 +24,7 @@ import (
 type LeaveReport struct {
 	Devices []string      // directories of the devices that were taken from other nodes
 	Lost    []ring.Device // devices that were given up
-	// percentage of the partitions of which the server has too few fragments, so that their large bodies are lost
+	// percentage of the partitions of which the server has too few fragments, so that their large objects are lost
 	TooFewFragments float64
 	// stores and logs that may have rows which the server lacks; it then keeps bodies without a record
 	Kept    []string

@@ -14,7 +14,7 @@ import (
 
 // Errors of Repair.
 var (
-	// ErrUnrepairable means that the remaining files do not show what the store contained.
+	// ErrUnrepairable means that the remaining files do not show what the metadata store contained.
 	ErrUnrepairable = errors.New("this cannot be repaired")
 	// ErrWouldLose means that the repair would lose data, and the caller has not accepted that.
 	ErrWouldLose = errors.New("nothing was changed where something is lost")

@@ -29,7 +29,7 @@ var (
 	ErrNoPassphrase = errors.New("a passphrase seals the keys of the backup, and none was given")
 	// ErrOtherKey means that the given node key belongs to another server, or is from before a rotation.
 	ErrOtherKey = errors.New("this node.key is not the one of the server that was backed up, or is older")
-	// ErrIncomplete means that the backup lacks the bodies of some objects.
+	// ErrIncomplete means that the backup lacks the data of some objects.
 	ErrIncomplete = errors.New("the backup is incomplete")
 )
 

@@ -82,7 +82,7 @@ func (r *Repairer) audit(ctx context.Context, all bool) (sum AuditResult, _ erro
 }
 
 // auditInterval returns the age at which a device is walked in this round. Devices end their walks at different times.
-// If one begins a walk, those that are half due join it: otherwise they would take turns for ever, and no round could
+// If one begins a walk, those that are half due join it: otherwise they would alternate forever, and no round could
 // show that nothing is lost.
 func (r *Repairer) auditInterval() time.Duration {
 	var begins atomic.Bool

@@ -20,8 +20,8 @@ type Entry struct {
 	Refs []blobref.Ref
 }
 
-// Source provides the collector entries. A domain writes an entry in the commit that makes blobs unnecessary. The entry
-// becomes due later, so that readers that have read the old record have enough time to take a lease.
+// Source provides the garbage collection queue. A service writes an entry in the commit that makes blobs unnecessary.
+// The entry becomes due later, so that readers that have read the old record have enough time to take a lease.
 type Source interface {
 	// Due returns at most max entries that are due at now, oldest first. In a cluster every node collects, and Due
 	// returns only the entries that are assigned to this node.
@@ -42,7 +42,7 @@ type Liveness interface {
 	Referenced(ctx context.Context, owner blobref.BackRef, ref blobref.Ref) (bool, error)
 }
 
-// CollectResult is the result of a run of the collector.
+// CollectResult is the result of a garbage collection run.
 type CollectResult struct {
 	Entries   int // entries that are done
 	Blobs     int // blobs that were deleted
@@ -90,8 +90,8 @@ func (r *Repairer) CollectOnce(ctx context.Context, now time.Time) (CollectResul
 	}
 }
 
-// collectWithBackoff returns the function for the collector's worker. If all entries were postponed, it skips a growing
-// number of runs.
+// collectWithBackoff returns the function for the garbage collection worker. If all entries were postponed, it skips a
+// growing number of runs.
 func (r *Repairer) collectWithBackoff() func(context.Context) error {
 	const most = 8
 	rest, pause := 0, 1

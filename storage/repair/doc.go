@@ -12,7 +12,7 @@
 //     replicas. Those of blobs that were deleted meanwhile are not copied, but deleted; see obsolete.go.
 //   - A damaged replica is quarantined only after a good one was read completely, and is then replaced by a copy of
 //     that. It is never modified. The last replica is always kept, even if it is damaged, and is reported.
-//   - The collector deletes only blobs in collector entries, and blobs that nothing refers to after the grace period.
+//   - Garbage collection deletes only queued blobs, and blobs that are still unreferenced after the grace period.
 //     After an error it deletes nothing. Pinned blobs are deleted later.
 //   - A change of the ring is a commit that is conditioned on the ring it is based on. A device is removed only if it
 //     is empty, unless it has failed or the removal is forced. A drain that leaves no write quorum is refused.
@@ -21,7 +21,7 @@
 // # Requirements
 //
 // The package needs a kv.Store for the ring, a function that opens devices, and the interfaces [Source] and [Liveness]
-// for the collector.
+// for garbage collection.
 //
 // # Dependencies
 //

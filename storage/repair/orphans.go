@@ -17,10 +17,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// A crash leaves the few bodies without a record that were being written. Many such bodies rather mean that the index
-// has lost records. So a search first counts its candidates, and holds all of them for the operator if they are many.
-// Blobs that are known to be deleted do not count: those that wait for the collector, and those that are only left on a
-// device that has missed the deletion.
+// A crash orphans only the few blobs that were being written. A large number of orphans more likely means that the
+// object index has lost records. So a scan first counts its candidates, and if there are many, keeps them all for the
+// operator to review. Blobs that are known to be deleted do not count: those queued for garbage collection, and those
+// left only on a device that missed the deletion.
 const (
 	fewOrphans  = 16   // fewer bodies than this are never held
 	manyOrphans = 1000 // so many are always held

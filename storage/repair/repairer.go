@@ -267,8 +267,8 @@ func (r *Repairer) givenUp(k unrepairableKey) bool {
 	return time.Now().Before(r.unrepairable.until[k])
 }
 
-// Empty reports whether a device has no blobs and none is being written, so that it can be removed without loss. In
-// doubt it returns false.
+// Empty reports whether a device has no blobs and none is being written, so that it can be removed without loss. If it
+// cannot tell, it returns false.
 func Empty(pool *blobpool.Pool, id blobref.DeviceID) (bool, error) {
 	dev, release, ok := pool.Acquire(id)
 	if !ok {

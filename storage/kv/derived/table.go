@@ -8,7 +8,7 @@
 //   - The memory of a Table that has a Disk is bounded while that Disk takes writes.
 //   - After [Table.Load], the owner has been told the current state of each row that has changed, however the last
 //     process has ended.
-//   - A Table is computed again if another program or other settings have made it, or if changes may have been missed.
+//   - A Table is computed again if another binary or other settings have made it, or if changes may have been missed.
 //     So its encoding is no stored format, and needs no cluster version.
 //
 // # Dependencies
@@ -24,8 +24,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Disk is the place of one Table beside a replica. After a crash it has the writes up to some moment, and the replica
-// has at least the commits that were visible at that moment.
+// Disk is the storage for one Table, next to a replica. After a crash it has the writes up to some moment, and the
+// replica has at least the commits that were visible at that moment.
 type Disk interface {
 	// Limit returns how many bytes of changes the Table should collect for one Write.
 	Limit() int
@@ -43,7 +43,7 @@ type Disk interface {
 	// kv.ErrCompacted if it does not know all of these commits. Unless end is nil, a commit has deleted the rows in
 	// [key, end), which were too many to name.
 	Changed(after, upTo kv.Index, f func(key, end []byte, index kv.Index)) error
-	// Close lets another Table use the place.
+	// Close lets another Table use the Disk.
 	Close()
 }
 
@@ -69,7 +69,7 @@ type Table struct {
 }
 
 // Open returns the Table with a name, which the caller must load and close. settings must describe everything besides
-// the rows and the program on which the entries depend. The Table stays in memory if the store has no Disk for it.
+// the rows and the binary on which the entries depend. The Table stays in memory if the store has no Disk for it.
 func Open(store kv.Store, name, settings string) *Table {
 	t := &Table{changes: newChangeMap(), failed: make(chan struct{}, 1)}
 	if replica, ok := store.(interface {

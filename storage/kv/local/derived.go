@@ -29,7 +29,7 @@ import (
 // no sync. Their keys are in no shard, and are not replicated.
 const (
 	journalPrefix = fsm.DerivedPrefix + "j" // slot -> the index of a commit, and the keys that it has changed
-	savedPrefix   = fsm.DerivedPrefix + "s" // name -> the index of a commit, the program and the settings
+	savedPrefix   = fsm.DerivedPrefix + "s" // name -> the index of a commit, the binary and the settings
 	entryPrefix   = fsm.DerivedPrefix + "t" // name, NUL, key -> value
 )
 

@@ -1,4 +1,4 @@
-// Package local implements the store with a single Pebble.
+// Package local implements the metadata store with a single Pebble database.
 //
 // # Guarantees
 //

@@ -66,7 +66,7 @@ func (s *Store) commit(ctx context.Context, n kv.Shard, b batch) (kv.Result, err
 	return kv.Result{Index: index}, err
 }
 
-// cloneBatch copies b, because a caller that gives up may reuse its buffers while the transaction goes on.
+// cloneBatch copies b, because a caller that gives up may reuse its buffers while the transaction is running.
 func cloneBatch(b *kv.Batch) (own *kv.Batch, longestKey int) {
 	buffer := make([]byte, 0, b.Len())
 	clone := func(key, value []byte) ([]byte, []byte) {

@@ -248,7 +248,7 @@ func (f *follower) View(ctx context.Context) (kv.View, error) {
 	return f.copy.View(), nil
 }
 
-// LastView is like View without Sync, for readers that must go on while the node is cut off.
+// LastView is like View without Sync, for readers that must keep working during a network partition.
 func (f *follower) LastView() kv.View { return f.copy.View() }
 
 func (f *follower) List(ctx context.Context, prefix string) (kv.View, error) {

@@ -1,5 +1,5 @@
-// Package remote implements the store for a node that has no replica. It forwards each read and commit to a server: a
-// node that has a replica and calls [Serve].
+// Package remote implements the metadata store for a node that has no replica. It forwards each read and commit to a
+// server: a node that has a replica and calls [Serve].
 //
 // # Guarantees
 //
@@ -7,7 +7,7 @@
 //
 //   - A commit is sent again only when it is known to have failed. If its server is lost meanwhile, the outcome is
 //     unknown.
-//   - Reads and watches go on with another server when one is lost or has no majority. A view ends with its server.
+//   - Reads and watches fail over to another server when one is lost or has no majority. A view ends with its server.
 //   - Concurrent Gets share calls. A Get may wait up to 250 ms for the call of another Get.
 //   - Watchers share the events that they fetch. While commits follow each other closely, those of other nodes arrive
 //     up to 50 ms late.

@@ -1,5 +1,5 @@
-// Package replicated implements the store with one Raft group per shard (hashicorp/raft). Each node has a replica of
-// every shard; some of the nodes vote.
+// Package replicated implements the metadata store with one Raft group per shard (hashicorp/raft). Each node has a
+// replica of every shard; some of the nodes vote.
 //
 // # Guarantees
 //

@@ -45,7 +45,7 @@ type ShardHealth struct {
 	Replicas []Replica
 }
 
-// Tolerates returns the number of further voters without which the shard would go on. It is negative if the shard has
+// Tolerates returns how many more voters can fail while the shard stays available. It is negative if the shard has
 // no leader, or no majority of current voters.
 func (h ShardHealth) Tolerates() int {
 	voters, sound := 0, 0

@@ -105,8 +105,8 @@ func (r *Router) pause() {
 	}
 }
 
-// catchUp brings a graph whose watcher has fallen behind to the last commit, so that the sessions go on. If that is not
-// possible, catchUp gives the graph up and returns false.
+// catchUp brings a graph whose watcher has fallen behind to the last commit, so that the sessions survive. If that is
+// not possible, catchUp gives the graph up and returns false.
 func (r *Router) catchUp(ctx context.Context) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -8,7 +8,7 @@
 //
 //   - After each Delta, a Copy is exactly the node's share as of one commit. So no commit is seen in part.
 //   - A change costs a Router work only for the nodes that the change concerns.
-//   - A Copy can go on with any Router after any break, and then gets only the rows that differ.
+//   - A Copy can resume with any Router after a disconnect, and then gets only the rows that differ.
 //   - A row without a rule reaches no node.
 //   - The changes of rows with a rule from [Broadcast] reach the watchers of all nodes, or these get kv.ErrCompacted.
 //
@@ -50,8 +50,8 @@ type Rule struct {
 	Settings string
 	// Transient says that a Copy passes the values to its watchers without keeping them, as it does with summaries.
 	Transient bool
-	// ByNode says that the rows whose keys go on with the id of a node and a slash are all in that node's share, and in
-	// no other. Route must be nil.
+	// ByNode says that the rows whose keys continue with the id of a node and a slash are all in that node's share, and
+	// in no other. Route must be nil.
 	ByNode bool
 
 	passed bool

@@ -48,7 +48,7 @@ type Config struct {
 	Verify func(dir string) error
 	// Accept is asked whether a replica that may be outdated is used, given the number of all replicas. It may be nil.
 	Accept func(members int) bool
-	// Alone is called with its epoch before a single replica goes on. It may be nil.
+	// Alone is called with its epoch before a single replica continues alone. It may be nil.
 	Alone  func(epoch uint64)
 	FS     vfs.FS // nil is that of the operating system
 	Logger *slog.Logger
