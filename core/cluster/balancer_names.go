@@ -29,7 +29,7 @@ const (
 
 var errTooManyLookups = errors.New("cluster: too many lookups of load balancers")
 
-// ServeBalancerNames resolves the names of load balancers for compute-only nodes, if this node has the store.
+// ServeBalancerNames resolves the names of load balancers for compute-only nodes, if this is a storage node.
 func (n *Node) ServeBalancerNames(resolve func(ctx context.Context, name, zone string) ([]netip.Addr, error)) {
 	if n.computeOnly {
 		return
@@ -43,7 +43,7 @@ func (n *Node) ServeBalancerNames(resolve func(ctx context.Context, name, zone s
 }
 
 // ResolveBalancer returns the addresses of the load balancer with a DNS name, or none. Unless a response of the last
-// five seconds is known, it asks a node with the store. For an unknown name, mayAsk must allow that. If it cannot ask,
+// five seconds is known, it asks a storage node. For an unknown name, mayAsk must allow that. If it cannot ask,
 // it returns the last known addresses, or else an error.
 func (n *Node) ResolveBalancer(ctx context.Context, name, zone string, mayAsk func() bool) ([]netip.Addr, error) {
 	key := zone + " " + name

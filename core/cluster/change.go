@@ -82,7 +82,7 @@ func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) 
 	return p, nil
 }
 
-// saveAudit keeps the records of the audit from leaving with a node.
+// saveAudit preserves a node's audit records before the node is removed.
 func (s *Service) saveAudit(ctx context.Context, m membership.NodeInfo, lost bool) error {
 	if s.cfg.SaveAudit == nil || m.ComputeOnly || m.State == membership.Joining {
 		return nil
@@ -233,8 +233,8 @@ func (s *Service) planChange(
 	return p, nil
 }
 
-// Conversion returns the form that all large bodies get by a change of the ring: an erasure code such as "4+2", or
-// "replicas". The result is empty if they keep their form.
+// Conversion returns the redundancy scheme to which a ring change converts all large objects: an erasure code such as
+// "4+2", or "replicas". The result is empty if the scheme does not change.
 func Conversion(now, next *ring.Ring) string {
 	if now.Code() == next.Code() {
 		return ""

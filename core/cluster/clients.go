@@ -31,7 +31,7 @@ const (
 	handshakeTimeout = 10 * time.Second
 	// writeTimeout is how long a client may refuse to read a response.
 	writeTimeout = time.Minute
-	// lingerTime is how long a client may go on sending after the last response, so that it gets no reset.
+	// lingerTime is how long a client may keep sending after the last response, so that it gets no reset.
 	lingerTime = 2 * time.Second
 )
 
@@ -223,7 +223,8 @@ func (c *passedConn) Close() error {
 }
 
 // standInAddress returns the address of those clients of a node whose own addresses are not credible. It is in
-// 240.0.0.0/5, which is reserved. The node's own address would let strangers pass for the operator's network.
+// 240.0.0.0/5, which is reserved. The node's own address would make outside clients appear to be on the operator's
+// network.
 func standInAddress(node string) netip.Addr {
 	sum := sha256.Sum256([]byte(node))
 	return netip.AddrFrom4([4]byte{240 | sum[0]&7, sum[1], sum[2], sum[3]})

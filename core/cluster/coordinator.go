@@ -24,7 +24,7 @@ const (
 	// repairPause is the minimum time between two passes of the replicator that are triggered only by failed repairs.
 	repairPause = 5 * time.Second
 
-	// The replicas of the store are compared an hour after a node has become the coordinator, and then once a day.
+	// The metadata replicas are compared an hour after a node has become the coordinator, and then once a day.
 	firstComparison, comparisonInterval = time.Hour, 24 * time.Hour
 )
 

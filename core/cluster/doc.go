@@ -1,5 +1,6 @@
 // Package cluster operates a cluster: it lets a server join one, plans and performs changes of its nodes, reports their
-// state, and carries calls to the host of an instance. Package storage/cluster below it keeps the roster and the store.
+// state, and carries calls to the host of an instance. Package storage/cluster below it keeps the roster and the
+// metadata store.
 //
 //	Node         this server's membership: its role, its listener for other nodes, and its connection to them
 //	Service      the operator's commands (status, drain, remove, promote, cordon) and the reports of the nodes
@@ -10,17 +11,17 @@
 // # Guarantees
 //
 //   - A single server runs no goroutine and keeps no listener here until the operator asks for a token.
-//   - An empty directory with the settings of a node founds no region unless datadir.Init was called for it.
+//   - An empty directory with the settings of a node creates no region unless datadir.Init was called for it.
 //   - A change of a node is decided by one commit of the roster and the ring. If the server that took the command dies
 //     after it, the coordinator drains or removes the node's host.
 //   - Without force, a node is removed only when it has no votes, blobs, instances or volumes left.
-//   - The status needs no majority. A compute-only node gets it from a node that has the store, and changes nothing.
+//   - The status needs no majority. A compute-only node gets it from a storage node, and changes nothing.
 //
 // The JSON names and method numbers in this package are on the wire between nodes of different versions.
 //
 // # Dependencies
 //
-// The package needs the data directory, the store, the ring, and the records of hosts. It knows no protocol of AWS and
+// The package needs the data directory, the metadata store, the ring and the host records. It knows no AWS protocol and
 // no hypervisor.
 package cluster
 

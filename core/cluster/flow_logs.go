@@ -24,7 +24,7 @@ func logCall() peer.Endpoint[logFile, bool] {
 }
 
 // DeliverFlowLogs returns how this node delivers the files of flow logs. A compute-only node cannot use the KMS key of
-// a bucket, so it passes its files to a node that has the store. Every other node calls local.
+// a bucket, so it passes its files to a storage node. Every other node calls local.
 func (n *Node) DeliverFlowLogs(local flowlog.Deliver) flowlog.Deliver {
 	if n.computeOnly {
 		return n.passFlowLog
@@ -32,7 +32,7 @@ func (n *Node) DeliverFlowLogs(local flowlog.Deliver) flowlog.Deliver {
 	return local
 }
 
-// ServeFlowLogs delivers the files of compute-only nodes for the accounts that they serve, if this node has the store.
+// ServeFlowLogs delivers the files of compute-only nodes for the accounts that they serve, if this is a storage node.
 func (n *Node) ServeFlowLogs(local flowlog.Deliver, serves Serves) {
 	if n.computeOnly {
 		return

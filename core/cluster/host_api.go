@@ -31,7 +31,7 @@ func certificateCall() peer.Endpoint[CertificateRequest, Certificate] {
 }
 
 // ServeCertificates gives compute-only nodes the certificates that issue makes. issue gets the address from which the
-// node calls, or the zero value if that is not known or is also the address of a node with the store.
+// node calls, or the zero value if that is not known or is also the address of a storage node.
 func (n *Node) ServeCertificates(issue func(from netip.Addr, r *CertificateRequest) (Certificate, error)) {
 	n.OnConnect(func(p *membership.Node) {
 		certificateCall().Serve(p.Node, func(
@@ -47,7 +47,7 @@ func (n *Node) ServeCertificates(issue func(from netip.Addr, r *CertificateReque
 	})
 }
 
-// RequestCertificate asks a node with the store for a certificate.
+// RequestCertificate asks a storage node for a certificate.
 func (n *Node) RequestCertificate(ctx context.Context, r *CertificateRequest) (Certificate, error) {
 	return certificateCall().Call(ctx, n.Peer().CallStoringBulk, r)
 }

@@ -53,7 +53,7 @@ func (n *Node) Secrets() hostsecrets.Client {
 	}}
 }
 
-// ServeSecrets gives restricted nodes the secrets of their instances, if this node has the store.
+// ServeSecrets gives restricted nodes the secrets of their instances, if this is a storage node.
 func (n *Node) ServeSecrets(s hostsecrets.Server) {
 	if !n.computeOnly {
 		n.OnConnect(func(p *membership.Node) { s.Serve(p.Node) })

@@ -38,9 +38,9 @@ func paceListings(ctx context.Context, pace *rate.Limiter, report []byte) error 
 	return nil
 }
 
-// ForwardMetrics returns how this node delivers its metrics. A compute-only node passes them to a node that has the
-// store. Every other node calls local, also for the reports of compute-only nodes. Of these, it drops the
-// listings of the accounts that the node does not serve. Readers find no values without a listing.
+// ForwardMetrics returns how this node delivers its metrics. A compute-only node passes them to a storage node. Every
+// other node calls local, also for the reports of compute-only nodes. Of these, it drops the listings of the accounts
+// that the node does not serve. Readers find no values without a listing.
 func (n *Node) ForwardMetrics(local metric.Deliver, serves Serves) metric.Deliver {
 	if n.computeOnly {
 		return n.passMetrics

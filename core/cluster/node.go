@@ -276,7 +276,7 @@ func (n *Node) ID() string { return n.cfg.Dir.ID() }
 // Joined reports whether the node has joined a cluster that another server founded.
 func (n *Node) Joined() bool { return n.joined }
 
-// ComputeOnly reports whether the node has no replica of the store and no devices.
+// ComputeOnly reports whether the node has no metadata replica and no devices.
 func (n *Node) ComputeOnly() bool { return n.computeOnly }
 
 // Peer returns the connection to the other nodes. It is nil on a single server that has not issued a token.

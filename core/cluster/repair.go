@@ -124,9 +124,10 @@ func progressIn(reports map[string]report) (sum repair.Progress) {
 
 // Redundancy says how well the data is protected now, and what the nodes do about that.
 type Redundancy struct {
-	Code   string `json:"code,omitempty"` // erasure code of large bodies, such as "4+2"; missing if they have replicas
+	Code   string `json:"code,omitempty"` // erasure code of large objects, such as "4+2"; missing if they have replicas
 	Coding string `json:"coding"`         // the operator's choice: auto, off, or a code
-	// Best is the code, or "replicas", to which setting Coding again would convert the bodies; missing if they have it.
+	// Best is the erasure code, or "replicas", to which setting Coding again would convert object data. It is omitted
+	// if the data already uses that scheme.
 	Best   string `json:"best,omitempty"`
 	Paused bool   `json:"paused,omitempty"` // see ring.Ring.Paused
 	// Tolerates is the number of failure domains (nodes, or the disks of a single server) whose loss all data survives:

@@ -80,7 +80,7 @@ func (s *Service) report() report {
 	return r
 }
 
-// NoteAuditDelivery takes the result of this node's last delivery of the audit, for its report.
+// NoteAuditDelivery records the result of this node's last audit log delivery, for its health report.
 func (s *Service) NoteAuditDelivery(err error) { s.auditDelivery.Store(&err) }
 
 // askable returns the nodes that one request may ask for their reports. In a large cluster, those are not the

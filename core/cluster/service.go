@@ -47,11 +47,11 @@ type Config struct {
 	Index    *index.Store // may be nil
 	// RevokeBlobLeases ends the blob leases of a node that was removed.
 	RevokeBlobLeases func(ctx context.Context, node string) error
-	// SaveAudit is called before a node that has the store is removed. lost says that the node does not respond. An
+	// SaveAudit is called before a storage node is removed. lost says that the node does not respond. An
 	// error refuses the removal. SaveAudit may be nil.
 	SaveAudit func(ctx context.Context, node string, lost bool) error
 
-	Version     string // of the program, for the status
+	Version     string // of the binary, for the status
 	Logger      *slog.Logger
 	Controllers *controller.Metrics // may be nil
 }

@@ -116,7 +116,7 @@ type Plan struct {
 	Bytes    int64 `json:"bytes"`  // an estimate
 	Voters   int   `json:"voters"` // of the control shard
 	Replicas int   `json:"copies"` // of each blob
-	// Converts is set if all large bodies are converted: to this erasure code, or to "replicas".
+	// Converts is set if all large objects are converted: to this erasure code, or to "replicas".
 	Converts string          `json:"converts,omitempty"`
 	Forecast repair.Forecast `json:"forecast,omitzero"`
 

@@ -1,11 +1,13 @@
-// Package backups lets a server back itself up on a schedule, remembers its last good backup, and restores buckets into
-// the running server.
+// Package backups runs scheduled backups, records the last successful one, and restores buckets into a running server.
 //
-// It guarantees that scheduled backups are encrypted whole, that old ones are removed only after a newer one is
-// complete, and that a restored copy of a server leaves the backups of the original alone until its operator sets the
-// schedule again.
+// # Guarantees
 //
-// It needs the control shard and snapshots. It may not know the format of backups.
+//   - Scheduled backups are fully encrypted.
+//   - A complete backup is pruned only after a newer one is complete, so failed runs cannot remove the last good one.
+//   - A restored server suspends its schedule until the operator sets it again, because the original server may still
+//     be using the same backup destination.
+//
+// The package needs the control shard and snapshots. It must not depend on the backup format.
 package backups
 
 import (
@@ -57,7 +59,7 @@ type Service struct {
 // New returns a Service, which makes no backup until Run is called.
 func New(cfg Config) *Service { return &Service{cfg: cfg} }
 
-// Place is a directory or a bucket with backups, and the secrets for it.
+// Place is a backup destination (a directory or a bucket) with its credentials.
 type Place struct {
 	Location   string            `json:"location"`            // an absolute path, or s3://BUCKET/PREFIX
 	Endpoint   string            `json:"endpoint,omitempty"`  // of the S3 service; "" is Amazon's
@@ -65,7 +67,7 @@ type Place struct {
 	Passphrase string            `json:"passphrase,omitempty"`
 }
 
-// String names the place without its secrets.
+// String describes the destination without its secrets.
 func (p Place) String() string {
 	name := strings.TrimRight(p.Location, "/")
 	if u, err := url.Parse(p.Endpoint); err == nil && u.Host != "" {
@@ -124,8 +126,8 @@ func update(ctx context.Context, store kv.Store, change func(*state)) error {
 	})
 }
 
-// PrepareCopy changes a store that was restored from m, so that its server leaves alone what the original may still
-// use.
+// PrepareCopy adjusts a metadata store that was restored from m, so that the restored server does not modify anything
+// that the original server may still use.
 func PrepareCopy(ctx context.Context, store kv.Store, m *backup.Manifest, from Place) error {
 	if err := cold.Suspend(ctx, store); err != nil {
 		return err

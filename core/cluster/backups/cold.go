@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 
-// Snapshot takes a snapshot for a backup to a place, which exists until release is called. The cold bodies that it
-// refers to stay until the place has only newer backups.
+// Snapshot takes a snapshot for a backup to a destination. The snapshot exists until release is called. The tiered data
+// that it refers to is kept until the destination has only newer backups.
 func (s *Service) Snapshot(ctx context.Context, place string) (taken recovery.Snapshot, release func(), _ error) {
 	epoch, err := s.cfg.Objects.Cold.Pin(ctx, place, func() (err error) {
 		taken, release, err = s.cfg.Snapshots.Take(ctx)
@@ -43,7 +43,7 @@ func OldestEpoch(ctx context.Context, repo *backup.Repository) int64 {
 	return oldest
 }
 
-// ReferencesOfStopped is References for a stopped server, which would not learn that a backup needs its cold bodies.
+// ReferencesOfStopped is References for a stopped server, which would not learn that a backup needs its tiered data.
 func ReferencesOfStopped(ctx context.Context, view kv.View, visit func(blobref.Ref, string) error) error {
 	if found, err := cold.Any(view); found || err != nil {
 		return cmp.Or(err, errors.New("the server has bodies in cold stores, and keeps them only for backups that "+

@@ -85,7 +85,7 @@ func (s *Service) find(ctx context.Context, from Place, id string) (*backup.Repo
 	return repo, m, err
 }
 
-// selection gives the damage of a backup the kind that object.SavedBlobs asks for.
+// selection converts errors about a corrupt backup to the error kind that object.SavedBlobs requires.
 type selection struct{ *backup.Selection }
 
 // Open implements object.SavedBlobs.

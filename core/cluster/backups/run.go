@@ -19,7 +19,7 @@ func (s *Service) Run(ctx context.Context) {
 	kv.Coordinate(ctx, s.cfg.Store, controller.New(controller.Config[controller.Singleton]{
 		Name: "backups", Logger: s.cfg.Logger, Metrics: s.cfg.Controllers, Reconcile: s.reconcile,
 		Sources: []controller.Source[controller.Singleton]{controller.OnPut(s.cfg.Store, states.Prefix)},
-		// An error means that the store takes no record of a backup. So nothing else would delay the next one.
+		// An error means that the attempt could not be recorded, so nothing else would delay the next one.
 		MinBackoff: 5 * time.Second, MaxBackoff: retryAfter,
 	}).Run)
 }
@@ -155,7 +155,8 @@ func (r *run) maintain(ctx context.Context, made time.Time) error {
 }
 
 // surplus returns the backups that are neither among the last keep, nor among the last keep that are complete. made is
-// the time of the backup that was just made. A later time shows a wrong clock, so that backup neither counts nor goes.
+// the time of the backup that was just made. A later time shows a wrong clock, so that backup is neither counted nor
+// pruned.
 func surplus(oldestFirst []backup.Listed, keep int, made time.Time) map[string]bool {
 	oldestFirst = slices.DeleteFunc(oldestFirst, func(l backup.Listed) bool { return l.Manifest.Created.After(made) })
 	drop, complete := make(map[string]bool), 0

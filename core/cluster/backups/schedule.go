@@ -40,7 +40,7 @@ func (p Policy) validate() error {
 	return nil
 }
 
-// Schedule is a policy, and what has come of it.
+// Schedule is a backup policy with the results of its latest runs.
 type Schedule struct {
 	Policy
 	Place     string    `json:"place"`
@@ -73,8 +73,8 @@ func (c *Schedule) wait(now time.Time) (wait time.Duration) {
 	return wait
 }
 
-// SetSchedule replaces the schedule. The place must be empty, or encrypted with the passphrase. The first backup begins
-// at once.
+// SetSchedule replaces the schedule. The destination must be empty, or encrypted with the passphrase. The first backup
+// begins at once.
 func (s *Service) SetSchedule(ctx context.Context, place Place, p Policy) error {
 	if err := p.validate(); err != nil {
 		return refused(err)
@@ -105,7 +105,7 @@ func (s *Service) SetSchedule(ctx context.Context, place Place, p Policy) error 
 	})
 }
 
-// DeleteSchedule ends the scheduled backups, also one that is running. The backups stay.
+// DeleteSchedule stops scheduled backups and cancels a running one. Existing backups are kept.
 func (s *Service) DeleteSchedule(ctx context.Context) error {
 	return update(ctx, s.cfg.Store, func(st *state) { st.Schedule, st.Sealed = nil, nil })
 }

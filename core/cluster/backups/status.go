@@ -19,7 +19,7 @@ type Backup struct {
 	ID    string    `json:"id"`
 	Time  time.Time `json:"time"` // of its snapshot
 	Place string    `json:"place"`
-	// OldestEpoch is the result of that function for the place, or 0.
+	// OldestEpoch is the result of that function for the backup destination, or 0.
 	OldestEpoch int64 `json:"oldestEpoch,omitempty"`
 }
 

@@ -94,7 +94,7 @@ func (a *assessment) spareWriters(devices map[string]int) int {
 	return -1
 }
 
-// writes returns the number of further nodes without which uploads go on.
+// writes returns how many more nodes can fail before uploads stop working.
 func (a *assessment) writes() int {
 	working := a.count(func(blobpool.DeviceUsage) bool { return true })
 	if a.spareWriters(working) < 0 {

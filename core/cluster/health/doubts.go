@@ -24,7 +24,7 @@ func (a *assessment) doubts() {
 	}
 }
 
-// clock reports a clock in doubt. Only a node that the others outvote is unready, so that the region goes on serving.
+// clock reports clock skew. A node becomes unready only if the others outvote it, so that the region stays available.
 func (a *assessment) clock(id, where string) {
 	c, own := a.Reports[id].Clock, a.Reports[a.Self].Clock
 	shows := "it shows " + c.Wall.Format(time.RFC3339)

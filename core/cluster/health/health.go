@@ -1,9 +1,9 @@
-// Package health judges what a server and its cluster can do now. [Assess] is the only place where that is decided:
+// Package health evaluates the health of a server and its cluster. [Assess] is the only place where that is decided:
 // "aureole status", "aureole cluster status", /readyz, the readiness on the endpoint's port and the metrics all show
 // its [Verdict]. The verdict has the faults that checks find, and each [Symptom] that a node has seen.
 //
-// It guarantees that a promise rests on observations: a node, a replica or a device that was not seen to work does not
-// count, whatever the configuration says. Every [Problem] says what is wrong and what to do.
+// The reported fault tolerance is based only on observations: a node, a replica or a device that was not seen to work
+// does not count, whatever the configuration says. Every [Problem] says what is wrong and what to do.
 //
 // It needs an [Observation]. It does no I/O, reads no clock and keeps no state.
 package health
@@ -44,7 +44,7 @@ type Observation struct {
 	Blobs  *Blobs // nil unless the replicas of blobs were counted since the last change or failure
 }
 
-// Records is what the store says about the instances of all accounts, and about backups.
+// Records is what the metadata store says about the instances of all accounts, and about backups.
 type Records struct {
 	Instances  []string // what is wrong with the first instances that have a problem
 	Unreadable string   // why that is not known
@@ -64,7 +64,7 @@ type Report struct {
 	Full         bool     `json:"full,omitempty"`         // its store refuses writes for lack of space
 	DamagedFiles int      `json:"damagedFiles,omitempty"` // of its store
 	Unreachable  []string `json:"unreachable,omitempty"`  // ids of the nodes that do not respond to it
-	AuditFailure string   `json:"auditFailure,omitempty"` // why its last delivery of the audit has failed
+	AuditFailure string   `json:"auditFailure,omitempty"` // why its last audit log delivery failed
 
 	Copies Copies       `json:"copies,omitzero"`
 	Index  index.Status `json:"index,omitzero"`
@@ -72,13 +72,13 @@ type Report struct {
 
 	Symptoms []Symptom `json:"symptoms,omitempty"`
 
-	// MayFoundAgain says that its settings do not keep it from starting as a new region on an empty directory.
+	// MayFoundAgain means that the node's settings would let it create a new region if its directory were empty.
 	MayFoundAgain bool `json:"mayFoundAgain,omitempty"`
 
 	// NeedSpace is the number of blobs in its partitions whose conversion waits for free space.
 	NeedSpace int64 `json:"needSpace,omitempty"`
 
-	// HeldOrphans is the number of bodies without a record that it keeps until the operator decides.
+	// HeldOrphans is the number of orphaned blobs that the node keeps until the operator decides about them.
 	HeldOrphans int64 `json:"heldOrphans,omitempty"`
 
 	// What its last scrub has found.
@@ -123,11 +123,11 @@ const (
 	KindDevice      Kind = "device"       // a device is missing, broken or marked failed
 	KindWriteQuorum Kind = "write_quorum" // too few devices take writes
 	KindReplicas    Kind = "replicas"     // blobs lack replicas, or have them all on one node
-	KindLoss        Kind = "loss"         // objects have no body, or many bodies have no record
-	KindDraining    Kind = "draining"     // a node is giving up its share
-	KindAudit       Kind = "audit"        // the audit does not reach its bucket
+	KindLoss        Kind = "loss"         // object data is missing, or many blobs are orphaned
+	KindDraining    Kind = "draining"     // a node is being drained
+	KindAudit       Kind = "audit"        // audit log delivery is failing
 	KindBackup      Kind = "backup"       // a scheduled backup has failed, is overdue or is damaged
-	KindClock       Kind = "clock"        // a clock is in doubt, so nothing ends by time
+	KindClock       Kind = "clock"        // the clock is untrusted, so expiration is paused
 	KindIndex       Kind = "index"        // a node cannot use the external index
 	KindRequests    Kind = "requests"     // requests fail or hang by the server's fault
 	KindJob         Kind = "job"          // background work keeps failing
@@ -160,12 +160,11 @@ func (p Problem) String() string {
 	return p.What + ": " + p.Fix
 }
 
-// Verdict is what follows from an observation.
+// Verdict is the health assessment derived from an Observation.
 type Verdict struct {
 	Problems []Problem
 	Surveyed bool // the observation has the result of a survey; otherwise Tolerates and Exposed are 0
-	// Tolerates is the number of further nodes that may fail now, whichever they are, while the others go on reading
-	// and writing everything.
+	// Tolerates is how many more nodes can fail, in the worst case, while all data stays readable and writable.
 	Tolerates int
 	Summary   string            // one or two sentences for the operator
 	Nodes     map[string]string // by id, in a few words, why a node cannot be relied on; only for such nodes
@@ -303,7 +302,7 @@ func (a *assessment) scrubs() {
 	}
 }
 
-// audits reports the nodes whose records do not reach the audit's bucket.
+// audits reports the nodes that cannot deliver their audit logs.
 func (a *assessment) audits() {
 	for _, id := range slices.Sorted(maps.Keys(a.Reports)) {
 		audit := "the audit"

@@ -18,14 +18,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/cold"
 )
 
-// Limits of calls to a cold store.
+// Limits of calls to a remote tier.
 const (
 	coldCallTime   = time.Minute      // also for each read of a download
 	coldUploadTime = 20 * time.Minute // for one blob, or one listing
 	maxColdListing = 1 << 21
 )
 
-// ColdBuckets connects to the targets that are cold stores.
+// ColdBuckets connects to the targets that are remote tiers.
 type ColdBuckets struct {
 	targets   *Targets
 	transport *http.Transport
@@ -109,7 +109,7 @@ func (b *coldBucket) Get(ctx context.Context, o cold.Object, offset, length int6
 	return &download{body, stalled, cancel}, nil
 }
 
-// download ends a response that stalls. The time between two reads is the client's, and does not count.
+// download aborts a stalled response. Time that the client spends between reads does not count.
 type download struct {
 	body    io.ReadCloser
 	stalled *time.Timer

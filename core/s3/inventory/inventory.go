@@ -1,11 +1,12 @@
-// Package inventory writes the reports of S3 Inventory: the objects of a bucket, as files in another bucket.
+// Package inventory writes S3 Inventory reports, which list a bucket's objects in files in another bucket.
 //
-// A report is written one file at a time, and its position is committed after each file. So its memory does not depend
-// on the bucket, accounts take turns, and another process continues after a kill. The manifests come last. They name
-// each version once that has existed all the time; a kill may leave a data file that no manifest names.
+// A report is written one file at a time, with a checkpoint after each file. So memory use does not depend on the
+// bucket's size, accounts share the workers fairly, and another process can resume after a crash. The manifests are
+// written last. Every version that existed throughout the run is listed exactly once. A crash may leave a data file
+// that no manifest refers to.
 //
-// The package needs the control shard and the objects. It writes as the service s3.amazonaws.com, which has no right
-// that the policies of the destination and of its key do not give it. It knows no protocol.
+// The package needs the control shard and the objects. It writes as the service principal s3.amazonaws.com, which has
+// only the permissions granted by the destination's bucket policy and key policy. It knows no protocol.
 package inventory
 
 import (

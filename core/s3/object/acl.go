@@ -87,7 +87,7 @@ type Grant struct {
 	Permission  Permission
 	Group       Group
 	CanonicalID string
-	DisplayName string // of the account; set only when a list is read
+	DisplayName string // of the account; set only when an ACL is read
 }
 
 // MaxGrants is the maximum number of grants in an access control list, as in S3.
@@ -97,10 +97,10 @@ const MaxGrants = 100
 type ACL struct {
 	Owner     Owner
 	Grants    []Grant
-	VersionID string // of the object that the list belongs to
+	VersionID string // of the object that the ACL belongs to
 }
 
-// ACLInput is the access control list of a request: none, the name of a canned list, or grants.
+// ACLInput is the access control list of a request: none, the name of a canned ACL, or grants.
 type ACLInput struct {
 	Canned string
 	Grants []Grant
@@ -124,7 +124,7 @@ const cloudFrontLogs = "c4c1ede66af53448b93c283ce9448c4ba468c9432aa01d700d387863
 // which gives the owner full control and nobody else anything. Most objects have that list, so it is not stored.
 type grantList []Grant
 
-// encode returns the stored form of the list: the number of grants, then for each its permission, its group and, if it
+// encode returns the stored form of the ACL: the number of grants, then for each its permission, its group and, if it
 // has no group, its canonical ID.
 func (l grantList) encode() []byte {
 	if l == nil {
@@ -172,7 +172,7 @@ func decodeGrants(data []byte) (grantList, error) {
 	return l, r.Err
 }
 
-// toACL returns the list in the form that callers read.
+// toACL returns the ACL in the form that callers read.
 func (az *authorizer) toACL(ctx context.Context, l grantList, owner Owner) ACL {
 	acl := ACL{Owner: owner}
 	l = l.explicit(owner)
@@ -197,7 +197,7 @@ func (az *authorizer) toACL(ctx context.Context, l grantList, owner Owner) ACL {
 	return acl
 }
 
-// explicit returns the list, or for nil the default list with its one grant.
+// explicit returns the grants, expanding nil to the default ACL's single grant.
 func (l grantList) explicit(owner Owner) grantList {
 	if l == nil {
 		return ownerOnly(owner)
@@ -216,7 +216,7 @@ func ownerOnly(owner Owner) grantList {
 	return grantList{{Permission: PermFullControl, CanonicalID: owner.CanonicalID}}
 }
 
-// public reports whether the list grants anything to everyone.
+// public reports whether the ACL grants anything to everyone.
 func (l grantList) public() bool {
 	for i := range l {
 		if l[i].Group == AllUsers || l[i].Group == AuthenticatedUsers {
@@ -226,7 +226,7 @@ func (l grantList) public() bool {
 	return false
 }
 
-// onlyOwner reports whether the list grants nothing to anyone but its owner.
+// onlyOwner reports whether the ACL grants nothing to anyone but its owner.
 func (l grantList) onlyOwner(owner Owner) bool {
 	for i := range l {
 		if l[i].Group != NoGroup || l[i].CanonicalID != owner.CanonicalID {
@@ -236,7 +236,7 @@ func (l grantList) onlyOwner(owner Owner) bool {
 	return true
 }
 
-// allows reports whether the list gives a principal the permission on something that the account owner owns. A grant to
+// allows reports whether the ACL gives a principal the permission on something that the account owner owns. A grant to
 // an account is for its root user only. Users of the owning account get their permissions from policies.
 func (l grantList) allows(who *iam.Principal, want Permission, owner string, ignorePublic bool) bool {
 	for i := range l {
@@ -262,7 +262,7 @@ func (l grantList) allows(who *iam.Principal, want Permission, owner string, ign
 	return false
 }
 
-// grants returns the list that a request asks for, for a resource of owner in a bucket of bucketOwner.
+// grants returns the ACL that a request asks for, for a resource of owner in a bucket of bucketOwner.
 func (az *authorizer) grants(ctx context.Context, in *ACLInput, owner, bucketOwner Owner) (grantList, error) {
 	if !in.Given {
 		return canned(in.Canned, owner, bucketOwner)
@@ -284,7 +284,7 @@ func (az *authorizer) grants(ctx context.Context, in *ACLInput, owner, bucketOwn
 	return l, nil
 }
 
-// checkGrants refuses grants that no list can have, and an owner that does not exist. Amazon does this before it checks
+// checkGrants refuses grants that no ACL can have, and an owner that does not exist. Amazon does this before it checks
 // whether access control lists are enabled.
 func (az *authorizer) checkGrants(ctx context.Context, in *ACLInput) error {
 	if len(in.Grants) > MaxGrants {
@@ -325,8 +325,8 @@ func badGrantee(in *ACLInput, id string) error {
 }
 
 // canned returns the grants of a canned ACL. A name means the same for objects and buckets, where it has a meaning for
-// both. Groups come before the owner. The order has no effect on access, but readers mostly look for whether a list is
-// public. Lists that are given as grants keep their order.
+// both. Groups come before the owner. The order has no effect on access, but readers mostly look for whether an ACL is
+// public. ACLs that are given as grants keep their order.
 func canned(name string, owner, bucketOwner Owner) (grantList, error) {
 	l := ownerOnly(owner)
 	group := func(g Group, perms ...Permission) grantList {

@@ -13,7 +13,7 @@ import (
 // aclRule says which permission of an access control list allows an action.
 type aclRule struct {
 	permission Permission // that allows the action; 0 if none does
-	object     bool       // the permission is looked up in the object's list, not in the bucket's
+	object     bool       // the permission is looked up in the object's ACL, not in the bucket's
 }
 
 // aclRuleOf maps actions to permissions as the Amazon S3 User Guide does ("Mapping of ACL permissions and access policy
@@ -101,7 +101,7 @@ func (az *authorizer) aclOf(ctx context.Context, b *bucket, q *accessRequest) (g
 	return l, owner, cmp.Or(err, unread)
 }
 
-// writeGranted reports whether the list of a bucket lets a principal write. WRITE allows new objects only. Replacing or
+// writeGranted reports whether the bucket ACL lets a principal write. WRITE allows new objects only. Replacing or
 // deleting an existing object needs the owner of the bucket or of that object, or a policy. Source: S3 API reference,
 // CreateBucket, x-amz-grant-write: "Allows grantee to create new objects in the bucket. For the bucket and object
 // owners of existing objects, also allows deletions and overwrites of those objects."

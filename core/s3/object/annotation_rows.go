@@ -130,7 +130,7 @@ func (tx *keyTx) endAnnotation(r *record, a *annotation) error {
 	return tx.enqueuePayloadGC(a.ID, v.Data)
 }
 
-// enqueuePayloadGC enqueues the blobs of a payload for the collector.
+// enqueuePayloadGC enqueues the blobs of a payload for garbage collection.
 func (tx *keyTx) enqueuePayloadGC(id rows.VersionID, packed []byte) error {
 	refs, err := rows.DecodeRefs(packed)
 	if err == nil {

@@ -6,7 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/keys"
 )
 
-// These prefixes, followed by the name of a bucket, name its background work in a recovery.
+// These prefixes, followed by a bucket name, identify the bucket's background jobs during a recovery.
 const (
 	lifecycleWork    = "s3:lifecycle/"
 	notificationWork = "s3:notifications/"
@@ -16,7 +16,8 @@ const (
 // Work names the inventory in a recovery.
 func (n InventoryName) Work() string { return "s3:inventory/" + n.Bucket + "/" + n.ID }
 
-// Declaration declares the rows of S3 in the control shard, with the authority in the configurations of buckets.
+// Declaration declares S3's rows in the control shard, including which bucket configurations grant access or start
+// background jobs.
 func Declaration() table.Declaration {
 	d := rows.Declaration()
 	d.Authority = []table.AuthorityRows{

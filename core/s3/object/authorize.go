@@ -75,8 +75,19 @@ const (
 
 const arnPrefix = "arn:aws:s3:::"
 
-// authorizer decides what a principal may do to buckets and objects. It gives IAM the bucket's policy, the grants of
-// access control lists and the condition keys, and it knows who owns an object.
+// authorizer decides what a principal may do to buckets and objects. It determines who owns an object, and passes the
+// bucket policy, the ACL grants and the condition keys to IAM.
+//
+// It maintains these invariants:
+//
+//   - A decision based on a version's ACL or tags is valid only for that version. Reads take no lock, so a private
+//     object could replace a public one between the check and the read. authorizeObject detects that and starts over.
+//   - If ACLs are enabled, an overwrite or delete is authorized again inside its transaction (keyTx.mayReplace),
+//     because another account may have written the key since the first check.
+//   - Reading a missing key returns AccessDenied unless the principal has s3:ListBucket (hideNotFound). Otherwise the
+//     error would reveal which keys exist.
+//   - A write that is conditional on an ETag, size or time also requires read permission (mayCompare), because its
+//     outcome reveals that value.
 type authorizer struct {
 	iam     Authority
 	catalog *catalog
@@ -324,8 +335,8 @@ func (az *authorizer) authorizeAccess(
 	return b, nil
 }
 
-// hideNotFound replaces a not-found error by a refusal for principals that may not list the bucket. They must not learn
-// which keys exist.
+// hideNotFound replaces a not-found error by AccessDenied for principals that may not list the bucket. They must not
+// learn which keys exist.
 func (az *authorizer) hideNotFound(
 	ctx context.Context, who *iam.Principal, b *bucket, key string, absence error,
 ) error {
@@ -338,8 +349,8 @@ func (az *authorizer) hideNotFound(
 	return absence
 }
 
-// authorizeBucketConfig is authorizeBucket, but reads the settings from the store. The cache may not have the latest
-// change of another node yet, and requests for configurations are rare enough for a read.
+// authorizeBucketConfig is authorizeBucket, but reads the settings from the metadata store. The cache may not have the
+// latest change of another node yet, and requests for configurations are rare enough for a read.
 func (az *authorizer) authorizeBucketConfig(
 	ctx context.Context, who *iam.Principal, action, name string,
 ) (*bucket, error) {

@@ -31,8 +31,8 @@ type bodyStore struct {
 	pools       bodyPools
 }
 
-// openBody opens length bytes of r's body, beginning at offset. If the body is in blobs, the collector keeps them until
-// the body is closed. The body remains readable after ctx has ended, since the response may be sent later.
+// openBody opens length bytes of r's body, beginning at offset. If the body is in blobs, a blob lease protects them
+// until the body is closed. The body remains readable after ctx has ended, since the response may be sent later.
 func (bs *bodyStore) openBody(
 	ctx context.Context, b *bucket, key string, r *record, m *rows.Manifest, data *kms.DataKey, offset, length int64,
 ) (Body, error) {
@@ -308,8 +308,8 @@ func (b *blobBody) Close() error {
 	return err
 }
 
-// dropBlobs deletes the blobs of a body that will not be committed. If that fails, they are orphans, which the
-// collector deletes later.
+// dropBlobs deletes the blobs of a body that will not be committed. If that fails, they are orphans, which are garbage
+// collected later.
 func (bs *bodyStore) dropBlobs(ctx context.Context, refs []blobref.Ref) {
 	if len(refs) == 0 {
 		return

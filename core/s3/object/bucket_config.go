@@ -147,7 +147,7 @@ func (st *bucketConfigs) parse(k BucketConfig, data []byte) error {
 			}
 		}
 		if st.policy, err = policy.ParseLeniently(data, policy.Resource, any); err == nil {
-			st.policy.AccountMeansUsers = named == nil // an earlier version of the program stored the policy
+			st.policy.AccountMeansUsers = named == nil // an earlier release stored the policy
 			st.public, st.tags, st.denials = st.policy.Public(), st.policy.LooksAt(existingTag), st.policy.Denials()
 		}
 	case ConfigCORS:

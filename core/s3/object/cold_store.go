@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// blobReader reads a blob, from the devices or from a cold store.
+// blobReader reads a blob, from the devices or from a remote tier.
 type blobReader interface {
 	io.ReaderAt
 	io.Closer
@@ -108,7 +108,7 @@ func (m *bodyMove) switchTo(ctx context.Context, body rows.VersionID, with *kv.B
 	})
 }
 
-// recall writes new blobs, because the collector may still have an entry for the former ones.
+// recall writes new blobs, because the previous ones may still be queued for garbage collection.
 func (m *bodyMove) recall(ctx context.Context) error {
 	wr, r := m.writer, m.before
 	wr.leases.AcquireWrite(r.ID)
@@ -179,7 +179,7 @@ func (tx *keyTx) releaseBlobs(r *record, refs []blobref.Ref) {
 	r.Cold, r.Shared = rows.VersionID{}, ""
 }
 
-// releaseCold is releaseVersion's step for a cold body. The blobs that the version lists may still be those of a copy.
+// releaseCold is releaseVersion's step for tiered data. The blobs that the version lists may still be those of a copy.
 func (tx *keyTx) releaseCold(r *record) {
 	tx.writer.bodies.cold.Release(&tx.batch, r.Cold, r.ID)
 	if r.Is(rows.FlagManifest) {

@@ -35,14 +35,14 @@ type Authority interface {
 
 // Config configures a Service.
 type Config struct {
-	Store  kv.Store       // all metadata, and small bodies
+	Store  kv.Store       // all metadata, and inline objects
 	Blobs  *blobpool.Pool // larger bodies
 	IAM    Authority      // authorizes every operation before it reads anything
 	Keys   *kms.Service   // the key service; if nil, only SSE-C is available
 	Quotas *quota.Service // the quotas of accounts; if nil, only buckets have quotas
 
 	Closures *closure.Set // the accounts whose buckets serve nobody; may be nil
-	Cold     cold.Access  // needed once a storage class is mapped to a cold store
+	Cold     cold.Access  // needed once a storage class is mapped to a remote tier
 
 	DefaultEncryption EncryptionMethod // of buckets without a default encryption: EncryptNone or EncryptS3
 

@@ -5,7 +5,7 @@
 // writes are atomic, and that incomplete writes are never visible. Its interface consists of plain Go values and errors
 // of type errs.E. It does not depend on HTTP, XML or request signatures.
 //
-// Bodies up to Config.InlineLimit are stored by the commit that creates the object. Larger ones are first written to
+// Objects up to Config.InlineLimit are stored by the commit that creates the object. Larger ones are first written to
 // blobs, and the commit only refers to them.
 //
 // [Service] implements the requests on objects. Its fields implement the requests on buckets, bucket configurations,

@@ -42,7 +42,7 @@ type encryptedBody struct {
 	buffer  *[sealedRead * rows.EncryptedBlock]byte
 }
 
-// openEncrypted opens length bytes of an encrypted body, beginning at offset. The collector keeps the blobs until the
+// openEncrypted opens length bytes of an encrypted body, beginning at offset. A blob lease protects the blobs until the
 // body is closed. The body remains readable after ctx has ended.
 func (bs *bodyStore) openEncrypted(
 	ctx context.Context, reader bloblease.Read, r *record, m *rows.Manifest, key *kms.DataKey, offset, length int64,

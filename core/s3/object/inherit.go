@@ -108,7 +108,7 @@ var grantKeys = [...]string{
 	PermWriteACP: "s3:x-amz-grant-write-acp", PermFullControl: "s3:x-amz-grant-full-control",
 }
 
-// addConditions adds the condition keys of a request that sets the list: the name of a canned ACL with the same grants,
+// addConditions adds the condition keys of a request that sets the ACL: the name of a canned ACL with the same grants,
 // which it also returns, or else the grants.
 func (l grantList) addConditions(c map[string][]string, owner, bucketOwner Owner) (cannedName string) {
 	for _, name := range [...]string{

@@ -47,7 +47,7 @@ type Retention struct {
 	Until time.Time
 }
 
-// active reports whether the retention protects its version at a time. No retention ends by a clock in doubt.
+// active reports whether the retention protects its version at a time. It never expires on an untrusted clock.
 func (r Retention) active(now kv.Time) bool { return r.Mode != LockNone && !now.Passed(r.Until) }
 
 // LegalHold protects a version until it is removed.

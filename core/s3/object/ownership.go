@@ -204,8 +204,8 @@ func (az *authorizer) checkACLsDisabled(ctx context.Context, b *bucket, in *ACLI
 	return nil
 }
 
-// isNoopACL reports whether the list in a request has no effect, because access control lists are disabled and it
-// grants what is granted anyway. All other lists must be refused.
+// isNoopACL reports whether the ACL in a request has no effect, because access control lists are disabled and it
+// grants what is granted anyway. All other ACLs must be refused.
 func (b *bucket) isNoopACL(in *ACLInput) bool {
 	switch {
 	case in.Given:
@@ -213,13 +213,13 @@ func (b *bucket) isNoopACL(in *ACLInput) bool {
 	case in.Canned == "private", in.Canned == "aws-exec-read":
 		// Amazon refuses "private" here. But clients from before 2023 send it with every request, and create buckets
 		// without an ownership setting. So "private" is accepted unless BucketOwnerEnforced was set explicitly. So
-		// is the list with which such clients upload bundles: EC2 reads a bundle with the rights of its caller.
+		// is the ACL with which such clients upload bundles: EC2 reads a bundle with its caller's permissions.
 		return b.settings.docs[ConfigOwnership] == nil
 	}
 	return in.Canned == "" || in.Canned == cannedBucketOwnerFull
 }
 
-// sameAsOwner reports whether a document grants full control to the owner and nothing else. Clients that read a list
+// sameAsOwner reports whether a document grants full control to the owner and nothing else. Clients that read an ACL
 // and write it back send that.
 func sameAsOwner(in *ACLInput, owner Owner) bool {
 	return in.Given && !in.ByName && (in.Owner == "" || in.Owner == owner.CanonicalID) && len(in.Grants) == 1 &&
@@ -227,7 +227,7 @@ func sameAsOwner(in *ACLInput, owner Owner) bool {
 		in.Grants[0].Permission == PermFullControl
 }
 
-// blockPublic returns an error if a list is public and the bucket blocks public lists.
+// blockPublic returns an error if an ACL is public and the bucket blocks public ACLs.
 func (st *bucketConfigs) blockPublic(bucket string, l grantList) error {
 	if st.access.BlockPublicACLs && l.public() {
 		return errs.New(errs.Denied, iam.AccessDenied, "Access Denied").On(bucket)

@@ -222,7 +222,7 @@ func (s *QuotaService) Space(ctx context.Context, bucket string) (used, availabl
 }
 
 // EachUsage calls found for up to limit buckets of all tenants, in the order of their names, beginning at the name
-// from. next is the name to go on with, also after an error, or empty at the end. It does not authorize.
+// from. next is the name to resume from, also after an error, or empty at the end. It does not authorize.
 func (s *QuotaService) EachUsage(
 	ctx context.Context, from string, limit int, found func(*Bucket, Usage),
 ) (next string, _ error) {

@@ -50,7 +50,7 @@ const (
 	recoverBatch   = 8192 // versions and blobs that are selected at once
 	recoverWorkers = 4
 	maxLostKeys    = 100
-	collectorDelay = 10 * time.Minute // how long after the grace period the collector may take
+	collectorDelay = 10 * time.Minute // how long after the grace period garbage collection may take
 )
 
 // Recover adds the versions that a bucket lacks from saved, which is an earlier state of this server's store. It

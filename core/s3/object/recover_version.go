@@ -127,8 +127,8 @@ func (r *bucketRecovery) write(ctx context.Context, v *savedVersion) (err error)
 	return err
 }
 
-// awaitCollector waits while the manifest of the deleted version exists. The collector would take a new manifest in the
-// same rows for that one, and delete its blobs.
+// awaitCollector waits while the manifest of the deleted version exists. Garbage collection would mistake a new
+// manifest in the same rows for that one, and delete its blobs.
 func (r *bucketRecovery) awaitCollector(ctx context.Context, v *savedVersion, manifest []byte) error {
 	for began := time.Now(); time.Since(began) < r.writer.grace+collectorDelay; {
 		if _, err := r.writer.kv.Get(ctx, r.to.shards.Of(v.key), manifest); errors.Is(err, kv.ErrNotFound) {

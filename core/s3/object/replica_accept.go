@@ -191,8 +191,8 @@ func (s *replicaStore) prepare(ctx context.Context, b *bucket, a *replication.Ac
 	return env, err
 }
 
-// checkNoManifest fails while the manifest of a deleted version with the offered ID waits for the collector, which
-// would take a new manifest for that one and delete its blobs.
+// checkNoManifest fails while the manifest of a deleted version with the offered ID awaits garbage collection, which
+// would mistake a new manifest for that one and delete its blobs.
 func (s *replicaStore) checkNoManifest(ctx context.Context, b *bucket, a *replication.Acceptance) error {
 	_, err := s.kv.Get(ctx, b.shards.Of(a.Key), rows.ChunkKey(b.ID, a.Key, a.Record.ID, 0))
 	if errors.Is(err, kv.ErrNotFound) {

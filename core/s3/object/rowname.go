@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// RowNames describes what rows of the store belong to. The tool that repairs a damaged store shows this to operators.
+// RowNames describes what metadata rows belong to. The metadata repair tool shows this to operators.
 type RowNames struct {
 	buckets map[rows.BucketID]string
 }

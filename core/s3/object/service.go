@@ -62,8 +62,8 @@ type Service struct {
 	done           sync.WaitGroup
 }
 
-// Open opens the object store with the store and the blobs of cfg. It completes or undoes what a crash has interrupted,
-// and starts the background work. The caller must call Close.
+// Open opens the object store with the metadata store and the blobs of cfg. It completes or undoes what a crash has
+// interrupted, and starts the background work. The caller must call Close.
 func Open(ctx context.Context, cfg Config) (*Service, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err

@@ -17,7 +17,7 @@ import (
 
 // A copy shares the blobs of its source in two commits, each of which leaves a valid state. The first makes the source
 // the only holder of a rows.SharedBody, and is needed once for a body. The second writes the copy as one more holder.
-// Each version has its own list of the blobs, so only the collector knows that blobs are shared.
+// Each version has its own list of the blobs, so only garbage collection knows that blobs are shared.
 
 var errNotShared = errors.New("object: the copy needs a body of its own")
 
@@ -134,7 +134,7 @@ func (tx *keyTx) shareBody(source *record, blobs []byte) (rows.SharedBody, error
 	} else if r.Shared != "" {
 		return r.Shared, errNoChange
 	}
-	if r.Is(rows.FlagManifest) { // a body that has returned from a cold store has other blobs
+	if r.Is(rows.FlagManifest) { // data recalled from a remote tier has new blobs
 		if _, now, err := tx.writer.index.copyManifest(tx.ctx, tx.b, tx.key, r.ID); !bytes.Equal(now, blobs) {
 			return "", cmp.Or(err, errNotShared)
 		}

@@ -176,8 +176,8 @@ func (tx *keyTx) latestNoncurrent() (*record, []byte, kv.Index, error) {
 	return r, row, rev, nil
 }
 
-// releaseVersion deletes all rows of a version except its record, and updates the counters. The collector deletes the
-// blobs later, because requests may still be reading them. Every deletion of a version calls it, so it also checks
+// releaseVersion deletes all rows of a version except its record, and updates the counters. Garbage collection deletes
+// the blobs later, because requests may still be reading them. Every deletion of a version calls it, so it also checks
 // Object Lock.
 func (tx *keyTx) releaseVersion(r *record) error {
 	if err := tx.unlocked(r); err != nil {
@@ -221,7 +221,7 @@ func (tx *keyTx) releaseVersion(r *record) error {
 	return nil
 }
 
-// enqueueGC enqueues blobs that no record refers to any more for the collector. owner is the version or part that they
+// enqueueGC enqueues unreferenced blobs for garbage collection. owner is the version or part that they
 // were written for.
 func (tx *keyTx) enqueueGC(owner rows.VersionID, g rows.Garbage) {
 	tx.batch.Put(rows.GarbageKey(tx.now.Steady.Add(tx.writer.grace), owner), g.Encode())

@@ -256,7 +256,7 @@ func (wr *writer) checkNewObject(key string, meta []Meta, tags []tagging.Tag, cl
 	return storageclass.Parse(class)
 }
 
-// dropUpload aborts an upload and enqueues the blobs of its parts for the collector. Unless initiated is zero, the
+// dropUpload aborts an upload and enqueues the blobs of its parts for garbage collection. Unless initiated is zero, the
 // upload must have been created in that second.
 func (wr *writer) dropUpload(ctx context.Context, b *bucket, key, uploadID string, initiated time.Time) error {
 	return wr.catalog.commitToBucket(ctx, b, b.shards.Of(key), func(b *bucket, batch *kv.Batch) error {
@@ -294,7 +294,7 @@ func (wr *writer) endUpload(batch *kv.Batch, now kv.Time, b *bucket, key string,
 	b.addPartBytes(batch, now, -bytes)
 }
 
-// enqueuePartGC enqueues the blobs of a part for the collector.
+// enqueuePartGC enqueues the blobs of a part for garbage collection.
 func (wr *writer) enqueuePartGC(batch *kv.Batch, p *rows.UploadedPart) {
 	if len(p.Pieces) > 0 {
 		g := rows.Garbage{Kind: rows.GarbageRefs, Refs: p.Pieces}
@@ -302,7 +302,7 @@ func (wr *writer) enqueuePartGC(batch *kv.Batch, p *rows.UploadedPart) {
 	}
 }
 
-// enqueueGC enqueues blobs for the collector, in entries of limited size.
+// enqueueGC enqueues blobs for garbage collection, in entries of limited size.
 func enqueueGC(b *kv.Batch, store kv.Store, grace time.Duration, refs []blobref.Ref) {
 	now := kv.TimeOf(store).Steady
 	const perEntry = 4096

@@ -1,4 +1,4 @@
-// Package bloblease keeps the collector from deleting blobs that a request is reading or writing on any node.
+// Package bloblease keeps garbage collection from deleting blobs that a request is reading or writing on any node.
 //
 // The problem: an object can be replaced while a slow client is still reading it, and the blobs of an upload exist long
 // before a record refers to them. In both cases no record refers to blobs that must stay. A request cannot afford a

@@ -1,12 +1,19 @@
-// Package cold keeps the bodies of some storage classes in buckets of other S3 servers, the cold stores. Each blob of a
-// body becomes one encrypted object there. DESIGN.md of package object has the rows and the steps.
+// Package cold implements storage tiering. It moves the data of selected storage classes to remote tiers, which are
+// buckets on other S3 servers. Metadata stays local. In this package, a "body" is the tiered data of one object
+// version. Each of its blobs becomes one encrypted remote object. ../DESIGN.md lists the rows and the steps.
 //
-// It guarantees that a version refers to a cold body only after all of that body was read back and locked (see
-// renewal.go), that a row names every body before any of it is uploaded, and that no body is deleted while a
-// version, a reader or a known backup needs it.
+// # Invariants
 //
-// It needs the rows of the store, a client for [Bucket], and an implementation of [Objects]. It may not know requests,
-// principals or the keys of objects' own encryption.
+//   - A version switches to the remote copy only after all of it has been read back and given the version's Object Lock
+//     settings (see renewal.go). The switch releases the local blobs, so a bad upload could not be repaired later.
+//   - A body is recorded in a row before its upload starts, so that a crash leaves no untracked remote objects.
+//   - An upload is either attached to its version or queued for deletion, never both, even if two nodes work on it.
+//     Both commits are conditional on the same row, and delete it (see move.end).
+//   - A body is not deleted while a version, a reader or a known backup needs it. Backups count because they only refer
+//     to tiered data and do not contain it (see pins.go).
+//
+// The package needs the metadata store, a [Bucket] client and an implementation of [Objects]. It must not depend on
+// requests, principals or server-side encryption keys.
 package cold
 
 import (
@@ -26,17 +33,17 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Object names a version of an object in a cold store. Version is empty without versioning.
+// Object names a version of an object in a remote tier. Version is empty without versioning.
 type Object struct{ Key, Version string }
 
-// Lock is the protection of a version. The zero value is none.
+// Lock is a version's Object Lock state. The zero value means unlocked.
 type Lock struct {
 	Until      int64 `json:",omitempty"` // the end of the retention, as a Unix time in seconds
 	Compliance bool  `json:",omitempty"`
 	Hold       bool  `json:",omitempty"`
 }
 
-// Bucket is a bucket of another server. All calls end in limited time.
+// Bucket is a client for a remote tier's bucket. Every call has a timeout.
 type Bucket interface {
 	Put(ctx context.Context, key string, body io.Reader, size int64) (Object, error)
 	// Get reads a range. The error for a missing object is fs.ErrNotExist.
@@ -58,19 +65,19 @@ type Name struct {
 	ID     rows.VersionID
 }
 
-// Version is a version whose body is in blobs, as it was at one moment.
+// Version is a snapshot of an object version whose data is stored in blobs.
 type Version struct {
 	Class uint8
 	Lock  Lock           // without a retention that has ended
-	Body  rows.VersionID // the cold body; zero if the blobs are on the devices
+	Body  rows.VersionID // ID of the tiered data; zero if the blobs are on local devices
 	Blobs []blobref.Ref
 
 	// Open reads a blob as it is stored, wherever it is.
 	Open func(context.Context, blobref.Ref) io.ReadCloser
-	// Switch makes the version refer to a cold body, and releases the former body. The commit also has the conditions
-	// and changes of with. If the version's body or lock has changed, the error is ErrChanged.
+	// Switch points the version at tiered data and releases its previous data, in one commit with the batch with. It
+	// returns ErrChanged if the version's data or lock has changed.
 	Switch func(ctx context.Context, body rows.VersionID, with *kv.Batch) error
-	// Recall copies the cold body to the devices, and is like Switch otherwise.
+	// Recall is like Switch, but copies the tiered data back to local devices.
 	Recall func(context.Context) error
 }
 
@@ -85,7 +92,7 @@ type Objects interface {
 	Owner(context.Context, rows.BucketID) (string, error)
 }
 
-// Access is what it takes to use cold stores.
+// Access holds the dependencies for accessing remote tiers.
 type Access struct {
 	Sealer *iam.Sealer
 	Bucket func(ctx context.Context, target string) (Bucket, error)
@@ -98,13 +105,13 @@ type Config struct {
 	Shards  *rows.ShardMap
 	Objects Objects
 	Leases  *bloblease.Table
-	Grace   time.Duration // how long a body stays after its version has ended
+	Grace   time.Duration // how long tiered data is kept after its version is deleted
 
 	Logger      *slog.Logger
 	Controllers *controller.Metrics // may be nil
 }
 
-// Service moves, reads and deletes cold bodies. It is safe for concurrent use.
+// Service moves, reads and deletes tiered data. It is safe for concurrent use.
 type Service struct {
 	cfg     Config
 	cached  atomic.Pointer[settings]
@@ -114,7 +121,7 @@ type Service struct {
 // New returns a Service, which moves and deletes nothing until Run is called.
 func New(cfg Config) *Service { return &Service{cfg: cfg} }
 
-// Of returns a Service for reading the cold bodies that a copy of the store refers to.
+// Of returns a Service for reading the tiered data that a copy of the metadata store refers to.
 func (s *Service) Of(saved kv.Store, shards *rows.ShardMap) *Service {
 	return New(Config{Access: s.cfg.Access, Store: saved, Shards: shards})
 }

@@ -13,7 +13,7 @@ import (
 // collect deletes the bodies of a shard that nothing needs any more.
 func (s *Service) collect(ctx context.Context, shard kv.Shard) (controller.Result, error) {
 	now := kv.TimeOf(s.cfg.Store)
-	if time.Since(now.Corrected) < s.cfg.Grace { // the step may have ended grace periods and leases early
+	if time.Since(now.Corrected) < s.cfg.Grace { // a clock correction may have expired grace periods and leases early
 		return controller.Result{}, nil
 	}
 	leases, err := s.cfg.Leases.Load(ctx)
@@ -43,7 +43,7 @@ func (s *Service) collect(ctx context.Context, shard kv.Shard) (controller.Resul
 			lock.Compliance && !now.Passed(time.Unix(lock.Until, 0)) {
 			return nil
 		}
-		// A store may have been removed just before a move began, which has then uploaded nothing.
+		// A tier may have been removed just before a move began, which has then uploaded nothing.
 		if all.ofTarget(g.Body.Target) != nil {
 			if err := s.deleteObjects(ctx, g.Body.Target, id); err != nil {
 				return fmt.Errorf("cold: delete from the target %s: %w", g.Body.Target, err)

@@ -24,7 +24,7 @@ const (
 	markerText = "Aureole keeps the bodies of objects below this prefix. Deleting anything here loses objects.\n"
 )
 
-// Map sends the bodies of a storage class to the bucket of a target, or to none if target is "". It returns when the
+// Map assigns a storage class to a target's bucket, or removes the assignment if target is "". It returns when the
 // work for all existing versions is queued, and must be repeated after an interruption.
 func (s *Service) Map(ctx context.Context, class, target string) error {
 	if number, err := storageclass.Parse(class); err != nil || storageclass.Order(number) <= 0 {
@@ -64,7 +64,7 @@ func (s *Service) Map(ctx context.Context, class, target string) error {
 	return s.noteAll(ctx)
 }
 
-// prepare tries the bucket of a target, and returns the prefix, the marker and the ability to lock of its store.
+// prepare probes a target's bucket, and returns the tier's prefix, marker object and Object Lock support.
 func (s *Service) prepare(ctx context.Context, all *settings, target string) (*store, error) {
 	st := &store{Prefix: "aureole-cold/" + strings.ToLower(rand.Text()) + "/"}
 	if known := all.ofTarget(target); known != nil {
@@ -162,8 +162,8 @@ func (s *Service) notePage(ctx context.Context, shard kv.Shard, page []row) (err
 	return s.commit(ctx, shard, &b)
 }
 
-// CheckReplacement returns an error if a target is a cold store, and the bucket that open returns is another one.
-// sameAddress says that only the access key can differ.
+// CheckReplacement returns an error if a target is a remote tier and open returns a different bucket. sameAddress means
+// that only the access key can differ.
 func (s *Service) CheckReplacement(
 	ctx context.Context, target string, sameAddress bool, open func() (Bucket, error),
 ) error {
@@ -181,7 +181,7 @@ func (s *Service) CheckReplacement(
 	return nil
 }
 
-// Remove ends the use of a target as a cold store, if it is one. It refuses while the store has a class or a body.
+// Remove stops using a target as a remote tier, if it is one. It fails while the tier has a storage class or data.
 func (s *Service) Remove(ctx context.Context, target string) error {
 	var removed *store
 	err := update(ctx, s.cfg.Store, func(all *settings) error {

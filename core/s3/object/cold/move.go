@@ -30,7 +30,7 @@ func (s *Service) newMove(ctx context.Context, shard kv.Shard, work []byte) (_ *
 	return m, err
 }
 
-// settle puts the body of a version where it belongs, with the version's lock, and removes the row that asks for that.
+// settle moves a version's data to the correct tier, applies its lock, and removes the work queue entry.
 func (s *Service) settle(ctx context.Context, shard kv.Shard, work row) error {
 	m, err := s.newMove(ctx, shard, work.key)
 	if err != nil {
@@ -93,7 +93,7 @@ func (m *move) end(id rows.VersionID) *kv.Batch {
 	return &b
 }
 
-// abandon gives an unfinished upload to the collector, if there is one.
+// abandon queues the unfinished upload, if any, for garbage collection.
 func (m *move) abandon(ctx context.Context) error {
 	id, err := m.begun(ctx)
 	if err != nil || id.IsZero() {
@@ -160,7 +160,7 @@ func (m *move) upload(ctx context.Context, target string, epoch int64) error {
 	return m.version.Switch(ctx, id, m.end(id))
 }
 
-// uploadBlob uploads a blob, unless an earlier attempt has. It returns the version ID in the cold store.
+// uploadBlob uploads a blob, unless an earlier attempt has. It returns the version ID in the remote tier.
 func (m *move) uploadBlob(ctx context.Context, r *remote, id rows.VersionID, ref blobref.Ref) (string, error) {
 	var p piece
 	key := rowKey(tagPiece, id[:], ref.ID[:])
@@ -180,7 +180,7 @@ func (m *move) uploadBlob(ctx context.Context, r *remote, id rows.VersionID, ref
 	return o.Version, m.commit(ctx, m.shard, &b)
 }
 
-// compare checks that the store still has all objects of an upload, and deletes the versions of interrupted attempts.
+// compare checks that the tier still has all objects of an upload, and deletes the versions of interrupted attempts.
 func (m *move) compare(ctx context.Context, r *remote, versions map[string]string) error {
 	all, err := r.bucket.List(ctx, r.dir)
 	if err != nil {

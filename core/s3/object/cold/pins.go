@@ -9,15 +9,16 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// A backup has the records of cold bodies, but not their bytes. So a deleted body stays while a backup from its
-// lifetime may exist. Lifetimes are counted in epochs, which advance before and after each snapshot. No clock decides.
+// A backup refers to tiered data but does not contain it. So deleted data is kept while a backup taken during its
+// lifetime may exist. Lifetimes are measured in epochs, a counter that advances before and after each snapshot, so
+// clock skew cannot release data early.
 
-// pin says that a place has backups from some epochs.
+// pin is the range of epochs for which a backup destination has backups.
 type pin struct{ First, Last int64 }
 
 const (
 	maxPins = 100
-	// otherPlaces has the pins of the places beyond maxPins.
+	// otherPlaces is the pin shared by all backup destinations beyond maxPins.
 	otherPlaces = "other places"
 )
 
@@ -30,7 +31,7 @@ func (s *settings) pinned(born, died int64) bool {
 	return false
 }
 
-// pin sets the last epoch of a place, and returns the previous one.
+// pin sets the last epoch of a backup destination, and returns the previous one.
 func (s *settings) pin(place string, first, last int64) (previous int64) {
 	if _, ok := s.Pins[place]; place == "" || !ok && len(s.Pins) >= maxPins {
 		place = otherPlaces
@@ -42,7 +43,7 @@ func (s *settings) pin(place string, first, last int64) (previous int64) {
 	return previous
 }
 
-// Pin keeps the bodies that exist while snapshot runs, for a backup to a place. It returns the epoch of that backup.
+// Pin retains the tiered data that exists while snapshot runs, for a backup to place. It returns the backup's epoch.
 func (s *Service) Pin(ctx context.Context, place string, snapshot func() error) (epoch int64, _ error) {
 	err := update(ctx, s.cfg.Store, func(all *settings) error {
 		if len(all.Stores) > 0 {
@@ -57,7 +58,7 @@ func (s *Service) Pin(ctx context.Context, place string, snapshot func() error) 
 	}
 	err = snapshot()
 	return epoch, errors.Join(err, update(ctx, s.cfg.Store, func(all *settings) error {
-		// The pin is missing if the first cold store was added meanwhile.
+		// The pin is missing if the first remote tier was added meanwhile.
 		if last := all.pin(place, epoch, all.Epoch); last != math.MaxInt64 && last > 0 && len(all.Stores) > 0 {
 			// The other snapshot has ended the pin, so newer bodies may be gone.
 			return errs.New(errs.Conflict, "", "another backup to the same place has begun at the same time; try again")
@@ -67,7 +68,7 @@ func (s *Service) Pin(ctx context.Context, place string, snapshot func() error) 
 	}))
 }
 
-// Advance notes that a place has no backups from before an epoch any more.
+// Advance records that a backup destination no longer has backups from before the epoch oldest.
 func (s *Service) Advance(ctx context.Context, place string, oldest int64) error {
 	return update(ctx, s.cfg.Store, func(all *settings) error {
 		if p, ok := all.Pins[place]; ok {
@@ -77,7 +78,7 @@ func (s *Service) Advance(ctx context.Context, place string, oldest int64) error
 	})
 }
 
-// Unpin gives up the deleted bodies that only the backups in a place need.
+// Unpin releases the deleted data that is retained only for the backups at a destination.
 func (s *Service) Unpin(ctx context.Context, place string) error {
 	return update(ctx, s.cfg.Store, func(all *settings) error {
 		if _, ok := all.Pins[place]; !ok {
@@ -88,7 +89,7 @@ func (s *Service) Unpin(ctx context.Context, place string) error {
 	})
 }
 
-// Suspend makes the server of a restored store only read its cold stores, which the original may still use.
+// Suspend makes remote tiers read-only for a restored server, because the original server may still use them.
 func Suspend(ctx context.Context, restored kv.Store) error {
 	return update(ctx, restored, func(all *settings) error {
 		all.Suspended = len(all.Stores) > 0

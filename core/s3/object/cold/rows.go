@@ -23,7 +23,7 @@ const (
 	tagBytes   = 's' // target -> counter
 )
 
-// body is the record of a cold body, from before its first upload until after its last deletion.
+// body is the record of a version's tiered data, from before its first upload until after its last deletion.
 type body struct {
 	Target  string
 	Bytes   int64
@@ -41,7 +41,7 @@ type piece struct {
 // garbage is a body that no version refers to.
 type garbage struct {
 	Version []byte // whose readers may still use the body
-	// The collector adds these at its first visit.
+	// Garbage collection sets these when it first visits the row.
 	Body *body `json:",omitempty"`
 	Died int64 `json:",omitempty"`
 }
@@ -95,8 +95,8 @@ func (s *Service) commit(ctx context.Context, shard kv.Shard, b *kv.Batch) error
 	return err
 }
 
-// Note adds work to a batch for each version of a key that the batch writes, if that version is cold or has a mapped
-// class. So no kind of write needs to know about cold stores.
+// Note adds a work queue entry to a batch for each version of a key that the batch writes, if the version is tiered or
+// its storage class is mapped to a tier. So the individual write paths need not know about tiering.
 func (s *Service) Note(ctx context.Context, b *kv.Batch, bucket rows.BucketID, key string) error {
 	for _, op := range b.Ops {
 		if op.Kind == kv.OpPut && (op.Key[0] == rows.FamObject || op.Key[0] == rows.FamVersion) {
@@ -122,12 +122,12 @@ func (s *Service) noteRecord(ctx context.Context, b *kv.Batch, bucket rows.Bucke
 	return nil
 }
 
-// Release adds the deletion of a cold body to the batch that ends a version's reference to the body.
+// Release queues tiered data for deletion, in the batch that removes a version's reference to it.
 func (s *Service) Release(b *kv.Batch, id, version rows.VersionID) {
 	b.Put(garbageKey(kv.TimeOf(s.cfg.Store).Steady.Add(s.cfg.Grace), id[:]), encode(garbage{Version: version[:]}))
 }
 
-// Any reports whether an index shard has cold bodies.
+// Any reports whether an index shard has tiered data.
 func Any(view kv.View) (bool, error) {
 	it := view.Scan(span(rowKey(tagBody)))
 	found := it.First()

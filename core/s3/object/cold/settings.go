@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// store is the record of a cold store.
+// store is the record of a remote tier.
 type store struct {
 	Target  string
 	Prefix  string // of all its keys; random, so that servers can share a bucket
@@ -27,7 +27,7 @@ type settings struct {
 	Stores    []*store
 	Suspended bool // see Suspend
 	Epoch     int64
-	Pins      map[string]pin // by place
+	Pins      map[string]pin // by backup destination
 
 	revision kv.Index
 }
@@ -68,7 +68,7 @@ func (s *Service) settings(ctx context.Context) (*settings, error) {
 	return all, nil
 }
 
-// update changes the settings. A server without cold stores has no row, and commits nothing.
+// update changes the settings. A server without remote tiers has no row, and commits nothing.
 func update(ctx context.Context, db kv.Store, change func(*settings) error) error {
 	return table.Store{KV: db}.Update(ctx, "", func(tx table.Tx) error {
 		old, err := settingsTable.Load(tx, "")

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Status describes the cold stores.
+// Status describes the remote tiers.
 type Status struct {
 	Stores    []StoreStatus `json:"stores"`
 	Busy      bool          `json:"busy"`      // versions wait for a move or for their lock
@@ -18,7 +18,7 @@ type Status struct {
 	Backups   []string      `json:"backups"`   // the places for whose backups deleted bodies are kept
 }
 
-// StoreStatus describes a cold store. The counts include bodies that are being uploaded or wait for their deletion.
+// StoreStatus describes a remote tier. The counts include data that is being uploaded or is pending deletion.
 type StoreStatus struct {
 	Target  string   `json:"target"`
 	Prefix  string   `json:"prefix"`
@@ -28,7 +28,7 @@ type StoreStatus struct {
 	Bytes   int64    `json:"bytes"`
 }
 
-// Status describes the cold stores.
+// Status describes the remote tiers.
 func (s *Service) Status(ctx context.Context) (Status, error) {
 	all, err := s.settings(ctx)
 	if err != nil {

@@ -21,9 +21,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// An object in a cold store is its blob in blocks, each encrypted by AES-256-GCM with its number as the nonce. The key
-// is derived from the store's secret and the object's name, which has the IDs of the body and of the blob. Blobs never
-// change, so a repeated upload has the same bytes. The record has the size, so a truncation shows.
+// A remote object holds one blob, split into blocks, each encrypted by AES-256-GCM with its number as the nonce. The
+// key is derived from the tier's secret and the object's name, which has the IDs of the body and of the blob. Blobs
+// never change, so a repeated upload has the same bytes. The record has the size, so truncation is detected.
 const (
 	blockSize   = 64 << 10
 	sealedBlock = blockSize + rows.TagSize
@@ -35,7 +35,7 @@ func nonce(block int64) []byte {
 	return binary.BigEndian.AppendUint64(make([]byte, 4, 12), uint64(block))
 }
 
-// remote is the place of one body in a cold store.
+// remote is the location of one version's data in a remote tier.
 type remote struct {
 	*store
 	bucket Bucket
@@ -117,8 +117,8 @@ func encrypt(w io.Writer, content io.Reader, size int64, aead cipher.AEAD) error
 	return nil
 }
 
-// Open returns a reader for a blob of the cold body id, up to the offset end. If the body does not exist any more, the
-// error is kv.ErrNotFound.
+// Open returns a reader for a blob of the tiered body id, up to the offset end. If the body does not exist any more,
+// the error is kv.ErrNotFound.
 func (s *Service) Open(ctx context.Context, of Name, id rows.VersionID, ref blobref.Ref, end int64) (*Reader, error) {
 	var p piece
 	if _, err := s.get(ctx, s.shardOf(of), rowKey(tagPiece, id[:], ref.ID[:]), &p); err != nil {
@@ -176,7 +176,7 @@ func (r *Reader) at(off int64) ([]byte, error) {
 	return r.plain[off%blockSize:], nil
 }
 
-// fetch reads a block. It makes a new request if the store has ended the last one, as it may for a slow client.
+// fetch reads a block. It makes a new request if the tier has closed the last one, as it may for a slow client.
 func (r *Reader) fetch(block int64, sealed []byte) error {
 	if r.stream != nil && block == r.block+1 {
 		if _, err := io.ReadFull(r.stream, sealed); err == nil {

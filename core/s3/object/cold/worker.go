@@ -25,7 +25,7 @@ const (
 	rowsPerPage   = 64
 )
 
-// Run moves and deletes bodies until ctx is done, for the shards that are assigned to this node.
+// Run moves and deletes tiered data until ctx is done, for the shards that are assigned to this node.
 func (s *Service) Run(ctx context.Context) {
 	period := max(s.cfg.Grace/4, 100*time.Millisecond)
 	controller.RunTogether(ctx, controller.New(controller.Config[rows.BucketID]{
@@ -131,7 +131,7 @@ func (s *Service) nextPage(ctx context.Context, shard kv.Shard, rest *kv.ScanOpt
 }
 
 // walk calls visit for the rows of a queue, with settings that are newer than the row, and returns the first error.
-// After many failures it stops, and the next walk continues there. So a store that is down gets few requests, and rows
+// After many failures it stops, and the next walk continues there. So a tier that is down gets few requests, and rows
 // that keep failing block no others. It also stops at the account's rate limit.
 func (s *Service) walk(
 	ctx context.Context, shard kv.Shard, rest kv.ScanOptions, visit func(*settings, row) error,

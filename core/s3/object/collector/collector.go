@@ -1,10 +1,24 @@
-// Package collector tells storage/repair which blobs of objects it may delete and which it must keep.
+// Package collector makes the garbage collection decisions for object data: it tells storage/repair which blobs may be
+// deleted. It deletes no blob itself.
 //
-// It guarantees that a blob is not offered for deletion while a record refers to it, before the grace period of its
-// version has ended, or while a request on any node holds a blob lease on it.
+// Garbage is found in two ways. The commit that deletes or replaces a version queues its blobs in a "collector entry",
+// which [Collector.Due] returns later. Orphans, such as the blobs of a write that crashed, have no entry. To find them,
+// storage/repair scans the devices and calls [Collector.Live].
 //
-// It needs the rows of the index shards and the blob leases. It may not know bucket names, principals or requests, and
-// it deletes no blob itself.
+// # Invariants
+//
+//   - A blob is kept while a record refers to it, or while a request on any node holds a blob lease on it.
+//   - The blobs of a deleted version are kept for a grace period, because a request may have read the old record while
+//     its lease is not yet visible on this node. For the same reason, a blob is an orphan only after it has been found
+//     unreferenced twice, a grace period apart.
+//   - Leases are loaded before records are read. A writer commits its record and then releases its lease, so a check in
+//     the opposite order could miss both.
+//   - No entry is due for one grace period after a clock correction, which may have made entries and leases expire
+//     early.
+//   - An entry is removed only after its blobs, so an interrupted deletion is retried. Blobs that copies share are
+//     deleted with the entry of their last holder (see shared.go).
+//
+// The package needs the object index and the blob leases. It must not depend on bucket names, principals or requests.
 package collector
 
 import (

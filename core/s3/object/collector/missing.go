@@ -12,8 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ErrRowLost is the reason that FindMissing gives if the store lacks the row with a body, or with the list of its
-// blobs.
+// ErrRowLost is reported by FindMissing if the row with an object's inline data or blob list is missing.
 var ErrRowLost = errors.New("the store has lost a row of the body")
 
 // FindMissing checks the records of all versions, annotations and parts of uploads against their bodies, while the

@@ -123,7 +123,7 @@ func (c *referenceSearch) inParts() (bool, error) {
 	return hasRef(p.Pieces, c.ref), err
 }
 
-// inVersions checks all noncurrent versions. It is the last and slowest check.
+// inVersions checks all noncurrent versions.
 func (c *referenceSearch) inVersions() (live bool, err error) {
 	lower := rows.KeyPrefix(rows.FamVersion, c.Bucket, c.Key, 0)
 	it := c.view.Scan(kv.ScanOptions{Lower: lower, Upper: rows.KeyEnd(rows.FamVersion, c.Bucket, c.Key)})

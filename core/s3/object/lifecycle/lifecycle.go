@@ -5,8 +5,8 @@
 // pass needs memory for one chunk only, that it continues after a restart, and that it leaves two thirds of the time to
 // requests.
 //
-// It needs the rows of the store, and an implementation of Objects that evaluates the rules again in the transaction
-// that changes a version, so that overwrites, new tags and new locks are respected. It may not know how a version is
+// It needs the metadata store, and an implementation of Objects that evaluates the rules again in the transaction
+// that changes a version, so that overwrites, new tags and new locks are respected. It must not know how a version is
 // deleted, and it writes no row but its own progress.
 package lifecycle
 

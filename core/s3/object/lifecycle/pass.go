@@ -50,7 +50,7 @@ type pass struct {
 }
 
 // errSuperseded means that the bucket was deleted, got other rules or was assigned to another node during the pass, or
-// that the clock is in doubt.
+// that the clock is untrusted.
 var errSuperseded = errors.New("lifecycle: the rules changed")
 
 // errYielded means that the pass has saved its progress, and must pass the gate again.

@@ -67,7 +67,7 @@ func (w *Worker) deliverByKey(ctx context.Context, q shardQueue) (progress bool,
 		case r := <-results:
 			p.finish(r)
 		case <-poll.C:
-		case <-retry.C: // a large body or a steady load may keep a pass going for hours
+		case <-retry.C: // a large object or a steady load may keep a pass going for hours
 			clear(p.failed)
 			p.streak = 0
 		}

@@ -137,7 +137,7 @@ func (a *activity) delay(f Flow) string {
 	return a.delays[f]
 }
 
-// Samples returns the flows of this node that have had work since the previous call. A flow that has come to rest is
+// Samples returns the flows of this node that have had work since the previous call. A flow that has become idle is
 // returned once more, with zeros.
 func (w *Worker) Samples(ctx context.Context) (map[Flow]Sample, error) {
 	backlogs, err := w.Backlogs(ctx, Scope{Assigned: true})

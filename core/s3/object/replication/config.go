@@ -65,7 +65,8 @@ func (w *Worker) checkDestination(ctx context.Context, b *Bucket, r *bucketconfi
 	if err != nil && errs.KindOf(err) != errs.NotFound {
 		return err
 	}
-	// The account's bucket in the paired region comes before a stranger's bucket here, unless a rule has that already.
+	// Prefer the account's bucket in the paired region to another account's local bucket, unless a rule already uses
+	// the local one.
 	named := b.Config != nil && slices.Contains(b.Config.AllDestinations(), name)
 	if to == nil || name == b.Name || b.replicatesToPeer(name) || to.Owner.AccountID != b.Owner.AccountID && !named {
 		if r.Peer, err = w.checkPeer(ctx, b, r); r.Peer || err != nil {

@@ -1,14 +1,14 @@
 // Package replication is the worker that copies versions and annotations to the destinations of replication rules, in
-// this store, in the paired region or at a target. It decides which rule applies, where its destination is, and whether
-// the configuration's role may read the original and write the replica. It also takes the offers of the paired region,
-// compares buckets with their destinations, and measures the backlog.
+// this region, in the paired region or at an external target. It decides which rule applies, where its destination is,
+// and whether the configuration's role may read the original and write the replica. It also accepts replicas from the
+// paired region, compares buckets with their destinations, and measures the backlog.
 //
 // It guarantees that nothing is replicated without the permissions that the role has at that time, that a replica never
 // goes to a bucket that has changed its owner since the rule was put, and that every entry of the outbox ends with a
 // recorded result, unless its version is gone.
 //
-// It needs [Objects], IAM and, for other stores, a [Replicator] and a [Peer]. It may not know how bodies are stored or
-// encrypted, or by which protocol another store is reached.
+// It needs [Objects], IAM and, for remote destinations, a [Replicator] and a [Peer]. It must not know how objects are
+// stored or encrypted, or by which protocol a destination is reached.
 package replication
 
 import (

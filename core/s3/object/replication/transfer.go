@@ -116,7 +116,7 @@ func (t *transfer) annotate(ctx context.Context, name string) error {
 	return body.end(err)
 }
 
-// sourceBody is a body that is being sent. An HTTP client may go on reading after its call has returned, and reports a
+// sourceBody is a body that is being sent. An HTTP client may keep reading after its call has returned, and reports a
 // damaged body like a broken connection.
 type sourceBody struct {
 	mu   lock.Mutex

@@ -144,7 +144,7 @@ type route struct {
 	target      string
 }
 
-// withTransfer waits for a slot, in turns with other accounts, authorizes the replication of v, and calls f. size is
+// withTransfer waits for a slot (accounts are queued fairly), authorizes the replication of v, and calls f. size is
 // the number of bytes that f is expected to send.
 func (w *Worker) withTransfer(
 	ctx context.Context, b *Bucket, destination string, v *Version, size int64, f func(*transfer) error,

@@ -1,6 +1,6 @@
 // Package rows has the keys and the encodings of the rows of buckets and objects. ../DESIGN.md lists them.
 //
-// Decoders read what every earlier version of the program has written. They return an error for a newer schema and for
+// Decoders read what every earlier release has written. They return an error for a newer schema and for
 // malformed bytes, and allocate no more than their input justifies.
 //
 // The package does no I/O, and knows nothing of requests, permissions or the rules of S3.

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// A manifest lists the blobs of a large body. It is split into chunks, so that the manifest of an object with 10,000
+// A manifest lists the blobs of a large object. It is split into chunks, so that the manifest of an object with 10,000
 // parts is not a row of many megabytes, and a range reads only the chunks it needs:
 //
 //	chunk 0   schema | number of chunks | for each: offset, ordinal and number of its first part

@@ -24,7 +24,7 @@ const (
 	FlagOverhead              // an annotation that counts for more than its payload
 	flagImported              // the record has an Import
 	flagShared                // the record has a SharedBody
-	flagCold                  // the record has a cold body
+	flagCold                  // the data is in a remote tier
 
 	flagsKnown = 1<<iota - 1
 )
@@ -51,7 +51,7 @@ type Version struct {
 	NullBelow VersionID
 	Upload    VersionID  // zero in a copy
 	Shared    SharedBody // empty unless other versions may refer to the same blobs
-	Cold      VersionID  // the body in a cold store that has the blobs; zero if the devices have them
+	Cold      VersionID  // ID of the data in a remote tier; zero if the blobs are local
 	Detail    Detail
 }
 
