@@ -10,7 +10,7 @@ import (
 // auditInput is the awshttp.Input of a request.
 type auditInput struct{ r *request }
 
-// Members returns the query parameters and the headers that have an effect, according to the table of rights, and the
+// Members returns the query parameters and the headers that have an effect, according to the permission table, and the
 // document that configures a bucket or an object, or that names the objects to delete.
 func (in auditInput) Members() map[string]any {
 	r, members := in.r, map[string]any{}

@@ -26,7 +26,7 @@ func (f conditionKeys) Origin() (address, request, host string) {
 }
 
 // Conditions returns the condition keys that follow from the request itself. A header without effect must not satisfy a
-// policy. So only the headers in the operation's row of the table of rights have keys, and only if they have a value.
+// policy. So only the headers in the operation's row of the permission table have keys, and only if they have a value.
 func (f conditionKeys) Conditions() map[string][]string {
 	r := f.r
 	c := make(map[string][]string, 24)

@@ -74,7 +74,7 @@ func refusalOfAll(outcomes []deletion, ownAccount bool) (refusal error) {
 
 // deleteWorkers is how many keys of one request are deleted concurrently. Concurrent commits share the syncs of the
 // store, so 1,000 deletes wait for some tens of syncs instead of 1,000. While accounts compete, only
-// competingDeleteWorkers go on.
+// competingDeleteWorkers keep running.
 const deleteWorkers, competingDeleteWorkers = 32, 4
 
 type deletion struct {

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/storageclass"
 )
 
-// meter counts a request for the bill. Deletions are free, as at AWS, and so is whatever was refused: a stranger cannot
-// raise the bill of a private bucket.
+// meter counts a request for billing. Deletes are free, as on AWS. So are rejected requests, so that an unauthorized
+// client cannot run up the bill of a private bucket.
 func (r *request) meter(e *awshttp.Event) {
 	// A website's error document and the records of a query come with an error, too.
 	served := e.Status < http.StatusBadRequest && e.Code == "" || r.responded != 0 || r.selected != nil

@@ -90,7 +90,7 @@ func newRoutes(ops []operation) routes {
 		t.named[op.name] = op
 		var listed bool
 		if op.rights, listed = table[op.name]; !listed {
-			op.handler = nil // an operation is not served before its rights are known
+			op.handler = nil // an operation is not served before its permissions are known
 		}
 		for _, name := range op.params {
 			t.params[name] = true

@@ -39,7 +39,7 @@ type request struct {
 	form     map[string]string // fields of a POST form, with names in lower case
 	formTags []tagging.Tag
 
-	// For the audit.
+	// For the audit log.
 	settings []byte // the body of a request that configures a bucket or an object
 	toDelete []s3xml.DeleteObject
 

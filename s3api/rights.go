@@ -8,11 +8,12 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
-// rights is a row of the table of rights: what a caller needs for an operation, and which parts of the request the
-// operation uses. Policies and the audit see only those parts, and the handler gets no other query parameters.
+// rights is a row of the permission table: the IAM actions that an operation requires, and the parts of the request
+// that it uses. Policies and the audit log see only those parts, so a header that has no effect cannot satisfy a policy
+// condition. The handler gets no other query parameters, so it cannot act on one that they did not see.
 //
-// Package object asks for most of the actions itself, because it knows owners, tags and versions. The tests walk every
-// row, and fail unless the operation needs exactly the actions of its row.
+// Package object authorizes most actions itself, because it knows owners, tags and versions. Table-driven tests check
+// that each operation requires exactly the actions in its row.
 type rights struct {
 	action    string    // always needed; "" for operations that are open to everybody
 	onVersion string    // needed instead of action if the request names a version; "" if action applies to versions too
@@ -40,7 +41,7 @@ const (
 	hdrCustomerAlgorithm   = customerPrefix + "algorithm"
 )
 
-// rightsTable returns the rights of all operations that have a handler, by name. Source: Amazon S3 User Guide,
+// rightsTable returns the permissions of all operations that have a handler, by name. Source: Amazon S3 User Guide,
 // "Required permissions for Amazon S3 API operations", and the Service Authorization Reference.
 func rightsTable() map[string]rights {
 	var (
@@ -230,8 +231,8 @@ func (o *operation) usesParam(name string) bool {
 	})
 }
 
-// authorize asks for the action of the operation, and returns the bucket. It is for handlers that call nothing in
-// package object that would ask.
+// authorize checks permission for the operation's action, and returns the bucket. It is for handlers that call nothing
+// in package object that would do this check.
 func (r *request) authorize() (object.Bucket, error) {
 	return r.srv.objects.Buckets.Authorize(r.ctx, r.who, r.op.action, r.bucket, r.key)
 }

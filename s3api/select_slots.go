@@ -15,7 +15,7 @@ import (
 const selectTimeSlice = 50 * time.Millisecond
 
 // selects limits the queries of SelectObjectContent: how many there are, because of their memory, and how many run at
-// the same time. At least one processor remains for other requests.
+// the same time. At least one CPU remains for other requests.
 type selects struct {
 	open      *throttle.Pool[string] // by account
 	anonymous chan struct{}          // the anonymous queries among them
