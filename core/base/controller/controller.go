@@ -342,7 +342,7 @@ func (c *engine) contain(ctx context.Context, key any) (_ Result, err error) {
 			case nil:
 			case runtime.Error:
 				err = fmt.Errorf("panic: %w\n%s", p, debug.Stack())
-			default: // such as that of a store that must not go on
+			default: // such as that of a store that must not continue
 				panic(p)
 			}
 		}()

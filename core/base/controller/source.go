@@ -27,8 +27,9 @@ func Resync[Key comparable](period time.Duration, list Lister[Key]) Source[Key] 
 	}
 }
 
-// Watch returns a source that follows the control shard of the store. It calls list when the watch begins and whenever
-// commits may have been missed, and changed for every commit. The keys end a backoff.
+// Watch returns a source that follows the control shard of the metadata store. It calls list when the watch begins and
+// whenever commits may have been missed, and changed for every commit. Its keys are reconciled even if they are in
+// backoff.
 func Watch[Key comparable](store kv.Store, list Lister[Key], changed func(commit kv.Event, add func(Key))) Source[Key] {
 	return func(ctx context.Context, c *Controller[Key]) {
 		sub := kv.Subscription{
@@ -78,7 +79,7 @@ func Job(run func(context.Context) error) func(context.Context, Singleton) (Resu
 	return func(ctx context.Context, _ Singleton) (Result, error) { return Result{}, run(ctx) }
 }
 
-// PacedJob is like Job, but rests after each run for nine times as long as the run took, within 0.2 to 10 seconds.
+// PacedJob is like Job, but sleeps after each run for nine times as long as the run took, within 0.2 to 10 seconds.
 // Use it for a job that reads the rows of all accounts, if a tenant can start it at will.
 func PacedJob(run func(context.Context) error) func(context.Context, Singleton) (Result, error) {
 	return Job(func(ctx context.Context) error {
@@ -112,8 +113,8 @@ func OnPut(store kv.Store, prefixes ...string) Source[Singleton] {
 	})
 }
 
-// TimedJob is [Job] for work that deletes something, or ends a protection, by the time of day. run gets a time that has
-// certainly come, and is not called while the clock is in doubt.
+// TimedJob is [Job] for work that expires data or a protection by wall-clock time. A fast clock would do that too
+// early, so run gets a lower bound on the current time, and is not called while clock skew is suspected.
 func TimedJob(
 	store kv.Store, run func(context.Context, time.Time) error,
 ) func(context.Context, Singleton) (Result, error) {

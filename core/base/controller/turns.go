@@ -139,7 +139,7 @@ func (t *Turns) grant() {
 	}
 }
 
-// InTurns returns tasks in the order in which accounts take turns: the first task of each account, then the second, and
+// InTurns returns tasks in round-robin order by account: the first task of each account, then the second, and
 // so on. In each round, accounts with fewer tasks come first. It is for a job that works through a list by itself.
 func InTurns[T any](tasks []T, account func(T) string) []T {
 	type turn struct {

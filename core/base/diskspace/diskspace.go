@@ -1,12 +1,12 @@
-// Package diskspace keeps the work of tenants out of a file system's reserve, which the store and the devices need in
-// order to go on accepting writes.
+// Package diskspace keeps tenant workloads from using a file system's reserved space, which the metadata store and the
+// storage devices need to keep accepting writes.
 //
 // Above the reserve lie three margins. Each kind of writer stops at a [Level] of its own, so the writers that take the
 // most stop first, and leave space for the others. A margin is 1% of the file system, at least 64 MiB and at most
 // 1 GiB.
 //
 // Programs such as qemu-img cannot be asked before each write. [Disk.Guard] measures the free space while they run and
-// ends them, so they pass their level by what they write between two measurements. The margins absorb that.
+// stops them, so they overshoot their level by what they write between two measurements. The margins absorb that.
 //
 // The package does not know what is written, or for whom.
 package diskspace
@@ -30,7 +30,7 @@ type Level int64
 
 // The levels, from the last writers that stop to the first.
 const (
-	// Last stops the audit, together with the devices.
+	// Last stops the audit log, together with the devices.
 	Last Level = iota
 	// Floor stops every guest and every mirror that takes more space.
 	Floor

@@ -1,6 +1,7 @@
-// Package egress guards the connections that tenants make the server open: to identity providers, to subscribers and to
-// the targets of health checks. Such a connection reaches the server's machine or the networks of its site only where
-// the operator allows. The package checks the address that is dialed, so no name and no redirect gets around it.
+// Package egress prevents server-side request forgery (SSRF) through endpoints that tenants configure: identity
+// providers, SNS subscribers and health check targets. Connections to this machine or to private networks are refused
+// unless the operator allows them. The check runs on the resolved address at dial time, because a check of the URL
+// could be bypassed by DNS rebinding or a redirect.
 package egress
 
 import (

@@ -80,7 +80,8 @@ func (s *Service) CreateTenant(ctx context.Context, alias string) (made Account,
 // Organization returns the id of the organization that an account is in, or "" if the account is in none. The members
 // are the account of the server's root and those that CreateAccount created. All other accounts are unrelated tenants.
 //
-// If the store cannot be read, the error is logged and the result is "". So the result may only grant something.
+// If the metadata store cannot be read, the error is logged and the result is "". So use the result only to grant
+// access: a denial that relied on it would fail open.
 func (s *Service) Organization(account string) string {
 	id, err := s.cache.organization(account)
 	if err != nil {

@@ -29,10 +29,12 @@ const AccessDenied errs.Reason = "AccessDenied"
 //   - A permissions boundary and session policies limit what the principal's side allows.
 //   - The policy of a VPC endpoint limits every principal, including the root.
 //   - A sign-in without MFA can only enrol a device if the operator demands MFA. See [Demand].
-//   - Nobody weakens the locks or KMS keys of an account that is guarded. See [Sharing].
+//   - In an account that is guarded against a paired region, nobody may weaken retention locks or KMS keys. See
+//     [Sharing].
 //   - Everything else is denied, and so is every request of others for a resource of a closed account.
 //
-// If a request has several values for a condition key that takes one, it must be allowed with each value alone.
+// If a request has several values for a single-valued condition key, it must be allowed with each value separately.
+// Otherwise one permitted value could carry a forbidden one past the policy.
 //
 // All decisions of a request share its [Budget]. Once its client has left, the error is of kind Canceled.
 func (s *Service) Authorize(_ context.Context, r Request) error {
@@ -84,7 +86,7 @@ type evaluation struct {
 	docs  policy.Documents
 	facts map[string][]string // cached result of Principal.Facts
 	seen  map[string][]string // if not nil, collects the keys that statements ask for
-	err   error               // of Existing or of the store; no decision is valid then
+	err   error               // of Existing or of the metadata store; no decision is valid then
 	picks []pick              // in the order in which statements asked for their keys
 
 	service *Service
@@ -140,7 +142,8 @@ func (e *evaluation) decide() error {
 	}
 }
 
-// policiesOf returns the policies that a principal has now.
+// policiesOf returns a principal's current policies. A principal that was deleted during the request gets an explicit
+// deny. An empty list would not be enough, because a resource policy could still allow the request.
 func (s *Service) policiesOf(p *Principal) (docs policy.Documents, err error) {
 	if p.Root || p.entity == nil {
 		return docs, nil

@@ -28,13 +28,13 @@ const MaxAddedPolicies = 500
 //go:embed awspolicies.tsv
 var awsPoliciesText string
 
-// builtIn is the document of a policy that is part of the program.
+// builtIn is the document of a policy that is built in.
 type builtIn struct {
 	text   string
 	parsed func() *policy.Document // parses on first use, because few policies are used and the start must be quick
 }
 
-// awsPolicies returns the managed policies of AWS that are part of the program, by name.
+// awsPolicies returns the managed policies of AWS that are built in, by name.
 var awsPolicies = sync.OnceValue(func() map[string]*managedRecord {
 	const created = 1423161600 // 2015-02-05, when AWS created the first ones
 	policies := map[string]*managedRecord{}
@@ -76,11 +76,11 @@ func (r *managedRecord) document() *policy.Document {
 	return r.doc
 }
 
-// AddedPolicies manages the managed policies of AWS that the operator adds to those of the program.
+// AddedPolicies manages the managed policies of AWS that the operator adds to the built-in ones.
 type AddedPolicies struct{ iam *Service }
 
 // Put gives every account a managed policy with an ARN of AWS. name is the ARN, or what follows "policy/" in
-// it. The policy replaces one of the same name, also one that is part of the program, for all its holders.
+// it. The policy replaces one of the same name, also one that is built in, for all its holders.
 func (a *AddedPolicies) Put(ctx context.Context, name, description string, document []byte) error {
 	s := a.iam
 	if err := cmp.Or(checkDescription(description), s.checkDocument(ctx, document, true)); err != nil {
@@ -101,7 +101,7 @@ func (a *AddedPolicies) Put(ctx context.Context, name, description string, docum
 	})
 }
 
-// Delete undoes Put. If the policy has replaced one of the program, that one applies again. Otherwise
+// Delete undoes Put. If the policy has replaced a built-in policy, that one applies again. Otherwise
 // no account may still use the policy.
 func (a *AddedPolicies) Delete(ctx context.Context, name string) error {
 	s, arn := a.iam, newAWSPolicy(name).arn

@@ -24,8 +24,9 @@ const (
 // SlowDown is the reason of the error for a costly unsigned request that the limits of the policy's owner refuse.
 const SlowDown errs.Reason = "SlowDown"
 
-// Budget limits the work of one request. A tenant chooses both the policies and the request, so limits on each decision
-// and on each list would multiply. The zero value is ready for use, and is safe for concurrent use.
+// Budget limits the CPU cost of one request. A tenant controls both the policies and the number of items in the
+// request, so separate limits for each decision and each list would multiply. The zero value is ready for use, and is
+// safe for concurrent use.
 type Budget struct {
 	Client Client // nil if no client waits for the result
 
@@ -88,7 +89,8 @@ func (s *Service) withinBudget(r *Request, decide func(limit int) (steps int)) e
 	b.costly.Lock()
 	defer b.costly.Unlock()
 	if r.Principal.Anonymous && b.Client != nil && !b.charged {
-		// All unsigned requests share their turns, so the policy of one account would slow the objects of all.
+		// All anonymous requests share one set of concurrency slots. Charge the policy's owner instead, so that one
+		// account's expensive policy does not slow anonymous access to every other account.
 		b.charged = true
 		if !b.Client.Charge(cmp.Or(r.PolicyAccount, r.ResourceAccount)) {
 			b.throttled.Store(true)

@@ -29,8 +29,8 @@ const (
 	readTimeout = 30 * time.Second // of a read of the replica, with the wait for the follower
 )
 
-// cache guards the directory and keeps it within a bound. The directory always shows one commit of the store, and has
-// either all rows of an account or none. No method reads the store while it holds the lock.
+// cache guards the directory and keeps it within a bound. The directory always shows one commit of the metadata store,
+// and has either all rows of an account or none. No method reads the metadata store while it holds the lock.
 type cache struct {
 	store, replica kv.Store
 	sealer         *Sealer

@@ -98,7 +98,7 @@ func emptyDirectory(s *Sealer) *directory {
 	}
 }
 
-// newDirectory returns a directory with the policies of AWS that are part of the program.
+// newDirectory returns a directory with the policies of AWS that are built in.
 func newDirectory(s *Sealer) *directory {
 	d := emptyDirectory(s)
 	d.unsaved = map[string]*usage{}

@@ -6,19 +6,19 @@
 //   - Every change is one durable commit. When the call that creates a user returns, the user can sign requests.
 //   - Secrets are stored encrypted with the node's key ([Sealer]) and never logged: the code passes them as [Secret].
 //   - [Service.Secret] and [Service.Authorize], which every request calls, read only memory once the account is in the
-//     cache. The cache follows the store through a watch. It includes a change made by this Service when the call
-//     returns, and a change made by another node shortly afterwards.
-//   - The cache has an account whole or not at all. If the rows of an account cannot be read, the error is
-//     [ErrUnreadable], and never an absence or a decision.
+//     cache. A metadata store watch keeps the cache current. It includes a change made by this Service when the
+//     call returns, and a change made by another node shortly afterwards.
+//   - An account is cached completely or not at all, because a missing policy could hide a Deny. If its rows cannot be
+//     read, the error is [ErrUnreadable], never "not found" or an authorization decision.
 //   - A request is denied if no policy or access control list allows it, or if it cannot be evaluated.
 //
 // # The cache
 //
-// A start reads all rows if they fit into a quarter of Config.CacheBytes. Otherwise it keeps only the root's account
-// and AWS's policies. Another account is then read from the node's own replica at its first use, which needs no quorum.
-// Over the bound, accounts that were not used lately are dropped. Unknown ids, listings of all accounts, and lookups of
-// single rows add nothing to the cache. Once accounts are missing from memory, an index finds aliases, e-mail
-// addresses, and the ids and names of entities.
+// At startup the cache loads all rows if they fit into a quarter of Config.CacheBytes. Otherwise it keeps only the
+// root's account and AWS's policies. Another account is then read from the node's own replica at its first use, which
+// needs no quorum. When the cache is full, accounts that were not used recently are evicted. Unknown ids, listings of
+// all accounts, and lookups of single rows add nothing to the cache. Once accounts are missing from memory, an index
+// finds aliases, e-mail addresses, and the ids and names of entities.
 //
 // # What it does not do
 //

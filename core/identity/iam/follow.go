@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// open reads the rows that a start needs, and follows the store until close is called.
+// open reads the rows that a start needs, and watches the metadata store until close is called.
 func (c *cache) open(ctx context.Context) (err error) {
 	c.rows, err = controlstore.Follow(ctx, c.store, c.log, controlstore.Memory{
 		Prefix: rowPrefix, What: "accounts", Load: c.load, Apply: c.apply,
@@ -93,7 +93,7 @@ func (c *cache) apply(ev kv.Event) {
 //
 // All changes conflict with each other, so plan and the checks may rely on all that they read. Changes on this node are
 // serialized; after a change by another node, the checks and plan are called again. Only one change of each account
-// waits for the writer at a time, so the accounts take turns however many changes they ask for. When update returns,
+// waits for the writer at a time, so an account with many changes cannot starve the others. When update returns,
 // the directory includes the change.
 func (s *Service) update(
 	ctx context.Context, account, op string, plan func(*kv.Batch) error, checks ...func() error,
@@ -140,8 +140,8 @@ func (s *Service) update(
 
 type authorizedKey struct{}
 
-// WithAuthorized returns a context for the changes of a request that policies have allowed on e. The changes fail if
-// another entity, which may have another path or other tags, has taken the name of e while they waited.
+// WithAuthorized records that a request was authorized against e, to close a time-of-check to time-of-use race. The
+// request's changes fail if e has since been replaced by an entity of the same name, whose path or tags may differ.
 func WithAuthorized(ctx context.Context, e Entity) context.Context {
 	return context.WithValue(ctx, authorizedKey{}, e)
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// Live follows the credentials with which a connection was opened. Stored work has a [PrincipalRef] instead, and goes
-// on when its credentials are revoked. Values are comparable.
+// Live tracks the credentials that opened a long-lived connection, so that their revocation can be detected. Background
+// work uses a [PrincipalRef] instead, and continues when its credentials are revoked. Values are comparable.
 type Live struct {
 	iam           *Service
 	session       *session // nil for an access key

@@ -42,7 +42,7 @@ func (r *Request) noteUse(refusal error) {
 	if o == nil || r.ResourceAccount == r.Principal.AccountID {
 		return
 	}
-	// S3 asks for further rights only to choose what a response shows.
+	// S3 asks for further permissions only to choose what a response shows.
 	service, _, _ := strings.Cut(r.Action, ":")
 	if service == o.Service || service != "kms" && r.Action != "s3:GetObject" && r.Action != "s3:PutObject" {
 		return
@@ -71,7 +71,7 @@ func (e *evaluation) noteOwner(decision policy.Decision) {
 	if o == nil || e.ResourceAccount == e.Principal.AccountID || e.ResourceAccount == "" {
 		return
 	}
-	// The account in an ARN is the caller's claim. A resource that has a policy, and a bucket, were found in the store.
+	// The account in an ARN is only the caller's claim. Buckets and resources with a policy are known to exist.
 	exists := decision == policy.Allowed || e.Policy != nil || strings.HasPrefix(e.Resource, "arn:aws:s3:::")
 	if service, _, _ := strings.Cut(e.Action, ":"); !exists || service != o.Service {
 		return

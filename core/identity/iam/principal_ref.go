@@ -26,7 +26,7 @@ func (p *Principal) Ref() PrincipalRef {
 	ref := PrincipalRef{AccountID: p.AccountID, UserName: p.UserName, UserID: p.UserID, RoleName: p.RoleName}
 	if p.session != nil {
 		ses := *p.session
-		ses.Key, ses.Secret, ses.ParentProof, ses.SignIn = "", "", nil, nil // the work goes on after signing out
+		ses.Key, ses.Secret, ses.ParentProof, ses.SignIn = "", "", nil, nil // the work continues after signing out
 		ref.Session = ses.encode()
 	}
 	return ref
@@ -89,9 +89,8 @@ func (s *Service) Resume(ctx context.Context, a Author) (Principal, error) {
 	return p, err
 }
 
-// Lasting returns a name for a principal that remains valid after its session, for LastingPrincipal.
-// The name also has the condition keys of the principal's request. So work that is done later gets past no policy that
-// the request would not have got past.
+// Lasting serializes a principal for LastingPrincipal. The result stays valid after the session expires. It includes
+// the request's condition keys, so deferred work cannot bypass a policy condition that applied to the request.
 func (s *Service) Lasting(p *Principal) string {
 	name := cmp.Or(p.Ref().Session, p.AccessKeyID)
 	if p.Facts == nil {

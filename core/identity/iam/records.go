@@ -184,7 +184,7 @@ type managedRecord struct {
 	Last         int             `msg:"l"` // highest number ever given, since numbers are not used again
 	Versions     []versionRecord `msg:"r"` // oldest first
 
-	builtIn *builtIn `msg:"-"` // set instead of doc if the policy is part of the program
+	builtIn *builtIn `msg:"-"` // set instead of doc if the policy is built in
 }
 
 // versionRecord is a version of a managed policy. It never changes.

@@ -105,7 +105,7 @@ type Service struct {
 }
 
 // Open reads all accounts if they are few, and otherwise only the root's. It creates the root account on the first
-// start, and then follows the store. It returns ErrNodeKey if the secrets were encrypted with another key.
+// start, and then watches the metadata store. It returns ErrNodeKey if the secrets were encrypted with another key.
 func Open(ctx context.Context, c Config) (*Service, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -145,7 +145,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	return s, nil
 }
 
-// Close stops following the store. The Service still serves reads from its cache.
+// Close stops watching the metadata store. The Service still serves reads from its cache.
 func (s *Service) Close() {
 	s.stop()
 	s.cache.close()

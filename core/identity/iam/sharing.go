@@ -11,11 +11,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Sharing says what a paired region has to do with an account. The zero value means nothing.
+// Sharing describes how an account is shared with a paired region. The zero value means that it is not shared.
 type Sharing struct {
 	Exposed bool   // the other region knows access keys of the account
 	Guarded bool   // nobody may weaken its locks or KMS keys
-	Home    string // the name of the other region, if the identities of the account follow from there
+	Home    string // the name of the other region, if the account's identities are replicated from there
 }
 
 // guardOfSharing stands for the type of policy in a denial.
@@ -72,7 +72,7 @@ func (s *Service) checkEntersOperator(who *Principal, role *roleRecord) error {
 		"because an account that two regions share cannot assume roles of the operator's account", who.ARN, role.arn)
 }
 
-// atHome returns a check for update that the identities of an account do not follow another region.
+// atHome returns a check for update that fails if the account's identities are replicated from another region.
 func (s *Service) atHome(account string) func() error {
 	return func() error {
 		if home := s.sharing(account).Home; home != "" {
@@ -97,7 +97,7 @@ func (s *Service) entityAtHome(h Holder) func() error {
 	}
 }
 
-// RevokeCredentials ends all sessions of an account, deactivates the access keys of its users, and deletes its
+// RevokeCredentials revokes all sessions of an account, deactivates the access keys of its users, and deletes its
 // passwords, MFA devices and identity providers. It returns the only access key of the root, and creates the root if it
 // was deleted. A large account takes several commits, so the call must be repeated after an error.
 func (s *Service) RevokeCredentials(ctx context.Context, account string) (key AccessKey, err error) {

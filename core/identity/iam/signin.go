@@ -250,7 +250,7 @@ func (si *SignIns) SignOut(ctx context.Context, who Principal) error {
 }
 
 // A grant is a row that the holder of a token can use once. The token is the account and a random text. Both the id of
-// the row and the key that seals its content are hashes of the token, so the store alone gives nothing away.
+// the row and the key that seals its content are hashes of the token, so the metadata store alone gives nothing away.
 type grantKind string
 
 // grantsOf begins the holder of a grant. The access key, the user or the provider of the sign-in follows.

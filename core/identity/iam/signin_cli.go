@@ -37,7 +37,7 @@ var (
 	codeChallenge = regexp.MustCompile(`^[\w-]{43}$`)
 )
 
-// Authorization is the request of a tool for the rights of the person who is signed in (RFC 6749, with PKCE).
+// Authorization is the request of a tool for the permissions of the person who is signed in (RFC 6749, with PKCE).
 type Authorization struct {
 	ClientID, RedirectURI, Challenge string
 }
@@ -84,7 +84,7 @@ func (si *SignIns) mayDelegate(ctx context.Context, who Principal, action, regio
 	})
 }
 
-// Authorize returns an authorization code, with which a tool gets the rights of a session until that session ends.
+// Authorize returns an authorization code, with which a tool gets the permissions of a session until that session ends.
 func (si *SignIns) Authorize(ctx context.Context, who Principal, region string, a Authorization) (Secret, error) {
 	if !who.SignedIn() {
 		return Secret{}, errs.New(errs.Denied, AccessDenied, "Only the session of a sign-in can authorize a tool.")

@@ -24,7 +24,7 @@ type PasswordSignIn struct {
 }
 
 // WithPassword signs in a user. Unless the password is right, neither the error nor the time taken shows whether the
-// user exists. who is for the audit: it has as much as is known about the user, also with an error.
+// user exists. who is for the audit log: it has as much as is known about the user, also with an error.
 func (si *SignIns) WithPassword(ctx context.Context, a PasswordSignIn) (c Credential, who Principal, err error) {
 	if err := cmp.Or(si.ready(), CheckUserName(a.User)); err != nil {
 		return c, who, err

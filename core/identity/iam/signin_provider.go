@@ -128,7 +128,8 @@ func (si *SignIns) verify(ctx context.Context, f *providerFlow, p *Provider) (*o
 }
 
 // RolesOfCode exchanges an authorization code, and returns the ARNs of the roles that trust the person, with a token
-// for WithProvider. account is for the audit; it is also set with an error if the provider has vouched for the person.
+// for WithProvider. account is for the audit log; it is also set with an error if the provider has vouched for the
+// person.
 func (si *SignIns) RolesOfCode(
 	ctx context.Context, r ProviderResponse,
 ) (roles []string, token Secret, account string, err error) {
@@ -139,8 +140,8 @@ func (si *SignIns) RolesOfCode(
 	if r.State != f.State || r.RedirectURI != f.RedirectURI {
 		return nil, token, "", authenticationFailed("The response of the provider is for another sign-in.")
 	}
-	// Strangers must not flood a provider through this server. Anybody can begin a flow, so a limit on the
-	// account's failures would let strangers lock its people out.
+	// Unauthenticated clients must not flood an identity provider through this server. Anybody can start a sign-in, so
+	// a per-account limit on failures would let an attacker lock the account's users out.
 	end, wait := si.codes.Begin(f.Account, f.State, r.Source)
 	if end == nil {
 		return nil, token, "", tooManyAttempts(wait)
@@ -203,7 +204,7 @@ func (si *SignIns) WithProvider(
 
 var notInSessionName = regexp.MustCompile(`[^\w+=,.@-]`)
 
-// sessionName returns the name by which the audit shows a person.
+// sessionName returns the name by which the audit log shows a person.
 func sessionName(id *oidc.Identity) string {
 	name := cmp.Or(slices.Concat(id.Claims["email"], id.Claims["preferred_username"], []string{id.Subject})...)
 	name = notInSessionName.ReplaceAllString(name, "-")

@@ -17,7 +17,7 @@ type turn struct {
 	callers int
 }
 
-// take waits for the turn of an account. Unless there is an error, the caller must call done.
+// take acquires an account's lock. Unless there is an error, the caller must call done.
 func (t *turns) take(ctx context.Context, account string) (done func(), err error) {
 	t.mu.Lock()
 	own := t.byAccount[account]

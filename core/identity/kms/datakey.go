@@ -141,7 +141,7 @@ func (s *Service) Open(ctx context.Context, id string, sealed, context []byte) (
 
 // usable returns a key for data keys. It returns an error if the key does not exist, is disabled or is not symmetric.
 func (s *Service) usable(ctx context.Context, id string) (*key, error) {
-	if s.delegate != nil { // looking up the store's own key might create it
+	if s.delegate != nil { // looking up the system key might create it
 		return nil, errNoMaterial
 	}
 	k, err := s.key(ctx, id)

@@ -22,7 +22,7 @@ import (
 type Key struct {
 	Type
 	ID          string
-	ARN         string // "" for the store's own key
+	ARN         string // "" for the system key
 	Account     string
 	Description string
 	Aliases     []string
@@ -235,7 +235,7 @@ func (s *Service) create(ctx context.Context, id string, rec keyRecord, alias st
 	return s.decode(id, data, res.Index)
 }
 
-// SetEnabled enables or disables a key. The store's own key cannot be disabled.
+// SetEnabled enables or disables a key. The system key cannot be disabled.
 func (s *Service) SetEnabled(ctx context.Context, account, name string, enabled bool) (Key, error) {
 	return s.change(ctx, account, name, func(k *key) error {
 		if k.id == ManagedKey && !enabled {

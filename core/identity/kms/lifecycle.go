@@ -161,7 +161,7 @@ func (k *keyRecord) due() int64 {
 	return k.NextRotation
 }
 
-// eachDue calls f with the keys that are due by now, in seconds since 1970. It goes on after a key that fails, and
+// eachDue calls f with the keys that are due by now, in seconds since 1970. It continues after a key that fails, and
 // returns the first such error.
 func (s *Service) eachDue(ctx context.Context, now int64, f func(*key) error) error {
 	until := sortable(now)

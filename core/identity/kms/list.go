@@ -52,7 +52,7 @@ func (s *Service) KeyIDs(ctx context.Context, account string) (ids []string, err
 }
 
 // ListKeys returns the keys of an account, the oldest first. If account is empty, it returns those of all accounts and
-// the store's own.
+// the system key.
 func (s *Service) ListKeys(ctx context.Context, account string) (all []Key, err error) {
 	if account != "" {
 		all, err = s.keysUnder(ctx, keysOwnedBy+account)

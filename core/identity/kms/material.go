@@ -21,7 +21,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 )
 
-// rsaTimeout is how long a call waits for its turn to generate an RSA key.
+// rsaTimeout is how long a call waits for a concurrency slot to generate an RSA key.
 const rsaTimeout = 10 * time.Second
 
 // newRSATurns gives the generation of RSA keys, which can take seconds for each key, a quarter of the processors. The

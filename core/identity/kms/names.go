@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// ManagedKey is the id of the store's own key.
+	// ManagedKey is the id of the system key.
 	ManagedKey = "aureole/s3"
 	// DefaultAlias is the alias of the key that is created for each account on demand.
 	DefaultAlias = "alias/aws/s3"

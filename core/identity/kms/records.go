@@ -9,7 +9,7 @@ package kms
 
 // keyRecord is the row of a key.
 type keyRecord struct {
-	Account     string           `msg:"a,omitempty"` // "" for the store's own key
+	Account     string           `msg:"a,omitempty"` // "" for the system key
 	Description string           `msg:"d,omitempty"`
 	Aliases     []string         `msg:"l,omitempty"`
 	Managed     bool             `msg:"m,omitempty"` // created on demand

@@ -147,7 +147,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	return s, nil
 }
 
-// Close stops following the store.
+// Close stops watching the metadata store.
 func (s *Service) Close() error {
 	s.cancel()
 	s.done.Wait()
@@ -155,7 +155,7 @@ func (s *Service) Close() error {
 	return nil
 }
 
-// key returns a key from the cache or the store.
+// key returns a key from the cache or the metadata store.
 func (s *Service) key(ctx context.Context, id string) (*key, error) {
 	row := keyRow(id)
 	if k, ok := s.cached.Load(string(row)); ok {

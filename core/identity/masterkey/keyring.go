@@ -1,9 +1,9 @@
-// Package masterkey keeps the versions of the master key, which seals the secrets in the store, and rotates that key
-// while the cluster serves.
+// Package masterkey keeps the versions of the master key, which seals the secrets in the metadata store, and rotates
+// that key while the cluster serves.
 //
-// A rotation is one commit of one row. The row names the versions, and has the new key wrapped for the key of each
-// node. So every node that can read a secret which the new key has sealed can also read that key, however long the node
-// was unreachable, and a node that was removed before cannot.
+// A rotation is a single commit of one row, which lists the key versions and holds the new key wrapped with each node's
+// own key. The key is thus replicated like the secrets that it encrypts: a node that has such a secret also has the
+// key, however long it was offline. A node that was removed before the rotation cannot unwrap the key.
 //
 // # Guarantees
 //
@@ -94,13 +94,13 @@ type Keyring struct {
 	running sync.WaitGroup
 
 	mu       sync.Mutex
-	known    [][]byte // as in node.key, which may have keys that the store does not use
+	known    [][]byte // as in node.key, which may have keys that the metadata store does not use
 	unsaved  bool     // node.key lacks some of known
 	revision kv.Index // of the row that is in effect
 	tokenKey []byte
 }
 
-// New reads the node's keys. It does not use the store; Start must be called before the sealer is used.
+// New reads the node's keys. It does not use the metadata store; Start must be called before the sealer is used.
 func New(c Config) (*Keyring, error) {
 	known, err := c.Files.MasterKeys()
 	if err != nil {
@@ -118,7 +118,7 @@ func New(c Config) (*Keyring, error) {
 	return k, nil
 }
 
-// Start reads the versions from the store, and follows them until Close is called.
+// Start reads the versions from the metadata store, and follows them until Close is called.
 func (k *Keyring) Start(ctx context.Context) error {
 	if k.sealer.Keyless() {
 		return nil
@@ -145,7 +145,7 @@ func (k *Keyring) follow(ctx context.Context, from kv.Store) error {
 	return err
 }
 
-// Close stops following the store.
+// Close stops watching the metadata store.
 func (k *Keyring) Close() {
 	k.stop()
 	k.running.Wait()

@@ -51,7 +51,7 @@ func (s *Service) checkAbsent(ctx context.Context, id string) error {
 		"buckets move there.", id)
 }
 
-// Share lets the peer follow an account of this region.
+// Share lets the peer replicate an account of this region.
 func (s *Service) Share(ctx context.Context, id string) error {
 	if err := s.checkShareable(ctx, id); err != nil {
 		return err
@@ -71,8 +71,8 @@ func planShare(tx table.Tx, id string) error {
 	return accounts.Put(tx, id, new(accountRecord))
 }
 
-// Follow creates an account that the peer shares, and follows it from then on. With replace, the account may exist here
-// from an earlier pair: it keeps its data, and gets the identities of the peer.
+// Follow creates an account that the peer shares, and replicates it from then on. With replace, the account may exist
+// here from an earlier pair: it keeps its data, and gets the identities of the peer.
 func (s *Service) Follow(ctx context.Context, id string, replace bool) error {
 	now := s.now()
 	if now.Peer == nil {
@@ -110,7 +110,7 @@ func (s *Service) changeAccount(ctx context.Context, id string, change func(*acc
 }
 
 // MakeHome makes this region the home of an account, after taking the latest changes if the peer responds. The peer
-// follows as soon as it hears of that, and then loses the changes of identities that it has made meanwhile.
+// becomes the replica as soon as it learns of this, and loses any IAM changes that it has made in the meantime.
 func (s *Service) MakeHome(ctx context.Context, id string) error {
 	brief, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
@@ -120,7 +120,8 @@ func (s *Service) MakeHome(ctx context.Context, id string) error {
 	return s.changeAccount(ctx, id, func(a *accountRecord) { a.Follows, a.Digest, a.Epoch = false, "", a.Epoch+1 })
 }
 
-// LiftGuard lets the policies of an account decide about its locks and KMS keys for up to a day. 0 ends that time.
+// LiftGuard suspends an account's guard for up to a day, so that its policies alone control access to its retention
+// locks and KMS keys. A duration of 0 restores the guard.
 func (s *Service) LiftGuard(ctx context.Context, id string, d time.Duration) error {
 	if d < 0 || d > 24*time.Hour {
 		return errs.New(errs.Invalid, "", "The guard can be lifted for at most 24 hours.")
@@ -132,8 +133,8 @@ func (s *Service) LiftGuard(ctx context.Context, id string, d time.Duration) err
 	return s.changeAccount(ctx, id, func(a *accountRecord) { a.LiftedUntil = until })
 }
 
-// Recover ends the credentials of an account that the former peer knows or may have made, and returns a new access key
-// of the account's root. The pair must have been cut.
+// Recover revokes the credentials of an account that the former peer knows or may have made, and returns a new access
+// key of the account's root. The pair must have been cut.
 func (s *Service) Recover(ctx context.Context, id string) (iam.AccessKey, error) {
 	if a, ok := s.now().accounts[id]; !ok {
 		return iam.AccessKey{}, notShared(id)

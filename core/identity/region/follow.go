@@ -94,7 +94,7 @@ func (s *Service) heartbeat(ctx context.Context) (*heartbeatResponse, error) {
 	return beat, err
 }
 
-// Run watches the peer, and follows the accounts whose home is there, until ctx is done. Without a peer it rests.
+// Run monitors the peer and replicates the accounts homed there, until ctx is done. It is idle without a peer.
 func (s *Service) Run(ctx context.Context, metrics *controller.Metrics) {
 	defer s.link.closeIdle()
 	store := s.cfg.State.store
@@ -117,7 +117,7 @@ func (s *Service) Run(ctx context.Context, metrics *controller.Metrics) {
 			MinBackoff: heartbeatInterval, MaxBackoff: 5 * time.Second,
 			Sources: []controller.Source[controller.Singleton]{controller.OnPut(store, pairs.Prefix)},
 			Reconcile: func(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
-				if wait := time.Until(next); wait > 0 { // or the peer could cause commits without rest
+				if wait := time.Until(next); wait > 0 { // or the peer could cause commits in a tight loop
 					return controller.Result{AgainAfter: wait}, nil
 				}
 				next = time.Now().Add(heartbeatInterval / 2)
@@ -176,8 +176,8 @@ func (s *Service) reconcile(ctx context.Context, id string) error {
 	return nil
 }
 
-// pull makes an account follow the peer, in one commit with its identities. It fails if the account's sharing is no
-// longer as in before.
+// pull makes an account a replica of the peer's, in one commit with its identities. It fails if the account's sharing
+// is no longer as in before.
 func (s *Service) pull(ctx context.Context, id string, before *snapshot) error {
 	theirs, stream, err := accountCall.Open(ctx, s, "", &accountRequest{ID: id, Identities: true})
 	if err != nil {

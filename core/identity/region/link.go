@@ -26,7 +26,7 @@ const (
 	stallTimeout   = 2 * time.Minute  // of a call in which no byte moves
 	idleTimeout    = time.Minute      // of a client's connection; servers wait longer
 	keptConns      = 256
-	limitedRead    = 16 << 10 // bytes; parallel calls take turns by pieces of this size while there is a limit
+	limitedRead    = 16 << 10 // bytes; parallel calls alternate in chunks of this size while there is a limit
 )
 
 // link holds the connections to the peer, and shares the bandwidth among them.

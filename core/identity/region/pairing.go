@@ -114,8 +114,8 @@ func (s *Service) ownSite(p *pairRecord, r Reach) (site Site, err error) {
 	return site, site.check()
 }
 
-// CreateToken returns a token for [Service.Pair] in the other region, which then follows the accounts. The token works
-// once and for an hour, and replaces any earlier token.
+// CreateToken returns a token for [Service.Pair] in the other region, which then replicates the accounts. The token
+// works once and for an hour, and replaces any earlier token.
 func (s *Service) CreateToken(ctx context.Context, r Reach, shared []string) (string, error) {
 	t := token{Secret: rand.Text(), Accounts: slices.Compact(slices.Sorted(slices.Values(shared)))}
 	for _, id := range t.Accounts {
@@ -153,9 +153,9 @@ func (s *Service) checkPeer(peer *Site) error {
 	return peer.check()
 }
 
-// Pair joins this region with the region that has made a token, and follows the accounts that the token names. It may
-// be repeated after a failure. The error has the kind Conflict for equal names of regions, and for accounts that exist
-// here.
+// Pair joins this region with the region that has made a token, and replicates the accounts that the token names. It
+// may be repeated after a failure. The error has the kind Conflict for equal names of regions, and for accounts that
+// exist here.
 func (s *Service) Pair(ctx context.Context, text string, r Reach) error {
 	t, err := parseToken(text)
 	if err != nil {
@@ -225,8 +225,9 @@ func (s *Service) servePair(ctx context.Context, _ string, in *token, _ io.Reade
 	})
 }
 
-// Cut ends the pair, and any token, without asking the peer. Calls in progress fail. This region becomes the home of
-// all accounts that were shared. They stay guarded, because the other region still knows their keys.
+// Cut unpairs the regions and revokes any pairing token, without contacting the peer. Calls in progress fail. This
+// region becomes the home of all accounts that were shared. They stay guarded, because the other region still knows
+// their keys.
 func (s *Service) Cut(ctx context.Context) error {
 	return s.update(ctx, func(tx table.Tx, p *pairRecord) error {
 		*p = pairRecord{Limit: p.Limit}

@@ -44,7 +44,7 @@ func (s *Service) Serve(ctx context.Context, listener net.Listener, catchUp func
 	served := semaphore.NewWeighted(maxServed)
 	server := &http.Server{
 		ReadHeaderTimeout: controlTimeout, IdleTimeout: 2 * idleTimeout, MaxHeaderBytes: maxHeader,
-		ErrorLog:    slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug), // strangers cause these errors
+		ErrorLog:    slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug), // any client can cause these
 		BaseContext: func(net.Listener) context.Context { return ctx },
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(controlTimeout)) // for a refused body

@@ -23,7 +23,7 @@ import (
 // Config holds what a Service needs.
 type Config struct {
 	Name    string // of this region
-	State   *State // nil on a node without the store
+	State   *State // nil on a node without the metadata store
 	IAM     *iam.Service
 	Closed  *closure.Set
 	Logger  *slog.Logger

@@ -79,7 +79,7 @@ type snapshot struct {
 	index    kv.Index // of the last change
 }
 
-// OpenState reads the rows and then follows the store, until Close is called.
+// OpenState reads the rows and then watches the metadata store, until Close is called.
 func OpenState(ctx context.Context, store kv.Store, log *slog.Logger) (_ *State, err error) {
 	s := &State{store: store, log: log}
 	s.Follower, err = controlstore.Follow(ctx, store, log, controlstore.Memory{

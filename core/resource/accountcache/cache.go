@@ -1,9 +1,9 @@
 // Package accountcache decides which accounts a service has in memory.
 //
-// A service that follows the store cannot keep the rows of all accounts, so it reads an account when a call needs it.
-// Commits go on meanwhile, and the snapshot that was read may be older or newer than the state in memory. The Cache
-// runs one load for all callers, hands it the commits that have arrived since it began, keeps the account while a
-// caller has pinned it, and drops accounts by the clock algorithm when they weigh too much. The service keeps the rows.
+// A service cannot cache the rows of all accounts, so it loads an account on demand. Commits continue during the load,
+// so the loaded snapshot may be older or newer than the state in memory. The Cache shares one load between all callers
+// and passes it the commits that arrived since it began. Over the size limit, it evicts accounts with the CLOCK
+// algorithm, but never one that a caller has pinned. The service holds the rows themselves.
 package accountcache
 
 import (

@@ -9,9 +9,9 @@
 //   - Such a call cannot write a row whose owner is unknown. See controlstore.Family.
 //   - A commit that does not add to an account's bytes is never refused, nor is a call that reads, stops, revokes or
 //     deletes, nor the server's own work.
-//   - The ledger is computed from the rows and follows the store. It adds no rows, cannot drift, and covers the rows
-//     that older versions of this program have written or still write.
-//   - Neither the memory of the ledger nor its start grows with the rows: it holds a sum for each account, and a
+//   - The ledger is computed from the rows and watches the metadata store. It adds no rows, cannot drift, and covers
+//     the rows that older releases have written or still write.
+//   - Neither the memory of the ledger nor its startup time grows with the rows: it holds a sum for each account, and a
 //     derived.Table.
 //
 // The package knows no kind of record: the packages that own the rows declare their families.
@@ -42,8 +42,8 @@ type call struct {
 	beyond atomic.Int64 // bytes that the call has asked for beyond the limit since then
 }
 
-// exempt holds the beginnings of the actions that an account needs to see what it has, to make room, and to take rights
-// away. They add at most a few bytes to a record, such as a state or a time.
+// exempt holds the name prefixes of the actions that an account needs to list its resources, free space and revoke
+// permissions. They add at most a few bytes to a record, such as a state or a time.
 var exempt = [...]string{
 	"Describe", "Get", "List",
 	"Cancel", "Complete", "Delete", "Deregister", "Detach", "Disable", "Disassociate", "Reboot", "Release", "Remove",

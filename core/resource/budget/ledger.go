@@ -89,7 +89,7 @@ type charge struct {
 	numerous bool
 }
 
-// Open loads the charges, and then follows the store.
+// Open loads the charges, and then watches the metadata store.
 func Open(ctx context.Context, c Config) (_ *Ledger, err error) {
 	c.Remembered = cmp.Or(c.Remembered, defaultRemembered)
 	l := &Ledger{cfg: c, seed: maphash.MakeSeed(), reserved: map[string]int64{}, counting: controller.NewTurns(1, 0)}
@@ -118,7 +118,7 @@ func Open(ctx context.Context, c Config) (_ *Ledger, err error) {
 	return l, nil
 }
 
-// Close stops following the store.
+// Close stops watching the metadata store.
 func (l *Ledger) Close() error {
 	l.follower.Close()
 	l.book.table.Close()

@@ -74,8 +74,8 @@ func (l *Ledger) forget() {
 	l.book.numerous, l.book.spared = kept, len(kept)
 }
 
-// count makes the sum of an account exact, and returns the sum. Commits go on meanwhile. Accounts take turns,
-// because an account with more rows than the Ledger remembers can have them counted again and again.
+// count makes the sum of an account exact, and returns the sum. Commits continue meanwhile. Counts are queued fairly
+// between accounts, because an account with more rows than the Ledger remembers can have them counted again and again.
 func (l *Ledger) count(ctx context.Context, id string) (used int64, err error) {
 	err = l.counting.Do(controller.ForAccount(ctx, id), func() (err error) {
 		used, err = l.countInTurn(ctx, id)

@@ -3,18 +3,19 @@
 // # An example
 //
 // The operator closes an account. IAM writes the row of this package in the commit that invalidates the account's keys.
-// Each node follows these rows in a [Set]. So IAM refuses whatever others ask of the account's resources, and every
-// controller that knows accounts leaves out the work of this one. The coordinator then calls the [Hooks] of the
-// services whose resources run by themselves: instances stop, and load balancers leave their hosts.
+// Each node caches these rows in a [Set]. IAM then denies other accounts access to the account's resources, and every
+// account-aware controller skips its work. The coordinator then calls the [Hooks] of the services whose resources run
+// by themselves: instances stop, and load balancers leave their hosts.
 //
 // Later the operator deletes the account. The row gets the state [Deleting]. The coordinator calls the
 // hooks that free what is not in the control shard, such as objects and disks. Then it deletes all rows that the
-// declarations assign to the account, and last the row of this package. Each step finds its work in the store, so the
-// next coordinator goes on after a crash.
+// declarations assign to the account, and last the row of this package. Each step finds its work in the metadata store,
+// so the next coordinator continues after a crash.
 //
-// Locked data outlasts a deletion, and so do KMS keys that other accounts may use, for a waiting period. All else
-// is deleted all the same, or one locked byte would let a tenant occupy any amount of storage. The account is then
-// [Retained], and the deletion is repeated daily until nothing is left.
+// Locked data survives a deletion. So do KMS keys that other accounts may use, for a waiting period, because those
+// accounts' data may depend on them. Everything else is still deleted; otherwise one locked byte would let a tenant
+// occupy any amount of storage. The account is then [Retained], and the deletion is repeated daily until nothing is
+// left.
 //
 // A service that has only tables and controllers needs no code for any of this.
 //

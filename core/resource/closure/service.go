@@ -138,7 +138,7 @@ func (s *Service) reconcile(ctx context.Context, account string) (controller.Res
 	if err != nil {
 		return controller.Result{}, err
 	}
-	if err := s.Closed.CatchUp(ctx); err != nil { // a group must rest before it can see its instances stop
+	if err := s.Closed.CatchUp(ctx); err != nil { // Auto Scaling must pause before it sees instances stop
 		return controller.Result{}, err
 	}
 	age := time.Since(r.Since)

@@ -25,7 +25,7 @@ type State string
 const (
 	Closed State = "closed"
 	// Reopening accounts have valid keys. Their background work waits until their instances have been started, because
-	// a group would otherwise replace its stopped members.
+	// an Auto Scaling group would otherwise replace its stopped members.
 	Reopening State = "reopening"
 	Deleting  State = "deleting"
 	// Retained accounts are closed, and have only what a deletion had to keep. Unlike during a deletion, their rows are
@@ -106,7 +106,7 @@ type Set struct {
 	states atomic.Pointer[map[string]State] // a change replaces the map
 }
 
-// Follow reads the rows and then follows the store, until Close is called.
+// Follow reads the rows and then watches the metadata store, until Close is called.
 func Follow(ctx context.Context, store kv.Store, log *slog.Logger) (_ *Set, err error) {
 	s := new(Set)
 	s.Follower, err = controlstore.Follow(ctx, store, log, controlstore.Memory{
@@ -135,7 +135,7 @@ func (s *Set) load(it kv.Iterator, _ kv.Index) error {
 	return nil
 }
 
-// stateOf takes an unreadable row for that of a closed account. The controller reports the row.
+// stateOf treats an account with an unreadable row as closed. The controller reports the row.
 func stateOf(value []byte) State {
 	if r, err := records.Decode(value); err == nil {
 		return r.State
@@ -185,7 +185,7 @@ func (s *Set) Closed(account string) bool {
 	return ok && state != Reopening
 }
 
-// Pauses returns the accounts whose background work rests.
+// Pauses returns the accounts whose background work is paused.
 func (s *Set) Pauses() *controller.Pauses {
 	if s == nil {
 		return nil

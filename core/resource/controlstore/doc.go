@@ -1,12 +1,12 @@
 // Package controlstore holds what the packages with rows in the control shard (accounts, keys, networks, instances)
-// share: transactions, the encoding of records, the kinds of the store's errors, and copies of rows in memory that
-// follow the store. New kinds of records are encoded by [Schema].
+// share: transactions, the encoding of records, the classification of metadata store errors, and in-memory caches that
+// a watch keeps current. New kinds of records are encoded by [Schema].
 //
 // # Guarantees
 //
 //   - [Update] commits a change at most once, and plans it at most [MaxAttempts] times.
-//   - [Schema.Decode] reads what [Schema.Encode] wrote. It refuses a record of a newer program with [ErrSchema] instead
-//     of reading part of it, and bytes that are no record with [ErrMalformed].
+//   - [Schema.Decode] reads what [Schema.Encode] wrote. It refuses a record from a newer release with [ErrSchema]
+//     instead of reading part of it, and malformed bytes with [ErrMalformed].
 //   - A [Follower] applies every commit, in order and without gaps. If it loses the watch, it lists all rows again;
 //     until then the old copy stays readable. On a node with a kv.Share it has only the rows of that share.
 //   - [Follower.Await] returns only once the copy includes the given commit, so that a caller reads its own writes.

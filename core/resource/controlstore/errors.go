@@ -7,8 +7,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Failed gives an error of the store a kind of package errs. It returns nil for nil, and returns an error unchanged if
-// it already has a kind.
+// Failed classifies a metadata store error with an errs.Kind. It returns nil for nil, and returns an error
+// unchanged if it already has a kind.
 func Failed(op string, err error) error {
 	switch {
 	case err == nil:

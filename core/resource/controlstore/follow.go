@@ -46,8 +46,8 @@ type Follower struct {
 	}
 }
 
-// Follow loads the rows and then follows the store, until Close is called or the store is closed. ctx applies to the
-// first loading only.
+// Follow loads the rows and then watches the metadata store, until Close is called or the metadata store is closed. ctx
+// applies to the first loading only.
 func Follow(ctx context.Context, store kv.Store, log *slog.Logger, mem Memory) (*Follower, error) {
 	f := &Follower{store: store, mem: mem, stopped: make(chan struct{})}
 	f.mu.moved = make(chan struct{})
@@ -75,7 +75,7 @@ func Follow(ctx context.Context, store kv.Store, log *slog.Logger, mem Memory) (
 	return f, nil
 }
 
-// Close stops following the store. The copy stays as it is.
+// Close stops watching the metadata store. The copy stays as it is.
 func (f *Follower) Close() {
 	f.cancel()
 	<-f.stopped

@@ -28,8 +28,8 @@ type Entry struct {
 type Indexer func(rest string, value []byte) ([]Entry, error)
 
 // Index finds rows by something other than their keys, such as their account, so that a call need not read the rows of
-// all accounts. An Index is a derived.Table that follows the store. It therefore covers the rows of older versions of
-// this program, also while they still write. It is safe for concurrent use. Close it before its store.
+// all accounts. An Index is a derived.Table that watches the metadata store. It therefore covers the rows of older
+// releases, also while they still write. It is safe for concurrent use. Close it before its store.
 type Index struct {
 	indexers map[string]Indexer
 	prefixes []string // the keys of indexers, sorted
@@ -85,7 +85,7 @@ func (x *Index) open(ctx context.Context) (err error) {
 	return err
 }
 
-// Close stops following the store.
+// Close stops watching the metadata store.
 func (x *Index) Close() {
 	x.opening.Lock()
 	defer x.opening.Unlock()
@@ -180,7 +180,7 @@ func (x *Index) first(prefix, from string) (posting, bool) {
 // next returns the first posting of a term after an id.
 func (x *Index) next(term, id string) (posting, bool) { return x.first(term+"\x00", id+"\x01") }
 
-// indexTimeout is how long a read waits for an Index that is behind the store.
+// indexTimeout is how long a read waits for an Index that is behind the metadata store.
 const indexTimeout = 30 * time.Second
 
 // Each calls f with the ids that are listed under one of the paths or below them, until f returns false or an error.

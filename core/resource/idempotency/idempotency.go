@@ -111,7 +111,7 @@ func (t *Token) Record(b *kv.Batch, ids ...string) {
 }
 
 // Sweep removes the records that are older than a given time, and returns their number. It reads one page at a time,
-// and rests between pages, so that it takes at most a tenth of a core. It stops after about 50,000 records that stay.
+// and sleeps between pages, so that it takes at most a tenth of a core. It stops after about 50,000 records that stay.
 // from holds the position for the next call; nil is the beginning.
 func Sweep(ctx context.Context, s kv.Store, before time.Time, from *[]byte) (int, error) {
 	if *from == nil {

@@ -55,7 +55,7 @@ type Stock struct {
 	// Total returns the sum of the levels. The error is kv.ErrNotFound if the resource has just been deleted.
 	Total func(kv.View) (int64, error)
 	// Count adds the levels of other types to found. It begins at a key, stops soon after the deadline, and returns the
-	// key to go on with, or nil. Count may be nil.
+	// key to resume from, or nil. Count may be nil.
 	Count func(ctx context.Context, v kv.View, from []byte, deadline time.Time, found map[string]int64) ([]byte, error)
 }
 

@@ -1,5 +1,5 @@
-// Package meter lets services say what their accounts use. It writes that to an inbox in the store, from which
-// core/services/usage/ledger computes the usage of each hour.
+// Package meter lets services report resource usage. It writes the reports to an inbox in the metadata store, from
+// which core/services/usage/ledger computes hourly usage. A level is a gauge, such as the size of a volume.
 //
 // # Three ways to measure
 //

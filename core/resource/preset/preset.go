@@ -1,6 +1,6 @@
-// Package preset carries what a stack decides about a new resource, and what no request can ask for. A service applies
-// the values in the commit that creates the resource, so a stack that has lost the response can find the resource. The
-// values need no permission, and policies do not see them in the request.
+// Package preset carries values that CloudFormation sets on a new resource and that no API request can set. A service
+// applies the values in the commit that creates the resource, so a stack that has lost the response can find the
+// resource. The values need no permission, and policies do not see them in the request.
 package preset
 
 import (

@@ -79,7 +79,7 @@ func (s *Service) Recounted(ctx context.Context, names []Name) (bool, error) {
 const maxCorrections = 4096
 
 // Recount makes the counters of some quotas agree with the rows, for all accounts. count calls add for all that the
-// view holds, with the amounts that were passed to [Service.Charge]. Requests go on meanwhile: the corrections are
+// view holds, with the amounts that were passed to [Service.Charge]. Requests continue meanwhile: the corrections are
 // additions, which commute with the charges of later commits.
 func (s *Service) Recount(
 	ctx context.Context, names []Name, count func(v kv.View, add func(account string, name Name, n int64)) error,

@@ -13,9 +13,9 @@
 //     have admitted within two seconds.
 //   - Only growth is refused. A lower quota removes nothing, and never stands in the way of a deletion.
 //   - A counter of a quota from [Common] is enforced only after [Service.Recount] has corrected it.
-//   - Limit takes no lock, allocates nothing and does not read the store, while at most Config.Cached accounts have
-//     limits of their own. A start reads no more than those. Beyond that number, the limits of an account are read from
-//     the node's replica at their first use, and cached.
+//   - Limit takes no lock, allocates nothing and does not read the metadata store, while at most Config.Cached accounts
+//     have limits of their own. A start reads no more than those. Beyond that number, the limits of an account are read
+//     from the node's replica at their first use, and cached.
 //
 // # Rows
 //

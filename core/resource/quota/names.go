@@ -133,5 +133,5 @@ func (l Limits) Validate() error {
 	return nil
 }
 
-// isOfS3 reports whether the quota is one of the first two, which have short names in the store.
+// isOfS3 reports whether the quota is one of the first two, which have short names in the metadata store.
 func (n Name) isOfS3() bool { return n == Objects || n == Bytes }

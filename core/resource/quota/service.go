@@ -66,7 +66,7 @@ func Open(ctx context.Context, c Config) (_ *Service, err error) {
 	return s, nil
 }
 
-// Close stops following the store.
+// Close stops watching the metadata store.
 func (s *Service) Close() error {
 	s.follower.Close()
 	return nil

@@ -17,7 +17,8 @@
 //
 // PutParameter runs in a [Tx]. It loads the parameter, and puts the parameter and a new version. Each of these calls
 // adds a condition to the commit: if another request has changed the parameter meanwhile, the whole function runs
-// again. If the server crashes, the commit is there or not. The first Put of a parameter also charges its quota.
+// again. If the server crashes, the commit is applied completely or not at all. The first Put of a parameter also
+// charges its quota.
 //
 // The service returns the [Declaration] of its tables, and the server joins the declarations of all services. The table
 // has no Hosts, so no host gets its rows. It has Secrets, so a rotation seals them again. Parameter Store has no code

@@ -92,7 +92,7 @@ func (s *Service) instanceAction(a *Alarm, arn string) (action, instance string,
 	return "", "", invalid("An EC2 action needs an alarm on a single metric with the dimension InstanceId.")
 }
 
-// admitActions checks the actions of an alarm, and sets its author if an action needs rights.
+// admitActions checks the actions of an alarm, and sets its author if an action needs permissions.
 func (s *Service) admitActions(ctx context.Context, a *Alarm, by iam.Author) (err error) {
 	for _, arn := range a.Actions() {
 		switch serviceOf(arn) {

@@ -5,7 +5,7 @@
 //   - A change of state, its entry in the history and the actions that are due are one commit. Each action is then
 //     attempted at least once, whichever node dies.
 //   - An evaluation that changes nothing writes nothing. If metrics cannot be read, the state stays as it is.
-//   - An action on an instance needs the right of the principal who last configured the alarm, both then and when the
+//   - An action on an instance is authorized as the principal who last configured the alarm, both then and when the
 //     action is performed. No action reaches another account.
 //
 // # Rows

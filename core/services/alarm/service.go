@@ -40,7 +40,7 @@ type Service struct {
 // NewService returns a Service that evaluates nothing until Run is called.
 func NewService(cfg Config) *Service { return &Service{cfg: cfg} }
 
-// Tables returns the store of the transactions that the functions of this package take.
+// Tables returns the table.Store for the transactions that the functions of this package take.
 func (s *Service) Tables() table.Store { return table.Store{KV: s.cfg.Store, Quotas: s.cfg.Quotas} }
 
 // ARN returns the ARN of an alarm.

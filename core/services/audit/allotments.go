@@ -24,7 +24,7 @@ const (
 	// maxFiles bounds the number of files: each file counts as this part of the log's size, besides its content.
 	maxFiles = 32 << 10
 
-	// minLimit is the number of bytes that a log may have on any disk, so that a full disk does not blind the audit.
+	// minLimit is the number of bytes that a log may have on any disk, so that a full disk does not stop audit logging.
 	minLimit = 1 << 20
 	// measureAfter is the number of bytes that a log writes between two measurements of the free space.
 	measureAfter = 256 << 10

@@ -3,16 +3,16 @@
 //
 // Guarantees:
 //
-//   - A record that was appended survives the end of the process. It survives a power cut once [Log.Sync] has returned.
+//   - A record that was appended survives a process crash. It survives a power cut once [Log.Sync] has returned.
 //     A damaged line loses only its own record.
-//   - A caller can push only its own records out of a full log, or those of callers who have more. Refused calls, calls
-//     that read and calls that change something are separate allotments, and refused calls get the smallest. Small,
-//     medium and large records are separate allotments too.
+//   - When the log is full, a caller can evict only its own records or those of callers who have more, so a flood
+//     cannot erase a quieter caller's history. Rejected, read-only and mutating calls have separate space allotments,
+//     as do small, medium and large records. Rejected calls get the smallest allotment.
 //   - While deliveries succeed, no record is removed before it is delivered, however fast records come.
 //   - Every record that is removed without having been delivered is counted.
 //   - In a cluster, a [Trail] has a copy on another node, which is at most one interval old. When a node is removed,
 //     the holder of its copy adopts the records, which are then copied and delivered like its own.
-//   - A Trail does not grow into its disk's reserve, except for the 2 MiB or so that each log needs to go on recording.
+//   - A Trail does not grow into its disk's reserve, except for the 2 MiB or so that each log needs to keep recording.
 //
 // The package needs a directory, and the object service only for [ToBucket]. It knows no protocol. The code that
 // creates a record must remove secrets from it.

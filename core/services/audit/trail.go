@@ -38,7 +38,7 @@ type TrailConfig struct {
 	Controllers *controller.Metrics // may be nil
 }
 
-// Trail is the audit of one server: two logs, which it syncs, delivers and copies in the background.
+// Trail is the audit trail of one server: two logs, which it syncs, delivers and copies in the background.
 type Trail struct {
 	Management, Data *Log
 

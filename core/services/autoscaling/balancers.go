@@ -82,7 +82,7 @@ func (s *Service) Detach(ctx context.Context, ref Ref, names []string) error {
 	})
 }
 
-// AttachmentState returns Adding, Added or Removing; or InService if the balancer finds a member healthy.
+// AttachmentState returns Adding, Added or Removing; or InService if the load balancer finds a member healthy.
 func (s *Service) AttachmentState(ctx context.Context, g *Group, a Attachment) (string, error) {
 	if a.State != added {
 		return a.State, nil
@@ -94,14 +94,14 @@ func (s *Service) AttachmentState(ctx context.Context, g *Group, a Attachment) (
 	return added, ec2policy.StoreFailure(err)
 }
 
-// traffic is what the balancers of a group have said after its members were registered and deregistered.
+// traffic is what the load balancers of a group have said after its members were registered and deregistered.
 type traffic struct {
 	states  map[string]map[string]string // by attachment and instance; an instance without a state is not registered
 	refused map[string]string            // why an instance could not be registered
 	err     error                        // if set, nothing is known
 }
 
-// has reports whether a balancer has a member in one of some states.
+// has reports whether a load balancer has a member in one of some states.
 func (t *traffic) has(m *Member, states ...string) bool {
 	for _, of := range t.states {
 		if slices.Contains(states, of[m.ID]) {

@@ -12,10 +12,12 @@
 //   - The commit that launches or terminates instances also writes the row of their group and its activities, on
 //     condition that the row is unchanged since the decision. So no crash and no second coordinator can launch twice or
 //     forget an instance.
-//   - Registration with a balancer is a commit of its own. A member stays in the state that asks for the registration,
-//     or for its end, until the balancer shows the result. A running member is terminated only after it has drained.
-//   - A group launches by its service-linked role, and only what somebody was allowed to launch: whoever has configured
-//     the group, or whoever has caused a later version of the template that the group follows. See checkVersion.
+//   - Load balancer registration is a separate commit. A member stays in the state that requests registration or
+//     deregistration until the load balancer shows the result. A running member is terminated only after it has
+//     drained.
+//   - A group launches instances with its service-linked role. To prevent privilege escalation, the launch must also be
+//     permitted for the principal who configured the group, or for those who created and selected a later version of
+//     its launch template. See checkVersion.
 //   - The change of one member writes the same number of bytes in a group of any size.
 //   - After a failed launch, a group reports the cause and waits. The wait is stored, and doubles with each failure.
 //   - The controller reads a group after a commit that concerns the group, or at a time that the group has asked for.

@@ -68,7 +68,7 @@ func (g *Group) prediction() *Prediction {
 // Forecast is what is expected in an hour.
 type Forecast struct{ Load, Capacity float64 }
 
-// forecastTimeout limits a call of Forecasts, whose many queries wait for their account's turn.
+// forecastTimeout limits a call of Forecasts, whose many queries wait for a concurrency slot.
 const forecastTimeout = 20 * time.Second
 
 var errSlowForecast = errors.New("autoscaling: the forecast has taken too long")

@@ -21,8 +21,8 @@ type groupHealth struct {
 	expires time.Time
 }
 
-// begin returns the instances that are known to be healthy. The review may add to them. It must read the store only
-// after this call: a later change is then noted for the next review.
+// begin returns the instances that are known to be healthy. The review may add to them. It must read the metadata store
+// only after this call: a later change is then noted for the next review.
 func (h *healthMemo) begin(key string) map[string]bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

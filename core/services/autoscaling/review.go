@@ -17,7 +17,7 @@ const (
 	shortLife = time.Minute
 	// impairedFor is how long a status check must have failed. The instance of a lost host may be recovered meanwhile.
 	impairedFor = time.Minute
-	// pollInterval applies while a group waits for a balancer to drain a member, or to find a new member healthy.
+	// pollInterval applies while a group waits for a load balancer to drain a member, or to find a new member healthy.
 	pollInterval = time.Second
 )
 
@@ -29,7 +29,7 @@ type review struct {
 	alarm    string // an alarm of the active refresh that is in the state ALARM
 	hosts    map[string]*records.Host
 	healthy  map[string]bool // see healthMemo
-	earliest time.Time       // has certainly passed; zero if the clock is in doubt
+	earliest time.Time       // has certainly passed; zero if clock skew is suspected
 
 	terminated []string  // instances
 	switching  []*Member // see switchPower
@@ -236,7 +236,7 @@ func (r *review) checkBalancers(m *Member, i *records.Instance) string {
 	case !r.checks("ELB"):
 	case r.traffic.has(m, balancer.Unhealthy) && r.afterGrace(m, i):
 		return fmt.Sprintf("an ELB system health check failure after the grace period of %d s", r.GracePeriod)
-	case r.traffic.has(m, balancer.Unavailable): // the balancer may come back without a new result
+	case r.traffic.has(m, balancer.Unavailable): // the load balancer may come back without a new result
 		r.due(r.now.Add(impairedFor))
 	}
 	return ""

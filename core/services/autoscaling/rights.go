@@ -116,7 +116,7 @@ func (s *Service) admitTemplates(ctx context.Context, g *Group, caller ec2policy
 
 // dryRun returns an error unless a caller could launch each choice in each of a group's subnets.
 func (s *Service) dryRun(ctx context.Context, g *Group, caller ec2policy.Caller, all []choice) error {
-	if len(g.Reservations.IDs) > 0 { // the others need no right of their own
+	if len(g.Reservations.IDs) > 0 { // the others need no permission of their own
 		all = slices.Concat(all, g.withReservations(all))
 	}
 	err := checkCount("combinations of override, market and subnet", len(all)*len(g.Subnets), maxDryRuns)
@@ -138,8 +138,9 @@ func (s *Service) dryRun(ctx context.Context, g *Group, caller ec2policy.Caller,
 }
 
 // checkVersion returns an error unless a group may launch the version that $Latest or $Default stands for now. The
-// service-linked role may pass any role. So the author of a version that the group has not checked yet must be allowed
-// its launch, and so must whoever has made the group follow that version by choosing a default or deleting a later one.
+// service-linked role may pass any role, so permission to edit a launch template would otherwise allow privilege
+// escalation. Launching an unchecked version must be permitted both for the principal who created it and for the one
+// who selected it by changing the default or deleting a later version.
 func (s *Service) checkVersion(ctx context.Context, g *Group, l *Launcher, all []choice) error {
 	own := slices.DeleteFunc(slices.Clone(all), func(c choice) bool { return c.from != l })
 	if len(own) == 0 {
@@ -202,7 +203,7 @@ func (s *Service) checkedVersions(ctx context.Context, g *Group) map[int]string 
 	return checked
 }
 
-// recordTerminations gives the audit the instances that a group has terminated, as calls of the service-linked role.
+// recordTerminations writes a group's terminations to the audit log, as calls of the service-linked role.
 func (s *Service) recordTerminations(ctx context.Context, g *Group, instances []string) {
 	if len(instances) == 0 {
 		return

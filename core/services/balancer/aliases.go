@@ -9,13 +9,13 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// AliasTarget is a balancer as the target of an alias record.
+// AliasTarget is a load balancer as the target of an alias record.
 type AliasTarget struct {
 	ID   string
-	Name string // resolves to the balancer, even if the API shows an address as its DNS name
+	Name string // resolves to the load balancer, even if the API shows an address as its DNS name
 }
 
-// AliasTargets returns the balancers of an account by the DNS names that the API shows, in lower case.
+// AliasTargets returns the load balancers of an account by the DNS names that the API shows, in lower case.
 func (s *Service) AliasTargets(ctx context.Context, v kv.View, account string) (map[string]AliasTarget, error) {
 	all := map[string]AliasTarget{}
 	return all, s.View(ctx, account, func(tx *Tx) error {
@@ -31,7 +31,7 @@ func (s *Service) AliasTargets(ctx context.Context, v kv.View, account string) (
 	})
 }
 
-// HasHealthyTargets reports whether a balancer has a healthy target, and no group whose targets are all unhealthy.
+// HasHealthyTargets reports whether a load balancer has a healthy target, and no group whose targets are all unhealthy.
 func HasHealthyTargets(v kv.View, account, id string) (healthy bool, _ error) {
 	b, err := ReadBalancer(v, account, id)
 	if b == nil {

@@ -19,7 +19,7 @@ const (
 	KindTrustStore Kind = "truststore"
 )
 
-// Resource is a trust store, a target group, a balancer, a listener with its balancer, or a rule with both.
+// Resource is a trust store, a target group, a load balancer, a listener with its balancer, or a rule with both.
 type Resource struct {
 	Group      *TargetGroup
 	Balancer   *Balancer
@@ -48,7 +48,7 @@ func (tx *Tx) ARN(parts ...string) string {
 	return arn.Format(service, tx.cfg.Region, tx.account, strings.Join(parts, "/"))
 }
 
-// BalancerARN returns the ARN of the balancer with an ID.
+// BalancerARN returns the ARN of the load balancer with an ID.
 func (tx *Tx) BalancerARN(id string) string {
 	if isClassic(id) {
 		id = nameIn(id)

@@ -43,7 +43,7 @@ func (b *Balancer) CheckAttributes() error {
 		checkOneOf("The mode for X-Forwarded-For", a.ForwardedFor, "append", "preserve", "remove"))
 }
 
-// DeniesGateway reports whether IPv6 clients must be in the balancer's VPC.
+// DeniesGateway reports whether IPv6 clients must be in the load balancer's VPC.
 func (b *Balancer) DeniesGateway() bool {
 	return b.Attributes.DenyGateway == "true" || b.Attributes.DenyGateway == "" && b.Internal
 }

@@ -82,7 +82,7 @@ func (j *JWT) check() error {
 	return Join(checkProviderURLs(j.KeysURL), checkCount(ValidationError, "claims", len(j.Claims), maxClaims))
 }
 
-// SetClientSecret seals the secret for the OIDC of a balancer's rule.
+// SetClientSecret seals the secret for the OIDC of a load balancer's rule.
 func (tx *Tx) SetClientSecret(b *Balancer, r *Rule, secret iam.Secret) error {
 	if !consistsOf(secret.Reveal(), maxProviderText, printable) {
 		return Invalid("The client secret must have 1 to %d printable ASCII characters", maxProviderText)
@@ -95,7 +95,8 @@ func (tx *Tx) SetClientSecret(b *Balancer, r *Rule, secret iam.Secret) error {
 	return nil
 }
 
-// Open opens a secret of the balancer. On a compute-only node, it succeeds only while the balancer is placed there.
+// Open opens a secret of the load balancer. On a compute-only node, it succeeds only while the load balancer is placed
+// there.
 func (b *Balancer) Open(sealer *iam.Sealer, sealed []byte) (iam.Secret, error) {
 	return sealer.Open(string(BalancerRow(b.Account, b.ID)), sealed)
 }

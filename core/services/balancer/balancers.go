@@ -33,7 +33,7 @@ func (t Type) Prefix() string {
 	return string(t[:3]) + "/"
 }
 
-// balancer returns the balancer with an ID, or nil.
+// balancer returns the load balancer with an ID, or nil.
 func (tx *Tx) balancer(id string) (*Balancer, error) {
 	b, err := load(tx, &balancerTable, tx.balancers, rowName(id))
 	if b == nil || !matches(id, b.ID) {
@@ -77,7 +77,7 @@ func (tx *Tx) ClassicBalancers(after string, limit int) (page []*Balancer, next 
 	return list(tx, &balancerTable, rowName(Classic.Prefix()), after, limit)
 }
 
-// NewBalancer returns a balancer with the defaults of its type, for [Tx.CreateBalancer].
+// NewBalancer returns a load balancer with the defaults of its type, for [Tx.CreateBalancer].
 func (tx *Tx) NewBalancer(t Type, name string, internal bool) (*Balancer, error) {
 	if err := cmp.Or(checkOneOf("The type", t, Application, Network, Classic),
 		checkName("load balancer", name)); err != nil {
@@ -99,8 +99,8 @@ func (tx *Tx) NewBalancer(t Type, name string, internal bool) (*Balancer, error)
 	return b, nil
 }
 
-// CreateBalancer adds a balancer that has its subnets, and returns it. If the account has a balancer with the same name
-// and settings, CreateBalancer returns that balancer instead.
+// CreateBalancer adds a load balancer that has its subnets, and returns it. If the account has a load balancer with the
+// same name and settings, CreateBalancer returns that balancer instead.
 func (tx *Tx) CreateBalancer(b *Balancer) (*Balancer, error) {
 	if group := tx.defaultSecurityGroup(b.Type, b.VPC); len(b.Groups) == 0 && group != "" {
 		b.Groups = []string{group}
@@ -140,7 +140,7 @@ func (b *Balancer) creationSettings() []any {
 	return all
 }
 
-// DeleteBalancer deletes a balancer with its listeners and interfaces, unless it has deletion protection.
+// DeleteBalancer deletes a load balancer with its listeners and interfaces, unless it has deletion protection.
 func (tx *Tx) DeleteBalancer(b *Balancer) error {
 	if b.Attributes.DeletionProtection {
 		return Refuse(NotPermitted, "Load balancer '%s' cannot be deleted because deletion protection is enabled", b.ID)
@@ -160,13 +160,13 @@ func (tx *Tx) State(b *Balancer) (code, reason string) {
 	return "provisioning", ""
 }
 
-// DNSName returns the DNS name of a balancer. A new balancer has a name only after the commit.
+// DNSName returns the DNS name of a load balancer. A new balancer has a name only after the commit.
 func (tx *Tx) DNSName(b *Balancer) string { return tx.nets.DNSName(b.ID) }
 
-// hostsOf returns the hosts that are to serve a balancer.
+// hostsOf returns the hosts that are to serve a load balancer.
 func (tx *Tx) hostsOf(id string) []string { return tx.nets.Frontend(id).Hosts() }
 
-// planBalancer checks the change of a balancer, and changes what the balancer uses. old or b may be nil.
+// planBalancer checks the change of a load balancer, and changes what the load balancer uses. old or b may be nil.
 func (tx *Tx) planBalancer(ctx context.Context, old, b *Balancer) error {
 	before, after := cmp.Or(old, new(Balancer)), cmp.Or(b, new(Balancer))
 	if b != nil {
@@ -206,7 +206,7 @@ func (tx *Tx) planBalancer(ctx context.Context, old, b *Balancer) error {
 	return nil
 }
 
-// linkGroups records in target groups whether a balancer uses them.
+// linkGroups records in target groups whether a load balancer uses them.
 func (tx *Tx) linkGroups(old, b *Balancer) error {
 	used := b.TargetGroups()
 	for _, id := range slices.Concat(old.TargetGroups(), used) {

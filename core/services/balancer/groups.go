@@ -94,7 +94,7 @@ func (tx *Tx) CreateGroup(g *TargetGroup) (*TargetGroup, error) {
 	return g, err
 }
 
-// DeleteGroup deletes a target group, unless a balancer uses it.
+// DeleteGroup deletes a target group, unless a load balancer uses it.
 func (tx *Tx) DeleteGroup(g *TargetGroup) error {
 	if g.Balancer != "" {
 		return Refuse("ResourceInUse", "Target group '%s' is currently in use by a listener or a rule", g.ID)

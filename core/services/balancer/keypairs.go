@@ -57,7 +57,7 @@ func (tx *Tx) CertificateARN(ref string) (string, error) {
 	return c.ARN, err
 }
 
-// Users returns the IDs of the balancers that use a certificate.
+// Users returns the IDs of the load balancers that use a certificate.
 func (tx *Tx) Users(ref string) ([]string, error) {
 	users, err := userTable.Load(tx.tables(), ref)
 	return opt.Value(users), err
@@ -73,7 +73,7 @@ func (b *Balancer) certificates() (refs []string) {
 	return slices.Compact(refs)
 }
 
-// linkCertificates records for certificates whether a balancer uses them.
+// linkCertificates records for certificates whether a load balancer uses them.
 func (tx *Tx) linkCertificates(old, b *Balancer) error {
 	before, after := old.certificates(), b.certificates()
 	for _, ref := range slices.Concat(before, after) {
@@ -96,8 +96,8 @@ func (tx *Tx) linkCertificates(old, b *Balancer) error {
 	return nil
 }
 
-// KeyPair returns a certificate of a balancer's listeners, followed by its chain, and its private key, all in PEM. With
-// the sealer of a compute-only node, KeyPair succeeds only while the balancer is placed on that node.
+// KeyPair returns a certificate of a load balancer's listeners, followed by its chain, and its private key, all in PEM.
+// With the sealer of a compute-only node, KeyPair succeeds only while the load balancer is placed on that node.
 func KeyPair(v kv.View, sealer *iam.Sealer, b *Balancer, ref string) (chain string, key iam.Secret, err error) {
 	var c Certificate
 	sealContext := string(certificateTable.Key(b.Account, ref))
@@ -118,7 +118,7 @@ func KeyPair(v kv.View, sealer *iam.Sealer, b *Balancer, ref string) (chain stri
 	return c.Body + "\n" + c.Chain, key, err
 }
 
-// HostNeedsKey reports whether a sealed secret belongs to a balancer on a host, or to one of its certificates.
+// HostNeedsKey reports whether a sealed secret belongs to a load balancer on a host, or to one of its certificates.
 func (s *Service) HostNeedsKey(ctx context.Context, host, sealContext string, sealed []byte) (needs bool, err error) {
 	account := controlstore.AccountInKey([]byte(sealContext))
 	if account == "" || host == "" {

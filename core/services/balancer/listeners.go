@@ -19,8 +19,8 @@ func (b *Balancer) ListenerOn(port int) (*Listener, error) {
 	return nil, notFound(ListenerNotFound, "The load balancer has no listener on port %d", port)
 }
 
-// AddListener adds l and returns it. If the balancer has a listener with the same settings, AddListener returns that
-// listener instead.
+// AddListener adds l and returns it. If the load balancer has a listener with the same settings, AddListener returns
+// that listener instead.
 func (b *Balancer) AddListener(l *Listener) *Listener {
 	if old, err := b.ListenerOn(l.Port); err == nil && equal(old.creationSettings(), l.creationSettings()) {
 		return old

@@ -8,7 +8,7 @@ import (
 // The usage types of AWS.
 const balancerHours, processedBytes = "LoadBalancerUsage", "DataProcessing-Bytes"
 
-// CountBytes counts the traffic of the balancer for the bill.
+// CountBytes counts the traffic of the load balancer for the bill.
 func (b *Balancer) CountBytes(to *meter.Tally, n int64) {
 	id := string(KindBalancer) + "/" + b.Dimension()
 	to.Add(meter.Resource{Account: b.Account, Service: service, ID: id}, processedBytes, n)

@@ -43,7 +43,7 @@ func ValidObserved(value []byte) bool {
 	return err == nil && len(*all) <= MaxTargets
 }
 
-// Observe replaces the results for a group. It does nothing if the group no longer belongs to the balancer.
+// Observe replaces the results for a group. It does nothing if the group no longer belongs to the load balancer.
 func Observe(ctx context.Context, store kv.Store, b *Balancer, group string, all []Observation) error {
 	return controlstore.UpdateView(ctx, store, "balancer.Observe", func(v kv.View, batch *kv.Batch) error {
 		g, err := groupTable.Load(table.Tx{View: v, Batch: batch, Account: b.Account}, rowName(group))

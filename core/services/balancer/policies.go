@@ -76,7 +76,7 @@ func (p TLSPolicy) Classic() Policy {
 	return Policy{p.Name, NegotiationPolicy, attributes}
 }
 
-// Policy returns a policy of the balancer, or a predefined one. If there is none, the reason is PolicyNotFound.
+// Policy returns a policy of the load balancer, or a predefined one. If there is none, the reason is PolicyNotFound.
 func (b *Balancer) Policy(name string) (Policy, error) {
 	if p := first(b.Policies, func(p Policy) bool { return p.Name == name }); p.Name != "" {
 		return p, nil
@@ -87,7 +87,7 @@ func (b *Balancer) Policy(name string) (Policy, error) {
 	return Policy{}, notFound(PolicyNotFound, "There is no policy with name %s", name)
 }
 
-// AddPolicy adds a policy, unless the balancer has the same policy.
+// AddPolicy adds a policy, unless the load balancer has the same policy.
 func (b *Balancer) AddPolicy(p Policy) error {
 	if old, err := b.Policy(p.Name); err == nil && equal(old, p) {
 		return nil

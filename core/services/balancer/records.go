@@ -64,7 +64,7 @@ type Balancer struct {
 // Name returns the name that the owner chose.
 func (b *Balancer) Name() string { return nameIn(b.ID) }
 
-// Dimension returns what names the balancer in its ARN, in metrics and in the description of its interfaces.
+// Dimension returns what names the load balancer in its ARN, in metrics and in the description of its interfaces.
 func (b *Balancer) Dimension() string {
 	if b.Type == Classic {
 		return b.Name()
@@ -72,8 +72,8 @@ func (b *Balancer) Dimension() string {
 	return b.ID
 }
 
-// TargetGroups returns the sorted IDs of the groups that the balancer forwards to. A classic load balancer always has
-// one group, whose ID is that of the balancer.
+// TargetGroups returns the sorted IDs of the groups that the load balancer forwards to. A classic load balancer always
+// has one group, whose ID is that of the load balancer.
 func (b *Balancer) TargetGroups() (ids []string) {
 	if b.Type == Classic {
 		return []string{b.ID}
@@ -95,7 +95,7 @@ func nameIn(id string) string {
 	return name
 }
 
-// Subnet is a subnet in which a balancer has an interface.
+// Subnet is a subnet in which a load balancer has an interface.
 type Subnet struct {
 	ID, Zone   string
 	Address    netip.Addr `json:",omitzero"`  // the private address that the owner asked for, if any
@@ -103,10 +103,10 @@ type Subnet struct {
 	Allocation string     `json:",omitempty"` // the Elastic IP that the owner asked for, if any
 }
 
-// Attributes holds the settings of a balancer.
+// Attributes holds the settings of a load balancer.
 type Attributes struct {
 	DeletionProtection bool
-	// CrossZone lets each address of the balancer use the targets of all its zones, instead of those of one zone.
+	// CrossZone lets each address of the load balancer use the targets of all its zones, instead of those of one zone.
 	CrossZone   bool
 	IdleSeconds int // after which the proxy closes a connection without traffic
 	AccessLog   AccessLog
@@ -176,7 +176,7 @@ type Listener struct {
 	// For the application type. The maps are by the name of a header, in lower case.
 	ResponseHeaders map[string]string `json:",omitempty"` // the values that all responses get
 	RenamedHeaders  map[string]string `json:",omitempty"` // other names for the headers that describe TLS
-	NoServerHeader  bool              `json:",omitempty"` // a hint: the balancer never adds that header
+	NoServerHeader  bool              `json:",omitempty"` // a hint: the load balancer never adds that header
 
 	Backend *Backend `json:",omitempty"` // only for the classic type
 	Tags    Tags     `json:",omitempty"`
@@ -214,7 +214,8 @@ type Rule struct {
 	Conditions []Condition
 	Action     Action
 	Transforms []Transform `json:",omitempty"`
-	// SealedSecret is the client secret for Action.OIDC. Like the seed, its context is the key of the balancer's row.
+	// SealedSecret is the client secret for Action.OIDC. Like the seed, its context is the key of the load balancer's
+	// row.
 	SealedSecret []byte `json:",omitempty"`
 	Tags         Tags   `json:",omitempty"`
 }
@@ -297,7 +298,7 @@ type TargetGroup struct {
 	SkipDraining     bool // a classic load balancer has draining turned off
 	CloseAfterDrain  bool // network type: the flows to a target end with its draining
 	ProxyProtocol    bool // version 2, for TCP and TLS
-	HideClient       bool // for TCP and TLS: the targets see the address of the balancer
+	HideClient       bool // for TCP and TLS: the targets see the address of the load balancer
 	LeastOutstanding bool // the target with the fewest open requests is chosen, instead of each in turn
 	Stickiness       Stickiness
 	Tags             Tags `json:",omitempty"`
@@ -305,11 +306,11 @@ type TargetGroup struct {
 	Random           bool      `json:",omitempty"` // targets are chosen at random, instead of each in turn
 	AvoidAnomalies   bool      `json:",omitempty"` // with Random: a target gets fewer requests the more of them fail
 	SlowStartSeconds int       `json:",omitempty"` // for how long the share of a target grows once it is healthy
-	CrossZone        string    `json:",omitempty"` // true or false; empty means as the balancer says
+	CrossZone        string    `json:",omitempty"` // true or false; empty means as the load balancer says
 	FailOpen         Threshold `json:",omitzero"`  // below which unhealthy targets get traffic too
 	DNSFailover      Threshold `json:",omitzero"`  // below which the address of a zone leaves DNS
-	// KeepUnhealthy lets the connections of the network type go on when their target becomes unhealthy: for
-	// UnhealthySeconds, or without an end if that is 0.
+	// KeepUnhealthy keeps a Network Load Balancer's connections open when their target becomes unhealthy: for
+	// UnhealthySeconds, or indefinitely if that is 0.
 	KeepUnhealthy    bool `json:",omitempty"`
 	UnhealthySeconds int  `json:",omitempty"`
 }

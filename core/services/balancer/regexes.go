@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// maxRegexSize limits the sum of Regex.Size for a balancer, and so the time and memory for compiling.
+// maxRegexSize limits the sum of Regex.Size for a load balancer, and so the time and memory for compiling.
 const maxRegexSize = 50_000
 
 // The types of transforms.

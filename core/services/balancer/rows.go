@@ -57,7 +57,7 @@ var (
 		Resources: func(s *TrustStore, found func(string, tags.Set)) { found(s.ID, s.Tags.Sorted()) },
 		Authority: trustAuthority,
 	}
-	// The IDs of the balancers that use a certificate, by the ID of that certificate.
+	// The IDs of the load balancers that use a certificate, by the ID of that certificate.
 	userTable = table.Table[[]string]{Prefix: iam.CertificateUsersPrefix, NoAuthority: true}
 )
 
@@ -68,7 +68,7 @@ func Declaration() table.Declaration {
 		certificateTable.Declaration(), userTable.Declaration(), observedTable.Declaration(), trustTable.Declaration())
 }
 
-// resources reports a balancer, its listeners and their rules.
+// resources reports a load balancer, its listeners and their rules.
 func (b *Balancer) resources(found func(string, tags.Set)) {
 	if isClassic(b.ID) {
 		found(string(KindBalancer)+"/"+b.Name(), b.Tags.Sorted())
@@ -93,7 +93,7 @@ func rowName(id string) string {
 
 func isClassic(id string) bool { return strings.HasPrefix(id, "classic/") }
 
-// BalancerRow returns the key of a balancer's row.
+// BalancerRow returns the key of a load balancer's row.
 func BalancerRow(account, id string) []byte { return balancerTable.Key(account, rowName(id)) }
 
 // GroupRow returns the key of a target group's row.
@@ -102,7 +102,7 @@ func GroupRow(account, id string) []byte { return groupTable.Key(account, rowNam
 // matches reports whether ref is id, or names the same row without the random digits.
 func matches(ref, id string) bool { return ref == id || strings.Count(ref, "/") == 1 }
 
-// ReadBalancer returns a balancer, or nil if it does not exist.
+// ReadBalancer returns a load balancer, or nil if it does not exist.
 func ReadBalancer(v kv.View, account, id string) (*Balancer, error) {
 	b, err := balancerTable.Get(v, account, rowName(id))
 	if b == nil || !matches(id, b.ID) {

@@ -15,15 +15,15 @@ import (
 
 // Limits that the operator cannot change.
 const (
-	MaxListeners       = 50   // of a balancer
-	MaxRules           = 100  // of a balancer, without the default rules
-	MaxGroups          = 100  // of a balancer
+	MaxListeners       = 50   // of a load balancer
+	MaxRules           = 100  // of a load balancer, without the default rules
+	MaxGroups          = 100  // of a load balancer
 	MaxGroupsPerAction = 5    // of a forward action
 	MaxConditionValues = 5    // of a rule
 	MaxWildcards       = 6    // of a rule
-	MaxSNICertificates = 25   // of a balancer
+	MaxSNICertificates = 25   // of a load balancer
 	MaxTargets         = 1000 // of a group, with those that drain
-	MaxSecurityGroups  = 5    // of a balancer
+	MaxSecurityGroups  = 5    // of a load balancer
 	MaxPolicies        = 100  // of a classic load balancer
 
 	maxRecordBytes = 512 << 10
@@ -36,7 +36,7 @@ type Config struct {
 	Network *network.Service
 	Quotas  *quota.Service
 	Sealer  *iam.Sealer
-	// CheckLogBucket returns an error unless the balancer can deliver a kind of logs. nil refuses all logs.
+	// CheckLogBucket returns an error unless the load balancer can deliver a kind of logs. nil refuses all logs.
 	CheckLogBucket func(_ context.Context, _ *Balancer, kind int) error
 	// OpenObject returns the content and the size of an object in S3.
 	OpenObject func(_ context.Context, who iam.Principal, bucket, key, version string) (io.ReadCloser, int64, error)

@@ -12,7 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 )
 
-// SetSubnets replaces the subnets of a balancer, and finds their zones. The first subnets decide the balancer's VPC.
+// SetSubnets replaces the subnets of a load balancer, and finds their zones. The first subnets decide the load
+// balancer's VPC.
 func (tx *Tx) SetSubnets(b *Balancer, subnets []Subnet) error {
 	var all []Subnet
 	for _, s := range subnets {
@@ -70,8 +71,8 @@ func (tx *Tx) DefaultSubnets(zones []string) (all []Subnet, _ error) {
 	return all, nil
 }
 
-// DefaultSecurityGroups returns, for the conditions of policies, the security group that a balancer in some subnets
-// gets if the request names none. A group that has yet to be created has no id, so its name is returned.
+// DefaultSecurityGroups returns, for the conditions of policies, the security group that a load balancer in some
+// subnets gets if the request names none. A group that has yet to be created has no id, so its name is returned.
 func (tx *Tx) DefaultSecurityGroups(t Type, subnets []string) []string {
 	for _, id := range subnets {
 		if s := tx.nets.Subnet(id); s != nil && t != Network {
@@ -81,7 +82,7 @@ func (tx *Tx) DefaultSecurityGroups(t Type, subnets []string) []string {
 	return nil
 }
 
-// defaultSecurityGroup returns "" if a balancer needs no group, or if planInterfaces has to create the group.
+// defaultSecurityGroup returns "" if a load balancer needs no group, or if planInterfaces has to create the group.
 func (tx *Tx) defaultSecurityGroup(t Type, vpcID string) string {
 	switch vpc := tx.nets.VPC(vpcID); {
 	case vpc == nil || t == Network:
@@ -93,7 +94,7 @@ func (tx *Tx) defaultSecurityGroup(t Type, vpcID string) string {
 	}
 }
 
-// SetSecurityGroups replaces the security groups of a balancer that has its subnets.
+// SetSecurityGroups replaces the security groups of a load balancer that has its subnets.
 func (tx *Tx) SetSecurityGroups(b *Balancer, ids []string) error {
 	b.Groups = slices.Compact(slices.Sorted(slices.Values(ids)))
 	for _, id := range b.Groups {
@@ -104,7 +105,7 @@ func (tx *Tx) SetSecurityGroups(b *Balancer, ids []string) error {
 	return checkCount(InvalidConfiguration, "security groups of a load balancer", len(b.Groups), MaxSecurityGroups)
 }
 
-// SecurityGroupName returns the name of a balancer's first security group, or "".
+// SecurityGroupName returns the name of a load balancer's first security group, or "".
 func (tx *Tx) SecurityGroupName(b *Balancer) string {
 	for _, id := range b.Groups {
 		if g := tx.nets.Group(id); g != nil {
@@ -114,7 +115,7 @@ func (tx *Tx) SecurityGroupName(b *Balancer) string {
 	return ""
 }
 
-// planInterfaces adds the changes of a balancer's interfaces to the commit. An absent balancer is the zero value.
+// planInterfaces adds the changes of a load balancer's interfaces to the commit. An absent balancer is the zero value.
 func (tx *Tx) planInterfaces(old, b *Balancer) error {
 	switch both := old.ID == b.ID; {
 	case equal(old.frontend(), b.frontend()):
@@ -151,7 +152,7 @@ func (b *Balancer) frontend() network.FrontendSpec {
 	return spec
 }
 
-// ElasticIP returns the address of the Elastic IP that a balancer has in a subnet, or "".
+// ElasticIP returns the address of the Elastic IP that a load balancer has in a subnet, or "".
 func (tx *Tx) ElasticIP(s Subnet) string {
 	if s.Allocation == "" {
 		return ""

@@ -37,7 +37,7 @@ type TrustStore struct {
 	Authorities [][]byte // DER
 	Revocations []RevocationList
 	LastList    int64    // the ID of the list that was added last
-	Balancers   []string // the IDs of those that use the store
+	Balancers   []string // the IDs of those that use the trust store
 	Tags        Tags     `json:",omitempty"`
 }
 
@@ -94,7 +94,7 @@ func (s *TrustStore) AddRevocations(text []byte) error {
 // File is an object in S3. Version may be empty.
 type File struct{ Bucket, Key, Version string }
 
-// ReadFile reads a file for a trust store with the rights of who. missing is the reason if that is not possible.
+// ReadFile reads a file for a trust store with the permissions of who. missing is the reason if that is not possible.
 func (s *Service) ReadFile(ctx context.Context, who iam.Principal, f File, missing errs.Reason) ([]byte, error) {
 	body, size, err := s.cfg.OpenObject(ctx, who, f.Bucket, f.Key, f.Version)
 	if err != nil && errs.OfServer(err) {
@@ -154,7 +154,7 @@ func (tx *Tx) DeleteTrustStore(s *TrustStore) error {
 	return nil
 }
 
-// TrustStores returns the sorted IDs of the trust stores of the balancer's listeners.
+// TrustStores returns the sorted IDs of the trust stores of the load balancer's listeners.
 func (b *Balancer) TrustStores() (ids []string) {
 	for _, l := range b.Listeners {
 		if l.Mutual.TrustStore != "" {
@@ -165,7 +165,7 @@ func (b *Balancer) TrustStores() (ids []string) {
 	return slices.Compact(ids)
 }
 
-// linkTrustStores records in trust stores whether a balancer uses them.
+// linkTrustStores records in trust stores whether a load balancer uses them.
 func (tx *Tx) linkTrustStores(old, b *Balancer) error {
 	used := b.TrustStores()
 	for _, id := range slices.Concat(old.TrustStores(), used) {
@@ -185,7 +185,7 @@ func (tx *Tx) linkTrustStores(old, b *Balancer) error {
 // TrustStoreRow returns the key of a trust store's row.
 func TrustStoreRow(account, id string) []byte { return trustTable.Key(account, nameIn(id)) }
 
-// ReadTrustStore returns a trust store that a balancer in the same view uses.
+// ReadTrustStore returns a trust store that a load balancer in the same view uses.
 func ReadTrustStore(v kv.View, account, id string) (*TrustStore, error) {
 	return trustTable.Get(v, account, nameIn(id))
 }

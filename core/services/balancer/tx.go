@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Tx is a transaction on the resources of one account. The caller changes the balancers and groups that Tx returns in
-// place, and [Service.Update] checks and stores them. Tx is not safe for concurrent use.
+// Tx is a transaction on the resources of one account. The caller changes the load balancers and groups that Tx returns
+// in place, and [Service.Update] checks and stores them. Tx is not safe for concurrent use.
 type Tx struct {
 	cfg     *Config
 	view    kv.View

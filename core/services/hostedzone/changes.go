@@ -130,7 +130,7 @@ func (r *RecordSet) sameType(o *RecordSet) bool { return r.Type == o.Type }
 
 var amazonWebsite = regexp.MustCompile(`(^|\.)s3-website[.-][a-z0-9-]+\.amazonaws\.com\.$`)
 
-// findTarget checks the target of an alias, and notes a balancer in the alias.
+// findTarget checks the target of an alias, and notes a load balancer in the alias.
 func (b *batch) findTarget(r *RecordSet) error {
 	a := r.Alias
 	refuse := func(why string) error {

@@ -6,7 +6,8 @@
 //   - A private zone is seen only in its VPCs, and reaches only the compute-only hosts that serve one of them.
 //   - Any account can create any public zone. A name is resolved from it only if the closest domain that the operator
 //     has assigned belongs to that account.
-//   - Queries read the node's own copy of the store, so they need no quorum. Each query has a limit on its work.
+//   - Queries read the node's own copy of the metadata store, so they need no quorum. Each query has a limit on its
+//     work.
 //   - Health checks connect only through an egress.Guard.
 //
 // # What it may not know

@@ -119,7 +119,7 @@ func (l *lookup) referral(name Name) *dns.Msg {
 	return m
 }
 
-// spend counts work, and reports whether the lookup may go on.
+// spend counts work, and reports whether the lookup may continue.
 func (l *lookup) spend(work int, err error) bool {
 	if l.work += work; l.work > maxWork {
 		err = errTooComplex

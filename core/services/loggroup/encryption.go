@@ -13,7 +13,7 @@ import (
 )
 
 // useKey returns an error unless the policy of a key lets the service use the key for a group. An empty name is the
-// store's own key. A key of another account is never used, because policies often admit the service for all groups.
+// system key. A key of another account is never used, because policies often admit the service for all groups.
 func (s *Service) useKey(ctx context.Context, g *Group, name, action string, budget *iam.Budget) error {
 	if name == "" {
 		return nil

@@ -89,7 +89,7 @@ func (s *Service) Read(ctx context.Context, g *Group, q logstore.Query) (page lo
 	return page, err
 }
 
-// inTurn runs costly work in the turn of a group's account. It gives up before the client would.
+// inTurn runs expensive work in a concurrency slot of the log group's account. It times out before the client would.
 func inTurn(ctx context.Context, turns *controller.Turns, g *Group, work func() error) error {
 	ctx, cancel := context.WithTimeout(controller.ForAccount(ctx, g.Account), 30*time.Second)
 	defer cancel()

@@ -3,9 +3,9 @@
 //
 // # Guarantees
 //
-//   - Those of package logstore. All events are encrypted in the store.
-//   - No event expires while the clock is in doubt. Otherwise, only a stored request deletes events.
-//   - A flow log needs the rights that a request of its role would need.
+//   - Those of package logstore. All events are encrypted in the metadata store.
+//   - No event expires while clock skew is suspected. Otherwise, only a stored request deletes events.
+//   - A flow log needs the permissions that a request of its role would need.
 //
 // # What it may not know
 //

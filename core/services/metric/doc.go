@@ -7,7 +7,7 @@
 // # Guarantees
 //
 //   - Put stores all of its data or none, and the data is durable when Put returns nil.
-//   - Reads see only the store. So all nodes give the same result, wherever a value was recorded.
+//   - Reads see only the metadata store. So all nodes give the same result, wherever a value was recorded.
 //   - A node that dies loses the metrics that its Recorder has not delivered, normally those of the current period. A
 //     report that is delivered twice counts once.
 //   - Data is deleted after [Retention]. An account has quotas for the number and the bytes of its custom series.

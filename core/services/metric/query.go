@@ -63,8 +63,8 @@ func (s *Store) Evaluate(ctx context.Context, account string, queries []Query, s
 	return all, err
 }
 
-// EvaluatePaced is like Evaluate, for queries that the server repeats by itself. It then rests in proportion to the
-// work, for at most five seconds, so that costly queries cannot keep a processor busy.
+// EvaluatePaced is like Evaluate, for queries that the server repeats by itself. It then sleeps in proportion to the
+// work, for at most five seconds, so that costly queries cannot keep a CPU core busy.
 func (s *Store) EvaluatePaced(
 	ctx context.Context, account string, queries []Query, start, end int64,
 ) ([]Series, error) {

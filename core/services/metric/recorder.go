@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// Delay is how long after the end of a minute the server's own metrics of that minute are normally in the store.
+	// Delay is how long after the end of a minute the server's own metrics of that minute are normally in the metadata
+	// store.
 	Delay = 15 * time.Second
 	// spread is the time over which the nodes of a cluster spread their deliveries.
 	spread = 10 * time.Second
@@ -94,7 +95,8 @@ func (r *Recorder) FlushUsage(ctx context.Context) error {
 
 // Record notes values of a source for the minute that includes at, which must not be in the future. The namespace must
 // be [Reserved]. Record does no I/O and retains no slice. Readers merge all records of a source and a minute, from all
-// nodes. Each call takes space in the store, so callers sum up events themselves, and record about once a minute.
+// nodes. Each call takes space in the metadata store, so callers sum up events themselves, and record about once a
+// minute.
 func (r *Recorder) Record(source Source, at time.Time, values ...Value) {
 	if r == nil {
 		return

@@ -28,7 +28,7 @@ type Config struct {
 // Store holds the metrics of all accounts. It is safe for concurrent use. Errors have a kind of package errs.
 type Store struct {
 	cfg Config
-	// contended lets the writers on this node take turns after a conflict, by shard.
+	// contended queues this node's retries after a conflict, fairly between accounts. It is indexed by shard.
 	contended []*controller.Turns
 }
 

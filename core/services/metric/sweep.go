@@ -30,7 +30,7 @@ func (s *Store) sweep(ctx context.Context, now time.Time) (err error) {
 			expired := kv.ScanOptions{Lower: []byte(f), Upper: f.prefix(nil, f.oldestAt(now))}
 			err = errors.Join(err, s.sweepRange(ctx, shard, expired, planDeletion))
 		}
-		// Listings are not sorted by time, so the shards take turns.
+		// Listings are not sorted by time, so the shards are swept in rotation.
 		if now.Unix()/3600%int64(s.cfg.Shards-1) == int64(shard-1) {
 			plan := func(it kv.Iterator, b *kv.Batch) error { return planExpiry(it, b, now) }
 			err = errors.Join(err, s.sweepRange(ctx, shard, below([]byte(listingPrefix)), plan))

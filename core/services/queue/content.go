@@ -66,7 +66,7 @@ func decodeContent(b []byte) (Content, error) {
 }
 
 // Cipher encrypts each message with a data key of its own. A stored message is the ARN of its KMS key, which is empty
-// for the store's own key, the sealed data key, and the encrypted content.
+// for the system key, the sealed data key, and the encrypted content.
 type Cipher struct {
 	IAM *iam.Service
 	KMS *kms.Service

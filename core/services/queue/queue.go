@@ -4,8 +4,8 @@
 // # Guarantees
 //
 //   - Those of package spool, for each call with messages.
-//   - The body and the attributes of every message are encrypted in the store.
-//   - Work in the background, and a message from another service, needs the rights that a request would need.
+//   - The body and the attributes of every message are encrypted in the metadata store.
+//   - Work in the background, and a message from another service, needs the permissions that a request would need.
 //
 // # What it may not know
 //

@@ -169,7 +169,7 @@ func (svc *Service) Put(ctx context.Context, tx table.Tx, who iam.Principal, s *
 func (svc *Service) Read(ctx context.Context, tx table.Tx, who iam.Principal, s *Secret, v *Version) ([]byte, error) {
 	plain, err := svc.decrypt(ctx, tx, who, s, v)
 	if today := now().Truncate(24 * time.Hour); err == nil && today.After(v.Accessed) {
-		// The note has a commit of its own, which may fail: secrets must be readable while the store is full.
+		// The note has a commit of its own, which may fail: secrets must be readable while the metadata store is full.
 		_ = svc.Tables.Update(ctx, s.Account, func(tx table.Tx) error {
 			s, err := secrets.Load(tx, s.Name)
 			if s == nil || s.Version(v.ID) == nil || !today.After(s.Version(v.ID).Accessed) {

@@ -1,4 +1,4 @@
-// Package stack keeps the stacks of CloudFormation, and brings their resources in line with their templates.
+// Package stack stores CloudFormation stacks and reconciles their resources with their templates.
 //
 // # The problem
 //

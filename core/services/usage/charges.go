@@ -56,8 +56,8 @@ func (s *Service) visibleFrom(ctx context.Context, account string) (int64, error
 	return ledger.DayOf(deleted.At) + ledger.Day, err
 }
 
-// ChargesOf calls found with the charges that an account may see. No charge spans one of the period's cuts. Accounts
-// take turns. found must not keep its argument.
+// ChargesOf calls found with the charges that an account may see. No charge spans one of the period's cuts. Calls are
+// queued fairly between accounts. found must not keep its argument.
 func (b *Book) ChargesOf(ctx context.Context, account string, p Period, step int64, found func(*Charge) error) error {
 	if account == "" {
 		return nil

@@ -1,5 +1,5 @@
-// Package usage says who has used what, and what that costs. It joins the ledger with the operator's price lists, and
-// runs the work that follows: the ledger's own, the metric EstimatedCharges, and the export.
+// Package usage reports usage and cost for chargeback. It joins the ledger with the operator's price lists, and runs
+// the background jobs: ledger maintenance, the EstimatedCharges metric and the export.
 //
 // # Guarantees
 //

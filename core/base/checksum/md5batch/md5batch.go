@@ -1,6 +1,6 @@
 // Package md5batch computes the MD5 of several streams at once.
 //
-// Each step of MD5 needs the result of the step before, so one stream leaves most of a processor idle. With AVX2, eight
+// Each step of MD5 needs the result of the step before, so one stream leaves most of a CPU core idle. With AVX2, eight
 // streams take little more time than one. To find streams that can share the work without waiting for them, a stream
 // only queues its data. The first one that needs its result hashes what the others have queued too.
 package md5batch

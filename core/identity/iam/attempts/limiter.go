@@ -1,4 +1,4 @@
-// Package attempts limits how fast strangers can try passwords on one node.
+// Package attempts rate-limits password guessing on one node.
 //
 // # Guarantees
 //
@@ -131,7 +131,7 @@ func (l *Limiter) end(source netip.Addr, buckets []bucket, succeeded bool) {
 	if !succeeded {
 		return
 	}
-	// Earlier failures stay, because they may be those of a stranger behind the same gateway.
+	// Earlier failures stay, because they may be those of an attacker behind the same gateway.
 	for _, b := range buckets {
 		l.full[b.key] = l.full[b.key].Add(-b.interval)
 	}

@@ -1,5 +1,6 @@
-// Package ec2action stops, terminates and reboots instances for alarms. It decides rights as EC2's API would for the
-// author of the alarm, and keeps to the protections of an instance. It does not know why an action is due.
+// Package ec2action stops, terminates and reboots instances for alarms. It authorizes each action as the EC2 API would
+// for the principal who configured the alarm, and respects the instance's protection settings. It does not know why an
+// action is due.
 package ec2action
 
 import (

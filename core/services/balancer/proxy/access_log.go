@@ -26,7 +26,7 @@ type LogFile struct {
 	ID   uint32 // random, and not 0
 	Kind int    // such as balancer.AccessLogs
 	End  time.Time
-	Body []byte // compressed by gzip, unless the balancer is of the classic type
+	Body []byte // compressed by gzip, unless the load balancer is of the classic type
 }
 
 // accessLog holds the lines that await delivery.
@@ -102,7 +102,7 @@ func (l *accessLog) next(delivered uint32) *LogFile {
 	return l.files[0]
 }
 
-// logLine returns the line of an exchange in AWS's format for the balancer's type, and whether that is compressed.
+// logLine returns the line of an exchange in AWS's format for the load balancer's type, and whether that is compressed.
 func (x *exchange) logLine() (line string, compress bool) {
 	if x.table.Balancer.Type == balancer.Network {
 		return x.tlsLogLine(), true

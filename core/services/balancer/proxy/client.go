@@ -25,9 +25,10 @@ const (
 // ErrNotRunning means that the namespace has no proxy.
 var ErrNotRunning = errors.New("the proxy does not run")
 
-// Client starts and controls the proxy of a balancer. A call to a proxy that hangs fails with os.ErrDeadlineExceeded.
+// Client starts and controls the proxy of a load balancer. A call to a proxy that hangs fails with
+// os.ErrDeadlineExceeded.
 type Client struct {
-	// Enter calls a function in the network namespace of the balancer.
+	// Enter calls a function in the network namespace of the load balancer.
 	Enter  func(func() error) error
 	Logger *slog.Logger
 	// Started is called with the process id of a new proxy, before the proxy gets its listeners. It may be nil.

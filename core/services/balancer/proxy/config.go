@@ -23,11 +23,11 @@ type Config struct {
 	Seed        string                          // the opened Balancer.SealedSeed
 }
 
-// Node is an interface of the balancer on this host.
+// Node is an interface of the load balancer on this host.
 type Node struct {
 	Interface string
 	Addr      netip.Addr
-	IPv6      netip.Addr // invalid unless the balancer is dualstack
+	IPv6      netip.Addr // invalid unless the load balancer is dualstack
 	// Zone is the zone whose targets get the connections to Addr without cross-zone load balancing. Empty
 	// means all zones.
 	Zone string
@@ -47,7 +47,7 @@ type Member struct {
 	balancer.Target
 	// Key identifies the target in its group, in cookies and in [Status]. It does not reveal the target.
 	Key        string
-	Addr, From netip.Addr // From is the address of the balancer that connects to the target
+	Addr, From netip.Addr // From is the address of the load balancer that connects to the target
 	Zone       string
 	Result     Result // the last known result, for a proxy that has not checked the target yet
 }
@@ -105,8 +105,8 @@ func (c *Config) DefaultGroup(l *balancer.Listener) *Group {
 }
 
 // Usable returns the members that get new connections from a node: the healthy members that the node prefers, or else
-// those of any zone. If too few are healthy, the others get connections too, as at AWS, unless the balancer is of the
-// classic type. results is by Member.Key.
+// those of any zone. If too few are healthy, the others get connections too, as at AWS, unless the load balancer is of
+// the classic type. results is by Member.Key.
 func (c *Config) Usable(g *Group, n Node, results map[string]Result) []Member {
 	all, healthy := c.preferred(g, n, results)
 	if len(healthy) == 0 {
@@ -146,7 +146,7 @@ func (c *Config) Withdrawn(n Node, results map[string]Result) bool {
 	return false
 }
 
-// Keeps reports whether the connections of a network load balancer to a target with a result go on.
+// Keeps reports whether a Network Load Balancer keeps its connections to a target with this health check result.
 func (g *Group) Keeps(r Result) bool {
 	return r.Failure == "" || g.KeepUnhealthy && (r.Draining || g.UnhealthySeconds == 0)
 }

@@ -17,5 +17,5 @@
 //
 // # What it may not know
 //
-// The store, other balancers, and how its namespace is connected.
+// The metadata store, other balancers, and how its namespace is connected.
 package proxy

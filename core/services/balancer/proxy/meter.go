@@ -15,7 +15,7 @@ const (
 	Target3XX
 	Target4XX
 	Target5XX
-	Own3XX // responses of the balancer itself
+	Own3XX // responses of the load balancer itself
 	Own4XX
 	Own5XX
 	Own502

@@ -187,8 +187,8 @@ func identifies(idToken string, o *balancer.OIDC, subject string) bool {
 		claims.Validate(jwt.Expected{Issuer: o.Issuer, Subject: subject, AnyAudience: []string{o.ClientID}}) == nil
 }
 
-// setIdentity tells the target who the client is, in place of what the client claims. All listeners of the balancer
-// remove such claims, since they may share targets.
+// setIdentity tells the target who the client is, in place of what the client claims. All listeners of the load
+// balancer remove such claims, since they may share targets.
 func (x *exchange) setIdentity(h http.Header) {
 	for _, prefix := range x.table.reserved {
 		maps.DeleteFunc(h, func(name string, _ []string) bool { return strings.HasPrefix(plainName(name), prefix) })

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// processFlag is the first argument of a proxy. The ID of the balancer follows, for the operator.
+	// processFlag is the first argument of a proxy. The ID of the load balancer follows, for the operator.
 	processFlag = "--balancer-proxy"
-	// controlSocket is an abstract name, which only the balancer's network namespace has.
+	// controlSocket is an abstract name, which only the load balancer's network namespace has.
 	controlSocket = "@aureole/proxy"
 	// retireTimeout is how long a proxy of an earlier version serves its remaining clients.
 	retireTimeout = time.Hour

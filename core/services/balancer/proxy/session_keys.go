@@ -21,7 +21,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
-// sessionKeys follow from the balancer's seed, so that a session holds on all its hosts.
+// sessionKeys are derived from the load balancer's seed, so that a session is valid on all its hosts.
 type sessionKeys struct {
 	cookies       cipher.AEAD
 	signer        *ecdsa.PrivateKey

@@ -16,9 +16,9 @@ const (
 	week        = 7 * 24 * 3600 // seconds
 )
 
-// jar is the value of a cookie of the balancer: the targets or groups of a client, the latest first. There are several,
+// jar is the value of a stickiness cookie: the targets or groups of a client, the latest first. There are several,
 // because the rules may lead one client to several groups. The value needs no secret, and so works on any host: a
-// client cannot make up a token, and gains nothing by a later end that another request would not give.
+// client cannot forge a token, and extending the expiry gains nothing that another request would not.
 type jar []entry
 
 type entry struct {
@@ -52,7 +52,7 @@ func (x *exchange) targetCookie() string {
 	return either(x.backend.Stickiness.Type == balancer.AppCookie, "AWSALBAPP-0", "AWSALB")
 }
 
-// stick adds the cookies of the balancer to a response.
+// stick adds the cookies of the load balancer to a response.
 func (x *exchange) stick(response *http.Response) {
 	if seconds := x.rule.Action.StickySeconds; seconds > 0 {
 		// The time is not extended, or a busy client would never leave a group whose weight has become 0.

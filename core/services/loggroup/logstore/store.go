@@ -113,7 +113,7 @@ type change struct {
 	grown int64 // for the quota
 }
 
-// update commits what plan has changed. After a conflict, the calls of an account take turns.
+// update commits what plan has changed. After a conflict, retries are queued fairly between accounts.
 func (s *Store) update(ctx context.Context, g GroupID, plan func(*change) error) error {
 	attempt := func() error {
 		c := &change{GroupID: g}

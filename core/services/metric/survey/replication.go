@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/metric"
 )
 
-// Replication returns the collector of S3's replication metrics. Each node records the queues that it processes.
+// Replication returns a collector for S3's replication metrics. Each node records the queues that it processes.
 func Replication(w *replication.Worker, to *metric.Recorder, log *slog.Logger) metric.Collector {
 	return func(ctx context.Context, minute time.Time) {
 		samples, err := w.Samples(ctx)

@@ -28,7 +28,7 @@ type Survey struct {
 	Logger   *slog.Logger
 
 	hour time.Time // in which the last pass over the buckets began
-	next string    // the bucket with which that pass goes on, or empty
+	next string    // the bucket with which that pass continues, or empty
 }
 
 // Collect is a metric.Collector. Calls must not overlap.

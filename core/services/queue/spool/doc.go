@@ -7,17 +7,18 @@
 //     so one commit moves a message to another spool, or copies it to many.
 //   - In a FIFO spool, a message is received only together with or after the removal of all earlier ones of its group.
 //   - The work of a request does not depend on how many messages wait.
-//   - No message expires while the clock is in doubt.
+//   - No message expires while clock skew is suspected.
 //
 // # How it works
 //
-// A message is either hidden until some time, or visible. A visible message that is the first of its group has a
-// position in the line. A receive reads the line by consecutive positions, and so never scans over deleted rows.
-// Hidden messages have timers. The head knows a time before which there is no timer, and only then are timers scanned.
+// A message is either visible or hidden until a deadline. A visible message that is the first of its message group has
+// a position in the ready queue, called the line. A receive reads consecutive positions, so it never scans deleted
+// rows. Hidden messages have timers. The spool's head row holds a lower bound on the earliest timer, and timers are
+// scanned only once that time has passed.
 //
-// Concurrent requests of an account share one commit, which depends on the revisions of the heads that it has read.
-// In a cluster, all nodes pass the requests for a shard to one node, because their commits would conflict. That choice
-// is only a hint: the conditions keep any number of writers correct.
+// Concurrent requests of an account share one commit, which is conditional on the revisions of the head rows that it
+// has read. In a cluster, all nodes pass the requests for a shard to one node, because their commits would conflict.
+// That choice is only a hint: the conditions keep any number of writers correct.
 //
 // # Rows
 //

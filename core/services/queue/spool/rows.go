@@ -98,11 +98,11 @@ func decode(value []byte, fixed any, texts ...*string) error {
 }
 
 // transaction is an attempt at a commit for several requests. Its reads see its writes. It keeps the first error and
-// goes on as if rows were absent, and then nothing of it counts.
+// continues as if rows were absent; the whole attempt is then discarded.
 type transaction struct {
 	view   kv.View
 	clock  kv.Time
-	now    int64             // for timers and memos, which must also end while the clock is in doubt
+	now    int64             // for timers and memos, which must also expire during clock skew
 	writes map[string][]byte // nil deletes the row
 	size   int               // about the bytes that were read and written
 	spools map[ID]*spool

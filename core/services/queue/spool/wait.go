@@ -12,7 +12,7 @@ import (
 // recheck is how long a node of a cluster trusts that it would have been woken. The call may have been lost.
 const recheck = 3 * time.Second
 
-// lounge has the long polls of a queue on this node. Only the poll with the turn is woken, so a message causes one
+// lounge has the long polls of a queue on this node. Only one poll is woken at a time, so a message causes one
 // or two receives however many polls wait.
 type lounge struct {
 	turn, woken chan struct{}

@@ -5,16 +5,17 @@
 // An instance starts at 10:20. The ledger notes its level and the time in the instance's state, and writes nothing more
 // while the instance runs: a reader adds the time since then. The instance stops two days later. The ledger now writes
 // that time to sheets, as five lines: the rest of the first hour, the rest of the first day, the whole day, the hours
-// of the last day, and the last minutes. So the work and the space follow the changes, and not the number of resources.
+// of the last day, and the last minutes. So work and storage grow with the number of changes, not with the number of
+// resources.
 //
 // # Guarantees
 //
-//   - Each record of the inbox counts exactly once. A commit names the records that it has taken in the head, and the
-//     next step deletes them before it reads further ones. Every commit depends on the head, so of two coordinators
-//     only one succeeds.
+//   - Each inbox record is counted exactly once. A commit lists the records that it consumed in the [Head] row, and the
+//     next step deletes them before it reads more. Every commit is conditional on that row, so only one of two
+//     competing coordinators succeeds.
 //   - The changes of the control shard apply in the order of their commits, whatever the clocks of the nodes say.
 //   - No amount before [Head.Closed] changes. What arrives later counts from that time on.
-//   - Once a day, the states are compared with the rows that they follow. That adds the resources which are older than
+//   - Once a day, the states are reconciled with the resources' own rows. That adds the resources which are older than
 //     the ledger, and corrects what a restore or a repair has changed.
 //
 // # Rows

@@ -17,8 +17,9 @@ const (
 	unusedFor = Day
 )
 
-// Maintain is like Collect, and does the daily work if that is due: it compares the states with the store, closes the
-// months that have ended, folds old hours, and deletes all closed months but the last ones. now must be trusted.
+// Maintain is like Collect, and does the daily work if that is due: it compares the states with the metadata store,
+// closes the months that have ended, folds old hours, and deletes all closed months but the last ones. now must be
+// trusted.
 func (l *Ledger) Maintain(ctx context.Context, now int64, keepMonths int) error {
 	p, err := l.begin(ctx)
 	if err == nil {

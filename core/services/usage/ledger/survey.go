@@ -37,7 +37,7 @@ func (p *pass) survey(ctx context.Context) (err error) {
 	return p.surveyStocks(ctx)
 }
 
-// skipDamaged lets the survey go on after a row that cannot be decoded, so that months are still closed.
+// skipDamaged lets the survey continue after a row that cannot be decoded, so that months are still closed.
 func (p *pass) skipDamaged(r meter.Resource, err error) error {
 	if errors.Is(err, controlstore.ErrMalformed) || errors.Is(err, controlstore.ErrSchema) {
 		p.Logger.Error("the usage of a resource cannot be checked", "resource", r, "err", err)
