@@ -13,13 +13,12 @@ import (
 //
 // # The problem
 //
-// A handler that asks for permission itself can forget to ask. Code that asks for all handlers, by looking at the
-// parameters, does not know the defaults that a handler applies: a policy then sees another request than the one that
-// is performed.
+// If each handler authorized its own request, one could forget to. Middleware that authorizes from the raw parameters
+// does not know the defaults that a handler applies, so policies would see a different request from the one that runs.
 //
 // # An example
 //
-// CreateLoadBalancer without security groups gives the balancer the default group of its VPC. The action is
+// CreateLoadBalancer without security groups gives the load balancer the default group of its VPC. The action is
 //
 //	"CreateLoadBalancer": elbserver.Do(findNewBalancer, createLoadBalancer),
 //
@@ -73,8 +72,9 @@ var errNothingRequired = errors.New("awshttp: the action has required no permiss
 // NewAction makes an Action of two functions. In must be a pointer to a structure.
 //
 // find applies the defaults, looks up the resources, and requires the permissions (see [Needs]). It changes nothing.
-// Its error is shown only if the permissions that it has required so far are granted, so that a caller without them
-// does not learn what exists. If find succeeds without requiring anything, the action fails.
+// Its error is returned only if the permissions required so far are granted, so that an unauthorized caller cannot
+// learn which resources exist. If find succeeds without requiring a permission or calling [Needs.RequireNothing], the
+// action fails, so a forgotten check cannot leave it open to everyone.
 //
 // perform gets what find has found.
 //

@@ -32,7 +32,7 @@ type Event struct {
 	Err       error // the cause of a server error, or of a connection that the client closed during the response
 	PartErr   error // the cause of a server error for one item of a request that has succeeded
 
-	// The rest is for the audit. Input and Output may contain secrets.
+	// The rest is for the audit log. Input and Output may contain secrets.
 	Principal *iam.Principal // the caller; nil or zero if it is not known
 	Message   string         // of the error
 	Resource  string         // ARN of what the request was about, if the front end knows it

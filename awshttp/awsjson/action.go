@@ -32,7 +32,7 @@ type Action = awshttp.Action[*Request]
 //	min=N max=N  bounds of a number, or of the length of anything else
 //	enum=A|B     the allowed values of a string, or of the strings in a list
 //	large        the limits below do not apply, because the action checks the size
-//	secret       as the last constraint: the audit does not get the value
+//	secret       as the last constraint: the audit log does not get the value
 //
 // A zero value counts as absent; a pointer tells the two apart. Without max, a string or a blob may have query.MaxText
 // characters or bytes, and a list query.MaxList members. All keys and values of a map together may have query.MaxText
@@ -205,7 +205,7 @@ func violated(v reflect.Value, constraint string) string {
 			return "satisfy enum value set: [" + strings.Join(allowed, ", ") + "]"
 		}
 	case "min", "max":
-		bound, _ := strconv.Atoi(arg) // a constant of the program
+		bound, _ := strconv.Atoi(arg) // a compile-time constant
 		what, n := measure(v)
 		if name == "min" && n < bound {
 			return "have " + what + " greater than or equal to " + arg

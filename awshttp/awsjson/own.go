@@ -19,7 +19,7 @@ type Message struct {
 }
 
 // Untyped makes an Action of a function that decodes the request itself. The function returns what it has decoded, for
-// the audit. A nil output gives the status 204.
+// the audit log. A nil output gives the status 204.
 //
 // What the function commits does not count for the budget of the caller's account. Its context is cancelled when the
 // server stops.

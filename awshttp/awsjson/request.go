@@ -73,7 +73,8 @@ func (r *Request) Endpoint() string {
 // IsQuery reports whether the request has the Query protocol.
 func (r *Request) IsQuery() bool { return r.protocol == queryProtocol }
 
-// Park lets the other calls of the account go on while a long poll waits. The channel is closed when the server stops.
+// Park lets the other calls of the account continue while a long poll waits. The channel is closed when the server
+// stops.
 func (r *Request) Park() (stopping <-chan struct{}) {
 	if r.fctx == nil {
 		return nil
@@ -82,7 +83,8 @@ func (r *Request) Park() (stopping <-chan struct{}) {
 	return r.fctx.Done()
 }
 
-// Unpark reports whether a long poll may go on: its client is still there, has valid credentials, and has a turn.
+// Unpark reports whether a long poll may continue: its client is still there, has valid credentials, and has a
+// concurrency slot.
 func (r *Request) Unpark(ctx context.Context) bool {
 	if r.fctx == nil {
 		return true

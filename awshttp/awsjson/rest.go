@@ -59,7 +59,7 @@ func (r *Request) decodeLocated(in reflect.Value) (name, must string) {
 		case "body":
 			member.SetBytes([]byte(r.body))
 		case "path", "rest":
-			i, _ := strconv.Atoi(arg) // a constant of the program, which the route of the action has
+			i, _ := strconv.Atoi(arg) // a compile-time constant, which the route of the action has
 			values = strings.Split(string(r.fctx.Path()), "/")[i:]
 			if where == "rest" {
 				values[0] = strings.Join(values, "/")

@@ -6,7 +6,8 @@
 // awshttp.Action. Its functions are called only if the signature is valid and the input meets the constraints of the
 // model (see [Do]). The reason of an *errs.E that they return is the name of the exception.
 //
-// A request has one reading: the function and the audit get the decoded input, and neither can reach the raw request.
+// A request is parsed only once, so what is logged is what ran: the action and the audit log get the decoded input, and
+// neither can reach the raw request.
 //
 // The package must not know a service.
 package awsjson
@@ -50,7 +51,7 @@ type Operation struct {
 	Route  string // method and path, with * for each part that varies: "GET /snapshots/*/blocks"
 	Status int    // of a successful response; 0 means 200
 	Data   bool   // the body of the request is data, not parameters
-	// Unsigned says that the action gets every request, and no caller. It may set [Request.Who] for the audit.
+	// Unsigned says that the action gets every request, and no caller. It may set [Request.Who] for the audit log.
 	Unsigned bool
 	Event    string // name of the action in events, if it is not its own
 }

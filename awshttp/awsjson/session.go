@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// Session is the output of an action OpenX that goes on over a WebSocket. It is called after the request has been
+// Session is the output of an action OpenX that continues over a WebSocket. It is called after the request has been
 // observed, with a context that is done when the server stops. Its result is observed as the output of a call CloseX.
 type Session func(context.Context) any
 

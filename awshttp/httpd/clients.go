@@ -93,8 +93,8 @@ func Release(ctx *fasthttp.RequestCtx) {
 	}
 }
 
-// A large body is read, hashed and perhaps parsed before its caller is known. Unless the account's turn paid for that
-// work, a flood of such requests would never have to wait.
+// A large request body is read, hashed and perhaps parsed before its caller is known. Unless that time is charged to
+// the account's concurrency slot, a flood of such requests would never be throttled.
 const (
 	freeBytes   = 64 << 10
 	workPerByte = 20 * time.Nanosecond
@@ -149,8 +149,8 @@ func Park(ctx *fasthttp.RequestCtx) {
 	}
 }
 
-// Competing reports whether the request's account has to share the server at the moment. A request has one turn, so it
-// should then not keep many goroutines busy. Any goroutine of the request may call Competing.
+// Competing reports whether the request's account has to share the server at the moment. A request has one concurrency
+// slot, so it should then not keep many goroutines busy. Any goroutine of the request may call Competing.
 func Competing(ctx *fasthttp.RequestCtx) bool {
 	c := connOf(ctx)
 	return c != nil && c.call.Limited()

@@ -1,5 +1,5 @@
 // Package httpd is the HTTP/1.1 server that the front ends share. It uses Fiber on fasthttp, with settings for large
-// bodies.
+// payloads.
 //
 // It guarantees that
 //   - bodies are streamed and never held in memory as a whole, and the size of headers is limited;
@@ -9,7 +9,7 @@
 //     because some of the input is read and dropped first;
 //   - no address can use all connections, or all of the memory for requests of unauthenticated callers;
 //   - a request that [Admit] has admitted counts for the limits of its account until the response has been sent or the
-//     connection is closed, and has no turn while it waits for the network;
+//     connection is closed, and holds no concurrency slot while it waits for the network;
 //   - the address and the scheme of a request ([OriginOf]) come from its socket, and from its headers only if the peer
 //     is a trusted proxy;
 //   - requests that cannot be parsed and connections that exceed a limit get a response in the protocol of the front

@@ -16,7 +16,7 @@ func AskToWait(d time.Duration, set func(name, value string)) {
 }
 
 // adviseRetry completes the 503 of any front end. A second is enough, because a request has waited for a leader or for
-// its turn before it gets that status.
+// a concurrency slot before it gets that status.
 func adviseRetry(ctx *fasthttp.RequestCtx) {
 	if ctx.Response.StatusCode() == fasthttp.StatusServiceUnavailable {
 		AskToWait(time.Second, ctx.Response.Header.Set)

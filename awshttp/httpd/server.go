@@ -215,8 +215,8 @@ func (s *Server) expect(ctx *fasthttp.RequestCtx) int {
 	return status
 }
 
-// afterHandler ends the turn of a call whose response is complete. It also marks a connection if fasthttp may close it
-// because too much of the request's body is unread.
+// afterHandler releases the concurrency slot of a call whose response is complete. It also marks a connection if
+// fasthttp may close it because too much of the request's body is unread.
 func (s *Server) afterHandler(ctx *fasthttp.RequestCtx) {
 	c := connOf(ctx)
 	if c != nil && !c.admitted && ctx.Response.StatusCode()/100 == 4 {

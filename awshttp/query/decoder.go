@@ -412,7 +412,7 @@ func (d *Decoder) Unsupported(n *Node, name string, harmless ...string) {
 		if len(d.refused) == MaxNamed {
 			return
 		}
-		d.read(bad) // the audit must know whether a quoted value is a secret
+		d.read(bad) // the audit log must know whether a quoted value is a secret
 		if len(harmless) == 0 {
 			d.refused = append(d.refused, "The parameter "+kid.path()+" is not supported with any value.")
 			return

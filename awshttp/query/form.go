@@ -8,8 +8,8 @@
 //   - The size, number and depth of parameters are limited, and parsing takes linear time.
 //   - In EC2, a parameter with an empty value counts as missing, unless an empty value has a meaning.
 //   - No other parameter is ignored: [Decoder.Err] reports those that the action's decoder has not read.
-//   - A request has one reading. Only a [Decoder] can read the parameters of a [Form]. Code that needs them by name, as
-//     authorization and the audit do, gets the decoder's [Input].
+//   - Authorization and the action cannot interpret a request differently. Only a [Decoder] can read the parameters of
+//     a [Form]. Code that needs them by name, as authorization and the audit log do, gets the decoder's [Input].
 //
 // The package knows nothing of actions. All errors are of type *queryerr.Error.
 package query

@@ -33,7 +33,7 @@ const (
 	bufferTimeout = 30 * time.Second
 	// A client may begin its next call before the server has noticed the end of the last one.
 	concurrentTimeout = 100 * time.Millisecond
-	// A call that has begun goes on without a turn after this time, because other calls may wait for what it holds.
+	// A call that has begun continues without a slot after this time, because other calls may wait for what it holds.
 	resumeTimeout = time.Second
 	// refusalPause delays a refusal by a hard limit while accounts compete.
 	refusalPause = time.Second
@@ -63,7 +63,7 @@ type Call struct {
 	mu      lock.Mutex
 	gate    *Gate
 	account *account // kept after the end, because the next call usually has the same account
-	working bool     // the server has work left to do, for which the call needs turns
+	working bool     // the server has work left to do, for which the call needs a slot
 
 	buffers  *semaphore         // of the account, for the kind of the call
 	memory   *weighted.Weighted // likewise
@@ -138,8 +138,8 @@ func (a *account) limiter(perSecond int64) *rate.Limiter {
 	return l
 }
 
-// Repay keeps the call's turn unused for a time that the server has worked on the call before it knew the account.
-// Without a limited turn, Repay returns at once.
+// Repay charges the account for work done before the caller was known, by holding the call's concurrency slot idle for
+// that long. It returns at once if the call holds no slot or slots are unlimited.
 func (c *Call) Repay(work time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -148,7 +148,7 @@ func (c *Call) Repay(work time.Duration) {
 	}
 }
 
-// Limited reports whether the turns of the call's account are limited, because accounts compete.
+// Limited reports whether the concurrency slots of the call's account are limited, because accounts compete.
 func (c *Call) Limited() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -159,7 +159,7 @@ func (c *Call) Limited() bool {
 	return turns > 0 && turns != endless
 }
 
-// Pause gives up the call's turn before the server waits for the client. [Call.Resume] must follow.
+// Pause releases the call's concurrency slot before the server waits for the client. [Call.Resume] must follow.
 func (c *Call) Pause() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -173,7 +173,7 @@ func (c *Call) pause() {
 	}
 }
 
-// Resume waits for another turn, if accounts compete. So long transfers take turns with other calls.
+// Resume reacquires a concurrency slot if accounts compete, so long transfers alternate with other calls.
 func (c *Call) Resume() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -209,7 +209,7 @@ func (c *Call) Reserve(size int, encoded bool) bool {
 	return true
 }
 
-// Complete says that a response of size bytes is complete and only has to be sent, which needs no turn.
+// Complete says that a response of size bytes is complete and only has to be sent, which needs no slot.
 func (c *Call) Complete(size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

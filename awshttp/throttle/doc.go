@@ -4,10 +4,10 @@
 //
 //   - An account never exceeds the [Limits] that the operator has set for it.
 //   - Without such limits, an account is slowed down only while accounts compete: at least two accounts have made calls
-//     in the last seconds, and the processors are saturated. The server then works on only so many calls of each
-//     account at once that processor time is left. Further calls wait for a turn in the order of their arrival, and are
-//     refused after five seconds. An account that asks for much less than the busiest account may exceed the number.
-//   - A call has no turn while it waits for its client, so slow transfers keep no other call waiting. A call that has
+//     in the last seconds, and the CPUs are saturated. Each account then gets a number of concurrency slots ("turns" in
+//     identifiers), chosen to leave some CPU time idle. Further calls wait for a slot in FIFO order, and are rejected
+//     after five seconds. An account with much less demand than the busiest one gets extra slots.
+//   - A call holds no slot while it waits for its client, so slow transfers keep no other call waiting. A call that has
 //     begun is refused only by [Call.Reserve].
 //   - Callers without a valid signature share the account [Anonymous]. They are slowed down for the sake of accounts,
 //     but no account is slowed down for their sake: otherwise a health check would count as a second tenant.

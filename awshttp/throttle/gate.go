@@ -17,17 +17,17 @@ import (
 const Anonymous = ""
 
 const (
-	// interval is the time between two adjustments of the turns.
+	// interval is the time between two adjustments of the concurrency slots.
 	interval = 50 * time.Millisecond
-	// memory is the number of intervals for which a call makes its account a competitor, and for which turns stay in
-	// force after the last call has waited.
+	// memory is the number of intervals for which a call makes its account a competitor, and for which slot limits stay
+	// in force after the last call has waited.
 	memory = int64(5 * time.Second / interval)
-	// extraTurns is how many more turns an account has that asks for less than a quarter of what the busiest one does.
+	// extraTurns is how many more slots an account has that asks for less than a quarter of what the busiest one does.
 	extraTurns = 8
-	// outsideTurn is about how long the server works on a call outside of its turn: on the socket, the header and the
+	// outsideTurn is about how long the server works on a call outside of its slot: on the socket, the header and the
 	// signature. Without it, a flood of the cheapest calls would seem to ask for little.
 	outsideTurn = 100 * time.Microsecond
-	// endless is a number of turns that is never used up. Unlike no limit, it has the account's demand measured.
+	// endless is a number of slots that is never used up. Unlike no limit, it has the account's demand measured.
 	endless = math.MaxInt32
 )
 
@@ -53,7 +53,7 @@ type Counts struct {
 	Delayed            atomic.Int64 // calls that have waited before they began or were refused
 	RefusedRate        atomic.Int64 // by Limits.Rate
 	RefusedConcurrency atomic.Int64 // by Limits.Concurrent or MaxBuffered
-	RefusedCompetition atomic.Int64 // after waiting for a turn
+	RefusedCompetition atomic.Int64 // after waiting for a slot
 	Turns              atomic.Int64 // of each busy account at the moment; 0 while accounts do not compete
 }
 
@@ -71,7 +71,7 @@ type Gate struct {
 	accounts map[string]*account // all that have made a call; IAM limits their number
 	active   map[string]*account // those with a call in the last seconds
 	measured int64               // the last interval whose load was measured
-	pressed  int64               // the last interval in which the server was saturated or a call waited for a turn
+	pressed  int64               // the last interval in which the server was saturated or a call waited for a slot
 }
 
 // account is the state of one account's calls.
@@ -83,7 +83,7 @@ type account struct {
 	concurrent, buffered, bufferedOfRoot, turns semaphore
 	memory, memoryOfRoot                        *weighted.Weighted
 
-	demand float64 // moving average of the number of calls that have or want a turn; guarded by Gate.mu
+	demand float64 // moving average of the number of calls that have or want a slot; guarded by Gate.mu
 }
 
 // New returns a Gate. It applies only hard limits unless [Gate.Run] is running.
@@ -135,7 +135,7 @@ func (g *Gate) notice(a *account) {
 	}
 }
 
-// Run adjusts the turns of the accounts until ctx is done. It sleeps while there are no calls. While accounts
+// Run adjusts each account's slots until ctx is done. It sleeps while there are no calls. While accounts
 // compete, Run raises GOMAXPROCS.
 func (g *Gate) Run(ctx context.Context) {
 	defer g.processors.keepSpare(false)
@@ -214,7 +214,7 @@ func (g *Gate) nextTurns(now int64, waited bool) int64 {
 	case turns == 0, now-g.pressed > memory:
 		return 0
 	case waited:
-		// Give only the turns for which there is room. Trying more would delay the other accounts again and again.
+		// Grant only as many slots as capacity allows. Trying more would delay the other accounts again and again.
 		return int64(float64(turns) / max(load, 0.5))
 	}
 	return turns

@@ -29,7 +29,7 @@ type processors struct {
 	queued      float64 // moving average of the goroutines that wait for each processor
 }
 
-// load implements Config.Load. Processor time alone would miss the saturation of a machine that the server shares with
+// load implements Config.Load. CPU time alone would miss the saturation of a machine that the server shares with
 // guests, so the time that goroutines wait for a processor counts too.
 func (p *processors) load() float64 {
 	var usage syscall.Rusage
