@@ -1,5 +1,5 @@
-// Package awsapi says what a service is to the server. Its subpackages are the front ends of the AWS services other
-// than S3 and EC2.
+// Package awsapi defines how a service plugs into the server. Its subpackages are the front ends of the AWS services
+// other than S3 and EC2.
 package awsapi
 
 import (

@@ -22,7 +22,7 @@ const (
 
 func denied(message string) error { return errs.New(errs.Denied, iam.AccessDenied, "%s", message) }
 
-// identifyInstance returns a principal for the audit and for the policy of a VPC endpoint. IAM does not know it.
+// identifyInstance returns a principal for the audit log and for the policy of a VPC endpoint. IAM does not know it.
 func (s *service) identifyInstance(ctx context.Context, from httpd.Origin, action, text string) (iam.Principal, error) {
 	if action != "SignalResource" && action != "DescribeStackResource" {
 		return iam.Principal{}, denied("An identity document is valid only for SignalResource and DescribeStackResource.")

@@ -68,8 +68,8 @@ func do[In query.Decodable, Out queryserver.Result](
 	return awshttp.NewAction(find, perform)
 }
 
-// inTurn is for the actions that evaluate a template, which can take a processor and about 100 MB. None of these
-// actions invokes another.
+// inTurn applies fair queuing to the actions that evaluate a template, which can take a CPU core and about 100 MB. None
+// of these actions invokes another.
 func inTurn(run action) action {
 	return func(ctx context.Context, c *call) (out any, _ error) {
 		err := c.parsers.Do(controller.ForAccount(ctx, c.Who.AccountID), func() (err error) {

@@ -42,7 +42,7 @@ func invalid(format string, args ...any) error {
 
 const (
 	hourLayout = "2006-01-02T15:04:05Z"
-	// queryTimeout includes the wait for a turn.
+	// queryTimeout includes the wait for a concurrency slot.
 	queryTimeout = time.Minute
 )
 

@@ -1,9 +1,8 @@
 // Package ebs serves the EBS direct APIs, which read and write snapshots block by block
 // (https://docs.aws.amazon.com/ebs/latest/APIReference/).
 //
-// Every action asks for permission on its snapshots. So a block token grants nothing, and does not expire: it only
-// shows that the client has the block from a list of this snapshot. The package translates and knows nothing of how
-// blocks are kept.
+// Every action is authorized against its snapshots. A block token therefore grants nothing and does not expire: it only
+// shows that the client got the block from a listing of this snapshot. The package does not know how blocks are stored.
 package ebs
 
 import (

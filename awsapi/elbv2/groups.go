@@ -189,7 +189,7 @@ func describeTargetHealth(c *call, in *model.DescribeTargetHealthInput, out *mod
 	out.TargetHealthDescriptions = opt.Map(all, func(h balancer.Health) model.TargetHealthDescription {
 		target := &model.TargetDescription{Id: &h.ID, Port: &h.Port}
 		if g.ByIP {
-			zone, _ := c.Zone(g, h.ID) // does not read the store for an address
+			zone, _ := c.Zone(g, h.ID) // does not read the metadata store for an address
 			target.AvailabilityZone = opt.NonZero(zone)
 		}
 		return model.TargetHealthDescription{

@@ -81,8 +81,8 @@ func handle[In query.Decodable, Out queryserver.Result](
 		})
 }
 
-// note is for the error of a lookup whose entity may be absent. If the store could not be read, the call fails whatever
-// its handler returns.
+// note is for the error of a lookup whose entity may be absent. If the metadata store could not be read, the call fails
+// whatever its handler returns.
 func (c *call) note(err error) {
 	if errors.Is(err, iam.ErrUnreadable) {
 		c.unread = err

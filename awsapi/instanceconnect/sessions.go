@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// The rights of the sessions. At AWS, the second is the one right that opens a serial console.
+// The IAM actions for sessions. At AWS, the second is the only permission needed to open a serial console.
 const (
 	openTunnel  = "ec2-instance-connect:OpenTunnel"
 	openConsole = "ec2-instance-connect:SendSerialConsoleSSHPublicKey"

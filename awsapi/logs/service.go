@@ -1,5 +1,5 @@
-// Package logs serves CloudWatch Logs (https://docs.aws.amazon.com/AmazonCloudWatchLogs/latest/APIReference/). It finds
-// what a request needs permission for, and translates; core/services/loggroup has the rules.
+// Package logs serves CloudWatch Logs (https://docs.aws.amazon.com/AmazonCloudWatchLogs/latest/APIReference/). It
+// authorizes requests and converts API types; core/services/loggroup has the business logic.
 package logs
 
 import (

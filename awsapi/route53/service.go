@@ -1,5 +1,5 @@
-// Package route53 serves Amazon Route 53 (https://docs.aws.amazon.com/Route53/latest/APIReference/). It finds what a
-// request needs permission for, and translates; core/services/hostedzone has the rules.
+// Package route53 serves Amazon Route 53 (https://docs.aws.amazon.com/Route53/latest/APIReference/). It authorizes
+// requests and converts API types; core/services/hostedzone has the business logic.
 package route53
 
 import (

@@ -1,5 +1,5 @@
 // Package secretsmanager serves AWS Secrets Manager (https://docs.aws.amazon.com/secretsmanager/latest/apireference/).
-// It finds what a request needs permission for, and translates; core/services/secret has the rules.
+// It authorizes requests and converts API types; core/services/secret has the business logic.
 package secretsmanager
 
 import (

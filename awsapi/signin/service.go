@@ -102,7 +102,7 @@ func private(body any) *awsjson.Reply {
 	return &awsjson.Reply{Header: map[string]string{"Cache-Control": "no-store"}, JSON: body}
 }
 
-// signedIn returns the response to a sign-in, and names the caller of an unsigned request for the audit.
+// signedIn returns the response to a sign-in, and names the caller of an unsigned request for the audit log.
 func signedIn(r *awsjson.Request, c iam.Credential, err error) (*awsjson.Reply, error) {
 	if err != nil {
 		return nil, err

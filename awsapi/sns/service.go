@@ -1,5 +1,5 @@
-// Package sns serves Amazon SNS (https://docs.aws.amazon.com/sns/latest/api/). It finds what a request needs
-// permission for, and translates; core/services/topic has the rules.
+// Package sns serves Amazon SNS (https://docs.aws.amazon.com/sns/latest/api/). It authorizes requests and converts API
+// types; core/services/topic has the business logic.
 package sns
 
 import (

@@ -89,7 +89,7 @@ var errNoSubscription = errs.New(errs.NotFound, "NotFound", "Subscription does n
 // unsubscribe only makes a subscription pending if it comes by the link, which a scanner of mail may have followed.
 func unsubscribe(_ context.Context, c *call, _ *model.UnsubscribeInput) (*none, error) {
 	switch {
-	case c.byLink() && (c.sub == nil || c.sub.Pending): // a success would let anybody fill the audit
+	case c.byLink() && (c.sub == nil || c.sub.Pending): // a success would let anybody fill the audit log
 		return nil, errNoSubscription
 	case c.sub == nil:
 		return nil, nil

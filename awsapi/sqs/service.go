@@ -1,5 +1,5 @@
 // Package sqs serves Amazon SQS (https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/) in the JSON
-// and Query protocols. It finds what a request needs permission for, and translates; core/services/queue has the rules.
+// and Query protocols. It authorizes requests and converts API types; core/services/queue has the business logic.
 package sqs
 
 import (

@@ -1,6 +1,6 @@
 // Package ssm serves the Parameter Store of AWS Systems Manager
 // (https://docs.aws.amazon.com/systems-manager/latest/APIReference/), and the public parameters that name images. It
-// finds what a request needs permission for, and translates; core/services/parameter has the rules.
+// authorizes requests and converts API types; core/services/parameter has the business logic.
 package ssm
 
 import (

@@ -131,7 +131,7 @@ func resetHealthCheck(j *job, p object) {
 	}
 }
 
-// defaultAttribute returns the default of an attribute of a balancer, a target group or a listener.
+// defaultAttribute returns the default of an attribute of a load balancer, a target group or a listener.
 func defaultAttribute(d object, key string) any {
 	protocol := text(d["Protocol"])
 	switch key {

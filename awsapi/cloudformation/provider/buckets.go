@@ -52,7 +52,7 @@ func bucketTypes() resources {
 		"%.Rule.ObjectOwnership=BucketOwnerEnforced")
 	setting("BucketEncryption", "BucketEncryption", "ServerSideEncryptionConfiguration", "DeleteBucketEncryption")
 	setting("VersioningConfiguration", "BucketVersioning", "VersioningConfiguration", "%.Status=Suspended")
-	// Object Lock cannot be turned off, so the way back from an attempt must not turn it on.
+	// Object Lock cannot be turned off, so a rollback must not turn it on.
 	bucket.update = append(bucket.update,
 		"GetObjectLockConfiguration Bucket={id} ignore=NotFound unless={ObjectLockConfiguration}")
 	setting("ObjectLockConfiguration", "ObjectLockConfiguration", "ObjectLockConfiguration",

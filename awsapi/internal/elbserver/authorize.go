@@ -90,7 +90,7 @@ func (c *Call) RequireNew(arn string, keys Keys) {
 	c.RequireTagging(arn, keys)
 }
 
-// RequireNewBalancer is like RequireNew for a balancer. Without groups, policies see the default security group.
+// RequireNewBalancer is like RequireNew for a load balancer. Without groups, policies see the default security group.
 func (c *Call) RequireNewBalancer(arn string, t balancer.Type, scheme *string, groups []string) {
 	keys := c.RequestKeys()
 	keys.Add("scheme", opt.Or(scheme, Scheme(false)))

@@ -21,7 +21,7 @@ func Try[From, To any](all []From, convert func(From) (To, error)) (out []To, er
 	return out, nil
 }
 
-// Scheme returns the name of a balancer's scheme.
+// Scheme returns the name of a load balancer's scheme.
 func Scheme(internal bool) string {
 	if internal {
 		return "internal"
