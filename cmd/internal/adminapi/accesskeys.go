@@ -73,7 +73,7 @@ type iamResult struct {
 	AccessKeys []AccessKey `xml:"AccessKeyMetadata>member"`
 }
 
-// CallIAM calls an action of IAM as the root of an account, so that the audit records the call. It decodes the
+// CallIAM calls an action of IAM as the root of an account, so that the audit log records the call. It decodes the
 // XML of the response into out, unless out is nil.
 func (c *Client) CallIAM(ctx context.Context, account, action string, form url.Values, out any) error {
 	form.Set("Action", action)

@@ -8,7 +8,7 @@
 // Nothing can be changed through that listener, and it is protected from DNS rebinding, by which a web page could read
 // the responses.
 //
-// The admin API has the [Routes] below /admin/v1/, which the commands of the program and the console use. It is served
+// The admin API has the [Routes] below /admin/v1/, which the CLI and the console use. It is served
 // in two places:
 //
 //   - On a UNIX socket, by [Server]. Only the operator may have access to the socket, because every client that
@@ -16,8 +16,9 @@
 //   - On the endpoint, by [NewService]. A request needs a signature, must be within the [Reach] of its route, and IAM
 //     decides its action.
 //
-// The size of bodies is limited. Every error is a JSON document with a code and a message. Every call that may change
-// something is recorded in the audit; a route's function needs to do nothing for that. Client calls this API.
+// Request bodies are limited in size. Every error is a JSON document with a code and a message. Every call that may
+// change something is recorded in the audit log; a route's function needs to do nothing for that. Client calls this
+// API.
 //
 // The package only translates requests; the [Services] perform them.
 package adminapi

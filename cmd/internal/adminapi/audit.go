@@ -90,7 +90,7 @@ func (h *handler) serveAudited(c *call, w http.ResponseWriter, serve func(http.R
 	a.record(http.StatusOK)
 }
 
-// noteResult gives the audit the body of a response.
+// noteResult passes a response body to the audit log.
 func noteResult(w http.ResponseWriter, result any) {
 	if a, ok := w.(*auditedWriter); ok {
 		a.result = result

@@ -21,7 +21,8 @@ func (h *handler) putBackupSchedule(r *http.Request) (any, error) {
 	return nil, h.Backups.SetSchedule(r.Context(), takeSecrets(&in.Place), in.Policy)
 }
 
-// takeSecrets returns a place, and leaves only its name in the decoded body, which the audit records.
+// takeSecrets returns the backup destination with its credentials, and strips them from the decoded request, because
+// that is written to the audit log.
 func takeSecrets(p *backups.Place) backups.Place {
 	whole := *p
 	*p = backups.Place{Location: whole.String()}

@@ -32,7 +32,7 @@ func NewClient(dial func(context.Context) (net.Conn, error)) *Client {
 	// Use no proxy from the environment, and do not resolve the host name.
 	return NewEndpointClient("http://localhost", &http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
-		// A migration sends many bodies at once.
+		// A migration uploads many objects concurrently.
 		MaxIdleConnsPerHost: 32, WriteBufferSize: 64 << 10,
 	}})
 }
@@ -45,7 +45,7 @@ func NewEndpointClient(endpoint string, t Transport) *Client {
 // Close closes idle connections.
 func (c *Client) Close() { c.transport.CloseIdleConnections() }
 
-// userAgent names the commands in the audit.
+// userAgent names the commands in the audit log.
 const userAgent = "aureole admin"
 
 // Error is an error response of the server.
@@ -66,7 +66,7 @@ func (c *Client) Plan(ctx context.Context, ch Change) (p Plan, err error) {
 	return p, c.call(ctx, http.MethodPost, "ring/plan", ch, &p)
 }
 
-// SetCode chooses how large bodies are stored: "auto", "off", or an erasure code such as "8+3".
+// SetCode chooses how large objects are stored: "auto", "off", or an erasure code such as "8+3".
 func (c *Client) SetCode(ctx context.Context, code string) (r Ring, err error) {
 	return r, c.call(ctx, http.MethodPut, "ring/code", Change{Code: code}, &r)
 }

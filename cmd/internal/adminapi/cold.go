@@ -42,13 +42,13 @@ func (h *handler) forgetBackups(r *http.Request) (any, error) {
 	return nil, h.Objects.Cold.Unpin(r.Context(), r.URL.Query().Get("place"))
 }
 
-// replaceTarget stores a target, unless that would cut off cold bodies.
+// replaceTarget stores a target, unless that would make objects in a remote tier unreachable.
 func (h *handler) replaceTarget(r *http.Request, t delivery.Target) error {
 	ctx := r.Context()
 	old, err := h.Targets.Get(ctx, t.Name)
 	sameAddress := err == nil && old.URL == t.URL && old.Bucket == t.Bucket
 	open := func() (cold.Bucket, error) {
-		if callOf(r).account != "" { // another server could imitate the store, and drop locked bodies
+		if callOf(r).account != "" { // another server could imitate the remote tier, and drop locked objects
 			return nil, errors.New("only a command on the server's machine can change it")
 		}
 		return h.ColdBuckets.Of(t)
@@ -59,22 +59,22 @@ func (h *handler) replaceTarget(r *http.Request, t delivery.Target) error {
 	return h.Targets.Put(ctx, t)
 }
 
-// ColdStores describes the cold stores.
+// ColdStores describes the remote tiers.
 func (c *Client) ColdStores(ctx context.Context) (s cold.Status, err error) {
 	return s, c.call(ctx, http.MethodGet, "cold", nil, &s)
 }
 
-// MapStorageClass sends the bodies of a class to a target, or to none if target is "".
+// MapStorageClass tiers the objects of a storage class to a target, or to none if target is "".
 func (c *Client) MapStorageClass(ctx context.Context, class, target string) (s cold.Status, err error) {
 	return s, c.call(ctx, http.MethodPut, "cold/classes/"+url.PathEscape(class), coldClass{target}, &s)
 }
 
-// AdoptColdStores lets a restored server write to its cold stores.
+// AdoptColdStores lets a restored server write to its remote tiers.
 func (c *Client) AdoptColdStores(ctx context.Context) error {
 	return c.call(ctx, http.MethodPost, "cold/adopt", nil, nil)
 }
 
-// ForgetBackups lets the server delete the cold bodies that only the backups in a place need.
+// ForgetBackups lets the server delete the remote tier data that only the backups at one destination still need.
 func (c *Client) ForgetBackups(ctx context.Context, place string) error {
 	return c.call(ctx, http.MethodDelete, "cold/backups?place="+url.QueryEscape(place), nil, nil)
 }

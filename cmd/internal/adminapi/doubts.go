@@ -32,7 +32,7 @@ func (h *handler) confirmClock(r *http.Request) (any, error) {
 	return h.Store.Clock().Status(), nil
 }
 
-// ConfirmClock declares the clock of the node right, so that data and locks end by time again.
+// ConfirmClock marks the node's clock as trusted, so that the expiration of data and locks resumes.
 func (c *Client) ConfirmClock(ctx context.Context) (s clock.Status, err error) {
 	return s, c.call(ctx, http.MethodPost, "clock/confirm", nil, &s)
 }
@@ -45,7 +45,7 @@ func refusedInDoubt(err error) error {
 	return err
 }
 
-// ReleaseOrphans lets the node remove the bodies without a record that it holds.
+// ReleaseOrphans lets the node delete the orphaned object data (data without metadata) that it has retained.
 func (c *Client) ReleaseOrphans(ctx context.Context) (r ReleasedOrphans, err error) {
 	return r, c.call(ctx, http.MethodPost, "orphans/release", nil, &r)
 }

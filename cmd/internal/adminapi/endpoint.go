@@ -18,7 +18,7 @@ import (
 // SigningName is the service in the signatures of requests to the endpoint, and the prefix of the actions in policies.
 const SigningName = "aureole"
 
-// serviceName names the admin API in metrics and in the audit.
+// serviceName names the admin API in metrics and in the audit log.
 const serviceName = "admin"
 
 // NewService returns the admin API as a service of the endpoint.

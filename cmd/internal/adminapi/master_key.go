@@ -38,8 +38,8 @@ func (h *handler) rotateMasterKey(r *http.Request) (any, error) {
 	if in.KeepSessions != 0 {
 		return nil, errs.New(errs.Invalid, "", "sessions cannot be kept after a compromise: the leaked key forges them")
 	}
-	// First, because the server finishes an interrupted rotation by itself. Then again for what old sessions have
-	// stored meanwhile.
+	// Suspend before rotating, because the server completes an interrupted rotation on its own. Suspend again
+	// afterwards, for work that old sessions have stored in the meantime.
 	if _, err := h.Closures.SuspendWork(r.Context(), ""); err != nil {
 		return nil, err
 	}

@@ -23,7 +23,7 @@ type MissingBody struct {
 	Unreachable bool `json:"unreachable,omitempty"`
 }
 
-// findMissing checks all records against their bodies, and adds the counts of that to those of a scrub.
+// findMissing checks that the data of every object exists, and adds its counts to those of a scrub.
 func (h *handler) findMissing(ctx context.Context, counts map[string]int64) (listed []MissingBody, err error) {
 	probe := func(ctx context.Context, ref blobref.Ref) error {
 		r, err := h.Devices.Manager.Pool().Open(ctx, ref)

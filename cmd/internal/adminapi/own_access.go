@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
-// These actions need no Allow, because they tell callers only what their own reading calls would, and which actions
-// their own policies rule out.
+// These actions need no Allow. They reveal only what the caller's own read-only calls would, and which actions the
+// caller's policies rule out.
 const (
 	getOwnAccess   = "GetOwnAccess"
 	listOwnBuckets = "ListOwnBuckets"

@@ -174,7 +174,7 @@ type Replacement struct {
 	Path string `json:"path,omitempty"`
 }
 
-// ReplaceDevice puts an empty disk in the place of a lost one. The result has no ID if the disk is only for the store.
+// ReplaceDevice replaces a lost disk with an empty one. The result has no ID if the disk holds only the metadata store.
 func (c *Client) ReplaceDevice(ctx context.Context, r Replacement) (d Device, err error) {
 	return d, c.call(ctx, http.MethodPost, "ring/replace", r, &d)
 }

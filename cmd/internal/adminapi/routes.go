@@ -187,7 +187,8 @@ func (rt *Route) wildcards() map[int]string {
 	return names
 }
 
-// checkQuery refuses parameters that would have no effect, so that the audit cannot show what the action has not used.
+// checkQuery refuses parameters that would have no effect, so that the audit log cannot show what the action has not
+// used.
 func (rt *Route) checkQuery(query url.Values) error {
 	for name, values := range query {
 		if !slices.Contains(rt.query, name) {

@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// maxKeptMissing is how many of the missing bodies of a scrub its TaskState keeps.
+// maxKeptMissing is how many objects with missing data a scrub's TaskState lists.
 const maxKeptMissing = 100
 
 // TaskState says whether a task runs on a node, and how its last run has ended. It knows only the runs that the admin

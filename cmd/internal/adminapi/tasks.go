@@ -14,7 +14,7 @@ type TaskResult struct {
 	Task    string           `json:"task"`
 	Seconds float64          `json:"seconds"`
 	Counts  map[string]int64 `json:"counts,omitempty"`
-	// Missing has the first maxMissing bodies that a scrub has not found. The server's log has all.
+	// Missing lists the first maxMissing objects whose data a scrub did not find. The server's log lists all.
 	Missing []MissingBody `json:"missing,omitempty"`
 }
 

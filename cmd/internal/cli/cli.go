@@ -1,4 +1,4 @@
-// Package cli implements the commands of the program. It parses the command line, calls the code that does the work,
+// Package cli implements the commands of the binary. It parses the command line, calls the code that does the work,
 // and prints the result.
 //
 // Only results are written to standard output. An error is one line on standard error that says what to do. The exit
@@ -94,7 +94,7 @@ func (p *program) root() *cobra.Command {
 		Args:          args(0, ""),
 	}
 	// Not cobra's own flag with SetVersionTemplate: once text/template is linked, the linker keeps every exported
-	// method of every type, which makes the program much larger.
+	// method of every type, which makes the binary much larger.
 	version := root.Flags().BoolP("version", "v", false, "print the version")
 	root.RunE = func(c *cobra.Command, _ []string) error {
 		if !*version {

@@ -179,7 +179,7 @@ not a terminal, the command exits at the end of input, once the guest has been q
 	return c
 }
 
-// relay connects standard input and output to a stream until one of them ends. After the end of the input, it goes on
+// relay connects standard input and output to a stream until one of them ends. After the end of the input, it continues
 // until the guest is quiet, because a WebSocket cannot be closed in one direction.
 func (g *guestCommand) relay(ctx context.Context, stream *remote.Stream, withEscape bool) error {
 	const quiet = 3 * time.Second

@@ -48,7 +48,7 @@ func limitMemory(cfg config.Config, environ []string) (stop func()) {
 }
 
 // followLiveHeap raises the memory limit while the server needs more, as with many devices, users or instances.
-// Otherwise the collector would run all the time, take half of the processors and free nothing. With setPercent, it
+// Otherwise the GC would run all the time, take half of the CPU time and free nothing. With setPercent, it
 // also applies growthPercent. It acts after each collection, so that it keeps up with a heap that grows fast.
 func followLiveHeap(configured int64, setPercent bool, quit <-chan struct{}) {
 	samples := []metrics.Sample{

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 )
 
-// Where the .deb and the .rpm install the program and the settings of its service.
+// Where the .deb and the .rpm install the binary and the settings of its service.
 const (
 	packagedProgram  = "/usr/bin/aureole"
 	packagedSettings = "/etc/aureole/aureole.yaml"
@@ -20,9 +20,9 @@ const (
 // Commands returns the tree of commands, from which the manual is made.
 func Commands() *cobra.Command { return new(program).root() }
 
-// environToFindServer returns the environment of a command that looks for a server. The packaged program takes the
+// environToFindServer returns the environment of a command that looks for a server. The packaged binary takes the
 // settings of the packaged service, unless the user has named another server or ./data is a data directory. No other
-// copy of the program does so: a developer's commands must not reach the machine's own server by accident.
+// copy of the binary does so: a developer's commands must not reach the machine's own server by accident.
 func (p *program) environToFindServer(c *cobra.Command) []string {
 	exists := func(name string) bool { _, err := os.Stat(name); return err == nil }
 	if !isPackaged() || c.Flags().Changed("data") || p.getenv("AUREOLE_DATA") != "" ||

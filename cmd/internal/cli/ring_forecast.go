@@ -30,7 +30,7 @@ func (p *program) ringMovement(f *ringFlags, verb, short, done string) *cobra.Co
 	}}
 }
 
-// printForecast prints what a change writes and whether it fits, if the server has told.
+// printForecast prints what a change writes and whether it fits, if the server sent a forecast.
 func printForecast(w io.Writer, f repair.Forecast) {
 	if len(f.Devices) == 0 {
 		return

@@ -24,7 +24,7 @@ import (
 // defaultUser is the default of "aws ec2-instance-connect ssh", and a user of the tiny image.
 const defaultUser = "ec2-user"
 
-// exitStatus ends the program with a status and without a message.
+// exitStatus makes the process exit with a status and without a message.
 type exitStatus int
 
 // sshFailed is the status of ssh for its own errors.

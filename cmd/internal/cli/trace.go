@@ -62,7 +62,8 @@ never blocks requests; dropped entries are reported on standard error.`,
 	return c
 }
 
-// followTrace returns only after an error. A signal ends the program, and the server notices that the polls have ended.
+// followTrace returns only after an error. A signal terminates the process, and the server notices that the polls have
+// stopped.
 func (p *program) followTrace(c *cobra.Command, query url.Values, format func(*trace.Record) string) error {
 	cl, err := p.client(c)
 	if err != nil {

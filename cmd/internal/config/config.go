@@ -31,7 +31,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// maxInlineLimit is the largest body size that the caches and logs of the store are designed for.
+// maxInlineLimit is the largest object size that the caches and logs of the metadata store are designed for.
 const maxInlineLimit = 16 << 10
 
 // externalInlineLimit is the default with an external index, where a row takes about twice its size on each replica.
@@ -153,7 +153,7 @@ type Config struct {
 	IndexStore    string // URL of the database for the index shards, without a password; "" for the embedded index
 	IndexPassword string
 
-	InlineLimit     int64         // larger bodies are written to the devices
+	InlineLimit     int64         // larger objects are written to the devices
 	MemoryLimit     int64         // soft limit of the Go heap in bytes, or AutoMemoryLimit; 0 means none
 	CacheSize       int64         // for the store's block cache and memtables
 	ShutdownTimeout time.Duration // how long running requests may take when the server stops

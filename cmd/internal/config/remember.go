@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
-// endpointSettings returns the settings that describe the endpoint. They are remembered together with its address, so
-// that an endpoint never comes back without its protection. Whoever gives the address gets none of them from memory.
+// endpointSettings returns the settings that describe the endpoint. They are persisted with its address, so that a
+// restart never exposes the endpoint without its security settings. If the address is set explicitly, none is restored.
 func endpointSettings() []string {
 	return strings.Fields("listen website-listen domain website-domain tls-cert tls-key tls-self-signed tls-name " +
 		"sigv4-only sse-c-tls-only strict-region trusted-proxy remote-admin remote-join-tokens delegate-accounts " +

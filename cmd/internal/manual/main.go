@@ -1,8 +1,8 @@
-// Command manual writes the man pages and the completion scripts of the program into a directory that is laid out like
+// Command manual writes the man pages and the completion scripts of the binary into a directory that is laid out like
 // /usr/share. It takes everything from the tree of commands, so a new command or flag needs no change here.
 // With -reference it updates the pages of commands and settings in a directory of the documentation instead.
 //
-// It is not a part of the program, which so needs no library for the format.
+// It is not a part of the aureole binary, so that binary needs no man page library.
 package main
 
 //go:generate go run . -reference ../../../docs/reference

@@ -215,7 +215,8 @@ func (c *identityCopy) putHolder(ctx context.Context, kind, name string, policie
 		missing(attached, want, "Detach"+kind+"Policy", kind+"Name", name, "PolicyArn"))...)
 }
 
-// putUser gives a user an active key only if all its rights were migrated, because a missing policy may deny something.
+// putUser gives a user an active key only if all its permissions were migrated, because a missing policy may deny
+// something.
 func (c *identityCopy) putUser(ctx context.Context, u User, have *entity) error {
 	if u.AccessKey == "" || u.SecretKey == "" {
 		return errors.New("the source has no key for the user")

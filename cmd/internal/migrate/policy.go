@@ -18,8 +18,8 @@ import (
 // callerKey matches the condition keys whose values name accounts, users or networks of a cloud.
 var callerKey = regexp.MustCompile(`^aws:(principal|user|source(account|arn|org|owner|vpc))|^s3:dataaccesspoint`)
 
-// namesStrangers reports whether a statement is neither about everybody nor about an account's own principals. The
-// names of a source mean nobody in the target, or another tenant.
+// namesStrangers reports whether a statement names foreign principals: neither "*" nor the account's own. In the
+// target, a principal name from the source matches nothing, or belongs to another tenant.
 func namesStrangers(s *policy.Statement, account string) bool {
 	p := s.Principal
 	return len(p.Canonical)+len(p.Federated)+len(p.Service) > 0 ||
@@ -29,8 +29,8 @@ func namesStrangers(s *policy.Statement, account string) bool {
 		slices.ContainsFunc(s.Conditions, func(c policy.Condition) bool { return callerKey.MatchString(c.Key) })
 }
 
-// confinePolicy returns a bucket policy without its grants to strangers, or nil if no statement is left. It reports the
-// statements that name strangers.
+// confinePolicy returns a bucket policy without its grants to foreign principals, or nil if no statement is left. It
+// reports the statements that name such principals.
 func confinePolicy(run *Run, name, account string, document []byte) (_ []byte, public bool, err error) {
 	parsed, err := policy.Parse(document, policy.Resource)
 	var members map[string]json.RawMessage

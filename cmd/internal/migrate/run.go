@@ -106,7 +106,7 @@ func (r *Run) Count(name string, n int64) {
 // Work counts what this run has done, such as "images copied".
 func (r *Run) Work(name string, n int64) { r.update(func(p *migration.Report) { p.Work[name] += n }) }
 
-// Skip reports a thing that could not come along. kind is a singular, such as "image".
+// Skip reports a resource that could not be migrated. kind is a singular noun, such as "image".
 func (r *Run) Skip(kind, name, reason string) { r.add(true, kind, name, reason) }
 
 // Note reports a thing that came along with a difference.

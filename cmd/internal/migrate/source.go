@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// Source is a store of objects. Its methods are called concurrently, and never change the store.
+// Source is an object store to migrate from. Its methods are called concurrently, and are read-only.
 type Source interface {
 	// Buckets returns all buckets. An error ends the migration.
 	Buckets(ctx context.Context) ([]Bucket, error)
@@ -117,7 +117,7 @@ type Identities struct {
 	Policies map[string]string   // documents of managed policies by name
 	Groups   map[string][]string // names of policies by group
 	Users    []User
-	Skipped  []string // names of users whose rights cannot be translated
+	Skipped  []string // names of users whose permissions cannot be translated
 	// Partial says that something could not be read, so that nothing counts as deleted.
 	Partial bool
 }

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	smallBody   = 256 << 10 // bodies up to this size are sent in batches
+	smallBody   = 256 << 10 // objects up to this size are sent in batches
 	batchWeight = adminapi.MaxImportBytes / 2
 	maxFailures = 100 // see engine.failures
 )

@@ -6,7 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/audit"
 )
 
-// Audit returns a collector for the two logs of the audit.
+// Audit returns a collector for the two audit logs.
 func Audit(t *audit.Trail) prometheus.Collector {
 	used := gauge("audit_bytes", "Size of the audit's files.", "log")
 	undelivered := gauge("audit_undelivered_bytes", "Records that the audit's bucket has not got yet.", "log")

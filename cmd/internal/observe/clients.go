@@ -7,7 +7,8 @@ import (
 )
 
 // Clients is an observer that is called for each request to which background work should yield: a signed request that
-// was not denied, or a successful request for a public object. A stranger cannot cause calls in a private region.
+// was not denied, or a successful request for a public object. Unauthenticated clients cannot trigger it in a region
+// without public objects.
 type Clients func()
 
 // Observe implements awshttp.Observer.

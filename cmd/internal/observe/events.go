@@ -13,7 +13,7 @@ import (
 )
 
 // LogEvents logs each change of the state of an instance or a snapshot, until ctx is done. It reads the commits of the
-// store, so it sees every change, whatever has caused it. In a cluster, the coordinator logs for all nodes.
+// metadata store, so it sees every change, whatever has caused it. In a cluster, the coordinator logs for all nodes.
 func LogEvents(ctx context.Context, store kv.Store, rows *records.Store, log *slog.Logger) {
 	kv.Coordinate(ctx, store, func(ctx context.Context) {
 		e := &events{rows: rows, log: log, since: records.Millis(time.Now())}

@@ -38,8 +38,8 @@ func Starting(err error) bool {
 // connectService is the signing name of EC2 Instance Connect.
 const connectService = "ec2-instance-connect"
 
-// failure returns the error for a response, or for err if there is no response. It does not wrap err, because the
-// program's advice about errors of the network is for listeners.
+// failure returns the error for a response, or for err if there is no response. It does not wrap err, because the CLI's
+// hints for network errors are meant for listeners.
 func (c *Client) failure(response *http.Response, err error) error {
 	if response == nil {
 		return fmt.Errorf("%s cannot be reached: %v", c.endpoint.Redacted(), err)

@@ -40,7 +40,7 @@ func (s *Server) openAdmin(ctx context.Context) error {
 		Pprof: s.cfg.Pprof, Hosts: s.cfg.AdminHosts, Logger: log,
 		Metrics: promhttp.HandlerFor(s.monitor.registry, promhttp.HandlerOpts{
 			ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelWarn),
-			// if the store is damaged, serve the metrics that are still available
+			// if the metadata store is damaged, serve the metrics that are still available
 			ErrorHandling: promhttp.ContinueOnError,
 		}),
 	}

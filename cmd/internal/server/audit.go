@@ -54,7 +54,7 @@ func (s *Server) saveAudit(ctx context.Context, node string, lost bool) error {
 	return nil
 }
 
-// observers returns the observers of a front end's requests: its metrics, the access log and the audit.
+// observers returns the observers of a front end's requests: its metrics, the access log and the audit log.
 func (s *Server) observers(requests awshttp.Observer, log *slog.Logger) observe.Tee {
 	return observe.Tee{
 		&s.monitor.history, &s.monitor.tracer,
@@ -78,7 +78,7 @@ func (s *Server) recorder() awshttp.Observer {
 	return r
 }
 
-// actingAs returns the context for the background work of an AWS service, whose calls the audit then records.
+// actingAs returns the context for the background work of an AWS service, whose calls the audit log then records.
 func (s *Server) actingAs(ctx context.Context, service string) context.Context {
 	recorder := sync.OnceValue(s.recorder)
 	return iam.WithService(ctx, service+".amazonaws.com", func(ctx context.Context, call *iam.ServiceCall) {

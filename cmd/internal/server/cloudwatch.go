@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/usage"
 )
 
-// openSeries opens the store of CloudWatch's metrics, and the recorder of this node.
+// openSeries opens the CloudWatch metric store, and the recorder of this node.
 func (s *Server) openSeries(context.Context) error {
 	log := s.log.With("part", "metric")
 	s.cloudWatch.series = metric.NewStore(metric.Config{

@@ -48,7 +48,7 @@ func (s *Server) resumeNode(ctx context.Context) error {
 	return s.node.Resume(ctx, s.storage.files)
 }
 
-// guardClock runs before any part that ends something by time is opened.
+// guardClock must run before any component that expires data is opened.
 func (s *Server) guardClock(ctx context.Context) error {
 	if s.node.ComputeOnly() {
 		return nil

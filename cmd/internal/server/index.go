@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/mysql"
 )
 
-// openIndex opens the store for the rows of objects. Only the first start of a new region needs the database, because
+// openIndex opens the object index. Only the first start of a new region needs the database, because
 // that start moves the empty index there.
 func (s *Server) openIndex(ctx context.Context) (err error) {
 	if s.node.ComputeOnly() {

@@ -49,7 +49,8 @@ func (s *Server) ownNames() []string {
 	return names
 }
 
-// knownHosts returns a function that reports whether a header Host cannot be that of a stranger's page.
+// knownHosts returns a function that reports whether a Host header is safe from DNS rebinding, because an attacker
+// cannot control that name.
 func (s *Server) knownHosts() func(host string) bool {
 	names := s.ownNames()
 	// Nobody can register a name in the last three domains, or a name without a dot.

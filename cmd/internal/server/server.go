@@ -182,7 +182,8 @@ func (s *Server) Credentials() string { return s.dir.Credentials() }
 
 // Run serves requests until ctx is done. Then it accepts no new connections and waits for running requests until the
 // shutdown timeout, or until force is closed. It closes all parts before it returns. A node of a cluster also stops
-// when its store is damaged. After an error of Open or Run that is datadir.ErrSetAside, Open fetches the store again.
+// when its store is damaged. After an error of Open or Run that is datadir.ErrSetAside, Open fetches the metadata store
+// again.
 func (s *Server) Run(ctx context.Context, force <-chan struct{}) error {
 	failed := make(chan error, 1)
 	go func() { failed <- s.serveAll() }()

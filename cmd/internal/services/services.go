@@ -1,6 +1,5 @@
-// Package services has the one list of the server's services. What hosts may see, what a rotation of the master key
-// seals again, which quotas exist, which resources have tags and what is deleted with an account all follow from the
-// list.
+// Package services is the single registry of the server's services. It determines which rows hosts may read, what a
+// master key rotation re-encrypts, which quotas exist, which resources have tags, and what is deleted with an account.
 package services
 
 import (

@@ -42,8 +42,8 @@ type ACMEConfig struct {
 }
 
 // ACME provides certificates that package autocert gets and renews. The ACME server must reach a listener that uses
-// [ACME.Config] at port 443 of each name (TLS-ALPN-01). No handshake causes an order, so strangers cannot use up the
-// limits of the authority.
+// [ACME.Config] at port 443 of each name (TLS-ALPN-01). No handshake causes an order, so unauthenticated clients cannot
+// exhaust the CA's rate limits.
 type ACME struct {
 	cfg     ACMEConfig
 	manager *autocert.Manager

@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/sigv4"
 )
 
-// Record describes a request. Strangers choose some of its texts, so only Text and JSON are fit for a terminal.
+// Record describes a request. Some fields are untrusted input, so only Text and JSON are safe to print to a terminal.
 type Record struct {
 	Time      time.Time     `json:"time"` // of its end
 	Node      string        `json:"node,omitempty"`

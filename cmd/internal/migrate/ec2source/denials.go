@@ -33,8 +33,9 @@ func (m *migration) managedMayDeny(ctx context.Context, arn string) bool {
 	return err != nil || mayDeny(document(out.Text("PolicyVersion/Document")))
 }
 
-// guard gives the copy of a user, a group or a role the guardPolicy if copying its rights has failed with cause, and
-// otherwise removes that policy. A group must be known to be a copy. guard returns any cause but errLostDeny.
+// guard attaches guardPolicy to a migrated user, group or role if copying its permissions failed with cause, and
+// otherwise removes that policy. For a group, the caller must have checked that the migration created it. guard returns
+// cause, unless that is errLostDeny.
 func (m *migration) guard(ctx context.Context, entity string, key params, cause error) error {
 	if interrupts(cause) {
 		return cause

@@ -187,7 +187,7 @@ func unlessAbsent(err error) error {
 	return err
 }
 
-// copyPolicies returns errLostDeny if a policy that may deny something did not come along.
+// copyPolicies returns errLostDeny if a policy that may deny something was not migrated.
 func (m *migration) copyPolicies(ctx context.Context, entity string, key params) error {
 	inline, attached, err := m.from.policies(ctx, entity, key)
 	nowInline, nowAttached, unread := m.to.policies(ctx, entity, key)
@@ -357,7 +357,7 @@ func (m *migration) copyRole(ctx context.Context, old *node) error {
 }
 
 // checkTrust refuses a trust policy with other principals than services and those of an account. In the target, such a
-// policy would let strangers in. The check goes by tokens, so that a repeated member cannot hide a principal.
+// policy would admit unrelated principals. The check goes by tokens, so that a repeated member cannot hide a principal.
 func checkTrust(policy, account string) error {
 	d := json.NewDecoder(strings.NewReader(policy))
 	d.UseNumber()

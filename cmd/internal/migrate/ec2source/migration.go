@@ -195,7 +195,7 @@ func (m *migration) check(noun, name string, err error) bool {
 	return err == nil
 }
 
-// each calls copyOne for the resources, which have their names in an element, and counts those that come along.
+// each calls copyOne for the resources, which have their names in an element, and counts those that are migrated.
 func (m *migration) each(noun, element string, all []*node, copyOne func(*node) error) {
 	plural := strings.Replace(noun+"s", "policys", "policies", 1)
 	m.run.Step(plural)

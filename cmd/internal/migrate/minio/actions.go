@@ -13,8 +13,8 @@ type action struct {
 	name     string
 	asked    string // decides the same requests in MinIO
 	onBucket bool
-	// implied says that whoever has asked gets the action without naming it. That does not hold for features that MinIO
-	// lacks, where asked is only the nearest right.
+	// implied means that MinIO grants this action implicitly with the permission in asked. It is false for features
+	// that MinIO lacks, where asked is only the closest permission.
 	implied bool
 }
 

@@ -51,7 +51,7 @@ type translation struct {
 }
 
 // Identities translates the files of export-iam, by their names without the directory. MinIO's root, which is in no
-// file, becomes a user with all rights in S3, unless rootUser is empty. Each service account becomes a user too.
+// file, becomes a user with all permissions in S3, unless rootUser is empty. Each service account becomes a user too.
 func Identities(run *migrate.Run, files map[string][]byte, rootUser, rootPassword string) *migrate.Identities {
 	t := &translation{run: run, originals: builtInPolicies(), used: map[string]bool{}, users: map[string]migrate.User{}}
 	t.Policies, t.Groups = map[string]string{}, map[string][]string{}
@@ -185,8 +185,8 @@ func (t *translation) addGroups(groups, mappings map[string]record) {
 	}
 }
 
-// addServiceAccount adds a user with the rights of the parent. A policy of the service account can only restrict these
-// rights, which is what a permissions boundary does.
+// addServiceAccount adds a user with the permissions of the parent. A policy of the service account can only restrict
+// these permissions, which is what a permissions boundary does.
 func (t *translation) addServiceAccount(key string, a record) error {
 	parent, ok := t.users[a.Parent]
 	if !ok {

@@ -104,7 +104,7 @@ func (e export) add(name string, document []byte) (err error) {
 	return nil
 }
 
-// addUnreadable stands in for a file that may have denied something, so that no user comes along with more rights.
+// addUnreadable stands in for a file that may have held a Deny, so that no user gains permissions by migrating.
 func (e export) addUnreadable(name string) {
 	switch kind, _, _ := strings.Cut(name, "/"); kind {
 	case "policydb": // skips the user, or the members of the group

@@ -147,7 +147,7 @@ func (s *Source) shared(ctx context.Context, r s3client.Request) (bool, error) {
 		return false, nil
 	}
 	return slices.ContainsFunc(acl.Grantees, func(g grantee) bool {
-		// Garage names no owner, and shows the rights of the caller's key.
+		// Garage names no owner, and shows the permissions of the caller's key.
 		return g.URI+g.EmailAddress != "" || g.ID != "" && acl.Owner.ID != "" && g.ID != acl.Owner.ID
 	}), err
 }

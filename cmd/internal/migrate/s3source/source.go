@@ -29,7 +29,7 @@ const (
 // Source implements migrate.Source and migrate.Prober.
 type Source struct {
 	Client *s3client.Client
-	// MinIO says that the store has no ACLs, lists all versions at any page size, and always counts tags in a header.
+	// MinIO says that the source has no ACLs, lists all versions at any page size, and always counts tags in a header.
 	MinIO bool
 	// Parts may return the parts of a version by other means than S3. It may be nil.
 	Parts func(ctx context.Context, bucket, key, versionID string) ([]migrate.Part, error)

@@ -1,8 +1,8 @@
-// Package xl reads the drives of MinIO without its server: buckets, versions, bodies and its configuration.
+// Package xl reads the drives of MinIO without its server: buckets, versions, object data and its configuration.
 //
 // The drives are not trusted. They are opened only for reading, no symbolic link in them is followed, and every size
 // that they claim has a limit. A version counts only if enough drives agree on it, and every block of an erasure-coded
-// body is verified. The package needs drives that no server writes to. It does not know where the data goes.
+// object is verified. The package needs drives that no server writes to. It does not know where the data goes.
 package xl
 
 import (
