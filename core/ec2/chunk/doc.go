@@ -1,6 +1,6 @@
-// Package chunk stores the content of snapshots. A map says which chunk holds each block of a disk. A chunk is a block,
-// compressed and perhaps encrypted, in the object store. It is stored once for all blocks with its content and its
-// [Key].
+// Package chunk stores the content of snapshots. A map records which chunk holds each block of a disk. It is writable
+// while open, and immutable once sealed. A chunk is a compressed and optionally encrypted block in the object store.
+// Blocks with the same content and [Key] are deduplicated into one chunk.
 //
 // # Guarantees
 //
@@ -8,10 +8,12 @@
 //   - Blocks of zeros take no space.
 //   - Maps do not depend on one another: they can be deleted in any order. After [Store.Delete] and [Store.Collect],
 //     exactly the chunks that another map needs are left.
-//   - A block is compared with its hash before it is returned. Damage is [ErrDamaged].
-//   - A write never relies on a chunk without reading it, and replaces a damaged one.
-//   - A process may be killed anywhere, and several may use the store at once: every commit checks what it has read,
-//     and the name of an object is never used twice.
+//   - A block is compared with its hash before it is returned. Corruption is reported as [ErrDamaged].
+//   - A write verifies an existing chunk before reusing it, and replaces it if it is corrupt. Trusting the hash alone
+//     would spread the corruption to new snapshots.
+//   - A process may be killed anywhere, and several may use a Store at once: every commit checks what it has read,
+//     and the name of an object is never used twice. An object is recorded as garbage before its upload, and the commit
+//     that references it removes that record, so a crash leaks no object.
 //
 // # Rows
 //

@@ -7,8 +7,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// Remote is the Store of another node, for a host that may use neither rows nor objects. That node knows the keys, and
-// decides which maps the host may use. Each method stands for the method of Store with its name.
+// Remote is the Store of another node, for a host without direct access to metadata or objects. That node holds the
+// keys, and decides which maps the host may use. Each method corresponds to the Store method of the same name.
 type Remote interface {
 	Stored(ctx context.Context, id string, index int64) (Hash, []byte, error)
 	Read(ctx context.Context, id string, index int64) ([]byte, error)
@@ -18,7 +18,7 @@ type Remote interface {
 	Damaged(ctx context.Context, id string) ([]int64, error)
 }
 
-// UseRemote makes Upload, Export and the Readers of the store use another node. No other method works afterwards. Call
+// UseRemote makes Upload, Export and all Readers use another node. No other method works afterwards. Call
 // it before any other method.
 func (s *Store) UseRemote(r Remote) { s.remote = r }
 

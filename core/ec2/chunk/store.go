@@ -157,8 +157,8 @@ func (s *Store) Delete(ctx context.Context, id string) error {
 	return nil
 }
 
-// Maps returns the ids of at most limit maps, including those whose deletion was interrupted. It begins after an id,
-// and goes on with the first map after the last.
+// Maps returns the ids of at most limit maps, including those whose deletion was interrupted. It starts after the given
+// id and wraps around.
 func (s *Store) Maps(ctx context.Context, after string, limit int) (all []string, err error) {
 	err = s.view(ctx, func(t *tx) {
 		rows := t.list(rowHead, rowHead+after+"\x00", limit)

@@ -135,7 +135,8 @@ func (t *tx) link(id string, hashes map[int64]Hash, objects, damaged map[Hash]st
 	t.countChunks(-1, released...)
 }
 
-// abandon hands the objects of a failed write to the collector, which may have looked for them before they existed.
+// abandon marks the objects of a failed write as garbage again, because garbage collection may have processed them
+// before they were uploaded.
 func (s *Store) abandon(ctx context.Context, objects map[Hash]string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()

@@ -14,13 +14,13 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// To read items by their ids takes longer than to read as many in their order. So some indexes serve only an account
-// with at least largeAccount instances, and only for a value that has at most fewMatches.
+// Point lookups are slower than a scan of as many rows. So some indexes are used only for accounts with at least
+// largeAccount instances, and only for values with at most fewMatches matches.
 const largeAccount, fewMatches = 1000, 200
 
-// Candidates returns the ids of all instances, volumes, snapshots or images that, for an account, can match one of the
-// values of one of EC2's filters, and perhaps others. The values have no wildcards. ok is false if the filter has no
-// index, or if that cannot be read: the caller must then read all items, and so meets a lasting error.
+// Candidates returns a superset of the ids of the instances, volumes, snapshots or images that match any value of an
+// EC2 filter for an account. The values must have no wildcards. ok is false if the filter has no index or the index is
+// unreadable. The caller must then scan all items, which surfaces any persistent error.
 func (s *Service) Candidates(
 	ctx context.Context, account string, kind ids.Kind, filter string, values ...string,
 ) (found []string, ok bool) {

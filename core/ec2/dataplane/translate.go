@@ -1,7 +1,7 @@
 // Package dataplane converts the records of a VPC to the rules and routes that netfw gives to the kernel.
 //
 // It guarantees that hosts, and whoever explains what hosts do, work from the same rules. It needs the desired state
-// from core/ec2/network. It may not know the store or the kernel.
+// from core/ec2/network. It may not know the metadata store or the kernel.
 package dataplane
 
 import (

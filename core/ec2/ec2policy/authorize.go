@@ -4,7 +4,7 @@
 // # Guarantees
 //
 //   - An action is allowed only if it is allowed on each of its resources separately. See Resource.DenyOnly.
-//   - If the store fails while condition keys are read, the action is refused. Without the keys a Deny might not match.
+//   - Authorization fails closed if the condition keys cannot be read. Without the keys a Deny might not match.
 //   - A resource that does not exist, or belongs to another account, has no keys and causes no error. So a caller
 //     without permission does not learn what exists.
 //
@@ -62,7 +62,7 @@ func (c Caller) Author() iam.Author {
 	return iam.Author{Principal: c.Ref(), Keys: iam.RequestKeys(c.Keys)}
 }
 
-// Resume returns a stored caller with its present rights. If the caller was deleted, the error is of kind Denied.
+// Resume returns a stored caller with its current permissions. If the caller was deleted, the error is of kind Denied.
 func (a *Authorizer) Resume(ctx context.Context, author iam.Author) (Caller, error) {
 	who, err := a.cfg.IAM.Resume(ctx, author)
 	return Caller{Principal: who, Keys: Keys(author.Keys)}, err

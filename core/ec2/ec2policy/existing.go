@@ -28,7 +28,8 @@ func StoreFailure(err error) error {
 	return nil
 }
 
-// Describe adds to each resource the condition keys that the store has for it: its tags, and the keys of its type.
+// Describe adds to each resource the condition keys that the metadata store has for it: its tags, and the keys of its
+// type.
 func (a *Authorizer) Describe(ctx context.Context, account string, resources []Resource) error {
 	view, err := a.cfg.Tags.View(ctx)
 	if err != nil {

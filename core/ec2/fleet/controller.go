@@ -276,7 +276,7 @@ func (s *Service) terminate(
 	return err
 }
 
-// callerOf returns the principal who last configured a fleet, with its present rights.
+// callerOf returns the principal who last configured a fleet, with its current permissions.
 func (s *Service) callerOf(ctx context.Context, f *Fleet) (ec2policy.Caller, error) {
 	return s.cfg.Policy.Resume(ctx, f.Author)
 }

@@ -6,8 +6,9 @@
 //
 //   - The commit that launches or terminates instances also writes the row of their fleet, on condition that the row is
 //     unchanged since the decision. So no crash and no second coordinator can launch twice or forget an instance.
-//   - Each launch and each termination is authorized for the principal who last configured the fleet, with the rights
-//     that this principal has at that time and the condition keys of that request. The account's quotas apply.
+//   - Each launch and each termination is authorized for the principal who last configured the fleet, with the
+//     permissions that this principal has at that time and the condition keys of that request. The account's quotas
+//     apply.
 //   - After a failure, a fleet reports the cause and waits. The wait is stored, and doubles with each further failure.
 //   - The configuration, which may have user data, is sealed.
 //

@@ -111,7 +111,7 @@ func (s *Service) check(ctx context.Context, caller ec2policy.Caller, spec *Spec
 }
 
 // Modify replaces the Spec of an active fleet that is maintained by the result of change, with the checks of Create.
-// From then on the fleet acts with the caller's rights. change may be called several times.
+// From then on the fleet acts with the caller's permissions. change may be called several times.
 func (s *Service) Modify(
 	ctx context.Context, caller ec2policy.Caller, id string, change func(Spec) (Spec, error),
 ) error {

@@ -38,7 +38,8 @@ type Service struct {
 	Region  string
 	Network *network.Service
 	Objects *object.Service
-	// ToGroup writes records, by the names of their streams, to the log group of a file with the rights of its role.
+	// ToGroup writes records, by the names of their streams, to the log group of a file with the permissions of its
+	// role.
 	ToGroup func(context.Context, *File, map[string][]Line) error
 }
 
@@ -168,7 +169,8 @@ func isRefusal(err error) bool {
 	return !slices.Contains([]errs.Kind{errs.Internal, errs.Unavailable, errs.Corrupt, errs.Canceled}, errs.KindOf(err))
 }
 
-// Deliver stores a file with the rights of the delivery service or its role, and records the outcome in the flow log.
+// Deliver stores a file with the permissions of the delivery service or its role, and records the outcome in the flow
+// log.
 func (s *Service) Deliver(ctx context.Context, f *File) (stored bool, _ error) {
 	if f.Balancer != "" {
 		return s.deliverAccessLog(ctx, f)

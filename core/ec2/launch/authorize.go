@@ -116,8 +116,8 @@ func (s *Service) Resources(ctx context.Context, account string, l *Launch) ([]e
 	return all, nil
 }
 
-// createdResources returns the instance, and each volume and interface by itself: otherwise one that a condition allows
-// would bring in the others.
+// createdResources lists the instance and each volume and interface as separate resources. If they were merged, one
+// that satisfies a policy condition would authorize the others.
 func (s *Service) createdResources(
 	ctx context.Context, nets *network.Account, account string, l *Launch,
 ) (all []ec2policy.Resource, _ error) {

@@ -94,7 +94,7 @@ func (s *Service) Run(ctx context.Context, r Request) (Result, error) {
 	return result, err
 }
 
-// members returns the parameters that the audit has of a service's launch.
+// members returns the request parameters for the audit record of a launch by a service.
 func (l *Launch) members() map[string]any {
 	m := map[string]any{"MinCount": l.Input.Min, "MaxCount": l.Input.Max}
 	for name, value := range map[string]string{

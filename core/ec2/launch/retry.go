@@ -42,7 +42,7 @@ func (r *Retry) BackOff() {
 // Check makes a dry run of a launch that a controller will make later. A lack of capacity, addresses or quota is no
 // error, because such a lack may end.
 func (s *Service) Check(ctx context.Context, r Request) error {
-	ctx = iam.WithService(ctx, "", nil) // the audit has no record of a check
+	ctx = iam.WithService(ctx, "", nil) // the audit log has no record of a check
 	_, err := s.Run(controlstore.WithDryRun(ctx), r)
 	reason := errs.ReasonOf(err)
 	if controlstore.IsDryRun(err) || errs.KindOf(err) == errs.Limit && reason != records.AttachmentLimit ||
@@ -53,7 +53,8 @@ func (s *Service) Check(ctx context.Context, r Request) error {
 }
 
 // CheckSettings returns an error if the parameters of a launch are malformed, or name an image, an instance type or a
-// key pair that the caller's account lacks. It needs no subnet. Of the caller's rights it checks only iam:PassRole.
+// key pair that the caller's account lacks. It needs no subnet. Of the caller's permissions it checks only
+// iam:PassRole.
 func (s *Service) CheckSettings(ctx context.Context, tx *records.Tx, r Request) error {
 	l, err := s.Resolve(ctx, r)
 	if err == nil && l.Profile != (ec2policy.ProfileRef{}) {

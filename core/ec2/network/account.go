@@ -72,7 +72,7 @@ func (a *Account) Interface(id string) *Interface { return getOwn(a, id, interfa
 // Endpoint returns a gateway endpoint of the account, or nil.
 func (a *Account) Endpoint(id string) *Endpoint { return getOwn(a, id, endpointTable) }
 
-// Frontend returns the frontend of a balancer of the account, or nil.
+// Frontend returns the frontend of a load balancer of the account, or nil.
 func (a *Account) Frontend(id string) *Frontend {
 	st := a.rlock()
 	defer a.runlock()
@@ -328,8 +328,8 @@ func (a *Account) Locate(vpc string, addr netip.Addr) (zone string, _ *Interface
 	return st.locate(vpc, addr)
 }
 
-// DNSName returns the DNS name of a balancer, or "" if there is no such balancer. Without Config.PublicDomain, no name
-// would resolve outside the VPCs, so the name of a public balancer is its first public address.
+// DNSName returns the DNS name of a load balancer, or "" if there is no such balancer. Without Config.PublicDomain, no
+// name would resolve outside the VPCs, so the name of a public balancer is its first public address.
 func (a *Account) DNSName(balancer string) string {
 	st := a.rlock()
 	defer a.runlock()

@@ -151,7 +151,7 @@ func (s *Service) Claims(host string) []netip.Addr {
 	return all
 }
 
-// DropClaims records that public addresses are no longer in the kernel of a host, or that the host is off for good.
+// DropClaims records that public addresses are no longer in the kernel of a host, or that the host is off permanently.
 func (s *Service) DropClaims(ctx context.Context, host string, addrs []netip.Addr) error {
 	return s.editClaims(ctx, "network.DropClaims", addrs, func(h *holderRecord) {
 		h.Hosts = slices.DeleteFunc(h.Hosts, func(claimant string) bool { return claimant == host })

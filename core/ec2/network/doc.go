@@ -3,8 +3,8 @@
 //
 // # Guarantees
 //
-//   - All state is in the control shard of the store, and every change is one commit. So an interface never exists
-//     without its addresses, nor an address without its interface.
+//   - All state is in the control shard of the metadata store, and every change is one commit. So an interface never
+//     exists without its addresses, nor an address without its interface.
 //   - No address is assigned twice, even if requests race: each address is a row, and the commit requires that the row
 //     is absent.
 //   - A public address gets a new owner only after every host that had it has removed it, or was removed from the
@@ -13,7 +13,7 @@
 //   - Nothing can be deleted while it is in use, even if requests race: the same commits count the users of each
 //     resource.
 //   - The default VPC (172.31.0.0/16) of an account is created once, on the account's first request.
-//   - Reads use only memory. That copy follows the store through a watch, and it includes a change of this Service when
+//   - Reads use only memory. A watch keeps that cache up to date, and it includes a change of this Service when
 //     the call returns. The returned records are shared and must not be changed. Interfaces are kept in a compact form,
 //     so two reads return the same pointer only for an interface that [Service.DesiredFor] has returned.
 //   - With Config.CachedRecords, the copy has the accounts that were used lately, and the addresses from the pools. A

@@ -30,7 +30,7 @@ func (f *Frontend) WithNodes(nodes []FrontendNode) *Frontend {
 	return &c
 }
 
-// Hosts returns the distinct hosts that are to serve the balancer, in the order of their interfaces. f may be nil.
+// Hosts returns the distinct hosts that are to serve the load balancer, in the order of their interfaces. f may be nil.
 func (f *Frontend) Hosts() (all []string) {
 	if f == nil {
 		return nil
@@ -60,8 +60,8 @@ func (n FrontendNode) Serves() bool { return n.Host != "" && n.ServedBy == n.Hos
 // frontendTimeout is how long a new frontend may lack a host, which may still be starting, before it counts as failed.
 const frontendTimeout = 15 * time.Second
 
-// State returns ELBv2's code for the state of the balancer (provisioning, active, active_impaired or failed), and the
-// reason for the last two. A balancer that has failed becomes active when the cause is gone.
+// State returns ELBv2's code for the state of the load balancer (provisioning, active, active_impaired or failed), and
+// the reason for the last two. A balancer that has failed becomes active when the cause is gone.
 func (f *Frontend) State(now time.Time) (code, reason string) {
 	var hasNew, wasServed bool
 	for _, n := range f.Nodes() {

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// FrontendRowPrefix begins the keys of the rows of frontends. The ID of the balancer follows.
+// FrontendRowPrefix begins the keys of the rows of frontends. The ID of the load balancer follows.
 const FrontendRowPrefix = RowPrefix + string(tagFrontend)
 
 // BalancerRequester is the requester of the interfaces of load balancers.
@@ -180,20 +180,20 @@ func (c *Config) frontendDomain() string {
 	return "elb." + cmp.Or(c.PublicDomain, c.privateDomain())
 }
 
-// FrontendName returns the name of a balancer for [Service.ResolveFrontend].
+// FrontendName returns the name of a load balancer for [Service.ResolveFrontend].
 func (s *Service) FrontendName(f *Frontend) string {
 	return f.label() + "." + s.conf.frontendDomain()
 }
 
-// InFrontendDomain reports whether a DNS name, in lower case and without a final dot, could be that of a balancer.
+// InFrontendDomain reports whether a DNS name, in lower case and without a final dot, could be that of a load balancer.
 func (s *Service) InFrontendDomain(name string) bool {
 	_, domain, _ := strings.Cut(name, ".")
 	return domain == s.conf.frontendDomain()
 }
 
-// ResolveFrontend returns the addresses of the balancer with a DNS name, which is in lower case and has no final dot.
-// As at AWS, the name of an internal balancer resolves to its private addresses for everybody who knows the name. A
-// host that lacks some of the balancer's interfaces in its share gets no address. zone is that of the client, or
+// ResolveFrontend returns the addresses of the load balancer with a DNS name, which is in lower case and has no final
+// dot. As at AWS, the name of an internal balancer resolves to its private addresses for everybody who knows the name.
+// A host that lacks some of the balancer's interfaces in its share gets no address. zone is that of the client, or
 // empty.
 func (s *Service) ResolveFrontend(ctx context.Context, name, zone string) (all []netip.Addr, _ error) {
 	label, domain, _ := strings.Cut(name, ".")

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 )
 
-// HostView reads the networks of all accounts for the agent of a host. It never reads the store, so
+// HostView reads the networks of all accounts for the agent of a host. It never reads the metadata store, so
 // Config.CachedRecords must be 0.
 type HostView struct {
 	mu   *memory
@@ -30,7 +30,7 @@ func (h HostView) Group(id string) *Group { return getAny(h, id, groupTable) }
 // Interface returns an interface, or nil.
 func (h HostView) Interface(id string) *Interface { return getAny(h, id, interfaceTable) }
 
-// Frontend returns the frontend of a balancer, or nil.
+// Frontend returns the frontend of a load balancer, or nil.
 func (h HostView) Frontend(id string) *Frontend { return getAny(h, id, frontendTable) }
 
 // InterfacesOf returns the interfaces of an instance, sorted by device index.

@@ -100,9 +100,9 @@ func (v *VPC) overlaps(block netip.Prefix) bool {
 	return slices.ContainsFunc(v.Blocks(), block.Overlaps)
 }
 
-// checkPeersAvoid refuses a new block of a VPC that overlaps a block of a peered VPC. A peer in another account has
-// accepted certain addresses, so it also refuses a block by which the VPC could pass there for somebody else: for a
-// further peer, or for a machine on the internet.
+// checkPeersAvoid rejects a new CIDR block that overlaps one of a peered VPC. If the peer is in another account, it
+// also rejects blocks that would let the VPC impersonate another of that peer's peers, or an internet host. The other
+// account accepted the peering only for the addresses that the VPC had then.
 func (tx *Tx) checkPeersAvoid(vpc string, block netip.Prefix) error {
 	st := tx.state()
 	for _, p := range st.acceptedPeerings(vpc) {

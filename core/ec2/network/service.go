@@ -145,7 +145,7 @@ type memory struct {
 	journal journal
 }
 
-// Open reads the rows of the network and then follows the store.
+// Open loads the network's rows and then watches them for changes.
 func Open(ctx context.Context, c Config) (*Service, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -173,7 +173,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	return s, nil
 }
 
-// Close stops following the store. Reads still return what the Service has in memory.
+// Close stops the watch. Reads still return what the Service has in memory.
 func (s *Service) Close() {
 	s.rows.Close()
 	if s.index != nil {

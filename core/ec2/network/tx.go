@@ -15,8 +15,8 @@ import (
 // Tx collects the changes of the network for one batch. It sees its own changes. It is not safe for concurrent use.
 // After an error, drop the batch.
 //
-// A Tx reads the memory of the Service, which may be older than the store. So it adds every row that a decision depends
-// on to the conditions of the batch, and the commit fails if such a row has changed.
+// A Tx reads the memory of the Service, which may be older than the metadata store. So it adds every row that a
+// decision depends on to the conditions of the batch, and the commit fails if such a row has changed.
 type Tx struct {
 	s        *Service
 	b        *kv.Batch

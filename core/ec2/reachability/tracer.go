@@ -155,7 +155,7 @@ func (t *Tracer) runs(n *nic) bool {
 	return n != nil && !n.record.IsDetaching() && (t.cfg.Runs == nil || t.cfg.Runs(n.record))
 }
 
-// trusts reports whether rules take an address for that of a known interface, so that nobody else may send from it.
+// trusts reports whether the firewall treats an address as internal, and so protects it from spoofing.
 func (v *vpc) trusts(a netip.Addr) bool {
 	return dataplane.Block(v.Network.CIDRs, a).IsValid() || find(v.peered, a) != nil
 }

@@ -10,7 +10,8 @@
 //   - space: the free space of the disk, which accounts share.
 //   - statuscheck: the status checks of instances.
 //
-// The Agent composes them, routes the events of the store and of the hypervisor to them, and holds the host lease.
+// The Agent composes them, routes the events of the metadata store and of the hypervisor to them, and holds the host
+// lease.
 //
 // # Guarantees
 //
@@ -20,10 +21,10 @@
 //     agent passes that on at once, with the reason.
 //   - VMs that run when the agent starts keep running. VMs, disks, interfaces and network namespaces of this host that
 //     no instance needs are removed at start and then periodically.
-//   - Guests that were shut down with their host run again after its boot. Only a guest's own wish counts as its
+//   - Guests that were shut down with their host run again after its boot. That does not count as an instance-initiated
 //     shutdown.
-//   - Accounts take turns for workers and transfers, and neither the agent nor a guest fills the disk's reserve.
-//   - A guest that another host may take over stops when the host lease ends.
+//   - Workers and transfers use fair queuing by account, and neither the agent nor a guest fills the disk's reserve.
+//   - A guest that another host may take over stops when the host lease expires.
 //
 // # What it may not know
 //

@@ -87,7 +87,7 @@ func (a *Agent) listRecords(ctx context.Context) error {
 }
 
 // enqueueAll enqueues all that may need work, including the VMs that belong to no instance. An urgent call is for
-// changes that may have been missed, and ends backoffs. Any other call reads nothing from the store on a host at rest.
+// changes that may have been missed, and resets backoffs. On an idle host, other calls do not read the metadata store.
 func (a *Agent) enqueueAll(ctx context.Context, urgent bool) error {
 	a.balancers.EnqueueAll(urgent)
 	own, err := a.inventory.Snapshot()

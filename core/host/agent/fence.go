@@ -104,7 +104,8 @@ func (k *leaseFence) extend(ctx context.Context, deadline time.Duration) error {
 	return nil
 }
 
-// EnsureFenced fences the emulator of an instance if it needs fencing, and only then records that in the store.
+// EnsureFenced fences the emulator of an instance if it needs fencing, and only then records that in the metadata
+// store.
 func (k *leaseFence) EnsureFenced(ctx context.Context, i *records.Instance) error {
 	if !k.leased.Load() && !i.Fenced {
 		return nil

@@ -1,15 +1,20 @@
-// Package hostaccess decides what a compute-only host may read and write in the store.
+// Package hostaccess authorizes a compute-only host's reads and writes of the metadata store. The host may be
+// compromised, so the node that serves a request checks it, and denies whatever no rule allows. A host's "share" is the
+// subset of rows that is replicated to it; see package share.
 //
 // # Guarantees
 //
-//   - A host reads its share and the families of rows in read.go, and no index shard. Of any other instance, volume or
-//     snapshot, it learns only where that is or how large, so that a host can clean up after what has left it. No row
-//     that exists appears to be absent.
-//   - A host writes only its lease and the rows in write.go, which say what it has put in force in its network. It
-//     reports everything else by the calls of package hostapi. Each change is compared with the revision that the
-//     commit requires, so a replica that lags allows no more.
-//   - The outcome of a commit does not depend on a condition on a row that the host may not read.
-//   - The renewal of a lease reads nothing.
+//   - A host can read its share and the key prefixes listed in read.go, but no object index shard.
+//   - Any other instance, volume or snapshot is redacted to little more than its location or size. That is enough for a
+//     host to clean up after a resource has moved away.
+//   - An existing row never appears to be absent: a denied read or scan fails instead of omitting rows.
+//   - A host can write only its lease and the rows listed in write.go, which record the network state that it has
+//     applied. It reports everything else through package hostapi.
+//   - A change is validated against the revision on which the commit is conditional. So an approval that is based on
+//     an outdated revision has no effect: the commit fails.
+//   - A batch cannot have a condition on a row that the host may not read. Otherwise the commit's outcome would leak
+//     information about that row.
+//   - Authorizing a lease renewal needs no read, unless the lease exceeds Config.MaxLease.
 //
 // SECURITY.md lists what a hostile host can still do.
 //
@@ -41,7 +46,7 @@ func refuse(verb string, key []byte) error {
 	return fmt.Errorf("%w %s the row %.80q; use a node that has the store", ErrRefused, verb, key)
 }
 
-// Replica is this node's copy of the store, which may lag.
+// Replica is this node's copy of the metadata store, which may lag.
 type Replica interface {
 	Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, error)
 	View(ctx context.Context, s kv.Shard) (kv.View, error)
@@ -121,8 +126,9 @@ func (g *Guard) Commit(ctx context.Context, host string, s kv.Shard, b *kv.Batch
 	})
 }
 
-// commitRate is the bytes a second that a host may commit, and commitBurst the bytes of a batch. All nodes with the
-// store write these bytes to the same log as the leases. smallBatch is more than the renewal of a lease.
+// commitRate limits a host's commits in bytes per second, and commitBurst is the maximum batch size. The limits exist
+// because these commits share a log with all lease renewals. Batches up to smallBatch, which is larger than a renewal,
+// are not throttled.
 const commitRate, commitBurst, smallBatch = 1 << 20, 2 << 20, 512
 
 // pace waits until the host may commit some bytes.
@@ -145,7 +151,7 @@ func (g *Guard) Get(ctx context.Context, host string, s kv.Shard, key []byte) (k
 	return (&call{Guard: g, ctx: ctx, host: host, shard: s}).filter(key, v, err)
 }
 
-// Events returns ErrRefused, because a host follows its share.
+// Events always returns ErrRefused: a host may watch only its share, not all commits.
 func (g *Guard) Events(ctx context.Context, host string, s kv.Shard, _ []kv.Event) ([]kv.Event, error) {
 	c := call{Guard: g, ctx: ctx, host: host, shard: s}
 	return nil, c.verdict(fmt.Errorf("%w watch all commits", ErrRefused))

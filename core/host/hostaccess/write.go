@@ -80,7 +80,8 @@ func (c *call) checkBatch(b *kv.Batch) error {
 	return nil
 }
 
-// isComplete reports whether a record has all the elements that it announces. Decoding allocates memory for these.
+// isComplete reports whether a record contains as many elements as its length headers claim. The decoder allocates
+// memory by those headers, so they must be checked first.
 func isComplete(record []byte) bool {
 	body, err := records.Schema.Open(record)
 	if err == nil {
@@ -89,8 +90,8 @@ func isComplete(record []byte) bool {
 	return err == nil && len(record) <= 2*maxText
 }
 
-// lease also checks the value. One unreadable lease would keep the coordinator from reading the others. What a host has
-// is recovered only once the coordinator has ended its lease, and a lease without a length never ends.
+// lease lets a host renew its own lease, and validates the value. One undecodable lease would keep the coordinator from
+// reading the others. A lease of zero length would never expire, so the host's instances would never be recovered.
 func (w *write) lease(op kv.Op, host string) bool {
 	var l, last records.HostLease
 	if host != w.host || op.Kind != kv.OpPut || len(op.Value) > maxPadding ||
@@ -159,8 +160,8 @@ func changeOf[T any, P record[T]](w *write, op kv.Op) (c change[T], ok bool) {
 	return c, op.Kind == kv.OpPut && records.Schema.Decode(op.Value, P(c.after)) == nil
 }
 
-// puts reports whether an operation writes a record. Rules build that record from the stored one and the fields that
-// a host may change, so a new field is closed to hosts.
+// puts reports whether op writes exactly the record want. Rules build want from the stored record plus the fields that
+// a host may change, so a newly added field is read-only for hosts by default.
 func puts[T any, P record[T]](op kv.Op, want P) bool {
 	encoded := records.Schema.Encode(want)
 	if op.Kind != kv.OpPut || bytes.Equal(op.Value, encoded) {
@@ -171,7 +172,8 @@ func puts[T any, P record[T]](op kv.Op, want P) bool {
 		bytes.Equal(records.Schema.Encode(got), encoded) && hasDistinctFields(op.Value[1:])
 }
 
-// hasDistinctFields reports whether all readers agree on a record: some take the first of equal fields, some the last.
+// hasDistinctFields reports whether a record is free of duplicate fields. Some decoders take the first duplicate and
+// others the last, so a duplicate could bypass validation.
 func hasDistinctFields(body []byte) bool {
 	n, body, err := msgp.ReadMapHeaderBytes(body)
 	seen := map[string]bool{}

@@ -20,7 +20,8 @@ import (
 type Client struct {
 	Host  string
 	Store *cluster.Store
-	// Call calls the nodes that have the store until one responds. Bulk does the same for large and slow calls.
+	// Call calls the nodes that have the metadata store until one responds. Bulk does the same for large and slow
+	// calls.
 	Call, Bulk peer.Transport
 }
 

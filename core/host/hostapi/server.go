@@ -21,7 +21,8 @@ import (
 const (
 	// maxReporting is how many reports of all hosts a node works on at a time, so that leases do not wait for many.
 	maxReporting = 256
-	// To refuse a call may take a scan of many rows. So the call keeps its turn for refusalFactor times as long.
+	// Denying a call may cost a scan of many rows. To throttle such calls, a denied call holds its concurrency slot for
+	// refusalFactor times as long as it took.
 	refusalFactor = 30
 	// reportTimeout bounds a report, and transferTimeout a step of a transfer.
 	reportTimeout, transferTimeout = 30 * time.Second, 10 * time.Minute
@@ -46,7 +47,7 @@ type Config struct {
 	Shares  func() Shares // is called only after a host has joined
 }
 
-// Server serves the calls on a node that has the store. It is safe for concurrent use.
+// Server serves the calls on a node that has the metadata store. It is safe for concurrent use.
 type Server struct {
 	cfg       Config
 	kinds     map[string]reportKind

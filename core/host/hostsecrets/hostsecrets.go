@@ -5,7 +5,7 @@
 //
 // A [Server] returns only these, and never a key that opens another secret:
 //
-//   - the user data and the role credentials of an instance that the store assigns to the calling host;
+//   - the user data and the role credentials of an instance that the metadata store assigns to the calling host;
 //   - the private key of a certificate that a load balancer on the calling host uses, and its secrets for OIDC;
 //   - the data key of a volume that the calling host uses, or of a snapshot that the host reads for it;
 //   - the key for the metadata tokens of such an instance, and the signature of its identity document.
@@ -179,7 +179,7 @@ func (s Server) perform(ctx context.Context, host string, r *request) (out respo
 
 // Client asks for secrets. It is safe for concurrent use.
 type Client struct {
-	// Call calls the nodes that have the store until one responds. It gives up in bounded time.
+	// Call calls the nodes that have the metadata store until one responds. It gives up in bounded time.
 	Call peer.Transport
 }
 

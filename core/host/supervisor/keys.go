@@ -21,7 +21,7 @@ type Keys struct {
 
 // Identity returns the key and the certificate for identity documents of instances. They are created once and then
 // kept, so that the certificate stays valid for clients that trust it. They are the same on all nodes that have the
-// store.
+// metadata store.
 func (k *Keys) Identity() (*imds.Identity, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

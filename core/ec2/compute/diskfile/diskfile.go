@@ -23,7 +23,7 @@ type Objects interface {
 	Open(ctx context.Context, who iam.Principal, bucket, key string) (body io.ReadCloser, size int64, err error)
 }
 
-// Inspector examines and converts the files of disk images. The program in cmd implements it with the tools of the
+// Inspector examines and converts the files of disk images. Package diskimage implements it with the tools of the
 // hypervisor.
 type Inspector interface {
 	// Inspect returns the format and the virtual size of the disk image in a local file. It returns a DiskError if VMs

@@ -101,8 +101,8 @@ func (s *Scratch) usedBy(account string) (used int64) {
 	return used
 }
 
-// measure updates the size of the workspace. If that has grown, measure stops the work that has to end. When the disk
-// is short, that is the largest task of the account with the most files, whichever task has noticed the shortage.
+// measure updates the size of the workspace and, if it has grown, enforces the limits. When disk space is low, it
+// cancels the largest task of the account that uses the most, regardless of which task noticed the shortage.
 func (w *Workspace) measure() {
 	var size int64
 	entries, _ := os.ReadDir(w.dir) // files come and go meanwhile

@@ -27,8 +27,9 @@ func (m *hostMonitor) placeBalancers(ctx context.Context) (err error) {
 	return err
 }
 
-// spread returns a host for each node of a frontend, and adds the moves to load. A move ends connections, so a node
-// leaves a host that could keep it only while all nodes serve, and the first node, which may be the name, goes last.
+// spread returns a host for each node of a frontend, and adds the moves to load. Moving a node drops its connections,
+// so a node leaves a usable host only while all nodes are in service. The first node moves last, because its address
+// may serve as the DNS name.
 func (m *hostMonitor) spread(f *network.Frontend, load map[string]int) []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()

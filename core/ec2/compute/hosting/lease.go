@@ -9,9 +9,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// A host of a cluster holds a host lease by rewriting its row periodically. The host measures the lease from before it
-// sends the commit. The coordinator measures it from after it has seen the commit, and adds a quarter. So no two clocks
-// are compared. A host that never had a lease, such as a single node, is never lost.
+// A host in a cluster holds its lease by rewriting its row periodically. The host times the lease from before it sends
+// the commit. The coordinator times it from after it has seen the commit, and adds 25 %. So the lease expires on the
+// host first, without synchronized clocks. A host that never had a lease, such as a single node, is never declared
+// lost.
 
 // hostTick is how often the coordinator looks at the hosts, and idleTick how often while none has a lease.
 const hostTick, idleTick = 500 * time.Millisecond, 5 * time.Second

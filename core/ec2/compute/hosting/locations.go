@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Locations follows the store and knows where instances are, for hosts that send packets to them. It is safe for
+// Locations tracks which hosts instances are on, for hosts that send packets to them. It is safe for
 // concurrent use.
 type Locations struct {
 	log     *slog.Logger
@@ -60,7 +60,7 @@ func (l *Locations) Version() uint64 {
 // CatchUp returns once the locations of instances include every commit that is durable at the time of the call.
 func (l *Locations) CatchUp(ctx context.Context) error { return l.rows[len(l.rows)-1].CatchUp(ctx) }
 
-// Close stops following the store.
+// Close stops the watch.
 func (l *Locations) Close() {
 	for _, f := range l.rows {
 		f.Close()

@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// When many hosts fall silent, the cause may be the coordinator, and to recover their instances would add to its load.
-// So the monitor waits while there are signs of that. To end a lease later is always safe.
+// If many hosts miss their renewals, the coordinator itself may be overloaded, and recovering their instances would add
+// to its load. So the monitor waits while there are signs of overload. Expiring a lease late is always safe.
 const (
 	manyOverdue   = 10              // hosts
 	settleTime    = 3 * time.Second // how long the monitor waits after a sign of overload
@@ -23,8 +23,8 @@ const (
 	lossesPerTick = 25              // how many leases end in one tick
 )
 
-// hostMonitor follows the rows of hosts. It ends the host leases that are not renewed, and wakes the controllers that
-// depend on hosts. It belongs to one term of the coordinator.
+// hostMonitor watches the host rows. It expires leases that are not renewed, and wakes the controllers that depend on
+// hosts. It lives for one term of the coordinator.
 type hostMonitor struct {
 	store *records.Store
 	log   *slog.Logger
@@ -158,7 +158,7 @@ func (m *hostMonitor) reconcile(ctx context.Context, _ controller.Singleton) (co
 func (m *hostMonitor) tick(now time.Time) (ended map[string]kv.Index, next time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	// A long step counts as a short step: the clock may have jumped, or the hosts could not reach the store either.
+	// Cap the elapsed time: the clock may have jumped, or the hosts could not reach the metadata store either.
 	step := min(now.Sub(m.checked), 2*hostTick)
 	m.checked = now
 	if !m.due.IsZero() && now.Sub(m.due) > 2*hostTick {
@@ -201,8 +201,8 @@ func (m *hostMonitor) tick(now time.Time) (ended map[string]kv.Index, next time.
 	return ended, hostTick
 }
 
-// endLease marks a host as lost, unless it has renewed its lease after the given renewal. So a monitor that lags behind
-// the store ends no lease.
+// endLease marks a host as lost, unless it has renewed its lease after the given renewal. So a monitor with a stale
+// view cannot expire a live lease.
 func (m *hostMonitor) endLease(ctx context.Context, id string, renewal kv.Index) error {
 	h, err := records.GetHost(m.store.Latest(ctx), id)
 	if err != nil || h.LeaseRevision != renewal {

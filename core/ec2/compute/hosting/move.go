@@ -44,7 +44,7 @@ func (s *Service) updateInstance(
 	})
 }
 
-// drain begins the next moves from a host. Accounts take turns.
+// drain starts the next migrations off a host, round-robin across accounts.
 func (s *Service) drain(ctx context.Context, h *records.HostUsage) error {
 	all, err := s.InstancesOn(ctx, h.ID)
 	var moving, staying []*records.Instance

@@ -17,8 +17,8 @@ import (
 const (
 	// lostHostRest is the longest time between two looks at a lost host for which nothing is left to do.
 	lostHostRest = 10 * time.Minute
-	// While something on a lost host waits for another host, it is tried again at least after this time for each of the
-	// host's instances and volumes. So the share of a processor that a lost host takes has a bound.
+	// While recovery waits for another host, the retry interval is at least this long per instance and volume of the
+	// lost host. That bounds the CPU time spent on a lost host.
 	restPerRecord = 50 * time.Millisecond
 )
 
@@ -76,8 +76,8 @@ const (
 	hostRemoved     = "The host of the instance was lost for good"
 )
 
-// reconcileLostHost recovers the instances of a host whose lease has ended, and cancels the moves to it. Accounts take
-// turns, for the time and for the capacity of the other hosts.
+// reconcileLostHost recovers the instances of a host whose lease has expired, and cancels the moves to it. It
+// alternates between accounts, so that they share recovery time and spare capacity fairly.
 func (s *Service) reconcileLostHost(ctx context.Context, h *records.HostUsage, all []*records.Instance) (err error) {
 	if h.Removed { // a host that is only unreachable may still deliver its public addresses
 		nets := s.store.Network()

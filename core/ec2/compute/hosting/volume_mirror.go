@@ -123,8 +123,8 @@ func (s *Service) LayerAdded(ctx context.Context, observed *records.Volume, n ui
 }
 
 // rescueVolumes promotes the mirrors of the volumes on a lost host, except those that are recovered with an instance.
-// It gives up the volumes whose only copy was on a host that is removed. Accounts take turns. It returns the number of
-// the host's volumes, and whether any of them waits for the host of its mirror.
+// It gives up the volumes whose only copy was on a host that is removed. Accounts are served round-robin. It returns
+// the number of the host's volumes, and whether any of them waits for the host of its mirror.
 func (s *Service) rescueVolumes(ctx context.Context, host string) (count int, waiting bool, failed error) {
 	ctx = withReserve(ctx)
 	var all, gone []*records.Volume

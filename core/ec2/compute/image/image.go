@@ -108,7 +108,7 @@ func (s *Service) dropImage(v kv.View, b *kv.Batch, img *records.Image) (err err
 	return s.Remove(v, b, img)
 }
 
-// Remove removes an image for good. Its objects are deleted once nothing needs them.
+// Remove removes an image permanently. Its objects are deleted once nothing needs them.
 func (s *Service) Remove(v kv.View, b *kv.Batch, img *records.Image) error {
 	b.Delete(records.ImageRow(img.ID))
 	img.Deregistered = records.Millis(time.Now())
@@ -284,8 +284,8 @@ func ReserveName(v kv.View, b *kv.Batch, img *records.Image) error {
 // the quotas of its account earlier, when only other accounts or other images need it. So no account can keep another's
 // quota in use. An image counts its kernel itself, and a volume its whole size.
 //
-// Accounts take turns. A call ends once it has checked unusedPerPass images that must stay, of which one account counts
-// for at most half. The next call goes on with the next account.
+// Accounts are served round-robin. A call returns once it has checked unusedPerPass images that must stay, of which one
+// account counts for at most half. The next call continues with the next account.
 func (s *Service) DeleteUnused(ctx context.Context) error {
 	next, _ := s.nextAccount.Load().(string)
 	defer func() { s.nextAccount.Store(next) }()
@@ -311,8 +311,8 @@ func (s *Service) DeleteUnused(ctx context.Context) error {
 
 const unusedPerPass = 200
 
-// deleteUnusedOf is the turn of an account, which ends once unusedPerPass images must stay. The account's next turn
-// goes on from there.
+// deleteUnusedOf processes one account until it has found unusedPerPass images that are still needed. The next call for
+// the account resumes there.
 func (s *Service) deleteUnusedOf(ctx context.Context, account string) (stay int, _ error) {
 	for {
 		last, _ := s.lastUnused.LoadAndDelete(account)

@@ -96,7 +96,7 @@ func (s *Service) copyPart(
 // grows with the age of the task and with the cost of looking, so that waiting tasks take little of the server's time.
 func (s *Service) uploadDelay(ctx context.Context, t *records.Import) time.Duration {
 	start := time.Now()
-	ctx = iam.WithService(ctx, "", nil) // the audit gets the reads of the import, and not those of its waiting
+	ctx = iam.WithService(ctx, "", nil) // the audit log records the import's reads, but not its polling
 	who, err := s.iam.LastingPrincipal(ctx, t.Principal)
 	age := start.Sub(records.Time(t.Created))
 	if err != nil || s.store.Time().Passed(records.Time(t.Created).Add(UploadTimeout)) {

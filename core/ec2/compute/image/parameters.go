@@ -23,9 +23,8 @@ func AmazonLinuxParameters(arch string) (names []string) {
 // IsParameter reports whether a tag publishes an image of the root account.
 func IsParameter(t tags.Tag) bool { return strings.HasPrefix(t.Key, "/aws/service/") }
 
-// ImageParameters returns the images that public parameters name, by the names of those. The operator publishes a
-// public image of the root account by giving it a tag whose key is such a name, /aws/service/…. Of several the newest
-// counts.
+// ImageParameters maps the names of public parameters to their images. The operator publishes a public image of the
+// root account by tagging it with such a name (/aws/service/…) as the key. If several have the tag, the newest wins.
 func (s *Service) ImageParameters(ctx context.Context) (map[string]*records.Image, error) {
 	_, root := s.iam.Root()
 	account, named := root.Principal.AccountID, map[string]*records.Image{}

@@ -82,7 +82,8 @@ type Uploader interface {
 const sweepInterval = time.Minute
 
 // Controllers returns the background work of the package, which one node of a cluster runs for all. The imports of an
-// account run one after the other, and so do its exports, because the disk limits their speed. Accounts take turns.
+// account run one after the other, and so do its exports, because the disk limits their speed. Accounts are served
+// round-robin.
 func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Context) {
 	periodically := []controller.Source[controller.Singleton]{controller.Every(sweepInterval)}
 	return []func(context.Context){

@@ -83,7 +83,7 @@ func ProgressOf(value []byte) (p Progress, err error) {
 }
 
 // AdmitStarts returns nil once an account may launch or start n instances. While the hosts are behind, an account may
-// have only its equal part of MaxBacklog pending, and at least one instance. After two seconds without room, the error
+// have only its fair share of MaxBacklog pending, and at least one instance. After two seconds of waiting, the error
 // has the reason RequestLimitExceeded. The largest backlog counts only against its own account, so that a single
 // account cannot get the others throttled.
 func (s *Store) AdmitStarts(ctx context.Context, account string, n int) error {

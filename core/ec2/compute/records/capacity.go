@@ -20,9 +20,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// A choice among hosts reads all of them while the region has at most fewHosts. In a larger region it takes them from
-// the account's pool, which has poolHosts hosts for each instancesPerPool of the account's instances. So these are on
-// few hosts, and a host needs the networks of few accounts.
+// Placement considers all hosts if the region has at most fewHosts. In a larger region it considers the account's pool,
+// which has poolHosts hosts per instancesPerPool instances of the account. That concentrates an account on few hosts,
+// so each host needs the networks of only a few accounts.
 const (
 	fewHosts         = 32
 	poolHosts        = 8

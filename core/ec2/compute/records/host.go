@@ -149,8 +149,8 @@ func (tx *Tx) LoadHosts() error {
 	})
 }
 
-// FindPair calls accept with one host after the other, from a place that depends only on seed, until two are accepted.
-// In a small region it does not stop. It reports whether accept has got all hosts, which accept must not change.
+// FindPair calls accept for each host, starting at a position determined by seed, until two are accepted. In a small
+// region it visits all hosts regardless. It reports whether all were visited. accept must not modify them.
 func (tx *Tx) FindPair(seed string, accept func(*Host) (bool, error)) (all bool, err error) {
 	it := tx.View.Scan(PrefixRange(HostPrefix))
 	defer func() { err = errors.Join(err, it.Close()) }()

@@ -25,8 +25,8 @@ const (
 	warmImages  = "w/" // <owner>: images with fast launch
 )
 
-// OpenIndex opens the indexes of images, snapshots, tasks and hosts, which follow the store until [Store.Close].
-// It must precede all other calls.
+// OpenIndex opens the indexes of images, snapshots, tasks and hosts, which watch the metadata store until
+// [Store.Close]. It must precede all other calls.
 func (s *Store) OpenIndex(ctx context.Context, log *slog.Logger) (err error) {
 	s.index, err = controlstore.OpenIndex(ctx, s.kv, log, "images and snapshots", s.indexers())
 	if err == nil && !s.HasShare() {
@@ -253,7 +253,7 @@ func (s *Store) WarmImages(v kv.View, account string) (ids []string, err error) 
 }
 
 // EachVolume calls f with the selected volumes that are not in the Recycle Bin, and their tags, in the order of their
-// ids, until f returns false or an error. v is the snapshot of the store that the volumes come from.
+// ids, until f returns false or an error. v is the snapshot of the metadata store that the volumes come from.
 func (s *Store) EachVolume(
 	ctx context.Context, sel Selection, f func(v kv.View, d *Volume, tagged tags.Set) (bool, error),
 ) error {

@@ -168,7 +168,7 @@ type RemoteSource struct {
 	LockDays int    `msg:"l,omitempty"` // for how long the copy is locked from its completion on
 }
 
-// FastRestore asks the host of a zone to keep a copy of a snapshot, which new volumes then lie on.
+// FastRestore asks the host of a zone to cache a snapshot, as the backing file of new volumes.
 type FastRestore struct {
 	From        Content `msg:"fr"`
 	Zone        string  `msg:"az"`

@@ -123,8 +123,8 @@ func (tx *Tx) PutInstance(before *Instance, rev kv.Index, after *Instance) error
 	return tx.updateHosts(before, after)
 }
 
-// PutOnce writes a row that several parts of a commit may ask for with the same value. The store refuses a batch that
-// has a row twice.
+// PutOnce writes a row that several parts of a commit may ask for with the same value. The metadata store refuses a
+// batch that has a row twice.
 func (tx *Tx) PutOnce(row, value []byte) {
 	if !slices.ContainsFunc(tx.Batch.Ops, func(op kv.Op) bool { return bytes.Equal(op.Key, row) }) {
 		tx.Batch.Put(row, value)

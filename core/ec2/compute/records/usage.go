@@ -15,10 +15,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// What a record uses of its account's quotas is a function of that record alone. [Store.Update] applies the function to
-// each row that a batch changes, before and after, and charges the difference in the same commit. [Store.Recount]
-// applies it to all rows. So no writer of records can forget a counter, and work that is about to store bytes first
-// writes their number to its record.
+// A record's quota usage is a pure function of the record. [Store.Update] evaluates it before and after for each row
+// that a batch changes, and charges the difference in the same commit. [Store.Recount] evaluates it for all rows. So no
+// writer can forget to update a counter. A task reserves quota by writing a size to its record before it stores data.
 
 // countedQuotas returns the quotas whose counters follow from records.
 func countedQuotas() []quota.Name {

@@ -14,9 +14,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// A row with UsePrefix says that an account may use a thing: a host for its volumes, or an image or a snapshot for its
-// instances and volumes. So whoever looks for the users of a thing reads only the records of those accounts. Each
-// commit that begins a use writes the row, without reading it, and the row may outlast the use.
+// The rows with UsePrefix are a reverse index from a resource to the accounts that may be using it: a host for volumes,
+// or an image or snapshot for instances and volumes. A search for a resource's users scans only those accounts. Each
+// commit that starts a use writes the row without reading it, and the row may outlive the use.
 
 // indexedRow exists once IndexOnce has completed.
 const indexedRow = UsePrefix

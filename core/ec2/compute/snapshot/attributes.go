@@ -162,7 +162,7 @@ func (s *Service) ArchiveSnapshot(ctx context.Context, account, id string) (*rec
 	})
 }
 
-// RestoreSnapshot makes an archived snapshot usable at once, for some days, or for good if days is nil.
+// RestoreSnapshot makes an archived snapshot usable at once, for some days, or permanently if days is nil.
 func (s *Service) RestoreSnapshot(ctx context.Context, account, id string, days *int) (*records.Snapshot, error) {
 	if days != nil && (*days < 1 || *days > maxRestore) {
 		return nil, records.InvalidValuef("Value (%d) for parameter temporaryRestoreDays is invalid. It must be "+

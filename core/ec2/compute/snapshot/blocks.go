@@ -42,7 +42,7 @@ type StartInput struct {
 }
 
 // StartSnapshot makes a pending snapshot that takes blocks. It begins with those of its parent. If they have to be
-// copied, the call counts as a copy and waits for the account's turn.
+// copied, the call counts as a copy and waits for a concurrency slot.
 func (s *Service) StartSnapshot(
 	ctx context.Context, who iam.Principal, in *StartInput,
 ) (p *records.Snapshot, err error) {

@@ -23,7 +23,7 @@ type Claim struct {
 	Author   iam.Author
 	Snapshot string
 	Image    string `json:",omitempty"` // set if the snapshot is copied with this image
-	First    bool   `json:",omitempty"` // the call begins a copy, and is recorded in the audit
+	First    bool   `json:",omitempty"` // the call begins a copy, and is recorded in the audit log
 }
 
 // Offer describes a snapshot to the region that copies it.

@@ -85,7 +85,7 @@ func Drop(tx *records.Tx, id, image string) error {
 	return Remove(tx, p, rev)
 }
 
-// Remove removes a snapshot for good.
+// Remove removes a snapshot permanently.
 func Remove(tx *records.Tx, p *records.Snapshot, rev kv.Index) error {
 	id := p.ID
 	tx.Batch.IfRevision(records.SnapshotRow(id), rev)

@@ -72,8 +72,8 @@ func (s *Service) MayDecrypt(ctx context.Context, who iam.Principal, k *records.
 	return err
 }
 
-// MayUse returns an error if who is denied the key of data that a host is about to use on who's behalf. Unlike
-// MayDecrypt, it accepts a key that is disabled or gone: the host reports that, as at AWS.
+// MayUse returns an error if the principal is denied the KMS key of data that a host is about to use on its behalf.
+// Unlike MayDecrypt, it accepts a disabled or deleted key: the host reports that later, as at AWS.
 func (s *Service) MayUse(ctx context.Context, who iam.Principal, k *records.SealedKey) error {
 	if !k.Encrypted() {
 		return nil

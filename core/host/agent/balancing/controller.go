@@ -1,10 +1,10 @@
 // Package balancing serves the load balancers that are placed on one host. It gives each a proxy and listeners in the
 // kernel, and reports the balancer's state, the health of its targets, its metrics and its access logs.
 //
-// It guarantees that a restart interrupts no traffic, that listeners follow the health of targets while the store is
-// unreachable, and that nothing is committed unless a state has changed. It keeps only the records of its own
-// balancers. It needs the host's network; without one, balancers are simulated like the instances. It may not know
-// the APIs, or how balancers are placed.
+// It guarantees that a restart interrupts no traffic, that listeners react to target health while the metadata store is
+// unreachable, and that nothing is committed unless a state has changed. It keeps only the records of its own load
+// balancers. It needs the host's network; without one, load balancers are simulated like the instances. It may not know
+// the APIs, or how load balancers are placed.
 package balancing
 
 import (
@@ -117,8 +117,8 @@ func New(life context.Context, cfg Config) *Controller {
 	return c
 }
 
-// Adopt gives the host's network the listeners that the store describes. Call it before the network is first applied,
-// which would otherwise end their connections.
+// Adopt gives the host's network the listeners that the metadata store describes. Call it before the network is first
+// applied, which would otherwise end their connections.
 func (c *Controller) Adopt(ctx context.Context) error {
 	for _, f := range c.cfg.Network.Hosts.FrontendsOn(c.cfg.Host) {
 		s := c.ensure(f)
@@ -134,7 +134,7 @@ func (c *Controller) Adopt(ctx context.Context) error {
 	return nil
 }
 
-// Run serves the balancers until ctx, which must be the context given to New, is done. The proxies keep running.
+// Run serves the load balancers until ctx, which must be the context given to New, is done. The proxies keep running.
 func (c *Controller) Run(ctx context.Context) {
 	controller.RunTogether(ctx, c.balancers, c.logs)
 	c.watchers.Wait()

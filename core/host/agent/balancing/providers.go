@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/balancer/proxy"
 )
 
-// Anybody who reaches a balancer can make its proxy ask, so the calls to identity providers have limits.
+// Any client of a load balancer can make its proxy call an identity provider, so those calls are limited.
 const lookupsAtOnce, lookupsPerSecond = 8, 50
 
 // loadSecrets opens the seed and the client secrets of a balancer, unless the former records have them.

@@ -23,7 +23,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// records is what the store has of a balancer.
+// records holds the stored configuration of a load balancer.
 type records struct {
 	balancer *balancer.Balancer
 	groups   []*balancer.TargetGroup
@@ -112,8 +112,8 @@ func (c *Controller) loadKeys(v kv.View, r, old *records) {
 	}
 }
 
-// resolve looks up the interfaces and targets of a balancer. The state has the results that the store knows. unusable
-// has, by group, the targets that could lead traffic in a circle.
+// resolve looks up the interfaces and targets of a load balancer. The returned state includes the stored health check
+// results. unusable lists, by target group, the targets that could cause a forwarding loop.
 func (c *Controller) resolve(
 	r *records, f *network.Frontend, now time.Time,
 ) (_ *state, unusable map[string][]balancer.Target) {
@@ -130,7 +130,7 @@ func (c *Controller) resolve(
 	for _, placed := range f.Nodes() {
 		if nic := nets.Hosts.Interface(placed.Interface); nic != nil && placed.Host == c.cfg.Host {
 			n := proxy.Node{Interface: placed.Interface, Addr: nic.Addresses[0].Private, IPv6: cmp.Or(nic.IPv6...)}
-			// An address that is the balancer's name stands for all zones.
+			// An address that doubles as the load balancer's DNS name serves all zones.
 			if name != nic.Addresses[0].Public.String() {
 				n.Zone = nic.Zone
 			}
@@ -336,7 +336,7 @@ func (s *served) withdrawals(f *network.Frontend, now *state) (changes map[strin
 	return changes, false
 }
 
-// report commits the results of the groups for which the store has others, as far as the account's share allows.
+// report commits the health of the target groups whose stored results differ, within the account's rate limit.
 func (c *Controller) report(
 	ctx context.Context, of *served, r *records, s *state, unusable map[string][]balancer.Target,
 ) (postponed bool, err error) {

@@ -118,7 +118,7 @@ func (h *Network) FollowLocations(ctx context.Context, store kv.Store) (err erro
 	return err
 }
 
-// LeaseRenewed notes that the host has just reached the store.
+// LeaseRenewed notes that the host has just reached the metadata store.
 func (h *Network) LeaseRenewed() { h.reached.Store(new(time.Now())) }
 
 // Close waits for the batch in progress and closes the driver. The context given to New must be done. The kernel's

@@ -100,8 +100,8 @@ func (h *Network) applyCluster(ctx context.Context, d *network.Desired, hosts *h
 		maps.DeleteFunc(c.Relays, func(_ netip.Prefix, relay netip.Addr) bool { return relay != c.Self })
 	}
 	c.MayHaveMoved = func(public netip.Addr, claimed time.Time) bool {
-		// A host that is cut off hears only by ARP that an address has moved. It believes that until it reaches the
-		// store.
+		// A partitioned host learns only from ARP that an address has moved. It trusts that claim until it reaches the
+		// metadata store again.
 		reached := h.reached.Load()
 		return holders[public] == "" || h.cfg.Frozen(holders[public]) || reached != nil && claimed.After(*reached)
 	}
@@ -110,7 +110,7 @@ func (h *Network) applyCluster(ctx context.Context, d *network.Desired, hosts *h
 
 // awaitLocations lets the locations catch up with what the caller has read of an instance. Otherwise a guest that has
 // migrated would seem gone for a moment, and its connections with guests of this host would end. A host without a
-// quorum goes on with what it knows.
+// quorum continues with what it knows.
 func (h *Network) awaitLocations(ctx context.Context) {
 	if h.hostAddresses() == nil {
 		return

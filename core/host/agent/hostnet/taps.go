@@ -75,8 +75,8 @@ func (h *Network) InterfaceCount(ctx context.Context, id string) (int, error) {
 	return len(h.cfg.Network.Hosts.InterfacesOf(id)), err
 }
 
-// maxFlows is how many tracked connections migrate with an instance; they take less than 8 MiB. The others go on only
-// when a side sends that the groups allow to begin a connection.
+// maxFlows is how many tracked connections migrate with an instance; they take less than 8 MiB. Any other connection
+// resumes only on a packet from a side that the security groups allow to initiate it.
 const maxFlows = 40_000
 
 // ExportFlows returns the tracked connections of an instance, for ImportFlows on the target of its migration.

@@ -78,7 +78,7 @@ type Config struct {
 	// GoingDown reports whether the host is shutting down.
 	GoingDown func(context.Context) bool
 	// Workers is how many instances are started at a time, and also how many are processed otherwise at a time.
-	// Accounts take turns.
+	// Accounts are served round-robin.
 	Workers int
 	// ShutdownTimeout is how long a guest may take to shut down for a stop, a reboot or a termination.
 	ShutdownTimeout time.Duration
@@ -122,7 +122,7 @@ func (c *Controller) Run(ctx context.Context) {
 	controller.RunTogether(ctx, c.queue, boot)
 }
 
-// finishBoot stores the boot ID once the instances run again. If the agent ends before that, the next agent goes on
+// finishBoot stores the boot ID once the instances run again. If the agent exits before that, the next agent continues
 // starting the instances instead of reporting them as crashed.
 func (c *Controller) finishBoot(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
 	bound, err := c.cfg.Hosting.InstancesOn(ctx, c.cfg.Host)

@@ -162,7 +162,7 @@ func (m *Monitor) look(ctx context.Context, s diskspace.Space) (err error) {
 	return err
 }
 
-// list measures the files of all volumes. If the store does not respond, the records that are known have to do.
+// list measures the files of all volumes. If the metadata store does not respond, it uses cached records.
 func (m *Monitor) list(ctx context.Context) error {
 	entries, err := os.ReadDir(m.cfg.Disk.Dir)
 	if err != nil {

@@ -95,7 +95,7 @@ func (c *Controller) newJob(name string, f func(context.Context) error) *control
 	})
 }
 
-// mostlyWaits exempts f from the limit on workers. It is for transfers, which take turns within limits of their own.
+// mostlyWaits exempts f from the limit on workers. It is for transfers, which have their own concurrency limits.
 func mostlyWaits(f step) step {
 	return func(ctx context.Context, id string) error {
 		return controller.Idle(ctx, func() error { return f(ctx, id) })

@@ -23,7 +23,7 @@ import (
 
 // The layers of a volume
 //
-// A snapshot must show a volume at one instant, but storing it takes minutes, during which the guest goes on writing.
+// A snapshot must show a volume at one instant, but storing it takes minutes, during which the guest keeps writing.
 // The next snapshot should read only the blocks that have changed. The agent may be killed at any point, while the VM
 // keeps running.
 //

@@ -10,7 +10,8 @@ import (
 )
 
 // Orphans returns the ids of the volumes that had files on this host at the last sweep, but no record. Only the
-// operator removes such files, because the store may have lost records, or may have been restored from a backup.
+// operator removes such files, because the metadata store may have lost records, or may have been restored from a
+// backup.
 func (c *Controller) Orphans() []string {
 	if ids := c.orphans.Load(); ids != nil {
 		return *ids

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// A guest agent is the tenant's program. It may be missing, slow, silent or hostile, so each wait for it has a limit,
-// few waits are under way at a time, and a snapshot is made without it if need be.
+// A guest agent is controlled by the tenant, and may be missing, slow, unresponsive or hostile. So each call has a
+// timeout, concurrent calls are limited, and a snapshot proceeds without the agent if necessary.
 
 const (
 	// quiesceSlots is how many guests are frozen at a time, and quiesceWait how long a snapshot waits for its turn.

@@ -63,7 +63,7 @@ type Store struct {
 }
 
 // OpenStore creates the directory of volumes, and removes the incomplete files that a crash has left. The Store works
-// until life is done.
+// until the context life is canceled.
 func OpenStore(ctx, life context.Context, cfg StoreConfig) (*Store, error) {
 	dir := cfg.Dir.Volumes()
 	if err := vm.PrepareDirs(ctx, cfg.Hypervisor, dir); err != nil {

@@ -19,7 +19,7 @@ import (
 )
 
 // Every change of a mirrored volume's files goes through its volumemirror.Set. VMs and tools open the files as exports
-// of the agent. qemu's own mirror job would not do: if its target fails, it acknowledges the write and goes on alone.
+// of the agent. qemu's own mirror job would not do: if its target fails, it acknowledges the write and continues alone.
 
 // MethodMirror is the call by which the host of a volume sends the volume to the mirror host. See [Store.ServeMirror].
 const MethodMirror peer.Method = 10

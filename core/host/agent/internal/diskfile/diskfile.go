@@ -1,8 +1,8 @@
 // Package diskfile creates disk files, empty or with the content of a snapshot.
 //
 // It guarantees that volumes and the image cache together restore at most MaxTransfers snapshots at a time, apart from
-// the spare slots of accounts that take turns, and that no file is made in the disk's reserve. It needs the qemu tools.
-// It may not know what a file is used for.
+// the spare slots of the per-account fair queue, and that no file is made in the disk's reserve. It needs the qemu
+// tools. It may not know what a file is used for.
 package diskfile
 
 import (
