@@ -8,7 +8,7 @@
 //   - A handler is only called if the signature of the request is valid, the parameters conform to the model (names,
 //     types, enumerations and limits), and the principal has permission. A dry run performs everything except the
 //     commit. So it returns the error that the request itself would return, and changes nothing.
-//   - A request is decoded once. Authorization and the audit get its values from the decoder, never from the form.
+//   - A request is decoded once. Authorization and the audit log get its values from the decoder, never from the form.
 //   - Errors have the codes, HTTP statuses and XML form of EC2. After a panic the server returns InternalError and
 //     continues to run.
 //   - The size, depth and number of parameters are limited, and the limits are checked before memory is allocated.

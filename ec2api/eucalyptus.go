@@ -25,7 +25,7 @@ var (
 )
 
 // translate replaces the spellings of Eucalyptus's clients by EC2's. It runs before the request is decoded, so
-// policies, the audit and the handler all see the same request.
+// policies, the audit log and the handler all see the same request.
 func (s *Server) translate(ctx context.Context, c *Call) (err error) {
 	var aliases image.Aliases
 	euca2ools := strings.HasPrefix(c.UserAgent, "euca2ools/")

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// recordSource returns the records that each finds in the store as a source for a listing. owners are those of the
+// recordSource wraps the iterator each as a source for a listing. owners are those of the
 // request, where "self" is the caller's account; nil means all. show returns the form of a record in responses, or
 // false to treat the record as absent.
 func recordSource[R, T any](

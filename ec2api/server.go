@@ -26,7 +26,7 @@ type Server struct {
 	anyInstance *model.Instance
 }
 
-// maxChanges is how many calls that may commit are in progress at once. More pile up only if the store is behind.
+// maxChanges limits concurrent mutating calls. They queue up only if the metadata store falls behind.
 const maxChanges = 512
 
 // New returns a Server.
