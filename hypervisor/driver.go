@@ -84,8 +84,8 @@ type Driver interface {
 	// the VM is resumed; the same holds for a VM that is restored with LateDisks.
 	Migrate(ctx context.Context, name string, w io.Writer) error
 
-	// Variables returns the store of a VM's UEFI variables, or nothing if there is none. The guest controls the bytes.
-	// Undefine removes the store.
+	// Variables returns a VM's UEFI variable store, or nothing if there is none. The guest controls the bytes.
+	// Undefine removes them.
 	Variables(ctx context.Context, name string) ([]byte, error)
 	// Hardware returns the hardware with which a VM was started, whatever the driver's settings are now.
 	Hardware(ctx context.Context, name string) (Hardware, error)
@@ -232,8 +232,8 @@ type VM struct {
 	UUID   string
 	State  State
 	Reason Reason
-	// ByHost says that a VM with ReasonGuest did not go off by the guest's own wish: a program of the host pressed its
-	// power button, or asked its emulator to end.
+	// ByHost means that a shutdown with ReasonGuest was initiated on the host: a process there pressed the VM's power
+	// button, or asked its emulator to exit.
 	ByHost bool
 }
 

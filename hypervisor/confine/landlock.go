@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Rights of Landlock's first version (Linux 5.13). What later versions added is refused by the seccomp filter.
+// Access flags of Landlock's first version (Linux 5.13). What later versions added is refused by the seccomp filter.
 const (
 	allRights  = unix.LANDLOCK_ACCESS_FS_MAKE_SYM<<1 - 1
 	mayRead    = unix.LANDLOCK_ACCESS_FS_READ_FILE

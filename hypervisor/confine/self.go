@@ -16,7 +16,7 @@ import (
 // firstUser begins a range of 2^24 user ids that neither distributions nor systemd give out.
 const firstUser = 0x7a000000
 
-// ToTCP confines the calling process for good. The process can then use its open descriptors, and TCP in its
+// ToTCP confines the calling process permanently. The process can then use its open descriptors, and TCP in its
 // network namespace. It has no capabilities, cannot name any file, and cannot start, signal or trace another process.
 // Root becomes a user that only this namespace has, or nobody where there is no such id, as in some containers. The
 // process may have that many descriptors and allocate that many more bytes, and is the first that the kernel kills

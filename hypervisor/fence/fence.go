@@ -1,5 +1,4 @@
-// Package fence makes the kernel stop processes when a lease ends, whatever has become of the program that held the
-// lease.
+// Package fence makes the kernel stop processes when a lease expires, even if the lease holder has crashed or hangs.
 //
 // A small process, the keeper, has a pipe for each guarded process. The pipe is set up so that the kernel sends SIGSTOP
 // to that process when it is closed (O_ASYNC and F_SETSIG in fcntl(2)). The keeper also has a timer of the kernel,
@@ -11,11 +10,11 @@
 //     starved.
 //   - Only a keeper resumes a stopped process, so no process is resumed after the deadline.
 //   - A server that restarts before the deadline finds its keeper, and the processes notice nothing.
-//   - Deadlines are on CLOCK_BOOTTIME, which cannot be set and goes on while the host sleeps.
+//   - Deadlines are on CLOCK_BOOTTIME, which cannot be set and advances while the host is suspended.
 //
 // # Dependencies
 //
-// The package knows no VMs and no store. It needs Linux, and the right to signal the processes.
+// The package knows no VMs and no store. It needs Linux, and permission to signal the processes.
 package fence
 
 import (

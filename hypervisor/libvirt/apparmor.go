@@ -15,7 +15,8 @@ import (
 
 // Under AppArmor an emulator may open only what the daemon has found in the description of its VM. The daemon
 // overlooks the sockets of NBD servers and the memory file, and forbids its own block commits. The driver adds those
-// rights to the profile of the VM that needs them. The migration socket and screenshots need no rule: see emulatorDir.
+// permissions to the profile of the VM that needs them. The migration socket and screenshots need no rule: see
+// emulatorDir.
 
 // hasAppArmor reports whether the daemon confines emulators by AppArmor.
 func hasAppArmor(caps *lx.Caps) bool {

@@ -155,7 +155,7 @@ func (c *connection) cut() {
 	}
 }
 
-// close closes the connection for good, and waits until the library has ended its work on it.
+// close closes the connection permanently, and waits until the library has ended its work on it.
 func (c *connection) close() {
 	c.cut()
 	c.mu.Lock()

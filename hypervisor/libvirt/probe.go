@@ -131,7 +131,7 @@ func (h *host) chooseAccel(asked hypervisor.Accel, kvm, tcg bool) error {
 }
 
 // tracksWrites reports whether a migration notices every write of a running guest. Without KVM, QEMU before 9.0 misses
-// those to pages that the guest has used a moment ago, and the guest goes on with damaged memory (qemu-devel, March
+// those to pages that the guest has used a moment ago, and the guest continues with corrupt memory (qemu-devel, March
 // 2024: "physmem: Fix migration dirty bitmap coherency with TCG memory access").
 func (h *host) tracksWrites() bool { return h.accel == hypervisor.AccelKVM || h.qemu >= 9_000_000 }
 

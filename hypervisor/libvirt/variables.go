@@ -16,14 +16,14 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// The store of a VM's UEFI variables is a raw file that only the firmware in the guest interprets. It has the daemon's
+// A VM's UEFI variable store is a raw file that only the firmware in the guest interprets. It has the daemon's
 // default path, so the daemon lets the emulator use the file, and removes it with the VM.
 
 func variablesPath(name string) string {
 	return filepath.Join("/var/lib/libvirt/qemu/nvram", name+"_VARS.fd")
 }
 
-// Variables returns the store of a VM's UEFI variables; see hypervisor.Driver.
+// Variables returns a VM's UEFI variable store; see hypervisor.Driver.
 func (d *Driver) Variables(ctx context.Context, name string) ([]byte, error) {
 	if _, err := d.Get(ctx, name); err != nil {
 		return nil, err

@@ -53,7 +53,7 @@ func (b *build) disk(ctx context.Context, path string, root *tree, kernel, initr
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// bootSector returns the boot sector: the program of syslinux, which starts the active partition, and the partition
+// bootSector returns the boot sector: syslinux's boot code, which starts the active partition, and the partition
 // table.
 func (b *build) bootSector() ([]byte, error) {
 	p, err := b.find("usr/lib/syslinux/mbr/mbr.bin")
