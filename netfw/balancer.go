@@ -124,7 +124,8 @@ func (h *Host) InBalancer(networkID, id string, f func() error) error {
 	return h.withBalancer(networkID, id, func(_ *network, g *balancerGuest) error { return g.ns.Do(f) })
 }
 
-// KillProxies kills the unprivileged processes in the namespace of a balancer, as the removal of the balancer does.
+// KillProxies kills the unprivileged processes in the namespace of a load balancer, as the removal of the balancer
+// does.
 func (h *Host) KillProxies(networkID, id string) error {
 	return h.withBalancer(networkID, id, func(_ *network, g *balancerGuest) error { return g.ns.KillUnprivileged() })
 }

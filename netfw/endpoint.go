@@ -169,7 +169,7 @@ func (n *network) addEndpointClient(accepted *guestConn) *endpointConn {
 }
 
 // cutEndpointClients resets the connections whose origin has changed, or all if the view is nil. Such a
-// connection would go on under a public address that may be another tenant's by now.
+// connection would continue under a public address that may be another tenant's by now.
 func (n *network) cutEndpointClients(v *view) {
 	all := &n.endpointClients
 	all.mu.Lock()

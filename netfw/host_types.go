@@ -89,24 +89,25 @@ type Delta struct {
 	Routes map[string]RouteTable
 }
 
-// Listener is a port of a balancer's interface whose connections the kernel passes to targets, with the address of the
-// client. Targets have IPv4 addresses of the network, on any host. Their replies return through the balancer, whatever
-// their routes say.
+// Listener is a port of a load balancer's interface whose connections the kernel passes to targets, with the address of
+// the client. Targets have IPv4 addresses of the network, on any host. Their replies return through the balancer,
+// whatever their routes say.
 type Listener struct {
 	Interface      string
 	Protocol, Port int              // TCP or UDP
 	Targets        []netip.AddrPort // get the new connections; without any, those are dropped
-	BySource       bool             // the client's address chooses the target; otherwise the targets take turns
-	// Weights has a positive number for each of Targets. If it is set, a target is drawn, and takes no turns.
+	BySource       bool             // the client's address chooses the target; otherwise round-robin
+	// Weights has a positive weight for each of Targets. If set, selection is weighted random instead of round-robin.
 	Weights []int
-	// Keep says of further targets whether their connections go on, and KeepOthers says so for all the rest.
+	// Keep says, for targets that are not in Targets, whether their existing connections stay open. KeepOthers is the
+	// default for targets that Keep does not list.
 	Keep       map[netip.AddrPort]bool
 	KeepOthers bool
 	// IdleSeconds is the time without a packet after which Host.Balanced ends a TCP connection. 0 means never.
 	IdleSeconds int
 }
 
-// Balanced counts what the listeners of a balancer have forwarded.
+// Balanced counts what the listeners of a load balancer have forwarded.
 type Balanced struct {
 	nft.Balanced
 	Active int // tracked connections that are not closed

@@ -76,7 +76,7 @@ func (h *Host) announce() error {
 	} else if err != nil {
 		h.log.Warn("public addresses are not announced", "err", err)
 	}
-	// No other host can take the addresses, so the kernel may reply too, and goes on while the process is down.
+	// No other host can take over the addresses, so the kernel may reply too, even while the process is down.
 	maps.DeleteFunc(public, func(a netip.Addr, _ int) bool { return !inPool(a) })
 	return link.EnsureProxies(public, func(a netip.Addr) bool { return inPool(a) && h.inherited[a] == "" })
 }

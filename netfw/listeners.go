@@ -162,8 +162,8 @@ func (n *network) endBalancedFlows() error {
 	return err
 }
 
-// Balanced returns the counters of the balancers of an applied network, by Interface.Balancer. It reads all tracked
-// connections of the network, and on the way ends those that have been idle for too long.
+// Balanced returns the counters of the load balancers of an applied network, by Interface.Balancer. It reads all
+// tracked connections of the network, and on the way ends those that have been idle for too long.
 func (h *Host) Balanced(networkID string) (map[string]Balanced, error) {
 	n, err := h.network(networkID, false)
 	if err != nil {

@@ -1,8 +1,8 @@
 // Package constraint holds the checks that both the API and the hosts make on settings that a tenant chooses.
 //
 // It guarantees that the two agree: core/ec2/network refuses a request by the same function by which netfw would refuse
-// the resulting state. It needs only the standard library, and knows nothing of the kernel, the store or AWS's error
-// codes.
+// the resulting state. It needs only the standard library, and knows nothing of the kernel, the metadata store or AWS's
+// error codes.
 package constraint
 
 import (

@@ -3,7 +3,7 @@
 //
 // # What it guarantees
 //
-//   - A way is opened only for the uplinks of one prefix, by the program's own means, and only if the program has rules
+//   - Traffic is allowed only for the uplinks of one prefix, with each firewall's own tools, and only if it has rules
 //     in the namespace of the process.
 //   - Opening can be repeated, and Remove undoes it.
 //   - Problems are found by sending packets, not by reading rules.
@@ -59,7 +59,7 @@ type Port struct {
 
 // Firewalls stands for the firewalls of the host, as the server with one prefix sees them.
 type Firewalls struct {
-	// Prefix is the beginning of the server's names. Those of its uplinks go on with the letter u.
+	// Prefix starts all of the server's interface names. In uplink names it is followed by the letter u.
 	Prefix string
 	// Ports are the ports of the host that guests may reach.
 	Ports []Port
@@ -122,7 +122,7 @@ func Describe(blocked []link.Way) string {
 	return "a firewall of the host does not forward " + strings.Join(ways, ", ")
 }
 
-// Cure says how an operator lets the packets pass for good, beside the active programs.
+// Cure returns instructions for the operator to allow guest traffic permanently, given the active firewalls.
 func (f Firewalls) Cure(mode Mode, active []Program) string {
 	byHand := fmt.Sprintf(`add iifname "%[1]su*" accept and oifname "%[1]su*" accept to each forward chain of your `+
 		`own that drops packets, as in /etc/nftables.conf`, f.Prefix)

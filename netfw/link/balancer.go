@@ -13,17 +13,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BalancerSlots is the number of hosts that a balancer can send to.
+// BalancerSlots is the number of hosts that a load balancer can send to.
 const BalancerSlots = 1 << 12
 
-// BalancerMAC returns the destination MAC of the frames that the balancer with an IPv4 address sends to targets on
+// BalancerMAC returns the destination MAC of the frames that the load balancer with an IPv4 address sends to targets on
 // another host. The overlay has one host for each MAC, so slot must differ between hosts. Like NextHopMAC, it is a
 // multicast address.
 func BalancerMAC(a netip.Addr, slot int) [6]byte {
 	return [6]byte(append([]byte{byte(slot>>8)<<4 | 0x0f, byte(slot)}, a.AsSlice()...))
 }
 
-// ProxyInterface is an interface in the namespace of a balancer.
+// ProxyInterface is an interface in the namespace of a load balancer.
 type ProxyInterface struct {
 	Link         string
 	MAC          net.HardwareAddr

@@ -189,7 +189,8 @@ func encodeNAT(to netip.AddrPort) func(*netlink.AttributeEncoder) error {
 var ErrNotEstablished = errors.New("no such established connection")
 
 // TranslatedSource returns the source that the packets of a TCP connection over IPv4 leave with. It returns
-// ErrNotEstablished also if dst began the connection, if dst is translated, or if the connection passes a balancer.
+// ErrNotEstablished also if dst began the connection, if dst is translated, or if the connection passes a load
+// balancer.
 func (t *FlowTable) TranslatedSource(src, dst netip.AddrPort) (netip.AddrPort, error) {
 	attrs, err := t.request(ctGet, 0, src, dst, netlink.NewAttributeEncoder())
 	c, _ := parseConnection(attrs)

@@ -20,7 +20,7 @@ import (
 // the way of a packet.
 type Balancer struct {
 	Addr netip.Addr
-	// Return is the mark of the next hop to the balancer's host. If it is not 0, that is another host, and the
+	// Return is the mark of the next hop to the load balancer's host. If it is not 0, that is another host, and the
 	// following fields are empty.
 	Return uint32
 
@@ -36,8 +36,8 @@ type Balancer struct {
 type Listener struct {
 	Protocol, Port int // TCP or UDP
 	Targets        []netip.AddrPort
-	BySource       bool // the client's address decides; otherwise the targets take turns
-	// Weights has a positive number for each of Targets. If it is set, a target is drawn, and takes no turns.
+	BySource       bool // the client's address decides; otherwise round-robin
+	// Weights has a positive weight for each of Targets. If set, selection is weighted random instead of round-robin.
 	Weights []int
 }
 
@@ -280,7 +280,7 @@ func (l Listener) compile() (rules []rule) {
 	return append(rules, drops("all else"))
 }
 
-// Balanced returns the counters of the balancers on this host, by Balancer.Addr.
+// Balanced returns the counters of the load balancers on this host, by Balancer.Addr.
 func (t *Table) Balanced() (map[netip.Addr]Balanced, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -311,9 +311,9 @@ func (t *Table) Balanced() (map[netip.Addr]Balanced, error) {
 	return all, nil
 }
 
-// ApplyProxy gives the table the rules for the namespace of a balancer's proxy, which may begin connections only to the
-// blocks of its network, and not to the resolver there. The rules track no connections: a process without raw sockets
-// cannot begin a connection other than by a SYN.
+// ApplyProxy gives the table the rules for the namespace of a load balancer's proxy, which may begin connections only
+// to the blocks of its network, and not to the resolver there. The rules track no connections: a process without raw
+// sockets cannot begin a connection other than by a SYN.
 func (t *Table) ApplyProxy(blocks []netip.Prefix, resolver netip.Addr) error {
 	const syn, ack = 0x02, 0x10
 	begin := []rule{drops("to the resolver "+resolver.String(), within(netip.PrefixFrom(resolver, 32), false))}

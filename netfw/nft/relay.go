@@ -6,7 +6,7 @@ import "github.com/google/nftables/expr"
 
 func (o Outside) hasRelays() bool { return o.Cluster != nil && o.Cluster.RelayGateways.IsValid() }
 
-// inTransit matches, before routing, the packets that come from another host and go on to another host.
+// inTransit matches, before routing, the packets that this host relays between two other hosts.
 func (o Outside) inTransit() match {
 	return append(iif(o.Hosts), &expr.Fib{Register: reg, FlagDADDR: true, ResultOIFNAME: true}, equal(ifname(o.Hosts)))
 }

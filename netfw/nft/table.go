@@ -369,7 +369,7 @@ type plan struct {
 	changes []change
 	stale   *desiredObjects
 	added   map[string]bool // new groups
-	// fallbacks holds, by the key of a unit, the change that takes the unit's rights away.
+	// fallbacks holds, by unit key, the change that makes the unit fail closed.
 	fallbacks map[string]func() change
 
 	keptGroups, keptTaps int // numbers of applied groups and taps that are still wanted

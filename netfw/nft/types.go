@@ -131,7 +131,7 @@ type Flow struct {
 	Packets, Bytes uint64
 }
 
-// Balanced counts what an interface of a balancer has forwarded in both directions since it came to the host.
+// Balanced counts what an interface of a load balancer has forwarded in both directions since it came to the host.
 type Balanced struct{ Flows, Packets, Bytes uint64 }
 
 // NATCounters counts what a NAT gateway has done. Bytes include the headers of IP.

@@ -3,7 +3,7 @@
 //
 // A packet that is sent to the tunnel's device reaches the host with its destination address encrypted, or not at all.
 // A packet that comes out of the device was sent by the holder of the key of its source address. The device outlives
-// the process. The kernel's device goes on working then; the other kind drops all packets.
+// the process. The kernel's device keeps working then; the other kind drops all packets.
 //
 // The package needs CAP_NET_ADMIN, and wireguard or tun in the kernel. It knows nothing of networks and guests.
 package tunnel
