@@ -13,15 +13,26 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/hosting"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/recyclebin"
+	"github.com/aureole-cloud/aureole/core/ec2/compute/snapshot"
+	"github.com/aureole-cloud/aureole/core/ec2/connect"
+	"github.com/aureole-cloud/aureole/core/ec2/ec2policy"
+	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/identity/region"
 	"github.com/aureole-cloud/aureole/core/resource/closure"
 	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/s3/object"
+	"github.com/aureole-cloud/aureole/core/services/alarm"
+	"github.com/aureole-cloud/aureole/core/services/audit"
+	"github.com/aureole-cloud/aureole/core/services/autoscaling"
+	"github.com/aureole-cloud/aureole/core/services/balancer"
 	"github.com/aureole-cloud/aureole/core/services/hostedzone"
 	"github.com/aureole-cloud/aureole/core/services/loggroup"
+	"github.com/aureole-cloud/aureole/core/services/metric"
 	"github.com/aureole-cloud/aureole/core/services/queue"
 	"github.com/aureole-cloud/aureole/core/services/topic"
+	"github.com/aureole-cloud/aureole/core/services/usage"
 )
 
 // Service is all that the server must know about a service: its rows, and how to make its front end.
@@ -33,33 +44,47 @@ type Service struct {
 	Hooks func(Environment) closure.Hooks
 }
 
-// Environment is what the server offers to a service.
+// Environment holds the dependencies that the server provides to a front end.
 type Environment struct {
 	awshttp.Config
-	Tables  table.Store
-	KMS     *kms.Service
-	Images  *image.Service
-	Buckets *object.BucketService
-	Regions *region.Service
-	Egress  egress.Guard    // for every connection to an address that a tenant chooses
-	Router  *awshttp.Router // for calls of other services, which exist once requests are served
-	Tagged  []table.Tagged  // of all services
-	// Domains and WebsiteDomains are those under which buckets and their websites have host names.
-	Domains, WebsiteDomains []string
-	// PublicURL is the endpoint for clients, and GuestURL that for guests.
-	PublicURL, GuestURL string
-	Instances           *compute.Service
-	Hosting             *hosting.Service
-	// IdentifyGuest returns the instance that a connection comes from, if a signed identity document is that
-	// instance's. Otherwise the results are empty.
-	IdentifyGuest func(ctx context.Context, from net.Addr, document, signature []byte) (account, id string, _ error)
-	Pauses        *controller.Pauses // the background work that is paused or suspended
+	Tables table.Store
+	Egress egress.Guard       // must check every connection to an address that a tenant chooses
+	Router *awshttp.Router    // calls other services; it is complete once requests are served
+	Tagged []table.Tagged     // the taggable resource types of all services
+	Pauses *controller.Pauses // the background work that is paused or suspended
 	// Background runs a job from the time when the router has all services until the server closes.
 	Background func(name string, run func(context.Context, *slog.Logger, *controller.Metrics))
 
-	// The server opens these before any front end, because S3, EC2 and the DNS resolvers use them too.
-	Queues    *queue.Service
-	Topics    *topic.Service
-	LogGroups *loggroup.Service
-	Zones     *hostedzone.Service
+	// Domains and WebsiteDomains are the DNS suffixes of virtual-hosted buckets and of their websites.
+	Domains, WebsiteDomains []string
+	// PublicURL is the endpoint for clients, and GuestURL the endpoint for guests.
+	PublicURL, GuestURL string
+	// ConsoleURL returns the console's URL for a request with the given Host header, or "" if there is no console.
+	ConsoleURL func(host string) string
+	// IdentifyGuest returns the instance that a connection comes from, if a signed identity document is that
+	// instance's. Otherwise the results are empty.
+	IdentifyGuest func(ctx context.Context, from net.Addr, document, signature []byte) (account, id string, _ error)
+
+	// The core services depend on each other, so the server opens them before any front end.
+	Alarms          *alarm.Service
+	AuditLog        *audit.Search
+	AutoScaling     *autoscaling.Service
+	Buckets         *object.BucketService
+	EC2Authorizer   *ec2policy.Authorizer
+	Hosting         *hosting.Service
+	Images          *image.Service
+	InstanceConnect *connect.Service
+	Instances       *compute.Service
+	KMS             *kms.Service
+	LoadBalancers   *balancer.Service
+	LogGroups       *loggroup.Service
+	Metrics         *metric.Store
+	Network         *network.Service
+	Queues          *queue.Service
+	RecycleBin      *recyclebin.Service
+	Regions         *region.Service
+	Snapshots       *snapshot.Service
+	Topics          *topic.Service
+	Usage           *usage.Service
+	Zones           *hostedzone.Service
 }

@@ -89,6 +89,9 @@ func (r *Router) Add(s Service, err error) error {
 	return err
 }
 
+// Service returns the service that was added first with a SigV4 signing name, or nil if there is none.
+func (r *Router) Service(signingName string) Service { return r.bySigningName[signingName] }
+
 const noQuorum = "This server cannot reach a majority of its cluster. Try again, or try another server."
 
 // Handle is the handler of the listener.

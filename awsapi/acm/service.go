@@ -8,6 +8,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/acm/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
@@ -18,9 +19,12 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
-// New returns the front end of ACM.
-func New(cfg awshttp.Config, s *balancer.Service) (awshttp.Service, error) {
-	return awsjson.New(cfg, awsjson.API{
+// Service returns Certificate Manager. Its rows are declared with the load balancers.
+func Service() awsapi.Service { return awsapi.Service{Open: open} }
+
+func open(env awsapi.Environment) (awshttp.Service, error) {
+	s := env.LoadBalancers
+	return awsjson.New(env.Config, awsjson.API{
 		Model: model.Service(), Tagging: awshttp.Tagging{Service: "acm", Action: tagAction},
 		Actions: map[string]awsjson.Action{
 			"ImportCertificate":         do(s.Update, findImported, importCertificate),

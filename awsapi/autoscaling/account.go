@@ -13,12 +13,14 @@ import (
 func describeAccountLimits(
 	ctx context.Context, c *call, _ *model.DescribeAccountLimitsRequest,
 ) (*model.DescribeAccountLimitsAnswer, error) {
-	groups, err := c.Quotas.Used(ctx, c.Account(), autoscaling.GroupQuota)
+	groups, err := c.Tables.Quotas.Used(ctx, c.Account(), autoscaling.GroupQuota)
 	if err != nil {
 		return nil, err
 	}
-	configurations, err := c.Quotas.Used(ctx, c.Account(), autoscaling.ConfigurationQuota)
-	limit := func(name quota.Name) *int { return new(int(min(c.Quotas.Limit(c.Account(), name), math.MaxInt32))) }
+	configurations, err := c.Tables.Quotas.Used(ctx, c.Account(), autoscaling.ConfigurationQuota)
+	limit := func(name quota.Name) *int {
+		return new(int(min(c.Tables.Quotas.Limit(c.Account(), name), math.MaxInt32)))
+	}
 	return &model.DescribeAccountLimitsAnswer{
 		MaxNumberOfAutoScalingGroups:    limit(autoscaling.GroupQuota),
 		MaxNumberOfLaunchConfigurations: limit(autoscaling.ConfigurationQuota),

@@ -24,11 +24,11 @@ func (c *call) caller() ec2policy.Caller {
 }
 
 func (c *call) groupARN(g autoscaling.Ref) string {
-	return c.Groups.ARN(g.Account, "autoScalingGroup", g.ID, "autoScalingGroupName/"+g.Name)
+	return c.AutoScaling.ARN(g.Account, "autoScalingGroup", g.ID, "autoScalingGroupName/"+g.Name)
 }
 
 func (c *call) configurationARN(id, name string) string {
-	return c.Groups.ARN(c.Account(), "launchConfiguration", id, "launchConfigurationName/"+name)
+	return c.AutoScaling.ARN(c.Account(), "launchConfiguration", id, "launchConfigurationName/"+name)
 }
 
 // onAccount is for the actions that only read, for which policies have no resource.
@@ -39,7 +39,7 @@ func onAccount[In any](_ context.Context, c *call, _ In) (*call, error) {
 
 func onConfiguration[In any](ctx context.Context, c *call, in In) (*call, error) {
 	name := awshttp.Text(in, "LaunchConfigurationName")
-	found, err := c.Groups.Configuration(ctx, c.Account(), name)
+	found, err := c.AutoScaling.Configuration(ctx, c.Account(), name)
 	if err := ec2policy.StoreFailure(err); err != nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func onConfiguration[In any](ctx context.Context, c *call, in In) (*call, error)
 func onGroup[In any](ctx context.Context, c *call, in In) (_ *call, err error) {
 	name, instance := awshttp.Text(in, "AutoScalingGroupName"), awshttp.Text(in, "InstanceId")
 	if name == "" && instance != "" {
-		if name, err = c.Groups.GroupOf(ctx, c.Account(), instance); err != nil {
+		if name, err = c.AutoScaling.GroupOf(ctx, c.Account(), instance); err != nil {
 			return nil, err
 		}
 	} else if name == "" {
@@ -70,7 +70,7 @@ func onGroup[In any](ctx context.Context, c *call, in In) (_ *call, err error) {
 func onNewConfiguration(ctx context.Context, c *call, in *model.CreateLaunchConfigurationType) (*call, error) {
 	var refusal error
 	if in.InstanceId != nil {
-		if c.original, refusal = c.Groups.Original(ctx, c.caller(), *in.InstanceId); refusal == nil {
+		if c.original, refusal = c.AutoScaling.Original(ctx, c.caller(), *in.InstanceId); refusal == nil {
 			c.inherited = inherit(in, c.original)
 		}
 	}
@@ -82,7 +82,7 @@ func onNewGroup(ctx context.Context, c *call, in *model.CreateAutoScalingGroupTy
 	var refusal error
 	if in.InstanceId != nil {
 		c.inherited = launch.Parameters{"LaunchConfigurationName": *in.AutoScalingGroupName}
-		c.original, refusal = c.Groups.Original(ctx, c.caller(), *in.InstanceId)
+		c.original, refusal = c.AutoScaling.Original(ctx, c.caller(), *in.InstanceId)
 		if refusal == nil && len(in.AvailabilityZones)+len(in.AvailabilityZoneIds) == 0 {
 			fill(c.inherited, "VPCZoneIdentifier", &in.VPCZoneIdentifier, c.original.Subnet)
 		}

@@ -55,9 +55,9 @@ func (c *call) changeBalancers(ctx context.Context, names, arns []string,
 		return err
 	}
 	if strings.HasPrefix(c.Action, "Attach") {
-		return c.Groups.Attach(ctx, c.group, c.balancers())
+		return c.AutoScaling.Attach(ctx, c.group, c.balancers())
 	}
-	return c.Groups.Detach(ctx, c.group, c.balancers())
+	return c.AutoScaling.Detach(ctx, c.group, c.balancers())
 }
 
 func attachLoadBalancers(
@@ -103,7 +103,7 @@ func attachments[T any](ctx context.Context, c *call, kind string,
 		g, err := c.find(ctx, c.Input().Get("AutoScalingGroupName"))
 		for n := 0; err == nil && n < len(g.Balancers); n++ {
 			if a := g.Balancers[n]; kind == "" || kind == trafficType(a.Name) {
-				a.State, err = c.Groups.AttachmentState(ctx, g, a)
+				a.State, err = c.AutoScaling.AttachmentState(ctx, g, a)
 				p.add(encode(&a.Name, &a.State), a.Name)
 			}
 		}

@@ -42,7 +42,7 @@ func createLaunchConfiguration(ctx context.Context, c *call, in *model.CreateLau
 	if err != nil {
 		return nil, err
 	}
-	return nil, c.Groups.CreateConfiguration(ctx, c.caller(), *l)
+	return nil, c.AutoScaling.CreateConfiguration(ctx, c.caller(), *l)
 }
 
 func decodeConfiguration(
@@ -101,7 +101,7 @@ func (c *call) configurationOfGroup(in *model.CreateAutoScalingGroupType) (*auto
 }
 
 func deleteLaunchConfiguration(ctx context.Context, c *call, in *model.LaunchConfigurationNameType) (*none, error) {
-	return nil, c.Groups.DeleteConfiguration(ctx, c.Account(), *in.LaunchConfigurationName)
+	return nil, c.AutoScaling.DeleteConfiguration(ctx, c.Account(), *in.LaunchConfigurationName)
 }
 
 func describeLaunchConfigurations(
@@ -110,7 +110,7 @@ func describeLaunchConfigurations(
 	var damaged error
 	items, next, err := paged(c, in.NextToken, in.MaxRecords, func(p *page[model.LaunchConfiguration]) error {
 		selection := autoscaling.Selection{Account: c.Account(), Names: in.LaunchConfigurationNames, From: p.After}
-		return c.Groups.EachConfiguration(ctx, selection, func(l *autoscaling.LaunchConfiguration) bool {
+		return c.AutoScaling.EachConfiguration(ctx, selection, func(l *autoscaling.LaunchConfiguration) bool {
 			out := model.LaunchConfiguration{
 				LaunchConfigurationARN: new(c.configurationARN(l.ID, l.Name)), CreatedTime: &l.Created,
 				KernelId: new(""), RamdiskId: new(""), ClassicLinkVPCSecurityGroups: []string{},

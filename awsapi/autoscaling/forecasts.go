@@ -103,7 +103,7 @@ func getPredictiveScalingForecast(
 			asked = append(asked, hour)
 		}
 	}
-	all, err := c.Groups.Forecasts(ctx, g.Account, g.Policies[n].Prediction, asked)
+	all, err := c.AutoScaling.Forecasts(ctx, g.Account, g.Policies[n].Prediction, asked)
 	if err != nil {
 		return nil, err
 	}

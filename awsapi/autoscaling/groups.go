@@ -130,7 +130,7 @@ func createAutoScalingGroup(ctx context.Context, c *call, in *model.CreateAutoSc
 	if err := cmp.Or(err, checkBalancers(in.LoadBalancerNames, in.TargetGroupARNs, in.TrafficSources)); err != nil {
 		return nil, err
 	}
-	return nil, c.Groups.Create(ctx, c.caller(), autoscaling.Creation{
+	return nil, c.AutoScaling.Create(ctx, c.caller(), autoscaling.Creation{
 		Update: u, Name: c.group.Name, Tags: opt.Map(in.Tags, decodeTag), Balancers: c.balancers(),
 		Hooks: opt.Map(in.LifecycleHookSpecificationList, decodeHook), Configuration: configuration,
 	})
@@ -141,23 +141,23 @@ func updateAutoScalingGroup(ctx context.Context, c *call, in *model.UpdateAutoSc
 	if err != nil {
 		return nil, err
 	}
-	return nil, c.Groups.Update(ctx, c.caller(), c.group, u)
+	return nil, c.AutoScaling.Update(ctx, c.caller(), c.group, u)
 }
 
 func deleteAutoScalingGroup(ctx context.Context, c *call, in *model.DeleteAutoScalingGroupType) (*none, error) {
-	return nil, c.Groups.Delete(ctx, c.group, opt.Value(in.ForceDelete))
+	return nil, c.AutoScaling.Delete(ctx, c.group, opt.Value(in.ForceDelete))
 }
 
 func setDesiredCapacity(ctx context.Context, c *call, in *model.SetDesiredCapacityType) (*none, error) {
-	return nil, c.Groups.SetDesired(ctx, c.group, *in.DesiredCapacity, opt.Value(in.HonorCooldown))
+	return nil, c.AutoScaling.SetDesired(ctx, c.group, *in.DesiredCapacity, opt.Value(in.HonorCooldown))
 }
 
 func suspendProcesses(ctx context.Context, c *call, in *model.ScalingProcessQuery) (*none, error) {
-	return nil, c.Groups.Suspend(ctx, c.group, in.ScalingProcesses, true)
+	return nil, c.AutoScaling.Suspend(ctx, c.group, in.ScalingProcesses, true)
 }
 
 func resumeProcesses(ctx context.Context, c *call, in *model.ScalingProcessQuery) (*none, error) {
-	return nil, c.Groups.Suspend(ctx, c.group, in.ScalingProcesses, false)
+	return nil, c.AutoScaling.Suspend(ctx, c.group, in.ScalingProcesses, false)
 }
 
 const granularity = "1Minute"
@@ -166,11 +166,11 @@ func enableMetricsCollection(ctx context.Context, c *call, in *model.EnableMetri
 	if *in.Granularity != granularity {
 		return nil, autoscaling.Invalid("Valid metrics granularity type is: [%s].", granularity)
 	}
-	return nil, c.Groups.EnableMetrics(ctx, c.group, in.Metrics, true)
+	return nil, c.AutoScaling.EnableMetrics(ctx, c.group, in.Metrics, true)
 }
 
 func disableMetricsCollection(ctx context.Context, c *call, in *model.DisableMetricsCollectionQuery) (*none, error) {
-	return nil, c.Groups.EnableMetrics(ctx, c.group, in.Metrics, false)
+	return nil, c.AutoScaling.EnableMetrics(ctx, c.group, in.Metrics, false)
 }
 
 func describeAutoScalingGroups(
@@ -257,7 +257,7 @@ func describeScalingActivities(
 ) (*model.ActivitiesType, error) {
 	items, next, err := paged(c, in.NextToken, cmp.Or(in.MaxRecords, new(maxRecords)),
 		func(p *page[model.Activity]) error {
-			return c.Groups.EachActivity(ctx, c.Account(), opt.Value(in.AutoScalingGroupName), p.After,
+			return c.AutoScaling.EachActivity(ctx, c.Account(), opt.Value(in.AutoScalingGroupName), p.After,
 				func(position string, a *autoscaling.Activity) bool {
 					return !selects(in.ActivityIds, a.ID) || p.add(c.encodeActivity(a), position)
 				})

@@ -21,13 +21,13 @@ func putLifecycleHook(
 	h := autoscaling.Hook{Name: *in.LifecycleHookName, Transition: opt.Value(in.LifecycleTransition),
 		Metadata: opt.Value(in.NotificationMetadata), Timeout: in.HeartbeatTimeout,
 		DefaultResult: opt.Value(in.DefaultResult), Target: in.NotificationTargetARN, Role: opt.Value(in.RoleARN)}
-	return &model.PutLifecycleHookAnswer{}, c.Groups.PutHook(ctx, c.caller(), c.group, h)
+	return &model.PutLifecycleHookAnswer{}, c.AutoScaling.PutHook(ctx, c.caller(), c.group, h)
 }
 
 func deleteLifecycleHook(
 	ctx context.Context, c *call, in *model.DeleteLifecycleHookType,
 ) (*model.DeleteLifecycleHookAnswer, error) {
-	return &model.DeleteLifecycleHookAnswer{}, c.Groups.DeleteHook(ctx, c.group, *in.LifecycleHookName)
+	return &model.DeleteLifecycleHookAnswer{}, c.AutoScaling.DeleteHook(ctx, c.group, *in.LifecycleHookName)
 }
 
 func describeLifecycleHooks(
@@ -58,7 +58,7 @@ func completeLifecycleAction(
 	ctx context.Context, c *call, in *model.CompleteLifecycleActionType,
 ) (*model.CompleteLifecycleActionAnswer, error) {
 	a := decodeAction(in.LifecycleHookName, in.InstanceId, in.LifecycleActionToken)
-	err := c.Groups.CompleteAction(ctx, c.group, a, *in.LifecycleActionResult)
+	err := c.AutoScaling.CompleteAction(ctx, c.group, a, *in.LifecycleActionResult)
 	return &model.CompleteLifecycleActionAnswer{}, err
 }
 
@@ -66,6 +66,6 @@ func recordLifecycleActionHeartbeat(
 	ctx context.Context, c *call, in *model.RecordLifecycleActionHeartbeatType,
 ) (*model.RecordLifecycleActionHeartbeatAnswer, error) {
 	a := decodeAction(in.LifecycleHookName, in.InstanceId, in.LifecycleActionToken)
-	err := c.Groups.Heartbeat(ctx, c.group, a)
+	err := c.AutoScaling.Heartbeat(ctx, c.group, a)
 	return &model.RecordLifecycleActionHeartbeatAnswer{}, err
 }

@@ -33,7 +33,7 @@ func describeAutoScalingInstances(
 	}
 	var groups []string
 	for _, id := range in.InstanceIds {
-		name, err := c.Groups.GroupOf(ctx, c.Account(), id)
+		name, err := c.AutoScaling.GroupOf(ctx, c.Account(), id)
 		if err != nil {
 			return nil, err
 		}
@@ -62,12 +62,12 @@ func describeAutoScalingInstances(
 }
 
 func attachInstances(ctx context.Context, c *call, in *model.AttachInstancesQuery) (*none, error) {
-	return nil, c.Groups.AttachInstances(ctx, c.caller(), c.group, in.InstanceIds)
+	return nil, c.AutoScaling.AttachInstances(ctx, c.caller(), c.group, in.InstanceIds)
 }
 
 func (c *call) remove(ctx context.Context, ids []string, to autoscaling.State, decrement bool) ([]model.Activity,
 	error) {
-	begun, err := c.Groups.Remove(ctx, c.group, ids, to, decrement)
+	begun, err := c.AutoScaling.Remove(ctx, c.group, ids, to, decrement)
 	return opt.Map(begun, c.encodeActivity), err
 }
 
@@ -84,7 +84,7 @@ func enterStandby(ctx context.Context, c *call, in *model.EnterStandbyQuery) (*m
 }
 
 func exitStandby(ctx context.Context, c *call, in *model.ExitStandbyQuery) (*model.ExitStandbyAnswer, error) {
-	begun, err := c.Groups.ExitStandby(ctx, c.group, in.InstanceIds)
+	begun, err := c.AutoScaling.ExitStandby(ctx, c.group, in.InstanceIds)
 	return &model.ExitStandbyAnswer{Activities: opt.Map(begun, c.encodeActivity)}, err
 }
 
@@ -107,7 +107,7 @@ func terminateInstanceInAutoScalingGroup(
 func setInstanceProtection(
 	ctx context.Context, c *call, in *model.SetInstanceProtectionQuery,
 ) (*model.SetInstanceProtectionAnswer, error) {
-	err := c.Groups.Protect(ctx, c.group, in.InstanceIds, *in.ProtectedFromScaleIn)
+	err := c.AutoScaling.Protect(ctx, c.group, in.InstanceIds, *in.ProtectedFromScaleIn)
 	return &model.SetInstanceProtectionAnswer{}, err
 }
 
@@ -117,5 +117,5 @@ func setInstanceHealth(ctx context.Context, c *call, in *model.SetInstanceHealth
 		return nil, autoscaling.Invalid("Valid instance health states are: [Healthy, Unhealthy].")
 	}
 	respectGrace := *cmp.Or(in.ShouldRespectGracePeriod, new(true))
-	return nil, c.Groups.SetHealth(ctx, c.group, *in.InstanceId, healthy, respectGrace)
+	return nil, c.AutoScaling.SetHealth(ctx, c.group, *in.InstanceId, healthy, respectGrace)
 }

@@ -11,13 +11,13 @@ func putNotificationConfiguration(
 	ctx context.Context, c *call, in *model.PutNotificationConfigurationType,
 ) (*none, error) {
 	n := autoscaling.Notification{Topic: *in.TopicARN, Types: in.NotificationTypes}
-	return nil, c.Groups.PutNotification(ctx, c.group, n)
+	return nil, c.AutoScaling.PutNotification(ctx, c.group, n)
 }
 
 func deleteNotificationConfiguration(
 	ctx context.Context, c *call, in *model.DeleteNotificationConfigurationType,
 ) (*none, error) {
-	return nil, c.Groups.DeleteNotification(ctx, c.group, *in.TopicARN)
+	return nil, c.AutoScaling.DeleteNotification(ctx, c.group, *in.TopicARN)
 }
 
 func describeNotificationConfigurations(

@@ -44,7 +44,7 @@ func (p *page[T]) add(item T, position ...string) bool {
 func (p *page[T]) eachGroup(ctx context.Context, c *call, names []string, f func(*autoscaling.Group)) error {
 	from, _, _ := strings.Cut(p.After, separator)
 	selection := autoscaling.Selection{Account: c.Account(), Names: names, From: from}
-	return c.Groups.EachGroup(ctx, selection, func(g *autoscaling.Group) bool {
+	return c.AutoScaling.EachGroup(ctx, selection, func(g *autoscaling.Group) bool {
 		f(g)
 		return p.Next == nil
 	})
@@ -63,5 +63,5 @@ func (p *page[T]) inGroup(ctx context.Context, c *call, name *string, f func(*au
 }
 
 func (c *call) find(ctx context.Context, name string) (*autoscaling.Group, error) {
-	return c.Groups.Group(ctx, autoscaling.Ref{Account: c.Account(), Name: name})
+	return c.AutoScaling.Group(ctx, autoscaling.Ref{Account: c.Account(), Name: name})
 }

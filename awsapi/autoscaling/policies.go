@@ -43,7 +43,7 @@ func putScalingPolicy(ctx context.Context, c *call, in *model.PutScalingPolicyTy
 			return nil, err
 		}
 	}
-	err = c.Groups.PutPolicy(ctx, c.group, &p)
+	err = c.AutoScaling.PutPolicy(ctx, c.group, &p)
 	return &model.PolicyARNType{PolicyARN: &p.ARN, Alarms: opt.Map(opt.Value(p.Tracking).Alarms, c.encodeAlarm)}, err
 }
 
@@ -129,7 +129,7 @@ func customQueries(in *model.CustomizedMetricSpecification) ([]metric.Query, err
 }
 
 func deletePolicy(ctx context.Context, c *call, in *model.DeletePolicyType) (*none, error) {
-	return nil, c.Groups.DeletePolicy(ctx, c.group, *in.PolicyName)
+	return nil, c.AutoScaling.DeletePolicy(ctx, c.group, *in.PolicyName)
 }
 
 func executePolicy(ctx context.Context, c *call, in *model.ExecutePolicyType) (*none, error) {
@@ -139,11 +139,11 @@ func executePolicy(ctx context.Context, c *call, in *model.ExecutePolicyType) (*
 	} else if in.MetricValue != nil {
 		breach = new(*in.MetricValue - *in.BreachThreshold)
 	}
-	return nil, c.Groups.Execute(ctx, c.group, *in.PolicyName, opt.Value(in.HonorCooldown), breach)
+	return nil, c.AutoScaling.Execute(ctx, c.group, *in.PolicyName, opt.Value(in.HonorCooldown), breach)
 }
 
 func describePolicies(ctx context.Context, c *call, in *model.DescribePoliciesType) (*model.PoliciesType, error) {
-	alarms, unread := c.Groups.AlarmsByPolicy(ctx, c.Account())
+	alarms, unread := c.AutoScaling.AlarmsByPolicy(ctx, c.Account())
 	items, next, err := paged(c, in.NextToken, in.MaxRecords, func(page *page[model.ScalingPolicy]) error {
 		return page.inGroup(ctx, c, in.AutoScalingGroupName, func(g *autoscaling.Group) {
 			for _, p := range g.Policies {

@@ -12,7 +12,7 @@ import (
 )
 
 func putWarmPool(ctx context.Context, c *call, in *model.PutWarmPoolType) (*model.PutWarmPoolAnswer, error) {
-	return &model.PutWarmPoolAnswer{}, c.Groups.PutPool(ctx, c.caller(), c.group, func(p *autoscaling.WarmPool) {
+	return &model.PutWarmPoolAnswer{}, c.AutoScaling.PutPool(ctx, c.caller(), c.group, func(p *autoscaling.WarmPool) {
 		assign(&p.Min, in.MinSize)
 		assign(&p.State, in.PoolState)
 		p.Reuse = cmp.Or(opt.Value(in.InstanceReusePolicy).ReuseOnScaleIn, p.Reuse)
@@ -21,7 +21,7 @@ func putWarmPool(ctx context.Context, c *call, in *model.PutWarmPoolType) (*mode
 }
 
 func deleteWarmPool(ctx context.Context, c *call, in *model.DeleteWarmPoolType) (*model.DeleteWarmPoolAnswer, error) {
-	return &model.DeleteWarmPoolAnswer{}, c.Groups.DeletePool(ctx, c.group, opt.Value(in.ForceDelete))
+	return &model.DeleteWarmPoolAnswer{}, c.AutoScaling.DeletePool(ctx, c.group, opt.Value(in.ForceDelete))
 }
 
 func describeWarmPool(

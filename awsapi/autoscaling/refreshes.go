@@ -13,7 +13,7 @@ import (
 func startInstanceRefresh(
 	ctx context.Context, c *call, in *model.StartInstanceRefreshType,
 ) (*model.StartInstanceRefreshAnswer, error) {
-	g, err := c.Groups.Group(ctx, c.group)
+	g, err := c.AutoScaling.Group(ctx, c.group)
 	if err != nil {
 		return nil, err
 	}
@@ -23,7 +23,7 @@ func startInstanceRefresh(
 		return nil, err
 	}
 	p := opt.Value(in.Preferences)
-	id, err := c.Groups.StartRefresh(ctx, c.caller(), c.group, desired, autoscaling.Preferences{
+	id, err := c.AutoScaling.StartRefresh(ctx, c.caller(), c.group, desired, autoscaling.Preferences{
 		MinHealthy:  opt.Or(p.MinHealthyPercentage, bounds.MinHealthy),
 		MaxHealthy:  opt.Or(p.MaxHealthyPercentage, bounds.MaxHealthy),
 		Checkpoints: p.CheckpointPercentages, CheckpointDelay: *cmp.Or(p.CheckpointDelay, new(3600)),
@@ -38,14 +38,14 @@ func startInstanceRefresh(
 func cancelInstanceRefresh(
 	ctx context.Context, c *call, in *model.CancelInstanceRefreshType,
 ) (*model.CancelInstanceRefreshAnswer, error) {
-	id, err := c.Groups.CancelRefresh(ctx, c.group, *cmp.Or(in.WaitForTransitioningInstances, new(true)))
+	id, err := c.AutoScaling.CancelRefresh(ctx, c.group, *cmp.Or(in.WaitForTransitioningInstances, new(true)))
 	return &model.CancelInstanceRefreshAnswer{InstanceRefreshId: &id}, err
 }
 
 func rollbackInstanceRefresh(
 	ctx context.Context, c *call, _ *model.RollbackInstanceRefreshType,
 ) (*model.RollbackInstanceRefreshAnswer, error) {
-	id, err := c.Groups.RollBackRefresh(ctx, c.group)
+	id, err := c.AutoScaling.RollBackRefresh(ctx, c.group)
 	return &model.RollbackInstanceRefreshAnswer{InstanceRefreshId: &id}, err
 }
 

@@ -15,7 +15,7 @@ import (
 const maxBatch = 50
 
 func (c *call) putSchedule(ctx context.Context, a model.ScheduledUpdateGroupActionRequest) error {
-	return c.Groups.PutSchedule(ctx, c.group, autoscaling.Schedule{
+	return c.AutoScaling.PutSchedule(ctx, c.group, autoscaling.Schedule{
 		Name: *a.ScheduledActionName, Next: opt.Value(a.StartTime), End: opt.Value(a.EndTime),
 		Recurrence: opt.Value(a.Recurrence), TimeZone: opt.Value(a.TimeZone),
 		Sizes: autoscaling.Sizes{Min: a.MinSize, Max: a.MaxSize, Desired: a.DesiredCapacity},
@@ -36,7 +36,7 @@ func putScheduledUpdateGroupAction(
 }
 
 func deleteScheduledAction(ctx context.Context, c *call, in *model.DeleteScheduledActionType) (*none, error) {
-	return nil, c.Groups.DeleteSchedule(ctx, c.group, *in.ScheduledActionName)
+	return nil, c.AutoScaling.DeleteSchedule(ctx, c.group, *in.ScheduledActionName)
 }
 
 type failedAction = model.FailedScheduledUpdateGroupActionRequest
@@ -73,7 +73,7 @@ func batchDeleteScheduledAction(
 	ctx context.Context, c *call, in *model.BatchDeleteScheduledActionType,
 ) (*model.BatchDeleteScheduledActionAnswer, error) {
 	failed, err := batch(in.ScheduledActionNames, func(name string) (string, error) {
-		return name, c.Groups.DeleteSchedule(ctx, c.group, name)
+		return name, c.AutoScaling.DeleteSchedule(ctx, c.group, name)
 	})
 	return &model.BatchDeleteScheduledActionAnswer{FailedScheduledActions: failed}, err
 }
@@ -100,7 +100,7 @@ func describeScheduledActions(
 }
 
 func (c *call) encodeSchedule(group string, a autoscaling.Schedule) model.ScheduledUpdateGroupAction {
-	arn := c.Groups.ARN(c.Account(), "scheduledUpdateGroupAction", a.ID,
+	arn := c.AutoScaling.ARN(c.Account(), "scheduledUpdateGroupAction", a.ID,
 		"autoScalingGroupName/"+group+":scheduledActionName/"+a.Name)
 	return model.ScheduledUpdateGroupAction{
 		AutoScalingGroupName: &group, ScheduledActionName: &a.Name, ScheduledActionARN: &arn,

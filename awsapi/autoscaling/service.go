@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/autoscaling/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/query"
@@ -21,26 +22,13 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
 	"github.com/aureole-cloud/aureole/core/ec2/compute/image"
 	"github.com/aureole-cloud/aureole/core/ec2/launch"
-	"github.com/aureole-cloud/aureole/core/ec2/network"
-	"github.com/aureole-cloud/aureole/core/resource/quota"
-	"github.com/aureole-cloud/aureole/core/services/alarm"
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
-
-// Config holds what the front end needs.
-type Config struct {
-	awshttp.Config
-	Groups  *autoscaling.Service
-	Alarms  *alarm.Service
-	Network *network.Service
-	Images  *image.Service
-	Quotas  *quota.Service
-}
 
 // call is one request.
 type call struct {
 	*queryserver.Request
-	*Config
+	*awsapi.Environment
 	// group is the group that the action is authorized on. Actions that only read have none.
 	group  autoscaling.Ref
 	tagged map[string]autoscaling.Ref // instead of group, for actions on tags
@@ -62,17 +50,21 @@ func do[In query.Decodable, Out queryserver.Result](
 	return awshttp.NewAction(find, perform)
 }
 
-// New returns the front end of Auto Scaling.
-func New(cfg Config) (*queryserver.Server, error) {
+// Service returns EC2 Auto Scaling.
+func Service() awsapi.Service {
+	return awsapi.Service{Declaration: autoscaling.Declaration(), Open: open}
+}
+
+func open(env awsapi.Environment) (awshttp.Service, error) {
 	table := sync.OnceValue(actions)
-	return queryserver.New(cfg.Config, queryserver.Service{
+	return queryserver.New(env.Config, queryserver.Service{
 		Name: "AutoScaling", Version: "2011-01-01", Actions: model.Actions(), BadRequest: true,
 		Namespace: "http://autoscaling.amazonaws.com/doc/2011-01-01/",
 		Paths:     []string{"/services/AutoScaling"}, // of Eucalyptus
 		Tagging:   awshttp.Tagging{Service: "autoscaling", Action: tagAction},
 		Run: func(ctx context.Context, r *queryserver.Request) (queryserver.Result, error) {
 			if run, ok := table()[r.Action]; ok {
-				c := &call{Request: r, Config: &cfg}
+				c := &call{Request: r, Environment: &env}
 				if err := c.translate(ctx); err != nil {
 					return nil, err
 				}

@@ -52,7 +52,7 @@ func createOrUpdateTags(ctx context.Context, c *call, in *model.CreateOrUpdateTa
 	if err != nil {
 		return nil, err
 	}
-	return nil, c.Groups.Tag(ctx, c.caller(), given)
+	return nil, c.AutoScaling.Tag(ctx, c.caller(), given)
 }
 
 func deleteTags(ctx context.Context, c *call, in *model.DeleteTagsType) (*none, error) {
@@ -60,7 +60,7 @@ func deleteTags(ctx context.Context, c *call, in *model.DeleteTagsType) (*none, 
 	if err != nil {
 		return nil, err
 	}
-	return nil, c.Groups.Untag(ctx, c.caller(), given)
+	return nil, c.AutoScaling.Untag(ctx, c.caller(), given)
 }
 
 // maxFilterValues limits the work of filters for each tag.

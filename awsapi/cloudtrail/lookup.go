@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strconv"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/cloudtrail/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
@@ -18,10 +19,12 @@ import (
 
 type service struct{ search *audit.Search }
 
-// New returns the front end of CloudTrail for the management events of all nodes.
-func New(c awshttp.Config, search *audit.Search) (awshttp.Service, error) {
-	s := &service{search}
-	return awsjson.New(c, awsjson.API{Model: model.Service(), Actions: map[string]awsjson.Action{
+// Service returns CloudTrail, which searches the management events of all nodes.
+func Service() awsapi.Service { return awsapi.Service{Open: open} }
+
+func open(env awsapi.Environment) (awshttp.Service, error) {
+	s := &service{env.AuditLog}
+	return awsjson.New(env.Config, awsjson.API{Model: model.Service(), Actions: map[string]awsjson.Action{
 		"LookupEvents": awsjson.Do(awsjson.OnAccount, s.lookupEvents),
 	}})
 }

@@ -6,12 +6,14 @@ import (
 	"context"
 	"time"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/cloudwatch/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/controller"
 	"github.com/aureole-cloud/aureole/core/base/errs"
 	"github.com/aureole-cloud/aureole/core/base/opt"
+	"github.com/aureole-cloud/aureole/core/resource/table"
 	"github.com/aureole-cloud/aureole/core/services/alarm"
 	"github.com/aureole-cloud/aureole/core/services/dashboard"
 	"github.com/aureole-cloud/aureole/core/services/metric"
@@ -34,12 +36,16 @@ const (
 	noSuchResource   errs.Reason = "ResourceNotFoundException" // of the actions for tags
 )
 
-// New returns the server of CloudWatch.
-func New(c awshttp.Config, metrics *metric.Store, alarms *alarm.Service) (awshttp.Service, error) {
-	s, m := &service{metrics, alarms, c.Region}, model.Service()
+// Service returns CloudWatch metrics, alarms and dashboards.
+func Service() awsapi.Service {
+	return awsapi.Service{Declaration: table.Join(alarm.Declaration(), dashboard.Declaration()), Open: open}
+}
+
+func open(env awsapi.Environment) (awshttp.Service, error) {
+	s, m := &service{env.Metrics, env.Alarms, env.Region}, model.Service()
 	readers := controller.NewTurns(4, controller.SpareSlots)
 	m.Status = map[errs.Reason]int{alarm.NotFound: 404, noSuchResource: 404}
-	return awsjson.New(c, awsjson.API{
+	return awsjson.New(env.Config, awsjson.API{
 		Model: m, Invalid: string(metric.ValidationError),
 		Compatible: &awsjson.Compatible{
 			Name: "cloudwatch", Version: "2010-08-01", Paths: []string{"/services/CloudWatch"}, // of Eucalyptus

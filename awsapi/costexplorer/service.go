@@ -10,6 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/costexplorer/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
@@ -21,11 +22,15 @@ import (
 
 type service struct{ usage *usage.Service }
 
-// New returns the front end.
-func New(c awshttp.Config, u *usage.Service) (awshttp.Service, error) {
-	s := &service{u}
-	c.StrictRegion = false // the service is global at AWS, so clients may sign for us-east-1
-	return awsjson.New(c, awsjson.API{
+// Service returns Cost Explorer.
+func Service() awsapi.Service {
+	return awsapi.Service{Declaration: usage.Declaration(), Open: open}
+}
+
+func open(env awsapi.Environment) (awshttp.Service, error) {
+	s := &service{env.Usage}
+	env.StrictRegion = false // the service is global at AWS, so clients may sign for us-east-1
+	return awsjson.New(env.Config, awsjson.API{
 		Model: model.Service(), Message: "Message",
 		Actions: map[string]awsjson.Action{
 			"GetCostAndUsage":              awsjson.Do(awsjson.OnAccount, s.getCostAndUsage),

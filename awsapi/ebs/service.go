@@ -12,6 +12,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/ebs/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
@@ -40,9 +41,11 @@ type service struct {
 	region    string
 }
 
-// New returns the front end of the EBS direct APIs.
-func New(cfg awshttp.Config, snapshots *snapshot.Service, c *compute.Service) (awshttp.Service, error) {
-	s := &service{snapshots, c, cfg.Region}
+// Service returns the EBS direct APIs.
+func Service() awsapi.Service { return awsapi.Service{Open: open} }
+
+func open(env awsapi.Environment) (awshttp.Service, error) {
+	s := &service{env.Snapshots, env.Instances, env.Region}
 	actions := map[string]awsjson.Action{
 		"StartSnapshot":      awsjson.Do(s.findNew, s.startSnapshot),
 		"PutSnapshotBlock":   onSnapshot(s, s.putSnapshotBlock),
@@ -57,7 +60,7 @@ func New(cfg awshttp.Config, snapshots *snapshot.Service, c *compute.Service) (a
 			return out, exceptionOf(err)
 		}
 	}
-	return awsjson.New(cfg, awsjson.API{Model: model.Service(), Actions: actions})
+	return awsjson.New(env.Config, awsjson.API{Model: model.Service(), Actions: actions})
 }
 
 const badValue = "INVALID_PARAMETER_VALUE"

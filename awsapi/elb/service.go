@@ -6,17 +6,19 @@ package elb
 import (
 	"fmt"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/elb/model"
 	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
 	"github.com/aureole-cloud/aureole/awshttp"
-	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 type call = elbserver.Call
 
-// New returns the server of the classic API.
-func New(cfg awshttp.Config, balancers *balancer.Service) (*queryserver.Server, error) {
+// Service returns the API of Classic Load Balancers, which shares its rows with ELBv2.
+func Service() awsapi.Service { return awsapi.Service{Open: open} }
+
+func open(env awsapi.Environment) (awshttp.Service, error) {
 	actions := map[string]elbserver.Action{
 		"AddTags":                             elbserver.Do(elbserver.OnNamed, addTags),
 		"ApplySecurityGroupsToLoadBalancer":   elbserver.Do(elbserver.OnNamed, applySecurityGroupsToLoadBalancer),
@@ -53,7 +55,7 @@ func New(cfg awshttp.Config, balancers *balancer.Service) (*queryserver.Server, 
 		"SetLoadBalancerPoliciesOfListener": elbserver.Do(findListenerPolicies,
 			setLoadBalancerPoliciesOfListener),
 	}
-	return elbserver.New(cfg, balancers, elbserver.API{
+	return elbserver.New(env.Config, env.LoadBalancers, elbserver.API{
 		Version: "2012-06-01", Names: model.Actions(), Actions: actions, TagAction: tagAction,
 		Paths: []string{"/services/LoadBalancing"}, // of Eucalyptus
 	})

@@ -8,17 +8,21 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/elbv2/model"
 	"github.com/aureole-cloud/aureole/awsapi/internal/elbserver"
 	"github.com/aureole-cloud/aureole/awshttp"
-	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
 type call = elbserver.Call
 
-// New returns the server of ELBv2.
-func New(cfg awshttp.Config, balancers *balancer.Service) (*queryserver.Server, error) {
+// Service returns ELBv2.
+func Service() awsapi.Service {
+	return awsapi.Service{Declaration: balancer.Declaration(), Open: open}
+}
+
+func open(env awsapi.Environment) (awshttp.Service, error) {
 	actions := map[string]elbserver.Action{
 		"AddListenerCertificates":        elbserver.Do(elbserver.OnNamed, addListenerCertificates),
 		"AddTags":                        elbserver.Do(elbserver.OnNamed, addTags),
@@ -67,8 +71,10 @@ func New(cfg awshttp.Config, balancers *balancer.Service) (*queryserver.Server, 
 		"DescribeTrustStoreAssociations": elbserver.Describe(describeTrustStoreAssociations),
 		"DescribeTrustStoreRevocations":  elbserver.Describe(describeTrustStoreRevocations),
 	}
-	return elbserver.New(cfg, balancers, elbserver.API{Version: "2015-12-01", Names: model.Actions(), Actions: actions,
-		TagAction: tagAction})
+	return elbserver.New(env.Config, env.LoadBalancers, elbserver.API{
+		Version: "2015-12-01", Names: model.Actions(), Actions: actions,
+		TagAction: tagAction,
+	})
 }
 
 // maxNamed limits the names or ARNs in a request.

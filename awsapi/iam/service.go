@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/iam/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/query"
@@ -24,9 +25,13 @@ type server struct {
 	region string
 }
 
-// New returns the server of IAM.
-func New(cfg awshttp.Config) (*queryserver.Server, error) {
-	s := &server{iam: cfg.IAM, region: cfg.Region}
+// Service returns IAM.
+func Service() awsapi.Service {
+	return awsapi.Service{Declaration: iam.Declaration(), Open: open}
+}
+
+func open(env awsapi.Environment) (awshttp.Service, error) {
+	s := &server{iam: env.IAM, region: env.Region}
 	actions, extensions := s.actions(), s.eucalyptusActions()
 	maps.Copy(actions, extensions)
 	names := slices.AppendSeq(slices.Clone(model.Actions()), maps.Keys(extensions))
@@ -42,10 +47,10 @@ func New(cfg awshttp.Config) (*queryserver.Server, error) {
 				"The security token included in the request is invalid")
 		}
 		return a(ctx, &call{
-			Request: r, iam: s.iam, region: s.region, remoteAdmin: cfg.RemoteAdmin, delegation: cfg.Delegation,
+			Request: r, iam: s.iam, region: s.region, remoteAdmin: env.RemoteAdmin, delegation: env.Delegation,
 		})
 	}
-	return queryserver.New(cfg, queryserver.Service{
+	return queryserver.New(env.Config, queryserver.Service{
 		Name: "IAM", Version: "2010-05-08", Actions: names, HideValues: true, Run: run,
 		Tagging: awshttp.Tagging{Service: "iam", Action: tagAction},
 		Paths:   []string{eucalyptusPath},

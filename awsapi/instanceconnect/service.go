@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/instanceconnect/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
@@ -37,6 +38,13 @@ type service struct {
 	resources Resources
 	guests    *connect.Service
 	userName  *regexp.Regexp
+}
+
+// Service returns EC2 Instance Connect.
+func Service() awsapi.Service {
+	return awsapi.Service{Open: func(env awsapi.Environment) (awshttp.Service, error) {
+		return New(env.Config, env.EC2Authorizer, env.InstanceConnect)
+	}}
 }
 
 // New returns the front end of EC2 Instance Connect.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/kms/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/core/identity/iam"
@@ -25,7 +26,8 @@ func TestRetiringAGrantDependsOnTheTagsAndTheOwnerOfTheKey(t *testing.T) {
 	defer closed.Close()
 	users := testutil.MustGet(iam.Open(ctx, iam.Config{Store: store, Sealer: sealer, Closures: closed}))(t)
 	defer users.Close()
-	api := testutil.MustGet(New(awshttp.Config{IAM: users, Region: "us-east-1"}, keys))(t).(awshttp.Invoker)
+	env := awsapi.Environment{Config: awshttp.Config{IAM: users, Region: "us-east-1"}, KMS: keys}
+	api := testutil.MustGet(open(env))(t).(awshttp.Invoker)
 
 	_, root := users.Root()
 	account := root.Principal.AccountID

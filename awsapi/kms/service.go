@@ -3,6 +3,7 @@
 package kms
 
 import (
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/kms/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
@@ -17,11 +18,15 @@ type service struct {
 	iam  *iam.Service
 }
 
-// New returns the front end of KMS.
-func New(c awshttp.Config, keys *kms.Service) (awshttp.Service, error) {
-	s := &service{keys, c.IAM}
+// Service returns KMS.
+func Service() awsapi.Service {
+	return awsapi.Service{Declaration: kms.Declaration(), Open: open}
+}
+
+func open(env awsapi.Environment) (awshttp.Service, error) {
+	s := &service{env.KMS, env.IAM}
 	tagging := awshttp.Tagging{Service: "kms", Action: tagAction}
-	return awsjson.New(c, awsjson.API{Model: model.Service(), Tagging: tagging, Actions: map[string]awsjson.Action{
+	actions := map[string]awsjson.Action{
 		"CreateKey":            awsjson.Do(s.findNewKey, s.createKey),
 		"DescribeKey":          onKey(s, s.describeKey),
 		"ListKeys":             awsjson.Do(awsjson.OnAccount, s.listKeys),
@@ -70,7 +75,8 @@ func New(c awshttp.Config, keys *kms.Service) (awshttp.Service, error) {
 		"ListRetirableGrants": awsjson.Do(awsjson.OnAccount, s.listRetirableGrants),
 		"RetireGrant":         awsjson.Do(s.findRetired, s.retireGrant),
 		"RevokeGrant":         onKey(s, s.revokeGrant),
-	}})
+	}
+	return awsjson.New(env.Config, awsjson.API{Model: model.Service(), Tagging: tagging, Actions: actions})
 }
 
 // orDryRun returns the error of an action that has changed nothing so far: err, or the result of a dry run.

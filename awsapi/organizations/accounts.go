@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/organizations/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
@@ -31,18 +32,21 @@ type service struct {
 	id         string // of the organization
 }
 
-// New returns the front end of Organizations.
-func New(c awshttp.Config) (awshttp.Service, error) {
-	_, root := c.IAM.Root()
-	s := &service{c.IAM, root.Principal.AccountID, c.IAM.Organization(root.Principal.AccountID)}
-	return awsjson.New(c, awsjson.API{Model: model.Service(), Invalid: invalidInput, Actions: map[string]awsjson.Action{
+// Service returns Organizations.
+func Service() awsapi.Service { return awsapi.Service{Open: open} }
+
+func open(env awsapi.Environment) (awshttp.Service, error) {
+	_, root := env.IAM.Root()
+	s := &service{env.IAM, root.Principal.AccountID, env.IAM.Organization(root.Principal.AccountID)}
+	actions := map[string]awsjson.Action{
 		"DescribeOrganization":        awsjson.Do(awsjson.OnAccount, s.describeOrganization),
 		"CreateAccount":               onOrganization(s, s.createAccount),
 		"DescribeCreateAccountStatus": onOrganization(s, s.describeCreateAccountStatus),
 		"DescribeAccount":             onMember(s, s.describeAccount),
 		"ListAccounts":                onOrganization(s, s.listAccounts),
 		"CloseAccount":                onMember(s, s.closeAccount),
-	}})
+	}
+	return awsjson.New(env.Config, awsjson.API{Model: model.Service(), Invalid: invalidInput, Actions: actions})
 }
 
 // require refuses a caller outside of the management account, and requires the action on a resource.

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/rbin/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
@@ -28,10 +29,12 @@ type service struct {
 	region     string
 }
 
-// New returns the front end of the Recycle Bin.
-func New(cfg awshttp.Config, c *recyclebin.Service) (awshttp.Service, error) {
-	s := &service{c, cfg.Region}
-	return awsjson.New(cfg, awsjson.API{
+// Service returns the Recycle Bin.
+func Service() awsapi.Service { return awsapi.Service{Open: open} }
+
+func open(env awsapi.Environment) (awshttp.Service, error) {
+	s := &service{env.RecycleBin, env.Region}
+	return awsjson.New(env.Config, awsjson.API{
 		Model: model.Service(), Tagging: awshttp.Tagging{Service: "rbin", Action: tagAction},
 		Actions: map[string]awsjson.Action{
 			"CreateRule":          awsjson.Do(s.findNewRule, s.createRule),

@@ -7,6 +7,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/base/errs"
@@ -29,10 +30,11 @@ type service struct {
 	console func(host string) string
 }
 
-// New returns the front end. console returns the URL of the console for a client that has reached the endpoint by a
-// host, or "" if there is no console.
-func New(c awshttp.Config, console func(host string) string) (awshttp.Service, error) {
-	s := &service{c.IAM, c.Region, console}
+// Service returns the sign-in endpoints of the console and the CLI.
+func Service() awsapi.Service { return awsapi.Service{Open: open} }
+
+func open(env awsapi.Environment) (awshttp.Service, error) {
+	s := &service{env.IAM, env.Region, env.ConsoleURL}
 	api := awsjson.API{
 		Model: awsjson.Model{
 			SigningName: "signin", Operations: map[string]awsjson.Operation{},
@@ -72,7 +74,7 @@ func New(c awshttp.Config, console func(host string) string) (awshttp.Service, e
 	} {
 		api.Operations[name], api.Actions[name] = row.op, row.Action
 	}
-	return awsjson.New(c, api)
+	return awsjson.New(env.Config, api)
 }
 
 // Link returns the address at which a console uses the token of a link. The token is in the fragment, which browsers

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 
+	"github.com/aureole-cloud/aureole/awsapi"
 	"github.com/aureole-cloud/aureole/awsapi/sts/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
@@ -21,9 +22,11 @@ type server struct {
 
 type call = queryserver.Request
 
-// New returns the server of STS.
-func New(cfg awshttp.Config) (*queryserver.Server, error) {
-	s := &server{iam: cfg.IAM, region: cfg.Region}
+// Service returns STS.
+func Service() awsapi.Service { return awsapi.Service{Open: open} }
+
+func open(env awsapi.Environment) (awshttp.Service, error) {
+	s := &server{iam: env.IAM, region: env.Region}
 	anybody := func(context.Context, *call) error { return nil }
 	actions := map[string]func(context.Context, *call) (queryserver.Result, error){
 		"AssumeRole":                 queryserver.Handler(anybody, s.assumeRole),
@@ -45,7 +48,7 @@ func New(cfg awshttp.Config) (*queryserver.Server, error) {
 		}
 		return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not supported by this server.", c.Action)
 	}
-	return queryserver.New(cfg, queryserver.Service{
+	return queryserver.New(env.Config, queryserver.Service{
 		Name: "STS", Version: "2011-06-15", Actions: model.Actions(), Run: run,
 		Paths:    []string{"/services/Tokens"},                                // of Eucalyptus
 		Unsigned: []string{"AssumeRoleWithWebIdentity", "AssumeRoleWithSAML"}, // run refuses the second by name

@@ -8,23 +8,9 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awsapi"
-	"github.com/aureole-cloud/aureole/awsapi/acm"
-	scalingapi "github.com/aureole-cloud/aureole/awsapi/autoscaling"
-	"github.com/aureole-cloud/aureole/awsapi/cloudtrail"
-	"github.com/aureole-cloud/aureole/awsapi/cloudwatch"
-	"github.com/aureole-cloud/aureole/awsapi/costexplorer"
-	"github.com/aureole-cloud/aureole/awsapi/ebs"
-	"github.com/aureole-cloud/aureole/awsapi/elb"
-	"github.com/aureole-cloud/aureole/awsapi/elbv2"
-	"github.com/aureole-cloud/aureole/awsapi/iam"
-	"github.com/aureole-cloud/aureole/awsapi/instanceconnect"
-	"github.com/aureole-cloud/aureole/awsapi/kms"
-	"github.com/aureole-cloud/aureole/awsapi/organizations"
-	"github.com/aureole-cloud/aureole/awsapi/rbin"
-	"github.com/aureole-cloud/aureole/awsapi/signin"
-	"github.com/aureole-cloud/aureole/awsapi/sts"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 	"github.com/aureole-cloud/aureole/cmd/internal/services"
@@ -59,7 +45,6 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		return nil, err
 	}
 	r.RouteGuest = s.routeGuest
-	s.front.iam, err = iam.New(c)
 	s.monitor.denials.Connect(s.node)
 	s.monitor.tracer.Connect(s.node)
 	s.tasks = adminapi.NewTasks()
@@ -68,38 +53,30 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 	add, complete := s.adder(r), make(chan struct{})
 	err = errors.Join(
 		s.monitor.registry.Register(requests),
-		add(s.front.iam, err),
 		add(s.newEC2(c)),
 		add(ec2api.NewBootstrap(c, s.ec2.compute.Images)),
-		add(scalingapi.New(scalingapi.Config{
-			Config: c, Groups: s.ec2.groups, Alarms: s.cloudWatch.alarms, Network: s.ec2.networks,
-			Quotas: s.accounts.quotas, Images: s.ec2.compute.Images,
-		})),
-		add(cloudtrail.New(c, audit.NewSearch(s.monitor.audit, s.node))),
-		add(cloudwatch.New(c, s.cloudWatch.series, s.cloudWatch.alarms)),
-		add(costexplorer.New(c, s.accounts.usage)),
-		add(ebs.New(c, s.ec2.compute.Snapshots, s.ec2.compute.Instances)),
-		add(elbv2.New(c, s.ec2.balancers)),
-		add(elb.New(c, s.ec2.balancers)),
-		add(acm.New(c, s.ec2.balancers)),
-		add(instanceconnect.New(c, s.ec2.policy, connect.NewService(s.ec2.compute.Instances, s.host.calls))),
-		add(kms.New(c, s.identity.kms)),
-		add(organizations.New(c)),
-		add(rbin.New(c, s.ec2.compute.RecycleBin)),
-		add(signin.New(c, s.consoleFor)),
-		add(sts.New(c)),
 	)
-	s.startHealthChecks()
-	err = errors.Join(err,
-		s.openListed(c, r, complete),
-		r.Add(adminapi.NewService(c, s.adminServices())),
-		r.Add(awsjson.NewFallback(c)),
-	)
-	if err == nil {
-		close(complete)
-		s.openLifecycle(r)
+	if err != nil {
+		return nil, err
 	}
-	return r, err
+	s.startHealthChecks()
+	env := s.environment(c, r, complete)
+	s.openClosures(env)
+	for _, service := range services.All(s.addressPool()) {
+		if service.Open == nil {
+			continue
+		}
+		if err := add(service.Open(env)); err != nil {
+			return nil, err
+		}
+	}
+	s.front.iam = r.Service("iam").(*queryserver.Server)
+	if err := errors.Join(r.Add(adminapi.NewService(c, s.adminServices())), r.Add(awsjson.NewFallback(c))); err != nil {
+		return nil, err
+	}
+	close(complete)
+	s.openLifecycle(r)
+	return r, nil
 }
 
 // adder returns a function like r.Add that also tells the tracer of the service.
@@ -114,15 +91,44 @@ func (s *Server) adder(r *awshttp.Router) func(awshttp.Service, error) error {
 
 func (s *Server) tables() table.Store { return table.Store{KV: s.store, Quotas: s.accounts.quotas} }
 
-// openListed adds the services that need no wiring of their own. Their jobs wait until complete is closed.
-func (s *Server) openListed(c awshttp.Config, r *awshttp.Router, complete <-chan struct{}) error {
+// environment returns the dependencies of the front ends. Their background jobs wait until complete is closed.
+func (s *Server) environment(c awshttp.Config, r *awshttp.Router, complete <-chan struct{}) awsapi.Environment {
 	env := awsapi.Environment{
-		Config: c, Tables: s.tables(), KMS: s.identity.kms, Images: s.ec2.compute.Images, Buckets: s.s3.objects.Buckets,
-		Router: r, Tagged: append(slices.Clip(s.declared.Tagged), s.identity.kms.Tagged()), Regions: s.identity.regions,
-		Egress: s.cfg.Egress(), Domains: s.cfg.Domains, WebsiteDomains: s.cfg.WebsiteDomains, PublicURL: s.publicURL(),
-		GuestURL: s.guestURL(), Instances: s.ec2.compute.Instances, Hosting: s.ec2.compute.Hosting,
-		IdentifyGuest: s.identifyGuest, Pauses: s.accounts.gate.Pauses, Queues: s.messaging.queues,
-		Topics: s.messaging.topics, LogGroups: s.cloudWatch.logGroups, Zones: s.ec2.zones,
+		Config: c,
+		Tables: s.tables(),
+		Egress: s.cfg.Egress(),
+		Router: r,
+		Tagged: append(slices.Clip(s.declared.Tagged), s.identity.kms.Tagged()),
+		Pauses: s.accounts.gate.Pauses,
+
+		Domains:        s.cfg.Domains,
+		WebsiteDomains: s.cfg.WebsiteDomains,
+		PublicURL:      s.publicURL(),
+		GuestURL:       s.guestURL(),
+		ConsoleURL:     s.consoleFor,
+		IdentifyGuest:  s.identifyGuest,
+
+		Alarms:          s.cloudWatch.alarms,
+		AuditLog:        audit.NewSearch(s.monitor.audit, s.node),
+		AutoScaling:     s.ec2.groups,
+		Buckets:         s.s3.objects.Buckets,
+		EC2Authorizer:   s.ec2.policy,
+		Hosting:         s.ec2.compute.Hosting,
+		Images:          s.ec2.compute.Images,
+		InstanceConnect: connect.NewService(s.ec2.compute.Instances, s.host.calls),
+		Instances:       s.ec2.compute.Instances,
+		KMS:             s.identity.kms,
+		LoadBalancers:   s.ec2.balancers,
+		LogGroups:       s.cloudWatch.logGroups,
+		Metrics:         s.cloudWatch.series,
+		Network:         s.ec2.networks,
+		Queues:          s.messaging.queues,
+		RecycleBin:      s.ec2.compute.RecycleBin,
+		Regions:         s.identity.regions,
+		Snapshots:       s.ec2.compute.Snapshots,
+		Topics:          s.messaging.topics,
+		Usage:           s.accounts.usage,
+		Zones:           s.ec2.zones,
 	}
 	env.Background = func(name string, run func(context.Context, *slog.Logger, *controller.Metrics)) {
 		s.background(name, func(ctx context.Context) {
@@ -133,16 +139,7 @@ func (s *Server) openListed(c awshttp.Config, r *awshttp.Router, complete <-chan
 			}
 		})
 	}
-	s.openClosures(env)
-	for _, service := range services.All(s.addressPool()) {
-		if service.Open == nil {
-			continue
-		}
-		if err := s.adder(r)(service.Open(env)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return env
 }
 
 func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {

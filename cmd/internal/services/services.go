@@ -4,14 +4,29 @@ package services
 
 import (
 	"github.com/aureole-cloud/aureole/awsapi"
+	"github.com/aureole-cloud/aureole/awsapi/acm"
+	"github.com/aureole-cloud/aureole/awsapi/autoscaling"
 	"github.com/aureole-cloud/aureole/awsapi/cloudformation"
+	"github.com/aureole-cloud/aureole/awsapi/cloudtrail"
+	"github.com/aureole-cloud/aureole/awsapi/cloudwatch"
+	"github.com/aureole-cloud/aureole/awsapi/costexplorer"
 	"github.com/aureole-cloud/aureole/awsapi/dlm"
+	"github.com/aureole-cloud/aureole/awsapi/ebs"
+	"github.com/aureole-cloud/aureole/awsapi/elb"
+	"github.com/aureole-cloud/aureole/awsapi/elbv2"
+	"github.com/aureole-cloud/aureole/awsapi/iam"
+	"github.com/aureole-cloud/aureole/awsapi/instanceconnect"
+	"github.com/aureole-cloud/aureole/awsapi/kms"
 	"github.com/aureole-cloud/aureole/awsapi/logs"
+	"github.com/aureole-cloud/aureole/awsapi/organizations"
+	"github.com/aureole-cloud/aureole/awsapi/rbin"
 	"github.com/aureole-cloud/aureole/awsapi/route53"
 	"github.com/aureole-cloud/aureole/awsapi/secretsmanager"
+	"github.com/aureole-cloud/aureole/awsapi/signin"
 	"github.com/aureole-cloud/aureole/awsapi/sns"
 	"github.com/aureole-cloud/aureole/awsapi/sqs"
 	"github.com/aureole-cloud/aureole/awsapi/ssm"
+	"github.com/aureole-cloud/aureole/awsapi/sts"
 	"github.com/aureole-cloud/aureole/awsapi/tagging"
 	"github.com/aureole-cloud/aureole/core/base/opt"
 	"github.com/aureole-cloud/aureole/core/cluster"
@@ -25,8 +40,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/launchtemplate"
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 	"github.com/aureole-cloud/aureole/core/ec2/reachability"
-	"github.com/aureole-cloud/aureole/core/identity/iam"
-	"github.com/aureole-cloud/aureole/core/identity/kms"
 	"github.com/aureole-cloud/aureole/core/identity/region"
 	"github.com/aureole-cloud/aureole/core/resource/closure"
 	"github.com/aureole-cloud/aureole/core/resource/quota"
@@ -35,15 +48,11 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/migration"
 	"github.com/aureole-cloud/aureole/core/s3/object"
 	"github.com/aureole-cloud/aureole/core/s3/object/cold"
-	"github.com/aureole-cloud/aureole/core/services/alarm"
-	"github.com/aureole-cloud/aureole/core/services/autoscaling"
-	"github.com/aureole-cloud/aureole/core/services/balancer"
-	"github.com/aureole-cloud/aureole/core/services/dashboard"
-	"github.com/aureole-cloud/aureole/core/services/usage"
 )
 
 // All returns the services. pool holds the addresses that the network hands out. Front ends are opened, and hooks
-// run, in this order. Package server wires the entries without Open, because they depend on each other and on hosts.
+// run, in this order. The entries without Open declare the rows of the cluster, of S3 and of EC2. Their front ends
+// are the admin API and the top-level packages s3api and ec2api.
 func All(pool network.Pool) []awsapi.Service {
 	return []awsapi.Service{
 		{Declaration: table.Join(table.Common(), closure.Declaration())},
@@ -53,9 +62,12 @@ func All(pool network.Pool) []awsapi.Service {
 		ssm.Service(),
 		tagging.Service(),
 		{Declaration: table.Join(cluster.Declaration(), backups.Declaration())},
-		{Declaration: iam.Declaration()},
+		iam.Service(),
+		sts.Service(),
+		signin.Service(),
+		organizations.Service(),
 		{Declaration: region.Declaration()},
-		{Declaration: kms.Declaration()},
+		kms.Service(),
 		{Declaration: table.Join(object.Declaration(), delivery.Declaration(), migration.Declaration())},
 		{Declaration: cold.Declaration()},
 		{Declaration: network.Declaration(pool, records.InstanceRow)},
@@ -65,15 +77,20 @@ func All(pool network.Pool) []awsapi.Service {
 		{Declaration: launchtemplate.Declaration()},
 		{Declaration: fleet.Declaration()},
 		{Declaration: reachability.Declaration()},
-		{Declaration: balancer.Declaration()},
+		ebs.Service(),
+		rbin.Service(),
+		instanceconnect.Service(),
+		elbv2.Service(), // before elb: the first service with a signing name gets the requests without a version
+		elb.Service(),
+		acm.Service(),
 		route53.Service(),
-		{Declaration: alarm.Declaration()},
+		cloudwatch.Service(),
 		sqs.Service(),
 		sns.Service(),
-		{Declaration: dashboard.Declaration()},
 		logs.Service(),
-		{Declaration: autoscaling.Declaration()},
-		{Declaration: usage.Declaration()},
+		autoscaling.Service(),
+		costexplorer.Service(),
+		cloudtrail.Service(),
 	}
 }
 
