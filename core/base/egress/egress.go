@@ -66,7 +66,7 @@ func (g Guard) checkResolved(address string) error {
 // special holds the ranges that package netip considers public, but that lead into the networks of a site (RFC 6890).
 var special = []string{
 	"0.0.0.0/8", "100.64.0.0/10", "192.0.0.0/24", "198.18.0.0/15", "240.0.0.0/4", "::/96", "64:ff9b::/32", "2002::/16",
-	"fec0::/10",
+	"2001::/32", "fec0::/10",
 }
 
 // Check returns [ErrRefused] if tenants may not reach the address. A service calls it to refuse a setting early, and

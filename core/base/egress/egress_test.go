@@ -13,7 +13,7 @@ func TestAddressesAreRestricted(t *testing.T) {
 		true: "203.0.113.7 2001:db8::1 10.1.2.3 ::ffff:10.1.2.3",
 		false: "10.2.0.1 172.16.0.1 192.168.0.1 100.65.0.1 127.0.0.2 169.254.169.254 0.0.0.0 0.1.2.3 :: " +
 			"::1 fd00::1 fe80::1%lo fec0::1%lo " +
-			"::ffff:192.168.0.1 64:ff9b::a00:1 2002:a00:1::",
+			"::ffff:192.168.0.1 64:ff9b::a00:1 2002:a00:1:: 2001:0:a00:1::f5ff:fffe",
 	} {
 		for host := range strings.FieldsSeq(hosts) {
 			if err := g.Check(netip.AddrPortFrom(netip.MustParseAddr(host), 80)); (err == nil) != want {
