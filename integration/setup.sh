@@ -268,6 +268,7 @@ queues_tier() {
 long_tier() {
 	# python3-boto is the old SDK, which signs with Signature Version 2.
 	debian awscli chromium-headless-shell debootstrap jq pgbackrest postgresql python3-boto rclone s3cmd s3fs strace
+	debian fish python3-pytest # for the examples in --help
 	command -v npm >/dev/null || debian nodejs npm
 	# s3fs mounts through /dev/fuse, which minimal containers lack.
 	[ -e /dev/fuse ] || modprobe fuse 2>/dev/null || true

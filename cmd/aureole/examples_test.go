@@ -59,13 +59,12 @@ func TestHelpExamplesParse(t *testing.T) {
 }
 
 func TestHelpExamplesRun(t *testing.T) {
-	// Every example runs unless it contains one of these.
+	// Every example runs here unless it contains one of these.
 	parsedOnly := []string{
-		"aureole serve",                 // listens on fixed ports
-		"aureole trace",                 // runs until it is interrupted
-		"aureole ssh", "aureole tunnel", // need a guest
-		"image pull", "migrate swift", "s3.example", // need another server
-		"pytest", "aws s3", "fish", // need a tool that this tier does not install
+		// These need fixed ports, a guest or other tools, so integration/docs runs them.
+		"aureole serve", "aureole trace", "aureole ssh", "aureole tunnel", "s3.example", "pytest", "aws s3", "fish",
+		"migrate swift", // integration/migration runs the how-to with this command against Swift
+		"image pull",    // needs the internet
 	}
 	var script strings.Builder
 	for _, example := range helpExamples(cli.Commands()) {

@@ -31,7 +31,7 @@ func TestCommandsRunAsWritten(t *testing.T) {
 		Path: program, Args: []string{"exec", "--", program, "image", "tiny", "--force"},
 		Env: append(os.Environ(), cache), Timeout: 10 * time.Minute,
 	})
-	for _, p := range pages(t) {
+	for _, p := range append(helpPages(), pages(t)...) {
 		if p.kind != "dist" && p.kind != "migration" && p.script != "" {
 			t.Run(p.name, func(t *testing.T) { run(t, p, cache) })
 		}
