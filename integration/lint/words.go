@@ -64,14 +64,25 @@ var avoidInNames = map[string]string{
 
 // term is nonstandard wording, with the term that readers know and search for.
 type term struct {
+	keyword string // occurs in every match; searching for it first is much faster than the pattern
 	pattern *regexp.Regexp
 	use     string
 }
 
+// optional matches the parts of a pattern that need not occur in a match: groups, and letters before a question mark.
+var optional = regexp.MustCompile(`\(.*?\)|\w\?`)
+
 // avoid matches a pattern as whole words, in any case and across line breaks. If the pattern's capturing group
 // matches too, the wording is fine, as in "the audit log". RE2 has no negative lookahead to say that directly.
+// Alternatives must be inside a group.
 func avoid(pattern, use string) term {
-	return term{regexp.MustCompile(`(?i)\b(?:` + strings.ReplaceAll(pattern, " ", `\s+`) + `)\b`), use}
+	keyword := ""
+	for _, w := range word.FindAllString(optional.ReplaceAllString(pattern, " "), -1) {
+		if len(w) > len(keyword) {
+			keyword = strings.ToLower(w)
+		}
+	}
+	return term{keyword, regexp.MustCompile(`(?i)\b(?:` + strings.ReplaceAll(pattern, " ", `\s+`) + `)\b`), use}
 }
 
 // terms has only wording that is wrong in every context. Words such as "list", "group", "body" and "ends" also
@@ -84,7 +95,8 @@ var terms = []term{
 	avoid(`(?:large|small|cold|stored) bod(?:y|ies)`, "object, or object data"),
 	avoid(`second site`, "secondary region, or disaster recovery"),
 	avoid(`cold (?:class|classes|stores?)`, "storage tiering, or remote tier"),
-	avoid(`move in from|comes? along`, "migrate"),
+	avoid(`move in from`, "migrate"),
+	avoid(`comes? along`, "migrate"),
 	avoid(`node by node`, "rolling upgrade"),
 	avoid(`empty(?:ing)? (?:a|the|that) host`, "drain a host"),
 	avoid(`damaged bytes`, "corruption, or bit rot"),
@@ -106,7 +118,11 @@ var terms = []term{
 // checkTerms reports nonstandard terms by their byte offset. It takes plain text, so that it can check comments,
 // messages and console labels as well as pages.
 func checkTerms(text string, report func(offset int, what string)) {
+	lower := strings.ToLower(text)
 	for _, t := range terms {
+		if !strings.Contains(lower, t.keyword) {
+			continue
+		}
 		for _, m := range t.pattern.FindAllStringSubmatchIndex(text, -1) {
 			if len(m) > 2 && m[2] >= 0 {
 				continue
@@ -116,9 +132,30 @@ func checkTerms(text string, report func(offset int, what string)) {
 	}
 }
 
-// termsNotChecked lists the user pages that still have nonstandard terms. Remove a page when its text, or the
-// source from which it is generated, has been rewritten.
-var termsNotChecked = []string{"docs/reference/ec2-actions.md"}
+// checkGoTerms reports nonstandard terms in the comments and messages of a file. In the comments of a package that
+// implements a store, "the store" is the natural name of the receiver.
+func checkGoTerms(file *ast.File, implementsStore bool, report func(at token.Pos, what string)) {
+	for _, group := range file.Comments {
+		checkTerms(group.Text(), func(_ int, what string) {
+			if !implementsStore || !strings.HasSuffix(what, "he store") {
+				report(group.Pos(), what)
+			}
+		})
+	}
+	for n := range ast.Preorder(file) {
+		if s, ok := n.(*ast.BasicLit); ok && s.Kind == token.STRING && strings.Contains(s.Value, " ") {
+			checkTerms(s.Value, func(_ int, what string) { report(s.Pos(), what) })
+		}
+	}
+}
+
+// TextTerms finds nonstandard terms anywhere in a file, such as a source file of the console.
+func TextTerms(name, text string) (found []Finding) {
+	checkTerms(text, func(offset int, what string) {
+		found = append(found, Finding{fmt.Sprintf("%s:%d", name, 1+strings.Count(text[:offset], "\n")), what})
+	})
+	return found
+}
 
 // dnsPackage may say question and answer, which are the terms of RFC 1035.
 const dnsPackage = "netfw/dns"
@@ -149,9 +186,13 @@ func Words(pkgs []*Package) ([]Finding, error) {
 			if ast.IsGenerated(file) {
 				continue
 			}
-			checkWords(file, p.Path() == dnsPackage, func(at token.Pos, what string) {
+			report := func(at token.Pos, what string) {
 				found = append(found, Finding{fset.Position(at).String(), what})
-			})
+			}
+			checkWords(file, p.Path() == dnsPackage, report)
+			if !strings.HasSuffix(name, "_test.go") {
+				checkGoTerms(file, strings.HasPrefix(p.Path(), "storage/"), report)
+			}
 		}
 	}
 	return found, nil
@@ -240,8 +281,8 @@ func DocumentWords(name, text string) (found []Finding) {
 
 // DocumentTerms finds nonstandard terms in a page for users. Code, which may quote the server's output, link
 // targets and comments are not checked.
-func DocumentTerms(name, text string) (found []Finding) {
-	if !forUsers(name) || slices.Contains(termsNotChecked, name) {
+func DocumentTerms(name, text string) []Finding {
+	if !forUsers(name) {
 		return nil
 	}
 	for _, skipped := range []*regexp.Regexp{codeBlock, codeSpan, unseen} {
@@ -250,11 +291,7 @@ func DocumentTerms(name, text string) (found []Finding) {
 			return "." + strings.Repeat("\n", strings.Count(s, "\n"))
 		})
 	}
-	text = strings.ReplaceAll(text, "[", "") // a phrase may continue into a link's text
-	checkTerms(text, func(offset int, what string) {
-		found = append(found, Finding{fmt.Sprintf("%s:%d", name, 1+strings.Count(text[:offset], "\n")), what})
-	})
-	return found
+	return TextTerms(name, strings.ReplaceAll(text, "[", "")) // a phrase may continue into a link's text
 }
 
 // otherErrorKey returns the key "error" of a log call, or nil if the call does not use it.

@@ -1,6 +1,7 @@
 package lint
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +18,26 @@ func TestDocumentsUseTheTermsOfTheGlossary(t *testing.T) {
 		text := read(t, filepath.Join(root, name))
 		report(t, DocumentWords(name, text))
 		report(t, DocumentTerms(name, text))
+	}
+}
+
+func TestConsoleUsesStandardTerms(t *testing.T) {
+	testutil.Must(t, fs.WalkDir(os.DirFS(root), "console/src", func(name string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() {
+			report(t, TextTerms(name, read(t, filepath.Join(root, name))))
+		}
+		return err
+	}))
+}
+
+func TestTermsAreFoundInCommentsAndMessages(t *testing.T) {
+	dir := t.TempDir()
+	source := "package p\n\n// It reads the\n// store.\nconst a, b = `a stranger called`, `rights`\n"
+	testutil.Must(t, os.WriteFile(filepath.Join(dir, "p.go"), []byte(source), 0o600))
+	found := testutil.MustGet(Words([]*Package{{Dir: dir, GoFiles: []string{"p.go"}}}))(t)
+	if len(found) != 2 || !strings.HasSuffix(found[0].What, "the store") ||
+		!strings.HasSuffix(found[1].What, "stranger") {
+		t.Errorf("found %v, want the comment and the message", found)
 	}
 }
 
