@@ -62,8 +62,13 @@ func TestNoActionEscapesTheBudgetOfItsRequest(t *testing.T) {
 	exhausted, before := 0, f.costlySteps()
 	for _, a := range f.actions {
 		for _, full := range []bool{false, true} {
-			r := f.sign(f.user, a.service.name, a.encode(f.largest(a, "", a.input(), f.request(a, full)).(object),
-				false))
+			input := f.largest(a, "", a.input(), f.request(a, full)).(object)
+			// Reading the metrics is slow. Lists are what multiplies decisions, so only the long tier sends the rest.
+			lists := strings.Count(string(testutil.MustGet(json.Marshal(input))(t)), `":[`)
+			if lists < testutil.Size(1, 0) {
+				continue
+			}
+			r := f.sign(f.user, a.service.name, a.encode(input, false))
 			r.Set("User-Agent", longAgent)
 			f.send(r)
 			after := f.costlySteps()

@@ -59,7 +59,12 @@ func (s *Server) Metrics() (map[string]float64, error) {
 
 // ReadMetrics is like [Server.Metrics], for the URL of any admin listener.
 func ReadMetrics(client *http.Client, admin string) (map[string]float64, error) {
-	resp, err := client.Get(admin + "/metrics")
+	req, err := http.NewRequest(http.MethodGet, admin+"/metrics", nil)
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Accept-Encoding", "identity") // some tests poll, and compression only costs CPU time here
+	resp, err := client.Do(req)
 	if err != nil {
 		return nil, err
 	}
