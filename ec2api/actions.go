@@ -176,7 +176,8 @@ func (s *Server) diskActions() []action {
 		handle("RestoreSnapshotFromRecycleBin", s.restoreSnapshotFromRecycleBin),
 		handle("ListVolumesInRecycleBin", s.listVolumesInRecycleBin),
 		handle("RestoreVolumeFromRecycleBin", s.restoreVolumeFromRecycleBin),
-		handle("BundleInstance", s.bundleInstance).partly("writes with the caller's rights, not by the upload policy"),
+		handle("BundleInstance", s.bundleInstance).partly(
+			"writes with the caller's permissions instead of the upload policy"),
 		handle("DescribeBundleTasks", s.describeBundleTasks),
 		handle("CancelBundleTask", s.cancelBundleTask),
 		handle("ImportVolume", s.importVolume).partly("from this server's S3"),

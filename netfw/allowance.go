@@ -135,7 +135,7 @@ func (h *Host) take(c *census, table *link.FlowTable, size int, s sharing) error
 		full[owner] = true
 		if !c.full[owner] && time.Since(c.logged) > censusInterval {
 			c.logged = time.Now()
-			h.log.Warn("the limit of tracked connections is reached; new ones are dropped", c.kind, owner,
+			h.log.Warn("the connection tracking limit is reached; dropping new connections", c.kind, owner,
 				"connections", n, "limit", limit)
 		}
 	}

@@ -54,7 +54,7 @@ func (n *network) ensureBalancer(want *Network, id string, interfaces []Interfac
 	for _, i := range interfaces {
 		tap := TapName(n.host.cfg.Prefix, i.ID)
 		if n.router == nil || len(i.Addresses) == 0 || !n.table.Has(tap) {
-			return fmt.Errorf("%w: its firewall is not in force", ErrInvalid)
+			return fmt.Errorf("%w: its firewall is not applied", ErrInvalid)
 		}
 		c := link.ProxyInterface{Link: tap, MAC: i.MAC, MTU: want.mtu(), PathMTU: n.host.guestMTU(want)}
 		for _, a := range i.Addresses {

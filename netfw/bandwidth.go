@@ -27,7 +27,7 @@ func (n *network) limit(tap netlink.Link, i Interface) error {
 			return err
 		}
 		if !n.host.noLimiters.Swap(true) {
-			n.host.log.Warn("the bandwidth of guests is not limited; install the modules and restart the server",
+			n.host.log.Warn("guest bandwidth is not limited; install the kernel modules and restart the server",
 				"err", err)
 		}
 	}

@@ -17,7 +17,7 @@ var (
 	// that is missing.
 	ErrPrivilege = errors.New("this process may not administer the network of the host")
 	// ErrUnsupported means that the kernel lacks a feature, which the message names.
-	ErrUnsupported = errors.New("the kernel lacks what the network needs")
+	ErrUnsupported = errors.New("the kernel lacks required networking features")
 	// ErrInvalid means that the desired state is invalid. The message names the network, interface or group, which now
 	// allows nothing.
 	ErrInvalid = errors.New("invalid network")

@@ -57,7 +57,7 @@ func (n *network) ensureGateway(want *Network, i Interface) error {
 		return nil
 	}
 	if n.router == nil || !n.table.Has(spec.Link) {
-		return fmt.Errorf("%w: its firewall is not in force", ErrInvalid)
+		return fmt.Errorf("%w: its firewall is not applied", ErrInvalid)
 	}
 	if g == nil {
 		ns, err := n.host.ensureNamespace(i.ID)

@@ -39,7 +39,7 @@ func (h *Host) followRules(events *nft.Events) {
 	for {
 		if err := events.Wait(h.done); err != nil {
 			if h.done.Err() == nil {
-				h.log.Error("changes of the host's rules are now found only by periodic comparison", "err", err)
+				h.log.Error("changes to the host's rules are now detected only by polling", "err", err)
 			}
 			return
 		}

@@ -199,7 +199,7 @@ func (n *network) validInterfaces(want *Network) (map[string]Interface, []error)
 			continue
 		}
 		if _, twice := desired[i.ID]; twice {
-			errs = append(errs, fmt.Errorf("%w: interface %s comes twice", ErrInvalid, i.ID))
+			errs = append(errs, fmt.Errorf("%w: interface %s is listed twice", ErrInvalid, i.ID))
 			continue
 		}
 		if old, ok := n.desired[i.ID]; ok && old.equal(i) {

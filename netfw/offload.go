@@ -69,11 +69,11 @@ func (o *offloader) run() {
 		err := o.offload(src, dst)
 		if err != nil && !errors.Is(err, link.ErrNotEstablished) && time.Since(logged) > time.Hour {
 			logged = time.Now()
-			n.host.log.Warn("a connection of a NAT gateway was not offloaded", "interface", o.id, "err", err)
+			n.host.log.Warn("cannot offload a NAT gateway connection", "interface", o.id, "err", err)
 		}
 	})
 	if !o.closed.Load() {
-		n.host.log.Warn("the connections of a NAT gateway are not offloaded", "interface", o.id, "err", err)
+		n.host.log.Warn("cannot offload a NAT gateway's connections", "interface", o.id, "err", err)
 	}
 }
 

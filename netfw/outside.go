@@ -83,7 +83,7 @@ func (h *Host) ensureOutside() error {
 		if err := link.BorrowForwarding(c.Name); err != nil {
 			return err
 		}
-		h.log.Info("an interface of the host now forwards packets, only to guests", "interface", c.Name)
+		h.log.Info("enabled forwarding on a host interface, only to guests", "interface", c.Name)
 	}
 	if h.mu.ipv6 && ipv6.Off {
 		if err := link.BorrowIPv6Forwarding(); err != nil {
@@ -151,7 +151,7 @@ func (h *Host) ensurePool() error {
 	}
 	added, err := link.EnsureUnreachable(blocks, h.poolMetric())
 	for _, p := range added {
-		h.log.Info("free addresses of the pool got an unreachable route", "range", p)
+		h.log.Info("added an unreachable route for the pool's free addresses", "range", p)
 	}
 	return err
 }

@@ -81,7 +81,7 @@ func (h *Host) PrepareTap(ctx context.Context, networkID, iface string, queues i
 			return "", err
 		}
 	default:
-		return "", fmt.Errorf("%w: a link %s is there that is not ours", ErrInUse, name)
+		return "", fmt.Errorf("%w: link %s already exists and does not belong to this server", ErrInUse, name)
 	}
 	return name, link.CreateTap(name, mark, n.mtu, queues > 1)
 }
@@ -105,7 +105,7 @@ func (h *Host) Plug(ctx context.Context, networkID, iface string) error {
 	}
 	name := TapName(h.cfg.Prefix, i.ID)
 	if !n.table.Has(name) {
-		return fmt.Errorf("%w: the firewall of %s is not in force", ErrInvalid, i.ID)
+		return fmt.Errorf("%w: the firewall of %s is not applied", ErrInvalid, i.ID)
 	}
 	l, err := link.Find(n.ns, name)
 	if err != nil {

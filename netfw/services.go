@@ -133,7 +133,7 @@ func (n *network) run(name string, serve func() error, stop func()) {
 	n.running = append(n.running, stop)
 	n.wait.Go(func() {
 		if err := serve(); err != nil {
-			n.host.log.Error("service of a network ended", "service", name, "network", n.id, "err", err)
+			n.host.log.Error("a network service stopped", "service", name, "network", n.id, "err", err)
 		}
 	})
 }

@@ -130,7 +130,7 @@ func (n *Network) checkInterface(i *Interface, subnets map[string]Subnet) error 
 	for _, a := range i.Addresses {
 		inside := s.CIDR.Contains(a.IP) || s.IPv6.IsValid() && s.IPv6.Contains(a.IP)
 		if !inside || a.IP == gateway(s.CIDR) {
-			return fmt.Errorf("%w: %s: address %s is none of subnet %s for guests", ErrInvalid, i.ID, a.IP, s.CIDR)
+			return fmt.Errorf("%w: %s: address %s is not a guest address in subnet %s", ErrInvalid, i.ID, a.IP, s.CIDR)
 		}
 		if !a.Public.IsValid() || a.IP.Is6() && a.Public == a.IP {
 			continue

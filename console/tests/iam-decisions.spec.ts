@@ -87,7 +87,7 @@ test('"why?" names bucket policies and boundaries, and says when it has forgotte
   await server.stop('SIGTERM');
   await server.start();
   await page.reload();
-  await expect(main.getByRole('alert')).toContainText('is not among the last that this server has denied');
+  await expect(main.getByRole('alert')).toContainText('is not among the recent denials that this server has recorded');
 });
 
 test('the simulator shows each decision with its statement @long', async ({ ui, page, server }) => {

@@ -17,7 +17,7 @@ import (
 // a space, and the name.
 func balancerNameCall() peer.Endpoint[string, []netip.Addr] {
 	return peer.Endpoint[string, []netip.Addr]{Method: 27, Callers: peer.AllNodes,
-		Rule: peer.Rule{Name: "name of a balancer", MaxRequest: 2 << 10, Rate: 1000, Parallel: 8}}
+		Rule: peer.Rule{Name: "load balancer name", MaxRequest: 2 << 10, Rate: 1000, Parallel: 8}}
 }
 
 // Limits of a nameCache.
@@ -27,7 +27,7 @@ const (
 	nameTimeout    = 2 * time.Second
 )
 
-var errTooManyLookups = errors.New("cluster: too many lookups of load balancers")
+var errTooManyLookups = errors.New("cluster: too many load balancer lookups")
 
 // ServeBalancerNames resolves the names of load balancers for compute-only nodes, if this is a storage node.
 func (n *Node) ServeBalancerNames(resolve func(ctx context.Context, name, zone string) ([]netip.Addr, error)) {

@@ -20,7 +20,7 @@ func TestVerdictComesWhileAPartHangs(t *testing.T) {
 			Symptoms: func() []health.Symptom { return []health.Symptom{{Sign: health.RequestsHang, Count: 1}} },
 		}
 		for range 3 {
-			if got := fmt.Sprint(m.Explain(t.Context())); !strings.Contains(got, "cannot examine") ||
+			if got := fmt.Sprint(m.Explain(t.Context())); !strings.Contains(got, "timed out checking") ||
 				!strings.Contains(got, "requests hang") || calls.Load() != 1 {
 				t.Errorf("got %s with %d calls that hang, want the hang, the symptom and one call", got, calls.Load())
 			}

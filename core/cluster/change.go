@@ -36,7 +36,7 @@ func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) 
 		"drain": membership.Draining, "remove": membership.Removed, "promote": membership.Active,
 	}[c.Verb]
 	if !ok {
-		return p, errs.New(errs.Invalid, "", "%q is not a change of a node; use drain, remove or promote", c.Verb)
+		return p, errs.New(errs.Invalid, "", "%q is not a node action; use drain, remove or promote", c.Verb)
 	}
 	if s.store.Alone() {
 		return p, errs.New(errs.Conflict, "", "this server is not in a cluster")
@@ -88,8 +88,8 @@ func (s *Service) saveAudit(ctx context.Context, m membership.NodeInfo, lost boo
 		return nil
 	}
 	if err := s.cfg.SaveAudit(ctx, m.ID, lost); err != nil {
-		return errs.New(errs.Conflict, "", "node %s has not handed over its audit; run the command again, or stop the "+
-			"node and use --force: %v", m.Name, err)
+		return errs.New(errs.Conflict, "", "node %s has not handed over its audit log; run the command again, or "+
+			"stop the node and use --force: %v", m.Name, err)
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func (s *Service) checkRemaining(r *membership.Roster, m membership.NodeInfo, to
 			})
 			if slices.Contains(shard.Voters, m.ID) && len(left) <= len(shard.Voters)/2 {
 				return errs.New(errs.Conflict, "", "node %s is needed for a majority of shard %d; start the other "+
-					"nodes that are unreachable, or wait until earlier removals have ended", m.Name, i)
+					"nodes that are unreachable, or wait until earlier removals have finished", m.Name, i)
 			}
 		}
 	}
@@ -137,7 +137,7 @@ func (s *Service) checkChange(ctx context.Context, m membership.NodeInfo, to mem
 	case m.ID == s.node.ID():
 		return refuse("is the node that runs this command; run the command on another node")
 	case c.Force && up:
-		return refuse("responds; drain it, or stop it before you use --force")
+		return refuse("still responds; drain it, or stop it before you use --force")
 	case c.Force: // a removed node is refused, so a shard that needs its vote would never have a leader again
 		if err := s.node.Peer().Check(ctx); err != nil {
 			return refuse(fmt.Sprintf("may be needed for a majority; "+
@@ -145,7 +145,7 @@ func (s *Service) checkChange(ctx context.Context, m membership.NodeInfo, to mem
 		}
 		return nil
 	case !up:
-		return refuse("does not respond; if it is lost for good, use --force")
+		return refuse("does not respond; if it is permanently lost, use --force")
 	case m.State != membership.Draining:
 		return refuse("is in use; drain it first")
 	}
@@ -164,7 +164,7 @@ func (s *Service) checkChange(ctx context.Context, m membership.NodeInfo, to mem
 	}
 	for _, shard := range s.store.Engine().Status() {
 		if slices.Contains(shard.Voters, m.ID) {
-			return refuse("still has votes; wait until aureole cluster status shows none")
+			return refuse("still has Raft votes; wait until aureole cluster status shows none")
 		}
 	}
 	for _, d := range s.ring.Ring().All() {
@@ -226,8 +226,8 @@ func (s *Service) planChange(
 	now, next, plan := s.ring.Ring(), proposal.Ring, proposal.Plan
 	p.Replicas, p.Moves = next.Width(), len(plan.Moves)+len(plan.FragmentMoves)+plan.Pending
 	if len(next.All()) < len(now.All()) && next.Width() < next.Quorum() {
-		return p, errs.New(errs.Conflict, "", "a write needs %d devices, and %d would take data; "+
-			"promote a draining node, or add a node or a device first", next.Quorum(), next.Width())
+		return p, errs.New(errs.Conflict, "", "a write needs %d devices, and %d would accept data; promote a "+
+			"draining node, or add a node or a device first", next.Quorum(), next.Width())
 	}
 	p.Converts, p.Forecast, p.Bytes = Conversion(now, next), proposal.Forecast, proposal.Forecast.Bytes
 	return p, nil

@@ -75,7 +75,7 @@ func TestStatusPromisesOnlyWhatWasObserved(t *testing.T) {
 			return nil
 		})
 	}
-	says(0, "the replicas of blobs are being checked") // the fake repairer has made no pass
+	says(0, "the blob replicas are being checked") // the fake repairer has made no pass
 	pass := func(partitions byte) *repair.PassResult {
 		rg := a.ring.Ring()
 		return &repair.PassResult{Version: rg.Version(),

@@ -32,7 +32,7 @@ func (s *Service) serveStatus(ctx context.Context, from peer.Caller, _ *struct{}
 // askStatus returns the status of the first node that has a majority, or else of any node that responds.
 func (s *Service) askStatus(ctx context.Context) (c Status, err error) {
 	n := s.node.Peer()
-	err = errs.New(errs.Unavailable, "", "this node is compute-only, and no node that has the store responds to it")
+	err = errs.New(errs.Unavailable, "", "this node is compute-only, and no storage node responds to it")
 	for _, m := range n.Roster().Storing() {
 		if theirs, failed := statusCall().Call(ctx, n.To(m.ID), &struct{}{}); failed == nil {
 			if c, err = theirs, nil; c.Problem == "" {

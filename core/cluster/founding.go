@@ -16,7 +16,7 @@ var ErrNotInitialized = errors.New("the data directory is empty")
 // the keys of the first. No setting can permit that start, because settings outlive the directory: the permission is in
 // the directory itself.
 func (n *Node) checkFounding(ctx context.Context) error {
-	dir, sign := n.cfg.Dir, "this server has settings of a node"
+	dir, sign := n.cfg.Dir, "this server is configured as a cluster node"
 	if dir.Used() || dir.Initialized() {
 		return nil
 	}
@@ -25,11 +25,11 @@ func (n *Node) checkFounding(ctx context.Context) error {
 		if caller == nil {
 			return ctx.Err()
 		}
-		sign = fmt.Sprintf("a node of a cluster calls this machine from %s", caller)
+		sign = fmt.Sprintf("a cluster node is contacting this machine from %s", caller)
 	}
 	return fmt.Errorf("%s: %w, but %s. If its disk is not mounted, mount it. If the node has lost its data, run "+
 		`"aureole cluster remove --force NODE" on another node, and start with --join. `+
-		`To found a new cluster, run "aureole cluster init --data %[1]s" once`, dir.Path(), ErrNotInitialized, sign)
+		`To create a new cluster, run "aureole cluster init --data %[1]s" once`, dir.Path(), ErrNotInitialized, sign)
 }
 
 func (n *Node) hasNodeSettings() bool {

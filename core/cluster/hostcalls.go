@@ -97,7 +97,7 @@ func (h HostCalls) Console(ctx context.Context, hostID, instance string, limit i
 	text, err := h.Node.Peer().Call(ctx, hostID, methodConsole,
 		peer.Message{}.Bytes([]byte(instance)).Uint(uint64(limit)))
 	if err != nil {
-		const message = "The console cannot be read from the host of the instance."
+		const message = "The console cannot be read from the instance's host."
 		return c, &errs.E{Kind: errs.Unavailable, Reason: records.Unavailable, Msg: message, Err: err}
 	}
 	err = json.Unmarshal(text, &c)

@@ -121,11 +121,11 @@ func (n *Node) setRole(m *datadir.Membership) error {
 	n.computeOnly = m == nil && n.cfg.ComputeOnly || m != nil && m.ComputeOnly
 	switch {
 	case n.cfg.ComputeOnly && !n.computeOnly:
-		return errors.New("compute-only: this node has a replica of the store; drain and remove it, " +
-			"then join with an empty directory")
+		return errors.New("compute-only: this node has a replica of the metadata store; drain and remove it, then " +
+			"join with an empty directory")
 	case n.cfg.ComputeOnly && m == nil && n.cfg.Token == "":
-		return errors.New("compute-only: it is for a node that joins a cluster with an empty directory; " +
-			"give --join too")
+		return errors.New("compute-only: this setting is for a node that joins a cluster with an empty directory; " +
+			"also specify --join")
 	case n.computeOnly && len(n.cfg.DataDirs) > 1:
 		return errors.New("compute-only: such a node has no devices, so it takes one --data directory")
 	}
@@ -186,8 +186,8 @@ func (n *Node) requestAdmission(ctx context.Context) error {
 	}
 	for _, path := range n.cfg.DataDirs {
 		if _, err := datadir.ReadDevice(path); n.cfg.Dir.Used() || !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("join: %s holds the data of a server, which is left as it is; "+
-				"a node joins with empty directories", path)
+			return fmt.Errorf("join: %s holds the data of a server, which was not changed; a node must join with "+
+				"empty directories", path)
 		}
 	}
 	if err := n.listen(ctx, n.cfg.Address, token.Addresses[0]); err != nil {
@@ -197,7 +197,7 @@ func (n *Node) requestAdmission(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("join: %w", err)
 	}
-	n.cfg.Logger.Info("admitted to the cluster; waiting for its store", "address", n.address)
+	n.cfg.Logger.Info("admitted to the cluster; waiting for its metadata store", "address", n.address)
 	n.identity.Endorsements, n.identity.Nodes = a.Endorsements, a.Nodes
 	if err := n.cfg.Dir.SetIdentity(n.identity); err != nil {
 		return err
@@ -294,7 +294,7 @@ func (n *Node) Check(ctx context.Context) error {
 func (n *Node) RequireStore(action string) error {
 	if n.computeOnly {
 		return errs.New(errs.Conflict, "",
-			"a compute-only node cannot %s; run the command on a node that has the store", action)
+			"a compute-only node cannot %s; run the command on a storage node", action)
 	}
 	return nil
 }
@@ -305,14 +305,14 @@ func (n *Node) Invite(ctx context.Context, in Invitation) (_ Invitation, err err
 		return in, n.RequireStore("make tokens")
 	}
 	if in.Valid <= 0 || in.Valid > maxTokenLife {
-		return in, errs.New(errs.Invalid, "", "a token is valid for more than 0 and at most 168h")
+		return in, errs.New(errs.Invalid, "", "a token's lifetime must be more than 0 and at most 168h")
 	}
 	if err := CheckAddress(in.Address); err != nil {
 		return in, errs.New(errs.Invalid, "", "%v", err)
 	}
 	if n.cfg.Dir.KeepOrphans() {
 		return in, errs.New(errs.Conflict, "",
-			"other nodes would remove the bodies that are kept since a repair; see aureole repair --forget-lost")
+			"other nodes would remove the orphaned object data kept since a repair; see aureole repair --forget-lost")
 	}
 	if in, err = n.listenFor(ctx, in); err != nil {
 		return in, err

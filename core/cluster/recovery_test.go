@@ -292,7 +292,7 @@ func TestRecoverSaysToLeaveOutAComputeOnlyNode(t *testing.T) {
 		paths = append(paths, dir.Path())
 	}
 	_, err := recovery.LeaveCluster(t.Context(), paths[0], paths[1:], slog.New(slog.DiscardHandler))
-	if err == nil || !strings.Contains(err.Error(), "leave it out") {
+	if err == nil || !strings.Contains(err.Error(), "omit it") {
 		t.Errorf("a compute-only survivor returned %v, want the advice to leave it out", err)
 	}
 }

@@ -64,7 +64,7 @@ func (s *Service) forwardStatus(ctx context.Context, own Status, unasked bool) S
 			own.Problem = err.Error()
 			own.Problems = append(own.Problems, health.Problem{Kind: health.KindOther, What: own.Problem})
 		}
-		own.Summary = cmp.Or(own.Summary, "No node that has the store reports its status to this node.")
+		own.Summary = cmp.Or(own.Summary, "No storage node reports its status to this node.")
 		return own
 	}
 	c.Version = max(c.Version, own.Version)

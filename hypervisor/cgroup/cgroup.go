@@ -53,7 +53,7 @@ type Tree struct {
 func Open(owner string) (*Tree, error) {
 	t := &Tree{prefix: fmt.Sprintf("aureole%08x_", crc32.ChecksumIEEE([]byte(owner)))}
 	if ns, err := os.Readlink("/proc/self/ns/cgroup"); err == nil && ns != firstNamespace {
-		return nil, errors.New("the server has a cgroup namespace of its own, so libvirt may not see its groups")
+		return nil, errors.New("the server has its own cgroup namespace, so libvirt may not see its cgroups")
 	}
 	if exists("/run/systemd/system") && exists("/usr/share/dbus-1/system-services/org.freedesktop.machine1.service") {
 		return t, nil

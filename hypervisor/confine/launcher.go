@@ -56,7 +56,7 @@ func launch(p policy, args []string) error {
 		return fmt.Errorf("set the parent-death signal: %w", err)
 	}
 	if os.Getppid() != p.Parent {
-		return errors.New("the parent process has ended")
+		return errors.New("the parent process has exited")
 	}
 	if err := restrictSyscalls(); err != nil {
 		return err
@@ -97,8 +97,8 @@ func dropPrivileges(groups []int) error {
 			err = syscall.Setresuid(nobody, nobody, nobody)
 		}
 		if err != nil {
-			return fmt.Errorf("become the user nobody (%d): %w; give the server CAP_SETUID and CAP_SETGID, "+
-				"or run it as another user than root", nobody, err)
+			return fmt.Errorf("become the user nobody (%d): %w; give the server CAP_SETUID and CAP_SETGID, or run it "+
+				"as a user other than root", nobody, err)
 		}
 	}
 	var none [2]unix.CapUserData

@@ -37,7 +37,7 @@ import (
 )
 
 // ErrExpired means that the deadline has passed.
-var ErrExpired = errors.New("fence: the lease has ended")
+var ErrExpired = errors.New("fence: the lease has expired")
 
 // callLimit is how long the keeper may take to respond.
 const callLimit = 5 * time.Second

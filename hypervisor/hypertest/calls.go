@@ -53,7 +53,7 @@ func (s *Suite) testOwners(t *testing.T) {
 	<-events
 	list, err := stranger.List(m.ctx())
 	if err != nil || len(list) != 0 {
-		t.Fatalf("a stranger's list: %v, %v, want none", list, err)
+		t.Fatalf("another owner's list: %v, %v, want none", list, err)
 	}
 	name := m.spec.Name
 	_, err = stranger.Get(m.ctx(), name)
@@ -63,7 +63,7 @@ func (s *Suite) testOwners(t *testing.T) {
 		"reboot": errorOf(stranger.Reboot(m.ctx(), name, time.Second)), "undefine": stranger.Undefine(m.ctx(), name),
 		"define": stranger.Define(m.ctx(), m.spec),
 	} {
-		m.refuse("a stranger's "+what, err, hypervisor.ErrForeign)
+		m.refuse("another owner's "+what, err, hypervisor.ErrForeign)
 	}
 	m.check("start", m.d.Start(m.ctx(), name))
 	m.await(hypervisor.StatePaused)

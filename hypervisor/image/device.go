@@ -108,7 +108,7 @@ func (d *Device) request(command uint16, p []byte, offset int64) error {
 	switch code := be.Uint32(reply[4:]); {
 	case err != nil:
 	case be.Uint32(reply[:]) != nbdReplyMagic:
-		err = errors.New("not a reply of NBD")
+		err = errors.New("not an NBD reply")
 	case code != 0:
 		err = syscall.Errno(code)
 	case command == nbdRead:

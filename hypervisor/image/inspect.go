@@ -169,7 +169,8 @@ func readRaw(r io.ReaderAt, head []byte, size int64) (Info, error) {
 		return readVHD(r, foot, size)
 	}
 	if size%512 != 0 {
-		return Info{}, fmt.Errorf("%w: no image known, and no raw disk, for its size %d is no multiple of 512",
+		return Info{}, fmt.Errorf(
+			"%w: unknown image format, and not a raw disk, because its size %d is not a multiple of 512",
 			ErrFormat, size)
 	}
 	return Info{Format: Raw, VirtualSize: size}, nil
@@ -177,7 +178,7 @@ func readRaw(r io.ReaderAt, head []byte, size int64) (Info, error) {
 
 func readQCOW2(r io.ReaderAt, head []byte, size int64) (Info, error) {
 	if len(head) < 72 {
-		return Info{}, fmt.Errorf("%w: a qcow2 image cut off in its header", ErrFormat)
+		return Info{}, fmt.Errorf("%w: a qcow2 image with a truncated header", ErrFormat)
 	}
 	be := binary.BigEndian
 	version := be.Uint32(head[4:])
@@ -203,7 +204,7 @@ func readQCOW2(r io.ReaderAt, head []byte, size int64) (Info, error) {
 	}
 	if version == 3 {
 		if len(head) < 104 {
-			return Info{}, fmt.Errorf("%w: a qcow2 image cut off in its header", ErrFormat)
+			return Info{}, fmt.Errorf("%w: a qcow2 image with a truncated header", ErrFormat)
 		}
 		const dirty, corrupt, external, compression, extended = 1, 2, 4, 8, 16
 		switch incompatible := be.Uint64(head[72:]); {
@@ -234,7 +235,7 @@ func readQCOW2(r io.ReaderAt, head []byte, size int64) (Info, error) {
 
 func readVMDK(r io.ReaderAt, head []byte, size int64) (Info, error) {
 	if len(head) < 79 {
-		return Info{}, fmt.Errorf("%w: a VMDK image cut off in its header", ErrFormat)
+		return Info{}, fmt.Errorf("%w: a VMDK image with a truncated header", ErrFormat)
 	}
 	le := binary.LittleEndian
 	version := le.Uint32(head[4:])
@@ -245,7 +246,7 @@ func readVMDK(r io.ReaderAt, head []byte, size int64) (Info, error) {
 	case capacity > 1<<53:
 		return Info{}, fmt.Errorf("%w: a disk of %d sectors", ErrTooLarge, capacity)
 	case descriptorAt == 0 || descriptorLen == 0 || descriptorLen > 128 || descriptorAt > uint64(size)/512:
-		return Info{}, fmt.Errorf("%w: a VMDK image without its description; it is a part of another one", ErrReference)
+		return Info{}, fmt.Errorf("%w: a VMDK image without a descriptor; it is part of another image", ErrReference)
 	}
 	text, err := readUpTo(r, int64(descriptorAt)*512, int64(descriptorLen)*512, size)
 	if err != nil {
@@ -263,7 +264,7 @@ func readVMDK(r io.ReaderAt, head []byte, size int64) (Info, error) {
 		case "rw", "rdonly", "noaccess":
 			extents++
 			if fields := strings.Fields(rest); len(fields) < 2 || fields[1] != "sparse" {
-				return Info{}, fmt.Errorf("%w: the VMDK image has an extent of another kind than sparse", ErrReference)
+				return Info{}, fmt.Errorf("%w: the VMDK image has a non-sparse extent", ErrReference)
 			}
 		}
 		if kind, ok := strings.CutPrefix(strings.ReplaceAll(strings.TrimSpace(line), " ", ""), "createtype="); ok {
@@ -283,13 +284,13 @@ func readVMDK(r io.ReaderAt, head []byte, size int64) (Info, error) {
 // the last.
 func readVHD(r io.ReaderAt, foot []byte, size int64) (Info, error) {
 	if len(foot) < 512 {
-		return Info{}, fmt.Errorf("%w: a VHD image cut off in its footer", ErrFormat)
+		return Info{}, fmt.Errorf("%w: a VHD image with a truncated footer", ErrFormat)
 	}
 	const fixed, dynamic, differencing = 2, 3, 4
 	virtual := binary.BigEndian.Uint64(foot[48:])
 	switch kind := binary.BigEndian.Uint32(foot[60:]); {
 	case kind == differencing:
-		return Info{}, fmt.Errorf("%w: a VHD image that is the difference to another one", ErrReference)
+		return Info{}, fmt.Errorf("%w: a differencing VHD image", ErrReference)
 	case kind != fixed && kind != dynamic:
 		return Info{}, fmt.Errorf("%w: VHD of type %d", ErrFormat, kind)
 	case virtual > 1<<62:

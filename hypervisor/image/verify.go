@@ -13,7 +13,7 @@ import (
 	"slices"
 )
 
-var errCutOff = fmt.Errorf("%w: the image is damaged or cut off", ErrFormat)
+var errCutOff = fmt.Errorf("%w: the image is damaged or truncated", ErrFormat)
 
 // Verify is like Inspect, and also refuses an image that is cut off. qemu 7.2 reads what lies after the end of a file
 // as zeros, and converts such an image without an error.

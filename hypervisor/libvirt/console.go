@@ -56,7 +56,7 @@ func (d *Driver) Console(ctx context.Context, name string) (io.ReadWriteCloser, 
 	}
 	// If the VM has ended meanwhile, another VM may have got the path. From now on the open file keeps the path taken.
 	if again, err := d.consolePath(ctx, name); err != nil || again != path {
-		ended := fmt.Errorf("console %s: %w: the VM has ended", name, hypervisor.ErrState)
+		ended := fmt.Errorf("console %s: %w: the VM has stopped", name, hypervisor.ErrState)
 		return nil, errors.Join(ended, err, f.Close())
 	}
 	c := &console{File: f}

@@ -240,7 +240,7 @@ func (d *Driver) detach(ctx context.Context, op, name string, find func(views) (
 		select {
 		case <-time.After(unplugPoll):
 		case <-ctx.Done():
-			return fmt.Errorf("%s %s: the guest does not let go of the device: %w", op, name, ctx.Err())
+			return fmt.Errorf("%s %s: the guest does not release the device: %w", op, name, ctx.Err())
 		}
 	}
 }

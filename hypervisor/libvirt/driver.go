@@ -121,7 +121,8 @@ func Open(ctx context.Context, cfg Config) (*Driver, error) {
 	why := d.host.separateUsers()
 	d.host.ownUsers = why == nil
 	if why != nil {
-		d.cfg.Log.Warn("all emulators run as one user, so a guest that escapes has the disks of all", "why", why)
+		d.cfg.Log.Warn("all emulators run as one user, so a guest that escapes can access every guest's disks",
+			"why", why)
 	}
 	d.hub = newHub(d)
 	return d, nil

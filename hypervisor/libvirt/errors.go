@@ -15,7 +15,7 @@ import (
 )
 
 // ErrSetting means that the host cannot give guests the hardware that Config names.
-var ErrSetting = errors.New("this host cannot give guests the hardware of the settings")
+var ErrSetting = errors.New("this host does not support the configured guest hardware")
 
 // classify wraps one of the errors of package hypervisor around an error of libvirt.
 func classify(err error) error {

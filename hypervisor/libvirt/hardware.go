@@ -132,7 +132,7 @@ func (d *Driver) probeModels(ctx context.Context, h *host) (models []string, _ e
 func (h *host) lacks(model, machine string) string {
 	switch {
 	case model != "" && !slices.Contains(h.models, model):
-		return fmt.Sprintf("the CPU model %.64q is not among those that %s can give here: %s", model, h.accel,
+		return fmt.Sprintf("the CPU model %.64q is not among those that %s supports here: %s", model, h.accel,
 			strings.Join(h.models, ", "))
 	case machine != "" && h.machines[machine] == "":
 		return fmt.Sprintf("the machine type %.64q is not among the emulator's versions of %s: %s", machine,

@@ -154,7 +154,7 @@ func (d *Driver) takeBack(path string, uid uint32) {
 	}
 	err := acl.Revoke(path, uid)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errors.ErrUnsupported) {
-		d.cfg.Log.Warn("a file stays open to the user of an emulator", "file", path, "uid", uid, "err", err)
+		d.cfg.Log.Warn("cannot revoke an emulator user's access to a file", "file", path, "uid", uid, "err", err)
 	}
 }
 

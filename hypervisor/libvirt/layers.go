@@ -104,7 +104,7 @@ func (d *Driver) freezeDisks(
 			case slices.Contains(filesOf(have), disk.Path):
 				continue
 			case len(disk.Layers) == 0 || slices.Index(filesOf(have), disk.Layers[0]) != 0:
-				return fmt.Errorf("%w: %s is no layer on the top of disk %s", hypervisor.ErrInvalid, disk.Path,
+				return fmt.Errorf("%w: %s is not a layer on the top of disk %s", hypervisor.ErrInvalid, disk.Path,
 					disk.Serial)
 			}
 			if err := errors.Join(abortJob(l, dom, have.Target.Dev), defineKey(l, disk)); err != nil {

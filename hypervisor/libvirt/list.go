@@ -101,7 +101,7 @@ func stateIn(params []lv.TypedParam) (hypervisor.State, hypervisor.Reason, error
 		}
 	}
 	if state < 0 {
-		return 0, 0, fmt.Errorf("%w: libvirt does not tell its state", hypervisor.ErrUnsupported)
+		return 0, 0, fmt.Errorf("%w: libvirt does not report its state", hypervisor.ErrUnsupported)
 	}
 	s, r := translate(lv.DomainState(state), reason)
 	return s, r, nil

@@ -125,7 +125,7 @@ func (d *Driver) Restore(ctx context.Context, s *hypervisor.Spec, r io.Reader) e
 	state := bufio.NewReaderSize(r, maxSavedXML)
 	saved, err := readSaved(state)
 	if err == nil && s.MemoryFile != "" && !d.sameHardware(x, saved) {
-		err = errors.New("the shared state has other hardware than new VMs get")
+		err = errors.New("the shared state has different hardware from new VMs")
 	}
 	if err == nil {
 		err = arrangeAsSaved(x, saved)

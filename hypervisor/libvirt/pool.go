@@ -66,7 +66,7 @@ func (p *pool) do(ctx context.Context, fn func(*lv.Libvirt) error) error {
 		defer p.calls.Done()
 		defer func() { p.slots <- c }()
 		watchdog := time.AfterFunc(p.cfg.CallLimit, func() {
-			p.cfg.Log.Warn("libvirt does not respond; cutting the connection", "limit", p.cfg.CallLimit)
+			p.cfg.Log.Warn("libvirt does not respond; closing the connection", "limit", p.cfg.CallLimit)
 			c.cut()
 		})
 		defer watchdog.Stop()

@@ -54,8 +54,8 @@ func (d *Driver) launch(x *lx.Domain, memoryFile string, create func() error) er
 	}
 	if pid, err := d.Process(x.Name); err == nil && !cgroup.Has(partition, pid) {
 		d.ungrouped.Do(func() {
-			d.cfg.Log.Warn("accounts get no equal shares of the processors", "why",
-				"libvirt puts emulators into no cgroup; see cgroup_controllers in its qemu.conf")
+			d.cfg.Log.Warn("cannot share CPU time fairly among accounts", "why",
+				"libvirt does not put emulators into a cgroup; see cgroup_controllers in its qemu.conf")
 		})
 	}
 	return nil

@@ -25,7 +25,8 @@ func (d *Driver) Process(name string) (int, error) {
 	pid, _ := strconv.Atoi(string(bytes.TrimSpace(text)))
 	line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 	if !bytes.Contains(line, []byte("\x00guest="+name+",")) {
-		return 0, fmt.Errorf("%w: the emulator of %s has ended, or is in another PID namespace", hypervisor.ErrNotFound,
+		return 0, fmt.Errorf("%w: the emulator of %s has exited, or is in another PID namespace",
+			hypervisor.ErrNotFound,
 			name)
 	}
 	return pid, nil

@@ -57,7 +57,7 @@ func readVariables(path string) ([]byte, error) {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() || info.Size() > hypervisor.MaxVariables {
-		return nil, fmt.Errorf("%w: %s is no store of variables", hypervisor.ErrInvalid, path)
+		return nil, fmt.Errorf("%w: %s is not a store of variables", hypervisor.ErrInvalid, path)
 	}
 	store := make([]byte, info.Size())
 	_, err = io.ReadFull(f, store)

@@ -70,7 +70,7 @@ func (h *hub) run() {
 			wait, told = reconnectMin, false
 		}
 		if !told {
-			h.d.cfg.Log.Warn("lost the events of libvirt; reconnecting", "err", err)
+			h.d.cfg.Log.Warn("lost the libvirt event stream; reconnecting", "err", err)
 			told = true
 		}
 		select {

@@ -133,7 +133,7 @@ func TestBackupToABucketIsRestored(t *testing.T) {
 	before := describe(t, client(t, s))
 	_, err := aureole(t, vault.AWSEnv(), "backup", "s3://backups/a", "--data", s.Data[0], "--keys", "none",
 		"--endpoint-url", s.Endpoint)
-	if err == nil || !strings.Contains(err.Error(), "server that is backed up") {
+	if err == nil || !strings.Contains(err.Error(), "server that is being backed up") {
 		t.Errorf("a server was backed up into itself: %v", err)
 	}
 	testutil.Must(t, s.Stop(t.Context()))
@@ -169,7 +169,7 @@ func TestBackupToABucketIsRestored(t *testing.T) {
 	testutil.Must(t, os.RemoveAll(to[0]))
 	_, err = aureole(t, env, "restore", "s3://backups/a", "--data", to[0], "--node-key",
 		filepath.Join(vault.Data[0], "node.key"))
-	if err == nil || !strings.Contains(err.Error(), "not the one of the server") {
+	if err == nil || !strings.Contains(err.Error(), "not belong to the server") {
 		t.Errorf("another server's key: %v", err)
 	}
 	_, err = aureole(t, env, "restore", "s3://backups/a", "--data", to[0], "--node-key",

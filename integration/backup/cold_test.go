@@ -90,7 +90,7 @@ func TestColdClassInAnotherServer(t *testing.T) {
 	putObject(t, far, *bucket, *piece, []byte("forged"))
 	testutil.Must(t, admin("master-key rotate"))
 	for _, line := range []string{"target delete vault", target + "other", target + "locked --all-accounts"} {
-		wantText(t, fmt.Sprint(admin(line)), "is a cold store")
+		wantText(t, fmt.Sprint(admin(line)), "is a remote tier")
 	}
 	testutil.Must(t, admin(target+"locked"))
 	wantObject(t, c, *bucket, *key, body)
@@ -112,7 +112,7 @@ func TestColdClassInAnotherServer(t *testing.T) {
 	restart(t, s, restored...)
 	c = client(t, s)
 	wantObject(t, c, *bucket, *key, body)
-	wantText(t, statusOf(t, s).backupProblems(), "only reads its cold stores")
+	wantText(t, statusOf(t, s).backupProblems(), "remote tiers are read-only")
 
 	empty(t, c, *bucket)
 	for _, line := range []string{"cold adopt", "cold forget-backups " + place, "cold unmap GLACIER"} {

@@ -128,7 +128,7 @@ func TestKeyCommandLeavesNoKeyInTheDataDirectories(t *testing.T) {
 			t.Errorf("aureole %s printed %s (%v), want the failure of the key command", command, out, err)
 		}
 	}
-	refuses(other, "", "another secret")
+	refuses(other, "", "a different secret")
 	refuses(other, passphrase, "passphrase is wrong")
 	serves(other, next)
 	serves("", "")

@@ -210,7 +210,7 @@ func TestBucketIsRestoredIntoARunningServer(t *testing.T) {
 	testutil.MustGet(c.DeleteBucket(ctx, &s3.DeleteBucketInput{Bucket: aws.String("locked")}))(t)
 	wantText(t, restore("locked", "--to", "plain"), "needs Object Lock")
 	wantText(t, restore("plain/tagged/"), ": 6 versions restored")
-	wantText(t, restore("plain"), " 6 were there already")
+	wantText(t, restore("plain"), " 6 already existed")
 	wantText(t, restore("locked"), "The bucket is new")
 	same(t, want, describe(t, c))
 

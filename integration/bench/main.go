@@ -83,9 +83,9 @@ func main() {
 	flag.BoolVar(&c.growth, "growth", false, "measure the external index instead; -only takes nodes, clusters, objects")
 	flag.BoolVar(&c.repair, "repair", false, "measure erasure codes and repair instead; -only takes degraded, idle or busy")
 	flag.IntVar(&c.nodes, "nodes", 1, "nodes of each cluster")
-	flag.StringVar(&c.minio, "minio", "", "the program of MinIO, such as that of conda-forge's minio-server")
+	flag.StringVar(&c.minio, "minio", "", "the MinIO binary, for example from conda-forge's minio-server")
 	flag.StringVar(&c.minioIP, "minio-ip", "127.0.0.1", "address of MinIO, which refuses loopback in a container")
-	flag.StringVar(&c.before, "before", "", "the program of another version of Aureole")
+	flag.StringVar(&c.before, "before", "", "the binary of another version of Aureole")
 	flag.IntVar(&c.objects, "objects", 100_000, "objects of the listing scenarios")
 	flag.BoolVar(&c.life, "lifecycle", false,
 		"measure a listing of -million versions and a lifecycle pass over them instead")

@@ -27,9 +27,9 @@ func TestPortableProgramServesOnlyEphemerally(t *testing.T) {
 	while all=$(ec2 DescribeInstances) && echo "$all" | grep -q '<name>pending'; do sleep 0.1; done
 	./aureole env; echo "$all"`
 	for want, args := range map[string][]string{
-		"<name>running":     {"exec", "--", "sh", "-ec", client},
-		"only on Linux":     {"serve"},
-		"guests need Linux": {"serve", "--ephemeral", "--hypervisor", "libvirt"},
+		"<name>running":                      {"exec", "--", "sh", "-ec", client},
+		"a persistent server requires Linux": {"serve"},
+		"guests need Linux":                  {"serve", "--ephemeral", "--hypervisor", "libvirt"},
 	} {
 		cmd := exec.Command("unshare", append([]string{"--mount", "--net", "sh", "-ec",
 			`ip link set lo up; mount -t tmpfs none /sys; mount -t tmpfs none /proc; exec ./aureole "$@"`, "sh",

@@ -22,7 +22,7 @@ func refused(t *testing.T, err error, want string) {
 // A compute-only node passes on requests, stores nothing, and outlives all nodes that it knew at first.
 func TestComputeOnlyNodeServesWithoutStoring(t *testing.T) {
 	t.Parallel()
-	refused(t, newNode(t).serve("--compute-only"), "give --join too")
+	refused(t, newNode(t).serve("--compute-only"), "also specify --join")
 	a := alone(t)
 	a.fill(0, 7)
 	m := a.add("--compute-only")
@@ -44,7 +44,7 @@ func TestComputeOnlyNodeServesWithoutStoring(t *testing.T) {
 	refused(t, err, "compute-only node cannot")
 
 	testutil.Must(t, a.Stop(t.Context()))
-	refused(t, a.serve("--compute-only"), "has a replica of the store")
+	refused(t, a.serve("--compute-only"), "has a replica of the metadata store")
 	testutil.Must(t, a.serve("--cluster-address", a.ip+":9102"))
 	m.check(14)
 

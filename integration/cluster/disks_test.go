@@ -69,7 +69,7 @@ func TestNodeWithThreeDisksGrowsIntoACluster(t *testing.T) {
 	faultfs.Tmpfs(t, a.opts.Dir+"/data3", 16<<30)
 	testutil.Must(t, a.serve())
 	a.fill(0, 14)
-	if out := a.cli("cluster", "plan", "join"); !strings.Contains(out, "4096 replicas of partitions move") ||
+	if out := a.cli("cluster", "plan", "join"); !strings.Contains(out, "4096 partition replicas move") ||
 		!strings.Contains(out, "2 voters") {
 		t.Errorf("the plan of the first join: %s", out)
 	}

@@ -14,7 +14,8 @@ func (m *node) wipe() {
 }
 
 func TestWipedFirstNodeFoundsNoSecondRegion(t *testing.T) {
-	for sign, named := range map[string]bool{"has settings of a node": true, "calls this machine": false} {
+	for sign, named := range map[string]bool{"is configured as a cluster node": true,
+		"is contacting this machine": false} {
 		t.Run(sign, func(t *testing.T) {
 			a := newNode(t)
 			if !named {

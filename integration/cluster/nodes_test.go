@@ -315,7 +315,7 @@ func TestBackupOfOneNodeRestoresTheCluster(t *testing.T) {
 		testutil.EventuallySucceeds(t, "backup", func() error { // a backup needs stable leaders for a moment
 			out, err := d.CLI("backup", place)
 			t.Log(out)
-			if strings.Contains(out, "without the bodies") {
+			if strings.Contains(out, "without the data") {
 				t.FailNow()
 			}
 			return err

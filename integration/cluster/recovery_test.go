@@ -207,7 +207,7 @@ func TestDamagedStoreIsFetchedAgain(t *testing.T) {
 			c.want(200, wire.Request{Method: "GET", Path: fmt.Sprint("/data/load", n+1)}) // retries 503, but not 500
 		}
 		a.settle()
-		if n := strings.Count(c.LogTail(1<<24), "is fetched again from"); n != i+1 {
+		if n := strings.Count(c.LogTail(1<<24), "fetching it again from"); n != i+1 {
 			t.Fatalf("after damage %d the store was fetched %d times, want %d", i, n, i+1)
 		}
 	}

@@ -78,7 +78,7 @@ func testRPMPackage(t *testing.T, m *machine, p page, newer string) {
 	m.sh(t, `test -f /usr/share/zsh/site-functions/_aureole`)
 	// The package's user usually cannot read the administrator's working directory.
 	m.expect(t, `mkdir -m 700 private; cd private; sudo -u aureole aureole cluster init 2>&1 || true`,
-		"The next start of a server on /var/lib/aureole founds a new region.")
+		"The next start of a server on /var/lib/aureole creates a new region.")
 	p.follow(t, m, "Start the service")
 	checkUpgrade(t, m, newer, func() { p.follow(t, m, "Install the RPM package") })
 	p.follow(t, m, "Remove the RPM package")

@@ -48,7 +48,7 @@ func TestServerServesWhileItsFirstDiskIsBad(t *testing.T) {
 				s.do("PUT", "/bucket0/small", body(3*i))
 			}
 			s.check()
-			s.await("copy of the store and the keys in "+s.Data[0]+" is left out", "status")
+			s.await("replica of the metadata store and keys in "+s.Data[0]+" is out of service", "status")
 			release()
 			s.await(`"store": 2,\s+"keys": 2`, "ring", "--json")
 			s.cli("ring", "activate", "1")
@@ -86,7 +86,7 @@ func TestServerServesAndStartsWithAFrozenDisk(t *testing.T) {
 	for _, begin := range []func(){freeze, func() { s.restart(freeze) }} {
 		begin()
 		s.put(9)
-		s.await("is left out .the disk does not respond", "status")
+		s.await("is out of service .the disk does not respond", "status")
 		thaw()
 		s.settle()
 	}
@@ -104,7 +104,7 @@ func TestNodeOutlivesEitherOfItsTwoDisks(t *testing.T) {
 	for _, d := range disks {
 		d.Set(faultfs.Hang)
 		s.put(20)
-		s.await(d.Dir+" on node a is left out", "status")
+		s.await(d.Dir+" on node a is out of service", "status")
 		d.Set(faultfs.None)
 		s.settle()
 	}

@@ -33,7 +33,7 @@ func TestGuestsOfAStoppedServerAreMentionedAndCanBeRemoved(t *testing.T) {
 	}
 
 	testutil.Must(t, c.Stop(t.Context()))
-	if log := c.LogTail(4 << 10); !strings.Contains(log, `guests run on while the server is stopped" guests=1`) {
+	if log := c.LogTail(4 << 10); !strings.Contains(log, `guests keep running while the server is stopped" guests=1`) {
 		t.Errorf("the server has not said that its guest runs on:\n%s", log)
 	}
 	if out := in(other, "remove-guests", "--host-prefix", c.prefix); !strings.Contains(out, "guests removed: 0") {

@@ -189,7 +189,7 @@ func TestEmulatorsShareNeitherFilesNorMemory(t *testing.T) {
 	}
 	socket := filepath.Join(c.Data[0], "machines", "nbd")
 	if runAs(stranger, "qemu-img", "info", "nbd+unix:///"+source+"?socket="+socket) == nil ||
-		!strings.Contains(c.LogTail(1<<16), fmt.Sprintf("the user %d is no emulator", stranger.Uid)) {
+		!strings.Contains(c.LogTail(1<<16), fmt.Sprintf("the user %d is not the emulator", stranger.Uid)) {
 		t.Error("the agent did not refuse an export for the user of another emulator, want it refused")
 	}
 
@@ -238,7 +238,8 @@ func TestGuestKeepsItsNetworkDespiteOtherPrograms(t *testing.T) {
 	tap, namespace := c.prefix+"t"+eni[len(eni)-(14-len(c.prefix)):], c.prefix+"-"+(*i.VpcId)[len("vpc-"):]
 	testutil.MustGet(exec.Command("ip", "-n", namespace, "link", "delete", tap).Output())(t)
 	m.login(t)
-	if log := c.LogTail(1 << 16); !strings.Contains(log, "was lost") || !strings.Contains(log, "gets a new interface") {
+	if log := c.LogTail(1 << 16); !strings.Contains(log, "was lost") || !strings.Contains(log,
+		"replacing the interface") {
 		t.Errorf("the log is\n%s\nwant it to report the lost tap and its replacement", log)
 	}
 }

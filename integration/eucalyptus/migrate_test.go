@@ -275,7 +275,7 @@ func TestMigrationSkipsWhatIsDamagedOrForeign(t *testing.T) {
 	})
 	r := s.migrate(to, "incomplete", "--files", ".")
 	to.has(response{body: fmt.Sprint(r.Findings)}, `"ramdisk.part.00" is damaged`, s.backup+" block 5 does not match",
-		s.disk+" its file has 3 bytes", "user ann the target has another", "role open it trusts others",
+		s.disk+" its file has 3 bytes", "user ann the target has another", "role open it trusts principals",
 		"key pair all DescribeKeyPairs: the response is malformed", "instance "+s.instance+" it needs")
 	same(t, "images and roles", []int64{r.Counts["bundles verified by checksum"], r.Counts["roles"]}, []int64{2, 1})
 	same(t, "the groups of the target's own user", to.must("iam", "ListGroupsForUser", "UserName=ann").all("Arn"), "[]")

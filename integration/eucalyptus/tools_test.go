@@ -163,8 +163,8 @@ func TestMigratedUsersEnterTheOperatorsAccountOnlyOnRequest(t *testing.T) {
 		out, _ := cmd.CombinedOutput() // the simulated image is skipped
 		return response{body: string(out)}
 	}
-	to.has(migrate(), "allow that by --operator-account")
-	to.has(migrate("--profile", "root"), "allow that by --operator-account")
+	to.has(migrate(), "allow this with --operator-account")
+	to.has(migrate("--profile", "root"), "allow this with --operator-account")
 	to.has(migrate("--no-users"), "1 VPCs")
 	to.has(migrate("--profile", "team"), "1 users")
 	tenant.must("iam", "GetUser", "UserName=ann")
@@ -185,7 +185,7 @@ func TestMigrationSavesTemplatesAndParameters(t *testing.T) {
 		out, _ := cmd.CombinedOutput() // the simulated image is skipped
 		return response{body: string(out)}
 	}
-	to.has(migrate(), "save its template by --stacks")
+	to.has(migrate(), "save its template with --stacks")
 	to.has(migrate("--stacks", dir), "1 stacks", "does not show the parameter Password")
 	for name, want := range map[string]string{"shop.template": body, "shop.parameters.json": `"ParameterValue": "7"`} {
 		to.has(response{body: string(testutil.MustGet(os.ReadFile(filepath.Join(dir, name)))(t))}, want)

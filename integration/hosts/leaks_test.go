@@ -100,7 +100,7 @@ func (h *host) awaitEmpty(t testing.TB) {
 // wantNoRefusals checks that compute-only hosts were allowed all that they have asked of the store.
 func (r *region) wantNoRefusals(t testing.TB) {
 	for _, h := range r.stores {
-		if _, rest, ok := strings.Cut(h.LogTail(16<<20), "a request of a compute-only node was refused"); ok {
+		if _, rest, ok := strings.Cut(h.LogTail(16<<20), "refused a request from a compute-only node"); ok {
 			t.Errorf("%s has refused a request of a host: %.300s", h.name, rest)
 		}
 	}

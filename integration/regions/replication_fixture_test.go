@@ -224,8 +224,8 @@ func (p *pair[S]) awaitBacklog(s S, want string) {
 
 func (p *pair[S]) awaitReplicas() {
 	p.t.Helper()
-	p.awaitBacklog(p.a, "Nothing waits")
-	p.awaitBacklog(p.b, "Nothing waits")
+	p.awaitBacklog(p.a, "Nothing is pending")
+	p.awaitBacklog(p.b, "Nothing is pending")
 }
 
 func inHours(n int) time.Time {

@@ -67,7 +67,7 @@ func TestNeighbours(t *testing.T) {
 		passes(t, `firewall-cmd --state`)
 	})
 	m.awaitCalm(t)
-	m.expect(t, `journalctl -u aureole | { grep 'a part of the network was lost' || true; }`, "")
+	m.expect(t, `journalctl -u aureole | { grep 'part of the host network was lost' || true; }`, "")
 	t.Run("removal", func(t *testing.T) { checkRemoval(t, g) })
 }
 

@@ -96,7 +96,7 @@ func (m *machine) checkLogs(t *testing.T) {
 	// On an emulated server, libvirt takes longer to load a profile of AppArmor than a status check waits. The server
 	// logs that only when the check before has succeeded, so the line is no step that keeps failing.
 	out, err = m.try(`journalctl -u aureole | { grep -E 'level=(WARN|ERROR)' |
-		grep -v 'status checks cannot be made.*context deadline exceeded' || true; }`)
+		grep -v 'cannot run status checks.*context deadline exceeded' || true; }`)
 	if err != nil {
 		t.Errorf("read the journal of %s: %v", m.address, err)
 	}

@@ -55,8 +55,8 @@ func rebootUnder(t *testing.T, c *tenant, round int, guests ...*guest) {
 	for _, g := range guests {
 		g.expect(t, `cat /last-shutdown`, strconv.Itoa(round))
 	}
-	m.expect(t, `journalctl -b -1 -o cat -u aureole | grep -o -e 'the guests are off' -e 'requests were cut'`,
-		"the guests are off\nrequests were cut")
+	m.expect(t, `journalctl -b -1 -o cat -u aureole | grep -o -e 'the guests are stopped' -e 'requests were aborted'`,
+		"the guests are stopped\nrequests were aborted")
 	m.expect(t, `journalctl -b -1 -o cat -u libvirt-guests | { grep i- || true; }`, "")
 }
 

@@ -119,7 +119,7 @@ func Describe(blocked []link.Way) string {
 	for _, w := range blocked {
 		ways = append(ways, w.String())
 	}
-	return "a firewall of the host does not forward " + strings.Join(ways, ", ")
+	return "a host firewall does not forward " + strings.Join(ways, ", ")
 }
 
 // Cure returns instructions for the operator to allow guest traffic permanently, given the active firewalls.
@@ -130,9 +130,9 @@ func (f Firewalls) Cure(mode Mode, active []Program) string {
 		return byHand
 	}
 	if mode != Open {
-		return "serve with --host-firewall open, which opens the way through " + Names(active)
+		return "serve with --host-firewall open, which adds forwarding rules to " + Names(active)
 	}
-	return "the server opens the way through " + Names(active) + ", so see its log for errors, and remove rules " +
+	return "the server adds forwarding rules to " + Names(active) + ", so see its log for errors, and remove rules " +
 		"there that deny " + f.uplinks() + "; or " + byHand
 }
 

@@ -106,7 +106,7 @@ func (k *Keeper) wait(ctx context.Context, again <-chan time.Time) {
 // round opens the way and sends a probe. It returns false if a step has failed.
 func (k *Keeper) round(ctx context.Context) bool {
 	active, err := Active(ctx)
-	ok := k.note(ctx, "list", "the firewalls of the host cannot be listed", err)
+	ok := k.note(ctx, "list", "cannot list the host's firewalls", err)
 	for p := range k.opened {
 		k.opened[p] = k.opened[p] && slices.Contains(active, p)
 	}
@@ -114,7 +114,7 @@ func (k *Keeper) round(ctx context.Context) bool {
 		ok = k.openAll(ctx, active) && ok
 	}
 	blocked, err := k.firewalls.Probe(ctx, k.ipv6.Load())
-	if !k.note(ctx, "probe", "it is not known whether the host forwards the packets of guests", err) {
+	if !k.note(ctx, "probe", "cannot determine whether the host forwards guest traffic", err) {
 		k.problem.Store(nil)
 		return false
 	}
@@ -132,7 +132,7 @@ func (k *Keeper) round(ctx context.Context) bool {
 	if was := k.Problem(); problem != "" && problem != was {
 		k.log.Warn("guests are cut off from the network", "why", problem)
 	} else if problem != was {
-		k.log.Info("the host forwards the packets of guests again")
+		k.log.Info("the host forwards guest traffic again")
 	}
 	k.problem.Store(&problem)
 	return ok
@@ -148,10 +148,10 @@ func (k *Keeper) openAll(ctx context.Context, active []Program) bool {
 		}
 		changed, err := k.firewalls.open(ctx, p)
 		if changed {
-			k.log.Info("a firewall of the host now lets the packets of guests pass", "firewall", p,
+			k.log.Info("a host firewall now allows guest traffic", "firewall", p,
 				"interfaces", k.firewalls.uplinks(), "name", k.firewalls.label())
 		}
-		k.opened[p] = k.note(ctx, string(p), "a firewall of the host cannot be opened for guests", err)
+		k.opened[p] = k.note(ctx, string(p), "cannot open a host firewall for guest traffic", err)
 		ok = ok && k.opened[p]
 	}
 	return ok

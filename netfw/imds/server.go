@@ -128,7 +128,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound)
 		return
 	case err != nil:
-		s.cfg.Log.Warn("metadata not found out", "network", s.cfg.Network, "interface", iface, "err", err)
+		s.cfg.Log.Warn("instance metadata lookup failed", "network", s.cfg.Network, "interface", iface, "err", err)
 		refuse(w, http.StatusServiceUnavailable)
 		return
 	case inst.Disabled, remote.Addr().Unmap().Is6() && !inst.IPv6Enabled:

@@ -32,7 +32,7 @@ func (s *Server) tokenKey(w http.ResponseWriter, r *http.Request, inst *Instance
 	}
 	key, err := inst.TokenKey(r.Context())
 	if err != nil || len(key) == 0 {
-		s.cfg.Log.Warn("no key for the tokens of an instance", "instance", inst.ID, "err", err)
+		s.cfg.Log.Warn("no key for an instance's metadata tokens", "instance", inst.ID, "err", err)
 		refuse(w, http.StatusServiceUnavailable)
 		return nil
 	}

@@ -122,7 +122,7 @@ func (e *probeEnd) reaches(to *probeEnd, family int) (bool, error) {
 		return false, fmt.Errorf("route to %s: %w", dst, err)
 	}
 	if len(routes) != 1 || routes[0].LinkIndex != to.link.Attrs().Index {
-		return false, fmt.Errorf("a routing rule of the host leads packets for %s elsewhere", dst)
+		return false, fmt.Errorf("a routing rule on the host sends packets for %s elsewhere", dst)
 	}
 	token := []byte(rand.Text())
 	if _, err := e.file.Write(datagram(src, dst, token)); err != nil {

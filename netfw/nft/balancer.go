@@ -100,20 +100,20 @@ func (u *desiredObjects) addBalancing(slots int) {
 	for k := range u.chains {
 		switch c := &u.chains[k]; c.object {
 		case object{inet, "guard"}:
-			c.rules = slices.Insert(c.rules, 1, accepts("from a balancer", fromBalancer()))
+			c.rules = slices.Insert(c.rules, 1, accepts("from a load balancer", fromBalancer()))
 		case object{inet, "forward"}:
-			c.rules = slices.Insert(c.rules, 0, verdict("of a balancer", goTo("balanced"), balanced()))
+			c.rules = slices.Insert(c.rules, 0, verdict("of a load balancer", goTo("balanced"), balanced()))
 		}
 	}
 	const pass = nftables.ChainPolicyAccept
 	u.chains = append(u.chains,
 		filter("to_balancers", nftables.ChainHookPrerouting, -150, pass,
-			accepts("from a balancer", fromBalancer(), original(), match{
+			accepts("from a load balancer", fromBalancer(), original(), match{
 				load(expr.PayloadBaseLLHeader, 2, 4), &expr.Lookup{SourceRegister: reg, SetName: lbRemote},
 				storeCtMark(), &expr.Immediate{Register: reg, Data: []byte{unix.PACKET_HOST}},
 				&expr.Meta{Key: expr.MetaKeyPKTTYPE, SourceRegister: true, Register: reg}}),
 			drops("from an unknown balancer, or against a connection", fromBalancer()),
-			drops("past the balancer of its connection", balanced(), original(), ctMarkIn(lbRemote)),
+			drops("past the load balancer of its connection", balanced(), original(), ctMarkIn(lbRemote)),
 			rule{text: "by destination in @" + lbAdmit, exprs: join(ipv4(), original(), match{
 				loadMeta(expr.MetaKeyMARK), equal(native32(Direct)), loadAddr(true, false), verdictOf(lbAdmit)})}),
 		translation("to_targets", nftables.ChainHookPrerouting, -110, byBalancer(lbChoose)),

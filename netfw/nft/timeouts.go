@@ -44,7 +44,8 @@ func (t *Table) timeoutChanges(p *plan, taps []Tap) {
 		}
 		return
 	}
-	rules := []rule{accepts("a known connection", status(statusConfirmed, true)), accepts("of a balancer", balanced())}
+	rules := []rule{accepts("a known connection", status(statusConfirmed, true)), accepts("of a load balancer",
+		balanced())}
 	// Two guests of a host share the entry of their connection. The shorter time comes first, and applies.
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		apply := join(protocol(int(timeoutOf(name).L4Proto)),

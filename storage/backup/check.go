@@ -187,10 +187,11 @@ func (r *Repository) Prune(ctx context.Context, keep func(Listed) bool) (_ *Prun
 			continue
 		}
 		if l.Err != nil {
-			return nil, fmt.Errorf("%w: nothing was removed, since what it needs is not known", l.Err)
+			return nil, fmt.Errorf("%w: nothing was removed, because the files that it needs are unknown", l.Err)
 		}
 		if err := r.need(ctx, l.Manifest, func(h Hash, _ int64) { needed[h] = struct{}{} }); err != nil {
-			return nil, fmt.Errorf("%w: nothing was removed, since what backup %s needs is not known", err, l.ID)
+			return nil, fmt.Errorf("%w: nothing was removed, because the files that backup %s needs are unknown",
+				err, l.ID)
 		}
 	}
 	// Remove the manifests first, so that a backup that has lost a file is never listed.

@@ -34,7 +34,7 @@ func NewDirectory(dir string) (*Directory, error) {
 		switch e.Name() {
 		case "LOCK", "tmp", "lost+found", keyFile, manifestDir, damagedDir, dataDir:
 		default:
-			return nil, fmt.Errorf("backup: %s is not a backup directory: it holds %q; name an empty one", dir,
+			return nil, fmt.Errorf("backup: %s is not a backup directory: it holds %q; specify an empty one", dir,
 				e.Name())
 		}
 	}

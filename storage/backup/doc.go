@@ -34,15 +34,15 @@ var (
 	// ErrDamaged means that a file of the backup is missing or has changed. The message names the file.
 	ErrDamaged = errors.New("backup is damaged")
 	// ErrNewerFormat means that a newer release has written the backup.
-	ErrNewerFormat = errors.New("backup has a newer format than this program knows")
+	ErrNewerFormat = errors.New("backup has a newer format than this binary supports")
 	// ErrNoBackup means that the backup does not exist.
 	ErrNoBackup = errors.New("no such backup")
 	// ErrInUse means that another backup or prune is running on the target.
-	ErrInUse = errors.New("another backup or prune is at work there")
+	ErrInUse = errors.New("another backup or prune is running at that destination")
 	// ErrFull means that the target has no free space.
 	ErrFull = errors.New("no space left for the backup")
 	// ErrPassphrase means that the passphrase does not decrypt the keys.
-	ErrPassphrase = errors.New("the passphrase does not open the keys of the backup")
+	ErrPassphrase = errors.New("the passphrase does not decrypt the backup's keys")
 )
 
 func damaged(name, format string, args ...any) error {

@@ -20,7 +20,7 @@ var (
 	// ErrEncrypted means that the repository is encrypted, and no passphrase was given.
 	ErrEncrypted = errors.New("the backups are encrypted, and no passphrase was given")
 	// ErrNotEncrypted means that a repository cannot be encrypted, because it has files without encryption.
-	ErrNotEncrypted = errors.New("the place has backups that are not encrypted; name an empty one")
+	ErrNotEncrypted = errors.New("the backup destination has unencrypted backups; specify an empty one")
 )
 
 // Unlock returns the repository in a target, whether it is encrypted or not. Only an encrypted one needs a passphrase.

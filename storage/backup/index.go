@@ -82,7 +82,7 @@ func encodeChunk(entries []Entry) []byte {
 	return append(append(out, hashes...), body...)
 }
 
-var errIndex = errors.New("it is no chunk of an index")
+var errIndex = errors.New("it is not a chunk of an index")
 
 func decodeChunk(data []byte) ([]Entry, error) {
 	if len(data) < len(indexMagic)+1 || string(data[:len(indexMagic)]) != indexMagic {

@@ -133,15 +133,15 @@ func (r *Repository) manifest(ctx context.Context, name string) (*Manifest, erro
 		return nil, damaged(name, "%v", err)
 	}
 	if f.Format > formatVersion {
-		return nil, fmt.Errorf("%w: %s has format %d, this program knows up to %d", ErrNewerFormat, name, f.Format,
+		return nil, fmt.Errorf("%w: %s has format %d, this binary supports up to %d", ErrNewerFormat, name, f.Format,
 			formatVersion)
 	}
 	m := &Manifest{id: idOf(name)}
 	if err := m.decode(data); err != nil || m.Format < 1 {
-		return nil, damaged(name, "it is no manifest: %v", err)
+		return nil, damaged(name, "it is not a manifest: %v", err)
 	}
 	if manifestName(m.Created, data) != name {
-		return nil, damaged(name, "its name is not that of its time")
+		return nil, damaged(name, "its name does not match its timestamp")
 	}
 	return m, nil
 }

@@ -32,7 +32,7 @@ func (r *Repository) RestoreFiles(ctx context.Context, m *Manifest, dir string) 
 
 func (r *Repository) restoreFile(ctx context.Context, m *Manifest, f File, dir string) error {
 	if f.Name != filepath.Base(f.Name) || f.Name == "." || f.Name == ".." {
-		return damaged(m.ID(), "a file of the store is called %q", f.Name)
+		return damaged(m.ID(), "a metadata store file has the invalid name %q", f.Name)
 	}
 	out, err := os.OpenFile(filepath.Join(dir, f.Name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

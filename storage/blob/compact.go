@@ -311,7 +311,8 @@ func (d *Device) noteStuck(ctx context.Context, s *segment, live int64, st *Comp
 	d.corrupt.Add(uint64(len(refs)))
 	st.Corrupt = append(st.Corrupt, refs...)
 	indexOf(d).setStuck(s, live)
-	d.log.Warn("segment holds damaged blobs and stays", "segment", s.number, "blobs", len(refs), "bytes", live)
+	d.log.Warn("segment holds damaged blobs and was not removed",
+		"segment", s.number, "blobs", len(refs), "bytes", live)
 	return nil
 }
 

@@ -224,7 +224,7 @@ func (d *Device) failed() error {
 func (d *Device) fail(op string, err error) error {
 	err = fmt.Errorf("%w: %s: %w", ErrFailed, op, err)
 	if d.failure.CompareAndSwap(nil, &err) {
-		d.log.Error("blob device takes no more writes", "err", err)
+		d.log.Error("blob device no longer accepts writes", "err", err)
 	}
 	return err
 }

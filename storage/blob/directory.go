@@ -49,7 +49,7 @@ func decodeDevice(p []byte) (deviceJSON, error) {
 		return j, fmt.Errorf("%w: %s: %w", errFormat, deviceFile, err)
 	}
 	if f.Format > dirFormat {
-		return j, fmt.Errorf("%w: format %d, this program knows %d", ErrNewerFormat, f.Format, dirFormat)
+		return j, fmt.Errorf("%w: format %d, this binary supports %d", ErrNewerFormat, f.Format, dirFormat)
 	}
 	if err := json.Unmarshal(p, &j); err != nil {
 		return j, fmt.Errorf("%w: %s: %w", errFormat, deviceFile, err)

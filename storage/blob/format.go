@@ -123,7 +123,7 @@ func decodeSegmentHeader(p []byte) (segmentHeader, error) {
 		return h, fmt.Errorf("%w: segment header does not verify", errFormat)
 	}
 	if p[4] > formatVersion {
-		return h, fmt.Errorf("%w: segment version %d, this program knows %d", ErrNewerFormat, p[4], formatVersion)
+		return h, fmt.Errorf("%w: segment version %d, this binary supports %d", ErrNewerFormat, p[4], formatVersion)
 	}
 	h.class = class(p[5])
 	if p[4] == 0 || h.class >= classes {

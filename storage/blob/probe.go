@@ -26,7 +26,7 @@ func (d *Device) probe() {
 	if isNoSpace(err) || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
 		err = nil // says nothing about the disk
 	} else if err != nil {
-		err = fmt.Errorf("a small write and read has failed: %w", err)
+		err = fmt.Errorf("the write and read probe failed: %w", err)
 	}
 	d.probed.Store(&err)
 }
@@ -48,7 +48,7 @@ func (d *Device) writeAndRead() error {
 	}
 	dropCache(f, 0, pageSize)
 	if _, err := f.ReadAt(got, 0); err != nil || !bytes.Equal(got, want) {
-		return cmp.Or(err, errors.New("the disk returns other bytes than were written"))
+		return cmp.Or(err, errors.New("the disk returned different data from what was written"))
 	}
 	return nil
 }

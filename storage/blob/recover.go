@@ -154,7 +154,7 @@ func (d *Device) recoverSegments(ctx context.Context, rebuild bool) error {
 	for n := range present {
 		if d.segs.m[n] == nil {
 			if err := d.adopt(n); errors.Is(err, errUnreadable) {
-				d.log.Error("segment is left out", "segment", n, "err", err)
+				d.log.Error("skipping a segment", "segment", n, "err", err)
 				readAll = false
 			} else if err != nil {
 				return err

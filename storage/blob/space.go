@@ -54,7 +54,7 @@ func (d *Device) checkSpace(n, keep int64) error {
 	case err != nil:
 		return fmt.Errorf("blob: disk usage: %w", err)
 	case int64(u.AvailBytes)-n < keep:
-		return fmt.Errorf("%w: %d bytes free, %d kept back", ErrNoSpace, u.AvailBytes, keep)
+		return fmt.Errorf("%w: %d bytes free, %d reserved", ErrNoSpace, u.AvailBytes, keep)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ type watchdog struct {
 }
 
 func newWatchdog(what string, timeout time.Duration) *watchdog {
-	w := &watchdog{reason: fmt.Errorf("%w: %s has not ended within %v", ErrHung, what, timeout)}
+	w := &watchdog{reason: fmt.Errorf("%w: %s did not finish within %v", ErrHung, what, timeout)}
 	w.alarm.Store(new(make(chan struct{})))
 	return w
 }
@@ -178,9 +178,9 @@ func (d *Device) watch() {
 		}
 		err := d.Err()
 		if err != nil && worked {
-			d.log.Error("the disk of a device does not work", "dir", d.opts.Dir, "err", err)
+			d.log.Error("a device's disk has failed", "dir", d.opts.Dir, "err", err)
 		} else if err == nil && !worked {
-			d.log.Info("the disk of a device works again", "dir", d.opts.Dir)
+			d.log.Info("a device's disk has recovered", "dir", d.opts.Dir)
 		}
 		worked = err == nil
 	}

@@ -47,7 +47,7 @@ const (
 var (
 	ErrJumped      = errors.New("has jumped, or the server was stopped for more than a week")
 	ErrNotCompared = errors.New("has not been compared with those of a majority of the nodes")
-	ErrDisputed    = errors.New("is not shared by a majority of the nodes")
+	ErrDisputed    = errors.New("does not agree with a majority of the nodes")
 	ErrOutvoted    = errors.New("differs from that of the majority")
 )
 
@@ -165,14 +165,14 @@ func (g *Guard) Check(ctx context.Context) int {
 	g.compare(samples, others)
 	g.mu.Unlock()
 	if s := g.Status(); s.Doubt != "" && !g.logged {
-		g.cfg.Logger.Error("the clock "+s.Doubt+"; nothing ends by time", "expected", s.Expected)
+		g.cfg.Logger.Error("the clock "+s.Doubt+"; automatic expiration is paused", "expected", s.Expected)
 		g.logged = true
 	} else if s.Doubt == "" && g.logged {
 		g.cfg.Logger.Info("the clock is trusted again")
 		g.logged = false
 	}
 	if err := g.save(ctx); err != nil {
-		g.cfg.Logger.Debug("the time cannot be recorded now", "err", err) // the status reports the store
+		g.cfg.Logger.Debug("cannot record the current time", "err", err) // the status reports the store
 	}
 	return others
 }

@@ -70,8 +70,8 @@ func (cfg *Config) peerConfig(store *Store) (peer.Config, error) {
 		return peer.Config{}, err
 	}
 	if m := r.Find(cfg.Self.ID); m != nil && !m.Key.IsZero() && m.Key != cfg.Self.Key && len(r.Current()) > 1 {
-		return peer.Config{}, fmt.Errorf("%w; put back the file identity.key, or remove the node and join again "+
-			"with an empty directory", ErrOtherKey)
+		return peer.Config{}, fmt.Errorf(
+			"%w; restore the file identity.key, or remove the node and join again with an empty directory", ErrOtherKey)
 	}
 	return peer.Config{
 		ID: cfg.Self.ID, Key: cfg.Identity.Key, Endorsements: cfg.Identity.Endorsements, Secret: cfg.Secret,

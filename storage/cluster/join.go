@@ -177,14 +177,14 @@ func (n *Node) admit(r *Roster, a *joinRequest) error {
 		have != nil && (have.State != Joining || !have.Key.IsZero() && have.Key != a.Node.Key):
 		return fmt.Errorf("%w: the token was used already; create one for each node", ErrRefused)
 	case a.Region != n.cfg.Region:
-		return fmt.Errorf("%w: the cluster is another region; start with --region %s", ErrRefused, n.cfg.Region)
+		return fmt.Errorf("%w: the cluster belongs to another region; start with --region %s", ErrRefused, n.cfg.Region)
 	case a.Version < r.Version:
-		return fmt.Errorf("%w: the cluster has version %d, and this program only version %d; upgrade the program",
+		return fmt.Errorf("%w: the cluster has version %d, but this binary supports only version %d; upgrade Aureole",
 			ErrRefused, r.Version, a.Version)
 	case a.Node.Key.IsZero():
 		return fmt.Errorf("%w: this node has no key of its own; is its disk full?", ErrRefused)
 	case n.cfg.Self.ComputeOnly:
-		return fmt.Errorf("%w: a compute-only node admits no nodes", ErrRefused)
+		return fmt.Errorf("%w: a compute-only node cannot admit nodes", ErrRefused)
 	}
 	r.Invitations[at].UsedBy = a.Node.ID
 	a.Node.Restricted = a.Node.ComputeOnly

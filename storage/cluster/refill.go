@@ -41,7 +41,7 @@ func (n *Node) saveRoster(r *Roster) {
 		return
 	}
 	if err := n.cfg.Disk.SaveRoster(r); err != nil {
-		n.cfg.Logger.Warn("cannot keep a copy of the roster outside the store", "err", err)
+		n.cfg.Logger.Warn("cannot keep a copy of the roster outside the metadata store", "err", err)
 	}
 }
 
@@ -51,7 +51,7 @@ func (n *Node) refill(ctx context.Context) error {
 		return nil
 	}
 	return n.cfg.Disk.Refill(func(d replicated.Damage) error {
-		n.cfg.Logger.Warn("the store of this node was damaged, and is fetched again from the other nodes")
+		n.cfg.Logger.Warn("this node's metadata store was damaged; fetching it again from the other nodes")
 		n.refreshing.Lock()
 		if r := n.cfg.savedRoster(); r != nil {
 			n.adopt(r)

@@ -29,7 +29,7 @@ const methodVersion peer.Method = 15
 const versionInterval = 2 * time.Second
 
 // ErrNewerVersion means that the data directory or the cluster has a version that this binary does not know.
-var ErrNewerVersion = errors.New("this program is too old")
+var ErrNewerVersion = errors.New("this binary is too old")
 
 // Version implements kv.Shared.
 func (s *Store) Version() kv.Version { return max(kv.OldestVersion, kv.Version(s.version.Load())) }
@@ -45,7 +45,7 @@ func (s *Store) LoadVersion(ctx context.Context) error {
 		return err
 	}
 	if r.retired() {
-		return fmt.Errorf("the store has cluster version %d: %w", max(r.Version, 1), kv.ErrOlderVersion)
+		return fmt.Errorf("the metadata store has cluster version %d: %w", max(r.Version, 1), kv.ErrOlderVersion)
 	}
 	s.observeVersion(r.Version)
 	return s.checkVersion()
@@ -80,7 +80,8 @@ func (s *Store) observeVersion(v kv.Version) { s.version.Store(int64(max(v, s.Ve
 // checkVersion returns ErrNewerVersion if this program must not use the store.
 func (s *Store) checkVersion() error {
 	if v := s.Version(); v > s.program {
-		return fmt.Errorf("%w: the store has cluster version %d, and the program knows up to %d; upgrade it",
+		return fmt.Errorf(
+			"%w: the metadata store has cluster version %d, but this binary supports up to %d; upgrade it",
 			ErrNewerVersion, v, s.program)
 	}
 	return nil
@@ -94,7 +95,7 @@ func (n *Node) serveVersion(context.Context, *peer.Conn, []byte) ([]byte, error)
 func (n *Node) followVersions(ctx context.Context) {
 	for n.store.Version() < n.store.program && peer.Sleep(ctx, versionInterval) {
 		if err := n.raiseVersion(ctx); err != nil {
-			n.cfg.Logger.Debug("the cluster version cannot rise yet", "err", err)
+			n.cfg.Logger.Debug("the cluster version cannot be raised yet", "err", err)
 		}
 	}
 }
@@ -125,7 +126,7 @@ func (n *Node) raiseVersion(ctx context.Context) error {
 	})
 	if err == nil {
 		n.Refresh()
-		n.cfg.Logger.Info("the cluster version has risen; no node may go back to an older program", "version", lowest)
+		n.cfg.Logger.Info("the cluster version was raised; nodes can no longer be downgraded", "version", lowest)
 	}
 	return err
 }

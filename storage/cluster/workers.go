@@ -111,7 +111,7 @@ func (n *Node) followWorkers(ctx context.Context) {
 	missed := make(map[string]int)
 	for peer.Sleep(ctx, workersInterval) {
 		if err := n.updateWorkers(ctx, missed); err != nil && ctx.Err() == nil {
-			n.cfg.Logger.Debug("the list of workers cannot be updated now", "err", err)
+			n.cfg.Logger.Debug("cannot update the worker list", "err", err)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // ErrOtherStore means that a data directory contains an outdated metadata store, or that of another server. Using it
 // would lose data: blobs that it has no records for would be garbage collected as orphans.
-var ErrOtherStore = errors.New("this is not the store that was served last")
+var ErrOtherStore = errors.New("this is not the metadata store that was served last")
 
 // Age distinguishes copies of a store. The number of starts of a server is recorded both in a row of the store and in
 // the manifest of the data directory.

@@ -287,7 +287,7 @@ func (d *Dir) readManifest(l layout) error {
 		return fmt.Errorf("%s: %w: aureole.json is damaged; restore it from a backup", d.path, ErrForeign)
 	}
 	if m.Schema > l.schema {
-		return fmt.Errorf("%s: %w: its schema is %d, this program knows up to %d", d.path, ErrNewerSchema, m.Schema,
+		return fmt.Errorf("%s: %w: its schema is %d, this binary supports up to %d", d.path, ErrNewerSchema, m.Schema,
 			l.schema)
 	}
 	d.manifest, d.fresh = m, false

@@ -148,7 +148,7 @@ func (ds *Devices) Candidate(path, zone string, weight float64) (d ring.Device, 
 		return d, fmt.Errorf("%w: the weight %g is negative", ErrUnusable, weight)
 	}
 	if have := ds.deviceAt(path); have != nil {
-		return d, fmt.Errorf("%w: %s is device %d already; for a new disk there, run aureole ring replace %[3]d",
+		return d, fmt.Errorf("%w: %s is already device %d; for a new disk there, run aureole ring replace %[3]d",
 			ErrDeviceExists, path, have.ID)
 	}
 	if err := ds.checkEmpty(path); err != nil {
@@ -163,11 +163,11 @@ func (ds *Devices) checkEmpty(path string) error {
 		return fmt.Errorf("%w: %q is not absolute", ErrUnusable, path)
 	}
 	if slices.Contains(ds.cfg.Store.storeOnly, path) {
-		return fmt.Errorf("%w: %s is only for the store", ErrUnusable, path)
+		return fmt.Errorf("%w: %s is reserved for the metadata store", ErrUnusable, path)
 	}
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		// If its disk is not mounted, a directory created here would be on another disk.
-		return fmt.Errorf("%w: %s does not exist: mount its disk, then make the directory", ErrUnusable, path)
+		return fmt.Errorf("%w: %s does not exist: mount its disk, then create the directory", ErrUnusable, path)
 	}
 	have, err := ReadDevice(path)
 	if err == nil {
@@ -325,12 +325,12 @@ func (ds *Devices) matchDirs(ctx context.Context) error {
 			continue
 		}
 		if err := ds.dir.faultAt(path); err != nil {
-			ds.cfg.Logger.Error("a --data directory is no device, and is not used", "data", path, "err", err)
+			ds.cfg.Logger.Error("a --data directory is not a device, and is not used", "data", path, "err", err)
 			continue
 		}
 		if _, err := ReadDevice(path); err == nil {
-			return fmt.Errorf("data: %s: %w: it holds a device that this server does not have; "+
-				"if the device was removed, take it out of --data", path, ErrForeign)
+			return fmt.Errorf("data: %s: %w: it holds a device that this server does not have; if the device was "+
+				"removed, remove it from --data", path, ErrForeign)
 		}
 		if err := PrepareDevice(path); err != nil {
 			return fmt.Errorf("data: %w", err)
@@ -399,12 +399,12 @@ func (ds *Devices) checkQuorum() error {
 			err = fmt.Errorf("%w; %w", err, why.(error))
 			return true
 		})
-		ways := "give an empty directory on another disk by a further --data"
+		ways := "add an empty directory on another disk with an additional --data"
 		if up > 0 {
 			// the most replicas of which the open devices are a majority
-			ways += fmt.Sprintf(", or keep fewer replicas by --replicas %d", 2*up-1)
+			ways += fmt.Sprintf(", or keep fewer replicas with --replicas %d", 2*up-1)
 		}
-		return fmt.Errorf("%w; to start without what is missing, %s", err, ways)
+		return fmt.Errorf("%w; to start without the missing devices, %s", err, ways)
 	}
 	return nil
 }
@@ -424,8 +424,8 @@ func (ds *Devices) full() []string {
 	var full []string
 	for _, u := range ds.Manager.Pool().Usage() {
 		if u.Attached && u.Blob.Full {
-			full = append(full, fmt.Sprintf("device %d at %s is full: free space there, or add a device; "+
-				"%d MiB are kept back",
+			full = append(full, fmt.Sprintf(
+				"device %d at %s is full: free space there, or add a device; %d MiB are reserved",
 				u.Device.ID, u.Device.Hint, blob.DefaultReserve>>20))
 		}
 	}

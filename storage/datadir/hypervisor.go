@@ -30,7 +30,8 @@ func (d *Dir) UseHypervisor(name, dir string, askedFor bool) (abandons bool, err
 		return false, fmt.Errorf("%w of --hypervisor %s; terminate them before you choose %s", ErrHasInstances,
 			m.Hypervisor, name)
 	case has && !sameFile(at, cmp.Or(dir, d.Instances())):
-		return false, fmt.Errorf("%w in %s; name that directory by --instance-dir, or move it", ErrHasInstances, at)
+		return false, fmt.Errorf("%w in %s; specify that directory with --instance-dir, or move it",
+			ErrHasInstances, at)
 	case m.Hypervisor == name && m.InstanceDir == dir:
 		return false, nil
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // ErrInstanceDisk means that the disk with the files of the instances is missing, fails or hangs.
-var ErrInstanceDisk = errors.New("this host waits for the disk that has its volumes")
+var ErrInstanceDisk = errors.New("this host is waiting for the disk that has its volumes")
 
 func instancesIn(path string) string { return filepath.Join(path, "machines") }
 
@@ -70,8 +70,8 @@ func (ds *Devices) findInstances() (ring.Device, error) {
 		} else if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		missing = fmt.Errorf("%w: device %d: %w; mount that disk, or give up the volumes on it by aureole ring "+
-			"replace %[2]d, or by ring fail and ring remove", ErrInstanceDisk, d.ID, err)
+		missing = fmt.Errorf("%w: device %d: %w; mount that disk, or abandon the volumes on it with aureole ring "+
+			"replace %[2]d, or with ring fail and ring remove", ErrInstanceDisk, d.ID, err)
 		if d.ID == recorded {
 			break
 		}

@@ -34,7 +34,7 @@ const (
 // ErrKeyCommand means that a key command has ended with an error, or too late.
 var ErrKeyCommand = errors.New("the key command has failed")
 
-var errOtherSecret = errors.New("the key command has printed another secret than the one that the keys are encrypted " +
+var errOtherSecret = errors.New("the key command printed a different secret from the one that the keys are encrypted " +
 	"with; nothing was changed. If that secret is lost, start once with the recovery passphrase and a new key command")
 
 // limitedBuffer keeps the first maxSecret bytes, and one more if there are more.
@@ -121,8 +121,8 @@ func RunKeyCommand(ctx context.Context, paths []string, s KeySettings) (k KeyCom
 		s.Passphrase = ""
 	}
 	if (old == nil || s.NewPassphrase != "") && utf8.RuneCountInString(s.NewPassphrase) < minPassphrase {
-		return k, fmt.Errorf("a key command needs a recovery passphrase of at least %d characters "+
-			"in %s; it opens the keys if the command's secret is ever lost", minPassphrase, variable)
+		return k, fmt.Errorf("a key command needs a recovery passphrase of at least %d characters in %s; it decrypts "+
+			"the keys if the command's secret is ever lost", minPassphrase, variable)
 	}
 	var secret []byte
 	if s.Command != "" && !off {
@@ -178,7 +178,7 @@ func (d *Dir) UseKeyCommand(k KeyCommand) error {
 		to = Secrets{}
 	}
 	if old != nil && k.key == nil {
-		return errors.New("the data directory has got a key command during this start; start again")
+		return errors.New("a key command was set for the data directory during startup; start the server again")
 	}
 	d.secrets.Store(&to)
 	if k.key == nil {

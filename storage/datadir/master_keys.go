@@ -52,7 +52,7 @@ func (s Secrets) parseMasterKeys(text []byte) ([][]byte, error) {
 		}
 	}
 	if len(lines) == 0 && isWrapped(text) {
-		return nil, fmt.Errorf("%s is encrypted for a key command, and opens only in its own data directory",
+		return nil, fmt.Errorf("%s is encrypted for a key command, and can be decrypted only in its own data directory",
 			masterKeyFile)
 	}
 	return ParseMasterKeys(bytes.Join(lines, []byte("\n")))
@@ -128,8 +128,8 @@ func (d *Dir) NodeKey() ([]byte, error) {
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	case d.hasStore():
-		return nil, fmt.Errorf("%s is missing; without it the secrets in the store cannot be read, "+
-			"restore it from a backup", filepath.Join(d.path, masterKeyFile))
+		return nil, fmt.Errorf("%s is missing; without it the secrets in the metadata store cannot be read, restore "+
+			"it from a backup", filepath.Join(d.path, masterKeyFile))
 	}
 	key := make([]byte, masterKeySize)
 	rand.Read(key) // never fails
@@ -156,7 +156,7 @@ func (d *Dir) MergeMasterKeys(other string) ([][]byte, error) {
 func (s *Store) SaveMasterKeys(keys [][]byte) error {
 	err := s.dir.writeMasterKeys(keys)
 	if c := s.Copies(); err == nil && c.Keys < min(c.Store, 2) {
-		return s.dir.withFaults(errors.New("only one disk has taken the master key"))
+		return s.dir.withFaults(errors.New("the master key was written to only one disk"))
 	}
 	return err
 }

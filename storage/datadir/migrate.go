@@ -26,7 +26,7 @@ func current() layout {
 		{3, "may have UEFI variables, nested virtualization and the tunnel keys of hosts", nothing},
 		{4, "may have parameters, and rows for the members of Auto Scaling groups", nothing},
 		{5, "may have MFA devices, MFA delete, accounts that are being deleted and a wrapped key", nothing},
-		{6, "may have a paired region, replicas, lifecycle policies and bodies in cold stores", nothing},
+		{6, "may have a paired region, replicas, lifecycle policies and object data in remote tiers", nothing},
 		{7, "may have queues, topics, hosted zones, secrets, log groups and stacks", nothing},
 		{8, "has usage, which every change must keep up to date", nothing},
 		{9, "may have suspended work, YAML 1.1 templates and zones that need a delegation", nothing},
@@ -38,7 +38,7 @@ func (d *Dir) migrate(l layout) error {
 	for d.manifest.Schema < l.schema {
 		s, ok := l.from(d.manifest.Schema)
 		if !ok {
-			return fmt.Errorf("%s: no way from schema %d to %d", d.path, d.manifest.Schema, l.schema)
+			return fmt.Errorf("%s: no migration from schema %d to %d", d.path, d.manifest.Schema, l.schema)
 		}
 		if err := s.run(d.path); err != nil {
 			return fmt.Errorf("%s: migration from schema %d (%s): %w", d.path, s.from, s.what, err)

@@ -21,5 +21,5 @@ func RefuseMinIO(paths ...string) error {
 		return nil
 	}
 	return fmt.Errorf("%s: %w: it holds MinIO's data, which was not changed; start the server on an empty directory, "+
-		"and copy the data by: aureole migrate minio %s", drives[0], ErrForeign, strings.Join(drives, " "))
+		"and copy the data with: aureole migrate minio %s", drives[0], ErrForeign, strings.Join(drives, " "))
 }

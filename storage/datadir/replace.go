@@ -38,7 +38,7 @@ func (ds *Devices) Reconcile(ctx context.Context) error {
 // copyStore is the last step of a change of the devices. The change stands even if the copies have to wait.
 func (ds *Devices) copyStore(ctx context.Context) {
 	if err := ds.cfg.Store.reconcile(ctx, ds.own); err != nil {
-		ds.cfg.Logger.Warn("the store and the keys get their copies later", "err", err)
+		ds.cfg.Logger.Warn("the metadata store and the keys will be replicated later", "err", err)
 	}
 }
 
@@ -70,19 +70,20 @@ func (ds *Devices) Replace(ctx context.Context, id blobref.DeviceID, path string
 	path = filepath.Clean(cmp.Or(path, d.Hint))
 	label := Device{Region: ds.dir.ID(), ID: uint16(id)}
 	if other := ds.deviceAt(path); other != nil && other.ID != id {
-		return fmt.Errorf("%w: %s is device %d already", ErrDeviceExists, path, other.ID)
+		return fmt.Errorf("%w: %s is already device %d", ErrDeviceExists, path, other.ID)
 	} else if other == nil && d.State != ring.Failed && ds.dir.faultAt(d.Hint) == nil {
-		return fmt.Errorf("%w: the disk of device %d responds; to keep the redundancy, run aureole ring add %s and "+
-			"aureole ring drain %[2]d; to give up its data, run aureole ring fail %[2]d first", ErrDeviceExists, id, path)
+		return fmt.Errorf("%w: the disk of device %d still responds; to keep the redundancy, run aureole ring add %s "+
+			"and aureole ring drain %[2]d; to abandon its data, run aureole ring fail %[2]d first",
+			ErrDeviceExists, id, path)
 	} else if slices.Equal(ds.dir.Paths(), []string{path}) {
-		return fmt.Errorf("%w: no other disk has the store and the keys; restore a backup", ErrUnusable)
+		return fmt.Errorf("%w: no other disk has the metadata store and the keys; restore a backup", ErrUnusable)
 	}
 	if _, err := mirrorfs.Within(func() (any, error) {
 		if have, _ := readDevice(path, false); have == label && !exists(DeviceDir(path)) {
 			return nil, nil // an interrupted replacement
 		} else if have == label {
-			return nil, fmt.Errorf("%w: %s still holds device %d; mount an empty disk there, or take the device "+
-				"back by aureole ring activate %[3]d", ErrDeviceExists, path, id)
+			return nil, fmt.Errorf("%w: %s still holds device %d; mount an empty disk there, or return the device to "+
+				"service with aureole ring activate %[3]d", ErrDeviceExists, path, id)
 		}
 		return nil, ds.checkEmpty(path)
 	}); errors.Is(err, mirrorfs.ErrHangs) {
@@ -118,12 +119,12 @@ func (ds *Devices) ReplaceAt(ctx context.Context, path string) (blobref.DeviceID
 		return d.ID, ds.Replace(ctx, d.ID, "")
 	}
 	if !slices.Contains(ds.cfg.Store.storeOnly, path) {
-		return 0, fmt.Errorf("%w: %s is no device of this server and no --store-dir", ErrUnusable, path)
+		return 0, fmt.Errorf("%w: %s is neither a device of this server nor a --store-dir", ErrUnusable, path)
 	}
 	ds.dir.CheckDisks()
 	if _, err := mirrorfs.Within(func() (any, error) {
 		if !exists(path) {
-			return nil, fmt.Errorf("%s does not exist: mount its disk, then make the directory", path)
+			return nil, fmt.Errorf("%s does not exist: mount its disk, then create the directory", path)
 		}
 		return nil, ds.dir.labelStoreDir(path)
 	}); errors.Is(err, ErrUnusable) {

@@ -15,7 +15,7 @@ import (
 const restoreFile = "aureole-restore.json"
 
 // ErrNotEmpty means that a directory for a restore is not empty.
-var ErrNotEmpty = errors.New("the directory is not empty; a backup is restored into empty ones only")
+var ErrNotEmpty = errors.New("the directory is not empty; a backup can only be restored into empty directories")
 
 // Restore is a set of data directories to which a backup is being restored.
 type Restore struct {

@@ -137,7 +137,7 @@ func removeSmallFiles(path string) (err error) {
 func checkNew(path string) error {
 	for _, name := range append(replicatedFiles(), "store", "store.old", "store.next", "store-log", "snapshots") {
 		if exists(filepath.Join(path, name)) {
-			return fmt.Errorf("%s: %w: a replica of the store would replace its %s", path, ErrForeign, name)
+			return fmt.Errorf("%s: %w: a replica of the metadata store would replace its %s", path, ErrForeign, name)
 		}
 	}
 	return nil

@@ -167,10 +167,10 @@ func DialAdmin(ctx context.Context, path string) (net.Conn, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED): // the server was stopped or killed
 		if _, missing := os.Stat(filepath.Join(path, "aureole.json")); errors.Is(missing, fs.ErrNotExist) {
-			return nil, fmt.Errorf("%s is no data directory of a server that was started; "+
-				"name it by --data or AUREOLE_DATA; if its disk is lost, name another", path)
+			return nil, fmt.Errorf("%s is not the data directory of a server that was started; specify it with "+
+				"--data or AUREOLE_DATA; if its disk is lost, specify another", path)
 		}
-		return nil, fmt.Errorf("%w on %s; its guests, if any, still run; start it by: aureole serve --data %s",
+		return nil, fmt.Errorf("%w on %s; its guests, if any, still run; start it with: aureole serve --data %s",
 			ErrNoServer, path, path)
 	case err != nil:
 		return nil, fmt.Errorf("admin API of %s: %w", path, err)
@@ -186,7 +186,7 @@ func withSocketPath(dataDir string, f func(path string) error) error {
 		return f(path)
 	}
 	if !platform.Linux {
-		return fmt.Errorf("the path of a socket may have %d bytes; choose a shorter TMPDIR", maxSocketPath)
+		return fmt.Errorf("a socket path may have at most %d bytes; choose a shorter TMPDIR", maxSocketPath)
 	}
 	dir, err := os.Open(dataDir)
 	if err != nil {

@@ -18,7 +18,7 @@ func TestAdminSocket(t *testing.T) {
 	ctx := context.Background()
 	for _, name := range []string{"d", strings.Repeat("long/", 60) + "d"} {
 		path := filepath.Join(t.TempDir(), name)
-		if _, err := DialAdmin(ctx, path); err == nil || !strings.Contains(err.Error(), "no data directory") {
+		if _, err := DialAdmin(ctx, path); err == nil || !strings.Contains(err.Error(), "not the data directory") {
 			t.Errorf("without a directory: %v", err)
 		}
 		d := mustOpen(t, path, current())

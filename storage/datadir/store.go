@@ -123,16 +123,16 @@ func (s *Store) Warnings() []string {
 	var found []string
 	for _, d := range s.KV.Damaged() {
 		if !s.KV.Alone() {
-			found = append(found, fmt.Sprintf("the store's file %v: some records cannot be read here; "+
-				"a node fetches its store again by itself once the cluster has another active node", d))
+			found = append(found, fmt.Sprintf("metadata store file %v: some records cannot be read on this node; it "+
+				"fetches the metadata again automatically once the cluster has another active node", d))
 			continue
 		}
-		found = append(found, fmt.Sprintf("the store's file %v: some records cannot be read; "+
-			"stop the server and run aureole repair %s", d, s.dir.Path()))
+		found = append(found, fmt.Sprintf("metadata store file %v: some records cannot be read; stop the server and "+
+			"run aureole repair %s", d, s.dir.Path()))
 	}
 	if s.dir.KeepOrphans() {
-		found = append(found, "bodies without a record are kept since a repair lost records; "+
-			"aureole repair --forget-lost lets them go")
+		found = append(found, "orphaned object data is kept because a repair lost metadata; run aureole repair "+
+			"--forget-lost to allow its deletion")
 	}
 	return found
 }

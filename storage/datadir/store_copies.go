@@ -71,7 +71,7 @@ func (s *Store) openMirror(ctx context.Context, c local.Config) (err error) {
 		},
 		Alone: func(epoch uint64) {
 			if err := s.dir.saveFile(aloneFile, strconv.AppendUint(nil, epoch, 10)); err != nil {
-				c.Logger.Error("the other disks do not know that one copy of the store is outdated", "err", err)
+				c.Logger.Error("cannot record on the other disks that a metadata store replica is outdated", "err", err)
 			}
 		},
 	})
@@ -79,10 +79,10 @@ func (s *Store) openMirror(ctx context.Context, c local.Config) (err error) {
 	case errors.Is(err, mirrorfs.ErrNoQuorum):
 		ways := "accept one that may be outdated by --store-replicas 1"
 		if len(s.dir.all()) == 2 { // a write needs both devices, so that setting is not enough
-			ways = "accept one that may be outdated: give an empty directory on another disk by a further --data, " +
-				"or keep fewer replicas by --replicas 1"
+			ways = "accept one that may be outdated: add an empty directory on another disk with an additional " +
+				"--data, or keep fewer replicas with --replicas 1"
 		}
-		return fmt.Errorf("%w; mount the others and name them by --data, or %s", s.dir.withFaults(err), ways)
+		return fmt.Errorf("%w; mount the others and name them with --data, or %s", s.dir.withFaults(err), ways)
 	case errors.Is(err, local.ErrNewerFormat):
 		return fmt.Errorf("%w: %w", ErrNewerSchema, err)
 	case errors.Is(err, local.ErrDamaged) && setAside != nil:
@@ -105,7 +105,7 @@ func (s *Store) acceptOutdated(copies int) bool {
 	if s.cfg.Replicas != 1 && !declaredLost && !s.SavedRoster().CanRefill(d.ID()) {
 		return false
 	}
-	s.cfg.Logger.Warn("starting from a copy of the store that may be outdated", "dir", d.Store())
+	s.cfg.Logger.Warn("starting from a copy of the metadata store that may be outdated", "dir", d.Store())
 	return d.Membership() == nil || d.markCopied() == nil
 }
 
@@ -132,8 +132,9 @@ func (s *Store) findStoreDirs() error {
 		}
 	}
 	if len(s.storeOnly) != len(s.cfg.StoreDirs) {
-		return fmt.Errorf("store-dir: %w: %d directories are named, but those for the store are %q; a directory is "+
-			"either a device or only for the store", ErrUnusable, len(s.cfg.StoreDirs), s.storeOnly)
+		return fmt.Errorf("store-dir: %w: %d directories were given, but the metadata directories are %q; a "+
+			"directory is either a device or reserved for the metadata store",
+			ErrUnusable, len(s.cfg.StoreDirs), s.storeOnly)
 	}
 	return nil
 }
@@ -251,7 +252,7 @@ func (s *Store) attach(ctx context.Context, path string) bool {
 	err := s.mirror.Attach(ctx, StoreDir(path))
 	s.retryAt[path] = time.Now().Add(2 * time.Since(began))
 	if err == nil { // a bad disk must not take all time
-		s.cfg.Logger.Info("the store has an up-to-date copy", "data", path)
+		s.cfg.Logger.Info("the metadata store has an up-to-date copy", "data", path)
 	}
 	return err == nil
 }

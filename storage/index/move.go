@@ -40,7 +40,7 @@ func (s *Store) MoveNext(ctx context.Context) error {
 		return fmt.Errorf("%w: another move is running, or the database took more than %v for a cutover", ErrRefused,
 			maxFreeze)
 	case errors.Is(err, kv.ErrCompacted):
-		return fmt.Errorf("%w: the shard changes faster than the database takes the changes", ErrRefused)
+		return fmt.Errorf("%w: the shard changes faster than the database can apply the changes", ErrRefused)
 	}
 	return err
 }

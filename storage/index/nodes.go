@@ -39,7 +39,7 @@ func (s *Store) Serve(n *cluster.Node) {
 			s.pause.set(duration)
 			return nil, nil
 		default:
-			return nil, fmt.Errorf("operation %d on the index is not known", op)
+			return nil, fmt.Errorf("unknown index operation %d", op)
 		}
 	})
 }
@@ -74,7 +74,7 @@ func (s *Store) callOthers(ctx context.Context, timeout time.Duration, op uint64
 
 func (s *Store) confirmNodes(ctx context.Context) error {
 	if err := s.callOthers(ctx, 2*checkTimeout, opConfirm, 0); err != nil {
-		return fmt.Errorf("every node that has the store must be running with --index-store and the same database: %w", err)
+		return fmt.Errorf("every storage node must be running with --index-store and the same database: %w", err)
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ func (s *Store) Run(ctx context.Context) {
 		recorded = time.Now()
 		if db := s.db.Load(); db != nil && s.Coordinates(ctx) {
 			if err := s.recordHeads(ctx, *db); err != nil && ctx.Err() == nil {
-				s.cfg.Logger.Warn("cannot record the heads of the index database", "err", err)
+				s.cfg.Logger.Warn("cannot record the latest commit numbers of the index database", "err", err)
 			}
 		}
 	}

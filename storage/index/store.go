@@ -72,7 +72,8 @@ const (
 	// ErrOlder means that the database has lost commits. See [Store.AcceptLoss].
 	ErrOlder = unavailableError("the database is an older copy, which lacks acknowledged commits")
 	// ErrLocationLost means that a repair or a recovery has left a control shard from before a move.
-	ErrLocationLost = unavailableError("the index has moved, but the store has lost the record of its database")
+	ErrLocationLost = unavailableError(
+		"the index has moved, but the metadata store has lost the record of its database")
 
 	errUnused = unavailableError("the shard is not used before the index is external")
 )

@@ -95,7 +95,7 @@ func (d *Decoder) Bytes() []byte {
 	for b := d.rest; d.err == nil; {
 		i := bytes.IndexByte(b, escape)
 		if i < 0 || i+1 >= len(b) {
-			d.fail("string without an end")
+			d.fail("unterminated string")
 			break
 		}
 		switch b[i+1] {

@@ -128,7 +128,7 @@ func (s *Subscription) Run(ctx context.Context) {
 			return
 		}
 		if !errors.Is(err, ErrCompacted) {
-			s.Logger.Warn("watch of the store failed; listing again", "err", err)
+			s.Logger.Warn("metadata store watch failed; listing again", "err", err)
 			select {
 			case <-ctx.Done():
 			case <-time.After(resubscribeAfter):

@@ -4,7 +4,7 @@ import "errors"
 
 // ErrOlderVersion means that a store has data from before [OldestVersion]. Commit 4c6df5bd is the last that converts
 // such data. It opens data directories up to schema 4.
-var ErrOlderVersion = errors.New("the data is too old for this program: start a build of commit 4c6df5bd on it once, " +
+var ErrOlderVersion = errors.New("the data is too old for this binary: start a build of commit 4c6df5bd on it once, " +
 	`on all nodes, until "aureole cluster status" shows version 9`)
 
 // Version numbers what a program can read and serve: its stored fields, its messages and its features. The version of

@@ -66,7 +66,7 @@ func (c *checker) check() (mark, error) {
 		return mark{}, err
 	}
 	if damaged {
-		c.log.Warn("the mark of what is durable cannot be read, it is made again", "file", c.path(MarkFile))
+		c.log.Warn("cannot read the durability marker; recreating it", "file", c.path(MarkFile))
 	}
 	if m == nil {
 		m = new(mark) // the directory is new, or has a store from before marks existed
@@ -81,7 +81,7 @@ func (c *checker) check() (mark, error) {
 	}
 	c.exists = true
 	if markerValue(names, formatMarker) == "" && m.Complete {
-		c.log.Error("marker of the format is missing, it is made again", "format", m.Format)
+		c.log.Error("format marker is missing; recreating it", "format", m.Format)
 		if err := c.writeMarker(formatMarker, m.Format); err != nil {
 			return mark{}, err
 		}
@@ -118,7 +118,7 @@ func (c *checker) restoreMarker(m *mark) error {
 				continue
 			}
 		}
-		c.log.Error("marker of the manifest is missing, it is made again", "manifest", name)
+		c.log.Error("manifest marker is missing; recreating it", "manifest", name)
 		return c.writeMarker(manifestMarker, name)
 	}
 	return c.damage("marker."+manifestMarker, -1, "it is missing, and no manifest is left that it could name")
@@ -175,7 +175,7 @@ func (c *checker) checkManifest(m *mark, name string) (*Version, error) {
 	s := scan{r: bytes.NewReader(p), record: v.apply}
 	err := s.run()
 	if errors.Is(err, errEdit) {
-		c.log.Warn("manifest has fields that this program does not know, its tables and logs are not compared", "file",
+		c.log.Warn("manifest has unknown fields; skipping the check of its tables and logs", "file",
 			name, "err", err)
 		return nil, nil
 	}
@@ -207,7 +207,7 @@ func (c *checker) restoreManifest(name string, f fileMark) ([]byte, error) {
 	if !ok {
 		return nil, c.damage(name, offset, "%s", reason)
 	}
-	c.log.Error("manifest is damaged, its copy takes its place", "file", c.path(name), "offset", offset, "kept",
+	c.log.Error("manifest is damaged; restoring it from its copy", "file", c.path(name), "offset", offset, "kept",
 		"damaged."+name)
 	p = p[:f.Size]
 	tmp := c.path("restored." + name)
@@ -275,7 +275,7 @@ func (c *checker) checkTables(v *Version) error {
 			continue
 		case err == nil:
 			d.Offset, d.Reason = min(st.Size(), t.Size),
-				fmt.Sprintf("it has %d bytes, written were %d", st.Size(), t.Size)
+				fmt.Sprintf("it has %d bytes, but %d were written", st.Size(), t.Size)
 		case !oserror.IsNotExist(err):
 			return err
 		}

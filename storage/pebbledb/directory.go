@@ -97,6 +97,6 @@ func SetOptionsAside(fsys vfs.FS, dir string, opts *pebble.Options, log *slog.Lo
 		return nil
 	}
 	aside := fsys.PathJoin(dir, "damaged."+fsys.PathBase(d.OptionsFilename))
-	log.Error("store options are damaged, they are set aside", "file", d.OptionsFilename, "as", aside, "err", err)
+	log.Error("store options are damaged; moving them aside", "file", d.OptionsFilename, "as", aside, "err", err)
 	return fsys.Rename(d.OptionsFilename, aside)
 }

@@ -14,7 +14,7 @@ import (
 const Format = pebble.FormatValueSeparation
 
 // ErrNewerFormat means that a newer program has written the database.
-var ErrNewerFormat = errors.New("store has a newer format than this program knows")
+var ErrNewerFormat = errors.New("store has a newer format than this binary supports")
 
 // CheckFormat returns ErrNewerFormat if the database in dir has a format above Format.
 func CheckFormat(fsys vfs.FS, dir string) error {
@@ -23,7 +23,7 @@ func CheckFormat(fsys vfs.FS, dir string) error {
 		return err
 	}
 	if v, err := strconv.ParseUint(markerValue(names, formatMarker), 10, 64); err == nil && v > uint64(Format) {
-		return fmt.Errorf("%w: Pebble format %d, this program knows up to %d", ErrNewerFormat, v, Format)
+		return fmt.Errorf("%w: Pebble format %d, this binary supports up to %d", ErrNewerFormat, v, Format)
 	}
 	return nil
 }

@@ -94,7 +94,7 @@ func (g *Guard) untilSpace(name string, try func() error) error {
 	}
 	g.waiting.Add(1)
 	defer g.waiting.Add(-1)
-	g.log.Error("device is full, the store waits for space", "file", name)
+	g.log.Error("device is full; the metadata store is waiting for space", "file", name)
 	for errors.Is(err, syscall.ENOSPC) && g.Err() == nil && g.pause(spacePause) {
 		err = try()
 	}

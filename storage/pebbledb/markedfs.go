@@ -175,7 +175,7 @@ func (f *MarkedFS) ReuseForWrite(oldname, newname string, c vfs.DiskWriteCategor
 func (f *MarkedFS) Remove(name string) error {
 	if _, manifest, ok := f.number(name); ok && manifest {
 		if err := f.FS.Remove(name + copySuffix); err != nil && !oserror.IsNotExist(err) {
-			f.log.Warn("copy of an old manifest stays", "file", name+copySuffix, "err", err)
+			f.log.Warn("cannot remove the copy of an old manifest", "file", name+copySuffix, "err", err)
 		}
 	}
 	return f.FS.Remove(name)
@@ -190,7 +190,7 @@ func (f *MarkedFS) newLog(file vfs.File, number uint64) vfs.File {
 		}
 	})
 	if err != nil {
-		f.log.Warn("size of a log was not noted", "err", err)
+		f.log.Warn("cannot record the size of a log", "err", err)
 	}
 	return &markedLog{File: file, mark: f.mark, number: number}
 }
@@ -268,7 +268,7 @@ func (m *markedManifest) sync(call func() error) error {
 	})
 	if err != nil {
 		// The mark still has the size of the previous sync, which remains right.
-		m.fs.log.Warn("size of the manifest was not noted", "err", err)
+		m.fs.log.Warn("cannot record the size of the manifest", "err", err)
 	}
 	return nil
 }

@@ -357,7 +357,7 @@ func (n *Node) response(c *Conn, m Method, request []byte) ([]byte, error) {
 	case slices.Contains(*n.removed.Load(), c.nodeID):
 		return nil, ErrRemoved
 	case n.handlers[m].Load() == nil:
-		return nil, fmt.Errorf("the node is starting, or has an older program: it does not serve method %d", m)
+		return nil, fmt.Errorf("the node is starting, or runs an older version: it does not serve method %d", m)
 	case c.Restricted():
 		return n.serveRestricted(c, m, request)
 	}

@@ -26,7 +26,7 @@ var (
 	// has written the backup, or somebody has removed the signature; the backup itself cannot tell which.
 	ErrUnsigned = errors.New("the backup is not signed")
 	// ErrForged means that the backup was changed after it was signed.
-	ErrForged = fmt.Errorf("%w: its signature is wrong or was removed, so somebody has changed it", backup.ErrDamaged)
+	ErrForged = fmt.Errorf("%w: its signature is wrong or was removed, so it has been tampered with", backup.ErrDamaged)
 )
 
 // Secrets are what the operator has to open and to authenticate a backup.

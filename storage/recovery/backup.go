@@ -124,7 +124,7 @@ func missing(
 ) (names []string, err error) {
 	store, err := openStore(ctx, dir, o.Log)
 	if err != nil {
-		return nil, fmt.Errorf("the copy of the store does not open: %w", err)
+		return nil, fmt.Errorf("cannot open the copy of the metadata store: %w", err)
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	more := 0

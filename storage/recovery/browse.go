@@ -47,7 +47,7 @@ func Browse(
 	}
 	store, err := openStore(ctx, filepath.Join(dir, "store"), log)
 	if err != nil {
-		return fmt.Errorf("the store of the backup does not open: %w", err)
+		return fmt.Errorf("cannot open the backup's metadata store: %w", err)
 	}
 	err = read(store, repo.NewSelection(m, spool))
 	return errors.Join(err, store.Close())

@@ -104,8 +104,8 @@ func openNode(path string, named []string) (*datadir.Dir, error) {
 	case dir.Membership() == nil || !dir.Started():
 		err = fmt.Errorf("%s has not served as a node of a cluster", path)
 	case dir.Membership().ComputeOnly:
-		err = fmt.Errorf("%s is the directory of a compute-only node, which has no records; "+
-			"recover a node that has the store", path)
+		err = fmt.Errorf("%s is the directory of a compute-only node, which has no records; recover a storage node",
+			path)
 	default:
 		return dir, nil
 	}
@@ -119,8 +119,8 @@ func (l *leaving) addSurvivor(ctx context.Context, path string, named []string) 
 		return err
 	}
 	if m, err := datadir.ReadManifest(path); err == nil && m.Membership != nil && m.Membership.ComputeOnly {
-		return fmt.Errorf("%s is the directory of a compute-only node, which has no records and no bodies; "+
-			"leave it out", path)
+		return fmt.Errorf("%s is the directory of a compute-only node, which has no metadata or object data; omit it",
+			path)
 	}
 	device, err := datadir.ReadDevice(path)
 	if err != nil {

@@ -17,7 +17,7 @@ var (
 	// ErrUnrepairable means that the remaining files do not show what the metadata store contained.
 	ErrUnrepairable = errors.New("this cannot be repaired")
 	// ErrWouldLose means that the repair would lose data, and the caller has not accepted that.
-	ErrWouldLose = errors.New("nothing was changed where something is lost")
+	ErrWouldLose = errors.New("nothing was changed, because the repair would lose data")
 )
 
 // RepairOptions are the options of a repair.
@@ -73,13 +73,14 @@ func Repair(ctx context.Context, dir *datadir.Dir, o RepairOptions) (r RepairRep
 func checkReplicas(ctx context.Context, dir *datadir.Dir) error {
 	newest, c := datadir.NewestReplicas(dir), local.Default("")
 	if !slices.Contains(newest, dir.Store()) {
-		return errors.New("the store has several replicas, and this one may be outdated; mount the other directories, " +
-			"or name one of them")
+		return errors.New("the metadata store has several replicas, and this one may be outdated; mount the other " +
+			"directories, or specify one of them")
 	}
 	c.MustExist = true
 	for _, other := range newest {
 		if other != dir.Store() && datadir.VerifyStore(ctx, c, other) == nil {
-			return fmt.Errorf("the replica of the store in %s is whole, and a start replaces those that are damaged",
+			return fmt.Errorf(
+				"the metadata store replica in %s is intact; start the server to replace the damaged replicas",
 				other)
 		}
 	}

@@ -26,9 +26,9 @@ var (
 	// ErrNoKeys means that the backup contains no keys and none were given.
 	ErrNoKeys = errors.New("the backup holds no keys")
 	// ErrNoPassphrase means that the keys are sealed and no passphrase was given.
-	ErrNoPassphrase = errors.New("a passphrase seals the keys of the backup, and none was given")
+	ErrNoPassphrase = errors.New("the backup's keys are encrypted, and no passphrase was given")
 	// ErrOtherKey means that the given node key belongs to another server, or is from before a rotation.
-	ErrOtherKey = errors.New("this node.key is not the one of the server that was backed up, or is older")
+	ErrOtherKey = errors.New("this node.key does not belong to the server that was backed up, or is older")
 	// ErrIncomplete means that the backup lacks the data of some objects.
 	ErrIncomplete = errors.New("the backup is incomplete")
 )
@@ -48,7 +48,7 @@ type RestoreOptions struct {
 // Restore restores a backup to new data directories.
 func Restore(ctx context.Context, repo *backup.Repository, m *backup.Manifest, o RestoreOptions) (err error) {
 	if !m.Complete() && !o.Incomplete {
-		return fmt.Errorf("%w: it has no body for %s; --incomplete restores the rest", ErrIncomplete,
+		return fmt.Errorf("%w: it has no data for %s; --incomplete restores the rest", ErrIncomplete,
 			strings.Join(m.Missing[:min(len(m.Missing), 5)], ", "))
 	}
 	var manifest datadir.Manifest
@@ -104,7 +104,7 @@ func restoreDevices(
 ) (err error) {
 	store, err := openStore(ctx, dir, o.Log)
 	if err != nil {
-		return fmt.Errorf("the restored store does not open: %w", err)
+		return fmt.Errorf("cannot open the restored metadata store: %w", err)
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	// The original may have begun to prepare a database, and may use that database by now.

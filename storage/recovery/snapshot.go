@@ -295,8 +295,8 @@ func TakeStopped(ctx context.Context, dataDir string, log *slog.Logger) (s Snaps
 		return s, nil, fmt.Errorf("%w and may be behind the others; back up one that runs", datadir.ErrInCluster)
 	}
 	if !slices.Contains(datadir.NewestReplicas(dir), dir.Store()) {
-		return s, nil, errors.New("the store has several replicas, and this one may be outdated; " +
-			"back it up while the server runs")
+		return s, nil, errors.New(
+			"the metadata store has several replicas, and this one may be outdated; back it up while the server runs")
 	}
 	if err := datadir.CheckOwner(dataDir); err != nil {
 		return s, nil, err

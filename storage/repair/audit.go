@@ -111,7 +111,7 @@ func (r *Repairer) auditDevice(ctx context.Context, dev blobpool.Local, p *blob.
 		err = dev.SaveProgress(blob.Scrub, *p)
 	}
 	if err != nil && ctx.Err() == nil {
-		r.repeats.about(ctx, slog.LevelWarn, "device cannot be audited", dev.ID(), "err", err)
+		r.repeats.about(ctx, slog.LevelWarn, "cannot scrub a device", dev.ID(), "err", err)
 	}
 	return err == nil
 }

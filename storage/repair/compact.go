@@ -80,7 +80,7 @@ func (r *Repairer) compact(ctx context.Context, minDead float64) error {
 				stats.Reclaimed)
 		}
 		for _, ref := range stats.Corrupt {
-			r.report(damageOf(ref, id, &blob.CorruptError{Ref: ref, Device: id, Reason: "met by the compactor"}))
+			r.report(damageOf(ref, id, &blob.CorruptError{Ref: ref, Device: id, Reason: "found during compaction"}))
 		}
 		return errors.Join(failed, err)
 	})

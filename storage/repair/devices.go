@@ -240,7 +240,7 @@ func (m *Manager) Converged(version uint64) {
 		m.mu.rested = version
 		m.mu.Unlock()
 	case err != nil:
-		m.log.Error("the ring could not take its next step", "err", err)
+		m.log.Error("the next rebalancing step failed", "err", err)
 	}
 }
 

@@ -264,8 +264,8 @@ func (m *Manager) Stage(
 		return nil, nil, err
 	}
 	if next.Width() < next.Quorum() && drains(rg, next) {
-		return nil, nil, fmt.Errorf("%w: a write needs %d devices, and %d would take data; "+
-			"add a node or a device first, or keep fewer replicas by --replicas", ErrBelowQuorum, next.Quorum(),
+		return nil, nil, fmt.Errorf("%w: a write needs %d devices, and %d would take data; add a node or a device "+
+			"first, or keep fewer replicas with --replicas", ErrBelowQuorum, next.Quorum(),
 			next.Width())
 	}
 	batch.Put([]byte(RingRow), next.Append(nil))

@@ -35,7 +35,7 @@ const HeldOrphansPrefix = "repair.held."
 
 var (
 	// ErrDoubt wraps an error of Config.Doubt.
-	ErrDoubt = errors.New("no orphan is removed")
+	ErrDoubt = errors.New("orphan removal is paused")
 	// ErrNoneHeld means that there are no held orphans to release.
 	ErrNoneHeld = errors.New("this node holds no orphans")
 )
@@ -104,7 +104,7 @@ func (s *orphanSearch) check(ctx context.Context, at blobpool.Location, owner bl
 	if err == nil {
 		checked = 1
 		if used, err = r.liveness.Referenced(ctx, owner, ref.Blob()); err != nil {
-			r.log.Warn("owner of a blob could not be asked", "blob", ref.ID, "err", err)
+			r.log.Warn("cannot look up a blob's owner", "blob", ref.ID, "err", err)
 		}
 	}
 	deleted := err == nil && !used && r.deletedElsewhere(ctx, ref.Blob())
@@ -153,7 +153,7 @@ func (s *orphanSearch) finish(ctx context.Context) error {
 	held := r.counters.OrphansHeld.Load()
 	many := held > 0 || bodies >= manyOrphans || bodies*orphanShare >= s.result.Checked
 	if many && bodies >= r.releasedOrphans+fewOrphans {
-		r.log.Error("many bodies have no record, and are kept; see aureole status", "bodies", bodies)
+		r.log.Error("many blobs are orphaned, so they are kept; see aureole status", "bodies", bodies)
 		s.result.Held = bodies
 	} else if s.result.Unknown+bodies >= fewOrphans || s.devices < len(r.pool.Local()) {
 		s.result.Held = held // the held bodies may be among the unknown, or on a device that does not work

@@ -110,8 +110,8 @@ func (m *Manager) refusal(c *census, old *ring.Ring, p Proposal) string {
 	const noise = 1.02 // two rings for the same devices differ a little
 	switch {
 	case converts && drained:
-		return fmt.Sprintf("too few failure domains would be left for the code %v; add a node or a disk first, or "+
-			"convert all large bodies by aureole ring code %s", old.Code(), cmp.Or(next.Code().String(), "off"))
+		return fmt.Sprintf("too few failure domains would be left for erasure code %v; add a node or a disk first, "+
+			"or convert all large objects with aureole ring code %s", old.Code(), cmp.Or(next.Code().String(), "off"))
 	case p.Forecast.Fits:
 		return ""
 	case old.Paused() && !next.Paused() && grows: // the check that the next case has put off
@@ -126,7 +126,7 @@ func (m *Manager) refusal(c *census, old *ring.Ring, p Proposal) string {
 	what := fmt.Sprintf("device %d at %s would need %d MiB, and has space for %d", d.ID, d.Hint, fullest.After>>20,
 		fullest.Usable>>20)
 	if grows {
-		what += ", because the large bodies would be converted, which leaves a tenth of each disk free"
+		what += ", because large objects would be converted, and conversion keeps a tenth of each disk free"
 	}
 	if grows && weighted {
 		return what + "; run aureole ring pause, add all new nodes, and run aureole ring resume"

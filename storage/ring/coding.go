@@ -38,7 +38,7 @@ func (c Coding) String() string {
 // SetCoding changes how large blobs are stored. The error is ErrInvalid if the ring cannot use the choice now.
 func (b *Builder) SetCoding(c Coding) error {
 	if c.On && b.cfg.Replicas < 2 {
-		return fmt.Errorf("%w: an erasure code needs --replicas 2 or more, for small bodies and for writes during "+
+		return fmt.Errorf("%w: an erasure code needs --replicas 2 or more, for small objects and for writes during "+
 			"a failure", ErrInvalid)
 	}
 	if n := newDomains(b.devices).capacity(b.devices, int(c.Code.Parity), false); n < c.Code.Width() {

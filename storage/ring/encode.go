@@ -135,7 +135,7 @@ func Decode(b []byte) (*Ring, error) {
 		return nil, fmt.Errorf("%w: not a ring", ErrCorrupt)
 	}
 	if f := b[len(magic)] &^ pausedBit; f != format && f != codedFormat {
-		return nil, fmt.Errorf("%w: format %d: this program knows %d", ErrCorrupt, f, codedFormat)
+		return nil, fmt.Errorf("%w: format %d: this binary supports %d", ErrCorrupt, f, codedFormat)
 	}
 	body, sum := b[:len(b)-4], binary.LittleEndian.Uint32(b[len(b)-4:])
 	if crc32.Checksum(body, castagnoli) != sum {

@@ -108,7 +108,7 @@ func (f Files) do(r request) (response peer.Message, err error) {
 	case r.op == opFlush && r.name == "":
 		return nil, flush(f.Dir)
 	case !f.has(r.name):
-		return nil, fmt.Errorf("volumemirror: %.64q is no file of %s", r.name, f.Prefix)
+		return nil, fmt.Errorf("volumemirror: %.64q is not a file of %s", r.name, f.Prefix)
 	}
 	switch r.op {
 	case opSums:

@@ -111,7 +111,7 @@ func iamMessage(response []byte) string {
 }
 
 // errNoRoot means that a name or an access key belongs to no root.
-var errNoRoot = errors.New("aws iam manages all other users")
+var errNoRoot = errors.New("use aws iam to manage all other users")
 
 // findRoot returns the root that matches; no two roots have the same name. what describes the match for an error.
 func (c *Client) findRoot(ctx context.Context, what string, match func(*Root) bool) (*Root, error) {
@@ -124,7 +124,7 @@ func (c *Client) findRoot(ctx context.Context, what string, match func(*Root) bo
 			return a.Root, nil
 		}
 	}
-	return nil, fmt.Errorf("no root of an account has %s; %w", what, errNoRoot)
+	return nil, fmt.Errorf("no root user has %s; %w", what, errNoRoot)
 }
 
 func (c *Client) rootNamed(ctx context.Context, account, name string) (*Root, error) {

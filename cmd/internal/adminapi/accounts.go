@@ -54,7 +54,8 @@ func (h *handler) createAccount(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if _, err := h.IAM.Account(ctx, n.AccountID); err == nil {
-		return nil, errs.New(errs.Exists, "", "The account %s already exists; aws iam create-user adds a user to it.",
+		return nil, errs.New(errs.Exists, "",
+			"The account %s already exists; to add a user to it, run aws iam create-user.",
 			n.AccountID)
 	} else if errors.Is(err, iam.ErrUnreadable) {
 		return nil, err

@@ -118,13 +118,13 @@ func (c *Client) do(req *http.Request, out any) error {
 	defer resp.Body.Close()
 	data, err := io.ReadAll(io.LimitReader(resp.Body, 64<<20))
 	if err != nil {
-		return fmt.Errorf("response of the server: %w", err)
+		return fmt.Errorf("server response: %w", err)
 	}
 	if out == nil || len(data) == 0 {
 		return nil
 	}
 	if err := json.Unmarshal(data, out); err != nil {
-		return fmt.Errorf("response of the server: %w", err)
+		return fmt.Errorf("server response: %w", err)
 	}
 	return nil
 }
@@ -146,7 +146,7 @@ func (c *Client) send(req *http.Request) (*http.Response, error) {
 	defer resp.Body.Close()
 	data, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
 	if err != nil {
-		return nil, fmt.Errorf("response of the server: %w", err)
+		return nil, fmt.Errorf("server response: %w", err)
 	}
 	var f struct {
 		failure

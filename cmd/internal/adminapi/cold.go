@@ -49,7 +49,7 @@ func (h *handler) replaceTarget(r *http.Request, t delivery.Target) error {
 	sameAddress := err == nil && old.URL == t.URL && old.Bucket == t.Bucket
 	open := func() (cold.Bucket, error) {
 		if callOf(r).account != "" { // another server could imitate the remote tier, and drop locked objects
-			return nil, errors.New("only a command on the server's machine can change it")
+			return nil, errors.New("it can only be changed by a command on the server's machine")
 		}
 		return h.ColdBuckets.Of(t)
 	}

@@ -25,7 +25,7 @@ func (h *handler) confirmClock(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if err := h.Store.Clock().Confirm(r.Context()); errors.Is(err, clock.ErrOutvoted) {
-		return nil, errs.New(errs.Conflict, "", "the clock of this node %v; set the clock that is wrong", err)
+		return nil, errs.New(errs.Conflict, "", "this node's clock %v; correct whichever clock is wrong", err)
 	} else if err != nil {
 		return nil, errs.New(errs.Unavailable, "", "the clock is confirmed, but that is not recorded yet: %v", err)
 	}

@@ -85,13 +85,13 @@ func (h *handler) authorize(ctx context.Context, rt *Route, r *awsjson.Request) 
 	switch {
 	case rt.Reach == AnyAccount:
 	case r.Who.AccountID != h.operatorAccount():
-		return refuse("only principals of the operator's account may")
+		return refuse("only principals of the operator's account may do so")
 	case rt.Reach != Operator:
 		return refuse(socketOnly)
 	case h.SocketOnly:
 		return refuse("the server runs with --remote-admin=false")
 	case r.FromGuest():
-		return refuse("the endpoint in a VPC does not serve the operator's actions")
+		return refuse("VPC endpoints do not serve operator actions")
 	case r.Origin.Exposed:
 		return refuse("an action of the operator " + httpd.NeedsTLS)
 	case rt.Action == createJoinToken && !h.RemoteJoinTokens:
@@ -106,8 +106,7 @@ func (h *handler) authorize(ctx context.Context, rt *Route, r *awsjson.Request) 
 	return err
 }
 
-const socketOnly = "it is served only on the socket in the data directory; run the command on the server's machine, " +
-	"with --data"
+const socketOnly = "it is available only on the admin socket; run the command on the server's machine, with --data"
 
 // operatorAccount returns the account of the server's root.
 func (h *handler) operatorAccount() string {

@@ -62,8 +62,9 @@ func (h *handler) perform(c *call) (any, error) {
 // respond performs a call on the socket. It encodes the result as JSON, or the error as a status and a message.
 func (h *handler) respond(w http.ResponseWriter, c *call) {
 	if c.route.needsAllRecords() && h.HasShare {
-		h.fail(w, c.request, errs.New(errs.Conflict, "", "a compute-only node may not change accounts, and does not "+
-			"know them or their resources; run the command on a node that has the store"))
+		h.fail(w, c.request, errs.New(errs.Conflict, "",
+			"a compute-only node may not change accounts, and cannot read them or their resources; run the command "+
+				"on a storage node"))
 		return
 	}
 	if c.route.stream != nil {

@@ -52,7 +52,7 @@ type Image struct {
 // limits for the size and the time of other bodies do not apply.
 func (h *handler) addImage(w http.ResponseWriter, r *http.Request) {
 	if err := http.NewResponseController(w).SetReadDeadline(time.Time{}); err != nil {
-		h.Logger.Debug("an image has limited time", "err", err)
+		h.Logger.Debug("cannot remove the read deadline for an image upload", "err", err)
 	}
 	img, err := h.readImage(r)
 	if err != nil {
@@ -65,7 +65,7 @@ func (h *handler) addImage(w http.ResponseWriter, r *http.Request) {
 func (h *handler) readImage(r *http.Request) (Image, error) {
 	parts, err := r.MultipartReader()
 	if err != nil {
-		return Image{}, errs.New(errs.Invalid, "", "an image is sent as multipart/form-data: %v", err)
+		return Image{}, errs.New(errs.Invalid, "", "an image must be sent as multipart/form-data: %v", err)
 	}
 	first, err := parts.NextPart()
 	if err != nil || first.FormName() != "image" {
@@ -151,7 +151,7 @@ func (h *handler) checkNoPublisher(ctx context.Context, id string) error {
 	}
 	used, err := h.Images.IsOwner(ctx, id)
 	if used || distribution.IsPublisher(id) {
-		return errs.New(errs.Exists, "", "The id %s belongs to a publisher of images; no account can have it.", id)
+		return errs.New(errs.Exists, "", "The id %s is reserved for an image publisher; no account can use it.", id)
 	}
 	return err
 }

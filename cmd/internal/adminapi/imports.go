@@ -50,7 +50,7 @@ func readImport(r io.Reader) (in importRequest, bodies []io.Reader, err error) {
 			return in, []io.Reader{r}, nil
 		case v.Action != object.ImportPut:
 		case v.Size < 0 || v.Size > left:
-			return in, nil, fmt.Errorf("several bodies may have %d bytes together", MaxImportBytes)
+			return in, nil, fmt.Errorf("the objects of a batch may total at most %d bytes", MaxImportBytes)
 		default:
 			body, left = make([]byte, v.Size), left-v.Size
 		}

@@ -72,7 +72,8 @@ func (h *handler) changeKey(r *http.Request) (any, error) {
 	switch c.Verb {
 	case "rotate", "reset", "disable", "enable":
 	default:
-		return nil, errs.New(errs.NotFound, "", "keys know rotate, reset, disable and enable, not %q", c.Verb)
+		return nil, errs.New(errs.NotFound, "", "the key action must be rotate, reset, disable or enable, not %q",
+			c.Verb)
 	}
 	if err := readJSON(r, &c); err != nil {
 		return nil, err

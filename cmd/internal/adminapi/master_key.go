@@ -36,7 +36,8 @@ func (h *handler) rotateMasterKey(r *http.Request) (any, error) {
 		return h.MasterKey.Rotate(r.Context(), in.KeepSessions)
 	}
 	if in.KeepSessions != 0 {
-		return nil, errs.New(errs.Invalid, "", "sessions cannot be kept after a compromise: the leaked key forges them")
+		return nil, errs.New(errs.Invalid, "",
+			"sessions cannot be kept after a compromise: the leaked key can forge them")
 	}
 	// Suspend before rotating, because the server completes an interrupted rotation on its own. Suspend again
 	// afterwards, for work that old sessions have stored in the meantime.

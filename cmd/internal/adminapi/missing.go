@@ -43,7 +43,7 @@ func (h *handler) findMissing(ctx context.Context, counts map[string]int64) (lis
 		if len(listed) < maxMissing {
 			listed = append(listed, m)
 		}
-		h.Logger.Error("an object has no body", "bucket", m.Bucket, "key", m.Key, "version", m.Version,
+		h.Logger.Error("an object's data is missing", "bucket", m.Bucket, "key", m.Key, "version", m.Version,
 			"upload", m.Upload, "annotation", m.Annotation, "err", why)
 	})
 	counts["blobsChecked"], counts["bodiesLost"], counts["bodiesUnreachable"] = blobs, lost, unreachable

@@ -43,13 +43,13 @@ func (h *handler) caller(r *http.Request) iam.Principal {
 func (h *handler) ownAccess(r *http.Request) (any, error) {
 	checks := strings.FieldsFunc(r.URL.Query().Get("checks"), func(c rune) bool { return c == ',' })
 	if len(checks) > maxChecks {
-		return nil, errs.New(errs.Invalid, "", "a request may have %d checks", maxChecks)
+		return nil, errs.New(errs.Invalid, "", "a request may have at most %d checks", maxChecks)
 	}
 	who, routes, allowed := h.caller(r), Routes(), []string{}
 	for _, check := range checks {
 		m := readingCheck.FindStringSubmatch(check)
 		if m == nil {
-			return nil, errs.New(errs.Invalid, "", "%q is no action that only reads", errs.Clip(check))
+			return nil, errs.New(errs.Invalid, "", "%q is not a read-only action", errs.Clip(check))
 		}
 		if name, own := strings.CutPrefix(m[1], SigningName+":"); own && !slices.ContainsFunc(routes,
 			func(rt Route) bool { return rt.Action == name && h.reaches(&rt, who.AccountID) }) {

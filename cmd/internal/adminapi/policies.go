@@ -81,7 +81,8 @@ func (h *handler) checkPolicies(r *http.Request) (any, error) {
 			}
 			if slices.ContainsFunc(d.Statements, object.ReliesOnAbsentTags) {
 				all = append(all, PolicyFinding{account.ID, name,
-					"allows or denies writes or deletes by s3:ExistingObjectTag, which they do not have"})
+					"allows or denies writes or deletes based on s3:ExistingObjectTag, which is not set for those " +
+						"requests"})
 			}
 		}
 		documents, err := h.IAM.Documents(r.Context(), account.ID)

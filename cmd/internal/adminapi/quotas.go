@@ -172,7 +172,7 @@ func (h *handler) listQuotas(ctx context.Context, everyAccount bool) ([]Quota, e
 
 func oneOf(bucket, account string) error {
 	if (bucket == "") == (account == "") {
-		return errs.New(errs.Invalid, "", "a quota is that of a bucket or of an account: name one of them")
+		return errs.New(errs.Invalid, "", "a quota applies to either a bucket or an account: specify one of them")
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ func checkHost(names []string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/healthz" && !KnownHost(r.Host, names) {
 			writeError(w, http.StatusMisdirectedRequest,
-				fmt.Sprintf("this server is not known as %q; --admin-host adds a name", r.Host))
+				fmt.Sprintf("this server is not known as %q; add the name with --admin-host", r.Host))
 			return
 		}
 		next.ServeHTTP(w, r)

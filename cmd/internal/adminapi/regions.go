@@ -81,7 +81,8 @@ func (h *handler) changeSharing(r *http.Request) (any, error) {
 	case "unshare":
 		return nil, h.Regions.Unshare(ctx, id)
 	}
-	return nil, errs.New(errs.NotFound, "", "shared accounts know share, follow, home, unlock and unshare")
+	return nil, errs.New(errs.NotFound, "",
+		"the action for a shared account must be share, follow, home, unlock or unshare")
 }
 
 // RegionStatus returns the state of the pair.

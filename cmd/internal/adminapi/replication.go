@@ -85,7 +85,7 @@ func (h *handler) addReplication(ctx context.Context, s *Status) {
 	if s.Replication.Failed > 0 {
 		s.Attention = append(s.Attention, health.Problem{
 			Kind: health.KindQueue, What: fmt.Sprintf("replication has failed (versions: %d)", s.Replication.Failed),
-			Fix: `"aureole admin replication status" says why; then run "aureole admin replication sync"`,
+			Fix: `run "aureole admin replication status" to see the cause, then run "aureole admin replication sync"`,
 		})
 	}
 }

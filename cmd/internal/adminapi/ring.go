@@ -202,7 +202,7 @@ func (h *handler) replaceDevice(r *http.Request) (_ any, err error) {
 func deviceOf(r *http.Request) (uint16, error) {
 	id, err := strconv.ParseUint(r.PathValue("id"), 10, 16)
 	if err != nil || id == 0 {
-		return 0, errs.New(errs.Invalid, "", "%q is not the number of a device", errs.Clip(r.PathValue("id")))
+		return 0, errs.New(errs.Invalid, "", "%q is not a device ID", errs.Clip(r.PathValue("id")))
 	}
 	return uint16(id), nil
 }
@@ -230,7 +230,7 @@ func (h *handler) changeDevice(r *http.Request) (any, error) {
 		c.Weight = body.Weight
 	case "drain", "fail", "activate":
 	default:
-		return nil, errs.New(errs.NotFound, "", "devices know drain, fail, activate and weight, not %q",
+		return nil, errs.New(errs.NotFound, "", "the device action must be drain, fail, activate or weight, not %q",
 			errs.Clip(c.Verb))
 	}
 	return h.applyChange(r.Context(), c)
@@ -287,7 +287,7 @@ func (h *handler) setMovement(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if c.Verb != "pause" && c.Verb != "resume" {
-		return nil, errs.New(errs.Invalid, "", "the verb is pause or resume, not %q", errs.Clip(c.Verb))
+		return nil, errs.New(errs.Invalid, "", "the action must be pause or resume, not %q", errs.Clip(c.Verb))
 	}
 	return h.changeRing(r.Context(), c)
 }
@@ -311,7 +311,7 @@ func (h *handler) plan(r *http.Request) (any, error) {
 	var d ring.Device
 	if c.Verb == "add" {
 		if c.Device == nil {
-			return nil, errs.New(errs.Invalid, "", "a device to add is missing")
+			return nil, errs.New(errs.Invalid, "", "specify the device to add")
 		}
 		if callOf(r).account != "" { // the plan would tell about any path of the server
 			return nil, errs.New(errs.Invalid, "", "this addition cannot be planned, because "+socketOnly)
@@ -366,6 +366,6 @@ func change(c Change, d ring.Device) func(*ring.Builder) error {
 			}
 			return b.SetCoding(coding)
 		}
-		return errs.New(errs.Invalid, "", "%q is no change of the ring", c.Verb)
+		return errs.New(errs.Invalid, "", "%q is not a valid ring change", c.Verb)
 	}
 }

@@ -50,7 +50,7 @@ func (h *handler) snapshot(w http.ResponseWriter, r *http.Request) {
 }
 
 // ErrSnapshotEnded means that the server has stopped and removed its snapshot.
-var ErrSnapshotEnded = errors.New("the server stopped, and with it the snapshot; run the command again")
+var ErrSnapshotEnded = errors.New("the server stopped during the snapshot; run the command again")
 
 // Snapshot takes a snapshot, which exists until release is called. If the server stops earlier, held is cancelled with
 // the cause ErrSnapshotEnded.
@@ -73,7 +73,7 @@ func (c *Client) Snapshot(
 	}
 	d := json.NewDecoder(resp.Body)
 	if err := d.Decode(&s); err != nil {
-		return s, nil, nil, errors.Join(fmt.Errorf("response of the server: %w", err), resp.Body.Close())
+		return s, nil, nil, errors.Join(fmt.Errorf("server response: %w", err), resp.Body.Close())
 	}
 	var done sync.WaitGroup
 	done.Go(func() {

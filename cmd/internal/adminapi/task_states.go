@@ -66,13 +66,13 @@ func (t *Tasks) begin(name string, exclusive bool) (end func(TaskResult, error),
 		switch s := &t.states[i]; {
 		case s.Task != name:
 		case exclusive && s.runs > 0:
-			return nil, errs.New(errs.Conflict, "", "the task %s is running already", name)
+			return nil, errs.New(errs.Conflict, "", "the task %s is already running", name)
 		default:
 			s.runs++
 			return func(r TaskResult, err error) { t.end(s, r, err) }, nil
 		}
 	}
-	return nil, errs.New(errs.NotFound, "", "there is no task %q: scrub, compact, gc and lifecycle are",
+	return nil, errs.New(errs.NotFound, "", "there is no task %q: use scrub, compact, gc or lifecycle",
 		errs.Clip(name))
 }
 

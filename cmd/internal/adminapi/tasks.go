@@ -22,7 +22,7 @@ type TaskResult struct {
 func (h *handler) runTask(r *http.Request) (any, error) {
 	name, wait := r.PathValue("name"), r.URL.Query().Get("wait")
 	if wait != "" && wait != "true" && wait != "false" {
-		return nil, errs.New(errs.Invalid, "", "the parameter wait is true or false")
+		return nil, errs.New(errs.Invalid, "", "the parameter wait must be true or false")
 	}
 	end, err := h.Tasks.begin(name, wait == "false")
 	if err != nil {
@@ -99,7 +99,7 @@ func (h *handler) countTask(ctx context.Context, name string) (map[string]int64,
 		}, refusedInDoubt(err)
 	}
 	if doubt := h.Store.Time().Doubt; doubt != nil {
-		return nil, errs.New(errs.Conflict, "", "no rule is carried out: the clock %v; see aureole status", doubt)
+		return nil, errs.New(errs.Conflict, "", "lifecycle rules are paused: the clock %v; see aureole status", doubt)
 	}
 	r, err := h.Objects.Lifecycle.RunOnce(ctx)
 	return map[string]int64{

@@ -79,7 +79,8 @@ func (p *program) deleteAccount() *cobra.Command {
 					return err
 				}
 				if !yes {
-					return errors.New("nothing was deleted; add --yes to delete the account and all of this for good")
+					return errors.New(
+						"nothing was deleted; add --yes to permanently delete the account and all of these resources")
 				}
 				if err := cl.DeleteAccount(ctx, a[0], keyDays); err != nil {
 					return err
@@ -100,7 +101,7 @@ func awaitDeletion(ctx context.Context, cl *adminapi.Client, id string, progress
 		d, err := cl.AccountDeletion(ctx, id)
 		switch {
 		case err != nil:
-			return fmt.Errorf("the server goes on with the deletion, but its progress is unknown: %w", err)
+			return fmt.Errorf("the server continues the deletion, but its progress is unknown: %w", err)
 		case d.Done:
 			_, err := fmt.Fprintf(progress, "The account %s is deleted.\n", id)
 			return err

@@ -37,7 +37,7 @@ that the other needs.`
 		p.call("map CLASS TARGET", "Tier a storage class's existing and future object data to a target", 2,
 			"CLASS TARGET", func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) {
 				if a[1] == "" {
-					return nil, fmt.Errorf("%w: the name of the target is empty", errUsage)
+					return nil, fmt.Errorf("%w: the target name is empty", errUsage)
 				}
 				return cl.MapStorageClass(ctx, a[0], a[1])
 			}),

@@ -50,7 +50,7 @@ With neither flag it removes both limits of a bucket; for an account, write byte
 					"and aureole admin quota get shows the limits", errUsage)
 			}
 			if len(limits) > 0 && flags {
-				return fmt.Errorf("%w: beside NAME=LIMIT, write bytes=LIMIT and objects=LIMIT", errUsage)
+				return fmt.Errorf("%w: when you use NAME=LIMIT, write bytes=LIMIT and objects=LIMIT", errUsage)
 			}
 			if q.Set, err = parseLimits(limits); err != nil {
 				return fmt.Errorf("%w: %w", errUsage, err)

@@ -90,7 +90,7 @@ func (r *replicationCommand) status(ctx context.Context, cl *adminapi.Client, bu
 		return printJSON(r.out, all)
 	}
 	if len(all) == 0 {
-		fmt.Fprintln(r.out, "Nothing waits, and nothing has failed.")
+		fmt.Fprintln(r.out, "Nothing is pending, and nothing has failed.")
 	}
 	printBacklogs(r.out, all)
 	return nil

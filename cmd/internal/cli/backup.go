@@ -90,7 +90,7 @@ func (p *program) unlock(
 	}
 	repo, err := backup.Unlock(ctx, t, passphrase)
 	if errors.Is(err, backup.ErrEncrypted) {
-		err = fmt.Errorf("%w: give it by %s or --passphrase-file", err, passphraseEnv)
+		err = fmt.Errorf("%w: provide it with %s or --passphrase-file", err, passphraseEnv)
 	}
 	return repo, err
 }
@@ -205,16 +205,17 @@ node.key elsewhere: a restored server cannot start without it.`,
 			err = cause
 		}
 		if errors.Is(err, recovery.ErrOtherPassphrase) {
-			err = fmt.Errorf("%w: give that one, or change it from now on by --new-passphrase", err)
+			err = fmt.Errorf("%w: use the earlier passphrase, or change it for future backups with --new-passphrase",
+				err)
 		}
 		if err = errors.Join(err, release()); err != nil {
 			return err
 		}
-		fmt.Fprintf(p.out, "%s: %d bodies, %s, of which %s are new; keys: %s\n", m.ID(), m.Blobs, bytesText(m.Bytes),
+		fmt.Fprintf(p.out, "%s: %d blobs, %s, of which %s are new; keys: %s\n", m.ID(), m.Blobs, bytesText(m.Bytes),
 			bytesText(m.NewBytes), m.Keys.Method)
 		if !m.Complete() {
-			return fmt.Errorf("the backup was kept without the bodies of these objects, "+
-				"which no device could read: %s (%s)",
+			return fmt.Errorf(
+				"the backup was saved without the data of these objects, which no device could read: %s (%s)",
 				someOf(m.Missing), strings.Join(append(s.Down, "see aureole admin scrub"), "; "))
 		}
 		if !s.Stopped {
@@ -235,7 +236,7 @@ func (p *program) recordBackup(c *cobra.Command, repo *backup.Repository, m *bac
 		})
 	})
 	if err != nil {
-		fmt.Fprintf(p.err, "warning: the status of the server will not show this backup: %v\n", err)
+		fmt.Fprintf(p.err, "warning: aureole status will not show this backup: %v\n", err)
 	}
 }
 
@@ -255,12 +256,12 @@ func (p *program) backupOptions(c *cobra.Command, f *placeFlags, keys string) (o
 	case backup.KeysSealed:
 		o.Passphrase, err = p.readPassphrase(f)
 		if err == nil && o.Passphrase == "" {
-			err = fmt.Errorf("%w: the keys of the server need a passphrase: give one by %s or --passphrase-file, "+
-				"leave the keys out by --keys none, or have them written as they are by --keys clear", errUsage,
+			err = fmt.Errorf("%w: the server's keys need a passphrase: provide one with %s or --passphrase-file, "+
+				"omit the keys with --keys none, or store them unencrypted with --keys clear", errUsage,
 				passphraseEnv)
 		}
 	default:
-		err = fmt.Errorf("%w: --keys %q is none of sealed, none, clear", errUsage, keys)
+		err = fmt.Errorf("%w: --keys %q is not one of sealed, none, clear", errUsage, keys)
 	}
 	return o, err
 }
@@ -294,7 +295,8 @@ func (p *program) notItself(dataPath, endpoint string) error {
 	if err != nil || strings.TrimSuffix(endpoint, "/") != s.Endpoint {
 		return nil
 	}
-	return fmt.Errorf("%w: the bucket lies on the server that is backed up; name another one's --endpoint-url",
+	return fmt.Errorf(
+		"%w: the bucket is on the server that is being backed up; specify another server with --endpoint-url",
 		errUsage)
 }
 
@@ -359,7 +361,7 @@ func listed(all []backup.Listed) []listedBackup {
 		if m := l.Manifest; m != nil {
 			b.Time, b.Bodies, b.Bytes, b.NewBytes, b.Keys = m.Created, m.Blobs, m.Bytes, m.NewBytes, m.Keys.Method
 			if !m.Complete() {
-				b.State = fmt.Sprintf("incomplete: %d objects have no body", len(m.Missing))
+				b.State = fmt.Sprintf("incomplete: %d objects are missing their data", len(m.Missing))
 			}
 		} else {
 			b.State = l.Err.Error()
@@ -406,8 +408,8 @@ func (p *program) backupVerify() *cobra.Command {
 		fmt.Fprintf(p.out, "%d backups, %d files, %s: %d damaged\n", r.Backups, r.Files, bytesText(r.Bytes),
 			len(r.Damage))
 		if len(r.Damage) > 0 {
-			return fmt.Errorf("%w: back up again, which writes again what the server still has; if this command "+
-				"may not write there to mark the damaged files, remove them first", backup.ErrDamaged)
+			return fmt.Errorf("%w: back up again to rewrite the data that the server still has; if this command has "+
+				"no write access to mark the damaged files, remove them first", backup.ErrDamaged)
 		}
 		return p.authenticate(ctx, repo, id, secrets, f.unsigned)
 	}
@@ -427,7 +429,8 @@ func (p *program) backupPrune() *cobra.Command {
 	c.Flags().IntVar(&keep, "keep", 0, "`number` of most recent backups to keep")
 	c.RunE = func(c *cobra.Command, a []string) error {
 		if (keep > 0) == (len(a) == 2) {
-			return fmt.Errorf("%w: name the backup to remove, or by --keep how many stay", errUsage)
+			return fmt.Errorf("%w: specify the backup to remove, or the number of backups to keep with --keep",
+				errUsage)
 		}
 		repo, err := p.repository(c.Context(), a[0], &f)
 		if err != nil {

@@ -67,11 +67,11 @@ anything that it deletes or overwrites can be restored for --days days. The secr
 		case err != nil:
 			return fmt.Errorf("%w: --quota: %w", errUsage, err)
 		case !backupBucketName.MatchString(b.name):
-			return fmt.Errorf("%w: NAME has 3 to 57 lowercase letters, digits, dots and hyphens", errUsage)
+			return fmt.Errorf("%w: NAME must have 3 to 57 lowercase letters, digits, dots and hyphens", errUsage)
 		case b.days < 1 || b.days > 36500:
-			return fmt.Errorf("%w: --days takes 1 to 36500", errUsage)
+			return fmt.Errorf("%w: --days must be 1 to 36500", errUsage)
 		case b.mode != "GOVERNANCE" && b.mode != "COMPLIANCE":
-			return fmt.Errorf("%w: --mode is GOVERNANCE or COMPLIANCE", errUsage)
+			return fmt.Errorf("%w: --mode must be GOVERNANCE or COMPLIANCE", errUsage)
 		}
 		o, _ := namedEndpoint(c)
 		o.Local = func() (remote.Local, error) { return p.localServer(c) }

@@ -72,7 +72,7 @@ stores AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY that way.`,
 	c.RunE = func(c *cobra.Command, a []string) error {
 		clock, err := time.Parse("15:04", *at)
 		if err != nil {
-			return fmt.Errorf("%w: --at %q is no time such as 03:00", errUsage, *at)
+			return fmt.Errorf("%w: --at %q is not a time such as 03:00", errUsage, *at)
 		}
 		s.At = time.Duration(60*clock.Hour()+clock.Minute()) * time.Minute
 		if s.Rate, err = f.perSecond(); err != nil {
@@ -92,7 +92,7 @@ stores AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY that way.`,
 			if err := cl.PutBackupSchedule(ctx, s); err != nil {
 				return err
 			}
-			fmt.Fprintln(p.out, `The first backup begins now. "aureole status" shows the last good one.`)
+			fmt.Fprintln(p.out, `The first backup starts now. "aureole status" shows the last successful backup.`)
 			return nil
 		})
 	}
@@ -152,7 +152,7 @@ command waits for that.`,
 }
 
 func printRestored(w io.Writer, r backups.Restored) error {
-	fmt.Fprintf(w, "%s: %d versions restored (%s), %d were there already\n", r.ID, r.Restored, bytesText(r.Bytes),
+	fmt.Fprintf(w, "%s: %d versions restored (%s), %d already existed\n", r.ID, r.Restored, bytesText(r.Bytes),
 		r.Present)
 	if r.Created {
 		fmt.Fprintln(w, "The bucket is new: it has no policy, no ACLs and no rules.")
@@ -161,7 +161,7 @@ func printRestored(w io.Writer, r backups.Restored) error {
 		fmt.Fprintf(w, "%d were skipped, because they would replace or hide an object; see --to.\n", r.Skipped)
 	}
 	if r.Lost > 0 {
-		return fmt.Errorf("%w: it lacks the bodies of %d versions: %q", backup.ErrDamaged, r.Lost, r.LostKeys)
+		return fmt.Errorf("%w: it is missing the data of %d versions: %q", backup.ErrDamaged, r.Lost, r.LostKeys)
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 
-const notAuthenticated = "No signature was checked: that takes the passphrase or --node-key."
+const notAuthenticated = "No signature was checked: that requires the passphrase or --node-key."
 
 func (f *placeFlags) defineAuthentication(c *cobra.Command) {
 	c.Flags().StringVar(&f.nodeKey, "node-key", "", "`file` with the server's node.key, instead of a passphrase")
@@ -36,9 +36,8 @@ func explainUnsigned(err error) error {
 	if !errors.Is(err, recovery.ErrUnsigned) {
 		return err
 	}
-	return fmt.Errorf("%w; if you made it without a passphrase or by an early build, and trust its place, "+
-		"add --unsigned; "+
-		"otherwise somebody has changed it", err)
+	return fmt.Errorf("%w; if you made it without a passphrase or with an early build, and trust the backup "+
+		"destination, add --unsigned; otherwise it has been tampered with", err)
 }
 
 // authenticate prints whether each backup whose ID begins with id is signed with the secret. It fails if any is forged,
@@ -66,9 +65,9 @@ func (p *program) authenticate(
 		}
 		switch {
 		case newest == nil && s.NodeKey == nil:
-			fmt.Fprintf(p.out, "the passphrase opens the keys of %s, and signs that backup\n", l.ID)
+			fmt.Fprintf(p.out, "the passphrase decrypts the keys of %s, and authenticates that backup\n", l.ID)
 		case newest == nil:
-			fmt.Fprintf(p.out, "node.key signs the backup %s\n", l.ID)
+			fmt.Fprintf(p.out, "node.key authenticates the backup %s\n", l.ID)
 		case errors.Is(newest, recovery.ErrForged):
 			forged = newest
 			failures = append(failures, forged)

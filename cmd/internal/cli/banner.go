@@ -44,7 +44,7 @@ func (p *program) banner(ctx context.Context, s *server.Server, cfg config.Confi
 		// The banner goes only to a terminal, so no log has the link.
 		if link, err := s.SignInLink(ctx); err == nil {
 			row("console", link)
-			row("", "(signs you in as the root, once; for a new link: aureole sign-in)")
+			row("", "(signs you in as the root user, once; for a new link: aureole sign-in)")
 		} else { // such as during an upgrade; "aureole sign-in" shows the reason
 			row("console", info.Console)
 		}
@@ -115,6 +115,6 @@ func (p *program) sayWhatRunsOn(ctx context.Context, s *server.Server, cfg confi
 
 `, running, shellWord(os.Args[0]), dataFlag(s.Data()))
 	default:
-		log.Info("guests run on while the server is stopped", "guests", running)
+		log.Info("guests keep running while the server is stopped", "guests", running)
 	}
 }

@@ -178,37 +178,37 @@ func hintFor(err error) string {
 	var name *net.DNSError
 	switch {
 	case errors.Is(err, backup.ErrFull):
-		return "Remove old backups by aureole backup prune, or name another place; " +
-			"what was written is used by the next try."
+		return "Remove old backups with aureole backup prune, or choose another backup destination; the next attempt " +
+			"reuses the data already written."
 	case errors.Is(err, datadir.ErrInUse) && !errors.Is(err, errStillRunning):
 		return "Stop the other server, or give this one its own --data directory."
 	case errors.Is(err, recovery.ErrUnrepairable):
-		return "Restore a backup by \"aureole restore\". Nothing was removed."
+		return "Restore a backup with \"aureole restore\". Nothing was removed."
 	case errors.Is(err, datadir.ErrSetAside):
-		return "Start the server again; it fetches its store from the other nodes."
+		return "Start the server again; it fetches its metadata store from the other nodes."
 	case errors.Is(err, local.ErrDamaged), errors.Is(err, local.ErrEmpty), errors.Is(err, datadir.ErrOtherStore):
-		return "No data was removed. Run \"aureole repair DIR\" on the data directory to see what can be saved, " +
-			"or restore a backup by \"aureole restore\"."
+		return "No data was removed. Run \"aureole repair DIR\" on the data directory to see what can be saved, or " +
+			"restore a backup with \"aureole restore\"."
 	case errors.Is(err, datadir.ErrNewerSchema), errors.Is(err, backup.ErrNewerFormat):
-		return "Use the newer version of the program; nothing was changed."
+		return "Use a newer version of Aureole; nothing was changed."
 	case errors.Is(err, syscall.EADDRINUSE):
-		return "Another program listens there; choose another address by --listen or --admin-listen."
+		return "Another process is listening on that address; choose another address with --listen or --admin-listen."
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return "This host does not have that address; choose one of its own, or 0.0.0.0:PORT for all of them."
 	case errors.As(err, &name):
 		return "Choose an address of this host, such as 127.0.0.1:9000, or 0.0.0.0:9000 for all of them."
 	case errors.As(err, &network) && network.Net == "tcp" && errors.Is(err, fs.ErrPermission):
-		return "Ports below 1024 are for root and CAP_NET_BIND_SERVICE; choose another address by --listen."
+		return "Ports below 1024 require root or CAP_NET_BIND_SERVICE; choose another address with --listen."
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Sprintf("This runs as user %d; run it as the user that owns the directory, "+
-			"or name another one by --data.", os.Geteuid())
+		return fmt.Sprintf("This runs as user %d; run it as the user that owns the directory, or specify another one "+
+			"with --data.", os.Geteuid())
 	case errors.Is(err, syscall.ENOTDIR):
-		return "A data directory is a directory; name one by --data."
+		return "The data directory must be a directory; specify one with --data."
 	case errors.Is(err, syscall.EROFS):
-		return "The file system is mounted read-only; name a directory on another one by --data."
+		return "The file system is mounted read-only; specify a directory on another one with --data."
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, kv.ErrNoSpace), errors.Is(err, blob.ErrNoSpace):
-		return "Free space on the device of the data directory, or name a directory on another one by --data; " +
-			"256 MiB are kept back for deletes."
+		return "Free space on the data directory's disk, or specify a directory on another one with --data; 256 MiB " +
+			"are reserved for deletes."
 	}
 	return ""
 }

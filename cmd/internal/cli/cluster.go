@@ -86,7 +86,8 @@ first node joins.`,
 		}
 		fmt.Fprintln(p.out, in.Token)
 		if isTerminal(p.err) {
-			fmt.Fprintf(p.err, "\nWithin %v, on one server that reaches %s: aureole serve --join TOKEN\n", in.Valid,
+			fmt.Fprintf(p.err, "\nWithin %v, run on one server that can reach %s: aureole serve --join TOKEN\n",
+				in.Valid,
 				in.Address)
 		}
 		return nil
@@ -126,14 +127,14 @@ The exit status is 0 even if there are problems, and 1 if this node is stopped o
 func printClusterVersion(w io.Writer, v kv.Version) {
 	fmt.Fprintf(w, "Cluster version: %d", v)
 	if v < kv.ProgramVersion {
-		fmt.Fprintf(w, " (rises to %d when all nodes run this program and are reachable)", kv.ProgramVersion)
+		fmt.Fprintf(w, " (rises to %d when all nodes run this release and are reachable)", kv.ProgramVersion)
 	}
 	fmt.Fprintln(w)
 }
 
 func printCluster(w io.Writer, c cluster.Status) {
 	if len(c.Nodes) == 0 {
-		fmt.Fprintln(w, `This server is alone. "aureole cluster token" lets another server join.`)
+		fmt.Fprintln(w, `This is a standalone server. To let another server join, run "aureole cluster token".`)
 		printClusterVersion(w, c.Version)
 		printVerdict(w, c)
 		return
@@ -192,8 +193,8 @@ func (p *program) changeNode(c *cobra.Command, change cluster.Change) error {
 		fmt.Fprintf(p.out, "%s has %d instances and %d volumes.\n", change.Node, plan.Instances, plan.Volumes)
 	}
 	if !change.HostOnly() {
-		fmt.Fprintf(p.out, "%s %s: %d shards get other voters; %d replicas of partitions move, "+
-			"about %d MiB.\nAfterwards: %d voters, and %d replicas of each blob.\n",
+		fmt.Fprintf(p.out, "%s %s: %d shards change voters; %d partition replicas move, about %d MiB.\nAfterwards: "+
+			"%d voters, and %d replicas of each blob.\n",
 			change.Verb, change.Node, plan.Shards, plan.Moves, plan.Bytes>>20, plan.Voters, plan.Replicas)
 		printConversion(p.out, plan.Converts)
 		printForecast(p.out, plan.Forecast)

@@ -25,7 +25,7 @@ create a second, empty region.`,
 				err = datadir.Init(path)
 			}
 			if err == nil {
-				fmt.Fprintf(p.out, "The next start of a server on %s founds a new region.\n", path)
+				fmt.Fprintf(p.out, "The next start of a server on %s creates a new region.\n", path)
 			}
 			return err
 		},

@@ -49,7 +49,8 @@ func (p *program) clusterTokenRevoke() *cobra.Command {
 				for _, t := range revoked {
 					fmt.Fprintf(p.out, "%s is revoked.\n", t.ID)
 					if t.UsedBy != "" {
-						fmt.Fprintf(p.out, "It has admitted the node %s, which stays until it is removed.\n", t.UsedBy)
+						fmt.Fprintf(p.out, "It was used by node %s, which stays in the cluster until it is removed.\n",
+							t.UsedBy)
 					}
 				}
 				return err

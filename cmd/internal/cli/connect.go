@@ -59,8 +59,8 @@ func (g *guestCommand) addDurationFlag(c *cobra.Command) {
 // prepare checks the ID of the instance and finds the server.
 func (g *guestCommand) prepare(ctx context.Context, instance string) (err error) {
 	if ids.Check(ids.Instance, instance) != nil {
-		return fmt.Errorf("%w: %q is not the ID of an instance, such as i-0123456789abcdef0; "+
-			"see aws ec2 describe-instances", errUsage, instance)
+		return fmt.Errorf("%w: %q is not an instance ID, such as i-0123456789abcdef0; see aws ec2 describe-instances",
+			errUsage, instance)
 	}
 	g.instance = instance
 	g.client, err = remote.New(ctx, g.options)

@@ -156,7 +156,7 @@ func (p *program) adminPrices() *cobra.Command {
 			}
 			var list struct{ From, Currency string }
 			_ = yaml.Unmarshal(document, &list) // the server has checked it
-			_, err = fmt.Fprintf(p.out, "The prices in %s hold from %s.\n", list.Currency, list.From)
+			_, err = fmt.Fprintf(p.out, "The prices in %s apply from %s.\n", list.Currency, list.From)
 			return nil, err
 		})
 	set.Long = `Add a price list, or replace the list with the same date.

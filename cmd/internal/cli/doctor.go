@@ -76,7 +76,7 @@ warning, unless the hypervisor is libvirt.`,
 			printFindings(p.out, all)
 		}
 		if err == nil && slices.ContainsFunc(all, func(f finding) bool { return f.Result == problem }) {
-			return errors.New("the server cannot work as its settings ask; see the problems above")
+			return errors.New("the server cannot work with these settings; see the problems above")
 		}
 		return err
 	}
@@ -101,16 +101,16 @@ func checkKeyCommand(dir string) []finding {
 		return []finding{{"keys", problem, err.Error(),
 			"Repair the key command, or start the server with AUREOLE_RECOVERY_PASSPHRASE."}}
 	}
-	return []finding{{"keys", passed, "the key command opens the keys", ""}}
+	return []finding{{"keys", passed, "the key command decrypts the keys", ""}}
 }
 
 // checkPorts tries to listen where the server would.
 func checkPorts(ctx context.Context, dir string, cfg config.Config) (all []finding) {
 	if serverRuns(ctx, dir) {
 		if info, err := datadir.ReadServer(dir); err == nil {
-			return []finding{{"ports", passed, "the server of this data directory runs, at " + info.Endpoint, ""}}
+			return []finding{{"ports", passed, "this data directory's server is running at " + info.Endpoint, ""}}
 		}
-		return []finding{{"ports", unchecked, "the server of this data directory is starting", "Try again later."}}
+		return []finding{{"ports", unchecked, "this data directory's server is starting", "Try again later."}}
 	}
 	for _, l := range [][2]string{
 		{"listen", cfg.Listen}, {"admin-listen", cfg.AdminListen}, {"website-listen", cfg.WebsiteListen},
@@ -127,10 +127,10 @@ func checkPorts(ctx context.Context, dir string, cfg config.Config) (all []findi
 			all = append(all, finding{"ports", passed, address + " is free", ""})
 		case errors.Is(err, syscall.EADDRINUSE):
 			all = append(all, finding{"ports", problem, address + " is in use",
-				`Stop the program that "ss -ltnp" shows there, or choose another address by --` + flag + "."})
+				`Stop the process that "ss -ltnp" shows on that port, or choose another address with --` + flag + "."})
 		default:
 			all = append(all, finding{"ports", problem, err.Error(),
-				"Choose an address of this machine by --" + flag + "; ports below 1024 need root."})
+				"Choose an address of this machine with --" + flag + "; ports below 1024 need root."})
 		}
 	}
 	return all
@@ -144,7 +144,7 @@ func checkDisks(cfg config.Config) (all []finding) {
 	for _, dir := range dirs {
 		f, err := mirrorfs.Within(func() (finding, error) { return checkDisk(dir), nil })
 		if err != nil {
-			f = finding{"disks", problem, dir + ": " + err.Error(), `Look for errors of the disk in "dmesg".`}
+			f = finding{"disks", problem, dir + ": " + err.Error(), `Look for disk errors in "dmesg".`}
 		}
 		all = append(all, f)
 	}
@@ -177,19 +177,20 @@ func (p *program) checkRedundancy(c *cobra.Command) []finding {
 func checkDisk(dir string) finding {
 	at, st := nearestExisting(dir)
 	if st.Mode&unix.S_IFMT != unix.S_IFDIR {
-		return finding{"disks", problem, at + " is no directory", "Name a directory by --data."}
+		return finding{"disks", problem, at + " is not a directory", "Specify a directory with --data."}
 	}
 	if err := unix.Access(at, unix.W_OK|unix.X_OK); errors.Is(err, fs.ErrPermission) {
 		return finding{"disks", problem,
 			fmt.Sprintf("user %d may not write to %s, which belongs to user %d", os.Getuid(), at, st.Uid),
-			"Run the server and its commands as that user (sudo), or name another directory by --data."}
+			"Run the server and its commands as that user (sudo), or specify another directory with --data."}
 	} else if err != nil {
-		return finding{"disks", problem, at + ": " + err.Error(), "Mount it for writing, or name another by --data."}
+		return finding{"disks", problem, at + ": " + err.Error(),
+			"Mount it read-write, or specify another directory with --data."}
 	}
 	var system unix.Statfs_t
 	space, err := diskspace.Disk{Dir: at}.Space()
 	if err = errors.Join(err, unix.Statfs(at, &system)); err != nil {
-		return finding{"disks", problem, err.Error(), `Look for errors of the disk in "dmesg".`}
+		return finding{"disks", problem, err.Error(), `Look for disk errors in "dmesg".`}
 	}
 	return judgeDisk(dir, space, uint32(system.Type))
 }
@@ -197,7 +198,7 @@ func checkDisk(dir string) finding {
 // judgeDisk judges a file system by its free space and its type.
 func judgeDisk(dir string, space diskspace.Space, kind uint32) finding {
 	free := fmt.Sprintf("%s has %s free", dir, bytesText(space.Free))
-	const freeSpace, localDisk = "Free some space, or add a disk.", "Name a directory on a local disk by --data."
+	const freeSpace, localDisk = "Free some space, or add a disk.", "Specify a directory on a local disk with --data."
 	switch {
 	case space.Above(diskspace.Last) <= 0:
 		return finding{"disks", problem, free + ", so objects are refused", freeSpace}
@@ -215,7 +216,7 @@ func judgeDisk(dir string, space diskspace.Space, kind uint32) finding {
 func checkClock() finding {
 	var t unix.Timex
 	if _, err := unix.Adjtimex(&t); err != nil {
-		return finding{"clock", unchecked, "the kernel does not tell the state of the clock: " + err.Error(),
+		return finding{"clock", unchecked, "cannot read the clock status from the kernel: " + err.Error(),
 			`Compare "date -u" with the clock of a client.`}
 	}
 	if t.Status&unix.STA_UNSYNC != 0 {

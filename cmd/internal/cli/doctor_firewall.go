@@ -22,8 +22,8 @@ func checkFirewalls(ctx context.Context, dir string, cfg config.Config) []findin
 	}
 	blocked, err := hostfw.Firewalls{Prefix: cfg.HostPrefix}.Probe(ctx, true)
 	if err != nil {
-		return []finding{{"firewall", unchecked, "no probe can be sent: " + err.Error(),
-			"Try from an instance whether it reaches another machine."}}
+		return []finding{{"firewall", unchecked, "cannot send a probe: " + err.Error(),
+			"Check from an instance that it can reach another machine."}}
 	}
 	active, _ := hostfw.Active(ctx) // only for the wording
 	all := []finding{judgeForwarding(cfg, serverRuns(ctx, dir), active, blocked)}
@@ -35,8 +35,9 @@ func checkFirewalls(ctx context.Context, dir string, cfg config.Config) []findin
 			command = "firewall-cmd --permanent --add-port %d-%d/udp && firewall-cmd --reload"
 		}
 		all = append(all, finding{"firewall", unchecked,
-			fmt.Sprintf("in a cluster, %s must let the other nodes in; the server opens no port to them", p),
-			fmt.Sprintf(`In a cluster, open the port of --cluster-address, and for the packets of guests run "%s".`,
+			fmt.Sprintf(
+				"in a cluster, %s must allow traffic from the other nodes; the server does not open ports for them", p),
+			fmt.Sprintf(`In a cluster, open the port of --cluster-address, and for guest traffic run "%s".`,
 				fmt.Sprintf(command, netfw.OverlayPort, netfw.TunnelPort))})
 	}
 	return all
@@ -46,7 +47,7 @@ func checkFirewalls(ctx context.Context, dir string, cfg config.Config) []findin
 func judgeForwarding(cfg config.Config, serving bool, active []hostfw.Program, blocked []link.Way) finding {
 	mode := hostfw.Mode(cfg.HostFirewall)
 	if len(blocked) == 0 {
-		what := "probes from and to the interfaces of guests pass the host"
+		what := "the host forwards probes to and from guest interfaces"
 		if len(active) > 0 {
 			what += ", beside " + hostfw.Names(active)
 		}
@@ -54,7 +55,7 @@ func judgeForwarding(cfg config.Config, serving bool, active []hostfw.Program, b
 	}
 	if !serving && mode == hostfw.Open && len(active) > 0 {
 		return finding{"firewall", warning, hostfw.Describe(blocked),
-			"Start the server, which opens the way through " + hostfw.Names(active) + ", and check again."}
+			"Start the server, which adds forwarding rules to " + hostfw.Names(active) + ", and check again."}
 	}
 	result := problem
 	if !slices.ContainsFunc(blocked, func(w link.Way) bool { return !w.IPv6 }) {

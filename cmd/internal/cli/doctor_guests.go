@@ -60,7 +60,7 @@ func checkHypervisorSetting(cfg config.Config) finding {
 	}
 	switch {
 	case cfg.Hypervisor == "off":
-		return finding{"guests", warning, "the settings name no hypervisor, so no instances can be launched",
+		return finding{"guests", warning, "no hypervisor is configured, so no instances can be launched",
 			real + ` For simulated instances, without root: "` + self + ` serve --ephemeral".`}
 	case cfg.Hypervisor == "test":
 		return finding{"guests", warning, "with these settings, instances are simulated and have no guests", real}
@@ -73,12 +73,12 @@ func checkHypervisorSetting(cfg config.Config) finding {
 
 func checkLibvirt(ctx context.Context, cfg config.Config) finding {
 	const install = "Install and start it (Debian: apt-get install libvirt-daemon-system qemu-system-x86, then " +
-		"systemctl start libvirtd), or name its socket by --libvirt-socket."
+		"systemctl start libvirtd), or specify its socket with --libvirt-socket."
 	if _, err := os.Stat(cfg.LibvirtSocket); errors.Is(err, os.ErrNotExist) {
 		return finding{"libvirt", problem, "there is no socket " + cfg.LibvirtSocket, install}
 	}
 	if os.Geteuid() != 0 {
-		return finding{"libvirt", unchecked, "only root can ask libvirt", "Run this check with sudo."}
+		return finding{"libvirt", unchecked, "only root can query libvirt", "Run this check with sudo."}
 	}
 	version, accel, err := libvirt.Probe(ctx, libvirt.Config{
 		Socket: cfg.LibvirtSocket, CPUModel: cfg.CPUModel, MachineType: cfg.MachineType,
@@ -86,7 +86,7 @@ func checkLibvirt(ctx context.Context, cfg config.Config) finding {
 	})
 	if errors.Is(err, libvirt.ErrSetting) {
 		return finding{"libvirt", problem, err.Error(),
-			"Change that setting to what all hosts can give, and restart the server."}
+			"Change that setting to a value that all hosts support, and restart the server."}
 	}
 	if err != nil {
 		return finding{"libvirt", problem, err.Error(), install}
@@ -101,14 +101,14 @@ func checkLibvirt(ctx context.Context, cfg config.Config) finding {
 func checkKVM() finding {
 	const slow = "; guests are emulated, and many times slower"
 	if !libvirt.HasVirtualization() {
-		return finding{"KVM", warning, "the processor offers neither VT-x nor AMD-V" + slow,
+		return finding{"KVM", warning, "the CPU supports neither VT-x nor AMD-V" + slow,
 			"Enable virtualization in the firmware. In a virtual machine, enable nested virtualization."}
 	}
 	if _, err := os.Stat("/dev/kvm"); err != nil {
 		return finding{"KVM", warning, err.Error() + slow,
 			`Run "modprobe kvm_intel" or "modprobe kvm_amd". Give a container the device /dev/kvm.`}
 	}
-	return finding{"KVM", passed, "the processor can virtualize, and /dev/kvm exists", ""}
+	return finding{"KVM", passed, "the CPU supports virtualization, and /dev/kvm exists", ""}
 }
 
 func checkNftables(cfg config.Config) finding {
@@ -118,7 +118,7 @@ func checkNftables(cfg config.Config) finding {
 	table := nft.New("aureole_"+cfg.HostPrefix, 0)
 	defer table.Close()
 	if _, err := table.Exists(); err != nil {
-		return finding{"nftables", problem, "the kernel does not list its tables: " + err.Error(),
+		return finding{"nftables", problem, "cannot list the nftables tables: " + err.Error(),
 			`Run "modprobe nf_tables". Give a container the capability NET_ADMIN.`}
 	}
 	if owns, err := nft.CanOwn(); err == nil && !owns {

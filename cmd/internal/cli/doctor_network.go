@@ -42,5 +42,6 @@ func judgePool(cfg config.Config, t *link.Topology) finding {
 		return finding{"network", passed,
 			fmt.Sprintf("public addresses are on the LAN %s of %s", lans[0].Prefix, lans[0].Interface), ""}
 	}
-	return finding{"network", passed, "public addresses are on no LAN; other machines need a route to reach guests", ""}
+	return finding{"network", passed, "public addresses are not on a LAN; other machines need a route to reach guests",
+		""}
 }

@@ -56,7 +56,7 @@ func TestDoctorSaysWhoReachesPublicAddresses(t *testing.T) {
 	host := &link.Topology{Routers: []netip.Addr{netip.MustParseAddr("192.168.1.1")},
 		Subnets: []link.Subnet{{Prefix: netip.MustParsePrefix("192.168.1.0/24"), Interface: "eth1"}}}
 	for pool, want := range map[string]string{
-		"192.168.1.0/27": "include 192.168.1.1", "192.168.1.192/27": "of eth1", "100.65.0.0/16": "on no LAN",
+		"192.168.1.0/27": "include 192.168.1.1", "192.168.1.192/27": "of eth1", "100.65.0.0/16": "not on a LAN",
 	} {
 		if f := judgePool(config.Config{PublicAddresses: []string{pool}}, host); !strings.Contains(f.What, want) {
 			t.Errorf("the pool %s: %+v, want %q", pool, f, want)

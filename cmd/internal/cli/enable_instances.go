@@ -42,7 +42,7 @@ unless host-firewall is set to check or off.`,
 				return errors.New(`this needs the package; without it, run "serve --hypervisor libvirt" as root`)
 			}
 			if os.Geteuid() != 0 {
-				return errors.New("enabling instances needs root; put sudo before the command")
+				return errors.New("enabling instances needs root; run the command with sudo")
 			}
 			cfg, err := config.Load(c.Flags(), packagedEnviron())
 			if err != nil {
@@ -69,10 +69,10 @@ func (p *program) switchToRoot(ctx context.Context, cfg config.Config) error {
 			commands = append(commands, []string{"chown", "-R", "--from=aureole", "root:root", dir + "/"})
 		}
 	}
-	next := `Start the server by "sudo systemctl enable --now aureole".`
+	next := `Start the server with "sudo systemctl enable --now aureole".`
 	if active {
 		commands = append(commands, []string{"systemctl", "start", "aureole"})
-		next = `"sudo aureole doctor" checks what they need of this host.`
+		next = `Run "sudo aureole doctor" to check that this host meets their requirements.`
 	}
 	for _, command := range commands {
 		if err := p.runProgram(ctx, command[0], command[1:]...); err != nil {
@@ -87,7 +87,8 @@ func (p *program) switchToRoot(ctx context.Context, cfg config.Config) error {
 func (p *program) installHypervisor(ctx context.Context) error {
 	if _, err := exec.LookPath("apt-get"); err != nil {
 		if exec.CommandContext(ctx, "systemctl", "cat", "libvirtd.service").Run() != nil {
-			return errors.New("libvirt is not installed; install what Debian calls " + instancePackages)
+			return errors.New("libvirt is not installed; install the equivalents of the Debian packages " +
+				instancePackages)
 		}
 		return nil
 	}

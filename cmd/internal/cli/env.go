@@ -52,8 +52,8 @@ ignores that variable (Debian 12 has 2.9), so the shell output also defines a fu
 		}
 		keys, err := readCredentials(datadir.CredentialsFile(dir))
 		if errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%s holds no credentials; start a server on it first, or name its directory by --data "+
-				"(a compute-only node has none)",
+			return fmt.Errorf("%s holds no credentials; start a server on it first, or specify its directory with "+
+				"--data (a compute-only node has none)",
 				dir)
 		}
 		if err != nil {
@@ -205,7 +205,7 @@ func writeVariables(w io.Writer, shell string, vars []variable) error {
 			fmt.Fprintf(&b, "%s=%s\n", v.name, v.value)
 		}
 	default:
-		return fmt.Errorf("%w: --shell %q is none of sh, fish, dotenv", errUsage, shell)
+		return fmt.Errorf("%w: --shell %q is not one of sh, fish, dotenv", errUsage, shell)
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

@@ -107,7 +107,7 @@ func (p *program) withEphemeral(
 ) (err error) {
 	dir, remove, err := ephemeralDir(os.TempDir())
 	if err != nil {
-		return fmt.Errorf("creating a temporary data directory (TMPDIR chooses its place): %w", err)
+		return fmt.Errorf("creating a temporary data directory (TMPDIR sets its location): %w", err)
 	}
 	defer func() { err = errors.Join(err, remove()) }()
 	cfg, err := config.LoadEphemeral(c.Flags(), p.environ, dir)
@@ -209,7 +209,7 @@ func (e *commandError) Error() string {
 	if e.err != nil {
 		return e.err.Error()
 	}
-	return fmt.Sprint("the command has ended with status ", e.status)
+	return fmt.Sprint("the command exited with status ", e.status)
 }
 
 // runCommand runs a command with vars added to the environment, and passes signals on to it. Exit statuses are those of

@@ -77,7 +77,7 @@ func replaceOwnFiles(dir string, files map[string]string) error {
 	const mark = "# Written by aureole env --eucalyptus.\n"
 	for name := range files {
 		if old, err := os.ReadFile(name); err == nil && !strings.HasPrefix(string(old), mark) {
-			return fmt.Errorf("%s was not written by this command; name another directory by --dir", name)
+			return fmt.Errorf("%s was not written by this command; specify another directory with --dir", name)
 		}
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -151,7 +151,7 @@ func openBundle(file string, keys []*rsa.PrivateKey) (io.ReadCloser, *bundle.Man
 	}
 	secret, err := m.FindSecret(keys)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w; name that key by --bundle-key", file, err)
+		return nil, nil, fmt.Errorf("%s: %w; specify that key with --bundle-key", file, err)
 	}
 	content := m.Open(secret, func(name string) (io.ReadCloser, error) {
 		return os.OpenInRoot(filepath.Dir(file), name)

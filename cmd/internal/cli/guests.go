@@ -115,7 +115,7 @@ have to exist. The command requires root, and fails while a server is running on
 			defer dir.Close()
 		}
 		if os.Geteuid() != 0 {
-			return errors.New("removing guests needs root; put sudo before the command")
+			return errors.New("removing guests needs root; run the command with sudo")
 		}
 		ctx, cancel := interrupted(c.Context())
 		defer cancel()
@@ -131,7 +131,7 @@ have to exist. The command requires root, and fails while a server is running on
 // data directory has the same id as the original, and a new directory at the same path has another.
 func (p *program) powerOff(ctx context.Context, cfg config.Config) error {
 	if _, err := os.Stat(cfg.LibvirtSocket); errors.Is(err, os.ErrNotExist) {
-		fmt.Fprintln(p.out, "libvirt is not running; no guests were looked for")
+		fmt.Fprintln(p.out, "libvirt is not running; skipped the search for guests")
 		return nil
 	}
 	guests, err := libvirt.Guests(ctx, cfg.LibvirtSocket)

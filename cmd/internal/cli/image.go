@@ -87,7 +87,7 @@ func (p *program) importImage(
 ) error {
 	if location, ok := strings.CutPrefix(source, "s3://"); ok {
 		if kernel != "" || initrd != "" || keyFiles != nil {
-			return errors.New("a bundle key or a kernel goes with a file or a URL, not with an object")
+			return errors.New("a bundle key or a kernel can only be used with a file or a URL, not with an object")
 		}
 		n.Location = location
 		return p.addImage(ctx, cl, n)
@@ -121,7 +121,7 @@ func (p *program) importImage(
 		case kernel != "":
 			n.Cmdline = cmp.Or(n.Cmdline, bundle.Cmdline)
 		case m.KernelID != "":
-			return fmt.Errorf("%s boots with the kernel %s; name its file by --kernel", part.file, m.KernelID)
+			return fmt.Errorf("%s boots with the kernel %s; specify its file with --kernel", part.file, m.KernelID)
 		}
 		parts = append(parts, adminapi.ImagePart{Name: part.name, Body: body})
 	}
@@ -165,7 +165,7 @@ aureole-simulated.`,
 			if dir == "" {
 				cache, err := os.UserCacheDir()
 				if err != nil {
-					return fmt.Errorf("%w; name a directory by --dir", err)
+					return fmt.Errorf("%w; specify a directory with --dir", err)
 				}
 				dir = filepath.Join(cache, "aureole", "tinyimage")
 			}
@@ -178,11 +178,12 @@ aureole-simulated.`,
 					return p.addSimulated(ctx, cl)
 				default:
 					return errors.New(`no host of this server runs instances, so no image was built; ` +
-						`"aureole doctor" says what they need, and --force builds the image all the same`)
+						`"aureole doctor" lists the requirements, and --force builds the image anyway`)
 				}
 				built, err := tinyimage.Build(ctx, tinyimage.Config{Dir: dir, Log: p.progress()})
 				if err != nil {
-					return fmt.Errorf("%w\nThe build needs Debian, its mirror, and current lists (apt-get update)", err)
+					return fmt.Errorf(
+						"%w\nThe build needs Debian, its mirror, and current package lists (apt-get update)", err)
 				}
 				built.Cmdline = strings.TrimSpace(built.Cmdline + " " + cmdline)
 				return p.addTiny(ctx, cl, built)

@@ -83,10 +83,10 @@ func (p *program) pull(
 ) error {
 	build, err := r.Newest(ctx, from)
 	if errors.Is(err, distribution.ErrSignature) {
-		return fmt.Errorf("%w; name the key by --keyring, or use --unsigned if you trust the source", err)
+		return fmt.Errorf("%w; specify the key with --keyring, or use --unsigned if you trust the source", err)
 	}
 	if err != nil {
-		return fmt.Errorf("%w; check the network, or name another source by --mirror", err)
+		return fmt.Errorf("%w; check the network, or specify another source with --mirror", err)
 	}
 	if !r.Signed() {
 		fmt.Fprintf(p.err, "%s does not sign its cloud images, so only the checksum is checked\n", r.Title)

@@ -20,11 +20,11 @@ func (p *program) serverLogger(cfg config.Config) *slog.Logger {
 
 func (p *program) warnOfVariables(log *slog.Logger) *slog.Logger {
 	for _, name := range config.UnknownEnv(p.environ) {
-		log.Warn("environment variable names no setting", "name", name)
+		log.Warn("environment variable matches no setting", "name", name)
 	}
 	for _, variable := range p.environ {
 		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "MINIO_") {
-			log.Warn("a variable of MinIO has no effect with this command; see "+awshttp.MinIOPage, "name", name)
+			log.Warn("a MinIO variable has no effect with this command; see "+awshttp.MinIOPage, "name", name)
 		}
 	}
 	return log

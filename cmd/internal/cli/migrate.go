@@ -78,8 +78,8 @@ func (f *migrateFlags) checkAccount(c *cobra.Command, to *migrate.Target) error 
 	if !hasUsers || !to.Operator || f.operatorAccount {
 		return nil
 	}
-	return fmt.Errorf("%w: the users of the source would get their rights in the operator's account; name another "+
-		"account by --profile, leave them out by --no-users, or allow that by --operator-account", errUsage)
+	return fmt.Errorf("%w: the source's users would get their permissions in the operator's account; choose another "+
+		"account with --profile, skip the users with --no-users, or allow this with --operator-account", errUsage)
 }
 
 // addBucketFlags adds the flags of a source of objects.
@@ -95,7 +95,7 @@ func (f *migrateFlags) addBucketFlags(c *cobra.Command) {
 // migrateObjects runs the migration of a source of objects.
 func (p *program) migrateObjects(c *cobra.Command, f *migrateFlags, o migrate.Options, from migrate.Source) error {
 	if n := f.selection.Workers; n < 1 || n > maxMigrationWorkers {
-		return fmt.Errorf("%w: --workers takes 1 to %d", errUsage, maxMigrationWorkers)
+		return fmt.Errorf("%w: --workers must be 1 to %d", errUsage, maxMigrationWorkers)
 	}
 	return p.runMigration(c, f, o, func(ctx context.Context, run *migrate.Run, to *migrate.Target) error {
 		return migrate.Copy(ctx, run, from, to, f.selection)

@@ -15,7 +15,7 @@ import (
 // migrateDrives migrates a MinIO from its directories.
 func (p *program) migrateDrives(c *cobra.Command, f *migrateFlags, patterns []string) error {
 	if f.sourceProfile != "" || f.sourceRegion != "" {
-		return fmt.Errorf("%w: drives take neither --source-profile nor --source-region", errUsage)
+		return fmt.Errorf("%w: --source-profile and --source-region cannot be used with drives", errUsage)
 	}
 	drives, err := config.ExpandDrives(patterns)
 	if err != nil {

@@ -78,8 +78,8 @@ func (p *program) migrateLiveMinIO(c *cobra.Command, f *migrateFlags, url string
 	password := cmp.Or(p.getenv("MINIO_ROOT_PASSWORD"), p.getenv("MINIO_SECRET_KEY"))
 	cfg, err := s3client.LoadConfig(c.Context(), url, f.sourceProfile, f.sourceRegion, user, password)
 	if errors.Is(err, s3client.ErrNoKeys) || f.sourceProfile == "" && user != "" && password == "" {
-		return fmt.Errorf("%w: set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD, or name a profile with those keys by "+
-			"--source-profile", errUsage)
+		return fmt.Errorf("%w: set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD, or specify a profile with those keys "+
+			"with --source-profile", errUsage)
 	} else if err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}

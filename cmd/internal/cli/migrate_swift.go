@@ -35,7 +35,8 @@ pass the account's storage URL.
 	c.RunE = func(c *cobra.Command, given []string) error {
 		u, err := url.Parse(given[0])
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil {
-			return fmt.Errorf("%w: the source is a URL without keys, such as https://keystone.example.com/v3", errUsage)
+			return fmt.Errorf(
+				"%w: the source must be a URL without credentials, such as https://keystone.example.com/v3", errUsage)
 		}
 		getenv, err := p.openStackCloud(cmp.Or(f.sourceProfile, p.getenv("OS_CLOUD")))
 		if err != nil {
@@ -83,7 +84,7 @@ func (p *program) openStackCloud(name string) (getenv func(string) string, err e
 		cloud, _ := clouds[name].(map[string]any)
 		auth, ok := cloud["auth"].(map[string]any)
 		if !ok {
-			return nil, fmt.Errorf("%s has no cloud %q with a section auth", file, name)
+			return nil, fmt.Errorf("%s has no cloud %q with an auth section", file, name)
 		}
 		env := map[string]string{"OS_PASSWORD": p.getenv("OS_PASSWORD")} // downloaded files lack the password
 		for _, section := range []map[string]any{cloud, auth} {

@@ -46,7 +46,7 @@ If the command is interrupted, repeat it with the same directories.`,
 			return err
 		}
 		if !*accept {
-			return fmt.Errorf("%w: this gives up all other nodes for good; read %s --help, then add --accept-loss",
+			return fmt.Errorf("%w: this permanently abandons all other nodes; read %s --help, then add --accept-loss",
 				errUsage, c.CommandPath())
 		}
 		r, err := recovery.LeaveCluster(c.Context(), dataPath, *survivors, newLogger(p.err, cfg))
@@ -59,19 +59,19 @@ If the command is interrupted, repeat it with the same directories.`,
 			fmt.Fprintf(p.out, "%s is a device of this server now, and must stay mounted there.\n", path)
 		}
 		for _, d := range r.Lost {
-			fmt.Fprintf(p.out, "Device %d (%s on node %s) was given up.\n", d.ID, d.Hint, d.Node)
+			fmt.Fprintf(p.out, "Device %d (%s on node %s) was abandoned.\n", d.ID, d.Hint, d.Node)
 		}
 		if r.TooFewFragments > 0 {
-			fmt.Fprintf(p.out, "%.3g %% of the partitions have too few fragments left. Their bodies of 512 KiB or more "+
-				"are lost; restore those from a backup.\n", r.TooFewFragments)
+			fmt.Fprintf(p.out, "%.3g %% of the partitions have too few fragments left. Their objects of 512 KiB or "+
+				"more are lost; restore those from a backup.\n", r.TooFewFragments)
 		}
 		if len(r.Kept) > 0 {
-			fmt.Fprintf(p.out, "The store of this node was damaged. %s may have records that the server lacks, and "+
-				"bodies without a record are kept. When nothing is missing, remove those directories and run: "+
-				"aureole repair --forget-lost %s\n", strings.Join(r.Kept, ", "), dataPath)
+			fmt.Fprintf(p.out, "This node's metadata store was damaged. %s may have records that the server lacks, "+
+				"so orphaned object data is kept. Once you have checked that nothing is missing, remove those "+
+				"directories and run: aureole repair --forget-lost %s\n", strings.Join(r.Kept, ", "), dataPath)
 		}
 		if r.Damaged {
-			fmt.Fprintf(p.out, "No survivor has an intact store. Run: aureole repair %s\n", dataPath)
+			fmt.Fprintf(p.out, "No surviving node has an intact metadata store. Run: aureole repair %s\n", dataPath)
 		}
 		fmt.Fprintln(p.out, lostNodesWarning)
 		fmt.Fprintf(p.out, "This is a single server now. Start it with its usual settings, without --join, and run: "+

@@ -43,8 +43,9 @@ data. Corrupt files are kept.`,
 		}
 		defer func() { err = errors.Join(err, dir.Close()) }()
 		if dir.Membership() != nil {
-			return fmt.Errorf("%w, and fetches a damaged store from the others when it is started; if it does not, "+
-				"run aureole cluster remove --force there, and join again with empty directories", datadir.ErrInCluster)
+			return fmt.Errorf("%w, and fetches a damaged metadata store from the other nodes when it is started; if "+
+				"it does not, run aureole cluster remove --force there, and join again with empty directories",
+				datadir.ErrInCluster)
 		}
 		if forget {
 			return dir.SetKeepOrphans(false)
@@ -60,7 +61,7 @@ data. Corrupt files are kept.`,
 			fmt.Fprintln(p.out, "lost:", r.OtherStore)
 		}
 		if errors.Is(err, recovery.ErrWouldLose) {
-			return fmt.Errorf("%w: restore a backup, or go on without it: aureole repair --accept-loss %s", err,
+			return fmt.Errorf("%w: restore a backup, or continue without it: aureole repair --accept-loss %s", err,
 				dir.Path())
 		}
 		return err

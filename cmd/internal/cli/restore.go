@@ -47,7 +47,7 @@ from early builds have no signature, and need --unsigned.`,
 			return err
 		}
 		if keys != "" && keys != "none" {
-			return fmt.Errorf("%w: --keys %q: only none is of use here", errUsage, keys)
+			return fmt.Errorf("%w: --keys %q: the only valid value is none", errUsage, keys)
 		}
 		o.Data, o.NoKeys, o.Unsigned, o.Log = cfg.Data, keys == "none", f.unsigned, p.quiet()
 		if o.Secrets, err = p.readSecrets(&f); err != nil {
@@ -70,23 +70,24 @@ from early builds have no signature, and need --unsigned.`,
 		o.Prepare = func(ctx context.Context, store kv.Store) error { return backups.PrepareCopy(ctx, store, m, place) }
 		if err := recovery.Restore(ctx, repo, m, o); err != nil {
 			if errors.Is(err, recovery.ErrNoKeys) {
-				err = fmt.Errorf("%w: name the server's node.key by --node-key; "+
-					"without it neither users' secrets nor encrypted objects can be read, "+
-					"and with --keys none the rest is restored until you find it", err)
+				err = fmt.Errorf("%w: name the server's node.key with --node-key; without it neither users' secrets "+
+					"nor encrypted objects can be read; to restore everything else until you find it, use --keys none",
+					err)
 			}
 			if errors.Is(err, recovery.ErrNoPassphrase) {
-				err = fmt.Errorf("%w: give it by %s or --passphrase-file", err, passphraseEnv)
+				err = fmt.Errorf("%w: provide it with %s or --passphrase-file", err, passphraseEnv)
 			}
 			return explainUnsigned(err)
 		}
-		fmt.Fprintf(p.out, "%s restored into %s: %d bodies, %s\n", m.ID(), strings.Join(o.Data, ", "), m.Blobs,
+		fmt.Fprintf(p.out, "%s restored into %s: %d blobs, %s\n", m.ID(), strings.Join(o.Data, ", "), m.Blobs,
 			bytesText(m.Bytes))
-		fmt.Fprintln(p.out, "A backup has no settings. Give the server its own again, such as --require-mfa.")
+		fmt.Fprintln(p.out,
+			"Backups do not include settings. Configure the server again, for example with --require-mfa.")
 		if !o.Given() {
 			fmt.Fprintln(p.out, notAuthenticated)
 		}
 		if o.NoKeys {
-			fmt.Fprintf(p.out, "No server starts there before %s/node.key is in its place.\n", o.Data[0])
+			fmt.Fprintf(p.out, "The server will not start until %s/node.key is restored.\n", o.Data[0])
 		}
 		return nil
 	}

@@ -60,10 +60,10 @@ whether there is enough space. A change that does not fit is rejected.`,
 			"is marked failed"),
 		p.ringChange(f, "activate", "Return a drained or failed device to service", "is active"),
 		p.ringChange(f, "remove", "Remove a device that is drained or failed",
-			"is removed; take its directory out of --data before the next start"),
+			"is removed; remove its directory from --data before the next start"),
 		p.ringMovement(f, "pause", "Pause rebalancing, for example to add several nodes or disks; repair continues",
-			"the movement of data is paused until aureole ring resume"),
-		p.ringMovement(f, "resume", "Resume rebalancing", "data moves again; aureole ring shows the progress"),
+			"rebalancing is paused until you run aureole ring resume"),
+		p.ringMovement(f, "resume", "Resume rebalancing", "rebalancing has resumed; aureole ring shows the progress"),
 		p.ringWeight(f), p.ringCode(f), p.ringPlan(f))
 	return c
 }
@@ -111,7 +111,7 @@ the new disk is mounted elsewhere, pass its directory after the ID.`,
 			if err != nil {
 				return err
 			} else if d.ID == 0 && !f.json {
-				_, err = fmt.Fprintf(p.out, "the disk of the store at %s is replaced\n", d.Path)
+				_, err = fmt.Fprintf(p.out, "the metadata disk at %s is replaced\n", d.Path)
 				return err
 			}
 			return p.printDevice(d, f.json, "is replaced; aureole ring shows the rebuild")
@@ -205,7 +205,7 @@ func change(a []string, device *adminapi.NewDevice) (ch adminapi.Change, err err
 	case "drain", "fail", "activate", "remove":
 		ch.ID, err = deviceID(a[1])
 	default:
-		err = fmt.Errorf("%w: %q is no change of the ring", errUsage, a[0])
+		err = fmt.Errorf("%w: %q is not a valid ring change", errUsage, a[0])
 	}
 	return ch, err
 }
@@ -225,7 +225,7 @@ func weightChange(id, weight string) (adminapi.Change, error) {
 func deviceID(s string) (uint16, error) {
 	id, err := strconv.ParseUint(s, 10, 16)
 	if err != nil || id == 0 {
-		return 0, fmt.Errorf("%w: %q is not the number of a device; aureole ring lists them", errUsage, s)
+		return 0, fmt.Errorf("%w: %q is not a device ID; aureole ring lists them", errUsage, s)
 	}
 	return uint16(id), nil
 }

@@ -80,7 +80,7 @@ func redundancyText(r cluster.Redundancy) (redundancy, repair string) {
 	case r.Tolerates != nil:
 		redundancy = toleranceText(*r.Tolerates)
 	case p.Restoring:
-		redundancy = toleranceText(p.Tolerates) + " (by the data under repair)"
+		redundancy = toleranceText(p.Tolerates) + " (limited by the data under repair)"
 	default:
 		redundancy = "being counted"
 	}
@@ -95,7 +95,7 @@ func redundancyText(r cluster.Redundancy) (redundancy, repair string) {
 		}
 	}
 	if r.Paused && repair == "" {
-		repair = "the movement of data is paused"
+		repair = "rebalancing is paused"
 	}
 	return redundancy, repair
 }

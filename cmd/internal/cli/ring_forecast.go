@@ -44,7 +44,7 @@ func printForecast(w io.Writer, f repair.Forecast) {
 	}
 	_ = t.Flush()
 	fits := map[bool]string{true: "It fits.", false: "It does NOT fit."}[f.Fits]
-	fmt.Fprintf(w, "About %s of bodies are to be written. %s\n", bytesText(f.Bytes), fits)
+	fmt.Fprintf(w, "About %s of object data will be written. %s\n", bytesText(f.Bytes), fits)
 	if f.Refusal != "" {
 		fmt.Fprintf(w, "The change would be refused: %s.\n", f.Refusal)
 	}

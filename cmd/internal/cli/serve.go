@@ -62,7 +62,7 @@ file, the server reuses the addresses, hypervisor and region from its last start
 
 func (p *program) serveUntilSignal(ctx context.Context, cfg config.Config, memory config.Memory) error {
 	if !platform.Linux {
-		return errors.New(`only on Linux does a server keep data; use "aureole serve --ephemeral" or "aureole exec"`)
+		return errors.New(`a persistent server requires Linux; use "aureole serve --ephemeral" or "aureole exec"`)
 	}
 	defer limitMemory(cfg, p.environ)()
 	log, endQuiet := p.startLogger(cfg)
@@ -75,7 +75,7 @@ func (p *program) serveUntilSignal(ctx context.Context, cfg config.Config, memor
 		if !errors.Is(err, datadir.ErrSetAside) || ctx.Err() != nil {
 			return err
 		}
-		log.Error("starting again to fetch the store from the other nodes; check the disk", "err", err)
+		log.Error("restarting to fetch the metadata store from the other nodes; check the disk", "err", err)
 		time.Sleep(time.Second) // the disk may damage every store
 	}
 }
@@ -85,7 +85,7 @@ func (p *program) runServer(
 	endQuiet func(),
 ) error {
 	if len(memory.Recalled) > 0 {
-		log.Info("settings of the last start apply; --remember=false forgets them",
+		log.Info("using the settings saved at the last start; --remember=false discards them",
 			"settings", strings.Join(memory.Recalled, " "))
 	}
 	started := p.reportStart()
@@ -95,7 +95,7 @@ func (p *program) runServer(
 		return memory.Explain(err)
 	}
 	if err := s.Dir().Remember(memory.Next); err != nil { // the disk may be full, and the server is needed to empty it
-		log.Warn("the data directory does not remember the settings of this start", "err", err)
+		log.Warn("cannot save the settings in the data directory", "err", err)
 	}
 	info := s.Info()
 	log.Info("serving", "endpoint", info.Endpoint, "admin", info.Admin, "region", info.Region,

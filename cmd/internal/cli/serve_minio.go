@@ -27,7 +27,7 @@ unchanged. See ` + awshttp.MinIOPage + `.
 	c.Flags().BoolVar(&m.Quiet, "quiet", false, "log only warnings and errors")
 	c.Flags().BoolVar(&m.JSON, "json", false, "log as JSON")
 	c.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
-		return fmt.Errorf("%w: %w; %s lists the flags of MinIO that work here", errUsage, err, awshttp.MinIOPage)
+		return fmt.Errorf("%w: %w; %s lists the supported MinIO flags", errUsage, err, awshttp.MinIOPage)
 	})
 	c.RunE = func(c *cobra.Command, drives []string) error {
 		m.Drives = drives

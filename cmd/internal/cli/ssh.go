@@ -92,8 +92,8 @@ The exit status is that of ssh.`,
 		}
 		err = p.runSSH(ctx, slices.Concat(options, []string{"--", g.instance}, line.command))
 		if temporary && errors.Is(err, sshFailed) && ctx.Err() == nil {
-			fmt.Fprintln(p.err, "If the guest has refused the key: only a current tiny image takes temporary keys. "+
-				"For other images, run aureole ssh USER@INSTANCE -i KEY with the key pair of the launch.")
+			fmt.Fprintln(p.err, "If the guest refused the key: only a current tiny image accepts temporary keys. For "+
+				"other images, run aureole ssh USER@INSTANCE -i KEY with the instance's key pair.")
 		}
 		return err
 	}
@@ -184,7 +184,7 @@ func (p *program) runSSH(ctx context.Context, arguments []string) error {
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return exitStatus(exit.ExitCode()) & sshFailed // -1 after a signal
 	} else if errors.Is(err, exec.ErrNotFound) {
-		return errors.New("the program ssh is missing; install OpenSSH's client (Debian: openssh-client)")
+		return errors.New("ssh was not found; install the OpenSSH client (Debian: openssh-client)")
 	}
 	return err
 }

@@ -39,8 +39,8 @@ The exit status is 0 even if something needs attention, and 1 if the server is s
 		r, err := cluster.Within(c.Context(), new(cluster.Overdue), statusTimeout,
 			func(ctx context.Context) (adminapi.Status, error) { return p.readStatus(ctx, c) })
 		if errors.Is(err, cluster.ErrOverdue) {
-			return fmt.Errorf("%w: the server or the disk of its data directory hangs; "+
-				"ask /readyz of the admin listener, or another node", err)
+			return fmt.Errorf("%w: the server or its data disk is not responding; check /readyz on the admin "+
+				"listener, or another node", err)
 		}
 		if err != nil {
 			return err
@@ -167,7 +167,7 @@ func printCompute(t io.Writer, c *adminapi.Compute) {
 	case c.Simulated:
 		fmt.Fprintln(t, "hypervisor\tinstances are SIMULATED: they have no guests, and nothing runs in them")
 	case c.Hosts == 0 && c.Hypervisor == "off":
-		fmt.Fprintln(t, "hypervisor\tnone: no instances can be launched; \"aureole doctor\" says what they need")
+		fmt.Fprintln(t, "hypervisor\tnone: no instances can be launched; \"aureole doctor\" lists the requirements")
 	case c.Hosts == 0:
 		fmt.Fprintf(t, "hypervisor\t%s, but no host is up\n", c.Hypervisor)
 	}

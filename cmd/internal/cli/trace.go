@@ -87,7 +87,7 @@ func (p *program) followTrace(c *cobra.Command, query url.Values, format func(*t
 			return err
 		}
 		if first {
-			fmt.Fprintln(p.err, "Tracing. Ctrl-C ends it.")
+			fmt.Fprintln(p.err, "Tracing. Press Ctrl-C to stop.")
 		} else if len(page.Began) > 0 {
 			fmt.Fprintf(p.err, "Requests may be missing: %s has restarted, or the trace was not read for a while.\n",
 				cmp.Or(strings.Join(page.Began, ", "), "the server"))

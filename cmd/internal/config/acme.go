@@ -13,7 +13,7 @@ var certifiable = regexp.MustCompile(`^([a-z0-9-]{1,63}\.)+[a-z][a-z0-9-]{0,62}$
 func (c *Config) validateACME() error {
 	switch {
 	case len(c.TLSACME) == 0 && c.TLSACMEDirectory+c.TLSACMEEmail != "":
-		return errors.New("tls-acme-directory and tls-acme-email: they need tls-acme")
+		return errors.New("tls-acme-directory and tls-acme-email: they require tls-acme")
 	case len(c.TLSACME) > 0 && (c.TLSCert != "" || c.TLSSelfSigned):
 		return errors.New("tls-acme: cannot be combined with tls-cert or tls-self-signed")
 	}

@@ -286,12 +286,12 @@ func (c *Config) Validate() error {
 		return err
 	}
 	if slices.ContainsFunc(c.TrustedProxies, func(r string) bool { return strings.HasSuffix(r, "/0") }) {
-		return errors.New("trusted-proxy: with a range of all addresses, every client could choose its own address")
+		return errors.New("trusted-proxy: with a range of all addresses, every client could spoof its address")
 	}
 	if coding, err := ring.ParseCoding(cmp.Or(c.ErasureCode, "off")); err != nil {
 		return fmt.Errorf("erasure-code: %w", err)
 	} else if coding.On && c.Replicas == 1 {
-		return errors.New("erasure-code: small bodies and writes during a failure need --replicas 2 or more")
+		return errors.New("erasure-code: small objects and writes during a failure need --replicas 2 or more")
 	}
 	if c.Replicas < 0 || c.Replicas > 16 {
 		return fmt.Errorf("replicas: %d is outside 0 (automatic) to 16", c.Replicas)
@@ -333,7 +333,7 @@ func (c *Config) Validate() error {
 		{"access-log", c.AccessLog, []string{"all", "errors", "off"}},
 	} {
 		if !oneOf(f.value, f.allowed) {
-			return fmt.Errorf("%s: %q is none of %s", f.name, f.value, strings.Join(f.allowed, ", "))
+			return fmt.Errorf("%s: %q is not one of %s", f.name, f.value, strings.Join(f.allowed, ", "))
 		}
 	}
 	if err := c.validateTLS(); err != nil {
@@ -368,7 +368,7 @@ func (c *Config) Validate() error {
 	}
 	for name, rate := range map[string]int64{"scrub-rate": c.ScrubRate, "repair-rate": c.RepairRate} {
 		if rate != 0 && rate < 1<<20 {
-			return fmt.Errorf("%s: %d bytes a second is below 1MiB; 0 lifts the limit", name, rate)
+			return fmt.Errorf("%s: %d bytes per second is below 1MiB; 0 removes the limit", name, rate)
 		}
 	}
 	if c.RepairShare < 1 || c.RepairShare > 100 {
@@ -392,7 +392,7 @@ func (c *Config) Validate() error {
 func checkRanges(setting string, ranges []string) error {
 	for _, a := range ranges {
 		if p, err := netip.ParsePrefix(a); err != nil || p.Masked() != p {
-			return fmt.Errorf("%s: %q is no range of addresses such as 10.0.0.0/24 or 192.0.2.7/32", setting, a)
+			return fmt.Errorf("%s: %q is not an address range such as 10.0.0.0/24 or 192.0.2.7/32", setting, a)
 		}
 	}
 	return nil
@@ -412,14 +412,14 @@ func (c *Config) validateInstances() error {
 	for _, a := range c.PublicAddresses {
 		p, err := netip.ParsePrefix(a)
 		if err != nil || !p.Addr().Is4() || p.Masked() != p || p.Bits() > 30 {
-			return fmt.Errorf("public-addresses: %q is no range of IPv4 addresses such as 100.65.0.0/16", a)
+			return fmt.Errorf("public-addresses: %q is not an IPv4 address range such as 100.65.0.0/16", a)
 		}
 	}
 	if err := network.CheckIPv6Pool(c.IPv6Pool()); err != nil {
 		return fmt.Errorf("ipv6-addresses: %q: %w", c.IPv6Addresses, err)
 	}
 	if ok, _ := regexp.MatchString("^[a-z][a-z0-9]{1,2}$", c.HostPrefix); !ok {
-		return fmt.Errorf("host-prefix: %q is not two or three lower case letters or digits, a letter first",
+		return fmt.Errorf("host-prefix: %q is not two or three lower case letters or digits, starting with a letter",
 			c.HostPrefix)
 	}
 	if len(c.GuestReach) > maxGuestReach {
@@ -428,7 +428,7 @@ func (c *Config) validateInstances() error {
 	}
 	for _, a := range c.GuestReach {
 		if p, err := netip.ParsePrefix(a); err != nil || p.Masked() != p || p.Addr().Is4In6() {
-			return fmt.Errorf("guest-reach: %q is no range of addresses such as 192.168.1.0/24 or 192.168.1.7/32", a)
+			return fmt.Errorf("guest-reach: %q is not an address range such as 192.168.1.0/24 or 192.168.1.7/32", a)
 		}
 	}
 	for _, s := range c.HostServices {
@@ -456,7 +456,7 @@ func (c *Config) validateInstances() error {
 	case c.RelayAbove < 0:
 		return fmt.Errorf("relay-above: %d is negative; 0 turns relays off", c.RelayAbove)
 	case c.HostConnections != 0 && (c.HostConnections < 1024 || c.HostConnections > 1<<30):
-		return fmt.Errorf("host-connections: %d is outside 1024 to 2^30; 0 takes the kernel's limit", c.HostConnections)
+		return fmt.Errorf("host-connections: %d is outside 1024 to 2^30; 0 uses the kernel's limit", c.HostConnections)
 	case c.HostMemory < 0:
 		return fmt.Errorf("host-memory: %d bytes is negative", c.HostMemory)
 	case c.StoreReplicas != 0 && c.StoreReplicas != 1 && c.StoreReplicas != 3:
@@ -466,14 +466,14 @@ func (c *Config) validateInstances() error {
 	case c.HostLease < 5*time.Second || c.HostLease > time.Hour:
 		return fmt.Errorf("host-lease: %v is not between 5s and 1h", c.HostLease)
 	case c.HostZone != "" && !slices.Contains(c.ZoneNames(), c.HostZone):
-		return fmt.Errorf("host-zone: %q is none of %v", c.HostZone, c.ZoneNames())
+		return fmt.Errorf("host-zone: %q is not one of %v", c.HostZone, c.ZoneNames())
 	case c.ElectionTimeout < 200*time.Millisecond || c.ElectionTimeout > 30*time.Second:
 		return fmt.Errorf("election-timeout: %v is not between 200ms and 30s", c.ElectionTimeout)
 	case cluster.CheckAddress(c.ClusterAddress) != nil:
 		return cluster.CheckAddress(c.ClusterAddress)
 	case len(c.ClusterPeers) > 64 ||
 		slices.ContainsFunc(c.ClusterPeers, func(a string) bool { return a == "" || cluster.CheckAddress(a) != nil }):
-		return fmt.Errorf("cluster-peers: %.200q are not up to 64 addresses such as 192.0.2.1:9002", c.ClusterPeers)
+		return fmt.Errorf("cluster-peers: %.200q must be up to 64 addresses such as 192.0.2.1:9002", c.ClusterPeers)
 	case c.RoleRotation <= 0 || c.RoleRotation > 6*time.Hour:
 		return fmt.Errorf("role-rotation: %v is not between 0 and 6h", c.RoleRotation)
 	case c.TerminatedFor <= 0:
@@ -522,18 +522,19 @@ func makeAbsolute(setting string, dirs []string, seen map[string]bool) error {
 func (c *Config) validateTLS() error {
 	switch {
 	case (c.TLSCert == "") != (c.TLSKey == ""):
-		return fmt.Errorf("tls-cert and tls-key: one is given without the other")
+		return fmt.Errorf("tls-cert and tls-key: both must be set together")
 	case c.TLSCert != "" && c.TLSSelfSigned:
 		return fmt.Errorf("tls-self-signed: cannot be combined with tls-cert")
 	case len(c.TLSNames) > 0 && !c.TLSSelfSigned:
-		return fmt.Errorf("tls-name: only a certificate of our own can take further names; it needs tls-self-signed")
+		return fmt.Errorf(
+			"tls-name: additional names apply only to a self-signed certificate; it needs tls-self-signed")
 	}
 	return c.validateACME()
 }
 
 func (c *Config) validateRoot() error {
 	if (c.RootAccessKeyID == "") != (c.RootSecretAccessKey == "") {
-		return fmt.Errorf("root-access-key-id and root-secret-access-key: one is given without the other")
+		return fmt.Errorf("root-access-key-id and root-secret-access-key: both must be set together")
 	}
 	if k := c.RootAccessKeyID; k != "" {
 		if len(k) < 3 || len(k) > 128 || strings.ContainsAny(k, "/=,: \t\r\n") {

@@ -120,7 +120,7 @@ func TestErrorsNameTheSettingAndItsOrigin(t *testing.T) {
 		{"console's address", "", nil, []string{"--console-listen", "9003"}, []string{"console-listen"}},
 		{"console below a path", "", nil, []string{"--console-url", "https://a.test/ui"}, []string{"console-url"}},
 		{"console at the endpoint", "", nil, []string{"--console-url=https://A.test:443/",
-			"--console-endpoint=https://a.test"}, []string{"console-url", "another host or port"}},
+			"--console-endpoint=https://a.test"}, []string{"console-url", "a different host or port"}},
 		{"console without a build", "", nil, []string{"--console-dir", "/nowhere"}, []string{"console-dir"}},
 		{"same directory twice", "", nil, []string{"--data", "/a", "--data", "/a/"}, []string{"data", "twice"}},
 		{"certificate without key", "", nil, []string{"--tls-cert", "c.pem"}, []string{"tls-cert", "tls-key"}},

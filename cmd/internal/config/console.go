@@ -21,12 +21,12 @@ func (c *Config) validateConsole() error {
 		return err
 	}
 	if c.ConsoleURL != "" && c.ConsoleURL == c.ConsoleEndpoint {
-		return errors.New("console-url: the console needs another host or port than console-endpoint, " +
-			"or a page in a bucket could read the keys of whoever is signed in")
+		return errors.New("console-url: the console needs a different host or port from console-endpoint, or a page " +
+			"in a bucket could read the signed-in user's credentials")
 	}
 	if c.ConsoleDir != "" {
 		if _, err := os.Stat(filepath.Join(c.ConsoleDir, "index.html")); err != nil {
-			return fmt.Errorf("console-dir: no build of the console: %w", err)
+			return fmt.Errorf("console-dir: no console build found: %w", err)
 		}
 	}
 	return nil

@@ -17,7 +17,7 @@ type HostService struct {
 func ParseHostService(s string) (HostService, error) {
 	at, proto, _ := strings.Cut(s, "/")
 	h := HostService{UDP: proto == "udp"}
-	bad := fmt.Errorf("%q is no port such as 3142, 123/udp or 192.0.2.1:3142", s)
+	bad := fmt.Errorf("%q is not a port such as 3142, 123/udp or 192.0.2.1:3142", s)
 	if strings.Contains(s, "/") && proto != "udp" && proto != "tcp" {
 		return h, bad
 	}

@@ -38,11 +38,11 @@ func LoadEphemeral(fs *pflag.FlagSet, environ []string, dir string) (Config, err
 	switch {
 	case err != nil:
 	case fs.Changed("data") || fs.Changed("instance-dir"):
-		err = errors.New("an ephemeral server takes neither --data nor --instance-dir; TMPDIR chooses its place")
+		err = errors.New("an ephemeral server takes neither --data nor --instance-dir; TMPDIR sets its location")
 	case c.Hypervisor == "libvirt" && !platform.Linux:
-		err = errors.New("real guests need Linux; leave out the setting hypervisor to simulate them")
+		err = errors.New("real guests need Linux; remove the hypervisor setting to simulate them")
 	case c.Join != "":
-		err = errors.New("an ephemeral server cannot join a cluster; leave out the setting join")
+		err = errors.New("an ephemeral server cannot join a cluster; remove the join setting")
 	default:
 		c.Data, c.InstanceDir = []string{filepath.Join(dir, "data")}, ""
 		err = c.Validate()
@@ -217,7 +217,7 @@ func assign(p, v any) error {
 	case *time.Duration:
 		d, err := time.ParseDuration(s)
 		if err != nil {
-			return fmt.Errorf("%q is not a time such as 30s or 5m", s)
+			return fmt.Errorf("%q is not a duration such as 30s or 5m", s)
 		}
 		*p = d
 	case *memoryLimit:

@@ -59,7 +59,8 @@ func (m MinIO) Translate(environ []string) (translated, warnings []string, err e
 	if p := port(cmp.Or(env.get("admin-listen"), Default().AdminListen)); p != "" && p != "0" &&
 		(p == port(env.get("console-listen")) || p == port(env.get("listen"))) {
 		env.set("admin-listen", "off")
-		warnings = append(warnings, "metrics are off, because port "+p+" is taken; AUREOLE_ADMIN_LISTEN names another")
+		warnings = append(warnings, "metrics are off, because port "+p+" is in use; set AUREOLE_ADMIN_LISTEN to "+
+			"use another")
 	}
 	if env.get("root-access-key-id") == "" {
 		warnings = append(warnings, "there is no default user minioadmin; set MINIO_ROOT_USER and "+
@@ -125,7 +126,8 @@ func (e minioEnv) setData(drives []string) error {
 	case all == "":
 		return errors.New("name a data directory, as in: server /data")
 	case strings.Contains(all, "://"):
-		return errors.New("drives of other hosts cannot be named; nodes join by a token, see docs/how-to/cluster.md")
+		return errors.New(
+			"drives on other hosts are not supported; nodes join with a token, see docs/how-to/cluster.md")
 	case strings.Contains(all, ","):
 		return errors.New("the name of a data directory cannot have a comma")
 	}

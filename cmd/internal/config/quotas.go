@@ -43,7 +43,7 @@ func (c *Config) NetworkLimits() (network.Limits, error) {
 		}
 		n, err := strconv.Atoi(value)
 		if err != nil || n < 1 || n > maxQuota {
-			return l, fmt.Errorf("quota %q: the number is one of 1 to %d", q, maxQuota)
+			return l, fmt.Errorf("quota %q: the number must be 1 to %d", q, maxQuota)
 		}
 		*to = n
 	}
@@ -82,7 +82,7 @@ func ParseLimit(name quota.Name, value string) (limit int64, err error) {
 		limit, err = parseSize(value)
 	default:
 		if limit, err = strconv.ParseInt(value, 10, 64); err != nil || limit < 0 {
-			err = fmt.Errorf("%q is neither a number from 0 nor unlimited", value)
+			err = fmt.Errorf("%q is neither a non-negative number nor unlimited", value)
 		}
 	}
 	if err != nil {

@@ -50,7 +50,7 @@ func Open(ctx context.Context, address string, limit int64) (*Download, error) {
 func parseURL(address string) (*url.URL, error) {
 	u, err := url.Parse(address)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, errors.New("the address is no URL of the form https://HOST/PATH or http://HOST/PATH")
+		return nil, errors.New("the address is not a URL of the form https://HOST/PATH or http://HOST/PATH")
 	}
 	return u, nil
 }

@@ -24,7 +24,7 @@ import (
 )
 
 func main() {
-	version := flag.String("version", "", "version of the program")
+	version := flag.String("version", "", "version of the binary")
 	seconds := flag.Int64("time", 0, "date of the pages, in `seconds` since 1970")
 	reference := flag.Bool("reference", false, "update commands.md and settings.md")
 	flag.Parse()

@@ -51,7 +51,8 @@ func confinePolicy(run *Run, name, account string, document []byte) (_ []byte, p
 			continue
 		} else if strangers {
 			run.Note("setting", name,
-				fmt.Sprintf("statement %d denies by names of the source; give it the new names", i+1))
+				fmt.Sprintf("statement %d is a Deny that uses names from the source; update it with the new names",
+					i+1))
 		}
 		kept, confined.Statements = append(kept, all[i]), append(confined.Statements, s)
 	}
@@ -75,7 +76,7 @@ func (c *bucketCopy) applyPolicy(ctx context.Context, original []byte) error {
 	err = c.apply(ctx, "policy", document, func() error {
 		refused = c.putSetting(ctx, "policy", document)
 		if public && statusOf(refused) == http.StatusForbidden {
-			return fmt.Errorf("is public; lift the target's Block Public Access, and run again (%w)", refused)
+			return fmt.Errorf("is public; turn off the target's Block Public Access, and run again (%w)", refused)
 		}
 		return refused
 	})

@@ -28,7 +28,7 @@ func (c *bucketCopy) finishSettings(ctx context.Context) error {
 	for name, document := range c.settings.Documents {
 		if document != nil && !slices.Contains(SettingNames(), name) {
 			c.run.Skip("setting", c.bucket.Name+"?"+name,
-				"names accounts, targets or features of the source; set it again after the migration")
+				"references accounts, targets or features of the source; set it again after the migration")
 		}
 	}
 	q := adminapi.Quota{Bucket: c.bucket.Name, MaxBytes: c.settings.QuotaBytes, MaxObjects: c.settings.QuotaObjects}

@@ -71,7 +71,7 @@ func NewTarget(ctx context.Context, admin *adminapi.Client, local remote.Local, 
 	}
 	account, err := accountOf(keys.AccessKeyID, keys.SecretAccessKey)
 	if err == nil && account == "" {
-		err = fmt.Errorf("%s is no permanent access key of the target, or has another secret", keys.AccessKeyID)
+		err = fmt.Errorf("%s is not a permanent access key of the target, or has a different secret", keys.AccessKeyID)
 	}
 	return &Target{admin, account, cfg, account == operator}, err
 }

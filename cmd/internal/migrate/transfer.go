@@ -146,7 +146,7 @@ func (b *sizedBody) Read(p []byte) (n int, err error) {
 	n, err = b.from.Read(p)
 	b.read.Add(int64(n))
 	if b.left -= int64(n); b.left < 0 || b.left > 0 && err == io.EOF {
-		err = errors.New("the body does not have the size that the source has declared")
+		err = errors.New("the object data does not have the size that the source declared")
 	}
 	if err != nil && err != io.EOF {
 		n, b.err, b.ended = 0, err, true

@@ -15,17 +15,18 @@ type Accounts struct {
 
 var (
 	delayedDesc = prometheus.NewDesc("aureole_calls_delayed_total",
-		"Calls that waited because of the limits of their account.", nil, nil)
+		"Calls delayed by their account's limits.", nil, nil)
 	throttledDesc = prometheus.NewDesc("aureole_calls_throttled_total",
 		"Calls that got a throttling error, by the limit that refused them.", []string{"limit"}, nil)
 	turnsDesc = prometheus.NewDesc("aureole_call_turns",
-		"Calls of each busy account that the server works on at once; 0 while accounts do not compete.", nil, nil)
+		"Concurrent calls allowed for each busy account; 0 while accounts do not compete.", nil, nil)
 	policyStepsDesc = prometheus.NewDesc("aureole_costly_policy_steps_total",
-		"Steps of a few nanoseconds that unusually costly decisions have taken from the budgets of requests.", nil, nil)
+		"Evaluation steps (a few nanoseconds each) that unusually expensive policy decisions charged to request "+
+			"budgets.", nil, nil)
 	recordBytesDesc = prometheus.NewDesc("aureole_record_bytes",
-		"What the control records of all accounts count for in the quota record-bytes.", nil, nil)
+		"Control plane metadata of all accounts, as counted by the record-bytes quota.", nil, nil)
 	largestRecordBytesDesc = prometheus.NewDesc("aureole_record_bytes_largest_account",
-		"The part of aureole_record_bytes of the account that has most.", nil, nil)
+		"The largest single account's share of aureole_record_bytes.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.

@@ -8,13 +8,13 @@ import (
 
 // Audit returns a collector for the two audit logs.
 func Audit(t *audit.Trail) prometheus.Collector {
-	used := gauge("audit_bytes", "Size of the audit's files.", "log")
-	undelivered := gauge("audit_undelivered_bytes", "Records that the audit's bucket has not got yet.", "log")
+	used := gauge("audit_bytes", "Size of the audit log files.", "log")
+	undelivered := gauge("audit_undelivered_bytes", "Audit records not yet delivered to the audit bucket.", "log")
 	lost := counter("audit_lost_records_total",
 		"Records that could not be written, or were removed from the full log without having been delivered.",
 		"log", "reason")
 	age := gauge("audit_copy_age_seconds",
-		"Age of the audit's newest complete copy on another node; 0 if no copy is needed.")
+		"Age of the audit log's newest complete copy on another node; 0 if no copy is needed.")
 	return prometheus.CollectorFunc(func(ch chan<- prometheus.Metric) {
 		send := func(f value, value int64, labels ...string) {
 			ch <- prometheus.MustNewConstMetric(f.desc, f.kind, float64(value), labels...)
@@ -34,6 +34,6 @@ func Audit(t *audit.Trail) prometheus.Collector {
 func BucketLogs(dropped func() int64) prometheus.Collector {
 	return prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "aureole_s3_access_log_dropped_records_total",
-		Help: "Records for the access logs of buckets that came faster than they could be delivered.",
+		Help: "Bucket access log records dropped because they arrived faster than they could be delivered.",
 	}, func() float64 { return float64(dropped()) })
 }

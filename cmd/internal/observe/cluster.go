@@ -47,12 +47,12 @@ func (c Cluster) Collect(ch chan<- prometheus.Metric) {
 		flag("is_leader", "1 if this node leads the shard.", s.Leader == n.ID())
 		flag("outdated", "1 if this node was started from an older copy of its directory and has not caught up.",
 			s.Outdated)
-		number("voters", "Nodes that vote for the shard.", uint64(len(s.Voters)))
-		number("term", "Term of Raft, which grows with each election.", s.Term)
-		number("logged_position", "Last entry in this node's log.", s.Logged)
-		number("applied_position", "Last entry that this node has applied.", s.Position)
+		number("voters", "Raft voters of the shard.", uint64(len(s.Voters)))
+		number("term", "Raft term, which increases with each election.", s.Term)
+		number("logged_position", "Index of the last entry in this node's Raft log.", s.Logged)
+		number("applied_position", "Index of the last Raft entry that this node has applied.", s.Position)
 		count("received_entry_bytes_total", "Bytes of log entries that this node has received.", s.EntryBytes)
-		count("received_snapshot_bytes_total", "Bytes of whole shards that this node has received.", s.SnapshotBytes)
-		count("received_snapshots_total", "Times that this node has received the whole shard.", s.Snapshots)
+		count("received_snapshot_bytes_total", "Bytes of shard snapshots that this node has received.", s.SnapshotBytes)
+		count("received_snapshots_total", "Shard snapshots that this node has received.", s.Snapshots)
 	}
 }

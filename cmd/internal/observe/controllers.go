@@ -12,7 +12,7 @@ func Controllers(metrics *controller.Metrics) prometheus.Collector {
 	keys := gauge("controller_keys", "Keys that are waiting or being reconciled.", label)
 	active := gauge("controller_active_reconciles", "Reconciles in progress.", label)
 	reconciles := counter("controller_reconciles_total", "Finished reconciles.", label)
-	failures := counter("controller_failures_total", "Reconciles that failed and are repeated with backoff.", label)
+	failures := counter("controller_failures_total", "Reconciles that failed and are retried with backoff.", label)
 	seconds := counter("controller_reconcile_seconds_total", "Total duration of the finished reconciles.", label)
 	return prometheus.CollectorFunc(func(ch chan<- prometheus.Metric) {
 		for name, s := range metrics.Stats() {

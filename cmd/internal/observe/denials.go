@@ -181,5 +181,6 @@ func (d *Denials) Why(ctx context.Context, account, requestID string) ([]byte, e
 		hint = " A node that does not respond may have it."
 	}
 	return nil, errs.New(errs.NotFound, "",
-		"The request %q is not among the last that this server has denied since its start.%s", q.RequestID, hint)
+		"The request %q is not among the recent denials that this server has recorded since it started.%s",
+		q.RequestID, hint)
 }

@@ -23,7 +23,8 @@ func (h Health) Collect(ch chan<- prometheus.Metric) {
 	}
 	send("ready", "1 if /readyz returns 200.", map[bool]int{true: 1}[v.Ready()], nil)
 	if v.Surveyed {
-		send("tolerated_failures", "Further nodes that may fail now without stopping reads or writes.", v.Tolerates,
+		send("tolerated_failures",
+			"Additional node failures that can be tolerated without interrupting reads or writes.", v.Tolerates,
 			nil)
 	}
 	counts := make(map[health.Kind]int)

@@ -13,7 +13,7 @@ type Instances struct {
 }
 
 var instancesDesc = prometheus.NewDesc("aureole_ec2_instances",
-	"Instances by state, terminated ones as long as they are visible.", []string{"state"}, nil)
+	"Instances by state, including terminated instances that are still visible.", []string{"state"}, nil)
 
 // instanceStates are always reported, even if there are no instances.
 var instanceStates = [...]string{"pending", "running", "stopping", "stopped", "shutting-down", "terminated"}

@@ -40,7 +40,7 @@ func TestRequestsAreCounted(t *testing.T) {
 # TYPE aureole_s3_errors_total counter
 aureole_s3_errors_total{code="InternalError",operation="PutObject"} 1
 aureole_s3_errors_total{code="NoSuchBucket",operation="PutObject"} 1
-# HELP aureole_s3_requests_total Completed requests by operation and class of status.
+# HELP aureole_s3_requests_total Completed requests by operation and status class.
 # TYPE aureole_s3_requests_total counter
 aureole_s3_requests_total{operation="PutObject",status="2xx"} 2
 aureole_s3_requests_total{operation="PutObject",status="3xx"} 0

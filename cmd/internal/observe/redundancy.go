@@ -18,7 +18,8 @@ func (Redundancy) Describe(chan<- *prometheus.Desc) {}
 func (ask Redundancy) Collect(ch chan<- prometheus.Metric) {
 	r := ask(context.Background())
 	desc := prometheus.NewDesc("aureole_redundancy_losses",
-		"Nodes, or disks of a single server, whose loss the data survives.", []string{"of"}, nil)
+		"Node failures (disk failures on a single server) that can be tolerated without data loss.",
+		[]string{"of"}, nil)
 	for of, n := range map[string]*int{"all": r.Tolerates, "bodies": r.Bodies, "store": &r.Store, "keys": &r.Keys} {
 		if n != nil {
 			ch <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(*n), of)

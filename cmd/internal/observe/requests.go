@@ -37,7 +37,7 @@ func NewRequests(service string) *Requests {
 		}, labels)
 	}
 	return &Requests{
-		total: counter("requests_total", "Completed requests by operation and class of status.", "operation",
+		total: counter("requests_total", "Completed requests by operation and status class.", "operation",
 			"status"),
 		received: counter("received_bytes_total", "Bytes of request bodies, as decoded.", "operation"),
 		sent:     counter("sent_bytes_total", "Bytes of response bodies.", "operation"),

@@ -28,7 +28,7 @@ type Sources struct {
 // Register registers all metrics of the process.
 func Register(reg *prometheus.Registry, s Sources) error {
 	build := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "aureole_build_info", Help: "Always 1; the labels tell the version.",
+		Name: "aureole_build_info", Help: "Always 1; the labels contain the version.",
 		ConstLabels: prometheus.Labels{"version": s.Build.Version, "commit": s.Build.Commit, "go": s.Build.Go},
 	})
 	build.Set(1)
@@ -97,41 +97,42 @@ type repairMetric struct {
 func newStorage(src Sources) *storage {
 	return &storage{
 		src:   src,
-		conns: gauge("connections", "Open connections of the API."),
-		state: gauge("device_state", "1 for the state a device is in.", "device", "path", "state", "health"),
+		conns: gauge("connections", "Open API connections."),
+		state: gauge("device_state", "1 for the device's current state.", "device", "path", "state", "health"),
 		store: []storeMetric{
-			{gauge("store_disk_bytes", "Bytes of the store's files."), func(u kv.Usage) float64 {
+			{gauge("store_disk_bytes", "Size of the metadata store's files, in bytes."), func(u kv.Usage) float64 {
 				return float64(u.DiskBytes)
 			}},
-			{gauge("store_free_bytes", "Free bytes on the store's file system."), func(u kv.Usage) float64 {
+			{gauge("store_free_bytes", "Free bytes on the metadata store's file system."), func(u kv.Usage) float64 {
 				return float64(u.FreeBytes)
 			}},
-			{gauge("store_memtable_bytes", "Bytes written and not yet in tables."), func(u kv.Usage) float64 {
+			{gauge("store_memtable_bytes", "Bytes written but not yet flushed to tables."), func(u kv.Usage) float64 {
 				return float64(u.MemTableBytes)
 			}},
 			{gauge("store_cache_bytes", "Bytes of the block cache in use."), func(u kv.Usage) float64 {
 				return float64(u.CacheBytes)
 			}},
-			{counter("store_cache_hits_total", "Blocks found in the cache."), func(u kv.Usage) float64 {
+			{counter("store_cache_hits_total", "Block cache hits."), func(u kv.Usage) float64 {
 				return float64(u.CacheHits)
 			}},
-			{counter("store_cache_misses_total", "Blocks read from files."), func(u kv.Usage) float64 {
+			{counter("store_cache_misses_total", "Block cache misses."), func(u kv.Usage) float64 {
 				return float64(u.CacheMisses)
 			}},
 			{counter("store_commits_total", "Transactions that were applied."), func(u kv.Usage) float64 {
 				return float64(u.Commits)
 			}},
-			{counter("store_conflicts_total", "Transactions whose conditions did not hold."),
+			{counter("store_conflicts_total", "Transactions whose conditions failed."),
 				func(u kv.Usage) float64 { return float64(u.Conflicts) }},
 			{counter("store_refused_total", "Transactions refused for lack of space."), func(u kv.Usage) float64 {
 				return float64(u.Refused)
 			}},
-			{gauge("store_read_amplification", "Levels a read may have to look at."), func(u kv.Usage) float64 {
+			{gauge("store_read_amplification",
+				"Read amplification: levels that a read may have to search."), func(u kv.Usage) float64 {
 				return float64(u.ReadAmp)
 			}},
-			{gauge("store_compaction_debt_bytes", "Bytes that compaction has still to rewrite."),
+			{gauge("store_compaction_debt_bytes", "Compaction debt: bytes still to be rewritten."),
 				func(u kv.Usage) float64 { return float64(u.CompactDebt) }},
-			{gauge("store_damaged_files", "Files of the store found damaged since the start."),
+			{gauge("store_damaged_files", "Corrupt metadata store files found since the server started."),
 				func(u kv.Usage) float64 { return float64(u.Damaged) }},
 		},
 		device: []deviceMetric{
@@ -146,13 +147,14 @@ func newStorage(src Sources) *storage {
 				func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Disk) }},
 			{gauge("device_free_bytes", "Free bytes on the device's file system.", "device", "path"),
 				func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Free) }},
-			{gauge("device_total_bytes", "Bytes of the device's file system.", "device", "path"),
+			{gauge("device_total_bytes", "Size of the device's file system, in bytes.", "device", "path"),
 				func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Total) }},
-			{gauge("device_verified_timestamp_seconds", "End of the last complete scrub, or 0.", "device", "path"),
+			{gauge("device_verified_timestamp_seconds", "Time at which the last full scrub finished, or 0.",
+				"device", "path"),
 				func(u blobpool.DeviceUsage) float64 { return float64(max(u.Blob.Verified.Unix(), 0)) }},
 			{counter("device_syncs_total", "Syncs of segment files.", "device", "path"),
 				func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Syncs) }},
-			{counter("device_io_errors_total", "Errors of reading and writing.", "device", "path"),
+			{counter("device_io_errors_total", "Read and write errors.", "device", "path"),
 				func(u blobpool.DeviceUsage) float64 { return float64(u.IOErrors) }},
 			{counter("device_corrupt_total", "Damaged replicas met.", "device", "path"),
 				func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Corrupt) }},
@@ -161,7 +163,7 @@ func newStorage(src Sources) *storage {
 			{gauge("ring_version", "Version of the ring in use."), func(r *ring.Ring, _ ring.Report) float64 {
 				return float64(r.Version())
 			}},
-			{gauge("ring_devices", "Devices of the ring."), func(r *ring.Ring, _ ring.Report) float64 {
+			{gauge("ring_devices", "Devices in the ring."), func(r *ring.Ring, _ ring.Report) float64 {
 				return float64(len(r.All()))
 			}},
 			{gauge("ring_replicas", "Replicas of each partition."), func(r *ring.Ring, _ ring.Report) float64 {
@@ -169,9 +171,10 @@ func newStorage(src Sources) *storage {
 			}},
 			{gauge("ring_balance_percent", "Largest deviation of a device from its share."),
 				func(_ *ring.Ring, p ring.Report) float64 { return p.Balance }},
-			{gauge("ring_dispersion_percent", "Partitions whose replicas stand closer together than they must."),
+			{gauge("ring_dispersion_percent",
+				"Partitions whose replicas are spread over fewer failure domains than they could be."),
 				func(_ *ring.Ring, p ring.Report) float64 { return p.Dispersion }},
-			{gauge("ring_pending_moves", "Replicas the ring has still to move."),
+			{gauge("ring_pending_moves", "Replicas that rebalancing has yet to move."),
 				func(_ *ring.Ring, p ring.Report) float64 { return float64(p.Misplaced) }},
 		},
 		repair: repairMetrics(),
@@ -183,20 +186,21 @@ func repairMetrics() []repairMetric {
 		return repairMetric{counter("repair_"+name+"_total", help), of}
 	}
 	return []repairMetric{
-		{gauge("repair_misplaced_copies", "Replicas missing or lying elsewhere at the end of the last pass."),
+		{gauge("repair_misplaced_copies", "Replicas missing or misplaced at the end of the last pass."),
 			func(c *repair.Counters) int64 { return c.Misplaced.Load() }},
-		{gauge("repair_lost_copies", "Damaged replicas without a good one that the last full scrub or a read met."),
+		{gauge("repair_lost_copies",
+			"Corrupt replicas with no healthy copy, found by the last full scrub or by a read."),
 			func(c *repair.Counters) int64 { return c.Lost.Load() }},
 		{gauge("repair_remaining_blobs", "Blobs that the running pass of this node has yet to rebuild, move or convert."),
 			func(c *repair.Counters) int64 { return c.Progress().BlobsLeft }},
-		{gauge("repair_remaining_seconds", "Estimated time until that pass ends."),
+		{gauge("repair_remaining_seconds", "Estimated time until the running repair pass finishes."),
 			func(c *repair.Counters) int64 { return c.Progress().SecondsLeft }},
 		c("listed_blobs", "Blobs that the replicator has listed.",
 			func(c *repair.Counters) int64 { return c.ListedBlobs.Load() }),
 		c("replicated_blobs", "Replicas created.", func(c *repair.Counters) int64 { return c.ReplicatedBlobs.Load() }),
 		c("replicated_bytes", "Bytes of replicas created.",
 			func(c *repair.Counters) int64 { return c.ReplicatedBytes.Load() }),
-		c("removed_copies", "Replicas given up because all their places have one.",
+		c("removed_copies", "Surplus replicas removed because all assigned devices have the blob.",
 			func(c *repair.Counters) int64 { return c.RemovedReplicas.Load() }),
 		c("replicate_failed", "Replicas that could not be created.",
 			func(c *repair.Counters) int64 { return c.ReplicateFailed.Load() }),
@@ -204,19 +208,19 @@ func repairMetrics() []repairMetric {
 		c("scrubbed_bytes", "Bytes verified.", func(c *repair.Counters) int64 { return c.AuditedBytes.Load() }),
 		c("scrub_passes", "Full scrubs.", func(c *repair.Counters) int64 { return c.AuditPasses.Load() }),
 		c("corrupt_copies", "Damaged replicas found.", func(c *repair.Counters) int64 { return c.Corrupt.Load() }),
-		c("quarantined_copies", "Damaged replicas set aside.",
+		c("quarantined_copies", "Corrupt replicas quarantined.",
 			func(c *repair.Counters) int64 { return c.Quarantined.Load() }),
-		c("repaired_copies", "Damaged replicas replaced by good ones.",
+		c("repaired_copies", "Corrupt replicas repaired from a healthy copy.",
 			func(c *repair.Counters) int64 { return c.Repaired.Load() }),
-		c("unrepairable_copies", "Damaged replicas with no good one to take from.",
+		c("unrepairable_copies", "Corrupt replicas with no healthy copy to repair from.",
 			func(c *repair.Counters) int64 { return c.Unrepairable.Load() }),
-		c("collected_blobs", "Blobs of deleted objects removed.",
+		c("collected_blobs", "Blobs of deleted objects removed by garbage collection.",
 			func(c *repair.Counters) int64 { return c.CollectedBlobs.Load() }),
-		c("orphans_removed", "Blobs removed that no object ever referred to.",
+		c("orphans_removed", "Orphaned blobs removed.",
 			func(c *repair.Counters) int64 { return c.OrphansRemoved.Load() }),
-		c("compacted_bytes", "Bytes returned by compaction.",
+		c("compacted_bytes", "Bytes reclaimed by compaction.",
 			func(c *repair.Counters) int64 { return c.CompactReclaimed.Load() }),
-		c("errors", "Rounds of background work that ended with an error.",
+		c("errors", "Background passes that failed.",
 			func(c *repair.Counters) int64 { return c.Errors.Load() }),
 	}
 }

@@ -54,15 +54,15 @@ func New(ctx context.Context, o Options) (*Client, error) {
 	}
 	cfg, err := config.LoadDefaultConfig(ctx, load...)
 	if err != nil {
-		return nil, fmt.Errorf("the settings of AWS's tools: %w", err)
+		return nil, fmt.Errorf("the AWS configuration: %w", err)
 	}
 	// The SDK's last resort is the role of the instance that it runs on.
 	noKeys := aws.IsCredentialsProvider(cfg.Credentials, (*ec2rolecreds.Provider)(nil))
 	if noEndpoint := aws.ToString(cfg.BaseEndpoint) == ""; noEndpoint || noKeys {
 		local, err := o.Local()
 		if err != nil && noEndpoint && !errors.Is(err, ErrLocalKeys) {
-			return nil, fmt.Errorf("%w; set AWS_ENDPOINT_URL, or endpoint_url in a profile, or name "+
-				"the data directory of a server by --data (%v)", ErrNoEndpoint, err)
+			return nil, fmt.Errorf("%w; set AWS_ENDPOINT_URL, or endpoint_url in a profile, or specify the data "+
+				"directory of a server with --data (%v)", ErrNoEndpoint, err)
 		}
 		if errors.Is(err, ErrLocalKeys) {
 			return nil, err

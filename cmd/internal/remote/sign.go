@@ -16,7 +16,8 @@ import (
 func (c *Client) sign(r *http.Request, service string, body []byte) error {
 	keys, err := c.credentials.Retrieve(r.Context())
 	if err != nil {
-		return fmt.Errorf("no keys were found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE (%v)",
+		return fmt.Errorf(
+			"no credentials were found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE (%v)",
 			err)
 	}
 	hash := fmt.Sprintf("%x", sha256.Sum256(body))

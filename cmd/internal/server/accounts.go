@@ -93,7 +93,10 @@ func (s *Server) openGate(context.Context) error {
 	warning := rate.Sometimes{Interval: time.Hour}
 	quarantine := controller.OpenQuarantine(s.dir.CrashJournal(), func(journal []byte) {
 		if err := s.dir.SaveCrashJournal(journal); err != nil {
-			warning.Do(func() { s.log.Warn("cannot write the crash journal; crash loops go unnoticed", "err", err) })
+			warning.Do(func() {
+				s.log.Warn("cannot write the crash journal; crash loops will not be detected",
+					"err", err)
+			})
 		}
 	})
 	s.onClose("quarantine", func() error { quarantine.Close(); return nil })

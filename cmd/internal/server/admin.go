@@ -55,7 +55,7 @@ func (s *Server) openAdmin(ctx context.Context) error {
 	socket, err := s.listenAdminSocket(ctx)
 	if err != nil {
 		// Some file systems do not support sockets. Then only the commands do not work.
-		log.Error("no socket for the admin API: aureole admin, ring and image will not find this server", "err", err)
+		log.Error("cannot create the admin socket: aureole admin, ring and image will not find this server", "err", err)
 		return nil
 	}
 	s.admin.ServeAPI(socket)
@@ -107,7 +107,7 @@ func (s *Server) warnings() []string {
 	ofHost, err := cluster.Within(context.Background(), &s.monitor.overdue, cluster.ReadTimeout/2,
 		func(context.Context) ([]string, error) { return s.host.supervisor.Warnings(), nil })
 	if err != nil {
-		ofHost = []string{"instances: the disk of --instance-dir does not respond; look whether it hangs"}
+		ofHost = []string{"instances: the disk of --instance-dir does not respond; check whether it hangs"}
 	}
 	return slices.Concat(s.storage.startWarnings, s.storage.files.Warnings(), ofHost)
 }

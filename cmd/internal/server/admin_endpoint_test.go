@@ -150,8 +150,8 @@ func TestAdminAPIRefusesWhatItMustNotRead(t *testing.T) {
 		{unsignedBody, 403, "must cover the body"},
 		{adminCall("POST", "accounts", `{"name":"`+strings.Repeat("x", 70<<10)+`"}`), 400, "too large"},
 		{adminCall("POST", "accounts?name=decoy", `{"name":"x"}`), 400, "no parameter"},
-		{adminCall("POST", "ring/plan", `{"verb":"add","device":{"path":"/etc"}}`), 400, "only on the socket"},
-		{adminCall("POST", "ring/devices/1/remove", ""), 404, "devices know"},
+		{adminCall("POST", "ring/plan", `{"verb":"add","device":{"path":"/etc"}}`), 400, "only on the admin socket"},
+		{adminCall("POST", "ring/devices/1/remove", ""), 404, "the device action must be"},
 		{adminCall("GET", "nothing", ""), 404, "GET /admin/v1/nothing"},
 	} {
 		reply := operator.send(tc.call)
@@ -204,7 +204,8 @@ func TestGuestsGetNoActionOfTheOperator(t *testing.T) {
 			}
 		}
 		for _, call := range calls {
-			if reply := guest.send(call); reply.Status != 403 || !strings.Contains(string(reply.Body), "in a VPC") {
+			if reply := guest.send(call); reply.Status != 403 || !strings.Contains(string(reply.Body),
+				"VPC endpoints") {
 				t.Errorf("%s by a guest: got %d %.200s, want a refusal", call.Name, reply.Status, reply.Body)
 			}
 		}

@@ -45,7 +45,8 @@ func (s *Server) saveAudit(ctx context.Context, node string, lost bool) error {
 	if copied := s.monitor.audit.CopiedAt(ctx, node); !copied.IsZero() {
 		since = copied.UTC().Format(time.RFC3339)
 	}
-	s.log.Warn("the audit lacks the calls to a lost node since its last copy", "node", node, "since", since)
+	s.log.Warn("the audit log is missing the calls that a lost node served after its log was last copied",
+		"node", node, "since", since)
 	_, root := s.identity.iam.Root()
 	err := s.monitor.audit.Management.Append(ctx, cloudtrail.Gap(s.cfg.Region, root.Principal.AccountID, node, since))
 	if err != nil {

@@ -29,8 +29,8 @@ func (s *Server) announceBarrier() error {
 	}
 	changed, err := s.dir.NoteGuestsOutside()
 	if changed {
-		s.log.Warn("changed by this version: instances cannot begin connections to private networks or to nodes; "+
-			"name each range that they need by --guest-reach", "closed", nft.PrivateBlocks(), "open", s.cfg.GuestReach)
+		s.log.Warn("changed in this version: instances cannot open connections to private networks or to nodes; "+
+			"allow each range that they need by --guest-reach", "closed", nft.PrivateBlocks(), "open", s.cfg.GuestReach)
 	}
 	return err
 }

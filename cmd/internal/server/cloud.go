@@ -82,7 +82,7 @@ func (s *Server) openNetwork(ctx context.Context) (err error) {
 // openCompute opens the service for instances and images.
 func (s *Server) openCompute(ctx context.Context) error {
 	if err := os.RemoveAll(s.scratchDir()); err != nil {
-		return fmt.Errorf("images that a crash cut off: %w", err)
+		return fmt.Errorf("clean up images interrupted by a crash: %w", err)
 	}
 	images, err := systembucket.Open(ctx, systembucket.Config{
 		Buckets: s.s3.objects.Buckets, Objects: s.s3.objects, Uploads: s.s3.objects.Uploads, Alone: s.store.Alone(),

@@ -16,8 +16,8 @@ func (s *Server) join(ctx context.Context) (err error) {
 	s.host.keys.Dir = s.dir
 	if m := s.dir.Membership(); s.cfg.IndexStore+s.cfg.IndexPassword != "" &&
 		(s.cfg.ComputeOnly || m != nil && m.ComputeOnly) {
-		return errors.New("index-store: a compute-only node does not use the database; " +
-			"take the setting and its password off this machine, and revoke the login")
+		return errors.New("index-store: a compute-only node does not use the database; remove the setting and its " +
+			"password from this machine, and revoke the login")
 	}
 	var endpoint net.IP
 	if s.listeners.api != nil {

@@ -72,7 +72,7 @@ func TestStartOutlastsALostMajority(t *testing.T) {
 	again := false
 	b := testutil.MustGet(server.Open(ctx, second, slog.New(slog.NewTextHandler(logHooks{
 		"blob device open": sync.OnceFunc(stop),
-		"starting again": sync.OnceFunc(func() {
+		"restarting": sync.OnceFunc(func() {
 			again, a = true, start(t, first)
 		}),
 	}, nil))))(t)

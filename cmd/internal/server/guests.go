@@ -111,7 +111,7 @@ func (s *Server) openGuestEndpoint(context.Context) error {
 	s.host.endpoint = guestEndpoint{url: s.guestURL(), tls: c.Port == 443}
 	if s.host.endpoint.tls {
 		if err := s.checkCertified(host); err != nil {
-			return fmt.Errorf("guest-endpoint: give a name that the certificate has: %w", err)
+			return fmt.Errorf("guest-endpoint: specify a name that the certificate covers: %w", err)
 		}
 	}
 	s.host.endpoint.listener = netfw.NewEndpoint(c)
@@ -201,7 +201,7 @@ func (s *Server) openDNS(ctx context.Context) error {
 	s.background("name server", func(ctx context.Context) {
 		context.AfterFunc(ctx, names.Close)
 		if err := names.Serve(); err != nil {
-			s.log.Error("the name server has ended", "err", err)
+			s.log.Error("the DNS server has stopped", "err", err)
 		}
 	})
 	return nil

@@ -41,7 +41,7 @@ func (s *Server) Hypervisor() string {
 	case "test":
 		return "test   (instances are simulated, and have no guests)"
 	}
-	return `off   (no instances run on this machine; "aureole doctor" says what they need)`
+	return `off   (no instances run on this machine; "aureole doctor" lists the requirements)`
 }
 
 // HostStarting reports whether the first attempt to reach the hypervisor is still running.
@@ -97,7 +97,7 @@ func (s *Server) openCgroups() {
 	}
 	var why error
 	if s.host.cgroups, why = cgroup.Open(s.dir.ID()); why != nil {
-		s.log.Warn("accounts get no equal shares of the processors", "why", why)
+		s.log.Warn("cannot share CPU time fairly among accounts", "why", why)
 		return
 	}
 	s.background("empty cgroups", func(ctx context.Context) {

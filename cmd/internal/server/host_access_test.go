@@ -83,7 +83,7 @@ func (h *hostile) refusals() (lines []string) {
 	h.host.close()
 	h.server.close()
 	for line := range strings.Lines(h.server.log.String()) {
-		if strings.Contains(line, "a request of a compute-only node was refused") {
+		if strings.Contains(line, "refused a request from a compute-only node") {
 			lines = append(lines, line)
 		}
 	}

@@ -73,7 +73,7 @@ func (s *Server) rotateExposedKey(ctx context.Context) error {
 		return cmp.Or(failure, err)
 	}
 	if failure != nil { // the background job goes on
-		s.log.Warn("the rotation of the master key is not finished", "err", failure)
+		s.log.Warn("master key rotation is not finished", "err", failure)
 	}
 	return s.dir.SetRotated()
 }

@@ -38,8 +38,8 @@ func (s *Server) listen(ctx context.Context) (err error) {
 	s.onClose("admin listener", s.listeners.admin.Close)
 	s.info.Admin = "http://" + reachable(s.listeners.admin.Addr())
 	if a, ok := s.listeners.admin.Addr().(*net.TCPAddr); ok && !a.IP.IsLoopback() {
-		s.log.Warn("metrics can be read from other hosts without a key: "+
-			"keep the admin listener on a private network", "address", a)
+		s.log.Warn("metrics can be read from other hosts without authentication: keep the admin listener on a "+
+			"private network", "address", a)
 	}
 	return nil
 }

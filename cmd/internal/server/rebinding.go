@@ -16,8 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 )
 
-const unknownHost = "Over plain HTTP, this server serves browsers only by the names that it knows. " +
-	"Use its address, or ask the operator to add this name by --domain."
+const unknownHost = "Over plain HTTP, this server serves browsers only by the names that it knows. Use its address, " +
+	"or ask the operator to add this name with --domain."
 
 // withKnownHost returns a handler that protects from DNS rebinding: a web page lets its own host name resolve to this
 // server, and then reads what the server shows to the visitor's address. The handler refuses a browser's unsigned

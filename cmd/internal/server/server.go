@@ -41,11 +41,11 @@ import (
 )
 
 // ErrForced means that a second signal ended the shutdown early, and connections with running requests were closed.
-var ErrForced = errors.New("shutdown was forced, requests in flight were cut")
+var ErrForced = errors.New("shutdown was forced; in-flight requests were aborted")
 
 // ErrHostGoesDown, as the cause of the end of Run's context, makes the server shut its guests down before it stops. The
 // server does that by itself when systemd shuts the machine down.
-var ErrHostGoesDown = errors.New("the host goes down")
+var ErrHostGoesDown = errors.New("the host is shutting down")
 
 // Server is a running server. Its parts are grouped by subject. The groups depend on each other, so they are not opened
 // one by one: the steps in [Server.open] define the order, and a field is nil until its step has run.
@@ -122,7 +122,7 @@ func Open(ctx context.Context, cfg config.Config, log *slog.Logger, simulate ...
 		if !noMajority || !peer.Sleep(ctx, time.Second) {
 			return nil, err
 		}
-		log.Warn("the other nodes were lost during the start; starting again", "err", err)
+		log.Warn("lost contact with the other nodes during startup; restarting", "err", err)
 	}
 }
 
@@ -252,7 +252,7 @@ func (s *Server) drain(force <-chan struct{}) error {
 	case errors.Is(cause, ErrForced):
 		return ErrForced
 	case cause != nil:
-		s.log.Warn("requests were cut after the shutdown timeout")
+		s.log.Warn("requests were aborted after the shutdown timeout")
 		return nil
 	}
 	return err

@@ -49,7 +49,7 @@ func (th *thief) attacks() map[string]func(peer.Method) {
 		"ping":               harmless,
 		"multiplex":          func(peer.Method) {}, // see flood
 		"roster":             harmless,
-		"name of a balancer": harmless, // public in DNS
+		"load balancer name": harmless, // public in DNS
 		"mirror":             sendDisks, "migration": sendDisks, "directory": sendDisks,
 		"records": func(peer.Method) { th.readRows(); th.useBuckets(); th.writeRows() },
 		"join":    th.join, "usage of a device": th.useDevices, "status": th.readStatus, "client": th.passClient,

@@ -38,14 +38,14 @@ func (s *Server) openDir(ctx context.Context) error {
 		return err
 	}
 	if command.Failure != nil {
-		s.log.Error("the recovery passphrase has opened the keys; the next start without it will fail",
+		s.log.Error("the keys were decrypted with the recovery passphrase; the next start without it will fail",
 			"err", command.Failure)
 		s.storage.startWarnings = append(s.storage.startWarnings, "the key command has failed, so the next start needs the recovery "+
 			"passphrase too; repair the command, or start with another --key-command")
 	}
 	if s.cfg.RecoveryPassphrase+s.cfg.NewRecoveryPassphrase != "" {
-		s.log.Warn("keep the recovery passphrase away from this machine: a start with a working key command does " +
-			"not need it")
+		s.log.Warn(
+			"do not store the recovery passphrase on this machine: a start with a working key command does not need it")
 	}
 	if s.identity.secrets, err = s.dir.Secrets(); err != nil {
 		return err

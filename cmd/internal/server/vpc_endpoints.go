@@ -43,7 +43,7 @@ func (s *Server) routeGuest(guest iam.VPCClient, service string) (_ *iam.VPCClie
 		nets, err = s.ec2.networks.Account(nic.Account)
 	}
 	if err != nil {
-		s.log.Error("the network of a guest is unreadable", "interface", guest.Interface, "err", err)
+		s.log.Error("cannot read a guest's network configuration", "interface", guest.Interface, "err", err)
 	}
 	if nets == nil {
 		return &guest, "The network interface of this connection cannot be found."
@@ -59,15 +59,15 @@ func (s *Server) routeGuest(guest iam.VPCClient, service string) (_ *iam.VPCClie
 		guest.Endpoint = id
 		if !admitted {
 			return &guest, "The security groups or the network ACLs of the VPC endpoint " + id +
-				" do not admit this address to port 443."
+				" do not allow this address on port 443."
 		}
 	case guest.Direct:
-		return &guest, "The VPC endpoint at this address does not lead to this service."
+		return &guest, "The VPC endpoint at this address does not serve this service."
 	case service == "s3" && (ofSubnet == nil || ofSubnet.Service == ""): // a deleted gateway endpoint allows nothing
 	case guest.HasPublic:
 		guest.Endpoint = ""
 	default:
-		return &guest, "No VPC endpoint leads to this service, and the guest has no public address or NAT gateway."
+		return &guest, "No VPC endpoint exists for this service, and the guest has no public address or NAT gateway."
 	}
 	if doc := nets.EndpointPolicy(guest.Endpoint); doc != nil {
 		inPolicies := map[string]string{"monitoring": "cloudwatch", "tagging": "tag"}

@@ -82,7 +82,7 @@ func (s *Source) current(now time.Time) *tls.Certificate {
 		defer close(checked)
 		defer s.mu.Unlock()
 		if err := s.loadLocked(now); err != nil {
-			s.log.Error("certificate cannot be read, the old one stays in service", "err", err)
+			s.log.Error("cannot read the new certificate; still using the old one", "err", err)
 		}
 	}()
 	select {

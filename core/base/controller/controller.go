@@ -240,7 +240,7 @@ func (c *engine) serve(ctx context.Context, key any, e *entry) {
 		result, err := c.call(ctx, key, e)
 		if err != nil && ctx.Err() == nil {
 			backoff = min(max(2*e.backoff, c.cfg.MinBackoff), c.cfg.MaxBackoff)
-			c.log.Warn("reconciling failed; trying again", "key", key, "in", backoff, "err", err)
+			c.log.Warn("reconcile failed; retrying", "key", key, "in", backoff, "err", err)
 		}
 		c.mu.Lock()
 		e.failing, e.since, e.active = e.failing.after(err), time.Time{}, false

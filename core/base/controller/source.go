@@ -19,7 +19,7 @@ func Resync[Key comparable](period time.Duration, list Lister[Key]) Source[Key] 
 	return func(ctx context.Context, c *Controller[Key]) {
 		resync := func() {
 			if err := c.NoteListing(list(ctx, c.Add)); err != nil && ctx.Err() == nil {
-				c.engine.log.Warn("listing the keys failed; trying again", "in", period, "err", err)
+				c.engine.log.Warn("listing the keys failed; retrying", "in", period, "err", err)
 			}
 		}
 		resync()

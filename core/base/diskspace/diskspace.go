@@ -41,7 +41,7 @@ const (
 )
 
 // ErrFull means that a write would take a file system below a level. It wraps syscall.ENOSPC.
-var ErrFull = fmt.Errorf("the free space is kept in reserve: %w", syscall.ENOSPC)
+var ErrFull = fmt.Errorf("the remaining free space is reserved: %w", syscall.ENOSPC)
 
 // Disk is the file system that holds a directory.
 type Disk struct {

@@ -33,11 +33,12 @@ func ParseRule(text string) (r Rule, err error) {
 	parts := strings.Split(text, ";")
 	r.Range, err = netip.ParsePrefix(parts[0])
 	if err != nil || r.Range.Masked() != r.Range {
-		return r, fmt.Errorf("%q is not a range of addresses such as 10.0.0.0/24 or 192.0.2.7/32", parts[0])
+		return r, fmt.Errorf("%q is not an address range such as 10.0.0.0/24 or 192.0.2.7/32", parts[0])
 	}
 	for _, part := range parts[1:] {
 		if !r.restrict(part) {
-			return r, fmt.Errorf("%q is none of port=NUMBER, account=ID, purpose=%s, purpose=%s and purpose=%s", part,
+			return r, fmt.Errorf("%q is not one of port=NUMBER, account=ID, purpose=%s, purpose=%s and purpose=%s",
+				part,
 				IdentityProvider, Subscriber, HealthCheck)
 		}
 	}

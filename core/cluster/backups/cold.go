@@ -46,8 +46,8 @@ func OldestEpoch(ctx context.Context, repo *backup.Repository) int64 {
 // ReferencesOfStopped is References for a stopped server, which would not learn that a backup needs its tiered data.
 func ReferencesOfStopped(ctx context.Context, view kv.View, visit func(blobref.Ref, string) error) error {
 	if found, err := cold.Any(view); found || err != nil {
-		return cmp.Or(err, errors.New("the server has bodies in cold stores, and keeps them only for backups that "+
-			"it knows of; back it up while it runs"))
+		return cmp.Or(err, errors.New("the server has object data in remote tiers, which it retains only for backups "+
+			"that it knows about; back it up while it runs"))
 	}
 	return References(ctx, view, visit)
 }

@@ -78,7 +78,7 @@ func (s *Service) find(ctx context.Context, from Place, id string) (*backup.Repo
 	switch {
 	case err != nil:
 	case !recovery.MadeWith(m, masterKeys):
-		err = fmt.Errorf("%s is not signed by this server; restore it whole with aureole restore", m.ID())
+		err = fmt.Errorf("%s is not signed by this server; restore the whole backup with aureole restore", m.ID())
 	case from.Passphrase != "":
 		err = recovery.Authenticate(ctx, repo, m, recovery.Secrets{Passphrase: from.Passphrase})
 	}

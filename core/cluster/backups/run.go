@@ -88,7 +88,8 @@ func (r *run) perform(ctx context.Context, st *state) error {
 		return err
 	}
 	if !r.repo.Encrypted() {
-		return errors.New("the place lacks its file \"key\"; see that its disk is mounted, in a cluster on every node")
+		return errors.New(
+			"the backup destination has no \"key\" file; check that its disk is mounted (in a cluster, on every node)")
 	}
 	m, err := r.backUp(ctx, place)
 	if err != nil {
@@ -101,7 +102,7 @@ func (r *run) perform(ctx context.Context, st *state) error {
 		return fmt.Errorf("after the backup %s was written: %w", m.ID(), err)
 	}
 	if !m.Complete() {
-		return fmt.Errorf("%s lacks bodies that no device could read; see aureole admin scrub", m.ID())
+		return fmt.Errorf("%s is missing object data that no device could read; see aureole admin scrub", m.ID())
 	}
 	return nil
 }

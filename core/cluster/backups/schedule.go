@@ -31,7 +31,7 @@ const (
 func (p Policy) validate() error {
 	switch {
 	case min(p.Every, p.VerifyEvery) < time.Second || max(p.Every, p.VerifyEvery) > maxPeriod:
-		return errors.New("the periods of backups and of verifications are between a second and a year")
+		return errors.New("the backup and verification intervals must be between a second and a year")
 	case p.Keep < 1 || p.Keep > maxKeep:
 		return fmt.Errorf("1 to %d backups can be kept", maxKeep)
 	case p.At < 0 || p.At >= day || p.Rate < 0:
@@ -112,7 +112,7 @@ func (s *Service) DeleteSchedule(ctx context.Context) error {
 
 func (s *Service) placeOf(st *state) (p Place, _ error) {
 	if st.Schedule == nil {
-		return p, errs.New(errs.Invalid, "", "no backups are scheduled, so name the place of the backup")
+		return p, errs.New(errs.Invalid, "", "no backups are scheduled, so specify the backup destination")
 	}
 	secret, err := s.cfg.Sealer.Open(states.Prefix, st.Sealed)
 	if err == nil {

@@ -35,7 +35,7 @@ func (s *Service) Status(ctx context.Context) (Status, error) {
 // Record notes that a backup is complete.
 func (s *Service) Record(ctx context.Context, b Backup) error {
 	if b.ID == "" || b.Place == "" || b.Time.IsZero() {
-		return errs.New(errs.Invalid, "", "a backup has an id, a time and a place")
+		return errs.New(errs.Invalid, "", "a backup must have an ID, a time and a destination")
 	}
 	if err := s.cfg.Objects.Cold.Advance(ctx, b.Place, b.OldestEpoch); err != nil {
 		return err
@@ -53,8 +53,8 @@ func (s *Service) Problems(ctx context.Context) ([]string, error) {
 	all := status.problems(time.Now())
 	suspended, err := s.cfg.Objects.Cold.Suspended(ctx)
 	if suspended {
-		all = append(all, "this server was restored, and only reads its cold stores: if the original is gone, "+
-			"run aureole admin cold adopt")
+		all = append(all, "this server was restored, so its remote tiers are read-only: if the original server is "+
+			"gone, run aureole admin cold adopt")
 	}
 	return all, err
 }
@@ -65,18 +65,18 @@ func (s Status) problems(now time.Time) (all []string) {
 	case c == nil:
 		return nil
 	case c.Suspended:
-		return []string{"this server was restored, so its backups to " + c.Place + " rest: if the original is gone, " +
-			"run aureole backup schedule again; otherwise run aureole backup unschedule"}
+		return []string{"this server was restored, so its backups to " + c.Place + " are paused: if the original " +
+			"server is gone, run aureole backup schedule again; otherwise run aureole backup unschedule"}
 	case c.Failure != "":
-		all = append(all, fmt.Sprintf("the scheduled backup to %s has failed, and is tried again: %s", c.Place,
+		all = append(all, fmt.Sprintf("the scheduled backup to %s has failed, and will be retried: %s", c.Place,
 			c.Failure))
 	case now.Sub(c.due()) > max(c.Every/2, time.Hour):
 		all = append(all, fmt.Sprintf("the backup to %s that was due at %s is not complete: see the log, or set the "+
 			"schedule with a higher --rate", c.Place, c.due().UTC().Format(time.RFC3339)))
 	}
 	if c.Damaged > 0 {
-		all = append(all, fmt.Sprintf("%d files of the backups in %s are damaged: the next backup writes again what "+
-			"the server still has; aureole backup verify names the backups", c.Damaged, c.Place))
+		all = append(all, fmt.Sprintf("%d files of the backups in %s are damaged: the next backup rewrites the data "+
+			"that the server still has; aureole backup verify lists the affected backups", c.Damaged, c.Place))
 	}
 	return all
 }

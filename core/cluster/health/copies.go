@@ -23,8 +23,9 @@ func (a *assessment) copies() {
 			node, there = " on node "+a.name(id), " on that node"
 		}
 		for _, path := range slices.Sorted(maps.Keys(c.Faults)) {
-			a.add(KindStore, "it returns by itself when the disk works and has space; for a new disk at that path, "+
-				"run aureole ring replace "+path+there, "the copy of the store and the keys in %s%s is left out (%s)",
+			a.add(KindStore, "it recovers automatically when the disk works and has space; for a new disk at that "+
+				"path, run aureole ring replace "+path+there,
+				"the replica of the metadata store and keys in %s%s is out of service (%s)",
 				path, node, c.Faults[path])
 			if i := slices.IndexFunc(a.Problems, func(p Problem) bool {
 				return p.Kind == KindDevice && strings.Contains(p.What, " at "+path+node+" is ")

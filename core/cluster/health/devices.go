@@ -17,8 +17,8 @@ func full(u blobpool.DeviceUsage) bool { return u.Blob.Full }
 const nearlyFull = 85
 
 func spaceFix(u blobpool.DeviceUsage) string {
-	fix := "delete objects, whose space returns after --delete-grace, or other files on the disk; or add a device by " +
-		"aureole ring add"
+	fix := "delete objects (their space is freed after --delete-grace) or other files on the disk, or add a device " +
+		"with aureole ring add"
 	if s := u.Space(); s.Reclaimable > s.Usable/20 {
 		return "run aureole admin compact on its node, once no backup runs; or " + fix
 	}
@@ -33,23 +33,24 @@ func (a *assessment) devices() {
 		if a.Roster != nil {
 			what, activate = what+" on node "+a.name(d.Node), activate+" on that node"
 		}
-		replace := fmt.Sprintf("; aureole ring replace %d takes a new disk", d.ID)
+		replace := fmt.Sprintf("; for a new disk, run aureole ring replace %d", d.ID)
 		switch {
 		case d.Node == "": // it has just left the ring
 		case d.Absent && u.Works:
-			a.add(KindDevice, "wait; it becomes active by itself", "%s is back, but still marked failed", what)
+			a.add(KindDevice, "wait; it is reactivated automatically", "%s is back, but still marked failed", what)
 		case d.Absent:
-			a.add(KindDevice, fmt.Sprintf("start its node, or look at its disk and run %s; "+
-				"aureole ring remove %d forgets it", activate, d.ID)+replace,
+			a.add(KindDevice, fmt.Sprintf("start its node, or check its disk and run %s; to remove it, run aureole "+
+				"ring remove %d", activate, d.ID)+replace,
 				"%s is marked failed until it works again", what)
 		case d.State == ring.Failed:
-			a.add(KindDevice, fmt.Sprintf("%s takes it back, aureole ring remove %d forgets it", activate, d.ID)+
+			a.add(KindDevice, fmt.Sprintf("run %s to return it to service, or aureole ring remove %d to remove it",
+				activate, d.ID)+
 				replace, "%s is marked failed", what)
 		case !u.Works && d.Node != a.Self && a.Nodes[d.Node] != "": // the problem of its node explains that
 		case !u.Attached:
 			a.add(KindDevice, "mount its disk, then run "+activate+replace, "%s is missing", what)
 		case !u.Works:
-			a.add(KindDevice, "look at its disk; if the disk works and this lasts, run "+activate+replace,
+			a.add(KindDevice, "check its disk; if the disk works and the problem persists, run "+activate+replace,
 				"%s is broken (%v)", what, cmp.Or(u.Blob.Failed, blobpool.ErrUnavailable))
 		case full(u):
 			a.add(KindFull, spaceFix(u), "%s is full", what)
@@ -102,15 +103,15 @@ func (a *assessment) writes() int {
 		for _, n := range working {
 			sum += n
 		}
-		what := fmt.Sprintf("%d devices take writes and %d are needed", sum, a.Ring.Quorum())
+		what := fmt.Sprintf("%d devices accept writes and %d are needed", sum, a.Ring.Quorum())
 		if sum >= a.Ring.Quorum() {
-			what = "only one node has devices that take writes, and two are needed"
+			what = "only one node has devices that accept writes, and two are needed"
 		}
-		a.add(KindWriteQuorum, "start the nodes and repair the devices that are missing; aureole ring activate DEVICE "+
-			"and aureole cluster promote NODE take back what is marked failed or draining", "%s", what)
+		a.add(KindWriteQuorum, "start the missing nodes and repair the missing devices; aureole ring activate DEVICE "+
+			"and aureole cluster promote NODE return failed or draining ones to service", "%s", what)
 		a.unready(true)
 	} else if a.spareWriters(a.writers(func(string) bool { return true })) < 0 {
-		a.add(KindWriteQuorum, "delete objects, or add a device by aureole ring add",
+		a.add(KindWriteQuorum, "delete objects, or add a device with aureole ring add",
 			"too many devices are full, so large uploads are refused")
 	}
 	return a.spareWriters(a.writers(a.sound))
@@ -120,8 +121,8 @@ func (a *assessment) writes() int {
 func (a *assessment) reads() (spare int) {
 	if a.Shards == nil {
 		if b := a.Blobs; len(a.Problems) == 0 && b != nil && b.Short > 0 && b.Fewest == 0 {
-			a.add(KindReplicas, "aureole admin scrub names their objects",
-				"some bodies have too few fragments to be read")
+			a.add(KindReplicas, "run aureole admin scrub to list the affected objects",
+				"some objects have too few fragments to be read")
 		}
 		return 0
 	}
@@ -141,7 +142,7 @@ func (a *assessment) reads() (spare int) {
 		}
 	}
 	if a.Exposed > 0 && len(a.Roster.Storing()) > 1 {
-		a.add(KindReplicas, "if that lasts, check replicas and zones in aureole ring",
+		a.add(KindReplicas, "if this persists, check replicas and zones in aureole ring",
 			"%d partitions have all replicas on one node", a.Exposed)
 	}
 	awaited := slices.ContainsFunc(a.Devices, func(u blobpool.DeviceUsage) bool { return !u.Works && u.Device.Takes() })
@@ -157,13 +158,15 @@ func (a *assessment) reads() (spare int) {
 	case b == nil:
 		return 0
 	case b.Short > 0 && noSpare:
-		a.add(KindReplicas, "bring back what has failed, add a node, or remove the lost node, which converts the blobs "+
-			"to a form that fits", "%d blobs lack fragments, and too few nodes work for the code %v", b.Short, code)
+		a.add(KindReplicas, "restore the failed nodes or disks, add a node, or remove the lost node, which converts "+
+			"the blobs to a layout that fits the remaining nodes",
+			"%d blobs lack fragments, and too few nodes are available for erasure code %v",
+			b.Short, code)
 	case b.Short > 0 && awaited: // the number is out of date with the next upload, and nothing is copied yet
-		a.add(KindReplicas, "the cluster copies them when the missing devices work again or are marked failed, "+
-			"which takes --device-timeout", "some blobs have fewer than %s", wanted)
+		a.add(KindReplicas, "the cluster repairs them when the missing devices work again or are marked failed, "+
+			"which happens after --device-timeout", "some blobs have fewer than %s", wanted)
 	case b.Short > 0:
-		a.add(KindReplicas, "the cluster copies them by itself, to the devices that work and have space",
+		a.add(KindReplicas, "the cluster repairs them automatically, using healthy devices with free space",
 			"%d blobs have fewer than %s", b.Short, wanted)
 	}
 	return a.Blobs.Tolerates(min(fewest-1, a.Ring.Tolerates(usable)))
@@ -173,7 +176,7 @@ func (a *assessment) reads() (spare int) {
 func (a *assessment) conversion() {
 	if a.Ring != nil && a.Ring.Paused() {
 		a.add(KindOther, "when all nodes and disks are added, run aureole ring resume",
-			"the movement of data is paused; only missing redundancy is repaired")
+			"rebalancing is paused; only missing redundancy is repaired")
 	}
 	var waiting int64
 	for _, r := range a.Reports {
@@ -181,6 +184,6 @@ func (a *assessment) conversion() {
 	}
 	if waiting > 0 {
 		a.add(KindOther, "add disks or delete objects; aureole ring shows the devices",
-			"the conversion of %d blobs waits, because less than a tenth of a device is free", waiting)
+			"the conversion of %d blobs is paused, because less than a tenth of a device is free", waiting)
 	}
 }

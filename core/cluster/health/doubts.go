@@ -19,7 +19,7 @@ func (a *assessment) doubts() {
 		if r.HeldOrphans > 0 {
 			a.add(KindLoss, "if objects are missing, restore the index and run aureole admin gc; otherwise run "+
 				"aureole admin release-orphans"+where,
-				"%d bodies%s have no record, which is too many to remove unasked", r.HeldOrphans, where)
+				"%d blobs%s are orphaned, which is too many to delete without confirmation", r.HeldOrphans, where)
 		}
 	}
 }
@@ -33,12 +33,13 @@ func (a *assessment) clock(id, where string) {
 	}
 	switch {
 	case c.Outvoted:
-		a.add(KindClock, "set that clock", "the clock%s %s (%s), so the node ends no data and no lock by time",
+		a.add(KindClock, "set that clock", "the clock%s %s (%s), so the node has paused expiration of data and locks",
 			where, c.Doubt, shows)
 		a.unready(id == a.Self)
 	case c.Doubt != "":
-		a.add(KindClock, "set the clock that is wrong; if this one is right, run aureole admin confirm-clock"+where,
-			"the clock%s %s (%s), so no data and no lock ends by time", where, c.Doubt, shows)
+		a.add(KindClock, "correct whichever clock is wrong; if this one is right, run aureole admin confirm-clock"+
+			where,
+			"the clock%s %s (%s), so expiration of data and locks is paused", where, c.Doubt, shows)
 	case c.Expected.IsZero() && !c.Wall.IsZero() && own.Doubt == "" && c.Wall.Sub(own.Wall).Abs() > clock.Tolerance:
 		a.add(KindClock, "set that clock", "the clock%s %v (%s)", where, clock.ErrOutvoted, shows)
 	}

@@ -254,7 +254,7 @@ func (a *assessment) process() {
 	for _, state := range []struct {
 		is   bool
 		what string
-	}{{a.Starting, "starting"}, {a.AgentStarting, "the agent of this host is starting"}, {a.Stopping, "stopping"}} {
+	}{{a.Starting, "starting"}, {a.AgentStarting, "the host agent is starting"}, {a.Stopping, "stopping"}} {
 		if state.is {
 			a.add(KindProcess, "", "%s", state.what)
 			a.unready(true)
@@ -263,14 +263,15 @@ func (a *assessment) process() {
 	switch own := a.Reports[a.Self]; {
 	case a.Roster != nil: // see nodes
 	case own.Failure != "":
-		a.add(KindStore, "look at its disk, then restart the server", "the store takes no writes: %s", own.Failure)
+		a.add(KindStore, "check its disk, then restart the server", "the metadata store rejects writes: %s",
+			own.Failure)
 		a.unready(true)
 	case own.Full:
-		a.add(KindFull, "delete objects, or free space there", "the disk of the store is full, so writes are refused")
+		a.add(KindFull, "delete objects, or free space there", "the metadata disk is full, so writes are refused")
 	}
 	if a.Stuck {
-		a.add(KindStore, "look whether a disk hangs (dmesg), and at the load",
-			"this server cannot examine its store and its devices in time")
+		a.add(KindStore, "check for a hung disk (dmesg), and check the server load",
+			"this server timed out checking its metadata store and its devices")
 		a.unready(true)
 	}
 	if a.Removed {
@@ -292,12 +293,12 @@ func (a *assessment) scrubs() {
 				"the replicas of %d shards differ", r.DifferingShards)
 		}
 		if r.LostBodies > 0 {
-			a.add(KindLoss, scrub+" lists them; upload them again or delete them", "%d objects have no body",
+			a.add(KindLoss, scrub+" lists them; upload them again or delete them", "%d objects are missing their data",
 				r.LostBodies)
 		}
 		if r.Unrepairable > 0 {
 			a.add(KindLoss, "upload their objects again or delete them, then run "+scrub,
-				"%d replicas of blobs are damaged, and no device has a good one", r.Unrepairable)
+				"%d blob replicas are corrupt, and no device has a healthy copy", r.Unrepairable)
 		}
 	}
 }
@@ -305,12 +306,13 @@ func (a *assessment) scrubs() {
 // audits reports the nodes that cannot deliver their audit logs.
 func (a *assessment) audits() {
 	for _, id := range slices.Sorted(maps.Keys(a.Reports)) {
-		audit := "the audit"
+		audit := "the audit log"
 		if a.Roster != nil {
 			audit += " of node " + a.name(id)
 		}
 		if failure := a.Reports[id].AuditFailure; failure != "" {
-			a.add(KindAudit, "see that the root account has the bucket that --audit-bucket names, and can write to it",
+			a.add(KindAudit,
+				"check that the root account has the bucket that --audit-bucket names, and can write to it",
 				"%s is not delivered (%s)", audit, failure)
 		}
 	}
@@ -325,9 +327,9 @@ func (a *assessment) summary() string {
 	case a.has(KindIndex):
 		return "S3 requests fail: the index database cannot be used."
 	case a.has(KindWriteQuorum):
-		return "Uploads fail: too few devices take writes."
+		return "Uploads fail: too few devices accept writes."
 	case a.has(KindLeader):
-		return "Stop no node: some requests wait for a leader."
+		return "Do not stop any node: some requests wait for a leader."
 	case !a.Ready():
 		return "This node is not ready."
 	case a.Shards == nil:
@@ -340,13 +342,13 @@ func (a *assessment) summary() string {
 		return "One node has all data, and requests fail while that node is unreachable. " +
 			"Join two more without --compute-only to change that."
 	case a.unsoundStores() > 0 || a.has(KindDevice, KindFull, KindReplicas, KindDraining):
-		return "Stop no node until the problems above are solved."
+		return "Do not stop any node until the problems above are solved."
 	case a.Blobs == nil:
-		return "Stop no node yet: the replicas of blobs are being checked and completed."
+		return "Do not stop any node yet: the blob replicas are being checked and completed."
 	case PendingVotes(a.Roster, a.Shards) > 0 || a.Blobs.Pending > 0:
-		return fmt.Sprintf("Stop no node yet: %d votes and %d replicas of blobs are still to move.",
+		return fmt.Sprintf("Do not stop any node yet: %d votes and %d blob replicas are still to move.",
 			PendingVotes(a.Roster, a.Shards), a.Blobs.Pending)
 	}
-	return "Requests fail while any node is unreachable. It takes three active nodes and three replicas to go on " +
-		"without one: see aureole cluster token and --replicas."
+	return "Requests fail while any node is unreachable. High availability requires three active nodes and three " +
+		"replicas: see aureole cluster token and --replicas."
 }

@@ -91,7 +91,7 @@ func TestVerdictSaysWhatCanBeDoneNow(t *testing.T) {
 	}{
 		{"three nodes", 3, func(*scene) {}, 1, false, "Any one node may fail."},
 		{"five nodes", 5, func(*scene) {}, 2, false, "Any 2 nodes may fail."},
-		{"two nodes", 2, func(*scene) {}, 0, false, "It takes three active nodes"},
+		{"two nodes", 2, func(*scene) {}, 0, false, "High availability requires three active nodes"},
 		{"one of three stopped", 3, func(s *scene) { s.stop(3) }, 0, false, "cluster remove --force n3"},
 		{"one of five stopped", 5, func(s *scene) { s.stop(3) }, 1, false, "n3 at n3:9002 does not respond"},
 		{"two of three stopped", 3, func(s *scene) { s.stop(2); s.stop(3); s.Unreadable = "no majority" }, 0, true,
@@ -122,14 +122,14 @@ func TestVerdictSaysWhatCanBeDoneNow(t *testing.T) {
 		{"a device is broken", 3, func(s *scene) { s.Devices[2].Works = false }, 0, false, "aureole ring activate 3"},
 		{"a device is marked failed", 3, func(s *scene) { s.mark((*ring.Builder).Fail, 3) }, 0, false,
 			"aureole ring activate 3"},
-		{"a device is back", 3, func(s *scene) { s.mark((*ring.Builder).MarkAbsent, 3) }, 0, false, "by itself"},
+		{"a device is back", 3, func(s *scene) { s.mark((*ring.Builder).MarkAbsent, 3) }, 0, false, "automatically"},
 		{"two devices are draining", 3, func(s *scene) { s.mark((*ring.Builder).Drain, 2, 3) }, 0, true,
 			"aureole cluster promote"},
 		{"votes are about to leave a node", 3, func(s *scene) { s.Roster.Nodes[2].State = membership.Draining }, 0,
 			false, "aureole cluster promote n3"},
 		{"two other nodes are cut off", 3, func(s *scene) {
 			s.Reports["n2"] = health.Report{Unreachable: []string{"n3"}}
-		}, 0, false, "n2 and n3 do not reach each other"},
+		}, 0, false, "n2 and n3 cannot reach each other"},
 		{"another node cannot deliver its audit", 3, func(s *scene) {
 			s.Reports["n2"] = health.Report{AuditFailure: "no bucket"}
 		}, 1, false, "the audit of node n2 is not delivered (no bucket)"},
@@ -141,11 +141,11 @@ func TestVerdictSaysWhatCanBeDoneNow(t *testing.T) {
 		{"blobs were counted while a node is stopped", 3, func(s *scene) {
 			s.stop(3)
 			s.Blobs = &health.Blobs{Pending: 120, Short: 120, Fewest: 2}
-		}, 0, false, "some blobs have fewer than 3 replicas: the cluster copies them when the missing devices work"},
+		}, 0, false, "some blobs have fewer than 3 replicas: the cluster repairs them when the missing devices work"},
 		{"an older program has counted", 3, func(s *scene) { s.Blobs = &health.Blobs{Pending: 1} }, 0, false,
 			"still to move"},
 		{"bodies are lost", 3, func(s *scene) { s.Reports["n2"] = health.Report{LostBodies: 4} }, 1, false,
-			"4 objects have no body: aureole admin scrub on node n2"},
+			"4 objects are missing their data: aureole admin scrub on node n2"},
 		{"a body cannot be read", 3, func(s *scene) { s.Shards, s.Blobs = nil, &health.Blobs{Short: 1} }, 0, false,
 			"too few fragments"},
 		{"no survey", 3, func(s *scene) { s.Shards = nil }, 0, false, ""},
@@ -222,7 +222,7 @@ func TestDeadDiskIsOneProblem(t *testing.T) {
 	lacking := health.Report{Copies: health.Copies{Faults: map[string]string{"/data": "gone"}}}
 	s.Reports["n2"], s.Reports["n3"] = lacking, lacking
 	all := health.Assess(s.Observation).Problems
-	if len(all) != 2 || !strings.Contains(all[0].What, "n2 is left out") ||
+	if len(all) != 2 || !strings.Contains(all[0].What, "n2 is out of service") ||
 		!strings.Contains(all[0].Fix, "replace 2") || !strings.Contains(all[1].Fix, "replace /data") {
 		t.Errorf("the problems are %v, want one for the disk of n2, and one for the copy on n3", all)
 	}

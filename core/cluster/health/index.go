@@ -50,8 +50,8 @@ func indexFix(st index.Status) string {
 	case st.Partial:
 		return "import the whole dump; if rows are lost, restore a backup, or see aureole index accept-loss --help"
 	case st.Wrong:
-		return "restart with --index-store, the database of this cluster and its password; " +
-			"if an import has broken off, repeat it; if the database is lost, restore a backup"
+		return "restart with --index-store, the database of this cluster and its password; if an import was " +
+			"interrupted, repeat it; if the database is lost, restore a backup"
 	}
 	return "check --index-store, the database and the network; S3 responds with 503 meanwhile"
 }

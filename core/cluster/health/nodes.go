@@ -68,8 +68,8 @@ func (a *assessment) stopped(shard replicated.ShardHealth) bool {
 
 // majority reports that shards cannot be used. That comes before the problems of nodes, whose remedies need a majority.
 func (a *assessment) majority() {
-	const fix = "start the nodes that do not respond, with --cluster-peers if they have new addresses; " +
-		"if they are lost for good, see aureole cluster recover --help"
+	const fix = "start the nodes that do not respond, with --cluster-peers if they have new addresses; if they are " +
+		"permanently lost, see aureole cluster recover --help"
 	stopped := countFunc(a.Shards, a.stopped)
 	switch {
 	case stopped > 0:
@@ -82,7 +82,7 @@ func (a *assessment) majority() {
 		a.noMajority = true
 		a.add(KindMajority, fix, "no majority of the nodes responds")
 	default:
-		a.add(KindMajority, "wait while this node catches up; if that lasts, solve the other problems",
+		a.add(KindMajority, "wait while this node catches up; if this persists, solve the other problems",
 			"this node cannot read all shards (%s)", a.Unreadable)
 	}
 	a.unready(a.Unreadable != "")
@@ -125,38 +125,39 @@ func (a *assessment) node(m membership.NodeInfo) {
 	switch {
 	case a.unreachable(m):
 		a.Nodes[m.ID] = NodeUnreachable
-		fix := "start it, or look at its log and the network"
+		fix := "start it, or check its log and the network"
 		if !a.noMajority {
-			fix += "; if it is lost for good, run aureole cluster remove --force " + m.Name
+			fix += "; if it is permanently lost, run aureole cluster remove --force " + m.Name
 		}
 		a.add(KindUnreachable, fix, "node %s at %s does not respond", m.Name, m.Address)
 	case r.states[replicated.ReplicaDamaged] > 0:
-		found(KindStore, "fetching its damaged store again", "wait; look at its disk")
+		found(KindStore, "fetching its damaged metadata store again", "wait; check its disk")
 		a.unready(self)
 	case r.outdated || report.Failure == Outdated:
 		found(KindBehind, "catching up from an older copy of its directory", "wait; "+r.progress())
 	case report.Failure != "":
 		a.Nodes[m.ID] = report.Failure
-		a.add(KindStore, "look at its disk, then restart it; if that does not help, "+replace,
-			"the store of node %s takes no writes: %s", m.Name, report.Failure)
+		a.add(KindStore, "check its disk, then restart it; if that does not help, "+replace,
+			"the metadata store of node %s rejects writes: %s", m.Name, report.Failure)
 		a.unready(self)
 	case m.ComputeOnly: // its store has only a copy of the roster
 	case report.DamagedFiles > 0:
-		found(KindStore, fmt.Sprintf("using a store with %d damaged files", report.DamagedFiles),
-			"it fetches the store again when the other nodes have a majority; if that does not happen, "+replace)
+		found(KindStore, fmt.Sprintf("using a metadata store with %d damaged files", report.DamagedFiles),
+			"it fetches the metadata store again automatically once the other nodes have a majority; if that does "+
+				"not happen, "+replace)
 		a.unready(self && len(a.Roster.Storing()) > 1)
 	case report.Full:
-		found(KindFull, "out of space for its store", "delete objects, or free space on the disks of its store")
+		found(KindFull, "out of space for its metadata store", "delete objects, or free space on its metadata disks")
 		// Reads and deletes still work, so the node leaves a load balancer only if other nodes can do more.
 		a.unready(self && a.Ring != nil && a.spareWriters(a.writers(func(id string) bool { return id != m.ID })) >= 0)
 	case r.states[replicated.ReplicaStalled] > 0:
-		found(KindStore, "waiting for its disk", "look whether that disk hangs or is full")
+		found(KindStore, "waiting for its disk", "check whether that disk hangs or is full")
 	case r.states[replicated.ReplicaCatchingUp] > 0:
 		found(KindBehind, "catching up", "wait; "+r.progress())
 	case r.states[replicated.ReplicaUnreachable] > 0:
-		found(KindBehind, "responding to pings only", "look at its log: it may be starting, or overloaded")
+		found(KindBehind, "responding to pings only", "check its log: it may be starting, or overloaded")
 	case a.askedForReports() && !self && (!reported || m.State == membership.Joining):
-		found(KindBehind, "starting", "wait, or look at its log")
+		found(KindBehind, "starting", "wait, or check its log")
 	}
 }
 
@@ -172,8 +173,8 @@ func (a *assessment) links() {
 			if slices.Contains(a.Reports[m.ID].Unreachable, other.ID) ||
 				slices.Contains(a.Reports[other.ID].Unreachable, m.ID) {
 				a.Nodes[m.ID] = "cut off from " + other.Name
-				a.add(KindUnreachable, fmt.Sprintf("look at the network and the firewalls between %s and %s",
-					other.Address, m.Address), "the nodes %s and %s do not reach each other", other.Name, m.Name)
+				a.add(KindUnreachable, fmt.Sprintf("check the network and the firewalls between %s and %s",
+					other.Address, m.Address), "the nodes %s and %s cannot reach each other", other.Name, m.Name)
 			}
 		}
 	}
@@ -204,7 +205,7 @@ func (a *assessment) shards() (spare int) {
 		}
 	}
 	if electing > 0 {
-		a.add(KindLeader, "wait; if that lasts, solve the other problems, and look at the load and the network",
+		a.add(KindLeader, "wait; if this persists, solve the other problems, and check the load and the network",
 			"%d of %d shards have no leader, or too few voters that are up to date", electing, len(a.Shards))
 	}
 	return spare

@@ -59,17 +59,17 @@ func diagnoses() []diagnosis {
 	return []diagnosis{
 		{"space", "no space is left", "delete objects, or add a disk with aureole ring add",
 			[]error{kv.ErrNoSpace, blob.ErrNoSpace, blobpool.ErrNoSpace, syscall.ENOSPC, syscall.EDQUOT}},
-		{"files", "too many files are open", "raise the limit of open files, and restart",
+		{"files", "too many files are open", "raise the open file limit, and restart",
 			[]error{syscall.EMFILE, syscall.ENFILE}},
 		{"hang", "a disk hangs", devices, []error{blob.ErrHung}},
 		{"disk", "a disk fails", devices, []error{blob.ErrFailed, kv.ErrFailed, syscall.EIO, syscall.EROFS}},
-		{"devices", "too few devices work", devices, []error{blobpool.ErrUnavailable}},
+		{"devices", "too few devices are available", devices, []error{blobpool.ErrUnavailable}},
 		{"damage", "stored data is damaged or missing", "run aureole admin scrub",
 			[]error{blobpool.ErrCorrupt, blobpool.ErrNotFound}},
-		{"store", "the store or the index does not respond", "see aureole cluster status",
+		{"store", "the metadata store or the object index does not respond", "see aureole cluster status",
 			[]error{kv.ErrUnavailable, kv.ErrUnknownOutcome}},
 		{"region", "the paired region is unavailable", "see aureole region status", []error{region.ErrUnavailable}},
-		{"timeout", "a call takes too long", "look at the load, the disks and the network",
+		{"timeout", "a call takes too long", "check the load, the disks and the network",
 			[]error{context.DeadlineExceeded}},
 		{"network", "another machine cannot be reached",
 			"see aureole cluster status and aureole admin target list", nil},
@@ -114,7 +114,7 @@ func (a *assessment) symptoms() {
 			"background work of account %s is suspended after a compromise", account)
 	}
 	if a.Records.Unreadable != "" && a.Unreadable == "" {
-		a.add(KindStore, first+"look at the disk of the store, and at the load",
+		a.add(KindStore, first+"check the metadata disk and the server load",
 			"the records of hosts and instances cannot be read (%s)", a.Records.Unreadable)
 	}
 	for _, what := range a.Records.Instances {
@@ -123,7 +123,7 @@ func (a *assessment) symptoms() {
 }
 
 func (a *assessment) symptom(s Symptom, where, fix string) {
-	const slow = "look whether a disk hangs (aureole ring, dmesg), and at the load and the network"
+	const slow = "check for a hung disk (aureole ring, dmesg), and check the load and the network"
 	because, age := "", max(s.Age.Round(time.Second), time.Second)
 	for _, d := range diagnoses() {
 		if d.cause == s.Cause {
@@ -153,7 +153,7 @@ func (a *assessment) symptom(s Symptom, where, fix string) {
 			"item %s of the job %s, of account %s, is quarantined%s because it was running during %d crashes",
 			s.Item, s.Subject, s.Account, where, s.Count)
 	case s.Sign == QueueAges:
-		a.add(KindQueue, fix+"look at the log"+where+", the devices (aureole ring) and the targets "+
+		a.add(KindQueue, fix+"check the log"+where+", the devices (aureole ring) and the targets "+
 			"(aureole admin target list)", "work of the job %s has been waiting%s for %v", s.Subject, where, age)
 	}
 }

@@ -49,7 +49,7 @@ func (a *Agent) AddKey(ctx context.Context, g connect.Guest, k connect.Key) erro
 		return err
 	}
 	if !a.keys.Add(g.Instance, k.User, k.OpenSSH) {
-		return errs.New(errs.Limit, connect.TooManyKeys, "The instance '%s' has got %d keys within a minute.",
+		return errs.New(errs.Limit, connect.TooManyKeys, "The instance '%s' has received %d keys within a minute.",
 			g.Instance, metadata.MaxKeys)
 	}
 	return nil

@@ -140,7 +140,7 @@ func (a *Agent) followVMs(ctx context.Context) {
 				if err == nil {
 					break
 				}
-				a.log.Warn("the VMs cannot be listed", "err", err)
+				a.log.Warn("cannot list the VMs", "err", err)
 				controller.Sleep(ctx, time.Second)
 			}
 		case hypervisor.EventState, hypervisor.EventUndefined:

@@ -154,10 +154,10 @@ func (k *leaseFence) thaw(ctx context.Context) error {
 		err := k.fence.Guard(ctx, id, func() error { return k.mayRun(ctx, id) })
 		switch {
 		case err == nil:
-			k.log.Warn("a guest was paused while the host had no lease, and runs again", "instance", id)
+			k.log.Warn("resumed a guest that was paused while the host had no lease", "instance", id)
 			k.enqueue(id, true) // it may also wait for its disk
 		case errors.Is(err, errTaken):
-			k.log.Warn("an instance was taken from this host while it had no lease; its paused guest is ended",
+			k.log.Warn("an instance was reassigned while this host had no lease; powering off its paused guest",
 				"instance", id)
 			k.fence.Kill(id) // Destroy would first wait for a SIGTERM to work
 			err = k.cfg.Hypervisor.Destroy(ctx, id)

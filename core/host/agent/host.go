@@ -82,7 +82,7 @@ func setAddresses(cfg *Config, h *records.Host) {
 	}
 	found, err := net.InterfaceAddrs()
 	if err != nil {
-		cfg.Logger.Warn("the addresses of the host cannot be read, and are open to the guests of other hosts",
+		cfg.Logger.Warn("cannot read the host's addresses, so guests on other hosts can reach them",
 			"err", err)
 	}
 	h.NoIPv6 = h.CanRelay

@@ -43,7 +43,7 @@ import (
 var ErrRefused = errors.New("a compute-only node may not")
 
 func refuse(verb string, key []byte) error {
-	return fmt.Errorf("%w %s the row %.80q; use a node that has the store", ErrRefused, verb, key)
+	return fmt.Errorf("%w %s the row %.80q; use a storage node", ErrRefused, verb, key)
 }
 
 // Replica is this node's copy of the metadata store, which may lag.
@@ -104,7 +104,7 @@ func (c *call) verdict(err error) error {
 	if errors.Is(err, ErrRefused) {
 		total := c.refused.Add(1)
 		c.refusals.Do(func() {
-			c.cfg.Logger.Warn("a request of a compute-only node was refused", "node", c.host, "shard", c.shard,
+			c.cfg.Logger.Warn("refused a request from a compute-only node", "node", c.host, "shard", c.shard,
 				"err", err, "total", total)
 		})
 	}

@@ -138,7 +138,7 @@ type Outcome struct {
 }
 
 // errNotOwn means that a resource is not, or no longer, the host's.
-var errNotOwn = errs.New(errs.Conflict, "", "A compute-only node may not use what is not on it.")
+var errNotOwn = errs.New(errs.Conflict, "", "A compute-only node may not use resources that are not assigned to it.")
 
 // sentinels returns the errors that keep their identity in a response.
 func sentinels() []error {

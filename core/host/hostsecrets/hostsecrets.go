@@ -117,7 +117,7 @@ func (s Server) handler(
 }
 
 func denied() error {
-	return errs.New(errs.Denied, "", "A compute-only node does not get this secret.")
+	return errs.New(errs.Denied, "", "A compute-only node may not read this secret.")
 }
 
 // sign makes the document from the instance's record, so a host cannot choose what is signed.

@@ -89,11 +89,11 @@ func (s *Supervisor) openWithRetry(ctx context.Context, open OpenFunc, log *slog
 		switch {
 		case err == nil:
 			if logged != "" {
-				log.Info("instances can be run now")
+				log.Info("the host is ready to run instances")
 			}
 			return
 		case ctx.Err() == nil && err.Error() != logged:
-			log.Error("no instances can be run yet; trying again", "err", err, "advice", advice(err))
+			log.Error("the host cannot run instances yet; retrying", "err", err, "advice", advice(err))
 			logged = err.Error()
 		}
 		if !peer.Sleep(ctx, wait) {
@@ -108,8 +108,8 @@ func advice(err error) string {
 	case os.Geteuid() != 0:
 		return "run the server as root, or with --hypervisor off"
 	case errors.Is(err, hypervisor.ErrUnavailable):
-		return "install and start libvirtd and qemu (Debian: libvirt-daemon-system, qemu-system-x86), " +
-			"or name its socket by --libvirt-socket"
+		return "install and start libvirtd and qemu (Debian: libvirt-daemon-system, qemu-system-x86), or specify its " +
+			"socket with --libvirt-socket"
 	}
 	return "see aureole doctor, or run with --hypervisor off"
 }

@@ -81,7 +81,7 @@ type Delegate interface {
 	OpenDataKey(ctx context.Context, id string, sealed, context []byte) (DataKey, error)
 }
 
-var errNoMaterial = errs.New(errs.Conflict, "", "A compute-only node cannot use keys; use a node that has the store.")
+var errNoMaterial = errs.New(errs.Conflict, "", "A compute-only node cannot use keys; use a storage node.")
 
 // Generate returns a random data key, in the clear and sealed with the key id. Open needs the same context.
 func (s *Service) Generate(ctx context.Context, id string, context []byte) (DataKey, []byte, error) {

@@ -239,7 +239,7 @@ func (s *Service) create(ctx context.Context, id string, rec keyRecord, alias st
 func (s *Service) SetEnabled(ctx context.Context, account, name string, enabled bool) (Key, error) {
 	return s.change(ctx, account, name, func(k *key) error {
 		if k.id == ManagedKey && !enabled {
-			return invalid("The store's own key cannot be disabled")
+			return invalid("The server's own key cannot be disabled")
 		}
 		k.Disabled = !enabled
 		return s.checkNotPending(k)

@@ -55,7 +55,7 @@ func (s *Service) Serve(ctx context.Context, listener net.Listener, catchUp func
 			}
 			defer served.Release(size)
 			if catchUp(r.Context()) != nil {
-				refuse(w, "the store is unavailable")
+				refuse(w, "the metadata store is unavailable")
 				return
 			}
 			s.admit(w, r)

@@ -388,8 +388,8 @@ func (l *Ledger) tryReserve(b *kv.Batch, c *call) (_ map[string]int64, inexact s
 			return nil, id, nil
 		case c == nil || !c.fitted.Load() || c.beyond.Add(more) > FollowUp:
 			return nil, "", errs.New(errs.Limit, Exceeded,
-				"The records of the account would exceed its quota record-bytes "+
-					"of %d bytes. Delete policies, tags, templates or other resources, or ask the operator for more.",
+				"The account's metadata would exceed its record-bytes quota of %d bytes. Delete policies, tags, "+
+					"templates or other resources, or ask the operator to raise the quota.",
 				limit)
 		}
 	}

@@ -124,7 +124,7 @@ func hasPrefix(row []byte, prefix string) bool {
 func (x *Index) entries(prefix string, row, value []byte) []Entry {
 	entries, err := x.indexers[prefix](string(row[len(prefix):]), value)
 	if err != nil {
-		x.log.Error("row is unreadable, so listings leave it out", "row", string(row), "err", err)
+		x.log.Error("row is unreadable, so listings omit it", "row", string(row), "err", err)
 		return nil
 	}
 	return entries

@@ -44,7 +44,7 @@ func (s Schema) Decode(data []byte, r msgp.Unmarshaler) error {
 		return fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
 	if len(rest) != 0 {
-		return fmt.Errorf("%w: %d bytes behind it", ErrMalformed, len(rest))
+		return fmt.Errorf("%w: %d trailing bytes", ErrMalformed, len(rest))
 	}
 	return nil
 }
@@ -57,7 +57,7 @@ func (s Schema) Open(data []byte) ([]byte, error) {
 	case data[0] == 0:
 		return nil, fmt.Errorf("%w: schema 0", ErrMalformed)
 	case data[0] > byte(s):
-		return nil, fmt.Errorf("%w: schema %d, this program knows %d: use a newer one", ErrSchema, data[0], s)
+		return nil, fmt.Errorf("%w: schema %d, this binary supports %d: upgrade Aureole", ErrSchema, data[0], s)
 	}
 	return data[1:], nil
 }

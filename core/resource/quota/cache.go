@@ -55,7 +55,7 @@ func (s *Service) apply(ev kv.Event) {
 		if account, ok := accountOf(put.Key); ok {
 			limits, err := decodeFields(put.Value)
 			if err != nil {
-				s.log.Error("the quotas of an account cannot be read and stay as they were", "account", account,
+				s.log.Error("cannot read an account's quotas; keeping the previous values", "account", account,
 					"err", err)
 				continue
 			}

@@ -127,7 +127,7 @@ func (l Limits) Validate() error {
 		case limit < 0:
 			return errs.New(errs.Invalid, "", "the quota %s is negative", name)
 		case limit == 0 && name.isOfS3(): // the flags --objects and --bytes read 0 as no limit
-			return errs.New(errs.Invalid, "", "the quota %s is at least 1", name)
+			return errs.New(errs.Invalid, "", "the quota %s must be at least 1", name)
 		}
 	}
 	return nil

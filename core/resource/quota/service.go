@@ -77,7 +77,8 @@ func (s *Service) Close() error {
 func (s *Service) Limit(account string, name Name) int64 {
 	limit, err := s.limit(account, name)
 	if err != nil {
-		s.log.Error("the quotas of an account cannot be read, so nothing is admitted", "account", account, "err", err)
+		s.log.Error("cannot read an account's quotas; rejecting the requests that they limit",
+			"account", account, "err", err)
 	}
 	return limit
 }
@@ -148,7 +149,7 @@ func (s *Service) CheckRetention(account string, now, until time.Time) error {
 func (s *Service) Set(ctx context.Context, account string, limits Limits, reset ...Name) error {
 	row := []byte(LimitsPrefix + account)
 	if _, ok := accountOf(row); !ok {
-		return errs.New(errs.Invalid, "", "%q is not the ID of an account, which has 12 digits", errs.Clip(account))
+		return errs.New(errs.Invalid, "", "%q is not a 12-digit account ID", errs.Clip(account))
 	}
 	if err := limits.Validate(); err != nil {
 		return err

@@ -55,7 +55,7 @@ func (c *ColdBuckets) Named(ctx context.Context, target string) (cold.Bucket, er
 // Of returns the bucket of a target. No tenant may be able to write there by replication.
 func (c *ColdBuckets) Of(t Target) (cold.Bucket, error) {
 	if t.Kind != S3 || !t.alone(c.targets.operator) {
-		return nil, errors.New("a cold store is a target of the kind s3 that serves only the operator's account")
+		return nil, errors.New("a remote tier must be an s3 target that only the operator's account can use")
 	}
 	u, err := url.Parse(t.URL)
 	if err != nil {

@@ -132,7 +132,7 @@ func (c Config) Validate() error {
 	case c.Store == nil, c.Blobs == nil, c.IAM == nil:
 		return errors.New("object: config: store, blobs and IAM are needed")
 	case c.DefaultEncryption > EncryptS3, c.DefaultEncryption == EncryptS3 && c.Keys == nil:
-		return errors.New("object: config: the default encryption is none or that of the store's key")
+		return errors.New("object: config: the default encryption must be none or use the server's own key")
 	case c.InlineLimit > maxInlineLimit:
 		return fmt.Errorf("object: config: inline limit %d is above %d", c.InlineLimit, maxInlineLimit)
 	case c.BlobSize < 1<<10 || c.BlobSize > blobpool.MaxBlob:
@@ -144,7 +144,7 @@ func (c Config) Validate() error {
 	case c.MinimumTransition != bucketconfig.TransitionAll128K && c.MinimumTransition != bucketconfig.TransitionVaries:
 		return fmt.Errorf("object: config: unknown minimum of transitions %q", c.MinimumTransition)
 	case c.Store.Shards() < 2:
-		return errors.New("object: config: the store has no index shard")
+		return errors.New("object: config: the metadata store has no index shard")
 	}
 	return nil
 }

@@ -24,7 +24,8 @@ func loadShards(ctx context.Context, cfg *Config) (_ *rows.ShardMap, newID func(
 	data, err := loadOrCreate(ctx, cfg.Store, rows.CtlSpread, func() ([]byte, error) {
 		used, err := usedBucketIDs(ctx, cfg.Store)
 		if len(used) > 0 && cfg.ExternalIndex() { // with another spread, their rows would not be found
-			return nil, errors.New("the store has lost the row that assigns buckets to shards; restore a backup")
+			return nil, errors.New(
+				"the metadata store has lost the row that assigns buckets to shards; restore a backup")
 		}
 		return rows.NewSpread(used, cfg.Store.Shards()).Encode(), err
 	})

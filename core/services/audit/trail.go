@@ -90,11 +90,11 @@ func (t *Trail) logs() map[string]*Log {
 
 func (t *Trail) flush(ctx context.Context) error {
 	if lost := t.lost.Swap(nil); lost != nil {
-		t.cfg.Logger.Error("calls are missing from the audit", "err", *lost)
+		t.cfg.Logger.Error("calls are missing from the audit log", "err", *lost)
 	}
 	err := t.deliver(ctx)
 	if err != nil && ctx.Err() == nil { // an error, not the controller's warning, because records may be lost
-		t.cfg.Logger.Error("the audit is not synced or not delivered; trying again later", "err", err)
+		t.cfg.Logger.Error("cannot sync or deliver the audit log; retrying later", "err", err)
 	}
 	return errors.Join(err, t.save(ctx, false))
 }
@@ -118,7 +118,7 @@ func (t *Trail) Close() error {
 	copying, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	if err = errors.Join(err, t.save(copying, false)); err != nil { // as when the other nodes have stopped first
-		t.cfg.Logger.Warn("the last records of the audit are delivered or copied only after the next start", "err", err)
+		t.cfg.Logger.Warn("the latest audit records will not be delivered or copied until the next start", "err", err)
 	}
 	t.copies.close()
 	return errors.Join(t.Management.Close(), t.Data.Close())

@@ -119,7 +119,7 @@ func (s *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 	case opUsage:
 		return appendUsage(status(nil), dev.Usage()), nil
 	}
-	return nil, fmt.Errorf("operation %d of devices is not known", op)
+	return nil, fmt.Errorf("unknown device operation %d", op)
 }
 
 // write takes the body from the request or from further frames. An empty frame commits the blob.

@@ -57,7 +57,7 @@ func (t *Table) Follow(ctx context.Context, sub *kv.Subscription) {
 		if err == nil || ctx.Err() != nil || errors.Is(err, kv.ErrClosed) {
 			return
 		}
-		sub.Logger.Warn("a derived table is unreadable, and is computed again", "err", err)
+		sub.Logger.Warn("a derived table is unreadable; rebuilding it", "err", err)
 		select {
 		case <-ctx.Done():
 			return

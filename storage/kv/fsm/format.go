@@ -74,10 +74,10 @@ func EnsureFormat(db *pebble.DB, want Format, migrations []Migration) (Format, e
 		return want, writeFormat(db, want)
 	}
 	if have.Version > want.Version {
-		return Format{}, fmt.Errorf("%w: %d, this program knows up to %d", ErrNewerFormat, have.Version, want.Version)
+		return Format{}, fmt.Errorf("%w: %d, this binary supports up to %d", ErrNewerFormat, have.Version, want.Version)
 	}
 	if have.Shards < 1 || have.Shards > MaxShards {
-		return Format{}, fmt.Errorf("%w: format tells of %d shards", ErrCorrupt, have.Shards)
+		return Format{}, fmt.Errorf("%w: format specifies %d shards", ErrCorrupt, have.Shards)
 	}
 	if want.Shards != 0 && want.Shards != have.Shards {
 		return Format{}, fmt.Errorf("%w: %d, asked for %d", ErrShardMismatch, have.Shards, want.Shards)
@@ -96,7 +96,7 @@ func migrateOne(db *pebble.DB, f *Format, migrations []Migration) error {
 			continue
 		}
 		if err := m.Run(db); err != nil {
-			return fmt.Errorf("fsm: migrate the store from format %d: %w", f.Version, err)
+			return fmt.Errorf("fsm: migrate the metadata store from format %d: %w", f.Version, err)
 		}
 		f.Version++
 		return writeFormat(db, *f)

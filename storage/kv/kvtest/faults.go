@@ -126,7 +126,7 @@ func runFault(t *testing.T, open Engine, f *fault) {
 	cut := disk.CrashClone(vfs.CrashCloneCfg{})
 	failed := readAfterFault(t, st, known[:])
 	if !failed && refused.Load() > 0 {
-		t.Error("the store refused commits as failed, and then took one")
+		t.Error("the metadata store refused commits as failed, and then took one")
 	}
 	done := make(chan error, 1)
 	go func() { done <- st.Close() }()
@@ -281,7 +281,7 @@ func runFull(t *testing.T, open Engine) {
 		t.Errorf("close on a full device: %v", err)
 	}
 	if err := <-got; !errors.Is(err, kv.ErrUnknownOutcome) && !errors.Is(err, kv.ErrNoSpace) {
-		t.Errorf("a commit that waited for space when the store closed: %v", err)
+		t.Errorf("a commit that waited for space when the metadata store closed: %v", err)
 	}
 	f.armed.Store(false)
 	if st, err = open(disk); err != nil {

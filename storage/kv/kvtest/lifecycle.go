@@ -120,7 +120,7 @@ func testCloseUnderLoad(t *testing.T, f *fixture) {
 	for c := range clients {
 		got, _ := f.get(kv.Shard(c%Shards), string(key("k", c)))
 		if got != fmt.Sprint(acked[c]) && got != fmt.Sprint(acked[c]+1) && acked[c] > 0 {
-			t.Errorf("client %d had %d acknowledged, the store has %q", c, acked[c], got)
+			t.Errorf("client %d had %d acknowledged, the metadata store has %q", c, acked[c], got)
 		}
 	}
 }

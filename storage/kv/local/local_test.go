@@ -439,7 +439,7 @@ func TestPebbleMessagesAreLoggedAtDebugLevel(t *testing.T) {
 	for range 100 {
 		put(t, st, "k", strings.Repeat("v", 16<<10))
 	}
-	if s := out.String(); s != "" && !strings.Contains(s, "commits wait") {
+	if s := out.String(); s != "" && !strings.Contains(s, "commits are waiting") {
 		t.Errorf("at info level the store wrote:\n%s", s)
 	}
 }

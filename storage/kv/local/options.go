@@ -72,7 +72,8 @@ func eventListener(log *slog.Logger, changed func(), damage *damageLog) *pebble.
 		DataCorruption: func(i pebble.DataCorruptionInfo) {
 			reason := firstLine(i.Details)
 			if damage.add(&pebbledb.DamageError{Path: i.Path, Offset: -1, Reason: reason}) {
-				log.Error("store file is damaged: what lies in its damaged part cannot be read; see \"aureole repair\"",
+				log.Error(
+					"store file is damaged: the records in its damaged part cannot be read; see \"aureole repair\"",
 					"file", i.Path, "err", reason)
 			}
 		},

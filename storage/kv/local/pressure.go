@@ -83,7 +83,7 @@ func (st *pebbleStore) measurePressure() {
 		c := make(chan struct{})
 		st.pressure.wait.Store(&c)
 		st.stalls.Add(1)
-		st.log.Warn("commits wait for flushes and compactions",
+		st.log.Warn("write stall: commits are waiting for flushes and compactions",
 			"memtables", m.MemTable.Count, "sublevels", m.Levels[0].Sublevels)
 	case !high && wait != nil:
 		st.pressure.wait.Store(nil)

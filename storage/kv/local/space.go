@@ -44,7 +44,8 @@ func (st *pebbleStore) measureSpace() {
 	switch {
 	case !low && usage.AvailBytes < reserve:
 		st.space.low.Store(true)
-		st.log.Error("device is short of space, the store refuses puts", "free", usage.AvailBytes, "reserve", reserve)
+		st.log.Error("device is low on space; the metadata store refuses puts",
+			"free", usage.AvailBytes, "reserve", reserve)
 	case low && usage.AvailBytes >= reserve+reserve/8:
 		st.space.low.Store(false)
 		st.log.Info("device has space again", "free", usage.AvailBytes, "reserve", reserve)

@@ -49,7 +49,7 @@ var (
 	// was changed.
 	ErrDamaged = pebbledb.ErrDamaged
 	// ErrEmpty means that there is no store, but Config.MustExist requires one.
-	ErrEmpty = errors.New("local: the store is missing")
+	ErrEmpty = errors.New("local: the metadata store is missing")
 	// ErrNewerFormat means that a newer program has written the store.
 	ErrNewerFormat = fsm.ErrNewerFormat
 	// ErrShardMismatch means that the number of shards differs from Config.Shards.

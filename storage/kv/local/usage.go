@@ -52,7 +52,7 @@ func (st *pebbleStore) Checkpoint(dir string) error {
 	if errors.Is(err, ErrDamaged) {
 		// Everything in the log is also in memory. After it was written to tables, the damaged log is not needed any
 		// more.
-		st.log.Error("store is damaged on its device, what is in memory is written to tables", "err", err)
+		st.log.Error("metadata store is damaged on disk; flushing the in-memory data to tables", "err", err)
 		if err = errors.Join(st.cfg.FS.RemoveAll(dir), st.db.Flush()); err == nil {
 			err = st.checkpoint(dir)
 		}

@@ -67,8 +67,8 @@ func (sv *server) authorizedEvents(ctx context.Context, c *peer.Conn, s kv.Shard
 	return all, nil
 }
 
-var errProtected = errors.New("a compute-only node may not change accounts, keys, targets or the roster; " +
-	"use a node that has the store")
+var errProtected = errors.New(
+	"a compute-only node may not change accounts, keys, targets or the roster; use a storage node")
 
 // isProtected reports whether an operation changes a protected row.
 func (sv *server) isProtected(op kv.Op) bool {

@@ -123,7 +123,7 @@ func (sv *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]by
 			return orFailure(sv.events(ctx, c, s, after, min(wait, time.Minute), pack)), nil
 		}
 	}
-	return nil, errors.Join(fmt.Errorf("operation %d on records is not known", op), d.Err)
+	return nil, errors.Join(fmt.Errorf("unknown record operation %d", op), d.Err)
 }
 
 // unable turns the errors that are about this node into errTryAnother.
@@ -251,7 +251,7 @@ func readView(v kv.View, d *peer.Decoder) (response peer.Message, _ error) {
 	case opScan:
 		response = orFailure(page(v, decodeScan(d)))
 	default:
-		return nil, fmt.Errorf("operation %d on a view is not known", op)
+		return nil, fmt.Errorf("unknown view operation %d", op)
 	}
 	return response, d.Err
 }

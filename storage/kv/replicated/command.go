@@ -109,7 +109,7 @@ func decodeCommand(e *raft.Log, b *kv.Batch) (command, error) {
 		return command{}, d.Err
 	case commandBatch, commandDigest:
 	default:
-		return command{}, fmt.Errorf("a command of format %d needs a newer version of this program", format)
+		return command{}, fmt.Errorf("a command of format %d needs a newer version of this binary", format)
 	}
 	c := command{format: format, id: proposalID{d.Uint(), d.Uint()}, term: d.Uint()}
 	if c.term != e.Term {

@@ -98,8 +98,8 @@ func (st *Store) trimLogs() {
 		free, known := st.cfg.Log.Free()
 		short := known && backlog > free
 		if short {
-			st.cfg.Logger.Warn("the disk is too full to keep the entries that other nodes need; "+
-				"those nodes will get whole shards", "bytes", backlog, "free", free)
+			st.cfg.Logger.Warn("the disk is too full to keep the Raft entries that other nodes need; those nodes "+
+				"will receive shard snapshots", "bytes", backlog, "free", free)
 		}
 		for s, g := range st.groups {
 			p := &plans[s]

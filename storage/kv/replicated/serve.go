@@ -56,7 +56,7 @@ func (st *Store) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 		g.pause(time.Duration(d.Uint()))
 		return nil, d.Err
 	}
-	return nil, fmt.Errorf("operation %d of the store is not known", op)
+	return nil, fmt.Errorf("unknown metadata store operation %d", op)
 }
 
 // deliver passes a request to the Raft library and returns its response.

@@ -258,7 +258,7 @@ func (r *received) state(ctx context.Context, c *peer.Conn, cfg *Config, s kv.Sh
 	}
 	r.snapshots.Add(1)
 	if r.done.Load() > messageLen {
-		cfg.Logger.Info("a whole shard was received", "shard", s, "bytes", r.done.Load(), "took", time.Since(begun))
+		cfg.Logger.Info("received a shard snapshot", "shard", s, "bytes", r.done.Load(), "took", time.Since(begun))
 	}
 	return position, nil
 }

@@ -34,9 +34,9 @@ const Replicas = 3
 
 var (
 	// ErrNoQuorum means that too few replicas are left.
-	ErrNoQuorum = errors.New("mirror: fewer than two copies of the store can be used")
+	ErrNoQuorum = errors.New("mirror: fewer than two copies of the metadata store can be used")
 	// ErrInUse is what Config.Verify returns if another process has the store open.
-	ErrInUse = errors.New("mirror: the store is in use")
+	ErrInUse = errors.New("mirror: the metadata store is in use")
 )
 
 // Config configures a mirror.
@@ -99,7 +99,7 @@ func Open(ctx context.Context, cfg Config) (*FS, error) {
 	}
 	last, certain := newest(records)
 	if last.Epoch > 1 && plain != "" {
-		return nil, fmt.Errorf("mirror: %s is a store of its own, and other directories have replicas; "+
+		return nil, fmt.Errorf("mirror: %s is a standalone metadata store, and other directories have replicas; "+
 			"remove one or the other", plain)
 	}
 	m.epoch = last.Epoch
@@ -153,7 +153,7 @@ func chooseSource(cfg Config, records []record, last record) (_ int, failure err
 		if failure = cfg.Verify(dir); failure == nil || errors.Is(failure, ErrInUse) {
 			return i, failure
 		}
-		cfg.Logger.Error("a copy of the store cannot be used", "dir", dir, "err", failure)
+		cfg.Logger.Error("a copy of the metadata store cannot be used", "dir", dir, "err", failure)
 	}
 	return 0, failure
 }
@@ -223,7 +223,7 @@ var errDetached = errors.New("the copy is no longer needed")
 func (m *FS) drop(r *replica, cause error) {
 	r.end(cause)
 	if _, again := m.left.Swap(r.dir, r); !again && !errors.Is(cause, errDetached) {
-		m.log.Error("a copy of the store has failed and is left out", "dir", r.dir, "err", cause)
+		m.log.Error("a metadata store replica failed and was taken out of service", "dir", r.dir, "err", cause)
 	}
 }
 

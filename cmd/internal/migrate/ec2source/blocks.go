@@ -76,7 +76,8 @@ func (m *migration) openFile(name string) (*os.File, error) {
 func (m *migration) fileDisk(ctx context.Context, f *os.File, sizeGiB int64) (disk, error) {
 	size, err := f.Seek(0, io.SeekEnd)
 	if err != nil || size != sizeGiB<<30 {
-		return nil, cmp.Or(err, fmt.Errorf("its file has %d bytes instead of %d GiB: it is cut off, or no raw disk",
+		return nil, cmp.Or(err, fmt.Errorf(
+			"its file has %d bytes instead of %d GiB: it is truncated, or not a raw disk",
 			size, sizeGiB))
 	}
 	return func(yield func([]block) error) error {
@@ -144,7 +145,7 @@ func (m *migration) snapshotDisk(ctx context.Context, id string, sizeGiB int64) 
 	end := sizeGiB * blocksPerGiB
 	first, err := m.listBlocks(ctx, id, "", 0, end)
 	if err != nil {
-		return nil, fmt.Errorf("the source does not give out its blocks, and --files has no ID.raw for it: %w", err)
+		return nil, fmt.Errorf("the source does not expose its blocks, and --files has no ID.raw for it: %w", err)
 	}
 	return func(yield func([]block) error) (err error) {
 		page, next := first, int64(0)

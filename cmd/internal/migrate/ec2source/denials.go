@@ -16,7 +16,7 @@ import (
 // guardPolicy names the inline policy that denies everything to a copy with incomplete policies.
 const guardPolicy = "aureole-incomplete"
 
-var errLostDeny = errors.New("a policy or a group that may deny something did not come along")
+var errLostDeny = errors.New("a policy or a group that may deny something was not migrated")
 
 // mayDeny goes by the text, because the target could not parse the document.
 func mayDeny(document string) bool {
@@ -48,7 +48,7 @@ func (m *migration) guard(ctx context.Context, entity string, key params, cause 
 	if err := m.setGuard(ctx, entity, key, cause != nil); err != nil || cause == nil {
 		return errors.Join(cause, err)
 	}
-	m.run.Skip("rights", strings.ToLower(entity)+" "+key[entity+"Name"], errLostDeny.Error()+
+	m.run.Skip("permissions", strings.ToLower(entity)+" "+key[entity+"Name"], errLostDeny.Error()+
 		", so the inline policy "+guardPolicy+" denies everything; add what is missing, and delete that policy")
 	if errors.Is(cause, errLostDeny) {
 		return nil
@@ -71,7 +71,7 @@ func (m *migration) setGuard(ctx context.Context, entity string, key params, on 
 	for _, name := range texts(inline, "") {
 		if queryclient.Code(err) == "LimitExceeded" && name != groupMark {
 			m.run.Skip("inline policy", strings.ToLower(entity)+" "+key[entity+"Name"]+" "+name,
-				"it leaves no room for "+guardPolicy)
+				"it leaves no space for "+guardPolicy)
 			err = errors.Join(remove(params{"PolicyName": name}), put(p))
 		}
 	}

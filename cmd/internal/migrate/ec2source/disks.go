@@ -102,7 +102,7 @@ func (m *migration) snapshots(ctx context.Context) {
 		case m.AllowSnapshots && !m.run.DryRun:
 			m.removeSourceSnapshot(ctx, id)
 		default:
-			m.run.Note(snapshot.noun, id, "an interrupted run has left it; a run with --allow-snapshots removes it")
+			m.run.Note(snapshot.noun, id, "an interrupted run left it behind; a run with --allow-snapshots removes it")
 		}
 	}
 	m.copyAll(ctx, snapshot, all, func(old, have *node) (_ *node, err error) {

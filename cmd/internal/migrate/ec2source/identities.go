@@ -321,7 +321,7 @@ func (m *migration) copyUser(ctx context.Context, old *node) error {
 	if err := m.guard(ctx, "User", key, m.copyRights(ctx, key)); err != nil {
 		return err
 	}
-	const secret = "the source does not give out secrets; create a new one"
+	const secret = "the source does not expose secrets; create a new one"
 	keys, err := m.from.iam.List(ctx, "ListAccessKeys", "AccessKeyMetadata", key)
 	for _, id := range texts(keys, "AccessKeyId") {
 		m.run.Skip("access key", name+" "+id, secret)
@@ -382,7 +382,8 @@ func checkTrust(policy, account string) error {
 		case text == "AWS", text == "Service", text == account, serviceName.MatchString(text),
 			strings.HasPrefix(text, "arn:aws:iam::"+account+":"):
 		default:
-			return fmt.Errorf("it trusts others than its own account and services (%.100s); create it by hand", text)
+			return fmt.Errorf(
+				"it trusts principals other than its own account and services (%.100s); create it manually", text)
 		}
 	}
 }

@@ -78,7 +78,7 @@ func (m *migration) bootSettings(k kind, old *node) (params, error) {
 			return nil, err
 		default:
 			m.run.Note(k.noun, old.Text(k.id),
-				old.Text(element)+" did not come along, so the copy needs a boot loader on its disk")
+				old.Text(element)+" was not migrated, so the copy needs a boot loader on its disk")
 			delete(p, "KernelId")
 			return p, nil
 		}
@@ -168,7 +168,7 @@ func (m *migration) stageBundle(ctx context.Context, location string) (string, e
 	}
 	secret, err := old.FindSecret(m.BundleKeys)
 	if err != nil {
-		return "", fmt.Errorf("%w; name that key by --bundle-key", err)
+		return "", fmt.Errorf("%w; specify that key with --bundle-key", err)
 	} else if m.run.DryRun {
 		return "", nil
 	}

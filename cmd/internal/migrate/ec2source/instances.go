@@ -16,7 +16,8 @@ func (m *migration) stoppedInstances(ctx context.Context) {
 	m.copyAll(ctx, instance, m.instances, func(old, have *node) (_ *node, err error) {
 		switch {
 		case old.Text("rootDeviceType") != "ebs":
-			return nil, errors.New("its root is an instance store; bundle and register it, and its image comes along")
+			return nil, errors.New(
+				"its root device is an instance store; bundle and register it to migrate it as an image")
 		case old.Text(instanceState) != "stopped":
 			return nil, errors.New("it is not stopped; stop it, and run the migration again")
 		}
@@ -43,7 +44,7 @@ func (m *migration) stoppedInstances(ctx context.Context) {
 			"instanceType", "userData", "disableApiTermination", "instanceInitiatedShutdownBehavior")
 		if old.Text("vpcId") == "" {
 			m.run.Note(instance.noun, old.Text(instance.id),
-				"it was in no VPC; its copy has an address of the default VPC")
+				"it was not in a VPC; its copy has an address in the default VPC")
 		}
 		return have, m.copyInterfaceSettings(ctx, old, have)
 	})
@@ -94,7 +95,7 @@ func (m *migration) interfaces(old *node) (params, error) {
 		return m.groups("", old)
 	}
 	if len(old.List("networkInterfaceSet")) == 0 {
-		return nil, errors.New("the source lists no network interface of it")
+		return nil, errors.New("the source lists no network interface for it")
 	}
 	var all []params
 	for n, nic := range old.List("networkInterfaceSet") {

@@ -240,7 +240,7 @@ func (m *migration) do(ctx context.Context, action string, p ...params) error {
 // mapped returns the id of a resource's copy.
 func (m *migration) mapped(id string) (string, error) {
 	if m.ids[id] == "" {
-		return "", fmt.Errorf("it needs %q, which did not come along", id)
+		return "", fmt.Errorf("it needs %q, which was not migrated", id)
 	}
 	return m.ids[id], nil
 }

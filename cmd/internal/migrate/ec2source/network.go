@@ -32,7 +32,7 @@ func (m *migration) vpcs(ctx context.Context) {
 			m.run.Note(vpc.noun, id, "its copy is not the default VPC, so launches must name a subnet")
 		}
 		if len(old.List("ipv6CidrBlockAssociationSet")) > 0 {
-			m.run.Skip("address block", id+" IPv6", "associate a block of the target")
+			m.run.Skip("address block", id+" IPv6", "associate a CIDR block in the target")
 		}
 		to := params{"VpcId": have.Text("vpcId")}
 		for _, a := range old.List("cidrBlockAssociationSet") {
@@ -204,7 +204,7 @@ func (m *migration) networkACLs(ctx context.Context) {
 		for _, name := range shadowedRules(rules, lost) {
 			if m.check("removal of a network ACL rule", id+" "+name, remove(rules[name])) {
 				m.run.Count("network ACL rules", -1)
-				m.run.Skip("network ACL rule", id+" "+name, "an earlier rule that denies did not come along")
+				m.run.Skip("network ACL rule", id+" "+name, "an earlier deny rule was not migrated")
 			}
 		}
 		return have, m.associate(ctx, networkACL, old, have)
@@ -263,7 +263,8 @@ func (m *migration) securityGroups(ctx context.Context) {
 			now, _ := groupRules(cmp.Or(copies[id]...).List(list),
 				func(peer *node) string { return peer.Text("groupId") })
 			for _, name := range lost {
-				m.run.Skip("security group rule", owner+" "+name, "it names a group that did not come along")
+				m.run.Skip("security group rule", owner+" "+name,
+					"it references a security group that was not migrated")
 			}
 			m.syncEntries("security group rule", owner, want, now,
 				func(p params) error { return m.do(ctx, "AuthorizeSecurityGroup"+direction, to, p) },

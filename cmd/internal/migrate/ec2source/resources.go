@@ -221,7 +221,7 @@ func (m *migration) keyPairs(ctx context.Context) {
 		case have == nil && len(now) > 0:
 			return nil, errExists
 		case have == nil && len(public) == 0:
-			return nil, errors.New("the source does not give out public keys; put NAME.pub into the directory of --files")
+			return nil, errors.New("the source does not expose public keys; put NAME.pub into the directory of --files")
 		case len(now) > 1 && len(public) > 0 && !strings.Contains(string(public), now[1]): // the key was replaced
 			if err := m.do(ctx, "DeleteKeyPair", params{"KeyName": name}); err != nil {
 				return nil, err
@@ -237,4 +237,4 @@ func (m *migration) keyPairs(ctx context.Context) {
 	})
 }
 
-var errExists = errors.New("the target has another one with this name, which stays as it is")
+var errExists = errors.New("the target has another one with this name, which is left unchanged")

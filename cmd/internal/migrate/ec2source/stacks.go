@@ -23,7 +23,7 @@ func (m *migration) stacks(ctx context.Context) {
 	all, err := m.from.cloudFormation.List(ctx, "DescribeStacks", "Stacks", nil)
 	if m.Stacks == "" { // the source need not have the service
 		for _, st := range all {
-			m.run.Skip("stack", st.Text("StackName"), "save its template by --stacks")
+			m.run.Skip("stack", st.Text("StackName"), "save its template with --stacks")
 		}
 		return
 	}

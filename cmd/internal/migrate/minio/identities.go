@@ -73,7 +73,7 @@ func Identities(run *migrate.Run, files map[string][]byte, rootUser, rootPasswor
 		}
 	}
 	if unknownRights {
-		run.Skip("users", "all", "their rights are unknown, because a file could not be read")
+		run.Skip("users", "all", "their permissions are unknown, because a file could not be read")
 		return &t.Identities
 	}
 	for name, document := range policies {
@@ -105,8 +105,8 @@ func Identities(run *migrate.Run, files map[string][]byte, rootUser, rootPasswor
 		t.users[rootUser] = migrate.User{
 			Name: rootUser, AccessKey: rootUser, SecretKey: rootPassword, Inline: map[string]string{"root": allOfS3},
 		}
-		run.Note("user", rootUser, "was MinIO's root, and may do everything in the account's S3; "+
-			"delete the key when no client needs it, and at once if its password is weak")
+		run.Note("user", rootUser, "was MinIO's root, and has full S3 access in the account; delete the key when no "+
+			"client needs it, and at once if its password is weak")
 	}
 	t.Users = slices.Collect(maps.Values(t.users))
 	for _, key := range slices.Sorted(maps.Keys(accounts)) {
@@ -139,7 +139,7 @@ func (t *translation) usePolicy(name string) {
 	if t.originals[name] == nil {
 		err = errors.New("is attached, but the source does not have it")
 	} else if len(document) > iam.MaxManagedBytes { // a dry run must find that, too
-		err = fmt.Errorf("its translation has more than %d bytes; divide the policy", iam.MaxManagedBytes)
+		err = fmt.Errorf("its translation has more than %d bytes; split the policy", iam.MaxManagedBytes)
 	}
 	if err != nil {
 		t.run.Skip("policy", name, err.Error())

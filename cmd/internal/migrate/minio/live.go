@@ -46,7 +46,7 @@ func Connect(ctx context.Context, client *s3client.Client, accessKey, secretKey 
 		err = json.Unmarshal(data, &info)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("MinIO's admin API, which needs the keys of MinIO's root (MINIO_ROOT_USER and "+
+		return nil, fmt.Errorf("MinIO's admin API, which needs the MinIO root credentials (MINIO_ROOT_USER and "+
 			"MINIO_ROOT_PASSWORD, or --source-profile): %.300q", err)
 	}
 	l.Deployment = info.DeploymentID

@@ -176,7 +176,7 @@ func (s *statement) differences(ofBucket bool) (notes []string) {
 		"lost where s3:ExistingObjectTag refuses GetObject; MinIO saw no tags of the object there")
 	note(ofBucket && (s.separates("s3:PutObject", "s3:PutObjectTagging") ||
 		denies && s.separates("s3:GetObject", "s3:GetObjectTagging")),
-		"an upload or a copy with tags also needs the actions on tags")
+		"an upload or a copy with tags also needs the tagging permissions")
 	note(ofBucket && !denies && (s.covers("s3:GetBucketPolicy") || s.covers("s3:PutBucketPolicy")),
 		"anonymous calls on the bucket's policy, GetObjectAcl and PutObjectAcl are refused")
 	note(ofBucket && !denies && s.covers("s3:PutObject"),

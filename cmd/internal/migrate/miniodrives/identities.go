@@ -29,7 +29,7 @@ func (s *Source) Identities(ctx context.Context, run *migrate.Run) (*migrate.Ide
 			return ctx.Err()
 		}
 		if size += len(name) + len(document); size > maxIAM {
-			return errors.New("the files of IAM are larger than 32 MiB")
+			return errors.New("the IAM files are larger than 32 MiB")
 		}
 		if err == nil {
 			err = all.add(name, document)

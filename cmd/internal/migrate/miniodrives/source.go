@@ -61,7 +61,7 @@ func (s *Source) reportTo(run *migrate.Run) {
 		if n, err := s.drives.Uploads(); err != nil {
 			run.Skip("uploads", "all", "could not be listed: "+err.Error())
 		} else if n > 0 {
-			run.Skip("uploads", "all", fmt.Sprintf("%d are not completed; their clients must begin again", n))
+			run.Skip("uploads", "all", fmt.Sprintf("%d are incomplete; their clients must restart them", n))
 		}
 	}
 }

@@ -50,7 +50,8 @@ var ErrNoKeys = errors.New("no keys")
 func LoadConfig(ctx context.Context, endpoint, profile, region, accessKey, secretKey string) (aws.Config, error) {
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.User != nil || u.RawQuery != "" {
-		return aws.Config{}, errors.New("the endpoint must be a URL without keys, such as https://old.example.com:9000")
+		return aws.Config{}, errors.New(
+			"the endpoint must be a URL without credentials, such as https://old.example.com:9000")
 	}
 	load := []func(*config.LoadOptions) error{
 		config.WithLogger(logging.Nop{}), config.WithSharedConfigProfile(profile), config.WithRegion(region),

@@ -41,7 +41,7 @@ func (s *Source) Readable(bucket, key string, v migrate.Version, etag string) mi
 		case http.StatusNotFound:
 			return nil, migrate.ErrChanged
 		case http.StatusBadRequest:
-			return nil, fmt.Errorf("the source refuses to read the object, as it does without the key of SSE-C (%w)",
+			return nil, fmt.Errorf("the source refuses to read the object, as it does without the SSE-C key (%w)",
 				err)
 		}
 		return o, err
@@ -94,7 +94,7 @@ func (s *Source) read(ctx context.Context, v version, body bool) (*migrate.Objec
 		o.Body = resp.Body
 	}
 	if n := o.Header.Get("X-Amz-Missing-Meta"); n != "" {
-		o.Notes = append(o.Notes, "without "+n+" entries of metadata that the source cannot send")
+		o.Notes = append(o.Notes, "without "+n+" metadata entries that the source cannot send")
 	}
 	return o, nil
 }
@@ -125,7 +125,7 @@ func (s *Source) complete(ctx context.Context, v version, o *migrate.Object) (er
 	}
 	if n := partsIn(o.ETag); n > 0 {
 		if o.Parts, err = s.parts(ctx, v, n, o.Size); o.Parts == nil {
-			o.OpaqueETag, o.Notes = true, append(o.Notes, "has one part, because the source does not tell its parts")
+			o.OpaqueETag, o.Notes = true, append(o.Notes, "has one part, because the source does not report its parts")
 		}
 	}
 	return err

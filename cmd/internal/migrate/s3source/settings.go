@@ -54,7 +54,7 @@ func (s *Source) ReportUploads(ctx context.Context, run *migrate.Run, bucket str
 		Keys []string `xml:"Upload>Key"`
 	}
 	if err := s.page(ctx, bucket, url.Values{"uploads": {""}}, &out); err != nil && !unsupported(err) {
-		run.Note("bucket", bucket, "the uploads that are not completed could not be listed: "+err.Error())
+		run.Note("bucket", bucket, "incomplete multipart uploads could not be listed: "+err.Error())
 	}
 	for _, key := range out.Keys {
 		run.Skip("upload", bucket+"/"+key, "is not completed; complete or abort it in the source")

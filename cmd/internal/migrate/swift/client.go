@@ -197,7 +197,7 @@ func parseItems(r io.Reader) (all []item, err error) {
 		err = d.Decode(&all[len(all)-1])
 	}
 	if last, _ := d.Token(); err != nil || last != json.Delim(']') {
-		return nil, errors.New("the list is damaged, cut or too long")
+		return nil, errors.New("the list is damaged, truncated or too long")
 	}
 	return all, nil
 }

@@ -19,7 +19,7 @@ const (
 	expiryTag  = "swift-expires" // has the day at whose start a lifecycle rule deletes the object
 	maxRules   = 1000
 	noTempURL  = "temporary URLs stop working; use presigned URLs"
-	noUsers    = "Swift's API gives neither users nor their secrets; create a user with a policy for "
+	noUsers    = "Swift's API exposes neither users nor their secrets; create a user with a policy for "
 )
 
 // Settings implements migrate.Source.
@@ -42,7 +42,7 @@ func reportAccount(run *migrate.Run, h http.Header) {
 		case name == "X-Account-Access-Control":
 			run.Skip("ACL", name, noUsers+h.Get(name))
 		case strings.HasPrefix(name, "X-Account-Meta-Quota-"), strings.HasPrefix(name, "X-Account-Quota-"):
-			run.Skip("setting", name, "is "+h.Get(name)+"; limit the account by aureole admin quota")
+			run.Skip("setting", name, "is "+h.Get(name)+"; limit the account with aureole admin quota")
 		case strings.HasPrefix(name, "X-Account-Meta-"):
 			run.Skip("setting", name, "an account has no metadata")
 		}
@@ -98,7 +98,7 @@ func (c *container) translate(bucket string, h http.Header) migrate.Settings {
 		c.documents["website"] = []byte(element("WebsiteConfiguration", pages))
 	}
 	if h.Get("X-Container-Sync-To") != "" {
-		c.run.Skip("setting", c.name+" X-Container-Sync-To", "set up the replication of the bucket instead")
+		c.run.Skip("setting", c.name+" X-Container-Sync-To", "set up bucket replication instead")
 	}
 	if writers := h.Get("X-Container-Write"); writers != "" {
 		c.run.Skip("ACL", c.name+" X-Container-Write", noUsers+writers)
@@ -122,7 +122,7 @@ func (c *container) setTags(h http.Header) {
 		case !ok, strings.HasPrefix(name, "Access-Control-"), name == "Web-Index", name == "Web-Error":
 		case name == "Quota-Bytes", name == "Quota-Count":
 			if number(h, header) == 0 {
-				c.run.Skip("setting", c.name+" "+header, "a quota cannot be 0; deny writes by a policy")
+				c.run.Skip("setting", c.name+" "+header, "a quota cannot be 0; deny writes with a policy")
 			}
 		case strings.HasPrefix(name, "Temp-Url-Key"):
 			c.run.Skip("setting", c.name+" "+header, noTempURL)

@@ -39,7 +39,7 @@ type Content struct {
 func (v *Version) Content() (*Content, error) {
 	if v.meta[internal+"transition-status"] == "complete" &&
 		!strings.Contains(v.meta["x-amz-restore"], `ongoing-request="false"`) {
-		return nil, fmt.Errorf("the body is at the remote tier %.100q; migrate from the running server",
+		return nil, fmt.Errorf("the object data is in the remote tier %.100q; migrate from the running server",
 			v.meta[internal+"transition-tier"])
 	}
 	key, kind, err := v.deployment.key.objectKey(v.bucket, v.key, v.meta)

@@ -85,7 +85,7 @@ func (d *Deployment) open(names []string) error {
 		dr.set.drives = append(dr.set.drives, dr)
 	}
 	if len(d.drives) == 0 {
-		return fmt.Errorf("no drive of MinIO: %s; for a running MinIO, give http://HOST:PORT",
+		return fmt.Errorf("not a MinIO drive: %s; for a running MinIO, give http://HOST:PORT",
 			strings.Join(d.Missing, "; "))
 	}
 	for _, first := range slices.Sorted(maps.Keys(sets)) {

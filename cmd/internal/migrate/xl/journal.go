@@ -253,7 +253,7 @@ func (e *entry) parseFields(d *decoder) {
 				e.meta[strings.ToLower(string(key))] = string(d.bytes())
 			}
 			if len(e.meta) > maxMetadata {
-				d.fail(errors.New("too many names of metadata"))
+				d.fail(errors.New("too many metadata keys"))
 			}
 		default:
 			d.skip()

@@ -77,7 +77,7 @@ func (c *Controller) deliver(ctx context.Context, s *served, f *proxy.LogFile) e
 	file := logFile(c.cfg.Region, b, node, f)
 	stored, err := c.cfg.Deliver(ctx, file)
 	if !stored && err == nil {
-		c.cfg.Logger.Warn("a bucket has refused a file of an access log", "balancer", s.id, "bucket", file.Bucket)
+		c.cfg.Logger.Warn("a bucket rejected an access log file", "balancer", s.id, "bucket", file.Bucket)
 	}
 	return err
 }

@@ -224,7 +224,7 @@ func (c *Controller) group(ctx context.Context, f *network.Frontend, pid int) {
 		return
 	}
 	if err := c.cfg.Group(ctx, f.Account, pid); err != nil {
-		c.cfg.Logger.Warn("a proxy does not count for its account's share of the processors", "balancer", f.ID, "err",
+		c.cfg.Logger.Warn("cannot charge a load balancer proxy to its account's CPU share", "balancer", f.ID, "err",
 			err)
 	}
 }
@@ -276,7 +276,7 @@ func (c *Controller) reconcile(ctx context.Context, id string) (result controlle
 		s.failures, err = 0, c.cfg.Network.ReportFrontend(ctx, f, c.cfg.Host, "", withdrawn)
 	} else if s.failures > 2 {
 		err = errors.Join(err, c.cfg.Network.ReportFrontend(ctx, f, c.cfg.Host,
-			"The host could not set up all of the load balancer. The log of the host has the cause.", nil))
+			"The host could not fully set up the load balancer. See the host's log for the cause.", nil))
 	}
 	if s.inForce.Load() == want && f.Reporter() == c.cfg.Host {
 		later, failed := c.report(ctx, s, r, want, unusable)

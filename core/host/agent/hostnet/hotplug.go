@@ -50,7 +50,8 @@ func (h *Network) ChangeInterface(
 	if change.Remove {
 		err := removeInterface(ctx, id, change.MAC, change.Force, vms)
 		if errors.Is(err, hypervisor.ErrUnsupported) {
-			h.log.Warn("a guest keeps the dead interface of a detached interface", "instance", id, "err", err)
+			h.log.Warn("a guest still has the inactive device of a detached network interface",
+				"instance", id, "err", err)
 			return applied // which has disconnected the tap
 		}
 		return err

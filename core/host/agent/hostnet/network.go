@@ -414,7 +414,7 @@ func (h *Network) Sweep(ctx context.Context) error {
 		h.swept, h.version = true, 0 // the next batch drops the claims of the earlier process
 	}
 	for _, l := range removed {
-		h.log.Info("a leftover of the network was removed", "kind", l.Kind, "name", l.Name)
+		h.log.Info("removed a leftover network resource", "kind", l.Kind, "name", l.Name)
 	}
 	return err
 }

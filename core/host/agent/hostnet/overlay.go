@@ -90,7 +90,7 @@ func (h *Network) applyCluster(ctx context.Context, d *network.Desired, hosts *h
 	for _, v := range d.VPCs {
 		maps.Copy(holders, addressHolders(&v))
 		if v.VNI == 0 && h.applied[v.VPC.ID] == nil {
-			h.log.Error("a VPC does not reach other hosts, because the id of an older one ends in the same six digits",
+			h.log.Error("a VPC cannot reach other hosts, because the ID of an older VPC ends in the same six digits",
 				"vpc", v.VPC.ID)
 		}
 	}

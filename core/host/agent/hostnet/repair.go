@@ -18,7 +18,7 @@ func (h *Network) repair(ctx context.Context) error {
 	h.blocked.Store(&found.Blocked)
 	h.mu.Lock()
 	for _, l := range found.Losses {
-		h.log.Warn("a part of the network was lost and is being restored", "vpc", l.Network, "what", l.What)
+		h.log.Warn("part of the host network was lost; restoring it", "vpc", l.Network, "what", l.What)
 		if v := h.applied[l.Network]; v != nil {
 			h.applied[l.Network], h.version = &appliedVPC{public: v.public}, 0
 		}
@@ -58,7 +58,7 @@ func (h *Network) Replug(ctx context.Context, id string, vms Interfaces) (failed
 	for _, e := range h.attachedTo(id) {
 		connected, err := h.driver.Connected(ctx, e.VPC, e.ID)
 		if err == nil && !connected {
-			h.log.Warn("a running instance has lost its tap and gets a new interface", "instance", id, "interface",
+			h.log.Warn("a running instance lost its tap device; replacing the interface", "instance", id, "interface",
 				e.ID)
 			if err = vms.CloseTap(ctx, id, e.MAC); err == nil {
 				err = h.replaceInterface(ctx, id, e, vms)

@@ -180,7 +180,7 @@ func (c *Controller) reconcileWarm(ctx context.Context, id string) error {
 		if err := c.cfg.Files.warm(ctx, img, root); ctx.Err() != nil || errors.Is(err, hypervisor.ErrUnavailable) {
 			return err
 		} else if err != nil {
-			c.log.Warn("an image was not warmed", "image", id, "err", err)
+			c.log.Warn("cannot prepare an image for fast launch", "image", id, "err", err)
 			f := failure{img.FastLaunch.RequestedAt, c.cfg.UserMessage(err)}
 			c.failed.Store(ImageID(id), f)
 			return c.cfg.Images.ImageWarmed(ctx, img, f.problem) // which causes another call
@@ -276,7 +276,7 @@ func (c *Controller) Prune(
 	c.kept = slices.DeleteFunc(slices.Clone(others), func(name string) bool { return !needed[name] })
 	removed, err := c.cfg.Files.prune(others, needed)
 	for _, name := range removed {
-		c.log.Info("a cached image that nothing needs was removed", "file", name)
+		c.log.Info("removed an unused cached image", "file", name)
 	}
 	return err
 }

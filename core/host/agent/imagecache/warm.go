@@ -179,7 +179,7 @@ func (s *Store) CopyWarmDisk(
 	if err := s.verifyWarm(ctx, i.Image, dir); ctx.Err() != nil {
 		return "", ctx.Err()
 	} else if err != nil {
-		s.log.Error("a warm image cannot be used and is made again", "image", i.Image, "err", err)
+		s.log.Error("a warm image cannot be used; recreating it", "image", i.Image, "err", err)
 		return "", s.warmAgain(i.Image, dir)
 	}
 	from, err := os.Open(filepath.Join(dir, warmDisk))

@@ -179,7 +179,7 @@ func (c *Controller) Adopt(ctx context.Context) error {
 	}
 	if err := c.cfg.Network.Join(ctx, connected...); err != nil {
 		// If one instance cannot be connected to its network, the others still need the agent.
-		c.log.Error("a part of the network could not be put in force", "err", err)
+		c.log.Error("cannot apply part of the network configuration", "err", err)
 	}
 	return nil
 }
@@ -212,7 +212,7 @@ func (c *Controller) Sweep(ctx context.Context) error {
 	}
 	for _, id := range directories {
 		if !isBound[id] {
-			c.log.Info("a directory is removed unless its instance is migrating to this host", "instance", id)
+			c.log.Info("removing an instance directory, unless the instance is migrating to this host", "instance", id)
 			err = errors.Join(err, c.cfg.Directories.keepVolumes(id)) // now, or their backing files would be pruned
 			c.queue.Add(ID(id))
 		}

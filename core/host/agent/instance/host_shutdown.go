@@ -36,12 +36,12 @@ func (c *Controller) ShutDownGuests(ctx context.Context) error {
 			stopping.Go(func() { failures[n] = c.shutDown(ctx, m.Name) })
 		}
 	}
-	c.log.Info("the host goes down; shutting down its guests", "guests", count)
+	c.log.Info("the host is shutting down; stopping its guests", "guests", count)
 	stopping.Wait()
 	if err := errors.Join(failures...); err != nil {
 		return err
 	}
-	c.log.Info("the guests are off, and start again with the server", "took", time.Since(began).Round(time.Second))
+	c.log.Info("the guests are stopped, and will restart with the server", "took", time.Since(began).Round(time.Second))
 	return nil
 }
 
@@ -67,7 +67,7 @@ func (c *Controller) resumeIfHibernating(ctx context.Context, id string) {
 		err = c.resume(ctx, i)
 	}
 	if err != nil {
-		c.log.Warn("a paused guest is turned off with the host", "instance", id, "err", err)
+		c.log.Warn("powering off a paused guest for host shutdown", "instance", id, "err", err)
 	}
 }
 

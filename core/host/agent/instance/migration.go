@@ -89,7 +89,7 @@ func (c *Controller) migrate(ctx context.Context, i *records.Instance, m *hyperv
 			!sameMigration(seen, i) {
 			return err
 		}
-		c.log.Warn("an instance has not migrated", "instance", i.ID, "to", i.MoveTo, "try", try, "err", failed)
+		c.log.Warn("instance migration failed", "instance", i.ID, "to", i.MoveTo, "try", try, "err", failed)
 		if err := pause(ctx, migrationRetryPause); err != nil {
 			return err
 		}

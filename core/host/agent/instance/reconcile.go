@@ -218,7 +218,7 @@ func (c *Controller) reportStopped(ctx context.Context, i *records.Instance, m *
 	case hypervisor.ReasonCrashed:
 		s.Kind = records.ObservedCrashed
 	case hypervisor.ReasonFailed:
-		s.Kind, s.Text = records.ObservedFailed, "The emulator did not come up"
+		s.Kind, s.Text = records.ObservedFailed, "The emulator did not start"
 	case hypervisor.ReasonNone, hypervisor.ReasonLost:
 		if restart {
 			return c.startAfterBoot(ctx, i, m)
@@ -230,12 +230,12 @@ func (c *Controller) reportStopped(ctx context.Context, i *records.Instance, m *
 	if m == nil && restart {
 		return c.startAfterBoot(ctx, i, m)
 	}
-	c.log.Info("an instance ended by itself", "instance", i.ID, "reason", reason)
+	c.log.Info("an instance stopped without an API request", "instance", i.ID, "reason", reason)
 	return c.report(ctx, i, s)
 }
 
 func (c *Controller) startAfterBoot(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
-	c.log.Info("starting an instance again after the host was restarted", "instance", i.ID)
+	c.log.Info("restarting an instance after a host reboot", "instance", i.ID)
 	return c.start(ctx, i, m)
 }
 
@@ -337,9 +337,9 @@ func UserMessage(err error) string {
 	case records.Problem(err) != "":
 		return records.Problem(err)
 	case errors.Is(err, hypervisor.ErrNoCapacity):
-		return "The host has no room for the virtual machine"
+		return "The host has insufficient capacity for the virtual machine"
 	case errors.Is(err, volume.ErrElsewhere):
-		return "A volume is on its way from another host"
+		return "A volume is being transferred from another host"
 	case errors.Is(err, imagecache.ErrUnusable):
 		return "The image cannot be read"
 	case errors.Is(err, hypervisor.ErrNoNesting):
@@ -351,7 +351,7 @@ func UserMessage(err error) string {
 	case errors.Is(err, hostnet.ErrFailed):
 		return "The network of the virtual machine could not be set up"
 	case errors.Is(err, syscall.ENOSPC):
-		return "The host has no room for the disks of the virtual machine"
+		return "The host has insufficient space for the disks of the virtual machine"
 	}
 	return "The virtual machine could not be started"
 }

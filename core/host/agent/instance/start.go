@@ -70,7 +70,7 @@ func (c *Controller) start(ctx context.Context, i *records.Instance, m *hypervis
 	case i.State == records.Pending: // the next try makes a new tap
 		return errors.Join(err, c.cfg.Hypervisor.Destroy(ctx, i.ID))
 	default: // the guest has to run to get a new interface
-		c.log.Warn("a paused instance has lost a tap", "instance", i.ID, "err", err)
+		c.log.Warn("a paused instance has lost a tap device", "instance", i.ID, "err", err)
 	}
 	if err := errors.Join(c.cfg.Files.dropMemory(i.ID), hostfs.Remove(c.shutdownMarker(i.ID))); err != nil {
 		return err

@@ -89,7 +89,7 @@ func (c *Controller) hibernate(ctx context.Context, i *records.Instance) error {
 		c.cfg.Files.hasMemory(i.ID):
 		return err
 	default:
-		c.log.Error("an instance cannot hibernate and is shut down", "instance", i.ID, "err", err)
+		c.log.Error("cannot hibernate an instance; shutting it down instead", "instance", i.ID, "err", err)
 	}
 	if err := c.cfg.Files.dropMemory(i.ID); err != nil {
 		return err
@@ -118,7 +118,7 @@ func (c *Controller) terminate(ctx context.Context, i *records.Instance, m *hype
 	}
 	// An error here must not prevent the termination. The disk may be full, and the termination frees space.
 	if err := c.cfg.Directories.saveConsole(i.ID); err != nil {
-		c.log.Warn("the console of an instance that ends is lost", "instance", i.ID, "err", err)
+		c.log.Warn("cannot save the console output of a terminating instance", "instance", i.ID, "err", err)
 	}
 	stale := kv.AllowStale(ctx, true) // a termination is never taken back, and the report has conditions
 	if err := c.clear(stale, i.ID, m); err != nil {

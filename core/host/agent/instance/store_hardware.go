@@ -60,7 +60,7 @@ func (st *Store) hardwareOf(ctx context.Context, i *records.Instance) (hyperviso
 func (st *Store) checkHardware(ctx context.Context, h hypervisor.Hardware, processor string) error {
 	mine, err := st.processor(ctx)
 	if err == nil && h.CPUModel == "" && mine != processor {
-		return errors.New("the processors of the two hosts differ, and the guest was started without --cpu-model")
+		return errors.New("the CPUs of the two hosts differ, and the guest was started without --cpu-model")
 	}
 	return cmp.Or(err, st.cfg.Hypervisor.CheckHardware(ctx, h))
 }

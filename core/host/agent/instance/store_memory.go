@@ -141,7 +141,7 @@ func (st *Store) restore(
 	case ctx.Err() != nil, warm == "" && !errors.Is(err, hypervisor.ErrInvalid):
 		return false, err
 	}
-	st.log.Error("an instance cannot start from memory and boots", "instance", i.ID, "err", err)
+	st.log.Error("cannot resume an instance from saved memory; booting it instead", "instance", i.ID, "err", err)
 	if err := st.cfg.Hypervisor.Destroy(ctx, i.ID); err != nil {
 		return false, err
 	}

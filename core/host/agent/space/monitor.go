@@ -99,8 +99,8 @@ func (m *Monitor) Warnings() []string {
 	if err != nil || s.Above(diskspace.Shared) >= 0 && len(m.held) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("instances: the disk of %s has only %d MiB free, and %d volumes or mirrors are kept "+
-		"from growing; free %d MiB, or delete volumes", m.cfg.Disk.Dir, s.Free>>20, len(m.held),
+	return []string{fmt.Sprintf("instances: the disk of %s has only %d MiB free, and %d volumes or mirrors are "+
+		"blocked from growing; free %d MiB, or delete volumes", m.cfg.Disk.Dir, s.Free>>20, len(m.held),
 		(hysteresis-s.Above(diskspace.Shared))>>20+1)}
 }
 
@@ -129,7 +129,7 @@ func (m *Monitor) watch(ctx context.Context) {
 		m.cfg.Metrics.NoteRound("host-disk", err)
 		if err != nil && ctx.Err() == nil && err.Error() != lastProblem {
 			lastProblem = err.Error()
-			m.cfg.Logger.Warn("volumes cannot be kept from filling the disk", "err", err)
+			m.cfg.Logger.Warn("cannot prevent volumes from filling the disk", "err", err)
 		}
 		// A host with many files spends at most half of a processor on listing them.
 		pause = max(s.NextLook(diskspace.Shared), minInterval, min(time.Since(began), callTimeout))
@@ -222,7 +222,7 @@ func (m *Monitor) hold(ctx context.Context, v *records.Volume) (err error) {
 	m.held[v.ID] = v
 	m.mu.Unlock()
 	if first {
-		m.cfg.Logger.Warn("the disk is short of space, and a volume is kept from growing", "volume", v.ID,
+		m.cfg.Logger.Warn("the disk is low on space; blocking a volume from growing", "volume", v.ID,
 			"account", v.Account, "instances", v.Instances())
 	}
 	ctx, cancel = context.WithTimeout(ctx, callTimeout)

@@ -158,7 +158,7 @@ func (m *Monitor) check(ctx context.Context, now time.Time, due []*instanceCheck
 		m.lastProblem = ""
 	} else if ctx.Err() == nil && err.Error() != m.lastProblem {
 		m.lastProblem = err.Error()
-		m.cfg.Logger.Warn("status checks cannot be made", "err", err)
+		m.cfg.Logger.Warn("cannot run status checks", "err", err)
 	}
 	for _, c := range due {
 		var vm hypervisor.VM

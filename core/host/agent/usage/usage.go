@@ -75,7 +75,7 @@ func (s *Sampler) Collect(ctx context.Context, minute time.Time) {
 	r.collectGateways(ctx)
 	r.collectInstances(ctx)
 	if r.problem != nil && ctx.Err() == nil {
-		s.cfg.Logger.Warn("some metrics cannot be measured", "err", r.problem)
+		s.cfg.Logger.Warn("cannot collect some metrics", "err", r.problem)
 	}
 }
 

@@ -88,7 +88,7 @@ func (n NoFiles) sendDetached(ctx context.Context, v *records.Volume) error {
 
 // fill fails. Only a Store marks a volume as being filled.
 func (NoFiles) fill(_ context.Context, v *records.Volume) error {
-	return fmt.Errorf("%s cannot be filled on a host without guests", v.ID)
+	return fmt.Errorf("%s cannot be initialized on a host without guests", v.ID)
 }
 
 func (NoFiles) prepareFreeze(context.Context, *records.Volume) (*hypervisor.Disk, error) {

@@ -240,7 +240,7 @@ func (st *Store) inUse(ctx context.Context, s *stack, skip int) (bool, error) {
 	}
 	top := slices.Index(s.paths, open[0])
 	if top < 0 {
-		return true, fmt.Errorf("%s writes to %s, which is no layer of %s", s.Instance, open[0], s.ID)
+		return true, fmt.Errorf("%s writes to %s, which is not a layer of %s", s.Instance, open[0], s.ID)
 	}
 	for n := top - 1; n >= skip && err == nil; n-- {
 		err = st.cfg.Hypervisor.FreezeDisks(ctx, s.Instance, []hypervisor.Disk{*s.disk(n)})

@@ -48,7 +48,7 @@ func (c *Controller) quiesce(ctx context.Context, g guest, disks []hypervisor.Di
 		return err
 	})
 	if err != nil {
-		c.log.Info("a snapshot is made without freezing the file systems", "instance", g.instance,
+		c.log.Info("taking a snapshot without freezing the file systems", "instance", g.instance,
 			"err", errs.Clip(err.Error())) // the guest chooses a part of the text
 	}
 	return err == nil

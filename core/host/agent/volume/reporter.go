@@ -16,7 +16,7 @@ import (
 var ErrElsewhere = errors.New("agent: the volume is on another host")
 
 // ErrBusy means that a migration has to wait for a volume.
-var ErrBusy = errors.New("agent: a volume has other work")
+var ErrBusy = errors.New("agent: the volume is busy with another operation")
 
 // errLost is the error for a volume whose files are missing.
 var errLost = errs.New(errs.Invalid, "", "The host has lost the files of the volume")

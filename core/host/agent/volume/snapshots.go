@@ -95,7 +95,7 @@ func (c *Controller) reconcileSnapshots(ctx context.Context, id string) error {
 }
 
 // errNotMerged means that a layer could not be copied into the layer below. The files read as they did before.
-var errNotMerged = errors.New("a layer was not merged")
+var errNotMerged = errors.New("cannot merge a volume layer")
 
 // maxUnmerged is the number of layers from which snapshots wait for a merge that fails. libvirt opens at most 200.
 const maxUnmerged = 100
@@ -110,7 +110,7 @@ func (c *Controller) mergeAndStore(ctx context.Context, v *records.Volume) error
 		return nil
 	case errors.Is(err, errNotMerged) && problem == "" && len(v.PendingSnapshots) > 0 && len(s.paths) < maxUnmerged:
 		// The merge is repeated when no snapshot waits, and its failures then show in the status.
-		c.log.Warn("a snapshot is stored without the merge of older layers", "volume", v.ID, "err", err)
+		c.log.Warn("storing a snapshot without merging older layers", "volume", v.ID, "err", err)
 	case err != nil && problem == "":
 		return err
 	case v.LayerState() == records.LayersMerging: // after a problem the layers stay until the next snapshot

@@ -70,7 +70,7 @@ func OpenStore(ctx, life context.Context, cfg StoreConfig) (*Store, error) {
 		return nil, err
 	}
 	if err := errors.Join(hostfs.RemovePartial(dir), hostfs.MakePrivate(dir)); err != nil {
-		return nil, fmt.Errorf("tidy the directory of volumes: %w", err)
+		return nil, fmt.Errorf("clean up the volume directory: %w", err)
 	}
 	if err := os.MkdirAll(cfg.Dir.IntentLogs(), 0o700); err != nil {
 		return nil, fmt.Errorf("create the directory for write-intent logs: %w", err)

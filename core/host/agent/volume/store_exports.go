@@ -31,8 +31,8 @@ func (st *Store) StartExports() error {
 	ctx := st.life
 	path := st.cfg.Dir.ExportSocket()
 	if len(path+hostfs.Partial) > maxSocketPath {
-		st.log.Warn("the path of the instance directory is too long for a socket; "+
-			"a volume from a snapshot cannot be used before it is filled", "socket", path)
+		st.log.Warn("the path of the instance directory is too long for a socket; a volume from a snapshot cannot be "+
+			"used before it is initialized", "socket", path)
 		return nil
 	}
 	if err := hostfs.Remove(path + hostfs.Partial); err != nil {
@@ -50,7 +50,7 @@ func (st *Store) StartExports() error {
 	st.work.Go(func() {
 		<-ctx.Done()
 		if err := errors.Join(l.Close(), hostfs.Remove(path)); err != nil {
-			st.log.Warn("the socket for snapshots is left", "err", err)
+			st.log.Warn("cannot remove the snapshot socket", "err", err)
 		}
 	})
 	st.work.Go(func() {
@@ -85,7 +85,8 @@ func (st *Store) serveExport(ctx context.Context, conn *net.UnixConn) error {
 			}
 			if v == nil ||
 				!slices.ContainsFunc(v.Instances(), func(i string) bool { return st.cfg.Hypervisor.RunsAs(i, uid) }) {
-				return nil, fmt.Errorf("the user %d is no emulator of an instance that has the volume %.64q", uid, id)
+				return nil, fmt.Errorf("the user %d is not the emulator of an instance that has the volume %.64q",
+					uid, id)
 			}
 		}
 		return st.openExport(ctx, name)
@@ -101,7 +102,7 @@ func (st *Store) openExport(ctx context.Context, volume string) (nbd.Export, err
 		return nil, err
 	}
 	if v == nil || !v.Filling {
-		return nil, fmt.Errorf("%.64q is no volume that is being filled", volume)
+		return nil, fmt.Errorf("%.64q is not a volume that is being initialized", volume)
 	}
 	r, err := st.cfg.Compute.Snapshots.OpenContent(ctx, &v.From)
 	return export{r, st, v}, st.reporter.reportStall(ctx, v, err)
@@ -140,7 +141,7 @@ func (st *Store) openLayer(ctx context.Context, path string) (nbd.Export, error)
 		return nil, err
 	}
 	if v == nil || !v.Mirrored {
-		return nil, fmt.Errorf("%.64q is no mirrored volume of this host", id)
+		return nil, fmt.Errorf("%.64q is not a mirrored volume of this host", id)
 	}
 	l := &layer{store: st, volume: v, name: name}
 	if v.Host == st.cfg.Host {

@@ -34,7 +34,7 @@ func (st *Store) copyMissingBlocks(ctx context.Context, v *records.Volume) error
 		}
 		reported = time.Now()
 		if err := st.cfg.Compute.Hosting.VolumeFilling(ctx, v, min(percent, 99), ""); err != nil {
-			st.log.Debug("the progress of a volume is not shown", "volume", v.ID, "err", err)
+			st.log.Debug("cannot report a volume's initialization progress", "volume", v.ID, "err", err)
 		}
 	}
 	switch used, err := st.inUse(ctx, s, 0); {
@@ -72,7 +72,7 @@ func (st *Store) pull(ctx context.Context, s *stack, progress func(percent int))
 		// What the guest reads is copied too. Where that needs a new table, qemu syncs the layer, and the guest would
 		// wait for all that was pulled until then.
 		if err := hostfs.Sync(s.paths[0]); err != nil {
-			st.log.Warn("a volume that is being filled was not synced", "volume", s.ID, "err", err)
+			st.log.Warn("cannot sync a volume that is being initialized", "volume", s.ID, "err", err)
 		}
 		progress(percent)
 	})

@@ -110,7 +110,7 @@ func (st *Store) newSet(v *records.Volume) *volumemirror.Set {
 			return err
 		}
 		if now.Protected() {
-			st.log.Warn("a volume goes on without its mirror until that is in sync again", "volume", v.ID,
+			st.log.Warn("a volume is running without its mirror until the mirror is in sync again", "volume", v.ID,
 				"mirror", now.MirrorHost)
 		}
 		return st.cfg.Compute.Hosting.MarkMirrorStale(ctx, now)

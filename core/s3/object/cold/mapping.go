@@ -35,13 +35,13 @@ func (s *Service) Map(ctx context.Context, class, target string) error {
 		return err
 	}
 	if all.Suspended {
-		return errs.New(errs.Conflict, "", "this server was restored, and only reads its cold stores; "+
-			"see aureole admin cold adopt --help")
+		return errs.New(errs.Conflict, "",
+			"this server was restored, so its remote tiers are read-only; see aureole admin cold adopt --help")
 	}
 	var probed *store
 	if target != "" {
 		if probed, err = s.prepare(ctx, all, target); err != nil {
-			return errs.New(errs.Invalid, "", "the target %q cannot be a cold store: %v", errs.Clip(target), err)
+			return errs.New(errs.Invalid, "", "the target %q cannot be a remote tier: %v", errs.Clip(target), err)
 		}
 	}
 	err = update(ctx, s.cfg.Store, func(all *settings) error {
@@ -176,7 +176,8 @@ func (s *Service) CheckReplacement(
 		err = readMarker(ctx, b, all.ofTarget(target).Marker)
 	}
 	if err != nil && !(sameAddress && errors.Is(err, fs.ErrNotExist)) {
-		return errs.New(errs.Conflict, "", "the target is a cold store, whose bodies must stay in reach: %v", err)
+		return errs.New(errs.Conflict, "", "the target is a remote tier, so its object data must stay reachable: %v",
+			err)
 	}
 	return nil
 }
@@ -193,8 +194,8 @@ func (s *Service) Remove(ctx context.Context, target string) error {
 		case err != nil:
 			return err
 		case bodies > 0 || len(removed.Classes) > 0 || all.Suspended:
-			return errs.New(errs.Conflict, "", "the target is a cold store with %d classes and %d bodies; "+
-				"see aureole admin cold unmap --help", len(removed.Classes), bodies)
+			return errs.New(errs.Conflict, "", "the target is a remote tier with %d storage classes and the data of "+
+				"%d objects; see aureole admin cold unmap --help", len(removed.Classes), bodies)
 		}
 		all.Stores = slices.DeleteFunc(all.Stores, func(st *store) bool { return st == removed })
 		return nil

@@ -50,7 +50,7 @@ func (s *Service) remote(ctx context.Context, target string, id rows.VersionID) 
 	}
 	r := &remote{store: all.ofTarget(target)}
 	if r.store == nil {
-		return nil, fmt.Errorf("cold: the target %s is no cold store", target)
+		return nil, fmt.Errorf("cold: the target %s is not a remote tier", target)
 	}
 	r.dir = r.Prefix + id.String() + "/"
 	if r.secret, err = s.cfg.Sealer.Open(settingsTable.Prefix, r.Sealed); err != nil {
@@ -198,11 +198,12 @@ func (r *Reader) fetch(block int64, sealed []byte) error {
 
 func (r *Reader) damaged(err error) error {
 	return &errs.E{Kind: errs.Corrupt, Msg: "A part of the object is missing or damaged.",
-		Err: fmt.Errorf("%s in its cold store: %w", r.object.Key, err)}
+		Err: fmt.Errorf("%s in its remote tier: %w", r.object.Key, err)}
 }
 
 func unavailable(err error) error {
-	return &errs.E{Kind: errs.Unavailable, Msg: "The store of the object's storage class is not available.", Err: err}
+	return &errs.E{Kind: errs.Unavailable, Msg: "The remote tier for the object's storage class is not available.",
+		Err: err}
 }
 
 // ReadAt implements io.ReaderAt.

@@ -13,7 +13,7 @@ import (
 )
 
 // ErrRowLost is reported by FindMissing if the row with an object's inline data or blob list is missing.
-var ErrRowLost = errors.New("the store has lost a row of the body")
+var ErrRowLost = errors.New("the metadata store has lost a row that locates the object data")
 
 // FindMissing checks the records of all versions, annotations and parts of uploads against their bodies, while the
 // server serves. probe returns an error if a blob cannot be read. found is called once for each version, annotation or

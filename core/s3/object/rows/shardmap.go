@@ -63,7 +63,7 @@ func (m *ShardMap) Validate(shards int) error {
 		case i > 0 && bytes.Compare(m.Ranges[i-1].From, r.From) >= 0:
 			return fmt.Errorf("%w: shard map: range %d is out of order", ErrMalformed, i)
 		case int(r.Shard) >= shards || r.Shard == uint16(kv.Control):
-			return fmt.Errorf("object: shard map names shard %d, the store has %d", r.Shard, shards)
+			return fmt.Errorf("object: shard map names shard %d, the metadata store has %d", r.Shard, shards)
 		}
 	}
 	if len(m.Ranges) == 0 {

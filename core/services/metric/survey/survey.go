@@ -37,7 +37,7 @@ func (s *Survey) Collect(ctx context.Context, minute time.Time) {
 		return
 	}
 	if err := errors.Join(s.lostHosts(ctx, minute), s.buckets(ctx, minute)); err != nil && ctx.Err() == nil {
-		s.Logger.Warn("some metrics cannot be measured", "err", err)
+		s.Logger.Warn("cannot collect some metrics", "err", err)
 	}
 }
 

@@ -78,7 +78,7 @@ func (c *Creator) writeInFull(ctx context.Context, size int64, write func(contex
 		return c.disk.Guard(ctx, diskspace.Shared, write)
 	})
 	if errors.Is(err, syscall.ENOSPC) {
-		return &errs.E{Kind: errs.Invalid, Msg: "The host has no room for the volume", Err: err}
+		return &errs.E{Kind: errs.Invalid, Msg: "The host has insufficient space for the volume", Err: err}
 	}
 	return err
 }
