@@ -51,7 +51,7 @@ func (a absent) Forbid(fctx *fasthttp.RequestCtx, _ string)         { a.refuse(f
 func (a absent) Unavailable(fctx *fasthttp.RequestCtx, _ string)    { a.refuse(fctx) }
 
 func (a absent) refuse(fctx *fasthttp.RequestCtx) {
-	id, message := uuid.NewString(), "This server does not have the service "+a.name+"."
+	id, message := uuid.NewString(), "This server does not support the service "+a.name+"."
 	fctx.SetStatusCode(fasthttp.StatusBadRequest)
 	fctx.Response.Header.Set("x-amzn-RequestId", id)
 	if a.json {

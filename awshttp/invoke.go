@@ -100,7 +100,8 @@ func (r *Router) Invoke(ctx context.Context, caller Caller, service, action stri
 		invoker, ok = r.s3.(Invoker)
 	}
 	if !ok {
-		return nil, &Failure{400, "InvalidAction", fmt.Sprintf("This server does not have the service %.64s.", service)}
+		return nil, &Failure{400, "InvalidAction", fmt.Sprintf("This server does not support the service %.64s.",
+			service)}
 	}
 	controller.CountCall(ctx)
 	return invoker.Invoke(ctx, caller, action, input)

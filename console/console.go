@@ -74,7 +74,7 @@ func (c *Console) Handle(ctx *fiber.Ctx) error {
 		h.Set("Allow", "GET, HEAD")
 		refuse(fctx, fasthttp.StatusMethodNotAllowed, "This is the web console. AWS tools need the endpoint.")
 	case endpoint == "":
-		refuse(fctx, fasthttp.StatusBadRequest, "The header Host is not valid.")
+		refuse(fctx, fasthttp.StatusBadRequest, "The Host header is not valid.")
 	case strings.HasPrefix(name, "assets/"):
 		c.serveAsset(fctx, name)
 	default:
@@ -128,7 +128,7 @@ func (c *Console) serveAsset(fctx *fasthttp.RequestCtx, name string) {
 	}[path.Ext(name)]
 	file, err := c.files.Open(name + ".gz")
 	if err != nil {
-		refuse(fctx, fasthttp.StatusNotFound, "The console has no such file. Load the page again.")
+		refuse(fctx, fasthttp.StatusNotFound, "The console has no such file. Reload the page.")
 		return
 	}
 	var body io.Reader = file

@@ -35,7 +35,7 @@ func (s *Server) decidePublishing(ctx context.Context, c *Call, r ec2policy.Reso
 		return nil
 	}
 	if c.Origin.Guest {
-		return queryerr.New(queryerr.UnauthorizedOperation, "The endpoint in a VPC does not serve %s.", publishImage)
+		return queryerr.New(queryerr.UnauthorizedOperation, "A VPC endpoint does not serve %s.", publishImage)
 	}
 	if c.Origin.Exposed {
 		return queryerr.New(queryerr.UnauthorizedOperation, "%s %s", publishImage, httpd.NeedsTLS)

@@ -50,7 +50,7 @@ func (s *Server) setFastRestores(
 		return nil, queryerr.Missing("AvailabilityZone")
 	case len(zones)*len(in.SourceSnapshotIds) > maxFastRestorePairs:
 		return nil, queryerr.New(queryerr.InvalidParameterValue,
-			"The request names more than %d pairs of a snapshot and a zone.", maxFastRestorePairs)
+			"The request names more than %d combinations of snapshot and zone.", maxFastRestorePairs)
 	}
 	for _, id := range in.SourceSnapshotIds {
 		for _, zone := range zones {

@@ -165,11 +165,12 @@ func (s *Server) registerImage(
 	paravirtual := opt.Value(in.VirtualizationType) == "paravirtual" && (isBundle || in.KernelId != nil)
 	var refused queryerr.Refusals
 	refused.Add(in.ImageLocation != nil && !isBundle && (in.KernelId != nil || in.RamdiskId != nil),
-		"Only an image of snapshots or of a bundle can name a kernel. Import the disk as a snapshot first.")
+		"Only an image registered from snapshots or a bundle can specify a kernel. Import the disk as a "+
+			"snapshot first.")
 	refused.Add(opt.Or(in.VirtualizationType, "hvm") != "hvm" && !paravirtual,
-		"The virtualization type %s is not built; hvm is.", errs.Clip(opt.Value(in.VirtualizationType)))
-	refused.Add(in.TpmSupport != nil || in.UefiData != nil, "TPM and UEFI data of images are not built.")
-	refused.Add(len(in.BillingProducts) > 0, "Billing products are not built.")
+		"The virtualization type %s is not supported; use hvm.", errs.Clip(opt.Value(in.VirtualizationType)))
+	refused.Add(in.TpmSupport != nil || in.UefiData != nil, "TPM and UEFI data of images are not supported.")
+	refused.Add(len(in.BillingProducts) > 0, "Billing products are not supported.")
 	switch {
 	case in.Name == nil:
 		return nil, queryerr.Missing("Name")

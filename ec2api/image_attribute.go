@@ -68,7 +68,7 @@ func (s *Server) describeImageAttribute(
 	case "uefiData":
 		out.UefiData = text("")
 	case "lastLaunchedTime":
-		return nil, queryerr.Unsupported("The attribute %s of images is not built.", a)
+		return nil, queryerr.Unsupported("The attribute %s of images is not supported.", a)
 	default:
 		return nil, queryerr.Value("attribute", a)
 	}
@@ -96,7 +96,7 @@ func (s *Server) modifyImageAttribute(
 	case a == "imdsSupport" && in.Value != nil:
 		change.IMDS = in.Value
 	case a == "productCodes" || len(in.ProductCodes) > 0:
-		return nil, queryerr.Unsupported("Product codes are not built.")
+		return nil, queryerr.Unsupported("Product codes are not supported.")
 	case a != "" && a != "description" && a != "imdsSupport" && a != "launchPermission":
 		return nil, queryerr.Value("attribute", a)
 	}

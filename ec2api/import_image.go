@@ -22,9 +22,9 @@ func (s *Server) importImage(
 ) (*model.ImportImageResult, error) {
 	var refused queryerr.Refusals
 	system := opt.Or(in.Platform, "Linux")
-	refused.Add(!strings.EqualFold(system, "Linux"), "The platform %s is not built.", errs.Clip(system))
+	refused.Add(!strings.EqualFold(system, "Linux"), "The platform %s is not supported.", errs.Clip(system))
 	refused.Add(opt.Or(in.LicenseType, "BYOL") != "BYOL" || len(in.LicenseSpecifications) > 0,
-		"Licenses are not built.")
+		"Licenses are not supported.")
 	switch {
 	case len(in.DiskContainers) == 0:
 		return nil, queryerr.New(queryerr.InvalidParameterValue, "At least one disk container must be specified.")
@@ -37,7 +37,8 @@ func (s *Server) importImage(
 			if _, err := s.cfg.Snapshots.Snapshot(ctx, c.Account(), errs.Clip(*d.SnapshotId)); err != nil {
 				return nil, err
 			}
-			return nil, queryerr.Unsupported("Importing a snapshot is not built; RegisterImage makes an image of it.")
+			return nil, queryerr.Unsupported(
+				"Importing a snapshot is not supported; use RegisterImage to create an image from it.")
 		}
 		location, err := diskLocation(d.UserBucket, d.Url)
 		if err != nil {
@@ -80,7 +81,7 @@ func diskLocation(bucket *model.UserBucket, address *string) (string, error) {
 		return "", queryerr.Missing("DiskContainer.UserBucket")
 	case !strings.HasPrefix(*address, "s3://"):
 		return "", queryerr.Unsupported(
-			"Only s3:// URLs can be imported from; other places are reached by the command: aureole image import.")
+			"Only s3:// URLs are supported. To import from another location, use aureole image import.")
 	}
 	return *address, nil
 }

@@ -213,10 +213,10 @@ func (s *Server) describeInstanceStatus(
 // encodeEvents returns the scheduled event of an instance whose host is drained or gone.
 func encodeEvents(i *records.Instance, h *records.Host) []model.InstanceStatusEvent {
 	code, text, at := "system-maintenance",
-		"The instance moves to another host. It is restarted if it cannot move while it runs.", h.DrainedAt
+		"The instance is moving to another host. It is restarted if live migration is not possible.", h.DrainedAt
 	switch {
 	case h.Removed && h.State == records.HostLost && i.State != records.Terminated:
-		code, text, at = "instance-stop", "The host of the instance was lost for good.", h.LostAt
+		code, text, at = "instance-stop", "The host of the instance was permanently lost.", h.LostAt
 	case i.Restart:
 		code, text = "system-reboot", "The instance is restarted on another host."
 	case !h.Draining || i.State != records.Running:

@@ -58,7 +58,8 @@ func (s *Server) createPlacementGroup(
 	case g.Strategy == "":
 		return nil, queryerr.Missing("Strategy")
 	case g.Strategy == "precision-time" || in.LinkedGroupId != nil || in.ParentGroupId != nil || in.Operator != nil:
-		return nil, queryerr.Unsupported("Linked, nested, managed and precision-time placement groups are not built.")
+		return nil, queryerr.Unsupported(
+			"Linked, nested, managed and precision-time placement groups are not supported.")
 	case in.PartitionCount != nil && g.Strategy != "partition":
 		return nil, queryerr.Combination("The parameter PartitionCount can only be used with the strategy partition")
 	case in.SpreadLevel != nil && g.Strategy != "spread":
@@ -122,7 +123,7 @@ func (s *Server) modifyInstancePlacement(
 ) (*model.ModifyInstancePlacementResult, error) {
 	if in.HostId != nil || in.Affinity != nil || in.HostResourceGroupArn != nil ||
 		in.Tenancy != nil && *in.Tenancy != "default" {
-		return nil, queryerr.Unsupported("Dedicated hosts are not built.")
+		return nil, queryerr.Unsupported("Dedicated hosts are not supported.")
 	}
 	p, err := launch.Placement(opt.Value(in.GroupId), opt.Value(in.GroupName), opt.Value(in.PartitionNumber))
 	if err = cmp.Or(ids.Require(ids.Instance, opt.Value(in.InstanceId)), err); err != nil {

@@ -49,10 +49,10 @@ func decodeSpotFleet(p launch.Parameters) (spec fleet.Spec, _ error) {
 	total, base := opt.Value(in.TargetCapacity), opt.Value(in.OnDemandTargetCapacity)
 	switch {
 	case base < 0 || base > total || total > launch.MaxCapacity:
-		return spec, invalidSpotFleet("TargetCapacity must be between 0 and %d, and not below that on demand.",
+		return spec, invalidSpotFleet("TargetCapacity must be between 0 and %d, and not below OnDemandTargetCapacity.",
 			launch.MaxCapacity)
 	case p["Type"] == instant:
-		return spec, invalidSpotFleet("A Spot Fleet has the type request or maintain.")
+		return spec, invalidSpotFleet("A Spot Fleet must have the type request or maintain.")
 	case (len(in.LaunchSpecifications) == 0) == (len(in.LaunchTemplateConfigs) == 0):
 		return spec, invalidSpotFleet("Specify either LaunchSpecifications or LaunchTemplateConfigs.")
 	case in.FulfilledCapacity != nil && *in.FulfilledCapacity != 0, opt.Value(in.OnDemandFulfilledCapacity) != 0:

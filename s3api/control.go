@@ -34,7 +34,7 @@ func (r *request) bucketInARN() (string, error) {
 	}
 	bucket, ok := strings.CutPrefix(arn, bucketResource)
 	if !ok || bucket == "" || strings.Contains(bucket, "/") {
-		return "", s3err.Newf(s3err.InvalidRequest, "The ARN %.256q is not that of a bucket", arn)
+		return "", s3err.Newf(s3err.InvalidRequest, "The ARN %.256q is not a bucket ARN", arn)
 	}
 	return bucket, nil
 }

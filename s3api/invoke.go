@@ -28,7 +28,7 @@ const maxInvokedBody = 8 << 20
 func (s *Server) Invoke(ctx context.Context, caller awshttp.Caller, action string, input any) (any, error) {
 	op := s.routes.named[action]
 	if op == nil || op.auth != byRequest {
-		return nil, &awshttp.Failure{Status: 400, Code: "InvalidAction", Message: "S3 does not have this action."}
+		return nil, &awshttp.Failure{Status: 400, Code: "InvalidAction", Message: "S3 does not support this action."}
 	}
 	var fctx fasthttp.RequestCtx
 	fctx.Init(new(fasthttp.Request), nil, nil)

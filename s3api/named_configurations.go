@@ -66,7 +66,8 @@ func metricsConfig() configList {
 			case f.AccessPoint:
 				return s3err.Newf(s3err.NotImplemented, "This server has no access points.")
 			case len(f.Prefix) > object.MaxKeyLen || len(f.Tags) > tagging.MaxOfObject:
-				return s3err.Newf(s3err.InvalidRequest, "No object can have so long a prefix, or so many tags.")
+				return s3err.Newf(s3err.InvalidRequest,
+					"The prefix or the number of tags exceeds what an object can have.")
 			}
 			return sameID(s3err.New(s3err.MalformedXML))(r, n)
 		}}
@@ -89,7 +90,7 @@ func tieringConfig() configList {
 				}
 				if d := t.Int("Days"); d < minimum || d > 730 {
 					return s3err.Argument("Days", t.Text("Days"),
-						"'Days' for "+tier+" is outside the range that it may have")
+						"'Days' for "+tier+" is outside the allowed range")
 				}
 				if _, twice := days[tier]; twice {
 					return s3err.New(s3err.MalformedXML)

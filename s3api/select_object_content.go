@@ -161,7 +161,7 @@ func (r *request) scanRange(doc *s3xml.SelectObjectContentRequest, in *s3select.
 		}
 	}
 	if start >= info.Size {
-		return badSelect("InvalidScanRange", "The scan range lies behind the end of the object.")
+		return badSelect("InvalidScanRange", "The scan range is beyond the end of the object.")
 	}
 	get.Conditions.IfMatch = []string{info.ETag}
 	if start > 0 {

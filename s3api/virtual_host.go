@@ -58,9 +58,9 @@ func (r *request) bucketInHost() string {
 type hostPrefix struct{ bucket, domain, owner string }
 
 func (p hostPrefix) advice() string {
-	return fmt.Sprintf("The host name may start with the bucket %[1]s, but is in no domain of this server. "+
-		"Start the server with --domain %[2]s for virtual-hosted-style requests, or with --domain %[1]s.%[2]s if "+
-		"that is the server's own name.", p.bucket, p.domain)
+	return fmt.Sprintf("The host name may start with the bucket %[1]s, but is not in a domain of this server. Start "+
+		"the server with --domain %[2]s for virtual-hosted-style requests, or with --domain %[1]s.%[2]s if that is "+
+		"the server's own name.", p.bucket, p.domain)
 }
 
 func (p hostPrefix) ambiguous() error {

@@ -16,7 +16,7 @@ func findChangeSetTarget(ctx context.Context, c *call, in *model.CreateChangeSet
 	isNew := !c.stored() || c.stack.Status == stack.ReviewInProgress
 	switch kind := opt.Or(in.ChangeSetType, "UPDATE"); {
 	case (kind == "IMPORT") != (len(in.ResourcesToImport) > 0):
-		return nil, template.Invalid("ResourcesToImport and the ChangeSetType IMPORT need each other.")
+		return nil, template.Invalid("ResourcesToImport and the ChangeSetType IMPORT must be specified together.")
 	case kind != "CREATE" && opt.Value(in.OnStackFailure) == stack.OnFailureDelete:
 		return nil, template.Invalid("OnStackFailure DELETE is only valid for the ChangeSetType CREATE.")
 	case isNew && kind == "UPDATE":

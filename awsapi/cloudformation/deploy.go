@@ -23,7 +23,7 @@ var tagRules = tags.Rules{
 	Duplicate: tags.Refusal{Reason: "ValidationError", Message: "Duplicate tag key {key}"},
 	Reserved: tags.Refusal{Reason: "ValidationError",
 		Message: "aws: prefixed tag key names are not allowed for external use."},
-	TooMany: tags.Refusal{Reason: "ValidationError", Message: "A stack may have 50 tags."},
+	TooMany: tags.Refusal{Reason: "ValidationError", Message: "A stack may have at most 50 tags."},
 }
 
 // document returns the text of the member NAMEBody, or that of the object at NAMEURL, which is read as the caller.
@@ -79,7 +79,8 @@ func (c *call) compile(ctx context.Context, who iam.Principal, d deployment) (*s
 	case given.Get("UsePreviousTemplate") != "true":
 		in.Body.Original, err = c.templateBody(ctx)
 	case given.Get("TemplateBody")+given.Get("TemplateURL") != "" || old.Body.Original == "":
-		err = template.Invalid("UsePreviousTemplate needs a stack with a template, and excludes another template.")
+		err = template.Invalid(
+			"UsePreviousTemplate needs a stack with a template, and cannot be combined with another template.")
 	default:
 		in.Body = old.Body
 	}
@@ -121,7 +122,7 @@ func (d *deployment) settings(s stack.Settings, emptied map[string]bool) (_ stac
 	}
 	for _, topic := range d.topics {
 		if a, _ := arn.Parse(topic); a.Service != "sns" {
-			return s, template.Invalid("Notification ARN %s is not that of a topic.", errs.Clip(topic))
+			return s, template.Invalid("Notification ARN %s is not a topic ARN.", errs.Clip(topic))
 		}
 	}
 	if d.rollback == nil {
@@ -166,7 +167,7 @@ func createStack(ctx context.Context, c *call, in *model.CreateStackInput) (*mod
 	if parent := parentOf(ctx); parent != nil {
 		if st.Parent, st.Root, st.Depth = parent.ARN, cmp.Or(parent.Root, parent.ARN),
 			parent.Depth+1; st.Depth > maxDepth {
-			return nil, template.Invalid("Stacks may be nested %d levels deep.", maxDepth)
+			return nil, template.Invalid("Stacks may be nested at most %d levels deep.", maxDepth)
 		}
 	}
 	if st.Policy, err = c.stackPolicy(ctx, "StackPolicy"); err != nil {

@@ -43,7 +43,7 @@ func allData(in *model.PutMetricDataInput) ([]model.MetricDatum, error) {
 		case *in.StrictEntityValidation && (keys["Type"] == "" || keys["Name"]+keys["Identifier"] == ""):
 			return nil, invalid(metric.InvalidValue, "KeyAttributes must have a Type, and a Name or an Identifier.")
 		case len(all)+len(e.MetricData) > maxData:
-			return nil, invalid(metric.InvalidValue, "A request may have at most %d data.", maxData)
+			return nil, invalid(metric.InvalidValue, "A request may have at most %d metric data items.", maxData)
 		}
 		all = append(all, e.MetricData...)
 	}

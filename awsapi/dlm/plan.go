@@ -79,8 +79,8 @@ func (pl planner) defaultPlan(d *model.PolicyDetails) (p lifecycle.Plan, err err
 	}
 	if err := cmp.Or(
 		refuseIf(len(d.Schedules)+len(d.TargetTags)+len(d.ResourceTypes) > 0 || d.Parameters != nil ||
-			d.PolicyLanguage == "STANDARD", "A default policy has the PolicyLanguage SIMPLIFIED, and no Schedules, "+
-			"TargetTags, ResourceTypes or Parameters."),
+			d.PolicyLanguage == "STANDARD", "A default policy must have the PolicyLanguage SIMPLIFIED, and no "+
+			"Schedules, TargetTags, ResourceTypes or Parameters."),
 		refuseIf(cmp.Or(d.PolicyType, policyType) != policyType, "The PolicyType must be "+policyType+"."),
 		refuseIf(every > 7, "CreateInterval must be between 1 and 7 days."),
 		refuseIf(kept > 14 || kept <= every,
@@ -163,7 +163,7 @@ func (pl planner) schedule(in *model.Schedule, p *lifecycle.Plan) (s lifecycle.S
 			"locations other than CLOUD":                           cmp.Or(create.Location, cloud) != cloud,
 		}),
 		refuseIf(!lifecycle.ValidName(s.Name),
-			"The name of a schedule consists of letters, digits, spaces, hyphens and underscores."),
+			"The name of a schedule must consist of letters, digits, spaces, hyphens and underscores."),
 		refuseIf(slices.ContainsFunc(p.Schedules, func(other lifecycle.Schedule) bool { return other.Name == s.Name }),
 			"Two schedules have the same name."),
 		refuseIf(!byInterval && !byCron, "A CreateRule needs either a CronExpression, or an Interval of 1, 2, 3, 4, "+
@@ -209,7 +209,7 @@ func (pl planner) copyRule(rules []model.CrossRegionCopyRule) (_ *lifecycle.Copy
 	}
 	return r, cmp.Or(
 		refuseIf(pl.peer == "", "Copies need a paired region with which the operator has shared this account."),
-		refuseIf(len(rules) > 1, "A schedule can copy to one region."),
+		refuseIf(len(rules) > 1, "A schedule can copy to only one region."),
 		refuseIf(r.Region != pl.peer, "Copies can go to "+pl.peer+", and not to '"+errs.Clip(r.Region)+"'."),
 		refuseIf(cmp.Or(opt.Value(in.TargetRegion), r.Region) != r.Region, "Target and TargetRegion differ."),
 		refuseIf(r.Key != "" && (!r.Encrypted || !strings.HasPrefix(r.Key, "arn:aws:kms:"+pl.peer+":")),

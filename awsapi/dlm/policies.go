@@ -51,7 +51,7 @@ func (s *service) checkPolicy(ctx context.Context, r *awsjson.Request, p *lifecy
 	case err != nil:
 		return err
 	case !description.MatchString(p.Description):
-		return lifecycle.Invalidf("A description consists of letters, digits, spaces, hyphens and underscores.")
+		return lifecycle.Invalidf("A description must consist of letters, digits, spaces, hyphens and underscores.")
 	}
 	return nil
 }

@@ -110,7 +110,7 @@ func (s *service) getSnapshotBlock(
 ) (*awsjson.Reply, error) {
 	id, index := in.SnapshotId, int64(*in.BlockIndex)
 	if in.BlockToken != token(id, index) {
-		return nil, exception(validation, "INVALID_BLOCK_TOKEN", "The block token is not that of this block.")
+		return nil, exception(validation, "INVALID_BLOCK_TOKEN", "The block token does not belong to this block.")
 	}
 	data, err := s.snapshots.GetBlock(ctx, r.Who, id, index)
 	sum := sha256.Sum256(data)

@@ -66,7 +66,8 @@ func applyHealthCheck(g *balancer.TargetGroup, in *model.ModifyTargetGroupInput)
 	check.Path = opt.Or(in.HealthCheckPath, check.Path)
 	httpCodes, grpcCodes := opt.Value(opt.Value(in.Matcher).HttpCode), opt.Value(opt.Value(in.Matcher).GrpcCode)
 	if g.GRPC && httpCodes != "" || !g.GRPC && grpcCodes != "" {
-		return balancer.Invalid("The matcher must have a GrpcCode for the protocol version GRPC, and else an HttpCode")
+		return balancer.Invalid(
+			"The matcher must have a GrpcCode for the protocol version GRPC, and an HttpCode otherwise")
 	}
 	check.Codes = cmp.Or(httpCodes, grpcCodes, check.Codes)
 	check.IntervalSeconds = opt.Or(in.HealthCheckIntervalSeconds, check.IntervalSeconds)

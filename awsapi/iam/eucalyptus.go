@@ -77,10 +77,10 @@ func (c *call) Decode(read func(*query.Decoder, *query.Node)) error {
 
 func (c *call) requireServerRoot(what string) error {
 	if _, root := c.iam.Root(); !c.Who.Root || c.Who.Temporary() || c.Account() != root.Principal.AccountID {
-		return errs.New(errs.Denied, iam.AccessDenied, "Only the root of the server may use %s.", what)
+		return errs.New(errs.Denied, iam.AccessDenied, "Only the server's root user may use %s.", what)
 	}
 	if c.Origin.Guest {
-		return errs.New(errs.Denied, iam.AccessDenied, "The endpoint in a VPC does not serve %s.", what)
+		return errs.New(errs.Denied, iam.AccessDenied, "A VPC endpoint does not serve %s.", what)
 	}
 	if !c.remoteAdmin {
 		return errs.New(errs.Denied, iam.AccessDenied, "%s is turned off by --remote-admin=false.", what)

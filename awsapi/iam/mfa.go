@@ -34,7 +34,7 @@ func (c *call) guardOwnDevices(ctx context.Context) error {
 		return err
 	case u.Owner:
 		return errs.New(errs.Denied, iam.AccessDenied,
-			"The root has an MFA device, so only a session with MFA can call %s for the root.", c.Action)
+			"The root user has an MFA device, so only a session with MFA can call %s for the root user.", c.Action)
 	case u.ID == c.Who.UserID:
 		return errs.New(errs.Denied, iam.AccessDenied, "To complete this action, please ensure that you are "+
 			"authenticated with an MFA device that is enabled for this user.")

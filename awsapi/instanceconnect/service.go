@@ -124,7 +124,7 @@ func (s *service) find(ctx context.Context, r *awsjson.Request, p permission) (c
 
 func (s *service) findUser(ctx context.Context, r *awsjson.Request, in *model.SendSSHPublicKeyRequest) (call, error) {
 	if !s.userName.MatchString(in.InstanceOSUser) {
-		return call{}, errs.New(errs.Invalid, invalidArgs, "InstanceOSUser is not a valid name of a user.")
+		return call{}, errs.New(errs.Invalid, invalidArgs, "InstanceOSUser is not a valid user name.")
 	}
 	return s.find(ctx, r, permission{r.Action, in.InstanceId, ec2policy.Keys{"ec2:osuser": {in.InstanceOSUser}}})
 }

@@ -48,7 +48,7 @@ func (s *service) findTunnel(ctx context.Context, r *awsjson.Request, in *tunnel
 	switch {
 	case port != sshPort && port != rdpPort:
 		return opening{},
-			errs.New(errs.Invalid, invalidArgs, "remotePort must be %d or %d. Let ssh forward other ports.",
+			errs.New(errs.Invalid, invalidArgs, "remotePort must be %d or %d. Use SSH port forwarding for other ports.",
 				sshPort, rdpPort)
 	case duration > connect.MaxDuration:
 		return opening{}, errs.New(errs.Invalid, invalidArgs, "maxTunnelDuration must be at most %.0f seconds.",

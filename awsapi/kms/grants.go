@@ -35,7 +35,7 @@ func grantUse(in *model.CreateGrantRequest, issuer string) (kms.Use, error) {
 	}
 	switch {
 	case len(g.Subset) > 0 && len(g.Equals) > 0:
-		return u, invalid("A grant has either EncryptionContextEquals or EncryptionContextSubset.")
+		return u, invalid("A grant can have either EncryptionContextEquals or EncryptionContextSubset.")
 	case len(g.Subset) > 0:
 		u.Context, u.Facts["kms:grantconstrainttype"] = g.Subset, []string{"EncryptionContextSubset"}
 	case len(g.Equals) > 0:
@@ -43,7 +43,7 @@ func grantUse(in *model.CreateGrantRequest, issuer string) (kms.Use, error) {
 	}
 	for name, value := range u.Context {
 		if max(len(name), len(value)) > maxConstraint {
-			return u, invalid("The keys and values of a constraint have at most %d bytes.", maxConstraint)
+			return u, invalid("The keys and values of a constraint can have at most %d bytes.", maxConstraint)
 		}
 	}
 	return u, nil

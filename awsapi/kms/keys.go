@@ -68,7 +68,7 @@ func (s *service) createKey(
 	}
 	if cmp.Or(in.Origin, origin) != origin || opt.Value(in.MultiRegion) {
 		return nil, errs.New(errs.NotImplemented, kms.Unsupported,
-			"This server has only keys of one region with the origin %s.", origin)
+			"This server supports only single-Region keys with the origin %s.", origin)
 	}
 	if in.Policy != "" {
 		later := iam.Request{Action: "kms:PutKeyPolicy", Resource: s.keys.ARN(n.Account, "*"), Context: n.facts}

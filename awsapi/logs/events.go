@@ -159,7 +159,7 @@ func filterLogEvents(
 		return nil, loggroup.Invalid("logStreamNames and logStreamNamePrefix are mutually exclusive parameters.")
 	}
 	if slices.ContainsFunc(in.LogStreamNames, func(name string) bool { return utf8.RuneCountInString(name) > 512 }) {
-		return nil, loggroup.Invalid("The name of a log stream has at most 512 characters.")
+		return nil, loggroup.Invalid("The name of a log stream can have at most 512 characters.")
 	}
 	last := min(cmp.Or(opt.Value(in.EndTime), logstore.EndOfTime), logstore.EndOfTime)
 	q, err := newQuery(opt.Value(in.StartTime), last+1, opt.Or(in.StartFromHead, true), in.NextToken, in.Limit)

@@ -96,7 +96,7 @@ func unsubscribe(_ context.Context, c *call, _ *model.UnsubscribeInput) (*none, 
 	case !c.byLink():
 		return nil, c.topics.Unsubscribe(c.tx, c.t, c.sub)
 	case c.sub.Authenticated:
-		return nil, errs.New(errs.Denied, unauthorized, "Only a signed request can end this subscription.")
+		return nil, errs.New(errs.Denied, unauthorized, "Only a signed request can delete this subscription.")
 	}
 	c.Who.Owners.Add(c.ref.Account)
 	c.sub.Pending, c.sub.Asked, c.ask = true, time.Now(), true

@@ -70,7 +70,7 @@ func (s *service) change(ctx context.Context, r *awsjson.Request, change awshttp
 	}
 	switch {
 	case a != s.arnOf(a.Service, r.Who.AccountID, a.Resource): // most services would look at the name alone
-		return refuse("The ARN is not that of a resource in this account and region.")
+		return refuse("The ARN does not identify a resource in this account and region.")
 	case a.Service == "s3" && !strings.Contains(a.Resource, "/"):
 		return s.changeBucket(ctx, r.Who, change)
 	}

@@ -55,7 +55,7 @@ func throttled() *exception {
 
 func bodyTooLarge() *exception {
 	return &exception{
-		status: 413, code: "RequestEntityTooLargeException", message: "The request is larger than this server takes.",
+		status: 413, code: "RequestEntityTooLargeException", message: "The request is larger than this server accepts.",
 	}
 }
 

@@ -202,7 +202,7 @@ func (s *Server) observe(r *Request, e *awshttp.Event) {
 func (s *Server) Invoke(ctx context.Context, caller awshttp.Caller, name string, input any) (any, error) {
 	if op, ok := s.api.Operations[name]; !ok || op.Unsigned || input == nil {
 		return nil, &awshttp.Failure{Status: 400, Code: "UnknownOperationException",
-			Message: "This server does not have the action " + errs.Clip(name) + "."}
+			Message: "This server does not support the action " + errs.Clip(name) + "."}
 	}
 	r := &Request{Caller: caller, ID: uuid.NewString(), Start: time.Now(), server: s, invoked: input}
 	e := awshttp.Event{Service: s.api.SigningName, Method: fasthttp.MethodPost}
@@ -318,7 +318,7 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 		if err != nil { // the signature names another service
 			missing = "service of the action"
 		}
-		return nil, errs.New(errs.Invalid, "UnknownOperationException", "This server does not have the %s %s.",
+		return nil, errs.New(errs.Invalid, "UnknownOperationException", "This server does not support the %s %s.",
 			missing, errs.Clip(target))
 	}
 	return s.perform(ctx, r, name)

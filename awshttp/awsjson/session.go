@@ -20,8 +20,8 @@ type Session func(context.Context) any
 func (r *Request) WebSocket() (*websocket.Conn, error) {
 	c, err := websocket.Accept(r.fctx)
 	if err != nil {
-		return nil, errs.New(errs.Invalid, errs.Reason(r.server.api.Invalid), "The request must open a WebSocket. A "+
-			"proxy must pass the headers Upgrade and Connection on. (%.200s)", err)
+		return nil, errs.New(errs.Invalid, errs.Reason(r.server.api.Invalid),
+			"The request must open a WebSocket. A proxy must forward the Upgrade and Connection headers. (%.200s)", err)
 	}
 	return c, nil
 }

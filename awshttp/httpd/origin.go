@@ -101,8 +101,8 @@ func (o Origin) EndpointPolicy() *iam.EndpointPolicy {
 }
 
 // NeedsTLS ends the message for a request that is refused because its origin is Exposed.
-const NeedsTLS = "needs TLS when it comes from another machine. Use https, a proxy of --trusted-proxy that does, " +
-	"or a server with --trust-plain-http."
+const NeedsTLS = "needs TLS when it comes from another machine. Use https, a TLS-terminating proxy listed in " +
+	"--trusted-proxy, or a server with --trust-plain-http."
 
 // RefuseIfExposed returns an error of kind Denied if the origin is Exposed. what begins the message.
 func (o Origin) RefuseIfExposed(what string) error {

@@ -72,7 +72,7 @@ func From(err error) *Error {
 	}
 	a := &Error{Code: code, Message: e.Msg, Status: StatusOf(code)}
 	if e.Kind == errs.NoSpace {
-		a.Message = cmp.Or(e.Msg, "A disk of the server has no space left to store this.")
+		a.Message = cmp.Or(e.Msg, "The server has no space left on a disk to store this data.")
 	}
 	switch code {
 	case InternalError:

@@ -261,7 +261,7 @@ func (r *exchange) accept(form *query.Form) bool {
 // run authenticates a request and performs its action.
 func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result, error) {
 	if tooLarge {
-		return nil, queryerr.New(queryerr.RequestEntityTooLarge, "The request is larger than this server takes.")
+		return nil, queryerr.New(queryerr.RequestEntityTooLarge, "The request is larger than this server accepts.")
 	}
 	if r.fctx.IsPut() && r.service.Put != nil {
 		r.Action = "Put"
@@ -271,7 +271,7 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 		return nil, r.service.Put(ctx, string(r.fctx.Path()), body)
 	}
 	if !r.fctx.IsGet() && !r.fctx.IsPost() {
-		return nil, queryerr.New("InvalidRequest", "The %s API is called by GET or POST.", r.service.Name)
+		return nil, queryerr.New("InvalidRequest", "The %s API must be called with GET or POST.", r.service.Name)
 	}
 	_, rawQuery := queryauth.Parts(r.fctx)
 	form, err := r.service.Dialect.Parse(rawQuery, body)

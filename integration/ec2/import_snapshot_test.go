@@ -35,7 +35,7 @@ func TestImportSnapshot(t *testing.T) {
 	pack.Dir = dir
 	testutil.MustGet(pack.Output())(t)
 	faults := map[string]string{"disk.raw.gz": "", "disk.ova": "", "two.tgz": "several disks", "none.ova": "no disk",
-		"cut.gz": "cut off", "chained.gz": "another file", "cut.qcow2": "cut off", "cut.ova": "cut off"}
+		"cut.gz": "truncated", "chained.gz": "another file", "cut.qcow2": "truncated", "cut.ova": "truncated"}
 	files := map[string]string{}
 	for name := range faults {
 		files[name] = filepath.Join(dir, name)

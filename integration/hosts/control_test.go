@@ -116,7 +116,7 @@ func placeDrainAndRemove(t *testing.T, r *region) {
 	r.launch(t, nil).await(t, "running")
 	r.cluster(t, "remove", "--force", c.name)
 	r.hosts = r.hosts[:3]
-	if why := stateReason(on[c].await(t, "stopped")); !strings.Contains(why, "lost for good") {
+	if why := stateReason(on[c].await(t, "stopped")); !strings.Contains(why, "permanently lost") {
 		t.Errorf("the state reason is %q, want it to say that the host is lost for good", why)
 	}
 	_, err = r.ec2.StartInstances(ctx, &ec2.StartInstancesInput{InstanceIds: []string{on[c].id}}, noRetry)

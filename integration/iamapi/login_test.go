@@ -79,7 +79,7 @@ anonymous signin.password account=$account userName=ann password=First-password-
 	const callback = "http://127.0.0.1:4711/oauth/callback"
 	page := authorize(callback)
 	c.consent("web", page, "!AccessDenied signin:AuthorizeOAuth2Access")
-	c.consent("root", page, "!AccessDenied Only the session of a sign-in")
+	c.consent("root", page, "!AccessDenied Only a sign-in session")
 	c.run("root AttachUserPolicy UserName=ann PolicyArn=$aws/SignInLocalDevelopmentAccess")
 	for _, redirect := range []string{
 		"https://evil.test/oauth/callback", "http://127.0.0.1.evil.test/oauth/callback",

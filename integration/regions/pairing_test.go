@@ -112,12 +112,12 @@ func TestPairingRefusesWhatWouldLoseOrLeak(t *testing.T) {
 
 func testPairingRefusesWhatWouldLoseOrLeak(t *testing.T, p *virtualPair) {
 	operator := testutil.MustGet(sts.NewFromConfig(operatorOf(p.a).config(p.a)).GetCallerIdentity(t.Context(), nil))(t)
-	p.refuses(p.a, "never shared", "region", "token", "--account", *operator.Account)
+	p.refuses(p.a, "cannot be shared", "region", "token", "--account", *operator.Account)
 	replaced := p.cli(p.a, "region", "token")
 	token := p.cli(p.a, "region", "token", "--account", p.account)
 	p.refuses(p.a, "Both regions are named site-a", "region", "pair", token)
 	p.refuses(p.b, "replaced by a newer token", "region", "pair", replaced)
-	p.refuses(p.b, "no whole token", "region", "pair", token[:len(token)-9])
+	p.refuses(p.b, "not a complete token", "region", "pair", token[:len(token)-9])
 
 	other, namesake := p.createAccount(p.b, "acme")
 	p.cli(p.a, "admin", "user", "key", "create", "acme", "--account", p.account,

@@ -90,7 +90,7 @@ func TestServerDoesTheWorkOfTheCDKsFunctions(t *testing.T) {
 	together(t, map[string]func(*account){"work": func(a *account) {
 		stack := a.create(cdkHelpers, "CREATE_COMPLETE")
 		ids := a.ids(stack)
-		a.wantEvents(stack, "No function was made", "Restrict CREATE_COMPLETE The server itself")
+		a.wantEvents(stack, "No Lambda function was created", "Restrict CREATE_COMPLETE The server emulated")
 		group := a.query("ec2", "DescribeSecurityGroups", "GroupId.1", ids["Restrict"])
 		if group.Text("ipProtocol") != "" {
 			a.t.Errorf("the default group has rules: %s", group)

@@ -91,7 +91,7 @@ func simulatedInstancesSignal(a *account) {
     Properties: {VpcId: !Ref Vpc, VpcEndpointType: Interface, ServiceName: com.amazonaws.us-east-1.ssmmessages}`+
 		waitCondition, "CREATE_COMPLETE")
 	a.wantEvents(stack, "Server CREATE_COMPLETE No signal was received", "Wait CREATE_COMPLETE No signal was received",
-		"Agent CREATE_COMPLETE The endpoint leads nowhere")
+		"Agent CREATE_COMPLETE The endpoint has no effect")
 	a.delete(stack)
 }
 

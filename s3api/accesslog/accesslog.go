@@ -160,7 +160,7 @@ func (l *Log) Close(ctx context.Context) {
 		lost += n
 	}
 	if lost > 0 {
-		l.cfg.Logger.Warn("access log records were lost, there was no time to deliver them", "bytes", lost)
+		l.cfg.Logger.Warn("access log records were lost because delivery did not finish in time", "bytes", lost)
 	}
 }
 
@@ -184,7 +184,7 @@ func (l *Log) deliver(ctx context.Context, least int) {
 	l.mu.warned += dropped
 	l.mu.Unlock()
 	if dropped > 0 {
-		l.cfg.Logger.Warn("access log records were dropped, there were too many", "records", dropped)
+		l.cfg.Logger.Warn("access log records were dropped because too many were pending", "records", dropped)
 	}
 	for d, b := range due {
 		err := l.cfg.Deliver(ctx, b.to, b.key(time.Now()), b.records)
@@ -193,7 +193,8 @@ func (l *Log) deliver(ctx context.Context, least int) {
 			continue
 		}
 		if err != nil {
-			l.cfg.Logger.Warn("delivering an access log", "source", b.to.Source.Bucket, "target", b.to.Target, "bytes",
+			l.cfg.Logger.Warn("cannot deliver an access log",
+				"source", b.to.Source.Bucket, "target", b.to.Target, "bytes",
 				len(b.records), "err", err)
 		}
 		l.memory.Give(d.account, int64(len(b.records)))

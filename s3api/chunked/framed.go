@@ -155,7 +155,7 @@ func (f *framed) beginChunk() (last bool, err error) {
 		return false, badChunk(f.count, "its size is not a hexadecimal number: "+err.Error())
 	}
 	if size > f.total {
-		return false, incomplete(fmt.Errorf("chunk %d has %d bytes, %d were to come", f.count, size, f.total))
+		return false, incomplete(fmt.Errorf("chunk %d has %d bytes, but only %d were expected", f.count, size, f.total))
 	}
 	if f.chain != nil {
 		if !f.chain.begin(extension) {

@@ -51,7 +51,7 @@ func Decode(data []byte, root string, v any) error {
 			if _, ok := t.(xml.Comment); ok {
 				continue
 			}
-			return fmt.Errorf("%w: content behind the root element", ErrMalformed)
+			return fmt.Errorf("%w: content after the root element", ErrMalformed)
 		}
 	}
 }

@@ -82,7 +82,7 @@ func Parse(data []byte, root Element) (*Node, error) {
 			if _, ok := t.(xml.Comment); ok {
 				continue
 			}
-			return nil, fmt.Errorf("%w: content behind the root element", ErrMalformed)
+			return nil, fmt.Errorf("%w: content after the root element", ErrMalformed)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func (p *Provider) cdkTypes() map[string]*stack.Type {
 		Apply: p.step(nil, func(j *job) {
 			j.asRole("lambda:CreateFunction", j.ID, j.given["Role"], func(*job) {})
 			j.Attributes["Arn"] = j.value("arn:aws:lambda:{region}:{account}:function:{id}")
-			j.remark("No function was made: the server itself does the work of this function of the CDK, with its role.")
+			j.remark("No Lambda function was created: the server emulates this CDK function, using its role.")
 		}),
 	}}
 	for name, r := range cdkResources() {
@@ -110,7 +110,7 @@ func (j *job) asFunction(f func(*job)) {
 		return
 	}
 	j.asRole("lambda:InvokeFunction", function.Current.ID, function.Current.Spec.Shown()["Role"], f)
-	j.remark("The server itself has done the work of the CDK's function, with that function's role.")
+	j.remark("The server emulated the CDK function, using that function's role.")
 }
 
 // asRole calls f with a role that trusts Lambda. The stack's principal must be allowed to pass the role each time,

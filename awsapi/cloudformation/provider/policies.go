@@ -84,9 +84,9 @@ func (j *job) remarkOnEndpoint() {
 	switch service := after(j.Properties["ServiceName"], "."); {
 	case j.Type != "AWS::EC2::VPCEndpoint":
 	case service == "ssm":
-		j.remark("The endpoint leads only to Parameter Store: this cloud lacks the services of the SSM agent.")
+		j.remark("The endpoint serves only Parameter Store: this cloud does not provide the SSM Agent services.")
 	case among(service, "ssmmessages ec2messages"):
-		j.remark("The endpoint leads nowhere: this cloud lacks the services of the SSM agent.")
+		j.remark("The endpoint has no effect: this cloud does not provide the SSM Agent services.")
 	}
 }
 
@@ -182,7 +182,7 @@ func (p *Provider) CheckPolicies(kind string, spec *stack.Spec) []template.Probl
 			"MaxBatchSize": between(1, 100), "MinInstancesInService": between(0, 100_000),
 			"MinActiveInstancesPercent": percent, "MinSuccessfulInstancesPercent": percent,
 			"PauseTime": upTo(time.Hour), "WaitOnResourceSignals": boolean,
-			"SuspendProcesses": {want: "a list of the processes of Auto Scaling", fits: func(v any) bool {
+			"SuspendProcesses": {want: "a list of Auto Scaling processes", fits: func(v any) bool {
 				return len(except(texts(v), autoscaling.Processes())) == 0
 			}},
 		}}

@@ -251,9 +251,9 @@ func (r *roller) awaitMembers() {
 	case len(r.Old) == 0 && !r.waitsOnSignals():
 		return
 	case waited > readyTime:
-		obstacle = "The time is over."
+		obstacle = "The wait timed out."
 	case missing && get(r.now(), "SuspendedProcesses.ProcessName=Launch") != nil:
-		obstacle = "The process Launch is suspended."
+		obstacle = "The Launch process is suspended."
 	case missing && waited > retryTime:
 		obstacle = text(r.do("DescribeScalingActivities MaxRecords=1" + thisGroup +
 			"> Activities.StatusCode=Failed.0.StatusMessage"))

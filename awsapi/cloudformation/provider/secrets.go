@@ -124,7 +124,8 @@ func generateSecret(j *job) {
 		members := copyOf(document(pattern))
 		members[key], secret = secret, members
 	case key != "" || pattern != nil:
-		j.fail("GenerateStringKey and SecretStringTemplate need each other, and the template must be a JSON object.")
+		j.fail("GenerateStringKey and SecretStringTemplate must be specified together, and the template must be a " +
+			"JSON object.")
 	}
 	j.with(object{"SecretString": secret, "ClientRequestToken": version}, "PutSecretValue SecretId={id} *=item")
 }

@@ -260,7 +260,7 @@ func createIngressRule(j *job, p *ruleProperties) (id string) {
 		inline := owningStack(group.Tags) == j.Stack.ARN && owningStack(r.Tags) == ""
 		if inline && describedRule(r).identity() == want.identity() {
 			j.Memo[memoShared] = "true"
-			j.note("The group has this rule already, and keeps it when this resource is deleted.")
+			j.note("The security group already has this rule, and keeps it when this resource is deleted.")
 			return opt.Value(r.SecurityGroupRuleId)
 		}
 	}

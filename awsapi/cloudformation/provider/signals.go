@@ -72,7 +72,7 @@ type recipient struct {
 }
 
 func errNoRecipient() error {
-	return errs.New(errs.Denied, "AccessDenied", "Nothing waits for a signal at this URL.")
+	return errs.New(errs.Denied, "AccessDenied", "No resource is waiting for a signal at this URL.")
 }
 
 // accept returns the physical resource if the secret is that of a handle, or of a custom resource's present step.
@@ -115,7 +115,7 @@ func (p *Provider) PutSignal(ctx context.Context, path, body string) error {
 		return err
 	}
 	if len(body) > maxSignalBody {
-		return template.Invalid("The body may have %d bytes.", maxSignalBody)
+		return template.Invalid("The body may have at most %d bytes.", maxSignalBody)
 	}
 	d, failure := document(body), "FAILURE"
 	signal := stack.Signal{

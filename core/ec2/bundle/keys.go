@@ -34,7 +34,7 @@ func (m *Manifest) FindSecret(keys []*rsa.PrivateKey) (Secret, error) {
 			}
 		}
 	}
-	return Secret{}, Error("the bundle opens only with the private key of its cloud or of its maker")
+	return Secret{}, Error("the bundle can be decrypted only with the private key of its cloud or its creator")
 }
 
 func (v Value) bytes() []byte {

@@ -113,15 +113,15 @@ func Parse(r io.Reader) (*Manifest, error) {
 	most := map[string]int64{Machine: MaxSize, Kernel: maxBootFile, RAMDisk: maxBootFile}[m.Type]
 	switch {
 	case most == 0:
-		return nil, faultf("the type %.32q is none of machine, kernel and ramdisk", m.Type)
+		return nil, faultf("the type %.32q is not one of machine, kernel or ramdisk", m.Type)
 	case !slices.Contains([]string{"", "i386", "x86_64", "arm64"}, m.Architecture):
-		return nil, faultf("the architecture %.32q is none of i386, x86_64 and arm64", m.Architecture)
+		return nil, faultf("the architecture %.32q is not one of i386, x86_64 or arm64", m.Architecture)
 	case !bootID.MatchString(m.KernelID) || !bootID.MatchString(m.RAMDiskID):
-		return nil, Error("the id of the kernel or of the RAM disk is malformed")
+		return nil, Error("the kernel ID or the RAM disk ID is malformed")
 	case m.Size <= 0 || m.Size > most:
 		return nil, faultf("the size of the image must be 1 to %d bytes", most)
 	case m.BundledSize <= 0 || m.BundledSize > m.Size+m.Size/64+maxOverhead:
-		return nil, Error("the size of the parts does not fit the size of the image")
+		return nil, Error("the size of the parts does not match the size of the image")
 	case m.Parts.Count == 0 || m.Parts.Count != len(m.Parts.List):
 		return nil, faultf("the manifest lists %d of %d parts", len(m.Parts.List), m.Parts.Count)
 	}
@@ -195,7 +195,7 @@ func decode(r io.Reader, limit int64, into any) error {
 	case in.source.N == 0:
 		return faultf("the manifest has more than %d bytes", limit)
 	}
-	return Error("the manifest is malformed or cut off")
+	return Error("the manifest is malformed or truncated")
 }
 
 // boundedXML limits the size of tokens, their depth and the number of parts, because each of these makes the decoder

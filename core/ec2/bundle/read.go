@@ -124,7 +124,7 @@ func (j *parts) read(p []byte) (int, error) {
 	j.left -= int64(n)
 	switch ended := errors.Is(err, io.EOF); {
 	case j.left < 0 || ended && !part.Digest.matches(j.sum):
-		return 0, faultf("the part %q is damaged or cut off", part.Name)
+		return 0, faultf("the part %q is damaged or truncated", part.Name)
 	case ended:
 		err = j.file.Close()
 		j.file, j.list = nil, j.list[1:]

@@ -154,7 +154,7 @@ func (s *Service) Screenshot(ctx context.Context, account, id string, wake bool)
 	switch {
 	case err != nil:
 		return nil, &errs.E{Kind: errs.Unavailable, Reason: records.Unavailable,
-			Msg: "The display cannot be read from the host of the instance.", Err: err}
+			Msg: "The display cannot be read from the instance's host.", Err: err}
 	case len(picture) == 0:
 		return nil, records.Unsupportedf("The instance '%s' has no display.", id)
 	}

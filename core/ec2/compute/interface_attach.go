@@ -63,7 +63,7 @@ func (s *Service) checkAttachInterface(i *records.Instance, nic *network.Interfa
 			i.ID, index)
 	case len(have) >= maxInterfaces, len(i.InterfaceChanges) > maxInterfaces:
 		return errs.New(errs.Limit, records.AttachmentLimit,
-			"An instance has at most %d network interfaces.", maxInterfaces)
+			"An instance can have at most %d network interfaces.", maxInterfaces)
 	}
 	t, _ := s.cfg.Types(i.Type) // a type that has left the catalogue has no limit of its own
 	return t.checkInterfaces(len(have) + 1)

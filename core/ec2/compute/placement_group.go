@@ -26,7 +26,7 @@ func (s *Service) CreatePlacementGroup(
 	case g.Name == "" || len(g.Name) > 255 || strings.ContainsFunc(g.Name, func(r rune) bool {
 		return r < ' ' || r > '~'
 	}):
-		return nil, records.InvalidValuef("The name of a placement group has 1 to 255 ASCII characters.")
+		return nil, records.InvalidValuef("The name of a placement group must have 1 to 255 ASCII characters.")
 	case isID && kind == ids.PlacementGroup: // a policy would take it for the other group
 		return nil, records.InvalidValuef("The name of a placement group must not have the form of an ID.")
 	case g.Strategy == "partition" && (g.Partitions < 1 || g.Partitions > maxPartitions):

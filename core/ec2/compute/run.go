@@ -149,7 +149,7 @@ func reservation(r records.Reader, account string, created []string) (*Reservati
 	}
 	if ended {
 		return nil, errs.New(errs.Conflict, records.TokenOfTerminated,
-			"The client token is that of a request whose instances have been terminated.").On(res.ID)
+			"The client token belongs to a request whose instances have been terminated.").On(res.ID)
 	}
 	return res, nil
 }

@@ -25,7 +25,7 @@ func (in *RunInput) check() error {
 			"minCount of %d.", in.Max, in.Min)
 	case in.Max > MaxRun:
 		return errs.New(errs.Limit, records.RequestLimit,
-			"One request makes at most %d instances, not %d.", MaxRun, in.Max)
+			"One request can launch at most %d instances, not %d.", MaxRun, in.Max)
 	case len(in.UserData) > MaxUserData:
 		return records.InvalidValuef("User data is limited to %d bytes", MaxUserData)
 	case len(in.Interfaces) == 0:
@@ -76,7 +76,7 @@ func (in *RunInput) checkInterfaces() error {
 	}
 	if len(in.Interfaces) > maxInterfaces {
 		return errs.New(errs.Limit, records.AttachmentLimit,
-			"An instance has at most %d network interfaces.", maxInterfaces)
+			"An instance can have at most %d network interfaces.", maxInterfaces)
 	}
 	return nil
 }

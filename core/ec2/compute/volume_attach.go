@@ -74,7 +74,7 @@ func checkAttach(i *records.Instance, d *records.Volume, device string) error {
 		return records.InvalidCombinationf("A Multi-Attach volume cannot be a root volume.")
 	case len(d.Instances()) >= maxAttachments:
 		return errs.New(errs.Limit, records.AttachmentLimit,
-			"A volume is attached to at most %d instances.", maxAttachments)
+			"A volume can be attached to at most %d instances.", maxAttachments)
 	case d.Zone != i.Zone:
 		return errs.New(errs.Invalid, records.ZoneMismatch,
 			"The volume '%s' is not in the same availability zone as instance '%s'", d.ID, i.ID).On(d.ID)
@@ -84,11 +84,11 @@ func checkAttach(i *records.Instance, d *records.Volume, device string) error {
 		return records.InvalidValuef("Invalid value '%s' for unixDevice. Attachment point %s is already in use",
 			device, device)
 	case len(i.Disks) >= MaxDisks:
-		return errs.New(errs.Limit, records.AttachmentLimit, "An instance has at most %d volumes.", MaxDisks)
+		return errs.New(errs.Limit, records.AttachmentLimit, "An instance can have at most %d volumes.", MaxDisks)
 	case plugged >= maxHotPlugged && !i.HasAllPorts():
 		return errs.New(errs.Limit, records.AttachmentLimit,
-			"A running instance of this type takes at most %d volumes beside those that it started with. Stop and "+
-				"start it to attach more.", maxHotPlugged)
+			"A running instance of this type can attach at most %d volumes in addition to those that it started "+
+				"with. Stop and start it to attach more.", maxHotPlugged)
 	}
 	return nil
 }
@@ -124,7 +124,7 @@ func (s *Service) DetachVolume(
 					"The volume '%s' is being deleted with instance '%s'", id, i.ID).On(id)
 			case d.LayerState() == records.LayersFreezing:
 				return errs.New(errs.Conflict, records.WrongState,
-					"A snapshot of the volume '%s' is beginning. Try again.", id).On(id)
+					"A snapshot of the volume '%s' is starting. Try again.", id).On(id)
 			}
 			disk.State, disk.Delete, disk.Force = records.Detaching, false, disk.Force || force
 			from, out = i.ID, *disk

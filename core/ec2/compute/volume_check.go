@@ -96,7 +96,7 @@ func MergeDisks(rootName string, have []records.Mapping, requested []DiskRequest
 		case seen[name], !root && at == 0:
 			return nil, records.InvalidMappingf("The device '%s' is used in more than one block-device mapping", name)
 		case r.NoDevice && root:
-			return nil, records.InvalidMappingf("The root device '%s' cannot be left out", r.Device)
+			return nil, records.InvalidMappingf("The root device '%s' cannot be omitted", r.Device)
 		case !r.NoDevice && r.Virtual != "" && (root || !ephemeral.MatchString(r.Virtual)):
 			return nil, records.InvalidMappingf("Invalid virtual name '%s' for the device %s", r.Virtual, r.Device)
 		case at < 0:
@@ -117,7 +117,7 @@ func MergeDisks(rootName string, have []records.Mapping, requested []DiskRequest
 	}
 	if volumes > MaxDisks {
 		return nil, errs.New(errs.Limit, records.AttachmentLimit,
-			"An instance has at most %d volumes, not %d.", MaxDisks, volumes)
+			"An instance can have at most %d volumes, not %d.", MaxDisks, volumes)
 	}
 	return all, nil
 }

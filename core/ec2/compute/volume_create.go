@@ -51,8 +51,8 @@ func (s *Service) CreateVolume(ctx context.Context, who iam.Principal, in *Volum
 			return err
 		}
 		if in.MultiAttach && d.Base.Key != "" {
-			return records.Unsupportedf("The snapshot '%s' is the disk of an imported image. Copy it to make a "+
-				"Multi-Attach volume of it.", r.Snapshot)
+			return records.Unsupportedf("The snapshot '%s' is the disk of an imported image. Copy it to create a "+
+				"Multi-Attach volume from it.", r.Snapshot)
 		}
 		d.Zone, d.Creating, d.MultiAttach = in.Zone, true, in.MultiAttach
 		if d.Host, err = placement.VolumeHost(tx, in.Zone, d.SizeGiB, d.WrittenInFull()); err != nil {
@@ -195,8 +195,8 @@ func (s *Service) ModifyVolume(
 		case !d.Usable():
 			return records.VolumeStateError(d)
 		case multiAttach != nil && *multiAttach != d.MultiAttach:
-			return records.Unsupportedf("Multi-Attach is chosen when a volume is made. Make another volume from a " +
-				"snapshot of this one.")
+			return records.Unsupportedf("Multi-Attach can only be set when a volume is created. Create another " +
+				"volume from a snapshot of this one.")
 		case d.Modifying():
 			return errs.New(errs.Conflict, records.IncorrectModification,
 				"Cannot modify volume %s in modification state MODIFYING", id).On(id)

@@ -25,7 +25,7 @@ func chooseMirrored(tx *records.Tx, d *records.Volume, tagged tags.Set) error {
 		d.Mirrored = all.Mirror && !d.MultiAttach
 		return err
 	case value != "true" && value != "false":
-		return records.InvalidValuef("The tag %s is true or false, not '%.64s'.", MirrorTag, value)
+		return records.InvalidValuef("The tag %s must be true or false, not '%.64s'.", MirrorTag, value)
 	case value == "true" && d.MultiAttach:
 		return records.InvalidCombinationf("A Multi-Attach volume cannot be mirrored.")
 	default:
@@ -55,12 +55,13 @@ func (s *Service) ApplyMirrorTag(
 				return false, err
 			case was:
 				return false,
-					records.Unsupportedf("A mirror cannot be removed. Make another volume from a snapshot of '%s'.", id)
+					records.Unsupportedf("A mirror cannot be removed. Create another volume from a snapshot of '%s'.",
+						id)
 			case d.State() != "available" || d.MirrorHost != "" || d.Modifying(),
 				d.LayerState() != records.LayersIdle, d.FillState() != records.FillNone:
 				// A VM that has the volume's files open would bypass the mirror with its writes.
 				return false, errs.New(errs.Conflict, records.WrongState,
-					"The volume '%s' must be detached and idle to get a mirror.", id).On(id)
+					"The volume '%s' must be detached and idle before it can be mirrored.", id).On(id)
 			}
 			return !dry, nil
 		})

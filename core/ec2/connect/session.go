@@ -24,7 +24,7 @@ const (
 	ConsoleClosed Reason = "the guest is off or has moved, or another session has taken the console"
 	Stopped       Reason = "the instance has stopped"
 	Moved         Reason = "the instance has moved to another host"
-	Withdrawn     Reason = "the permission has been withdrawn"
+	Withdrawn     Reason = "the permission has been revoked"
 	Idle          Reason = "the session was idle for too long"
 	Expired       Reason = "the session has reached its maximum duration"
 	Shutdown      Reason = "the server is stopping"

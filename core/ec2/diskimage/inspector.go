@@ -69,7 +69,7 @@ func diskError(err error) error {
 		return &diskfile.DiskError{Text: fault, Err: err}
 	}
 	if errors.Is(err, syscall.ENOSPC) {
-		return &diskfile.DiskError{Text: "the server has no room for it", Err: err}
+		return &diskfile.DiskError{Text: "the server has insufficient space for it", Err: err}
 	}
 	return err
 }

@@ -182,7 +182,7 @@ func (c *Collector) read(ctx context.Context, vpc string) *sample {
 		s.flows += len(of.Flows)
 	}
 	if err != nil {
-		c.cfg.Logger.Warn("the counters of flow logs were not read", "vpc", vpc, "err", err)
+		c.cfg.Logger.Warn("cannot read the flow log counters", "vpc", vpc, "err", err)
 		if len(counts) == 0 {
 			s.skipAll()
 		}
@@ -200,7 +200,7 @@ func (c *Collector) Run(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTime)
 	defer cancel()
 	if err := c.round(ctx, true); err != nil {
-		c.cfg.Logger.Warn("records of flow logs were lost at the shutdown", "err", err)
+		c.cfg.Logger.Warn("flow log records were lost during shutdown", "err", err)
 	}
 }
 

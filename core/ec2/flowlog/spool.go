@@ -68,7 +68,7 @@ func (p *spool) write(from *sample) {
 		if s == nil {
 			format, err := ParseFormat(l.Settings.Format)
 			if err != nil {
-				p.cfg.Logger.Error("a flow log has a format of a later version", "flow_log", id, "err", err)
+				p.cfg.Logger.Error("a flow log uses a format from a newer version", "flow_log", id, "err", err)
 				continue
 			}
 			s = &stream{log: l, format: format}

@@ -127,7 +127,7 @@ const (
 // check returns an error if t is invalid, and fills in the defaults of unset fields.
 func (t *Type) check() error {
 	if !validName.MatchString(t.Name) {
-		return fmt.Errorf("instancetype: %q is no name of an instance type, FAMILY.SIZE", t.Name)
+		return fmt.Errorf("instancetype: %q is not an instance type name of the form FAMILY.SIZE", t.Name)
 	}
 	if t.Hidden {
 		return nil
@@ -155,7 +155,7 @@ func (t *Type) check() error {
 	}
 	switch {
 	case !slices.Contains([]string{"default", "supported", "unsupported"}, t.EBSOptimized):
-		return fmt.Errorf("instancetype: %s: ebs_optimized: %q is none of default, supported, unsupported", t.Name,
+		return fmt.Errorf("instancetype: %s: ebs_optimized: %q is not one of default, supported, unsupported", t.Name,
 			t.EBSOptimized)
 	case t.VCPUs < 1 || t.VCPUs > maxVCPUs:
 		return fmt.Errorf("instancetype: %s: vcpus: %d is outside 1 to %d", t.Name, t.VCPUs, maxVCPUs)
@@ -169,7 +169,7 @@ func (t *Type) check() error {
 	}
 	for _, a := range t.Architectures {
 		if !slices.Contains([]string{"x86_64", "i386", "arm64"}, a) {
-			return fmt.Errorf("instancetype: %s: architectures: %q is none of x86_64, i386, arm64", t.Name, a)
+			return fmt.Errorf("instancetype: %s: architectures: %q is not one of x86_64, i386, arm64", t.Name, a)
 		}
 	}
 	return nil

@@ -127,13 +127,13 @@ func refuseUnsupported(r *reader) {
 	}
 	placement := r.member("Placement")
 	tenancy := cmp.Or(placement.text("Tenancy"), "default")
-	refuse(tenancy != "default", "The tenancy %s is not built; hosts are shared.", errs.Clip(tenancy))
+	refuse(tenancy != "default", "The tenancy %s is not supported; hosts are shared.", errs.Clip(tenancy))
 	refuse(placement.has("HostId", "Affinity", "HostResourceGroupArn", "SpreadDomain"),
-		"Dedicated hosts are not built.")
-	refuse(r.has("KernelId", "RamdiskId"), "Kernels and RAM disks beside those of the image are not built.")
-	refuse(r.has("ElasticGpuSpecification", "ElasticInferenceAccelerator"), "Accelerators are not built.")
-	refuse(r.has("LicenseSpecification"), "License configurations are not built.")
-	refuse(r.member("EnclaveOptions").bool("Enabled"), "Enclaves are not built.")
+		"Dedicated hosts are not supported.")
+	refuse(r.has("KernelId", "RamdiskId"), "Kernels and RAM disks other than the image's are not supported.")
+	refuse(r.has("ElasticGpuSpecification", "ElasticInferenceAccelerator"), "Accelerators are not supported.")
+	refuse(r.has("LicenseSpecification"), "License configurations are not supported.")
+	refuse(r.member("EnclaveOptions").bool("Enabled"), "Enclaves are not supported.")
 	refuse(r.has("AdditionalInfo"), "AdditionalInfo is reserved.")
 	r.member("NetworkPerformanceOptions").allow("BandwidthWeighting", "default")
 }

@@ -41,7 +41,7 @@ func readDisks(r *reader) (disks []compute.DiskRequest, describesEBS []bool) {
 			r.fail(errs.New(errs.Invalid, "InvalidParameterDependency",
 				"The parameter KmsKeyId requires the parameter Encrypted to be set."))
 		case onOutpost:
-			r.fail(unsupported("Outposts are not built."))
+			r.fail(unsupported("Outposts are not supported."))
 		}
 		r.fail(requireOptionalID(ids.Snapshot, d.Snapshot))
 		disks, describesEBS = append(disks, d), append(describesEBS, ebs.members != nil)
@@ -166,6 +166,6 @@ func refuseUnsupportedInterface(r *reader) {
 	express.allow("EnaSrdEnabled", "false")
 	express.member("EnaSrdUdpSpecification").allow("EnaSrdUdpEnabled", "false")
 	if kind := cmp.Or(r.text("InterfaceType"), "interface"); kind != "interface" {
-		r.fail(unsupported("Interfaces of type %s are not built.", errs.Clip(kind)))
+		r.fail(unsupported("Interfaces of type %s are not supported.", errs.Clip(kind)))
 	}
 }

@@ -44,7 +44,7 @@ func (s *Service) add(tx table.Tx, t *Template, v *Version) error {
 		return err
 	}
 	if len(t.Versions) > MaxVersions || len(value) > MaxData {
-		return errs.New(errs.Limit, limitExceeded, "A launch template has at most %d versions of %d bytes each.",
+		return errs.New(errs.Limit, limitExceeded, "A launch template can have at most %d versions of %d bytes each.",
 			MaxVersions, MaxData)
 	}
 	return s.putVersion(tx, t.ID, v)

@@ -32,7 +32,7 @@ var (
 		Prefix: RowPrefix, EC2Tags: func(t *Template) *tags.Set { return &t.Tags },
 		Quota: quota.Define(quota.Spec{
 			Name: "launch-templates", Default: 5000, Reason: limitExceeded, Counter: "launch.c*",
-			Message: "An account has at most %d launch templates.",
+			Message: "An account can have at most %d launch templates.",
 		}),
 		Authority: templateAuthority,
 	}

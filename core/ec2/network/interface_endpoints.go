@@ -118,7 +118,8 @@ func (tx *Tx) changeEndpointSubnets(e *Endpoint, c EndpointChange) (nics []*Inte
 	}
 	for id := range c.Addresses {
 		if !slices.ContainsFunc(nics, func(n *Interface) bool { return n.Subnet == id }) {
-			return nil, invalid("The subnet %s of a SubnetConfiguration is not among the endpoint's.", errs.Clip(id))
+			return nil, invalid("The subnet %s of a SubnetConfiguration is not one of the endpoint's subnets.",
+				errs.Clip(id))
 		}
 	}
 	return nics, nil

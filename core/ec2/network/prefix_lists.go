@@ -123,7 +123,7 @@ func (st *state) listVersion(l *PrefixList, version int64) (*PrefixList, error) 
 func (l *PrefixList) check() error {
 	switch {
 	case l.Name == "" || len(l.Name) > maxDescription || strings.HasPrefix(l.Name, "com.amazonaws."):
-		return invalid("The name of a prefix list has 1 to 255 characters and cannot start with com.amazonaws.")
+		return invalid("The name of a prefix list must have 1 to 255 characters and cannot start with com.amazonaws.")
 	case l.MaxEntries < 1 || l.MaxEntries > maxListEntries:
 		return invalid("Value (%d) for parameter maxEntries is invalid. It must be between 1 and %d.", l.MaxEntries,
 			maxListEntries)

@@ -110,7 +110,7 @@ func (s *Bucket) dropUploads(ctx context.Context, alone bool, now kv.Time) error
 				continue // another node may be writing it
 			}
 			if err := s.uploads.AbortUpload(ctx, system(), systemBucket, u.Key, u.UploadID); err != nil {
-				return fmt.Errorf("upload of a machine image that was cut off: %w", err)
+				return fmt.Errorf("interrupted machine image upload: %w", err)
 			}
 		}
 		if !page.Truncated || !alone {

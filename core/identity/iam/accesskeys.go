@@ -97,7 +97,7 @@ func (s *Service) DeleteAccessKey(ctx context.Context, id string) error {
 			return NoAccessKey(id)
 		case id == d.root.Key:
 			return errs.New(errs.Conflict, DeleteConflict,
-				"The key of the root of this cloud cannot be deleted.").On(id)
+				"The access key of the server's root user cannot be deleted.").On(id)
 		}
 		u = clone(u)
 		u.Keys = slices.DeleteFunc(u.Keys, func(k string) bool { return k == id })
@@ -121,7 +121,7 @@ func (s *Service) SetAccessKey(ctx context.Context, id string, on bool) error {
 			return NoAccessKey(id)
 		case id == s.cache.dir.root.Key && !on:
 			return errs.New(errs.Conflict, DeleteConflict,
-				"The key of the root of this cloud cannot be turned off.").On(id)
+				"The access key of the server's root user cannot be deactivated.").On(id)
 		}
 		if k.Off = !on; k.Off { // activating the key again must not revive what a thief has begun with it
 			for other, r := range s.cache.dir.signIns[k.Account] {

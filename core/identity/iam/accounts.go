@@ -54,7 +54,8 @@ var tenantAlias = regexp.MustCompile(`^([a-z0-9][a-z0-9-]{1,61}[a-z0-9])?$`)
 // alias is in use.
 func (s *Service) CreateTenant(ctx context.Context, alias string) (made Account, err error) {
 	if !tenantAlias.MatchString(alias) || CheckAccountID(alias) == nil {
-		return made, invalid("An account name has 3 to 63 lower-case letters, digits and hyphens, and is no account id.")
+		return made, invalid(
+			"An account name must have 3 to 63 lower-case letters, digits and hyphens, and cannot be an account ID.")
 	}
 	err = s.update(ctx, "", "iam.CreateTenant", func(b *kv.Batch) error {
 		d := s.cache.dir

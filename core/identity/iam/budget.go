@@ -68,7 +68,8 @@ func (b *Budget) check(now bool) error {
 		b.abandoned.Store(true)
 	}
 	if b.abandoned.Load() {
-		return &errs.E{Op: "iam.Authorize", Kind: errs.Canceled, Msg: "The client has left.", Err: context.Canceled}
+		return &errs.E{Op: "iam.Authorize", Kind: errs.Canceled, Msg: "The client has disconnected.",
+			Err: context.Canceled}
 	}
 	return nil
 }
@@ -117,7 +118,7 @@ func overBudget(r *Request) error {
 	owner := cmp.Or(r.PolicyAccount, r.ResourceAccount)
 	return &errs.E{
 		Op: "iam.Authorize", Kind: errs.Denied, Reason: AccessDenied, Resource: r.Resource,
-		Msg: "The policies need too much work for this request. Send fewer items at a time.",
+		Msg: "The policies are too expensive to evaluate for this request. Send fewer items at a time.",
 		Err: &Denial{
 			Principal: cmp.Or(r.Principal.ARN, "anonymous"), Action: r.Action, Resource: r.Resource,
 			Account: r.Principal.AccountID, ResourceAccount: r.ResourceAccount, PolicyAccount: owner,

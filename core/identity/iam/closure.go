@@ -24,7 +24,7 @@ func (s *Service) SetClosed(ctx context.Context, id string, closed bool) error {
 		case !closed:
 			a.Closed, state = 0, closure.Reopening
 		case id == s.cache.dir.root.Account:
-			return invalid("The account of the server's root cannot be closed.")
+			return invalid("The account of the server's root user cannot be closed.")
 		default:
 			a.Closed = cmp.Or(a.Closed, time.Now().Unix())
 		}

@@ -450,7 +450,7 @@ func (d *directory) checkUnused(r record) error {
 
 func checkNotOwner(r record) error {
 	if isOwner(r) {
-		return invalid("%q is the root of its account: it may do everything there, and is no user of IAM.",
+		return invalid("%q is the root user of its account: it has full access there, and is not an IAM user.",
 			r.common().Name)
 	}
 	return nil

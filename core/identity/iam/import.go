@@ -91,7 +91,7 @@ func (s *Service) checkSameAccount(ctx context.Context, a *accountRecord) error 
 	switch _, root := s.Root(); {
 	case holder.ID != own.ID, a.ID == root.Principal.AccountID:
 		return clash("This region has another account with the id or the canonical id of %s. Share a new account; "+
-			"docs/reference/regions.md says how buckets move there.", a.ID)
+			"docs/reference/regions.md explains how to move buckets to it.", a.ID)
 	case own.Closed != 0:
 		return clash("The account %s is closed in this region.", a.ID)
 	case own.ID == "":

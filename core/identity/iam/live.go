@@ -58,5 +58,5 @@ func revoked(cause error) error {
 	if errors.Is(cause, ErrUnreadable) {
 		return cause
 	}
-	return errs.New(errs.Denied, AccessDenied, "The credentials have been changed or withdrawn.")
+	return errs.New(errs.Denied, AccessDenied, "The credentials have been changed or revoked.")
 }

@@ -52,7 +52,7 @@ func (s *Service) checkManaged(ctx context.Context, document []byte) error {
 
 func checkDescription(text string) error {
 	if utf8.RuneCountInString(text) > MaxPolicyDescription || !utf8.ValidString(text) {
-		return invalid("A description has at most %d characters.", MaxPolicyDescription)
+		return invalid("A description can have at most %d characters.", MaxPolicyDescription)
 	}
 	return nil
 }

@@ -41,10 +41,10 @@ func invalid(format string, args ...any) error {
 // CheckUserName returns an error if s is not a valid user name in IAM.
 func CheckUserName(s string) error {
 	if len(s) == 0 || len(s) > MaxUserName {
-		return invalid("A user name has 1 to %d characters.", MaxUserName)
+		return invalid("A user name must have 1 to %d characters.", MaxUserName)
 	}
 	if !nameText(s) {
-		return invalid("A user name consists of letters, digits and the characters +=,.@_-")
+		return invalid("A user name must consist of letters, digits and the characters +=,.@_-")
 	}
 	return nil
 }
@@ -63,11 +63,11 @@ func nameText(s string) bool {
 // 16 to 128 characters; shorter ones are allowed here, because some other servers have them.
 func CheckAccessKeyID(s string) error {
 	if len(s) < MinAccessKey || len(s) > MaxAccessKey {
-		return invalid("An access key id has %d to %d characters.", MinAccessKey, MaxAccessKey)
+		return invalid("An access key id must have %d to %d characters.", MinAccessKey, MaxAccessKey)
 	}
 	for i := range len(s) {
 		if !alphanumeric(s[i]) && strings.IndexByte("._-", s[i]) < 0 {
-			return invalid("An access key id consists of letters, digits and the characters ._-")
+			return invalid("An access key id must consist of letters, digits and the characters ._-")
 		}
 	}
 	return nil
@@ -77,11 +77,11 @@ func CheckAccessKeyID(s string) error {
 func CheckSecret(s Secret) error {
 	v := s.Reveal()
 	if len(v) < MinSecret || len(v) > MaxSecret {
-		return invalid("A secret access key has %d to %d characters.", MinSecret, MaxSecret)
+		return invalid("A secret access key must have %d to %d characters.", MinSecret, MaxSecret)
 	}
 	for i := range len(v) {
 		if v[i] <= ' ' || v[i] >= 0x7f {
-			return invalid("A secret access key consists of printable ASCII characters without spaces.")
+			return invalid("A secret access key must consist of printable ASCII characters without spaces.")
 		}
 	}
 	return nil
@@ -94,7 +94,7 @@ func CheckAccountID(s string) error {
 		ok = ok && s[i] >= '0' && s[i] <= '9'
 	}
 	if !ok {
-		return invalid("An account id has 12 digits.")
+		return invalid("An account id must have 12 digits.")
 	}
 	return nil
 }
@@ -102,7 +102,7 @@ func CheckAccountID(s string) error {
 // checkText validates display names and e-mail addresses. They are only shown, never parsed.
 func checkText(what, s string) error {
 	if len(s) > MaxDisplayName || !utf8.ValidString(s) || strings.ContainsFunc(s, unicode.IsControl) {
-		return invalid("The %s has at most %d bytes of UTF-8 without control characters.", what, MaxDisplayName)
+		return invalid("The %s can have at most %d bytes of UTF-8 without control characters.", what, MaxDisplayName)
 	}
 	return nil
 }

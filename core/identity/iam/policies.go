@@ -37,10 +37,10 @@ const MalformedPolicyDocument errs.Reason = "MalformedPolicyDocument"
 
 func checkPolicyName(s string) error {
 	if len(s) == 0 || len(s) > MaxPolicyName {
-		return invalid("The name of a policy has 1 to %d characters.", MaxPolicyName)
+		return invalid("The name of a policy must have 1 to %d characters.", MaxPolicyName)
 	}
 	if !nameText(s) {
-		return invalid("The name of a policy consists of letters, digits and the characters +=,.@_-")
+		return invalid("The name of a policy must consist of letters, digits and the characters +=,.@_-")
 	}
 	return nil
 }

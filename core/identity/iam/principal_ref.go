@@ -131,7 +131,7 @@ type deletedPrincipalError PrincipalRef
 
 func (e deletedPrincipalError) Error() string {
 	return "the user or role " + cmp.Or(e.UserName, e.RoleName) + " of account " + e.AccountID +
-		", who asked for this, does not exist any more"
+		", who requested this, no longer exists"
 }
 
 // Principals returns the users of an account as principals. An empty account means all accounts.

@@ -73,7 +73,7 @@ func (s *Service) checkTrust(ctx context.Context, document []byte) (map[string]s
 
 func (r *roleRecord) check() error {
 	if r.MaxSession < DefaultSession || r.MaxSession > MaxSession {
-		return invalid("The maximum session duration of a role is %d to %d seconds.", DefaultSession, MaxSession)
+		return invalid("The maximum session duration of a role must be %d to %d seconds.", DefaultSession, MaxSession)
 	}
 	return checkDescription(r.Description)
 }

@@ -17,7 +17,7 @@ const rootName = "root"
 func (s *Service) ensureRoot(ctx context.Context, o RootOptions) error {
 	if s.sealer.Keyless() {
 		if o.AccessKeyID != "" {
-			s.log.Warn("the root's access key has no effect on a compute-only node; remove it from the settings")
+			s.log.Warn("the root access key has no effect on a compute-only node; remove it from the settings")
 		}
 		return nil
 	}

@@ -186,7 +186,7 @@ func (c *cache) locate(h Holder) (Holder, error) {
 		return d.lookup(Holder{h.Kind, a.ID, h.Name}) != nil
 	}, nameTerm(h, false), nameTerm(h, true))
 	if len(ids) > 1 {
-		return h, invalid("%d accounts have a %s %q: name one by --account ID.", len(ids), h.Kind, h.Name)
+		return h, invalid("%d accounts have a %s %q: select one with --account ID.", len(ids), h.Kind, h.Name)
 	}
 	return Holder{h.Kind, append(ids, "")[0], h.Name}, err
 }

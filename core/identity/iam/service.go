@@ -61,7 +61,7 @@ func (c Config) Validate() error {
 	case c.Sealer == nil:
 		return errors.New("iam: no sealer")
 	case (c.Root.AccessKeyID == "") != c.Root.Secret.IsZero():
-		return invalid("The root's access key id and secret are given together or not at all.")
+		return invalid("The root access key id and secret must be specified together.")
 	}
 	if c.Root.AccessKeyID != "" {
 		if err := errors.Join(CheckAccessKeyID(c.Root.AccessKeyID), CheckSecret(c.Root.Secret)); err != nil {

@@ -26,7 +26,7 @@ import (
 var (
 	// ErrToken means that the session token does not belong to the access key, or that the parent of the session was
 	// deleted.
-	ErrToken = errors.New("iam: the session token is not the key's")
+	ErrToken = errors.New("iam: the session token does not belong to the access key")
 	// ErrExpired means that the session has ended.
 	ErrExpired = errors.New("iam: the session has ended")
 )

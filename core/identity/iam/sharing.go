@@ -76,8 +76,8 @@ func (s *Service) checkEntersOperator(who *Principal, role *roleRecord) error {
 func (s *Service) atHome(account string) func() error {
 	return func() error {
 		if home := s.sharing(account).Home; home != "" {
-			return errs.New(errs.Denied, AccessDenied, "The users, roles, policies and keys of the account %s follow "+
-				"from its home region. Change them at the endpoint of %s.", account, home)
+			return errs.New(errs.Denied, AccessDenied, "The users, roles, policies and keys of the account %s are "+
+				"replicated from its home region. Change them at the endpoint of %s.", account, home)
 		}
 		return nil
 	}

@@ -112,7 +112,7 @@ func tooManyAttempts(wait time.Duration) error {
 // ready returns an error if this node cannot sign anybody in.
 func (si *SignIns) ready() error {
 	if si.iam.sealer.Keyless() {
-		return errs.New(errs.Unavailable, "", "A compute-only node cannot sign anybody in.")
+		return errs.New(errs.Unavailable, "", "A compute-only node cannot handle sign-in.")
 	}
 	return nil
 }
@@ -128,7 +128,7 @@ func (si *SignIns) begin(
 	err := s.update(ctx, in.Account, "iam.SignIn", func(b *kv.Batch) error {
 		d := s.cache.dir
 		if parent = d.byID[ses.Parent]; parent == nil || !d.unchanged(&in) {
-			return authenticationFailed("The credentials have been changed or withdrawn.")
+			return authenticationFailed("The credentials have been changed or revoked.")
 		}
 		if plan != nil {
 			if err := plan(d, b); err != nil {
@@ -240,7 +240,7 @@ func (si *SignIns) WithLink(ctx context.Context, token, code Secret) (Credential
 // SignOut ends the sign-in of a principal, with all its sessions.
 func (si *SignIns) SignOut(ctx context.Context, who Principal) error {
 	if !who.SignedIn() {
-		return invalid("The credentials are not those of a sign-in.")
+		return invalid("The credentials do not belong to a sign-in session.")
 	}
 	in := who.session.SignIn
 	return si.iam.update(ctx, in.Account, "iam.SignOut", func(b *kv.Batch) error {

@@ -87,7 +87,7 @@ func (si *SignIns) mayDelegate(ctx context.Context, who Principal, action, regio
 // Authorize returns an authorization code, with which a tool gets the permissions of a session until that session ends.
 func (si *SignIns) Authorize(ctx context.Context, who Principal, region string, a Authorization) (Secret, error) {
 	if !who.SignedIn() {
-		return Secret{}, errs.New(errs.Denied, AccessDenied, "Only the session of a sign-in can authorize a tool.")
+		return Secret{}, errs.New(errs.Denied, AccessDenied, "Only a sign-in session can authorize a tool.")
 	}
 	if err := cmp.Or(a.Check(), si.mayDelegate(ctx, who, "AuthorizeOAuth2Access", region, a.ClientID)); err != nil {
 		return Secret{}, err

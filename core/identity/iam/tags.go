@@ -34,9 +34,10 @@ func checkTags(tags []Tag, exact bool) error {
 	for i, t := range tags {
 		switch {
 		case t.Key == "" || utf8.RuneCountInString(t.Key) > MaxTagKey || utf8.RuneCountInString(t.Value) > MaxTagValue:
-			return invalid("The key of a tag has 1 to %d characters, and the value at most %d.", MaxTagKey, MaxTagValue)
+			return invalid("The key of a tag must have 1 to %d characters, and the value at most %d.",
+				MaxTagKey, MaxTagValue)
 		case !tagText.MatchString(t.Key) || !tagText.MatchString(t.Value):
-			return invalid("Tags consist of letters, digits, spaces and the characters _.:/=+-@")
+			return invalid("Tags must consist of letters, digits, spaces and the characters _.:/=+-@")
 		case strings.HasPrefix(strings.ToLower(t.Key), "aws:"):
 			return invalidInput("Tag keys beginning with aws: are reserved for system use.")
 		case exact && findTagAs(tags[:i], t.Key, true) >= 0:

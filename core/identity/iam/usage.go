@@ -104,7 +104,7 @@ func (s *Service) startSavingUsage(ctx context.Context) (stop func()) {
 			case <-time.After(usageInterval):
 			}
 			if err := s.saveUsage(ctx); err != nil {
-				s.log.Debug("times of last use are not stored", "err", err)
+				s.log.Debug("cannot store last-used times", "err", err)
 			}
 		}
 	})

@@ -41,7 +41,7 @@ type CreateUserOptions struct {
 func (o CreateUserOptions) validate(name string) error {
 	err := CheckUserName(name)
 	if (o.AccessKeyID == "") != o.Secret.IsZero() {
-		err = errors.Join(err, invalid("An access key id and a secret are given together or not at all."))
+		err = errors.Join(err, invalid("An access key id and a secret must be specified together."))
 	}
 	if o.AccessKeyID != "" {
 		err = errors.Join(err, CheckAccessKeyID(o.AccessKeyID), CheckSecret(o.Secret))
@@ -81,7 +81,7 @@ func (s *Service) planUser(b *kv.Batch, name string, o CreateUserOptions) (u Use
 	a, joins := d.accounts[o.AccountID]
 	switch {
 	case joins && (o.DisplayName != "" || o.Email != ""):
-		return u, key, invalid("Display name and e-mail belong to the account: give them when it is made.")
+		return u, key, invalid("Display name and e-mail belong to the account: specify them when you create it.")
 	case !joins:
 		if a, err = s.newAccount(d, o.AccountID, cmp.Or(o.DisplayName, name), o.Email, time.Now().Unix()); err != nil {
 			return u, key, err
@@ -133,7 +133,7 @@ func (s *Service) DeleteRoot(ctx context.Context, account string) error {
 	return change(ctx, s, Holder{KindUser, account, "arn:aws:iam::" + account + ":root"},
 		func(d *directory, b *kv.Batch, u *userRecord) error {
 			if u.Account == d.root.Account {
-				return errs.New(errs.Conflict, DeleteConflict, "The root of this cloud cannot be deleted.").On(u.Name)
+				return errs.New(errs.Conflict, DeleteConflict, "The server's root user cannot be deleted.").On(u.Name)
 			}
 			d.planDelete(b, u.common())
 			for _, id := range u.Keys {

@@ -44,7 +44,8 @@ func CheckAlias(name string) error {
 		return invalid(
 			`Alias must start with the prefix "alias/". Please see https://docs.aws.amazon.com/kms/latest/developerguide/kms-alias.html`)
 	case !validAlias(name):
-		return errs.New(errs.Invalid, "InvalidAliasNameException", "An alias has letters, digits, / _ and -.")
+		return errs.New(errs.Invalid, "InvalidAliasNameException",
+			"An alias can contain only letters, digits, / _ and -.")
 	case strings.HasPrefix(name, reservedPrefix):
 		return errs.New(errs.Invalid, "NotAuthorizedException", "Aliases that begin with alias/aws/ are reserved.")
 	}
@@ -94,7 +95,7 @@ func (s *Service) MoveAlias(ctx context.Context, account, name, from, to string)
 			return err
 		}
 		if len(k.Aliases) >= MaxAliases {
-			return errs.New(errs.Limit, LimitExceeded, "A key has at most %d aliases.", MaxAliases)
+			return errs.New(errs.Limit, LimitExceeded, "A key can have at most %d aliases.", MaxAliases)
 		}
 		k = k.clone()
 		k.Aliases, k.AliasTimes[name] = append(k.Aliases, name), times

@@ -30,7 +30,7 @@ func (DataKey) GoString() string { return "***" }
 func (DataKey) LogValue() slog.Value { return slog.StringValue("***") }
 
 // ErrDataKey means that a sealed data key cannot be opened: it is damaged, or was sealed with another context.
-var ErrDataKey = errors.New("kms: data key does not open")
+var ErrDataKey = errors.New("kms: cannot decrypt the data key")
 
 // NewDataKey returns a random data key.
 func NewDataKey() (k DataKey) {

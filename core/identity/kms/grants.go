@@ -109,7 +109,7 @@ func (s *Service) CreateGrant(ctx context.Context, of Key, g Grant) (string, err
 		case i >= 0:
 			g.ID = k.Grants[i].ID
 		case len(k.Grants) >= MaxGrants:
-			return errs.New(errs.Limit, LimitExceeded, "A key has at most %d grants.", MaxGrants)
+			return errs.New(errs.Limit, LimitExceeded, "A key can have at most %d grants.", MaxGrants)
 		default:
 			var id [32]byte
 			rand.Read(id[:]) // never fails

@@ -139,7 +139,7 @@ func (s *Service) CreateKey(ctx context.Context, n NewKey) (Key, error) {
 		return Key{}, err
 	}
 	if utf8.RuneCountInString(n.Description) > maxDescription {
-		return Key{}, invalid("A description has at most %d characters", maxDescription)
+		return Key{}, invalid("A description can have at most %d characters", maxDescription)
 	}
 	if n.Alias != "" {
 		if !strings.HasPrefix(n.Alias, aliasPrefix) {
@@ -147,7 +147,7 @@ func (s *Service) CreateKey(ctx context.Context, n NewKey) (Key, error) {
 		}
 		if !validAlias(n.Alias) || strings.HasPrefix(n.Alias, reservedPrefix) {
 			return Key{}, invalid(
-				"%q is not a name for an alias: letters, digits, / _ and -, not beginning with alias/aws/", n.Alias)
+				"%q is not a valid alias name: use letters, digits, / _ and -, not beginning with alias/aws/", n.Alias)
 		}
 	}
 	if err := checkTags(n.Tags); err != nil {
@@ -226,7 +226,7 @@ func (s *Service) create(ctx context.Context, id string, rec keyRecord, alias st
 	res, err := s.store.Commit(ctx, kv.Control, &b)
 	s.drop()
 	if failed, ok := errors.AsType[*kv.ConditionError](err); ok && failed.Kind == kv.CondAtMost {
-		return nil, errs.New(errs.Limit, LimitExceeded, "An account has at most %d keys.", MaxKeys)
+		return nil, errs.New(errs.Limit, LimitExceeded, "An account can have at most %d keys.", MaxKeys)
 	} else if errors.Is(err, kv.ErrConditionFailed) {
 		return nil, err
 	} else if err != nil {

@@ -70,7 +70,7 @@ func (s *Service) rotate(k *key, automatic bool) error {
 		return err
 	}
 	if len(k.Materials) >= math.MaxUint16 {
-		return errs.New(errs.Limit, LimitExceeded, "The key has been rotated as often as it can be.")
+		return errs.New(errs.Limit, LimitExceeded, "The key has reached the maximum number of rotations.")
 	}
 	material := NewDataKey()
 	m := s.sealMaterial(k.id, len(k.Materials)+1, material[:])

@@ -112,7 +112,7 @@ func New(c Config) (*Keyring, error) {
 	}
 	k.sealer.Reload = func() {
 		if _, err := k.load(context.Background(), c.Local); err != nil {
-			c.Logger.Error("the versions of the master key cannot be read", "err", err)
+			c.Logger.Error("cannot read the master key versions", "err", err)
 		}
 	}
 	return k, nil
@@ -191,7 +191,7 @@ func (k *Keyring) adopt(r *record) error {
 	versions, err := k.keysOf(r)
 	if wrapped := r.Wrapped[k.cfg.Node]; err != nil && wrapped != nil {
 		if err := k.unwrap(wrapped, r.Earlier); err != nil {
-			return fmt.Errorf("version %d does not open with the key of this node: %w", len(r.Versions), err)
+			return fmt.Errorf("version %d cannot be decrypted with this node's key: %w", len(r.Versions), err)
 		}
 		versions, err = k.keysOf(r)
 	}

@@ -107,7 +107,7 @@ func (t *Rotator) Rotate(ctx context.Context, keepSessions time.Duration) (Statu
 	k.cfg.Logger.Info("the master key was rotated", "keepSessions", keepSessions)
 	if err := t.reseal(ctx); err != nil {
 		return Status{}, &errs.E{Kind: errs.Unavailable, Err: err, Msg: "the new key is in use, but not all secrets " +
-			"are sealed with it yet; the server keeps trying, see aureole admin master-key status"}
+			"are encrypted with it yet; the server keeps retrying; see aureole admin master-key status"}
 	}
 	return t.Status(ctx)
 }

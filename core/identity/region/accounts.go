@@ -21,8 +21,9 @@ func notShared(id string) error {
 
 func (s *Service) checkShareable(ctx context.Context, id string) error {
 	if id == s.operator() {
-		return errs.New(errs.Invalid, "", "The operator's account is never shared, because its keys rule this region. "+
-			`Make an account by "aureole admin account create", and share it; docs/reference/regions.md says how buckets move there.`)
+		return errs.New(errs.Invalid, "",
+			"The operator's account cannot be shared, because its keys control this region. "+
+				`Create an account with "aureole admin account create", and share it; docs/reference/regions.md explains how to move buckets to it.`)
 	}
 	a, err := s.cfg.IAM.Account(ctx, id)
 	if errs.KindOf(err) == errs.NotFound {
@@ -115,7 +116,7 @@ func (s *Service) MakeHome(ctx context.Context, id string) error {
 	brief, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
 	if err := s.reconcile(brief, id); err != nil && !errors.Is(err, errChanged) {
-		s.cfg.Logger.Warn("the new home of an account may lack its latest changes", "account", id, "err", err)
+		s.cfg.Logger.Warn("an account's new home region may be missing its latest changes", "account", id, "err", err)
 	}
 	return s.changeAccount(ctx, id, func(a *accountRecord) { a.Follows, a.Digest, a.Epoch = false, "", a.Epoch+1 })
 }

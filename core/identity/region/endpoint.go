@@ -169,7 +169,7 @@ func (t *transfer) send(to *Site, c call) (*http.Response, error) {
 	own := source.release()
 	if err != nil {
 		if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" {
-			err = errors.New("the server there refuses this region: it has cut the pair, or the token has ended")
+			err = errors.New("the remote server refuses this region: it has cut the pair, or the token has expired")
 		}
 		return nil, cmp.Or(own, unavailable(err))
 	}
@@ -226,7 +226,7 @@ func limit(r io.Reader, n int64) io.Reader { return http.MaxBytesReader(nil, io.
 func documentLength(h http.Header) (int64, error) {
 	n, err := strconv.ParseInt(h.Get(lengthHeader), 10, 64)
 	if err != nil || n < 0 || n > maxDocument {
-		return 0, errs.New(errs.TooLarge, "", "A document between regions has at most %d bytes.", maxDocument)
+		return 0, errs.New(errs.TooLarge, "", "A document between regions can have at most %d bytes.", maxDocument)
 	}
 	return n, nil
 }

@@ -84,7 +84,7 @@ func (l *link) tlsConfig(accepts func(ed25519.PublicKey) bool) *tls.Config {
 	}
 }
 
-var errOtherKey = errors.New("the server there has another key, so it has cut the pair or is another installation")
+var errOtherKey = errors.New("the remote server has a different key, so it has cut the pair or is another installation")
 
 func keyOf(c *tls.ConnectionState) ed25519.PublicKey {
 	key, _ := c.PeerCertificates[0].PublicKey.(ed25519.PublicKey)
@@ -157,7 +157,7 @@ type transfer struct {
 }
 
 var (
-	errStalled   = errors.New("no byte has moved for " + stallTimeout.String())
+	errStalled   = errors.New("no data was transferred for " + stallTimeout.String())
 	errNotShared = errors.New("the account is not shared, or the pair was cut")
 )
 

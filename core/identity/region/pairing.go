@@ -67,7 +67,7 @@ func (s *Site) check() error {
 		return errs.New(errs.Invalid, "", "The name of a paired region has up to 64 letters, digits and hyphens.")
 	}
 	if len(s.Addresses) == 0 || len(s.Addresses) > maxAddresses {
-		return errs.New(errs.Invalid, "", "A region has 1 to %d addresses.", maxAddresses)
+		return errs.New(errs.Invalid, "", "A region must have 1 to %d addresses.", maxAddresses)
 	}
 	for _, address := range append(slices.Clip(s.Addresses), s.Endpoint) {
 		if len(address) > 260 || !hostPort.MatchString(address) {
@@ -91,7 +91,8 @@ func (s *Service) ownSite(p *pairRecord, r Reach) (site Site, err error) {
 		return site, errs.New(errs.Conflict, "", "The other region could not call this server. Start it with "+
 			"--region-listen, such as --region-listen :9005.")
 	case len(r.Addresses) == 0 && anyHost(s.cfg.Listen):
-		return site, errs.New(errs.Invalid, "", "Say by --address HOST:PORT how the other region reaches this one.")
+		return site, errs.New(errs.Invalid, "",
+			"Use --address HOST:PORT to specify how the other region reaches this one.")
 	case len(r.Addresses) == 0:
 		r.Addresses = []string{s.cfg.Listen}
 	}
@@ -139,7 +140,7 @@ func parseToken(text string) (t token, err error) {
 	encoded, ok := strings.CutPrefix(strings.TrimSpace(text), tokenPrefix)
 	document, err := base64.RawURLEncoding.DecodeString(encoded)
 	if !ok || err != nil || json.Unmarshal(document, &t) != nil {
-		return t, errs.New(errs.Invalid, "", `That is no whole token of "aureole region token".`)
+		return t, errs.New(errs.Invalid, "", `That is not a complete token from "aureole region token".`)
 	}
 	return t, nil
 }
@@ -177,7 +178,7 @@ func (s *Service) Pair(ctx context.Context, text string, r Reach) error {
 	}
 	for _, id := range t.Accounts {
 		if err := s.Follow(ctx, id, false); err != nil {
-			return errs.New(errs.Conflict, "", "The regions are paired, but the account %s does not follow yet: %s "+
+			return errs.New(errs.Conflict, "", "The regions are paired, but the account %s is not replicated yet: %s "+
 				"Then repeat this command.", id, explain(err))
 		}
 	}

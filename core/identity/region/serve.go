@@ -77,7 +77,7 @@ func (s *Service) admit(w http.ResponseWriter, r *http.Request) {
 	now, account := s.now(), r.Header.Get(accountHeader)
 	switch h, known := s.handlers[r.URL.Path]; {
 	case !known:
-		refuse(w, "the call is unknown there; give both regions the same version of Aureole")
+		refuse(w, "the other region does not support this call; run the same version of Aureole in both regions")
 	case !now.isPeer(keyOf(r.TLS)) && r.URL.Path != protocol+pairCall.Name:
 		refuse(w, "the pair was cut")
 	case h.control:
@@ -124,7 +124,7 @@ func (s *Service) perform(w http.ResponseWriter, r *http.Request, h handler, acc
 		body = io.MultiReader(body, stream)
 	}
 	if _, err := io.Copy(w, t.pace(body, s.link.sent)); err != nil {
-		s.cfg.Logger.Warn("a response to the paired region broke off", "call", r.URL.Path, "err", err)
+		s.cfg.Logger.Warn("a response to the paired region was interrupted", "call", r.URL.Path, "err", err)
 		panic(http.ErrAbortHandler) // so that the peer does not take the stream for whole
 	}
 }
@@ -148,12 +148,12 @@ func (h handler) run(t *transfer, r *http.Request) (document []byte, stream io.R
 
 func (s *Service) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if errs.OfServer(err) && !errors.Is(err, ErrUnavailable) {
-		s.cfg.Logger.Warn("a call of the paired region has failed", "call", r.URL.Path, "err", err)
+		s.cfg.Logger.Warn("a call from the paired region has failed", "call", r.URL.Path, "err", err)
 	}
 	if e, ok := errors.AsType[*errs.E](err); ok {
 		writeFailure(w, http.StatusBadRequest, failure{e.Kind, string(e.Reason), e.Msg, e.Resource})
 	} else {
-		refuse(w, "an internal error, which the log there explains")
+		refuse(w, "an internal error; see the other region's log")
 	}
 }
 

@@ -108,7 +108,7 @@ const MinLimit = 128 << 10
 // SetLimit limits the bytes a second that each node sends to the peer, and those that it receives. 0 means no limit.
 func (s *Service) SetLimit(ctx context.Context, limit int64) error {
 	if limit != 0 && limit < MinLimit {
-		return errs.New(errs.Invalid, "", "The limit must be at least 128KiB a second, or 0 for none.")
+		return errs.New(errs.Invalid, "", "The limit must be at least 128KiB per second, or 0 for none.")
 	}
 	return s.update(ctx, func(_ table.Tx, p *pairRecord) error {
 		p.Limit = limit

@@ -20,7 +20,8 @@ const maxAccounts = 1000
 
 func (t *Target) checkAccounts() error {
 	if len(t.Accounts) == 0 || len(t.Accounts) > maxAccounts {
-		return errs.New(errs.Invalid, "", "a target names 1 to %d accounts that may use it, or %q for all", maxAccounts,
+		return errs.New(errs.Invalid, "", "a target must specify 1 to %d accounts that may use it, or %q for all",
+			maxAccounts,
 			AllAccounts)
 	}
 	for _, a := range t.Accounts {
@@ -54,7 +55,7 @@ func (t *Target) keyOf(account, key string) (string, error) {
 		return account + "/" + key, nil
 	}
 	if first, _, below := strings.Cut(key, "/"); below && iam.CheckAccountID(first) == nil && !t.alone(account) {
-		return "", fmt.Errorf("%w: replicas of the account %s lie below that key", replication.ErrRefused, first)
+		return "", fmt.Errorf("%w: replicas of the account %s are stored under that key", replication.ErrRefused, first)
 	}
 	return key, nil
 }

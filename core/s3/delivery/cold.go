@@ -176,7 +176,7 @@ func (b *coldBucket) Locks(ctx context.Context) (bool, error) {
 	case status == http.StatusNotFound || status == http.StatusNotImplemented:
 		return false, nil
 	case err == nil && mode != nil && *mode != "":
-		return false, errors.New("its bucket has a default retention, which would keep deleted bodies")
+		return false, errors.New("its bucket has a default retention, which would keep deleted object data")
 	}
 	return enabled == "Enabled", err
 }

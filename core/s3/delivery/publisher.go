@@ -67,7 +67,7 @@ func (p *Publisher) Close() {
 func (p *Publisher) targetOf(ctx context.Context, account, arn string) (Target, error) {
 	t, err := p.targets.of(ctx, account, arn[strings.LastIndexByte(arn, ':')+1:])
 	if err == nil && t.Kind == S3 {
-		err = errs.New(errs.NotFound, "", "target %q takes no messages", t.Name)
+		err = errs.New(errs.NotFound, "", "target %q does not accept messages", t.Name)
 	}
 	return t, err
 }

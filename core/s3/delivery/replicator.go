@@ -171,7 +171,7 @@ func putOptions(o *replication.Replica) (_ minio.PutObjectOptions, err error) {
 		h.CacheControl + h.WebsiteRedirect + o.Encryption.KeyID):
 		return options, fmt.Errorf("%w: a header of the object has a control character", replication.ErrRefused)
 	case o.Encryption.DualLayer:
-		return options, fmt.Errorf("%w: DSSE-KMS is not supported for other stores", replication.ErrRefused)
+		return options, fmt.Errorf("%w: DSSE-KMS is not supported for external targets", replication.ErrRefused)
 	case o.Encryption.KMS:
 		if options.ServerSideEncryption, err = encrypt.NewSSEKMS(o.Encryption.KeyID, nil); err != nil {
 			return options, fmt.Errorf("%w: %w", replication.ErrRefused, err)

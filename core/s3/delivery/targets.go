@@ -106,18 +106,18 @@ func (t *Target) validate() error {
 	}
 	for _, s := range [...]string{t.URL, t.Subject, t.Bucket, t.Region, t.AccessKey, t.Secret.Reveal()} {
 		if len(s) > maxText || strings.ContainsAny(s, "\r\n\x00") {
-			return bad("a field has more than %d bytes, or more than a line", maxText)
+			return bad("a field has more than %d bytes, or more than one line", maxText)
 		}
 	}
 	u, err := url.Parse(t.URL)
 	if err != nil || u.Host == "" || u.User != nil {
-		return bad("the URL %q is none with a host and without a password", t.URL)
+		return bad("the URL %q must have a host and no password", t.URL)
 	}
 	schemes := map[Kind][]string{
 		Webhook: {"http", "https"}, SQS: {"http", "https"}, S3: {"http", "https"}, NATS: {"nats", "tls", "ws", "wss"},
 	}[t.Kind]
 	if schemes == nil {
-		return bad("the kind %q is none of webhook, nats, sqs and s3", t.Kind)
+		return bad("the kind %q must be webhook, nats, sqs or s3", t.Kind)
 	}
 	known := false
 	for _, s := range schemes {
@@ -125,9 +125,10 @@ func (t *Target) validate() error {
 	}
 	switch {
 	case !known:
-		return bad("a %s has a URL that begins with %s", t.Kind, strings.Join(schemes, ", "))
+		return bad("the URL of a %s target must begin with %s", t.Kind, strings.Join(schemes, ", "))
 	case t.Bandwidth != 0 && (t.Kind != S3 || t.Bandwidth < minBandwidth):
-		return bad("only an s3 target has a bandwidth, of at least %d bytes a second", minBandwidth)
+		return bad("only an s3 target can have a bandwidth limit, which must be at least %d bytes per second",
+			minBandwidth)
 	case t.Kind == NATS && (t.Subject == "" || strings.ContainsAny(t.Subject, " \t*>")):
 		return bad("a NATS target needs a subject without wildcards")
 	case (t.Kind == SQS || t.Kind == S3) && (t.AccessKey == "" || t.Secret.Reveal() == ""):

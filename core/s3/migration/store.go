@@ -44,7 +44,7 @@ func NewStore(store kv.Store, imports *object.ImportService) *Store { return &St
 
 func (s *Store) check(id string) error {
 	if len(id) != 16 {
-		return errs.New(errs.Invalid, "", "the id of a migration has 16 characters")
+		return errs.New(errs.Invalid, "", "a migration ID must have 16 characters")
 	}
 	return nil
 }
@@ -151,7 +151,7 @@ func (s *Store) Claim(ctx context.Context, c Claim) (res ClaimResult, err error)
 			r = claimRecord{BucketID: uint64(bucket.ID)}
 		default:
 			return errs.New(errs.Exists, "",
-				"the bucket exists, and is not from this source; --overwrite writes into it")
+				"the bucket exists, and is not from this source; use --overwrite to write into it")
 		}
 		if c.Settings != nil {
 			r.Settings = c.Settings

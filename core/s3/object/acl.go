@@ -288,7 +288,7 @@ func (az *authorizer) grants(ctx context.Context, in *ACLInput, owner, bucketOwn
 // whether access control lists are enabled.
 func (az *authorizer) checkGrants(ctx context.Context, in *ACLInput) error {
 	if len(in.Grants) > MaxGrants {
-		return errs.New(errs.Invalid, MalformedACL, "An access control list has at most %d grants", MaxGrants)
+		return errs.New(errs.Invalid, MalformedACL, "An access control list can have at most %d grants", MaxGrants)
 	}
 	if in.Owner != "" {
 		if _, err := az.iam.AccountByCanonicalID(ctx, in.Owner); errors.Is(err, iam.ErrUnreadable) {

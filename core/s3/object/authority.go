@@ -27,7 +27,7 @@ func Declaration() table.Declaration {
 		}},
 		{Prefix: rows.CtlConfigList, Read: func(key, _ []byte) ([]table.Authority, error) {
 			n, ok := InventoryOfRow(key)
-			return table.ActsLater(ok, n.Work(), "writes lists of the objects to another bucket"), nil
+			return table.ActsLater(ok, n.Work(), "writes inventory reports to another bucket"), nil
 		}},
 	}
 	return d
@@ -44,7 +44,7 @@ func configAuthority(bucket string, kind BucketConfig) []table.Authority {
 	case ConfigWebsite:
 		return table.GrantsAccess(true, "s3:website/"+bucket, "serves or redirects visitors")
 	case ConfigLogging:
-		return table.GrantsAccess(true, "s3:access-logs/"+bucket, "shows requests to the readers of another bucket")
+		return table.GrantsAccess(true, "s3:access-logs/"+bucket, "writes access logs to another bucket")
 	case ConfigLifecycle:
 		return table.ActsLater(true, lifecycleWork+bucket, "deletes or transitions objects")
 	case ConfigNotification:

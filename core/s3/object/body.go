@@ -317,7 +317,7 @@ func (bs *bodyStore) dropBlobs(ctx context.Context, refs []blobref.Ref) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 	defer cancel()
 	if err := bs.blobs.Delete(ctx, refs...); err != nil {
-		bs.log.Warn("removing the blobs of a failed upload", "blobs", len(refs), "err", err)
+		bs.log.Warn("cannot remove the blobs of a failed upload", "blobs", len(refs), "err", err)
 	}
 }
 

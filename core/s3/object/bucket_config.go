@@ -221,7 +221,7 @@ func readConfigs(view kv.View, name string, id rows.BucketID) (*bucketConfigs, e
 		}
 		k := BucketConfig(rest[0])
 		if !k.known() {
-			err = fmt.Errorf("%w: setting %d is of a newer program", rows.ErrSchema, k)
+			err = fmt.Errorf("%w: setting %d was written by a newer version", rows.ErrSchema, k)
 			break
 		}
 		if st == nil {

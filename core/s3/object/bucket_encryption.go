@@ -95,7 +95,7 @@ func (s *ConfigService) putBucketEncryption(
 	}
 	switch {
 	case e.Method == EncryptCustomer || e.Method > EncryptCustomer:
-		return invalidArgument("A bucket cannot have a customer's key")
+		return invalidArgument("A bucket's default encryption cannot use a customer-provided key")
 	case e.KeyID != "" && !e.Method.usesKMS():
 		return invalidArgument(
 			"a KMSMasterKeyID is not applicable if the default sse algorithm is not aws:kms or aws:kms:dsse")

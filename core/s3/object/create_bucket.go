@@ -282,7 +282,7 @@ func (s *BucketService) commitNewBucket(
 		// Undo it even if ctx has ended. What cannot be undone now is undone by the next attempt or at the next start.
 		if rerr := s.resolveIntent(context.WithoutCancel(ctx), name,
 			kv.Value{Data: data, Revision: res.Index}); rerr != nil {
-			s.log.Warn("undoing the creation of a bucket", "bucket", name, "err", rerr)
+			s.log.Warn("cannot roll back the creation of a bucket", "bucket", name, "err", rerr)
 		}
 	}
 	return err

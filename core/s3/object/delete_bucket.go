@@ -49,7 +49,7 @@ func (s *BucketService) deleteIfEmpty(ctx context.Context, b *bucket) error {
 	ctx = context.WithoutCancel(ctx)
 	if err := s.removeBucketState(ctx, b, intent.Revision); err != nil {
 		if rerr := s.resolveIntent(ctx, name, intent); rerr != nil {
-			s.log.Warn("undoing the deletion of a bucket", "bucket", name, "err", rerr)
+			s.log.Warn("cannot roll back the deletion of a bucket", "bucket", name, "err", rerr)
 		}
 		return err
 	}

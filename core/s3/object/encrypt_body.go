@@ -28,7 +28,7 @@ import (
 
 // errDecrypt means that a block cannot be decrypted, although its checksum is right: it was forged, or the key is
 // wrong.
-var errDecrypt = errors.New("object: encrypted block does not open")
+var errDecrypt = errors.New("object: cannot decrypt a block")
 
 // bodyCipher encrypts and decrypts one stream.
 type bodyCipher struct{ layers []cipher.AEAD }

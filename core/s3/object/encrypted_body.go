@@ -69,7 +69,7 @@ func openEncryptedInline(r *record, data []byte, key *kms.DataKey, offset, lengt
 	c := newBodyCipher(key, r.salt, encryptionLayers(&r.Detail))
 	plain, err := c.decryptBlock(nil, data, 0, true)
 	if err != nil {
-		return nil, &errs.E{Kind: errs.Corrupt, Msg: "The object does not decrypt.", Err: err}
+		return nil, &errs.E{Kind: errs.Corrupt, Msg: "The object cannot be decrypted.", Err: err}
 	}
 	if int64(len(plain)) != r.Size {
 		return nil, rows.ErrMalformed
@@ -151,7 +151,7 @@ func (b *encryptedBody) fill() error {
 		n := min(len(b.sealed), rows.EncryptedBlock)
 		plain, err := b.c.decryptBlock(b.sealed[:0], b.sealed[:n], b.block, b.block == b.last)
 		if err != nil {
-			return &errs.E{Kind: errs.Corrupt, Msg: "A part of the object does not decrypt.", Err: err}
+			return &errs.E{Kind: errs.Corrupt, Msg: "A part of the object cannot be decrypted.", Err: err}
 		}
 		b.sealed = b.sealed[n:]
 		b.block++

@@ -83,7 +83,8 @@ type ImportPart struct {
 // Validate returns an error of the kind Invalid if no bucket could have the name.
 func (n VersionName) Validate() error {
 	if n.ID == "" || len(n.ID) > maxImportedID || !plainText(n.ID) {
-		return invalidArgument("A version ID has 1 to %d letters, digits or characters of +-./:=_~", maxImportedID)
+		return invalidArgument("A version ID must have 1 to %d letters, digits or characters of +-./:=_~",
+			maxImportedID)
 	}
 	if strings.Contains(n.Key, "\x00") { // no request could read or delete the version
 		return invalidArgument("The key has a null character.")

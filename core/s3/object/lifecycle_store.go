@@ -154,7 +154,7 @@ func (s *lifecycleStore) applyTogether(
 	return done, nil
 }
 
-var errNotReplicated = errors.New("object: a destination of replication lacks the version")
+var errNotReplicated = errors.New("object: a replication destination lacks the version")
 
 // mustStay reports whether an error of applyLifecycle says that replication or Object Lock protects the version.
 func mustStay(err error) bool {

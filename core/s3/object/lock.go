@@ -180,7 +180,7 @@ func (tx *keyTx) checkBypassRetention(r Retention) error {
 	if r.Mode != LockGovernance || tx.bypass == nil {
 		if tx.now.Doubt != nil && r.Until.Before(tx.now.Latest) {
 			return errs.New(errs.Denied, AccessDenied, "Access Denied because object protected by object lock. "+
-				"No retention ends while the clock of the server is in doubt.")
+				"Retention periods do not expire while the server detects clock skew.")
 		}
 		return protected()
 	}

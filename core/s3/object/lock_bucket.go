@@ -67,7 +67,7 @@ func (c LockConfig) validate(d *compat.Dialect) error {
 	case c.Mode != LockGovernance && c.Mode != LockCompliance:
 		return invalidArgument("Unknown wormMode directive.")
 	case c.Days != 0 && c.Years != 0:
-		return invalidArgument("Default retention is given in days or in years")
+		return invalidArgument("Default retention must be specified either in days or in years")
 	case c.Days < 0, c.Years < 0, c.Days == 0 && c.Years == 0:
 		return c.badPeriod(d, "Default retention period must be a positive integer value.")
 	case c.Days > MaxRetentionDays, c.Years > MaxRetentionYears:

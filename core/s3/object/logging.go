@@ -147,7 +147,7 @@ func (s *Service) deliverLog(ctx context.Context, l *Logging, key string, record
 	}
 	if !takes {
 		return errs.New(errs.Denied, AccessDenied,
-			"Neither policy nor access control list of the target lets logs be delivered").On(l.Target)
+			"Neither the policy nor the ACL of the target bucket allows log delivery").On(l.Target)
 	}
 	owner := iam.Principal{AccountID: b.Owner.AccountID, CanonicalID: b.Owner.CanonicalID,
 		DisplayName: b.Owner.DisplayName, ARN: "arn:aws:iam::" + b.Owner.AccountID + ":root", UserID: b.Owner.AccountID,

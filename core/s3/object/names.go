@@ -28,11 +28,12 @@ func CheckBucketName(name string) error {
 		case (c == '-' || c == '.') && !edge:
 		default:
 			return bad(
-				"it may hold lower case letters, digits, dots and hyphens, and begins and ends with a letter or digit")
+				"it may contain only lower case letters, digits, dots and hyphens, and must begin and end with a " +
+					"letter or digit")
 		}
 	}
 	if strings.Contains(name, "..") || strings.Contains(name, ".-") || strings.Contains(name, "-.") {
-		return bad("a dot must stand between letters or digits")
+		return bad("a dot must be between letters or digits")
 	}
 	if looksLikeIPv4(name) {
 		return bad("it must not look like an IP address")

@@ -148,7 +148,7 @@ func (c WriteConditions) validate() error {
 	case c.IfMatchSize != nil || !c.IfMatchLastModified.IsZero():
 		return invalidRequest("Size and time conditions are for deletes only.")
 	case strings.ContainsAny(c.IfMatch+c.IfNoneMatch, ","):
-		return invalidRequest("A condition of a write names one ETag.")
+		return invalidRequest("A conditional write must specify exactly one ETag.")
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func (q Quota) IsZero() bool { return q == Quota{} }
 
 func (q Quota) validate() error {
 	if q.Objects < 0 || q.Bytes < 0 {
-		return invalidArgument("A quota is not negative")
+		return invalidArgument("A quota cannot be negative")
 	}
 	return nil
 }
@@ -99,7 +99,7 @@ func (s *QuotaService) checkBucketQuota(ctx context.Context, b *bucket, batch *k
 }
 
 func quotaExceeded(of string) error {
-	return errs.New(errs.Limit, QuotaExceeded, "The quota of %s does not allow this to be stored.", of)
+	return errs.New(errs.Limit, QuotaExceeded, "The quota of %s would be exceeded.", of)
 }
 
 // counter returns the value of a counter of a bucket.

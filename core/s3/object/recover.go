@@ -103,11 +103,11 @@ func (s *BucketService) recoverBucket(
 	switch {
 	case err != nil:
 	case b.Owner.AccountID != saved.Owner.AccountID:
-		err = errs.New(errs.Conflict, "", "the bucket %s belongs to another account; name a new bucket", name)
+		err = errs.New(errs.Conflict, "", "the bucket %s belongs to another account; specify a new bucket", name)
 	case saved.Lock.Enabled && !b.Lock.Enabled:
-		err = errs.New(errs.Conflict, "", "the bucket %s needs Object Lock; enable that, or name a new bucket", name)
+		err = errs.New(errs.Conflict, "", "the bucket %s needs Object Lock; enable that, or specify a new bucket", name)
 	case saved.Versioning != VersioningOff && b.Versioning == VersioningOff:
-		err = errs.New(errs.Conflict, "", "the bucket %s needs versioning; enable that, or name a new bucket", name)
+		err = errs.New(errs.Conflict, "", "the bucket %s needs versioning; enable that, or specify a new bucket", name)
 	}
 	return b, created, err
 }

@@ -53,7 +53,7 @@ func (s *Service) rename(ctx context.Context, who *iam.Principal, in *RenameInpu
 	case in.Source == in.Key:
 		return invalidRequest("An object cannot be renamed to its own name.")
 	case len(in.Token) > MaxToken:
-		return invalidArgument("A client token has at most %d characters", MaxToken)
+		return invalidArgument("A client token can have at most %d characters", MaxToken)
 	}
 	if err := errors.Join(checkKey(in.Key), checkKey(in.Source)); err != nil {
 		return err

@@ -46,7 +46,7 @@ func (w *partsWriter) writePart(ctx context.Context, body io.Reader, p *rows.Par
 		if want.Sum != nil && !slices.ContainsFunc(in.sums, func(have checksum.Value) bool {
 			return have.Algorithm == want.Algorithm && bytes.Equal(have.Sum, want.Sum)
 		}) {
-			return errs.New(errs.Corrupt, "", "part %d of the original is not what its checksum says",
+			return errs.New(errs.Corrupt, "", "part %d of the original does not match its checksum",
 				p.Number).On(w.key)
 		}
 	}

@@ -82,7 +82,7 @@ func Open(ctx context.Context, cfg Config) (*Service, error) {
 	s.Buckets.newID = newBucketID
 	if err := s.Buckets.resumeIntents(ctx); errors.Is(err, kv.ErrUnavailable) {
 		// A node starts without its external index. The next change of such a bucket resumes the intent.
-		cfg.Logger.Warn("cannot finish the interrupted changes of buckets now", "err", err)
+		cfg.Logger.Warn("cannot finish interrupted bucket changes yet", "err", err)
 	} else if err != nil {
 		return nil, fmt.Errorf("object: open: finish changes of buckets: %w", err)
 	}

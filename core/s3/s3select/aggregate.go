@@ -27,7 +27,7 @@ func (a *aggregate) take(e *env) error {
 	case "SUM", "AVG":
 		n, ok := asNumber(v)
 		if !ok {
-			return fail(codeArguments, "%s is for numbers, not for %.64q", a.name, text(v))
+			return fail(codeArguments, "%s applies only to numbers, not to %.64q", a.name, text(v))
 		}
 		if a.n == 0 {
 			a.total = n

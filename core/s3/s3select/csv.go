@@ -82,7 +82,7 @@ func newCSVReader(src io.Reader, c *CSVInput) (*csvReader, error) {
 		r.field = c.FieldDelimiter
 	}
 	if len(r.record) > 2 || len(r.field) > 2 || r.record == r.field {
-		return nil, fail("InvalidRequestParameter", "Delimiters are two different texts of one or two characters")
+		return nil, fail("InvalidRequestParameter", "Delimiters must be two different strings of one or two characters")
 	}
 	for _, one := range [...]struct {
 		v  string
@@ -93,7 +93,7 @@ func newCSVReader(src io.Reader, c *CSVInput) (*csvReader, error) {
 		case 1:
 			*one.to = int(one.v[0])
 		default:
-			return nil, fail("InvalidRequestParameter", "Quotes, escapes and comments are one character")
+			return nil, fail("InvalidRequestParameter", "Quotes, escapes and comments must be one character")
 		}
 	}
 	if c.Escape == "" {
@@ -178,7 +178,7 @@ func (c *csvReader) scan() error {
 				return io.EOF
 			}
 			if inside {
-				return fail(codeCSV, "The last record ends between quotes")
+				return fail(codeCSV, "The last record ends inside a quoted field")
 			}
 			c.ends = append(c.ends, len(c.buf))
 			return nil

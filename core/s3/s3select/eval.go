@@ -72,7 +72,7 @@ func (u *unary) eval(e *env) (value, error) {
 	if u.op == "NOT" {
 		b, ok := truth(v)
 		if !ok {
-			return nil, fail(codeArguments, "NOT is for conditions")
+			return nil, fail(codeArguments, "NOT applies only to conditions")
 		}
 		return !b, nil
 	}
@@ -111,7 +111,7 @@ func (b *binary) eval(e *env) (value, error) {
 	case "||":
 		s := e.text(l) + e.text(r)
 		if len(s) > MaxRecord {
-			return nil, fail(codeRecordSize, "A text is longer than %d bytes", MaxRecord)
+			return nil, fail(codeRecordSize, "A string is longer than %d bytes", MaxRecord)
 		}
 		return s, nil
 	case "<", "<=", ">", ">=":
@@ -147,7 +147,7 @@ func (b *binary) logic(e *env) (value, error) {
 		}
 		t, ok := truth(v)
 		if !ok {
-			return nil, fail(codeArguments, "%s is for conditions", b.op)
+			return nil, fail(codeArguments, "%s applies only to conditions", b.op)
 		}
 		if t == decides {
 			return decides, nil
@@ -246,7 +246,7 @@ func (l *like) eval(e *env) (value, error) {
 	}
 	source, ok := p.(string)
 	if !ok {
-		return nil, fail("LikeInvalidInputs", "The pattern of LIKE is a text")
+		return nil, fail("LikeInvalidInputs", "The pattern of LIKE must be a string")
 	}
 	escape := rune(-1)
 	if l.escape != nil {
@@ -256,7 +256,7 @@ func (l *like) eval(e *env) (value, error) {
 		}
 		s, ok := x.(string)
 		if !ok || utf8.RuneCountInString(s) != 1 {
-			return nil, fail("LikeInvalidInputs", "The escape of LIKE is one character")
+			return nil, fail("LikeInvalidInputs", "The escape of LIKE must be one character")
 		}
 		escape, _ = utf8.DecodeRuneInString(s)
 	}

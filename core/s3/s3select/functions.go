@@ -69,14 +69,14 @@ func substring(e *env, _ string, args []value) (value, error) {
 	}
 	from, ok := integer(args[1])
 	if !ok {
-		return nil, fail(codeArguments, "The start of SUBSTRING is an integer")
+		return nil, fail(codeArguments, "The start of SUBSTRING must be an integer")
 	}
 	s := []rune(e.text(args[0]))
 	end := int64(len(s)) + 1
 	if len(args) == 3 {
 		n, ok := integer(args[2])
 		if !ok || n < 0 {
-			return nil, fail(codeArguments, "The length of SUBSTRING is an integer, and not negative")
+			return nil, fail(codeArguments, "The length of SUBSTRING must be a non-negative integer")
 		}
 		if n < end && from < end-n {
 			end = from + n
@@ -136,7 +136,7 @@ func size(_ *env, _ string, args []value) (value, error) {
 	case *object:
 		return int64(len(v.names)), nil
 	}
-	return nil, fail(codeArguments, "SIZE is for lists and objects")
+	return nil, fail(codeArguments, "SIZE applies only to lists and objects")
 }
 
 func (c *cast) eval(e *env) (value, error) {
@@ -194,7 +194,7 @@ func times(args []value) ([]time.Time, error) {
 	for i, v := range args {
 		t, ok := asTime(v)
 		if !ok {
-			return nil, fail(codeArguments, "%.64q is no timestamp", text(v))
+			return nil, fail(codeArguments, "%.64q is not a timestamp", text(v))
 		}
 		out[i] = t
 	}
@@ -208,7 +208,7 @@ func toTimestamp(_ *env, _ string, args []value) (value, error) {
 	if len(args) == 2 {
 		pattern, ok := args[1].(string)
 		if !ok {
-			return nil, fail(codeInvalidTime, "The pattern of TO_TIMESTAMP is a text")
+			return nil, fail(codeInvalidTime, "The pattern of TO_TIMESTAMP must be a string")
 		}
 		return parseByPattern(text(args[0]), pattern)
 	}
@@ -256,7 +256,7 @@ func dateAdd(_ *env, part string, args []value) (value, error) {
 		return nil, err
 	}
 	if !ok || n > 1e9 || n < -1e9 {
-		return nil, fail(codeArguments, "DATE_ADD adds an integer")
+		return nil, fail(codeArguments, "DATE_ADD requires an integer")
 	}
 	t := ts[0]
 	switch part {
@@ -273,7 +273,7 @@ func dateAdd(_ *env, part string, args []value) (value, error) {
 	case "SECOND":
 		t = addSeconds(t, n)
 	default:
-		return nil, fail(codeArguments, "DATE_ADD does not add %s", part)
+		return nil, fail(codeArguments, "DATE_ADD does not support %s", part)
 	}
 	if y := t.Year(); y < 0 || y > 9999 {
 		return nil, fail(codeArguments, "The year %s is beyond 9999", strconv.Itoa(y))
@@ -319,5 +319,5 @@ func dateDiff(_ *env, part string, args []value) (value, error) {
 	case "SECOND":
 		return b.Unix() - a.Unix(), nil
 	}
-	return nil, fail(codeArguments, "DATE_DIFF does not count %s", part)
+	return nil, fail(codeArguments, "DATE_DIFF does not support %s", part)
 }

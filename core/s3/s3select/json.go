@@ -50,7 +50,7 @@ func (j *jsonReader) read() (value, int64, error) {
 	case err == io.EOF:
 		return nil, 0, err
 	case errors.Is(err, errBudget):
-		return nil, 0, fail(codeRecordSize, "A value of JSON is longer than %d bytes", j.limit)
+		return nil, 0, fail(codeRecordSize, "A JSON value is longer than %d bytes", j.limit)
 	case errors.As(err, &syntax), errors.Is(err, io.ErrUnexpectedEOF):
 		return nil, 0, fail(codeJSON, "The object is not JSON: %v", err)
 	default:
@@ -81,7 +81,7 @@ func (p *jsonParser) value(depth int) (value, error) {
 		return nil, fail(codeJSON, "The JSON is nested deeper than %d", maxDepth)
 	}
 	if p.held += 32; p.held > maxHeld { // a value, including the spare capacity of a list
-		return nil, fail(codeRecordSize, "A value of JSON takes more than %d bytes of memory", maxHeld)
+		return nil, fail(codeRecordSize, "A JSON value takes more than %d bytes of memory", maxHeld)
 	}
 	switch c := p.space(); c {
 	case '{':

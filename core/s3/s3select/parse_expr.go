@@ -168,7 +168,7 @@ func (p *parser) primary() (expr, error) {
 		p.next()
 		v, ok := parseNumber(t.text)
 		if !ok {
-			return nil, fail(codeToken, "%.32q is no number", t.text)
+			return nil, fail(codeToken, "%.32q is not a number", t.text)
 		}
 		return &literal{v}, nil
 	case tokQuoted:
@@ -221,7 +221,7 @@ func (p *parser) path() (expr, error) {
 	}
 	for _, s := range steps {
 		if s.wildcard {
-			return nil, fail(codeUnsupported, "[*] stands in FROM only")
+			return nil, fail(codeUnsupported, "[*] is allowed only in FROM")
 		}
 	}
 	return &path{steps}, nil
@@ -310,7 +310,7 @@ func newCall(name, part string, f signature, args []expr) (expr, error) {
 		return nil, fail(codeArguments, "%s takes %s", name, f.count())
 	}
 	if part != "" && !dateParts[part] {
-		return nil, fail(codeArguments, "%.32q is no part of a date", part)
+		return nil, fail(codeArguments, "%.32q is not a date part", part)
 	}
 	return &call{name: name, args: args, part: part, f: f.f}, nil
 }

@@ -92,7 +92,7 @@ func (p *parser) statement() error {
 			return err
 		}
 		if len(p.st.sums) != sums {
-			return fail(codeUnsupported, "WHERE takes no aggregate")
+			return fail(codeUnsupported, "WHERE cannot contain an aggregate")
 		}
 	}
 	for _, k := range [...]string{"GROUP", "ORDER", "HAVING", "JOIN", "UNION"} {
@@ -103,7 +103,7 @@ func (p *parser) statement() error {
 	if p.accept("LIMIT") {
 		t := p.next()
 		if p.st.limit, err = strconv.ParseInt(t.text, 10, 64); err != nil || t.kind != tokNumber {
-			return fail(codeToken, "LIMIT wants a number")
+			return fail(codeToken, "LIMIT requires a number")
 		}
 	}
 	p.accept(";")
@@ -210,13 +210,13 @@ func (p *parser) steps(s []step) ([]step, error) {
 			case t.kind == tokNumber:
 				n, err := strconv.Atoi(t.text)
 				if err != nil {
-					return nil, fail(codeToken, "%.32q is no index", t.text)
+					return nil, fail(codeToken, "%.32q is not an index", t.text)
 				}
 				s = append(s, step{isIndex: true, index: n})
 			case t.kind == tokString:
 				s = append(s, step{name: t.text, quoted: true})
 			default:
-				return nil, fail(codeToken, "An index is a number, a string or *")
+				return nil, fail(codeToken, "An index must be a number, a string or *")
 			}
 			if err := p.expect("]"); err != nil {
 				return nil, err

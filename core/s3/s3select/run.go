@@ -78,7 +78,7 @@ func NewRunner(st *Statement, in Input, out Output, src io.Reader, pause func() 
 	case "BZIP2":
 		body = &bunzipper{src: bzip2.NewReader(bufio.NewReaderSize(r.raw, 64<<10))}
 	default:
-		return nil, fail(codeCompression, "The compression is NONE, GZIP or BZIP2")
+		return nil, fail(codeCompression, "The compression must be NONE, GZIP or BZIP2")
 	}
 	r.plain = &counted{src: body, work: &r.env.work}
 	if body != io.Reader(r.raw) {
@@ -87,7 +87,7 @@ func NewRunner(st *Statement, in Input, out Output, src io.Reader, pause func() 
 	switch {
 	case in.CSV != nil:
 		if len(st.from) > 0 {
-			return nil, fail(codeUnsupported, "CSV has no paths in FROM")
+			return nil, fail(codeUnsupported, "Paths in FROM are not supported for CSV")
 		}
 		r.csv, err = newCSVReader(r.plain, in.CSV)
 		r.env.byName = strings.EqualFold(in.CSV.Header, "USE")

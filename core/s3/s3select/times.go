@@ -46,7 +46,7 @@ func layoutOf(pattern string) (string, error) {
 			s, n, ok := quoted(pattern[i:], c)
 			if !ok || digitsOrNames(s) {
 				return "", fail(codeInvalidTime,
-					"The quote in the pattern is not closed, or holds what cannot be quoted")
+					"The quote in the pattern is not closed, or contains characters that cannot be quoted")
 			}
 			b.WriteString(s)
 			i += n
@@ -70,11 +70,11 @@ func layoutOf(pattern string) (string, error) {
 				}
 			}
 			if n == 0 {
-				return "", fail(codeTimestamp, "The pattern holds %q, which is not known", c)
+				return "", fail(codeTimestamp, "The pattern contains %q, which is not known", c)
 			}
 			i += n
 		case isDigit(c) || c == '_':
-			return "", fail(codeTimestamp, "The pattern holds %q, which must be quoted", c)
+			return "", fail(codeTimestamp, "The pattern contains %q, which must be quoted", c)
 		default:
 			b.WriteByte(c)
 			i++

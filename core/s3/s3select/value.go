@@ -146,7 +146,7 @@ func arithmetic(op string, a, b value) (value, error) {
 	x, xok := asNumber(a)
 	y, yok := asNumber(b)
 	if !xok || !yok {
-		return nil, fail(codeArguments, "%s is for numbers", op)
+		return nil, fail(codeArguments, "%s applies only to numbers", op)
 	}
 	i, iok := x.(int64)
 	j, jok := y.(int64)

@@ -111,7 +111,7 @@ func (c *counted) Read(p []byte) (int, error) {
 		return 0, c.work.err
 	}
 	if c.raw != nil && c.n > c.work.unpack+c.work.unpackRate*c.raw.n {
-		return 0, fail(codeCompression, "The object unpacks to more than %d times its size", c.work.unpackRate)
+		return 0, fail(codeCompression, "The object decompresses to more than %d times its size", c.work.unpackRate)
 	}
 	n, err := c.src.Read(p)
 	c.n += int64(n)

@@ -100,7 +100,7 @@ func (s *Service) admitActions(ctx context.Context, a *Alarm, by iam.Author) (er
 			if a.Composite != nil {
 				err = invalid("A composite alarm cannot execute a scaling policy.")
 			} else if !strings.HasPrefix(arn, "arn:aws:autoscaling:"+s.cfg.Region+":"+a.Account+":scalingPolicy:") {
-				err = invalid("The action %s is no scaling policy of this account and region.", errs.Clip(arn))
+				err = invalid("The action %s is not a scaling policy of this account and region.", errs.Clip(arn))
 			}
 		case "automate", "swf":
 			var action, instance string
@@ -111,7 +111,7 @@ func (s *Service) admitActions(ctx context.Context, a *Alarm, by iam.Author) (er
 		case "sqs", "webhook", "nats":
 			if err = s.cfg.Targets.Find(ctx, a.Account, arn); errs.KindOf(err) == errs.NotFound {
 				err = invalid("The action %s names no target that this account may use. The operator creates targets "+
-					"with 'aureole admin target put', and must allow this account by --account.", errs.Clip(arn))
+					"with 'aureole admin target put', and must allow this account with --account.", errs.Clip(arn))
 			}
 		default:
 			err = invalid("This server does not support the action %s.", errs.Clip(arn))

@@ -36,7 +36,7 @@ func (s *Service) Execute(ctx context.Context, ref Ref, name string, honorCooldo
 		what := "a user request executed policy " + p.Name
 		switch {
 		case p.Type == TargetTracking || p.predicts() || p.Disabled:
-			return Invalid("A policy that is disabled, predicts or tracks a target cannot be executed.")
+			return Invalid("A disabled, predictive scaling or target tracking policy cannot be executed.")
 		case (p.Type == StepScaling) != (breach != nil):
 			return Invalid("MetricValue and BreachThreshold are required for StepScaling, and not supported otherwise.")
 		case p.Type == StepScaling && honorCooldown:

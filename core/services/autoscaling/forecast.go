@@ -151,7 +151,7 @@ func (s *Service) predict(ctx context.Context, g *Group) error {
 			p := e.prediction()
 			if failure != nil {
 				e.reportFailure("Computing a forecast", "a predictive scaling policy was due",
-					"Its metrics could not be read in time. The last forecast stays.")
+					"Its metrics could not be read in time. The last forecast remains in effect.")
 			}
 			p.Floor, p.Until = floor, present.Add(time.Hour)
 			if coming.Equal(present) {

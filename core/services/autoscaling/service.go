@@ -220,8 +220,8 @@ func (s *Service) apply(ctx context.Context, e *edit, caller ec2policy.Caller, u
 // applyLaunch changes what and where a group launches.
 func (s *Service) applyLaunch(ctx context.Context, e *edit, caller ec2policy.Caller, u Update) (err error) {
 	if r := e.refresh(); r != nil && r.Desired != nil {
-		return Invalid("An active instance refresh with a desired configuration exists. What and where the group " +
-			"launches cannot be updated while the instance refresh is active.")
+		return Invalid("An active instance refresh with a desired configuration exists. The group's launch settings " +
+			"and placement cannot be updated while the instance refresh is active.")
 	}
 	if err := s.place(e, u.Zones, u.Subnets); err != nil {
 		return err

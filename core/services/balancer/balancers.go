@@ -233,6 +233,6 @@ func (tx *Tx) linkGroups(old, b *Balancer) error {
 			return err
 		}
 	}
-	return checkCount("TooManyUniqueTargetGroupsPerLoadBalancer", "target groups of a load balancer", len(used),
+	return checkCount("TooManyUniqueTargetGroupsPerLoadBalancer", "target groups per load balancer", len(used),
 		MaxGroups)
 }

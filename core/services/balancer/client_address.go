@@ -114,7 +114,7 @@ func (tx *Tx) checkSamePreservation(action Action) error {
 		}
 		if g.HideClient != first.HideClient {
 			return Refuse(InvalidConfiguration,
-				"The target groups of a listener must agree in preserve_client_ip.enabled")
+				"The target groups of a listener must have the same value for preserve_client_ip.enabled")
 		}
 	}
 	return nil

@@ -53,7 +53,7 @@ func (t Type) protocols() []Protocol {
 
 // checkListeners checks the listeners, and sorts their rules.
 func (b *Balancer) checkListeners() error {
-	if err := checkCount("TooManyListeners", "listeners of a load balancer", len(b.Listeners),
+	if err := checkCount("TooManyListeners", "listeners per load balancer", len(b.Listeners),
 		MaxListeners); err != nil {
 		return err
 	}
@@ -80,8 +80,8 @@ func (b *Balancer) checkListeners() error {
 	if _, err := b.Regexes(); err != nil {
 		return err
 	}
-	return cmp.Or(checkCount("TooManyRules", "rules of a load balancer", rules, MaxRules),
-		checkCount("TooManyCertificates", "certificates of a load balancer", certificates, MaxSNICertificates))
+	return cmp.Or(checkCount("TooManyRules", "rules per load balancer", rules, MaxRules),
+		checkCount("TooManyCertificates", "certificates per load balancer", certificates, MaxSNICertificates))
 }
 
 func (l *Listener) check(t Type) error {

@@ -40,8 +40,8 @@ func PolicyTypes() []PolicyType {
 		negotiation = append(negotiation, Pair{c.name, "Boolean"})
 	}
 	return []PolicyType{
-		{AppCookiePolicy, "Stickiness that follows a cookie of the application", []Pair{{CookieName, "String"}}, true},
-		{BalancerCookiePolicy, "Stickiness by a cookie of the load balancer", []Pair{{CookieLifetime, "Long"}}, false},
+		{AppCookiePolicy, "Application-based cookie stickiness", []Pair{{CookieName, "String"}}, true},
+		{BalancerCookiePolicy, "Duration-based cookie stickiness", []Pair{{CookieLifetime, "Long"}}, false},
 		{ProxyProtocolPolicy, "Sends the client's address to instances", []Pair{{proxyProtocol, "Boolean"}}, true},
 		{NegotiationPolicy, "The TLS versions and ciphers of a listener", negotiation, false},
 	}
@@ -95,7 +95,7 @@ func (b *Balancer) AddPolicy(p Policy) error {
 		return Refuse("DuplicatePolicyName", "A policy with the name %s exists, but with different settings", p.Name)
 	}
 	b.Policies = append(b.Policies, p)
-	return cmp.Or(p.check(), checkCount("TooManyPolicies", "policies of a load balancer", len(b.Policies), MaxPolicies))
+	return cmp.Or(p.check(), checkCount("TooManyPolicies", "policies per load balancer", len(b.Policies), MaxPolicies))
 }
 
 // RemovePolicy removes a policy if it exists, unless it is in use.
@@ -231,7 +231,8 @@ func (l *Listener) apply(p Policy) (err error) {
 		l.Backend.Stickiness = Stickiness{Enabled: true, Type: BalancerCookie, Seconds: seconds}
 	default:
 		err = Refuse(InvalidConfiguration,
-			"The policy %s does not suit the protocol or the other policies of the listener on port %d", p.Name, l.Port)
+			"The policy %s is not compatible with the protocol or the other policies of the listener on port %d",
+			p.Name, l.Port)
 	}
 	return err
 }

@@ -76,8 +76,8 @@ func checkConditions(all []Condition) error {
 			wildcards += strings.Count(text, "*") + strings.Count(text, "?")
 		}
 	}
-	return cmp.Or(checkCount(ValidationError, "condition values of a rule", values, MaxConditionValues),
-		checkCount(ValidationError, "wildcards of a rule", wildcards, MaxWildcards))
+	return cmp.Or(checkCount(ValidationError, "condition values per rule", values, MaxConditionValues),
+		checkCount(ValidationError, "wildcards per rule", wildcards, MaxWildcards))
 }
 
 func validValue(field, text string) bool {

@@ -102,7 +102,7 @@ func (tx *Tx) SetSecurityGroups(b *Balancer, ids []string) error {
 			return Refuse("InvalidSecurityGroup", "The security group '%s' does not exist in the VPC '%s'", id, b.VPC)
 		}
 	}
-	return checkCount(InvalidConfiguration, "security groups of a load balancer", len(b.Groups), MaxSecurityGroups)
+	return checkCount(InvalidConfiguration, "security groups per load balancer", len(b.Groups), MaxSecurityGroups)
 }
 
 // SecurityGroupName returns the name of a load balancer's first security group, or "".

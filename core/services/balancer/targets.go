@@ -119,7 +119,7 @@ func (g *TargetGroup) invalidTarget(id string) error {
 	case isClassic(g.ID):
 		return Refuse("InvalidInstance", "The instance '%s' does not exist in the VPC '%s'", id, g.VPC)
 	case g.ToBalancer:
-		return Refuse("InvalidTarget", "'%s' is no application load balancer in the VPC '%s'", id, g.VPC)
+		return Refuse("InvalidTarget", "'%s' is not an application load balancer in the VPC '%s'", id, g.VPC)
 	case g.ByIP:
 		return Refuse("InvalidTarget", "The IP address '%s' is not a usable address in a subnet of the VPC '%s'", id,
 			g.VPC)
@@ -147,7 +147,7 @@ func (tx *Tx) Register(g *TargetGroup, targets []TargetID) (err error) {
 	if g.ToBalancer && len(staying) > 1 {
 		return Refuse("TooManyTargets", "A target group of the type alb can have only one target")
 	}
-	return checkCount("TooManyTargets", "targets of a group", len(g.Targets), MaxTargets)
+	return checkCount("TooManyTargets", "targets per target group", len(g.Targets), MaxTargets)
 }
 
 // Deregister begins the draining of targets. It ignores well-formed targets that are not registered, or that drain.

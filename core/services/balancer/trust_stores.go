@@ -63,7 +63,7 @@ func (s *TrustStore) Revokes(c *x509.Certificate) bool {
 func (s *TrustStore) SetAuthorities(bundle []byte) error {
 	all, err := parsePEM("bundle", string(bundle), maxAuthorities)
 	if err != nil || len(all) == 0 {
-		return Join(Refuse("InvalidCaCertificatesBundle", "The bundle of certificates is not valid"), err)
+		return Join(Refuse("InvalidCaCertificatesBundle", "The certificate bundle is not valid"), err)
 	}
 	s.Authorities = opt.Map(all, func(c *x509.Certificate) []byte { return c.Raw })
 	return nil
@@ -179,7 +179,7 @@ func (tx *Tx) linkTrustStores(old, b *Balancer) error {
 			s.Balancers = append(s.Balancers, b.ID)
 		}
 	}
-	return checkCount(InvalidConfiguration, "trust stores of a load balancer", len(used), 2)
+	return checkCount(InvalidConfiguration, "trust stores per load balancer", len(used), 2)
 }
 
 // TrustStoreRow returns the key of a trust store's row.

@@ -63,7 +63,7 @@ func ARN(account, name string) string { return "arn:aws:cloudwatch::" + account 
 func Load(tx table.Tx, name string) (*Dashboard, error) {
 	if !validName.MatchString(name) {
 		return nil, errs.New(errs.Invalid, invalidValue,
-			"A DashboardName has 1 to 255 letters, digits, dashes and underscores.")
+			"A DashboardName must have 1 to 255 letters, digits, dashes and underscores.")
 	}
 	return dashboards.Load(tx, name)
 }

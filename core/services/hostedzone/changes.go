@@ -152,11 +152,11 @@ func (b *batch) findTarget(r *RecordSet) error {
 		return err
 	case !amazonWebsite.MatchString(string(a.Name)) &&
 		!slices.ContainsFunc(b.WebsiteDomains, func(d string) bool { return a.Name.within(Name(d + ".")) }):
-		return refuse("that is neither a load balancer of this account nor the endpoint of websites")
+		return refuse("that is neither a load balancer of this account nor the website endpoint")
 	}
 	served, err := b.zone.Served(b.tx.View, b.tx.Account)
 	if served && len(b.WebsiteAddresses) == 0 {
-		return refuse("the operator has given websites no address (--website-address)")
+		return refuse("the operator has not configured a website address (--website-address)")
 	}
 	return err
 }

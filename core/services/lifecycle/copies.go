@@ -139,9 +139,9 @@ func (r *pass) recordOutcome(ctx context.Context, p *part, o outcome) (problem e
 	case o.Problem == "":
 		r.busy = true
 	case o.Operator:
-		problem = errs.New(errs.Internal, "", "The paired region says %.300q", o.Problem)
+		problem = errs.New(errs.Internal, "", "The paired region responded %.300q", o.Problem)
 	default:
-		problem = Invalidf("The paired region says %.300q", o.Problem)
+		problem = Invalidf("The paired region responded %.300q", o.Problem)
 	}
 	if o.State == p.tag(copyTag) {
 		return problem

@@ -155,7 +155,7 @@ var tagRules = tags.Rules{
 func (g *Group) Tag(tx table.Tx, set map[string]string, remove []string) (err error) {
 	for key, value := range set {
 		if key == "" || utf8.RuneCountInString(key) > 128 || utf8.RuneCountInString(value) > 256 {
-			return Invalid("A tag has a key of 1 to 128 characters, and a value of at most 256.")
+			return Invalid("A tag must have a key of 1 to 128 characters, and a value of at most 256.")
 		}
 	}
 	if g.Tags, err = tagRules.Add(g.Tags, tags.FromMap(set)); err != nil {

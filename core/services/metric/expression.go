@@ -182,7 +182,7 @@ func (p *parser) primary() operand {
 		text, rest, closed := cutQuoted(p.rest, token[0])
 		p.rest = rest
 		if !closed {
-			return p.fail("Invalid syntax: a string has no end")
+			return p.fail("Invalid syntax: unterminated string")
 		}
 		return operand{kind: literal, text: text}
 	case "REPEAT", "LINEAR", "ASC", "DESC", "AVG", "MIN", "MAX", "SUM":

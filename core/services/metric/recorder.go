@@ -182,7 +182,7 @@ func (r *Recorder) flushWithin(ctx context.Context, timeout time.Duration) {
 	err := errors.Join(r.FlushUsage(limited), r.Flush(limited))
 	r.cfg.Metrics.NoteRound("metric-recorder", err)
 	if err != nil && ctx.Err() == nil {
-		r.cfg.Logger.Warn("metrics cannot be stored now", "err", err)
+		r.cfg.Logger.Warn("cannot store metrics", "err", err)
 	}
 }
 

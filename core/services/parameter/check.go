@@ -128,11 +128,11 @@ func checkPattern(pattern, value string) error {
 	}
 	if err != nil {
 		return errs.New(errs.Invalid, "InvalidAllowedPatternException",
-			"The allowed pattern is not a regular expression in the syntax of RE2.")
+			"The allowed pattern is not a valid RE2 regular expression.")
 	}
 	if len(program.Inst)*max(len(value), 256) > maxMatchSteps {
 		return errs.New(errs.Invalid, "InvalidAllowedPatternException",
-			"The allowed pattern is too complex for a value of this size. Use smaller counts of repetitions.")
+			"The allowed pattern is too complex for a value of this size. Use smaller repetition counts.")
 	}
 	if matches, _ := regexp.MatchString(`^(?:`+pattern+`)$`, value); !matches {
 		return errs.New(errs.Invalid, "ParameterPatternMismatchException",

@@ -249,7 +249,7 @@ var tagRules = tags.Rules{
 func (q *Queue) Tag(tx table.Tx, set tags.Set, remove []string) (err error) {
 	for _, t := range set {
 		if t.Key == "" || utf8.RuneCountInString(t.Key) > 128 || utf8.RuneCountInString(t.Value) > 256 {
-			return Invalid("A tag has a key of 1 to 128 characters, and a value of at most 256.")
+			return Invalid("A tag must have a key of 1 to 128 characters, and a value of at most 256.")
 		}
 	}
 	if q.Tags, err = tagRules.Add(q.Tags, set); err != nil {

@@ -150,7 +150,7 @@ func (p *planner) describe(ctx context.Context, cs *ChangeSet) (err error) {
 		}
 	}
 	if size > maxChangeSetBytes {
-		return template.Invalid("The changes of a change set may have %d bytes.", maxChangeSetBytes)
+		return template.Invalid("The changes of a change set may have at most %d bytes.", maxChangeSetBytes)
 	}
 	if len(cs.Precise) == 0 && !p.changesStack(cs.Role) {
 		cs.Failure = "The submitted information didn't contain changes. " +

@@ -43,7 +43,7 @@ func (f *finder) lookup(ctx context.Context, who iam.Principal, function string,
 	case ok:
 		return known, nil
 	case len(f.found) >= maxLookups:
-		return nil, template.Invalid("A template may refer to %d things outside of its stack.", maxLookups)
+		return nil, template.Invalid("A template may refer to at most %d values outside its stack.", maxLookups)
 	case function == "Fn::ImportValue":
 		v, err = f.importValue(ctx, who.AccountID, args[0], f.importer)
 	case function == "Fn::GetStackOutput":
@@ -162,7 +162,7 @@ func (e *evaluator) spec(name string) (*Spec, error) {
 		size += template.Size(masked)
 	}
 	if e.total, e.spent[name] = e.total+size-e.spent[name], size; e.total > maxStackBytes {
-		return nil, template.Invalid("The resources of a stack may have %d bytes of properties.", maxStackBytes)
+		return nil, template.Invalid("The resources of a stack may have at most %d bytes of properties.", maxStackBytes)
 	}
 	d := v.(template.Object)
 	properties, ok := d["Properties"].(template.Object)
@@ -224,7 +224,7 @@ func (e *evaluator) outputs() (list []Output, _ error) {
 		_, isScalar := template.Scalar(value)
 		switch size += template.Size(v); {
 		case size > template.MaxValueBytes:
-			return nil, template.Invalid("The outputs of a stack may have %d bytes.", template.MaxValueBytes)
+			return nil, template.Invalid("The outputs of a stack may have at most %d bytes.", template.MaxValueBytes)
 		case !isScalar && value != template.Unknown:
 			return nil, template.Invalid("Template format error: The Value field of every Outputs member must "+
 				"evaluate to a String: %s", key)

@@ -144,7 +144,7 @@ func (s *Service) Signal(
 			return err
 		}
 		if all = append(all, signal); len(all) > MaxSignals || template.Size(all) > maxSignalBytes {
-			return template.Invalid("Resource %s has got too many signals.", logicalID)
+			return template.Invalid("Resource %s has received too many signals.", logicalID)
 		}
 		if err := signals.put(s, tx, st.row(p.Token), &all); err != nil {
 			return err

@@ -23,7 +23,8 @@ func (r *run) resolveSecrets(ctx context.Context, t *task, q *Request) error {
 	resolved, err := template.Resolve(q.Properties, func(service, key string) (any, error) {
 		uses++
 		if uses > maxSecretReferences || service != "ssm-secure" && service != "secretsmanager" {
-			return nil, template.Invalid("A resource may have %d dynamic references to ssm-secure and secretsmanager.",
+			return nil, template.Invalid(
+				"A resource may have at most %d dynamic references to ssm-secure and secretsmanager.",
 				maxSecretReferences)
 		}
 		v, err := r.readSecret(ctx, t, service, key)
@@ -83,7 +84,8 @@ func (r *run) countSecretBytes(t *task, size int) error {
 		return nil
 	}
 	if size > template.MaxValueBytes || r.secretBytes.Add(int64(size-t.secretBytes)) > maxStackBytes {
-		return template.Invalid("The values of dynamic references may have %d bytes in a resource, and %d in a stack.",
+		return template.Invalid(
+			"The values of dynamic references may have at most %d bytes in a resource, and %d in a stack.",
 			template.MaxValueBytes, maxStackBytes)
 	}
 	t.secretBytes = size

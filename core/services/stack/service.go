@@ -139,7 +139,7 @@ func (s *Service) Actor(ctx context.Context, st *Stack, role string, author iam.
 		maps.Copy(author.Keys, given)
 		who, err := s.IAM.Resume(ctx, author)
 		if errs.KindOf(err) == errs.Denied {
-			err = template.Invalid("The user or role that has begun this operation no longer exists.")
+			err = template.Invalid("The user or role that started this operation no longer exists.")
 		}
 		return who, err
 	}

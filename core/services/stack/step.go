@@ -128,7 +128,7 @@ func (r *run) retry(t *task, err error) bool {
 		return false
 	}
 	if t.faults++; t.faults == 3 {
-		r.log.Warn("a step of a stack keeps failing", "stack", r.stack.ARN, "resource", t.LogicalID, "err", err)
+		r.log.Warn("a stack operation step keeps failing", "stack", r.stack.ARN, "resource", t.LogicalID, "err", err)
 	}
 	t.due = time.Now().Add(min(50*time.Millisecond<<t.faults, 30*time.Second))
 	return t.faults < maxFaults

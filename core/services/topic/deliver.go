@@ -204,7 +204,7 @@ func (d *delivery) settle(ctx context.Context, m spool.Message) (wait time.Durat
 	}
 	d.count(d.topic, "NumberOfNotificationsFailed", 1)
 	d.recordFailure(ctx, cause, outcome)
-	d.Logger.Debug("a notification was given up", "topic", d.ARN(d.topic.Ref), "message", m.ID, "err", err)
+	d.Logger.Debug("dropped an undeliverable notification", "topic", d.ARN(d.topic.Ref), "message", m.ID, "err", err)
 	return 0, true
 }
 

@@ -47,7 +47,7 @@ func (m Mail) Validate() error {
 		return errors.New("smtp-url: want smtp://[USER@]HOST:PORT or smtps://[USER@]HOST:PORT, without a password")
 	}
 	if !isAddress(m.From) {
-		return errors.New("smtp-from: smtp-url needs the address of the sender")
+		return errors.New("smtp-from: smtp-url needs a sender address")
 	}
 	return nil
 }

@@ -118,7 +118,8 @@ func (a *audience) choose(c *queue.Content) (chosen []int, _ error) {
 		}
 	}
 	if a.steps < 0 {
-		return nil, Invalid("Message Reason: The filter policies of the topic need too much work for this message.")
+		return nil, Invalid(
+			"Message Reason: The filter policies of the topic are too expensive to evaluate for this message.")
 	}
 	return chosen, nil
 }

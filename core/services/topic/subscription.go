@@ -151,7 +151,7 @@ func (s *Service) setEndpoint(sub *Subscription, endpoint string) error {
 		}
 		sub.Pending, sub.Authenticated = to.Account != sub.Owner, to.Account == sub.Owner
 	case slices.Contains([]string{"sms", "application", "lambda", "firehose"}, sub.Protocol):
-		return Invalid("Protocol Reason: This server does not deliver by the protocol %s.", sub.Protocol)
+		return Invalid("Protocol Reason: This server does not support the protocol %s.", sub.Protocol)
 	case !sub.isHTTP() && !sub.isMail():
 		return Invalid("Amazon SNS does not support this protocol string: %s", errs.Clip(sub.Protocol))
 	case sub.Topic.FIFO():

@@ -58,7 +58,7 @@ func (b *Book) parseMonth(month string) (int64, error) {
 	case month == "current":
 		return ledger.MonthOf(now, 0), nil
 	case err != nil:
-		return 0, errs.New(errs.Invalid, "", "%q is no month of the form 2027-01", errs.Clip(month))
+		return 0, errs.New(errs.Invalid, "", "%q is not a month of the form 2027-01", errs.Clip(month))
 	case first.Unix() < b.Expired:
 		return 0, errs.New(errs.NotFound, "", "the usage before %s is not kept", formatMonth(b.Expired))
 	case first.Unix() > now:

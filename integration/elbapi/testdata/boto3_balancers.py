@@ -46,4 +46,4 @@ for service, action, code in [
         sys.exit(f"{service} returned {getattr(boto3.client(service), action)()}")
     except ClientError as e:
         same(e.response["Error"]["Code"], code)
-        assert "does not have" in e.response["Error"]["Message"], e
+        assert "does not support" in e.response["Error"]["Message"], e

@@ -119,7 +119,7 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 		return nil, err
 	}
 	if err := s.Records.CountOnce(ctx); err != nil { // the store may be full, and the server is needed to empty it
-		log.Warn("the usage of quotas is not counted yet; the coordinator tries again", "err", err)
+		log.Warn("quota usage has not been counted yet; the coordinator will retry", "err", err)
 	}
 	s.Snapshots = snapshot.New(snapshot.Config{
 		Records: s.Records, Keys: s.VolumeKeys, Chunks: s.Chunks, Objects: c.Objects, Inspector: c.Inspector,

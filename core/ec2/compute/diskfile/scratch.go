@@ -133,7 +133,8 @@ func (w *Workspace) measure() {
 }
 
 func noSpaceError() error {
-	return BadDiskError("converted", &DiskError{Text: "the server has no room for it", Err: diskspace.ErrFull})
+	return BadDiskError("converted", &DiskError{Text: "the server has insufficient space for it",
+		Err: diskspace.ErrFull})
 }
 
 // Path returns the path of a temporary file.

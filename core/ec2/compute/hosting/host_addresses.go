@@ -103,7 +103,7 @@ func (l *Locations) tunnelKeys() map[netip.Addr][32]byte {
 		keys[h.address] = h.key
 	}
 	for _, a := range disputed {
-		l.log.Error("two hosts have the same address, so no encrypted packet reaches either; remove the former host",
+		l.log.Error("two hosts have the same address, so no encrypted packet reaches either; remove the old host",
 			"address", a)
 		delete(keys, a)
 	}

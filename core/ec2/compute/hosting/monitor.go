@@ -147,7 +147,7 @@ func (m *hostMonitor) reconcile(ctx context.Context, _ controller.Singleton) (co
 	ended, next := m.tick(time.Now())
 	for id, revision := range ended {
 		if err := m.endLease(ctx, id, revision); err != nil { // the next tick tries again
-			m.log.Debug("the lease of a host is not ended", "host", id, "err", err)
+			m.log.Debug("cannot expire a host's lease", "host", id, "err", err)
 		}
 	}
 	m.due = time.Now().Add(next)
@@ -215,7 +215,7 @@ func (m *hostMonitor) endLease(ctx context.Context, id string, renewal kv.Index)
 	expired := records.HostLease{Millis: h.Lease.Milliseconds(), Expired: true}
 	b.Put(records.LeaseRow(id), records.Schema.Encode(&expired))
 	if err = m.store.Commit(ctx, &b); err == nil {
-		m.log.Warn("a host is lost: its lease has ended", "host", id, "address", h.Address)
+		m.log.Warn("a host is lost: its lease has expired", "host", id, "address", h.Address)
 	}
 	return err
 }

@@ -123,7 +123,7 @@ func (s *Service) FailMove(ctx context.Context, observed *records.Instance, why 
 		i.Desired, i.Restart = records.Stopped, true
 		i.MoveNumber++
 		i.Reason, i.TransitionReason = records.NewReason(records.ReasonScheduledStop,
-			"Stopped for maintenance of its host; it starts again on another one"), records.ReasonScheduledStop
+			"Stopped for host maintenance; it will restart on another host"), records.ReasonScheduledStop
 		return true, nil
 	})
 }

@@ -64,7 +64,7 @@ func (s *Service) hostReconciler() func(context.Context, string) (controller.Res
 		if reason := fmt.Sprint(err); last[id].reason != reason {
 			last[id] = (outcome{reason, time.Now()})
 			if err != nil && ctx.Err() == nil {
-				s.log.Warn("instances cannot leave a host yet; it is tried again", "host", id, "err", err)
+				s.log.Warn("cannot move instances off a host yet; retrying", "host", id, "err", err)
 			}
 		}
 		return controller.Result{AgainAfter: min(result.AgainAfter, max(hostTick, time.Since(last[id].since)))}, nil
@@ -73,7 +73,7 @@ func (s *Service) hostReconciler() func(context.Context, string) (controller.Res
 
 const (
 	hostUnreachable = "The host of the instance does not respond"
-	hostRemoved     = "The host of the instance was lost for good"
+	hostRemoved     = "The host of the instance was permanently lost"
 )
 
 // reconcileLostHost recovers the instances of a host whose lease has expired, and cancels the moves to it. It

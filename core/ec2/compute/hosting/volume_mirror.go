@@ -175,7 +175,7 @@ func (s *Service) rescueVolumes(ctx context.Context, host string) (count int, wa
 
 // abandonVolume does for a volume what its host will never do.
 func (s *Service) abandonVolume(ctx context.Context, observed *records.Volume) error {
-	const problem = "The host of the volume was lost for good"
+	const problem = "The host of the volume was permanently lost"
 	for _, f := range observed.PendingSnapshots {
 		if err := s.snapshots.FailSnapshot(ctx, f.Snapshot, problem); err != nil {
 			return err

@@ -62,18 +62,19 @@ func (sp *Spec) check() error {
 		sp.Architecture = "x86_64"
 	case "x86_64", "arm64":
 	default:
-		return records.InvalidValuef("Value (%s) for parameter architecture is invalid. It is x86_64 or arm64.",
+		return records.InvalidValuef("Value (%s) for parameter architecture is invalid. It must be x86_64 or arm64.",
 			sp.Architecture)
 	}
 	if sp.RootName == "" {
 		sp.RootName = "/dev/sda1"
 	}
 	if !isPlainText(sp.RootName, maxRootName) {
-		return records.InvalidValuef("The name of the root device has at most %d printable ASCII characters.",
+		return records.InvalidValuef("The name of the root device can have at most %d printable ASCII characters.",
 			maxRootName)
 	}
 	if !isPlainText(sp.Cmdline, maxCmdline) {
-		return records.InvalidValuef("A kernel command line has at most %d printable ASCII characters.", maxCmdline)
+		return records.InvalidValuef("A kernel command line can have at most %d printable ASCII characters.",
+			maxCmdline)
 	}
 	switch sp.BootMode {
 	case "", "legacy-bios", "uefi", "uefi-preferred":
@@ -85,7 +86,7 @@ func (sp *Spec) check() error {
 			sp.IMDS)
 	}
 	if len(sp.Description) > records.MaxDescription {
-		return records.InvalidValuef("A description has at most %d characters.", records.MaxDescription)
+		return records.InvalidValuef("A description can have at most %d characters.", records.MaxDescription)
 	}
 	if sp.SizeGiB < 0 || sp.SizeGiB > compute.MaxDiskGiB {
 		return errs.New(errs.Invalid, records.InvalidDeviceMapping,
@@ -169,8 +170,8 @@ func (s *Service) storeParts(ctx context.Context, u *unpacked, img *records.Imag
 		to := partOf(src, part.Name)
 		switch {
 		case to == nil || to.Key != "":
-			return records.InvalidValuef("An image has one disk, one kernel and one initrd; '%s' is none of them or "+
-				"comes twice.", part.Name)
+			return records.InvalidValuef(
+				"An image has one disk, one kernel and one initrd; '%s' is not one of them or is repeated.", part.Name)
 		case part.Name == "disk":
 			if err = s.unpack(ctx, u, part.Body); err == nil {
 				_, err = s.convertDisk(ctx, img, u.disks[0], s.storeDisk(ctx, u, img))
@@ -229,7 +230,7 @@ func (s *Service) convertDisk(
 ) (original string, err error) {
 	if s.inspector == nil {
 		return "", &errs.E{Kind: errs.Unavailable, Reason: records.Unavailable,
-			Msg: "This server cannot look into disk images."}
+			Msg: "This server cannot inspect disk images."}
 	}
 	original, virtual, err := s.inspector.Inspect(ctx, path)
 	if err != nil {
@@ -239,7 +240,7 @@ func (s *Service) convertDisk(
 	need := int((virtual + gib - 1) / gib)
 	if need > compute.MaxDiskGiB {
 		return "", diskfile.BadDiskError("used",
-			&diskfile.DiskError{Text: fmt.Sprintf("its disk has %d GiB, at most %d are possible", need,
+			&diskfile.DiskError{Text: fmt.Sprintf("its disk has %d GiB, but the maximum is %d", need,
 				compute.MaxDiskGiB), Err: errors.New("too large")})
 	}
 	if img.SizeGiB != 0 && img.SizeGiB < need {
@@ -323,7 +324,7 @@ func splitLocation(s string) (bucket, key string, err error) {
 	bucket, key, ok := strings.Cut(strings.TrimPrefix(s, "s3://"), "/")
 	if !ok || bucket == "" || key == "" || strings.HasSuffix(bucket, ":") {
 		s, _, _ = strings.Cut(s, "?") // the query of a URL may have a signature
-		return "", "", records.InvalidValuef("The location '%s' is no S3 object: it must be BUCKET/KEY.", s)
+		return "", "", records.InvalidValuef("The location '%s' is not an S3 object: it must be BUCKET/KEY.", s)
 	}
 	return bucket, key, nil
 }

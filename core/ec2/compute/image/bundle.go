@@ -146,7 +146,7 @@ func (s *Service) registerBundle(
 	kernel, ramDisk := cmp.Or(sp.Kernel, aliases.Resolve(m.KernelID)), cmp.Or(sp.RAMDisk, aliases.Resolve(m.RAMDiskID))
 	switch {
 	case m.Type != bundle.Machine && kernel+ramDisk != "":
-		return nil, records.InvalidCombinationf("Only a machine image can name a kernel or a RAM disk.")
+		return nil, records.InvalidCombinationf("Only a machine image can specify a kernel or a RAM disk.")
 	case m.Type == bundle.Kernel:
 		img.ID = ids.New(ids.Kernel)
 	case m.Type == bundle.RAMDisk:

@@ -331,7 +331,7 @@ func (s *Service) copySource(
 // DeprecateImage sets the time from which other accounts find an image only by its id. The zero time removes it.
 func (s *Service) DeprecateImage(ctx context.Context, account, id string, at time.Time) error {
 	if now := time.Now(); !at.IsZero() && (at.Before(now) || at.After(now.AddDate(10, 0, 0))) {
-		return records.InvalidValuef("The time of deprecation must be within the next 10 years.")
+		return records.InvalidValuef("The deprecation time must be within the next 10 years.")
 	}
 	return s.changeImage(ctx, "compute.DeprecateImage", account, id, func(
 		_ kv.View, b *kv.Batch, img *records.Image,

@@ -33,8 +33,8 @@ func (s *Service) Export(
 ) error {
 	if len(t.Description) > records.MaxDescription || len(t.Bucket) > maxBucketName || len(t.Prefix) > maxPrefix ||
 		len(t.ObjectTags) > maxObjectTags {
-		return records.InvalidValuef("A description has at most %d characters, a bucket's name %d, a prefix %d, and "+
-			"an object %d tags.", records.MaxDescription, maxBucketName, maxPrefix, maxObjectTags)
+		return records.InvalidValuef("A description can have at most %d characters, a bucket name %d, a prefix %d, "+
+			"and an object %d tags.", records.MaxDescription, maxBucketName, maxPrefix, maxObjectTags)
 	}
 	t.ID, t.Account, t.Principal, t.Status, t.Created =
 		t.Image, who.AccountID, s.iam.Lasting(&who), records.ImportActive,
@@ -99,7 +99,8 @@ func (s *Service) exportable(
 	}
 	if t.Format != "" && (len(disks) > 1 || disks[0].Key.Encrypted()) {
 		err = errs.New(errs.Invalid, records.NotExportable,
-			"An image with an encrypted snapshot or with several cannot be exported. It can be stored.")
+			"An image with an encrypted snapshot or with several snapshots cannot be exported. Use "+
+				"CreateStoreImageTask instead.")
 	}
 	return img, disks, err
 }
@@ -208,7 +209,7 @@ func (s *Service) runExport(ctx context.Context, t *records.Export) error {
 	}
 	status, message := records.ImportCompleted, ""
 	if failure != nil {
-		s.log.Warn("an image cannot be exported", "task", t.ID, "err", failure)
+		s.log.Warn("image export failed", "task", t.ID, "err", failure)
 		status, message = records.ImportDeleted, cmp.Or(records.Problem(failure),
 			"The image cannot be written to the bucket.")
 		if e, ok := errors.AsType[*errs.E](failure); ok {

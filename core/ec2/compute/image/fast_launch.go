@@ -41,11 +41,12 @@ func (s *Service) EnableFastLaunch(
 			return err
 		case len(warm) >= maxWarmImages && !slices.Contains(warm, id):
 			return errs.New(errs.Limit, "ResourceLimitExceeded",
-				"An account has at most %d images with fast launch.", maxWarmImages)
+				"An account can have at most %d images with fast launch.", maxWarmImages)
 		case i.MemoryMiB > maxWarmMiB:
-			return records.InvalidValuef("Fast launch takes instance types with at most %d MiB of memory.", maxWarmMiB)
+			return records.InvalidValuef("Fast launch supports instance types with at most %d MiB of memory.",
+				maxWarmMiB)
 		case len(disks) > 1 || disks[0].Encrypted:
-			return records.Unsupportedf("Fast launch needs an image of one volume that is not encrypted.")
+			return records.Unsupportedf("Fast launch needs an image with a single unencrypted volume.")
 		}
 		if f, now := img.FastLaunch, records.Millis(time.Now()); f == nil || f.Type != i.Type ||
 			f.State == records.FastFailed {

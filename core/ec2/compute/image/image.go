@@ -162,7 +162,7 @@ func (s *Service) ModifyImage(ctx context.Context, account, id string, c Change)
 			*c.IMDS)
 	}
 	if c.Description != nil && len(*c.Description) > records.MaxDescription {
-		return records.InvalidValuef("A description has at most %d characters.", records.MaxDescription)
+		return records.InvalidValuef("A description can have at most %d characters.", records.MaxDescription)
 	}
 	return s.changeImage(ctx, "compute.ModifyImage", account, id, func(
 		v kv.View, b *kv.Batch, img *records.Image,
@@ -203,7 +203,7 @@ func (s *Service) ModifyImage(ctx context.Context, account, id string, c Change)
 		img.Shared = slices.DeleteFunc(img.Shared, func(a string) bool { return slices.Contains(c.Unshare, a) })
 		if len(img.Shared) > maxShared {
 			return errs.New(errs.Limit, "LaunchPermissionLimitExceeded",
-				"An image is shared with at most %d accounts.", maxShared)
+				"An image can be shared with at most %d accounts.", maxShared)
 		}
 		b.Put(records.ImageRow(id), records.Schema.Encode(img))
 		return nil

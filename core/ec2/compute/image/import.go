@@ -104,7 +104,7 @@ func (s *Service) Import(ctx context.Context, who iam.Principal, in ImportInput)
 		return nil, err
 	}
 	if len(in.OtherLocations) >= compute.MaxDisks {
-		return nil, records.InvalidValuef("An image has at most %d disks.", compute.MaxDisks)
+		return nil, records.InvalidValuef("An image can have at most %d disks.", compute.MaxDisks)
 	}
 	for _, location := range in.OtherLocations {
 		var l records.Location

@@ -60,7 +60,7 @@ func (s *Service) unpack(ctx context.Context, u *unpacked, body io.Reader) (err 
 		_, corrupt := errors.AsType[flate.CorruptInputError](err)
 		if corrupt || errors.Is(err, gzip.ErrHeader) || errors.Is(err, gzip.ErrChecksum) ||
 			errors.Is(err, tar.ErrHeader) || errors.Is(err, io.ErrUnexpectedEOF) {
-			err = diskfile.BadDiskError("unpacked", &diskfile.DiskError{Text: "it is damaged or cut off", Err: err})
+			err = diskfile.BadDiskError("unpacked", &diskfile.DiskError{Text: "it is damaged or truncated", Err: err})
 		}
 	}()
 	r, err := gunzip(diskfile.ContextReader(ctx, body))
@@ -80,7 +80,7 @@ func (s *Service) unpack(ctx context.Context, u *unpacked, body io.Reader) (err 
 		case errors.Is(err, io.EOF) && len(u.disks) == before:
 			return badArchive("the archive has no disk")
 		case errors.Is(err, io.EOF) && len(u.disks)-before < described:
-			return badArchive("a disk that its OVF file names is missing; it may be cut off")
+			return badArchive("a disk that its OVF file names is missing; it may be truncated")
 		case errors.Is(err, io.EOF):
 			_, err = io.Copy(io.Discard, r) // gzip's checksum comes last
 			return err

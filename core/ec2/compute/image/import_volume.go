@@ -37,9 +37,9 @@ func (s *Service) ImportVolume(
 	case err != nil || u.User != nil || len(to.URL) > maxURL:
 		return nil, records.InvalidValuef("The URL of the import manifest is malformed.")
 	case len(description) > records.MaxDescription:
-		return nil, records.InvalidValuef("A description has at most %d characters.", records.MaxDescription)
+		return nil, records.InvalidValuef("A description can have at most %d characters.", records.MaxDescription)
 	case to.SizeGiB < 1 || to.SizeGiB > compute.MaxDiskGiB || to.Bytes < 1 || to.Bytes > bundle.MaxSize:
-		return nil, records.InvalidValuef("A volume has 1 to %d GiB, and its disk image at most 1 TiB.",
+		return nil, records.InvalidValuef("A volume must have 1 to %d GiB, and its disk image at most 1 TiB.",
 			compute.MaxDiskGiB)
 	case s.store.Network().ZoneID(to.Zone) == "":
 		return nil, errs.New(errs.Invalid, records.ZoneNotFound, "The zone '%.64s' does not exist.", to.Zone)

@@ -105,7 +105,7 @@ func (s *Service) runImport(ctx context.Context, t *records.Import) error {
 // failImport records that an import failed. An image of RegisterImage stays, in state failed; an image of ImportImage
 // is removed.
 func (s *Service) failImport(v kv.View, b *kv.Batch, t *records.Import, failure error) error {
-	s.log.Warn("an image cannot be imported", "task", t.ID, "image", t.Image, "err", failure)
+	s.log.Warn("image import failed", "task", t.ID, "image", t.Image, "err", failure)
 	msg := "ClientError: the image cannot be read."
 	var e *errs.E
 	if errors.As(failure, &e) && e.Msg != "" {
@@ -227,6 +227,6 @@ func (s *Service) setProgress(ctx context.Context, t *records.Import, percent in
 		return nil
 	})
 	if err != nil {
-		s.log.Debug("progress of an import is not shown", "task", t.ID, "err", err)
+		s.log.Debug("cannot report the progress of an import", "task", t.ID, "err", err)
 	}
 }

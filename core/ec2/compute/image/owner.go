@@ -20,7 +20,7 @@ func (s *Service) checkOwner(ctx context.Context, account string, sp *Spec) erro
 	case sp.Owner == "":
 		return nil
 	case iam.CheckAccountID(sp.Owner) != nil:
-		return records.InvalidValuef("The owner '%s' is no account id, which has 12 digits.", errs.Clip(sp.Owner))
+		return records.InvalidValuef("The owner '%s' is not a 12-digit account ID.", errs.Clip(sp.Owner))
 	}
 	if _, err := s.iam.Account(ctx, sp.Owner); err == nil {
 		return errs.New(errs.Conflict, "", "%s is the id of an account, so it cannot be shown as the owner of "+

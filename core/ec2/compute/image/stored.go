@@ -122,7 +122,7 @@ func (s *Service) RestoreImage(
 	head, err := readStoredHead(body)
 	if err != nil {
 		return nil, &errs.E{Kind: errs.Invalid, Reason: "InvalidParameter",
-			Msg: "The object is not an image that a server of this kind has stored.", Err: err}
+			Msg: "The object is not an image stored by Aureole.", Err: err}
 	}
 	sp := Spec{
 		Name: cmp.Or(name, head.Name), Description: head.Description, Architecture: head.Architecture,

@@ -140,8 +140,8 @@ func MoveVolumeToInstance(tx *records.Tx, d *records.Volume, i *records.Instance
 		return records.VolumeMovingError(d)
 	case d.Host == i.Host:
 	case d.Instance != i.ID:
-		return records.Unsupportedf("The Multi-Attach volume '%s' is in use on another host than that of the "+
-			"instance '%s'.", d.ID, i.ID)
+		return records.Unsupportedf(
+			"The Multi-Attach volume '%s' is in use on a different host from the instance '%s'.", d.ID, i.ID)
 	case hosts[d.Host].State != records.HostUp:
 		return errs.New(errs.Conflict, records.WrongState, "The host of the volume '%s' is not up.", d.ID).On(d.ID)
 	case hosts[d.Host].Hypervisor != hosts[i.Host].Hypervisor:

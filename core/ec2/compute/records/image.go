@@ -69,7 +69,7 @@ const PlaceholderImage = "ami-00000000000000a12"
 func NoImage(id string) error {
 	if id == PlaceholderImage {
 		return errs.New(errs.NotFound, "InvalidAMIID.NotFound", "The image id '[%s]' does not exist: this cloud has "+
-			"no Amazon Linux. Name another image, or have the operator publish one under Amazon Linux's parameter.",
+			"no Amazon Linux. Specify another image, or have the operator publish one under Amazon Linux's parameter.",
 			id).On(id)
 	}
 	return ids.NotFound(ids.Image, id)

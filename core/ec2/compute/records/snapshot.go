@@ -155,12 +155,12 @@ func (tx *Tx) SourceSnapshot(id string, img *Image) (p *Snapshot, err error) {
 // AddSnapshot writes a new snapshot, which is pending.
 func (tx *Tx) AddSnapshot(p *Snapshot, tagged tags.Set) error {
 	if utf8.RuneCountInString(p.Description) > MaxDescription {
-		return InvalidValuef("A description has at most %d characters.", MaxDescription)
+		return InvalidValuef("A description can have at most %d characters.", MaxDescription)
 	}
 	row, maxSnapshots := SnapshotCountRow(tx.Account), tx.limit(quota.Snapshots)
 	have, err := GetCounter(tx.View, row)
 	if have+tx.deltas[string(row)] >= maxSnapshots {
-		return errs.New(errs.Limit, SnapshotLimit, "An account has at most %d snapshots.", maxSnapshots)
+		return errs.New(errs.Limit, SnapshotLimit, "An account can have at most %d snapshots.", maxSnapshots)
 	}
 	p.Account, p.State, p.Started = tx.Account, SnapshotPending, Millis(tx.Now)
 	tx.AddToCounter(string(row), 1, maxSnapshots)

@@ -172,7 +172,7 @@ func (s *Store) CheckHypervisor() error {
 	}
 	if s.cfg.NoHypervisor { // not Unavailable, which clients retry
 		return errs.New(errs.Invalid, Unsupported, "This server runs no virtual machines, which need root and "+
-			`libvirt. On its host, "aureole doctor" says how to get real or simulated instances.`)
+			`libvirt. On its host, "aureole doctor" explains how to get real or simulated instances.`)
 	}
 	return &errs.E{Kind: errs.Unavailable, Reason: Unavailable,
 		Msg: fmt.Sprintf("This server runs no machines: %s.", why)}

@@ -192,7 +192,7 @@ func (tx *Tx) checkQuota() error {
 		}
 		if have+n > tx.limit(quota.Volumes) {
 			return errs.New(errs.Limit, VolumeLimit,
-				"Maximum number of volumes (%d) exceeded: there are %d and %d more were asked for.",
+				"Maximum number of volumes (%d) exceeded: there are %d and %d more were requested.",
 				tx.limit(quota.Volumes), have, n)
 		}
 	}
@@ -204,8 +204,8 @@ func (tx *Tx) checkQuota() error {
 		}
 		if have+n > tx.limit(quota.VCPUs) {
 			return errs.New(errs.Limit, VCPULimit,
-				"You have requested more vCPU capacity than your current vCPU limit of %d allows: "+
-					"%d are in use and %d more were asked for.", tx.limit(quota.VCPUs), have, n)
+				"You have requested more vCPU capacity than your current vCPU limit of %d allows: %d are in use and "+
+					"%d more were requested.", tx.limit(quota.VCPUs), have, n)
 		}
 	}
 	return nil

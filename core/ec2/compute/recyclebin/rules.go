@@ -25,7 +25,7 @@ func checkRule(r *records.Rule, now kv.Time) error {
 	switch {
 	case r.Days < 1 || r.Days > maxRetention || r.Days > maxVolumeRetention && r.Kind == string(ids.Volume):
 		return errs.New(errs.Invalid, records.RuleInvalid,
-			"Volumes are retained for 1 to %d days, snapshots and images for 1 to %d.", maxVolumeRetention,
+			"Volumes can be retained for 1 to %d days, snapshots and images for 1 to %d.", maxVolumeRetention,
 			maxRetention)
 	case len(r.Include) > 0 && len(r.Exclude) > 0:
 		return errs.New(errs.Invalid, records.RuleInvalid, "A rule cannot have both resource tags and exclusion tags.")
@@ -33,7 +33,7 @@ func checkRule(r *records.Rule, now kv.Time) error {
 		return errs.New(errs.Invalid, records.RuleInvalid,
 			"A rule with resource tags or exclusion tags cannot be locked.")
 	case len(r.Tags) > maxRuleTags:
-		return errs.New(errs.Limit, records.RuleLimit, "A rule has at most %d tags.", maxRuleTags)
+		return errs.New(errs.Limit, records.RuleLimit, "A rule can have at most %d tags.", maxRuleTags)
 	}
 	return nil
 }
@@ -47,7 +47,7 @@ func (s *Service) CreateRule(ctx context.Context, account string, r *records.Rul
 	return s.store.Update(ctx, "compute.CreateRule", func(v kv.View, b *kv.Batch) error {
 		all, err := records.ListRules(v, account)
 		if len(all) >= maxRules {
-			return errs.New(errs.Limit, records.RuleLimit, "An account has at most %d rules.", maxRules)
+			return errs.New(errs.Limit, records.RuleLimit, "An account can have at most %d rules.", maxRules)
 		}
 		b.IfAbsent(records.RuleRow(account, r.ID))
 		b.Put(records.RuleRow(account, r.ID), records.Schema.Encode(r))

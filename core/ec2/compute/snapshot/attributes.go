@@ -50,7 +50,7 @@ func (s *Service) ShareSnapshot(ctx context.Context, account, id string, to Shar
 		p.Shared = slices.DeleteFunc(p.Shared, func(a string) bool { return slices.Contains(to.Unshare, a) })
 		if len(p.Shared) > maxShared {
 			return errs.New(errs.Limit, "ResourceLimitExceeded",
-				"A snapshot is shared with at most %d accounts.", maxShared)
+				"A snapshot can be shared with at most %d accounts.", maxShared)
 		}
 		return nil
 	}
@@ -113,7 +113,7 @@ func (s *Service) LockSnapshot(
 		case p.State == records.SnapshotError:
 			return p.CheckReadable(tx.Now)
 		case left < day || left > maxLockDays*day:
-			return records.InvalidValuef("A lock lasts from 1 to %d days.", maxLockDays)
+			return records.InvalidValuef("A lock must last from 1 to %d days.", maxLockDays)
 		case p.Lock.Binds(tx.Clock) &&
 			(l.Mode != records.ComplianceMode || l.CoolOff != 0 || l.Expires < p.Lock.Expires):
 			return snapshotLocked(p)

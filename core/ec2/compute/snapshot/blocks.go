@@ -229,7 +229,7 @@ func (s *Service) PutBlock(
 ) error {
 	if len(block.Data) != chunk.Size {
 		return errs.New(errs.Invalid, records.InvalidBlock,
-			"A block has %d bytes, not %d.", chunk.Size, len(block.Data))
+			"A block must have %d bytes, not %d.", chunk.Size, len(block.Data))
 	}
 	if have := sha256.Sum256(block.Data); !bytes.Equal(have[:], sum) {
 		return errs.New(errs.Invalid, records.InvalidBlock, "The checksum does not match the data of the block.")

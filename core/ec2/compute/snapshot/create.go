@@ -77,7 +77,7 @@ func (in *CreateInput) volumes(tx *records.Tx) (group []string, err error) {
 	}
 	for _, id := range in.Exclude {
 		if d := i.Attachment(id); d == nil || d.Device == i.RootName {
-			return nil, records.InvalidValuef("The volume '%s' is no data volume of the instance '%s'.", id, i.ID)
+			return nil, records.InvalidValuef("The volume '%s' is not a data volume of the instance '%s'.", id, i.ID)
 		}
 	}
 	for _, d := range i.Disks {
@@ -86,7 +86,7 @@ func (in *CreateInput) volumes(tx *records.Tx) (group []string, err error) {
 		}
 	}
 	if len(group) == 0 {
-		return nil, records.InvalidValuef("The request leaves no volume of the instance '%s' to make a snapshot of.",
+		return nil, records.InvalidValuef("The request excludes every volume of the instance '%s'.",
 			i.ID)
 	}
 	return group, nil

@@ -47,11 +47,11 @@ func (s *Service) SetFastRestore(
 		case f.Host != "":
 			return nil
 		case p.Key.Encrypted():
-			return records.Unsupportedf("Fast snapshot restore is not built for encrypted snapshots. Their volumes " +
-				"can be used while they initialize.")
+			return records.Unsupportedf("Fast snapshot restore is not supported for encrypted snapshots. Their " +
+				"volumes can be used while they initialize.")
 		case len(snapshots) > maxFastRestores:
 			return errs.New(errs.Limit, "ResourceLimitExceeded",
-				"An account has fast restore for at most %d snapshots.", maxFastRestores)
+				"An account can enable fast snapshot restore for at most %d snapshots.", maxFastRestores)
 		}
 		if f.Host, err = placement.VolumeHost(tx, zone, p.SizeGiB, false); err != nil {
 			return err

@@ -91,8 +91,8 @@ func (v *Verifier) Exchange(ctx context.Context, p Provider, f *Flow, code strin
 		"grant_type": {"authorization_code"}, "code": {code}, "client_id": {f.ClientID},
 		"redirect_uri": {f.RedirectURI}, "code_verifier": {f.Verifier},
 	}, &response); err != nil {
-		return "", unreachable(err, "The identity provider has not given a token for the authorization code. "+
-			"The code may have been used, or the client may not be a public client.")
+		return "", unreachable(err, "The identity provider did not return a token for the authorization code. The "+
+			"code may have been used, or the client may not be a public client.")
 	}
 	return response.IDToken, nil
 }

@@ -145,7 +145,7 @@ func (p *Provider) fetchKeys(ctx context.Context, e *endpoints) (keys []jose.JSO
 		return nil, err
 	}
 	if strings.TrimSuffix(config.Issuer, "/") != base {
-		return nil, fmt.Errorf("oidc: %s calls itself %.255q", base, config.Issuer)
+		return nil, fmt.Errorf("oidc: %s reports the issuer %.255q", base, config.Issuer)
 	}
 	*e = config.endpoints
 	var set struct{ Keys []json.RawMessage }

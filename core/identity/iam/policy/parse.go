@@ -436,7 +436,7 @@ func (l *stringList) UnmarshalJSON(data []byte) error {
 		return err
 	}
 	if bytes.Equal(data, []byte("null")) {
-		return errors.New("null where a string or a list of strings is wanted")
+		return errors.New("null where a string or a list of strings is expected")
 	}
 	*l = list
 	return nil

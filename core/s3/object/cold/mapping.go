@@ -28,7 +28,8 @@ const (
 // work for all existing versions is queued, and must be repeated after an interruption.
 func (s *Service) Map(ctx context.Context, class, target string) error {
 	if number, err := storageclass.Parse(class); err != nil || storageclass.Order(number) <= 0 {
-		return errs.New(errs.Invalid, "", "%q is no storage class that lifecycle rules move to", errs.Clip(class))
+		return errs.New(errs.Invalid, "", "%q is not a storage class that lifecycle rules can transition to",
+			errs.Clip(class))
 	}
 	all, err := s.settings(ctx)
 	if err != nil {

@@ -61,7 +61,8 @@ func (s *Service) Pin(ctx context.Context, place string, snapshot func() error) 
 		// The pin is missing if the first remote tier was added meanwhile.
 		if last := all.pin(place, epoch, all.Epoch); last != math.MaxInt64 && last > 0 && len(all.Stores) > 0 {
 			// The other snapshot has ended the pin, so newer bodies may be gone.
-			return errs.New(errs.Conflict, "", "another backup to the same place has begun at the same time; try again")
+			return errs.New(errs.Conflict, "",
+				"another backup to the same destination started at the same time; try again")
 		}
 		all.Epoch++
 		return nil
@@ -82,7 +83,7 @@ func (s *Service) Advance(ctx context.Context, place string, oldest int64) error
 func (s *Service) Unpin(ctx context.Context, place string) error {
 	return update(ctx, s.cfg.Store, func(all *settings) error {
 		if _, ok := all.Pins[place]; !ok {
-			return errs.New(errs.NotFound, "", "no bodies are kept for backups in %q", errs.Clip(place))
+			return errs.New(errs.NotFound, "", "no object data is retained for backups in %q", errs.Clip(place))
 		}
 		delete(all.Pins, place)
 		return nil

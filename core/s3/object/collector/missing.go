@@ -47,7 +47,7 @@ func (c *Collector) FindMissing(
 			return err
 		})
 		if err != nil {
-			return blobs, fmt.Errorf("collector: check the bodies of shard %d: %w", shard, err)
+			return blobs, fmt.Errorf("collector: check the object data of shard %d: %w", shard, err)
 		}
 	}
 	return blobs, nil

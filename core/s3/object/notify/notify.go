@@ -159,7 +159,7 @@ func (s *Sender) TestTargets(
 			refuse(t.ARN, "Permissions on the destination "+what+" do not allow S3 to publish notifications from "+
 				"this bucket")
 		} else if err != nil {
-			s.log.Warn("testing a notification target", "bucket", b.Name, "arn", t.ARN, "err", err)
+			s.log.Warn("notification target test failed", "bucket", b.Name, "arn", t.ARN, "err", err)
 			refuse(t.ARN, "The destination "+what+" could not be reached")
 		}
 	}

@@ -117,7 +117,7 @@ func (w *Worker) Run(ctx context.Context) {
 		MinBackoff: recountInterval, Logger: w.cfg.Logger, Metrics: w.cfg.Controllers,
 	})
 	if err := w.outbox.recount(ctx); err != nil && ctx.Err() == nil {
-		w.cfg.Logger.Warn("counting the entries of the outbox failed", "err", err)
+		w.cfg.Logger.Warn("cannot count the outbox entries", "err", err)
 	}
 	var counting sync.WaitGroup
 	defer counting.Wait()
@@ -157,7 +157,7 @@ func (w *Worker) findQueues(ctx context.Context, c, replicas *controller.Control
 		started := time.Now()
 		err := c.NoteListing(w.addQueues(ctx, add))
 		if err != nil && ctx.Err() == nil && !failing {
-			w.cfg.Logger.Warn("listing the queues of the outbox failed", "err", err)
+			w.cfg.Logger.Warn("cannot list the outbox queues", "err", err)
 		}
 		failing = err != nil
 		// Under load, commits would otherwise keep the search running all the time.

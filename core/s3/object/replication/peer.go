@@ -121,7 +121,7 @@ func (w *Worker) checkPeer(ctx context.Context, b *Bucket, r *bucketconfig.Repli
 	case err == nil, certain:
 		return true, nil
 	}
-	return false, &errs.E{Kind: errs.Unavailable, Msg: "The paired region cannot be asked for the bucket.", Err: err}
+	return false, &errs.E{Kind: errs.Unavailable, Msg: "The bucket cannot be looked up in the paired region.", Err: err}
 }
 
 // replicatesToPeer reports whether a present rule names a bucket of the paired region.

@@ -115,7 +115,7 @@ func selected(b *Bucket, destination string, versions []*Version) (history []com
 			c.Version = rows.NullVersion
 		}
 		if !rule.MayCarry(&v.Version) {
-			c.State, c.Reason = Excluded, "SSE-C is never replicated, and SSE-KMS only if the rule says so."
+			c.State, c.Reason = Excluded, "SSE-C is never replicated, and SSE-KMS only if the rule enables it."
 		}
 		history = append(history, c)
 	}

@@ -68,7 +68,7 @@ func (w *Worker) Deliver(ctx context.Context, e *outbox.Entry) error {
 		w.cfg.Tally.Add(rows.Metered(b.Owner.AccountID, b.Name), rows.WritesAndLists, 1)
 	}
 	if isPermanent(err) {
-		w.cfg.Logger.Warn("replication has failed and is not retried",
+		w.cfg.Logger.Warn("replication failed and will not be retried",
 			"bucket", b.Name, "key", e.Key, "version", id.String(), "annotation", e.Annotation,
 			"destination", e.Receiver, "err", err)
 		result.Refusal = reasonText(err)

@@ -135,7 +135,7 @@ func (r *Decoder) ref() (ref blobref.Ref) {
 	copy(ref.ID[:], r.Bytes(len(ref.ID)))
 	partition := r.uvarint()
 	if partition > math.MaxUint32 { // the higher bits are reserved
-		r.Fail("the reference to a blob needs a newer version of this program")
+		r.Fail("the reference to a blob needs a newer version of Aureole")
 	}
 	ref.Partition, ref.Size = blobref.Partition(partition), r.size()
 	return ref

@@ -57,7 +57,7 @@ func (m *ShardMap) Validate(shards int) error {
 	for i, r := range m.Ranges {
 		switch {
 		case len(r.From) != 8:
-			return fmt.Errorf("object: shard map: range %d splits a bucket, which this program cannot follow", i)
+			return fmt.Errorf("object: shard map: range %d splits a bucket, which this binary cannot follow", i)
 		case i == 0 && !bytes.Equal(r.From, make([]byte, 8)):
 			return fmt.Errorf("%w: shard map: range %d begins at %x", ErrMalformed, i, r.From)
 		case i > 0 && bytes.Compare(m.Ranges[i-1].From, r.From) >= 0:

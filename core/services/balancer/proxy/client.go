@@ -23,7 +23,7 @@ const (
 )
 
 // ErrNotRunning means that the namespace has no proxy.
-var ErrNotRunning = errors.New("the proxy does not run")
+var ErrNotRunning = errors.New("the proxy is not running")
 
 // Client starts and controls the proxy of a load balancer. A call to a proxy that hangs fails with
 // os.ErrDeadlineExceeded.
@@ -122,7 +122,7 @@ func (c Client) start(id string) (pid int, _ error) {
 		_ = stderr.Close()
 		err := cmd.Wait()
 		if len(message) > 0 {
-			c.Logger.Error("the proxy of a load balancer has ended", "balancer", id, "err", err, "output",
+			c.Logger.Error("a load balancer proxy has exited", "balancer", id, "err", err, "output",
 				string(message))
 		}
 	}()

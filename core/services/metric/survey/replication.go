@@ -14,7 +14,7 @@ func Replication(w *replication.Worker, to *metric.Recorder, log *slog.Logger) m
 	return func(ctx context.Context, minute time.Time) {
 		samples, err := w.Samples(ctx)
 		if err != nil && ctx.Err() == nil {
-			log.Warn("the backlog of replication cannot be measured", "err", err)
+			log.Warn("cannot measure the replication backlog", "err", err)
 		}
 		for flow, s := range samples {
 			if flow.Rule == "" { // entries of an older program

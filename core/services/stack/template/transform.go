@@ -60,7 +60,7 @@ func (s *Scope) Expand(read func(url string) (string, error)) (*Template, error)
 	}
 	expanded, _ := v.(Object)
 	if len(Text(expanded)) > MaxBytes || !Equal(expanded["Parameters"], root["Parameters"]) {
-		return nil, formatError("Transforms may not change Parameters, or make more than %d bytes.", MaxBytes)
+		return nil, formatError("Transforms may not change Parameters, or produce more than %d bytes.", MaxBytes)
 	}
 	return &Template{Root: expanded, syntax: s.syntax, dialect: s.dialect}, nil
 }
@@ -139,7 +139,7 @@ func (e *expander) expand(v any, variables map[string]string, depth int) (any, e
 			want := len(out) + len(members)
 			maps.Copy(out, members)
 			if !ok || len(out) != want {
-				return nil, formatError("%s must make an object whose keys are unique.", errs.Clip(name))
+				return nil, formatError("%s must produce an object whose keys are unique.", errs.Clip(name))
 			}
 		}
 	}
@@ -178,7 +178,8 @@ func (e *expander) expandMember(name string, v any, variables map[string]string,
 
 func (e *expander) include(transform any, depth int) (any, error) {
 	if e.includes++; e.includes > maxIncludes || transformName(transform) != Include {
-		return nil, formatError("A template may include %d snippets, which may use no other transform.", maxIncludes)
+		return nil, formatError("A template may include at most %d snippets, which may use no other transform.",
+			maxIncludes)
 	}
 	location, err := e.scope.Evaluate("Transform", Member(transform, "Parameters", "Location"))
 	if err != nil {

@@ -173,7 +173,7 @@ func (p *pass) surveyStock(ctx context.Context, r meter.Resource) error {
 		return nil
 	})
 	if err == nil && p.head.Surveyed != 0 {
-		p.Logger.Warn("the metered bytes differed from the stored ones, as after a restore, and are corrected",
+		p.Logger.Warn("metered bytes differed from stored bytes, which can happen after a restore; corrected the meter",
 			"account", r.Account, "service", r.Service, "resource", r.ID, "excess", s.Levels)
 	}
 	return err

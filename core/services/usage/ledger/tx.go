@@ -42,7 +42,7 @@ func (l *Ledger) begin(ctx context.Context) (*pass, error) {
 	if now := l.now(); p.head.Began == 0 {
 		p.head.Began, p.head.Through = now, now
 	} else if err == nil && p.head.Through > now+Hour {
-		err = fmt.Errorf("%w (the usage reaches to %s)", ErrAhead, time.Unix(p.head.Through, 0).UTC())
+		err = fmt.Errorf("%w (usage is recorded up to %s)", ErrAhead, time.Unix(p.head.Through, 0).UTC())
 	}
 	return p, err
 }

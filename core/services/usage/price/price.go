@@ -95,7 +95,7 @@ func (c Catalog) Parse(text string) (*List, error) {
 		return nil, errs.New(errs.Invalid, "", "%s", message)
 	}
 	if err := d.Decode(&further); !errors.Is(err, io.EOF) {
-		return nil, invalid(&further, "a file has one list, and nothing after it")
+		return nil, invalid(&further, "a file must contain one list, and nothing after it")
 	}
 	l := new(List)
 	err := eachMember(document.Content[0], func(key, value *yaml.Node) error { return c.parseMember(l, key, value) })
@@ -110,13 +110,13 @@ func (c Catalog) parseMember(l *List, key, value *yaml.Node) error {
 	case "currency":
 		unit, err := currency.ParseISO(value.Value)
 		if l.Currency = value.Value; err != nil || unit.String() != l.Currency {
-			return invalid(value, "%q is no currency code of ISO 4217, such as EUR", errs.Clip(value.Value))
+			return invalid(value, "%q is not an ISO 4217 currency code, such as EUR", errs.Clip(value.Value))
 		}
 	case "from":
 		day, err := time.Parse(time.DateOnly, value.Value)
 		l.From, l.FromLine = value.Value, value.Line
 		if err != nil || day.Unix() < 0 {
-			return invalid(value, "%q is no date of the form 2027-01-31", errs.Clip(value.Value))
+			return invalid(value, "%q is not a date of the form 2027-01-31", errs.Clip(value.Value))
 		}
 	case "prices":
 		l.Prices = []Price{}
@@ -150,7 +150,8 @@ func (c Catalog) parseService(l *List, service, prices *yaml.Node) error {
 		case len(names) > 1:
 			return invalid(key, "%q matches usage types of different units: %s", key.Value, strings.Join(names, ", "))
 		case !validPrice.MatchString(value.Value):
-			return invalid(value, "%q is no price such as 0.023, with at most 9 digits before the point and 10 after it",
+			return invalid(value,
+				"%q is not a price such as 0.023, with at most 9 digits before the point and 10 after it",
 				errs.Clip(value.Value))
 		}
 		l.Prices = append(l.Prices, Price{service.Value, key.Value, decimal.RequireFromString(value.Value), names[0]})
