@@ -99,7 +99,7 @@ func (r *Repository) Begin(ctx context.Context, o Options) (_ *Writer, err error
 		return nil, err
 	}
 	if err := r.forgetDamaged(ctx, w.have); err != nil {
-		return nil, fmt.Errorf("backup: look at the damaged files of %s: %w", r.target, err)
+		return nil, fmt.Errorf("backup: check the damaged files of %s: %w", r.target, err)
 	}
 	w.uploads, w.ctx = errgroup.WithContext(held)
 	w.uploads.SetLimit(uploads)

@@ -81,7 +81,7 @@ func (s *Store) observeVersion(v kv.Version) { s.version.Store(int64(max(v, s.Ve
 func (s *Store) checkVersion() error {
 	if v := s.Version(); v > s.program {
 		return fmt.Errorf(
-			"%w: the metadata store has cluster version %d, but this binary supports up to %d; upgrade it",
+			"%w: the metadata store has cluster version %d, but this binary supports up to %d; upgrade Aureole",
 			ErrNewerVersion, v, s.program)
 	}
 	return nil

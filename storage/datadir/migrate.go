@@ -22,7 +22,7 @@ func current() layout {
 	nothing := func(string) error { return nil }
 	return layout{schema: 10, steps: []step{
 		{1, "may be that of a node", nothing},
-		{2, "may have shared bodies, holes in segments and copies on several disks", nothing},
+		{2, "may have shared object data, holes in segments and copies on several disks", nothing},
 		{3, "may have UEFI variables, nested virtualization and the tunnel keys of hosts", nothing},
 		{4, "may have parameters, and rows for the members of Auto Scaling groups", nothing},
 		{5, "may have MFA devices, MFA delete, accounts that are being deleted and a wrapped key", nothing},

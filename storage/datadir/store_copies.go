@@ -77,7 +77,7 @@ func (s *Store) openMirror(ctx context.Context, c local.Config) (err error) {
 	})
 	switch {
 	case errors.Is(err, mirrorfs.ErrNoQuorum):
-		ways := "accept one that may be outdated by --store-replicas 1"
+		ways := "accept one that may be outdated with --store-replicas 1"
 		if len(s.dir.all()) == 2 { // a write needs both devices, so that setting is not enough
 			ways = "accept one that may be outdated: add an empty directory on another disk with an additional " +
 				"--data, or keep fewer replicas with --replicas 1"

@@ -333,7 +333,7 @@ func (p *program) backupList() *cobra.Command {
 			return printJSON(p.out, listed(all))
 		}
 		t := tabwriter.NewWriter(p.out, 0, 8, 2, ' ', 0)
-		fmt.Fprintln(t, "ID\tTIME\tBODIES\tSIZE\tNEW\tKEYS\tSTATE")
+		fmt.Fprintln(t, "ID\tTIME\tBLOBS\tSIZE\tNEW\tKEYS\tSTATE")
 		for _, l := range listed(all) {
 			fmt.Fprintf(t, "%s\t%s\t%d\t%s\t%s\t%s\t%s\n", l.ID, l.Time.Local().Format(time.DateTime), l.Bodies,
 				bytesText(l.Bytes), bytesText(l.NewBytes), l.Keys, l.State)

@@ -175,7 +175,7 @@ func printVerdict(w io.Writer, c cluster.Status) {
 	case c.Tolerates > 0 && c.PendingVotes == 0 && c.PendingReplicas == 0:
 		fmt.Fprintln(w, "Any one node may fail.")
 	default:
-		fmt.Fprintln(w, "Stop no node.")
+		fmt.Fprintln(w, "Do not stop any node.")
 	}
 }
 

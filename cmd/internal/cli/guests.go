@@ -63,7 +63,7 @@ func abandoned(ctx context.Context, guests []libvirt.Guest, self string) (all []
 		p := health.Problem{
 			Kind: health.KindOther,
 			What: fmt.Sprintf("Guests of another data directory run on this machine: %d, with their files in %s.",
-				counts[owner], cmp.Or(dir, "an unknown place")),
+				counts[owner], cmp.Or(dir, "an unknown location")),
 			Fix: "If their server is not running, start it and terminate them.",
 		}
 		switch m, err := datadir.ReadManifest(data); {

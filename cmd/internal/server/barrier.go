@@ -30,7 +30,8 @@ func (s *Server) announceBarrier() error {
 	changed, err := s.dir.NoteGuestsOutside()
 	if changed {
 		s.log.Warn("changed in this version: instances cannot open connections to private networks or to nodes; "+
-			"allow each range that they need by --guest-reach", "closed", nft.PrivateBlocks(), "open", s.cfg.GuestReach)
+			"allow each range that they need with --guest-reach",
+			"closed", nft.PrivateBlocks(), "open", s.cfg.GuestReach)
 	}
 	return err
 }

@@ -67,7 +67,8 @@ func (s *Server) routeGuest(guest iam.VPCClient, service string) (_ *iam.VPCClie
 	case guest.HasPublic:
 		guest.Endpoint = ""
 	default:
-		return &guest, "No VPC endpoint exists for this service, and the guest has no public address or NAT gateway."
+		return &guest,
+			"This service is not reachable through a VPC endpoint, and the guest has no public address or NAT gateway."
 	}
 	if doc := nets.EndpointPolicy(guest.Endpoint); doc != nil {
 		inPolicies := map[string]string{"monitoring": "cloudwatch", "tagging": "tag"}

@@ -112,7 +112,7 @@ func Check(k Kind, id string) error {
 	}
 	if !ok || !valid {
 		const shown = 64
-		return fmt.Errorf("%w: %q is no %s- id", ErrMalformed, id[:min(len(id), shown)], k)
+		return fmt.Errorf("%w: %q is not a valid %s- id", ErrMalformed, id[:min(len(id), shown)], k)
 	}
 	return nil
 }

@@ -23,7 +23,8 @@ func (s *Service) checkShareable(ctx context.Context, id string) error {
 	if id == s.operator() {
 		return errs.New(errs.Invalid, "",
 			"The operator's account cannot be shared, because its keys control this region. "+
-				`Create an account with "aureole admin account create", and share it; docs/reference/regions.md explains how to move buckets to it.`)
+				`Create an account with "aureole admin account create", and share it; `+
+				"docs/reference/regions.md explains how to move buckets to it.")
 	}
 	a, err := s.cfg.IAM.Account(ctx, id)
 	if errs.KindOf(err) == errs.NotFound {
