@@ -63,7 +63,7 @@ func abandoned(ctx context.Context, guests []libvirt.Guest, self string) (all []
 		p := health.Problem{
 			Kind: health.KindOther,
 			What: fmt.Sprintf("Guests of another data directory run on this machine: %d, with their files in %s.",
-				counts[owner], cmp.Or(dir, "an unknown place")),
+				counts[owner], cmp.Or(dir, "an unknown location")),
 			Fix: "If their server is not running, start it and terminate them.",
 		}
 		switch m, err := datadir.ReadManifest(data); {
@@ -115,7 +115,7 @@ have to exist. The command requires root, and fails while a server is running on
 			defer dir.Close()
 		}
 		if os.Geteuid() != 0 {
-			return errors.New("removing guests needs root; put sudo before the command")
+			return errors.New("removing guests needs root; run the command with sudo")
 		}
 		ctx, cancel := interrupted(c.Context())
 		defer cancel()
@@ -131,7 +131,7 @@ have to exist. The command requires root, and fails while a server is running on
 // data directory has the same id as the original, and a new directory at the same path has another.
 func (p *program) powerOff(ctx context.Context, cfg config.Config) error {
 	if _, err := os.Stat(cfg.LibvirtSocket); errors.Is(err, os.ErrNotExist) {
-		fmt.Fprintln(p.out, "libvirt is not running; no guests were looked for")
+		fmt.Fprintln(p.out, "libvirt is not running; skipped the search for guests")
 		return nil
 	}
 	guests, err := libvirt.Guests(ctx, cfg.LibvirtSocket)
