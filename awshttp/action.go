@@ -16,16 +16,16 @@ import (
 // If each handler authorized its own request, one could forget to. Middleware that authorizes from the raw parameters
 // does not know the defaults that a handler applies, so policies would see a different request from the one that runs.
 //
-// # An example
+// # Example
 //
 // CreateLoadBalancer without security groups gives the load balancer the default group of its VPC. The action is
 //
 //	"CreateLoadBalancer": elbserver.Do(findNewBalancer, createLoadBalancer),
 //
-// findNewBalancer applies that default, and requires the permission for the new balancer with the group as a condition
-// key. A Deny for the default group therefore matches. createLoadBalancer runs only if IAM has allowed all that was
-// required, and gets the same group. Both functions run in one transaction: if the VPC changes meanwhile, both run
-// again.
+// findNewBalancer applies that default, and requires the permission for the new load balancer with the group as a
+// condition key. A Deny for the default group therefore matches. createLoadBalancer runs only if IAM has allowed all
+// that was required, and gets the same group. Both functions run in one transaction: if the VPC changes meanwhile, both
+// run again.
 type Action[C Call] func(context.Context, C) (any, error)
 
 // Call is an authenticated request. It embeds [Needs].
