@@ -19,7 +19,7 @@ type Info struct {
 	Target  string
 }
 
-// Read returns the version of this program.
+// Read returns the version of this binary.
 func Read() Info {
 	i := Info{Version: version, Commit: commit, Go: runtime.Version(), Target: runtime.GOOS + "/" + runtime.GOARCH}
 	b, ok := debug.ReadBuildInfo()

@@ -42,7 +42,7 @@ const (
 	ExitInUse   = 3 // another process uses the data directory
 	ExitSchema  = 4 // the data directory is from a newer version, or is no data directory
 	ExitForced  = 5 // a second signal ended the shutdown early
-	ExitSkipped = 6 // a migration has reached its end, but something could not come along
+	ExitSkipped = 6 // a migration has reached its end, but something could not be migrated
 )
 
 // program holds what every command needs.
@@ -54,7 +54,7 @@ type program struct {
 	network platform.Network
 }
 
-// Main runs the program and returns its exit status.
+// Main runs the command line and returns its exit status.
 func Main(args, environ []string, in, out, stderr *os.File) int {
 	return MainOn(platform.Network{}, args, environ, in, out, stderr)
 }

@@ -168,7 +168,7 @@ func printVerdict(w io.Writer, c cluster.Status) {
 	case c.Summary != "":
 		fmt.Fprintln(w, c.Summary)
 	case len(c.Nodes) == 0:
-	// An older program has responded, as during an upgrade.
+	// An older release has responded, as during an upgrade.
 	case c.Problem != "":
 		fmt.Fprintf(w, "This node serves no requests: %s\n", c.Problem)
 	case c.Tolerates > 0 && c.PendingVotes == 0 && c.PendingReplicas == 0:

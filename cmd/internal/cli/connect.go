@@ -189,7 +189,7 @@ func (g *guestCommand) relay(ctx context.Context, stream *remote.Stream, withEsc
 	out := &activeWriter{Writer: g.out, active: make(chan struct{}, 1)}
 	ended, inputEnded := make(chan error, 1), make(chan struct{})
 	go func() { ended <- stream.CopyTo(out) }()
-	go func() { // ends with the program, because nothing interrupts a read of standard input
+	go func() { // ends with the process, because nothing interrupts a read of standard input
 		defer close(inputEnded)
 		for buf := make([]byte, 32<<10); ; {
 			n, err := g.in.Read(buf)

@@ -199,7 +199,7 @@ func lockDir(dir string) (remove func() error, err error) {
 	}, nil
 }
 
-// commandError is the failure of the command of "aureole exec". Its status becomes that of the program.
+// commandError is the failure of the command of "aureole exec". Its status becomes that of the process.
 type commandError struct {
 	status int
 	err    error // why the command did not start, or nil

@@ -102,7 +102,7 @@ func redundancyText(r cluster.Redundancy) (redundancy, repair string) {
 
 // printRedundancy prints lines of a label, a separator and a text.
 func printRedundancy(w io.Writer, r cluster.Redundancy, separator string) {
-	if r.Coding == "" { // an older program
+	if r.Coding == "" { // an older release
 		return
 	}
 	redundancy, repair := redundancyText(r)

@@ -41,7 +41,7 @@ const externalInlineLimit = 512
 type Config struct {
 	Machine Machine
 
-	Data        []string // data directories; each has a device, and the first also has the store
+	Data        []string // data directories; each has a device, and the first also has the metadata store
 	Remember    bool     // the first data directory remembers how it was served; see LoadServed
 	Listen      string   // host:port of the API
 	AdminListen string   // host:port of health and metrics; "off" for none
@@ -92,10 +92,10 @@ type Config struct {
 	HostConnections  int      // size of the tables of tracked connections; 0 means the kernel's
 	ShareWarmImages  bool     // instances of other accounts start from the saved memory of a warm image too
 	StoreReplicas    int      // 1 or 3; 0 keeps the last choice
-	StoreDirs        []string // have the store instead of Data
+	StoreDirs        []string // have the metadata store instead of Data
 
 	Join            string   // token of the cluster to join
-	ComputeOnly     bool     // join without a replica of the store and without devices
+	ComputeOnly     bool     // join without a replica of the metadata store and without devices
 	ClusterAddress  string   // host:port for other nodes
 	ClusterPeers    []string // host:port at which other nodes are looked for after they have moved
 	NodeName        string
@@ -155,7 +155,7 @@ type Config struct {
 
 	InlineLimit     int64         // larger objects are written to the devices
 	MemoryLimit     int64         // soft limit of the Go heap in bytes, or AutoMemoryLimit; 0 means none
-	CacheSize       int64         // for the store's block cache and memtables
+	CacheSize       int64         // for the metadata store's block cache and memtables
 	ShutdownTimeout time.Duration // how long running requests may take when the server stops
 
 	DeleteGrace time.Duration // how long the blobs of deleted objects stay for requests that still read them

@@ -17,7 +17,7 @@ import (
 // and connections to other nodes.
 const (
 	maxConnections   = 16384
-	storeFiles       = 1000 // open tables of the store
+	storeFiles       = 1000 // open tables of the metadata store
 	deviceFiles      = 128  // open segments per device; its index needs twice as many files
 	maxGuestSockets  = 4096 // sockets for guests
 	AdminConnections = 32   // connections for health and metrics

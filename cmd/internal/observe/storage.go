@@ -57,7 +57,7 @@ func counter(name, help string, labels ...string) value {
 	return value{prometheus.NewDesc("aureole_"+name, help, labels, nil), prometheus.CounterValue}
 }
 
-// storage collects the metrics of the store, the devices and the repair.
+// storage collects the metrics of the metadata store, the devices and the repair.
 type storage struct {
 	src    Sources
 	conns  value

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/clock"
 )
 
-// join runs before the store and the keys are opened, because a new node gets its secrets from the cluster.
+// join runs before the metadata store and the keys are opened, because a new node gets its secrets from the cluster.
 func (s *Server) join(ctx context.Context) (err error) {
 	s.host.keys.Dir = s.dir
 	if m := s.dir.Membership(); s.cfg.IndexStore+s.cfg.IndexPassword != "" &&

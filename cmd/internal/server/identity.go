@@ -36,7 +36,8 @@ func (s *Server) openIAM(ctx context.Context) error {
 	return s.identity.secrets.Write(s.dir.Credentials(), text)
 }
 
-// replica returns the node's own copy of the store, which can be read without a quorum; nil on a compute-only node.
+// replica returns the node's own copy of the metadata store, which can be read without a quorum; nil on a compute-only
+// node.
 func (s *Server) replica() kv.Store {
 	if s.node.ComputeOnly() {
 		return nil

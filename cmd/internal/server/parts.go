@@ -129,7 +129,7 @@ type hostParts struct {
 	cgroups       *cgroup.Tree // nil without real guests, or if the host can have none
 	keys          supervisor.Keys
 	calls         cluster.HostCalls
-	guard         atomic.Pointer[hostaccess.Guard] // nil until the node has the store of a cluster
+	guard         atomic.Pointer[hostaccess.Guard] // nil until the node has the metadata store of a cluster
 	endpoint      guestEndpoint
 	nodeAddresses atomic.Pointer[[]netip.Addr] // see followNodes
 }

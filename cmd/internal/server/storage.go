@@ -90,7 +90,7 @@ func (s *Server) openDevices(ctx context.Context) (err error) {
 	return s.storage.devices.ApplyConfig(ctx)
 }
 
-// watchDisks starts two jobs, because copying the store may take long, and a disk may fail meanwhile.
+// watchDisks starts two jobs, because copying the metadata store may take long, and a disk may fail meanwhile.
 func (s *Server) watchDisks() {
 	if s.node.ComputeOnly() {
 		return

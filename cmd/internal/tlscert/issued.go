@@ -53,7 +53,7 @@ func Issued(
 	s := &Source{
 		certFile: filepath.Join(dir, "cert.pem"), keyFile: filepath.Join(dir, "key.pem"), secrets: secrets, log: log,
 	}
-	s.mu.checked = time.Now().Add(issuedLife) // the files may be those of an older program
+	s.mu.checked = time.Now().Add(issuedLife) // the files may be those of an older release
 	return s, func(issue Issuer) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -127,7 +127,7 @@ func (l *lister) pages(ctx context.Context, query url.Values, f func(*listing) e
 			}
 		case p.NextContinuationToken != "":
 			query.Set("continuation-token", p.NextContinuationToken)
-		case len(p.Entries) > 0: // the store knows only the first version of ListObjects
+		case len(p.Entries) > 0: // the source server knows only the first version of ListObjects
 			query.Del("list-type")
 			query.Set("marker", p.Entries[len(p.Entries)-1].Key)
 		}

@@ -79,7 +79,7 @@ func AddSetting(run *migrate.Run, settings *migrate.Settings, bucket, name strin
 		return
 	}
 	if strings.HasPrefix(root.XMLName.Local, "List") && !strings.Contains(root.XMLName.Local, "Configuration") {
-		return // the store has ignored the subresource
+		return // the source server has ignored the subresource
 	}
 	root.clean(name, func(what string) { run.Note("setting", bucket+"?"+name, "without "+what) })
 	if !root.empty() {

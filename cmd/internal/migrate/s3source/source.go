@@ -34,7 +34,7 @@ type Source struct {
 	// Parts may return the parts of a version by other means than S3. It may be nil.
 	Parts func(ctx context.Context, bucket, key, versionID string) ([]migrate.Part, error)
 
-	noTags, noACLs, noAttributes atomic.Bool // the store has shown that it lacks the operation
+	noTags, noACLs, noAttributes atomic.Bool // the source server has shown that it lacks the operation
 }
 
 // decode is xml.Unmarshal with a limit.
