@@ -18,7 +18,7 @@ import (
 )
 
 // A restricted node cannot verify signatures, because it has no secrets. So it passes each connection of a client to a
-// node that has the store, together with the client's address and its version of TLS.
+// storage node, together with the client's address and its version of TLS.
 
 // methodClient begins with the name of an Endpoint, the client's address, and its version of TLS and cipher suite (0
 // without TLS). For an iam.VPCClient, its other fields follow; VPC endpoints exist only once all nodes read them.

@@ -152,7 +152,7 @@ func (m *replicaMonitor) poll(ctx context.Context, roster *membership.Roster) (c
 	return sameNodes && noErrors
 }
 
-// storing returns the ids of the nodes with the store that responded at the start of the last pass.
+// storing returns the ids of the storage nodes that responded at the start of the last pass.
 func (m *replicaMonitor) storing() (ids []string) {
 	for id := range m.observed {
 		if _, computeOnly := m.computeOnly[id]; !computeOnly {

@@ -10,9 +10,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// Resume gives the node its store, and opens the master key. On a node of a cluster, it switches the store to the
-// replicated engine and waits for a majority. The caller must call Disconnect before it closes the store, also after an
-// error.
+// Resume gives the node its store, and opens the master key. On a node of a cluster, it switches the metadata store to
+// the replicated engine and waits for a majority. The caller must call Disconnect before it closes the metadata store,
+// also after an error.
 func (n *Node) Resume(ctx context.Context, store *datadir.Store) (err error) {
 	if err := n.openKeyring(store); err != nil {
 		return err
@@ -23,7 +23,7 @@ func (n *Node) Resume(ctx context.Context, store *datadir.Store) (err error) {
 	return n.keyring.Start(ctx)
 }
 
-// openKeyring also removes the secrets that a compute-only node may have from an older program.
+// openKeyring also removes the secrets that a compute-only node may have from an older release.
 func (n *Node) openKeyring(store *datadir.Store) (err error) {
 	c := masterkey.Config{
 		Store: store.KV, Local: store.KV.Store, Files: store, Node: n.ID(),
@@ -60,8 +60,8 @@ func (n *Node) ServeSecrets(s hostsecrets.Server) {
 	}
 }
 
-// CreateMasterKey creates the master key on the first start. It must be called before the store is created: then a
-// store without a key means that the key was lost.
+// CreateMasterKey creates the master key on the first start. It must be called before the metadata store is created:
+// then a store without a key means that the key was lost.
 func (n *Node) CreateMasterKey() (err error) {
 	if !n.computeOnly {
 		_, err = n.cfg.Dir.NodeKey()

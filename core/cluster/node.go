@@ -44,7 +44,7 @@ type NodeConfig struct {
 	DataDirs []string // all data directories, which must be empty to join
 
 	Token       string // of the cluster to join; not needed after the first start
-	ComputeOnly bool   // join without a replica of the store and without devices
+	ComputeOnly bool   // join without a replica of the metadata store and without devices
 	// host:port for other nodes; if empty, it is derived from EndpointIP or the route to the cluster
 	Address    string
 	Peers      []string // addresses at which other nodes are looked for if they do not respond

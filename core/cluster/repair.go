@@ -40,7 +40,7 @@ type counts struct {
 	Pending int64  `json:"pending,omitempty"` // see health.Blobs
 	Short   int64  `json:"short,omitempty"`
 	Fewest  int    `json:"fewest,omitempty"`
-	// the nodes with the store that responded when the replicas were counted
+	// the storage nodes that responded when the replicas were counted
 	Counted []string `json:"counted,omitempty"`
 }
 
@@ -181,7 +181,7 @@ func (s *Service) redundancyIn(reports map[string]report, rg *ring.Ring) Redunda
 	return r
 }
 
-// survivedByStore returns the number of failure domains whose loss the store and the keys survive.
+// survivedByStore returns the number of failure domains whose loss the metadata store and the keys survive.
 func survivedByStore(reports map[string]report, rg *ring.Ring) (store, keys int) {
 	byDisk := len(reports) == 1 &&
 		!slices.ContainsFunc(rg.All(), func(d ring.Device) bool { return d.Node != rg.All()[0].Node })

@@ -23,7 +23,7 @@ type report struct {
 	Version      string `json:"version"`
 	Started      int64  `json:"started"`  // differs after a restart
 	RepairErrors int64  `json:"unmended"` // grows when the node fails to repair a missing replica
-	// the node is compute-only, and a node that has the store does not respond to it
+	// the node is compute-only, and a storage node does not respond to it
 	CutOff bool `json:"cutOff,omitempty"`
 
 	Round  int64         `json:"round,omitempty"` // of the last repairOrder

@@ -26,13 +26,13 @@ type Status struct {
 	PendingMoves int          `json:"pendingMoves"`      // replicas of partitions that later steps of the ring move
 	// replicas of blobs that are missing or misplaced; -1 if not known
 	PendingReplicas int64      `json:"pendingCopies"`
-	Redundancy      Redundancy `json:"redundancy,omitzero"` // missing if an older program responds
+	Redundancy      Redundancy `json:"redundancy,omitzero"` // missing if an older release responds
 
-	// Problems and Summary are those of health.Verdict. They are missing if an older program responds.
+	// Problems and Summary are those of health.Verdict. They are missing if an older release responds.
 	Problems []health.Problem `json:"problems,omitempty"`
 	Summary  string           `json:"summary,omitempty"`
 
-	// Version is the cluster version: the lowest that any node runs. It is missing if an older program responds.
+	// Version is the cluster version: the lowest that any node runs. It is missing if an older release responds.
 	Version kv.Version `json:"clusterVersion,omitempty"`
 }
 

@@ -20,7 +20,7 @@
 //   - Nothing of the Request is kept: strings in Verified are copies, those in Auth alias the Request.
 //   - A Verifier is safe for concurrent use; its memory is bounded by Config.
 //
-// # What it does not do
+// # Out of scope
 //
 // The package opens no socket, reads no body and knows no user. The reader of the body must check it against the signed
 // hash ([Verified.PayloadHash]), and the issuer of a session token ([Auth.SecurityToken]) must check the token. In

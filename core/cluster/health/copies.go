@@ -14,8 +14,8 @@ type Copies struct {
 	Faults map[string]string `json:"faults,omitempty"` // by data directory, why it lacks a copy that is wanted
 }
 
-// copies reports the disks that lack their copy of the store or of the keys. If the device on such a disk has a
-// problem, that problem takes the message, because its remedy also restores the copy.
+// copies reports the disks that lack their copy of the metadata store or of the keys. If the device on such a disk has
+// a problem, that problem takes the message, because its remedy also restores the copy.
 func (a *assessment) copies() {
 	for _, id := range slices.Sorted(maps.Keys(a.Reports)) {
 		c, node, there := a.Reports[id].Copies, "", ""

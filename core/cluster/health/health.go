@@ -95,7 +95,7 @@ const Outdated = "started from an older copy of its directory; it does not vote 
 type Blobs struct {
 	Pending int64 // replicas that are missing or misplaced
 	Short   int64 // blobs that lack a replica or a fragment
-	Fewest  int   // failure domains whose loss takes the least redundant blob; 0 if an older program has counted
+	Fewest  int   // failure domains whose loss takes the least redundant blob; 0 if an older release has counted
 }
 
 // Tolerates returns the number of failure domains whose loss every blob survives, given that number for blobs that are

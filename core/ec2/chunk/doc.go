@@ -28,7 +28,7 @@
 //	chunk.d<hash>          the object that a read has found damaged
 //	chunk.g<object>        an object that no chunk has, and the map for which it is being uploaded, if any
 //
-// # What it may not know
+// # Out of scope
 //
 // It knows nothing of accounts, volumes, and the formats of disk files.
 package chunk

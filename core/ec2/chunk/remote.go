@@ -7,8 +7,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// Remote is the Store of another node, for a host without direct access to metadata or objects. That node holds the
-// keys, and decides which maps the host may use. Each method corresponds to the Store method of the same name.
+// Remote is another node's [Store], for a host without direct access to metadata or objects. That node holds the keys,
+// and decides which maps the host may use. Each method corresponds to the [Store] method of the same name.
 type Remote interface {
 	Stored(ctx context.Context, id string, index int64) (Hash, []byte, error)
 	Read(ctx context.Context, id string, index int64) ([]byte, error)

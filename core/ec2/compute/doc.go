@@ -31,7 +31,7 @@
 //   - hosting: what agents read and report, host leases, drains and recovery.
 //   - controlplane: opens all of the above and runs their controllers.
 //
-// # What it may not know
+// # Out of scope
 //
 // This package knows nothing of hypervisors, packets, disk files and protocols: package agent runs the instances, and
 // front ends speak EC2.

@@ -12,7 +12,7 @@ const (
 	MaxDiskGiB = 16 << 10
 )
 
-// check validates what can be validated without reading the store.
+// check validates what can be validated without reading the metadata store.
 func (in *RunInput) check() error {
 	switch {
 	case in.Image == "":

@@ -42,9 +42,9 @@ type Service struct {
 	keys  *volumekey.Service
 }
 
-// Open returns a Service. The error is kv.ErrOlderVersion for records that this program cannot use.
+// Open returns a Service. The error is kv.ErrOlderVersion for records that this binary cannot use.
 func Open(ctx context.Context, c Config) (*Service, error) {
-	if !c.Records.HasShare() { // a host relies on the nodes with the store
+	if !c.Records.HasShare() { // a host relies on the storage nodes
 		if err := c.Records.IndexOnce(ctx); err != nil {
 			return nil, err
 		}

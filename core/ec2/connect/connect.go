@@ -8,11 +8,11 @@
 //     [IdleTimeout], and at the end of its duration.
 //   - On each node, an account and an instance have a limited number of sessions.
 //
-// # Needs
+// # Dependencies
 //
 // The records of instances, and a way to call their hosts. Nothing is stored.
 //
-// # What it may not know
+// # Out of scope
 //
 // Policies, and the protocol of the client.
 package connect

@@ -110,7 +110,7 @@ func (p *Plan) addInterfaces(nets *network.Service, old *Plan) {
 }
 
 // addRemote adds the interfaces on other hosts. Those that are on this host too are migrating, and their packets go to
-// the host that the store names.
+// the host that the metadata store names.
 func (p *Plan) addRemote(nets *network.Service, old *Plan) {
 	n, all := &p.Network, p.Desired.Remote
 	p.Desired.Remote, p.remote, n.Remote = nil, old.remote, old.Network.Remote

@@ -8,11 +8,11 @@
 //   - A resource that does not exist, or belongs to another account, has no keys and causes no error. So a caller
 //     without permission does not learn what exists.
 //
-// # Needs
+// # Dependencies
 //
 // IAM, and the services that own the resources.
 //
-// # What it may not know
+// # Out of scope
 //
 // Any protocol, and which resources an action affects: its caller lists them.
 package ec2policy

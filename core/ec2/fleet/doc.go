@@ -12,15 +12,15 @@
 //   - After a failure, a fleet reports the cause and waits. The wait is stored, and doubles with each further failure.
 //   - The configuration, which may have user data, is sealed.
 //
-// # Needs
+// # Dependencies
 //
 // Packages launch and ec2policy, IAM, and the records of compute.
 //
-// # What it may not know
+// # Out of scope
 //
 // HTTP, XML and the generated model of EC2.
 //
-// # Rows of the control shard
+// # Control shard rows
 //
 //	fleet.f<account><id>     a schema byte and the Fleet as JSON
 //	fleet.c<account><quota>  counter of those rows

@@ -28,7 +28,7 @@ func (s *Service) pin(ctx context.Context, account string, plan *launch.Plan, be
 	return nil
 }
 
-// templates returns the templates of the plan. An older program has stored the template of a persistent Spot request
+// templates returns the templates of the plan. An older release has stored the template of a persistent Spot request
 // among its parameters, and no IDs for names.
 func (f *Fleet) templates() []launch.FleetTemplate {
 	if all := f.Templates; len(all) == 1 && all[0].Specification == nil && len(all[0].Overrides) == 1 {

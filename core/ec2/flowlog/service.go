@@ -153,7 +153,8 @@ func key(l *network.FlowLog, region string, at time.Time) string {
 // File is a compressed file of a flow log, which may have been deleted since.
 type File struct {
 	FlowLog, Account string
-	// Balancer is set instead of FlowLog for the access log of a load balancer. It is the end of the balancer's ARN.
+	// Balancer is set instead of FlowLog for the access log of a load balancer. It is the end of the load balancer's
+	// ARN.
 	Balancer    string `json:",omitempty"`
 	Bucket, Key string
 	Group, Role string `json:",omitempty"` // instead of Bucket and Key; see linePrefix

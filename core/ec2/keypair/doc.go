@@ -12,7 +12,7 @@
 //
 // The package knows nothing of instances.
 //
-// # Rows of the control shard
+// # Control shard rows
 //
 //	keypair.n<account><name>    the pair
 //	keypair.i<account><id>      its name

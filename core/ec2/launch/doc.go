@@ -17,11 +17,11 @@
 //   - A caller who may not launch is told so before any other error, and so does not learn what exists.
 //   - No parameter is ignored: an option that this server lacks is an error.
 //
-// # Needs
+// # Dependencies
 //
 // Launch templates, compute, the network, and package ec2policy.
 //
-// # What it may not know
+// # Out of scope
 //
 // HTTP, XML and the generated model of EC2. [Parameters] have the names of RunInstances, because launch templates are
 // stored under those names.

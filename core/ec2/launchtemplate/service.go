@@ -73,7 +73,7 @@ type Version struct {
 	Created     time.Time
 	CreatedBy   string
 	Parameters  map[string]string // of RunInstances
-	Author      *iam.Author       `json:",omitempty"` // nil if an older program has stored the version
+	Author      *iam.Author       `json:",omitempty"` // nil if an older release has stored the version
 }
 
 // Ref names a template of an account by its id, or by its name if ID is empty.

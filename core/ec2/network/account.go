@@ -328,8 +328,9 @@ func (a *Account) Locate(vpc string, addr netip.Addr) (zone string, _ *Interface
 	return st.locate(vpc, addr)
 }
 
-// DNSName returns the DNS name of a load balancer, or "" if there is no such balancer. Without Config.PublicDomain, no
-// name would resolve outside the VPCs, so the name of a public balancer is its first public address.
+// DNSName returns the DNS name of a load balancer, or "" if there is no such load balancer. Without
+// Config.PublicDomain, no name would resolve outside the VPCs, so the name of a public load balancer is its first
+// public address.
 func (a *Account) DNSName(balancer string) string {
 	st := a.rlock()
 	defer a.runlock()

@@ -13,7 +13,7 @@ import (
 
 // Desired is the network that one host must have. [Service.Desired] derives it from the interfaces on that host.
 type Desired struct {
-	Index kv.Index // the commit of the store that it reflects
+	Index kv.Index // the commit of the metadata store that it reflects
 	VPCs  []DesiredVPC
 	// Unchanged lists, in no order, the further VPCs of the host, which [Service.DesiredSince] has left out.
 	Unchanged []string

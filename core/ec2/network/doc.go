@@ -46,7 +46,7 @@
 // [Service.DropClaims] for the public addresses that it has removed. [Service.DesiredSince] derives only the VPCs that
 // have changed. [HostView] has the other reads of a host.
 //
-// # What it does not know
+// # Out of scope
 //
 // This package knows nothing of hypervisors, packets and protocols, and of hosts only their ids. It does not check
 // permissions: callers pass the account that makes the request, and only resources of that account are found.

@@ -61,7 +61,7 @@ func (n FrontendNode) Serves() bool { return n.Host != "" && n.ServedBy == n.Hos
 const frontendTimeout = 15 * time.Second
 
 // State returns ELBv2's code for the state of the load balancer (provisioning, active, active_impaired or failed), and
-// the reason for the last two. A balancer that has failed becomes active when the cause is gone.
+// the reason for the last two. A load balancer that has failed becomes active when the cause is gone.
 func (f *Frontend) State(now time.Time) (code, reason string) {
 	var hasNew, wasServed bool
 	for _, n := range f.Nodes() {

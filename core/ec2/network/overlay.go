@@ -149,7 +149,7 @@ func (h HostView) AddRemote(d *Desired, elsewhere func(Key) netip.Addr, hosts fu
 		for k := range v.Peerings {
 			p := &v.Peerings[k]
 			if p.VNI, p.PeerVNI = st.peeringVNI(p.Peering, v.VPC.ID); p.VNI != 0 {
-				// An interface that moves is on two hosts. The entry of the host that the store names stays.
+				// An interface that moves is on two hosts. The entry of the host that the metadata store names stays.
 				all := append(remote(p.Peer.ID), p.Interfaces...)
 				slices.SortStableFunc(all, func(a, b Remote) int { return a.nic.compare(b.nic) })
 				p.Interfaces = slices.CompactFunc(all, func(a, b Remote) bool { return a.nic.id == b.nic.id })

@@ -47,7 +47,7 @@ func shares(pool Pool, instanceRow func(account, id string) []byte) share.Rules 
 		case tagNAT:
 			to.Add(key, vpcTopic(field("v")))
 			to.Link(share.Node(field("h")), MemberTopic(field("v")))
-		case tagFrontend: // the name of a balancer resolves in all VPCs
+		case tagFrontend: // the name of a load balancer resolves in all VPCs
 			to.Add(key, vpcTopic(field("v")), balancersTopic)
 			to.Link(share.Everybody, balancersTopic)
 			var f Frontend

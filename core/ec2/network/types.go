@@ -11,7 +11,7 @@ import (
 //msgp:shim netip.Addr as:string using:addrText/textAddr mode:convert
 //msgp:shim netip.Prefix as:string using:prefixText/textPrefix mode:convert
 
-// The types below are what reads return and also what rows contain: MessagePack maps with short keys. Older programs
+// The types below are what reads return and also what rows contain: MessagePack maps with short keys. Older releases
 // skip fields that were added later. A change that they must not skip needs a higher schema byte in front of the
 // record.
 
@@ -194,7 +194,7 @@ type NATGateway struct {
 // Frontend is the part of a load balancer that is in the network: an interface in each subnet, and the host of each
 // interface.
 type Frontend struct {
-	ID         string         `msg:"i"` // of the balancer
+	ID         string         `msg:"i"` // of the load balancer
 	Account    string         `msg:"a"`
 	VPC        string         `msg:"v"`
 	Interfaces []string       `msg:"e"` // the oldest first
@@ -216,7 +216,7 @@ type FrontendNode struct {
 	Interface string `msg:"e"`
 	Host      string `msg:"h,omitempty"` // that is to serve the interface; empty if there is none
 	ServedBy  string `msg:"b,omitempty"` // the last host that has reported the interface to be in force
-	Failure   string `msg:"f,omitempty"` // why Host does not serve the balancer as it is configured
+	Failure   string `msg:"f,omitempty"` // why Host does not serve the load balancer as it is configured
 	Withdrawn bool   `msg:"w,omitempty"` // from DNS, because its zone has too few healthy targets
 }
 

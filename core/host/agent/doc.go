@@ -15,8 +15,8 @@
 //
 // # Guarantees
 //
-//   - Every step can be repeated, and its result can be seen in the store, the hypervisor, the network or the host's
-//     files. If the agent is killed at any point and started again, it reads those and continues.
+//   - Every step can be repeated, and its result can be seen in the metadata store, the hypervisor, the network or the
+//     host's files. If the agent is killed at any point and started again, it reads those and continues.
 //   - If a VM stops by itself, crashes, or is destroyed by another program, the hypervisor's events report it. The
 //     agent passes that on at once, with the reason.
 //   - VMs that run when the agent starts keep running. VMs, disks, interfaces and network namespaces of this host that
@@ -26,7 +26,7 @@
 //   - Workers and transfers use fair queuing by account, and neither the agent nor a guest fills the disk's reserve.
 //   - A guest that another host may take over stops when the host lease expires.
 //
-// # What it may not know
+// # Out of scope
 //
 // This package knows nothing of protocols, permissions and quotas. It never changes the desired state.
 package agent

@@ -167,7 +167,8 @@ func (k *leaseFence) thaw(ctx context.Context) error {
 	return failed
 }
 
-// frozen reports whether the fence has stopped the guest of an instance. It needs neither the store nor libvirtd.
+// frozen reports whether the fence has stopped the guest of an instance. It needs neither the metadata store nor
+// libvirtd.
 func frozen(hv hypervisor.Driver, id string) bool {
 	pid, err := hv.Process(id)
 	return err == nil && fence.Stopped(pid)

@@ -19,8 +19,8 @@ const DefaultLease = 20 * time.Second
 // leaseRetry is the interval at which a host without a lease checks whether it needs one, or tries again to renew it.
 const leaseRetry = 500 * time.Millisecond
 
-// hostLease holds the host lease, and keeps the host's state in the store up to date. A node that is not in a cluster
-// holds no lease.
+// hostLease holds the host lease, and keeps the host's state in the metadata store up to date. A node that is not in a
+// cluster holds no lease.
 type hostLease struct {
 	cfg     *Config
 	log     *slog.Logger

@@ -19,7 +19,7 @@ import (
 const (
 	maxBatch   = 4096     // operations and conditions
 	maxText    = 64 << 10 // bytes of an error in a record
-	maxPadding = 512      // bytes that a record may have besides the fields that this program would encode
+	maxPadding = 512      // bytes that a record may have besides the fields that this binary would encode
 )
 
 // writeRule decides about the operations on the rows with a prefix. rest is the key without the prefix.

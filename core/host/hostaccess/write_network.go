@@ -73,7 +73,7 @@ func (w *write) frontend(op kv.Op, _ string) bool {
 	return puts(op, c.before.WithNodes(nodes))
 }
 
-// targetHealth lets a host of a load balancer report on the targets of that balancer.
+// targetHealth lets a host of a load balancer report on the targets of that load balancer.
 func (w *write) targetHealth(op kv.Op, rest string) bool {
 	var group balancer.TargetGroup
 	var f network.Frontend

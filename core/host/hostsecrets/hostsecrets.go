@@ -10,8 +10,8 @@
 //   - the data key of a volume that the calling host uses, or of a snapshot that the host reads for it;
 //   - the key for the metadata tokens of such an instance, and the signature of its identity document.
 //
-// So the secrets of access keys, the material of KMS keys and the data keys of objects stay on the nodes with the
-// store. The package trusts the records of EC2, which package hostaccess protects.
+// So the secrets of access keys, the material of KMS keys and the data keys of objects stay on the storage nodes. The
+// package trusts the records of EC2, which package hostaccess protects.
 package hostsecrets
 
 import (

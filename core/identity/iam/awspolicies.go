@@ -143,7 +143,7 @@ func (a *AddedPolicies) List(context.Context) (all []ManagedPolicy) {
 func (d *directory) putAWSPolicy(name string, value []byte) error {
 	d.removeAWSPolicy(name)
 	err := d.putEntity(Holder{KindPolicy, awsAccount, name}, value)
-	// A later program may bring a policy of the same name with another path, whose holders must keep it.
+	// A later release may bring a policy of the same name with another path, whose holders must keep it.
 	if original := awsPolicies()[name]; err == nil && original != nil && d.byARN[original.arn] == nil {
 		d.byARN[original.arn] = original
 	}

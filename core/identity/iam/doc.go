@@ -20,12 +20,12 @@
 // all accounts, and lookups of single rows add nothing to the cache. Once accounts are missing from memory, an index
 // finds aliases, e-mail addresses, and the ids and names of entities.
 //
-// # What it does not do
+// # Out of scope
 //
 // It does not verify signatures (core/base/sigv4 does) and knows no protocol. It does not store the policies of
 // resources: the package that keeps the resource passes them in [Request].
 //
-// # Rows of the control shard
+// # Control shard rows
 //
 //	iam.a<account>                           account
 //	iam.c<canonical id>                      its account, so that canonical ids stay unique

@@ -119,7 +119,7 @@ func (s *Service) lastingPrincipal(ctx context.Context, name string) (Principal,
 	switch {
 	case strings.HasPrefix(name, "{"):
 		return s.Principal(ctx, PrincipalRef{Session: name})
-	case strings.Contains(name, ":"): // from an older program: the id of a role and the name of the session
+	case strings.Contains(name, ":"): // from an older release: the id of a role and the name of the session
 		return s.Principal(ctx, PrincipalRef{UserID: name})
 	}
 	c, err := s.Secret(ctx, name)

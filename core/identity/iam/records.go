@@ -10,7 +10,7 @@ import (
 
 //msgp:limit arrays:65536 maps:256
 
-// The records below are MessagePack maps with short keys. Older programs skip fields that were added later. A change
+// The records below are MessagePack maps with short keys. Older releases skip fields that were added later. A change
 // that they must not skip needs a higher schema byte in front of the record.
 
 // accountRecord is the row of an account.

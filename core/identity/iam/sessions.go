@@ -50,7 +50,7 @@ type session struct {
 	Secret    string `json:",omitempty"`
 	Parent    string `json:"RoleID"`     // id of the role or user
 	ParentKey string `json:",omitempty"` // the access key that asked for a session of a user
-	// ParentProof binds the session to the secret of ParentKey, which can be replaced under the same id. Older programs
+	// ParentProof binds the session to the secret of ParentKey, which can be replaced under the same id. Older releases
 	// ignore it, and their tokens lack it.
 	ParentProof []byte `json:",omitempty"`
 	Name        string `json:",omitempty"` // of the role's session or the federated user

@@ -4,7 +4,7 @@ package kms
 
 //msgp:limit arrays:65536 maps:4096
 
-// The records below are MessagePack maps with short keys, after a schema byte. Older programs skip fields that were
+// The records below are MessagePack maps with short keys, after a schema byte. Older releases skip fields that were
 // added later. A change that they must not skip needs a higher schema byte.
 
 // keyRecord is the row of a key.

@@ -50,7 +50,7 @@ func families() []controlstore.Family {
 // sealContext returns the context that a version of the material is encrypted with.
 func sealContext(id string, version int) string { return fmt.Sprintf("%s%s#%d", rowKey, id, version) }
 
-// The schemas mark what an older program must not ignore.
+// The schemas mark what an older release must not ignore.
 const (
 	symmetricSchema controlstore.Schema = 2 // has key policies
 	schema          controlstore.Schema = 3 // has keys of other types

@@ -1,6 +1,6 @@
 // Package closure suspends, reopens and deletes accounts in all services.
 //
-// # An example
+// # Example
 //
 // The operator closes an account. IAM writes the row of this package in the commit that invalidates the account's keys.
 // Each node caches these rows in a [Set]. IAM then denies other accounts access to the account's resources, and every
@@ -21,7 +21,7 @@
 //
 // After a compromise, [Service.SuspendWork] suspends the work that an account has stored, by the same declarations.
 //
-// # What it may not know
+// # Out of scope
 //
 // Any service, and who may close or delete an account.
 package closure

@@ -11,7 +11,7 @@ var (
 	// ErrMalformed means that a stored record does not decode. Pebble verifies its blocks, so the cause is a bug or
 	// another program that wrote the row.
 	ErrMalformed = errors.New("malformed record")
-	// ErrSchema means that a newer version of this program wrote the record.
+	// ErrSchema means that a newer version of this binary wrote the record.
 	ErrSchema = errors.New("record of a newer schema")
 )
 

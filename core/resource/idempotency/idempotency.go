@@ -19,7 +19,7 @@
 //
 // The package knows nothing of actions or resources: ids are plain strings.
 //
-// # Rows of the control shard
+// # Control shard rows
 //
 //	idem.t<account><action><token>    record: hash of the parameters, time, ids
 package idempotency

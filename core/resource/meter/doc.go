@@ -20,7 +20,7 @@
 //	meter.i <name>                                        a Record that waits for the ledger, in any shard
 //	meter.d <second> <account> <service> <id> <type>      the sum of the deltas of a second, in an index shard
 //
-// # What it may not know
+// # Out of scope
 //
 // Any service, and any price.
 package meter

@@ -24,7 +24,7 @@
 //	quota.n<account><name>    the same for a quota from Define, unless its Spec names another row
 //	quota.r<name>             written by each Recount that corrects the counters
 //
-// # What it may not know
+// # Out of scope
 //
 // The package does not know the rows whose sizes are counted, or whether an account exists.
 package quota

@@ -62,7 +62,7 @@ func fieldOf(name Name) string {
 	return name.String()
 }
 
-// getFields reads the record of an account's limits. It keeps the fields that only a newer program knows.
+// getFields reads the record of an account's limits. It keeps the fields that only a newer release knows.
 func getFields(v kv.View, row []byte) (map[string]int64, kv.Index, error) {
 	value, err := v.Get(row)
 	if errors.Is(err, kv.ErrNotFound) {

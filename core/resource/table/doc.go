@@ -6,7 +6,7 @@
 // master key must find its secrets. It counts for a quota, and the tagging API must list it. If each of these kept a
 // list of all services, a forgotten entry would compile, and would show as a leak or a lost secret a year later.
 //
-// # An example
+// # Example
 //
 // Parameter Store keeps each version of a parameter in a row:
 //
@@ -30,7 +30,7 @@
 // record's fields are stored. Packages with other keys or encodings keep their own code, and write their Declaration
 // by hand.
 //
-// # What it may not know
+// # Out of scope
 //
 // Any service, and who may do what.
 package table

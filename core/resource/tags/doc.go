@@ -12,7 +12,7 @@
 // The package knows only the ids of resources. It asks the [Owner] of a kind whether a resource exists. Functions that
 // read take a view, so that resources and their tags can come from one snapshot.
 //
-// # Rows of the control shard
+// # Control shard rows
 //
 //	tag.r<account><id>    the tags of a resource; absent when it has none
 package tags

@@ -54,7 +54,7 @@ type Progress struct {
 	SecondsLeft int64   `json:"secondsLeft"` // -1 if unknown
 }
 
-// Finding is a thing that did not come along, or not unchanged.
+// Finding is an item that was not migrated, or was changed by the migration.
 type Finding struct {
 	Skipped bool   `json:"skipped"`
 	Kind    string `json:"kind"` // such as object, setting or user

@@ -20,7 +20,8 @@ func (s *ConfigService) Payer(ctx context.Context, who iam.Principal, bucket str
 }
 
 // RequesterPays reports whether requests by other accounts than the owner must confirm that the requester pays. It
-// returns the owner's account, too. It does not authorize, and reads nothing from the store if the bucket is cached.
+// returns the owner's account, too. It does not authorize, and reads nothing from the metadata store if the bucket is
+// cached.
 func (s *ConfigService) RequesterPays(ctx context.Context, bucket string) (owner string, pays bool) {
 	b, err := s.catalog.named(ctx, bucket)
 	if err != nil || !b.settings.requester {

@@ -103,7 +103,7 @@ var configRules = [...]configRule{
 		noConfiguration, maxConfigSize},
 }
 
-// known reports whether the kind exists. If it does not, a newer program has stored it.
+// known reports whether the kind exists. If it does not, a newer release has stored it.
 func (k BucketConfig) known() bool { return int(k) < len(configRules) && configRules[k].get != "" }
 
 func (k BucketConfig) rule() configRule { return configRules[k] }

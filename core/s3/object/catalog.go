@@ -33,7 +33,7 @@ type catalog struct {
 // connection for a thousand queries, and a node has 32 connections for Views by default.
 const maxAccountViews = 8
 
-// bucket returns the state of a bucket, from the cache or the store.
+// bucket returns the state of a bucket, from the cache or the metadata store.
 func (ct *catalog) bucket(ctx context.Context, name string) (*bucket, error) {
 	if b := ct.cache.get(name); b != nil {
 		return b, nil
@@ -53,7 +53,7 @@ func (ct *catalog) named(ctx context.Context, name string) (*bucket, error) {
 	return b, err
 }
 
-// loadBucket reads the state of a bucket from the store and caches it.
+// loadBucket reads the state of a bucket from the metadata store and caches it.
 func (ct *catalog) loadBucket(ctx context.Context, name string) (*bucket, error) {
 	if len(name) < 3 || len(name) > 63 {
 		return nil, noSuchBucket(name)

@@ -72,7 +72,7 @@ type Config struct {
 	Ownership   Ownership // of new buckets whose request names none
 	BlockPublic bool      // enable all four settings of the public access block for new buckets
 
-	Node   string // name of this node in a cluster; empty if no other node uses the store
+	Node   string // name of this node in a cluster; empty if no other node uses the metadata store
 	Region string // region of buckets that were created without one; "" is us-east-1
 
 	Dialect compat.Dialect // deviations from Amazon's responses; the zero value has none
@@ -90,7 +90,7 @@ const (
 	DefaultGrace       = 10 * time.Minute
 )
 
-// maxInlineLimit keeps inline bodies well below the maximum size of a value in the store.
+// maxInlineLimit keeps inline bodies well below the maximum size of a value in the metadata store.
 const maxInlineLimit = 1 << 20
 
 // withDefaults returns c with defaults for all fields that are zero.

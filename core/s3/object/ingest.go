@@ -54,7 +54,7 @@ type blobPlacer struct {
 	n      uint32
 }
 
-// ingest reads a body and verifies it. It keeps small bodies in memory and writes larger ones to blobs. After an error
+// ingest reads a body and verifies it. It keeps small objects in memory and writes larger ones to blobs. After an error
 // it deletes the blobs it has written.
 func (bs *bodyStore) ingest(ctx context.Context, src *bodySource, pl *blobPlacer) (*storedBody, error) {
 	in := &storedBody{}
@@ -168,7 +168,7 @@ func (spec *ChecksumSpec) decode(value string) ([]byte, error) {
 	return want, nil
 }
 
-// ingestInline reads a small body of known size into memory.
+// ingestInline reads a small object of known size into memory.
 func ingestInline(src *bodySource, in *storedBody, h *checksum.MultiHasher) error {
 	in.size = src.size
 	if src.size > 0 {

@@ -11,9 +11,9 @@ import (
 // minCachedPrefixes is the minimum number of common prefixes that makes a page worth caching.
 const minCachedPrefixes = 32
 
-// prefixPages caches the most recent pages that had only common prefixes. Each common prefix costs a seek in the store,
-// and file browsers and query engines list the same directories repeatedly. A page is valid until the next commit in
-// the shard of its bucket.
+// prefixPages caches the most recent pages that had only common prefixes. Each common prefix costs a seek in the
+// metadata store, and file browsers and query engines list the same directories repeatedly. A page is valid until the
+// next commit in the shard of its bucket.
 type prefixPages struct {
 	slots [8]atomic.Pointer[prefixPage]
 	next  atomic.Uint32

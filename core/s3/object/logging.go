@@ -112,8 +112,8 @@ func badLogTarget(target, message string) error {
 }
 
 // LoggingOf returns the logging configuration of a bucket; nil if logging is disabled. It does not authorize. It reads
-// nothing from the store if the bucket is cached, which it is not right after a request has changed it. The caller must
-// not modify the result.
+// nothing from the metadata store if the bucket is cached, which it is not right after a request has changed it. The
+// caller must not modify the result.
 func (s *ConfigService) LoggingOf(ctx context.Context, bucket string) *Logging {
 	l, _ := s.MonitoringOf(ctx, bucket)
 	return l

@@ -80,7 +80,8 @@ func (b *bucket) countClasses(
 }
 
 // PayerOf returns what a request of an account to a bucket counts for: the bucket, or under Requester Pays that
-// account. The result is zero if there is no such bucket. PayerOf reads nothing from the store if the bucket is cached.
+// account. The result is zero if there is no such bucket. PayerOf reads nothing from the metadata store if the bucket
+// is cached.
 func (s *ConfigService) PayerOf(ctx context.Context, bucket, account string) meter.Resource {
 	b, err := s.catalog.named(ctx, bucket)
 	switch {

@@ -118,7 +118,7 @@ func (s *replicaStore) removeMarker(ctx context.Context, b *bucket, a *replicati
 	})
 }
 
-// sameContent reports whether two versions with one ID have the same body. With SSE-KMS, the replicas of older programs
+// sameContent reports whether two versions with one ID have the same body. With SSE-KMS, the replicas of older releases
 // have an ETag of their own.
 func sameContent(have, offered *rows.Version) bool {
 	return have.Is(rows.FlagMarker) == offered.Is(rows.FlagMarker) && have.Size == offered.Size &&

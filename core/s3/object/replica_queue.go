@@ -196,7 +196,7 @@ func (s *replicaStore) RecordResult(
 // recordResult stores in r what one destination has done with r.
 func (tx *keyTx) recordResult(r *record, e *outbox.Entry, result replication.Result) {
 	d, conf := &r.Detail, tx.b.settings.replicate
-	failedBefore := d.Replication == uint8(ReplicationFailed) && len(d.RefusedBy) == 0 // by an older program
+	failedBefore := d.Replication == uint8(ReplicationFailed) && len(d.RefusedBy) == 0 // by an older release
 	if result.Refusal == "" {
 		tx.forgetRefusals(r, e.Receiver)
 	} else {

@@ -44,7 +44,7 @@ func loadShards(ctx context.Context, cfg *Config) (_ *rows.ShardMap, newID func(
 	}, m.Validate(cfg.Store.Shards())
 }
 
-// loadShardMap reads the shard map. If the store is new, it creates a map for a number of shards.
+// loadShardMap reads the shard map. If the metadata store is new, it creates a map for a number of shards.
 func loadShardMap(ctx context.Context, store kv.Store, shards int) (*rows.ShardMap, error) {
 	m := new(rows.ShardMap)
 	data, err := loadOrCreate(ctx, store, rows.CtlShards, func() ([]byte, error) {
@@ -93,7 +93,7 @@ func usedBucketIDs(ctx context.Context, store kv.Store) (ids []rows.BucketID, er
 }
 
 // FoldShards adapts the shard map of a store into which an external index was copied. fold returns the shard that got
-// the rows of a shard. No Service may be using the store.
+// the rows of a shard. No Service may be using the metadata store.
 func FoldShards(ctx context.Context, store kv.Store, fold func(kv.Shard) kv.Shard) error {
 	m, err := loadShardMap(ctx, store, store.Shards())
 	if err != nil {

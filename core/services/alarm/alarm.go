@@ -16,7 +16,7 @@
 //	alarm.r<account><name>\0<name>  the second alarm is composite, and refers to the first
 //	alarm.n<account>               the number of alarms
 //
-// # What it may not know
+// # Out of scope
 //
 // The package knows no protocol, and not what a scaling policy does.
 package alarm

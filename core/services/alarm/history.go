@@ -105,7 +105,7 @@ func (s *Service) History(
 			if e, err = events.Decode(it.Value()); err != nil {
 				break
 			}
-			switch e.AlarmType = cmp.Or(e.AlarmType, "MetricAlarm"); { // older programs have stored no type
+			switch e.AlarmType = cmp.Or(e.AlarmType, "MetricAlarm"); { // older releases have stored no type
 			case len(f.AlarmTypes) > 0 && !slices.Contains(f.AlarmTypes, e.AlarmType):
 			case f.Alarm != "" && f.Alarm != e.Alarm, f.Type != "" && f.Type != e.Type:
 			case len(page) == limit:

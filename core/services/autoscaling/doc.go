@@ -22,11 +22,11 @@
 //   - After a failed launch, a group reports the cause and waits. The wait is stored, and doubles with each failure.
 //   - The controller reads a group after a commit that concerns the group, or at a time that the group has asked for.
 //
-// # Needs
+// # Dependencies
 //
 // Packages launch, balancer and alarm, IAM, and the records of compute.
 //
-// # What it may not know
+// # Out of scope
 //
 // HTTP, XML, the generated model, and who may call an action: the front end asks IAM about that.
 package autoscaling

@@ -168,7 +168,7 @@ func (m *Member) active() bool { return m.inService() || m.pending() && m.Warm =
 
 func (m *Member) capacity() int { return max(m.Weight, 1) }
 
-// draining reports whether the member waits for balancers to let go of it.
+// draining reports whether the member waits for load balancers to let go of it.
 func (m *Member) draining() bool {
 	return m.State == Terminating && !m.Ending || m.State == EnteringStandby || m.State == Detaching
 }

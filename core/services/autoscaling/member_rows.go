@@ -36,7 +36,7 @@ func newMemberCache() *memberCache {
 
 // load gives a group that was read from a view its members, which the caller may change.
 func (c *memberCache) load(v kv.View, g *Group) error {
-	if g.MembersVersion == "" { // an older program has kept the members in the row of the group
+	if g.MembersVersion == "" { // an older release has kept the members in the row of the group
 		for n, m := range g.Members {
 			m.Number = uint64(n)
 		}

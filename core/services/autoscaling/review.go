@@ -230,7 +230,7 @@ func (r *review) afterGrace(m *Member, i *records.Instance) bool {
 	return m.inService() && r.due(since.Add(seconds(r.GracePeriod)))
 }
 
-// checkBalancers is like checkHealth, for the health checks of balancers.
+// checkBalancers is like checkHealth, for the health checks of load balancers.
 func (r *review) checkBalancers(m *Member, i *records.Instance) string {
 	switch {
 	case !r.checks("ELB"):

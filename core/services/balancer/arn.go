@@ -19,7 +19,7 @@ const (
 	KindTrustStore Kind = "truststore"
 )
 
-// Resource is a trust store, a target group, a load balancer, a listener with its balancer, or a rule with both.
+// Resource is a trust store, a target group, a load balancer, a listener with its load balancer, or a rule with both.
 type Resource struct {
 	Group      *TargetGroup
 	Balancer   *Balancer

@@ -25,7 +25,7 @@ func checkName(what, name string) error {
 	return nil
 }
 
-// Prefix returns what the IDs of the type's balancers begin with: app/, net/ or classic/.
+// Prefix returns what the IDs of the type's load balancers begin with: app/, net/ or classic/.
 func (t Type) Prefix() string {
 	if t == Classic {
 		return "classic/"
@@ -100,7 +100,7 @@ func (tx *Tx) NewBalancer(t Type, name string, internal bool) (*Balancer, error)
 }
 
 // CreateBalancer adds a load balancer that has its subnets, and returns it. If the account has a load balancer with the
-// same name and settings, CreateBalancer returns that balancer instead.
+// same name and settings, CreateBalancer returns that load balancer instead.
 func (tx *Tx) CreateBalancer(b *Balancer) (*Balancer, error) {
 	if group := tx.defaultSecurityGroup(b.Type, b.VPC); len(b.Groups) == 0 && group != "" {
 		b.Groups = []string{group}
@@ -160,7 +160,7 @@ func (tx *Tx) State(b *Balancer) (code, reason string) {
 	return "provisioning", ""
 }
 
-// DNSName returns the DNS name of a load balancer. A new balancer has a name only after the commit.
+// DNSName returns the DNS name of a load balancer. A new load balancer has a name only after the commit.
 func (tx *Tx) DNSName(b *Balancer) string { return tx.nets.DNSName(b.ID) }
 
 // hostsOf returns the hosts that are to serve a load balancer.

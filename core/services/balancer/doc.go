@@ -9,7 +9,7 @@
 //   - A target group or a certificate cannot be deleted while a listener uses it, even if requests race.
 //   - The package keeps nothing in memory, and a call reads only the rows of its account.
 //
-// # What it does not know
+// # Out of scope
 //
 // The package moves no packets and checks no permissions.
 package balancer

@@ -11,7 +11,7 @@ import (
 )
 
 // ObservedRowPrefix begins the keys of the rows with the results of health checks. A group has one such row, which one
-// host of its balancer writes when a result changes.
+// host of its load balancer writes when a result changes.
 const ObservedRowPrefix = "elb.h"
 
 // ObservedRow returns the key of the row with the results of a group's health checks.

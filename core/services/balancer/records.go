@@ -279,8 +279,8 @@ type TargetGroup struct {
 	ID       string // targetgroup/NAME/HEX, or the ID of a classic load balancer
 	Account  string
 	VPC      string
-	Balancer string `json:",omitempty"` // the ID of the only balancer that forwards to the group, if any
-	// Listeners is how many listeners forward to the group, if its balancer is of the network type.
+	Balancer string `json:",omitempty"` // the ID of the only load balancer that forwards to the group, if any
+	// Listeners is how many listeners forward to the group, if its load balancer is of the network type.
 	Listeners int `json:",omitempty"`
 
 	Protocol Protocol // empty for a classic load balancer: see Backend. Certificates of targets are not verified

@@ -115,7 +115,8 @@ func (tx *Tx) SecurityGroupName(b *Balancer) string {
 	return ""
 }
 
-// planInterfaces adds the changes of a load balancer's interfaces to the commit. An absent balancer is the zero value.
+// planInterfaces adds the changes of a load balancer's interfaces to the commit. An absent load balancer is the zero
+// value.
 func (tx *Tx) planInterfaces(old, b *Balancer) error {
 	switch both := old.ID == b.ID; {
 	case equal(old.frontend(), b.frontend()):

@@ -45,7 +45,8 @@ func (tx *Tx) locate(g *TargetGroup, id string) (location, error) {
 	return location{i.Zone, i.State == records.Running, i.State == records.Pending}, nil
 }
 
-// locateBalancer finds an application load balancer, in a zone that the group's own balancer has too if there is one.
+// locateBalancer finds an application load balancer, in a zone that the group's own load balancer has too if there is
+// one.
 func (tx *Tx) locateBalancer(g *TargetGroup, arn string) (location, error) {
 	r, err := tx.Find(KindBalancer, arn)
 	if err != nil && errs.KindOf(err) != errs.Invalid && errs.KindOf(err) != errs.NotFound {

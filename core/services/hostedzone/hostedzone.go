@@ -10,7 +10,7 @@
 //     work.
 //   - Health checks connect only through an egress.Guard.
 //
-// # What it may not know
+// # Out of scope
 //
 // The protocol of the API, who may call an action, and sockets of DNS.
 package hostedzone

@@ -24,7 +24,7 @@ type Query struct {
 	Name         string // as in a zone file
 	Type         uint16
 	Account, VPC string // of the client; empty outside of the VPCs
-	// Balancer returns the addresses for a balancer.AliasTarget's name.
+	// Balancer returns the addresses for the name in a [balancer.AliasTarget].
 	Balancer func(name string) ([]netip.Addr, error)
 }
 
@@ -34,7 +34,7 @@ const (
 	workOfSeek    = 256
 	maxAliases    = 8  // in a chain
 	maxMultivalue = 8  // records in a response
-	aliasTTL      = 60 // seconds, for balancers and websites
+	aliasTTL      = 60 // seconds, for load balancers and websites
 )
 
 var errTooComplex = errors.New("hostedzone: the aliases of the name form a loop, or are too many")

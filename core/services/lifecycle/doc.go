@@ -12,7 +12,7 @@
 //   - The destination region expires its copies independently, and always keeps the newest copy of each target. The
 //     paired region can ask for further copies, and for nothing else.
 //
-// # What it may not know
+// # Out of scope
 //
 // The documents of the API, and how blocks are stored or sent.
 package lifecycle

@@ -7,7 +7,7 @@
 //   - No event expires while clock skew is suspected. Otherwise, only a stored request deletes events.
 //   - A flow log needs the permissions that a request of its role would need.
 //
-// # What it may not know
+// # Out of scope
 //
 // Any protocol, and who may call an action: the front end asks IAM about that.
 package loggroup

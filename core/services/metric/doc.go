@@ -26,7 +26,7 @@
 //	ms <span> <series> <second> <unit>                  the same, for data of high resolution
 //	mb <span> <node> <lane> <minute> <id>               a block
 //
-// # What it may not know
+// # Out of scope
 //
 // The package knows no protocol, no permission, and nothing about what is measured.
 package metric

@@ -6,7 +6,7 @@
 //   - Every value is sealed with the master key. A SecureString is also encrypted with a KMS key, which the caller must
 //     be allowed to use, and is bound to the ARN of its parameter.
 //
-// # What it may not know
+// # Out of scope
 //
 // Any protocol, and who may call an action: the front end asks IAM about that. The public parameters that name images
 // are not stored here.

@@ -7,7 +7,7 @@
 //   - The body and the attributes of every message are encrypted in the metadata store.
 //   - Work in the background, and a message from another service, needs the permissions that a request would need.
 //
-// # What it may not know
+// # Out of scope
 //
 // Any protocol, and who may call an action: the front end asks IAM about that.
 package queue

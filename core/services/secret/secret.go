@@ -7,7 +7,7 @@
 //     version, and is then sealed with the master key. No host gets a row, and no error shows a value.
 //   - A secret that is scheduled for deletion stays until its recovery window has certainly passed.
 //
-// # What it may not know
+// # Out of scope
 //
 // Any protocol, and who may call an action: the front end asks IAM about that.
 package secret

@@ -6,7 +6,7 @@
 // between such a call and the commit that records its result. Repeating the call would make a second VPC. Forgetting
 // the call would leak the first. And a rollback that deletes by name could delete a bucket that was there before.
 //
-// # An example
+// # Example
 //
 // A template has a VPC, and a subnet that refers to the VPC. CreateStack stores the template and the status
 // CREATE_IN_PROGRESS. The controller then works in rounds:

@@ -47,7 +47,7 @@ func (r *run) loadTasks(ctx context.Context) error {
 	if st.advancing() || st.Status == UpdateCleanup {
 		if err := r.loadGraph(all); err != nil && !st.advancing() {
 			return err
-		} else if err != nil { // a newer program may be stricter
+		} else if err != nil { // a newer release may be stricter
 			r.failure = Message(err)
 		}
 	}

@@ -231,7 +231,7 @@ func (s *Service) expand(ctx context.Context, who iam.Principal, e *evaluator, v
 	return v.parsed.Check()
 }
 
-// parse sets v.parsed from the stored body.
+// parse sets v.parsed from the stored template text.
 func (v *Version) parse() (err error) {
 	v.parsed, err = template.Parse(cmp.Or(v.Body.Processed, v.Body.Original, "{}"), v.Dialect)
 	return err

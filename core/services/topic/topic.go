@@ -8,7 +8,7 @@
 //   - A FIFO topic keeps the order of each group.
 //   - An endpoint gets no notification before it has confirmed, and is dialed only where the operator allows.
 //
-// # What it may not know
+// # Out of scope
 //
 // The protocol of the API, and who may call an action: the front end asks IAM about that.
 package topic

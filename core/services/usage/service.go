@@ -16,7 +16,7 @@
 //	ux             how far the export has come
 //	un <account>   what is kept about a deleted account
 //
-// # What it may not know
+// # Out of scope
 //
 // Any protocol, and who may see what.
 package usage

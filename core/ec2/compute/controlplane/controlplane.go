@@ -118,7 +118,8 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.Records.CountOnce(ctx); err != nil { // the store may be full, and the server is needed to empty it
+	// the metadata store may be full, and the server is needed to empty it
+	if err := s.Records.CountOnce(ctx); err != nil {
 		log.Warn("the usage of quotas is not counted yet; the coordinator tries again", "err", err)
 	}
 	s.Snapshots = snapshot.New(snapshot.Config{

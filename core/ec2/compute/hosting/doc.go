@@ -10,7 +10,7 @@
 //     host was removed. A missed renewal is not enough: an unreachable host may still be running the guest.
 //   - A guest may run on one host only, even while it moves.
 //
-// # What it may not know
+// # Out of scope
 //
 // The package knows nothing of hypervisors, packets and disk files: package agent acts on the records.
 package hosting

@@ -10,7 +10,7 @@
 //   - The objects of a deregistered image are deleted only when no instance, volume, image or pending copy needs them.
 //   - A stored image has no kernel, initrd or command line of another account.
 //
-// # What it may not know
+// # Out of scope
 //
 // The package does not parse disk images: it passes them to a [diskfile.Inspector].
 package image

@@ -8,7 +8,7 @@
 //     once more.
 //   - A volume changes its host only to the host of a mirror that is in sync.
 //
-// # What it may not know
+// # Out of scope
 //
 // The package commits nothing, and knows neither requests nor how hosts copy data.
 package placement

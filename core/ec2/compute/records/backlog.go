@@ -25,7 +25,7 @@ const (
 	backlogWait = 2 * time.Second
 )
 
-// backlog holds the instances that have become pending since this node began to follow the store.
+// backlog holds the instances that have become pending since this node began to follow the metadata store.
 type backlog struct {
 	starts map[string]start // by account and id
 

@@ -31,7 +31,7 @@ const (
 	// would be the choice of every concurrent launch.
 	sampledHosts = 8
 
-	capacityTimeout = 30 * time.Second // how long a launch waits for a capacityIndex that is behind the store
+	capacityTimeout = 30 * time.Second // how long a launch waits for a capacityIndex that is behind the metadata store
 )
 
 // poolRow is the key of the row that puts a host into the pool of an account.

@@ -14,7 +14,7 @@
 //     what this version writes, and the other way round.
 //   - The cache of decoded records is keyed by the revision of the row, so it never returns a stale record.
 //
-// # What it may not know
+// # Out of scope
 //
 // The package knows no request of EC2's API and chooses no host. The packages beside it decide what to change.
 package records

@@ -152,7 +152,7 @@ func eachID(ids []string, f func(id string) (bool, error)) error {
 	return nil
 }
 
-// list calls read with a snapshot of the store and the tags of an account.
+// list calls read with a snapshot of the metadata store and the tags of an account.
 func (s *Store) list(ctx context.Context, op, account string, read func(kv.View, *tags.Cursor) error) error {
 	return controlstore.View(ctx, s.kv, op, func(v kv.View) error {
 		tagged := tags.NewCursor(v, account)

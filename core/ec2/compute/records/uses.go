@@ -160,7 +160,7 @@ const indexBatch = 4096
 // unless that was done before. So it has work in a new store, and after a repair has lost the first of those rows.
 // Other nodes may commit meanwhile, because the corrections commute with their commits.
 //
-// It returns kv.ErrOlderVersion if the records have a form that an older program has not finished converting.
+// It returns kv.ErrOlderVersion if the records have a form that an older release has not finished converting.
 func (s *Store) IndexOnce(ctx context.Context) error {
 	if _, err := s.Latest(ctx).Get([]byte(indexedRow)); !errors.Is(err, kv.ErrNotFound) {
 		return err

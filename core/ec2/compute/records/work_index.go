@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// On a node with the store, the index also has these terms, so that controllers read only the rows that have work.
+// On a storage node, the index also has these terms, so that controllers read only the rows that have work.
 const (
 	dueRows     = "d/" // <prefix>; an id is a time followed by the rest of the key
 	activeTasks = "t/" // <prefix>; an id is the rest of the key, or <account>.<image> for UnusedImagePrefix

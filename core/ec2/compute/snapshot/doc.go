@@ -12,7 +12,7 @@
 //     no existing snapshot. See region_transfer.go.
 //   - Chunks are freed only when no snapshot, pending copy or unfilled volume needs them.
 //
-// # What it may not know
+// # Out of scope
 //
 // The package knows nothing of the layers and files of a volume on its host.
 package snapshot

@@ -19,11 +19,11 @@ import (
 
 const deliveryTimeout = time.Minute
 
-// accessLog holds what the delivery of a balancer's access log needs. A file has the same key at each attempt, so no
-// line is stored twice.
+// accessLog holds what the delivery of a load balancer's access log needs. A file has the same key at each attempt, so
+// no line is stored twice.
 type accessLog struct {
 	logged  [balancer.LogKinds]atomic.Pointer[balancer.Balancer] // the last record that had the log enabled, if any had
-	node    atomic.Pointer[netip.Addr]                           // an address of the balancer, for the keys
+	node    atomic.Pointer[netip.Addr]                           // an address of the load balancer, for the keys
 	rescued sync.Map                                             // of *proxy.LogFile, from proxies that have ended
 }
 

@@ -1,5 +1,5 @@
 // Package balancing serves the load balancers that are placed on one host. It gives each a proxy and listeners in the
-// kernel, and reports the balancer's state, the health of its targets, its metrics and its access logs.
+// kernel, and reports the load balancer's state, the health of its targets, its metrics and its access logs.
 //
 // It guarantees that a restart interrupts no traffic, that listeners react to target health while the metadata store is
 // unreachable, and that nothing is committed unless a state has changed. It keeps only the records of its own load
@@ -36,7 +36,7 @@ import (
 )
 
 const (
-	// storeTimeout bounds a call of the store, so that a lost quorum does not hold up the listeners.
+	// storeTimeout bounds a call of the metadata store, so that a lost quorum does not hold up the listeners.
 	storeTimeout = 3 * time.Second
 	// pause is the shortest time between two reactions to changes of the network, or of a proxy's status.
 	pause = 100 * time.Millisecond
@@ -71,7 +71,7 @@ type Controller struct {
 	stopCollecting func() // valid while served is not empty
 }
 
-// served is a balancer on this host.
+// served is a load balancer on this host.
 type served struct {
 	id, account, vpc string
 	proxy            proxy.Client
@@ -80,7 +80,7 @@ type served struct {
 	records          atomic.Pointer[records]
 	rows             atomic.Pointer[map[string]bool] // the keys of the records; nil while they are read
 	inForce          atomic.Pointer[state]
-	reports          *rate.Limiter // shared by the balancers of the account
+	reports          *rate.Limiter // shared by the load balancers of the account
 	accessLog
 
 	// Only for reconcile.
@@ -164,7 +164,7 @@ func (c *Controller) Changed(ev kv.Event) {
 	}
 }
 
-// EnqueueAll has all balancers compared with their proxies. With missed, their records are read again.
+// EnqueueAll has all load balancers compared with their proxies. With missed, their records are read again.
 func (c *Controller) EnqueueAll(missed bool) {
 	for _, s := range c.all() {
 		s.stale.CompareAndSwap(false, missed)
@@ -238,7 +238,7 @@ func (c *Controller) forget(s *served) {
 	}
 }
 
-// frontend returns nil unless an interface of the balancer is placed on this host.
+// frontend returns nil unless an interface of the load balancer is placed on this host.
 func (c *Controller) frontend(id string) *network.Frontend {
 	if f := c.cfg.Network.Hosts.Frontend(id); slices.Contains(f.Hosts(), c.cfg.Host) {
 		return f
@@ -338,7 +338,7 @@ func (c *Controller) setListeners(s *served, want *state) bool {
 	return true
 }
 
-// watchProxy enqueues a balancer whenever the status of its proxy changes, and when the proxy ends.
+// watchProxy enqueues a load balancer whenever the status of its proxy changes, and when the proxy ends.
 func (c *Controller) watchProxy(s *served) {
 	for s.proxy.Await(c.life) == nil {
 		c.balancers.AddNow(s.id)
@@ -349,7 +349,7 @@ func (c *Controller) watchProxy(s *served) {
 	c.balancers.Add(s.id)
 }
 
-// Leaving collects what the proxies hold whose balancers are about to be removed from the host's network.
+// Leaving collects what the proxies hold whose load balancers are about to be removed from the host's network.
 func (c *Controller) Leaving(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -360,7 +360,7 @@ func (c *Controller) Leaving(ctx context.Context) {
 	}
 }
 
-// release forgets a balancer that has been deleted or has moved. The host's network ends its proxy.
+// release forgets a load balancer that has been deleted or has moved. The host's network ends its proxy.
 func (c *Controller) release(ctx context.Context, id string) error {
 	s := c.find(id)
 	if s == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
-// collect records the metrics of all balancers for a minute. Driver.Balanced also ends idle connections.
+// collect records the metrics of all load balancers for a minute. Driver.Balanced also ends idle connections.
 func (c *Controller) collect(ctx context.Context, minute time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -63,7 +63,7 @@ func (s *state) count(g *proxy.Group) (healthy, unhealthy float64) {
 	return healthy, unhealthy
 }
 
-// source returns the source of the metrics of a group, or of the whole balancer if group is empty.
+// source returns the source of the metrics of a group, or of the whole load balancer if group is empty.
 func source(b *balancer.Balancer, group string) metric.Source {
 	s := metric.Source{Account: b.Account, Namespace: "AWS/ApplicationELB",
 		Dimensions: []metric.Dimension{{Name: "LoadBalancer", Value: b.Dimension()}}}

@@ -36,13 +36,13 @@ type records struct {
 	secrets        map[string]iam.Secret           // by their sealed form
 }
 
-// mayUse reports whether a row of the balancer's account may be among its records.
+// mayUse reports whether a row of the load balancer's account may be among its records.
 func (s *served) mayUse(key []byte) bool {
 	rows := s.rows.Load()
 	return rows == nil || (*rows)[string(key)]
 }
 
-// load reads the records of a balancer if they have changed. After an error, the former records stay.
+// load reads the records of a load balancer if they have changed. After an error, the former records stay.
 func (c *Controller) load(ctx context.Context, s *served) error {
 	if !s.stale.Swap(false) {
 		return nil

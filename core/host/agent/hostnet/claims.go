@@ -40,8 +40,8 @@ func (h *Network) failedVPC(d *network.DesiredVPC, old *appliedVPC) *appliedVPC 
 	return &appliedVPC{public: public}
 }
 
-// dropClaims tells the store which public addresses have left the kernel, so that they can get new owners. The caller
-// holds h.mu.
+// dropClaims tells the metadata store which public addresses have left the kernel, so that they can get new owners. The
+// caller holds h.mu.
 func (h *Network) dropClaims(ctx context.Context) error {
 	if !h.swept {
 		return nil
@@ -56,7 +56,8 @@ func (h *Network) dropClaims(ctx context.Context) error {
 	return h.cfg.Network.DropClaims(ctx, h.cfg.Host, gone)
 }
 
-// reportGateways tells the store which NAT gateways are in force with all their addresses. The caller holds h.mu.
+// reportGateways tells the metadata store which NAT gateways are in force with all their addresses. The caller holds
+// h.mu.
 func (h *Network) reportGateways(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()

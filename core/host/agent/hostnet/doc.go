@@ -1,5 +1,5 @@
 // Package hostnet keeps the network of one host in line with the cloud's network: the VPCs of the instances that run
-// here, their firewall rules, and the overlay to other hosts. It runs the collector of their flow logs.
+// here, their firewall rules, and the overlay to other hosts. It runs their flow log collector.
 //
 // It guarantees that a tap is plugged in only behind its firewall; that changes which arrive together are applied
 // together; and that a failure in one VPC does not keep the instances of another VPC from starting or stopping. What

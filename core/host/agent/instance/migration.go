@@ -48,7 +48,7 @@ import (
 //
 // It would be simpler to let the target resume the guest as soon as it has the memory, as hypervisors do by default.
 // But if the last acknowledgement is lost, the source cannot tell whether the target runs. It would have to choose
-// between risking two guests and risking none. The store gives both hosts the same outcome.
+// between risking two guests and risking none. The metadata store gives both hosts the same outcome.
 
 // A migration that fails is tried migrationTries times, with migrationRetryPause after each attempt. That is long
 // enough to see that the other host is gone.

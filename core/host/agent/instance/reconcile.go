@@ -21,9 +21,9 @@ import (
 
 // Reconciling an instance
 //
-// Starting or ending an instance changes four things that share no transaction: the store, the hypervisor, the kernel's
-// network, and files. The agent may be killed between any two changes while the guests keep running. Meanwhile the
-// owner may ask for something else, and a guest may shut down or crash by itself.
+// Starting or ending an instance changes four things that share no transaction: the metadata store, the hypervisor, the
+// kernel's network, and files. The agent may be killed between any two changes while the guests keep running. Meanwhile
+// the owner may ask for something else, and a guest may shut down or crash by itself.
 //
 // Invariants:
 //
@@ -113,7 +113,8 @@ func (c *Controller) reconcile(ctx context.Context, id string) error {
 }
 
 // read returns an instance, its VM, and the context for the work on them. The two most frequent cases, the first start
-// and a guest that runs as desired, remove nothing, and may do with stale records. The fence always asks the store.
+// and a guest that runs as desired, remove nothing, and may do with stale records. The fence always asks the metadata
+// store.
 func (c *Controller) read(ctx context.Context, id string) (context.Context, *records.Instance, *hypervisor.VM, error) {
 	for stale := true; ; stale = false {
 		ctx := kv.AllowStale(ctx, stale)
@@ -181,8 +182,8 @@ func (c *Controller) replug(ctx context.Context, i *records.Instance) error {
 	return err
 }
 
-// reportStopped reports that a VM that should run does not, or starts it again after a reboot of the host. What is
-// left of the VM is removed by a later call of reconcile, once the store says that the instance is to be stopped or
+// reportStopped reports that a VM that should run does not, or starts it again after a reboot of the host. What is left
+// of the VM is removed by a later call of reconcile, once the metadata store says that the instance is to be stopped or
 // terminated.
 func (c *Controller) reportStopped(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
 	if c.cfg.GoingDown(ctx) { // the host's shutdown may have ended the VM, so the instance is to run after the boot

@@ -133,7 +133,7 @@ func (st *Store) ServeDirectory(ctx context.Context, cancel func(), c *peer.Conn
 // receiver handles a call from the source of a migration.
 type receiver func(context.Context, *peer.Conn, *records.Instance, hypervisor.Hardware) error
 
-// serveSource responds to callTarget with f, if the store says that the instance migrates here.
+// serveSource responds to callTarget with f, if the metadata store says that the instance migrates here.
 func (st *Store) serveSource(ctx context.Context, cancel func(), c *peer.Conn, request []byte, f receiver) error {
 	d := peer.Decoder{Rest: request}
 	id, number, theirs := string(d.Bytes()), d.Uint(), string(d.Bytes())

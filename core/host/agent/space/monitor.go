@@ -62,7 +62,7 @@ const (
 	listEvery   = 2 * time.Second
 	// hysteresis is how many bytes above its level the disk must have before a volume is released.
 	hysteresis = 32 << 20
-	// callTimeout limits a call of the store or the hypervisor, because other volumes grow meanwhile.
+	// callTimeout limits a call of the metadata store or the hypervisor, because other volumes grow meanwhile.
 	callTimeout = time.Second
 )
 

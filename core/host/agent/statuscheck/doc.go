@@ -8,11 +8,11 @@
 //   - If the host cannot make a check for 15 seconds, the result is insufficient-data.
 //   - Only changes are committed. A host without running instances does no work.
 //
-// # What it needs
+// # Dependencies
 //
 // The inventory of the host's instances and volumes, the states of its VMs, and a function that probes guests.
 //
-// # What it may not know
+// # Out of scope
 //
 // The package knows nothing of packets and of EC2's protocol, and it does not act on a failure.
 package statuscheck

@@ -19,7 +19,7 @@ func (c *Controller) Orphans() []string {
 	return nil
 }
 
-// findOrphans reads the store only if there are files of other volumes than the known ones.
+// findOrphans reads the metadata store only if there are files of other volumes than the known ones.
 func (c *Controller) findOrphans(ctx context.Context, known map[string]*records.Volume) ([]string, error) {
 	before, err := c.withFilesExcept(known)
 	if err != nil || len(before) == 0 {

@@ -62,7 +62,7 @@ type Store struct {
 	arriving map[string]*records.Volume   // the volumes of VMs that are being started by a live migration
 }
 
-// OpenStore creates the directory of volumes, and removes the incomplete files that a crash has left. The Store works
+// OpenStore creates the directory of volumes, and removes the incomplete files that a crash has left. The [Store] works
 // until the context life is canceled.
 func OpenStore(ctx, life context.Context, cfg StoreConfig) (*Store, error) {
 	dir := cfg.Dir.Volumes()
@@ -82,7 +82,7 @@ func OpenStore(ctx, life context.Context, cfg StoreConfig) (*Store, error) {
 	}, nil
 }
 
-// Close waits for the exports to end, and closes the connections to mirrors. The Store's life must be done.
+// Close waits for the exports to end, and closes the connections to mirrors. The [Store]'s life must be done.
 func (st *Store) Close() {
 	st.work.Wait()
 	for id := range st.allSets() {

@@ -2,11 +2,11 @@
 //
 // The problem: an object can be replaced while a slow client is still reading it, and the blobs of an upload exist long
 // before a record refers to them. In both cases no record refers to blobs that must stay. A request cannot afford a
-// commit to say so, and the collector may run on another node.
+// commit to say so, and the garbage collector may run on another node.
 //
 // It guarantees these invariants:
 //
-//   - A lease is visible to the collector of the same node from the moment it is acquired.
+//   - A lease is visible to the garbage collector of the same node from the moment it is acquired.
 //   - The other nodes see the lease within a quarter of the grace period, as long as its node can commit. The blobs of
 //     a replaced version stay for a whole grace period in any case, so a reader's lease arrives in time.
 //   - The leases of readers expire a grace period after their node last renewed them. At worst, a read fails.
@@ -19,9 +19,9 @@
 //
 //	schema | time of the renewal in Unix milliseconds | leases
 //
-// The collector loads these rows before it decides. A write that began after a node's last renewal is in no row yet, so
-// the collector treats an unreferenced blob as an orphan only if [Snapshot.AsOf] is a grace period later than the time
-// at which the blob was first found unreferenced.
+// The garbage collector loads these rows before it decides. A write that began after a node's last renewal is in no row
+// yet, so the garbage collector treats an unreferenced blob as an orphan only if [Snapshot.AsOf] is a grace period
+// later than the time at which the blob was first found unreferenced.
 //
 // The grace period alone would be simpler, but it would have to be longer than the slowest download and upload, and
 // clients set that limit. A row for each lease would cost every large read two commits.
@@ -53,7 +53,7 @@ import (
 // Config configures a Table.
 type Config struct {
 	Store       kv.Store
-	Node        string        // name of this node; empty if no other node can ever use the store
+	Node        string        // name of this node; empty if no other node can ever use the metadata store
 	Grace       time.Duration // how long blobs stay after their version has ended
 	Logger      *slog.Logger
 	Controllers *controller.Metrics // may be nil
@@ -70,7 +70,7 @@ type Table struct {
 // New returns an empty table. The caller must call Renew before the first write, and then Run.
 func New(cfg Config) *Table { return &Table{cfg: cfg, holders: map[lease]int{}} }
 
-// Shared reports whether other nodes may be using the store. A server can join a cluster while it runs.
+// Shared reports whether other nodes may be using the metadata store. A server can join a cluster while it runs.
 func (t *Table) Shared() bool {
 	store, knows := t.cfg.Store.(kv.Shared)
 	return t.cfg.Node != "" && !(knows && store.Alone())
@@ -194,7 +194,7 @@ func (t *Table) all() []lease {
 	return slices.Collect(maps.Keys(t.holders))
 }
 
-// Renew writes the row of this node. It does nothing unless the store is shared.
+// Renew writes the row of this node. It does nothing unless the metadata store is shared.
 func (t *Table) Renew(ctx context.Context) error {
 	if !t.Shared() {
 		return nil

@@ -184,7 +184,7 @@ func hasRef(refs []blobref.Ref, ref blobref.Ref) bool {
 
 // orphanCandidates remembers blobs that nothing referred to when they were checked. Such a blob may belong to a version
 // that was replaced a moment ago, and that a request is about to read. So it is an orphan only if nothing refers to it
-// after the grace period, either. Until then the collector entry of a replaced version has removed its blobs.
+// after the grace period, either. Until then the garbage collection entry of a replaced version has removed its blobs.
 type orphanCandidates struct {
 	mu    sync.Mutex
 	since map[blobref.ID]time.Time

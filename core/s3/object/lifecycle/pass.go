@@ -97,7 +97,7 @@ func (p *pass) run(ctx context.Context) error {
 	return p.save(ctx)
 }
 
-// throttle sleeps for twice as long as the last step took, to leave the store to requests.
+// throttle sleeps for twice as long as the last step took, to leave the metadata store to requests.
 func (p *pass) throttle(ctx context.Context, worked time.Duration) error {
 	if worked < 100*time.Microsecond {
 		return ctx.Err()

@@ -82,7 +82,7 @@ type Receipt struct {
 // UTF-8.
 type Record struct{ rows.Version }
 
-// RecordOf leaves out everything that is valid only in the store of v: where the body is, its key and its owner.
+// RecordOf leaves out everything that is valid only in v's own region: where the body is, its key and its owner.
 func RecordOf(v *rows.Version) Record {
 	d := &v.Detail
 	r := Record{rows.Version{

@@ -114,7 +114,7 @@ type Version struct {
 	AnnotationFailed bool // set only by Objects.Versions
 }
 
-// failedAt reports whether a destination has refused the version. Older programs did not record which one.
+// failedAt reports whether a destination has refused the version. Older releases did not record which one.
 func (v *Version) failedAt(destination string) bool {
 	refused := v.Stored.Detail.RefusedBy
 	return slices.Contains(refused, destination) || v.Failed && len(refused) == 0

@@ -163,7 +163,7 @@ type Lifecycle struct {
 	Row     []byte `msg:"r,omitempty"` // the pass has processed all rows of the current phase before this one
 }
 
-// ShardMap maps ranges of (bucket, key) to index shards. It is fixed when the store is created.
+// ShardMap maps ranges of (bucket, key) to index shards. It is fixed when the metadata store is created.
 type ShardMap struct {
 	Version uint64       `msg:"v"`
 	Ranges  []ShardRange `msg:"r"`

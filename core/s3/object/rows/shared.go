@@ -5,8 +5,8 @@ import "github.com/aureole-cloud/aureole/storage/kv"
 // SharedBody is the common prefix of the two rows of a body that several versions may refer to. Like the back
 // references of the body's blobs, it names the key and the upload or write that the blobs were written for.
 //
-// A holder of the body is a version, or the collector entry of a deleted version. So the blobs outlast the grace period
-// and the readers of every version, and deleting a version need not read or change these rows.
+// A holder of the body is a version, or the garbage collection entry of a deleted version. So the blobs outlast the
+// grace period and the readers of every version, and deleting a version need not read or change these rows.
 type SharedBody string
 
 // NewSharedBody returns the name of a shared body. id is the upload, or else the version that was written.
@@ -24,7 +24,7 @@ const (
 func (s SharedBody) BlobsKey() []byte { return append([]byte(s), SharedBlobs) }
 
 // HoldersKey returns the key of a counter with the negated number of the body's holders. The number is negated because
-// the store has only a condition for an upper limit. Once the counter is 0, the body gets no holder again.
+// the metadata store has only a condition for an upper limit. Once the counter is 0, the body gets no holder again.
 func (s SharedBody) HoldersKey() []byte { return append([]byte(s), sharedHolders) }
 
 // DecodeHolders returns the number of holders, given the value of the row HoldersKey.

@@ -21,7 +21,7 @@ func NewVersionID(now time.Time, after VersionID) VersionID {
 		t = last + 1
 	}
 	binary.BigEndian.PutUint64(id[:8], t)
-	rand.Read(id[8:]) // never returns an error: crypto/rand crashes the program instead
+	rand.Read(id[8:]) // never returns an error: crypto/rand crashes the process instead
 	return id
 }
 

@@ -3,7 +3,8 @@
 //
 // # Guarantees
 //
-//   - The process confines itself before it reads any input (confine.ToTCP), and gets only its own balancer's keys.
+//   - The process confines itself before it reads any input (confine.ToTCP), and gets only its own load balancer's
+//     keys.
 //   - The process does not depend on the server. It serves and checks health while the server is down, and holds its
 //     counters and access logs until a server collects them.
 //   - A new [Config] applies to the next request. A connection ends only with its listener or its target.
@@ -11,11 +12,11 @@
 //   - The process reaches no identity provider and has no client secret. The server makes those calls: see [Lookup].
 //   - A [Client] does not trust the process: its responses are limited in size and time.
 //
-// # Needs
+// # Dependencies
 //
 // A network namespace of its own, and an executable whose main function calls [Main].
 //
-// # What it may not know
+// # Out of scope
 //
-// The metadata store, other balancers, and how its namespace is connected.
+// The metadata store, other load balancers, and how its namespace is connected.
 package proxy

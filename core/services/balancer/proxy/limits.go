@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// The limits of one balancer. Those of headers, streams and connecting are AWS's.
+// The limits of one load balancer. Those of headers, streams and connecting are AWS's.
 const (
 	maxConnections    = 20_000 // of clients
 	maxRequests       = 20_000 // at a time
@@ -20,7 +20,7 @@ const (
 	maxRequestHeader  = 64 << 10
 	maxResponseHeader = 32 << 10
 	maxURL            = 16 << 10
-	maxForwardedFor   = 30 // addresses; ends loops between balancers
+	maxForwardedFor   = 30 // addresses; ends loops between load balancers
 	headerTimeout     = time.Minute
 	connectTimeout    = 10 * time.Second
 	maxProcessors     = 8

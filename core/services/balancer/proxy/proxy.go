@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
-// Proxy serves one balancer. It is safe for concurrent use.
+// Proxy serves one load balancer. It is safe for concurrent use.
 type Proxy struct {
 	life context.Context
 	stop context.CancelFunc

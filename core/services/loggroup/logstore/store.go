@@ -23,7 +23,7 @@
 //	<group> t <time> <stream> <chunk>  its description, by the time of its last event
 //	<group> s <stream> <time> <chunk>  the same for each stream
 //
-// # What it may not know
+// # Out of scope
 //
 // The names and settings of groups, any protocol, and who may do what.
 package logstore

@@ -17,7 +17,7 @@ func Replication(w *replication.Worker, to *metric.Recorder, log *slog.Logger) m
 			log.Warn("the backlog of replication cannot be measured", "err", err)
 		}
 		for flow, s := range samples {
-			if flow.Rule == "" { // entries of an older program
+			if flow.Rule == "" { // entries of an older release
 				continue
 			}
 			source := metric.SourceOf(flow.Account, "AWS/S3", "DestinationBucket", flow.Destination)

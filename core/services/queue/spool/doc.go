@@ -34,7 +34,7 @@
 //	qr <id> k <key>             a memo: the result of a request that may be repeated
 //	qr <id> e <position>        the keys of the memos, in the order of their expiry
 //
-// # What it may not know
+// # Out of scope
 //
 // What a body means, any protocol, and who may do what.
 package spool

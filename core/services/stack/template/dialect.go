@@ -11,7 +11,7 @@ import (
 type Dialect int
 
 const (
-	// YAML12 reads the words as strings, as development builds of this program did.
+	// YAML12 reads the words as strings, as development builds of this binary did.
 	YAML12 Dialect = iota
 	// YAML11 reads the words as booleans, as CloudFormation does (User Guide, "CloudFormation template format").
 	YAML11

@@ -1,6 +1,6 @@
 // Package ledger turns the inbox of package meter into the usage of each resource and hour, and keeps that.
 //
-// # An example
+// # Example
 //
 // An instance starts at 10:20. The ledger notes its level and the time in the instance's state, and writes nothing more
 // while the instance runs: a reader adds the time since then. The instance stops two days later. The ledger now writes
@@ -30,7 +30,7 @@
 //	uo <host>                          the times in which a host was lost
 //	ui <node>                          the ids of a node's last records with counts
 //
-// # What it may not know
+// # Out of scope
 //
 // What a usage type means, any price, and who may see what.
 package ledger
