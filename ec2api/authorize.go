@@ -98,8 +98,8 @@ func (s *Server) mayAlso(ctx context.Context, c *Call, action, resourceType, id 
 	return s.encodeDenial(c, s.cfg.Policy.Authorize(ctx, s.caller(c), action, resources...))
 }
 
-// found reports whether a resource was read. If the store has failed, the call is refused: a Deny might not match, and
-// the action might then read the resource after all.
+// found reports whether a resource was read. If the metadata store has failed, the call is refused: a Deny might not
+// match, and the action might then read the resource after all.
 func (c *Call) found(err error) bool {
 	if _, refusal := errors.AsType[*queryerr.Error](err); !refusal {
 		c.unread = cmp.Or(c.unread, ec2policy.StoreFailure(err))
