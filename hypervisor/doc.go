@@ -16,7 +16,7 @@
 //     connection to the daemon broke or the watcher was too slow, they receive one [EventResync], which tells them to
 //     list the VMs again.
 //
-// # What it may not know
+// # Out of scope
 //
 // This package knows nothing of accounts, subnets, images, volumes and the control plane. A disk is a file or an NBD
 // export, and a network interface is the name of a tap device, whatever made them.

@@ -5,11 +5,11 @@
 // Grant, GrantGroup and Revoke change the effective permissions of the named user or group and of nobody else. On a
 // regular file they may be called concurrently, also by several processes.
 //
-// # Needs
+// # Dependencies
 //
 // A file system with access control lists. Other file systems give an error that wraps [errors.ErrUnsupported].
 //
-// # What it may not know
+// # Out of scope
 //
 // Who the users are, and what the files hold.
 package acl

@@ -26,33 +26,34 @@ const listenerFD = 3
 
 // Command is one run of a confined program. Give it files and sockets with its methods, and then call Run once.
 type Command struct {
-	// MemoryLimit is the limit of the program's address space in bytes. Zero means no limit.
+	// MemoryLimit is the limit of the child process's address space in bytes. Zero means no limit.
 	MemoryLimit uint64
-	// Env is the whole environment of the program.
+	// Env is the whole environment of the child process.
 	Env    []string
 	Stdin  io.Reader
 	Stdout io.Writer
-	// Listener is handed to the program by systemd's protocol of socket activation. Run closes it.
+	// Listener is handed to the child process by systemd's protocol of socket activation. Run closes it.
 	Listener *net.UnixListener
 
 	resources []resource
 }
 
-// resource is a file or a socket that the program inherits.
+// resource is a file or a socket that the child process inherits.
 type resource struct {
 	path             string
 	writable, socket bool
 }
 
-// Input lets the program read a file, and returns the name by which the program opens the file.
+// Input lets the child process read a file, and returns the name by which the child process opens the file.
 func (c *Command) Input(path string) string { return procPath(c.add(resource{path: path})) }
 
-// Output lets the program read and write an existing file, and returns the name by which the program opens the file.
+// Output lets the child process read and write an existing file, and returns the name by which the child process opens
+// the file.
 func (c *Command) Output(path string) string {
 	return procPath(c.add(resource{path: path, writable: true}))
 }
 
-// Connection gives the program a connection to a Unix socket, and returns the number of its descriptor.
+// Connection gives the child process a connection to a Unix socket, and returns the number of its descriptor.
 func (c *Command) Connection(path string) int { return c.add(resource{path: path, socket: true}) }
 
 func (c *Command) add(r resource) (fd int) {
@@ -62,8 +63,8 @@ func (c *Command) add(r resource) (fd int) {
 
 func procPath(fd int) string { return "/proc/self/fd/" + strconv.Itoa(fd) }
 
-// Run runs a program from the PATH and waits until it ends. If the program fails, the error wraps an [exec.ExitError]
-// and has the beginning of the program's standard error.
+// Run runs a program from the PATH and waits until it ends. If the child process fails, the error wraps an
+// [exec.ExitError] and has the beginning of the child process's standard error.
 func (c *Command) Run(ctx context.Context, program string, args ...string) (err error) {
 	if c.Listener != nil {
 		defer c.Listener.Close()
@@ -124,10 +125,10 @@ func (c *Command) Run(ctx context.Context, program string, args ...string) (err 
 		append([]string{launcherFlag, string(encoded), program}, args...)...)
 	cmd.Env, cmd.Dir, cmd.ExtraFiles, cmd.WaitDelay = []string{}, "/", files, 5*time.Second
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = c.Stdin, c.Stdout, &stderr
-	runtime.LockOSThread() // the kernel kills the program when the thread that started it ends
+	runtime.LockOSThread() // the kernel kills the child process when the thread that started it ends
 	defer runtime.UnlockOSThread()
 	if err = cmd.Start(); err == nil {
-		closeSockets() // so that their peers notice when the program ends
+		closeSockets() // so that their peers notice when the child process ends
 		err = cmd.Wait()
 	}
 	message := strings.TrimSpace(string(stderr))
@@ -167,7 +168,7 @@ const (
 	exitUnavailable = 125
 )
 
-// policy is what a launcher is told. It is the launcher's second argument; the program's arguments follow.
+// policy is what a launcher is told. It is the launcher's second argument; the child process's arguments follow.
 type policy struct {
 	Program     string // an absolute path without symbolic links
 	Env         []string

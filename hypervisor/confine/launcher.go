@@ -29,8 +29,8 @@ func Main() {
 	syscall.Exit(exitUnavailable)
 }
 
-// launch confines the calling thread and executes the program on it, which ends the other threads. It returns only if
-// a step fails.
+// launch confines the calling thread and executes the child process on it, which ends the other threads. It returns
+// only if a step fails.
 func launch(p policy, args []string) error {
 	runtime.LockOSThread()
 	if p.Listens {

@@ -21,10 +21,10 @@ const nobody = 65534
 // last loan to end removes the entry. If the caller is killed, the entry stays until the file is lent again. Other
 // processes of the user nobody cannot use the entry unless they can traverse the file's directory.
 //
-// On a file system without access control lists, the program joins the group of the file instead.
+// On a file system without access control lists, the child process joins the group of the file instead.
 type loan struct {
 	file   *os.File
-	groups []int // supplementary groups that the program needs
+	groups []int // supplementary groups that the child process needs
 }
 
 func lend(path string) (*loan, error) {

@@ -11,12 +11,12 @@
 //   - The header check is not trusted. Every run of a QEMU tool is confined to the files of its disk, without privilege
 //     or network (package confine), and opens no backing file that a header names. Without confinement no tool runs.
 //
-// # Needs
+// # Dependencies
 //
 // qemu-img and qemu-nbd in the PATH, and what package confine needs. The supported formats are raw, qcow2, vmdk, vhd
 // and vhdx.
 //
-// # What it may not know
+// # Out of scope
 //
 // This package does not know what the disks are for or which VMs use them. To grow a file that a VM has open,
 // use the driver.

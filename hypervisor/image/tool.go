@@ -32,7 +32,7 @@ func newTool(key hypervisor.Key) *tool {
 	}}
 }
 
-// run runs the program. The first argument must not take a value: it is a subcommand, or an option with "=".
+// run runs the tool. The first argument must not take a value: it is a subcommand, or an option with "=".
 func (t *tool) run(ctx context.Context, program string, args ...string) error {
 	if t.key != "" {
 		args = slices.Insert(args, 1, "--object", "secret,id=key,file=/dev/stdin")

@@ -8,11 +8,11 @@
 // several owners can share it. A host from [OpenHost] also outlives the process, though not a power failure. There is
 // no console and no display, and the driver keeps no disk's key.
 //
-// # Needs
+// # Dependencies
 //
 // Nothing, or a directory for OpenHost.
 //
-// # What it may not know
+// # Out of scope
 //
 // What the VMs are for, and whether their files exist.
 package memory

@@ -201,7 +201,7 @@ func (b *build) libraries(t *tree, program string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", program, err)
 	}
-	for _, p := range f.Progs { // the dynamic loader of the program
+	for _, p := range f.Progs { // the dynamic loader of the executable
 		if p.Type != elf.PT_INTERP {
 			continue
 		}

@@ -72,7 +72,7 @@ func (b *build) closure(ctx context.Context) ([]string, error) {
 	return names, nil
 }
 
-// run runs a program and returns its output. If the program fails, the end of its output is in the error.
+// run runs a program and returns its output. If the tool fails, the end of its output is in the error.
 func run(ctx context.Context, dir, name string, args ...string) (string, error) {
 	return runWith(ctx, dir, nil, name, args...)
 }

@@ -11,7 +11,7 @@
 //   - Build is atomic: the image that it returns is complete. It makes no new image if there is one from the same
 //     sources.
 //
-// # Needs
+// # Dependencies
 //
 // Debian or a derivative with apt's package lists, dpkg-deb and mke2fs, which every Debian has.
 package tinyimage
