@@ -8,8 +8,8 @@ import (
 )
 
 // sessionTarget returns a target that calls the server of t with the session of a role that has ten policies. Both
-// targets use the same bucket and read the same objects, because the cost of a read depends on the level of the store
-// that holds the object.
+// targets use the same bucket and read the same objects, because the cost of a read depends on the level of the
+// metadata store that holds the object.
 func sessionTarget(t target) (_ *target, err error) {
 	var account string
 	// call calls an action. If it returns credentials, the following requests use them.

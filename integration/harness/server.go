@@ -179,7 +179,7 @@ func (s *Server) Launch() error {
 		"AUREOLE_HOST_FIREWALL=off", // a killed server would leave its rules in the firewalls of this machine
 		"GORACE=halt_on_error=0 exitcode=66 atexit_sleep_ms=0",
 	)
-	if s.opts.IP != "" { // the test is a client on another machine; older programs would refuse a flag
+	if s.opts.IP != "" { // the test is a client on another machine; older releases would refuse a flag
 		cmd.Env = append(cmd.Env, "AUREOLE_TRUST_PLAIN_HTTP=true")
 	}
 	cmd.Env = append(cmd.Env, s.opts.Env...)

@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// Tool returns the path of a program that integration/setup.sh has installed. If the program is missing, the test
-// fails. It is not skipped, because a skipped test proves nothing.
+// Tool returns the path of a program that integration/setup.sh has installed. If the tool is missing, the test fails.
+// It is not skipped, because a skipped test proves nothing.
 func Tool(t testing.TB, name string) string {
 	t.Helper()
 	cache := testutil.MustGet(testutil.Cache())(t)
