@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
-// balancerGuest is the guest of all interfaces with the same Balancer: a namespace for the balancer's proxy, behind
-// veth pairs that have the names of the taps.
+// balancerGuest is the guest of all interfaces with the same Balancer: a namespace for the load balancer's proxy,
+// behind veth pairs that have the names of the taps.
 type balancerGuest struct {
 	ns     *link.Namespace
 	table  *nft.Table
@@ -23,10 +23,10 @@ type balancerGuest struct {
 	blocks []netip.Prefix
 }
 
-// balancerNamespace takes the place of a resource id in the name of a balancer's namespace.
+// balancerNamespace takes the place of a resource id in the name of a load balancer's namespace.
 func balancerNamespace(id string) string { return "lb" + path.Base(id) }
 
-// ensureBalancers creates, changes and removes the namespaces of balancers.
+// ensureBalancers creates, changes and removes the namespaces of load balancers.
 func (n *network) ensureBalancers(want *Network) (err error) {
 	byBalancer := map[string][]Interface{}
 	for k := range want.Interfaces {
@@ -87,7 +87,7 @@ func (n *network) ensureBalancer(want *Network, id string, interfaces []Interfac
 	return err
 }
 
-// verify reports whether another program has changed the balancer's namespace.
+// verify reports whether another program has changed the load balancer's namespace.
 func (g *balancerGuest) verify() (changed bool, _ error) {
 	changed, tableErr := g.table.Verify()
 	var want []link.Object
@@ -118,13 +118,13 @@ func (h *Host) withBalancer(networkID, id string, f func(*network, *balancerGues
 	})
 }
 
-// InBalancer calls f in the namespace of an applied balancer. The sockets and processes that f creates stay there, and
-// must name their source address. f must be quick, because the network cannot change meanwhile.
+// InBalancer calls f in the namespace of an applied load balancer. The sockets and processes that f creates stay there,
+// and must name their source address. f must be quick, because the network cannot change meanwhile.
 func (h *Host) InBalancer(networkID, id string, f func() error) error {
 	return h.withBalancer(networkID, id, func(_ *network, g *balancerGuest) error { return g.ns.Do(f) })
 }
 
-// KillProxies kills the unprivileged processes in the namespace of a load balancer, as the removal of the balancer
+// KillProxies kills the unprivileged processes in the namespace of a load balancer, as the removal of the load balancer
 // does.
 func (h *Host) KillProxies(networkID, id string) error {
 	return h.withBalancer(networkID, id, func(_ *network, g *balancerGuest) error { return g.ns.KillUnprivileged() })

@@ -35,8 +35,8 @@ func (h *Host) Connections(ctx context.Context, networkID, iface string) ([]Conn
 	return all, err
 }
 
-// ownHalf returns a connection through a network load balancer as the interface's host tracks it if the balancer is on
-// another host. Other connections stay as they are.
+// ownHalf returns a connection through a network load balancer as the interface's host tracks it if the load balancer
+// is on another host. Other connections stay as they are.
 func (i *Interface) ownHalf(c Connection) Connection {
 	switch {
 	case !c.Balancer.IsValid():
@@ -76,7 +76,7 @@ func (h *Host) Track(ctx context.Context, networkID, iface string, all []Connect
 			return fmt.Errorf("%w: connection from %s to %s", ErrInvalid, c.Src, c.Dst)
 		}
 		if n.balancing.listeners[cmp.Or(c.Balancer, c.Dst.Addr())] != nil {
-			continue // the host of a balancer has the whole connection
+			continue // the host of a load balancer has the whole connection
 		}
 		toPublic := c.Dst != c.ReplySrc || !v4 && !n.view.Load().network.contains(c.Src.Addr())
 		if !i.owns(c) || len(inside) >= ofInstance || toPublic && len(outside) >= ofAccount {

@@ -1,7 +1,7 @@
 // Package netfw configures the network of one host: namespaces, taps, routes, firewall rules and address translation.
 // It also runs the services that guests use there: DHCP, DNS and instance metadata.
 //
-// # What it guarantees
+// # Guarantees
 //
 //   - Each network (VPC) has a network namespace of its own, so networks with the same addresses do not affect each
 //     other. There are no bridges: every packet of a guest is routed and passes the firewall rules of both ends.
@@ -41,14 +41,14 @@
 // the new location on all hosts. The ARP replies for public addresses stop when the process ends, and so does
 // encryption on a kernel without WireGuard.
 //
-// # What it needs
+// # Dependencies
 //
 // Linux with nftables, tun and veth. The process must run as root, or have CAP_NET_ADMIN, CAP_SYS_ADMIN and
 // CAP_NET_BIND_SERVICE and write access to /run/netns; ErrPrivilege says what is missing. Probe and ApplyCluster
 // also need CAP_NET_RAW. The package runs no command line
 // tools: it uses netlink.
 //
-// # What it may not know
+// # Out of scope
 //
 // This package knows nothing of storage, the core and hypervisors, and of AWS only what its own structs hold. The
 // caller converts its data to these structs, makes all policy decisions and assigns the addresses.

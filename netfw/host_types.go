@@ -90,7 +90,7 @@ type Delta struct {
 }
 
 // Listener is a port of a load balancer's interface whose connections the kernel passes to targets, with the address of
-// the client. Targets have IPv4 addresses of the network, on any host. Their replies return through the balancer,
+// the client. Targets have IPv4 addresses of the network, on any host. Their replies return through the load balancer,
 // whatever their routes say.
 type Listener struct {
 	Interface      string

@@ -19,12 +19,12 @@ func (l *Listener) keeps(target netip.AddrPort) bool {
 	return keep || !named && l.KeepOthers || slices.Contains(l.Targets, target)
 }
 
-// balancing holds the listeners of a network, and what follows from them. Its maps are by the address of a balancer's
-// interface, unless they say otherwise.
+// balancing holds the listeners of a network, and what follows from them. Its maps are by the address of a load
+// balancer's interface, unless they say otherwise.
 type balancing struct {
 	listeners map[netip.Addr][]Listener
 	remote    map[netip.Addr]bool
-	reached   map[netip.Addr]map[netip.Addr]bool // by target: the balancers from which it may have connections
+	reached   map[netip.Addr]map[netip.Addr]bool // by target: the load balancers from which it may have connections
 	checked   bool                               // the tracked connections agree with listeners and remote
 	// hops holds the next hops, without their link, by an id of their own. hopOf has that id for each target on another
 	// host.
@@ -47,7 +47,7 @@ func (n *network) setListeners(want *Network) (err error) {
 			remote[a], b.hops[a.String()] = true, link.NextHop{Addr: a}
 		}
 	}
-	if b.listeners == nil { // endFlows deletes what an earlier process has left of other balancers
+	if b.listeners == nil { // endFlows deletes what an earlier process has left of other load balancers
 		b.checked = len(listeners)+len(remote) == 0
 	} else if !maps.Equal(b.remote, remote) || !reflect.DeepEqual(b.listeners, listeners) {
 		b.checked = false
@@ -84,7 +84,7 @@ func (b *balancing) reachTargets() {
 	}
 }
 
-// addHops adds a next hop from each balancer to each host of its targets.
+// addHops adds a next hop from each load balancer to each host of its targets.
 func (b *balancing) addHops(remote []Remote) {
 	slots := map[int]netip.Addr{}
 	slotOf := func(host netip.Addr) int { // follows from the address, so that a restart changes nothing

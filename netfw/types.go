@@ -109,7 +109,7 @@ type Interface struct {
 	// routes lead to it, from its IPv4 addresses. It needs AnySource, and a group that allows everything.
 	NATGateway bool
 	// Balancer is the id of the load balancer that the interface belongs to, which ends in a slash and hex digits.
-	// Apply gives the balancer a namespace with the addresses of its interfaces on this host: see Host.InBalancer.
+	// Apply gives the load balancer a namespace with the addresses of its interfaces on this host: see Host.InBalancer.
 	Balancer string
 	// Mbps is the bandwidth of the guest in each direction, in Mbit/s, up to 1,000,000. The guest's interfaces in the
 	// network share it, and must have the same value. 0 means no limit.

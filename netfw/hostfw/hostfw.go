@@ -1,7 +1,7 @@
 // Package hostfw lets the packets of guests through the firewalls that other programs keep on the host: Docker, ufw and
 // firewalld.
 //
-// # What it guarantees
+// # Guarantees
 //
 //   - Traffic is allowed only for the uplinks of one prefix, with each firewall's own tools, and only if it has rules
 //     in the namespace of the process.
@@ -9,11 +9,11 @@
 //   - Problems are found by sending packets, not by reading rules.
 //   - No program is run while no rule changes, unless the host uses the legacy iptables, which has no events.
 //
-// # What it needs
+// # Dependencies
 //
 // Root, and the commands of those programs on the PATH.
 //
-// # What it may not know
+// # Out of scope
 //
 // This package knows nothing of networks and guests. The host's own table decides what guests may reach.
 package hostfw

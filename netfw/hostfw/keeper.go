@@ -29,7 +29,7 @@ type Keeper struct {
 	problem   atomic.Pointer[string]
 
 	// Only Run uses the rest.
-	opened   map[Program]bool  // since the program became active
+	opened   map[Program]bool  // since the firewall manager became active
 	reopened bool              // since packets last passed
 	failures map[string]string // the last error of each step
 }

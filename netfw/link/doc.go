@@ -1,6 +1,6 @@
 // Package link configures network namespaces, taps, uplinks, routes and neighbours by netlink.
 //
-// # What it guarantees
+// # Guarantees
 //
 //   - Every function whose name begins with Ensure can be repeated. It completes what an interrupted call began, and
 //     changes nothing that is right.
@@ -8,11 +8,11 @@
 //   - A goroutine enters a namespace only on a thread of its own, which ends with it. So no other goroutine can run in
 //     the wrong namespace.
 //
-// # What it needs
+// # Dependencies
 //
 // CAP_NET_ADMIN and CAP_SYS_ADMIN, and /dev/net/tun for taps.
 //
-// # What it may not know
+// # Out of scope
 //
 // This package knows nothing of firewalls and services. It does not decide what is routed where.
 package link

@@ -16,8 +16,8 @@ import (
 )
 
 // Balancer is an interface of a network load balancer. Its connections are translated where they are routed, and never
-// reach its tap. Their conntrack mark is Addr, on the balancer's host and on that of the target. netfw/DESIGN.md shows
-// the way of a packet.
+// reach its tap. Their conntrack mark is Addr, on the load balancer's host and on that of the target. netfw/DESIGN.md
+// shows the way of a packet.
 type Balancer struct {
 	Addr netip.Addr
 	// Return is the mark of the next hop to the load balancer's host. If it is not 0, that is another host, and the
@@ -41,7 +41,7 @@ type Listener struct {
 	Weights []int
 }
 
-// Maps to the chains of a balancer. The name of such a chain begins with the letter that follows balancerMaps.
+// Maps to the chains of a load balancer. The name of such a chain begins with the letter that follows balancerMaps.
 const (
 	balancerMaps = "balancer_"
 	lbAdmit      = balancerMaps + "admit" // by destination; the others are by conntrack mark
@@ -83,7 +83,7 @@ func maskedEqual(loaded expr.Any, mask, want byte) match {
 		equal([]byte{want})}
 }
 
-// fromBalancer matches the packets that a balancer on another host has sent: their destination MAC has the form of
+// fromBalancer matches the packets that a load balancer on another host has sent: their destination MAC has the form of
 // link.BalancerMAC, with an address that belongs to the sending host.
 func fromBalancer() match {
 	return join(iif(Overlay), maskedEqual(load(expr.PayloadBaseLLHeader, 0, 1), 0x0f, 0x0f), ipv4(), match{
@@ -92,7 +92,7 @@ func fromBalancer() match {
 	})
 }
 
-// addBalancing adds to the base of a table what all its balancers share.
+// addBalancing adds to the base of a table what all its load balancers share.
 func (u *desiredObjects) addBalancing(slots int) {
 	for _, name := range []string{lbAdmit, lbChoose, lbNextHop, lbForward, lbRemote, lbPackets, lbFlows} {
 		u.sets = append(u.sets, object{inet, name})
@@ -137,7 +137,7 @@ func (u *desiredObjects) addBalancing(slots int) {
 			verdict("count replies for the receiver", jump(acceptIn), balanced(), reply())))
 }
 
-// balancerChanges adds the new, changed and removed balancers to the plan.
+// balancerChanges adds the new, changed and removed load balancers to the plan.
 func (t *Table) balancerChanges(p *plan, want map[string]Balancer) {
 	removals := unitKind[Balancer]{"balancer", t.mu.balancers,
 		func(a, b Balancer) bool { return reflect.DeepEqual(a, b) }, compileBalancer}.changes(p, want)
@@ -197,7 +197,7 @@ func compileBalancer(id string, b Balancer) (u desiredObjects) {
 	return u
 }
 
-// ingressRules applies the rules of the client and of the balancer to a packet that still has the listener's port.
+// ingressRules applies the rules of the client and of the load balancer to a packet that still has the listener's port.
 func (b Balancer) ingressRules() []rule {
 	rules := []rule{
 		bySubnet(expr.MetaKeyIIFNAME, subnetOut),
@@ -215,9 +215,9 @@ func (b Balancer) ingressRules() []rule {
 	return append(rules, drops("all else", one(&expr.Counter{})))
 }
 
-// throughBalancer returns a rule without a verdict, for packets that a balancer in a group forwards. As at AWS, a rule
-// that names the group admits them, although they have the client's address. While the balancer's own groups are
-// applied, a packet has no outgoing interface yet.
+// throughBalancer returns a rule without a verdict, for packets that a load balancer in a group forwards. As at AWS, a
+// rule that names the group admits them, although they have the client's address. While the load balancer's own groups
+// are applied, a packet has no outgoing interface yet.
 func throughBalancer(group string) rule {
 	set := memberSet(group, true).name
 	return rule{text: "@" + set + ", by its balancer",

@@ -1,6 +1,6 @@
 // Package nft configures the firewall and the address translation of one namespace with nftables.
 //
-// # What it guarantees
+// # Guarantees
 //
 //   - The cost of a packet does not depend on the number of interfaces. Maps lead from an interface's name to the
 //     chains of its groups, the rules of a group exist only once, and its members are elements of a set.
@@ -12,12 +12,12 @@
 //   - If the kernel refuses a change, the old rules stay in force. One invalid interface does not prevent changes for
 //     the others.
 //
-// # What it needs
+// # Dependencies
 //
 // A file descriptor of the namespace, and CAP_NET_ADMIN there. A Table is safe for concurrent use. It keeps a socket
 // open, but closes it after a failed transaction, so that nothing of that transaction remains.
 //
-// # What it may not know
+// # Out of scope
 //
 // This package knows nothing of links and routes, and does not decide on rules: package netfw does.
 package nft

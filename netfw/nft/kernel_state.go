@@ -9,7 +9,7 @@ import "maps"
 type kernelState struct {
 	chains map[object][]string
 	sets   map[object]map[string]string
-	// foreign says that another version of this program made the rules.
+	// foreign says that another version of this binary made the rules.
 	foreign bool
 }
 
