@@ -101,7 +101,7 @@ func (r release) write(name string, content func(io.Writer) error) error {
 	return nil
 }
 
-// essentials returns the program and the legal documents, with names relative to a prefix such as /usr.
+// essentials returns the binary and the legal documents, with names relative to a prefix such as /usr.
 func (r release) essentials() []file {
 	return []file{
 		{"bin/aureole", r.program(), 0o755},

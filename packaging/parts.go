@@ -33,8 +33,8 @@ func (r release) npmPackages() (all []npmPackage, err error) {
 	return all, err
 }
 
-// sbom writes the modules that the linker has recorded in the program, and the packages of the console, in the format
-// of CycloneDX.
+// sbom writes the modules that the linker has recorded in the binary, and the packages of the console, in the format of
+// CycloneDX.
 func (r release) sbom(w io.Writer) error {
 	program, err := os.ReadFile(r.program())
 	if err != nil {
@@ -86,7 +86,7 @@ func (r release) licenses() string { return filepath.Join(r.built, r.system, r.a
 
 var licenseName = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|patents)([-_.]|$)`)
 
-// writeLicenses collects the licenses of the libraries, which must accompany the program. Each line of the file
+// writeLicenses collects the licenses of the libraries, which must accompany the binary. Each line of the file
 // "modules" has the name and the directory of a library.
 func (r release) writeLicenses() error {
 	list, err := os.ReadFile(filepath.Join(r.built, r.system, r.arch, "modules"))
