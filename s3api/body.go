@@ -324,7 +324,7 @@ const (
 	documentTime  = 5 * time.Minute
 )
 
-// readDocument reads a small body and verifies its length and checksums.
+// readDocument reads a small request body and verifies its length and checksums.
 func (r *request) readDocument(limit int64, d digest) ([]byte, error) {
 	up, err := r.openBody(limit)
 	if err != nil {

@@ -73,7 +73,7 @@ func refusalOfAll(outcomes []deletion, ownAccount bool) (refusal error) {
 }
 
 // deleteWorkers is how many keys of one request are deleted concurrently. Concurrent commits share the syncs of the
-// store, so 1,000 deletes wait for some tens of syncs instead of 1,000. While accounts compete, only
+// metadata store, so 1,000 deletes wait for some tens of syncs instead of 1,000. While accounts compete, only
 // competingDeleteWorkers keep running.
 const deleteWorkers, competingDeleteWorkers = 32, 4
 

@@ -21,7 +21,7 @@ type response struct {
 	status int // 0 is 200
 	fields []field
 	xml    []byte // complete XML body
-	text   []byte // any other small body; its Content-Type is in fields
+	text   []byte // any other small request body; its Content-Type is in fields
 
 	listing *listBuffer // the memory of xml, if it is reused
 
