@@ -16,12 +16,13 @@
 //
 // # Requirements
 //
-// The package needs snapshots that do not change while they are read ([blob.OpenSnapshot], a checkpoint of the store),
-// and a [Target] that writes files atomically.
+// The package needs snapshots that do not change while they are read ([blob.OpenSnapshot], a checkpoint of the metadata
+// store), and a [Target] that writes files atomically.
 //
 // # Dependencies
 //
-// The package does not know what the store and the blobs mean, where snapshots come from, or the protocol of a target.
+// The package does not know what the metadata store and the blobs mean, where snapshots come from, or the protocol of a
+// target.
 package backup
 
 import (

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// formatVersion is the format that this program writes. It grows by one with every change that older programs could not
+// formatVersion is the format that this binary writes. It grows by one with every change that older releases could not
 // read.
 const formatVersion = 9
 
@@ -24,7 +24,7 @@ const timeFormat = "20060102T150405.000Z"
 type Manifest struct {
 	Format  int       `json:"format"`
 	Created time.Time `json:"created"` // when the snapshot was taken
-	// Number orders the backups of a repository, whatever the clock has done. It is 0 in backups of older programs.
+	// Number orders the backups of a repository, whatever the clock has done. It is 0 in backups of older releases.
 	Number  int64  `json:"number,omitempty"`
 	Program string `json:"program,omitempty"`
 	// Scheduled says that the server has made the backup by its schedule, and may remove it by that schedule.
@@ -33,15 +33,15 @@ type Manifest struct {
 	Epoch int64 `json:"epoch,omitempty"`
 
 	Server json.RawMessage `json:"server"` // the server's identity, in a format that the caller chooses
-	// identifies the store; names of files are unique only within one store
+	// identifies the metadata store; names of files are unique only within one store
 	Source  string   `json:"source"`
-	Files   []File   `json:"files"`             // of the store
+	Files   []File   `json:"files"`             // of the metadata store
 	Index   []Hash   `json:"index"`             // chunks of the index of blobs, in order
 	Keys    Keys     `json:"keys"`              // the keys of the server
 	Missing []string `json:"missing,omitempty"` // objects whose bodies could not be read
 
 	Blobs    int64 `json:"blobs"`
-	Bytes    int64 `json:"bytes"`    // of the store's files and the bodies
+	Bytes    int64 `json:"bytes"`    // of the metadata store's files and the bodies
 	NewBytes int64 `json:"newBytes"` // the part of Bytes that no earlier backup had
 
 	id         string

@@ -15,7 +15,7 @@ type ID [16]byte
 // NewID returns a random ID.
 func NewID() ID {
 	var id ID
-	rand.Read(id[:]) // never fails: crypto/rand crashes the program instead
+	rand.Read(id[:]) // never fails: crypto/rand crashes the process instead
 	return id
 }
 

@@ -172,7 +172,7 @@ func (g *Guard) Check(ctx context.Context) int {
 		g.logged = false
 	}
 	if err := g.save(ctx); err != nil {
-		g.cfg.Logger.Debug("the time cannot be recorded now", "err", err) // the status reports the store
+		g.cfg.Logger.Debug("the time cannot be recorded now", "err", err) // the status reports metadata store failures
 	}
 	return others
 }
@@ -206,7 +206,8 @@ func (g *Guard) correct(to time.Time) {
 }
 
 // Confirm declares the clock of this server right, and with it the clocks of the nodes that agree. It changes nothing
-// if the clock is trusted. The error is ErrOutvoted, or one of the store; the next Check then tries to record again.
+// if the clock is trusted. The error is ErrOutvoted, or one of the metadata store; the next Check then tries to record
+// again.
 func (g *Guard) Confirm(ctx context.Context) error {
 	wall, monotonic := g.cfg.Machine.Clocks() // the time that the operator means, even if the clock jumps again
 	g.Check(ctx)

@@ -11,12 +11,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// methodServers tells a compute-only node the addresses of the nodes that have the store.
+// methodServers tells a compute-only node the addresses of the storage nodes.
 const methodServers peer.Method = 14
 
-// A compute-only node is in no Raft group. It talks to the nodes that have the store, and to other compute-only nodes
-// only when there is work. It keeps only a copy of the roster, with which it finds the other nodes after a
-// restart.
+// A compute-only node is in no Raft group. It talks to the storage nodes, and to other compute-only nodes only when
+// there is work. It keeps only a copy of the roster, with which it finds the other nodes after a restart.
 
 func (n *Node) startRemote(seeds []string) {
 	r := remote.Open(remote.Config{
@@ -34,7 +33,7 @@ func (n *Node) startRemote(seeds []string) {
 }
 
 // Up reports whether a node responds. Compute-only nodes do not ping each other, so they learn each other's state from
-// the node that serves them the store.
+// the node that serves them the metadata store.
 func (n *Node) Up(id string) bool {
 	if r := n.store.remote.Load(); r != nil && id != n.ID() {
 		if m := n.Roster().Find(id); m == nil && n.Roster().partial {
@@ -116,7 +115,7 @@ func (n *Node) followRoster(ctx context.Context) error {
 	return nil
 }
 
-// copyRoster adopts and saves the current roster. A local store gets the common part too, because an older program
+// copyRoster adopts and saves the current roster. A local store gets the common part too, because an older release
 // reads the nodes and the version there.
 func (n *Node) copyRoster(ctx context.Context) error {
 	if err := n.lookUp(ctx); err != nil {

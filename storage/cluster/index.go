@@ -17,7 +17,7 @@ type IndexState string
 
 // The states, in the only order in which they follow each other.
 const (
-	IndexEmbedded IndexState = "embedded" // in the store of the nodes
+	IndexEmbedded IndexState = "embedded" // in the metadata store of the nodes
 	IndexMoving   IndexState = "moving"   // each embedded shard says whether it has moved
 	IndexExternal IndexState = "external" // in the database
 )

@@ -110,7 +110,7 @@ func (cfg *Config) localRoster(store *Store) (r *Roster, err error) {
 			return nil, err
 		}
 	}
-	// A node with the store has no roster there if a damaged store was set aside.
+	// A storage node has no roster there if a damaged store was set aside.
 	if saved := cfg.savedRoster(); saved != nil && (len(r.Nodes) == 0 || cfg.Self.ComputeOnly) {
 		return saved, nil
 	}

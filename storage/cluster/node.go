@@ -47,9 +47,10 @@ type Config struct {
 	Disk       Disk     // if it is nil, a damaged store is not replaced
 
 	// Damaged is needed with Disk. It is called once, when the node has stopped because its store is damaged. The node
-	// and the store must then be closed and opened again, and Resume fetches the store from the other nodes.
+	// and the metadata store must then be closed and opened again, and Resume fetches the metadata store from the other
+	// nodes.
 	Damaged func()
-	// OpenLog opens the store for the logs. If empty is set, it removes an existing one first.
+	// OpenLog opens the metadata store for the logs. If empty is set, it removes an existing one first.
 	OpenLog func(empty bool) (*local.Store, error)
 	// Founded records durably that this server is a node of a cluster from now on.
 	Founded func() error
@@ -78,7 +79,7 @@ type Node struct {
 }
 
 // Listen returns a node. A server that is alone founds a cluster when the first other node joins; a server that already
-// belongs to a cluster must call Resume. The caller must call Close before it closes the store.
+// belongs to a cluster must call Resume. The caller must call Close before it closes the metadata store.
 func Listen(store *Store, cfg Config) (*Node, error) {
 	c, err := cfg.peerConfig(store)
 	if err != nil {
@@ -103,9 +104,9 @@ func newNode(store *Store, cfg Config, p *peer.Node) *Node {
 	return n
 }
 
-// Resume rejoins the cluster, and waits until the store can be read. seeds are the addresses of nodes by their ids,
-// and are used until this node has the roster. If the cluster has a version that this binary does not know, the error
-// is ErrNewerVersion.
+// Resume rejoins the cluster, and waits until the metadata store can be read. seeds are the addresses of nodes by their
+// ids, and are used until this node has the roster. If the cluster has a version that this binary does not know, the
+// error is ErrNewerVersion.
 func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) {
 	defer func() { err = cmp.Or(n.store.checkVersion(), err) }()
 	release := n.HoldCrowd()
@@ -141,7 +142,7 @@ func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) 
 		// A timeout also ends the handshakes, so on a slow network or machine no later attempt would get further.
 		err := n.check(ctx, shards, max(checkTimeout, n.cfg.Election*3/2))
 		release()
-		switch { // the other nodes with the store may be among those that wait
+		switch { // the other storage nodes may be among those that wait
 		case err == nil && n.cfg.Self.ComputeOnly:
 			if err := n.followShare(ctx); err != nil {
 				return err

@@ -9,7 +9,7 @@ import (
 
 // Disk keeps what a node needs to replace a damaged store, and the roster of a compute-only node.
 type Disk interface {
-	// SaveRoster keeps a roster outside the store.
+	// SaveRoster keeps a roster outside the metadata store.
 	SaveRoster(*Roster) error
 	// SavedRoster returns the last roster that was saved; nil if there is none. It does not block.
 	SavedRoster() *Roster

@@ -17,7 +17,7 @@ import (
 // A restricted node is a compute-only node without the master key. It may call only the methods that are meant for it
 // (see peer.Node.HandleRestricted), and may not write the roster or Config.ProtectedRows.
 //
-// A compute-only node is restricted from its admission. A node that an older program has admitted becomes restricted at
+// A compute-only node is restricted from its admission. A node that an older release has admitted becomes restricted at
 // its next start. The restriction is never lifted.
 
 // RowPrefix begins the rows of the roster and of the master key.
@@ -64,7 +64,7 @@ func (n *Node) CallStoringBulk(ctx context.Context, m peer.Method, request []byt
 	})
 }
 
-// tryServers calls try for the nodes that have the store, until a call succeeds or ctx is done.
+// tryServers calls try for the storage nodes, until a call succeeds or ctx is done.
 func (n *Node) tryServers(ctx context.Context, try func(server string, alone bool) ([]byte, error)) ([]byte, error) {
 	for last, pause := peer.ErrUnreachable, 200*time.Millisecond; ; pause = min(2*pause, time.Second) {
 		servers := n.Servers()

@@ -49,7 +49,7 @@ type NodeInfo struct {
 	Host    bool   `json:"host,omitempty"` // it runs instances
 	State   State  `json:"state"`
 
-	ComputeOnly bool `json:"computeOnly,omitempty"` // it has no replica of the store and no device
+	ComputeOnly bool `json:"computeOnly,omitempty"` // it has no replica of the metadata store and no device
 
 	// Key is the node's own key, by which the other nodes recognize it.
 	Key peer.PublicKey `json:"key,omitzero"`

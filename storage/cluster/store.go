@@ -66,7 +66,7 @@ type Store struct {
 
 var _ kv.Shared = (*Store)(nil)
 
-// NewStore returns the store of a server that is alone until a [Node] says otherwise. state may be nil on a
+// NewStore returns the metadata store of a server that is alone until a [Node] says otherwise. state may be nil on a
 // compute-only node, which then must not call the methods of the embedded store.
 func NewStore(state *local.Store) *Store {
 	s := &Store{Store: state, program: kv.ProgramVersion, becameCoordinator: make(chan struct{})}
@@ -170,7 +170,7 @@ func (s *Store) latest(ctx context.Context, shard kv.Shard) (kv.Index, error) {
 	return s.Index(shard), err
 }
 
-// Err returns nil while this node's part of the store works.
+// Err returns nil while this node's part of the metadata store works.
 func (s *Store) Err() error {
 	if err := s.checkVersion(); err != nil {
 		return fmt.Errorf("%w: %w", kv.ErrFailed, err)

@@ -14,7 +14,7 @@ import (
 // The version of the cluster is the lowest version that any of its nodes runs.
 //
 // Only that one number is stored, in a row of its own, because an older node drops unknown fields when it rewrites the
-// roster. The versions of the single nodes are not stored: a node may go back to its older program while the cluster
+// roster. The versions of the single nodes are not stored: a node may go back to its older release while the cluster
 // still has the older version, and that program would not correct the record. Instead the coordinator asks all nodes,
 // and raises the version only if every node responds with a higher one. A node that is unreachable therefore holds the
 // version back until it returns or is removed.
@@ -35,7 +35,7 @@ var ErrNewerVersion = errors.New("this program is too old")
 func (s *Store) Version() kv.Version { return max(kv.OldestVersion, kv.Version(s.version.Load())) }
 
 // LoadVersion reads the version from this node's own state, and returns ErrNewerVersion or kv.ErrOlderVersion if this
-// binary does not know that version. It must be called before the store is used.
+// binary does not know that version. It must be called before the metadata store is used.
 func (s *Store) LoadVersion(ctx context.Context) error {
 	if s.Store == nil { // see Config.localRoster
 		return nil
@@ -74,10 +74,10 @@ func (s *Store) UseProgramVersion(ctx context.Context) error {
 	return nil
 }
 
-// observeVersion notes a version that was read from the store. Calls must not overlap.
+// observeVersion notes a version that was read from the metadata store. Calls must not overlap.
 func (s *Store) observeVersion(v kv.Version) { s.version.Store(int64(max(v, s.Version()))) }
 
-// checkVersion returns ErrNewerVersion if this program must not use the store.
+// checkVersion returns ErrNewerVersion if this binary must not use the metadata store.
 func (s *Store) checkVersion() error {
 	if v := s.Version(); v > s.program {
 		return fmt.Errorf("%w: the store has cluster version %d, and the program knows up to %d; upgrade it",
@@ -90,7 +90,7 @@ func (n *Node) serveVersion(context.Context, *peer.Conn, []byte) ([]byte, error)
 	return peer.Message{}.Uint(uint64(n.store.program)), nil
 }
 
-// followVersions is the coordinator's part. It returns when the cluster has the version of this program.
+// followVersions is the coordinator's part. It returns when the cluster has the version of this binary.
 func (n *Node) followVersions(ctx context.Context) {
 	for n.store.Version() < n.store.program && peer.Sleep(ctx, versionInterval) {
 		if err := n.raiseVersion(ctx); err != nil {

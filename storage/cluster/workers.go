@@ -17,9 +17,9 @@ import (
 )
 
 // The background work of the index shards is divided among the workers: the active storing nodes that run their jobs
-// and can read the store. The coordinator lists the workers in a row, so that all nodes agree on them even while some
-// cannot reach each other. Rendezvous hashing gives each shard a worker, so a worker that comes or goes moves only its
-// own shards. Without the row, the coordinator has all shards.
+// and can read the metadata store. The coordinator lists the workers in a row, so that all nodes agree on them even
+// while some cannot reach each other. Rendezvous hashing gives each shard a worker, so a worker that comes or goes
+// moves only its own shards. Without the row, the coordinator has all shards.
 
 const (
 	workersRow = "cluster.workers" // the ids of the workers, separated by spaces
@@ -38,7 +38,7 @@ type jobCall struct {
 	store kv.Store
 }
 
-// Assigned implements kv.Assigned. outer is the store that the job uses: s, or s with external index shards.
+// Assigned implements kv.Assigned. outer is the metadata store that the job uses: s, or s with external index shards.
 func (s *Store) Assigned(ctx context.Context, outer kv.Store) ([]kv.Shard, error) {
 	s.lastJob.Store(&jobCall{time.Now(), outer})
 	all := kv.IndexShards(outer)

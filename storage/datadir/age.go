@@ -13,8 +13,8 @@ import (
 // would lose data: blobs that it has no records for would be garbage collected as orphans.
 var ErrOtherStore = errors.New("this is not the store that was served last")
 
-// Age distinguishes copies of a store. The number of starts of a server is recorded both in a row of the store and in
-// the manifest of the data directory.
+// Age distinguishes copies of a store. The number of starts of a server is recorded both in a row of the metadata store
+// and in the manifest of the data directory.
 type Age struct {
 	Region string `json:"region"`
 	Starts int64  `json:"starts"`
@@ -22,15 +22,15 @@ type Age struct {
 
 const AgeRow = "server.age"
 
-// Learn reads the age from a row of the store, if it is the row that contains it.
+// Learn reads the age from a row of the metadata store, if it is the row that contains it.
 func (a *Age) Learn(s kv.Shard, row, value []byte) {
 	if s == kv.Control && string(row) == AgeRow {
-		_ = json.Unmarshal(value, a) // if this fails, the store counts as one without an age
+		_ = json.Unmarshal(value, a) // if this fails, the metadata store counts as one without an age
 	}
 }
 
-// Check returns ErrOtherStore if the store with this age does not belong to the data directory, or is older than the
-// one that was served last.
+// Check returns ErrOtherStore if the metadata store with this age does not belong to the data directory, or is older
+// than the one that was served last.
 func (a *Age) Check(dir *Dir) error {
 	switch {
 	case dir.Starts() == 0: // written by an older version, restored, or accepted by a repair
@@ -59,11 +59,11 @@ func readAge(ctx context.Context, store kv.Store) (a Age, err error) {
 	return a, err
 }
 
-// countStart counts a successful start in the store and then in the data directory. So after a crash between the two,
-// the store has the higher number, which Check accepts.
+// countStart counts a successful start in the metadata store and then in the data directory. So after a crash between
+// the two, the metadata store has the higher number, which Check accepts.
 func countStart(ctx context.Context, store kv.Store, dir *Dir) error {
 	if dir.Membership() != nil {
-		return dir.SetStarted(0) // the store of a node is compared with its log instead
+		return dir.SetStarted(0) // the metadata store of a node is compared with its log instead
 	}
 	a, err := readAge(ctx, store)
 	if err != nil {

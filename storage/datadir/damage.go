@@ -15,10 +15,10 @@ import (
 )
 
 // A node of a cluster sets a damaged store or log aside, by renaming its directory. While the renamed directory exists,
-// the store in its place is incomplete, and is filled before the node takes part in the cluster.
+// the metadata store in its place is incomplete, and is filled before the node takes part in the cluster.
 
-// ErrSetAside means that the store of a node was damaged and was set aside. The next start fetches the store from the
-// other nodes.
+// ErrSetAside means that the metadata store of a node was damaged and was set aside. The next start fetches the
+// metadata store from the other nodes.
 var ErrSetAside = errors.New("the damaged store was set aside")
 
 const (
@@ -68,8 +68,8 @@ func (s *Store) SaveRoster(r *cluster.Roster) error {
 // SavedRoster implements cluster.Disk.
 func (s *Store) SavedRoster() *cluster.Roster { return s.roster.Load() }
 
-// setAside sets the closed store at a path aside if cause is damage, and other nodes can replace the store. It then
-// returns ErrSetAside, and otherwise nil.
+// setAside sets the closed store at a path aside if cause is damage, and other nodes can replace the metadata store. It
+// then returns ErrSetAside, and otherwise nil.
 func (s *Store) setAside(path string, cause error) (err error) {
 	if !errors.Is(cause, local.ErrDamaged) || !s.SavedRoster().CanRefill(s.dir.ID()) {
 		return nil

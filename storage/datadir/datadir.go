@@ -26,15 +26,17 @@
 //
 // With a key command, all files with keys are encrypted; see [RunKeyCommand].
 //
-// Every directory has the manifest, the keys and the socket, and up to three have the store. Directories are known by
-// their content. One that fails or hangs is left out until it works again, and no call waits for it while others work.
+// Every directory has the manifest, the keys and the socket, and up to three have the metadata store. Directories are
+// known by their content. One that fails or hangs is left out until it works again, and no call waits for it while
+// others work.
 //
 // Only one process at a time can use a directory. The lock belongs to the kernel, so a killed process leaves none
 // behind. A directory with a newer schema is refused and not changed. A directory with an older one is migrated in
 // steps, which can be repeated after a crash. Files are written durably and atomically.
 //
-// [OpenStore] and [OpenDevices] open the store and the devices in the data directories of a server. Once the server has
-// started, neither treats an empty directory as a new store or device, because its disk may only be unmounted.
+// [OpenStore] and [OpenDevices] open the metadata store and the devices in the data directories of a server. Once the
+// server has started, neither treats an empty directory as a new store or device, because its disk may only be
+// unmounted.
 //
 // The package needs a local file system with flock. It does not know what the rows and the blobs mean.
 package datadir
@@ -109,7 +111,8 @@ type Manifest struct {
 	// Disks are the directories of the server, if it has several.
 	Disks []string `json:"spares,omitempty"`
 
-	// StoreCopies is the number of copies of the store that the operator has chosen; 0 means as many as are useful.
+	// StoreCopies is the number of copies of the metadata store that the operator has chosen; 0 means as many as are
+	// useful.
 	StoreCopies int `json:"storeCopies,omitempty"`
 
 	// Revision grows with each change, so that a directory that has missed a change is recognized.
@@ -119,7 +122,7 @@ type Manifest struct {
 // Dir is the data directories of a server, which this process has locked.
 type Dir struct {
 	path      string // where it was opened
-	storePath string // which had the newest copy of the store then
+	storePath string // which had the newest copy of the metadata store then
 	lock      *os.File
 	manifest  Manifest
 	fresh     bool
@@ -214,11 +217,11 @@ func (d *Dir) ID() string { return d.manifest.ID }
 // Fresh reports whether Open has created the data directory.
 func (d *Dir) Fresh() bool { return d.fresh }
 
-// Store returns the directory with the copy of the store that was the newest when d was opened.
+// Store returns the directory with the copy of the metadata store that was the newest when d was opened.
 func (d *Dir) Store() string { return StoreDir(d.storePath) }
 
-// Snapshots returns the directory for snapshots of the store. They are removed when the process that took them ends, or
-// on the next start.
+// Snapshots returns the directory for snapshots of the metadata store. They are removed when the process that took them
+// ends, or on the next start.
 func (d *Dir) Snapshots() string { return filepath.Join(d.storePath, "snapshots") }
 
 // RemoveSnapshots removes the snapshots that a killed process has left.

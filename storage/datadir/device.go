@@ -105,8 +105,8 @@ func UnclaimDevice(path string) error {
 // exist.
 func (d *Dir) Started() bool { return d.manifest.Started }
 
-// SetStarted records a successful start. starts is the number of starts in the store; 0 means unknown. The start has
-// proved that the small files are undamaged, so SetStarted also creates missing copies of them.
+// SetStarted records a successful start. starts is the number of starts in the metadata store; 0 means unknown. The
+// start has proved that the small files are undamaged, so SetStarted also creates missing copies of them.
 func (d *Dir) SetStarted(starts int64) error {
 	key := filepath.Join(d.Path(), "node.key")
 	data, err := os.ReadFile(key)

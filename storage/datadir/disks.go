@@ -73,7 +73,8 @@ func (k *disk) close() {
 
 func closeDisks(disks []*disk) { onEach(disks, 0, func(k *disk) error { k.close(); return nil }) }
 
-// startBytes is the free space below which a start prefers other disks: opening the store writes its log to tables.
+// startBytes is the free space below which a start prefers other disks: opening the metadata store writes its log to
+// tables.
 const startBytes = 64 << 20
 
 // claim locks the directory, and checks that its disk takes a write or is merely full.

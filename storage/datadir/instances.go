@@ -63,7 +63,7 @@ func (ds *Devices) findInstances() (ring.Device, error) {
 		return cmp.Or(prefer(a.ID == recorded, b.ID == recorded), prefer(a.Hint == ds.dir.path, b.Hint == ds.dir.path))
 	})
 	var missing error
-	for _, d := range own { // the operator may have moved the directory, and older programs recorded no device
+	for _, d := range own { // the operator may have moved the directory, and older releases recorded no device
 		err := ds.statInstances(d)
 		if err == nil {
 			return d, nil

@@ -30,9 +30,9 @@ func (d *Dir) WithdrawLog() (string, error) {
 // ReplayedLog returns the directory whose existence says that DiscardLog was called.
 func (d *Dir) ReplayedLog() string { return d.Log() + ".replayed" }
 
-// DiscardLog records that the store has all that it will get from logs and other stores, and removes the withdrawn log.
-// A store that was set aside may have rows that no other store has, so that store is kept (see Kept), and so is the log
-// while KeepOrphans is set.
+// DiscardLog records that the metadata store has all that it will get from logs and other stores, and removes the
+// withdrawn log. A store that was set aside may have rows that no other store has, so that store is kept (see Kept),
+// and so is the log while KeepOrphans is set.
 func (d *Dir) DiscardLog() error {
 	if err := keep(d.DamagedStore()); err != nil {
 		return err
@@ -86,8 +86,8 @@ func (d *Dir) TakeDevice(path string, id uint16) error {
 	return writeWithCopy(filepath.Join(path, deviceFile), append(data, '\n'), 0o600)
 }
 
-// Retire turns the directories of a node into ones that have only a device. The identity, the keys and the store of the
-// node are moved to the directory former-node in each.
+// Retire turns the directories of a node into ones that have only a device. The identity, the keys and the metadata
+// store of the node are moved to the directory former-node in each.
 func (d *Dir) Retire() error {
 	paths := slices.DeleteFunc(pathsOf(d.working()), func(p string) bool { return p == d.storePath })
 	for _, path := range append(paths, d.storePath) {

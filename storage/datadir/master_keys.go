@@ -12,8 +12,8 @@ import (
 	"slices"
 )
 
-// masterKeyFile has every version of the master key that this node has seen, one in hex on each line, the oldest
-// first. Lines are only ever added, so the newest file opens every backup. The store says which key is in use.
+// masterKeyFile has every version of the master key that this node has seen, one in hex on each line, the oldest first.
+// Lines are only ever added, so the newest file opens every backup. The metadata store says which key is in use.
 const masterKeyFile = "node.key"
 
 const masterKeySize = 32
@@ -151,8 +151,8 @@ func (d *Dir) MergeMasterKeys(other string) ([][]byte, error) {
 	return keys, d.writeMasterKeys(keys)
 }
 
-// SaveMasterKeys replaces the versions of the master key. If the store has several copies, the keys are durable in at
-// least two directories.
+// SaveMasterKeys replaces the versions of the master key. If the metadata store has several copies, the keys are
+// durable in at least two directories.
 func (s *Store) SaveMasterKeys(keys [][]byte) error {
 	err := s.dir.writeMasterKeys(keys)
 	if c := s.Copies(); err == nil && c.Keys < min(c.Store, 2) {

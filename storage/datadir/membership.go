@@ -12,13 +12,14 @@ import (
 // ErrInCluster means that a command does not work on the directory of a node.
 var ErrInCluster = errors.New("this server is a node of a cluster")
 
-// Membership is what a node needs before it can read the store.
+// Membership is what a node needs before it can read the metadata store.
 type Membership struct {
 	Address string `json:"address"` // where the node listens for other nodes
 	// addresses of the nodes when this node joined; none for the first node
 	Seeds map[string]string `json:"seeds,omitempty"`
 
-	ComputeOnly bool `json:"computeOnly,omitempty"` // its directory has no replica of the store, and is no device
+	// its directory has no replica of the metadata store, and is no device
+	ComputeOnly bool `json:"computeOnly,omitempty"`
 }
 
 // Membership returns nil unless the server is a node of a cluster.
@@ -38,7 +39,7 @@ func (d *Dir) Log() string { return d.Store() + logSuffix }
 // Used reports whether a server has stored anything in the directory.
 func (d *Dir) Used() bool { return d.Started() || d.hasStore() }
 
-// sharedFiles returns the files other than the node key that are the same on all nodes that have the store.
+// sharedFiles returns the files other than the node key that are the same on all storage nodes.
 func sharedFiles() []string { return []string{"tls/ca.pem", "tls/ca.key", "instance-identity.pem"} }
 
 // SharedFiles returns the files that a new node gets.

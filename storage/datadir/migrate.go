@@ -16,7 +16,7 @@ type step struct {
 	run  func(dir string) error
 }
 
-// current returns the layout of this version. To change the directory's layout, or to make older programs refuse what
+// current returns the layout of this version. To change the directory's layout, or to make older releases refuse what
 // it contains, increase schema and add a step.
 func current() layout {
 	nothing := func(string) error { return nil }
@@ -60,8 +60,8 @@ func (l layout) from(schema int) (step, bool) {
 	return step{}, false
 }
 
-// LeaveToOlderProgram undoes the migration from schema 4, after the store was refused with kv.ErrOlderVersion. The
-// release that this error names can then open the directory.
+// LeaveToOlderProgram undoes the migration from schema 4, after the metadata store was refused with kv.ErrOlderVersion.
+// The release that this error names can then open the directory.
 func (d *Dir) LeaveToOlderProgram() error {
 	d.manifest.Schema = 4
 	return d.writeManifest()

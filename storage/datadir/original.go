@@ -44,7 +44,7 @@ func (d *Dir) Copied() bool {
 // is written over the existing files.
 func (d *Dir) MarkOriginal() error { return d.save(markOriginal) }
 
-// markCopied makes Copied true, for a node whose copy of the store may be outdated.
+// markCopied makes Copied true, for a node whose copy of the metadata store may be outdated.
 func (d *Dir) markCopied() error {
 	return WriteFile(filepath.Join(d.storePath, originalFile), nil, 0o600)
 }

@@ -21,8 +21,8 @@ func (ds *Devices) own() []ring.Device {
 	})
 }
 
-// Reconcile opens the devices whose disks were missing or full and work now, and gives the store and the keys the
-// copies that they lack. A running server must call it every few seconds.
+// Reconcile opens the devices whose disks were missing or full and work now, and gives the metadata store and the keys
+// the copies that they lack. A running server must call it every few seconds.
 func (ds *Devices) Reconcile(ctx context.Context) error {
 	for _, d := range ds.own() {
 		if _, waits := ds.awaited.Load(d.ID); waits && ds.dir.faultAt(d.Hint) == nil {
@@ -42,7 +42,8 @@ func (ds *Devices) copyStore(ctx context.Context) {
 	}
 }
 
-// Remove removes a device like repair.Manager.RemoveDevice, and then the store and the keys from its directory.
+// Remove removes a device like repair.Manager.RemoveDevice, and then the metadata store and the keys from its
+// directory.
 func (ds *Devices) Remove(ctx context.Context, id blobref.DeviceID) (repair.Forecast, error) {
 	if err := ds.keepInstances(id); err != nil {
 		return repair.Forecast{}, err
@@ -112,7 +113,7 @@ func (ds *Devices) Replace(ctx context.Context, id blobref.DeviceID, path string
 }
 
 // ReplaceAt is like Replace for the disk that was mounted at path. It returns the device, or 0 for a directory that has
-// only a copy of the store.
+// only a copy of the metadata store.
 func (ds *Devices) ReplaceAt(ctx context.Context, path string) (blobref.DeviceID, error) {
 	if d := ds.deviceAt(path); d != nil {
 		return d.ID, ds.Replace(ctx, d.ID, "")

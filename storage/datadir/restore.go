@@ -102,12 +102,12 @@ func removeRest(path string) error {
 func (r *Restore) Finish(m Manifest) error {
 	m.Started = true            // the devices exist and are required from now on
 	m.Starts = 0                // unknown, because the original server may have been started again since the backup
-	m.Disks = nil               // a restore writes one replica of the store
+	m.Disks = nil               // a restore writes one replica of the metadata store
 	m.InstanceDevice = 0        // a backup has no volumes
 	m.Served = nil              // the addresses and the hypervisor may be those of another machine
 	m.Wrapping = nil            // a restore writes the keys in the clear
 	m.Membership = nil          // the backup of a cluster becomes a single server
-	m.Schema = current().schema // this program has written the directories
+	m.Schema = current().schema // this binary has written the directories
 	d := Dir{path: r.paths[0], manifest: m}
 	if err := d.writeManifest(); err != nil {
 		return err

@@ -133,7 +133,7 @@ func removeSmallFiles(path string) (err error) {
 	return err
 }
 
-// checkNew returns an error if the store or the small files would replace foreign files in a directory.
+// checkNew returns an error if the metadata store or the small files would replace foreign files in a directory.
 func checkNew(path string) error {
 	for _, name := range append(replicatedFiles(), "store", "store.old", "store.next", "store-log", "snapshots") {
 		if exists(filepath.Join(path, name)) {

@@ -32,25 +32,25 @@ func VerifyStore(ctx context.Context, c local.Config, dir string) error {
 	return errors.Join(err, st.Close())
 }
 
-// StoreConfig says how to open the store of a server.
+// StoreConfig says how to open the metadata store of a server.
 type StoreConfig struct {
 	Engine    local.Config // OpenStore sets Dir, MustExist, Logger and FS
 	DataDirs  []string     // all data directories of the server
-	StoreDirs []string     // directories that have the store instead of DataDirs
+	StoreDirs []string     // directories that have the metadata store instead of DataDirs
 	Replicas  int          // at most 1 or 3 copies; 0 keeps the last choice. 1 also accepts an outdated copy.
 	// OneBodyReplica says that the operator keeps one replica of each body, and so needs only one disk.
 	OneBodyReplica bool
 	Logger         *slog.Logger
 }
 
-// Store is the store of a server, with copies in up to three of its directories.
+// Store is the metadata store of a server, with copies in up to three of its directories.
 type Store struct {
 	KV *cluster.Store
 
 	dir       *Dir
 	cfg       StoreConfig
 	mirror    *mirrorfs.FS
-	storeOnly []string // the directories that are only for the store
+	storeOnly []string // the directories that are only for the metadata store
 
 	reconciling lock.Mutex
 	retryAt     map[string]time.Time // by data directory, when it may get a copy again
@@ -60,14 +60,14 @@ type Store struct {
 	roster atomic.Pointer[cluster.Roster]
 }
 
-// OpenStore opens the store of dir. It returns ErrOtherStore if the store is older than the one that was served last,
-// or belongs to another server, and cluster.ErrNewerVersion or kv.ErrOlderVersion if it needs another program. After
-// ErrSetAside it can be called again. The caller must call Close.
+// OpenStore opens the metadata store of dir. It returns ErrOtherStore if the metadata store is older than the one that
+// was served last, or belongs to another server, and cluster.ErrNewerVersion or kv.ErrOlderVersion if it needs another
+// program. After ErrSetAside it can be called again. The caller must call Close.
 func OpenStore(ctx context.Context, dir *Dir, cfg StoreConfig) (*Store, error) {
 	s := &Store{dir: dir, cfg: cfg, retryAt: make(map[string]time.Time)}
 	c := cfg.Engine
 	c.Dir, c.Logger = dir.Store(), cfg.Logger.With("part", "store")
-	// after the first start, an empty directory means that the store was lost
+	// after the first start, an empty directory means that the metadata store was lost
 	c.MustExist = dir.Started() && (dir.Membership() == nil || !exists(c.Dir+damagedSuffix))
 	s.roster.Store(dir.SavedRoster())
 	if err := s.openMirror(ctx, c); err != nil {
@@ -100,8 +100,8 @@ func OpenRemoteStore(ctx context.Context, dir *Dir, log *slog.Logger) (*Store, e
 	return s, s.KV.LoadVersion(ctx)
 }
 
-// Close closes the store; the log must be closed already. If either is damaged and other nodes can replace it, the
-// error is ErrSetAside.
+// Close closes the metadata store; the log must be closed already. If either is damaged and other nodes can replace it,
+// the error is ErrSetAside.
 func (s *Store) Close() error {
 	if err := s.KV.Close(); err != nil {
 		return err
@@ -109,7 +109,8 @@ func (s *Store) Close() error {
 	return errors.Join(s.setAside(s.dir.Store(), damageOf(s.KV.Store)), s.setAside(s.dir.Log(), damageOf(s.log)))
 }
 
-// RecordStart records that the server has started successfully. From then on, the store and the devices must exist.
+// RecordStart records that the server has started successfully. From then on, the metadata store and the devices must
+// exist.
 func (s *Store) RecordStart(ctx context.Context) error {
 	if err := countStart(ctx, s.KV, s.dir); err != nil {
 		return err
@@ -148,7 +149,8 @@ func (s *Store) logConfig(shards int, mustExist bool) local.Config {
 	return c
 }
 
-// OpenLog opens the store for the replicated logs of a node. If empty is set, it removes an existing one first.
+// OpenLog opens the metadata store for the replicated logs of a node. If empty is set, it removes an existing one
+// first.
 func (s *Store) OpenLog(empty bool) (*local.Store, error) {
 	c := s.logConfig(s.KV.Shards(), !empty && s.dir.Started() && !exists(s.dir.Log()+damagedSuffix))
 	c.FS = s.mirror

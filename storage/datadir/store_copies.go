@@ -18,16 +18,16 @@ import (
 
 const (
 	logSuffix = "-log"
-	// aloneFile has the last epoch at which one of two copies of the store went on without the other.
+	// aloneFile has the last epoch at which one of two copies of the metadata store went on without the other.
 	aloneFile = "store.alone"
-	// nodeCopies is enough for a node to outlive any of its disks. The other nodes have the store too.
+	// nodeCopies is enough for a node to outlive any of its disks. The other nodes have the metadata store too.
 	nodeCopies = 2
 )
 
-// StoreDir returns the directory of the store, or of its replica, in a data directory.
+// StoreDir returns the directory of the metadata store, or of its replica, in a data directory.
 func StoreDir(path string) string { return filepath.Join(path, "store") }
 
-// storeDirs returns where replicas of the store may be, beginning with the newest.
+// storeDirs returns where replicas of the metadata store may be, beginning with the newest.
 func (d *Dir) storeDirs() []string {
 	dirs := []string{d.Store()}
 	for _, k := range d.working() {
@@ -47,7 +47,7 @@ func NewestReplicas(dir *Dir) []string {
 	return mirrorfs.Newest(dir.storeDirs())
 }
 
-// openMirror opens the copies that the store has. reconcile adds and removes copies.
+// openMirror opens the copies that the metadata store has. reconcile adds and removes copies.
 func (s *Store) openMirror(ctx context.Context, c local.Config) (err error) {
 	if err := s.findStoreDirs(); err != nil {
 		return err
@@ -93,7 +93,7 @@ func (s *Store) openMirror(ctx context.Context, c local.Config) (err error) {
 	return err
 }
 
-// acceptOutdated decides whether the server starts although the missing copies of the store may be newer.
+// acceptOutdated decides whether the server starts although the missing copies of the metadata store may be newer.
 func (s *Store) acceptOutdated(copies int) bool {
 	d := s.dir
 	if working := d.working(); copies == 2 && len(working) >= max(2, len(d.all())-1) &&
@@ -156,7 +156,7 @@ func (d *Dir) labelStoreDir(path string) error {
 	return WriteFile(name, []byte(d.ID()), 0o600)
 }
 
-// placement is where the store should be.
+// placement is where the metadata store should be.
 type placement struct {
 	candidates []string // data directories, the best first
 	copies     int
@@ -182,7 +182,7 @@ func (s *Store) place(devices []ring.Device) placement {
 	return p
 }
 
-// paths returns the data directories whose copies of the store are in use.
+// paths returns the data directories whose copies of the metadata store are in use.
 func (s *Store) paths() (paths []string) {
 	for _, dir := range s.mirror.InUse() {
 		paths = append(paths, filepath.Dir(dir))
@@ -190,13 +190,14 @@ func (s *Store) paths() (paths []string) {
 	return paths
 }
 
-// Snapshots returns a directory for snapshots, on a disk that has the store. The next start removes what is left there.
+// Snapshots returns a directory for snapshots, on a disk that has the metadata store. The next start removes what is
+// left there.
 func (s *Store) Snapshots() string {
 	return filepath.Join(append(s.paths(), s.dir.Path())[0], "snapshots")
 }
 
-// reconcile gives the keys to all directories of the server, and the store to the best that work. Copies tells what is
-// missing afterwards.
+// reconcile gives the keys to all directories of the server, and the metadata store to the best that work. Copies tells
+// what is missing afterwards.
 func (s *Store) reconcile(ctx context.Context, own func() []ring.Device) error {
 	s.reconciling.Lock()
 	defer s.reconciling.Unlock()
@@ -256,7 +257,7 @@ func (s *Store) attach(ctx context.Context, path string) bool {
 	return err == nil
 }
 
-// Copies says on how many disks of this server the store and the keys were last seen to be up to date.
+// Copies says on how many disks of this server the metadata store and the keys were last seen to be up to date.
 type Copies struct {
 	Store, Keys int
 	Wanted      int

@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
 )
 
-// storeLabel is the file that marks a directory for a copy of the store, which is no device.
+// storeLabel is the file that marks a directory for a copy of the metadata store, which is no device.
 const storeLabel = "aureole-store"
 
 // contents is what a directory holds. Disks are known by that, and not by their paths or their order.
@@ -24,7 +24,7 @@ type contents struct {
 	manifest  Manifest // the zero value if there is none that can be read
 	label     Device   // the zero value if the directory is no device
 	storeOnly bool
-	epoch     uint64 // of its copy of the store
+	epoch     uint64 // of its copy of the metadata store
 	alone     uint64 // see aloneFile
 	hasStore  bool
 	hasGuests bool // or their volumes
@@ -106,7 +106,7 @@ func (m *Manifest) supersedes(old *Manifest) bool {
 	if m.ID != old.ID {
 		return old.ID == ""
 	}
-	// Older programs counted no revisions.
+	// Older releases counted no revisions.
 	return cmp.Or(cmp.Compare(m.Revision, old.Revision), prefer(old.Membership != nil, m.Membership != nil),
 		cmp.Compare(m.Starts, old.Starts)) > 0
 }

@@ -29,7 +29,7 @@ func (s *Store) Move(ctx context.Context) error {
 }
 
 // MoveNext moves one embedded shard to the database and deletes its embedded rows. After the last shard, the index is
-// external. MoveNext may be interrupted anywhere, and repeated on any node that has the store.
+// external. MoveNext may be interrupted anywhere, and repeated on any storage node.
 //
 // The error is ErrRefused if another move runs at the same time or, before the first shard, if some node does not
 // confirm that it can use the database.

@@ -44,7 +44,7 @@ func (s *Store) Serve(n *cluster.Node) {
 	})
 }
 
-// callOthers calls all other nodes that have the store, and returns their errors.
+// callOthers calls all other storage nodes, and returns their errors.
 func (s *Store) callOthers(ctx context.Context, timeout time.Duration, op uint64, duration time.Duration) error {
 	n := s.node.Load()
 	if n == nil {

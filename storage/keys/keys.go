@@ -19,7 +19,7 @@
 // The end mark is smaller than any continuation (0x00 0xFF or a byte from 0x01 on), so "a" sorts before
 // "a\x00" and that before "ab", whatever follows in the tuple.
 //
-// # What it may not know
+// # Out of scope
 //
 // The package knows nothing about records: the owner of a key space decides what its tuples mean.
 package keys

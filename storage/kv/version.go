@@ -15,9 +15,9 @@ type Version int
 // adds stays switched off until [Reached] reports that version. Until the first release no version is added, because
 // an upgrade stops all nodes: see CONTRIBUTING.md.
 const (
-	// OldestVersion is the lowest version whose data this program opens. Versions 1 to 8 were never released.
+	// OldestVersion is the lowest version whose data this binary opens. Versions 1 to 8 were never released.
 	OldestVersion Version = 9
-	// ProgramVersion is the version of this program.
+	// ProgramVersion is the version of this binary.
 	ProgramVersion Version = 9
 )
 

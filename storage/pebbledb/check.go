@@ -73,7 +73,7 @@ func (c *checker) check() (mark, error) {
 	}
 	if markerValue(names, manifestMarker) == "" {
 		if !m.Complete && !hasData(c, names) {
-			return *m, nil // the store is new, or its creation was interrupted
+			return *m, nil // the database is new, or its creation was interrupted
 		}
 		if err := c.restoreMarker(m); err != nil {
 			return mark{}, err
@@ -148,7 +148,7 @@ func (c *checker) intact(name string, f fileMark) ([]byte, bool) {
 	return p, err == nil && int64(len(p)) >= f.Size && crc32.Checksum(p[:f.Size], castagnoli()) == f.Checksum
 }
 
-// checkManifest reads the whole manifest. The result is nil if the manifest has fields that this program does not know.
+// checkManifest reads the whole manifest. The result is nil if the manifest has fields that this binary does not know.
 func (c *checker) checkManifest(m *mark, name string) (*Version, error) {
 	number, ok, parsed := fileNumber(name)
 	if !ok || !parsed {

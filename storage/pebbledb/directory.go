@@ -76,8 +76,8 @@ func syncPath(open func(string) (vfs.File, error), path string) error {
 	return f.Close()
 }
 
-// SetOptionsAside renames the newest OPTIONS file if Pebble cannot read it. It only says how the store was opened the
-// last time, which is always the same, so it is not needed.
+// SetOptionsAside renames the newest OPTIONS file if Pebble cannot read it. It only says how the database was opened
+// the last time, which is always the same, so it is not needed.
 func SetOptionsAside(fsys vfs.FS, dir string, opts *pebble.Options, log *slog.Logger) error {
 	d, err := pebble.Peek(dir, fsys)
 	if err != nil || d.OptionsFilename == "" {

@@ -1,6 +1,6 @@
 // Package pebbledb holds all that depends on the internals of Pebble: the formats of its logs and manifests, the names
-// of its files, and how it reacts to errors. The store (kv/local) and the index of a device (blob) build on it. After
-// an upgrade of Pebble, this is the package to review; TestPebbleFormatIsKnown fails if the format has changed.
+// of its files, and how it reacts to errors. The database (kv/local) and the index of a device (blob) build on it.
+// After an upgrade of Pebble, this is the package to review; TestPebbleFormatIsKnown fails if the format has changed.
 //
 //   - [MarkedFS] records what Pebble has made durable, and [OpenMarked] compares that mark with the files.
 //   - [Repair] repairs flipped bits in logs, and reports what is lost.
@@ -17,7 +17,7 @@
 //
 // # Guarantees
 //
-//   - If a file that the store needs is missing, truncated, or damaged in its synced part, [OpenMarked] returns a
+//   - If a file that the database needs is missing, truncated, or damaged in its synced part, [OpenMarked] returns a
 //     [*DamageError] and changes nothing. The normal state after a crash or power failure is never reported as damage.
 //   - OpenMarked repairs what it can repair without loss: a missing marker, and a damaged manifest of which there is a
 //     copy. The damaged file is renamed and kept.

@@ -13,7 +13,7 @@ import (
 // pebble.FormatNewest, so that an upgrade of the library does not silently rewrite data directories.
 const Format = pebble.FormatValueSeparation
 
-// ErrNewerFormat means that a newer program has written the database.
+// ErrNewerFormat means that a newer release has written the database.
 var ErrNewerFormat = errors.New("store has a newer format than this program knows")
 
 // CheckFormat returns ErrNewerFormat if the database in dir has a format above Format.

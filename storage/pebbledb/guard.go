@@ -22,8 +22,8 @@ import (
 //     result of a refused write is known.
 //   - After any other error of the log or the manifest, or a call of Fatalf, the guard fails permanently. From then on
 //     it does not create, change, rename or remove files, so the next start finds the files as they were at that
-//     moment. Writes to the log seem to succeed, so that Pebble does not panic. The store calls Err after every sync,
-//     so it never reports such a commit as successful.
+//     moment. Writes to the log seem to succeed, so that Pebble does not panic. The database calls Err after every
+//     sync, so it never reports such a commit as successful.
 //   - After an error of a table, Pebble repeats the flush or compaction. The guard delays that a little.
 type Guard struct {
 	vfs.FS
@@ -71,7 +71,7 @@ func (g *Guard) Fail(op, name string, err error) error {
 	return err
 }
 
-// Release ends all waits. It is called when the store is closed.
+// Release ends all waits. It is called when the database is closed.
 func (g *Guard) Release() { g.once.Do(func() { close(g.stop) }) }
 
 // pause sleeps for d. It returns false if the guard was released before that.
@@ -236,7 +236,7 @@ func (l guardLogger) Errorf(format string, args ...any) {
 	l.guard.log.Error("pebble", "msg", fmt.Sprintf(format, args...))
 }
 
-// Fatalf is called when Pebble cannot continue. It makes the store fail, and does not exit the process. Pebble then
+// Fatalf is called when Pebble cannot continue. It makes the database fail, and does not exit the process. Pebble then
 // returns an error to its caller.
 func (l guardLogger) Fatalf(format string, args ...any) {
 	_ = l.guard.Fail("pebble", "store", fmt.Errorf(format, args...))

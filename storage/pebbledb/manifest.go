@@ -38,7 +38,7 @@ const (
 	tagOldValues    = 108
 )
 
-// errEdit means that a version edit has a field that the stores of this program never have.
+// errEdit means that a version edit has a field that the stores of this binary never have.
 var errEdit = errors.New("version edit not understood")
 
 // apply decodes a version edit and applies it.

@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// MarkFile is the name of the mark in the directory of the store. Pebble ignores it.
+// MarkFile is the name of the mark in the directory of the database. Pebble ignores it.
 const MarkFile = "DURABLE"
 
 // The file has three pages. The first two are written alternately, so that one of them is intact after an interrupted

@@ -35,7 +35,7 @@ type MarkedFS struct {
 
 // OpenMarked checks the directory and returns the file system for pebble.Open. The caller must hold the lock of the
 // directory, and must have synced its logs and manifests. It must call Opened after pebble.Open, and Close after it has
-// closed the store.
+// closed the database.
 func OpenMarked(fsys vfs.FS, dir string, o MarkOptions) (*MarkedFS, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

@@ -52,7 +52,7 @@ type result struct {
 
 // CallMultiplexed is like Call, but all such calls to a node share one connection, which stays open when ctx is done.
 // At most 256 calls are in progress, and further calls wait. The handler can use only NodeID, Restricted and
-// ResponseBuffer of its Conn. A node with an older program gets an ordinary call.
+// ResponseBuffer of its Conn. A node with an older release gets an ordinary call.
 func (n *Node) CallMultiplexed(ctx context.Context, id string, m Method, request []byte) ([]byte, error) {
 	l, err := n.use(ctx, id)
 	if err != nil {

@@ -169,7 +169,7 @@ func (n *Node) ID() string { return n.cfg.ID }
 // Authority returns the public key that is derived from the secret of the cluster, or nil without the secret.
 func (n *Node) Authority() []byte { return n.identity.authority }
 
-// Removed reports whether a node with the store has reported that this node was removed.
+// Removed reports whether a storage node has reported that this node was removed.
 func (n *Node) Removed() bool { return n.selfRemoved.Load() }
 
 // Handle sets the handler of a method. Restricted nodes may not call the method.

@@ -10,9 +10,9 @@ import (
 
 // Trust says who belongs to the cluster. With the zero value, everybody who knows the secret of the cluster does.
 //
-// A node that was unreachable does not know the nodes that have joined meanwhile, and may need one of them to catch
-// up. So a node that is not listed is accepted if a listed node has endorsed it, directly or through other nodes that
-// are not listed. An endorsement counts only if the endorser has the store and was not removed.
+// A node that was unreachable does not know the nodes that have joined meanwhile, and may need one of them to catch up.
+// So a node that is not listed is accepted if a listed node has endorsed it, directly or through other nodes that are
+// not listed. An endorsement counts only if the endorser has the metadata store and was not removed.
 type Trust struct {
 	Nodes map[string]Trusted // by id
 	// KeysOnly says that the secret of the cluster admits no node, except a listed node without a key.
@@ -26,10 +26,10 @@ type Trust struct {
 // Trusted is what a node knows about another node.
 type Trusted struct {
 	Key     PublicKey // zero if the node proves who it is with the secret of the cluster
-	Stores  bool      // it has a replica of the store
+	Stores  bool      // it has a replica of the metadata store
 	Removed bool
-	// Restricted says that the node may call only the methods of HandleRestricted. A node without the store that is
-	// known only by its endorsement is restricted too.
+	// Restricted says that the node may call only the methods of HandleRestricted. A node without the metadata store
+	// that is known only by its endorsement is restricted too.
 	Restricted bool
 
 	Address string // host:port; may be empty

@@ -109,10 +109,11 @@ func Backup(ctx context.Context, repo *backup.Repository, s *Snapshot, o Options
 	return w.Finish(missing)
 }
 
-// checkFile returns an error if a table of the store is damaged. A backup with a damaged table would be useless.
+// checkFile returns an error if a table of the metadata store is damaged. A backup with a damaged table would be
+// useless.
 func checkFile(ctx context.Context, path string) error {
 	if !strings.HasSuffix(path, ".sst") {
-		return nil // opening the copy verifies the store's logs and manifest
+		return nil // opening the copy verifies the metadata store's logs and manifest
 	}
 	return pebbledb.CheckTable(ctx, path)
 }

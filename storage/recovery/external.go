@@ -47,7 +47,7 @@ func (t *Snapshotter) takeExternal(ctx context.Context) (s Snapshot, release fun
 	defer os.RemoveAll(dir)
 	c := local.Default(filepath.Join(dir, "store"))
 	c.Shards, c.CacheBytes, c.OpenFiles, c.Logger = t.Store.Store.Shards(), 32<<20, 100, slog.New(slog.DiscardHandler)
-	c.ReserveBytes *= 4 // the copy must fail before the store of the server runs out of space
+	c.ReserveBytes *= 4 // the copy must fail before the metadata store of the server runs out of space
 	whole, err := local.Open(c)
 	if err != nil {
 		return s, nil, err

@@ -17,8 +17,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
-// keyFiles are the files with secrets in a data directory. The root's credentials are not among them, because the store
-// contains them, encrypted with the node key.
+// keyFiles are the files with secrets in a data directory. The root's credentials are not among them, because the
+// metadata store contains them, encrypted with the node key.
 var keyFiles = []string{nodeKey, "instance-identity.pem", "tls/ca.pem", "tls/ca.key", "tls/cert.pem", "tls/key.pem"}
 
 const nodeKey = "node.key"

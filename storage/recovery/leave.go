@@ -28,7 +28,7 @@ type LeaveReport struct {
 	TooFewFragments float64
 	// stores and logs that may have rows which the server lacks; it then keeps bodies without a record
 	Kept    []string
-	Damaged bool // no node had an intact store, so the store must be repaired before the server starts
+	Damaged bool // no node had an intact store, so the metadata store must be repaired before the server starts
 }
 
 // leaving is one call of LeaveCluster.
@@ -95,7 +95,7 @@ func LeaveCluster(
 	return l.report, os.RemoveAll(l.dir.ReplayedLog())
 }
 
-// openNode opens a directory of a node that has the store, and those of named that belong to the same node.
+// openNode opens a directory of a storage node, and those of named that belong to the same node.
 func openNode(path string, named []string) (*datadir.Dir, error) {
 	dir, err := datadir.OpenExisting(path, named...)
 	switch {
@@ -171,7 +171,7 @@ func (l *leaving) rosterOf(ctx context.Context, dir *datadir.Dir) *cluster.Roste
 	return new(cluster.Roster)
 }
 
-// openIntact opens a store. It returns nil and no error if the store is missing or too damaged to be opened.
+// openIntact opens a store. It returns nil and no error if the metadata store is missing or too damaged to be opened.
 func (l *leaving) openIntact(ctx context.Context, path string) (*local.Store, error) {
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
 		return nil, nil
@@ -184,7 +184,7 @@ func (l *leaving) openIntact(ctx context.Context, path string) (*local.Store, er
 	return st, err
 }
 
-// salvage gives the store of the server the newest replica of each shard, unless an earlier call has done so.
+// salvage gives the metadata store of the server the newest replica of each shard, unless an earlier call has done so.
 func (l *leaving) salvage(ctx context.Context) error {
 	if _, err := os.Stat(l.dir.ReplayedLog()); err == nil {
 		return nil

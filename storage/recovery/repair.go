@@ -29,12 +29,13 @@ type RepairOptions struct {
 
 // RepairReport says what a repair has found.
 type RepairReport struct {
-	Store      *local.RepairReport // nil if the store was not examined
-	OtherStore error               // wraps datadir.ErrOtherStore if the store is not the one that was served last
+	Store *local.RepairReport // nil if the metadata store was not examined
+	// wraps datadir.ErrOtherStore if the metadata store is not the one that was served last
+	OtherStore error
 }
 
-// Repair checks and repairs the store of a stopped single server. The report is valid after an error too. Once records
-// have been lost, the server keeps blobs without a record, because those may be all that remains of an object.
+// Repair checks and repairs the metadata store of a stopped single server. The report is valid after an error too. Once
+// records have been lost, the server keeps blobs without a record, because those may be all that remains of an object.
 func Repair(ctx context.Context, dir *datadir.Dir, o RepairOptions) (r RepairReport, err error) {
 	if err := checkReplicas(ctx, dir); err != nil {
 		return r, err

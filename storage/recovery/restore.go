@@ -35,11 +35,12 @@ var (
 
 // RestoreOptions are the options of a restore.
 type RestoreOptions struct {
-	Data       []string // missing or empty directories; each becomes a device, and the first also gets the store
-	Secrets             // if one is given, the backup must be signed with it
-	Unsigned   bool     // restore even after ErrUnsigned
-	NoKeys     bool     // do not restore keys; a server can start only after node.key has been added
-	Incomplete bool     // restore even if bodies of objects are missing
+	// missing or empty directories; each becomes a device, and the first also gets the metadata store
+	Data       []string
+	Secrets         // if one is given, the backup must be signed with it
+	Unsigned   bool // restore even after ErrUnsigned
+	NoKeys     bool // do not restore keys; a server can start only after node.key has been added
+	Incomplete bool // restore even if bodies of objects are missing
 	Log        *slog.Logger
 	// Prepare changes the restored store before a server can start on it. It may be nil.
 	Prepare func(context.Context, kv.Store) error

@@ -33,7 +33,7 @@ import (
 // its cluster.
 type Snapshot struct {
 	Taken      time.Time        `json:"taken"`
-	Store      string           `json:"store"` // directory with the files of the store
+	Store      string           `json:"store"` // directory with the files of the metadata store
 	Devices    []SnapshotDevice `json:"devices"`
 	Partitions int              `json:"partitions"`      // number of partitions of the ring
 	Down       []string         `json:"down,omitempty"`  // devices without a snapshot, and why
@@ -65,8 +65,8 @@ var ErrTooManySnapshots = errors.New("too many snapshots are being read already"
 type Snapshotter struct {
 	Store *index.Store
 	Pool  *blobpool.Pool
-	Dir   func() string // for the store's part of the snapshots, on the same file system as the store
-	// SyncKeys makes node.key have every version of the master key that the store has used so far.
+	Dir   func() string // for the metadata store's part of the snapshots, on the same file system as the metadata store
+	// SyncKeys makes node.key have every version of the master key that the metadata store has used so far.
 	SyncKeys func(context.Context) ([][]byte, error)
 	// FoldShards adapts the control shard of a store that has got the rows of each external shard s in fold(s).
 	FoldShards func(ctx context.Context, store kv.Store, fold func(kv.Shard) kv.Shard) error
@@ -93,9 +93,9 @@ func (t *Snapshotter) Take(ctx context.Context) (s Snapshot, release func(), err
 	return s, func() { remove(); t.inUse.Add(-1) }, nil
 }
 
-// take takes a snapshot of a store and of the devices in its ring. Every blob that a record in the store refers to is
-// in the snapshot. The snapshot exists until release is called. The store's part is created in dataDir, which must be
-// on the same file system as the store.
+// take takes a snapshot of a store and of the devices in its ring. Every blob that a record in the metadata store
+// refers to is in the snapshot. The snapshot exists until release is called. The metadata store's part is created in
+// dataDir, which must be on the same file system as the metadata store.
 func take(
 	ctx context.Context, store *cluster.Store, pool *blobpool.Pool, dataDir string, saveStore func(dir string) error,
 ) (s Snapshot, release func(), err error) {
@@ -121,8 +121,8 @@ func take(
 	if err := os.MkdirAll(dataDir, 0o700); err != nil {
 		return s, nil, fmt.Errorf("snapshot: %w", err)
 	}
-	// Between here and the release, no blob is removed from a device. So the snapshots of the store and of the devices
-	// match.
+	// Between here and the release, no blob is removed from a device. So the snapshots of the metadata store and of the
+	// devices match.
 	holds := make(map[blobref.DeviceID]*blob.Hold)
 	for _, id := range pool.Attached() {
 		dev, done, ok := pool.Acquire(id)
@@ -257,7 +257,7 @@ func callAs(network platform.Network, dataDir, self string, trust peer.Trust) (*
 		return nil, err
 	}
 	identity, err := secrets.Identity(dataDir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the server may run an older program
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the server may run an older release
 		return nil, err
 	}
 	return peer.New(peer.Config{
@@ -266,8 +266,8 @@ func callAs(network platform.Network, dataDir, self string, trust peer.Trust) (*
 	})
 }
 
-// TakeStopped takes a snapshot of a stopped server. dataDir is its first data directory; the store knows the others. It
-// returns datadir.ErrInUse if the server is running.
+// TakeStopped takes a snapshot of a stopped server. dataDir is its first data directory; the metadata store knows the
+// others. It returns datadir.ErrInUse if the server is running.
 func TakeStopped(ctx context.Context, dataDir string, log *slog.Logger) (s Snapshot, release func() error, err error) {
 	// before datadir.Open, which would create a directory if the name is mistyped
 	if _, err := datadir.ReadManifest(dataDir); err != nil {
@@ -342,7 +342,7 @@ func TakeStopped(ctx context.Context, dataDir string, log *slog.Logger) (s Snaps
 // openStore opens a store for a short time, with a small cache.
 func openStore(ctx context.Context, dir string, log *slog.Logger) (*local.Store, error) {
 	c := local.Default(dir)
-	c.Shards = 0 // the store exists and knows the number
+	c.Shards = 0 // the metadata store exists and knows the number
 	c.CacheBytes = 32 << 20
 	c.Logger = log
 	state, err := local.Open(c)

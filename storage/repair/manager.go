@@ -39,7 +39,7 @@ type ManagerConfig struct {
 	Store kv.Store
 	Pool  blobpool.Config
 
-	// For a new ring, if the store has none yet.
+	// For a new ring, if the metadata store has none yet.
 	Ring    ring.Config
 	Devices []ring.Device
 
@@ -57,8 +57,8 @@ type ManagerConfig struct {
 	Logger *slog.Logger  // nil discards all messages
 }
 
-// Manager manages the ring of the store, the pool that uses it, and the devices of this node. All methods are safe for
-// concurrent use.
+// Manager manages the ring of the metadata store, the pool that uses it, and the devices of this node. All methods are
+// safe for concurrent use.
 type Manager struct {
 	cfg    ManagerConfig
 	log    *slog.Logger
@@ -361,7 +361,7 @@ func (m *Manager) markStates(old, rg *ring.Ring) {
 	}
 }
 
-// Reload adopts the ring that is in the store.
+// Reload adopts the ring that is in the metadata store.
 func (m *Manager) Reload(ctx context.Context) error {
 	rg, _, err := m.load(ctx)
 	if err == nil {

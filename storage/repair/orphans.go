@@ -30,7 +30,7 @@ const (
 )
 
 // HeldOrphansPrefix and Config.Node are the key of a row of the control shard that has the number of held bodies. With
-// the row, the hold outlasts a restart, and the growth of the store that would make the bodies a small share.
+// the row, the hold outlasts a restart, and the growth of the metadata store that would make the bodies a small share.
 const HeldOrphansPrefix = "repair.held."
 
 var (
@@ -255,7 +255,8 @@ func (r *Repairer) holdOrphans(ctx context.Context, bodies int64) error {
 }
 
 // ReleaseOrphans lets the next searches remove the bodies that are held, and returns their number. A search that finds
-// more holds them again, and so may a search after a restart. The error is ErrNoneHeld, ErrDoubt or one of the store.
+// more holds them again, and so may a search after a restart. The error is ErrNoneHeld, ErrDoubt or one of the metadata
+// store.
 func (r *Repairer) ReleaseOrphans(ctx context.Context) (int64, error) {
 	held := r.counters.OrphansHeld.Load() // what the operator has seen, and not what a running search will find
 	if held == 0 {

@@ -37,7 +37,7 @@ const (
 	pausedBit   = 0x80
 )
 
-// ErrCorrupt means that the bytes are not a ring in a format that this program knows.
+// ErrCorrupt means that the bytes are not a ring in a format that this binary knows.
 var ErrCorrupt = errors.New("ring: corrupt encoding")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

@@ -14,7 +14,7 @@
 //   - Once a tracked mirror has been in sync, a repair copies only the blocks that were written since. Any other
 //     difference is corruption of one copy. Nothing tells which, so both are kept and the caller is told.
 //
-// # What it may not know
+// # Out of scope
 //
 // The package does not know what the files hold, where the record is, or who may connect.
 package volumemirror

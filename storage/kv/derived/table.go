@@ -30,7 +30,7 @@ type Disk interface {
 	// Limit returns how many bytes of changes the Table should collect for one Write.
 	Limit() int
 	// Saved returns the last commit that the entries include. It returns 0 if there are no complete entries that this
-	// program has written with these settings.
+	// binary has written with these settings.
 	Saved() kv.Index
 	// Get returns the value of an entry, or nil.
 	Get(key string) ([]byte, error)
@@ -69,7 +69,8 @@ type Table struct {
 }
 
 // Open returns the Table with a name, which the caller must load and close. settings must describe everything besides
-// the rows and the binary on which the entries depend. The Table stays in memory if the store has no Disk for it.
+// the rows and the binary on which the entries depend. The Table stays in memory if the metadata store has no Disk for
+// it.
 func Open(store kv.Store, name, settings string) *Table {
 	t := &Table{changes: newChangeMap(), failed: make(chan struct{}, 1)}
 	if replica, ok := store.(interface {

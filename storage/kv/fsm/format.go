@@ -11,18 +11,18 @@ import (
 	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
-// FormatVersion is the version of the format that this program writes. A change that older programs cannot read must
+// FormatVersion is the version of the format that this binary writes. A change that older releases cannot read must
 // increment it and add a [Migration] from the previous version.
 const FormatVersion = 1
 
 var (
-	// ErrNewerFormat means that a newer program has written the store. This program must not change it.
+	// ErrNewerFormat means that a newer release has written the metadata store. This binary must not change it.
 	ErrNewerFormat = pebbledb.ErrNewerFormat
-	// ErrShardMismatch means that the store has another number of shards than requested.
+	// ErrShardMismatch means that the metadata store has another number of shards than requested.
 	ErrShardMismatch = errors.New("store has another number of shards")
 )
 
-// Format describes the store. It is written when the store is created.
+// Format describes the metadata store. It is written when the metadata store is created.
 type Format struct {
 	Version int `json:"version"` // of the format
 	Shards  int `json:"shards"`  // including the control shard; never changes
@@ -42,7 +42,7 @@ func formatKey() []byte {
 	return append(keys.AppendByte(keys.AppendUint16(nil, storeShard), classMeta), "format"...)
 }
 
-// ReadFormat returns the format of a store; false if the store is new.
+// ReadFormat returns the format of a store; false if the metadata store is new.
 func ReadFormat(r Reader) (Format, bool, error) {
 	v, closer, err := r.Get(formatKey())
 	if errors.Is(err, pebble.ErrNotFound) {

@@ -1,5 +1,5 @@
-// Package fsm applies batches to Pebble. It has the deterministic state machine that all engines of the store use, and
-// defines the format of keys and values in Pebble.
+// Package fsm applies batches to Pebble. It has the deterministic state machine that all engines of the metadata store
+// use, and defines the format of keys and values in Pebble.
 //
 // # Guarantees
 //
@@ -128,7 +128,8 @@ func ReadRecord(r Reader, s kv.Shard) (Record, error) {
 	}, nil
 }
 
-// SplitKey splits a Pebble key into the shard and the user's key. It returns false for records of the store itself.
+// SplitKey splits a Pebble key into the shard and the user's key. It returns false for records of the metadata store
+// itself.
 func SplitKey(physical []byte) (s kv.Shard, key []byte, ok bool) {
 	if len(physical) < PrefixLen || physical[2] != classUser {
 		return 0, nil, false

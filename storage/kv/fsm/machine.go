@@ -25,7 +25,7 @@ type Refusal struct {
 	Seen kv.Index
 }
 
-// Unwrap returns the error for the caller of the store.
+// Unwrap returns the error for the caller of the metadata store.
 func (e *Refusal) Unwrap() error { return &e.ConditionError }
 
 // Machine applies the batches of a shard. It is not safe for concurrent use.

@@ -66,7 +66,7 @@ func crashKey(writer, k int) []byte { return key("w", writer, "/", k) }
 //   - counters are between the successful and the attempted additions;
 //   - indexes have no gaps.
 //
-// Each run continues with the store that the last crash has left.
+// Each run continues with the metadata store that the last crash has left.
 func RunCrash(t *testing.T, open Engine, flags *Flags) {
 	seed := flags.seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
@@ -343,7 +343,7 @@ func (r *crashRun) watch(s kv.Shard) {
 	}
 }
 
-// verifyCrash checks the store after a crash, and returns its state for the next run.
+// verifyCrash checks the engine after a crash, and returns its state for the next run.
 func verifyCrash(t *testing.T, st kv.Store, known, tried crashBound) (found [crashWriters]uint64, counter int64) {
 	f := &fixture{T: t, st: st}
 	for s := range kv.Shard(2) {

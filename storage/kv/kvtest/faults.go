@@ -46,7 +46,7 @@ func (f *fault) before(op fsOp, path string) error {
 }
 
 // RunFaults makes the device fail in several ways under load. In each case there must be no panic and no exit. No
-// commit may succeed that a power failure right after the fault would lose. The store must either continue or refuse
+// commit may succeed that a power failure right after the fault would lose. The engine must either continue or refuse
 // all further commits. Durable data must still be readable, and Close must return. Then it fills the device: commits
 // must be refused or wait, and must succeed again when there is space.
 func RunFaults(t *testing.T, open Engine) {
@@ -178,8 +178,8 @@ func checkFaultClient(f *fixture, when string, c int, known int64) {
 	}
 }
 
-// readAfterFault reads the durable data from the store with the fault. If the store refuses commits, the last commit of
-// a client may have an unknown outcome. Its value must not be returned.
+// readAfterFault reads the durable data from the engine with the fault. If the engine refuses commits, the last commit
+// of a client may have an unknown outcome. Its value must not be returned.
 func readAfterFault(t *testing.T, st kv.Store, known []int64) (failed bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()

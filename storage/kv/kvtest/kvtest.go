@@ -1,9 +1,10 @@
-// Package kvtest has the tests that every engine of the store must pass. They check the guarantees of package kv.
+// Package kvtest has the tests that every engine of the metadata store must pass. They check the guarantees of package
+// kv.
 //
 //   - [Run]: conditions, atomicity, revisions, scans, counters, ranges, views, watches, limits, cancellation and
 //     closing.
-//   - [RunModel]: random programs, compared with a simple model in memory, with the store being closed and opened again
-//     in between.
+//   - [RunModel]: random programs, compared with a simple model in memory, with the engine being closed and opened
+//     again in between.
 //   - [RunLinear]: concurrent histories that must be linearizable.
 //   - [RunCrash]: power failures under load. Nothing may be lost that was committed successfully or seen by a reader.
 //   - [RunFaults]: errors of the device and full devices. They must not cause a panic, an exit, or a commit that
@@ -28,7 +29,7 @@ import (
 )
 
 // Engine opens a store on fsys in a directory that is always the same. If there is none, it creates one with Shards
-// shards. The store must keep about KeptEvents events for watchers.
+// shards. The engine must keep about KeptEvents events for watchers.
 type Engine func(fsys vfs.FS) (kv.Store, error)
 
 const (

@@ -62,9 +62,8 @@ import (
 // search. The change that added the row cache made HEAD 1.19 times as fast; without the cache it had 0.95 of the
 // earlier speed (docs/decisions/speed.md).
 //
-// Caching rows of up to 18 KiB, so that small bodies fit, was tried too. Those rows had to borrow their memory from the
-// block cache and be swept by a timer, and the gain ended at about 48 MiB of objects
-// (docs/decisions/speed.md).
+// Caching rows of up to 18 KiB, so that small objects fit, was tried too. Those rows had to borrow their memory from
+// the block cache and be swept by a timer, and the gain ended at about 48 MiB of objects (docs/decisions/speed.md).
 
 const (
 	maxCachedRow = 448 // bytes of key and value

@@ -50,7 +50,7 @@ var (
 	ErrDamaged = pebbledb.ErrDamaged
 	// ErrEmpty means that there is no store, but Config.MustExist requires one.
 	ErrEmpty = errors.New("local: the store is missing")
-	// ErrNewerFormat means that a newer program has written the store.
+	// ErrNewerFormat means that a newer release has written the store.
 	ErrNewerFormat = fsm.ErrNewerFormat
 	// ErrShardMismatch means that the number of shards differs from Config.Shards.
 	ErrShardMismatch = fsm.ErrShardMismatch

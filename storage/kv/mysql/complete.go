@@ -30,7 +30,7 @@ const (
 )
 
 // owns reports whether a head names this store, in a format that needs no conversion. The next commit writes the
-// current format, which older programs refuse.
+// current format, which older releases refuse.
 func (s *Store) owns(owner string) bool {
 	found, ok := strings.CutPrefix(owner, strings.TrimSuffix(s.identity, format))
 	return ok && slices.Contains([]string{format, "format 5", "format 4", "format 3", "format 2"}, found)

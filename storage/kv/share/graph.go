@@ -50,7 +50,8 @@ const (
 // recentLen is about half of the bytes that recentValues holds.
 const recentLen = 8 << 20
 
-// recentValues holds the values of the latest commits by their sums, so that most deltas read nothing from the store.
+// recentValues holds the values of the latest commits by their sums, so that most deltas read nothing from the metadata
+// store.
 type recentValues struct {
 	young, old map[uint64]kv.Value
 	bytes      int // of the commits in young

@@ -289,7 +289,7 @@ func (r *Router) Next(ctx context.Context, node string, token uint64) (Delta, er
 		r.mu.Unlock()
 		return Delta{}, ErrNoSession
 	}
-	if !s.relinked { // a new topic has old rows, which only the store has
+	if !s.relinked { // a new topic has old rows, which only the metadata store has
 		if changes, complete := r.graph.changes(s); complete {
 			defer r.mu.Unlock()
 			return r.issue(s, changes)

@@ -196,8 +196,8 @@ func (m *FS) Stat(name string) (vfs.FileInfo, error) {
 	return first(m, func(r *replica, _ bool) (vfs.FileInfo, error) { return m.FS.Stat(m.in(r, name)) })
 }
 
-// GetDiskUsage implements vfs.FS with the space that a quorum has. The store calls it regularly, so it also notices a
-// replica that is gone although its open files still accept writes.
+// GetDiskUsage implements vfs.FS with the space that a quorum has. The database calls it regularly, so it also notices
+// a replica that is gone although its open files still accept writes.
 func (m *FS) GetDiskUsage(name string) (vfs.DiskUsage, error) {
 	if !m.inside(name) {
 		return m.FS.GetDiskUsage(name)

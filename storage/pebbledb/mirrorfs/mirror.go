@@ -8,7 +8,7 @@
 //     raising their epoch before the next write succeeds. So a replica with the highest epoch has all that was synced.
 //     [Open] uses no other as its source, and refuses if a quorum is missing, which may have a higher epoch.
 //   - Open makes the replicas equal to a replica that it has verified. [FS.Attach] adds or updates a replica while the
-//     store is in use. A crash meanwhile loses nothing.
+//     database is in use. A crash meanwhile loses nothing.
 //
 // # Dependencies
 //
@@ -35,16 +35,16 @@ const Replicas = 3
 var (
 	// ErrNoQuorum means that too few replicas are left.
 	ErrNoQuorum = errors.New("mirror: fewer than two copies of the store can be used")
-	// ErrInUse is what Config.Verify returns if another process has the store open.
+	// ErrInUse is what Config.Verify returns if another process has the database open.
 	ErrInUse = errors.New("mirror: the store is in use")
 )
 
 // Config configures a mirror.
 type Config struct {
-	Dirs []string // where replicas are looked for; if there is none, the first has the store
+	Dirs []string // where replicas are looked for; if there is none, the first has the database
 	// Siblings are suffixes. A directory with the name of a replica and such a suffix is a part of the replica.
 	Siblings []string
-	// Verify returns nil if the store in a directory is intact. It is not called for a store with one replica.
+	// Verify returns nil if the database in a directory is intact. It is not called for a store with one replica.
 	Verify func(dir string) error
 	// Accept is asked whether a replica that may be outdated is used, given the number of all replicas. It may be nil.
 	Accept func(members int) bool

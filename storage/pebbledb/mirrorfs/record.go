@@ -16,7 +16,7 @@ import (
 // record is the content of the file that marks a directory as a replica.
 type record struct {
 	Epoch   uint64   `json:"epoch"`   // 0 until the replica has been complete once
-	ID      uint64   `json:"id"`      // 0 if an older program has written the record
+	ID      uint64   `json:"id"`      // 0 if an older release has written the record
 	Members []uint64 `json:"members"` // the IDs of all replicas, also of those that are left out
 }
 
@@ -66,7 +66,7 @@ func newest(records []record) (last record, certain bool) {
 			found = append(found, r.ID)
 		}
 	}
-	if last.ID == 0 { // older programs had three replicas, and wrote nothing before epoch 2
+	if last.ID == 0 { // older releases had three replicas, and wrote nothing before epoch 2
 		return last, last.Epoch > 0 && len(found) >= 2 || last.Epoch == 1
 	}
 	missing := slices.DeleteFunc(slices.Clone(last.Members), func(id uint64) bool { return slices.Contains(found, id) })
@@ -95,7 +95,7 @@ func readRecord(fsys vfs.FS, dir string) (r record, err error) {
 		return r, err
 	}
 	var check uint64
-	if _, err := fmt.Sscan(string(text), &r.Epoch, &check); err == nil && check == ^r.Epoch { // of an older program
+	if _, err := fmt.Sscan(string(text), &r.Epoch, &check); err == nil && check == ^r.Epoch { // of an older release
 		return r, nil
 	}
 	body, sum, _ := bytes.Cut(bytes.TrimSpace(text), []byte(" "))

@@ -1,7 +1,7 @@
 // Package localtest opens small stores in memory for tests.
 //
-// It closes a store when its test ends. The test fails if a view or another resource of the store is still open. Tests
-// of engines use package kvtest instead.
+// It closes a store when its test ends. The test fails if a view or another resource of the metadata store is still
+// open. Tests of engines use package kvtest instead.
 package localtest
 
 import (
@@ -15,8 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 )
 
-// Open opens a store with only the control shard. If a test closes the store and calls Open again with the same file
-// system, the new store has the data of the first.
+// Open opens a store with only the control shard. If a test closes the metadata store and calls Open again with the
+// same file system, the new store has the data of the first.
 func Open(t testing.TB, fs vfs.FS) kv.Store {
 	t.Helper()
 	return OpenShards(t, fs, 1)
