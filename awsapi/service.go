@@ -43,7 +43,7 @@ type Environment struct {
 	Regions *region.Service
 	Egress  egress.Guard    // for every connection to an address that a tenant chooses
 	Router  *awshttp.Router // for calls of other services, which exist once requests are served
-	Tagged  []table.Tagged  // of all services
+	Tagged  []table.Tagged  // tagged resource types of all services
 	// Domains and WebsiteDomains are those under which buckets and their websites have host names.
 	Domains, WebsiteDomains []string
 	// PublicURL is the endpoint for clients, and GuestURL that for guests.

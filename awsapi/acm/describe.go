@@ -15,13 +15,13 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
-// keyUsages has the names of the bits of x509.KeyUsage.
+// keyUsages holds the names of the bits of x509.KeyUsage.
 var keyUsages = [...]string{
 	"DIGITAL_SIGNATURE", "NON_REPUDIATION", "KEY_ENCIPHERMENT", "DATA_ENCIPHERMENT", "KEY_AGREEMENT",
 	"CERTIFICATE_SIGNING", "CRL_SIGNING", "ENCIPHER_ONLY", "DECIPHER_ONLY",
 }
 
-// extendedUsages has the names of the values of x509.ExtKeyUsage. The last stands for all further values.
+// extendedUsages holds the names of the values of x509.ExtKeyUsage. The last stands for all further values.
 var extendedUsages = [...]string{
 	"ANY", "TLS_WEB_SERVER_AUTHENTICATION", "TLS_WEB_CLIENT_AUTHENTICATION", "CODE_SIGNING", "EMAIL_PROTECTION",
 	"IPSEC_END_SYSTEM", "IPSEC_TUNNEL", "IPSEC_USER", "TIME_STAMPING", "OCSP_SIGNING", "CUSTOM",
@@ -112,7 +112,7 @@ func listCertificates(
 		return balancer.Refuse("InvalidArgsException", "The NextToken is not valid.")
 	}
 	f := opt.Value(in.Includes)
-	if len(f.KeyTypes) == 0 { // as at AWS
+	if len(f.KeyTypes) == 0 { // as in AWS
 		f.KeyTypes = []string{"RSA_1024", "RSA_2048"}
 	}
 	page, next, err := c.Certificates(in.NextToken, opt.Or(in.MaxItems, 1000))

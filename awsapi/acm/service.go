@@ -18,7 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
-// New returns the front end of ACM.
+// New returns the ACM front end.
 func New(cfg awshttp.Config, s *balancer.Service) (awshttp.Service, error) {
 	return awsjson.New(cfg, awsjson.API{
 		Model: model.Service(), Tagging: awshttp.Tagging{Service: "acm", Action: tagAction},

@@ -57,7 +57,7 @@ func decodeConfiguration(
 	return l, err
 }
 
-// inherit fills what a request leaves out from an instance, and returns that as parameters too.
+// inherit fills what a request omits from an instance, and returns that as parameters too.
 func inherit(in *model.CreateLaunchConfigurationType, from autoscaling.Original) launch.Parameters {
 	p := launch.Parameters{}
 	in.InstanceMonitoring = cmp.Or(in.InstanceMonitoring, &model.InstanceMonitoring{})

@@ -62,13 +62,13 @@ func do[In query.Decodable, Out queryserver.Result](
 	return awshttp.NewAction(find, perform)
 }
 
-// New returns the front end of Auto Scaling.
+// New returns the Auto Scaling front end.
 func New(cfg Config) (*queryserver.Server, error) {
 	table := sync.OnceValue(actions)
 	return queryserver.New(cfg.Config, queryserver.Service{
 		Name: "AutoScaling", Version: "2011-01-01", Actions: model.Actions(), BadRequest: true,
 		Namespace: "http://autoscaling.amazonaws.com/doc/2011-01-01/",
-		Paths:     []string{"/services/AutoScaling"}, // of Eucalyptus
+		Paths:     []string{"/services/AutoScaling"}, // for compatibility with Eucalyptus
 		Tagging:   awshttp.Tagging{Service: "autoscaling", Action: tagAction},
 		Run: func(ctx context.Context, r *queryserver.Request) (queryserver.Result, error) {
 			if run, ok := table()[r.Action]; ok {

@@ -63,7 +63,7 @@ func (c *call) requireOn(ctx context.Context, name string) error {
 // requireAlso requires another action on the stack.
 func (c *call) requireAlso(action string) {
 	resource := c.stack.ARN
-	if !c.stored() { // as at AWS
+	if !c.stored() { // as in AWS
 		resource = strings.TrimSuffix(resource, c.stack.ID) + "*"
 	}
 	c.Require(iam.Request{Action: action, Resource: resource, Context: c.keys})

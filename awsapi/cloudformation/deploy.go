@@ -54,9 +54,8 @@ func (c *call) stackPolicy(ctx context.Context, name string) (string, error) {
 	return text, stack.CheckPolicy(text)
 }
 
-// deployment has the structured members that CreateStack, UpdateStack and CreateChangeSet share. A list that is left
-// out
-// keeps what the stack has.
+// deployment holds the structured members that CreateStack, UpdateStack and CreateChangeSet share. A list that is
+// omitted keeps what the stack has.
 type deployment struct {
 	parameters []model.Parameter
 	tags       []model.Tag

@@ -48,7 +48,7 @@ type call struct {
 	emptied   map[string]bool // lists that are given without items, which differs from leaving them out
 }
 
-// translate notes the empty lists, and flattens the list of lists that euform-create-stack sends.
+// translate records the empty lists, and flattens the list of lists that euform-create-stack sends.
 func (c *call) translate(name, value string) (string, string) {
 	name = strings.Replace(name, "NotificationARNs.member.1.", "NotificationARNs.member.", 1)
 	c.emptied[name] = value == ""
@@ -91,7 +91,7 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 	return queryserver.New(env.Config, queryserver.Service{
 		Name: "CloudFormation", Version: "2010-05-15", Actions: model.Actions(), BadRequest: true,
 		Namespace: "http://cloudformation.amazonaws.com/doc/2010-05-15/",
-		Paths:     []string{"/services/CloudFormation"}, // of Eucalyptus
+		Paths:     []string{"/services/CloudFormation"}, // for compatibility with Eucalyptus
 		Put:       s.PutSignal, Scheme: instanceScheme, Identify: s.identifyInstance,
 		Run: func(ctx context.Context, r *queryserver.Request) (queryserver.Result, error) {
 			if run, ok := all()[r.Action]; ok {

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// ellipsis stands for what fit has left out, and ellipsisSize is its size in JSON.
+// ellipsis represents what fit has left out, and ellipsisSize is its size in JSON.
 const ellipsis, ellipsisSize = "...", len(`"..."`)
 
 // fit shortens a value to at most limit bytes of JSON. limit is at least ellipsisSize. The members of a structure and
@@ -62,7 +62,7 @@ func fitAll(values []any, limit int) bool {
 	return true
 }
 
-// fitText removes repeated white space from a text, and then as much of its end as is needed.
+// fitText removes repeated whitespace from a text, and then as much of its end as is needed.
 func fitText(text string, limit int) string {
 	if text = strings.Join(strings.Fields(text), " "); textSize(text) <= limit {
 		return text

@@ -18,7 +18,7 @@ import (
 
 type service struct{ search *audit.Search }
 
-// New returns the front end of CloudTrail for the management events of all nodes.
+// New returns the CloudTrail front end for the management events of all nodes.
 func New(c awshttp.Config, search *audit.Search) (awshttp.Service, error) {
 	s := &service{search}
 	return awsjson.New(c, awsjson.API{Model: model.Service(), Actions: map[string]awsjson.Action{

@@ -18,9 +18,9 @@ import (
 // Limits of a record, in bytes.
 const (
 	maxParameters = 256 << 10 // in JSON; each of the 1,000 items of the longest list still has 260 bytes
-	maxDocument   = 100 << 10 // of a response in XML, as at AWS
+	maxDocument   = 100 << 10 // maximum size of a response in XML, as in AWS
 	maxValue      = 40 << 10  // more than any policy may have
-	shortValue    = 256       // of a value of a refused call
+	shortValue    = 256       // short value of a value of a refused call
 
 	// The record of a refused call is small, because anybody can make such calls. Beyond refusedItems its lists keep
 	// only their first item, and beyond refusedMembers it gets no further members.
@@ -98,7 +98,7 @@ func (c *cleaner) document(members map[string]any) map[string]any {
 	return out
 }
 
-// clipValue shortens a value that has more than most bytes. It removes padding first, so that white space cannot push
+// clipValue shortens a value that has more than most bytes. It removes padding first, so that whitespace cannot push
 // the statements of a policy out of the record.
 func clipValue(text string, most int) string {
 	size := len(text)

@@ -20,7 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/audit"
 )
 
-// maxText is the length of a user agent or an error message in a record, as at AWS.
+// maxText is the length of a user agent or an error message in a record, as in AWS.
 const maxText = 1024
 
 // Recorder is the awshttp.Observer that records the calls of all front ends.
@@ -115,7 +115,7 @@ func (c *Recorder) observe(e *awshttp.Event, invokedBy string) {
 	}
 }
 
-// forOwner returns the record of a call for another account, whose resource the call has reached. As at AWS, the owner
+// forOwner returns the record of a call for another account, whose resource the call has reached. As in AWS, the owner
 // learns only the IDs of the caller. All principals of the caller's account have one share of the owner's log.
 func forOwner(r audit.Record, owner string) *audit.Record {
 	r.Account, r.Caller, r.ErrorMessage = owner, r.Identity.AccountID, ""

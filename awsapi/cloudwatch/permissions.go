@@ -132,7 +132,7 @@ func (s *service) findState(_ context.Context, r *request, in *model.SetAlarmSta
 	return c, err
 }
 
-// findByARN is like find for one alarm or dashboard. As at AWS, only a change needs an alarm that exists.
+// findByARN is like find for one alarm or dashboard. As in AWS, only a change needs an alarm that exists.
 func (s *service) findByARN(r *request, arn string, keys tags.Conditions) (c call, err error) {
 	var found bool
 	if name, ok := strings.CutPrefix(arn, dashboard.ARN(r.Who.AccountID, "")); ok {

@@ -31,7 +31,7 @@ type (
 // The codes of errors that only the front end reports.
 const (
 	missingParameter errs.Reason = "MissingParameter"
-	noSuchResource   errs.Reason = "ResourceNotFoundException" // of the actions for tags
+	noSuchResource   errs.Reason = "ResourceNotFoundException" // error code of the actions for tags
 )
 
 // New returns the server of CloudWatch.
@@ -42,7 +42,8 @@ func New(c awshttp.Config, metrics *metric.Store, alarms *alarm.Service) (awshtt
 	return awsjson.New(c, awsjson.API{
 		Model: m, Invalid: string(metric.ValidationError),
 		Compatible: &awsjson.Compatible{
-			Name: "cloudwatch", Version: "2010-08-01", Paths: []string{"/services/CloudWatch"}, // of Eucalyptus
+			// for compatibility with Eucalyptus
+			Name: "cloudwatch", Version: "2010-08-01", Paths: []string{"/services/CloudWatch"},
 			Shapes: map[errs.Reason]string{
 				metric.InvalidValue:       "InvalidParameterValueException",
 				metric.InvalidCombination: "InvalidParameterCombinationException",

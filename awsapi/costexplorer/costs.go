@@ -135,7 +135,7 @@ func (s *service) getCostAndUsage(
 
 // sumUp fills a page. It keeps little more than that page in memory.
 func (s *service) sumUp(ctx context.Context, q *query, cuts []int64, by []attribute, page *awshttp.Pager[*sum]) error {
-	sums, last := map[string]*sum{}, "" // by position; those after the last were dropped
+	sums, last := map[string]*sum{}, "" // keyed by position; those after the last were dropped
 	err := s.each(ctx, q, func(i *item) error {
 		next, _ := slices.BinarySearch(cuts, i.Start+1)
 		keys := opt.Map(by, func(a attribute) string { return a(i) })
@@ -164,7 +164,7 @@ func (s *service) sumUp(ctx context.Context, q *query, cuts []int64, by []attrib
 	return err
 }
 
-// result has a total only if it has no groups, as at AWS.
+// result has a total only if it has no groups, as in AWS.
 func (q *query) result(start, end int64, sums []*sum, metrics []string) model.ResultByTime {
 	format := func(at int64) *string { return new(time.Unix(at, 0).UTC().Format(layoutOf(q.step))) }
 	out := model.ResultByTime{

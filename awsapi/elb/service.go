@@ -55,7 +55,7 @@ func New(cfg awshttp.Config, balancers *balancer.Service) (*queryserver.Server, 
 	}
 	return elbserver.New(cfg, balancers, elbserver.API{
 		Version: "2012-06-01", Names: model.Actions(), Actions: actions, TagAction: tagAction,
-		Paths: []string{"/services/LoadBalancing"}, // of Eucalyptus
+		Paths: []string{"/services/LoadBalancing"}, // for compatibility with Eucalyptus
 	})
 }
 

@@ -126,7 +126,7 @@ func (on resource) resolve(ctx context.Context, c *call) (err error) {
 	case k == iam.KindProvider:
 		name = iam.ProviderName(c.Input().Get("Url"))
 	case k == iam.KindMFADevice && name == "":
-		if arn = c.Input().Get("SerialNumber"); kindOfARN(arn) != k { // that of a hardware device
+		if arn = c.Input().Get("SerialNumber"); kindOfARN(arn) != k { // the serial number of a hardware device
 			c.ask.Resource = k.ARN(c.Account(), "/", arn)
 			return k.NotFound(arn)
 		}

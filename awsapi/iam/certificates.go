@@ -143,7 +143,7 @@ func (s *server) getServerCertificate(
 	ctx context.Context, c *call, _ *model.GetServerCertificateRequest,
 ) (*model.GetServerCertificateResponse, error) {
 	cert, err := s.iam.Certificates.ServerCertificate(ctx, c.on)
-	// As at AWS. With a final line break, Terraform would replace the certificate in every plan.
+	// As in AWS. With a final line break, Terraform would replace the certificate in every plan.
 	cert.Body, cert.Chain = strings.TrimSpace(cert.Body), strings.TrimSpace(cert.Chain)
 	return &model.GetServerCertificateResponse{ServerCertificate: &model.ServerCertificate{
 		ServerCertificateMetadata: new(encodeServerCertificate(cert)), CertificateBody: &cert.Body,

@@ -26,7 +26,7 @@ func (s *server) eucalyptusActions() map[string]action {
 	}
 }
 
-// eucalyptusPath is the path of IAM in Eucalyptus.
+// eucalyptusPath is the IAM path in Eucalyptus.
 const eucalyptusPath = "/services/Euare"
 
 // translatePolicy converts a policy document if the request is meant for Eucalyptus.
@@ -88,8 +88,8 @@ func (c *call) requireServerRoot(what string) error {
 	return c.Origin.RefuseIfExposed(what)
 }
 
-// delegate makes the call one of the root of the account that DelegateAccount names by its id or its alias. The audits
-// of both accounts name the real caller.
+// delegate makes the call one of the root user of the account that DelegateAccount names by its id or its alias. The
+// audits of both accounts name the real caller.
 func (c *call) delegate(ctx context.Context) error {
 	name := c.Input().Get("DelegateAccount")
 	if name == "" {

@@ -68,7 +68,7 @@ func (s *server) roleLastUsed(ctx context.Context, c *call, id string) *model.Ro
 	return new(model.RoleLastUsed)
 }
 
-// encodeNewRole leaves out what AWS leaves out when it has created a role.
+// encodeNewRole omits what AWS omits when it has created a role.
 func encodeNewRole(r iam.Role) *model.Role {
 	out := encodeWholeRole(r)
 	out.Description, out.MaxSessionDuration = nil, nil

@@ -1,4 +1,4 @@
-// Package iam implements the actions of IAM. An action is a typed function in the file of its resource and a row in
+// Package iam implements the IAM actions. An action is a typed function in the file of its resource and a row in
 // actions.go. The function is called only if the parameters conform to the API model and the caller's policies allow
 // the action. Requests see and change only the account of their caller; core/identity/iam carries them out.
 package iam
@@ -37,7 +37,7 @@ func New(cfg awshttp.Config) (*queryserver.Server, error) {
 			return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not supported by this server.", r.Action)
 		}
 		if r.Who.Temporary() && r.Who.RoleName == "" && !r.Who.SignedIn() && !r.Who.MFAPresent() {
-			// As at AWS, the sessions that STS gives to users cannot use IAM without MFA.
+			// As in AWS, the sessions that STS gives to users cannot use IAM without MFA.
 			return nil, errs.New(errs.Denied, "InvalidClientTokenId",
 				"The security token included in the request is invalid")
 		}

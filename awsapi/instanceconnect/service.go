@@ -86,7 +86,7 @@ func exceptionOf(err error) error {
 // permission is what a request needs.
 type permission struct {
 	action, instance string
-	keys             ec2policy.Keys // of the request
+	keys             ec2policy.Keys // condition keys of the request
 }
 
 // policyRequest returns the request for IAM, with the condition keys that the instance has now.

@@ -78,7 +78,7 @@ func (s *service) listAliases(
 	}
 	if in.KeyId == "" {
 		for _, name := range []string{kms.DefaultAlias, kms.VolumeAlias} {
-			if _, made := keyOf[name]; !made { // listed before their keys are made, as at AWS
+			if _, made := keyOf[name]; !made { // listed before their keys are made, as in AWS
 				keyOf[name] = ""
 			}
 		}

@@ -89,7 +89,7 @@ func (s *service) decrypt(
 	}, nil
 }
 
-// reEncryption has the two keys of ReEncrypt.
+// reEncryption holds the two keys of ReEncrypt.
 type reEncryption struct{ source, target call }
 
 func (s *service) findReEncryption(

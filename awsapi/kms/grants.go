@@ -74,7 +74,7 @@ func (s *service) createGrant(
 		return nil, err
 	}
 	id, err := s.keys.CreateGrant(ctx, k, *u.Grant)
-	// The token only names the grant, and allows nothing. A grant is in force as soon as it is created, so all actions
+	// The token only names the grant, and allows nothing. A grant is in effect as soon as it is created, so all actions
 	// ignore their member GrantTokens.
 	token := base64.RawURLEncoding.EncodeToString([]byte(k.ARN + " " + id))
 	return &model.CreateGrantResponse{GrantId: &id, GrantToken: &token}, err

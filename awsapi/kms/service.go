@@ -17,7 +17,7 @@ type service struct {
 	iam  *iam.Service
 }
 
-// New returns the front end of KMS.
+// New returns the KMS front end.
 func New(c awshttp.Config, keys *kms.Service) (awshttp.Service, error) {
 	s := &service{keys, c.IAM}
 	tagging := awshttp.Tagging{Service: "kms", Action: tagAction}

@@ -24,7 +24,7 @@ func deleteLogStream(ctx context.Context, c call, in *model.DeleteLogStreamReque
 	return none{}, c.DeleteStream(ctx, c.g, in.LogStreamName)
 }
 
-// sequenceToken returns a token for older clients. As at AWS, no request needs it.
+// sequenceToken returns a token for older clients. As in AWS, no request needs it.
 func sequenceToken(n int64) *string { return new(fmt.Sprintf("%056d", n)) }
 
 func describeLogStreams(

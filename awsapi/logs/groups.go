@@ -111,7 +111,7 @@ func describeLogGroups(
 			LogGroupName: &g.Name, LogGroupArn: &name, Arn: new(name + ":*"), CreationTime: &g.Created,
 			LogGroupClass: &g.Class, MetricFilterCount: &g.Filters,
 		}
-		if part == "" { // as at AWS, a search returns less
+		if part == "" { // as in AWS, a search returns less
 			stored, err := c.Events.Stored(ctx, g.GroupID)
 			if err != nil {
 				return nil, err

@@ -28,7 +28,7 @@ var (
 type service struct {
 	iam        *iam.Service
 	management string // account
-	id         string // of the organization
+	id         string // ID of the organization
 }
 
 // New returns the front end of Organizations.

@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// kinds has the kinds of ids by the type of their resources.
+// kinds holds the kinds of ids by the type of their resources.
 var kinds = map[string]ids.Kind{"EBS_SNAPSHOT": ids.Snapshot, "EC2_IMAGE": ids.Image, "EBS_VOLUME": ids.Volume}
 
 func typeOf(rule *records.Rule) string {

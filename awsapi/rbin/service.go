@@ -1,7 +1,7 @@
 // Package rbin serves the retention rules of the Recycle Bin
 // (https://docs.aws.amazon.com/recyclebin/latest/APIReference/).
 //
-// A rule is in force when the call that made it returns. Every action asks for permission on its rule. The package
+// A rule is in effect when the call that made it returns. Every action asks for permission on its rule. The package
 // translates; what the rules retain is listed and restored by actions of EC2.
 package rbin
 

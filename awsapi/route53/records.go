@@ -91,7 +91,7 @@ func listResourceRecordSets(
 }
 
 // change is all that the ID of a change says. Changes are not stored: a client learns the ID after the commit, so the
-// change is in force wherever all earlier commits are.
+// change is in effect wherever all earlier commits are.
 type change struct {
 	account string
 	private bool

@@ -57,7 +57,7 @@ func findBatch(_ context.Context, r *awsjson.Request, in *model.BatchGetSecretVa
 	return r, nil
 }
 
-// batchGetSecretValue invokes GetSecretValue, so that each read is authorized and audited, as at AWS.
+// batchGetSecretValue invokes GetSecretValue, so that each read is authorized and audited, as in AWS.
 func (s *service) batchGetSecretValue(
 	ctx context.Context, r *awsjson.Request, in *model.BatchGetSecretValueRequest,
 ) (*model.BatchGetSecretValueResponse, error) {

@@ -113,7 +113,7 @@ func (s *service) deleteSecret(
 	case force && in.RecoveryWindowInDays != nil:
 		err = secret.Refuse(secret.InvalidParameter,
 			"You can't use ForceDeleteWithoutRecovery in conjunction with RecoveryWindowInDays.")
-	case force: // as at AWS, the secret need not exist
+	case force: // as in AWS, the secret need not exist
 		err = c.Delete(c.tx)
 	case days < 7 || days > 30:
 		err = secret.Refuse(secret.InvalidParameter,

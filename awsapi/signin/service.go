@@ -143,7 +143,7 @@ func (s *service) byPassword(ctx context.Context, r *awsjson.Request, in *passwo
 		NewPassword: iam.NewSecret(in.NewPassword), Code: iam.NewSecret(in.TokenCode), Source: r.Source(), Facts: r,
 	})
 	r.Who = who
-	if who.UserName == "" { // as at AWS, because people type their password into the wrong field
+	if who.UserName == "" { // as in AWS, because people type their password into the wrong field
 		r.Who.UserName, in.UserName = "HIDDEN_DUE_TO_SECURITY_REASONS", ""
 	}
 	return signedIn(r, c, err)

@@ -34,7 +34,7 @@ type call struct {
 	ref    queue.Ref
 	t      *topic.Topic // nil if it does not exist
 	sub    *topic.Subscription
-	// ask says that sub is to get its token after the commit.
+	// ask indicates that sub is to get its token after the commit.
 	ask bool
 }
 

@@ -193,7 +193,7 @@ func onQueue[In, Out any](s *service, perform func(context.Context, call, In) (O
 
 type none = awsjson.None
 
-// nonEmpty returns nil for an empty map, which SQS leaves out of its responses.
+// nonEmpty returns nil for an empty map, which SQS omits of its responses.
 func nonEmpty[V any](m map[string]V) map[string]V {
 	if len(m) == 0 {
 		return nil

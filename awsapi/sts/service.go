@@ -1,5 +1,5 @@
-// Package sts implements the actions of STS. An action is a typed function and a row in [New]. core/identity/iam
-// decides who gets a session, because policies of other accounts may allow it.
+// Package sts implements the STS actions. An action is a typed function and a row in [New]. core/identity/iam decides
+// who gets a session, because policies of other accounts may allow it.
 package sts
 
 import (
@@ -47,7 +47,7 @@ func New(cfg awshttp.Config) (*queryserver.Server, error) {
 	}
 	return queryserver.New(cfg, queryserver.Service{
 		Name: "STS", Version: "2011-06-15", Actions: model.Actions(), Run: run,
-		Paths:    []string{"/services/Tokens"},                                // of Eucalyptus
+		Paths:    []string{"/services/Tokens"},                                // for compatibility with Eucalyptus
 		Unsigned: []string{"AssumeRoleWithWebIdentity", "AssumeRoleWithSAML"}, // run refuses the second by name
 	})
 }

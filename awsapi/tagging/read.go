@@ -45,8 +45,8 @@ func (s *service) each(
 type collector[T any] struct {
 	*awshttp.Pager[T]
 	limit int
-	items map[string]T // by position
-	last  string       // of the kept items, once some were dropped
+	items map[string]T // keyed by position
+	last  string       // highest position that is kept, once some items were dropped
 }
 
 func newCollector[T any](token *string, limit int) (*collector[T], error) {

@@ -58,7 +58,7 @@ type job struct {
 
 	given, old object // the properties after resource.derive; old is of Previous, or of no properties
 	described  object // the result of describe, until a call changes something
-	response   any    // of a typed resource: what described was made from
+	response   any    // for a typed resource, the response from which described was built
 	result     any
 	items      any // {item} or {items}
 }

@@ -114,7 +114,7 @@ func (j *job) asFunction(f func(*job)) {
 }
 
 // asRole calls f with a role that trusts Lambda. The stack's principal must be allowed to pass the role each time,
-// because whoever changes the properties chooses what the role does. As at AWS, the principal also needs an action on
+// because whoever changes the properties chooses what the role does. As in AWS, the principal also needs an action on
 // the function: many may pass any role, for the sake of instances.
 func (j *job) asRole(action, function string, role any, f func(*job)) {
 	env, caller := j.provider.env, j.Who

@@ -93,7 +93,7 @@ func (j *job) request(kind string) {
 	}
 }
 
-// ask returns the provider's response, also if that reports a failure.
+// ask returns the provider's response, even if that reports a failure.
 func (j *job) ask(kind string) any {
 	var all []stack.Signal
 	j.request(kind)

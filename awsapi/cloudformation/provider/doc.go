@@ -23,7 +23,7 @@
 //	},
 //
 // A call is an action, perhaps after a service and a colon, and then words. Later words replace earlier ones, and a
-// word without a value is left out. Values are converted to the types of the request (model.go).
+// word without a value is omitted. Values are converted to the types of the request (model.go).
 //
 //	A.B=TEXT     sets a member; the text may have expressions in braces
 //	A.B          short for A.B={B}; A.B|1 is short for A.B={B|1}

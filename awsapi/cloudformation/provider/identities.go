@@ -211,7 +211,7 @@ func addPolicyVersion(j *job) {
 	j.do("CreatePolicyVersion PolicyArn={id} PolicyDocument SetAsDefault=true")
 }
 
-// unescape returns the text of a policy in a response of IAM.
+// unescape returns the text of a policy in an IAM response.
 func unescape(v any) string {
 	s, _ := url.PathUnescape(text(v))
 	return s

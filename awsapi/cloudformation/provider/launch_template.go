@@ -12,12 +12,12 @@ type launchTemplateProperties struct {
 	LaunchTemplateName, VersionDescription *string
 	LaunchTemplateData                     ec2.RequestLaunchTemplateData
 	TagSpecifications                      []ec2.TagSpecification
-	Tags                                   []tag // those of TagSpecifications and of the stack
+	Tags                                   []tag // the tags of TagSpecifications and of the stack
 }
 
 // Instances that refer to these attributes are replaced when the numbers change. So the numbers are read from EC2 only
 // once. After that, only a change of the launch template's data in the stack moves the latest version: neither the
-// version that a rollback adds, nor one that somebody has added by hand.
+// version that a rollback adds, nor one that somebody has added manually.
 const (
 	latestVersionNumber  = "LatestVersionNumber"
 	defaultVersionNumber = "DefaultVersionNumber"

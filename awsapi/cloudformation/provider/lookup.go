@@ -53,7 +53,7 @@ func (p *Provider) Lookup(ctx context.Context, who iam.Principal, function strin
 	return v, j.err
 }
 
-// parameterTypes has the call that describes a value of a type of parameters, or all without an item.
+// parameterTypes holds the call that describes a value of a type of parameters, or all without an item.
 var parameterTypes = map[string]struct{ call, member string }{
 	"AWS::EC2::AvailabilityZone::Name":   {"ec2:DescribeAvailabilityZones ZoneNames={item} > AvailabilityZones", "ZoneName"},
 	"AWS::EC2::Image::Id":                {"ec2:DescribeImages ImageIds={item} > Images", "ImageId"},
@@ -158,7 +158,8 @@ func objectAt(u *url.URL, domains []string) (bucket, key string) {
 	if bucket != "" && !slices.Contains(domains, host) {
 		return bucket, path
 	}
-	bucket, key, _ = strings.Cut(strings.TrimPrefix(path, "services/objectstorage/"), "/") // of Eucalyptus
+	// for compatibility with Eucalyptus
+	bucket, key, _ = strings.Cut(strings.TrimPrefix(path, "services/objectstorage/"), "/")
 	return bucket, key
 }
 

@@ -101,7 +101,8 @@ func messagingTypes() resources {
 			service: "sns", view: "Arn={id} -Endpoint " + ofSubscriptions, hints: "Region",
 			unique: "{TopicArn}|{Protocol}|{Endpoint}", replaceIf: inPlace("Region"),
 			locate: func(j *job) (found any) {
-				j.try("AuthorizationError", func() { found = confirmed(j.do(subscription)) }) // of another account
+				// the topic may belong to another account
+				j.try("AuthorizationError", func() { found = confirmed(j.do(subscription)) })
 				return found
 			},
 			create: calls{"Subscribe * ReturnSubscriptionArn=true" + allAttributes(ofSubscriptions) +

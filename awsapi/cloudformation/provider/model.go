@@ -66,7 +66,7 @@ func (m *model) request(action string) reflect.Type {
 	return reflect.TypeOf(m.requests[action]).Elem()
 }
 
-// otherNames has the names that some requests have for the members of properties.
+// otherNames holds the names that some requests have for the members of properties.
 var otherNames = map[string]string{"GroupSet": "Groups", "Icmp": "IcmpTypeCode"}
 
 // field returns the member of a structure for a property. If the service lacks the member, the field has no type, and

@@ -11,7 +11,8 @@ import (
 
 // describe returns the first result of resource.read, or nil if the resource is gone.
 func (j *job) describe() object {
-	defer func(result, items any) { j.result, j.items = result, items }(j.result, j.items) // of a call with {now}
+	// a call with {now} must not overwrite these
+	defer func(result, items any) { j.result, j.items = result, items }(j.result, j.items)
 	j.try("NotFound", func() {
 		switch kind := j.kind; {
 		case j.described != nil:

@@ -120,7 +120,7 @@ func applyRecords(j *job, wanted object, previous any) {
 	keys, unchanged := template.Names(wanted), texts(previous)
 	reserveRecords(j, keys)
 	obsolete := slices.DeleteFunc(except(template.Names(j.Memo), keys), func(key string) bool { return key[0] != '{' })
-	changes := map[string]map[string][]any{} // by zone and name
+	changes := map[string]map[string][]any{} // keyed by zone and name
 	for _, key := range slices.Concat(obsolete, keys) {
 		var have any
 		j.try("NotFound", func() { have = findRecord(j, key) })

@@ -19,7 +19,7 @@ type resources map[string]*resource
 type resource struct {
 	service string
 	name    string // the property that is generated if it is absent
-	length  int    // of a generated name; 0 means 128
+	length  int    // maximum length of a generated name; 0 means 128
 	tags    string // the property with the tags, if it is not Tags
 
 	// A type has one of these, by which a resource is found if the result of its creation is lost.
@@ -55,7 +55,7 @@ type resource struct {
 
 	// replaceIf decides about the conditionally create-only properties, and can spare create-only ones.
 	replaceIf conditions
-	// irreversible has the error codes by which update says that a change cannot be undone. A rollback ignores them.
+	// irreversible holds the error codes by which update says that a change cannot be undone. A rollback ignores them.
 	irreversible string
 
 	// These are set by [typed.resource].
@@ -80,8 +80,8 @@ type resource struct {
 
 // Keys of stack.State.Memo.
 const (
-	memoID      = "id"      // that the resource will have
-	memoSecret  = "secret"  // of a new access key or key pair
+	memoID      = "id"      // ID that the resource will have
+	memoSecret  = "secret"  // memo secret of a new access key or key pair
 	memoOthers  = "others"  // ids of earlier resources with the same tags
 	memoFormer  = "former"  // see resource.former
 	memoApplied = "applied" // the step that has made all its changes, and only waits

@@ -29,7 +29,7 @@ type rollout struct {
 	Old    []string // instances to replace
 	Known  []string // instances that the update does not wait for, or no longer
 	Judged int      // new instances
-	Failed int      // those of them without a signal of success
+	Failed int      // how many of them sent no success signal
 
 	// of the present batch
 	Grow    int           // the desired capacity to set
@@ -53,7 +53,7 @@ type remnants struct {
 type roller struct {
 	*job
 	rollout
-	policy any // AutoScalingRollingUpdate; in a rollback that of the former template, as at AWS
+	policy any // AutoScalingRollingUpdate; in a rollback that of the former template, as in AWS
 }
 
 // updateGroup applies the UpdatePolicy. settle updates the group itself, and reports whether that is done.
@@ -127,7 +127,7 @@ func launchHash(properties object) string {
 
 func (r *roller) relaunches() bool { return r.changed(words(launchProperties)...) }
 
-// plan notes the instances and the processes before anything changes.
+// plan records the instances and the processes before anything changes.
 func (r *roller) plan() {
 	ids := texts(get(r.members(), "InstanceId"))
 	least, most := number(get(r.policy, "MinInstancesInService")), number(r.given["MaxSize"])

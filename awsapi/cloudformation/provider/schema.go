@@ -15,7 +15,7 @@ import (
 //go:embed schemas.txt
 var schemaText string
 
-// schema has the lines of a type in schemas.txt, by their first words.
+// schema holds the lines of a type in schemas.txt, by their first words.
 type schema map[string][]string
 
 func readSchemas() map[string]schema {
@@ -42,7 +42,7 @@ func propertyOf(path string) string {
 	return name
 }
 
-// coverage says what becomes of each property. It follows from the schema, the calls and the API models.
+// coverage describes what becomes of each property. It follows from the schema, the calls and the API models.
 type coverage struct {
 	schema         schema
 	supported      map[string]bool     // paths
@@ -50,7 +50,7 @@ type coverage struct {
 	createUses     []string            // properties
 	updateUses     [][]string          // for each call of resource.update
 	replacing      []string            // paths
-	defaultValues  map[string]string   // by path
+	defaultValues  map[string]string   // keyed by path
 	fixed          []string            // properties that no update can change
 	attributeNames []string
 }

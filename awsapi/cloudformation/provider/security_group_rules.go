@@ -268,7 +268,7 @@ func createIngressRule(j *job, p *ruleProperties) (id string) {
 	return ""
 }
 
-// findDefaultRule notes the group's default rule. As at AWS, the group loses it to the first egress rule.
+// findDefaultRule records the group's default rule. As in AWS, the group loses it to the first egress rule.
 func findDefaultRule(j *job) {
 	for _, r := range findRules(j, where("group-id", desired[ruleProperties](j).GroupID)) {
 		if describedRule(r) == defaultRules()[0] && len(r.Tags) == 0 {

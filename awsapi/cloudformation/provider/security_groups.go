@@ -142,7 +142,7 @@ func updateSecurityGroup(j *job, old, want *securityGroupProperties) {
 	}
 }
 
-// applyRules changes the inline rules. As at AWS, the first egress rule removes the default rules, and removing the
+// applyRules changes the inline rules. As in AWS, the first egress rule removes the default rules, and removing the
 // last one does not bring them back.
 func applyRules(j *job, old, want *securityGroupProperties) {
 	before, rules := byPeer(inlineRules(j, old)), byPeer(inlineRules(j, want))
@@ -153,7 +153,7 @@ func applyRules(j *job, old, want *securityGroupProperties) {
 	changeRules(j, added, missingFrom(rules, before, rule.identity))
 }
 
-// remainingDefaultRules leaves out an equal rule that is a resource of its own.
+// remainingDefaultRules omits an equal rule that is a resource of its own.
 func remainingDefaultRules(j *job) []rule {
 	actual := actualRules(j)
 	remaining := slices.DeleteFunc(defaultRules(), func(r rule) bool { return !slices.Contains(actual, r.identity()) })
@@ -210,7 +210,7 @@ func changeRules(j *job, added, removed []rule) {
 	}
 }
 
-// observeRules leaves out the rules that are resources of their own, and spells the others as the template does.
+// observeRules omits the rules that are resources of their own, and spells the others as the template does.
 func observeRules(j *job, d object) {
 	expected := inlineRules(j, stored[securityGroupProperties](j, j.given))
 	written := slices.Concat(list(j.given[inbound.property()]), list(j.given[outbound.property()]))

@@ -104,7 +104,7 @@ func (j *job) find() (id string) {
 // absentCodes are the errors of a search for something that does not exist, or whose name cannot exist.
 const absentCodes = "NotFound,Malformed,Validation,InvalidParameter"
 
-// withTags returns the ids of the resources of EC2 that have the reserved tags of the job.
+// withTags returns the ids of the EC2 resources that have the reserved tags of the job.
 func (j *job) withTags() (ids []string) {
 	if j.kind.search != nil {
 		return j.kind.search(j,

@@ -25,7 +25,7 @@ type typed[P, D any] struct {
 	describe func(j *job) *D
 	// view returns the attributes, and the properties that drift detection compares.
 	view func(j *job, d *D) object
-	// search finds the resources of EC2 by their reserved tags.
+	// search finds the EC2 resources by their reserved tags.
 	search func(j *job, filters []ec2.Filter) (ids []string)
 }
 

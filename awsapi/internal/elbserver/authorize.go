@@ -15,7 +15,7 @@ import (
 
 const (
 	prefix       = "elasticloadbalancing:"
-	maxResources = 100 // of a request
+	maxResources = 100 // per request
 )
 
 // resourceParameter is a parameter that names a resource of a call. Without a kind, any ARN is allowed.

@@ -26,7 +26,7 @@ const HostedZone = "Z00000000AUREOLE"
 type API struct {
 	Version string
 	Paths   []string // see awshttp.Route
-	Names   []string // of all actions of the model, sorted
+	Names   []string // names of all actions of the model, sorted
 	Actions map[string]Action
 	// TagAction is the Action of an awshttp.Tagging.
 	TagAction func(awshttp.TagChange) (string, any)
@@ -94,7 +94,7 @@ func Do[In query.Decodable, Out queryserver.Result](find func(*Call, In) error, 
 		})
 }
 
-// Describe is like Do for an action that only reads. As at AWS, policies have no resource for such an action.
+// Describe is like Do for an action that only reads. As in AWS, policies have no resource for such an action.
 //
 //go:noinline
 func Describe[In query.Decodable, Out queryserver.Result](f func(*Call, In, Out) error) Action {
