@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// absent stands for an AWS service that this server lacks. It refuses every request in the service's own protocol.
+// absent represents an AWS service that this server lacks. It refuses every request in the service's own protocol.
 // Otherwise the client would get an error of EC2 or S3, which it cannot read.
 type absent struct {
 	name string
@@ -38,7 +38,7 @@ func absentXMLService(fctx *fasthttp.RequestCtx, name string) Service {
 // absentOrS3 returns the service for the signing name of a request that no service has claimed, or nil for S3.
 func absentOrS3(name string) Service {
 	switch name {
-	case "", "s3express", "s3-outposts", "s3-object-lambda": // their clients can read the errors of S3
+	case "", "s3express", "s3-outposts", "s3-object-lambda": // their clients can read the S3 errors
 		return nil
 	}
 	return absent{name: strings.ToValidUTF8(errs.Clip(name), "?"), json: true}

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
 )
 
-// usualBody is the maximum size of a request body in bytes, as at AWS, unless the route has its own.
+// usualBody is the maximum size of a request body in bytes, as in AWS, unless the route has its own.
 const usualBody = 1 << 20
 
 // errBusy means that requests of unauthenticated callers use too much memory.
@@ -19,8 +19,8 @@ var errBusy = errors.New("awshttp: too many requests are being read")
 // bodyTimeout limits the time for receiving a body, because the caller cannot be authenticated before its end.
 const bodyTimeout = time.Minute
 
-// readBody reads the body of a request in the Query or JSON protocol. tooLarge says that the body is larger than
-// maxBody, and was not read to its end. The error may be errBusy.
+// readBody reads a request body in the Query or JSON protocol. tooLarge says that the body is larger than maxBody, and
+// was not read to its end. The error may be errBusy.
 func readBody(ctx *fasthttp.RequestCtx, maxBody int) (body []byte, tooLarge bool, err error) {
 	length := ctx.Request.Header.ContentLength()
 	switch {

@@ -17,7 +17,7 @@ type Event struct {
 	Method    string
 	Bucket    string   // only for S3
 	Key       string   // only for S3
-	Remote    net.Addr // of the client, also behind a trusted proxy
+	Remote    net.Addr // address of the client, also behind a trusted proxy
 	UserAgent string
 	AccessKey string // access key of a verified signature, or empty
 	Account   string
@@ -34,7 +34,7 @@ type Event struct {
 
 	// The rest is for the audit log. Input and Output may contain secrets.
 	Principal *iam.Principal // the caller; nil or zero if it is not known
-	Message   string         // of the error
+	Message   string         // message of the error
 	Resource  string         // ARN of what the request was about, if the front end knows it
 	Input     Input          // nil if the request was refused before it was decoded
 	Output    []byte         // the response, in XML or JSON; not for S3

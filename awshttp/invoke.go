@@ -67,16 +67,16 @@ type Invoker interface {
 	Invoke(ctx context.Context, caller Caller, action string, input any) (any, error)
 }
 
-// S3Input is the input of all actions of S3. The action gives the method and the sub-resource.
+// S3Input is the input of all S3 actions. The action gives the method and the sub-resource.
 type S3Input struct {
 	Bucket, Key, Body string
 	Query, Headers    map[string]string
 }
 
-// S3Output is the output of all actions of S3.
+// S3Output is the output of all S3 actions.
 type S3Output struct {
 	Body string
-	// Document has the elements of an XML body by name: a text, a map of children, or a list for a repeated element.
+	// Document holds the elements of an XML body by name: a text, a map of children, or a list for a repeated element.
 	Document map[string]any
 }
 

@@ -37,7 +37,7 @@ type Router struct {
 	bySigningName, byPath, byTarget, byVersion, byLink map[string]Service
 
 	versioned map[Service]bool     // shares its signing name with a service of another version
-	tagging   map[string][]Service // by the service in ARNs
+	tagging   map[string][]Service // keyed by the service in ARNs
 }
 
 // NewRouter returns a router that knows only S3. catchUp must return once this node knows every change that was made
@@ -163,8 +163,7 @@ func (r *Router) pass(fctx *fasthttp.RequestCtx, s Service, body []byte, incompl
 	s.Handle(fctx, body, incomplete)
 }
 
-// serve reads the body of a request and passes the request to s, or to the service that the form names if byForm is
-// set.
+// serve reads a request body and passes the request to s, or to the service that the form names if byForm is set.
 func (r *Router) serve(fctx *fasthttp.RequestCtx, s Service, byForm bool) {
 	if r.keys.CheckKey(context.Background(), fctx, time.Now()) != nil {
 		httpd.WillClose(fctx)

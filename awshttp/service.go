@@ -11,7 +11,7 @@ import (
 // Config holds what the front end of every service needs.
 type Config struct {
 	IAM          *iam.Service
-	Region       string       // of this server
+	Region       string       // region of this server
 	StrictRegion bool         // refuse signatures for other regions
 	DisableV2    bool         // refuse Version 2 signatures
 	RemoteAdmin  bool         // the root of the server may act as the operator
@@ -31,7 +31,7 @@ func (c Config) WithDefaults() Config {
 	return c
 }
 
-// Route says which requests are for a service. A [Router] compares the fields in this order.
+// Route describes which requests are for a service. A [Router] compares the fields in this order.
 type Route struct {
 	SigningName string   // the service in the credential scope of a SigV4 signature: "kms"
 	Paths       []string // paths that belong to the service, with everything below them: "/services/compute"

@@ -22,13 +22,13 @@ type Compatible struct {
 	Name    string   // in policies, and in the IDs of shapes: "cloudwatch"
 	Version string   // "2010-08-01"
 	Paths   []string // see awshttp.Route
-	// Shapes has the names of the exceptions that differ from their codes.
+	// Shapes holds the names of the exceptions that differ from their codes.
 	Shapes map[errs.Reason]string
-	// Codes has the codes of the errors whose reason is the name of the exception instead.
+	// Codes holds the codes of the errors whose reason is the name of the exception instead.
 	Codes map[errs.Reason]string
 
 	// The rest is for the Query protocol of SQS.
-	Namespace  string // of responses, if it does not follow from the signing name
+	Namespace  string // XML namespace of responses, if it does not follow from the signing name
 	Flat       Flattening
 	PathMember string // the member whose default is the path of the request
 }

@@ -49,9 +49,9 @@ type Model struct {
 // Operation is an implemented action of a [Model]. Its fields are zero unless a method and a path name it.
 type Operation struct {
 	Route  string // method and path, with * for each part that varies: "GET /snapshots/*/blocks"
-	Status int    // of a successful response; 0 means 200
-	Data   bool   // the body of the request is data, not parameters
-	// Unsigned says that the action gets every request, and no caller. It may set [Request.Who] for the audit log.
+	Status int    // HTTP status of a successful response; 0 means 200
+	Data   bool   // the request body is data, not parameters
+	// Unsigned indicates that the action gets every request, and no caller. It may set [Request.Who] for the audit log.
 	Unsigned bool
 	Event    string // name of the action in events, if it is not its own
 }
@@ -62,7 +62,7 @@ type API struct {
 	PolicyName string            // the prefix of the actions in policies, if it is not the signing name
 	Invalid    string            // exception for input that violates a constraint; "" means ValidationException
 	Message    string            // the member of an exception with its text; "" means "message"
-	Paths      []string          // of requests without a signature; see awshttp.Route.UnsignedPaths
+	Paths      []string          // paths of requests without a signature; see awshttp.Route.UnsignedPaths
 	Actions    map[string]Action // one for each of the model's Operations
 	Tagging    awshttp.Tagging
 	MaxBody    int  // see awshttp.Route

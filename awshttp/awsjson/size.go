@@ -36,7 +36,7 @@ func (r *Request) affordDecoding(invalid errs.Reason) error {
 // measureJSON returns the steps of decoding a body, and the length of its longest array or object. It stops once
 // the steps exceed any budget.
 func measureJSON(body string) (steps, longest int) {
-	commas := []int{0} // of the open arrays and objects
+	commas := []int{0} // comma counts of the open arrays and objects
 	for i, quoted := 0, false; i < len(body) && steps <= iam.RequestSteps; i++ {
 		switch c, last := body[i], len(commas)-1; {
 		case c == '\\':

@@ -78,7 +78,7 @@ func (g *generator) constraint(name string) string {
 	return "valid" + upper(name)
 }
 
-// missingAs has the names that EC2 gives to missing parameters, where they differ from the names in requests.
+// missingAs holds the names that EC2 gives to missing parameters, where they differ from the names in requests.
 var missingAs = map[string]string{
 	"CreateTagsRequest.Resources": "resourceIdSet", "CreateTagsRequest.Tags": "tagSet",
 	"DeleteTagsRequest.Resources": "resourceIdSet",

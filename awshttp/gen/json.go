@@ -14,7 +14,7 @@ const (
 )
 
 // jsonTypes generates the structures of a JSON service, with the tags that awsjson.Do checks. Members that the REST
-// protocol puts outside of a response's JSON body are left out. Each line of overrides is "Structure.Member
+// protocol puts outside of a response's JSON body are omitted. Each line of overrides is "Structure.Member
 // CONSTRAINTS", and replaces the constraints of the model; the member has none if the line ends after its name.
 func (g *generator) jsonTypes(overrides []string) (string, error) {
 	replaced := map[string]string{}

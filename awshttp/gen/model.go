@@ -62,7 +62,7 @@ type shape struct {
 	Enum            []string `json:"enum,omitempty"`
 	Min             *float64 `json:"min,omitempty"`
 	Max             *float64 `json:"max,omitempty"`
-	Value           *ref     `json:"value,omitempty"` // of a map
+	Value           *ref     `json:"value,omitempty"` // value type of a map
 	Pattern         string   `json:"pattern,omitempty"`
 	TimestampFormat string   `json:"timestampFormat,omitempty"`
 	Sensitive       bool     `json:"sensitive,omitempty"`

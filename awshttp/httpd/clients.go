@@ -21,7 +21,7 @@ import (
 type Clients struct {
 	// Accounts limits the calls of each account; nil means no limits. Set it before the first connection.
 	Accounts *throttle.Gate
-	// TrustPlainHTTP says that no [Origin] is Exposed. Set it before the first connection.
+	// TrustPlainHTTP indicates that no [Origin] is Exposed. Set it before the first connection.
 	TrustPlainHTTP bool
 
 	conns, memory *throttle.Pool[netip.Addr]

@@ -24,12 +24,13 @@ import (
 // One goroutine reads and writes. Close may be called from another.
 type conn struct {
 	net.Conn
-	passedTLS *tls.ConnectionState // of a client whose TLS ends at another node, which has passed the connection on
+	// TLS state of a client whose TLS ends at another node, which has passed the connection on
+	passedTLS *tls.ConnectionState
 
 	l         *listener
 	proxy     bool   // the peer is a trusted proxy
 	exposed   bool   // see Origin.Exposed, if the connection has no TLS
-	forwarded Origin // of a trusted proxy's current request; zero between requests
+	forwarded Origin // origin of a trusted proxy's current request; zero between requests
 
 	counted sync.Mutex   // guards client, and changes of held
 	client  netip.Addr   // the address to which the connection and held are counted

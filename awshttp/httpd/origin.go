@@ -15,14 +15,15 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// Origin says who sent a request, and how. For a request that a trusted proxy has forwarded, Origin describes the
+// Origin describes who sent a request, and how. For a request that a trusted proxy has forwarded, Origin describes the
 // client of that proxy. An Origin stays valid after its request has ended.
 type Origin struct {
-	Addr   net.Addr // of the client; the port is 0 if a proxy has not told it
+	Addr   net.Addr // address of the client; the port is 0 if a proxy has not told it
 	Secure bool     // the client used TLS
 	Guest  bool     // the connection came through the listener inside a VPC
-	// Exposed says that others on the network may read and change the request: it has come by plain HTTP from another
-	// machine, and the operator has not declared the network safe. The packets of a guest do not leave its host.
+	// Exposed indicates that others on the network may read and change the request: it has come by plain HTTP from
+	// another machine, and the operator has not declared the network safe. The packets of a guest do not leave its
+	// host.
 	Exposed bool
 
 	session tlsSession // nil unless the client's own TLS session ends at a node
@@ -97,7 +98,7 @@ func (o Origin) EndpointPolicy() *iam.EndpointPolicy {
 	if guest == nil {
 		return nil
 	}
-	return cmp.Or(guest.Policy, new(iam.EndpointPolicy)) // which allows nothing
+	return cmp.Or(guest.Policy, new(iam.EndpointPolicy)) // this allows nothing
 }
 
 // NeedsTLS ends the message for a request that is refused because its origin is Exposed.

@@ -134,8 +134,8 @@ func (s *Server) serve(ln net.Listener, tc *tls.Config) error {
 	return s.app.Server().Serve(l)
 }
 
-// Shutdown stops accepting connections and waits for running requests. If ctx ends first, it closes their connections
-// and returns the error of ctx.
+// Shutdown stops accepting connections and waits for running requests. If ctx is done first, it closes their
+// connections and returns the error of ctx.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.mu.Lock()
 	s.mu.closing = true

@@ -14,7 +14,7 @@ const stallAfter = 20 * time.Second
 // Stalls describes requests that the server has kept waiting for 20 s or more without progress. The time in which a
 // request waits for its client or for the limits of its account does not count.
 type Stalls struct {
-	Count   int           // of requests that are stalled now
+	Count   int           // number of requests that are stalled now
 	Longest time.Duration // for how long the first of them has been waiting
 	Ended   time.Time     // when a stall has last ended; zero if none has
 }

@@ -21,7 +21,7 @@ type Constraint struct {
 	Sensitive bool // messages must not show the value
 	Pattern   *Pattern
 	Enum      []string
-	Member    *Constraint // of a list
+	Member    *Constraint // element constraint of a list
 }
 
 // Pattern is a regular expression of the API model. It must match the whole value.

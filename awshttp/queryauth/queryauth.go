@@ -47,13 +47,13 @@ func New(s *iam.Service, c sigv4.Config, service string) (*Authenticator, error)
 	return &Authenticator{s, v, service}, err
 }
 
-// Body is the body of a request.
+// Body is a request body.
 type Body struct {
 	Text string
 	Kind BodyKind
 }
 
-// BodyKind says what a body holds.
+// BodyKind describes what a body holds.
 type BodyKind uint8
 
 // The kinds of bodies.

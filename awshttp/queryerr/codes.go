@@ -1,6 +1,6 @@
 package queryerr
 
-// Error codes that the front end itself returns. Those for resources are the reasons of errors from core.
+// Error codes that the front end itself returns. Those for resources are the error reasons from core.
 const (
 	AuthFailure                 = "AuthFailure"
 	DryRunOperation             = "DryRunOperation"

@@ -47,7 +47,7 @@ type Service struct {
 
 	HideValues bool // see query.Decoder
 
-	Namespace string // of responses; "" means the form that IAM has
+	Namespace string // XML namespace of responses; "" means the form that IAM has
 	// BadRequest gives the caller's faults the status 400 instead of IAM's 404 and 409, and invalid parameters the code
 	// ValidationError instead of InvalidInput.
 	BadRequest bool
@@ -79,7 +79,7 @@ type Request struct {
 	Time      time.Time
 	SignedV2  bool   // with Signature Version 2
 	Operator  bool   // made by [Server.InvokeForm]
-	Path      string // of the URL; empty for a call of another service
+	Path      string // path of the URL; empty for a call of another service
 
 	// Finally, if Service.Run sets it, is called once the response is encoded.
 	Finally func()
@@ -127,8 +127,8 @@ func (r *Request) Account() string { return r.Who.AccountID }
 type Server struct {
 	cfg         awshttp.Config
 	route       awshttp.Route
-	buffers     sync.Pool // of *buffer
-	compressors sync.Pool // of *gzip.Writer
+	buffers     sync.Pool // holds *buffer
+	compressors sync.Pool // holds *gzip.Writer
 	service     Service
 	auth        *queryauth.Authenticator
 }

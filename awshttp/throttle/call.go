@@ -39,14 +39,14 @@ const (
 	refusalPause = time.Second
 )
 
-// Kind says how much memory a call needs.
+// Kind describes how much memory a call needs.
 type Kind uint8
 
 // The kinds.
 const (
 	Streamed       Kind = iota // a fixed amount, whatever the sizes of the request and the response
 	Buffered                   // enough for the whole response
-	bufferedOfRoot             // the same, for the root of the account
+	bufferedOfRoot             // the same, for the root user of the account
 )
 
 // BufferedFor returns the kind of a buffered call. root says that the caller is the root of its account.
@@ -65,7 +65,7 @@ type Call struct {
 	account *account // kept after the end, because the next call usually has the same account
 	working bool     // the server has work left to do, for which the call needs a slot
 
-	buffers  *semaphore         // of the account, for the kind of the call
+	buffers  *semaphore         // buffer semaphore of the account, for the kind of the call
 	memory   *weighted.Weighted // likewise
 	reserved int64              // bytes of memory
 
@@ -97,7 +97,7 @@ func (c *Call) Begin(g *Gate, account string, kind Kind) bool {
 	return false
 }
 
-// begin passes the limits one after the other. If a limit refuses the call, begin returns the counter of that limit.
+// begin passes the limits sequentially. If a limit refuses the call, begin returns the counter of that limit.
 func (c *Call) begin(kind Kind) (refusals *atomic.Int64, waited bool) {
 	a, counts := c.account, &c.gate.Counts
 	acquire := func(s *semaphore, held *bool, timeout time.Duration) bool {

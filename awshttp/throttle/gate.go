@@ -20,7 +20,7 @@ const (
 	// interval is the time between two adjustments of the concurrency slots.
 	interval = 50 * time.Millisecond
 	// memory is the number of intervals for which a call makes its account a competitor, and for which slot limits stay
-	// in force after the last call has waited.
+	// in effect after the last call has waited.
 	memory = int64(5 * time.Second / interval)
 	// extraTurns is how many more slots an account has that asks for less than a quarter of what the busiest one does.
 	extraTurns = 8
@@ -40,7 +40,7 @@ type Limits struct {
 	Concurrent int64 // calls that have begun and whose responses have not been sent completely
 }
 
-// Config holds what a Gate needs. The zero value is valid.
+// Config holds the dependencies and settings of a Gate. The zero value is valid.
 type Config struct {
 	// Limits is called for each call, so it must be fast. nil means that no account has hard limits.
 	Limits func(account string) Limits
@@ -54,7 +54,8 @@ type Counts struct {
 	RefusedRate        atomic.Int64 // by Limits.Rate
 	RefusedConcurrency atomic.Int64 // by Limits.Concurrent or MaxBuffered
 	RefusedCompetition atomic.Int64 // after waiting for a slot
-	Turns              atomic.Int64 // of each busy account at the moment; 0 while accounts do not compete
+	// concurrency slots of each busy account at the moment; 0 while accounts do not compete
+	Turns atomic.Int64
 }
 
 // Gate decides when the calls of accounts may begin. It is safe for concurrent use.
@@ -69,7 +70,7 @@ type Gate struct {
 
 	mu       sync.Mutex
 	accounts map[string]*account // all that have made a call; IAM limits their number
-	active   map[string]*account // those with a call in the last seconds
+	active   map[string]*account // accounts that made a call in the last few seconds
 	measured int64               // the last interval whose load was measured
 	pressed  int64               // the last interval in which the server was saturated or a call waited for a slot
 }
@@ -96,7 +97,7 @@ func New(c Config) *Gate {
 	if c.Load == nil {
 		g.cfg.Load = g.processors.load
 	}
-	g.tick.Store(2) // 0 stands for never, so it must not be the previous interval
+	g.tick.Store(2) // 0 represents never, so it must not be the previous interval
 	return g
 }
 

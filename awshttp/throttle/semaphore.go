@@ -13,15 +13,15 @@ type semaphore struct {
 
 	mu      sync.Mutex
 	held    int64
-	waiters list.List // of chan struct{}, which is closed when its waiter is admitted
+	waiters list.List // holds chan struct{}, which is closed when its waiter is admitted
 	since   time.Time // when used.time was last brought up to date
 	used    use
 }
 
-// use says how much a semaphore was asked for.
+// use describes how much a semaphore was asked for.
 type use struct {
 	calls  int
-	time   time.Duration // that all callers together have waited and held the semaphore
+	time   time.Duration // total time that all callers together have waited and held the semaphore
 	waited bool
 }
 
