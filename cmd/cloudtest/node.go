@@ -34,9 +34,9 @@ type Node struct {
 	Region   string
 
 	// A test may change these fields while the node is stopped.
-	AccessKey, SecretKey string   // of the operator's account
+	AccessKey, SecretKey string   // credentials of the operator's account
 	Data                 []string // data directories
-	Flags                []string // of "aureole serve"
+	Flags                []string // flags of "aureole serve"
 	Env                  []string // NAME=value, for the server and for commands
 
 	cloud   *Cloud

@@ -16,7 +16,7 @@ import (
 // timeout, so a slow machine causes no false alarm.
 type watchdog struct {
 	stop    context.CancelFunc
-	seconds atomic.Int64           // of virtual time
+	seconds atomic.Int64           // elapsed virtual time
 	bubble  atomic.Pointer[string] // as stack traces name it
 }
 

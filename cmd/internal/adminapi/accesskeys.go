@@ -34,7 +34,8 @@ func (h *handler) iam(w http.ResponseWriter, r *http.Request) {
 	w.Write(response)
 }
 
-// performAsRoot performs a request of IAM's protocol as the root of an account. An empty account means the first one.
+// performAsRoot performs a request of IAM's protocol as the root user of an account. An empty account means the first
+// one.
 func (h *handler) performAsRoot(
 	ctx context.Context, account string, form []byte,
 ) (status int, response []byte, err error) {
@@ -67,13 +68,13 @@ type AccessKey struct {
 	Created         time.Time `json:"created" xml:"CreateDate"`
 }
 
-// iamResult has the members of IAM's results that the commands use.
+// iamResult holds the members of IAM's results that the commands use.
 type iamResult struct {
 	AccessKey  AccessKey
 	AccessKeys []AccessKey `xml:"AccessKeyMetadata>member"`
 }
 
-// CallIAM calls an action of IAM as the root of an account, so that the audit log records the call. It decodes the
+// CallIAM calls an IAM action as the root user of an account, so that the audit log records the call. It decodes the
 // XML of the response into out, unless out is nil.
 func (c *Client) CallIAM(ctx context.Context, account, action string, form url.Values, out any) error {
 	form.Set("Action", action)

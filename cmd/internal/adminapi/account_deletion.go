@@ -18,12 +18,12 @@ type Inventory struct {
 	closure.Inventory
 }
 
-// Deletion is the progress of the deletion of an account.
+// Deletion is the progress of an account's deletion.
 type Deletion struct {
 	ID      string `json:"id"`
 	Done    bool   `json:"done"`              // no account has the id
 	Waiting string `json:"waiting,omitempty"` // what is being deleted, and the last error
-	// Retained says that all is deleted except what Waiting names. The server repeats the deletion daily.
+	// Retained indicates that all is deleted except what Waiting names. The server repeats the deletion daily.
 	Retained bool `json:"retained,omitempty"`
 }
 

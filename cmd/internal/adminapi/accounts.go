@@ -25,7 +25,7 @@ type Account struct {
 
 // NewAccount describes an account and its root. Empty ids and keys are generated.
 type NewAccount struct {
-	Name            string `json:"name"` // of the root
+	Name            string `json:"name"` // name of the root
 	AccountID       string `json:"account,omitempty"`
 	AccessKeyID     string `json:"accessKey,omitempty"`
 	SecretAccessKey string `json:"secretKey,omitempty"`
@@ -33,14 +33,14 @@ type NewAccount struct {
 	Email           string `json:"email,omitempty"`
 }
 
-// Root is the root of an account. AccessKeyID and SecretAccessKey are set only in the response to its creation.
+// Root is the root user of an account. AccessKeyID and SecretAccessKey are set only in the response to its creation.
 type Root struct {
 	Name            string    `json:"name"`
 	ID              string    `json:"id"`
 	ARN             string    `json:"arn"`
 	AccountID       string    `json:"account"`
 	CanonicalID     string    `json:"canonicalId,omitempty"`
-	DisplayName     string    `json:"displayName,omitempty"` // of the account
+	DisplayName     string    `json:"displayName,omitempty"` // display name of the account
 	Created         time.Time `json:"created"`
 	AccessKeyIDs    []string  `json:"accessKeys,omitempty"`
 	AccessKeyID     string    `json:"accessKey,omitempty"`
@@ -135,7 +135,7 @@ func (c *Client) ListAccounts(ctx context.Context) (all []Account, err error) {
 	return all, c.call(ctx, http.MethodGet, "accounts", nil, &all)
 }
 
-// DeleteRoot deletes the root of an account with its access keys. account may be empty.
+// DeleteRoot deletes the root user of an account with its access keys. account may be empty.
 func (c *Client) DeleteRoot(ctx context.Context, account, name string) error {
 	root, err := c.rootNamed(ctx, account, name)
 	if err != nil {
@@ -149,7 +149,7 @@ func (c *Client) SetAccountClosed(ctx context.Context, id string, closed bool) (
 	return a, c.call(ctx, http.MethodPut, "accounts/"+url.PathEscape(id)+"/closed", closed, &a)
 }
 
-// AccountMirror says whether the new volumes of an account are mirrored.
+// AccountMirror indicates whether the new volumes of an account are mirrored.
 type AccountMirror struct {
 	ID     string `json:"id"`
 	Mirror bool   `json:"mirror"`

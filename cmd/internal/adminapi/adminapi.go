@@ -60,9 +60,9 @@ import (
 // the HTTP status.
 type Services struct {
 	Identity Identity
-	// SocketOnly says that the endpoint serves only the routes for any account.
+	// SocketOnly indicates that the endpoint serves only the routes for any account.
 	SocketOnly bool
-	// RemoteJoinTokens says that the endpoint makes join tokens too.
+	// RemoteJoinTokens indicates that the endpoint makes join tokens too.
 	RemoteJoinTokens bool
 
 	IAM     *iam.Service
@@ -103,7 +103,7 @@ type Services struct {
 
 	// CatchUp returns once this node has applied every change that was made through other nodes.
 	CatchUp func(context.Context) error
-	// HasShare says that IAM has only what concerns this compute-only node.
+	// HasShare indicates that IAM has only what concerns this compute-only node.
 	HasShare bool
 	// PerformIAM performs a request of IAM's protocol for a principal that needs no signature.
 	PerformIAM func(ctx context.Context, who iam.Principal, form string) (status int, response []byte)

@@ -17,7 +17,7 @@ import (
 type call struct {
 	route     *Route
 	request   *http.Request
-	account   string         // of the caller on the endpoint; empty on the socket
+	account   string         // account of the caller on the endpoint; empty on the socket
 	who       *iam.Principal // nil on the socket
 	input     any            // the decoded body
 	unaudited bool           // the call only reads, or reports progress

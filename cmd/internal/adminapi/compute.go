@@ -22,7 +22,7 @@ var errEnough = errors.New("enough instances were read")
 
 // Compute is the state of the hosts and the instances of all accounts.
 type Compute struct {
-	Hypervisor string `json:"hypervisor"` // of this node: libvirt, test or off
+	Hypervisor string `json:"hypervisor"` // hypervisor of this node: libvirt, test or off
 	Simulated  bool   `json:"simulated"`  // some host simulates its instances
 
 	// The capacity of the hosts that are up and run real guests.
@@ -34,7 +34,7 @@ type Compute struct {
 
 	States    map[string]int `json:"states"`    // number of instances, without the terminated ones
 	Instances []Instance     `json:"instances"` // the first of them
-	Problems  []string       `json:"problems"`  // of the first mirrored volumes and instances that have one
+	Problems  []string       `json:"problems"`  // problems of the first few affected mirrored volumes and instances
 	// Examined is how many instances were examined for problems; 0 if all were.
 	Examined int `json:"examined,omitempty"`
 }

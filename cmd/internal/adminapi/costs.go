@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/usage/price"
 )
 
-// Prices has all price lists, the oldest first.
+// Prices holds all price lists, the oldest first.
 type Prices struct {
 	Lists []*price.List `json:"lists"`
 }

@@ -132,7 +132,7 @@ func withCauses(err error) string {
 	case e.Err == nil:
 		return e.Msg
 	case strings.Contains(strings.ToLower(e.Err.Error()), strings.ToLower(strings.TrimSuffix(e.Msg, "."))):
-		return withCauses(e.Err) // which repeats the message
+		return withCauses(e.Err) // this repeats the message
 	}
 	return e.Msg + ": " + e.Err.Error()
 }

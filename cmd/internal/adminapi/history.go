@@ -42,7 +42,7 @@ type Holder struct {
 	Account     string `json:"account"`
 	AccountName string `json:"accountName"`
 	Bucket      string `json:"bucket,omitempty"`
-	Bytes       int64  `json:"bytes"`   // of all versions and of unfinished uploads
+	Bytes       int64  `json:"bytes"`   // total size of all versions and of unfinished uploads
 	Objects     int64  `json:"objects"` // versions without delete markers
 }
 

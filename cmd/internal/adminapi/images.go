@@ -33,7 +33,7 @@ type NewImage struct {
 
 	Owner    string            `json:"owner,omitempty"` // account id to show as the owner
 	RootName string            `json:"rootName,omitempty"`
-	SizeGiB  int               `json:"sizeGiB,omitempty"` // of the root volume; 0 means the size of the disk
+	SizeGiB  int               `json:"sizeGiB,omitempty"` // size of the root volume; 0 means the size of the disk
 	Tags     map[string]string `json:"tags,omitempty"`
 }
 
@@ -87,7 +87,7 @@ func (h *handler) readImage(r *http.Request) (Image, error) {
 	})
 }
 
-// createImage creates an image of the root account. next returns the uploaded parts one after the other, then io.EOF.
+// createImage creates an image of the root account. next returns the uploaded parts sequentially, then io.EOF.
 func (h *handler) createImage(ctx context.Context, n NewImage, next func() (string, io.Reader, error)) (Image, error) {
 	_, root := h.IAM.Root()
 	who := root.Principal

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 )
 
-// NewKey describes a key to create in the key service.
+// NewKey describes a key to create in KMS.
 type NewKey struct {
 	AccountID   string `json:"account,omitempty"` // "" means the root's account, and a key that all accounts may use
 	Alias       string `json:"alias,omitempty"`
@@ -25,7 +25,7 @@ type KeyChange struct {
 	Key       string `json:"key"` // id, ARN or alias
 }
 
-// Key is a key of the key service, without its material.
+// Key is a key of KMS, without its material.
 type Key struct {
 	ID          string    `json:"id"`
 	ARN         string    `json:"arn,omitempty"`
@@ -104,7 +104,7 @@ func adminKey(k *kms.Key) Key {
 	}
 }
 
-// CreateKey creates a key in the key service.
+// CreateKey creates a key in KMS.
 func (c *Client) CreateKey(ctx context.Context, n NewKey) (k Key, err error) {
 	return k, c.call(ctx, http.MethodPost, "keys", n, &k)
 }

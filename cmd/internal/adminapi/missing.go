@@ -12,14 +12,14 @@ import (
 // maxMissing limits the response of a scrub to what the client accepts, whatever the length of the keys.
 const maxMissing = 5000
 
-// MissingBody names a version, an annotation or an upload whose body cannot be read.
+// MissingBody names a version, an annotation or an upload whose data cannot be read.
 type MissingBody struct {
 	Bucket     string `json:"bucket"`
 	Key        string `json:"key"`
 	Version    string `json:"versionId,omitempty"`
 	Upload     string `json:"uploadId,omitempty"`
 	Annotation string `json:"annotation,omitempty"`
-	// Unreachable is set if a device that does not respond may have the body. Otherwise the body is lost.
+	// Unreachable is set if a device that does not respond may have the object data. Otherwise the data is lost.
 	Unreachable bool `json:"unreachable,omitempty"`
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
-// Policy is a managed policy that every account has, under an ARN of AWS.
+// Policy is a managed policy that every account has, under an AWS ARN.
 type Policy struct {
 	ARN         string    `json:"arn"` // in a request, what follows "policy/" is enough
 	Description string    `json:"description,omitempty"`

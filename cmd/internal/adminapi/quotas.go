@@ -28,7 +28,7 @@ type Quota struct {
 	Quotas map[string]NamedQuota `json:"quotas,omitempty"`
 }
 
-// Unlimited stands for no limit in Quota.Set and NamedQuota.Limit.
+// Unlimited represents no limit in Quota.Set and NamedQuota.Limit.
 const Unlimited = -1
 
 // NamedQuota is one quota of an account. Quotas whose names end in "bytes" count bytes.

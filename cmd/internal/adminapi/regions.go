@@ -16,7 +16,7 @@ type NewRegionToken struct {
 	Accounts []string `json:"accounts,omitempty"` // to share
 }
 
-// Pairing has the token of the other region, and says how that region reaches this one.
+// Pairing holds the token of the other region, and says how that region reaches this one.
 type Pairing struct {
 	region.Reach
 	Token string `json:"token"`

@@ -28,11 +28,11 @@ type Ring struct {
 	Dispersion      float64  `json:"dispersion"`
 	Overload        float64  `json:"overload"`      // how much more than its weight a device may get
 	PendingMoves    int      `json:"pendingMoves"`  // replicas that later steps still have to move
-	PendingReplicas int64    `json:"pendingCopies"` // blobs to copy; -1 until this version of the ring was checked
+	PendingReplicas int64    `json:"pendingCopies"` // blobs to copy; -1 until this ring version was checked
 	Devices         []Device `json:"devices"`
 
 	Redundancy cluster.Redundancy `json:"redundancy"`
-	Forecast   repair.Forecast    `json:"forecast,omitzero"` // of the change that was just made
+	Forecast   repair.Forecast    `json:"forecast,omitzero"` // forecast of the change that was just made
 	Capacity   blobpool.Capacity  `json:"capacity"`
 }
 
@@ -52,7 +52,7 @@ type Device struct {
 	Removable  bool    `json:"removable"`         // it is draining and empty, or failed
 	Warning    string  `json:"warning,omitempty"` // about a device that was just added
 
-	Forecast repair.Forecast `json:"forecast,omitzero"` // of the change that was just made
+	Forecast repair.Forecast `json:"forecast,omitzero"` // forecast of the change that was just made
 
 	blobpool.Space
 	Verified time.Time `json:"verified,omitzero"` // end of its last complete scrub
@@ -65,7 +65,7 @@ type NewDevice struct {
 	Weight float64 `json:"weight,omitempty"` // 0 means the size of the file system
 }
 
-// Change is a change of the ring.
+// Change is a ring change.
 type Change struct {
 	// add, drain, fail, activate, weight, remove, code, replicas, pause or resume; "" plans the pending steps
 	Verb   string     `json:"verb"`

@@ -13,7 +13,7 @@ import (
 // prefix begins the path of every route.
 const prefix = "/admin/v1/"
 
-// Reach says who may call a route on the endpoint, if IAM allows its action. The socket serves all routes.
+// Reach describes who may call a route on the endpoint, if IAM allows its action. The socket serves all routes.
 type Reach string
 
 // The reaches.
@@ -31,7 +31,7 @@ type Route struct {
 	Reach  Reach
 
 	query  []string                                           // the parameters that it takes
-	call   func(*handler, *http.Request) (any, error)         // returns the body of the response
+	call   func(*handler, *http.Request) (any, error)         // returns the response body
 	stream func(*handler, http.ResponseWriter, *http.Request) // instead of call
 }
 

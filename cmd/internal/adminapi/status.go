@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/index"
 )
 
-// Identity says where a server is.
+// Identity describes where a server is.
 type Identity struct {
 	Endpoint string `json:"endpoint"`          // as clients on the server's machine reach it
 	Admin    string `json:"admin,omitempty"`   // URL of health and metrics

@@ -12,8 +12,8 @@ import (
 // maxKeptMissing is how many objects with missing data a scrub's TaskState lists.
 const maxKeptMissing = 100
 
-// TaskState says whether a task runs on a node, and how its last run has ended. It knows only the runs that the admin
-// API has started since the start of the node.
+// TaskState indicates whether a task runs on a node, and how its last run has ended. It knows only the runs that the
+// admin API has started since the start of the node.
 type TaskState struct {
 	Task    string `json:"task"`
 	Running bool   `json:"running"`
@@ -57,7 +57,7 @@ func (t *Tasks) Run(ctx context.Context) {
 	}
 }
 
-// begin notes that a run of a task begins. The caller must call end with its outcome. If exclusive is set, begin
+// begin records that a run of a task begins. The caller must call end with its outcome. If exclusive is set, begin
 // refuses a task that is running.
 func (t *Tasks) begin(name string, exclusive bool) (end func(TaskResult, error), err error) {
 	t.mu.Lock()

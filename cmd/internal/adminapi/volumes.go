@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 )
 
-// MirrorChoice says which copy of a mirrored volume to keep.
+// MirrorChoice describes which copy of a mirrored volume to keep.
 type MirrorChoice struct {
 	Volume         string `json:"volume"`
 	Keep           string `json:"keep"` // "primary" or "mirror"

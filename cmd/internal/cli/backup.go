@@ -58,8 +58,8 @@ func (p *program) access(f *placeFlags) recovery.Access {
 	return recovery.Access{Endpoint: f.endpoint, Env: p.getenv, Network: p.network}
 }
 
-// getenv returns a environment variable that the process was given. If there are several of the same name, the last one
-// counts.
+// getenv returns an environment variable that the process was given. If there are several of the same name, the last
+// one counts.
 func (p *program) getenv(name string) string {
 	for _, e := range slices.Backward(p.environ) {
 		if v, ok := strings.CutPrefix(e, name+"="); ok {

@@ -31,7 +31,7 @@ type guestCommand struct {
 	*program
 	options  remote.Options
 	wait     time.Duration
-	duration time.Duration // of a tunnel
+	duration time.Duration // duration of a tunnel
 	instance string
 	client   *remote.Client
 }

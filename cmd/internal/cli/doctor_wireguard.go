@@ -4,7 +4,7 @@ package cli
 
 import "github.com/aureole-cloud/aureole/netfw/tunnel"
 
-// checkWireGuard says what encrypts the packets between hosts.
+// checkWireGuard describes what encrypts the packets between hosts.
 func checkWireGuard() finding {
 	if tunnel.InKernel() {
 		return finding{"WireGuard", passed, "the kernel encrypts the packets between hosts", ""}

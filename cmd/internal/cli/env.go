@@ -151,7 +151,7 @@ func readCredentials(name string) (credentials, error) {
 	return c, nil
 }
 
-// variable is a variable of the environment.
+// variable is an environment variable.
 type variable struct{ name, value string }
 
 // variables returns the variables that point AWS tools at a server.

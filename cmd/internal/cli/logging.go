@@ -50,7 +50,7 @@ func (p *program) progress() *slog.Logger {
 	return terminalLogger(p.err, slog.LevelInfo)
 }
 
-// terminalLogger returns a log that leaves out the date and the level INFO.
+// terminalLogger returns a log that omits the date and the level INFO.
 func terminalLogger(w io.Writer, level slog.Leveler) *slog.Logger {
 	shorten := func(_ []string, a slog.Attr) slog.Attr {
 		switch {

@@ -63,7 +63,7 @@ func codeText(r cluster.Redundancy) string {
 	return r.Code
 }
 
-// toleranceText says how many nodes, or disks of a single server, may fail without a loss of data.
+// toleranceText describes how many nodes, or disks of a single server, may fail without a loss of data.
 func toleranceText(failures int) string {
 	if failures < 0 {
 		return "some data cannot be read"

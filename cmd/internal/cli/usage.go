@@ -20,7 +20,7 @@ import (
 // FlagGroup is a task, and the flags for it in the order of the help.
 type FlagGroup struct{ Title, Flags string }
 
-// FlagGroups returns the groups of the flags of a server.
+// FlagGroups returns the groups of a server's flags.
 func FlagGroups() []FlagGroup {
 	return []FlagGroup{
 		{"Get started", "data listen hypervisor region config remember ephemeral help help-all"},
@@ -154,7 +154,7 @@ func belongsToRoot(path string) bool {
 	return st.Uid == 0
 }
 
-// variableOf returns the value of a variable of the environment.
+// variableOf returns the value of an environment variable.
 func variableOf(environ []string, name string) (value string) {
 	for _, e := range environ {
 		if v, ok := strings.CutPrefix(e, name+"="); ok {

@@ -57,19 +57,19 @@ type Config struct {
 	TrustedProxies  []string // address ranges of proxies whose X-Forwarded-For and X-Forwarded-Proto are believed
 
 	Replicas       int      // replicas of each large object; 0 means min(3, devices)
-	ErasureCode    string   // of a new region; see datadir.DevicesConfig.Coding
+	ErasureCode    string   // erasure code of a new region; see datadir.DevicesConfig.Coding
 	Region         string   // the region that the server reports
 	RegionListen   string   // host:port for the calls of a paired region; "" for none
 	StrictRegion   bool     // refuse signatures for other regions
 	SigV4Only      bool     // refuse signatures of version 2
 	RemoteAdmin    bool     // serve the operator's actions of the admin API on the endpoint
-	S3Dialect      string   // whose behaviour S3 follows where servers differ: aws or ceph
+	S3Dialect      string   // S dialect whose behaviour S3 follows where servers differ: aws or ceph
 	Zones          int      // number of availability zones: REGIONa, REGIONb, …
 	Domains        []string // domains for virtual-host addressing: BUCKET.NAME
 	WebsiteDomains []string // domains for websites: BUCKET.NAME
 	WebsiteListen  string   // host:port of a listener for websites only; "" for none
 	Hypervisor     string   // off, libvirt or test
-	// HypervisorGiven says that Hypervisor is the operator's choice and not the default.
+	// HypervisorGiven indicates that Hypervisor is the operator's choice and not the default.
 	HypervisorGiven bool
 
 	RemoteJoinTokens bool // with RemoteAdmin, also make join tokens on the endpoint
@@ -86,7 +86,7 @@ type Config struct {
 	PublicDomain    string   // domain of their names; empty if each address is its own name, or "off"
 	DNSListen       string   // host:port of a name server for that domain; "" for none
 
-	DNSNames         []string // of the name servers, for the NS records of hosted zones
+	DNSNames         []string // DNS names of the name servers, for the NS records of hosted zones
 	WebsiteAddresses []string // for alias records that lead to websites
 	GuestEndpoint    string   // whether guests reach the endpoint in their VPC: on, off, or its host name there
 	HostConnections  int      // size of the tables of tracked connections; 0 means the kernel's
@@ -121,14 +121,14 @@ type Config struct {
 	TerminatedFor  time.Duration // how long terminated instances stay visible
 	RoleRotation   time.Duration // interval after which an instance gets new credentials
 
-	CPUModel             string // that guests see; "" means the host's own processor
+	CPUModel             string // CPU model that guests see; "" means the host's own processor
 	MachineType          string // the board of guests; "" means the emulator's newest
 	NestedVirtualization bool   // owners may ask for it
 
 	OIDCPlainHTTP   bool     // identity providers on other hosts may be reached without TLS
 	EgressAddresses []string // ranges that tenants may make the server connect to, besides public addresses
 
-	PublicURL string // of the endpoint, for links in notifications
+	PublicURL string // public URL of the endpoint, for links in notifications
 	Mail      topic.Mail
 
 	TLSCert       string   // PEM file with the certificate chain

@@ -23,9 +23,9 @@ type Release struct {
 	Owner, Alias string
 	ImageName    string // with * for the build
 	RootName     string
-	SizeGiB      int // of the root volume; 0 means the size of the disk
+	SizeGiB      int // size of the root volume; 0 means the size of the disk
 	BootMode     string
-	Parameters   []string // of Systems Manager
+	Parameters   []string // parameters of Systems Manager
 
 	directory string // below Base
 	file      string // the image, with * for the build if the name has one

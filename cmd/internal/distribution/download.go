@@ -20,7 +20,7 @@ const (
 	maxRedirects = 10
 )
 
-// Download is the body of a response. One goroutine reads it; the other methods are for any goroutine.
+// Download is a response body. One goroutine reads it; the other methods are for any goroutine.
 type Download struct {
 	url     *url.URL
 	ctx     context.Context

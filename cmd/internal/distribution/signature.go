@@ -15,16 +15,16 @@ import (
 	"github.com/ProtonMail/go-crypto/openpgp/clearsign"
 )
 
-// signing says how a distribution signs its images with OpenPGP.
+// signing describes how a distribution signs its images with OpenPGP.
 type signing struct {
-	fingerprint string // of the primary key; empty if the distribution does not sign
+	fingerprint string // fingerprint of the primary key; empty if the distribution does not sign
 	key         string // URL of that key, or its path below Release.Base
 	// suffix names the detached signature: that of the file of checksums, or without such a file that of the image. It
 	// is empty if the file of checksums has its signature inside.
 	suffix string
 }
 
-// Source says where a release comes from, and whom to believe.
+// Source describes where a release comes from, and whom to believe.
 type Source struct {
 	Mirror   string // URL that replaces Release.Base; may be empty
 	Keyring  []byte // OpenPGP keys, armored or not, to trust instead of the distribution's key; may be nil

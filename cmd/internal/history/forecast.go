@@ -34,7 +34,7 @@ func (d Disks) values() []metric.Value {
 	return []metric.Value{one(devices, d.Devices), one(usedBytes, d.Used), one(freeBytes, d.Free)}
 }
 
-// Forecast says when the first disk will be full if the disks keep filling as they have.
+// Forecast describes when the first disk will be full if the disks keep filling as they have.
 type Forecast struct {
 	Disks
 	// Outlook is "full", "unknown" with less than a day of history, "steady" without growth, "distant" if the space
@@ -42,7 +42,7 @@ type Forecast struct {
 	Outlook string    `json:"outlook"`
 	Full    time.Time `json:"full,omitzero"` // only while filling
 	PerDay  int64     `json:"bytesPerDay"`
-	Hours   int64     `json:"hours"` // of the history that was used
+	Hours   int64     `json:"hours"` // length of the history that was used
 }
 
 const (

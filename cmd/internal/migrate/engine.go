@@ -21,7 +21,7 @@ import (
 // countAfter is the age at which a run begins to count its source. A shorter run needs no estimate of the time left.
 const countAfter = 3 * time.Second
 
-// Selection says what Copy copies, and how.
+// Selection describes what Copy copies, and how.
 type Selection struct {
 	Buckets     []string // names in the source; none means all
 	Overwrite   bool     // write into buckets and over objects that are not from this source
@@ -37,7 +37,7 @@ type engine struct {
 	run  *Run
 	from Source
 	to   *Target
-	s3   *s3client.Client // of the target
+	s3   *s3client.Client // S3 client of the target
 
 	failures atomic.Int64 // versions in a row for which the source was unavailable
 }

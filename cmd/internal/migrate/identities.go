@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 )
 
-// entity has what GetAccountAuthorizationDetails says about a user, a group or a policy.
+// entity holds what GetAccountAuthorizationDetails says about a user, a group or a policy.
 type entity struct {
 	UserName, GroupName, PolicyName, Path string
 
@@ -34,7 +34,7 @@ type entity struct {
 type identityCopy struct {
 	*engine
 	path string
-	// have has the entities of the account, and done those that are as in the source; both by "KIND NAME".
+	// have holds the entities of the account, and done those that are as in the source; both by "KIND NAME".
 	have map[string]*entity
 	done map[string]bool
 }

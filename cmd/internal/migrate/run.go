@@ -37,7 +37,7 @@ type Options struct {
 	Source string // for people; without secrets
 	// Identity is equal in all runs with one source; "" is Source.
 	Identity string
-	Account  string // of the target
+	Account  string // account of the target
 	DryRun   bool
 	Rate     int64 // bytes per second that all readers of Run.Reader return together; 0 is no limit
 }
@@ -83,7 +83,7 @@ func (r *Run) update(change func(*migration.Report)) {
 	change(&r.report)
 }
 
-// Step says what the run does now, such as "images".
+// Step describes what the run does now, such as "images".
 func (r *Run) Step(name string) {
 	r.update(func(p *migration.Report) { p.Progress.Step = printable(name) })
 }

@@ -59,10 +59,10 @@ type Bucket struct {
 
 // Settings are the settings of a bucket.
 type Settings struct {
-	// Documents has the bodies of S3's PUT requests by subresource: versioning, object-lock, encryption,
+	// Documents holds the bodies of S3's PUT requests by subresource: versioning, object-lock, encryption,
 	// ownershipControls, publicAccessBlock, policy, cors, lifecycle, tagging and website. Any other name is reported as
-	// skipped. A nil document is a setting that could not be read, which stays as it is in the target. Before
-	// List returns, List may still change the document lifecycle.
+	// skipped. A nil document is a setting that could not be read, which stays as it is in the target. Before List
+	// returns, List may still change the document lifecycle.
 	Documents    map[string][]byte
 	QuotaBytes   int64 // 0 is no limit
 	QuotaObjects int64
@@ -72,7 +72,7 @@ type Settings struct {
 type Key struct {
 	Name     string
 	Versions []Version // newest first
-	// Err says why some or all versions are missing. The report has the error, and the target keeps its versions.
+	// Err explains why some or all versions are missing. The report has the error, and the target keeps its versions.
 	Err error
 }
 
@@ -91,16 +91,16 @@ type Version struct {
 type Object struct {
 	Size int64
 	ETag string // without quotes; "" takes the MD5
-	// Header has the headers of S3's response to GetObject, with canonical names: Content-Type and the like,
+	// Header holds the headers of S3's response to GetObject, with canonical names: Content-Type and the like,
 	// X-Amz-Meta-*, X-Amz-Checksum-*, X-Amz-Object-Lock-*, X-Amz-Storage-Class and X-Amz-Server-Side-Encryption. Others
 	// are ignored.
 	Header http.Header
 	Tags   map[string]string
-	Parts  []Part // of a multipart upload; needed only with Body
-	// OpaqueETag says that ETag need not be what S3 computes from Body and Parts. Otherwise a mismatch skips the
+	Parts  []Part // parts of a multipart upload; needed only with Body
+	// OpaqueETag indicates that ETag need not be what S3 computes from Body and Parts. Otherwise a mismatch skips the
 	// version.
 	OpaqueETag bool
-	// Verified says that reading Body fails unless its bytes match checksums of the source.
+	// Verified indicates that reading Body fails unless its bytes match checksums of the source.
 	Verified bool
 	Notes    []string // for the report: how the copy differs; the same with and without Body
 	Body     io.ReadCloser
@@ -118,7 +118,7 @@ type Identities struct {
 	Groups   map[string][]string // names of policies by group
 	Users    []User
 	Skipped  []string // names of users whose permissions cannot be translated
-	// Partial says that something could not be read, so that nothing counts as deleted.
+	// Partial indicates that something could not be read, so that nothing counts as deleted.
 	Partial bool
 }
 

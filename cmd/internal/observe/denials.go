@@ -26,9 +26,9 @@ type Denials struct {
 	nodes DenialNodes // nil until Share is called
 
 	mu        sync.Mutex
-	byAccount map[string]*denialQueue // by the account of the caller; "" if that is not known
+	byAccount map[string]*denialQueue // keyed by the account of the caller; "" if that is not known
 	bytes     int
-	serial    uint64 // of the latest denial
+	serial    uint64 // serial number of the latest denial
 }
 
 type denialQueue struct {
@@ -159,8 +159,8 @@ func (d *Denials) Connect(nodes DenialNodes) {
 	})
 }
 
-// Why returns the explanation for a request as JSON. It finds only the requests of an account, and leaves out the
-// policies of other accounts. An empty account means the operator on the socket, who sees everything.
+// Why returns the explanation for a request as JSON. It finds only the requests of an account, and omits the policies
+// of other accounts. An empty account means the operator on the socket, who sees everything.
 func (d *Denials) Why(ctx context.Context, account, requestID string) ([]byte, error) {
 	q := denialQuery{account, errs.Clip(requestID)}
 	text, missing := d.find(q), 0

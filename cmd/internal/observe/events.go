@@ -26,7 +26,7 @@ type events struct {
 	rows   *records.Store
 	log    *slog.Logger
 	since  int64             // changes before this time are no news
-	states map[string]string // by row: the last states of at most maxRemembered snapshots
+	states map[string]string // keyed by row: the last states of at most maxRemembered snapshots
 	forgot bool              // states lacks some snapshots
 
 	// The last states of the instances that were written lately, by row. Of any other instance, only a change from the

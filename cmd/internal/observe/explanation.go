@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
-// explanation says why a request was denied. docs/reference/admin-api.md describes its members.
+// explanation explains why a request was denied. docs/reference/admin-api.md describes its members.
 type explanation struct {
 	RequestID  string      `json:"requestId"`
 	Time       time.Time   `json:"time"`
@@ -24,7 +24,7 @@ type explanation struct {
 	// statements that match the action but do not apply to the request
 	Unmatched []statement         `json:"unmatchedStatements,omitempty"`
 	Context   map[string][]string `json:"context,omitempty"`
-	// another account has a part in the decision, and that part is left out
+	// another account has a part in the decision, and that part is omitted
 	OtherAccount bool `json:"otherAccount,omitempty"`
 }
 
@@ -56,8 +56,8 @@ func (x *explanation) add(d *iam.Denial, statements []policy.Match) {
 }
 
 // withoutOtherAccounts returns the explanation for the account of the caller, or nil if no other account has a part in
-// the denial. x has only what the response has told the caller. The context is left out, because its keys are those
-// that the other account's policy asks for, and its values may be that account's tags.
+// the denial. x has only what the response has told the caller. The context is omitted, because its keys are those that
+// the other account's policy asks for, and its values may be that account's tags.
 func (x explanation) withoutOtherAccounts(d *iam.Denial, account string) *explanation {
 	if d.Account == account && d.ResourceAccount == account && d.PolicyAccount == account {
 		return nil

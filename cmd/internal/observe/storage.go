@@ -67,7 +67,7 @@ type storage struct {
 	ring   []ringMetric
 	repair []repairMetric
 
-	report struct { // cached for a version of the ring, because it is expensive
+	report struct { // cached for a ring version, because it is expensive
 		sync.Mutex
 		version uint64
 		of      ring.Report

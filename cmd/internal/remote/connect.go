@@ -24,7 +24,7 @@ const (
 type Exception struct {
 	Type    string `json:"__type"`
 	Message string `json:"message"`
-	State   string // of an instance that is not running
+	State   string // state of an instance that is not running
 }
 
 func (e *Exception) Error() string { return e.Message + " (" + e.Type + ")" }

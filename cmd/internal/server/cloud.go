@@ -68,7 +68,7 @@ func (s *Server) openNetwork(ctx context.Context) (err error) {
 		Store: s.store, Region: s.cfg.Region, Network: s.ec2.networks, Quotas: s.accounts.quotas,
 		Sealer: s.identity.sealer, CheckLogBucket: balancing.CheckLogBucket(s.ec2.flowLogs),
 		OpenObject: func(ctx context.Context, who iam.Principal, bucket, key, id string) (io.ReadCloser, int64, error) {
-			return s.ec2.images.OpenVersion(ctx, who, bucket, key, id) // which is opened later
+			return s.ec2.images.OpenVersion(ctx, who, bucket, key, id) // this is opened later
 		},
 	})
 	if s.hasShare() {

@@ -60,7 +60,7 @@ func (s *Server) openKeys(ctx context.Context) (err error) {
 }
 
 // rotateExposedKey rotates the master key after a key command was enabled, because free blocks of the disk may still
-// have the key in the clear.
+// have the key in plaintext.
 func (s *Server) rotateExposedKey(ctx context.Context) error {
 	if !s.dir.RotationDue() || s.identity.sealer.Keyless() {
 		return nil
@@ -73,7 +73,7 @@ func (s *Server) rotateExposedKey(ctx context.Context) error {
 	if after, err := s.node.Keyring().Sync(ctx); err != nil || len(after) == len(before) {
 		return cmp.Or(failure, err)
 	}
-	if failure != nil { // the background job goes on
+	if failure != nil { // the background job continues
 		s.log.Warn("the rotation of the master key is not finished", "err", failure)
 	}
 	return s.dir.SetRotated()

@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
-// Footprint says where the things are that a server with real guests has outside of its data directory.
+// Footprint describes where the things are that a server with real guests has outside of its data directory.
 type Footprint struct {
 	Owner, InstanceDir, LibvirtSocket, HostPrefix string
 }

@@ -53,7 +53,7 @@ type Server struct {
 	cfg      config.Config
 	limits   config.Limits
 	log      *slog.Logger
-	declared table.Declaration // of all services
+	declared table.Declaration // declarations of all services
 	info     datadir.Server
 
 	// The foundation that all groups use.

@@ -35,7 +35,7 @@ func (l vpcListener) Accept() (net.Conn, error) {
 	}}, nil
 }
 
-// routeGuest implements awshttp.Router.RouteGuest. As at AWS, an interface endpoint precedes all other ways.
+// routeGuest implements awshttp.Router.RouteGuest. As in AWS, an interface endpoint precedes all other ways.
 func (s *Server) routeGuest(guest iam.VPCClient, service string) (_ *iam.VPCClient, refusal string) {
 	var nets *network.Account
 	nic, err := s.ec2.networks.AnyInterface(guest.Interface)

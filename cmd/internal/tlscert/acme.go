@@ -31,7 +31,7 @@ const (
 	firstRetry, lastRetry = 2 * time.Minute, time.Hour
 )
 
-// ACMEConfig says which certificates an ACME server (RFC 8555) issues.
+// ACMEConfig describes which certificates an ACME server (RFC 8555) issues.
 type ACMEConfig struct {
 	Names     []string // each gets a certificate; the first also serves clients that ask for another name
 	Directory string   // URL of the server; "" means Let's Encrypt

@@ -15,7 +15,7 @@ import (
 
 // Record describes a request. Some fields are untrusted input, so only Text and JSON are safe to print to a terminal.
 type Record struct {
-	Time      time.Time     `json:"time"` // of its end
+	Time      time.Time     `json:"time"` // time of its end
 	Node      string        `json:"node,omitempty"`
 	RequestID string        `json:"requestId"`
 	Service   string        `json:"service"`

@@ -25,7 +25,7 @@ const Action = "TraceRequests"
 
 const (
 	maxReaders  = 16
-	bufferBytes = 1 << 20          // of one reader on one node
+	bufferBytes = 1 << 20          // buffer bytes of one reader on one node
 	idleTimeout = 10 * time.Second // after the last poll
 )
 
@@ -39,7 +39,7 @@ type Nodes interface {
 // Query is a poll.
 type Query struct {
 	Reader string // a random name, which the reader keeps
-	Filter Filter // that of the first poll applies
+	Filter Filter // only the first poll's filter applies
 }
 
 // Page is what has happened since the last poll.
@@ -52,7 +52,7 @@ type Page struct {
 
 // Tracer is an awshttp.Observer. The zero value is ready for Observe; Poll needs Connect.
 type Tracer struct {
-	Services []string // those that a filter may name; set before the first Poll
+	Services []string // the services that a filter may name; set before the first Poll
 
 	nodes  Nodes
 	active atomic.Bool // there are readers

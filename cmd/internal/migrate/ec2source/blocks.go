@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	blockSize    = 512 << 10 // of the EBS direct APIs
+	blockSize    = 512 << 10 // block size of the EBS direct APIs
 	blocksPerGiB = 1 << 30 / blockSize
 	batchSize    = 8 // blocks that are transferred at once
 	maxJSON      = 8 << 20

@@ -129,7 +129,7 @@ func (m *migration) snapshots(ctx context.Context) {
 	})
 }
 
-// reportSharing notes that the copy of a shared snapshot or image is private.
+// reportSharing records that the copy of a shared snapshot or image is private.
 func (m *migration) reportSharing(ctx context.Context, k kind, id, attribute string) {
 	shared, err := m.from.ec2.Call(ctx, "Describe"+capitalize(k.tagType)+"Attribute",
 		params{capitalize(k.id): id, "Attribute": attribute})

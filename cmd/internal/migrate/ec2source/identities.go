@@ -50,7 +50,7 @@ func (m *migration) identities(ctx context.Context) {
 	m.associateProfiles(ctx)
 }
 
-// reportRemoved notes the users or roles that the source has deleted since they were copied.
+// reportRemoved records the users or roles that the source has deleted since they were copied.
 func (m *migration) reportRemoved(ctx context.Context, entity string, originals []*node) error {
 	all, err := m.to.iam.List(ctx, "List"+entity+"s", entity+"s", nil)
 	for _, name := range texts(all, entity+"Name") {
@@ -69,7 +69,7 @@ func (m *migration) isCopy(entity *node) bool {
 	return find(entity.List("Tags"), "Key", sourceTag).Text("Value") == m.source
 }
 
-// iamChange returns a function that performs an action of IAM with the parameters base and further ones.
+// iamChange returns a function that performs an IAM action with the parameters base and further ones.
 func (m *migration) iamChange(ctx context.Context, action string, base params) func(params) error {
 	return func(p params) error {
 		_, err := m.change(ctx, m.to.iam, action, base, p)

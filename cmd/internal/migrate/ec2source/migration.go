@@ -55,11 +55,11 @@ type (
 const (
 	idTag     = image.SourceTag
 	sourceTag = "aureole:source"        // the host name and the port of the source
-	digestTag = "aureole:source-digest" // of the content with which a volume was created
+	digestTag = "aureole:source-digest" // digest tag of the content with which a volume was created
 	temporary = "temporary"             // as the idTag: only the migration needs the resource
 )
 
-// cloud has the clients of one side.
+// cloud holds the clients of one side.
 type cloud struct {
 	ec2, iam, s3, ebs, cloudFormation *queryclient.Client
 	account                           string
@@ -112,14 +112,14 @@ type migration struct {
 	run      *migrate.Run
 	from, to cloud
 	source   string            // the value of sourceTag
-	ids      map[string]string // of the copies, by the ids of their originals; also zones and ARNs of policies
+	ids      map[string]string // IDs of the copies, by the ids of their originals; also zones and ARNs of policies
 	failure  error             // has interrupted the run
 
 	zones        map[string]string // the zones in ids
 	untranslated map[string]bool   // ARNs of managed policies with a restriction that the target cannot express
 
-	defaultVPC string  // of the target
-	instances  []*node // of the source
+	defaultVPC string  // the target's default VPC
+	instances  []*node // instances of the source
 }
 
 // Copy runs a migration into an account, whose keys target has. It returns what has interrupted the run.

@@ -238,7 +238,7 @@ func (m *migration) securityGroups(ctx context.Context) {
 		if old.Text("vpcId") != "" {
 			return m.ensureInVPC(ctx, securityGroup, old, have, isDefault, "CreateSecurityGroup", p)
 		}
-		if isDefault(old) { // of EC2-Classic
+		if isDefault(old) { // the EC2-Classic default
 			p["GroupName"] = "default-" + id
 			m.run.Note(securityGroup.noun, id, "it is named "+p["GroupName"]+", beside the target's own default group")
 		}

@@ -119,7 +119,7 @@ func (m *migration) copyAll(ctx context.Context, k kind, all []*node, copyOne fu
 		if err != nil {
 			return err
 		}
-		if k != keyPair { // whose name may look like any id
+		if k != keyPair { // a key pair's name may look like any id
 			m.ids[id] = cmp.Or(have.Text(k.id), "the copy of "+id)
 		}
 		m.copyTags(ctx, id, old, have, cmp.Or(have.Text("keyPairId"), have.Text(k.id)))

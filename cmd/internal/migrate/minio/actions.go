@@ -18,7 +18,7 @@ type action struct {
 	implied bool
 }
 
-// actions returns all actions of S3 that the target asks for.
+// actions returns all S3 actions that the target asks for.
 func actions() (all []action) {
 	onBucket := false
 	add := func(asked string, implied bool, names string) {

@@ -27,13 +27,13 @@ const (
 // callerCondition matches the conditions on keys that differ between a service account and the user that it becomes.
 var callerCondition = regexp.MustCompile(`(?i)"aws:username"|aws:principaltype`)
 
-// record has the members of the entries in all files of export-iam but that of the policies.
+// record holds the members of the entries in all files of export-iam but that of the policies.
 type record struct {
 	SecretKey, Status string
-	Members           []string // of a group
-	Policy            string   // of a mapping: names with commas between them
+	Members           []string // members of a group
+	Policy            string   // policy of a mapping: names with commas between them
 
-	Parent        string // of a service account
+	Parent        string // parent of a service account
 	SessionPolicy json.RawMessage
 	Expiration    time.Time
 }

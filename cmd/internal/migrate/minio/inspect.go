@@ -27,7 +27,7 @@ import (
 
 const (
 	maxInspections = 3
-	maxNameBytes   = 16 << 20 // of the keys that wait for the end of their directories
+	maxNameBytes   = 16 << 20 // maximum size of the keys that wait for the end of their directories
 	// fixedDepth is how many levels are searched below names that MinIO would misread as patterns after "**".
 	fixedDepth = 6
 	journal    = "/xl.meta"
@@ -139,7 +139,7 @@ func (l *Live) parts(ctx context.Context, bucket, key, id string) (parts []migra
 type directory struct {
 	prefix         string
 	objects, below int      // keys directly in the directory, and deeper
-	names          []string // of the objects, as far as memory allows
+	names          []string // names of the objects, as far as memory allows
 	odd            bool     // see fixedDepth
 }
 

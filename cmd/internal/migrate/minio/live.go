@@ -23,7 +23,7 @@ import (
 
 const (
 	maxArchive = 16 << 20 // bytes of an archive, and of the files of an export together
-	maxEntries = 50_000   // of an archive
+	maxEntries = 50_000   // per archive
 )
 
 // Live implements migrate.Source, Counter, Prober and IdentitySource.
@@ -126,7 +126,7 @@ func (l *Live) Identities(ctx context.Context, run *migrate.Run) (*migrate.Ident
 	return Identities(run, files, l.rootUser, l.rootPassword), nil
 }
 
-// Count implements migrate.Counter. It leaves out the search for hidden keys.
+// Count implements migrate.Counter. It omits the search for hidden keys.
 func (l *Live) Count(ctx context.Context, b migrate.Bucket) (versions, size int64, err error) {
 	err = l.Source.List(ctx, b, func(k migrate.Key) error {
 		for _, v := range k.Versions {

@@ -55,7 +55,7 @@ type statement struct {
 
 // translatePolicy returns the part of a policy that is about S3, or "" if there is no such part. The same words mean
 // other things in MinIO, so the result has other actions and resources: it allows no more and denies no less. notes
-// says what is left out, and what differs.
+// says what is omitted, and what differs.
 func translatePolicy(original []byte, ofBucket bool) (document string, notes []string, err error) {
 	var p struct {
 		Version   string

@@ -16,7 +16,7 @@ const (
 	operation = "aureole:S3Operation"
 )
 
-// uploadTagging has the actions on tags that uploads and copies need in the target, but not in MinIO.
+// uploadTagging holds the actions on tags that uploads and copies need in the target, but not in MinIO.
 var uploadTagging = [...]string{"s3:GetObjectTagging", "s3:GetObjectVersionTagging", "s3:PutObjectTagging"}
 
 // A part is a set of actions that need resources or conditions of their own, and so a statement of their own.

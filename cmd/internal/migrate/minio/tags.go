@@ -49,7 +49,7 @@ func (s *statement) translate(all []action, ofBucket bool) (out []statement, wit
 		untagged.require("StringEquals", operation, readsWithoutTags[:]...)
 		add(untagged, reads)
 	}
-	if ofBucket { // whose policy may not combine tags with these actions. They give an unsigned request nothing
+	if ofBucket { // a bucket policy may not combine tags with these actions. They give an unsigned request nothing
 		reads = slices.DeleteFunc(reads, func(a action) bool {
 			return a.name == "s3:GetIncompleteUpload" || strings.HasSuffix(a.name, "ForReplication")
 		})

@@ -49,7 +49,7 @@ func (s *Source) Identities(ctx context.Context, run *migrate.Run) (*migrate.Ide
 	return identities, nil
 }
 
-// export has the entries of each file that MinIO's admin API would export.
+// export holds the entries of each file that MinIO's admin API would export.
 type export map[string]map[string]any
 
 func (e export) files() map[string][]byte {
@@ -109,7 +109,7 @@ func (e export) addUnreadable(name string) {
 	switch kind, _, _ := strings.Cut(name, "/"); kind {
 	case "policydb": // skips the user, or the members of the group
 		_ = e.add(name, []byte(`{"policy":"(unreadable)"}`))
-	case "policies": // skips its users, also if the policy has replaced a built-in policy
+	case "policies": // skips its users, even if the policy has replaced a built-in policy
 		_ = e.add(name, []byte(`{"Policy":"unreadable"}`))
 	case "groups": // anybody may be a member, so this malformed entry skips all users
 		_ = e.add(name, []byte(`{"members":"unreadable"}`))

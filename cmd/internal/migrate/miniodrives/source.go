@@ -21,7 +21,7 @@ import (
 // maxWaiting is the memory that a key may hold on to while it waits for its turn.
 const maxWaiting = 128 << 10
 
-// Config has the drives, and what MinIO takes from its environment. Only Drives is required.
+// Config holds the drives, and what MinIO takes from its environment. Only Drives is required.
 type Config struct {
 	Drives                 []string
 	KMSKey                 string // MINIO_KMS_SECRET_KEY

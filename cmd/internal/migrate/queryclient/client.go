@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	timeout      = 3 * time.Minute // of a request
+	timeout      = 3 * time.Minute // timeout of a request
 	maxTries     = 6
 	maxPages     = 1000
 	maxListBytes = 64 << 20 // in memory

@@ -36,7 +36,7 @@ import (
 const (
 	maxHeaders  = 64 << 10
 	maxSilence  = 2 * time.Minute
-	maxReadTime = 10 * time.Minute // of a whole document
+	maxReadTime = 10 * time.Minute // timeout of a whole document
 )
 
 // ErrNetwork is wrapped by the errors of connections.
@@ -91,7 +91,7 @@ func New(cfg aws.Config) *Client {
 // Close closes the idle connections.
 func (c *Client) Close() { c.transport.CloseIdleConnections() }
 
-// Request is a request of S3.
+// Request is an S3 request.
 type Request struct {
 	Method string // "" is GET
 	Path   string // BUCKET or BUCKET/KEY, not escaped
@@ -118,8 +118,8 @@ func Status(err error) int {
 	return 0
 }
 
-// Do sends a request. The caller closes the body of the response. An error is an *Error, wraps ErrNetwork, or is about
-// the keys.
+// Do sends a request. The caller closes the response body. An error is an *Error, wraps ErrNetwork, or is about the
+// keys.
 func (c *Client) Do(ctx context.Context, r Request) (_ *http.Response, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer func() {

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	maxKeyBytes   = 48 << 20 // of the entries of one key in memory; about 100,000 versions
+	maxKeyBytes   = 48 << 20 // maximum size of one key's entries in memory; about 100,000 versions
 	maxEmptyPages = 10_000   // in a row
 	maxETag       = 256
 	maxSiblings   = 10_000 // prefixes that wait for lister.siblings
@@ -137,7 +137,7 @@ func (l *lister) pages(ctx context.Context, query url.Values, f func(*listing) e
 
 // versions emits the keys with a prefix by ListObjectVersions.
 func (l *lister) versions(ctx context.Context, prefix string) error {
-	var open []*entry // of the key at which the last page has ended
+	var open []*entry // entries of the last key on the previous page
 	var ends []string
 	defer func() { l.waiting -= len(ends) }()
 	err := l.pages(ctx, url.Values{"versions": {""}, "prefix": {prefix}}, func(p *listing) error {
@@ -174,8 +174,8 @@ func (l *lister) versions(ctx context.Context, prefix string) error {
 	return l.siblings(ctx, ends)
 }
 
-// siblings lists the keys that SeaweedFS leaves out when a page ends in a directory. SeaweedFS lists data/1 before
-// data.csv, but then skips all keys that sort before the marker.
+// siblings lists the keys that SeaweedFS omits when a page ends in a directory. SeaweedFS lists data/1 before data.csv,
+// but then skips all keys that sort before the marker.
 func (l *lister) siblings(ctx context.Context, directories []string) error {
 	for _, directory := range directories {
 		for c := ' '; c < '/'; c++ {

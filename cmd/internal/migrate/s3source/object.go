@@ -57,7 +57,7 @@ func (s *Source) open(ctx context.Context, v version, body bool, etag string, si
 		return nil, err
 	}
 	if etag != "" && etag != o.ETag && size > 0 && !o.OpaqueETag && (v.id == "" || v.id == "null") {
-		err = migrate.ErrChanged // the time in the listing is that of another body
+		err = migrate.ErrChanged // the time in the listing is that of another object
 	} else {
 		err = s.complete(ctx, v, o)
 	}

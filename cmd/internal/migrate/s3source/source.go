@@ -22,14 +22,15 @@ import (
 const (
 	maxPage     = 8 << 20 // bytes of a page of a listing
 	maxDocument = 1 << 20 // bytes of any other document
-	maxElements = 50_000  // of any document; a decoded element is much larger than its text
+	maxElements = 50_000  // per document; a decoded element is much larger than its text
 	maxBuckets  = 100_000
 )
 
 // Source implements migrate.Source and migrate.Prober.
 type Source struct {
 	Client *s3client.Client
-	// MinIO says that the source has no ACLs, lists all versions at any page size, and always counts tags in a header.
+	// MinIO indicates that the source has no ACLs, lists all versions at any page size, and always counts tags in a
+	// header.
 	MinIO bool
 	// Parts may return the parts of a version by other means than S3. It may be nil.
 	Parts func(ctx context.Context, bucket, key, versionID string) ([]migrate.Part, error)

@@ -24,7 +24,7 @@ const (
 	timeout     = time.Minute // without a byte from the server
 	attempts    = 4
 	maxDocument = 8 << 20 // bytes of a listing, a manifest or a token's catalogue
-	maxItems    = 10_000  // of a listing or a manifest
+	maxItems    = 10_000  // per listing or a manifest
 )
 
 var errNotFound = errors.New("not found")
@@ -231,7 +231,7 @@ func (c *client) list(ctx context.Context, container, prefix string, versions bo
 		}
 		query.Set("marker", last.Name)
 		if last.Version == nullVersion {
-			// After version_marker=null, Swift 2.30 leaves out all versions that have an ID; 2.38 does not.
+			// After version_marker=null, Swift 2.30 omits all versions that have an ID; 2.38 does not.
 			query.Set("version_marker", "9999999999.99999")
 		} else if versions {
 			query.Set("version_marker", last.Version)

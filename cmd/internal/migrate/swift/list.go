@@ -22,7 +22,7 @@ const (
 	nullVersion  = "null"
 	markerType   = "application/x-deleted"
 	maxName      = 1024
-	maxVersions  = 50_000 // of a key
+	maxVersions  = 50_000 // per key
 	manyVersions = 1000   // only one key with more is in memory at a time
 	inspectors   = 16     // keys whose headers are read at once
 )

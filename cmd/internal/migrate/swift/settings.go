@@ -177,7 +177,7 @@ func (c *container) setPolicy(bucket, acl string) {
 			statements = append(statements, statement)
 		}
 	}
-	if statements != nil { // of strings, which cannot fail
+	if statements != nil { // encoding strings cannot fail
 		c.publicACL = acl
 		c.documents["policy"], _ = json.Marshal(map[string]any{"Version": "2012-10-17", "Statement": statements})
 	}

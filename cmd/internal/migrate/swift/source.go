@@ -34,9 +34,9 @@ var ErrNoCredentials = errors.New("set ST_USER and ST_KEY, the OS_* variables of
 type Source struct {
 	client
 	account  string
-	header   http.Header // of the account
+	header   http.Header // header of the account
 	reported sync.Once
-	current  atomic.Pointer[container] // of the latest call of Settings
+	current  atomic.Pointer[container] // the container from the latest call of Settings
 }
 
 // Open signs in at the address, with the variables of Swift's command line client. If there is only OS_AUTH_TOKEN, the

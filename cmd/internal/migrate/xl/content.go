@@ -28,14 +28,14 @@ type Content struct {
 	ETag       string      // without quotes; "" for a plain file that MinIO has not written
 	Header     http.Header // with the checksum and X-Amz-Tagging
 	Encryption Encryption
-	Verified   bool // the drives have checksums of the body
+	Verified   bool // the drives have checksums of the object data
 
 	v   *Version
 	key []byte
 }
 
 // Content decrypts the metadata of a version that is not a delete marker. It fails if the key is not at hand, or if the
-// body is at a remote tier.
+// object data is at a remote tier.
 func (v *Version) Content() (*Content, error) {
 	if v.meta[internal+"transition-status"] == "complete" &&
 		!strings.Contains(v.meta["x-amz-restore"], `ongoing-request="false"`) {
@@ -116,8 +116,8 @@ func (c *Content) Body() io.ReadCloser { return &body{Content: c, parts: c.v.Par
 type body struct {
 	*Content
 	parts  []Part // from the current part on
-	offset int64  // of the current part in the stored bytes
-	left   int64  // of the current part
+	offset int64  // offset of the current part in the stored bytes
+	left   int64  // remaining bytes of the current part
 	reader io.Reader
 	closer io.Closer
 }

@@ -24,11 +24,11 @@ import (
 // ErrUnreadable means that too few drives have an intact shard of a version.
 var ErrUnreadable = errors.New("too few intact drives")
 
-// Config says how to read a deployment.
+// Config describes how to read a deployment.
 type Config struct {
 	Drives []string // directories, in any order
 	KMSKey string   // the value of MINIO_KMS_SECRET_KEY, or ""
-	// Damaged is called, concurrently, for a file that is left out. Other drives may make up for the file.
+	// Damaged is called, concurrently, for a file that is omitted. Other drives may make up for the file.
 	Damaged func(path string, err error)
 }
 

@@ -31,8 +31,8 @@ type drive struct {
 
 // set is an erasure set. All shards of a version are in one set.
 type set struct {
-	ids    []string // of all its drives
-	drives []*drive // those that are present
+	ids    []string // IDs of all its drives
+	drives []*drive // only those that are present
 }
 
 func (d *drive) path(name string) string { return filepath.Join(d.name, name) }

@@ -48,7 +48,7 @@ type identity struct {
 // entry is a version as one drive has it.
 type entry struct {
 	identity
-	index  int64 // of this drive's shard, from 1
+	index  int64 // index of this drive's shard, from 1
 	parts  []Part
 	meta   map[string]string // headers and internal names, in lower case
 	inline extent
@@ -171,7 +171,7 @@ func parseEntries(list []byte, indexed bool) (entries []entry, err error) {
 		if memory += e.memory(); memory > maxKeyMemory {
 			d.fail(errTooManyVersions)
 		}
-		// A free version only reminds MinIO to delete a body at a remote tier.
+		// A free version only reminds MinIO to delete object data at a remote tier.
 		if _, free := e.meta[internal+"free-version"]; !free {
 			entries = append(entries, e)
 		}

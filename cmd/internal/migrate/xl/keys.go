@@ -102,7 +102,7 @@ func (m masterKey) cipher(algorithm string, iv []byte) (cipher.AEAD, error) {
 	return cipher.NewGCM(block)
 }
 
-// objectKey returns the key of a body and the kind of its encryption, or nil and "" for a body in the clear.
+// objectKey returns the key of an object and the kind of its encryption, or nil and "" for an object in plaintext.
 func (m masterKey) objectKey(bucket, key string, meta map[string]string) ([]byte, Encryption, error) {
 	field := func(name string) []byte {
 		value, _ := base64.StdEncoding.DecodeString(meta[sse+name]) // damage shows when the key is decrypted

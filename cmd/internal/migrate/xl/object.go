@@ -35,7 +35,7 @@ type Summary struct {
 	Parts        []Part // one for an object that was uploaded at once
 }
 
-// Part is a part of a body.
+// Part is a part of an object.
 type Part struct {
 	Number int
 	Size   int64 // bytes as uploaded
@@ -43,7 +43,7 @@ type Part struct {
 	stored int64 // bytes after compression and encryption
 }
 
-// Size returns the bytes of the body as it was uploaded.
+// Size returns the bytes of the object as it was uploaded.
 func (s *Summary) Size() (size int64) {
 	for _, p := range s.Parts {
 		size += p.Size
@@ -64,7 +64,7 @@ type Version struct {
 }
 
 // ParseJournal returns the versions in the content of one drive's xl.meta, newest first, or an error if the content is
-// damaged. It leaves out versions in the format from before mid 2020, and those whose deletion is being replicated.
+// damaged. It omits versions in the format from before mid 2020, and those whose deletion is being replicated.
 func ParseJournal(content []byte) ([]Summary, error) {
 	entries, err := readJournal(bytes.NewReader(content), int64(len(content)))
 	var all []Summary

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// readPlain reads a key in the format "fs", which single drives had until October 2022. The body is a plain file, and a
-// key that ends with a slash is an empty directory.
+// readPlain reads a key in the format "fs", which single drives had until October 2022. The object data is a plain
+// file, and a key that ends with a slash is an empty directory.
 func (d *Deployment) readPlain(bucket, key string) *Object {
 	o, root, name := &Object{Key: key}, d.drives[0].root, path.Join(bucket, key)
 	size, info, err := d.statPlain(name, strings.HasSuffix(key, "/"))
@@ -78,7 +78,7 @@ func parsePlain(data []byte, size int64) (entry, error) {
 		e.parts, rest = append(e.parts, Part{Number: p.Number, Size: p.ActualSize, stored: p.Size}), rest-p.Size
 	}
 	if len(e.parts) == 0 {
-		actual, _ := strconv.ParseInt(e.meta[internal+"actual-size"], 10, 64) // only a compressed body has that
+		actual, _ := strconv.ParseInt(e.meta[internal+"actual-size"], 10, 64) // only compressed object data has that
 		e.parts = []Part{{Number: 1, Size: actual, stored: size}}
 	} else if rest != 0 {
 		return entry{}, errors.New("the parts do not add up to the size of the file")
