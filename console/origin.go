@@ -10,7 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// Origin says how browsers reach a listener (RFC 6454).
+// Origin describes how browsers reach a listener (RFC 6454).
 type Origin struct {
 	URL  string // scheme://host[:port], if the operator has named it; then the other fields are not used
 	TLS  bool
