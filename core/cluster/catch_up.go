@@ -24,7 +24,7 @@ func (n *Node) ServeCatchUp(catchUp func(context.Context) error) {
 }
 
 // AwaitCopies returns nil once other nodes have all commits of the control shard before the call: the storage nodes,
-// and the compute-only nodes that concerned selects. It leaves out the nodes that are down.
+// and the compute-only nodes that concerned selects. It omits the nodes that are down.
 func (n *Node) AwaitCopies(ctx context.Context, concerned func(host string) (bool, error)) error {
 	p := n.Peer()
 	if p == nil {

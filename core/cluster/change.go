@@ -209,7 +209,7 @@ func (s *Service) planJoin(ctx context.Context, c Change) (p Plan, err error) {
 	return p, err
 }
 
-// planChange adds the change of the ring to b, and returns what it moves.
+// planChange adds the ring change to b, and returns what it moves.
 func (s *Service) planChange(
 	ctx context.Context, before, after *membership.Roster, b *kv.Batch, change func(*ring.Builder) error,
 ) (p Plan, err error) {
@@ -242,7 +242,7 @@ func Conversion(now, next *ring.Ring) string {
 	return cmp.Or(next.Code().String(), "replicas")
 }
 
-// ringChange returns the change of the ring that a node's new state requires.
+// ringChange returns the ring change that a node's new state requires.
 func ringChange(nodeID string, to membership.State) func(*ring.Builder) error {
 	return func(b *ring.Builder) (err error) {
 		before := b.Devices()

@@ -43,10 +43,10 @@ type Endpoint interface {
 
 // Clients describes the clients of an endpoint.
 type Clients struct {
-	Name     string // of the endpoint; the same on all nodes
+	Name     string // name of the endpoint; the same on all nodes
 	Listener net.Listener
 	TLS      *tls.Config // nil for plain HTTP
-	// Additional says that another call of ServeClients has the same Name, and takes the clients of other nodes.
+	// Additional indicates that another call of ServeClients has the same Name, and takes the clients of other nodes.
 	Additional bool
 	// RunsGuest reports whether a node has the guest that it passes to this node. If nil, no node may pass an
 	// iam.VPCClient that has a VPC endpoint.

@@ -36,8 +36,8 @@ type spoolPeers struct {
 	waking *controller.Controller[string] // by node
 
 	mu     sync.Mutex
-	failed map[string]time.Time       // by node
-	wakes  map[string]map[string]bool // by node and ARN
+	failed map[string]time.Time       // keyed by node
+	wakes  map[string]map[string]bool // keyed by node and ARN
 }
 
 // ShareSpools connects the spools of this node with the other nodes. run wakes their long polls until its context is

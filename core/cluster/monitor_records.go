@@ -18,7 +18,7 @@ type recordsCache struct {
 	reading chan struct{} // closed at the end of the current search; nil if there is none
 }
 
-// get returns the result of a new search, or the last result if ctx ends first. A result is reused for 200 times as
+// get returns the result of a new search, or the last result if ctx is done first. A result is reused for 200 times as
 // long as its search took, up to 30 s: a small region is always up to date, and a large one spends little.
 func (c *recordsCache) get(ctx context.Context, search func(context.Context) ([]string, error)) health.Records {
 	c.mu.Lock()

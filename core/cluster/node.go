@@ -43,7 +43,7 @@ type NodeConfig struct {
 	Dir      *datadir.Dir
 	DataDirs []string // all data directories, which must be empty to join
 
-	Token       string // of the cluster to join; not needed after the first start
+	Token       string // token of the cluster to join; not needed after the first start
 	ComputeOnly bool   // join without a replica of the metadata store and without devices
 	// host:port for other nodes; if empty, it is derived from EndpointIP or the route to the cluster
 	Address    string
@@ -227,8 +227,8 @@ func (n *Node) resume(ctx context.Context, store *datadir.Store) error {
 	return nil
 }
 
-// OnConnect calls f as soon as the node listens for other nodes: at once on a node of a cluster, and with the first
-// token on a single server. Parts of the server use it to register the calls that they serve.
+// OnConnect calls f as soon as the node listens for other nodes: at once on a cluster node, and with the first token on
+// a single server. Parts of the server use it to register the calls that they serve.
 func (n *Node) OnConnect(f func(*membership.Node)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

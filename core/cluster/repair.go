@@ -49,7 +49,7 @@ func countsOf(r repair.PassResult, nodes []string) counts {
 }
 
 // sumPasses adds up the last passes of those nodes for which use is true. It reports whether the passes have checked
-// every partition with this version of the ring.
+// every partition with this ring version.
 func sumPasses(reports map[string]report, rg *ring.Ring, use func(report) bool) (sum repair.PassResult, complete bool) {
 	sum = repair.PassResult{Version: rg.Version(), Tolerates: ring.MaxReplicas}
 	for _, r := range reports {
@@ -122,7 +122,7 @@ func progressIn(reports map[string]report) (sum repair.Progress) {
 	return sum
 }
 
-// Redundancy says how well the data is protected now, and what the nodes do about that.
+// Redundancy describes how well the data is protected now, and what the nodes do about that.
 type Redundancy struct {
 	Code   string `json:"code,omitempty"` // erasure code of large objects, such as "4+2"; missing if they have replicas
 	Coding string `json:"coding"`         // the operator's choice: auto, off, or a code
@@ -131,7 +131,7 @@ type Redundancy struct {
 	Best   string `json:"best,omitempty"`
 	Paused bool   `json:"paused,omitempty"` // see ring.Ring.Paused
 	// Tolerates is the number of failure domains (nodes, or the disks of a single server) whose loss all data survives:
-	// the least of Store, Keys and Bodies. Bodies is -1 if some cannot be read. Both are missing until the bodies are
+	// the least of Store, Keys and Bodies. Bodies is -1 if some cannot be read. Both are missing until the blobs are
 	// counted after a change.
 	Tolerates *int  `json:"tolerates,omitempty"`
 	Bodies    *int  `json:"bodies,omitempty"`
@@ -143,7 +143,7 @@ type Redundancy struct {
 }
 
 // Redundancy asks all nodes for the state of their repair. pending is the number of replicas and fragments that are
-// missing or misplaced, or -1 if they are not counted yet for this version of the ring.
+// missing or misplaced, or -1 if they are not counted yet for this ring version.
 func (s *Service) Redundancy(ctx context.Context, rg *ring.Ring) (r Redundancy, pending int64) {
 	reports := map[string]report{s.node.ID(): s.report()}
 	if !s.store.Alone() {

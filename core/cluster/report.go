@@ -26,7 +26,7 @@ type report struct {
 	// the node is compute-only, and a storage node does not respond to it
 	CutOff bool `json:"cutOff,omitempty"`
 
-	Round  int64         `json:"round,omitempty"` // of the last repairOrder
+	Round  int64         `json:"round,omitempty"` // round number of the last repairOrder
 	Repair repair.Status `json:"repair,omitzero"`
 	counts
 }
@@ -139,8 +139,8 @@ func (s *Service) reports(ctx context.Context, nodes []membership.NodeInfo, orde
 	return all
 }
 
-// blobsIn returns the counts of replicas for a version of the ring, or nil if there are none that still hold. Counts
-// end with the failure of a node that they include, also before the coordinator has noticed that failure.
+// blobsIn returns the counts of replicas for a ring version, or nil if there are none that still hold. Counts end with
+// the failure of a node that they include, also before the coordinator has noticed that failure.
 func blobsIn(reports map[string]report, version uint64) *health.Blobs {
 	silent := func(id string) bool { _, responds := reports[id]; return !responds }
 	for _, r := range reports {
@@ -151,8 +151,7 @@ func blobsIn(reports map[string]report, version uint64) *health.Blobs {
 	return nil
 }
 
-// pendingIn returns the replicas that are missing or misplaced in a version of the ring; -1 if they are not counted
-// yet.
+// pendingIn returns the replicas that are missing or misplaced in a ring version; -1 if they are not counted yet.
 func pendingIn(reports map[string]report, version uint64) int64 {
 	if b := blobsIn(reports, version); b != nil {
 		return b.Pending

@@ -37,7 +37,7 @@ type Repairer interface {
 	Wake()
 }
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Node     *Node // after Resume
 	Ring     *repair.Manager
@@ -51,7 +51,7 @@ type Config struct {
 	// error refuses the removal. SaveAudit may be nil.
 	SaveAudit func(ctx context.Context, node string, lost bool) error
 
-	Version     string // of the binary, for the status
+	Version     string // version of the binary, for the status
 	Logger      *slog.Logger
 	Controllers *controller.Metrics // may be nil
 }
@@ -69,7 +69,7 @@ type Service struct {
 
 	// counted is set on the coordinator while no node needs another pass of the replicator.
 	counted         atomic.Pointer[counts]
-	round           atomic.Int64          // of the last repairOrder
+	round           atomic.Int64          // round number of the last repairOrder
 	differingShards atomic.Int64          // at the last comparison of their replicas
 	lostBodies      atomic.Int64          // at the last scrub
 	auditDelivery   atomic.Pointer[error] // the result of the last one

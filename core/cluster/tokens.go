@@ -9,7 +9,7 @@ import (
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 )
 
-// AllTokens stands for every token in RevokeTokens.
+// AllTokens represents every token in RevokeTokens.
 const AllTokens = "all"
 
 // Tokens returns the tokens that have not expired, the oldest first.

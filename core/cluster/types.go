@@ -76,8 +76,8 @@ type HostStatus struct {
 	NATGateways  int            `json:"natGateways"`
 	Balancers    int            `json:"loadBalancers"`
 	Instances    []HostInstance `json:"instances"`
-	// Brief says that the four fields above were not read, because the region is large, or that a compute-only node has
-	// asked.
+	// Brief indicates that the four fields above were not read, because the region is large, or that a compute-only
+	// node has asked.
 	Brief bool `json:"brief,omitempty"`
 }
 
@@ -111,15 +111,15 @@ func (c Change) HostOnly() bool {
 
 // Plan describes what a change moves, and the state afterwards.
 type Plan struct {
-	Shards   int   `json:"shards"` // whose voters change
+	Shards   int   `json:"shards"` // number of shards whose voters change
 	Moves    int   `json:"moves"`  // replicas of partitions
 	Bytes    int64 `json:"bytes"`  // an estimate
-	Voters   int   `json:"voters"` // of the control shard
-	Replicas int   `json:"copies"` // of each blob
+	Voters   int   `json:"voters"` // number of voters of the control shard
+	Replicas int   `json:"copies"` // number of replicas of each blob
 	// Converts is set if all large objects are converted: to this erasure code, or to "replicas".
 	Converts string          `json:"converts,omitempty"`
 	Forecast repair.Forecast `json:"forecast,omitzero"`
 
-	Instances int `json:"instances"` // that the node has
+	Instances int `json:"instances"` // number of instances that the node has
 	Volumes   int `json:"volumes"`
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Type says what the value of an object covers. The numbers are stored in records: never renumber them.
+// Type describes what the value of an object covers. The numbers are stored in records: never renumber them.
 type Type uint8
 
 // The types.

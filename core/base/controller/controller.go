@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// Result says what a successful call of Reconcile wants next. With the zero value, the key is not reconciled until it
-// is added again.
+// Result describes what a successful call of Reconcile wants next. With the zero value, the key is not reconciled until
+// it is added again.
 type Result struct {
 	// AgainAfter, if positive, asks for another call after this time. Adding the key ends the wait early.
 	AgainAfter time.Duration
@@ -64,7 +64,7 @@ type engine struct {
 	keys    map[any]*entry
 	grown   bool            // keys has had more than a few entries, and a map never shrinks
 	running context.Context // the context of Run; nil while Run is not running
-	timers  []*time.Timer   // of the periodic sources
+	timers  []*time.Timer   // timers of the periodic sources
 	listing *streak         // see NoteListing
 }
 

@@ -6,8 +6,8 @@ import "context"
 // listener is to requests. Each call of a controller with Config.Account passes these checks, in this order:
 //
 //  1. The call waits for its account's rate limit, without a worker slot.
-//  2. The call is left out while its account is paused, and is cancelled when the account is paused or recovered.
-//  3. The call is left out while its key is quarantined.
+//  2. The call is omitted while its account is paused, and is cancelled when the account is paused or recovered.
+//  3. The call is omitted while its key is quarantined.
 //  4. The call waits for its account's memory budget where it calls [Reserve].
 //
 // None of the checks fails a call. Work without an account, such as repair and fencing, passes no check. Each field may

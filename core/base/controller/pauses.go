@@ -19,7 +19,7 @@ type Pauses struct {
 
 	mu      sync.Mutex
 	running map[*context.CancelFunc]string // the calls in progress, with their accounts
-	held    map[string]map[any]func()      // by account: what adds each key again that was left out
+	held    map[string]map[any]func()      // keyed by account: what adds each key again that was left out
 }
 
 // Work names stored work of an account, as table.Authority does.

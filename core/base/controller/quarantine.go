@@ -47,7 +47,7 @@ type Quarantine struct {
 // crashJournal is the stored state of a Quarantine.
 type crashJournal struct {
 	Open  bool             `json:"open"`
-	Items map[string]*Item `json:"items"` // by ID
+	Items map[string]*Item `json:"items"` // keyed by ID
 }
 
 // Item is a key of a controller that is running, or was running during a crash.

@@ -18,7 +18,7 @@ type Rates struct {
 	limit func(account string) int64
 
 	mu      sync.Mutex
-	buckets map[string]*bucket // of the accounts that have a limit
+	buckets map[string]*bucket // token buckets of the accounts that have a limit
 }
 
 // NewRates returns Rates. limit returns an account's calls per second, or math.MaxInt64 for no limit. It must be fast.

@@ -23,8 +23,8 @@ const (
 // Trouble is background work that keeps failing by the server's fault, or whose queue does not move. It names no key,
 // because tenants choose many keys.
 type Trouble struct {
-	Name  string        // of the controller or the loop
-	Count int           // of keys or queues
+	Name  string        // name of the controller or the loop
+	Count int           // number of keys or queues
 	Age   time.Duration // since the oldest of them has begun to fail or to wait
 	Err   error         // the last error of that key; nil for work that waits
 }

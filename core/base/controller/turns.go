@@ -20,14 +20,14 @@ type Turns struct {
 
 	mu       sync.Mutex
 	used     int
-	accounts map[string]*holding // those that hold a slot or wait for one
+	accounts map[string]*holding // the accounts that hold a slot or wait for one
 	waiting  []*holding          // in the order in which they are served if they hold equally many slots
 }
 
 type holding struct {
 	account string
 	held    int
-	callers list.List // of chan struct{}, which is closed when the caller has a slot
+	callers list.List // holds chan struct{}, which is closed when the caller has a slot
 }
 
 // NewTurns returns Turns with some ordinary and some spare slots.

@@ -13,9 +13,9 @@ type Purpose string
 
 // The purposes, as rules name them.
 const (
-	IdentityProvider Purpose = "identity-provider" // of IAM or of a load balancer
-	Subscriber       Purpose = "subscriber"        // of an SNS topic
-	HealthCheck      Purpose = "health-check"      // of Route 53
+	IdentityProvider Purpose = "identity-provider" // used by IAM or by a load balancer
+	Subscriber       Purpose = "subscriber"        // an SNS subscription endpoint
+	HealthCheck      Purpose = "health-check"      // a Route 53 health check
 )
 
 // Rule allows connections to a range of addresses. An empty list restricts nothing.

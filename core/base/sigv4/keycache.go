@@ -12,7 +12,7 @@ import (
 // and entries that are used again move to the new young generation. So the cache is bounded, and new keys evict those
 // of past days, expired sessions and deleted users.
 type keyCache struct {
-	size int // of one generation
+	size int // size of one generation
 
 	mu struct {
 		sync.RWMutex

@@ -33,8 +33,8 @@ func (v *Verifier) Parse(r *Request) (Auth, error) {
 	return a, nil
 }
 
-// queryScheme says which kind of signature the query (or the form of a Query API request) carries. A
-// request with both kinds is reported by parsePresignedV4.
+// queryScheme describes which kind of signature the query (or the form of a Query API request) carries. A request with
+// both kinds is reported by parsePresignedV4.
 func (v *Verifier) queryScheme(r *Request) Scheme {
 	if v.cfg.Protocol == Query && (r.hasParam("SignatureVersion") || strings.Contains(r.Form, "SignatureVersion=")) {
 		return V2Query

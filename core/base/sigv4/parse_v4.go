@@ -152,7 +152,7 @@ func (v *Verifier) parsePresignedV4(r *Request, a *Auth) *Error {
 	}
 	a.expires = t.Add(time.Duration(seconds) * time.Second)
 	if action, _ := r.param("Action"); v.cfg.Protocol == Query && a.Service == "sts" && action == "GetCallerIdentity" {
-		a.expires = t.Add(MaxSkew) // as at AWS: aws-iam-authenticator signs for 60 seconds, and counts on 15 minutes
+		a.expires = t.Add(MaxSkew) // as in AWS: aws-iam-authenticator signs for 60 seconds, and counts on 15 minutes
 	}
 	switch {
 	case t.Sub(r.Now) > MaxSkew:

@@ -187,10 +187,10 @@ type Auth struct {
 	Scheme        Scheme
 	AccessKeyID   string
 	SecurityToken string // the session token that came with temporary credentials, else empty
-	Region        string // of the V4 scope
-	Service       string // of the V4 scope
+	Region        string // region of the V4 scope
+	Service       string // service of the V4 scope
 
-	date          string    // of the V4 scope: 20130524
+	date          string    // date of the V4 scope: 20130524
 	timestamp     string    // 20130524T000000Z
 	time          time.Time // the same, or V2's Date
 	expires       time.Time // when a presigned request expires
@@ -199,7 +199,7 @@ type Auth struct {
 	payloadHash   string    // what the canonical request contains
 	bodyHash      string    // how the body is to be read; see Verified.PayloadHash
 	policy        string    // the base64 policy of a POST
-	hash          hashName  // of a V2Query signature
+	hash          hashName  // hash of a V2Query signature
 }
 
 // Signed reports whether the request carries a signature at all.
@@ -213,8 +213,8 @@ type Verified struct {
 	Presigned   bool // by URL
 	Region      string
 	Service     string
-	Date        string    // of the scope: 20130524
-	Timestamp   string    // of the request: 20130524T000000Z; part of every chunk's string to sign
+	Date        string    // date of the scope: 20130524
+	Timestamp   string    // timestamp of the request: 20130524T000000Z; part of every chunk's string to sign
 	Time        time.Time // when it was signed; zero for V2Presigned
 	Expires     time.Time // when a presigned URL expires, else zero
 	// SignedHeaders is the list as sent: host;x-amz-date. Empty for V2.
@@ -222,8 +222,8 @@ type Verified struct {
 	// SigningKey and SeedSignature start the chain of signatures of a streamed body.
 	SigningKey    [32]byte
 	SeedSignature string // hex; base64 for V2
-	// PayloadHash says how the body must be read: a hex SHA-256 or one of the constants above.
-	// UnsignedPayload for V2 and for presigned URLs that do not say otherwise.
+	// PayloadHash describes how the body must be read: a hex SHA-256 or one of the constants above. UnsignedPayload for
+	// V2 and for presigned URLs that do not say otherwise.
 	PayloadHash string
 }
 

@@ -62,7 +62,7 @@ func New(cfg Config) *Service { return &Service{cfg: cfg} }
 // Place is a backup destination (a directory or a bucket) with its credentials.
 type Place struct {
 	Location   string            `json:"location"`            // an absolute path, or s3://BUCKET/PREFIX
-	Endpoint   string            `json:"endpoint,omitempty"`  // of the S3 service; "" is Amazon's
+	Endpoint   string            `json:"endpoint,omitempty"`  // endpoint of the S3 service; "" is Amazon's
 	Variables  map[string]string `json:"variables,omitempty"` // AWS's, such as AWS_ACCESS_KEY_ID
 	Passphrase string            `json:"passphrase,omitempty"`
 }

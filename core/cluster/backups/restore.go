@@ -19,12 +19,12 @@ import (
 type RestoreInput struct {
 	object.RecoverInput
 	From Place  `json:"from,omitzero"` // without a location, that of the schedule
-	ID   string `json:"id,omitempty"`  // of the backup; "" is the newest
+	ID   string `json:"id,omitempty"`  // ID of the backup; "" is the newest
 }
 
 // Restored is the result of RestoreBucket.
 type Restored struct {
-	ID string `json:"id"` // of the backup
+	ID string `json:"id"` // ID of the backup
 	object.Recovered
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/backup"
 )
 
-// Policy says when backups are made, verified and removed.
+// Policy describes when backups are made, verified and removed.
 type Policy struct {
 	Every       time.Duration `json:"every"`
 	At          time.Duration `json:"at"`   // the time of day in UTC from which the periods are counted

@@ -17,7 +17,7 @@ type Status struct {
 // Backup describes a complete backup.
 type Backup struct {
 	ID    string    `json:"id"`
-	Time  time.Time `json:"time"` // of its snapshot
+	Time  time.Time `json:"time"` // time of its snapshot
 	Place string    `json:"place"`
 	// OldestEpoch is the result of that function for the backup destination, or 0.
 	OldestEpoch int64 `json:"oldestEpoch,omitempty"`
@@ -32,7 +32,7 @@ func (s *Service) Status(ctx context.Context) (Status, error) {
 	return st.Status, nil
 }
 
-// Record notes that a backup is complete.
+// Record records that a backup is complete.
 func (s *Service) Record(ctx context.Context, b Backup) error {
 	if b.ID == "" || b.Place == "" || b.Time.IsZero() {
 		return errs.New(errs.Invalid, "", "a backup has an id, a time and a place")

@@ -11,7 +11,7 @@ type Copies struct {
 	Store  int               `json:"store"`
 	Keys   int               `json:"keys"`
 	Wanted int               `json:"wanted"`
-	Faults map[string]string `json:"faults,omitempty"` // by data directory, why it lacks a copy that is wanted
+	Faults map[string]string `json:"faults,omitempty"` // keyed by data directory, why it lacks a copy that is wanted
 }
 
 // copies reports the disks that lack their copy of the metadata store or of the keys. If the device on such a disk has

@@ -25,7 +25,7 @@ func spaceFix(u blobpool.DeviceUsage) string {
 	return fix
 }
 
-// devices reports each device that accepts no bodies, or soon will not.
+// devices reports each device that accepts no blobs, or soon will not.
 func (a *assessment) devices() {
 	for _, u := range a.Devices {
 		d := u.Device

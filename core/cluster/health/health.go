@@ -33,7 +33,7 @@ type Observation struct {
 	Roster       *membership.Roster // nil on a single server
 	HostsUnasked bool               // compute-only nodes were not asked for reports
 	Unreachable  []string           // ids of the nodes that do not respond to pings
-	Reports      map[string]Report  // by id; of this server and, after a survey, of the nodes that have responded
+	Reports      map[string]Report  // keyed by id; of this server and, after a survey, of the nodes that have responded
 
 	Ring    *ring.Ring // nil while the server starts
 	Devices []blobpool.DeviceUsage
@@ -55,20 +55,20 @@ type Records struct {
 type Process struct {
 	Starting, AgentStarting, Stopping bool
 
-	Warnings []string // of parts that only this server knows, each with its remedy
+	Warnings []string // warnings from this server's local components, each with its remedy
 }
 
 // Report is what a node says about itself. The JSON names are on the wire between nodes of different versions.
 type Report struct {
-	Failure      string   `json:"failure,omitempty"`      // of its store
+	Failure      string   `json:"failure,omitempty"`      // failure of its store
 	Full         bool     `json:"full,omitempty"`         // its store refuses writes for lack of space
-	DamagedFiles int      `json:"damagedFiles,omitempty"` // of its store
+	DamagedFiles int      `json:"damagedFiles,omitempty"` // damaged files of its store
 	Unreachable  []string `json:"unreachable,omitempty"`  // ids of the nodes that do not respond to it
 	AuditFailure string   `json:"auditFailure,omitempty"` // why its last audit log delivery failed
 
 	Copies Copies       `json:"copies,omitzero"`
 	Index  index.Status `json:"index,omitzero"`
-	Clock  clock.Status `json:"clock,omitzero"` // of a compute-only node, only Wall
+	Clock  clock.Status `json:"clock,omitzero"` // a compute-only node sets only Wall
 
 	Symptoms []Symptom `json:"symptoms,omitempty"`
 
@@ -167,7 +167,7 @@ type Verdict struct {
 	// Tolerates is how many more nodes can fail, in the worst case, while all data stays readable and writable.
 	Tolerates int
 	Summary   string            // one or two sentences for the operator
-	Nodes     map[string]string // by id, in a few words, why a node cannot be relied on; only for such nodes
+	Nodes     map[string]string // keyed by id, in a few words, why a node cannot be relied on; only for such nodes
 	Exposed   int               // partitions whose replicas the ring puts on one node
 }
 

@@ -5,7 +5,8 @@ import "encoding/json"
 // site is the URL of the published documentation. The linker sets it for a release; see packaging/build.sh.
 var site string
 
-// Page says where problems of the kind are explained: by a URL in a release, and otherwise by a path in the source.
+// Page describes where problems of the kind are explained: by a URL in a release, and otherwise by a path in the
+// source.
 func (k Kind) Page() string {
 	if site == "" {
 		return "docs/problems/" + string(k) + ".md"

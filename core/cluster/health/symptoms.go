@@ -32,13 +32,14 @@ const (
 // Symptom is something that a node has seen go wrong, whether or not a check knows why. No text of a symptom comes from
 // a client. A symptom makes no node unready: the other nodes would often show the same, and most requests may succeed.
 type Symptom struct {
-	Sign    Sign          `json:"sign"`
-	Subject string        `json:"subject,omitempty"` // names of operations, or the name of a job
-	Count   int           `json:"count"`             // of requests, keys or queues; 0 for hangs that have just ended
-	Age     time.Duration `json:"age"`               // of the first of them
+	Sign    Sign   `json:"sign"`
+	Subject string `json:"subject,omitempty"` // names of operations, or the name of a job
+	// number of requests, keys or queues; 0 for hangs that have just ended
+	Count   int           `json:"count"`
+	Age     time.Duration `json:"age"` // age of the first of them
 	Cause   Cause         `json:"cause,omitempty"`
 	Request string        `json:"request,omitempty"` // id of the last request that has failed
-	Account string        `json:"account,omitempty"` // of quarantined or suspended work
+	Account string        `json:"account,omitempty"` // account of quarantined or suspended work
 	Item    string        `json:"item,omitempty"`    // ID of the quarantined item; Count has its crashes
 }
 

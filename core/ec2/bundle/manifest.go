@@ -42,7 +42,7 @@ const (
 	maxBootFile = 1 << 30 // bytes of a kernel or a RAM disk
 	maxManifest = 4 << 20 // bytes; enough for 250 GiB in parts of 10 MiB
 	maxParts    = 1 << 15
-	maxDepth    = 8 // of XML elements
+	maxDepth    = 8 // maximum XML nesting depth
 )
 
 // Error is a fault of a bundle, as opposed to a failure to read the bundle. Its text may be shown to the sender.
@@ -204,7 +204,7 @@ type boundedXML struct {
 	source                   io.LimitedReader
 	decoder                  *xml.Decoder
 	tokenBytes, depth, parts int
-	failure                  error // of the source
+	failure                  error // failure of the source
 }
 
 var errBound = errors.New("bundle: XML exceeds a limit")

@@ -34,7 +34,7 @@ type reader struct {
 	parts    *parts
 	plain    io.Reader
 	archive  io.Reader
-	sum      hash.Hash // of archive
+	sum      hash.Hash // running hash of archive
 	image    *tar.Reader
 	err      error
 }

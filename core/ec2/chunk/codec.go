@@ -15,7 +15,7 @@ const Size = 512 << 10
 // Hash identifies the content of a block under a Key. The zero value stands for a block of zeros.
 type Hash [sha256.Size]byte
 
-// Key says which maps share chunks, and whether these are encrypted. Keys can be compared.
+// Key describes which maps share chunks, and whether these are encrypted. Keys can be compared.
 type Key struct {
 	secret    [32]byte
 	encrypted bool

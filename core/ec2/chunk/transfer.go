@@ -27,8 +27,8 @@ func byPage(indexes []int64) iter.Seq2[int64, []int64] {
 	}
 }
 
-// Inherit gives an open map some blocks of a sealed map with the same key, without moving data. It leaves out the
-// blocks that are known to be damaged. The indexes must ascend.
+// Inherit gives an open map some blocks of a sealed map with the same key, without moving data. It omits the blocks
+// that are known to be damaged. The indexes must ascend.
 func (s *Store) Inherit(ctx context.Context, id, from string, indexes []int64) error {
 	damaged, err := s.knownDamage(ctx)
 	if err != nil {

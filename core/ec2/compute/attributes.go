@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// InstanceChange says which attributes ModifyInstanceAttribute or a similar action changes. Nil fields stay as they
-// are.
+// InstanceChange describes which attributes ModifyInstanceAttribute or a similar action changes. Nil fields stay as
+// they are.
 type InstanceChange struct {
 	Type              *string
 	UserData          *[]byte
@@ -20,7 +20,7 @@ type InstanceChange struct {
 	EBSOptimized      *bool
 	CPUCredits        *string
 	Metadata          *records.MetadataOptions // empty fields stay as they are
-	Disks             map[string]bool          // by device name: whether the volume is deleted with the instance
+	Disks             map[string]bool          // keyed by device name: whether the volume is deleted with the instance
 	CPU               CPUChange
 	NoRecovery        *bool
 	NoRebootMigration *bool

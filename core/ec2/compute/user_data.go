@@ -6,7 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/table"
 )
 
-// UserData returns the user data of an instance in the clear.
+// UserData returns the user data of an instance in plaintext.
 func (s *Service) UserData(i *records.Instance) ([]byte, error) { return i.OpenUserData(s.cfg.Sealer) }
 
 // setUserData gives user data to an instance that has its id. User data often has secrets, so it is sealed.

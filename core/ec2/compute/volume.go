@@ -40,7 +40,7 @@ func (s *Service) Volume(ctx context.Context, account, id string) (*records.Volu
 // VolumeDescription is a volume and its attachments.
 type VolumeDescription struct {
 	*records.Volume
-	Disks map[string]*records.Disk // by instance
+	Disks map[string]*records.Disk // keyed by instance
 	Tags  tags.Set
 }
 

@@ -60,7 +60,7 @@ func GuestOf(i *records.Instance) (Guest, error) {
 	return Guest{i.Account, i.ID, i.Host, i.Boot}, nil
 }
 
-// SerialConsole stands for the serial console where a TCP port is expected.
+// SerialConsole represents the serial console where a TCP port is expected.
 const SerialConsole uint16 = 0
 
 // Key is a public key with which a user may log in. It is also a message between nodes.

@@ -11,7 +11,7 @@ import (
 // the host of the guest. It is safe for concurrent use, and its zero value is ready.
 type Limiter struct {
 	mu      sync.Mutex
-	streams map[string]int // by the ID of an account, and by the ID of an instance
+	streams map[string]int // keyed by the ID of an account, and by the ID of an instance
 }
 
 // Open calls open, unless that would exceed a limit. The stream counts until it is closed.

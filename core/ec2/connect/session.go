@@ -14,7 +14,7 @@ import (
 // checkEvery is the interval at which a session looks at its instance, its permission and its idle time.
 const checkEvery = 3 * time.Second
 
-// Reason says why a session has ended, in words for the user.
+// Reason explains why a session has ended, in words for the user.
 type Reason string
 
 // The reasons why a session ends.

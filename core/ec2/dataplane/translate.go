@@ -24,7 +24,7 @@ type Plan struct {
 	Desired network.DesiredVPC // without Remote
 	Network netfw.Network
 
-	remote []network.InterfaceVersion // of Network.Remote
+	remote []network.InterfaceVersion // versions of Network.Remote
 }
 
 // Matches reports whether the plan was made from the same records as d.
@@ -159,7 +159,7 @@ func (p *Plan) addPeerings(nets *network.Service, old *Plan) {
 			p.Network.Peerings = append(p.Network.Peerings, old.Network.Peerings[k])
 			continue
 		}
-		var named *network.VPC // nil leaves out the public names
+		var named *network.VPC // nil omits the public names
 		if d.Peer.ID == d.Peering.VPC && d.Peering.ResolveDNS || d.Peer.ID != d.Peering.VPC &&
 			d.Peering.PeerResolveDNS {
 			named = d.Peer

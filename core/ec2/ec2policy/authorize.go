@@ -32,7 +32,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// Config holds what an Authorizer needs.
+// Config holds the dependencies and settings of an Authorizer.
 type Config struct {
 	Region    string
 	IAM       *iam.Service
@@ -54,7 +54,7 @@ func New(cfg Config) *Authorizer { return &Authorizer{cfg} }
 type Caller struct {
 	iam.Principal
 	Keys   Keys
-	Action string // of the request, such as "CreateFleet"; empty in background work
+	Action string // action of the request, such as "CreateFleet"; empty in background work
 }
 
 // Author returns the caller in the form that is stored.
@@ -90,8 +90,8 @@ type Resource struct {
 	Tags []tags.Tag
 	// RequestTags are the tags that the request puts on the resource or removes from it.
 	RequestTags []tags.Tag
-	// DenyOnly says that the resource needs no Allow. Earlier releases did not authorize it, so working policies may
-	// not name it.
+	// DenyOnly indicates that the resource needs no Allow. Earlier releases did not authorize it, so working policies
+	// may not name it.
 	DenyOnly bool
 }
 
@@ -112,7 +112,7 @@ func (a *Authorizer) ARN(account, resourceType, id string) string {
 	return arn.Format("ec2", a.cfg.Region, account, resourceType+"/"+id)
 }
 
-// policyARN is like ARN, but leaves out the account of images and snapshots, because they can be shared.
+// policyARN is like ARN, but omits the account of images and snapshots, because they can be shared.
 func (a *Authorizer) policyARN(account, resourceType, id string) string {
 	if resourceType == "image" || resourceType == "snapshot" {
 		account = ""

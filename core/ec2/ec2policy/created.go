@@ -51,7 +51,7 @@ func (i Instance) addKeys(k Keys) {
 	k.Set("metadatahttpputresponsehoplimit", strconv.Itoa(i.Metadata.HopLimit))
 }
 
-// VolumeKeys returns the keys of a new volume. What the request leaves out comes from the image's mapping m, from the
+// VolumeKeys returns the keys of a new volume. What the request omits comes from the image's mapping m, from the
 // snapshot, and from the settings of the account.
 func (a *Authorizer) VolumeKeys(
 	ctx context.Context, account, zone string, m records.Mapping, r compute.DiskRequest,

@@ -21,7 +21,7 @@ type Instant struct {
 	Created     time.Time
 	Deleted     bool
 	Instances   []string
-	Description json.RawMessage // of its request and its result
+	Description json.RawMessage // description of its request and its result
 	Tags        tags.Set        `json:"-"`
 }
 

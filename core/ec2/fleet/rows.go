@@ -31,7 +31,7 @@ var (
 		Secrets:   func(r *stored) []*[]byte { return []*[]byte{&r.Sealed} },
 		Authority: fleetAuthority,
 	}
-	fleetQuota = quota.Define(quota.Spec{ // of the types request and maintain
+	fleetQuota = quota.Define(quota.Spec{ // fleet quota of the types request and maintain
 		Name: "fleets", Default: 1000, Reason: "MaxSpotFleetRequestCountExceeded", Counter: "fleet.c*fleets",
 	})
 	spotQuota = quota.Define(quota.Spec{

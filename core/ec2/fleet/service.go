@@ -22,7 +22,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Store   kv.Store
 	Tables  table.Store
@@ -47,7 +47,7 @@ type Request struct {
 	Caller ec2policy.Caller
 	Token  idempotency.Token
 	Kind   ids.Kind // ids.Fleet, ids.SpotFleet or ids.SpotRequest
-	Count  int      // of equal fleets; at least 1
+	Count  int      // number of equal fleets; at least 1
 	Tags   tags.Set
 }
 

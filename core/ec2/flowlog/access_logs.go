@@ -12,7 +12,7 @@ import (
 
 func (s *Service) accessLogPrincipal(f *File) iam.Principal {
 	who := s.principal(f.Account)
-	if strings.HasPrefix(f.Balancer, "net/") { // as at AWS, these come from the service that delivers flow logs
+	if strings.HasPrefix(f.Balancer, "net/") { // as in AWS, these come from the service that delivers flow logs
 		return who
 	}
 	who.Service, who.UserID = policy.AccessLogService, policy.AccessLogService

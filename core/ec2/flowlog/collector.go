@@ -32,7 +32,7 @@ type Counters interface {
 	Flows(ctx context.Context, network string) (map[string]netfw.InterfaceFlows, error)
 }
 
-// Config holds what a Collector needs.
+// Config holds the dependencies and settings of a Collector.
 type Config struct {
 	Region   string
 	ZoneID   func(zone string) string
@@ -57,7 +57,7 @@ type Collector struct {
 	}
 }
 
-// scope says what the counts of a VPC mean. Its slices and maps are replaced, and never changed.
+// scope describes what the counts of a VPC mean. Its slices and maps are replaced, and never changed.
 type scope struct {
 	network    netfw.Network // only blocks, subnets and routes
 	logs       []*network.FlowLog
@@ -106,7 +106,7 @@ func (s *sample) include(in scope) {
 	}
 }
 
-// Watch notes a plan that has been applied.
+// Watch records a plan that has been applied.
 func (c *Collector) Watch(p *dataplane.Plan) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

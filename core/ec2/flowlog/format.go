@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
-// DefaultFormat has the fields of version 2.
+// DefaultFormat holds the fields of version 2.
 const DefaultFormat = "${version} ${account-id} ${interface-id} ${srcaddr} ${dstaddr} ${srcport} ${dstport} " +
 	"${protocol} ${packets} ${bytes} ${start} ${end} ${action} ${log-status}"
 
@@ -99,7 +99,7 @@ func either(condition bool, yes, no string) string {
 
 func serviceAt(a netip.AddrPort) string { return either(a.Addr() == netfw.EndpointAddr(), "S3", "") }
 
-// address returns srcaddr or dstaddr. As at AWS, the interface's side of an IPv4 flow has its primary address.
+// address returns srcaddr or dstaddr. As in AWS, the interface's side of an IPv4 flow has its primary address.
 func (r *Record) address(a netip.Addr, ownSide bool) string {
 	if ownSide && a.Is4() {
 		a = r.Interface.Addresses[0].Private

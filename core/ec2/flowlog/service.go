@@ -43,7 +43,7 @@ type Service struct {
 	ToGroup func(context.Context, *File, map[string][]Line) error
 }
 
-// Create checks a request and creates its flow logs. As at AWS, if the bucket does not let the delivery service write,
+// Create checks a request and creates its flow logs. As in AWS, if the bucket does not let the delivery service write,
 // and the caller may read and write the bucket's policy, Create adds a statement to that policy.
 func (s *Service) Create(
 	ctx context.Context, who iam.Principal, spec network.FlowLogSpec, dryRun bool,
@@ -55,7 +55,7 @@ func (s *Service) Create(
 	if dryRun || !controlstore.IsDryRun(err) { // nil for a repeated client token
 		return made, err
 	}
-	if spec.Group != "" { // as at AWS, only a delivery tries the role
+	if spec.Group != "" { // as in AWS, only a delivery tries the role
 		return s.Network.CreateFlowLogs(ctx, who.AccountID, spec)
 	}
 	l := &network.FlowLog{ID: "fl-0", Account: who.AccountID, Settings: spec.FlowLogSettings}

@@ -25,7 +25,7 @@ const (
 // spool holds the records that await delivery. It is not safe for concurrent use.
 type spool struct {
 	cfg     Config
-	streams map[string]*stream // by flow log
+	streams map[string]*stream // keyed by flow log
 	used    map[string]int     // bytes, by account
 	total   int
 }
@@ -34,9 +34,9 @@ type spool struct {
 type stream struct {
 	log        *network.FlowLog
 	format     Format
-	text       []byte    // of the open file, without the header
+	text       []byte    // text of the open file, without the header
 	opened     time.Time // the start of the file's first sample
-	start, end time.Time // of the records in text
+	start, end time.Time // time range of the records in text
 	files      []finished
 	lostSince  time.Time // the start of a gap that no record marks yet; zero if there is none
 }
@@ -151,7 +151,7 @@ func (p *spool) add(s *stream, r *Record) {
 
 // finish compresses the open file of a stream.
 func (p *spool) finish(s *stream) {
-	var body bytes.Buffer // whose writes do not fail
+	var body bytes.Buffer // writes to a Buffer cannot fail
 	w, _ := gzip.NewWriterLevel(&body, gzip.BestSpeed)
 	_, _ = w.Write([]byte(s.format.Header + "\n"))
 	_, _ = w.Write(s.text)

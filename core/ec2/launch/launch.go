@@ -22,7 +22,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Policy    *ec2policy.Authorizer
 	Templates *launchtemplate.Service
@@ -68,7 +68,7 @@ type Launch struct {
 	Input   compute.RunInput
 	Profile ec2policy.ProfileRef
 	Spot    SpotOptions // if Input.Spot is set
-	Request Request     // that was resolved
+	Request Request     // request that was resolved
 
 	templates       []string   // the ID of the template; after a failed lookup, what the request calls it
 	fromTemplate    Parameters // nil without a template

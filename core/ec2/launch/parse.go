@@ -58,7 +58,7 @@ func (s *Service) parse(l *Launch) error {
 	in.Disks, l.describesEBS = readDisks(r)
 	in.Interfaces, l.listsInterfaces = readInterfaces(r)
 	r.fail(s.shareSubnet(l.Request.Caller.AccountID, in.Interfaces))
-	if addressing := r.text("AddressingType"); addressing != "" { // of Eucalyptus
+	if addressing := r.text("AddressingType"); addressing != "" { // for compatibility with Eucalyptus
 		first := &in.Interfaces[0]
 		if len(in.Interfaces) > 1 || first.Existing != "" || first.AutoPublic != nil {
 			r.fail(invalidCombination(
@@ -118,7 +118,7 @@ func requireOptionalID(kind ids.Kind, id string) error {
 	return ids.Require(kind, id)
 }
 
-// refuseUnsupported records an error for the options of EC2 that this server lacks.
+// refuseUnsupported records an error for the EC2 options that this server lacks.
 func refuseUnsupported(r *reader) {
 	refuse := func(requested bool, format string, args ...any) {
 		if requested {

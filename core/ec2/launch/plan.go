@@ -23,7 +23,8 @@ const (
 	MaxCapacity = compute.MaxRun
 )
 
-// Plan says how much capacity a fleet is to have, and in which ways the fleet may launch it. Plans are stored as JSON.
+// Plan describes how much capacity a fleet is to have, and in which ways the fleet may launch it. Plans are stored as
+// JSON.
 type Plan struct {
 	Templates []FleetTemplate
 	// Common are parameters of all launches, such as tags. They override the templates.

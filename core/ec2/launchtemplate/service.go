@@ -23,7 +23,7 @@ import (
 
 // Limits.
 const (
-	MaxVersions = 1000     // of a template
+	MaxVersions = 1000     // per template
 	MaxData     = 48 << 10 // bytes of a version
 )
 
@@ -72,7 +72,7 @@ type Version struct {
 	Description string
 	Created     time.Time
 	CreatedBy   string
-	Parameters  map[string]string // of RunInstances
+	Parameters  map[string]string // parameters of RunInstances
 	Author      *iam.Author       `json:",omitempty"` // nil if an older release has stored the version
 }
 

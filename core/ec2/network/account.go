@@ -127,7 +127,7 @@ func (a *Account) RouteTables() []*RouteTable {
 	return recordsOf(st.tables, a.id)
 }
 
-// DHCPOptionSets returns the sets of DHCP options.
+// DHCPOptionSets returns the DHCP option sets.
 func (a *Account) DHCPOptionSets() []*DHCPOptions {
 	st := a.rlock()
 	defer a.runlock()

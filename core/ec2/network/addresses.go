@@ -37,7 +37,7 @@ func newPicker() *picker {
 	return p
 }
 
-// pick returns an address of r for which taken returns false. It leaves out the first low and the last high addresses.
+// pick returns an address of r for which taken returns false. It omits the first low and the last high addresses.
 func (p *picker) pick(r netip.Prefix, low, high int, taken func(netip.Addr) bool) (netip.Addr, bool) {
 	size := uint32(1) << (32 - r.Bits())
 	for try := range 2 * size {

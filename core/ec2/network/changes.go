@@ -1,6 +1,6 @@
 package network
 
-// Baseline says what a host has derived before. The zero value means nothing.
+// Baseline describes what a host has derived before. The zero value means nothing.
 type Baseline struct {
 	Version uint64 // the [Service.Version] from before that derivation
 	Moved   []Key  // the endpoints that have since come to any host, or left one

@@ -53,7 +53,7 @@ func (j *journal) note(version uint64, replaced []string, further bool) {
 type Delta struct {
 	Groups []DesiredGroup // without members
 	ACLs   []*ACL
-	Routes map[string][]DesiredRoute // by route table
+	Routes map[string][]DesiredRoute // keyed by route table
 
 	mu *memory
 }

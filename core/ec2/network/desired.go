@@ -31,7 +31,7 @@ type DesiredVPC struct {
 	VNI        int      // identifies the VPC between hosts; 0 without [HostView.AddRemote]
 	Remote     []Remote // the interfaces on other hosts
 	Peerings   []DesiredPeering
-	FlowLogs   []*FlowLog // that cover any of Interfaces
+	FlowLogs   []*FlowLog // flow logs that cover any of Interfaces
 
 	InterfaceEndpoint string                // the id of the oldest one that has an interface, if any
 	Endpoints         map[netip.Addr]string // the ids of all interface endpoints, by their addresses
@@ -70,7 +70,7 @@ type DesiredRoute struct {
 	Kind        TargetKind
 	Target      string // the id of the target; for a blackhole, of the target that is gone
 	Interface   string // for TargetInterface
-	PrefixList  string // that Destination is an entry of, if any
+	PrefixList  string // prefix list that Destination is an entry of, if any
 }
 
 // TargetKind is the kind of a route's target.
@@ -81,7 +81,7 @@ const (
 	TargetBlackhole       TargetKind = iota // the target was deleted, or detached from the VPC
 	TargetInternetGateway                   // an internet gateway that is attached to the VPC
 	TargetEgressOnlyGateway
-	TargetInterface // of a NAT gateway or of an instance
+	TargetInterface // the network interface of a NAT gateway or of an instance
 	TargetPeering
 	TargetEndpoint
 )
@@ -180,7 +180,7 @@ func (st *state) desiredSubnets(vpc *VPC) (all []DesiredSubnet) {
 	return all
 }
 
-// desiredRoutes returns one route for each destination. As at AWS, a route of its own precedes an entry of a prefix
+// desiredRoutes returns one route for each destination. As in AWS, a route of its own precedes an entry of a prefix
 // list.
 func (st *state) desiredRoutes(t *RouteTable) []DesiredRoute {
 	all, taken := make([]DesiredRoute, 0, len(t.Routes)), make(map[netip.Prefix]bool, len(t.Routes))
@@ -295,8 +295,8 @@ func (st *state) desiredGroup(v *DesiredVPC, g *Group) DesiredGroup {
 	return DesiredGroup{g, st.desiredRules(g), st.memberAddresses(g.ID)}
 }
 
-// peeredMembers returns the members of another VPC's group, if that VPC is among the peers. It leaves out the addresses
-// that a further peer could have too, and so pass for a member.
+// peeredMembers returns the members of another VPC's group, if that VPC is among the peers. It omits the addresses that
+// a further peer could have too, and so pass for a member.
 func (st *state) peeredMembers(peerings []DesiredPeering, g *Group) []netip.Addr {
 	if !slices.ContainsFunc(peerings, func(p DesiredPeering) bool { return p.Peer.ID == g.VPC }) {
 		return nil

@@ -26,7 +26,7 @@ const (
 	ProvidedDNS = "AmazonProvidedDNS"
 )
 
-// CreateDHCPOptions creates a set of DHCP options.
+// CreateDHCPOptions creates a DHCP option set.
 func (s *Service) CreateDHCPOptions(
 	ctx context.Context, account string, options []DHCPOption, tagged tags.Set,
 ) (*DHCPOptions, error) {
@@ -82,7 +82,7 @@ func checkOption(o DHCPOption) error {
 			return bad()
 		}
 	case optServers, optNTP, optWINS:
-		const most = 4 // of each address family
+		const most = 4 // per address family
 		ipv6 := countFunc(o.Values, func(v string) bool { return strings.Contains(v, ":") })
 		if ipv6 > most || len(o.Values)-ipv6 > most || ipv6 > 0 && o.Key == optWINS {
 			return bad()
@@ -116,7 +116,7 @@ func validDomain(s string) bool {
 	}) < 0
 }
 
-// DeleteDHCPOptions deletes a set of DHCP options. It fails if a VPC uses the set.
+// DeleteDHCPOptions deletes a DHCP option set. It fails if a VPC uses the set.
 func (s *Service) DeleteDHCPOptions(ctx context.Context, account, id string) error {
 	return s.change(ctx, "network.DeleteDHCPOptions", account, func(tx *Tx) error {
 		st := tx.state()
@@ -137,7 +137,7 @@ func (s *Service) DeleteDHCPOptions(ctx context.Context, account, id string) err
 	})
 }
 
-// AssociateDHCPOptions associates a VPC with a set of DHCP options. The id "default" removes the association.
+// AssociateDHCPOptions associates a VPC with a DHCP option set. The id "default" removes the association.
 func (s *Service) AssociateDHCPOptions(ctx context.Context, account, id, vpc string) error {
 	return s.change(ctx, "network.AssociateDHCPOptions", account, func(tx *Tx) error {
 		st := tx.state()

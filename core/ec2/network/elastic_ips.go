@@ -74,7 +74,7 @@ func (s *Service) ReleaseAddress(ctx context.Context, account, allocation string
 	})
 }
 
-// AssociateSpec says what to associate an Elastic IP with.
+// AssociateSpec describes what to associate an Elastic IP with.
 type AssociateSpec struct {
 	Allocation  string
 	Interface   string // either Interface or Instance is set

@@ -45,7 +45,7 @@ type EndpointChange struct {
 	PrivateDNS                *bool
 	AddSubnets, RemoveSubnets []string
 	AddGroups, RemoveGroups   []string
-	Addresses                 map[string]netip.Addr // by subnet
+	Addresses                 map[string]netip.Addr // keyed by subnet
 }
 
 // CreateEndpoint creates an endpoint with its routes or its interfaces.

@@ -54,7 +54,7 @@ func (f *Frontend) Reporter() (host string) {
 	return host
 }
 
-// Serves reports whether the node's host has reported that all is in force.
+// Serves reports whether the node's host has reported that all is in effect.
 func (n FrontendNode) Serves() bool { return n.Host != "" && n.ServedBy == n.Host && n.Failure == "" }
 
 // frontendTimeout is how long a new frontend may lack a host, which may still be starting, before it counts as failed.

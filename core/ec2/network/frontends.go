@@ -19,8 +19,8 @@ const BalancerRequester = "amazon-elb"
 
 // FrontendSpec holds the parameters of a frontend. ID, Description and Internal cannot change.
 type FrontendSpec struct {
-	ID          string // of the load balancer: app/NAME/HEX, net/NAME/HEX or classic/NAME/HEX
-	Description string // of the interfaces, such as "ELB app/NAME/HEX"
+	ID          string // ID of the load balancer: app/NAME/HEX, net/NAME/HEX or classic/NAME/HEX
+	Description string // description of the interfaces, such as "ELB app/NAME/HEX"
 	Internal    bool   // the interfaces get no public IPv4 addresses
 	Dualstack   bool   // each interface also has an IPv6 address
 	Subnets     []FrontendSubnet
@@ -192,7 +192,7 @@ func (s *Service) InFrontendDomain(name string) bool {
 }
 
 // ResolveFrontend returns the addresses of the load balancer with a DNS name, which is in lower case and has no final
-// dot. As at AWS, the name of an internal load balancer resolves to its private addresses for everybody who knows the
+// dot. As in AWS, the name of an internal load balancer resolves to its private addresses for everybody who knows the
 // name. A host that lacks some of the load balancer's interfaces in its share gets no address. zone is that of the
 // client, or empty.
 func (s *Service) ResolveFrontend(ctx context.Context, name, zone string) (all []netip.Addr, _ error) {

@@ -18,7 +18,7 @@ const EndpointDomain = ".vpce.internal"
 // EndpointRequester is the requester of the interfaces of endpoints.
 const EndpointRequester = "amazon-vpce"
 
-// endpointPort is the port that rules must open for an interface endpoint, as at AWS, whichever port guests connect to.
+// endpointPort is the port that rules must open for an interface endpoint, as in AWS, whichever port guests connect to.
 const endpointPort = 443
 
 // EndpointServices returns the signing names of the services that can have interface endpoints.

@@ -73,7 +73,7 @@ type template struct {
 	nic     *Interface
 	encoded string
 	users   int
-	lists   []*memberList // that list the users; the subnet's is the first
+	lists   []*memberList // lists that list the users; the subnet's is the first
 }
 
 // memberList lists the interfaces of an account, a VPC, a subnet or a group.

@@ -23,8 +23,8 @@ type InterfaceSpec struct {
 	Tracking    Tracking
 	Description string
 	Requester   string // the requester id; empty for the interfaces that a launch makes
-	// AutoPublic says whether the interface gets a public address while its instance runs. Nil means that the subnet's
-	// MapPublicIP decides. Without Attach the interface gets none.
+	// AutoPublic indicates whether the interface gets a public address while its instance runs. Nil means that the
+	// subnet's MapPublicIP decides. Without Attach the interface gets none.
 	AutoPublic *bool
 	NoSrcCheck bool    // turn off the source/destination check
 	Attach     *Attach // nil leaves the interface unattached

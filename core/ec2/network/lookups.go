@@ -30,7 +30,7 @@ func (s *Service) VPCAt(a netip.Addr) (string, error) {
 	}
 	if e, err := find(s, id, func(st *state) *table[ElasticIP] { return st.elasticIPs }); err != nil {
 		return "", err
-	} else if e != nil { // of an account that is not in memory
+	} else if e != nil { // the account is not cached in memory
 		id = e.Interface
 	}
 	nic, err := s.AnyInterface(id)

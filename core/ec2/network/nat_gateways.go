@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The most addresses that a NAT gateway can have, as at AWS.
+// The most addresses that a NAT gateway can have, as in AWS.
 const (
 	maxPublicNATAddresses  = 8
 	maxPrivateNATAddresses = 32
@@ -55,7 +55,7 @@ func (x *NATAddresses) check(private bool, have int) (unnamed int, _ error) {
 }
 
 // State returns EC2's name for the state: pending, available, deleted or failed. A gateway is pending until a host has
-// reported it to be in force, and again while its zone has no host.
+// reported it to be in effect, and again while its zone has no host.
 func (g *NATGateway) State() string {
 	switch {
 	case g.Failure != "":

@@ -128,7 +128,7 @@ type PeeringSpec struct {
 	Tags         tags.Set
 }
 
-// CreatePeering requests a peering. As at AWS, the peering has the state PeeringFailed if the other account has no such
+// CreatePeering requests a peering. As in AWS, the peering has the state PeeringFailed if the other account has no such
 // VPC or if two VPCs of one account overlap, and a repeated request returns the peering that is pending or active.
 func (s *Service) CreatePeering(ctx context.Context, account string, spec PeeringSpec) (p *Peering, err error) {
 	peerAccount := cmp.Or(spec.PeerAccount, account)

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Placement says where a NAT gateway or a node of a frontend should be, and where it is.
+// Placement describes where a NAT gateway or a node of a frontend should be, and where it is.
 type Placement struct {
 	Zones          []string
 	Host, ServedBy string
@@ -71,7 +71,7 @@ func (s *Service) UnsettledNATGateways(
 	return slices.DeleteFunc(due, (*NATGateway).hasEnded), load, err
 }
 
-// UnsettledFrontends is like [Service.UnsettledNATGateways]. It leaves out those that are suspended.
+// UnsettledFrontends is like [Service.UnsettledNATGateways]. It omits those that are suspended.
 func (s *Service) UnsettledFrontends(
 	ctx context.Context, settled func(Placement) bool,
 ) (due []*Frontend, load map[string]int, err error) {

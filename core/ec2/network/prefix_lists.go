@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// The most entries of a prefix list, and the number of its versions that are kept, as at AWS.
+// The most entries of a prefix list, and the number of its versions that are kept, as in AWS.
 const (
 	maxListEntries  = 1000
 	maxListVersions = 1000
@@ -167,7 +167,7 @@ func (s *Service) CreatePrefixList(
 	return s.PrefixList(account, id, nil)
 }
 
-// PrefixListChange says what to change in a prefix list. Nil fields stay as they are.
+// PrefixListChange describes what to change in a prefix list. Nil fields stay as they are.
 type PrefixListChange struct {
 	Name       *string
 	MaxEntries *int // not together with a change of the entries

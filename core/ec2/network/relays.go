@@ -54,7 +54,7 @@ func appendBlocks(all []netip.Prefix, r netip.Prefix, bits int) []netip.Prefix {
 	return appendBlocks(all, netip.PrefixFrom(upper, r.Bits()+1), bits)
 }
 
-// balancersTopic has what resolves the names of all load balancers. All hosts get it unless the region has relays.
+// balancersTopic holds what resolves the names of all load balancers. All hosts get it unless the region has relays.
 const balancersTopic = "balancers"
 
 // familyTopic has the relays of an address family, and the blocks without a relay. No host gets the topic until an

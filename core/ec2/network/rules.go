@@ -30,7 +30,7 @@ type RuleSpec struct {
 	Group      string
 	GroupName  string
 	Owner      string // the account of the group; optional
-	Peering    string // that leads to the group; optional
+	Peering    string // peering that leads to the group; optional
 	PrefixList string
 	// Description is nil if the request has none.
 	Description *string

@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Store  kv.Store
 	Logger *slog.Logger // nil discards the log
@@ -66,7 +66,7 @@ type Limits struct {
 
 	NATGatewaysPerZone    int
 	PeeringsPerVPC        int // active
-	PeeringRequests       int // that an account has made and that await acceptance
+	PeeringRequests       int // maximum number of requests that an account has made and that await acceptance
 	Endpoints             int
 	PrefixLists           int
 	ReservationsPerSubnet int

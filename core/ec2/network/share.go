@@ -19,14 +19,14 @@ func vpcTopic(vpc string) string { return share.Topic("vpc", vpc) }
 // NeighborTopic returns the topic of the hosts that exchange packets with the hosts of a VPC.
 func NeighborTopic(vpc string) string { return vpcTopic(vpc) }
 
-// AllHostsTopic has the cluster addresses of all hosts. It is for interfaces whose hosts may be outside the
+// AllHostsTopic holds the cluster addresses of all hosts. It is for interfaces whose hosts may be outside the
 // NeighborTopic of their VPC, or may get packets from any host.
 const AllHostsTopic = "hosts"
 
 // vniTopic has the VPCs and peerings that compete for a VNI, so that all hosts agree on which one gets it.
 func vniTopic(digits string) string { return share.Topic("vni", digits) }
 
-// shares says which rows a compute-only host follows: enough to derive its desired network, and to release the
+// shares describes which rows a compute-only host follows: enough to derive its desired network, and to release the
 // interfaces and addresses of its instances. instanceRow returns the key of a row whose summary has the host of an
 // instance.
 func shares(pool Pool, instanceRow func(account, id string) []byte) share.Rules {

@@ -41,7 +41,7 @@ type state struct {
 
 	inVPC struct { // VPC -> ids of what it contains
 		subnets, groups, tables, gateways, acls index
-		peerings                                index // of either side, in any state
+		peerings                                index // peerings of either side, in any state
 	}
 	referrers    index             // group -> other groups with rules that refer to it
 	withDHCP     index             // DHCP options -> VPCs

@@ -103,7 +103,7 @@ func find[T any](s *Service, id string, in func(*state) *table[T]) (*T, error) {
 	return v, nil
 }
 
-// findAll is like find for several ids. It leaves out the records that do not exist.
+// findAll is like find for several ids. It omits the records that do not exist.
 func findAll[T any](s *Service, ids []string, in func(*state) *table[T]) (all []*T, _ error) {
 	for _, id := range ids {
 		if v, err := find(s, id, in); err != nil {

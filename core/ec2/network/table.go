@@ -16,7 +16,7 @@ import (
 // table holds all records of one kind. Records are never changed, only replaced. It has few methods, because each
 // package that can reach a Service compiles them again for every kind.
 type table[T any] struct {
-	kind      ids.Kind // of the resources; empty if the records are not resources
+	kind      ids.Kind // kind of the resources; empty if the records are not resources
 	tag       byte
 	rows      map[string]versioned[T]
 	byAccount index

@@ -181,24 +181,24 @@ type NATGateway struct {
 	Subnet    string    `msg:"s"`
 	Interface string    `msg:"e"` // no longer exists once the gateway is deleted
 	Private   bool      `msg:"p,omitempty"`
-	Host      string    `msg:"h,omitempty"` // that is to serve the gateway; empty if there is none
-	ServedBy  string    `msg:"b,omitempty"` // the last host that has reported the gateway to be in force
+	Host      string    `msg:"h,omitempty"` // host that is to serve the gateway; empty if there is none
+	ServedBy  string    `msg:"b,omitempty"` // the last host that has reported the gateway to be in effect
 	Created   time.Time `msg:"t"`
 
 	Zone          string    `msg:"z"`
 	Ended         time.Time `msg:"x,omitzero"`  // when the gateway was deleted or failed
 	Failure       string    `msg:"f,omitempty"` // why the gateway has failed
-	LastAddresses []Address `msg:"l,omitempty"` // of a gateway that has ended
+	LastAddresses []Address `msg:"l,omitempty"` // last addresses of a gateway that has ended
 }
 
 // Frontend is the part of a load balancer that is in the network: an interface in each subnet, and the host of each
 // interface.
 type Frontend struct {
-	ID         string         `msg:"i"` // of the load balancer
+	ID         string         `msg:"i"` // ID of the load balancer
 	Account    string         `msg:"a"`
 	VPC        string         `msg:"v"`
 	Interfaces []string       `msg:"e"` // the oldest first
-	Zones      []string       `msg:"z"` // of Interfaces
+	Zones      []string       `msg:"z"` // zones of Interfaces
 	Internal   bool           `msg:"p,omitempty"`
 	Placed     []FrontendNode `msg:"n,omitempty"` // see Nodes
 	Suspended  bool           `msg:"s,omitempty"` // its account is closed, so it has no hosts
@@ -214,8 +214,8 @@ type Frontend struct {
 // FrontendNode is an interface of a load balancer with its host.
 type FrontendNode struct {
 	Interface string `msg:"e"`
-	Host      string `msg:"h,omitempty"` // that is to serve the interface; empty if there is none
-	ServedBy  string `msg:"b,omitempty"` // the last host that has reported the interface to be in force
+	Host      string `msg:"h,omitempty"` // host that is to serve the interface; empty if there is none
+	ServedBy  string `msg:"b,omitempty"` // the last host that has reported the interface to be in effect
 	Failure   string `msg:"f,omitempty"` // why Host does not serve the load balancer as it is configured
 	Withdrawn bool   `msg:"w,omitempty"` // from DNS, because its zone has too few healthy targets
 }
@@ -223,9 +223,9 @@ type FrontendNode struct {
 // Peering is a VPC peering connection.
 type Peering struct {
 	ID          string `msg:"i"`
-	Account     string `msg:"a"` // of the requester
+	Account     string `msg:"a"` // account of the requester
 	VPC         string `msg:"v"`
-	PeerAccount string `msg:"pa"` // of the accepter
+	PeerAccount string `msg:"pa"` // account of the accepter
 	PeerVPC     string `msg:"pv"`
 	State       string `msg:"s"` // EC2's status code; packets pass only while it is PeeringActive
 	// ResolveDNS lets the accepter's VPC resolve the public names of the requester's to private addresses, and
@@ -288,7 +288,7 @@ type Reservation struct {
 	Description string       `msg:"d,omitempty"`
 }
 
-// FlowLog records the packets of the interfaces of a resource.
+// FlowLog records the packets of a resource's interfaces.
 type FlowLog struct {
 	ID       string          `msg:"i"`
 	Account  string          `msg:"a"`
@@ -298,7 +298,7 @@ type FlowLog struct {
 	Created  time.Time       `msg:"t"`
 }
 
-// FlowLogSettings says what a flow log records, and where.
+// FlowLogSettings describes what a flow log records, and where.
 type FlowLogSettings struct {
 	Traffic     string `msg:"t"` // ACCEPT, REJECT or ALL
 	Destination string `msg:"d"` // the ARN of a bucket, with an optional prefix, or of a log group; may be empty
@@ -341,7 +341,7 @@ type ACLEntry struct {
 	ICMPCode int          `msg:"k"`
 }
 
-// DHCPOptions is a set of DHCP options.
+// DHCPOptions is a DHCP option set.
 type DHCPOptions struct {
 	ID      string       `msg:"i"`
 	Account string       `msg:"a"`

@@ -154,7 +154,7 @@ func (st *state) hasConnections(v *VPC) bool {
 		slices.ContainsFunc(recordsOf(st.endpoints, v.Account), func(e *Endpoint) bool { return e.VPC == v.ID })
 }
 
-// VPCChange says which attributes of a VPC to change. Nil fields stay as they are.
+// VPCChange describes which attributes of a VPC to change. Nil fields stay as they are.
 type VPCChange struct{ DNSSupport, DNSHostnames, AddressUsage *bool }
 
 // ModifyVPC changes attributes of a VPC.

@@ -26,7 +26,7 @@ type Packet struct {
 	Header
 }
 
-// End says where a packet ends.
+// End describes where a packet ends.
 type End uint8
 
 // The ends of packets.
@@ -47,7 +47,7 @@ type Path struct {
 	Last Hop
 	// Code is AWS's explanation code for a dropped packet.
 	Code string
-	// Partial says that a rule has dropped the packets to some of the ports.
+	// Partial indicates that a rule has dropped the packets to some of the ports.
 	Partial bool
 }
 
@@ -76,7 +76,7 @@ type Hop struct {
 	// Rule is nil for a reply, which groups do not examine.
 	Rule  *network.Rule     `json:",omitempty"`
 	Entry *network.ACLEntry `json:",omitempty"`
-	// Route has the target LocalRoute for a block of the VPC.
+	// Route holds the target LocalRoute for a block of the VPC.
 	Route *network.DesiredRoute `json:",omitempty"`
 }
 

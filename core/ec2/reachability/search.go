@@ -24,7 +24,7 @@ type search struct {
 	query             *Query
 	from, to          terminal
 	through, avoiding []string
-	home              *vpc // of the source, or of the destination if the source is a gateway
+	home              *vpc // VPC of the source, or of the destination if the source is a gateway
 	guest             Guest
 }
 
@@ -42,7 +42,7 @@ func (s *Service) newSearch(ctx context.Context, account string, q *Query) (_ *s
 	if err == nil && (x.from.kind == ids.VPCEndpoint || x.from.isGateway() && x.to.isGateway()) {
 		err = invalid("No connection can lead from %s to the destination.", q.Source)
 	}
-	running := map[string]bool{"": true} // as at AWS, an interface without an instance can be analyzed
+	running := map[string]bool{"": true} // as in AWS, an interface without an instance can be analyzed
 	for _, g := range nets.NATGateways() {
 		running[g.ID] = g.Host != "" && g.ServedBy == g.Host
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
-// Guest says what a guest does with the packets for other addresses that a route leads to it.
+// Guest describes what a guest does with the packets for other addresses that a route leads to it.
 type Guest uint8
 
 // The kinds of guests. Both kinds that forward do so by the interface that has received the packet.
@@ -21,7 +21,7 @@ const (
 	Masquerades              // from its first address of the family, with the same port
 )
 
-// Config holds what a Tracer needs.
+// Config holds the dependencies and settings of a Tracer.
 type Config struct {
 	Network *network.Service
 	// Runs reports whether a host serves an interface. nil means that all are served.
@@ -30,7 +30,7 @@ type Config struct {
 	Guest func(iface string) Guest
 	// EndpointPort is the TCP port at netfw.EndpointAddr. 0 means that guests have no endpoint.
 	EndpointPort int
-	// Barrier is that of the hosts. Its Services are left out. nil closes nothing.
+	// Barrier is that of the hosts. Its Services are omitted. nil closes nothing.
 	Barrier *netfw.Barrier
 	// Account, unless empty, keeps the VPCs of all other accounts from being read. A packet for such a VPC ends
 	// AtPeering or AtInternet, and the reply begins there.

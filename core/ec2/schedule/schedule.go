@@ -13,7 +13,7 @@ import (
 // Host is a candidate host for an instance.
 type Host struct {
 	ID           string
-	Zones        []string // that it stands for
+	Zones        []string // zones that it stands for
 	Architecture string
 	Hypervisor   string
 	Up           bool
@@ -48,11 +48,11 @@ type Request struct {
 
 	// For an instance that moves.
 	Leaving    string // the current host of the instance
-	Hypervisor string // of that host
+	Hypervisor string // hypervisor of that host
 	Prefer     string // a host that already has the instance's disks
 }
 
-// Refusal says why no host fits.
+// Refusal explains why no host fits.
 type Refusal struct {
 	Hosts   int            // how many there are
 	Because map[string]int // reason -> how many hosts it ruled out

@@ -66,7 +66,7 @@ type Agent struct {
 	endStarts func() // ends the controllers that start VMs, and waits for them
 }
 
-// Open registers the host, puts the network of the running VMs in force, and starts the agent.
+// Open registers the host, puts the network of the running VMs in effect, and starts the agent.
 func Open(ctx context.Context, cfg Config) (*Agent, error) {
 	cfg.setDefaults()
 	a := &Agent{cfg: cfg, log: cfg.Logger, inventory: inventory.New(cfg.Host)}

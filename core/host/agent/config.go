@@ -48,7 +48,7 @@ type Snapshots interface {
 	imagecache.FastRestores
 }
 
-// Config holds what an Agent needs.
+// Config holds the dependencies and settings of an Agent.
 type Config struct {
 	IAM          *iam.Service      // for roles and user data
 	RoleRotation time.Duration     // after which an instance gets new credentials
@@ -77,8 +77,8 @@ type Config struct {
 	// Net opens the host's network. It is nil if VMs have no network, as test instances. hasGuests says that a VM
 	// of this host is on.
 	Net func(metadata imds.Source, hasGuests bool) (hostnet.Driver, error)
-	// NoGuests says that the hypervisor runs no guests, as with test instances. The agent then keeps no disks, runs no
-	// qemu tool, and has no emulator to fence.
+	// NoGuests indicates that the hypervisor runs no guests, as with test instances. The agent then keeps no disks,
+	// runs no qemu tool, and has no emulator to fence.
 	NoGuests    bool
 	Objects     imagecache.Objects
 	Logger      *slog.Logger

@@ -53,8 +53,8 @@ func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
 	return nil
 }
 
-// followBreaks notes when changes of the rows outside the host's share may have been missed. The next
-// sweep lists those rows. After the restart of a node, all of its hosts would otherwise do so at once.
+// followBreaks records when changes of the rows outside the host's share may have been missed. The next sweep lists
+// those rows. After the restart of a node, all of its hosts would otherwise do so at once.
 func (a *Agent) followBreaks(ctx context.Context) error {
 	sub := kv.Subscription{
 		Store: a.cfg.Store, Logger: a.log, List: func(context.Context) error { return nil },

@@ -50,7 +50,7 @@ type Fence interface {
 	Kill(vm string)
 }
 
-// kernelFence has the kernel stop the emulators.
+// kernelFence holds the kernel stop the emulators.
 type kernelFence struct {
 	*fence.Fence
 	cfg *Config

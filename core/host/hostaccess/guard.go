@@ -53,7 +53,7 @@ type Replica interface {
 	Index(kv.Shard) kv.Index
 }
 
-// Config holds what a Guard needs.
+// Config holds the dependencies and settings of a Guard.
 type Config struct {
 	Store    kv.Store
 	Replica  Replica
@@ -70,7 +70,7 @@ type Guard struct {
 	served   *lru.Cache[service, time.Time] // see Serves
 
 	commits  sync.Map       // host -> *rate.Limiter
-	refusals rate.Sometimes // of the log
+	refusals rate.Sometimes // rate limit of the log
 	refused  atomic.Int64
 }
 

@@ -22,7 +22,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
-// reach says which rows of a family a host may read.
+// reach describes which rows of a family a host may read.
 type reach int
 
 const (

@@ -34,7 +34,7 @@ func uploadCall() peer.Endpoint[Transfer, Outcome] {
 
 const (
 	blocksPerCall   = 16      // with data, in an upload
-	indexesPerCall  = 1024    // of blocks in an upload, including those of zeros
+	indexesPerCall  = 1024    // block indexes per upload call, including all-zero blocks
 	pieceLen        = 4 << 20 // bytes of a file in one response
 	statusesPerCall = 100
 	maxText         = 4 << 10 // bytes of a message that a host reports
@@ -44,7 +44,7 @@ const (
 type Report struct {
 	Kind        string
 	Account, ID string   `json:",omitempty"`
-	Revision    kv.Index `json:",omitempty"` // of the resource's row
+	Revision    kv.Index `json:",omitempty"` // revision of the resource's row
 
 	// The resource as it was when the host began the work that it reports.
 	Instance seenInstance `json:",omitzero"`
@@ -58,13 +58,13 @@ type Report struct {
 	Observation records.Observation     `json:",omitzero"`
 	Disk        records.Disk            `json:",omitzero"`
 	Interface   records.InterfaceChange `json:",omitzero"`
-	Layers      map[string]uint32       `json:",omitempty"` // by volume
+	Layers      map[string]uint32       `json:",omitempty"` // keyed by volume
 	Statuses    []hosting.StatusReport  `json:",omitempty"`
 	Host        *records.Host           `json:",omitempty"`
 	peer.Payload
 }
 
-// seenInstance has the fields by which package hosting finds that a report on an instance is out of date.
+// seenInstance holds the fields by which package hosting finds that a report on an instance is out of date.
 type seenInstance struct {
 	Boot, MoveNumber uint32
 	State            records.State
@@ -116,7 +116,7 @@ func (r *Report) volumeOn(host string) *records.Volume {
 // Transfer is a step of reading a file or a snapshot, or of uploading a snapshot.
 type Transfer struct {
 	Kind   string
-	ID     string // of the snapshot, or the key of the file
+	ID     string // ID of the snapshot, or the key of the file
 	Number int64  `json:",omitempty"`
 	Text   string `json:",omitempty"`
 	// The indexes of blocks. The payload has the data of Blocks.
@@ -127,7 +127,7 @@ type Transfer struct {
 // Outcome is the response to all calls.
 type Outcome struct {
 	Failure *failure `json:",omitempty"`
-	Index   kv.Index `json:",omitempty"` // of the commit of a report
+	Index   kv.Index `json:",omitempty"` // commit index of the commit of a report
 
 	Flag   bool          `json:",omitempty"`
 	Number int64         `json:",omitempty"`

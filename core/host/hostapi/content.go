@@ -48,7 +48,7 @@ type content struct {
 }
 
 type grant struct {
-	from  records.Content // of a snapshot
+	from  records.Content // source content of a snapshot
 	found time.Time
 }
 

@@ -51,7 +51,8 @@ const (
 	kindWarmed     = "ImageWarmed"
 )
 
-// reportKind says what a report is about, and applies the report after the subject has been found to be the host's.
+// reportKind describes what a report is about, and applies the report after the subject has been found to be the
+// host's.
 type reportKind struct {
 	subject subject
 	apply   func(ctx context.Context, host string, r *Report, out *Outcome) error

@@ -40,7 +40,7 @@ type Files interface {
 	ReadRange(ctx context.Context, key string, offset, length int64) (data []byte, size int64, err error)
 }
 
-// Config holds what a Server needs.
+// Config holds the dependencies and settings of a Server.
 type Config struct {
 	Compute *controlplane.Services
 	Files   Files
@@ -115,7 +115,7 @@ const (
 	anInstance subject = iota
 	aVolume
 	theHost
-	aFastRestore // whose zone is in Text
+	aFastRestore // Text holds the zone
 	anImage
 	ownRows // the function of the kind changes only rows that name the host
 )

@@ -11,7 +11,7 @@
 //   - the key for the metadata tokens of such an instance, and the signature of its identity document.
 //
 // So the secrets of access keys, the material of KMS keys and the data keys of objects stay on the storage nodes. The
-// package trusts the records of EC2, which package hostaccess protects.
+// package trusts the EC2 records, which package hostaccess protects.
 package hostsecrets
 
 import (

@@ -31,7 +31,7 @@ const (
 	startTimeout = 30 * time.Second
 )
 
-// Agent is what the rest of the server needs of the agent of this host.
+// Agent is what the rest of the server needs of this host's agent.
 type Agent interface {
 	Console(ctx context.Context, instance string, limit int) (compute.Console, error)
 	Screenshot(ctx context.Context, instance string, wake bool) ([]byte, error)
@@ -61,7 +61,7 @@ type Supervisor struct {
 	agent      Agent // nil until it is open
 	hypervisor Hypervisor
 	started    time.Time // zero unless Start was called
-	failure    error     // of the last attempt
+	failure    error     // failure of the last attempt
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -177,7 +177,7 @@ func (s *Supervisor) Agent() (Agent, error) {
 	return s.agent, nil
 }
 
-// Console returns up to limit bytes from the end of the console of an instance on this host.
+// Console returns up to limit bytes from the end of an instance's console on this host.
 func (s *Supervisor) Console(ctx context.Context, instance string, limit int) (compute.Console, error) {
 	a, err := s.Agent()
 	if err != nil {

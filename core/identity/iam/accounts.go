@@ -117,8 +117,8 @@ func (s *Service) Accounts(ctx context.Context, after string) iter.Seq2[Account,
 	}
 }
 
-// Owner returns the root of an account, and adds nothing to the cache. The error is of kind NotFound if the root was
-// deleted.
+// Owner returns the root user of an account, and adds nothing to the cache. The error is of kind NotFound if the root
+// was deleted.
 func (s *Service) Owner(_ context.Context, a Account) (u User, err error) {
 	arn := "arn:aws:iam::" + a.ID + ":root"
 	look := func(d *directory) {

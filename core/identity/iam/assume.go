@@ -71,7 +71,7 @@ func (si *SessionIssuer) issueForRole(
 		return Credential{}, invalid("The requested DurationSeconds exceeds the MaxSessionDuration set for this role.")
 	}
 	ses := session{Name: a.Session, SessionOptions: a.SessionOptions, Keys: keys}
-	if from := a.Principal.session; from != nil { // as at AWS, a code in the call counts only for the call
+	if from := a.Principal.session; from != nil { // as in AWS, a code in the call counts only for the call
 		ses.SignIn, ses.MFA, ses.Via = from.SignIn, from.MFA, from.Via
 	}
 	if caller := a.Principal.AccountID; caller != "" && caller != r.Account && !slices.Contains(ses.Via, caller) {

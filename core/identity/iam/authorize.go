@@ -21,7 +21,7 @@ const AccessDenied errs.Reason = "AccessDenied"
 // It evaluates policies as IAM does:
 //
 //   - An explicit deny in any policy wins.
-//   - Otherwise, the root of an account may do everything with the resources of the account.
+//   - Otherwise, the root user of an account may do everything with the resources of the account.
 //   - Within an account, it is enough that a policy of the user, of one of its groups or of the resource allows the
 //     request, or an access control list of the resource. The resource policy must name the principal or everybody: if
 //     it only names its own account, the account must still allow the request to its users.
@@ -86,7 +86,7 @@ type evaluation struct {
 	docs  policy.Documents
 	facts map[string][]string // cached result of Principal.Facts
 	seen  map[string][]string // if not nil, collects the keys that statements ask for
-	err   error               // of Existing or of the metadata store; no decision is valid then
+	err   error               // error of Existing or of the metadata store; no decision is valid then
 	picks []pick              // in the order in which statements asked for their keys
 
 	service *Service

@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// awsAccount stands for an account in the ARNs of AWS's managed policies.
+// awsAccount represents an account in the ARNs of AWS's managed policies.
 const awsAccount = "aws"
 
 // MaxAddedPolicies is the maximum number of AWS's policies that the operator may add.
@@ -68,7 +68,7 @@ func newAWSPolicy(name string) *managedRecord {
 	return p
 }
 
-// document returns the version that is in force.
+// document returns the version that is in effect.
 func (r *managedRecord) document() *policy.Document {
 	if r.builtIn != nil {
 		return r.builtIn.parsed()
@@ -79,8 +79,8 @@ func (r *managedRecord) document() *policy.Document {
 // AddedPolicies manages the managed policies of AWS that the operator adds to the built-in ones.
 type AddedPolicies struct{ iam *Service }
 
-// Put gives every account a managed policy with an ARN of AWS. name is the ARN, or what follows "policy/" in
-// it. The policy replaces one of the same name, also one that is built in, for all its holders.
+// Put gives every account a managed policy with an AWS ARN. name is the ARN, or what follows "policy/" in it. The
+// policy replaces one of the same name, also one that is built in, for all its holders.
 func (a *AddedPolicies) Put(ctx context.Context, name, description string, document []byte) error {
 	s := a.iam
 	if err := cmp.Or(checkDescription(description), s.checkDocument(ctx, document, true)); err != nil {

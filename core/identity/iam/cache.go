@@ -26,7 +26,7 @@ const (
 	// DefaultCacheBytes is the default of Config.CacheBytes.
 	DefaultCacheBytes = 64 << 20
 
-	readTimeout = 30 * time.Second // of a read of the replica, with the wait for the follower
+	readTimeout = 30 * time.Second // read timeout of a read of the replica, with the wait for the follower
 )
 
 // cache guards the directory and keeps it within a bound. The directory always shows one commit of the metadata store,
@@ -205,7 +205,7 @@ func (d *directory) readAccount(v kv.View, account string) error {
 			return err
 		}
 	}
-	var rows []string // those whose keys do not have the account
+	var rows []string // rows whose keys do not contain the account
 	for _, r := range d.entities[scope{KindUser, account}] {
 		u := r.(*userRecord)
 		rows = append(rows, rowUsage+u.ID)

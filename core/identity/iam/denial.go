@@ -13,7 +13,7 @@ import (
 // maxExplained is the number of statements that a Denial lists at most.
 const maxExplained = 32
 
-// Denial says why policies refused a request. Its strings may share memory with the request.
+// Denial explains why policies refused a request. Its strings may share memory with the request.
 type Denial struct {
 	Principal string // ARN
 	Action    string
@@ -21,8 +21,8 @@ type Denial struct {
 	// the accounts of the principal, if it has one, of the resource, and of the resource's policy
 	Account, ResourceAccount, PolicyAccount string
 
-	// Foreign says that another account than the principal's has the resource or its policy, and does not allow the
-	// request. See [Denial.ForCaller].
+	// Foreign indicates that another account than the principal's has the resource or its policy, and does not allow
+	// the request. See [Denial.ForCaller].
 	Foreign bool
 
 	Explicit bool        // a statement denies the request; otherwise none allows it
@@ -40,7 +40,7 @@ func DenialOf(err error) *Denial {
 }
 
 // ForCaller returns what the account of the principal may know. If another account refuses the request, that is nothing
-// but the refusal. Even the effect of the principal's own policies is left out, because their conditions can test
+// but the refusal. Even the effect of the principal's own policies is omitted, because their conditions can test
 // whether the resource exists, and can guess its tags letter by letter.
 func (d *Denial) ForCaller() *Denial {
 	if !d.Foreign {

@@ -25,8 +25,8 @@ type directory struct {
 	byCanon  map[string]string // canonical id -> account id
 	owners   map[string]string // name of an account's owner -> account id
 	keys     map[string]keyRecord
-	creds    map[string]heldCredential // by access key id, for keys that can be used
-	usage    map[string]*usage         // by the id of a key, a user or a role
+	creds    map[string]heldCredential // keyed by access key id, for keys that can be used
+	usage    map[string]*usage         // keyed by the id of a key, a user or a role
 
 	signIns index[string, string, *signInRecord] // by account and id
 
@@ -98,7 +98,7 @@ func emptyDirectory(s *Sealer) *directory {
 	}
 }
 
-// newDirectory returns a directory with the policies of AWS that are built in.
+// newDirectory returns a directory with the AWS policies that are built in.
 func newDirectory(s *Sealer) *directory {
 	d := emptyDirectory(s)
 	d.unsaved = map[string]*usage{}

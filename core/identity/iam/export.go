@@ -18,8 +18,8 @@ import (
 // MaxExport is the maximum size of the result of ExportAccount in bytes. Its rows must fit in one commit.
 const MaxExport = 24 << 20
 
-// identities has the records of an account that follow from its home region, by the keys of their rows. Their fields
-// named Sealed have the secrets in the clear, and the fields that each region keeps for itself are zero.
+// identities holds the records of an account that follow from its home region, by the keys of their rows. Their fields
+// named Sealed have the secrets in plaintext, and the fields that each region keeps for itself are zero.
 type identities map[string]controlstore.Record
 
 // Version returns a number that changes with every change of any account.
@@ -30,8 +30,8 @@ func (s *Service) Version() kv.Index {
 }
 
 // ExportAccount returns the identities of an account for [Service.ImportAccount] in another region, with their secrets
-// in the clear, and a digest that changes when they do. Service-linked roles, server certificates and sign-ins are left
-// out.
+// in plaintext, and a digest that changes when they do. Service-linked roles, server certificates and sign-ins are
+// omitted.
 func (s *Service) ExportAccount(_ context.Context, account string) (export []byte, digest string, err error) {
 	d, err := s.cache.lock(account)
 	if err != nil {
@@ -100,7 +100,7 @@ func valueOf[T any](pointer any) (value T) {
 	return value
 }
 
-// identitiesOf returns copies of the records of an account. The result is empty if the account does not exist.
+// identitiesOf returns copies of an account's records. The result is empty if the account does not exist.
 func (d *directory) identitiesOf(account string) (identities, error) {
 	all := identities{}
 	if a, ok := d.accounts[account]; ok {

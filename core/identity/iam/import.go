@@ -14,7 +14,7 @@ import (
 // ImportAccount creates an account from the result of [Service.ExportAccount] in another region, or makes its
 // identities equal to that result, in one commit with what also adds. No export can change another account. The error
 // has the kind Invalid for a malformed export, and Conflict if another account has one of its ids. An alias, an e-mail
-// address or a name of the root that another account has is left out.
+// address or a name of the root that another account has is omitted.
 func (s *Service) ImportAccount(ctx context.Context, account string, export []byte, also func(*kv.Batch) error) error {
 	theirs, err := s.parseExport(account, export)
 	if err != nil {

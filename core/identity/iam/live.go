@@ -14,7 +14,7 @@ type Live struct {
 	iam           *Service
 	session       *session // nil for an access key
 	keyID, userID string
-	secret        Secret // of an access key, which can be replaced under the same id
+	secret        Secret // secret of an access key, which can be replaced under the same id
 }
 
 // Live begins to follow a credential that has just authenticated a request.
@@ -36,7 +36,7 @@ func (s *Service) Follow(ctx context.Context, p Principal) (*Live, error) {
 }
 
 // Principal returns the principal with its present data. The error is of kind Denied if a new request with the
-// credentials would be refused, except that the connection outlasts the expiry of a session, as at AWS. The connection
+// credentials would be refused, except that the connection outlasts the expiry of a session, as in AWS. The connection
 // does not outlast a sign-in. [ErrUnreadable] means that there is no decision.
 func (l *Live) Principal(ctx context.Context) (Principal, error) {
 	ses, now := l.session, time.Now()

@@ -15,16 +15,16 @@ import (
 // Limits of managed policies.
 const (
 	MaxPolicyVersions    = 5    // per policy
-	MaxManagedBytes      = 6144 // of a document, without white space
+	MaxManagedBytes      = 6144 // maximum size of a document, without whitespace
 	MaxPolicyDescription = 1000 // characters
 )
 
-// ManagedPolicy is a policy that can be attached to users, groups and roles. One version of it is in force.
+// ManagedPolicy is a policy that can be attached to users, groups and roles. One version of it is in effect.
 type ManagedPolicy struct {
 	Entity
 	AWS         bool // one of AWS's, which every account has
 	Description string
-	Default     string // the version that is in force
+	Default     string // the version that is in effect
 	Versions    int
 	Attached    int // number of users, groups and roles of the account that have it
 	Bounded     int // number of users and roles that have it as their boundary
@@ -34,7 +34,7 @@ type ManagedPolicy struct {
 // PolicyVersion is a version of a managed policy.
 type PolicyVersion struct {
 	ID       string // "v1"
-	Default  bool   // it is in force
+	Default  bool   // it is in effect
 	Document string // JSON, as the client sent it
 	Created  time.Time
 }

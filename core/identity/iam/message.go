@@ -16,7 +16,7 @@ const InvalidMessage errs.Reason = "InvalidAuthorizationMessageException"
 
 const (
 	messagePlace   = "authorization message"
-	maxMessage     = 10240 // of the encoded message, as in STS
+	maxMessage     = 10240 // maximum length of the encoded message, as in STS
 	maxMessageText = 64 << 10
 )
 

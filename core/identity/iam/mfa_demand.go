@@ -17,7 +17,7 @@ const (
 	DemandOfAll      Demand = "all"
 )
 
-// demandForMFA stands for the type of policy in a denial.
+// demandForMFA represents the type of policy in a denial.
 const demandForMFA policy.Type = "setting of the server that demands a sign-in with MFA"
 
 // confinement is what a Demand leaves to a principal.

@@ -149,7 +149,7 @@ func (m *MFADevices) Resync(ctx context.Context, user Holder, serial string, fir
 	})
 }
 
-// Deactivate takes a device from a user. As at AWS, the sessions that were begun with the device continue.
+// Deactivate takes a device from a user. As in AWS, the sessions that were begun with the device continue.
 func (m *MFADevices) Deactivate(ctx context.Context, user Holder, serial string) error {
 	return m.changeDevice(ctx, user, serial, func(u *userRecord, r *deviceRecord) error {
 		if r.User != u.ID {

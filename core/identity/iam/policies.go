@@ -22,7 +22,7 @@ type Policy struct {
 
 // Limits of inline policies.
 const (
-	MaxPolicyBytes = 20 << 10 // of all policies of one holder, without white space
+	MaxPolicyBytes = 20 << 10 // maximum size of all policies of one holder, without whitespace
 	MaxPolicyName  = 128
 )
 
@@ -72,7 +72,7 @@ func MalformedDocument(err error) error {
 	return errs.New(errs.Invalid, MalformedPolicyDocument, "%s", message)
 }
 
-// compactLen returns the length of a document without white space.
+// compactLen returns the length of a document without whitespace.
 func compactLen(document []byte) int {
 	n := len(document)
 	for _, c := range document {

@@ -18,7 +18,7 @@ type PrincipalRef struct {
 	UserName  string
 	UserID    string // distinguishes the user or role from a later one of the same name
 	RoleName  string `json:",omitempty"` // instead of UserName
-	Session   string `json:",omitempty"` // of a session: its policies and tags, which limit the work too
+	Session   string `json:",omitempty"` // the session's policies and tags, which also restrict background work
 }
 
 // Ref returns a reference to the principal.

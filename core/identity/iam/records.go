@@ -26,7 +26,7 @@ type accountRecord struct {
 	Alias        string          `msg:"a,omitempty"`
 	Passwords    *PasswordPolicy `msg:"p,omitempty"`
 	Reported     int64           `msg:"r,omitempty"` // when a credential report was last asked for
-	TokenVersion int             `msg:"v,omitempty"` // of session tokens; 0 means 1
+	TokenVersion int             `msg:"v,omitempty"` // token version of session tokens; 0 means 1
 }
 
 // entityRecord holds the fields common to the rows of all kinds of entities.
@@ -74,7 +74,7 @@ type deviceRecord struct {
 
 // signInRecord is the row of a sign-in or of a grant.
 type signInRecord struct {
-	Holder  string `msg:"h"`           // whose limit the row counts for
+	Holder  string `msg:"h"`           // the entity whose limit this row counts against
 	Key     string `msg:"k,omitempty"` // the access key that the sign-in or the link began with
 	Created int64  `msg:"t"`           // unix nanoseconds
 	Ends    int64  `msg:"e"`           // unix seconds
@@ -83,7 +83,7 @@ type signInRecord struct {
 
 // loginRecord is the password of a user.
 type loginRecord struct {
-	Hashes        [][]byte `msg:"h"` // of the current password, then of the previous passwords
+	Hashes        [][]byte `msg:"h"` // hashes of the current password, then of the previous passwords
 	ResetRequired bool     `msg:"r"`
 	Created       int64    `msg:"t"`
 	Changed       int64    `msg:"u"`
@@ -180,7 +180,7 @@ type managedRecord struct {
 	entityRecord `msg:",flatten"`
 	Description  string          `msg:"d,omitempty"`
 	Updated      int64           `msg:"u"` // when the versions or the default last changed
-	Default      int             `msg:"v"` // number of the version that is in force
+	Default      int             `msg:"v"` // number of the version that is in effect
 	Last         int             `msg:"l"` // highest number ever given, since numbers are not used again
 	Versions     []versionRecord `msg:"r"` // oldest first
 

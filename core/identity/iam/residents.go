@@ -13,20 +13,20 @@ import (
 // maxUnsaved is the number of keys, users and roles of dropped accounts whose times of last use can wait to be stored.
 const maxUnsaved = 16384
 
-// residency says which accounts a directory has.
+// residency describes which accounts a directory has.
 type residency struct {
 	partial  bool     // there may be other accounts than the residents
 	detached bool     // the directory is that of an account which is being loaded
 	since    kv.Index // the commit at which the rows were read
 
 	residents accountcache.Cache // without a limit, the directory has all accounts and keeps no residents
-	unsaved   map[string]*usage  // of dropped accounts, by id
+	unsaved   map[string]*usage  // unsaved usage of evicted accounts, by ID
 }
 
 // resident is an account that a directory has.
 type resident = accountcache.Account
 
-// rowSizes has the results of rowSize for the rows of an account, by key.
+// rowSizes holds the results of rowSize for the rows of an account, by key.
 type rowSizes map[string]int
 
 // rowSize returns what a row counts for in Config.CacheBytes.

@@ -12,7 +12,7 @@ import (
 
 // Limits of roles.
 const (
-	MaxTrustBytes  = 2048 // of a trust policy, without white space
+	MaxTrustBytes  = 2048 // maximum size of a trust policy, without whitespace
 	DefaultSession = 3600 // seconds
 	MaxSession     = 43200
 )

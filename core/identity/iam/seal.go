@@ -41,7 +41,7 @@ type Sealer struct {
 
 // MasterKey is a version of the master key.
 type MasterKey struct {
-	Key []byte // of KeySize bytes
+	Key []byte // key of KeySize bytes
 	// SessionsUntil is when the session tokens end that this version has sealed, unless it is the newest version.
 	SessionsUntil time.Time
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Store  kv.Store
 	Sealer *Sealer
@@ -29,7 +29,8 @@ type Config struct {
 
 	// Closures follows the closed accounts. If nil, others can use what a closed account has shared.
 	Closures *closure.Set
-	// Sharing says what a paired region has to do with an account. It must not block. If nil, no account is shared.
+	// Sharing describes what a paired region has to do with an account. It must not block. If nil, no account is
+	// shared.
 	Sharing func(account string) Sharing
 
 	// Replica is the node's own copy of Store, which can be read without a quorum; nil means Store.
@@ -100,7 +101,7 @@ type Service struct {
 	sessions sessionCache
 	stop     func() // stops the writing of usage and waits for it
 
-	evaluations sync.Pool // of zeroed *evaluation
+	evaluations sync.Pool // holds zeroed *evaluation
 	costlySteps atomic.Int64
 }
 

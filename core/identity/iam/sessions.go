@@ -36,7 +36,7 @@ const PackedPolicyTooLarge errs.Reason = "PackedPolicyTooLarge"
 
 const (
 	sessionPlace       = "session token"
-	sessionPrefix      = "ASIA" // of access keys; those of users begin with AKIA
+	sessionPrefix      = "ASIA" // session prefix of access keys; those of users begin with AKIA
 	maxToken           = 4096
 	maxSessionPolicy   = 2048 // characters
 	maxSessionPolicies = 10   // managed ones
@@ -53,7 +53,7 @@ type session struct {
 	// ParentProof binds the session to the secret of ParentKey, which can be replaced under the same id. Older releases
 	// ignore it, and their tokens lack it.
 	ParentProof []byte `json:",omitempty"`
-	Name        string `json:",omitempty"` // of the role's session or the federated user
+	Name        string `json:",omitempty"` // name of the role's session or the federated user
 	Issued      int64  // unix seconds
 	Millis      int64  `json:",omitempty"` // after Issued
 	Expires     int64
@@ -65,7 +65,7 @@ type session struct {
 
 	// parseSession sets these.
 	inline      []*policy.Document
-	account     string // of Parent
+	account     string // account of Parent
 	arn, userID string
 	resolved    *atomic.Pointer[resolvedSession]
 

@@ -18,7 +18,7 @@ type Sharing struct {
 	Home    string // the name of the other region, if the account's identities are replicated from there
 }
 
-// guardOfSharing stands for the type of policy in a denial.
+// guardOfSharing represents the type of policy in a denial.
 const guardOfSharing policy.Type = `guard of an account that two regions share; see "aureole region unlock"`
 
 // weakens reports whether a request removes a lock, or can make locked data unreadable.

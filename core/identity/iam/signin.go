@@ -51,7 +51,7 @@ type SignIns struct {
 
 // signIn is what a session knows about its sign-in.
 type signIn struct {
-	Account, ID string // of the row
+	Account, ID string // account and ID of the row
 	Key         string `json:",omitempty"` // the access key that the sign-in began with
 	Entity      string `json:",omitempty"` // otherwise the id of the user with the password, or of the provider
 	Proof       []byte // see directory.proofOf

@@ -18,9 +18,9 @@ type PasswordSignIn struct {
 	User        string
 	Password    Secret
 	NewPassword Secret // if not empty, it replaces the password
-	Code        Secret // of an MFA device, if the user has one
+	Code        Secret // code of an MFA device, if the user has one
 	Source      netip.Addr
-	Facts       Facts // of the request, for the policies about changing the password
+	Facts       Facts // facts of the request, for the policies about changing the password
 }
 
 // WithPassword signs in a user. Unless the password is right, neither the error nor the time taken shows whether the
@@ -102,7 +102,7 @@ func (si *SignIns) ReplacePassword(ctx context.Context, user Holder, old, passwo
 	return err
 }
 
-// changePassword sets the new password, and returns the proof for it. As at AWS, a user needs the permission even for a
+// changePassword sets the new password, and returns the proof for it. As in AWS, a user needs the permission even for a
 // change that is required.
 func (si *SignIns) changePassword(
 	ctx context.Context, who Principal, u *userRecord, a *PasswordSignIn, granted bool,

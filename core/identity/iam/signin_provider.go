@@ -40,7 +40,7 @@ type ProviderRedirect struct {
 
 // ProviderResponse is what a browser has brought back from an identity provider.
 type ProviderResponse struct {
-	Token       Secret // of the ProviderRedirect
+	Token       Secret // token of the ProviderRedirect
 	RedirectURI string // at which the browser has arrived
 	State       string
 	Code        Secret

@@ -14,7 +14,7 @@ import (
 
 // Simulation describes requests that are evaluated but not performed.
 type Simulation struct {
-	Account        string   // of the caller
+	Account        string   // account of the caller
 	Source         Holder   // the user, group or role whose policies count; may be zero
 	Policies       []string // further identity policies
 	Boundary       string   // a document that replaces the boundary of Source
@@ -22,7 +22,7 @@ type Simulation struct {
 	ResourceOwner  string // empty means the account in the resource's ARN, or else the caller's
 	CallerARN      string // empty means Source
 	Context        map[string][]string
-	Budget         *Budget // of the request that asks for the simulation
+	Budget         *Budget // budget of the request that asks for the simulation
 }
 
 // Simulator evaluates simulated requests with the same code as real requests.

@@ -11,15 +11,15 @@ import (
 // spareDecisions limits the decisions for one request, beyond one for each value of its longest key.
 const spareDecisions = 100
 
-// pick says which value of a single-valued key the current decision sees. Only keys that statements ask for have a
+// pick describes which value of a single-valued key the current decision sees. Only keys that statements ask for have a
 // pick, so other keys cause no further decisions.
 type pick struct {
 	key           string
 	index, values int
 }
 
-// listKeys has the keys of the type ArrayOf in AWS's Service Authorization Reference of October 2026. Like the managed
-// policies, they are facts about AWS, so the list also has services that this server lacks.
+// listKeys holds the keys of the type ArrayOf in AWS's Service Authorization Reference of October 2026. Like the
+// managed policies, they are facts about AWS, so the list also has services that this server lacks.
 var listKeys = map[string]bool{
 	"aws:tagkeys": true, "acm:domainnames": true, "autoscaling:capacityreservationids": true,
 	"autoscaling:capacityreservationresourcegrouparns": true, "autoscaling:loadbalancernames": true,

@@ -34,8 +34,8 @@ type CreateUserOptions struct {
 	AccessKeyID string // together with Secret, or empty to generate both
 	Secret      Secret
 	NoAccessKey bool   // create no access key
-	DisplayName string // of a new account; empty means the user's name
-	Email       string // of a new account
+	DisplayName string // display name of a new account; empty means the user's name
+	Email       string // email of a new account
 }
 
 func (o CreateUserOptions) validate(name string) error {
@@ -127,8 +127,8 @@ func exists(what, name string) error {
 	return errs.New(errs.Exists, EntityAlreadyExists, "%s %s already exists.", what, name).On(name)
 }
 
-// DeleteRoot deletes the root of an account, its keys and its MFA devices. The account stays, because resources may
-// belong to it.
+// DeleteRoot deletes the root user of an account, its keys and its MFA devices. The account stays, because resources
+// may belong to it.
 func (s *Service) DeleteRoot(ctx context.Context, account string) error {
 	return change(ctx, s, Holder{KindUser, account, "arn:aws:iam::" + account + ":root"},
 		func(d *directory, b *kv.Batch, u *userRecord) error {

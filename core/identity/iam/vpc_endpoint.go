@@ -15,7 +15,8 @@ import (
 type VPCClient struct {
 	*net.TCPAddr // tells clients apart; it is the guest's public address if HasPublic is set
 
-	HasPublic                bool   // of its own or of a NAT gateway, so that it also reaches the other services
+	// it has a public address, directly or through a NAT gateway, so that it also reaches the other services
+	HasPublic                bool
 	VPC, Endpoint, Interface string // ids
 	Direct                   bool   // the guest has connected to an address of Endpoint itself
 	Private                  netip.Addr

@@ -83,7 +83,7 @@ type Delegate interface {
 
 var errNoMaterial = errs.New(errs.Conflict, "", "A compute-only node cannot use keys; use a node that has the store.")
 
-// Generate returns a random data key, in the clear and sealed with the key id. Open needs the same context.
+// Generate returns a random data key, in plaintext and sealed with the key id. Open needs the same context.
 func (s *Service) Generate(ctx context.Context, id string, context []byte) (DataKey, []byte, error) {
 	if s.delegate != nil {
 		return DataKey{}, nil, errNoMaterial

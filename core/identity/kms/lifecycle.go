@@ -16,12 +16,12 @@ import (
 
 const day = 24 * 60 * 60 // seconds
 
-// maxOnDemand is the maximum number of on-demand rotations of a key, as at AWS.
+// maxOnDemand is the maximum number of on-demand rotations of a key, as in AWS.
 const maxOnDemand = 25
 
 // Rotation is a rotation that has happened.
 type Rotation struct {
-	Version   int // of the new material
+	Version   int // version of the new material
 	Time      time.Time
 	Automatic bool
 }

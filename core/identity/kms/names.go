@@ -22,7 +22,7 @@ const (
 	reservedPrefix = "alias/aws/"
 )
 
-// Reasons of errors: the codes that S3 returns for errors of the key service.
+// Reasons of errors: the codes that S3 returns for errors of KMS.
 const (
 	NotFound          errs.Reason = "KMS.NotFoundException"
 	Disabled          errs.Reason = "KMS.DisabledException"
@@ -41,9 +41,9 @@ const (
 
 // Limits. AWS allows more keys and grants.
 const (
-	MaxKeys    = 10000 // of an account
-	MaxAliases = 50    // of a key
-	MaxGrants  = 500   // of a key
+	MaxKeys    = 10000 // per account
+	MaxAliases = 50    // per key
+	MaxGrants  = 500   // per key
 )
 
 var (
@@ -105,7 +105,7 @@ func invalid(format string, args ...any) error {
 
 func validAlias(name string) bool { return len(name) <= 256 && aliasName.MatchString(name) }
 
-// managedAliases has the aliases of AWS's managed keys, which are created on demand, and the services that use the
+// managedAliases holds the aliases of AWS's managed keys, which are created on demand, and the services that use the
 // keys.
 var managedAliases = map[string]string{
 	DefaultAlias: "s3", VolumeAlias: "ec2", reservedPrefix + "secretsmanager": "secretsmanager",

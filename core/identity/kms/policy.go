@@ -19,7 +19,7 @@ type Policy struct {
 	named map[string]string
 }
 
-// NewPolicy validates a key policy. As at AWS, the users and roles that it names must exist.
+// NewPolicy validates a key policy. As in AWS, the users and roles that it names must exist.
 func NewPolicy(ctx context.Context, users *iam.Service, text string) (Policy, error) {
 	doc, err := parsePolicy(text)
 	if err == nil {
@@ -123,7 +123,7 @@ type Use struct {
 	Principal *iam.Principal
 	Action    string              // "kms:Decrypt"
 	Via       string              // the service that acts for the principal, "s3" or "ec2"; empty for a direct request
-	Algorithm string              // of a cryptographic operation; empty means Symmetric
+	Algorithm string              // algorithm of a cryptographic operation; empty means Symmetric
 	Context   map[string]string   // encryption context
 	Grant     *Grant              // what kms:CreateGrant is to create
 	Facts     map[string][]string // further condition keys, in lower case

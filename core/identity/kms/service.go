@@ -64,7 +64,7 @@ func (k *keyRecord) encode() []byte {
 	return schema.Encode(k)
 }
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Store  kv.Store
 	Sealer *iam.Sealer
@@ -111,7 +111,7 @@ type key struct {
 	macKey    iam.Secret
 }
 
-// Open opens the key service.
+// Open opens KMS.
 func Open(ctx context.Context, c Config) (*Service, error) {
 	if c.Store == nil || c.Sealer == nil || c.Sealer.Keyless() && c.Delegate == nil {
 		return nil, errors.New("kms: config: store and sealer are needed, and a keyless sealer needs a delegate")

@@ -34,7 +34,7 @@ func (k *keyRecord) keyType() Type {
 
 // spec describes the material of keys, and its algorithms for each usage.
 type spec struct {
-	secretBytes int // of a secret key; 0 for a key pair
+	secretBytes int // length of a secret key; 0 for a key pair
 	rsaBits     int
 	curve       elliptic.Curve // nil for RSA and Ed25519
 	algorithms  map[string][]string

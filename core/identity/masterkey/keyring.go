@@ -10,7 +10,7 @@
 //   - The new key is durable before it seals anything. A kill at any moment leaves every secret readable.
 //   - A request that begins after the commit, on any node, seals with the new key and is refused with a session token
 //     of an older key, unless the rotation has asked to keep sessions.
-//   - The rows that [table.SealedRows] describe are sealed again, also if the node that began the rotation is lost.
+//   - The rows that [table.SealedRows] describe are sealed again, even if the node that began the rotation is lost.
 //   - A restricted compute-only node gets no version, and no key that is derived from one for all instances.
 //   - No version is ever dropped from node.key, so the newest file opens every backup.
 //
@@ -49,7 +49,7 @@ const (
 type record struct {
 	Versions []version         `json:"versions"`          // the oldest first
 	Wrapped  map[string][]byte `json:"wrapped,omitempty"` // the newest key for each node, by its id
-	Earlier  []byte            `json:"earlier"`           // the other keys one after the other, sealed with the newest
+	Earlier  []byte            `json:"earlier"`           // the other keys sequentially, sealed with the newest
 	Rotated  time.Time         `json:"rotated"`
 	Resealed bool              `json:"resealed,omitempty"` // a pass has found no secret that an older key has sealed
 	Settled  bool              `json:"settled,omitempty"`  // so has a pass that began settleTime after the rotation
@@ -74,18 +74,18 @@ type Files interface {
 	SaveMasterKeys([][]byte) error
 }
 
-// Config holds what a Keyring needs.
+// Config holds the dependencies and settings of a Keyring.
 type Config struct {
 	Store kv.Store
 	Local kv.Store // this node's own replica of Store, which needs no majority; Store if there is none
 	Files Files
 
 	Node   string                   // id of this node
-	Key    func() (peer.Key, error) // returns the node's own key; called only on a node of a cluster
+	Key    func() (peer.Key, error) // returns the node's own key; called only on a cluster node
 	Logger *slog.Logger
 }
 
-// Keyring has the versions of the master key on one node. It is safe for concurrent use.
+// Keyring holds the versions of the master key on one node. It is safe for concurrent use.
 type Keyring struct {
 	cfg    Config
 	sealer *iam.Sealer
@@ -96,7 +96,7 @@ type Keyring struct {
 	mu       sync.Mutex
 	known    [][]byte // as in node.key, which may have keys that the metadata store does not use
 	unsaved  bool     // node.key lacks some of known
-	revision kv.Index // of the row that is in effect
+	revision kv.Index // revision of the row that is in effect
 	tokenKey []byte
 }
 

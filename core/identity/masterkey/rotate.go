@@ -34,12 +34,12 @@ const (
 // Rotator rotates the master key. It is safe for concurrent use.
 type Rotator struct {
 	Keyring *Keyring
-	Rows    []table.SealedRows // of all packages
+	Rows    []table.SealedRows // sealed rows of all packages
 }
 
 // Status is the state of the master key.
 type Status struct {
-	Version int       `json:"version"`          // of the key that seals; the first key has version 1
+	Version int       `json:"version"`          // version of the key that seals; the first key has version 1
 	Rotated time.Time `json:"rotated,omitzero"` // when that version was created
 	// Pending is the number of rows that still have a secret which an older version has sealed.
 	Pending int `json:"pending"`

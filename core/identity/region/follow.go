@@ -36,7 +36,7 @@ type accountRequest struct {
 type claim struct {
 	Home   bool
 	Epoch  uint32
-	Digest string // of the home's identities, as the region has them
+	Digest string // digest of the home's identities, as the region has them
 }
 
 var (

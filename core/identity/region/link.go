@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	controlTimeout = 10 * time.Second // of a handshake, and of a call without data
-	stallTimeout   = 2 * time.Minute  // of a call in which no byte moves
-	idleTimeout    = time.Minute      // of a client's connection; servers wait longer
+	controlTimeout = 10 * time.Second // control timeout of a handshake, and of a call without data
+	stallTimeout   = 2 * time.Minute  // stall timeout of a call in which no byte moves
+	idleTimeout    = time.Minute      // idle timeout of a client's connection; servers wait longer
 	keptConns      = 256
 	limitedRead    = 16 << 10 // bytes; parallel calls alternate in chunks of this size while there is a limit
 )
@@ -37,7 +37,7 @@ type link struct {
 	sent, received *rate.Limiter
 
 	mu        sync.Mutex
-	site      string          // that transport connects to
+	site      string          // site that transport connects to
 	transport *http.Transport // nil before the first call
 }
 

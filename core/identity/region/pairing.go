@@ -36,7 +36,7 @@ type token struct {
 
 // invitation is what a region remembers of its token.
 type invitation struct {
-	Hash     []byte // of the secret
+	Hash     []byte // hash of the secret
 	Expires  time.Time
 	Accounts []string
 }
@@ -51,7 +51,7 @@ func hashOf(secret string) []byte {
 // pairCall brings the secret of a token back, with the site of the caller.
 var pairCall = Endpoint[token, struct{}]{Name: "pair", control: true}
 
-// Reach says how others reach this region. The defaults are the addresses of this node's listeners.
+// Reach describes how others reach this region. The defaults are the addresses of this node's listeners.
 type Reach struct {
 	Addresses []string `json:"addresses,omitempty"` // HOST:PORT for the peer
 	Endpoint  string   `json:"endpoint,omitempty"`  // HOST:PORT for clients

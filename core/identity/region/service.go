@@ -20,9 +20,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
-	Name    string // of this region
+	Name    string // name of this region
 	State   *State // nil on a node without the metadata store
 	IAM     *iam.Service
 	Closed  *closure.Set

@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Site says how a region is reached.
+// Site describes how a region is reached.
 type Site struct {
 	Name      string            `json:"name"`
 	Addresses []string          `json:"addresses"` // HOST:PORT of its listeners for the peer
@@ -29,7 +29,7 @@ type Site struct {
 type pairRecord struct {
 	Sealed     []byte      // the seed of this region's key
 	Peer       *Site       // nil unless paired
-	Invitation *invitation // of the token that has not been used
+	Invitation *invitation // invitation of the token that has not been used
 	Limit      int64       // bytes a second; 0 means no limit
 
 	revision kv.Index
@@ -40,7 +40,7 @@ type accountRecord struct {
 	Follows     bool      // the peer is the home
 	Cut         bool      // only the guard is left
 	Epoch       int64     // counts the changes of the home; the higher claim wins
-	Digest      string    // of the identities that were last taken from the home
+	Digest      string    // digest of the identities that were last taken from the home
 	LiftedUntil time.Time // the end of a pause of the guard
 
 	revision kv.Index
@@ -63,7 +63,7 @@ func Declaration() table.Declaration {
 	})
 }
 
-// State has the rows of this package in memory. It is safe for concurrent use. A nil State has no peer.
+// State holds the rows of this package in memory. It is safe for concurrent use. A nil State has no peer.
 type State struct {
 	*controlstore.Follower
 
@@ -76,7 +76,7 @@ type State struct {
 type snapshot struct {
 	pairRecord
 	accounts map[string]accountRecord
-	index    kv.Index // of the last change
+	index    kv.Index // commit index of the last change
 }
 
 // OpenState reads the rows and then watches the metadata store, until Close is called.

@@ -24,8 +24,8 @@ const (
 	LoadTimeout = 30 * time.Second
 )
 
-// Cache has the accounts that are loaded or being loaded. Set the fields
-// before the first use. The service's lock guards the Cache: unless a method says otherwise, hold it for writing.
+// Cache holds the accounts that are loaded or being loaded. Set the fields before the first use. The service's lock
+// guards the Cache: unless a method says otherwise, hold it for writing.
 type Cache struct {
 	// Lock locks the service's state for writing. The service applies commits under the same lock.
 	Lock sync.Locker
@@ -61,7 +61,7 @@ type Account struct {
 	loaded bool
 	weight int
 	done   chan struct{} // closed when the load has ended
-	err    error         // of the load; valid once done is closed
+	err    error         // error of the load; valid once done is closed
 	used   atomic.Bool   // since the last visit of Trim
 	pins   atomic.Int32
 }

@@ -23,7 +23,7 @@ const RowOverhead = 256
 // termOverhead is what each member of the Lists of a controlstore.Family counts for besides its stored bytes.
 const termOverhead = 128
 
-// Config holds what a Ledger needs.
+// Config holds the dependencies and settings of a Ledger.
 type Config struct {
 	Store    kv.Store
 	Families []controlstore.Family
@@ -38,14 +38,14 @@ type Config struct {
 type Ledger struct {
 	cfg      Config
 	families [256][]family     // by the first byte; the longest prefixes first
-	usual    family            // of the rows without a declaration
+	usual    family            // default family of the rows without a declaration
 	counting *controller.Turns // held by count
 	seed     maphash.Seed
 	follower *controlstore.Follower
 
 	mu       sync.Mutex
 	book     *book
-	reserved map[string]int64 // by account: bytes of admitted commits that the book may not include yet
+	reserved map[string]int64 // keyed by account: bytes of admitted commits that the book may not include yet
 }
 
 // book holds the charges for all rows that have an owner.
@@ -55,7 +55,7 @@ type book struct {
 
 	numerous map[uint64]charge // those numerous rows that are remembered, by the hash of the key
 	spared   int               // how many of them the last call of forget has kept
-	initial  accuracy          // of the accounts that are not in the book
+	initial  accuracy          // initial accuracy of the accounts that are not in the book
 	changes  map[uint64]charge // the numerous rows that have changed during a count; nil at other times
 }
 
@@ -65,7 +65,7 @@ const (
 	sumEntry = "s" // account -> the sum of these bytes
 )
 
-// rowID has the hash of the key for a numerous row, and otherwise the key.
+// rowID holds the hash of the key for a numerous row, and otherwise the key.
 type rowID struct {
 	hash uint64
 	key  string
@@ -351,7 +351,7 @@ func (l *Ledger) reserve(ctx context.Context, b *kv.Batch, c *call) (map[string]
 // tryReserve is like reserve, but may instead return an account whose rows must be counted first.
 func (l *Ledger) tryReserve(b *kv.Batch, c *call) (_ map[string]int64, inexact string, _ error) {
 	var puts []kv.KV
-	var deletes [][]byte // ranges are left out: their rows make room once they are gone
+	var deletes [][]byte // ranges are omitted: their rows make room once they are gone
 	for i := range b.Ops {
 		switch op := &b.Ops[i]; op.Kind {
 		case kv.OpPut:

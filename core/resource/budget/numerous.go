@@ -45,7 +45,7 @@ func (n Numerous) each(ctx context.Context, v kv.View, account string, f func(ke
 	return err
 }
 
-// accuracy says how the sum of an account relates to its rows.
+// accuracy describes how the sum of an account relates to its rows.
 type accuracy uint8
 
 const (

@@ -21,7 +21,7 @@ type Step func(ctx context.Context, account string) (done bool, err error)
 // Hooks are what a service does for an account besides pausing its controllers and deleting its rows. Only Name is
 // required.
 type Hooks struct {
-	Name string // of the resources, for messages: "instances"
+	Name string // name of the resources, for messages: "instances"
 	// Suspend ends what runs without a request or a controller, and deletes nothing. Resume undoes that.
 	Suspend, Resume Step
 	// Survey adds the resources that no quota counts, the locks, and the shared keys.
@@ -29,16 +29,16 @@ type Hooks struct {
 	// Remove deletes what is not in the control shard, and the rows that others count or depend on. If locks
 	// protect something, Remove deletes the rest and returns [ErrLocked].
 	Remove Step
-	// Final says that Remove must not run while the account is to be retained.
+	// Final indicates that Remove must not run while the account is to be retained.
 	Final bool
 }
 
 // Inventory is what an account has.
 type Inventory struct {
-	Resources map[string]int64 `json:"resources"`       // by the name of a quota, or of another kind of resource
-	Records   map[string]int64 `json:"records"`         // rows of the control shard, by the first part of their keys
+	Resources map[string]int64 `json:"resources"`       // keyed by the name of a quota, or of another kind of resource
+	Records   map[string]int64 `json:"records"`         // control shard rows, by the first part of their keys
 	Locks     []string         `json:"locks,omitempty"` // the first things that a deletion must keep
-	// SharedKeys has the ARNs of all KMS keys that other accounts may use. Their data may depend on these keys.
+	// SharedKeys holds the ARNs of all KMS keys that other accounts may use. Their data may depend on these keys.
 	SharedKeys []string `json:"sharedKeys,omitempty"`
 }
 
@@ -52,7 +52,7 @@ func (i *Inventory) Add(kind string, n int64) {
 	}
 }
 
-// AddLock notes something that a deletion must keep, and reports whether the inventory takes further locks.
+// AddLock records something that a deletion must keep, and reports whether the inventory takes further locks.
 func (i *Inventory) AddLock(format string, args ...any) (more bool) {
 	if len(i.Locks) < maxLocks {
 		i.Locks = append(i.Locks, fmt.Sprintf(format, args...))
@@ -60,11 +60,11 @@ func (i *Inventory) AddLock(format string, args ...any) (more bool) {
 	return len(i.Locks) < maxLocks
 }
 
-// Service carries out the states of accounts. It is safe for concurrent use once its fields are set.
+// Service executes the states of accounts. It is safe for concurrent use once its fields are set.
 type Service struct {
 	Store    kv.Store
-	Closed   *Set              // of this node
-	Declared table.Declaration // of all services
+	Closed   *Set              // this node's set of closed accounts
+	Declared table.Declaration // declarations of all services
 	Quotas   *quota.Service
 	Hooks    []Hooks // in the order of removal
 	// Retains reports whether a [Retained] account keeps a row that the hooks have left.
@@ -109,7 +109,7 @@ func (s *Service) rowsOf(ctx context.Context, account string) (rows []string, er
 	return rows, err
 }
 
-// Run carries out the states until ctx is done. One node of a cluster does the work for all.
+// Run executes the states until ctx is done. One node of a cluster does the work for all.
 func (s *Service) Run(ctx context.Context, metrics *controller.Metrics) {
 	kv.Coordinate(ctx, s.Store, controller.New(controller.Config[string]{
 		Name: "closed-accounts", Reconcile: s.reconcile, Workers: 4, MaxBackoff: maxPoll, Logger: s.Logger,
@@ -169,7 +169,7 @@ func (s *Service) reconcile(ctx context.Context, account string) (controller.Res
 	return controller.Result{}, nil
 }
 
-// runAll calls one step of all hooks, also if some fail.
+// runAll calls one step of all hooks, even if some fail.
 func (s *Service) runAll(ctx context.Context, account string, choose func(Hooks) Step) (done bool, failures error) {
 	done = true
 	for _, h := range s.Hooks {

@@ -18,7 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// State says what the services are to do with an account.
+// State describes what the services are to do with an account.
 type State string
 
 // The states. An open account has no row.
@@ -98,7 +98,7 @@ func (r *Record) replace(b *kv.Batch, next *Record) error {
 	return err
 }
 
-// Set has the accounts that are not open, in memory. It is safe for concurrent use. A nil Set has none.
+// Set holds the accounts that are not open, in memory. It is safe for concurrent use. A nil Set has none.
 type Set struct {
 	*controlstore.Follower
 

@@ -25,8 +25,8 @@ type Memory struct {
 	LoadView func(context.Context, kv.View) error
 	// Apply applies one commit. The commit may have changed only rows with other prefixes.
 	Apply func(kv.Event)
-	// Awaited says that whoever needs a current copy calls [Follower.Await]. Otherwise every request to a node of a
-	// cluster waits for the copy.
+	// Awaited indicates that whoever needs a current copy calls [Follower.Await]. Otherwise every request to a cluster
+	// node waits for the copy.
 	Awaited bool
 }
 

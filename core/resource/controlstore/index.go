@@ -17,8 +17,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/lock"
 )
 
-// Entry says under which terms an [Index] lists an id. A term is a path, such as "image/<viewer>/<owner>". Terms
-// and ids with a NUL are left out.
+// Entry says under which terms an [Index] lists an id. A term is a path, such as "image/<viewer>/<owner>". Terms and
+// ids with a NUL are omitted.
 type Entry struct {
 	ID    string
 	Terms []string

@@ -60,8 +60,8 @@ type Token struct {
 	Account string
 	Action  string
 	Token   string
-	Hash    [32]byte  // of the parameters
-	Time    time.Time // of the call
+	Hash    [32]byte  // hash of the parameters
+	Time    time.Time // time of the call
 }
 
 // Given reports whether the call has a token.

@@ -47,11 +47,11 @@ func DecodeDelta(key, value []byte) (a Amount, err error) {
 	return a, nil
 }
 
-// Stock says how to measure the levels that deltas change. The ledger needs that for data which is older than the
+// Stock describes how to measure the levels that deltas change. The ledger needs that for data which is older than the
 // ledger, and to check itself.
 type Stock struct {
 	Shard kv.Shard
-	Type  string // of all that Count does not find
+	Type  string // type of all that Count does not find
 	// Total returns the sum of the levels. The error is kv.ErrNotFound if the resource has just been deleted.
 	Total func(kv.View) (int64, error)
 	// Count adds the levels of other types to found. It begins at a key, stops soon after the deadline, and returns the

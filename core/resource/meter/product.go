@@ -31,17 +31,17 @@ func MonthsOf(thing string) Unit {
 
 // Product is a service as a bill names it. Closed months need their usage types, so none may ever be removed.
 type Product struct {
-	Service               string // of its resources
+	Service               string // service of its resources
 	Code                  string // in price lists: "AmazonS3"
 	Name                  string // in Cost Explorer: "Amazon Simple Storage Service"
 	Category, Subcategory string // in FOCUS
-	// Types has the usage types. A name that ends in a colon stands for all names that begin with it.
+	// Types holds the usage types. A name that ends in a colon stands for all names that begin with it.
 	Types map[string]Unit
 	// Each successful call of the service with the signing name Signing counts once for the usage type Calls.
 	Signing, Calls string
-	// Chunked says that a call counts for the [Chunks] of its request or its response, whichever is larger.
+	// Chunked indicates that a call counts for the [Chunks] of its request or its response, whichever is larger.
 	Chunked bool
-	// Actions has the usage types of single actions, by their names. They take precedence over Calls.
+	// Actions holds the usage types of single actions, by their names. They take precedence over Calls.
 	Actions map[string]string
 }
 
@@ -89,7 +89,7 @@ func (all Products) Find(service, usageType string) (*Product, Unit) {
 	return nil, Unit{}
 }
 
-// EC2 returns a resource of EC2.
+// EC2 returns an EC2 resource.
 func EC2(account, id string) Resource { return Resource{account, "ec2", id} }
 
 // EC2Other returns a part of the product that has volumes, snapshots and NAT gateways.

@@ -89,7 +89,7 @@ func (s *Service) Recount(
 	}
 	for !done && err == nil {
 		err = controlstore.UpdateView(ctx, s.store, "quota.Recount", func(v kv.View, b *kv.Batch) error {
-			missing := map[string]int64{} // by the row of the counter
+			missing := map[string]int64{} // keyed by the row of the counter
 			err := count(v, func(account string, name Name, n int64) { missing[countersOf(name)+account] += n })
 			if err == nil {
 				done, err = planCorrections(v, b, names, missing)
@@ -123,7 +123,7 @@ func planCorrections(v kv.View, b *kv.Batch, names []Name, want map[string]int64
 		b.Add([]byte(row), missing)
 	}
 	corrects := len(b.Ops) > 0
-	for _, name := range names { // of two recounts that have seen the same error, only one may correct it
+	for _, name := range names { // if two recounts see the same error, only one may correct it
 		last, err := v.Get(recountRow(name))
 		if err != nil && !errors.Is(err, kv.ErrNotFound) {
 			return false, err

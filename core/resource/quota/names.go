@@ -57,7 +57,7 @@ var (
 	ImportTasks      = common("import-tasks", 20, "ResourceCountLimitExceeded")
 	ExportTasks      = common("export-tasks", 20, "ResourceCountLimitExceeded")
 	SnapshotCopies   = common("snapshot-copies", 20, "ResourceLimitExceeded")
-	MetricSeries     = common("metric-series", 10_000, "LimitExceeded") // of custom metrics
+	MetricSeries     = common("metric-series", 10_000, "LimitExceeded") // counts custom metrics
 	MetricBytes      = common("metric-bytes", 10<<30, "LimitExceeded")  // likewise
 
 	// RetentionDays is the longest lock in compliance mode. See [Service.CheckRetention].

@@ -54,7 +54,7 @@ type reservations struct {
 	mu   lock.Mutex
 	used int64     // the last sum, plus what was admitted since
 	open int64     // admitted, but not yet known to be committed or failed
-	at   time.Time // of the last sum
+	at   time.Time // time of the last sum
 }
 
 // maxSumAge is the age at which a sum is computed again.

@@ -21,7 +21,7 @@ import (
 // accounts that own the images and snapshots.
 const SystemAccount = "000000000000"
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Store    kv.Store
 	Replica  kv.Store     // the node's own copy of Store, which can be read without a quorum; nil means Store

@@ -17,7 +17,7 @@ import (
 type Authority struct {
 	// Resource is unique within the account, and has the form SERVICE:TYPE/NAME.
 	Resource string `json:"resource"`
-	// Effect says what the resource does, for the person who reviews it.
+	// Effect describes what the resource does, for the person who reviews it.
 	Effect string `json:"effect"`
 	// ActsLater is set if the server acts on the row without a further request. The code that does so must first ask
 	// controller.Suspended about Resource. Otherwise the row grants access to others.

@@ -14,10 +14,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/share"
 )
 
-// Declaration is what the rest of the server must know about some rows of the control shard.
+// Declaration is what the rest of the server must know about some control shard rows.
 type Declaration struct {
 	Prefixes []string // the key of each row begins with one of them
-	// Families says which account the rows belong to, if the account does not follow the prefix in their keys.
+	// Families describes which account the rows belong to, if the account does not follow the prefix in their keys.
 	Families []controlstore.Family
 	Hosts    share.Rules // no compute-only host gets a row without a rule
 	Sealed   []SealedRows

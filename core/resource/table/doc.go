@@ -28,7 +28,7 @@
 //
 // The key of a row is the prefix, the account and a name. The value is a schema byte and JSON, so the names of a
 // record's fields are stored. Packages with other keys or encodings keep their own code, and write their Declaration
-// by hand.
+// manually.
 //
 // # Out of scope
 //

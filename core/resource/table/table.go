@@ -23,7 +23,7 @@ const schema controlstore.Schema = 1
 // Table holds records of one type, by account and name. It has no state. It needs a Prefix, and either Authority or
 // NoAuthority.
 type Table[T any] struct {
-	Prefix string     // of the form "package.x"
+	Prefix string     // prefix of the form "package.x"
 	Quota  quota.Name // counts the records of each account
 	Hosts  bool       // the hosts that run something for an account get its rows
 	// Secrets returns the fields that are sealed with the master key. Their context must be the row's [Table.Key].
@@ -214,7 +214,7 @@ type Row[T any] struct {
 	Name     string
 	Record   *T
 	Revision kv.Index
-	Size     int // of the stored value, in bytes
+	Size     int // size of the stored value, in bytes
 }
 
 // List returns records of an account in the order of their names. An error ends the sequence.

@@ -57,7 +57,7 @@ func (r *Replicator) Knows(ctx context.Context, to replication.RemoteBucket) (bo
 	return err == nil && t.Kind == S3, err
 }
 
-// location says where a replica is: a client, a bucket and a key.
+// location describes where a replica is: a client, a bucket and a key.
 type location struct {
 	client      *minio.Client
 	bucket, key string

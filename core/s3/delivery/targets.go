@@ -31,7 +31,7 @@ const (
 type Target struct {
 	Name    string
 	Kind    Kind
-	URL     string // of the webhook, the NATS server, the queue, or the S3 endpoint
+	URL     string // URL of the webhook, the NATS server, the queue, or the S3 endpoint
 	Subject string // NATS
 	// NATS: the subject belongs to a JetStream stream, which confirms that it has stored the message
 	Stream    bool

@@ -25,7 +25,7 @@ const (
 	cannedACL        = "bucket-owner-full-control"
 
 	pagesPerFile = 1000    // ends a step that finds mostly delete markers
-	maxFiles     = 100_000 // of a report; a manifest must fit into memory
+	maxFiles     = 100_000 // per report; a manifest must fit into memory
 
 	// dataMemory is for a data file of 32 MiB, the buffers of its format, and a page of entries.
 	dataMemory = 128 << 20

@@ -12,13 +12,13 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Status says how far the reports of a configuration have come since it was put.
+// Status describes how far the reports of a configuration have come since it was put.
 type Status struct {
 	ID       string    `json:"id,omitempty"`
 	Last     time.Time `json:"last,omitzero"`      // when the last complete report began
 	Manifest string    `json:"manifest,omitempty"` // the s3:// URL of its manifest.json
-	Started  time.Time `json:"started,omitzero"`   // of the report that is being written
-	Failure  string    `json:"failure,omitempty"`  // of the last attempt
+	Started  time.Time `json:"started,omitzero"`   // start time of the report that is being written
+	Failure  string    `json:"failure,omitempty"`  // failure of the last attempt
 }
 
 // state is the row whose key is the StatePrefix of a configuration. The rows of the data files of the unfinished report

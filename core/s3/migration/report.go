@@ -7,7 +7,7 @@ package migration
 
 import "time"
 
-// State says whether a migration has ended, and how.
+// State indicates whether a migration has ended, and how.
 type State string
 
 // The states.
@@ -31,9 +31,10 @@ type Report struct {
 	Updated time.Time `json:"updated"`
 
 	Progress Progress `json:"progress"`
-	// Counts has what is in the target, by a plural noun such as "buckets". Names that begin with "bytes" count bytes.
+	// Counts holds what is in the target, by a plural noun such as "buckets". Names that begin with "bytes" count
+	// bytes.
 	Counts map[string]int64 `json:"counts"`
-	// Work has what this run has done, such as "versions copied".
+	// Work holds what this run has done, such as "versions copied".
 	Work map[string]int64 `json:"work"`
 
 	Skipped  int64     `json:"skipped"` // the number of findings that are Skipped
@@ -43,7 +44,7 @@ type Report struct {
 	MoreFindings string `json:"moreFindings,omitempty"`
 }
 
-// Progress says how much of the source a run has gone through, whether or not the run had to copy it.
+// Progress describes how much of the source a run has gone through, whether or not the run had to copy it.
 type Progress struct {
 	Step        string  `json:"step"` // such as "bucket photos"
 	Items       int64   `json:"items"`

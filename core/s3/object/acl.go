@@ -87,7 +87,7 @@ type Grant struct {
 	Permission  Permission
 	Group       Group
 	CanonicalID string
-	DisplayName string // of the account; set only when an ACL is read
+	DisplayName string // display name of the account; set only when an ACL is read
 }
 
 // MaxGrants is the maximum number of grants in an access control list, as in S3.
@@ -97,7 +97,7 @@ const MaxGrants = 100
 type ACL struct {
 	Owner     Owner
 	Grants    []Grant
-	VersionID string // of the object that the ACL belongs to
+	VersionID string // version ID of the object that the ACL belongs to
 }
 
 // ACLInput is the access control list of a request: none, the name of a canned ACL, or grants.

@@ -10,9 +10,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 )
 
-// aclRule says which permission of an access control list allows an action.
+// aclRule describes which permission of an access control list allows an action.
 type aclRule struct {
-	permission Permission // that allows the action; 0 if none does
+	permission Permission // permission that allows the action; 0 if none does
 	object     bool       // the permission is looked up in the object's ACL, not in the bucket's
 }
 

@@ -93,7 +93,7 @@ type ListAnnotationsInput struct {
 
 // AnnotationsPage is a page of annotations, sorted by name.
 type AnnotationsPage struct {
-	VersionID   string // of the object
+	VersionID   string // version ID of the object
 	Annotations []Annotation
 	Next        string // token of the next page; "" on the last page
 }

@@ -62,7 +62,7 @@ type AnnotationInput struct {
 // AnnotationResult is the result of an operation on one annotation.
 type AnnotationResult struct {
 	Annotation
-	VersionID  string // of the object
+	VersionID  string // version ID of the object
 	Encryption EncryptionInfo
 	Body       Body // only from GetAnnotation; the caller must close it
 }

@@ -98,7 +98,7 @@ type authorizer struct {
 // accessRequest asks whether a principal may do something to a bucket or to a key in it.
 type accessRequest struct {
 	action, key   string
-	version       string              // of the key; "" if the request is not about a specific version
+	version       string              // version of the key; "" if the request is not about a specific version
 	owner         string              // account that owns the object, if it is known and is not the bucket's
 	replacedOwner string              // account that owns what the action would replace or delete, if known
 	context       map[string][]string // condition keys that only the operation knows

@@ -17,8 +17,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// bodyStore verifies and stores bodies, and opens them again. It chooses between rows and blobs, and encrypts with the
-// data keys that it is given. It knows no principals.
+// bodyStore verifies and stores object data, and reads it back. It chooses between rows and blobs, and encrypts with
+// the data keys that it is given. It does no authorization.
 type bodyStore struct {
 	kv          kv.Store
 	blobs       *blobpool.Pool
@@ -32,7 +32,7 @@ type bodyStore struct {
 }
 
 // openBody opens length bytes of r's body, beginning at offset. If the body is in blobs, a blob lease protects them
-// until the body is closed. The body remains readable after ctx has ended, since the response may be sent later.
+// until the body is closed. The body remains readable after ctx is done, since the response may be sent later.
 func (bs *bodyStore) openBody(
 	ctx context.Context, b *bucket, key string, r *record, m *rows.Manifest, data *kms.DataKey, offset, length int64,
 ) (Body, error) {
@@ -107,7 +107,7 @@ func (m *memoryBody) WriteTo(w io.Writer) (int64, error) {
 
 func (m *memoryBody) Close() error { return nil }
 
-// blobBody reads the blobs of a body one after the other. It must not be used by several goroutines at once.
+// blobBody reads the blobs of a body sequentially. It must not be used by several goroutines at once.
 type blobBody struct {
 	bodies *bodyStore
 	ctx    context.Context
@@ -117,7 +117,7 @@ type blobBody struct {
 	left   int64 // bytes that remain to be returned
 
 	manifest *rows.Manifest // nil if pieces has all blobs
-	ordinal  int            // of the next part in the manifest
+	ordinal  int            // ordinal of the next part in the manifest
 	pieces   []blobref.Ref
 	skip     int64 // bytes to skip in pieces
 
@@ -308,8 +308,8 @@ func (b *blobBody) Close() error {
 	return err
 }
 
-// dropBlobs deletes the blobs of a body that will not be committed. If that fails, they are orphans, which are garbage
-// collected later.
+// dropBlobs deletes the blobs of object data that will not be committed. If that fails, they are orphans, which are
+// garbage collected later.
 func (bs *bodyStore) dropBlobs(ctx context.Context, refs []blobref.Ref) {
 	if len(refs) == 0 {
 		return

@@ -15,7 +15,7 @@ type bucket struct {
 	Bucket
 	shards   rows.BucketShards
 	stateRow []byte   // key of the bucket state, the row that every write is conditioned on
-	revision kv.Index // of that row when it was read
+	revision kv.Index // revision of that row when it was read
 	versions []byte   // keys of the counters that every write changes
 	bytes    []byte
 	class    uint8          // storage class of new objects when the request names none

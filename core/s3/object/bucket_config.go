@@ -64,7 +64,7 @@ const (
 type configRule struct {
 	get, put, del string // actions
 	absent        errs.Reason
-	message       string // of the error when the bucket has none
+	message       string // message of the error when the bucket has none
 	limit         int    // maximum size in bytes
 }
 

@@ -18,7 +18,7 @@ const (
 // It is comparable.
 type BucketEncryption struct {
 	Method EncryptionMethod // EncryptNone: the server's default
-	// of the key service, as given by the client; "" is the default key of the writer's account
+	// of KMS, as given by the client; "" is the default key of the writer's account
 	KeyID         string
 	BucketKey     bool
 	BlockCustomer bool // SSE-C is refused
@@ -40,8 +40,8 @@ func (e BucketEncryption) admits(m EncryptionMethod) error {
 	return nil
 }
 
-// checkUnchanged returns an error if the default encryption of the bucket was changed while a body was written, and the
-// body depends on it. The body is already encrypted by then.
+// checkUnchanged returns an error if the default encryption of the bucket was changed while object data was written,
+// and the object data depends on it. The data is already encrypted by then.
 func (e *envelope) checkUnchanged(then, now BucketEncryption) error {
 	if then == now {
 		return nil

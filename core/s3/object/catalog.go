@@ -20,12 +20,13 @@ import (
 type catalog struct {
 	kv       kv.Store
 	shards   *rows.ShardMap
-	region   string // of buckets that were created without one
+	region   string // region of buckets that were created without one
 	cache    bucketCache
 	closures *closure.Set
 	views    sync.Map // by account: a channel with an element for each open View of its buckets in a database
 
-	// filters has the parsed metrics configurations. A bucket may have a thousand, and anybody can make cache drop it.
+	// filters holds the parsed metrics configurations. A bucket may have a thousand, and anybody can make cache drop
+	// it.
 	filters sync.Map // name -> *parsedFilters
 }
 
@@ -289,7 +290,7 @@ func (ct *catalog) regionOf(b *bucket) string {
 	return b.Region
 }
 
-// bucketNames returns the bucket names at the end of the rows of the control shard that begin with prefix.
+// bucketNames returns the bucket names at the end of the control shard rows that begin with prefix.
 func (ct *catalog) bucketNames(ctx context.Context, prefix []byte) ([]string, error) {
 	var names []string
 	err := ct.scanControl(ctx, prefix, func(rest string, _ []byte) error {

@@ -44,7 +44,7 @@ func (s *Service) AccountHooks() closure.Hooks {
 }
 
 const (
-	rowsPerPage    = 1000 // that one snapshot reads of a bucket whose account is deleted
+	rowsPerPage    = 1000 // number of rows that one snapshot reads of a bucket whose account is deleted
 	removalWorkers = 16   // keys that are deleted at once, so that their commits share writes to the disk
 )
 

@@ -22,7 +22,7 @@ type blobReader interface {
 	WriteRange(ctx context.Context, w io.Writer, off, n int64) (int64, error)
 }
 
-// openBlob opens n bytes of a blob of the body, beginning at off.
+// openBlob opens n bytes of a blob of the object data, beginning at off.
 func (b *blobBody) openBlob(ref blobref.Ref, off, n int64) (blobReader, error) {
 	if b.cold.IsZero() {
 		return b.bodies.blobs.OpenRange(b.ctx, ref, off, n)
@@ -132,7 +132,7 @@ func (m *bodyMove) recall(ctx context.Context) error {
 	return err
 }
 
-// replaceBody releases the body of the version, and calls set for the new one, in one commit.
+// replaceBody releases the data of the version, and calls set for the new one, in one commit.
 func (m *bodyMove) replaceBody(ctx context.Context, set func(*keyTx, *record)) error {
 	attempts := 0
 	return m.writer.change(ctx, m.b, m.key, func(tx *keyTx) error {

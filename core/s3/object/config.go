@@ -36,28 +36,29 @@ type Authority interface {
 // Config configures a Service.
 type Config struct {
 	Store  kv.Store       // all metadata, and inline objects
-	Blobs  *blobpool.Pool // larger bodies
+	Blobs  *blobpool.Pool // larger objects
 	IAM    Authority      // authorizes every operation before it reads anything
-	Keys   *kms.Service   // the key service; if nil, only SSE-C is available
+	Keys   *kms.Service   // KMS; if nil, only SSE-C is available
 	Quotas *quota.Service // the quotas of accounts; if nil, only buckets have quotas
 
 	Closures *closure.Set // the accounts whose buckets serve nobody; may be nil
 	Cold     cold.Access  // needed once a storage class is mapped to a remote tier
 
-	DefaultEncryption EncryptionMethod // of buckets without a default encryption: EncryptNone or EncryptS3
+	// default encryption of buckets without a default encryption: EncryptNone or EncryptS3
+	DefaultEncryption EncryptionMethod
 
 	// EmbeddedShards is the number of shards of Store that can be used before ExternalIndex reports true; 0 means all.
 	EmbeddedShards int
 	ExternalIndex  func() bool
 
-	// larger bodies are written to blobs; 0 is DefaultInlineLimit, negative writes all to blobs
+	// larger objects are written to blobs; 0 is DefaultInlineLimit, negative writes all to blobs
 	InlineLimit int
-	BlobSize    int64 // maximum size of a blob of a larger body; 0 is DefaultBlobSize
-	MaxUploads  int   // number of bodies that may be written to blobs at once; 0 is DefaultMaxUploads
+	BlobSize    int64 // maximum size of a blob of a larger object; 0 is DefaultBlobSize
+	MaxUploads  int   // number of objects that may be written to blobs at once; 0 is DefaultMaxUploads
 	// time that blobs are kept for running reads after their object was deleted; 0 is DefaultGrace
 	Grace       time.Duration
-	MaxBuckets  int              // buckets per account; 0 is MaxBuckets, the limit of S3
-	MinPartSize int64            // minimum size of every part but the last; 0 is MinPartSize, the limit of S3
+	MaxBuckets  int              // buckets per account; 0 is MaxBuckets, the S3 limit
+	MinPartSize int64            // minimum size of every part but the last; 0 is MinPartSize, the S3 limit
 	Workers     bool             // run the background work: lifecycle rules and the outbox
 	Publisher   notify.Publisher // sends notifications; if nil, there are no targets for them
 	// writes replicas to other stores; if nil, only buckets of this store can be destinations
@@ -69,7 +70,7 @@ type Config struct {
 	MinimumTransition string
 	RestoreDelay      time.Duration // time that it takes to restore an archived version
 
-	Ownership   Ownership // of new buckets whose request names none
+	Ownership   Ownership // ownership of new buckets whose request names none
 	BlockPublic bool      // enable all four settings of the public access block for new buckets
 
 	Node   string // name of this node in a cluster; empty if no other node uses the metadata store
@@ -90,7 +91,7 @@ const (
 	DefaultGrace       = 10 * time.Minute
 )
 
-// maxInlineLimit keeps inline bodies well below the maximum size of a value in the metadata store.
+// maxInlineLimit keeps inline objects well below the maximum size of a value in the metadata store.
 const maxInlineLimit = 1 << 20
 
 // withDefaults returns c with defaults for all fields that are zero.

@@ -29,7 +29,7 @@ const (
 
 // Limits of named configurations, from the Amazon S3 API reference.
 const (
-	MaxNamed     = 1000 // of one kind in a bucket
+	MaxNamed     = 1000 // per kind and bucket
 	MaxNamedID   = 64   // bytes of an ID
 	MaxNamedPage = 100  // configurations on a page of a list
 	maxNamed     = 64 << 10

@@ -122,8 +122,8 @@ type copySource struct {
 	version string
 	probed  bool // body has only the first byte
 
-	shared   rows.SharedBody // set if the copy is to share the body
-	manifest [][]byte        // the chunks of the manifest of a shared body, if it has one
+	shared   rows.SharedBody // set if the copy is to share the object data
+	manifest [][]byte        // the chunks of the manifest of shared object data, if it has one
 }
 
 // algorithms returns the checksum algorithms for the copy: the requested one, else those of the source, else the

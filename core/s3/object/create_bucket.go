@@ -36,7 +36,7 @@ type BucketService struct {
 	region      string
 	grace       time.Duration
 	maxBuckets  int
-	ownership   Ownership // of new buckets
+	ownership   Ownership // ownership of new buckets
 	blockPublic bool      // in new buckets
 	nameLocks   stripes   // serialize the creation and deletion of buckets with the same name on this node
 }
@@ -279,7 +279,7 @@ func (s *BucketService) commitNewBucket(
 		err = s.nameBucket(ctx, name, res.Index, &rec, docs)
 	}
 	if err != nil {
-		// Undo it even if ctx has ended. What cannot be undone now is undone by the next attempt or at the next start.
+		// Undo it even if ctx is done. What cannot be undone now is undone by the next attempt or at the next start.
 		if rerr := s.resolveIntent(context.WithoutCancel(ctx), name,
 			kv.Value{Data: data, Revision: res.Index}); rerr != nil {
 			s.log.Warn("undoing the creation of a bucket", "bucket", name, "err", rerr)

@@ -1,5 +1,5 @@
-// Package object implements the rules of S3 for buckets, objects, versions and multipart uploads, and stores them as
-// rows and blobs.
+// Package object implements the S3 rules for buckets, objects, versions and multipart uploads, and stores them as rows
+// and blobs.
 //
 // It guarantees that every successful write is durable and visible to all later reads and listings, that conditional
 // writes are atomic, and that incomplete writes are never visible. Its interface consists of plain Go values and errors

@@ -15,16 +15,16 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 )
 
-// An encrypted body is a stream of blocks. Each block is encrypted with AES-256-GCM:
+// Encrypted object data is a stream of blocks. Each block is encrypted with AES-256-GCM:
 //
 //	block   ciphertext of up to EncryptedBlock - layers * TagSize bytes | tag
 //	nonce   1 in the last block, else 0 | 0 0 0 | number of the block, 8 bytes
 //
 // A full block has EncryptedBlock bytes. Blobs have a checksum for each block of that size, so a range reads and
 // verifies only the blocks that it needs. If blocks are reordered or the stream is truncated, the tags do not match.
-// The key of a stream is derived from the object's data key and the salt of the stream. The salt is zero for a body,
-// and the ID of the write for a part, so a nonce is never used twice with one key. With two layers (aws:kms:dsse) each
-// block is encrypted twice, with independent keys.
+// The key of a stream is derived from the object's data key and the salt of the stream. The salt is zero for object
+// data, and the ID of the write for a part, so a nonce is never used twice with one key. With two layers (aws:kms:dsse)
+// each block is encrypted twice, with independent keys.
 
 // errDecrypt means that a block cannot be decrypted, although its checksum is right: it was forged, or the key is
 // wrong.

@@ -17,8 +17,8 @@ const sealedRead = 4
 
 var encryptedBlockBuffers = sync.Pool{New: func() any { return new([sealedRead * rows.EncryptedBlock]byte) }}
 
-// encryptedBody decrypts an encrypted body in blobs, or a range of it. It reads one stream after the other, and of each
-// one only the blocks that it needs. It must not be used by several goroutines at once.
+// encryptedBody decrypts encrypted object data in blobs, or a range of it. It reads one stream after the other, and of
+// each one only the blocks that it needs. It must not be used by several goroutines at once.
 type encryptedBody struct {
 	bodies *bodyStore
 	ctx    context.Context
@@ -43,7 +43,7 @@ type encryptedBody struct {
 }
 
 // openEncrypted opens length bytes of an encrypted body, beginning at offset. A blob lease protects the blobs until the
-// body is closed. The body remains readable after ctx has ended.
+// body is closed. The body remains readable after ctx is done.
 func (bs *bodyStore) openEncrypted(
 	ctx context.Context, reader bloblease.Read, r *record, m *rows.Manifest, key *kms.DataKey, offset, length int64,
 ) (Body, error) {
@@ -64,7 +64,7 @@ func (bs *bodyStore) openEncrypted(
 	return b, nil
 }
 
-// openEncryptedInline opens a range of an encrypted inline body.
+// openEncryptedInline opens a range of encrypted inline object data.
 func openEncryptedInline(r *record, data []byte, key *kms.DataKey, offset, length int64) (Body, error) {
 	c := newBodyCipher(key, r.salt, encryptionLayers(&r.Detail))
 	plain, err := c.decryptBlock(nil, data, 0, true)

@@ -18,14 +18,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 )
 
-// EncryptionMethod says how a body is encrypted at rest. The numbers are stored.
+// EncryptionMethod describes how object data is encrypted at rest. The numbers are stored.
 type EncryptionMethod uint8
 
 // The methods.
 const (
 	EncryptNone     EncryptionMethod = iota
 	EncryptS3                        // SSE-S3: with a key of the server
-	EncryptKMS                       // SSE-KMS: with a key of the key service
+	EncryptKMS                       // SSE-KMS: with a key of KMS
 	EncryptKMSTwice                  // DSSE-KMS: the same, in two layers
 	// SSE-C: with a key that the client sends with each request, and that is never stored
 	EncryptCustomer
@@ -36,7 +36,7 @@ const (
 	actDecrypt         = "kms:Decrypt"
 )
 
-// usesKMS reports whether the method uses a key of the key service.
+// usesKMS reports whether the method uses a key of KMS.
 func (m EncryptionMethod) usesKMS() bool { return m == EncryptKMS || m == EncryptKMSTwice }
 
 // CustomerKey is the key of a client for SSE-C. It is always formatted as "***", so that it never gets into logs.
@@ -60,8 +60,8 @@ func (k *CustomerKey) MD5() string {
 // Encryption is the encryption that a request asks for. With the zero value the default of the bucket applies.
 type Encryption struct {
 	Method    EncryptionMethod
-	KeyID     string       // of the key service: ID, ARN or alias; "" is the default key of the caller's account
-	Context   string       // encryption context for the key service: a JSON object of strings in base64, or ""
+	KeyID     string       // key ID of KMS: ID, ARN or alias; "" is the default key of the caller's account
+	Context   string       // encryption context for KMS: a JSON object of strings in base64, or ""
 	BucketKey *bool        // nil is the default of the bucket
 	Customer  *CustomerKey // with EncryptCustomer
 	Invalid   error        // error in the request's parameters; it is returned only to principals that may write
@@ -70,7 +70,7 @@ type Encryption struct {
 // EncryptionInfo describes the encryption of an object.
 type EncryptionInfo struct {
 	Method      EncryptionMethod
-	KeyID       string // ARN of the key of the key service
+	KeyID       string // ARN of the key of KMS
 	Context     string
 	BucketKey   bool
 	CustomerMD5 string // MD5 of the customer's key in the request
@@ -91,7 +91,7 @@ type envelope struct {
 // plainEnvelope is the envelope of objects that are not encrypted.
 var plainEnvelope = envelope{implied: true}
 
-// layersOf returns how many times a method encrypts a body.
+// layersOf returns how many times a method encrypts object data.
 func layersOf(m EncryptionMethod) int {
 	switch m {
 	case EncryptNone:
@@ -144,11 +144,11 @@ func encryptionOf(d *rows.Detail, key *CustomerKey) EncryptionInfo {
 	return i
 }
 
-// hidesMD5 reports whether the ETag must not be the MD5 of the body.
+// hidesMD5 reports whether the ETag must not be the MD5 of the object data.
 func (m EncryptionMethod) hidesMD5() bool { return m >= EncryptKMS }
 
-// maskETag replaces the MD5 of a body by a MAC with the data key if the ETag must not reveal the MD5. Uploading the
-// same part again results in the same ETag.
+// maskETag replaces the MD5 of object data by a MAC with the data key if the ETag must not reveal the MD5. Uploading
+// the same part again results in the same ETag.
 func maskETag(m EncryptionMethod, key *kms.DataKey, sum *[16]byte) {
 	if m.hidesMD5() {
 		mac := hmac.New(sha256.New, key[:])
@@ -232,7 +232,7 @@ func keyContext(m EncryptionMethod, context string) []byte {
 	return append([]byte{'s', '3', byte(m)}, sum[:]...)
 }
 
-// keyFor returns the key of the key service that a request or a bucket names.
+// keyFor returns the key of KMS that a request or a bucket names.
 func (kr *keyring) keyFor(ctx context.Context, who *iam.Principal, b *bucket, name string) (kms.Key, error) {
 	account := cmp.Or(who.AccountID, b.Owner.AccountID) // principals of services have no account
 	if who.Anonymous {

@@ -63,7 +63,7 @@ const (
 	AnnotationNameMissing errs.Reason = "UserAnnotationNameMustBeSpecified"
 	AnnotationNameTooLong errs.Reason = "AnnotationNameTooLong"
 	InvalidAnnotationName errs.Reason = "InvalidAnnotationName"
-	InvalidPrefix         errs.Reason = "InvalidPrefix" // of the name of an annotation
+	InvalidPrefix         errs.Reason = "InvalidPrefix" // invalid prefix of the name of an annotation
 	TooManyAnnotations    errs.Reason = "AnnotationLimitExceeded"
 	UnsupportedMediaType  errs.Reason = "UnsupportedMediaType" // the payload of an annotation is not text
 

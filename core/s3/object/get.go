@@ -78,7 +78,7 @@ func (s *Service) get(ctx context.Context, who *iam.Principal, in *GetInput, wit
 		err = s.reader.open(ctx, who, b, in, f, res, withBody)
 		switch {
 		case err == nil:
-			if !f.Is(rows.FlagEncrypted) { // an encrypted body still uses the record
+			if !f.Is(rows.FlagEncrypted) { // encrypted object data still uses the record
 				s.index.release(f)
 			}
 			return res, nil
@@ -177,8 +177,8 @@ func (r *record) slicePart(d *compat.Dialect, number int, m *rows.Manifest, res 
 	return nil
 }
 
-// resolve returns the offset and length of the range in a body of size bytes. ok is false if the range is outside of
-// the body.
+// resolve returns the offset and length of the range in an object of size bytes. ok is false if the range is outside of
+// the object.
 func (r Range) resolve(size int64) (off, n int64, ok bool) {
 	switch r.Kind {
 	case RangeFrom:

@@ -31,7 +31,7 @@ type GetPartResult struct {
 	Body           Body // the caller must close it
 }
 
-// uploadedPart is a part, with all that is needed to open its body.
+// uploadedPart is a part, with all that is needed to open its data.
 type uploadedPart struct {
 	rows.Part
 	record  record // describes the part as if it were an object; its detail has the data key

@@ -30,7 +30,7 @@ const (
 	maxClockSkew       = 15 * time.Minute
 )
 
-// ImportAction says what Import does with a version. Each action can be repeated.
+// ImportAction describes what Import does with a version. Each action can be repeated.
 type ImportAction string
 
 // The actions.
@@ -63,7 +63,7 @@ type ImportInput struct {
 	Size       int64            `json:"size,omitzero"`
 	Parts      []ImportPart     `json:"parts,omitzero"`
 	ETag       string           `json:"etag,omitzero"`       // without quotes; "" is computed
-	OpaqueETag bool             `json:"opaqueETag,omitzero"` // the body need not match ETag
+	OpaqueETag bool             `json:"opaqueETag,omitzero"` // the object data need not match ETag
 	Checksum   checksum.Value   `json:"checksum,omitzero"`
 	Encryption EncryptionMethod `json:"encryption,omitzero"` // with the default key; EncryptNone is the bucket's method
 
@@ -96,7 +96,7 @@ func plainText(s string) bool {
 	return strings.Trim(s, "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ+-./:=_~") == ""
 }
 
-// Validate returns the errors of Import that depend on neither the bucket nor the body.
+// Validate returns the errors of Import that depend on neither the bucket nor the object data.
 func (in *ImportInput) Validate() error {
 	if in.Source == 0 || !slices.Contains([]ImportAction{ImportPut, ImportUpdate, ImportDelete}, in.Action) {
 		return invalidArgument("An import needs a source and an action.")

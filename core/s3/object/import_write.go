@@ -76,14 +76,15 @@ func (s *ImportService) put(ctx context.Context, b *bucket, in *ImportInput, bod
 	return rec.Import.Verified, err
 }
 
-// importWriter stores the body of an imported version.
+// importWriter stores the data of an imported version.
 type importWriter struct {
 	partsWriter
 	inline []byte
 	chunks [][]byte
 }
 
-// write stores the body, describes the body in rec, and compares the body with the ETag and the checksum of the source.
+// write stores the object data, describes the data in rec, and compares the data with the ETag and the checksum of the
+// source.
 func (w *importWriter) write(ctx context.Context, rec *record, in *ImportInput, body io.Reader) error {
 	write := w.writeWhole
 	if len(in.Parts) > 0 {
@@ -192,7 +193,7 @@ func (tx *keyTx) imported(in *ImportInput) (old *record, err error) {
 	return old, nil
 }
 
-// describe sets what can change without the body. Not even the operator can weaken a compliance retention.
+// describe sets what can change without the object data. Not even the operator can weaken a compliance retention.
 func (tx *keyTx) describe(r *record, in *ImportInput) (err error) {
 	if in.Lock != (ObjectLock{}) && !tx.b.Lock.Enabled {
 		return lockMissing()

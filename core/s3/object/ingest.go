@@ -29,8 +29,8 @@ type bodySource struct {
 	md5     []byte
 	sums    []ChecksumSpec
 	compute []checksum.Algorithm // checksums to compute even if the client did not ask for them
-	inline  int                  // bodies up to this size are kept in memory; if negative, none are
-	cipher  *bodyCipher          // encrypts the body; nil stores it in plaintext
+	inline  int                  // objects up to this size are kept in memory; if negative, none are
+	cipher  *bodyCipher          // encrypts the object data; nil stores it in plaintext
 }
 
 // storedBody is a body that was read completely and whose checksums match. No record refers to it yet.
@@ -45,7 +45,7 @@ type storedBody struct {
 	algs [2]checksum.Algorithm
 }
 
-// blobPlacer determines the partitions and back references of the blobs of a body.
+// blobPlacer determines the partitions and back references of the blobs of object data.
 type blobPlacer struct {
 	bucket rows.BucketID
 	key    string
@@ -118,7 +118,7 @@ func (bs *bodyStore) ingestEncrypted(
 	return err
 }
 
-// sizeLimit returns the maximum size of a body whose size is unknown.
+// sizeLimit returns the maximum size of an object whose size is unknown.
 func (src *bodySource) sizeLimit() int64 {
 	if src.maxSize <= 0 || src.maxSize > MaxPutSize && src.maxSize != math.MaxInt64 {
 		return MaxPutSize

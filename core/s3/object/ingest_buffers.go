@@ -16,23 +16,23 @@ type bodyPools struct {
 	mediums    sync.Pool     // *[mediumLen]byte
 	shorts     sync.Pool     // *[shortLen]byte
 	largeInUse atomic.Int32  // buffers of copyLen or mediumLen in use
-	uploads    atomic.Int64  // bodies being ingested
+	uploads    atomic.Int64  // objects being ingested
 	md5        md5batch.Queue
 }
 
 // Buffers between a body and its blobs. A client that sends slowly keeps its buffer for a long time, and there may be
 // thousands of them. So only maxWhole buffers are large; the others have the size of a block of a blob.
 const (
-	copyLen         = 1 << 20 // also the size of the blobs of a body of unknown size
+	copyLen         = 1 << 20 // also the size of the blobs of an object of unknown size
 	mediumLen       = 256 << 10
 	shortLen        = 64 << 10
 	maxLargeBuffers = 64
-	maxShort        = 1024 // number of short blobs of a body of unknown size, after which it gets a large buffer
+	maxShort        = 1024 // number of short blobs of an object of unknown size, after which it gets a large buffer
 )
 
 var errBusy = &errs.E{Kind: errs.Unavailable, Reason: "SlowDown", Msg: "Please reduce your request rate."}
 
-// buffer returns a buffer for a body of a given size.
+// buffer returns a buffer for an object of a given size.
 func (p *bodyPools) buffer(size int64) []byte {
 	switch {
 	case size <= shortLen:

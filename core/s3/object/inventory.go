@@ -31,7 +31,7 @@ func (n InventoryName) StatePrefix() []byte {
 type Inventory struct {
 	*bucketconfig.Inventory
 	Source   Bucket
-	Revision kv.Index // of its row
+	Revision kv.Index // revision of its row
 }
 
 // Inventory returns a configuration. It does not authorize.

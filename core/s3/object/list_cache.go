@@ -19,7 +19,7 @@ type prefixPages struct {
 	next  atomic.Uint32
 }
 
-// pageQuery has all that a page of common prefixes depends on.
+// pageQuery holds all that a page of common prefixes depends on.
 type pageQuery struct {
 	bucket                   rows.BucketID
 	shard                    kv.Shard

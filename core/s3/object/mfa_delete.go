@@ -9,7 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 )
 
-// MFADelete says whether deleting a version and changing the versioning of a bucket need a code of its owner's root.
+// MFADelete indicates whether deleting a version and changing the versioning of a bucket need a code of its owner's
+// root.
 type MFADelete uint8
 
 // The states of MFA delete. The numbers are stored.

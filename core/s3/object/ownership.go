@@ -132,7 +132,7 @@ type owners struct {
 	ctx     context.Context
 	b       *bucket
 	account string
-	owner   *Owner // of account, if that is not empty
+	owner   *Owner // owner of account, if that is not empty
 }
 
 func (o *owners) of(account string) *Owner {
@@ -150,7 +150,7 @@ func (o *owners) other(account string) *Owner {
 	return o.owner
 }
 
-// newObject has the owner and the access control list of a new object.
+// newObject holds the owner and the access control list of a new object.
 type newObject struct {
 	owner string // account; "" is the owner of the bucket
 	acl   []byte // encoded; nil grants full control to the owner and nothing to others

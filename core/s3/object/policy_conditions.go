@@ -6,11 +6,11 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
-// conditionActions returns the actions that support a condition key of S3, in lower case. limited is false for keys
-// that all actions support. With any other action the condition would never be true, so a statement that denies
-// something by it would have no effect. Source: Service Authorization Reference, "Actions, resources, and condition
-// keys for Amazon S3" (August 2026). According to the User Guide ("Bucket policy examples using condition keys"), all
-// actions on annotations also support s3:annotation-prefix.
+// conditionActions returns the actions that support an S3 condition key, in lower case. limited is false for keys that
+// all actions support. With any other action the condition would never be true, so a statement that denies something by
+// it would have no effect. Source: Service Authorization Reference, "Actions, resources, and condition keys for Amazon
+// S3" (August 2026). According to the User Guide ("Bucket policy examples using condition keys"), all actions on
+// annotations also support s3:annotation-prefix.
 func conditionActions(key string) (actions string, limited bool) {
 	const (
 		listings = ` listbucket listbucketversions `

@@ -10,11 +10,11 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 )
 
-// piecesInRecord is the maximum number of blob references in a record. A body with more blobs has a manifest.
+// piecesInRecord is the maximum number of blob references in a record. An object with more blobs has a manifest.
 const piecesInRecord = 4
 
-// inRecordLimit is the maximum size of a body in the record itself. Reading such a body needs no second lookup, and the
-// limit keeps the rows small that listings read.
+// inRecordLimit is the maximum size of an object in the record itself. Reading such an object needs no second lookup,
+// and the limit keeps the rows small that listings read.
 const inRecordLimit = 128
 
 // defaultChecksum is the algorithm that is used if the client names none, as in S3.
@@ -98,7 +98,7 @@ func (s *Service) put(ctx context.Context, who *iam.Principal, in *PutInput) (*P
 
 var defaultChecksums = []checksum.Algorithm{defaultChecksum}
 
-// keepBody stores in the record where its body is. It returns the chunks of the manifest if the body needs one.
+// keepBody stores in the record where its data is. It returns the chunks of the manifest if the object data needs one.
 func (r *record) keepBody(in *storedBody) (chunks [][]byte) {
 	r.Flags &^= rows.FlagInRecord | rows.FlagInline | rows.FlagManifest
 	r.Detail.Blobs, r.Detail.Body = nil, nil
@@ -119,7 +119,7 @@ func (r *record) keepBody(in *storedBody) (chunks [][]byte) {
 	return nil
 }
 
-// putBody adds the rows of r's body to the batch, if the body is not in the record.
+// putBody adds the rows of r's data to the batch, if the object data is not in the record.
 func (tx *keyTx) putBody(r *record, inline []byte, chunks [][]byte) {
 	if r.Is(rows.FlagInline) {
 		tx.batch.Put(rows.BodyKey(tx.b.ID, tx.key, r.ID), inline)

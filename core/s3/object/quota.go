@@ -274,7 +274,7 @@ func (s *QuotaService) usage(ctx context.Context, home kv.Shard, buckets ...rows
 type Usage struct {
 	Objects     int64 // versions without delete markers
 	Versions    int64 // versions and delete markers
-	Bytes       int64 // of all versions
+	Bytes       int64 // total size of all versions
 	Uploads     int64 // multipart uploads that are not completed
-	UploadBytes int64 // of their parts
+	UploadBytes int64 // total size of their parts
 }

@@ -48,7 +48,7 @@ func (rd *reader) info(ctx context.Context, b *bucket, key string, f found) Info
 	}
 }
 
-// open determines the part of the body that the request asks for, and opens it if withBody is set.
+// open determines the part of the object that the request asks for, and opens it if withBody is set.
 func (rd *reader) open(
 	ctx context.Context, who *iam.Principal, b *bucket, in *GetInput, f found, res *GetResult, withBody bool,
 ) error {
@@ -95,8 +95,8 @@ func (rd *reader) openSource(ctx context.Context, who *iam.Principal, in *CopyIn
 	return rd.openOrProbeSource(ctx, who, in, false)
 }
 
-// openOrProbeSource is openSource. With probe, it opens only the first byte of a body in blobs, which shows that the
-// principal can read the body, and keeps the blobs.
+// openOrProbeSource is openSource. With probe, it opens only the first byte of object data in blobs, which shows that
+// the principal can read the object data, and keeps the blobs.
 func (rd *reader) openOrProbeSource(
 	ctx context.Context, who *iam.Principal, in *CopyInput, probe bool,
 ) (*copySource, error) {

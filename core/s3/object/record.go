@@ -18,7 +18,7 @@ type record struct {
 	cause        eventCause // event to report for the write
 
 	copied []namedAnnotation // annotations that are copied with the object
-	salt   rows.VersionID    // salt of an encrypted annotation; zero for the body of a version
+	salt   rows.VersionID    // salt of an encrypted annotation; zero for the data of a version
 }
 
 // toVersion returns what the rules of bucket configurations look at. key is the key of the object.

@@ -42,7 +42,7 @@ type Recovered struct {
 	Bytes    int64    `json:"bytes"`
 	Present  int64    `json:"present"` // the bucket has them already
 	Skipped  int64    `json:"skipped"` // they would have replaced or hidden an object
-	Lost     int64    `json:"lost"`    // the backup lacks their bodies
+	Lost     int64    `json:"lost"`    // the backup lacks their data
 	LostKeys []string `json:"lostKeys,omitempty"`
 }
 
@@ -137,12 +137,12 @@ func (s *BucketService) createLike(ctx context.Context, saved *bucket, name stri
 type bucketRecovery struct {
 	writer   *writer
 	saved    *index
-	cold     *cold.Service // of the saved store
+	cold     *cold.Service // tiering service of the saved store
 	blobs    SavedBlobs
 	from, to *bucket
 
 	batch []*savedVersion
-	refs  []blobref.Ref // of batch
+	refs  []blobref.Ref // blobs that batch refers to
 
 	mu     sync.Mutex
 	result Recovered
@@ -207,7 +207,7 @@ func (r *bucketRecovery) flush(ctx context.Context) error {
 	return all.Wait()
 }
 
-// count notes the result of writing a version, and returns the errors that end the recovery.
+// count records the result of writing a version, and returns the errors that end the recovery.
 func (r *bucketRecovery) count(v *savedVersion, err error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -28,7 +28,7 @@ type RenameInput struct {
 const MaxToken = 64
 
 // Rename gives an object another key, and replaces an existing object with that key. It needs one commit and writes
-// only rows: metadata, tags, lock, encryption and times are kept, and the blobs of the body are not copied.
+// only rows: metadata, tags, lock, encryption and times are kept, and the blobs of the object data are not copied.
 func (s *Service) Rename(ctx context.Context, who iam.Principal, in *RenameInput) error {
 	return failed("object.Rename", in.Key, s.rename(ctx, &who, in))
 }
@@ -158,7 +158,7 @@ func (in *RenameInput) checkDestination(cur *record, now time.Time) error {
 	return nil
 }
 
-// moveBody moves the rows of the body of src to the key of tx. It stores the key that the blobs were written for,
+// moveBody moves the rows of the data of src to the key of tx. It stores the key that the blobs were written for,
 // because their back references keep it.
 func (tx *keyTx) moveBody(src *keyTx, rec *record) error {
 	move := func(from, to []byte) error {

@@ -118,7 +118,7 @@ func (s *replicaStore) removeMarker(ctx context.Context, b *bucket, a *replicati
 	})
 }
 
-// sameContent reports whether two versions with one ID have the same body. With SSE-KMS, the replicas of older releases
+// sameContent reports whether two versions with one ID have the same data. With SSE-KMS, the replicas of older releases
 // have an ETag of their own.
 func sameContent(have, offered *rows.Version) bool {
 	return have.Is(rows.FlagMarker) == offered.Is(rows.FlagMarker) && have.Size == offered.Size &&
@@ -162,7 +162,7 @@ func (tx *keyTx) admitReplica(rec *record, a *replication.Acceptance) error {
 	return m.refusal
 }
 
-// prepare does what can fail before the body of a new replica is read, and returns the encryption of the body.
+// prepare does what can fail before the data of a new replica is read, and returns the encryption of the object data.
 func (s *replicaStore) prepare(ctx context.Context, b *bucket, a *replication.Acceptance) (*envelope, error) {
 	if a.Record.Is(rows.FlagMarker) {
 		return &plainEnvelope, nil
@@ -203,7 +203,7 @@ func (s *replicaStore) checkNoManifest(ctx context.Context, b *bucket, a *replic
 	return errs.New(errs.Conflict, OperationAborted, "The destination is still removing a deleted copy of the version.")
 }
 
-// create stores a body, and adds its version at the position of its ID.
+// create stores object data, and adds its version at the position of its ID.
 func (s *replicaStore) create(ctx context.Context, w *importWriter, a *replication.Acceptance, body io.Reader) error {
 	stored := record{Version: replication.RecordOf(&a.Record.Version).Version}
 	stored.Detail = rows.Detail{Headers: stored.Detail.Headers, Meta: stored.Detail.Meta}
@@ -230,8 +230,8 @@ func (s *replicaStore) create(ctx context.Context, w *importWriter, a *replicati
 	return err
 }
 
-// writeReplica stores a body in the parts of its original, and verifies it. rec keeps the ETag and the checksums of the
-// original, although its data key is another.
+// writeReplica stores object data in the parts of its original, and verifies it. rec keeps the ETag and the checksums
+// of the original, although its data key is another.
 func (w *importWriter) writeReplica(ctx context.Context, rec *record, o *replication.Offer, body io.Reader) error {
 	opaque := EncryptionMethod(o.Record.Detail.Enc).hidesMD5()
 	mismatch := errs.New(errs.Invalid, BadDigest, "The body does not match the checksums of the original.")

@@ -74,7 +74,7 @@ func (tx *keyTx) merge(r *record, a *replication.Acceptance) (m merge) {
 }
 
 // stricter returns the weakest retention that protects as well as both a and b: the later date, in compliance mode if
-// either is in force in that mode.
+// either is in effect in that mode.
 func stricter(a, b Retention, now kv.Time) Retention {
 	if a.Until.Before(b.Until) {
 		a, b = b, a

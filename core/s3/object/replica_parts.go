@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// partsWriter stores a body part by part, as if it were uploaded in parts.
+// partsWriter stores object data part by part, as if it were uploaded in parts.
 type partsWriter struct {
 	bodies  *bodyStore
 	b       *bucket
@@ -23,7 +23,7 @@ type partsWriter struct {
 	parts   []rows.Part
 	started []rows.VersionID
 	pieces  []blobref.Ref
-	lastMD5 [16]byte // of the latest part, not masked
+	lastMD5 [16]byte // MD5 of the latest part, not masked
 }
 
 // writePart stores the next part, which has the size and checksums of p. A checksum without a value is only

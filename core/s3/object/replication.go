@@ -97,7 +97,7 @@ func (tx *keyTx) replicate(r *record) {
 
 // replicateRemoval tells the paired region that a client has removed a delete marker. Otherwise the restored object
 // would stay noncurrent there, and lifecycle rules would expire it. The removal of an object version is never
-// replicated. Other destinations keep their markers, as at AWS.
+// replicated. Other destinations keep their markers, as in AWS.
 func (tx *keyTx) replicateRemoval(r *record) {
 	if !r.Is(rows.FlagMarker) || r.Detail.Expired || tx.deleteCause.event != bucketconfig.EventDelete {
 		return

@@ -21,7 +21,7 @@ type Restore struct {
 	Until   time.Time // zero while the restore is in progress
 }
 
-// readable reports whether the body can be read now.
+// readable reports whether the object data can be read now.
 func (r *Restore) readable() bool { return r != nil && !r.Ongoing }
 
 func archivedState(class uint8, message string) error {

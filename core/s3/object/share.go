@@ -16,8 +16,8 @@ import (
 )
 
 // A copy shares the blobs of its source in two commits, each of which leaves a valid state. The first makes the source
-// the only holder of a rows.SharedBody, and is needed once for a body. The second writes the copy as one more holder.
-// Each version has its own list of the blobs, so only garbage collection knows that blobs are shared.
+// the only holder of a rows.SharedBody, and is needed once for object data. The second writes the copy as one more
+// holder. Each version has its own list of the blobs, so only garbage collection knows that blobs are shared.
 
 var errNotShared = errors.New("object: the copy needs a body of its own")
 
@@ -45,7 +45,7 @@ func (s *Service) prepareCopy(
 	return src, env, err
 }
 
-// share makes the body of src a shared one, and gives env the data key of that body. After an error env is unchanged.
+// share marks src's object data as shared, and sets its data key in env. After an error env is unchanged.
 func (s *Service) share(
 	ctx context.Context, who *iam.Principal, b *bucket, in *CopyInput, src *copySource, env *envelope,
 ) error {
@@ -116,7 +116,7 @@ func (ix *index) copyManifest(
 	return rows.EncodeManifest(parts), rows.EncodeRefs(refs), err
 }
 
-// shareBody makes a version the first holder of its body, whose blobs are given. The error is errNoChange if another
+// shareBody makes a version the first holder of its data, whose blobs are given. The error is errNoChange if another
 // request has done that, and errNotShared if the version is gone.
 func (tx *keyTx) shareBody(source *record, blobs []byte) (rows.SharedBody, error) {
 	r, row := tx.cur, tx.row
@@ -153,7 +153,7 @@ func (tx *keyTx) shareBody(source *record, blobs []byte) (rows.SharedBody, error
 	return r.Shared, nil
 }
 
-// storeShared is store for a copy that shares the body of src. The copy has the ETag, the parts and the checksums of
+// storeShared is store for a copy that shares the data of src. The copy has the ETag, the parts and the checksums of
 // its source.
 func (wr *writer) storeShared(
 	ctx context.Context, b *bucket, key string, rec *record, src *copySource, env *envelope, cond WriteConditions,

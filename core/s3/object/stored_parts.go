@@ -8,10 +8,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// storedParts lists the blobs of a body, for work that copies them as they are stored, without their keys.
+// storedParts lists the blobs of object data, for work that copies them as they are stored, without their keys.
 type storedParts []rows.Part
 
-// storedParts returns the parts of a version. A body without a manifest is one part with the number 0.
+// storedParts returns the parts of a version. An object without a manifest is one part with the number 0.
 func (ix *index) storedParts(ctx context.Context, b *bucket, key string, r *record) (parts storedParts, _ error) {
 	if !r.Is(rows.FlagManifest) {
 		refs, err := rows.DecodeRefs(r.Detail.Blobs)

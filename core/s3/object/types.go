@@ -59,7 +59,7 @@ type Bucket struct {
 	Tags       []tagging.Tag
 }
 
-// Headers has the content headers of an object. They are returned exactly as the client sent them.
+// Headers holds the content headers of an object. They are returned exactly as the client sent them.
 type Headers = rows.Headers
 
 // Checksum is a stored or computed checksum. Value is in base64; if the checksum is composite, "-" and the number of
@@ -70,7 +70,7 @@ type Checksum struct {
 	Value     string
 }
 
-// ChecksumSpec says which checksum of a body to compute, and what it must be if that is known.
+// ChecksumSpec describes which checksum of a body to compute, and what it must be if that is known.
 type ChecksumSpec struct {
 	Algorithm checksum.Algorithm
 	Value     string // base64; "" if it follows in a trailer, or if the checksum is only to be computed
@@ -124,7 +124,7 @@ type Info struct {
 type PutInput struct {
 	Bucket, Key  string
 	Body         io.Reader
-	Size         int64 // of Body; -1 if unknown, as in POST forms
+	Size         int64 // size of Body; -1 if unknown, as in POST forms
 	MaxSize      int64 // maximum size if Size is -1
 	Form         bool  // the request is a POST form
 	Headers      Headers
@@ -204,7 +204,7 @@ type DeleteInput struct {
 
 // DeleteResult is the result of Delete.
 type DeleteResult struct {
-	VersionID    string // of the deleted version, or of the new delete marker
+	VersionID    string // version ID of the deleted version, or of the new delete marker
 	DeleteMarker bool
 }
 
@@ -272,7 +272,7 @@ type ListPage struct {
 	CommonPrefixes []string // may be shared, so it must not be modified
 	Truncated      bool
 	Next           string // StartAfter for the next page: the last key or common prefix on this one
-	Region         string // of the bucket; "" is the default region of the server
+	Region         string // region of the bucket; "" is the default region of the server
 
 	buffer *pageBuffer // memory of Entries; see Release
 }
@@ -363,7 +363,7 @@ type CompletePart struct {
 type CompleteInput struct {
 	Bucket, Key, UploadID string
 	Parts                 []CompletePart
-	Checksum              *Checksum // of the whole object, if the client sent one
+	Checksum              *Checksum // checksum of the whole object, if the client sent one
 	ObjectSize            *int64    // x-amz-mp-object-size
 	Customer              *CustomerKey
 	Conditions            WriteConditions

@@ -37,7 +37,7 @@ func (tx *keyTx) assignVersionID(r *record, id rows.VersionID) {
 }
 
 // write makes r the current version, according to the versioning state of the bucket. The caller adds the rows of its
-// body.
+// data.
 func (tx *keyTx) write(r *record) error {
 	if err := tx.lock(r); err != nil {
 		return err

@@ -120,8 +120,8 @@ func (wr *writer) changeNewKey(ctx context.Context, b *bucket, key string, fn fu
 	})
 }
 
-// store stores a body, encrypted as env says, and makes rec the current version of key. It sets the fields of rec that
-// depend on the body.
+// store stores object data, encrypted as env says, and makes rec the current version of key. It sets the fields of rec
+// that depend on the object data.
 func (wr *writer) store(
 	ctx context.Context, b *bucket, key string, rec *record, src *bodySource, env *envelope, cond WriteConditions,
 ) (*PutResult, error) {
@@ -155,8 +155,8 @@ func (wr *writer) store(
 	return res, err
 }
 
-// commitVersion makes rec the current version of key, if possible with the given ID. putBody adds the rows of the body
-// to each attempt.
+// commitVersion makes rec the current version of key, if possible with the given ID. putBody adds the rows of the
+// object data to each attempt.
 func (wr *writer) commitVersion(
 	ctx context.Context, b *bucket, key string, rec *record, id rows.VersionID, env *envelope, cond WriteConditions,
 	putBody func(*keyTx) error,
@@ -185,7 +185,7 @@ func (wr *writer) commitVersion(
 	return res, nil
 }
 
-// updateMetadata changes the metadata of a version without creating a new one. Version ID, body and time stay the same.
+// updateMetadata changes the metadata of a version without creating a new one. Version ID, data and time stay the same.
 // change must modify f.detail. After a conflict it is called again with the current state.
 func (wr *writer) updateMetadata(
 	ctx context.Context, who *iam.Principal, b *bucket, key, version string, change func(tx *keyTx, f found) error,

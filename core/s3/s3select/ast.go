@@ -5,7 +5,7 @@ type Statement struct {
 	star    bool // SELECT *
 	columns []column
 	from    []step // path into each document, after S3Object
-	alias   string // of the record; "" when there is none
+	alias   string // alias of the record; "" when there is none
 	where   expr   // nil for all
 	limit   int64  // -1 for none
 	sums    []*aggregate
@@ -86,6 +86,6 @@ type cast struct {
 type call struct {
 	name string
 	args []expr
-	part string // of dates
+	part string // part of dates
 	f    function
 }

@@ -22,7 +22,7 @@ type CSVInput struct {
 // csvRecord is a CSV record. Its fields are addressed by position, as in _1, or by the names in the header.
 type csvRecord struct {
 	fields []string
-	names  []string // of the header; nil when it is not used
+	names  []string // names of the header; nil when it is not used
 }
 
 func (r *csvRecord) get(name string, exact bool) value {
@@ -54,7 +54,7 @@ func (r *csvRecord) name(i int) string {
 	return "_" + strconv.Itoa(i+1)
 }
 
-// csvReader reads records one after the other.
+// csvReader reads records sequentially.
 type csvReader struct {
 	r        *bufio.Reader
 	record   string
@@ -64,10 +64,10 @@ type csvReader struct {
 	comment  int
 	quotedRS bool
 
-	offset int64 // of the next byte
+	offset int64 // offset of the next byte
 	fields []string
 	buf    []byte
-	ends   []int // of the fields in buf
+	ends   []int // end offsets of the fields in buf
 }
 
 func newCSVReader(src io.Reader, c *CSVInput) (*csvReader, error) {

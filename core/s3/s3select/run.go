@@ -53,7 +53,7 @@ type Runner struct {
 	raw     *counted // as stored
 	plain   *counted // decompressed
 	queue   []value  // records of a document that are still to come
-	left    int64    // of LIMIT; negative for no limit
+	left    int64    // rows remaining under LIMIT; negative for no limit
 	offset  int64    // where the next JSON value begins
 	done    bool
 	started bool

@@ -52,9 +52,10 @@ type Trigger struct {
 	Account, Alarm string
 	Action         string // the ARN of the policy, which names Account
 	State          State
-	Datapoints     []float64 // of the evaluation, the oldest first; a state that was set by hand may have none
-	Threshold      float64
-	At             time.Time // of the evaluation
+	// datapoints of the evaluation, the oldest first; a state that was set manually may have none
+	Datapoints []float64
+	Threshold  float64
+	At         time.Time // time of the evaluation
 }
 
 // OnScale sets the function that executes scaling policies. The coordinator calls it when an alarm enters a state that
@@ -107,7 +108,7 @@ func (s *Service) admitActions(ctx context.Context, a *Alarm, by iam.Author) (er
 			if action, instance, err = s.instanceAction(a, arn); err == nil {
 				a.Author, err = &by, s.cfg.Instances.Authorize(ctx, by, action, instance)
 			}
-		case "sns": // as at AWS, the topic need not exist yet
+		case "sns": // as in AWS, the topic need not exist yet
 		case "sqs", "webhook", "nats":
 			if err = s.cfg.Targets.Find(ctx, a.Account, arn); errs.KindOf(err) == errs.NotFound {
 				err = invalid("The action %s names no target that this account may use. The operator creates targets "+
@@ -130,7 +131,7 @@ type pending struct {
 	From   State
 	Status
 	At         time.Time
-	Configured time.Time // of the alarm, when its state changed
+	Configured time.Time // configuration time of the alarm, when its state changed
 }
 
 // planTransition changes the state of an alarm, and makes the actions of the new state due.

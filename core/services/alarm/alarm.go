@@ -56,7 +56,7 @@ type Definition struct {
 	Composite *Composite `json:",omitempty"`
 	// Queries has exactly one query that is not hidden. All have the same period: 10, 20, 30 or a multiple of 60.
 	Queries []metric.Query
-	// AsList says that a single metric was given as a list of queries, and is shown so.
+	// AsList indicates that a single metric was given as a list of queries, and is shown so.
 	AsList bool `json:",omitempty"`
 	// Comparison is GreaterThanThreshold, GreaterThanOrEqualToThreshold, or the same with Less.
 	Comparison        string
@@ -64,7 +64,8 @@ type Definition struct {
 	EvaluationPeriods int
 	DatapointsToAlarm int    `json:",omitempty"` // 0 means EvaluationPeriods
 	MissingData       string `json:",omitempty"` // breaching, notBreaching, ignore, or by default missing
-	LowSamples        string `json:",omitempty"` // of percentiles: ignore, or by default evaluate
+	// how percentile alarms treat low sample counts: ignore, or evaluate (the default)
+	LowSamples string `json:",omitempty"`
 
 	ActionsDisabled bool `json:",omitempty"`
 	// The ARNs of scaling policies, of actions on an instance, and of targets of package delivery.

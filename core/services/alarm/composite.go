@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	maxChildren, maxParents = 100, 150 // as at AWS
+	maxChildren, maxParents = 100, 150 // as in AWS
 	// maxAncestors limits the search for a cycle.
 	maxAncestors = 500
 )
@@ -31,7 +31,7 @@ type Composite struct {
 	Children        []string // the sorted names of the alarms above; set by Service.Resolve
 }
 
-// Suppression says why a composite alarm holds its actions back.
+// Suppression explains why a composite alarm holds its actions back.
 type Suppression struct {
 	By    string    // WaitPeriod, Alarm or ExtensionPeriod
 	Until time.Time // the end of a period

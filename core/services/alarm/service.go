@@ -19,7 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Store     kv.Store
 	Region    string
@@ -65,7 +65,7 @@ func (s *Service) Get(ctx context.Context, account, name string) (a *Alarm, err 
 	return a, err
 }
 
-// Put creates an alarm or replaces its definition. As at AWS, an alarm that exists keeps its state and its tags.
+// Put creates an alarm or replaces its definition. As in AWS, an alarm that exists keeps its state and its tags.
 func (s *Service) Put(ctx context.Context, tx table.Tx, by iam.Author, d Definition, given []tags.Tag) (err error) {
 	a := &Alarm{Definition: d, Account: tx.Account}
 	if a.Tags, err = tagRules.Add(preset.Of(ctx).Tags, given); err != nil {

@@ -24,7 +24,7 @@ const maxWait = 10 * time.Second
 
 // cursor is the content of the file that says which records of a directory are delivered.
 type cursor struct {
-	Bytes map[int64]int64 `json:",omitempty"` // by the number of the file
+	Bytes map[int64]int64 `json:",omitempty"` // keyed by the number of the file
 
 	// Earlier versions delivered their files in order, up to this offset in the file with this number.
 	File, Offset int64 `json:",omitempty"`
@@ -142,7 +142,7 @@ func (l *Log) writeCursor(name string) error {
 
 // deliver stores lines as one object for each account and day.
 func deliver(ctx context.Context, lines []byte, put Put) error {
-	names, records := map[string]string{}, map[string][][]byte{} // by prefix
+	names, records := map[string]string{}, map[string][][]byte{} // keyed by prefix
 	for line := range bytes.Lines(lines) {
 		r, ok := decode(line)
 		if !ok {

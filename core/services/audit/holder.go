@@ -22,15 +22,15 @@ import (
 // adoption.
 type copies struct {
 	disks Disks
-	name  string // of the directory in each of the disks
-	dir   string // that is in use
+	name  string // name of the directory in each of the disks
+	dir   string // directory that is in use
 	disk  diskspace.Disk
 
 	changing lock.Mutex // held while files are changed
 	closed   bool
 
 	mu   sync.Mutex
-	logs map[string]map[string]*Log // by node and name; changed only with both locks
+	logs map[string]map[string]*Log // keyed by node and name; changed only with both locks
 }
 
 // plainName matches the names from another node that may become a part of a path.

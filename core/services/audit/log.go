@@ -44,10 +44,10 @@ type Log struct {
 	mu         sync.Mutex
 	accounts   map[string]*account // "" is dir itself, where earlier versions wrote for all accounts
 	largest    accountHeap
-	allotments int   // of all accounts
+	allotments int   // total across all accounts
 	used       int64 // bytes in all directories
 	removed    int64 // records that were removed without having been delivered
-	number     int64 // of the newest file
+	number     int64 // number of the newest file
 	open       map[*file]*os.File
 	dirty      map[string]bool // paths of files and directories that are not synced
 	line       []byte          // buffer for the next record
@@ -276,7 +276,7 @@ func (l *Log) closeFile(f *file) error {
 	}
 	delete(l.open, f)
 	if !l.reachable(f.path) {
-		go w.Close() // which may hang
+		go w.Close() // this may hang
 		return nil
 	}
 	return l.disks.Call(f.path, w.Close)

@@ -15,7 +15,7 @@ type Nodes interface {
 	AskAudits(ctx context.Context, request []byte, accept func(response []byte) error) (missing int)
 }
 
-// Source has the records of one node. *Trail and *Log implement it.
+// Source holds the records of one node. *Trail and *Log implement it.
 type Source interface {
 	Lookup(context.Context, Query) (Page, error)
 }

@@ -21,11 +21,11 @@ const closeTimeout = 3 * time.Second
 // The names of the two logs, and of their directories.
 const managementLog, dataLog = "management", "data"
 
-// TrailConfig says where a Trail keeps and delivers its records.
+// TrailConfig describes where a Trail keeps and delivers its records.
 type TrailConfig struct {
 	Disks    Disks // if it is not nil, Dir is a name in each of them
 	Dir      string
-	Size     int64          // of each of the two logs
+	Size     int64          // size of each of the two logs
 	Interval time.Duration  // between syncs, deliveries and copies
 	Deliver  Put            // nil keeps the records only in Dir
 	Disk     diskspace.Disk // holds Dir
@@ -81,7 +81,8 @@ func OpenTrail(ctx context.Context, c TrailConfig) (_ *Trail, err error) {
 	return t, nil
 }
 
-// RecordLost notes that a call could not be recorded. However many calls are lost, the log gets one line per interval.
+// RecordLost records that a call could not be recorded. However many calls are lost, the log gets one line per
+// interval.
 func (t *Trail) RecordLost(err error) { t.lost.Store(&err) }
 
 func (t *Trail) logs() map[string]*Log {

@@ -96,9 +96,10 @@ func (s *Service) AttachmentState(ctx context.Context, g *Group, a Attachment) (
 
 // traffic is what the load balancers of a group have said after its members were registered and deregistered.
 type traffic struct {
-	states  map[string]map[string]string // by attachment and instance; an instance without a state is not registered
-	refused map[string]string            // why an instance could not be registered
-	err     error                        // if set, nothing is known
+	// keyed by attachment and instance; an instance without a state is not registered
+	states  map[string]map[string]string
+	refused map[string]string // why an instance could not be registered
+	err     error             // if set, nothing is known
 }
 
 // has reports whether a load balancer has a member in one of some states.

@@ -26,7 +26,7 @@ import (
 type LaunchConfiguration struct {
 	Name, ID       string
 	Created        time.Time
-	Parameters     launch.Parameters // of RunInstances, without those below
+	Parameters     launch.Parameters // parameters of RunInstances, without those below
 	SecurityGroups []string          // IDs, or names in the default VPC
 	PublicAddress  *bool
 	UserData       string          `json:"-"` // in base64

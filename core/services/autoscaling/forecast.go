@@ -21,7 +21,7 @@ const CapacityMetric = "GroupInServiceCapacity"
 
 // Prediction gives a group, ahead of each hour, the capacity that the same hour has needed on earlier days.
 type Prediction struct {
-	Target                  float64         // of the scaling metric
+	Target                  float64         // target value of the scaling metric
 	Load, Scaling, Capacity []metric.Query  // each has one result; Load is only shown
 	Scales                  bool            // otherwise there is only a forecast
 	Ahead                   int             // seconds

@@ -32,12 +32,12 @@ type Group struct {
 	Subnets        []Subnet
 	PlacementGroup string
 	Reservations   Reservations `json:",omitzero"`
-	RoleSuffix     string       `json:",omitempty"` // of the service-linked role
+	RoleSuffix     string       `json:",omitempty"` // role suffix of the service-linked role
 	Pool           *WarmPool    `json:",omitempty"`
 
 	Tags      []Tag                // sorted by key
 	Suspended map[string]time.Time // since when, by process
-	Metrics   []string             // those of MetricNames that are recorded
+	Metrics   []string             // the enabled subset of MetricNames
 	Balancers []Attachment
 	Hooks     []Hook
 	Policies  []Policy   // sorted by name
@@ -46,7 +46,7 @@ type Group struct {
 
 	Notifications []Notification `json:",omitempty"` // sorted by topic
 
-	// Members has the oldest first. They have rows of their own, unless MembersVersion is empty.
+	// Members holds the oldest first. They have rows of their own, unless MembersVersion is empty.
 	Members        []*Member `json:",omitempty"`
 	MembersVersion string    // random; changes with any member
 
@@ -88,7 +88,7 @@ type Source struct {
 	TemplateID, TemplateName, Version string `json:",omitempty"`
 }
 
-// Launcher says what is launched, and who has configured that.
+// Launcher describes what is launched, and who has configured that.
 type Launcher struct {
 	Source
 	iam.Author

@@ -16,7 +16,7 @@ type healthMemo struct {
 }
 
 type groupHealth struct {
-	healthy map[string]bool // by instance; only the reviews of the group use the map
+	healthy map[string]bool // keyed by instance; only the reviews of the group use the map
 	changed map[string]bool // since the last call of begin
 	expires time.Time
 }

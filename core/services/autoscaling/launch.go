@@ -97,7 +97,7 @@ func (s *Service) recordSpot(tx *records.Tx, l *launch.Launch, made []*records.I
 
 // growth is a decision to launch.
 type growth struct {
-	count int    // of capacity
+	count int    // in capacity units
 	zone  string // only for an instance that balances the zones
 	spot  bool   // with zone: the market of the member that the instance replaces
 	warm  bool   // for the warm pool

@@ -6,10 +6,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
-// listeners says which groups use the health checks of a target group.
+// listeners describes which groups use the health checks of a target group.
 type listeners struct {
 	mu     sync.Mutex
-	rows   map[string][]string        // by the controller's key: the rows with the results of health checks
+	rows   map[string][]string        // keyed by the controller's key: the rows with the results of health checks
 	groups map[string]map[string]bool // the reverse
 }
 

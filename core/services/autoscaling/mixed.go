@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	maxOverrides, maxRequirements, maxWeight = 40, 4, 999 // as at AWS
+	maxOverrides, maxRequirements, maxWeight = 40, 4, 999 // as in AWS
 	// maxCandidates is how many of the types that meet some requirements get a dry run.
 	maxCandidates = 25
 	// maxDryRuns limits the choices of a group times its subnets.
@@ -38,7 +38,7 @@ type Override struct {
 	Weight       int                        `json:",omitempty"`
 	Template     Launcher                   `json:",omitzero"` // instead of the group's
 	Requirements *instancetype.Requirements `json:",omitempty"`
-	Description  json.RawMessage            `json:",omitempty"` // of Requirements, for the front end
+	Description  json.RawMessage            `json:",omitempty"` // description of Requirements, for the front end
 	// Selected is the type that meets the requirements of the override or of its template. It is set when the group is
 	// configured, so that the group launches no type that its author has not been allowed.
 	Selected string `json:",omitempty"`

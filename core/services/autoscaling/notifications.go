@@ -37,7 +37,7 @@ func NotificationTypes() []string {
 	return []string{launchEvent, launchEvent + "_ERROR", terminateEvent, terminateEvent + "_ERROR", testEvent}
 }
 
-// Notification says which events of a group go to a topic.
+// Notification describes which events of a group go to a topic.
 type Notification struct {
 	Topic string
 	Types []string
@@ -45,7 +45,7 @@ type Notification struct {
 
 func (n Notification) name() string { return n.Topic }
 
-// noticeTable has the messages that are yet to be sent, by random names. The commit of an event writes them.
+// noticeTable holds the messages that are yet to be sent, by random names. The commit of an event writes them.
 var noticeTable = table.Table[notice]{Prefix: "scale.n", NoAuthority: true}
 
 type notice struct {

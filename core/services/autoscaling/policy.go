@@ -46,7 +46,7 @@ type Policy struct {
 	Disabled        bool
 
 	AdjustmentType string
-	MinMagnitude   *int // of a change by percent
+	MinMagnitude   *int // minimum size of a change by percent
 	Adjustment     *int // simple scaling
 	Cooldown       *int // simple scaling
 	Steps          []Step

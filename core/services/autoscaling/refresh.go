@@ -58,7 +58,7 @@ type Refresh struct {
 	Progressed time.Time
 }
 
-// Rollback says when and why a refresh turned back.
+// Rollback describes when and why a refresh turned back.
 type Rollback struct {
 	Progress
 	Reason string

@@ -9,7 +9,7 @@ import (
 
 const reservationsOnly, reservationsFirst = "capacity-reservations-only", "capacity-reservations-first"
 
-// Reservations says which capacity reservations the On-Demand Instances of a group use.
+// Reservations describes which capacity reservations the On-Demand Instances of a group use.
 type Reservations struct {
 	Preference string   // none, reservationsOnly, reservationsFirst; anything else leaves the choice to the template
 	IDs        []string `json:",omitempty"` // without any, all open reservations

@@ -143,7 +143,7 @@ func (r *review) shutDown(m *Member, i *records.Instance) error {
 	}
 	r.terminated = append(r.terminated, m.ID)
 	return r.tx.UpdateInstance(m.ID, func(i *records.Instance) error {
-		i.NoTerminate, i.NoStop = false, false // as at AWS, these protect only from calls of EC2
+		i.NoTerminate, i.NoStop = false, false // as in AWS, these protect only from calls of EC2
 		_, err := i.Terminate(r.tx.Now, false)
 		return err
 	})
@@ -221,7 +221,7 @@ func (r *review) checkHealth(m *Member, i *records.Instance) (string, error) {
 }
 
 // afterGrace reports whether the grace period of a member has ended. It begins again when the server starts the
-// instance again, as after the reopening of its account. With a nil instance, that is left out.
+// instance again, as after the reopening of its account. With a nil instance, that is omitted.
 func (r *review) afterGrace(m *Member, i *records.Instance) bool {
 	since := m.Since
 	if i != nil && records.Time(i.Launched).After(since) {

@@ -37,7 +37,7 @@ func RoleARN(account, suffix string) string {
 	return iam.KindRole.ARN(account, path, name)
 }
 
-// setRole changes the role of a group. As at AWS, the caller must be allowed to pass a role that has a suffix.
+// setRole changes the role of a group. As in AWS, the caller must be allowed to pass a role that has a suffix.
 func (s *Service) setRole(ctx context.Context, e *edit, caller ec2policy.Caller, arn string) error {
 	suffix, ok := strings.CutPrefix(arn, RoleARN(e.Account, "")+"_")
 	switch {

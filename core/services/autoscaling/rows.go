@@ -113,8 +113,8 @@ type edit struct {
 	before []byte // the row of the group
 
 	lastStored uint64             // the number of the newest activity before the change
-	added      []*Activity        // those after lastStored
-	progress   map[uint64]outcome // of activities, by their numbers
+	added      []*Activity        // activities newer than lastStored
+	progress   map[uint64]outcome // progress of activities, by their numbers
 	removed    bool
 }
 

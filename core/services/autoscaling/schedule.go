@@ -29,7 +29,7 @@ type Schedule struct {
 	Next       time.Time // the next run; a request may leave it zero if there is a recurrence
 	End        time.Time // zero means never
 	Recurrence string    // five fields of cron; empty for a single run
-	TimeZone   string    // of the recurrence; empty means UTC
+	TimeZone   string    // time zone of the recurrence; empty means UTC
 }
 
 // recurrence returns a function that gives the run after a time, or zero if there is none.

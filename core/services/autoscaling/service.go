@@ -29,7 +29,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Region    string
 	Store     kv.Store
@@ -51,7 +51,7 @@ type Config struct {
 }
 
 // Service keeps the groups and launch configurations of all accounts. It is safe for concurrent use. Its errors have
-// the codes of Auto Scaling as their reasons. A group that does not exist is an error of the kind errs.NotFound.
+// the Auto Scaling codes as their reasons. A group that does not exist is an error of the kind errs.NotFound.
 type Service struct {
 	cfg       Config
 	gauges    gauges
@@ -145,7 +145,7 @@ func (s *Service) Create(ctx context.Context, caller ec2policy.Caller, c Creatio
 		return err
 	}
 	err = s.update(ctx, caller.AccountID, func(tx *records.Tx) error { return s.create(ctx, tx, caller, c) })
-	if err == nil { // as at AWS, the role exists from now on; if it cannot be created, the first launch says why
+	if err == nil { // as in AWS, the role exists from now on; if it cannot be created, the first launch says why
 		_, _ = s.linkedRole(ctx, caller.AccountID, "")
 	}
 	return err

@@ -24,7 +24,7 @@ const (
 	maxChainBytes = 64 << 10
 )
 
-// Certificate is a certificate that was imported by the API of ACM.
+// Certificate is a certificate that was imported by the ACM API.
 type Certificate struct {
 	ID                string // a UUID
 	Body, Chain       string // PEM; the chain may be empty

@@ -31,8 +31,8 @@ func (s *Service) Lookup(ctx context.Context, account, ref string) (found *Targe
 	return found, err
 }
 
-// RegisterInstances registers instances on the port of a group. It leaves out instances that are not in the group's
-// VPC, such as terminated ones. It may be repeated.
+// RegisterInstances registers instances on the port of a group. It omits instances that are not in the group's VPC,
+// such as terminated ones. It may be repeated.
 func (s *Service) RegisterInstances(ctx context.Context, account, ref string, instances []string) error {
 	return s.Update(ctx, account, onGroup(ref, func(tx *Tx, g *TargetGroup) error {
 		var targets []TargetID

@@ -22,7 +22,7 @@ var observedTable = table.Table[[]Observation]{Prefix: ObservedRowPrefix, Hosts:
 // Observation is the result of the health checks of a target: Healthy or Unhealthy.
 type Observation struct {
 	Health
-	Registered time.Time // of the Target; the result does not hold for a later registration
+	Registered time.Time // registration time of the Target; the result does not hold for a later registration
 }
 
 // ReadObserved returns the results for the targets of a group. Targets whose first checks are under way have none.

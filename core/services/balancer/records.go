@@ -147,7 +147,7 @@ func (a *Attributes) Logs() [LogKinds]AccessLog {
 	return [...]AccessLog{a.AccessLog, a.ConnectionLog, a.HealthLog}
 }
 
-// AccessLog says where a log is delivered.
+// AccessLog describes where a log is delivered.
 type AccessLog struct {
 	Enabled        bool
 	Bucket, Prefix string
@@ -182,7 +182,7 @@ type Listener struct {
 	Tags    Tags     `json:",omitempty"`
 }
 
-// TLSPolicy says what a listener negotiates, in the numbers of crypto/tls.
+// TLSPolicy describes what a listener negotiates, in the numbers of crypto/tls.
 type TLSPolicy struct {
 	Name                   string
 	MinVersion, MaxVersion uint16
@@ -334,7 +334,7 @@ type Stickiness struct {
 	AppSeconds int    // the lifetime for AppCookie; 0 means that of the target's cookie
 }
 
-// HealthCheck says how targets are checked.
+// HealthCheck describes how targets are checked.
 type HealthCheck struct {
 	Protocol                        Protocol // HTTP, HTTPS, TCP or TLS
 	Port                            int      // 0 means the port of the target

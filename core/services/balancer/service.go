@@ -15,21 +15,21 @@ import (
 
 // Limits that the operator cannot change.
 const (
-	MaxListeners       = 50   // of a load balancer
-	MaxRules           = 100  // of a load balancer, without the default rules
-	MaxGroups          = 100  // of a load balancer
-	MaxGroupsPerAction = 5    // of a forward action
-	MaxConditionValues = 5    // of a rule
-	MaxWildcards       = 6    // of a rule
-	MaxSNICertificates = 25   // of a load balancer
-	MaxTargets         = 1000 // of a group, with those that drain
-	MaxSecurityGroups  = 5    // of a load balancer
-	MaxPolicies        = 100  // of a classic load balancer
+	MaxListeners       = 50   // per load balancer
+	MaxRules           = 100  // per load balancer, without the default rules
+	MaxGroups          = 100  // per load balancer
+	MaxGroupsPerAction = 5    // per forward action
+	MaxConditionValues = 5    // per rule
+	MaxWildcards       = 6    // per rule
+	MaxSNICertificates = 25   // per load balancer
+	MaxTargets         = 1000 // per group, with those that drain
+	MaxSecurityGroups  = 5    // per load balancer
+	MaxPolicies        = 100  // per classic load balancer
 
 	maxRecordBytes = 512 << 10
 )
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Store   kv.Store
 	Region  string

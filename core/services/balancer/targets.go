@@ -20,7 +20,7 @@ const (
 	InvalidState  = "Target.InvalidState"
 )
 
-// location says where a target is. It is the zero value unless the target is in the VPC of its group.
+// location describes where a target is. It is the zero value unless the target is in the VPC of its group.
 type location struct {
 	zone             string
 	running, pending bool

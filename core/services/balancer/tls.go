@@ -28,7 +28,7 @@ type cipherSuite struct {
 	family int
 }
 
-// cipherSuites has the suites of AWS's policies that crypto/tls implements.
+// cipherSuites holds the suites of AWS's policies that crypto/tls implements.
 var cipherSuites = [...]cipherSuite{
 	{"ECDHE-ECDSA-AES128-GCM-SHA256", tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, ecdheGCM},
 	{"ECDHE-RSA-AES128-GCM-SHA256", tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, ecdheGCM},
@@ -47,7 +47,7 @@ var cipherSuites = [...]cipherSuite{
 	{"AES128-SHA256", tls.TLS_RSA_WITH_AES_128_CBC_SHA256, rsaSHA2},
 }
 
-// versionNames has the names of the versions from tls.VersionTLS10 on.
+// versionNames holds the names of the versions from tls.VersionTLS10 on.
 var versionNames = [...]string{"TLSv1", "TLSv1.1", "TLSv1.2", "TLSv1.3"}
 
 // TLSPolicies returns the predefined policies.

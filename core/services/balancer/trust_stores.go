@@ -21,7 +21,7 @@ const (
 	maxAuthorities, maxRevocationLists, maxTrustFile = 25, 30, 1 << 20
 )
 
-// MutualTLS says what an HTTPS listener does about the certificates of clients.
+// MutualTLS describes what an HTTPS listener does about the certificates of clients.
 type MutualTLS struct {
 	Mode string // verify, passthrough, or empty for nothing
 

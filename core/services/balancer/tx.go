@@ -23,7 +23,7 @@ type Tx struct {
 	nets    *network.Account
 	now     time.Time
 
-	balancers   map[string]*Balancer    // by rowName; nil for an absent or deleted one
+	balancers   map[string]*Balancer    // keyed by rowName; nil for an absent or deleted one
 	groups      map[string]*TargetGroup // likewise
 	trustStores map[string]*TrustStore  // likewise, by name
 

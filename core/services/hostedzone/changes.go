@@ -17,9 +17,9 @@ type Change struct {
 	*RecordSet
 }
 
-// Limits, as at AWS. In a batch, an UPSERT counts twice.
+// Limits, as in AWS. In a batch, an UPSERT counts twice.
 const (
-	maxRecordSets  = 10_000 // of a zone
+	maxRecordSets  = 10_000 // per zone
 	maxBatchValues = 1000
 	maxBatchBytes  = 32_000
 )
@@ -29,7 +29,7 @@ type batch struct {
 	*Service
 	tx        table.Tx
 	zone      *Zone
-	byName    map[Name][]*RecordSet // of the names that were loaded, after the changes so far
+	byName    map[Name][]*RecordSet // by name of the names that were loaded, after the changes so far
 	balancers func() (map[string]balancer.AliasTarget, error)
 }
 

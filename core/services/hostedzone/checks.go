@@ -28,7 +28,7 @@ type Check struct {
 	CheckConfig
 }
 
-// CheckConfig has the settings of a health check.
+// CheckConfig holds the settings of a health check.
 type CheckConfig struct {
 	Type               string
 	Inverted, Disabled bool
@@ -49,8 +49,8 @@ type CheckConfig struct {
 type Status struct {
 	Unhealthy bool // for routing: after Inverted and Disabled
 	Failing   bool
-	Streak    int    // of the latest probes that contradict Failing
-	Report    string // of the last probe; empty before the first
+	Streak    int    // number of the latest probes that contradict Failing
+	Report    string // report of the last probe; empty before the first
 	Since     time.Time
 }
 
@@ -70,7 +70,7 @@ func LoadCheck(tx table.Tx, id string) (*Check, error) {
 
 var hostName = regexp.MustCompile(`^[\w.-]*$`)
 
-// problem says what is wrong with the settings, or returns "".
+// problem describes what is wrong with the settings, or returns "".
 func (c *CheckConfig) problem() string {
 	_, badPath := c.target()
 	switch {
@@ -94,7 +94,7 @@ func (c *CheckConfig) problem() string {
 	return ""
 }
 
-// PutCheck stores the next version of a health check. As at AWS, a new check passes until it has failed.
+// PutCheck stores the next version of a health check. As in AWS, a new check passes until it has failed.
 func (s *Service) PutCheck(tx table.Tx, c *Check) error {
 	if problem := c.problem(); problem != "" {
 		return Refuse(InvalidInput, "%s", problem)

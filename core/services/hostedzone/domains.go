@@ -84,7 +84,7 @@ func publicZone(v kv.View, name Name) (*binding, error) {
 // servedZone returns the closest public zone of an account that is served for a name, or nil.
 //
 // All zones share their name servers, so creating a zone must not take names from a zone that is served already. A zone
-// below any older served zone is therefore served only if its parent delegates to it, as at AWS. A zone that has only
+// below any older served zone is therefore served only if its parent delegates to it, as in AWS. A zone that has only
 // younger zones above it stays served. oldest is when the oldest of the result and the served zones above was created.
 func servedZone(v kv.View, account string, name Name) (_ *binding, oldest time.Time, _ error) {
 	b, err := closestZone(v, account, public, name)

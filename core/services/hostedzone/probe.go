@@ -59,7 +59,7 @@ func (c *Check) probe(ctx context.Context, guard egress.Guard) (o outcome) {
 	context.AfterFunc(reading, func() { _ = raw.Close() })
 	conn, usualPort := raw, ":80"
 	if strings.HasPrefix(c.Type, "HTTPS") {
-		config := &tls.Config{InsecureSkipVerify: true} // as at AWS
+		config := &tls.Config{InsecureSkipVerify: true} // as in AWS
 		if c.SNI {
 			config.ServerName = c.Host
 		}

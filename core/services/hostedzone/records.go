@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
-// RecordSet has the records of a name and a type. If they have a routing policy, the name and the type have several
+// RecordSet holds the records of a name and a type. If they have a routing policy, the name and the type have several
 // sets, each with its own SetID.
 type RecordSet struct {
 	Name   Name
@@ -40,7 +40,7 @@ type Alias struct {
 // Limits of the record sets with one name and one type.
 const (
 	maxSiblings     = 100
-	maxSiblingBytes = 60_000 // of their values
+	maxSiblingBytes = 60_000 // maximum size of their values
 )
 
 // subtree returns the prefix of the rows of a name and of all names below it.

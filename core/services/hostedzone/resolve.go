@@ -23,7 +23,7 @@ import (
 type Query struct {
 	Name         string // as in a zone file
 	Type         uint16
-	Account, VPC string // of the client; empty outside of the VPCs
+	Account, VPC string // the client's account and VPC; empty outside any VPC
 	// Balancer returns the addresses for the name in a [balancer.AliasTarget].
 	Balancer func(name string) ([]netip.Addr, error)
 }
@@ -203,7 +203,7 @@ func (l *lookup) values(r *RecordSet) (all []string) {
 	return all
 }
 
-// choose applies the routing policy of sets. As at AWS, all sets count as healthy if none is.
+// choose applies the routing policy of sets. As in AWS, all sets count as healthy if none is.
 func (l *lookup) choose(all []*RecordSet, depth int) []*RecordSet {
 	if len(all) < 2 {
 		return all

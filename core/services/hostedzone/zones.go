@@ -21,7 +21,7 @@ type Zone struct {
 	VPCs          []string `json:",omitempty"` // a private zone has at least one
 	NameServers   []string
 	DelegationSet string            `json:",omitempty"`
-	Count         int64             // of record sets
+	Count         int64             // number of record sets
 	Tags          map[string]string `json:",omitempty"`
 }
 
@@ -35,12 +35,13 @@ type DelegationSet struct {
 type binding struct {
 	Account, VPC, Zone string
 	Name               Name
-	Created            time.Time `json:",omitzero"` // of the zone; zero if a development build has created it
+	// creation time of the zone; zero if a development build has created it
+	Created time.Time `json:",omitzero"`
 }
 
 const (
 	public  = "public" // in place of a VPC
-	maxVPCs = 300      // of a zone
+	maxVPCs = 300      // per zone
 )
 
 func bindingPrefix(vpc string, name Name) string { return vpc + " " + string(name) + " " }

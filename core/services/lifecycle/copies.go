@@ -33,7 +33,7 @@ type copyRequest struct {
 // order is the request for one copy.
 type order struct {
 	Original string // the id of a snapshot or an image
-	Volume   string // of a snapshot
+	Volume   string // volume of a snapshot
 	Label    label
 	Rule     CopyRule
 	Tags     []tags.Tag

@@ -4,7 +4,7 @@
 //
 // # Guarantees
 //
-//   - Every change is a call of EC2 by the policy's role, which is authorized and audited like any other.
+//   - Every change is an EC2 call by the policy's role, which is authorized and audited like any other.
 //   - A backup gets reserved tags in the commit that creates it. These tags are the only list of a policy's backups, so
 //     a crash neither loses a backup nor makes it twice, and nobody can pass a snapshot off as a backup.
 //   - Only complete backups count for retention. The newest complete backup of a target stays, unless the policy has

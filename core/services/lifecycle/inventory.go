@@ -33,12 +33,12 @@ const (
 type part struct {
 	id      string
 	image   bool
-	volume  string // of a snapshot that is no copy
+	volume  string // volume of a snapshot that is no copy
 	tags    tags.Set
 	created time.Time
 	pending bool
 	failure string // empty unless it has failed
-	locked  bool   // or archived: as at AWS, only its owner deletes an archived snapshot
+	locked  bool   // or archived: as in AWS, only its owner deletes an archived snapshot
 }
 
 func (p *part) tag(key string) string {
@@ -73,13 +73,14 @@ func (b *backup) failure() (text string) {
 
 func (b *backup) complete() bool { return b.whole && !b.pending() && b.failure() == "" }
 
-// partsTag says how many snapshots of an instance belong together.
+// partsTag describes how many snapshots of an instance belong together.
 const partsTag = "aws:dlm:snapshot-count"
 
 // inventory holds what an account has of one policy.
 type inventory struct {
-	backups []*backup            // the newest first
-	latest  map[string]time.Time // by volume and instance, the time of the last backup that the policy has not made
+	backups []*backup // the newest first
+	// keyed by volume and instance, the time of the last backup that the policy has not made
+	latest map[string]time.Time
 }
 
 // readInventory finds the backups of a policy, or with copies, the copies that this region has of them.
@@ -147,7 +148,7 @@ type target struct {
 	tags     tags.Set
 	selected bool     // by the policy
 	excluded []string // data volumes of an instance
-	volumes  int      // of an instance, without the excluded ones
+	volumes  int      // number of volumes of an instance, without the excluded ones
 }
 
 func hasAny(have tags.Set, wanted []tags.Tag) bool {

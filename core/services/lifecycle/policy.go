@@ -53,31 +53,32 @@ type Policy struct {
 	Plan
 }
 
-// Plan says what a policy does.
+// Plan describes what a policy does.
 type Plan struct {
 	Images    bool // the backups are images, and not snapshots
 	Instances bool // the targets are instances, and not volumes
 	// Default makes a target of everything that is not excluded and has no recent backup.
-	Default      bool
-	TargetTags   []tags.Tag // a target has one of them
-	ExcludeBoot  bool
-	ExcludeTags  []tags.Tag // of the targets of a default policy, and otherwise of the data volumes of an instance
-	ExcludeTypes []string   // of volumes
+	Default     bool
+	TargetTags  []tags.Tag // a target has one of them
+	ExcludeBoot bool
+	// exclude tags of the targets of a default policy, and otherwise of the data volumes of an instance
+	ExcludeTags  []tags.Tag
+	ExcludeTypes []string // exclude types of volumes
 	Reboot       bool
 	// ExtendDeletion lets the last backup of a deleted target expire, and all backups of a disabled or deleted policy.
 	ExtendDeletion bool
 	Schedules      []Schedule
 }
 
-// Schedule says when backups are made, and for how long they are kept.
+// Schedule describes when backups are made, and for how long they are kept.
 type Schedule struct {
 	Name         string
 	Timing       Timing
-	Count        int // of backups to keep for each target; 0 if Age applies
+	Count        int // number of backups to keep for each target; 0 if Age applies
 	Age          Period
 	CopyTags     bool
 	Tags         []tags.Tag
-	VariableTags []tags.Tag // whose values are InstanceVariable or TimeVariable
+	VariableTags []tags.Tag // variable tags whose values are InstanceVariable or TimeVariable
 	Copy         *CopyRule  `json:",omitempty"`
 }
 
@@ -99,7 +100,7 @@ type CopyRule struct {
 // Status is what a policy has done, and has yet to do.
 type Status struct {
 	Runs      int64                // how many have begun, of all schedules
-	Schedules map[string]*progress // by name
+	Schedules map[string]*progress // keyed by name
 	Problem   string               // what has failed in the last attempt
 	NoRole    bool                 // the problem is that the role cannot be assumed
 }
@@ -152,7 +153,7 @@ func StatusOf(r table.Reader, account, id string) (*Status, error) {
 	return status, err
 }
 
-// defaults has the ids of the default policies, by defaultName.
+// defaults holds the ids of the default policies, by defaultName.
 var defaults = table.Table[string]{Prefix: "dlm.d", NoAuthority: true}
 
 func (p *Plan) defaultName() string {

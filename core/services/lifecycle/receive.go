@@ -42,7 +42,7 @@ func (in *copyRequest) valid() bool {
 type receiver struct {
 	actor
 	expiry
-	copies  map[string][]*part // by their originals; an image comes before its snapshots
+	copies  map[string][]*part // keyed by their originals; an image comes before its snapshots
 	pending int
 	changed bool // a copy has begun or has ended
 }

@@ -24,7 +24,7 @@ func (p *Policy) expired(backups []*backup, targets map[string]*target, now kv.T
 		s, ends := p.schedule(b.schedule), false
 		lastRun[b.series] = max(lastRun[b.series], b.run)
 		switch {
-		case s == nil, b.pending(): // as at AWS, a schedule that is renamed or removed leaves its backups
+		case s == nil, b.pending(): // as in AWS, a schedule that is renamed or removed leaves its backups
 		case b.failure() != "" && !b.has((*part).complete): // the last run counts its attempts by them
 			ends = newer[b.series] > 0 || b.run < lastRun[b.series]
 		case p.Enabled && s.Copy != nil && b.complete() && b.awaitsCopy(now):

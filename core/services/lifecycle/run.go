@@ -36,7 +36,7 @@ type pass struct {
 	actor
 	*inventory
 	policy   *Policy
-	revision kv.Index // of the policy
+	revision kv.Index // revision of the policy
 	status   *Status
 	stored   []byte // the status as it was read or last written
 	targets  map[string]*target
@@ -202,12 +202,12 @@ func (r *pass) continueRun(ctx context.Context, s *Schedule) {
 // instant is the format of timeTag.
 const instant = "2006-01-02T15:04:05.000Z"
 
-// label says which backup a snapshot, an image or a copy belongs to.
+// label describes which backup a snapshot, an image or a copy belongs to.
 type label struct {
 	Policy, Schedule, Target string
 	Run                      int64
 	Time                     time.Time
-	Snapshots                int // of an instance; otherwise 0
+	Snapshots                int // number of snapshots of an instance; otherwise 0
 }
 
 // tags returns the tags for a part that is kept for a period from now on.

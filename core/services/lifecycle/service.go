@@ -19,7 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Region  string
 	Tables  table.Store
@@ -28,7 +28,7 @@ type Config struct {
 	Regions *region.Service
 	// Unreachable reports whether a host does not respond.
 	Unreachable func(host string) bool
-	// EC2 performs an action of EC2 for a principal. The error of a refused request has the kind errs.Invalid, or
+	// EC2 performs an EC2 action for a principal. The error of a refused request has the kind errs.Invalid, or
 	// errs.Limit for a quota, and its code as the reason.
 	EC2 func(ctx context.Context, who iam.Principal, action string, parameters map[string]string) error
 }
@@ -105,7 +105,7 @@ func (a *actor) assumeRole(ctx context.Context) (iam.Principal, error) {
 	return session.Principal, err
 }
 
-// parameters are those of an action of EC2.
+// parameters are those of an EC2 action.
 type parameters map[string]string
 
 // tag gives tags to the new resources of some types.

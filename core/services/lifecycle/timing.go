@@ -28,7 +28,7 @@ func (p Period) Valid() bool {
 
 func (p Period) after(t time.Time) time.Time { return t.UTC().AddDate(0, p.Months, p.Days) }
 
-// Timing says when a schedule runs, in UTC. It has Hours or Cron.
+// Timing describes when a schedule runs, in UTC. It has Hours or Cron.
 type Timing struct {
 	Hours int
 	At    string // with Hours, the time of one of the runs, as hh:mm; empty means that the first run is at once

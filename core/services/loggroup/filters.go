@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	maxFilters, maxRegexFilters, maxDimensions = 100, 5, 3 // as at AWS
+	maxFilters, maxRegexFilters, maxDimensions = 100, 5, 3 // as in AWS
 	// The filters may work for maxMatchTime on a batch, and keep maxPoints pairs of a series and a minute.
 	maxMatchTime, maxPoints = 10 * time.Second, 10_000
 )
@@ -59,7 +59,7 @@ type matcher struct {
 	*Filter
 	parsed *pattern.Pattern
 	value  func(*pattern.Message) string
-	names  []string // of the dimensions
+	names  []string // names of the dimensions
 	fields []func(*pattern.Message) string
 }
 

@@ -78,7 +78,7 @@ type Group struct {
 	Tags        map[string]string `json:",omitempty"`
 }
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Region   string
 	Tables   table.Store

@@ -27,8 +27,8 @@ type Block struct {
 	Minute int64 // seconds since 1970
 	Lane   uint8
 	ID     uint64 // random, so that a block which is delivered twice is stored once
-	// Data has the number of columns, the name and the unit of each, and then the entries. An entry has its length, the
-	// hash of a source, and pairs of a column's number and a Distribution.
+	// Data holds the number of columns, the name and the unit of each, and then the entries. An entry has its length,
+	// the hash of a source, and pairs of a column's number and a Distribution.
 	Data []byte
 }
 

@@ -12,7 +12,7 @@ import (
 // maxBins is how many different values a Distribution keeps apart.
 const maxBins = 512
 
-// Bin says how often a value has occurred.
+// Bin describes how often a value has occurred.
 type Bin struct{ Value, Count float64 }
 
 // Distribution summarizes samples. The zero value has none. Count, Sum, Min and Max are exact. Percentiles are exact up
@@ -105,8 +105,8 @@ func roundBits(x float64, lowBits uint8) float64 {
 	return math.Float64frombits(math.Float64bits(x)>>lowBits<<lowBits | 1<<(lowBits-1))
 }
 
-// Statistic returns SampleCount, Sum, Average, Minimum, Maximum, or an extended statistic. ok is false without
-// samples. As at AWS, there is no extended one of samples that include a negative value or a set of statistics.
+// Statistic returns SampleCount, Sum, Average, Minimum, Maximum, or an extended statistic. ok is false without samples.
+// As in AWS, there is no extended one of samples that include a negative value or a set of statistics.
 func (d *Distribution) Statistic(name string) (_ float64, ok bool) {
 	ok = d.Count > 0
 	switch name {

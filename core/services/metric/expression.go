@@ -225,7 +225,7 @@ func (p *parser) list(end string) (all []operand) {
 	return all
 }
 
-// combine applies an operator. As at AWS, a value that only one of two series lacks counts as 0.
+// combine applies an operator. As in AWS, a value that only one of two series lacks counts as 0.
 func (p *parser) combine(op string, a, b operand) operand {
 	switch {
 	case !p.charge(a, b) || a.kind == literal || b.kind == literal || a.kind == array && b.kind == array:

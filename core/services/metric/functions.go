@@ -254,7 +254,7 @@ func PeriodOf(queries []Query) (seconds int) {
 	return seconds
 }
 
-// choose is the function IF. As at AWS, a missing value gives 0 in the second argument, and no value in the third.
+// choose is the function IF. As in AWS, a missing value gives 0 in the second argument, and no value in the third.
 func choose(args []operand) operand {
 	if args[0].kind == scalar && args[0].number != 0 {
 		return args[1]

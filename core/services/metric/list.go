@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	pageSize = 500 // metrics, as at AWS
+	pageSize = 500 // metrics, as in AWS
 	// pageRows is how many rows one page may read. A filter that matches little can give an empty page with a token.
 	pageRows = 20_000
 )

@@ -21,7 +21,7 @@ const (
 	maxDimensions = 30
 )
 
-// The reasons of errors, which are CloudWatch's codes.
+// The error reasons, which are CloudWatch's codes.
 const (
 	InvalidValue       errs.Reason = "InvalidParameterValue"
 	InvalidCombination errs.Reason = "InvalidParameterCombination"

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// MaxPoints is how many datapoints a page of results may have, as at AWS.
+	// MaxPoints is how many datapoints a page of results may have, as in AWS.
 	MaxPoints = 100_800
 	// maxSteps is how many datapoints one evaluation may read and compute on the way.
 	maxSteps = 10 * MaxPoints
@@ -36,7 +36,7 @@ type Query struct {
 type Series struct {
 	ID, Label string
 	Period    int               // seconds
-	Values    map[int64]float64 // by the start of the period, in seconds since 1970; all are finite
+	Values    map[int64]float64 // keyed by the start of the period, in seconds since 1970; all are finite
 
 	stat *Stat   // nil unless the series stems from one metric
 	rank float64 // for SORT

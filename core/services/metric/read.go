@@ -49,7 +49,7 @@ type Point struct {
 type visitor func(at int64, unit string, d Distribution)
 
 // Read returns the data from start to before end, both in seconds since 1970, sorted by time. The first period begins
-// at start. Periods without data are left out. The points have percentiles only if the statistic of q is extended.
+// at start. Periods without data are omitted. The points have percentiles only if the statistic of q is extended.
 func (s *Store) Read(ctx context.Context, account string, q *Stat, start, end int64) ([]Point, error) {
 	return (&reader{Store: s}).read(ctx, account, q, start, end)
 }
@@ -57,7 +57,7 @@ func (s *Store) Read(ctx context.Context, account string, q *Stat, start, end in
 // A read may hold maxHeld bins in memory, which take 32 MiB. A point counts as pointBins bins besides its own.
 const maxHeld, pointBins = 2 << 20, 10
 
-// reader reads metrics one after the other.
+// reader reads metrics sequentially.
 type reader struct {
 	*Store
 	held  int // bins, by the current read

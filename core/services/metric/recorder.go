@@ -35,7 +35,7 @@ const (
 // RecorderConfig holds what a Recorder needs.
 type RecorderConfig struct {
 	Node    string
-	Store   kv.Store // only for the time, and to know whether the server is a node of a cluster
+	Store   kv.Store // only for the time, and to know whether the server is a cluster node
 	Deliver Deliver
 	Logger  *slog.Logger
 	Metrics *controller.Metrics // may be nil
@@ -55,7 +55,7 @@ type Recorder struct {
 	blocks     []Block          // closed, the oldest first
 	listings   map[hash]Listing // not yet delivered
 	listed     map[sourceNames]struct{}
-	until      int64 // of the listings in listed
+	until      int64 // expiry of the entries in listed
 }
 
 type blockSlot struct {
@@ -93,9 +93,9 @@ func (r *Recorder) FlushUsage(ctx context.Context) error {
 	})
 }
 
-// Record notes values of a source for the minute that includes at, which must not be in the future. The namespace must
-// be [Reserved]. Record does no I/O and retains no slice. Readers merge all records of a source and a minute, from all
-// nodes. Each call takes space in the metadata store, so callers sum up events themselves, and record about once a
+// Record records values of a source for the minute that includes at, which must not be in the future. The namespace
+// must be [Reserved]. Record does no I/O and retains no slice. Readers merge all records of a source and a minute, from
+// all nodes. Each call takes space in the metadata store, so callers sum up events themselves, and record about once a
 // minute.
 func (r *Recorder) Record(source Source, at time.Time, values ...Value) {
 	if r == nil {

@@ -85,7 +85,7 @@ func below(prefix []byte) kv.ScanOptions {
 	return kv.ScanOptions{Lower: prefix, Upper: keys.PrefixEnd(prefix)}
 }
 
-// Listing says which metrics a source has.
+// Listing describes which metrics a source has.
 type Listing struct {
 	Source
 	Names []string

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Config holds what a Store needs.
+// Config holds the dependencies and settings of a Store.
 type Config struct {
 	Store kv.Store
 	// Shards is the number of shards to use, including the control shard. It must never change, so it is that of the

@@ -11,7 +11,7 @@ import (
 // concurrent use.
 type Tally struct {
 	mu   sync.Mutex
-	sums map[[2]string][]Value // by account and resource
+	sums map[[2]string][]Value // keyed by account and resource
 }
 
 // NewTally returns a Tally for resources that one dimension names. r may be nil.

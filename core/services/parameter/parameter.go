@@ -62,7 +62,7 @@ type Parameter struct {
 type Version struct {
 	Number                      int64
 	Type, DataType, Tier        string
-	KeyID                       string `json:",omitempty"` // of a SecureString, as the request has named the key
+	KeyID                       string `json:",omitempty"` // key ID of a SecureString, as the request has named the key
 	Description, AllowedPattern string `json:",omitempty"`
 	Modified                    time.Time
 	ModifiedBy                  string // an ARN
@@ -143,7 +143,7 @@ func (p *Parameter) Tag(tx table.Tx, set []tags.Tag, remove []string) (err error
 	return parameters.Put(tx, Path(p.Name), p)
 }
 
-const maxLabels = 10 // of a version
+const maxLabels = 10 // per version
 
 var validLabel = regexp.MustCompile(`^[a-zA-Z_.-][\w.-]*$`)
 

@@ -57,7 +57,7 @@ type Change struct {
 	Name, Value                 string
 	Type, DataType, Tier, KeyID string
 	Description, AllowedPattern *string
-	Tags                        []tags.Tag // of a new parameter
+	Tags                        []tags.Tag // tags of a new parameter
 }
 
 // Put adds a version to p, which is nil for a new parameter.

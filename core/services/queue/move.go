@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/queue/spool"
 )
 
-// moves has the last tasks of each dead-letter queue, the newest first. Only that one can be running.
+// moves holds the last tasks of each dead-letter queue, the newest first. Only that one can be running.
 var moves = table.Table[[]Move]{Prefix: "queue.m", Authority: moveAuthority}
 
 // MaxMoves is how many tasks of a queue are kept.

@@ -70,7 +70,7 @@ func ServicePrincipal(account, source string) iam.Principal {
 	a, _ := arn.Parse(source)
 	name := a.Service + ".amazonaws.com"
 	facts := iam.RequestKeys{"aws:sourcearn": {source}, "aws:sourceaccount": {account}, "aws:securetransport": {"true"}}
-	if a.Account != "" { // so the default policy of a topic admits alarms, but not buckets, as at AWS
+	if a.Account != "" { // so the default policy of a topic admits alarms, but not buckets, as in AWS
 		facts["aws:sourceowner"] = []string{account}
 	}
 	return iam.Principal{Service: name, UserID: name, Facts: facts, Budget: new(iam.Budget)}

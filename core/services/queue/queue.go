@@ -1,5 +1,5 @@
-// Package queue keeps the queues of SQS: their settings in the control shard, and their messages in spools. Package
-// topic shares its [Policy] and its [Cipher].
+// Package queue keeps the SQS queues: their settings in the control shard, and their messages in spools. Package topic
+// shares its [Policy] and its [Cipher].
 //
 // # Guarantees
 //
@@ -96,7 +96,7 @@ type Queue struct {
 // FIFO reports whether the name is that of a FIFO queue or topic.
 func (r Ref) FIFO() bool { return strings.HasSuffix(r.Name, ".fifo") }
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Region   string
 	Tables   table.Store

@@ -103,8 +103,8 @@ func (s *Service) receiveOnce(ctx context.Context, who iam.Principal, q *Queue, 
 	return s.Spools.Do(ctx, &spool.Request{Spec: spec, Receive: want})
 }
 
-// open decrypts messages, which may have a former key of the queue. One that cannot be read is left out, with the
-// rest of its FIFO group. That is an error only if no message remains.
+// open decrypts messages, which may have a former key of the queue. One that cannot be read is omitted, with the rest
+// of its FIFO group. That is an error only if no message remains.
 func (s *Service) open(
 	ctx context.Context, who iam.Principal, q *Queue, messages []spool.Message,
 ) (all []Incoming, failure error) {

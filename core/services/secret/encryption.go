@@ -103,7 +103,7 @@ func (svc *Service) decrypt(
 	return plain, keyError(decryptionFailure, err)
 }
 
-// SetKey changes the key of a secret. As at AWS, the versions with AWS's three stages are encrypted again, if the
+// SetKey changes the key of a secret. As in AWS, the versions with AWS's three stages are encrypted again, if the
 // caller can decrypt them. The caller must save the secret.
 func (svc *Service) SetKey(ctx context.Context, tx table.Tx, who iam.Principal, s *Secret, id string) error {
 	if id == s.KeyID {

@@ -28,7 +28,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// The reasons of errors.
+// The error reasons.
 const (
 	NotFound         errs.Reason = "ResourceNotFoundException"
 	Exists           errs.Reason = "ResourceExistsException"
@@ -69,7 +69,7 @@ func Declaration() table.Declaration {
 // Secret is a secret without its values.
 type Secret struct {
 	Account, Name    string
-	Suffix           string // of the ARN, so that a later secret with the same name has another ARN
+	Suffix           string // suffix of the ARN, so that a later secret with the same name has another ARN
 	Description      string `json:",omitempty"`
 	KeyID            string `json:",omitempty"` // as the request has named the key; empty for the default key
 	Created, Changed time.Time

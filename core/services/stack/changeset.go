@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	maxChangeSets     = 100 // of a stack
+	maxChangeSets     = 100 // per stack
 	maxChangeSetBytes = 4 << 20
 )
 
@@ -33,16 +33,16 @@ type ChangeSet struct {
 	Stack         string // ARN
 	Kind          string // CREATE, UPDATE or IMPORT
 	Description   string `json:",omitempty"`
-	Token         string `json:",omitempty"` // of the client
+	Token         string `json:",omitempty"` // token of the client
 	Created       time.Time
 	Role          string `json:",omitempty"`
 	OnFailure     string `json:",omitempty"`
 
 	IncludeNested, ImportExisting bool `json:",omitempty"`
 
-	Phase   int    // of the stack that the changes are for
+	Phase   int    // phase of the stack that the changes are for
 	Failure string `json:",omitempty"` // why the change set cannot be executed
-	// Changes has no values. Precise has values, and leaves out what they show to be unchanged.
+	// Changes has no values. Precise has values, and omits what they show to be unchanged.
 	Changes, Precise []*Change
 }
 

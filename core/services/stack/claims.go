@@ -78,8 +78,8 @@ func (r *run) acquireClaims(ctx context.Context, t *task, q *Request) error {
 }
 
 // takenOverBy returns the ARN of another stack that has claimed the name of a resource without claims, or "". Resources
-// with generated names have no claims, nor do those of development builds. If one is deleted by hand, another stack can
-// create a resource with the same ID.
+// with generated names have no claims, nor do those of development builds. If one is deleted manually, another stack
+// can create a resource with the same ID.
 func (r *run) takenOverBy(ctx context.Context, t *task, q *Request) (string, error) {
 	if q.ID == "" || len(q.Claims) > 0 || t.kind.Claim == nil || t.Step == stepCreate {
 		return "", nil

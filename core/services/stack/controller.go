@@ -121,14 +121,14 @@ type run struct {
 	order   []*task
 
 	templateMemory int          // estimated bytes of eval and graph
-	secretBytes    atomic.Int64 // of all tasks
+	secretBytes    atomic.Int64 // secret bytes of all tasks
 
-	who     iam.Principal // of this round
+	who     iam.Principal // the principal that this round acts as
 	noActor error
 
-	attributeBytes               int // that the steps have added
+	attributeBytes               int // attribute bytes that the steps have added
 	began, completed, alarmsRead time.Time
-	failure                      string // of the stack as a whole
+	failure                      string // failure of the stack as a whole
 	wakeups, notified            int
 	more                         bool // further resources can be planned at once
 	over                         bool // the phase has ended, or another run has taken over
@@ -138,7 +138,7 @@ type run struct {
 	abandoned    int
 	spentSignals []string // tokens
 
-	claims map[string]bool // that were listed when the round began
+	claims map[string]bool // claims that were listed when the round began
 }
 
 // claim makes a new run the owner of a stack. It returns nil if the stack has no work.
@@ -227,7 +227,7 @@ func (r *run) round(ctx context.Context) (time.Duration, error) {
 // A transition ends a phase. It changes only its arguments.
 type transition func(table.Tx, *Stack) error
 
-// commit stores what the round has changed. If a request has ended the phase meanwhile, end is left out.
+// commit stores what the round has changed. If a request has ended the phase meanwhile, end is omitted.
 func (r *run) commit(ctx context.Context, end transition) error {
 	var st *Stack
 	var woken *int

@@ -25,7 +25,7 @@ type Detection struct {
 	Failed  []string `json:",omitempty"` // logical ids
 }
 
-// Drift compares a resource with its declaration. Values are JSON. Properties with secrets are left out.
+// Drift compares a resource with its declaration. Values are JSON. Properties with secrets are omitted.
 type Drift struct {
 	LogicalID, PhysicalID, Type string
 	Time                        time.Time
@@ -43,8 +43,8 @@ func (s *Service) Drifts(ctx context.Context, st *Stack, after string, yield fun
 	return each(ctx, s, &drifts, st.Account, st.row(""), after, yield)
 }
 
-// DetectDrift reads some resources as who, or all if none are named, and stores the results. It leaves out the types
-// that cannot be read.
+// DetectDrift reads some resources as who, or all if none are named, and stores the results. It omits the types that
+// cannot be read.
 func (s *Service) DetectDrift(ctx context.Context, who iam.Principal, known *Stack, only []string) ([]*Drift, error) {
 	if known.CheckUpdatable() != nil && known.Status != UpdateRollbackFailed {
 		return nil, template.Invalid("Drift detection is not supported for a stack in the state %s", known.Status)
@@ -129,7 +129,7 @@ func Covers(expected, actual any) bool {
 
 type comparison struct {
 	found []Difference
-	steps int // that are left
+	steps int // steps that are left
 }
 
 // covers reports whether an actual value has all that is expected, and lists the differences if record is set. Members
@@ -174,7 +174,7 @@ func (c *comparison) covers(at string, expected, actual any, record bool) bool {
 	return same
 }
 
-// sameScalar allows for the spellings of numbers and booleans, and for a false that a service leaves out.
+// sameScalar allows for the spellings of numbers and booleans, and for a false that a service omits.
 func sameScalar(expected, actual string) bool {
 	if strings.Contains(expected, ".") {
 		if n, err := strconv.ParseFloat(expected, 64); err == nil && strconv.FormatFloat(n, 'f', -1, 64) == actual {

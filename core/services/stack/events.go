@@ -21,7 +21,7 @@ import (
 const StackType = "AWS::CloudFormation::Stack"
 
 const (
-	maxEvents          = 5000 // of a stack; older ones are deleted
+	maxEvents          = 5000 // per stack; older ones are deleted
 	maxEventProperties = 8 << 10
 	maxReason          = 4 << 10
 	maxSignalBytes     = 256 << 10
@@ -36,7 +36,7 @@ type Event struct {
 	Reason                      string `json:",omitempty"`
 	Properties                  string `json:",omitempty"` // JSON without secrets
 	Operation                   string
-	Token                       string `json:",omitempty"` // of the client
+	Token                       string `json:",omitempty"` // token of the client
 }
 
 // eventRow returns the name of the row of the nth event. The newest event has the least name.
@@ -80,8 +80,8 @@ func (st *Stack) setStatus(tx table.Tx, status, reason string) error {
 	})
 }
 
-// notify publishes the events that the stack's topics have not got, at least once. As at AWS, a topic that
-// refuses a message does not stop the stack.
+// notify publishes the events that the stack's topics have not got, at least once. As in AWS, a topic that refuses a
+// message does not stop the stack.
 func (r *run) notify(ctx context.Context) error {
 	st := r.stack
 	for r.notified = max(st.Notified, st.Events-maxEvents); r.notified < st.Events; r.notified++ {

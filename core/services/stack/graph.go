@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
-// graph has the resources of a version whose conditions hold.
+// graph holds the resources of a version whose conditions hold.
 type graph struct {
 	order []string // each resource after those that it depends on
 	specs map[string]*Spec
@@ -124,7 +124,7 @@ func (g *graph) sort() error {
 // difference is what has changed in the declaration of a resource.
 type difference struct {
 	properties []string
-	replacing  []string // those of properties that need a new resource
+	replacing  []string // the properties whose change requires replacement
 	attributes []string // "Tags", "Metadata" and the policies
 }
 

@@ -24,7 +24,7 @@ type runCache struct {
 	byAccount map[string]accountRuns
 }
 
-// accountRuns has the entries of an account by stack ID.
+// accountRuns holds the entries of an account by stack ID.
 type accountRuns map[string]cachedRun
 
 // cachedRun is either a run, or the note that a phase waits for memory.

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
-// stepKind says what is being done to a resource.
+// stepKind describes what is being done to a resource.
 type stepKind string
 
 const (

@@ -145,7 +145,7 @@ func (s *Service) Update(
 	})
 }
 
-// Delete begins to delete a stack. As at AWS, an export that is in use cancels the deletion without an error.
+// Delete begins to delete a stack. As in AWS, an export that is in use cancels the deletion without an error.
 func (s *Service) Delete(ctx context.Context, known *Stack, op Operation) error {
 	return s.change(ctx, known, func(tx table.Tx, st *Stack) error {
 		root, err := stacks.Load(tx, idIn(st.Root))

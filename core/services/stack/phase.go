@@ -26,10 +26,10 @@ type task struct {
 	dirty, dropped bool      // the row must be written, or deleted
 	unmade         bool      // Create has certainly made nothing
 	retrying       bool      // planning has failed by the server's fault
-	began, due     time.Time // of the step
-	faults         int       // of the server, in a row
+	began, due     time.Time // start time and due time of the step
+	faults         int       // consecutive internal errors
 
-	secrets     map[string]any // that the step has read, by reference
+	secrets     map[string]any // secrets that the step has read, by reference
 	secretBytes int            // see countSecretBytes
 }
 
@@ -211,7 +211,7 @@ func (r *run) failed() map[string][]string {
 	return byVerb
 }
 
-// reason says why the phase has failed, or is "".
+// reason explains why the phase has failed, or is "".
 func (r *run) reason() string {
 	text, failed := "", r.failed()
 	for _, verb := range template.Names(failed) {
@@ -265,7 +265,7 @@ func (st *Stack) failAdvance(tx table.Tx, reason string) error {
 		st.Deleted = time.Now().UTC()
 		return st.setStatus(tx, DeleteInProgress, sentence+"Delete requested by user.")
 	}
-	st.Deleted = time.Now().UTC() // as at AWS
+	st.Deleted = time.Now().UTC() // as in AWS
 	return st.setStatus(tx, RollbackInProgress, sentence+"Rollback requested by user.")
 }
 

@@ -15,7 +15,8 @@ import (
 // maxShownValue is the length at which a change set or a drift cuts a value.
 const maxShownValue = 16 << 10
 
-// Change says what a version would do to a resource. Its fields and their values are those of AWS's ResourceChange.
+// Change describes what a version would do to a resource. Its fields and their values are those of AWS's
+// ResourceChange.
 type Change struct {
 	Action, LogicalID, Type               string
 	PhysicalID, Replacement, PolicyAction string   `json:",omitempty"`
@@ -68,7 +69,7 @@ func (s *Service) newPlanner(ctx context.Context, who iam.Principal, st *Stack, 
 }
 
 // plan returns the changes in the order of their logical ids. Unless precise is set, every attribute of a modified
-// resource counts as changing, as at AWS without IncludePropertyValues.
+// resource counts as changing, as in AWS without IncludePropertyValues.
 func (p *planner) plan(ctx context.Context, precise bool) ([]*Change, error) {
 	p.eval, p.changes, p.changed = p.newEvaluator(p.stack, p.next), map[string]*Change{}, map[use]bool{}
 	p.eval.connect(ctx, p.who, func(u use) *Physical {

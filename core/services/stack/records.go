@@ -61,7 +61,7 @@ type Stack struct {
 
 	// Version is the id of the version that the stack has or is getting. Stable is that to which a rollback returns.
 	Version, Stable string
-	Settings        // of Version
+	Settings        // the settings that belong to Version
 	Operation       Operation
 
 	Events, Notified int               // how many events there have been, and how many the topics have got
@@ -76,7 +76,7 @@ type Settings struct {
 	Tags         map[string]string `json:",omitempty"`
 	Topics       []string          `json:",omitempty"`
 	Capabilities []string          `json:",omitempty"`
-	// Triggers has the types of the alarms that roll an operation back, by ARN. They are watched until Monitoring
+	// Triggers holds the types of the alarms that roll an operation back, by ARN. They are watched until Monitoring
 	// after the last resource.
 	Triggers   map[string]string `json:",omitempty"`
 	Monitoring time.Duration     `json:",omitempty"`
@@ -92,7 +92,7 @@ const (
 type Operation struct {
 	ID        string // a UUID
 	Action    string // "CreateStack"
-	Token     string `json:",omitempty"` // of the client
+	Token     string `json:",omitempty"` // token of the client
 	Author    iam.Author
 	Role      string        `json:",omitempty"` // becomes the stack's role
 	ChangeSet string        `json:",omitempty"` // ARN
@@ -135,12 +135,12 @@ type Resource struct {
 	Current  *Physical   `json:",omitempty"` // what the logical id refers to
 	Former   *Physical   `json:",omitempty"` // a copy of Current from before the update that has touched it
 	Obsolete []*Physical `json:",omitempty"` // replaced, and not yet deleted
-	Epoch    int         // of the stack when the resource was added
+	Epoch    int         // epoch of the stack when the resource was added
 
 	Progress
 }
 
-// Progress says how far a resource has come in one phase of its stack.
+// Progress describes how far a resource has come in one phase of its stack.
 type Progress struct {
 	Phase        int
 	Step         stepKind `json:",omitempty"` // the committed intent
@@ -158,15 +158,15 @@ type Physical struct {
 	Previous *Spec  `json:",omitempty"` // until an update to Spec has succeeded
 	Ready    bool   `json:",omitempty"` // its creation has succeeded, and its deletion has not begun
 	Imported bool   `json:",omitempty"`
-	Disposal string `json:",omitempty"` // of an obsolete resource: the UpdateReplacePolicy
+	Disposal string `json:",omitempty"` // the UpdateReplacePolicy of an obsolete resource
 }
 
-// work says who works on a stack.
+// work describes who works on a stack.
 type work struct {
 	Owner string // random; names the [run] that may make calls and commits
 }
 
-// MaxStacks is the quota of the stacks of an account.
+// MaxStacks is the quota of an account's stacks.
 var MaxStacks = quota.Define(quota.Spec{Name: "stacks", Default: 2000, Reason: "LimitExceededException"})
 
 // The names of rows are in the comments. STACK is the id of a stack.

@@ -77,7 +77,7 @@ func (r *run) readSecret(ctx context.Context, t *task, service, key string) (any
 	return v, nil
 }
 
-// countSecretBytes notes that the secrets in the properties of a task have grown to size bytes.
+// countSecretBytes records that the secrets in the properties of a task have grown to size bytes.
 func (r *run) countSecretBytes(t *task, size int) error {
 	if size <= t.secretBytes {
 		return nil

@@ -54,7 +54,7 @@ func (r *run) report(t *task, status, reason string) {
 		}
 	}
 	if e.PhysicalID == "" && !t.deleting() {
-		e.PhysicalID = t.PhysicalID // of the resource that is being replaced
+		e.PhysicalID = t.PhysicalID // the ID of the resource that is being replaced
 	}
 	if t.Step != stepDiscard || !r.stack.cleaning() {
 		t.Status, t.Reason, t.PhysicalID = status, e.Reason, e.PhysicalID
@@ -90,7 +90,7 @@ func (r *run) forget(t *task) {
 	}
 }
 
-// fail ends a task, with its step if it has one. As at AWS, a cleanup leaves behind what it cannot delete.
+// fail ends a task, with its step if it has one. As in AWS, a cleanup leaves behind what it cannot delete.
 func (r *run) fail(t *task, reason string) {
 	r.report(t, ended(r.progress(t), "FAILED"), reason)
 	switch {

@@ -101,11 +101,11 @@ type Type struct {
 // Spec is the evaluated declaration of a resource. Its values must not be changed.
 type Spec struct {
 	Properties template.Object `json:",omitempty"`
-	// Masked has the properties with secrets Hidden. It is nil if they have none.
+	// Masked holds the properties with secrets Hidden. It is nil if they have none.
 	Masked                                 template.Object   `json:",omitempty"`
 	Metadata, CreationPolicy, UpdatePolicy any               `json:",omitempty"`
 	DeletionPolicy, UpdateReplacePolicy    string            `json:",omitempty"`
-	Tags                                   map[string]string `json:",omitempty"` // of the stack
+	Tags                                   map[string]string `json:",omitempty"` // tags of the stack
 	DependsOn                              []string          `json:",omitempty"` // also by functions
 	Imports                                []string          `json:",omitempty"` // names of exports
 }

@@ -27,13 +27,13 @@ type Version struct {
 	Settings
 	Parameters map[string]Argument `json:",omitempty"`
 	Adopt      map[string]string   `json:",omitempty"` // physical ids of the resources to import, by logical id
-	// AdoptARNs has the ARNs of those resources, because a physical id such as a queue's URL has several spellings.
+	// AdoptARNs holds the ARNs of those resources, because a physical id such as a queue's URL has several spellings.
 	AdoptARNs map[string]string `json:",omitempty"`
 	// Outputs are set once all resources are complete. Imports names the exports that the outputs use.
 	Outputs []Output `json:",omitempty"`
 	Imports []string `json:",omitempty"`
 
-	Dialect template.Dialect `json:",omitempty"` // of the Body
+	Dialect template.Dialect `json:",omitempty"` // dialect of the Body
 	// KeepsYAML12 is set once a template of the stack has depended on that dialect.
 	KeepsYAML12 bool `json:",omitempty"`
 
@@ -58,7 +58,7 @@ type Argument struct {
 type Output struct {
 	Key, Value          string
 	Description, Export string `json:",omitempty"`
-	Secret              bool   `json:",omitempty"` // shown, as at AWS, but hidden where a parent stack uses it
+	Secret              bool   `json:",omitempty"` // shown, as in AWS, but hidden where a parent stack uses it
 }
 
 // Version returns a version of a stack or a change set, without its Body. The id "" names the present version, and then
@@ -161,7 +161,7 @@ type Input struct {
 	Parameters map[string]string
 	Types      []string // patterns of the allowed resource types; nil allows all
 	Secret     []string // parameters that count as having NoEcho
-	// Reviewed says that the version is for a change set, whose transforms need no capability.
+	// Reviewed indicates that the version is for a change set, whose transforms need no capability.
 	Reviewed bool
 }
 

@@ -14,7 +14,7 @@ const (
 	httpUsage, mailUsage, queueUsage = "DeliveryAttempts-HTTP", "DeliveryAttempts-SMTP", "DeliveryAttempts-SQS"
 )
 
-// countAttempt meters an attempt at a delivery, whatever its result, and counts it for the rate limit. As at AWS, each
+// countAttempt meters an attempt at a delivery, whatever its result, and counts it for the rate limit. As in AWS, each
 // 64 KiB count as one notification.
 func (d *delivery) countAttempt(ctx context.Context, n *notification) {
 	controller.CountCall(ctx)

@@ -30,7 +30,7 @@ var (
 		Quota:   quota.Define(quota.Spec{Name: "subscriptions", Default: 10_000, Reason: tooManySubscriptions}),
 		Secrets: func(s *Subscription) []*[]byte { return []*[]byte{&s.Sealed} },
 	}
-	// listings has the ARN of each subscription in the accounts of its topic and of its owner.
+	// listings holds the ARN of each subscription in the accounts of its topic and of its owner.
 	listings = table.Table[struct{}]{Prefix: "topic.l", NoAuthority: true}
 )
 
@@ -81,7 +81,7 @@ func (sub *Subscription) onBody() bool { return sub.Settings[filterScope] == "Me
 func (s *Service) SubscriptionARN(sub *Subscription) string { return s.ARN(sub.Topic) + ":" + sub.ID }
 
 func (s *Service) specOf(sub *Subscription) spool.Spec {
-	const retention = 23 * 24 * time.Hour // of AWS's longest delivery policy
+	const retention = 23 * 24 * time.Hour // retention of AWS's longest delivery policy
 	return spool.Spec{ID: sub.Spool, ARN: s.SubscriptionARN(sub), FIFO: sub.Topic.FIFO(), Retention: retention}
 }
 

@@ -95,7 +95,7 @@ type Topic struct {
 
 // Config holds what a Service needs besides the queues.
 type Config struct {
-	URL    string // of the endpoint, for the links in messages
+	URL    string // URL of the endpoint, for the links in messages
 	Egress egress.Guard
 	Mail   Mail
 }

@@ -128,7 +128,7 @@ func (s *Service) Estimate(ctx context.Context, _ time.Time) error {
 		return err
 	}
 	month := wholeMonth(b.Through)
-	costs := map[string]map[string]decimal.Decimal{} // by account and service
+	costs := map[string]map[string]decimal.Decimal{} // keyed by account and service
 	add := func(c *Charge) error {
 		if costs[c.Account] == nil {
 			costs[c.Account] = map[string]decimal.Decimal{}

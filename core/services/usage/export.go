@@ -61,10 +61,10 @@ func (s *Service) destination(ctx context.Context, url string) (bucket, prefix s
 	return bucket, prefix, err
 }
 
-// exported says how far the export to a URL has come.
+// exported describes how far the export to a URL has come.
 type exported struct {
 	URL      string
-	Surveyed int64 // of the ledger's head at the last complete export
+	Surveyed int64 // the ledger head's value at the last complete export
 	Final    int64 // the earlier months were exported after they were closed
 }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/usage/ledger"
 )
 
-// focusRow has the columns of FOCUS 1.2 (https://focus.finops.org/focus-specification/v1-2/). An optional column is
+// focusRow holds the columns of FOCUS 1.2 (https://focus.finops.org/focus-specification/v1-2/). An optional column is
 // null where its field is empty.
 type focusRow struct {
 	BilledCost          [16]byte `parquet:",decimal(20:38)"`

@@ -19,13 +19,13 @@ import (
 // maxLists limits the price lists that hold now, in the future, or for a month that is kept.
 const maxLists = 200
 
-// Book has what all parts of a report must agree on: the price lists, and the time up to which usage counts.
+// Book holds what all parts of a report must agree on: the price lists, and the time up to which usage counts.
 type Book struct {
 	ledger.Head
 	Lists []*price.List // the oldest first
 
 	service  *Service
-	revision kv.Index // of the head
+	revision kv.Index // revision of the head
 }
 
 // Open returns the current Book.

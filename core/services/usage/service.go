@@ -54,7 +54,7 @@ func Declaration() table.Declaration {
 	})
 }
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Ledger   *ledger.Ledger
 	Catalog  price.Catalog
@@ -70,7 +70,7 @@ type Service struct {
 	Config
 	readers *controller.Turns
 
-	writing    lock.Mutex // of the ledger by this process
+	writing    lock.Mutex // serializes this process's writes to the ledger
 	exporting  lock.Mutex
 	refreshing lock.Mutex // guards the next field
 	refreshAt  time.Time

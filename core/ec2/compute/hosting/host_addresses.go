@@ -14,17 +14,17 @@ import (
 
 // HostAddresses is what a host knows of the addresses of hosts, including its own. It must not be modified.
 type HostAddresses struct {
-	// ByID has the cluster addresses of at least the hosts with which this host exchanges packets. It has only IPv4
+	// ByID holds the cluster addresses of at least the hosts with which this host exchanges packets. It has only IPv4
 	// addresses, and none of the loopback network, because nodes there share one host.
 	ByID map[string]netip.Addr
-	// Sorted has the values of ByID.
+	// Sorted holds the values of ByID.
 	Sorted []netip.Addr
-	// Keys has the public keys of the tunnels at those addresses. An address for which hosts name different keys has
+	// Keys holds the public keys of the tunnels at those addresses. An address for which hosts name different keys has
 	// none.
 	Keys map[netip.Addr][32]byte
-	// Ranges has the first and the last address of ranges with all further addresses of all hosts.
+	// Ranges holds the first and the last address of ranges with all further addresses of all hosts.
 	Ranges [][2]netip.Addr
-	// Relays has the cluster address of the relay of each block that has one; see network.Pool.
+	// Relays holds the cluster address of the relay of each block that has one; see network.Pool.
 	Relays map[netip.Prefix]netip.Addr
 }
 
@@ -32,7 +32,7 @@ type HostAddresses struct {
 type hostAddresses struct {
 	known    map[string]knownHost
 	index    kv.Index        // the last commit that known includes
-	ranges   [][2]netip.Addr // of records.HostRangesRow
+	ranges   [][2]netip.Addr // ranges of records.HostRangesRow
 	relays   map[netip.Prefix]string
 	snapshot *HostAddresses // nil after a change
 }
@@ -40,8 +40,8 @@ type hostAddresses struct {
 type knownHost struct {
 	address netip.Addr
 	others  []netip.Addr
-	key     [32]byte // of its tunnel, or zero
-	// left says that the row has left the share. The host is kept until ranges closes its addresses to guests.
+	key     [32]byte // key of its tunnel, or zero
+	// left indicates that the row has left the share. The host is kept until ranges closes its addresses to guests.
 	left bool
 }
 

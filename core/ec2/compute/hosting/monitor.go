@@ -36,7 +36,7 @@ type hostMonitor struct {
 	hosts    map[string]*watchedHost
 	listed   bool      // hosts is complete; a placement before that would take gateways from their hosts
 	checked  time.Time // the last tick
-	due      time.Time // of the next tick
+	due      time.Time // time of the next tick
 	starved  time.Time // when a tick last came late
 	returned time.Time // when one of many late hosts last renewed its lease
 	late     int       // how many hosts had been silent for half of their lease at the last tick
@@ -46,7 +46,7 @@ type hostMonitor struct {
 // watchedHost is what the monitor has observed of a host.
 type watchedHost struct {
 	lease         records.HostLease
-	revision      kv.Index      // of the lease
+	revision      kv.Index      // revision of the lease
 	renewed       bool          // since the last tick
 	silent        time.Duration // since the first tick after the last renewal
 	lost, removed bool

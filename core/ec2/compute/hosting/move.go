@@ -48,7 +48,7 @@ func (s *Service) updateInstance(
 func (s *Service) drain(ctx context.Context, h *records.HostUsage) error {
 	all, err := s.InstancesOn(ctx, h.ID)
 	var moving, staying []*records.Instance
-	accounts := map[string]bool{} // those that have a move
+	accounts := map[string]bool{} // only those that have a move
 	for _, i := range all {
 		if i.MoveTo != "" {
 			moving, accounts[i.Account] = append(moving, i), true

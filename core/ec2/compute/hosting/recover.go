@@ -54,7 +54,7 @@ func (s *Service) hostReconciler() func(context.Context, string) (controller.Res
 		reason string
 		since  time.Time
 	}
-	last := map[string]outcome{} // by host
+	last := map[string]outcome{} // keyed by host
 	return func(ctx context.Context, id string) (controller.Result, error) {
 		result, err := s.ReconcileHost(ctx, id)
 		if result.AgainAfter == 0 {
@@ -153,7 +153,7 @@ func orderRemovals(tx *records.Tx, i *records.Instance) {
 }
 
 // RecoveryHosts returns where the instances of one host would start if it were lost now, by their ids. Those that would
-// find no capacity are left out.
+// find no capacity are omitted.
 func (s *Service) RecoveryHosts(ctx context.Context, instances []*records.Instance) (map[string]string, error) {
 	hosts := map[string]string{}
 	return hosts, s.store.View(ctx, func(v kv.View) error {

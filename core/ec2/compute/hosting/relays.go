@@ -12,7 +12,7 @@ import (
 
 // relayCandidates collects what the choice of relays (see network.Pool) needs to know of all hosts.
 type relayCandidates struct {
-	count      int      // of the hosts that can relay, in any state
+	count      int      // number of the hosts that can relay, in any state
 	ipv4, ipv6 []string // the hosts that can relay now
 	lans       map[netip.Prefix]bool
 }

@@ -186,7 +186,7 @@ func (s *Service) NextLayer(ctx context.Context, observed *records.Volume) (n ui
 	return n, err
 }
 
-// VolumeModified records that the modification in observed is in force.
+// VolumeModified records that the modification in observed is in effect.
 func (s *Service) VolumeModified(ctx context.Context, observed *records.Volume) error {
 	return s.reportVolume(ctx, observed, func(tx *records.Tx, d *records.Volume) error {
 		if d.Modification.Number == observed.Modification.Number {

@@ -22,7 +22,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Spec says what image to make.
+// Spec describes what image to make.
 type Spec struct {
 	Name         string
 	Description  string
@@ -31,9 +31,9 @@ type Spec struct {
 	BootMode     string
 	IMDS         string
 	ENA, SRIOV   bool
-	SizeGiB      int // of the root disk; 0 means the size of the disk image
+	SizeGiB      int // size of the root disk; 0 means the size of the disk image
 	Public       bool
-	Alias        string // of the owner; with amazon, DescribeImages lists it among Amazon's images
+	Alias        string // alias of the owner; with amazon, DescribeImages lists it among Amazon's images
 	Owner        string // the account id to show as the owner; only the operator may set this field or Alias
 	Cmdline      string // kernel command line, if there is a kernel
 	Tags         tags.Set
@@ -219,7 +219,7 @@ func (s *Service) nameIsFree(ctx context.Context, account, name string) error {
 }
 
 // maxRaw is the size up to which a raw disk is stored as it was uploaded. Larger ones are converted to qcow2, which
-// leaves out zeros: most of a large disk is zeros.
+// omits zeros: most of a large disk is zeros.
 const maxRaw = 256 << 20
 
 // convertDisk converts the file of a disk image of any known format to a format that VMs can run from, and calls store

@@ -132,7 +132,7 @@ type CreateImageInput struct {
 	Disks              []compute.DiskRequest
 	Tags, SnapshotTags tags.Set
 
-	task *records.Export // of BundleInstance, which needs only the root volume
+	task *records.Export // set for BundleInstance, which needs only the root volume
 }
 
 // CreateImage makes an image of an instance, from snapshots of its volumes at one instant. A running guest is shut down
@@ -191,7 +191,7 @@ func (s *Service) snapshotDisks(
 	in *CreateImageInput, whenOff bool,
 ) (created []*records.Snapshot, err error) {
 	var have []records.Mapping
-	volumes := map[string]*records.Volume{} // by the id of its snapshot
+	volumes := map[string]*records.Volume{} // keyed by the id of its snapshot
 	for _, disk := range i.Disks {
 		d, _, err := records.GetVolume(tx.View, tx.Account, disk.Volume)
 		if err != nil {

@@ -16,7 +16,7 @@ import (
 const WarmType = "t3.nano"
 
 const (
-	maxWarmImages = 16       // of an account
+	maxWarmImages = 16       // per account
 	maxWarmMiB    = 16 << 10 // the VM that warms an image is not counted against the capacity of its host
 )
 

@@ -132,7 +132,7 @@ func (s *Service) dropImports(v kv.View, b *kv.Batch, img *records.Image) error 
 	})
 }
 
-// Change says what ModifyImageAttribute changes. Nil fields stay as they are.
+// Change describes what ModifyImageAttribute changes. Nil fields stay as they are.
 type Change struct {
 	Description *string
 	IMDS        *string
@@ -381,10 +381,10 @@ func (s *Service) deleteBlobs(
 	return stay, nil
 }
 
-// need says that an account needs an object, or the objects of an image.
+// need indicates that an account needs an object, or the objects of an image.
 type need struct{ account, keyOrImage string }
 
-// anybody stands for the account in a need that says only that the object must stay.
+// anybody represents the account in a need that says only that the object must stay.
 const anybody = ""
 
 // neededBlobs returns the objects that instances, images and pending copies need, and the images that back volumes.

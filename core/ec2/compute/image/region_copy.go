@@ -25,7 +25,7 @@ type offer struct {
 	Disks                                           []records.Mapping
 	Tags                                            []tags.Tag
 
-	snapshots map[string]*snapshot.Offered // by their ids at the source
+	snapshots map[string]*snapshot.Offered // keyed by their ids at the source
 }
 
 var offerCall = region.Endpoint[snapshot.Claim, offer]{Name: "image-offer"}

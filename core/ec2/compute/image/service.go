@@ -18,7 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/region"
 )
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Records   *records.Store
 	Compute   *compute.Service
@@ -49,7 +49,7 @@ type Service struct {
 	regions   *region.Service
 	log       *slog.Logger
 
-	nextAccount atomic.Value // a string: DeleteUnused goes on with the accounts from this id on
+	nextAccount atomic.Value // a string: DeleteUnused continues with the accounts from this id on
 	lastUnused  sync.Map     // by account, the id of the last image of a turn that has not reached the end
 }
 
@@ -82,7 +82,7 @@ type Uploader interface {
 const sweepInterval = time.Minute
 
 // Controllers returns the background work of the package, which one node of a cluster runs for all. The imports of an
-// account run one after the other, and so do its exports, because the disk limits their speed. Accounts are served
+// account run sequentially, and so do its exports, because the disk limits their speed. Accounts are served
 // round-robin.
 func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Context) {
 	periodically := []controller.Source[controller.Singleton]{controller.Every(sweepInterval)}

@@ -35,7 +35,7 @@ type storedImage struct {
 	Version                                                  int
 	Name, Description, Architecture, BootMode, IMDS, Cmdline string
 	ENA, SRIOV, Kernel, Initrd                               bool
-	Disks                                                    []records.Mapping // that of the root device first
+	Disks                                                    []records.Mapping // the root device comes first
 }
 
 // dropForeignBootFiles takes from img the boot files that an image of another account has brought. Launch permission

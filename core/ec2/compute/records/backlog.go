@@ -27,7 +27,7 @@ const (
 
 // backlog holds the instances that have become pending since this node began to follow the metadata store.
 type backlog struct {
-	starts map[string]start // by account and id
+	starts map[string]start // keyed by account and id
 
 	summed    time.Time
 	total     int

@@ -37,7 +37,7 @@ const (
 // poolRow is the key of the row that puts a host into the pool of an account.
 func poolRow(account, host string) []byte { return []byte(PoolPrefix + account + host) }
 
-// capacityIndex has the free capacity of all hosts in memory, and the starts that they have yet to complete.
+// capacityIndex holds the free capacity of all hosts in memory, and the starts that they have yet to complete.
 type capacityIndex struct {
 	rows *controlstore.Follower
 

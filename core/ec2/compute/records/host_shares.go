@@ -13,7 +13,7 @@ import (
 // The coordinator keeps these rows, so that a host need not follow all other hosts.
 const (
 	HostDigestPrefix = "compute.A"
-	// HostRangesRow has all addresses of all hosts: the first and the last address of each range, in 16 bytes each.
+	// HostRangesRow holds all addresses of all hosts: the first and the last address of each range, in 16 bytes each.
 	HostRangesRow = HostDigestPrefix + "r"
 	// HostsChangedRow is empty, and is written some time after the record of any host.
 	HostsChangedRow = HostDigestPrefix + "c"

@@ -114,7 +114,7 @@ func visibleTerms(kind string, viewers []string, owner string) (terms []string) 
 	return terms
 }
 
-// Selection says which of the resources that an account may see a listing wants.
+// Selection describes which of the resources that an account may see a listing wants.
 type Selection struct {
 	Account string
 	// IDs, if not nil, are the resources, sorted. Those that the account cannot see are skipped. The other fields then

@@ -210,7 +210,7 @@ func (tx *Tx) updateHosts(before, after *Instance) error {
 // UserDataContext returns the context that the user data of an instance is sealed for.
 func UserDataContext(instance string) string { return "user-data/" + instance }
 
-// OpenUserData returns the user data in the clear; nil if the instance has none.
+// OpenUserData returns the user data in plaintext; nil if the instance has none.
 func (i *Instance) OpenUserData(sealer *iam.Sealer) ([]byte, error) {
 	if len(i.SealedUserData) == 0 {
 		return nil, nil

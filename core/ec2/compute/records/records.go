@@ -70,7 +70,7 @@ type Instance struct {
 	Hibernated   bool `msg:"hb,omitempty"` // its memory is being saved, is saved, or is being restored
 
 	Created  int64 `msg:"cr"` // unix milliseconds
-	Launched int64 `msg:"la"` // of the last start
+	Launched int64 `msg:"la"` // time of the last start
 
 	// The desired state. Boot counts the starts and Reboots the reboots that were asked for.
 	Desired State  `msg:"ds"`
@@ -100,7 +100,8 @@ type Instance struct {
 
 	Checks StatusChecks `msg:"sc,omitzero"` // the last report of its host; Status says whether that still holds
 
-	InterfaceChanges []InterfaceChange `msg:"nc,omitempty"` // that its host has yet to make, in this order
+	// interface changes that its host has yet to make, in this order
+	InterfaceChanges []InterfaceChange `msg:"nc,omitempty"`
 	Fleet            string            `msg:"fl,omitempty"` // the id of the fleet that watches over it
 	SpotRequest      string            `msg:"sr,omitempty"` // empty for an On-Demand Instance
 	OneTime          bool              `msg:"ot,omitempty"` // a one-time Spot instance, which cannot be stopped
@@ -109,7 +110,7 @@ type Instance struct {
 	ReservedBy string         `msg:"cu,omitempty"` // the capacity reservation that it uses while it is active
 }
 
-// CapacityChoice says which capacity reservations an instance may use. The zero value means any open one, or none.
+// CapacityChoice describes which capacity reservations an instance may use. The zero value means any open one, or none.
 type CapacityChoice struct {
 	Preference string `msg:"p,omitempty"` // none, capacity-reservations-only, or empty
 	Target     string `msg:"t,omitempty"` // the id of the only reservation
@@ -166,14 +167,14 @@ type PlacementGroup struct {
 	ID         string       `msg:"id"`
 	Name       string       `msg:"na"`
 	Strategy   string       `msg:"st"`           // cluster, spread or partition
-	Level      string       `msg:"lv,omitempty"` // of a spread: host or rack
+	Level      string       `msg:"lv,omitempty"` // level of a spread: host or rack
 	Partitions int          `msg:"pa,omitempty"`
-	Instances  int          `msg:"in,omitempty"` // that are not terminated
-	Zone       string       `msg:"az,omitempty"` // of the instances of a cluster group
+	Instances  int          `msg:"in,omitempty"` // instances that are not terminated
+	Zone       string       `msg:"az,omitempty"` // zone of the instances of a cluster group
 	Places     []GroupPlace `msg:"pl,omitempty"`
 }
 
-// GroupPlace says how many instances of a group have capacity on a host.
+// GroupPlace describes how many instances of a group have capacity on a host.
 type GroupPlace struct {
 	Host      string `msg:"h"`
 	Partition int    `msg:"p,omitempty"`
@@ -228,14 +229,14 @@ type Image struct {
 	Location     string   `msg:"lo,omitempty"`
 	RootName     string   `msg:"rn"`
 	Snapshot     string   `msg:"sn"`
-	SizeGiB      int      `msg:"sg"` // of the root disk
+	SizeGiB      int      `msg:"sg"` // size of the root disk
 	BootMode     string   `msg:"bm,omitempty"`
 	IMDS         string   `msg:"is,omitempty"` // v2.0 if the image requires tokens
 	ENA          bool     `msg:"en,omitempty"`
 	SRIOV        bool     `msg:"sr,omitempty"`
 	Public       bool     `msg:"pu,omitempty"`
 	Shared       []string `msg:"sh,omitempty"` // accounts and organizations with launch permission
-	Alias        string   `msg:"al,omitempty"` // of the owner, such as amazon
+	Alias        string   `msg:"al,omitempty"` // alias of the owner, such as amazon
 	Deprecated   int64    `msg:"dp,omitempty"` // unix milliseconds
 	Recycled     bool     `msg:"rc,omitempty"` // it is in the Recycle Bin
 
@@ -253,7 +254,7 @@ type Image struct {
 	Deregistered int64     `msg:"dr,omitempty"` // unix milliseconds
 	FromInstance string    `msg:"fi,omitempty"`
 	FromImage    string    `msg:"fm,omitempty"`
-	FromRegion   string    `msg:"fg,omitempty"` // of FromImage, if that is in the paired region
+	FromRegion   string    `msg:"fg,omitempty"` // source region of FromImage, if that is in the paired region
 	Disks        []Mapping `msg:"dk,omitempty"` // empty if the image was imported: its one disk is then in Source
 
 	Source     Source      `msg:"so"`
@@ -305,7 +306,7 @@ type Import struct {
 	Platform     string `msg:"pl,omitempty"`
 	Format       string `msg:"fm,omitempty"`
 	Snapshot     string `msg:"sn,omitempty"` // instead of Image
-	KeyARN       string `msg:"ka,omitempty"` // of the key that encrypts it
+	KeyARN       string `msg:"ka,omitempty"` // key ARN of the key that encrypts it
 	Bucket       string `msg:"bu"`
 	Key          string `msg:"ke"`
 	Size         int64  `msg:"sz,omitempty"`
@@ -319,7 +320,7 @@ type Import struct {
 	Principal string `msg:"pc"`
 
 	OtherLocations []Location `msg:"mo,omitempty"` // the objects after the first
-	Stored         []Mapping  `msg:"so,omitempty"` // of the stored image that it restores
+	Stored         []Mapping  `msg:"so,omitempty"` // mappings of the stored image that it restores
 	// The snapshots of its disks so far, if the image is made of snapshots.
 	Snapshots []string `msg:"md,omitempty"`
 
@@ -331,10 +332,10 @@ type Import struct {
 type VolumeImport struct {
 	Zone    string `msg:"z"`
 	SizeGiB int    `msg:"s"`
-	URL     string `msg:"u"`           // of the manifest, without a query
-	Format  string `msg:"f"`           // of the disk image, as the client has declared
+	URL     string `msg:"u"`           // URL of the manifest, without a query
+	Format  string `msg:"f"`           // format of the disk image, as the client has declared
 	Bytes   int64  `msg:"b"`           // likewise
-	ID      string `msg:"i,omitempty"` // of the volume, once the task is completed
+	ID      string `msg:"i,omitempty"` // ID of the volume, once the task is completed
 }
 
 // BundleKey is the key pair for which an account encrypts its bundles.
@@ -358,7 +359,7 @@ type Host struct {
 	Hypervisor   string   `msg:"hy"` // libvirt, test or off
 	State        string   `msg:"st"` // up, lost, or down with Problem
 	Problem      string   `msg:"pb,omitempty"`
-	VCPUs        int64    `msg:"vc"` // that instances may use in total, with overcommit
+	VCPUs        int64    `msg:"vc"` // vCPUs that instances may use in total, with overcommit
 	MemoryMiB    int64    `msg:"mm"`
 	BootID       string   `msg:"bi,omitempty"` // the kernel's boot ID
 	Address      string   `msg:"ad,omitempty"` // IP address for other hosts; empty on a single node
@@ -384,7 +385,7 @@ type Host struct {
 // HostDisk is what a host has reported of the file system that holds its volumes.
 type HostDisk struct {
 	SizeMiB int64 `msg:"s"`
-	FreeMiB int64 `msg:"f"`           // that volumes may still take before their guests are paused
+	FreeMiB int64 `msg:"f"`           // free space that volumes may still take before their guests are paused
 	Full    bool  `msg:"x,omitempty"` // the host can make no further volume
 }
 

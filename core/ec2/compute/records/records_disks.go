@@ -53,9 +53,10 @@ type Mirror struct {
 	Moving         bool   `msg:"mv,omitempty"` // the volume moves to MirrorHost, without an instance
 	PlacementEpoch uint32 `msg:"tu,omitempty"` // counts the changes of Host and MirrorHost
 
-	// Diverged says that the copies differ where nothing was written. Both are kept until the operator chooses one.
+	// Diverged indicates that the copies differ where nothing was written. Both are kept until the operator chooses
+	// one.
 	Diverged bool `msg:"dv,omitempty"`
-	// FailedOver says that the copy on MirrorHost has failed while it was the primary, and is not rebuilt yet.
+	// FailedOver indicates that the copy on MirrorHost has failed while it was the primary, and is not rebuilt yet.
 	FailedOver bool `msg:"fo,omitempty"`
 }
 
@@ -109,10 +110,9 @@ type Modification struct {
 	Throughput int    `msg:"th,omitempty"`
 }
 
-// SealedKey is the data key of a volume or a snapshot, sealed by the key service. It is empty if there is no
-// encryption.
+// SealedKey is the data key of a volume or a snapshot, sealed by KMS. It is empty if there is no encryption.
 type SealedKey struct {
-	ID     string `msg:"i,omitempty"` // of the key that sealed it
+	ID     string `msg:"i,omitempty"` // ID of the key that sealed it
 	ARN    string `msg:"a,omitempty"`
 	For    string `msg:"f,omitempty"` // the volume or snapshot that it was made for
 	Sealed []byte `msg:"s,omitempty"`
@@ -187,7 +187,7 @@ type Lock struct {
 	CoolOff int    `msg:"o,omitempty"` // hours from Start in which a compliance lock can still be changed
 }
 
-// Tier says whether a snapshot is archived.
+// Tier indicates whether a snapshot is archived.
 type Tier struct {
 	Archived int64 `msg:"a,omitempty"` // since when
 	Restored int64 `msg:"r,omitempty"` // until when it can be used nevertheless
@@ -239,7 +239,7 @@ type Rule struct {
 	// A resource needs one of them, unless there is none; an empty value matches all.
 	Include    []Tag `msg:"in,omitempty"`
 	Exclude    []Tag `msg:"ex,omitempty"`
-	Tags       []Tag `msg:"ta,omitempty"` // of the rule itself
+	Tags       []Tag `msg:"ta,omitempty"` // tags of the rule itself
 	UnlockDays int   `msg:"ud,omitempty"` // 0 if it was never locked
 	Unlocks    int64 `msg:"un,omitempty"` // when its lock ends, once that was asked for
 }
@@ -260,7 +260,7 @@ type Recycled struct {
 
 // Export is a task of ExportImage or CreateStoreImageTask. It has the states of an import.
 type Export struct {
-	ID          string `msg:"id"` // that of the image, if it is stored
+	ID          string `msg:"id"` // the ID of the image, if it is stored
 	Account     string `msg:"ac"`
 	Image       string `msg:"im"`
 	Description string `msg:"de,omitempty"`

@@ -21,7 +21,7 @@ type CapacityReservation struct {
 	ID, Type, Zone   string
 	Architectures    []string
 	VCPUs, MemoryMiB int64
-	Count            int      // of slots, used or free
+	Count            int      // number of slots, used or free
 	Free             []string // the host of each free slot
 	Targeted         bool     // only for instances that name the reservation
 	EBSOptimized     bool

@@ -168,7 +168,7 @@ func SplitAssignment(row []byte) (host, instance string, ok bool) {
 // Schema is the version of every record of this package.
 const Schema controlstore.Schema = 1
 
-// Reader has the methods that a view and a store have in common.
+// Reader holds the methods that a view and a store have in common.
 type Reader interface {
 	Get(key []byte) (kv.Value, error)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/share"
 )
 
-// shares says which rows a compute-only host follows: its own instances and volumes, its work, and the images that its
-// accounts can launch.
+// shares describes which rows a compute-only host follows: its own instances and volumes, its work, and the images that
+// its accounts can launch.
 func shares() share.Rules {
 	all := share.Rules{
 		{Prefix: ImagePrefix, Route: routeImage},

@@ -90,7 +90,7 @@ func (i *Instance) Start(now time.Time) (changed bool, err error) {
 	return false, InstanceStateError(i, "started")
 }
 
-// ForceStop is the transition of StopInstances with Force. As at AWS, the guest is still asked to shut down first.
+// ForceStop is the transition of StopInstances with Force. As in AWS, the guest is still asked to shut down first.
 // Every stop has a timeout here, so the only difference is that a hibernation is abandoned.
 func (i *Instance) ForceStop(now time.Time) (changed bool, err error) {
 	if i.Hibernated && (i.State == Stopping || i.State == Stopped) {
@@ -222,7 +222,7 @@ const (
 // Observation is a host's report about the VM of an instance.
 type Observation struct {
 	Kind    ObservationKind
-	Host    string // that reports; ignored if the instance has left it
+	Host    string // host that reports; ignored if the instance has left it
 	Boot    uint32 // the start that it belongs to; late observations of an earlier start are ignored
 	Reboots uint32 // for ObservedRebooted
 	Text    string // for ObservedFailed and ObservedCrashed: the cause, as the owner may read it

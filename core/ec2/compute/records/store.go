@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Config holds what a Store needs.
+// Config holds the dependencies and settings of a Store.
 type Config struct {
 	Store   kv.Store
 	Network *network.Service
@@ -20,7 +20,8 @@ type Config struct {
 	// Disabled returns why this region cannot run VMs at the moment, or an empty string if it can. A nil function means
 	// that it always can. Without VMs, instances can be read but not created or changed.
 	Disabled func() string
-	// NoHypervisor says that this server was not asked to run VMs, so that waiting does not help while it is disabled.
+	// NoHypervisor indicates that this server was not asked to run VMs, so that waiting does not help while it is
+	// disabled.
 	NoHypervisor bool
 	// Unresponsive reports whether a host does not respond at the moment. It may be nil.
 	Unresponsive func(host string) bool

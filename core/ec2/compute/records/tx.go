@@ -34,14 +34,14 @@ type Tx struct {
 
 	store           *Store
 	networkTx       *network.Tx      // nil until first used
-	deltas          map[string]int64 // by the row of the counter
-	limits          map[string]int64 // of the counters that grow
+	deltas          map[string]int64 // keyed by the row of the counter
+	limits          map[string]int64 // limits of the counters that grow
 	uses            useSet
 	groups          []*GroupInTx
 	reservations    []*CapacityReservation // nil until first used
 	committed       []func(context.Context)
 	accountSettings *Settings                 // nil until first used
-	fastRestores    map[string][]*FastRestore // by snapshot
+	fastRestores    map[string][]*FastRestore // keyed by snapshot
 }
 
 // Begin returns a transaction of an account that reads v and fills b. Call [Tx.Finish] before b is committed.

@@ -206,7 +206,7 @@ func (s *Store) charge(ctx context.Context, v kv.View, b *kv.Batch) (reserved []
 			}
 		}
 		if e, ok := errors.AsType[*errs.E](err); ok && e.Kind == errs.Limit && key.name == quota.Bytes {
-			err = errs.New(errs.Limit, ResourceLimit, "%s", e.Msg) // the quota's own reason is a code of S3
+			err = errs.New(errs.Limit, ResourceLimit, "%s", e.Msg) // the quota's own reason is an S3 code
 		}
 		if err != nil {
 			return reserved, err

@@ -53,7 +53,7 @@ func (d *Volume) Usable() bool { return !d.Deleting && d.Error == "" && !d.Creat
 // cannot have holes, because they would decrypt to noise.
 func (d *Volume) WrittenInFull() bool { return d.MultiAttach && d.Key.Encrypted() }
 
-// Modifying reports whether the host has yet to put a modification in force.
+// Modifying reports whether the host has yet to put a modification in effect.
 func (d *Volume) Modifying() bool { return d.Modification.Number > 0 && d.Modification.Ended == 0 }
 
 // Copying reports whether the host is copying blocks to or from the volume, so that its deletion has to wait.
@@ -172,7 +172,7 @@ func (tx *Tx) NotifyHost(i *Instance) {
 	}
 }
 
-// updateFormerHosts writes the rows that follow from a change of the hosts of a volume to those in now.
+// updateFormerHosts writes the rows that follow from a change of a volume's hosts to those in now.
 func (tx *Tx) updateFormerHosts(d *Volume, now ...string) {
 	if d.PlacementEpoch == 0 { // it never had another host
 		return

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 )
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Records *records.Store
 	Images  *image.Service

@@ -74,7 +74,7 @@ func (s *Service) StartSnapshot(
 	}
 	if err == nil {
 		err = s.UpdatePending(ctx, p.ID, func(tx *records.Tx, p *records.Snapshot) error {
-			tx.Batch.Add(records.BlockBytesRow(p.Account, p.ID), p.Bytes) // those of the parent
+			tx.Batch.Add(records.BlockBytesRow(p.Account, p.ID), p.Bytes) // the bytes inherited from the parent
 			p.Written, p.From, p.Disk = records.Millis(tx.Clock.Latest), records.Content{}, records.Blob{}
 			return nil
 		})

@@ -209,7 +209,7 @@ func (s *Service) copyNow(ctx context.Context, p *records.Snapshot, key chunk.Ke
 			return err
 		}
 		return s.chunks.Copy(ctx, p.ID, key, p.From.Snapshot, fromKey)
-	case p.Disk.Key == "": // of an image that is only a kernel
+	case p.Disk.Key == "": // the image consists only of a kernel
 		return s.chunks.Create(ctx, p.ID, "")
 	}
 	return s.scratch.Use(ctx, p.Account, func(ctx context.Context, files *diskfile.Workspace) error {

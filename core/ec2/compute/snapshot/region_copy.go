@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Remote says that the source of a copy is in the paired region.
+// Remote indicates that the source of a copy is in the paired region.
 type Remote struct {
 	Region string
 	Author iam.Author // the caller, whom that region authorizes too
@@ -142,7 +142,7 @@ func lockCopy(p *records.Snapshot, now kv.Time) {
 		Expires: records.Millis(now.Latest.UTC().AddDate(0, 0, days))}
 	if p.Lock.Binds(now) {
 		lock.Mode = records.ComplianceMode
-	} else if p.Lock.Mode == records.ComplianceMode && p.Lock.Protects(now) { // it goes on cooling off
+	} else if p.Lock.Mode == records.ComplianceMode && p.Lock.Protects(now) { // it continues cooling off
 		lock = records.Lock{Mode: records.ComplianceMode, Created: p.Lock.Created, Start: p.Lock.Start,
 			CoolOff: p.Lock.CoolOff, Expires: lock.Expires}
 	}

@@ -9,8 +9,8 @@ import (
 )
 
 // A database changes a few pages in many blocks. So with its request for a block, the target sends checksums of the
-// pages of the block's older version, and the source leaves out the pages that match. Each request has a random salt,
-// so that a guest cannot prepare two pages with the same checksum.
+// pages of the block's older version, and the source omits the pages that match. Each request has a random salt, so
+// that a guest cannot prepare two pages with the same checksum.
 
 const (
 	pageSize      = 4 << 10

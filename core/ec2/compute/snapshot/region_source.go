@@ -60,7 +60,7 @@ type listRequest struct {
 	Segment int64
 }
 
-// listing has the blocks with data of the first segment that has any, from the requested segment on.
+// listing holds the blocks with data of the first segment that has any, from the requested segment on.
 type listing struct {
 	Segment int64
 	Entries []byte // none at the end of the snapshot
@@ -70,7 +70,7 @@ type blocksRequest struct {
 	Claim
 	Indexes []int64
 	Salt    [16]byte
-	Known   map[int64][]byte // by index, the pageSums of an older version of the block
+	Known   map[int64][]byte // keyed by index, the pageSums of an older version of the block
 }
 
 type fileRequest struct {

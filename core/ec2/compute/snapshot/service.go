@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/region"
 )
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	Records   *records.Store
 	Keys      *volumekey.Service

@@ -5,7 +5,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 )
 
-// Config holds what a Service needs.
+// Config holds the dependencies and settings of a Service.
 type Config struct {
 	IAM *iam.Service
 	KMS *kms.Service

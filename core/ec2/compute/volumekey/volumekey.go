@@ -73,7 +73,7 @@ func (s *Service) MayDecrypt(ctx context.Context, who iam.Principal, k *records.
 }
 
 // MayUse returns an error if the principal is denied the KMS key of data that a host is about to use on its behalf.
-// Unlike MayDecrypt, it accepts a disabled or deleted key: the host reports that later, as at AWS.
+// Unlike MayDecrypt, it accepts a disabled or deleted key: the host reports that later, as in AWS.
 func (s *Service) MayUse(ctx context.Context, who iam.Principal, k *records.SealedKey) error {
 	if !k.Encrypted() {
 		return nil
@@ -99,7 +99,7 @@ func (s *Service) useKey(ctx context.Context, who iam.Principal, name, action, i
 	return key, keyError(err)
 }
 
-// keyError gives a refusal of the key service EC2's code.
+// keyError gives a refusal of KMS EC2's code.
 func keyError(err error) error {
 	var e *errs.E
 	switch {
@@ -114,7 +114,7 @@ func keyError(err error) error {
 	return err
 }
 
-// Open returns a data key in the clear. Its error is of the kind errs.Invalid if the key that sealed it is disabled or
+// Open returns a data key in plaintext. Its error is of the kind errs.Invalid if the key that sealed it is disabled or
 // gone.
 func (s *Service) Open(ctx context.Context, k *records.SealedKey) (kms.DataKey, error) {
 	data, err := s.kms.Open(ctx, k.ID, k.Sealed, []byte(k.For))

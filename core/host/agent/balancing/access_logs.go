@@ -24,7 +24,7 @@ const deliveryTimeout = time.Minute
 type accessLog struct {
 	logged  [balancer.LogKinds]atomic.Pointer[balancer.Balancer] // the last record that had the log enabled, if any had
 	node    atomic.Pointer[netip.Addr]                           // an address of the load balancer, for the keys
-	rescued sync.Map                                             // of *proxy.LogFile, from proxies that have ended
+	rescued sync.Map                                             // holds *proxy.LogFile, from proxies that have ended
 }
 
 // lastCall takes the metrics and the access log of a proxy that is about to end.

@@ -42,7 +42,7 @@ const (
 	pause = 100 * time.Millisecond
 )
 
-// Config holds what a Controller needs.
+// Config holds the dependencies and settings of a Controller.
 type Config struct {
 	Host, Region string
 	Store        kv.Store
@@ -50,7 +50,7 @@ type Config struct {
 	IAM          *iam.Service // opens private keys
 	Egress       egress.Guard // for identity providers
 	HostNetwork  *hostnet.Network
-	Driver       hostnet.Driver // of HostNetwork; nil if the host has no network
+	Driver       hostnet.Driver // driver of HostNetwork; nil if the host has no network
 	Deliver      flowlog.Deliver
 	Recorder     *metric.Recorder // may be nil
 	// Group moves a proxy into the control group of its account. It may be nil.
@@ -289,7 +289,7 @@ func (c *Controller) reconcile(ctx context.Context, id string) (result controlle
 	return result, errors.Join(loadErr, err)
 }
 
-// serve puts a state in force, and replaces its results with those of the proxy.
+// serve puts a state in effect, and replaces its results with those of the proxy.
 func (c *Controller) serve(ctx context.Context, s *served, f *network.Frontend, want *state) (err error) {
 	if c.cfg.Driver == nil {
 		c.simulate(want)

@@ -36,7 +36,7 @@ func (c *Controller) collect(ctx context.Context, minute time.Time) {
 			continue
 		}
 		if now.Balancer.Type == balancer.Network && byVPC[s.vpc] == nil {
-			byVPC[s.vpc], _ = c.cfg.Driver.Balanced(s.vpc) // the counters go on until the next minute
+			byVPC[s.vpc], _ = c.cfg.Driver.Balanced(s.vpc) // the counters continue until the next minute
 		}
 		var kernel netfw.Balanced
 		if total, ok := byVPC[s.vpc][s.id]; ok {
@@ -78,7 +78,7 @@ func source(b *balancer.Balancer, group string) metric.Source {
 	return s
 }
 
-// counterNames has the names of counters for the application type and the classic type. As at AWS, they are recorded
+// counterNames holds the names of counters for the application type and the classic type. As in AWS, they are recorded
 // unless they are zero.
 var counterNames = [...][2]string{
 	proxy.Requests:            {"", "RequestCount"},

@@ -27,13 +27,13 @@ import (
 type records struct {
 	balancer *balancer.Balancer
 	groups   []*balancer.TargetGroup
-	observed map[string][]balancer.Observation // by group
+	observed map[string][]balancer.Observation // keyed by group
 	keys     map[string]proxy.KeyPair
 	keyErr   error // why keys or secrets is incomplete or out of date
 
-	trustStores    map[string]*balancer.TrustStore // by ID
-	authenticating map[string]*balancer.Rule       // by ID
-	secrets        map[string]iam.Secret           // by their sealed form
+	trustStores    map[string]*balancer.TrustStore // keyed by ID
+	authenticating map[string]*balancer.Rule       // keyed by ID
+	secrets        map[string]iam.Secret           // keyed by their sealed form
 }
 
 // mayUse reports whether a row of the load balancer's account may be among its records.

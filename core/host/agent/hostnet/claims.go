@@ -56,7 +56,7 @@ func (h *Network) dropClaims(ctx context.Context) error {
 	return h.cfg.Network.DropClaims(ctx, h.cfg.Host, gone)
 }
 
-// reportGateways tells the metadata store which NAT gateways are in force with all their addresses. The caller holds
+// reportGateways tells the metadata store which NAT gateways are in effect with all their addresses. The caller holds
 // h.mu.
 func (h *Network) reportGateways(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)

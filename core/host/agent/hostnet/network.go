@@ -45,7 +45,7 @@ type Driver interface {
 	Close() error
 }
 
-// Config holds what a Network needs.
+// Config holds the dependencies and settings of a Network.
 type Config struct {
 	Host    string
 	Network *network.Service
@@ -86,7 +86,7 @@ type Network struct {
 	compared time.Time // when the whole network was last compared
 	swept    bool      // the networks that an earlier process left have been removed
 
-	listeners map[string]map[string][]netfw.Listener // by VPC and load balancer; guarded by mu
+	listeners map[string]map[string][]netfw.Listener // keyed by VPC and load balancer; guarded by mu
 	resolved  map[string]netip.Addr                  // the hosts' addresses that the plans used; guarded by mu
 
 	sweeping lock.Mutex // keeps the driver's Verify from restoring what its Sweep removes; taken after mu
@@ -118,7 +118,7 @@ func (h *Network) FollowLocations(ctx context.Context, store kv.Store) (err erro
 	return err
 }
 
-// LeaseRenewed notes that the host has just reached the metadata store.
+// LeaseRenewed records that the host has just reached the metadata store.
 func (h *Network) LeaseRenewed() { h.reached.Store(new(time.Now())) }
 
 // Close waits for the batch in progress and closes the driver. The context given to New must be done. The kernel's

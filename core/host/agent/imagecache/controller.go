@@ -50,7 +50,7 @@ func (NoFiles) warm(context.Context, *records.Image, *records.Volume) error {
 	return errs.New(errs.Invalid, "", "Test instances have no guests")
 }
 
-// Config holds what a Controller needs.
+// Config holds the dependencies and settings of a Controller.
 type Config struct {
 	Host         string
 	Images       Images
@@ -183,7 +183,7 @@ func (c *Controller) reconcileWarm(ctx context.Context, id string) error {
 			c.log.Warn("an image was not warmed", "image", id, "err", err)
 			f := failure{img.FastLaunch.RequestedAt, c.cfg.UserMessage(err)}
 			c.failed.Store(ImageID(id), f)
-			return c.cfg.Images.ImageWarmed(ctx, img, f.problem) // which causes another call
+			return c.cfg.Images.ImageWarmed(ctx, img, f.problem) // this causes another call
 		}
 	}
 	if img.FastLaunch.State == records.FastEnabled {

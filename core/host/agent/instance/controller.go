@@ -58,7 +58,7 @@ type Fence interface {
 	EnsureFenced(ctx context.Context, i *records.Instance) error
 }
 
-// Config holds what a Controller needs.
+// Config holds the dependencies and settings of a Controller.
 type Config struct {
 	Host        string
 	Hosting     Hosting
@@ -161,7 +161,7 @@ func (c *Controller) list(ctx context.Context) ([]*records.Instance, map[string]
 	return bound, states, nil
 }
 
-// Adopt puts the network in force for the instances that run or are to run. The VMs themselves are checked later, one
+// Adopt puts the network in effect for the instances that run or are to run. The VMs themselves are checked later, one
 // by one.
 func (c *Controller) Adopt(ctx context.Context) error {
 	bound, states, err := c.list(ctx)

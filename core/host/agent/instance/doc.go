@@ -1,7 +1,7 @@
 // Package instance keeps the VMs of one host in line with the records of their instances. It starts, reboots, stops,
 // hibernates, migrates and terminates them, attaches and detaches their volumes, and reports what it observes.
 //
-// It guarantees that a guest executes no instruction before its firewall is in force, nor, if it needs the fence,
+// It guarantees that a guest executes no instruction before its firewall is in effect, nor, if it needs the fence,
 // before it is behind the fence; that every step can be repeated after a crash; and that slow starts and downloads
 // delay no instance that is to be stopped or terminated. reconcile.go and migration.go explain how.
 //

@@ -46,10 +46,10 @@ import (
 // directory; report it as terminated. A call that waits for a guest gives up its worker slot, and is interrupted if the
 // owner asks for something that makes the wait pointless (waitFor).
 //
-// It would be simpler to carry out each request as a command: on StopInstances, stop the VM and report it. But a
-// command that a crash interrupts is lost or half done, and no command arrives when a guest powers off or the host
-// reboots. Each of those cases would need recovery code of its own, which would have to compare the record with the VM,
-// as reconcile does.
+// It would be simpler to execute each request as a command: on StopInstances, stop the VM and report it. But a command
+// that a crash interrupts is lost or half done, and no command arrives when a guest powers off or the host reboots.
+// Each of those cases would need recovery code of its own, which would have to compare the record with the VM, as
+// reconcile does.
 
 // reconcileAndReport calls reconcile. If that fails for a pending instance, the owner sees the cause as the
 // StateReason.

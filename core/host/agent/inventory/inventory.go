@@ -25,7 +25,7 @@ type Instance struct {
 	Boot, Rebooted uint32
 	Running        bool
 	Settled        bool // see IsSettled
-	// Fenceable says that the instance runs without a fence, and needs one if all of its volumes have mirrors.
+	// Fenceable indicates that the instance runs without a fence, and needs one if all of its volumes have mirrors.
 	Fenceable  bool
 	Monitoring bool
 	// The results of the status checks as the API shows them while the host is up.
@@ -35,7 +35,7 @@ type Instance struct {
 	Account, Fleet string
 	Volumes        []string // ids
 	Launched       int64
-	VCPUs          int // that the guest has
+	VCPUs          int // vCPUs that the guest has
 }
 
 // IsSettled reports whether an instance runs, and nothing is to be done for it while its VM runs.
@@ -69,7 +69,7 @@ type volume struct {
 
 // Snapshot is the state of a host's records. It is shared and must not be changed.
 type Snapshot struct {
-	Instances []*Instance // that are assigned to the host, sorted by id
+	Instances []*Instance // instances that are assigned to the host, sorted by id
 
 	// The following are ids.
 	FailedVolumes []string
@@ -85,7 +85,7 @@ type Inventory struct {
 
 	mu        sync.Mutex
 	instances []*Instance       // sorted by id
-	volumes   map[string]volume // by id
+	volumes   map[string]volume // keyed by id
 	changed   map[string][]byte // values by key that are not decoded yet; nil for a row that has gone
 	snapshot  *Snapshot         // nil after a change
 }
@@ -106,7 +106,7 @@ func (v *Inventory) Reset(instances []*records.Instance, volumes map[string]*rec
 	}
 }
 
-// Apply notes a commit, and reports whether it may concern the host. The rows are held until the next Snapshot.
+// Apply records a commit, and reports whether it may concern the host. The rows are held until the next Snapshot.
 func (v *Inventory) Apply(ev kv.Event) (changed bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

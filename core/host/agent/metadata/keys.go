@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// KeyLifetime is how long the metadata service offers a temporary key, as at AWS.
+	// KeyLifetime is how long the metadata service offers a temporary key, as in AWS.
 	KeyLifetime = time.Minute
 	// MaxKeys is the number of temporary keys that an instance may have at a time.
 	MaxKeys = 100
@@ -17,7 +17,7 @@ const (
 // concurrent use, and its zero value is empty.
 type TemporaryKeys struct {
 	mu   sync.Mutex
-	keys map[string][]temporaryKey // by instance
+	keys map[string][]temporaryKey // keyed by instance
 }
 
 type temporaryKey struct {

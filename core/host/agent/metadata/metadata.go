@@ -27,7 +27,7 @@ type Instances interface {
 	InstanceOn(ctx context.Context, host, id string) (*records.Instance, error)
 }
 
-// Config holds what a Source needs.
+// Config holds the dependencies and settings of a Source.
 type Config struct {
 	Host, Region string
 	Store        kv.Store
@@ -40,7 +40,7 @@ type Config struct {
 	Keys *TemporaryKeys // may be nil
 }
 
-// Source provides the metadata of the instances of one host. It is safe for concurrent use.
+// Source provides the metadata of one host's instances. It is safe for concurrent use.
 type Source struct {
 	cfg         Config
 	credentials roleCredentials

@@ -23,7 +23,7 @@ type Records interface {
 	VolumesOn(ctx context.Context, host string) (map[string]*records.Volume, error)
 }
 
-// Config holds what a Monitor needs.
+// Config holds the dependencies and settings of a Monitor.
 type Config struct {
 	Host    string
 	Disk    diskspace.Disk // its Dir holds the files of volumes and mirrors
@@ -43,7 +43,7 @@ type Monitor struct {
 	reports *controller.Controller[controller.Singleton]
 
 	// Only the goroutine of watch uses these. They are empty while the disk has enough space.
-	volumes    map[string]*records.Volume // by id; nil for a file that belongs to no volume
+	volumes    map[string]*records.Volume // keyed by id; nil for a file that belongs to no volume
 	sizes      map[string]int64           // allocated bytes by volume
 	byAccount  map[string]int64
 	listedAt   time.Time

@@ -33,7 +33,7 @@ type VMs interface {
 // instances that could not be asked, and is valid even with an error.
 type Probe func(ctx context.Context, instances []string) (replied map[string]bool, err error)
 
-// Config holds what a Monitor needs.
+// Config holds the dependencies and settings of a Monitor.
 type Config struct {
 	Host      string
 	Inventory func() (*inventory.Snapshot, error)
@@ -54,7 +54,7 @@ type Monitor struct {
 
 	records     *inventory.Snapshot
 	instances   []instanceChecks // the running instances of records, sorted by id
-	next        time.Time        // of the next round for all instances; earlier rounds are for those that boot
+	next        time.Time        // time of the next round for all instances; earlier rounds are for those that boot
 	lastProblem string           // the last error of the probe or the hypervisor, which is logged only once
 }
 

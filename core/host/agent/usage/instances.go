@@ -28,9 +28,9 @@ type instanceState struct {
 	*inventory.Instance
 	known   bool      // the readings are valid
 	from    time.Time // the first minute that no datapoint covers
-	at      time.Time // of stats.CPUTime; zero if that was never read
+	at      time.Time // read time of stats.CPUTime; zero if that was never read
 	stats   hypervisor.Stats
-	traffic map[string]netfw.Traffic // by interface
+	traffic map[string]netfw.Traffic // keyed by interface
 	sent    map[string]uint64        // the bytes that the bill has, by interface
 	failing bool                     // the last status that was recorded
 }

@@ -30,7 +30,8 @@ type Counters interface {
 	Traffic(ctx context.Context, vpc string) (map[string]netfw.Traffic, error)
 }
 
-// Config holds what a Sampler needs. The functions are methods of the same names, which document them.
+// Config holds the dependencies and settings of a Sampler. The functions are methods of the same names, which document
+// them.
 type Config struct {
 	Host         string
 	Snapshot     func() (*inventory.Snapshot, error)
@@ -61,7 +62,7 @@ func New(cfg Config) *Sampler { return &Sampler{cfg: cfg, started: time.Now()} }
 type round struct {
 	*Sampler
 	minute  time.Time
-	traffic map[string]map[string]netfw.Traffic // by VPC and interface
+	traffic map[string]map[string]netfw.Traffic // keyed by VPC and interface
 	groups  map[group][]metric.Value
 	values  [9]metric.Value // room for those of one instance
 	problem error

@@ -18,7 +18,7 @@ import (
 // ID is the key of the controllers of this package: the id of a volume.
 type ID string
 
-// Config holds what a Controller needs.
+// Config holds the dependencies and settings of a Controller.
 type Config struct {
 	Host       string
 	Compute    Services

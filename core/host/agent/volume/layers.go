@@ -94,7 +94,7 @@ func (st *Store) filesOf(volume string) (names []string, err error) {
 // stack is a volume with its files.
 type stack struct {
 	*records.Volume
-	numbers []uint32 // of its layers, from the top down to Bottom
+	numbers []uint32 // numbers of its layers, from the top down to Bottom
 	paths   []string // in the same order
 	unused  []string // the paths of layers below Bottom, which may be gone
 	backing *hypervisor.Backing

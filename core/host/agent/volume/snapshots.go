@@ -27,7 +27,7 @@ func (c *Controller) freeze(ctx context.Context, v *records.Volume, off bool) er
 		return err
 	}
 	layers := map[string]uint32{}
-	disks := map[string][]hypervisor.Disk{} // by instance
+	disks := map[string][]hypervisor.Disk{} // keyed by instance
 	for _, m := range members {
 		f := m.Unfrozen()
 		d, err := c.cfg.Files.prepareFreeze(ctx, m)

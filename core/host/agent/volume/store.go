@@ -58,7 +58,7 @@ type Store struct {
 	transfers *controller.Turns // limits how many volumes are compared with another host at a time
 
 	mu       sync.Mutex
-	sets     map[string]*volumemirror.Set // of the mirrored volumes of this host
+	sets     map[string]*volumemirror.Set // sets of the mirrored volumes of this host
 	arriving map[string]*records.Volume   // the volumes of VMs that are being started by a live migration
 }
 

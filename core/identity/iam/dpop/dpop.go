@@ -72,8 +72,8 @@ func decode(text string) []byte {
 	return b
 }
 
-// coordinate restores the leading zeros that the AWS SDK for Go leaves out, and for which JOSE libraries refuse one key
-// in 128.
+// coordinate restores the leading zeros that the AWS SDK for Go omits, and for which JOSE libraries refuse one key in
+// 128.
 func coordinate(text string) []byte {
 	b := decode(text)
 	return append(make([]byte, max(0, size-len(b))), b...)

@@ -3,8 +3,8 @@
 //
 // A token is accepted only if a key that its issuer publishes has signed it with an asymmetric algorithm, if it is for
 // a registered client, and if it is valid now. Keys and URLs in the token are never used. The package connects only to
-// providers that its caller knows, and errors reveal nothing of their responses. The reasons of errors are the error
-// codes of STS.
+// providers that its caller knows, and errors reveal nothing of their responses. The error reasons are the STS error
+// codes.
 package oidc
 
 import (
@@ -31,7 +31,7 @@ type Provider struct {
 	Local       bool     // it may have any address, not only a public one
 	Account     string
 
-	egress egress.Guard // of the Verifier
+	egress egress.Guard // the Verifier's egress rules
 }
 
 // Identity is the content of a verified token.
@@ -87,7 +87,7 @@ func (v *Verifier) Verify(
 			t.Claims(k.Key) == nil
 	})
 	audiences := c.Audience
-	if c.Party != "" { // as at AWS, the authorized party takes the place of the audience
+	if c.Party != "" { // as in AWS, the authorized party takes the place of the audience
 		audiences = []string{c.Party}
 	}
 	i := slices.IndexFunc(audiences, func(a string) bool { return slices.Contains(p.ClientIDs, a) })

@@ -33,7 +33,7 @@ type SetMode uint8
 const (
 	SingleValue  SetMode = iota
 	ForAnyValue          // true if at least one value of the request matches
-	ForAllValues         // true if every value of the request matches, also if there are none
+	ForAllValues         // true if every value of the request matches, even if there are none
 )
 
 // test compares a value of the request with a value of the policy. It is the test of the positive operator.

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// shortDate matches the dates of ISO 8601 in which fields have fewer digits or are left out.
+// shortDate matches the dates of ISO 8601 in which fields have fewer digits or are omitted.
 var shortDate = regexp.MustCompile(`^(\d{1,4})(?:-(\d\d?)(?:-(\d\d?))?)?` +
 	`(?:[Tt](?:(\d\d?)(?::(\d\d?)(?::(\d\d?)(\.\d{1,9})?)?)?)?(?:[Zz]|([+-]\d\d)(?::?(\d\d))?)?)?$`)
 

@@ -8,7 +8,7 @@ import (
 
 // Documents are the policies that apply to a request. Fields may be nil.
 type Documents struct {
-	Identity []*Document // of the user and its groups, or of the role
+	Identity []*Document // identity policies of the user and its groups, or of the role
 	Resource *Document   // the resource policy
 	Granted  bool        // an access control list or a grant of the resource allows the request
 	Required bool        // the resource must allow the request in its own account too, as roles and keys must

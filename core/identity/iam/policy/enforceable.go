@@ -13,7 +13,7 @@ var unsupportedKeys = [...]string{
 	"aws:sourcevpcarn", "aws:vpceaccount", "aws:vpceorgid", "aws:vpceorgpaths",
 	"signin:oauthclientauthentication", "signin:oauthclientid", "signin:oauthgranttype", "signin:oauthredirecturi",
 	"sts:roleauthorizedbyidp",
-	"ec2:expirationtime", "ec2:keepalive", "ec2:targetimage", // of Eucalyptus
+	"ec2:expirationtime", "ec2:keepalive", "ec2:targetimage", // for compatibility with Eucalyptus
 }
 
 type restoreKey struct{}
@@ -115,7 +115,7 @@ func (a arnPattern) String() string {
 	return strings.Join([]string{"arn", a.partition, a.service, a.region, a.account, a.resource}, ":")
 }
 
-// typeAndID splits the resource of an ARN of EC2. For other services, both results are empty.
+// typeAndID splits the resource of an EC2 ARN. For other services, both results are empty.
 func (a arnPattern) typeAndID() (resourceType, id string) {
 	i := strings.IndexAny(a.resource, "/*")
 	if a.service != "ec2" || i < 0 {

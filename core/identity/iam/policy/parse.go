@@ -42,7 +42,7 @@ type Lenience struct {
 	// Tenants allows any name, or none, as the account of an AWS principal; a name alone is an account. Such a
 	// principal matches nobody, unless the name is an account id.
 	Tenants bool
-	// NoResource allows statements without a Resource element. They apply to nothing and are left out of the parsed
+	// NoResource allows statements without a Resource element. They apply to nothing and are omitted of the parsed
 	// document.
 	NoResource bool
 	// SameSids allows several statements with the same Sid.

@@ -29,7 +29,7 @@ const (
 	Version2012 = "2012-10-17"
 )
 
-// Kind says what a document is attached to. It determines which elements the document must and must not have.
+// Kind describes what a document is attached to. It determines which elements the document must and must not have.
 type Kind uint8
 
 // The kinds.
@@ -37,7 +37,7 @@ const (
 	// attached to a user, a group, a role or a session, or used as a boundary; must not have a Principal
 	Identity Kind = iota + 1
 	Resource      // attached to a bucket or a key; must have a Principal
-	Trust         // of a role, which is the resource; must have a Principal and must not have a Resource
+	Trust         // trust policy of a role, which is the resource; must have a Principal and must not have a Resource
 )
 
 // Document is a parsed and validated policy.
@@ -71,7 +71,7 @@ type Statement struct {
 	Resources    []string
 	NotResource  bool
 	Conditions   []Condition
-	Start, End   Position // of the braces in the document
+	Start, End   Position // positions of the braces in the document
 
 	literal int // length of the prefix of Resources[0] that every resource of the statement begins with
 }
@@ -103,7 +103,7 @@ type Principal struct {
 	CanonicalID string
 	ARN         string // arn:aws:iam::111122223333:user/alice, or the ARN of an assumed role's session
 	RoleARN     string // the role of the session, or the user who created a federated user; else empty
-	Root        bool   // it is the root of the account
+	Root        bool   // it is the root user of the account
 	Service     string // a service that acts on its own, such as "logging.s3.amazonaws.com"
 	Provider    string // ARN of the identity provider of a caller who has no account
 	Bounded     bool   // it has a permissions boundary

@@ -25,7 +25,7 @@ const globalRegion = "us-east-1"
 // guarantee that, because it knows neither the role of a value nor what it has missed.
 type Translation struct {
 	SourceRegion string            // may be empty
-	Region       string            // of this server
+	Region       string            // region of this server
 	Zones        map[string]string // this server's Availability Zones, by those of the source; may be nil
 	// Lost, if not nil, is called with each ARN that has granted something and no longer does.
 	Lost func(arn string)

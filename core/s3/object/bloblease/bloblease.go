@@ -133,7 +133,7 @@ func (t *Table) RevokeIf(ctx context.Context, match func(node string) bool) erro
 	})
 }
 
-// Snapshot has the leases that the other nodes last renewed, and the current leases of this node.
+// Snapshot holds the leases that the other nodes last renewed, and the current leases of this node.
 type Snapshot struct {
 	AsOf time.Time // the oldest renewal; writes that began later may be missing
 

@@ -68,7 +68,7 @@ type NoncurrentTransition struct {
 	Class string
 }
 
-// Expiry says when a version expires or an upload is aborted, and by which rule.
+// Expiry describes when a version expires or an upload is aborted, and by which rule.
 type Expiry struct {
 	Date time.Time
 	Rule string

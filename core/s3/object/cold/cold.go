@@ -1,16 +1,16 @@
 // Package cold implements storage tiering. It moves the data of selected storage classes to remote tiers, which are
-// buckets on other S3 servers. Metadata stays local. In this package, a "body" is the tiered data of one object
-// version. Each of its blobs becomes one encrypted remote object. ../DESIGN.md lists the rows and the steps.
+// buckets on other S3 servers. Metadata stays local. In this package, a tiered copy (type body) is the remote data of
+// one object version. Each of its blobs becomes one encrypted remote object. ../DESIGN.md lists the rows and the steps.
 //
 // # Invariants
 //
 //   - A version switches to the remote copy only after all of it has been read back and given the version's Object Lock
 //     settings (see renewal.go). The switch releases the local blobs, so a bad upload could not be repaired later.
-//   - A body is recorded in a row before its upload starts, so that a crash leaves no untracked remote objects.
+//   - A tiered copy is recorded in a row before its upload starts, so that a crash leaves no untracked remote objects.
 //   - An upload is either attached to its version or queued for deletion, never both, even if two nodes work on it.
 //     Both commits are conditional on the same row, and delete it (see move.end).
-//   - A body is not deleted while a version, a reader or a known backup needs it. Backups count because they only refer
-//     to tiered data and do not contain it (see pins.go).
+//   - A tiered copy is not deleted while a version, a reader or a known backup needs it. Backups count because they
+//     only refer to tiered data and do not contain it (see pins.go).
 //
 // The package needs the metadata store, a [Bucket] client and an implementation of [Objects]. It must not depend on
 // requests, principals or server-side encryption keys.

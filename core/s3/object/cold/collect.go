@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// collect deletes the bodies of a shard that nothing needs any more.
+// collect deletes the tiered copies of a shard that nothing needs any more.
 func (s *Service) collect(ctx context.Context, shard kv.Shard) (controller.Result, error) {
 	now := kv.TimeOf(s.cfg.Store)
 	if time.Since(now.Corrected) < s.cfg.Grace { // a clock correction may have expired grace periods and leases early

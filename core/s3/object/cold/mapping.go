@@ -188,7 +188,7 @@ func (s *Service) Remove(ctx context.Context, target string) error {
 		if removed = all.ofTarget(target); removed == nil {
 			return nil
 		}
-		// A move counts its body first, and then looks at the classes again. So one of the two sees the other.
+		// A move counts its tiered copy first, and then looks at the classes again. So one of the two sees the other.
 		switch bodies, err := s.sum(ctx, rowKey(tagBodies, []byte(target))); {
 		case err != nil:
 			return err

@@ -74,7 +74,7 @@ func (m *move) place(ctx context.Context) error {
 	return m.lock(ctx, v.Body)
 }
 
-// begun returns the body that is being uploaded for the version, or zero.
+// begun returns the tiered copy that is being uploaded for the version, or zero.
 func (m *move) begun(ctx context.Context) (id rows.VersionID, _ error) {
 	v, err := m.cfg.Store.Get(ctx, m.shard, m.name.key(tagMove))
 	if errors.Is(err, kv.ErrNotFound) {
@@ -84,8 +84,8 @@ func (m *move) begun(ctx context.Context) (id rows.VersionID, _ error) {
 	return id, err
 }
 
-// end returns a batch that ends the upload of a body. Only one such batch can be committed, so the body becomes either
-// the version's or garbage.
+// end returns a batch that ends the upload of a tiered copy. Only one such batch can be committed, so the tiered copy
+// becomes either the version's or garbage.
 func (m *move) end(id rows.VersionID) *kv.Batch {
 	var b kv.Batch
 	b.IfValue(m.name.key(tagMove), id[:])
@@ -104,7 +104,7 @@ func (m *move) abandon(ctx context.Context) error {
 	return m.commit(ctx, m.shard, b)
 }
 
-// begin returns the body to upload to a target: that of an earlier attempt, or a new one.
+// begin returns the tiered copy to upload to a target: that of an earlier attempt, or a new one.
 func (m *move) begin(ctx context.Context, target string, epoch int64) (rows.VersionID, error) {
 	id, err := m.begun(ctx)
 	if err != nil {
@@ -145,7 +145,7 @@ func (m *move) upload(ctx context.Context, target string, epoch int64) error {
 	if err != nil {
 		return err
 	}
-	versions := make(map[string]string) // by key
+	versions := make(map[string]string) // keyed by key
 	for _, ref := range m.version.Blobs {
 		if versions[r.keyOf(ref)], err = m.uploadBlob(ctx, r, id, ref); err != nil {
 			return fmt.Errorf("cold: upload to the target %s: %w", target, err)
@@ -204,7 +204,7 @@ func (m *move) compare(ctx context.Context, r *remote, versions map[string]strin
 	return nil
 }
 
-// lock gives the objects of a body the lock of the version, or the next step of that lock.
+// lock gives the objects of a tiered copy the lock of the version, or the next step of that lock.
 func (m *move) lock(ctx context.Context, id rows.VersionID) error {
 	var record body
 	key := rowKey(tagBody, id[:])

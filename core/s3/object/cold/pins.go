@@ -60,7 +60,7 @@ func (s *Service) Pin(ctx context.Context, place string, snapshot func() error) 
 	return epoch, errors.Join(err, update(ctx, s.cfg.Store, func(all *settings) error {
 		// The pin is missing if the first remote tier was added meanwhile.
 		if last := all.pin(place, epoch, all.Epoch); last != math.MaxInt64 && last > 0 && len(all.Stores) > 0 {
-			// The other snapshot has ended the pin, so newer bodies may be gone.
+			// The other snapshot has ended the pin, so newer tiered copies may be gone.
 			return errs.New(errs.Conflict, "", "another backup to the same place has begun at the same time; try again")
 		}
 		all.Epoch++

@@ -11,14 +11,14 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The second byte of a key in rows.FamCold. All rows of a body are in the shard of its version.
+// The second byte of a key in rows.FamCold. All rows of a tiered copy are in the shard of its version.
 const (
-	tagWork    = 'w' // name -> nothing: the body of the version may be in the wrong place, or lack its lock
-	tagMove    = 'm' // name -> ID of the body that is being uploaded
+	tagWork    = 'w' // name -> nothing: the tiered copy of the version may be in the wrong place, or lack its lock
+	tagMove    = 'm' // name -> ID of the tiered copy that is being uploaded
 	tagBody    = 'b' // body -> body
 	tagPiece   = 'p' // body, blob -> piece
 	tagGarbage = 'g' // due, body -> garbage
-	tagRenewal = 'r' // due, key of tagWork -> nothing: the body's lock ends before the version's; see renewal.go
+	tagRenewal = 'r' // due, key of tagWork -> nothing: the tiered copy's lock ends before the version's; see renewal.go
 	tagBodies  = 'n' // target -> counter
 	tagBytes   = 's' // target -> counter
 )
@@ -38,9 +38,9 @@ type piece struct {
 	Version string `json:",omitempty"`
 }
 
-// garbage is a body that no version refers to.
+// garbage is a tiered copy that no version refers to.
 type garbage struct {
-	Version []byte // whose readers may still use the body
+	Version []byte // version whose readers may still use the tiered copy
 	// Garbage collection sets these when it first visits the row.
 	Body *body `json:",omitempty"`
 	Died int64 `json:",omitempty"`
@@ -63,7 +63,7 @@ func span(prefix []byte) kv.ScanOptions {
 	return kv.ScanOptions{Lower: prefix, Upper: keys.PrefixEnd(prefix)}
 }
 
-// count adds the body n times to the counters of its store.
+// count adds the tiered copy n times to the counters of its store.
 func (b *body) count(batch *kv.Batch, n int64) {
 	batch.Add(rowKey(tagBodies, []byte(b.Target)), n)
 	batch.Add(rowKey(tagBytes, []byte(b.Target)), n*b.Bytes)

@@ -15,7 +15,7 @@ import (
 // store is the record of a remote tier.
 type store struct {
 	Target  string
-	Prefix  string // of all its keys; random, so that servers can share a bucket
+	Prefix  string // prefix of all its keys; random, so that servers can share a bucket
 	Sealed  []byte // the secret from which the keys of its objects are derived
 	Marker  Object // tells the bucket from any other
 	Locks   bool
@@ -27,7 +27,7 @@ type settings struct {
 	Stores    []*store
 	Suspended bool // see Suspend
 	Epoch     int64
-	Pins      map[string]pin // by backup destination
+	Pins      map[string]pin // keyed by backup destination
 
 	revision kv.Index
 }
@@ -104,7 +104,7 @@ func (s *settings) unmap(class string) {
 	}
 }
 
-// destination returns the target where a body belongs that is now at current. "" stands for the devices.
+// destination returns the target where a tiered copy belongs that is now at current. "" stands for the devices.
 func (s *settings) destination(v *Version, current string) string {
 	for _, st := range []*store{s.ofClass(v.Class), s.ofTarget(current)} {
 		if st != nil && len(st.Classes) > 0 && (st.Locks || v.Lock == Lock{}) {

@@ -22,8 +22,8 @@ import (
 )
 
 // A remote object holds one blob, split into blocks, each encrypted by AES-256-GCM with its number as the nonce. The
-// key is derived from the tier's secret and the object's name, which has the IDs of the body and of the blob. Blobs
-// never change, so a repeated upload has the same bytes. The record has the size, so truncation is detected.
+// key is derived from the tier's secret and the object's name, which has the IDs of the tiered copy and of the blob.
+// Blobs never change, so a repeated upload has the same bytes. The record has the size, so truncation is detected.
 const (
 	blockSize   = 64 << 10
 	sealedBlock = blockSize + rows.TagSize
@@ -39,7 +39,7 @@ func nonce(block int64) []byte {
 type remote struct {
 	*store
 	bucket Bucket
-	dir    string // the prefix of the body's objects
+	dir    string // the prefix of the tiered copy's objects
 	secret iam.Secret
 }
 
@@ -117,8 +117,8 @@ func encrypt(w io.Writer, content io.Reader, size int64, aead cipher.AEAD) error
 	return nil
 }
 
-// Open returns a reader for a blob of the tiered body id, up to the offset end. If the body does not exist any more,
-// the error is kv.ErrNotFound.
+// Open returns a reader for a blob of the tiered tiered copy id, up to the offset end. If the tiered copy does not
+// exist any more, the error is kv.ErrNotFound.
 func (s *Service) Open(ctx context.Context, of Name, id rows.VersionID, ref blobref.Ref, end int64) (*Reader, error) {
 	var p piece
 	if _, err := s.get(ctx, s.shardOf(of), rowKey(tagPiece, id[:], ref.ID[:]), &p); err != nil {
@@ -146,11 +146,11 @@ type Reader struct {
 	bucket Bucket
 	object Object
 	aead   cipher.AEAD
-	end    int64 // of the last block that is needed
+	end    int64 // end offset of the last block that is needed
 
 	stream io.ReadCloser // continues after block
 	block  int64
-	plain  []byte // of block, in buf; nil if there is none
+	plain  []byte // plaintext of block, in buf; nil if there is none
 	buf    []byte
 }
 

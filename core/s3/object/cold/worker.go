@@ -21,7 +21,7 @@ import (
 
 const (
 	bucketsAtOnce = 4
-	rowsAtOnce    = 8 // of one bucket or shard
+	rowsAtOnce    = 8 // per bucket or shard
 	rowsPerPage   = 64
 )
 

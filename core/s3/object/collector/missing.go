@@ -15,13 +15,13 @@ import (
 // ErrRowLost is reported by FindMissing if the row with an object's inline data or blob list is missing.
 var ErrRowLost = errors.New("the store has lost a row of the body")
 
-// FindMissing checks the records of all versions, annotations and parts of uploads against their bodies, while the
-// server serves. probe returns an error if a blob cannot be read. found is called once for each version, annotation or
-// upload that lacks some of its body, with the first error. FindMissing returns the number of blobs that it has probed.
+// FindMissing checks the records of all versions, annotations and parts of uploads against their data, while the server
+// is running. probe returns an error if a blob cannot be read. found is called once for each version, annotation or
+// upload that lacks some of its data, with the first error. FindMissing returns the number of blobs that it has probed.
 func (c *Collector) FindMissing(
 	ctx context.Context, probe func(context.Context, blobref.Ref) error, found func(Reference, error),
 ) (blobs int64, err error) {
-	var last Reference // the last body that was reported; the blobs of a body are visited one after the other
+	var last Reference // the last object that was reported; the blobs of an object are visited sequentially
 	report := func(r Reference, why error) {
 		last = r.body()
 		found(r, why)

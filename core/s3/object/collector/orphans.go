@@ -147,7 +147,7 @@ func (c *referenceSearch) inRow(row []byte) (bool, error) {
 	return c.inRecord(v.Data)
 }
 
-// inRecord reports whether the body of a version contains the blob.
+// inRecord reports whether the data of a version contains the blob.
 func (c *referenceSearch) inRecord(value []byte) (bool, error) {
 	var r rows.Version
 	if err := r.Decode(value); err != nil {
@@ -169,7 +169,7 @@ func (c *referenceSearch) inRecord(value []byte) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	p, _, ok, err := m.Find(max(c.Number, 1)) // the body of an object that was put is part 1 of its manifest
+	p, _, ok, err := m.Find(max(c.Number, 1)) // the data of an object that was put is part 1 of its manifest
 	return ok && err == nil && hasRef(p.Pieces, c.ref), err
 }
 

@@ -43,8 +43,8 @@ type references struct {
 	fn    func(Reference) error
 	names map[rows.BucketID]string
 
-	// lost is called for a record that lacks the row with its body or with the list of its blobs. If lost is nil,
-	// inline bodies are not looked up, and a missing list is an error.
+	// lost is called for a record that lacks the row with its data or with the list of its blobs. If lost is nil,
+	// inline objects are not looked up, and a missing list is an error.
 	lost func(Reference) error
 }
 

@@ -12,11 +12,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
-// The entry of a version with a shared body is first offered without blobs, and Done counts one holder less. The entry
-// of the last holder stays, and is offered again with the blobs. So blobs are deleted only after a commit has made sure
-// that no copy can refer to them any more.
+// The entry of a version with shared object data is first offered without blobs, and Done counts one holder less. The
+// entry of the last holder stays, and is offered again with the blobs. So blobs are deleted only after a commit has
+// made sure that no copy can refer to them any more.
 
-// lostHolders is the number of holders of a body whose counter a damaged store has lost. Its blobs are kept.
+// lostHolders is the number of holders of object data whose counter a damaged store has lost. Its blobs are kept.
 const lostHolders = -1
 
 func holdersOf(view kv.View, body rows.SharedBody) (int64, error) {
@@ -29,7 +29,7 @@ func holdersOf(view kv.View, body rows.SharedBody) (int64, error) {
 	return rows.DecodeHolders(v.Data)
 }
 
-// sharedBlobs returns no blobs for a body that does not exist.
+// sharedBlobs returns no blobs for object data that does not exist.
 func sharedBlobs(view kv.View, body rows.SharedBody) ([]blobref.Ref, error) {
 	v, err := view.Get(body.BlobsKey())
 	if errors.Is(err, kv.ErrNotFound) {
@@ -40,7 +40,7 @@ func sharedBlobs(view kv.View, body rows.SharedBody) ([]blobref.Ref, error) {
 	return rows.DecodeRefs(v.Data)
 }
 
-// unheldBlobs returns the blobs of a body if the body has no holder.
+// unheldBlobs returns the blobs of object data if the object data has no holder.
 func unheldBlobs(view kv.View, body rows.SharedBody) ([]blobref.Ref, error) {
 	if n, err := holdersOf(view, body); n != 0 || err != nil {
 		return nil, err
@@ -75,8 +75,8 @@ func (c *Collector) releaseHolders(ctx context.Context, shard kv.Shard, entries 
 	return n, err
 }
 
-// releaseHolder adds the next step for an entry to b. released counts the holders that b takes from each body
-// that keeps a holder.
+// releaseHolder adds the next step for an entry to b. released counts the holders that b removes from each shared
+// object that still has a holder.
 func releaseHolder(view kv.View, b *kv.Batch, e repair.Entry, released map[rows.SharedBody]int64) error {
 	row := e.Key[3:]
 	v, err := view.Get(row)
@@ -118,13 +118,13 @@ func releaseHolder(view kv.View, b *kv.Batch, e repair.Entry, released map[rows.
 	return nil
 }
 
-// inItsSharedBody checks the shared body that has the ID of the blob's upload or write.
+// inItsSharedBody checks the shared data that has the ID of the blob's upload or write.
 func (c *referenceSearch) inItsSharedBody() (bool, error) {
 	refs, err := sharedBlobs(c.view, rows.NewSharedBody(c.Bucket, c.Key, cmp.Or(c.Upload, c.WriteID)))
 	return hasRef(refs, c.ref), err
 }
 
-// inSharedBodies checks all shared bodies of the key, because a version may have got another ID than its write.
+// inSharedBodies checks all shared data of the key, because a version may have a different ID from its write.
 func (c *referenceSearch) inSharedBodies() (live bool, err error) {
 	lower := rows.KeyPrefix(rows.FamShared, c.Bucket, c.Key, 0)
 	it := c.view.Scan(kv.ScanOptions{Lower: lower, Upper: rows.KeyEnd(rows.FamShared, c.Bucket, c.Key)})

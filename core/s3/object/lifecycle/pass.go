@@ -35,7 +35,7 @@ type pass struct {
 	w     *Worker
 	name  string
 	state rows.Lifecycle
-	rev   kv.Index // of the row that state was read from
+	rev   kv.Index // revision of the row that state was read from
 	saved time.Time
 	done  *Result
 	now   kv.Time // when the current chunk was begun

@@ -26,7 +26,7 @@ import (
 
 const (
 	maxAge         = 24 * time.Hour   // at which a notification is discarded
-	publishTimeout = 30 * time.Second // of one attempt
+	publishTimeout = 30 * time.Second // publish timeout of one attempt
 	// minFailures is how many attempts in a row must have failed before anything expires. With the outbox's backoff,
 	// they take about ten minutes.
 	minFailures = 10
@@ -43,7 +43,7 @@ type Publisher interface {
 // Source is the resource that a message is about. The policy of a queue or a topic may ask for it.
 type Source struct {
 	Account, ARN string
-	Subject      string // of the message, for a topic
+	Subject      string // subject of the message, for a topic
 }
 
 func (b *Bucket) source() Source {
@@ -53,7 +53,7 @@ func (b *Bucket) source() Source {
 // Bucket is what messages need to know about a bucket.
 type Bucket struct {
 	Name, Region         string
-	Account, CanonicalID string // of the owner
+	Account, CanonicalID string // account and canonical ID of the owner
 	Targets              []bucketconfig.NotificationTarget
 }
 

@@ -118,7 +118,7 @@ func (o *Outbox) recount(ctx context.Context) error {
 	return err
 }
 
-// findBacklogs notes the queues whose further notifications are to be discarded.
+// findBacklogs records the queues whose further notifications are to be discarded.
 func (o *Outbox) findBacklogs(ctx context.Context) error {
 	if o.waiting.Load() < maxEntries {
 		o.backlogs.Store(nil)

@@ -28,7 +28,7 @@ type Survey struct {
 // function runs under the rules of kv.Read, and returns false to stop.
 type Visitor func(q Queue, failed bool) (func(*Entry) bool, error)
 
-// Survey carries out s.
+// Survey executes s.
 func (o *Outbox) Survey(ctx context.Context, s Survey) error {
 	for _, family := range [...]byte{rows.FamOutbox, rows.FamFailure} {
 		bounds := kv.ScanOptions{Lower: []byte{family}, Upper: []byte{family + 1}}

@@ -38,7 +38,7 @@ type Backlog struct {
 type Counts struct {
 	Pending      int64   `json:"pending"` // versions, changes and annotations that wait
 	PendingBytes int64   `json:"pendingBytes"`
-	AgeSeconds   float64 `json:"ageSeconds"`        // of the oldest of them
+	AgeSeconds   float64 `json:"ageSeconds"`        // age of the oldest of them
 	Failed       int64   `json:"failed"`            // versions that wait for Sync
 	Partial      bool    `json:"partial,omitempty"` // there was no time to count all
 }

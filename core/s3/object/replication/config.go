@@ -12,7 +12,8 @@ import (
 // StoredConfig is the stored form of a replication configuration.
 type StoredConfig struct {
 	bucketconfig.Replication
-	RequestedBy *iam.PrincipalRef `json:",omitempty"` // whose permissions apply; nil in old configurations
+	// the principal whose permissions apply; nil in old configurations
+	RequestedBy *iam.PrincipalRef `json:",omitempty"`
 	// the permissions of the role apply instead; false only in old configurations
 	ByRole bool `json:",omitempty"`
 }
@@ -28,7 +29,7 @@ func (w *Worker) Prepare(
 	if !b.Versioned {
 		return nil, invalidRequest("Versioning must be 'Enabled' on the bucket to apply a replication configuration")
 	}
-	checked := map[string]*bucketconfig.ReplicationRule{} // by destination
+	checked := map[string]*bucketconfig.ReplicationRule{} // keyed by destination
 	err := r.Validate(func(rule *bucketconfig.ReplicationRule) error {
 		first := checked[rule.Bucket]
 		if first != nil && first.Peer && first.Account == rule.Account { // saves a round trip

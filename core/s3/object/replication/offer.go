@@ -7,7 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 )
 
-// Step says what the destination does with an Offer. Each step can be repeated.
+// Step describes what the destination does with an Offer. Each step can be repeated.
 type Step string
 
 // The steps.
@@ -31,7 +31,7 @@ type Offer struct {
 	Key    string
 	Record Record
 	Parts  []Part `json:",omitempty"`
-	KMSKey string `json:",omitempty"` // for a version that is encrypted with a key of the key service
+	KMSKey string `json:",omitempty"` // for a version that is encrypted with a key of KMS
 
 	FromReplica bool `json:",omitempty"` // the source's version is a replica itself
 	WithTags    bool `json:",omitempty"`
@@ -73,8 +73,9 @@ const (
 // Receipt is the response to an Offer.
 type Receipt struct {
 	State       State // after the step: Equal, Missing or Different
-	Annotations int   // of the replica
-	// Conflict says that the offered delete marker would hide an object, or that a marker hides the offered object.
+	Annotations int   // number of annotations of the replica
+	// Conflict indicates that the offered delete marker would hide an object, or that a marker hides the offered
+	// object.
 	Conflict bool `json:",omitempty"`
 }
 
@@ -82,7 +83,7 @@ type Receipt struct {
 // UTF-8.
 type Record struct{ rows.Version }
 
-// RecordOf leaves out everything that is valid only in v's own region: where the body is, its key and its owner.
+// RecordOf omits everything that is valid only in v's own region: where the object data is, its key and its owner.
 func RecordOf(v *rows.Version) Record {
 	d := &v.Detail
 	r := Record{rows.Version{
@@ -105,7 +106,7 @@ func (r Record) MarshalText() ([]byte, error) {
 	return base64.StdEncoding.AppendEncode(nil, r.Encode()), nil
 }
 
-// UnmarshalText implements encoding.TextUnmarshaler. It drops what RecordOf leaves out.
+// UnmarshalText implements encoding.TextUnmarshaler. It drops what RecordOf omits.
 func (r *Record) UnmarshalText(text []byte) error {
 	data, err := base64.StdEncoding.AppendDecode(nil, text)
 	if err != nil {

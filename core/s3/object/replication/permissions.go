@@ -196,7 +196,7 @@ func unlessImplicit(decision error) error {
 }
 
 // mayReadReplicated checks that a version may be read to replicate it. Permission to read the object is enough, unless
-// it is encrypted with a key of the key service.
+// it is encrypted with a key of KMS.
 func (w *Worker) mayReadReplicated(ctx context.Context, who []iam.Principal, b *Bucket, v *Version) error {
 	q := Access{Action: ActionReadVersion, Key: v.Key, Version: v.ID.String()}
 	err := allowEach(ctx, who, b, q)

@@ -50,15 +50,15 @@ type Replica struct {
 	StorageClass string
 	Encryption   Encryption
 	Lock         Lock
-	MD5          []byte // of a body without parts
+	MD5          []byte // set unless the object is multipart
 	Parts        []Part // nil if the original was put at once
 }
 
 // Encryption is the encryption that a replica needs. With the zero value, the destination decides.
 type Encryption struct {
-	KMS       bool   // the original is encrypted with a key of the key service
+	KMS       bool   // the original is encrypted with a key of KMS
 	DualLayer bool   // and in two layers (DSSE-KMS)
-	KeyID     string // of the key for the replica
+	KeyID     string // key ID of the key for the replica
 }
 
 // RemoteVersion names a version in another store.
@@ -79,7 +79,7 @@ type RemoteState struct {
 
 // Lock is the protection of a version. The zero value is none.
 type Lock struct {
-	Until      time.Time // of a retention that is in force
+	Until      time.Time // end of a retention that is in effect
 	Compliance bool
 	Hold       bool
 	Lifted     bool // the legal hold was set to OFF

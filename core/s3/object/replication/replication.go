@@ -22,8 +22,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object/rows"
 )
 
-// Objects is the part of the object store that the worker needs. Its methods check no permissions on buckets
-// and objects. The principals that they take are for the keys of the key service.
+// Objects is the part of the object store that the worker needs. Its methods check no permissions on buckets and
+// objects. The principals that they take are for the keys of KMS.
 type Objects interface {
 	// Bucket returns a bucket, or an error of kind errs.NotFound.
 	Bucket(ctx context.Context, name string) (*Bucket, error)
@@ -36,7 +36,7 @@ type Objects interface {
 	// key begin with the current one, even if the position is within the key.
 	Versions(ctx context.Context, b *Bucket, from Position, limit int) ([][]*Version, *Position, error)
 
-	// Accept carries out an offer in a bucket of this store.
+	// Accept executes an offer in a bucket of this store.
 	Accept(ctx context.Context, a *Acceptance, body io.Reader) (*Receipt, error)
 
 	// Open describes v for another store, without tags, lock and key ID. The caller must close the body.
@@ -69,7 +69,7 @@ type Result struct {
 	TargetVersion string // ID of the replica at a target
 }
 
-// Resend says what is sent again besides the tags, the ACL and the lock.
+// Resend describes what is sent again besides the tags, the ACL and the lock.
 type Resend struct {
 	Body, Annotations bool
 	TargetVersion     string // ID of the replica that a comparison has found at a target

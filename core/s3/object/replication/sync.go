@@ -12,7 +12,7 @@ import (
 
 const (
 	syncParallel   = 128 // versions that are compared at once
-	maxDifferences = 20  // that a SyncPage names
+	maxDifferences = 20  // maximum number of differences that a SyncPage names
 )
 
 // Position is a place among the versions of a bucket. The zero value is the beginning.
@@ -29,7 +29,7 @@ type SyncPage struct {
 	Next        *Position       `json:"next"`        // nil on the last page
 }
 
-// Difference says what one destination has of one version.
+// Difference describes what one destination has of one version.
 type Difference struct {
 	Destination string `json:"destination"`
 	Key         string `json:"key"`

@@ -135,7 +135,7 @@ func reasonText(err error) string {
 	return "The destination is unavailable."
 }
 
-// largeBody is the size above which a body is limited by bandwidth rather than by round trips.
+// largeBody is the size above which an object is limited by bandwidth rather than by round trips.
 const largeBody = 1 << 20
 
 // route is a class of transfers that share slots. A destination that hangs holds only its own slots.

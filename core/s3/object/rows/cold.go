@@ -3,11 +3,11 @@ package rows
 // FamCold is the family of the rows that package cold keeps in the index shards.
 const FamCold = 'T'
 
-// Placement is the part of a record that decides where its body belongs.
+// Placement is the part of a record that decides where its data belongs.
 type Placement struct {
 	ID      VersionID
 	Class   uint8
-	InBlobs bool // the body is too large for rows
+	InBlobs bool // the object data is too large for rows
 	Cold    bool
 }
 

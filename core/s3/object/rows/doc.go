@@ -3,5 +3,5 @@
 // Decoders read what every earlier release has written. They return an error for a newer schema and for
 // malformed bytes, and allocate no more than their input justifies.
 //
-// The package does no I/O, and knows nothing of requests, permissions or the rules of S3.
+// The package does no I/O, and knows nothing of requests, permissions or the S3 rules.
 package rows

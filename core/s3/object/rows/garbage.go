@@ -72,7 +72,7 @@ type BackRef struct {
 	Bucket     BucketID
 	WriteID    VersionID // ID of the write; for a version, its version ID
 	Upload     VersionID // zero unless the blob belongs to a part
-	Number     int       // of the part
+	Number     int       // number of the part
 	Key        string
 }
 

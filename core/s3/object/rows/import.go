@@ -12,9 +12,9 @@ type Import struct {
 // Stamp lets the next run of a migration tell whether a version has changed. The migration computes the hashes.
 type Stamp struct {
 	Source   uint64 `json:"source,omitzero"`   // hash of the source's identity; 0 for a version of a client
-	Content  uint64 `json:"content,omitzero"`  // hash of what identifies the body
+	Content  uint64 `json:"content,omitzero"`  // hash of what identifies the object data
 	Metadata uint64 `json:"metadata,omitzero"` // hash of the headers, the tags and the lock
-	Verified bool   `json:"verified,omitzero"` // the body has matched a checksum of the source
+	Verified bool   `json:"verified,omitzero"` // the object data has matched a checksum of the source
 }
 
 // AliasKey returns the key of the row that leads from Import.ID to the version ID.

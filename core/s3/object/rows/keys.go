@@ -13,7 +13,7 @@ import (
 const (
 	// (bucket, key, set, 0, name) -> annotation; (bucket, key, set, 1, version ID) -> its payload or blobs
 	FamAnnotation  = 'A'
-	FamBody        = 'B' // (bucket, key, version ID[, chunk]) -> inline body, or a chunk of the manifest
+	FamBody        = 'B' // (bucket, key, version ID[, chunk]) -> inline data, or a chunk of the manifest
 	FamCounter     = 'C' // (bucket, counter) -> counter
 	FamDone        = 'D' // (bucket, key, upload) -> version ID of the completed object
 	FamEpoch       = 'E' // (bucket, key, upload) -> changes with every new part
@@ -39,8 +39,8 @@ const (
 	CntUploadBytes = 'p' // bytes of their parts
 )
 
-// The rows of the control shard. It also has rows of other domains, so these have a common prefix. Package quota owns
-// the rows "s3.q".
+// The control shard rows. It also has rows of other domains, so these have a common prefix. Package quota owns the rows
+// "s3.q".
 const (
 	CtlName       = "s3.n" // name -> Bucket
 	CtlAccount    = "s3.a" // (account, name) -> Bucket, for ListBuckets

@@ -20,15 +20,15 @@ import (
 // The layers are the layers of encryption. The salt exists only if there are any.
 const chunkTarget = 32 << 10 // size in bytes at which a chunk is complete
 
-// Part is an uploaded part, or the whole body of an object that was not uploaded in parts.
+// Part is an uploaded part, or the whole data of an object that was not uploaded in parts.
 type Part struct {
 	Number int
 	Size   int64
 	MD5    [16]byte
 	Sums   []checksum.Value
 	Pieces []blobref.Ref
-	Layers int       // of encryption
-	Salt   VersionID // of the encrypted stream; zero if the part is the whole body
+	Layers int       // number of encryption layers
+	Salt   VersionID // salt of the encrypted stream; zero if the part is the whole object
 }
 
 func appendPart(b []byte, p *Part) []byte {
@@ -73,9 +73,9 @@ func (r *Decoder) part(p *Part) {
 
 // chunkStart is the position of a chunk in its manifest.
 type chunkStart struct {
-	offset  int64 // in the body
-	ordinal int   // of its first part, from 0
-	number  int   // of its first part
+	offset  int64 // in the object
+	ordinal int   // ordinal of its first part, from 0
+	number  int   // number of its first part
 }
 
 // EncodeManifest returns the chunks of a manifest. The first one is the table of the others.
@@ -148,7 +148,7 @@ func decodeChunk(data []byte) ([]Part, error) {
 	return parts, r.Err
 }
 
-// Manifest reads the manifest of a body chunk by chunk.
+// Manifest reads the manifest of an object chunk by chunk.
 type Manifest struct {
 	get    func(chunk uint32) ([]byte, error)
 	Starts []chunkStart
@@ -186,7 +186,7 @@ func (m *Manifest) chunk(i int) ([]Part, error) {
 	return m.parts, nil
 }
 
-// Each calls fn with every part from ordinal on, and the part's offset in the body, until fn returns false.
+// Each calls fn with every part from ordinal on, and the part's offset in the object, until fn returns false.
 func (m *Manifest) Each(ordinal int, fn func(ordinal int, offset int64, p *Part) bool) error {
 	first := sort.Search(len(m.Starts), func(i int) bool { return m.Starts[i].ordinal > ordinal })
 	for i := max(first, 1); i <= len(m.Starts); i++ {
@@ -206,7 +206,7 @@ func (m *Manifest) Each(ordinal int, fn func(ordinal int, offset int64, p *Part)
 	return nil
 }
 
-// PartAt returns the part that starts at an offset of the body, or nil.
+// PartAt returns the part that starts at an offset of the object, or nil.
 func (m *Manifest) PartAt(offset int64) (p *Part, err error) {
 	i := sort.Search(len(m.Starts), func(i int) bool { return m.Starts[i].offset > offset })
 	if i == 0 {
@@ -221,7 +221,7 @@ func (m *Manifest) PartAt(offset int64) (p *Part, err error) {
 	return p, err
 }
 
-// Find returns the part with a number and its offset in the body. ok is false if there is none.
+// Find returns the part with a number and its offset in the object. ok is false if there is none.
 func (m *Manifest) Find(number int) (p *Part, offset int64, ok bool, err error) {
 	i := sort.Search(len(m.Starts), func(i int) bool { return m.Starts[i].number > number })
 	if i == 0 {
@@ -236,8 +236,8 @@ func (m *Manifest) Find(number int) (p *Part, offset int64, ok bool, err error) 
 	return p, offset, ok, err
 }
 
-// OrdinalAt returns the ordinal of a part that is not after the one that contains offset off of the body. A search can
-// begin there.
+// OrdinalAt returns the ordinal of a part that is not after the one that contains offset off of the object. A search
+// can begin there.
 func (m *Manifest) OrdinalAt(off int64) int {
 	i := sort.Search(len(m.Starts), func(i int) bool { return m.Starts[i].offset > off })
 	if i == 0 {

@@ -13,14 +13,14 @@ type Detail struct {
 
 	Meta  []string `msg:"m,omitempty"` // name, value, name, value …
 	Tags  []string `msg:"t,omitempty"` // key, value, key, value …
-	Blobs []byte   `msg:"b,omitempty"` // blob references of a body with few blobs
-	Body  []byte   `msg:"y,omitempty"` // a tiny body, with FlagInRecord
+	Blobs []byte   `msg:"b,omitempty"` // blob references of an object with few blobs
+	Body  []byte   `msg:"y,omitempty"` // tiny object data, with FlagInRecord
 
 	LockMode  uint8 `msg:"lm,omitempty"` // a LockMode
 	LockUntil int64 `msg:"lu,omitempty"` // Unix time in milliseconds
 	Hold      uint8 `msg:"lh,omitempty"` // a LegalHold
 
-	RestoreAt    int64 `msg:"ra,omitempty"` // Unix time in milliseconds at which an archived body becomes readable
+	RestoreAt    int64 `msg:"ra,omitempty"` // Unix time in milliseconds at which an archived object becomes readable
 	RestoreUntil int64 `msg:"ru,omitempty"` // Unix time in milliseconds at which it stops being readable
 	// encoded grants; empty if the owner has full control and nobody else has access
 	ACL         []byte `msg:"ac,omitempty"`
@@ -48,7 +48,7 @@ type Detail struct {
 	Annotations *AnnotationSet `msg:"an,omitempty"` // nil if the version never had annotations
 }
 
-// Headers has the content headers of an object.
+// Headers holds the content headers of an object.
 type Headers struct {
 	ContentType        string `msg:"ct,omitempty"`
 	CacheControl       string `msg:"cc,omitempty"`
@@ -129,7 +129,7 @@ type CompletedUpload struct {
 	ID    []byte `msg:"i"`
 	Parts []byte `msg:"p"` // SHA-256 of the list of parts in the request
 
-	Conditions []string `msg:"ck,omitempty"` // those of the Upload
+	Conditions []string `msg:"ck,omitempty"` // copied from the Upload
 }
 
 // Outbox is a change of a version that has to be reported or replicated.

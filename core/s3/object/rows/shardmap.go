@@ -38,7 +38,7 @@ func (m *ShardMap) Bucket(b BucketID) BucketShards {
 	return BucketShards{kv.Shard(m.Ranges[max(next-1, 0)].Shard)}
 }
 
-// Of returns the shard with the rows of a key: its versions, bodies, uploads, annotations and outbox rows.
+// Of returns the shard with the rows of a key: its versions, data, uploads, annotations and outbox rows.
 func (s BucketShards) Of(key string) kv.Shard { return s.shard }
 
 // Home returns the shard with the rows that belong to no key: the bucket state and the counters.

@@ -2,14 +2,14 @@ package rows
 
 import "github.com/aureole-cloud/aureole/storage/kv"
 
-// SharedBody is the common prefix of the two rows of a body that several versions may refer to. Like the back
-// references of the body's blobs, it names the key and the upload or write that the blobs were written for.
+// SharedBody is the common prefix of the two rows of object data that several versions may refer to. Like the back
+// references of the object data's blobs, it names the key and the upload or write that the blobs were written for.
 //
-// A holder of the body is a version, or the garbage collection entry of a deleted version. So the blobs outlast the
-// grace period and the readers of every version, and deleting a version need not read or change these rows.
+// A holder of the object data is a version, or the garbage collection entry of a deleted version. So the blobs outlast
+// the grace period and the readers of every version, and deleting a version need not read or change these rows.
 type SharedBody string
 
-// NewSharedBody returns the name of a shared body. id is the upload, or else the version that was written.
+// NewSharedBody returns the name of shared object data. id is the upload, or else the version that was written.
 func NewSharedBody(b BucketID, key string, id VersionID) SharedBody {
 	return SharedBody(KeyWithID(FamShared, b, key, id))
 }
@@ -20,11 +20,12 @@ const (
 	sharedHolders = 'h'
 )
 
-// BlobsKey returns the key of the row with the references of all blobs of the body.
+// BlobsKey returns the key of the row with the references of all blobs of the object data.
 func (s SharedBody) BlobsKey() []byte { return append([]byte(s), SharedBlobs) }
 
-// HoldersKey returns the key of a counter with the negated number of the body's holders. The number is negated because
-// the metadata store has only a condition for an upper limit. Once the counter is 0, the body gets no holder again.
+// HoldersKey returns the key of a counter with the negated number of the object data's holders. The number is negated
+// because the metadata store has only a condition for an upper limit. Once the counter is 0, the data gets no holder
+// again.
 func (s SharedBody) HoldersKey() []byte { return append([]byte(s), sharedHolders) }
 
 // DecodeHolders returns the number of holders, given the value of the row HoldersKey.
@@ -33,18 +34,18 @@ func DecodeHolders(value []byte) (int64, error) {
 	return -n, err
 }
 
-// AddHolder makes b add a holder to the body.
+// AddHolder makes b add a holder to the object data.
 func (s SharedBody) AddHolder(b *kv.Batch) { b.Add(s.HoldersKey(), -1) }
 
-// ReleaseHolder makes b remove a holder from the body.
+// ReleaseHolder makes b remove a holder from the object data.
 func (s SharedBody) ReleaseHolder(b *kv.Batch) { b.Add(s.HoldersKey(), 1) }
 
-// IfHoldersBefore adds the condition that the body has exactly n holders before b is applied.
+// IfHoldersBefore adds the condition that the object data has exactly n holders before b is applied.
 func (s SharedBody) IfHoldersBefore(b *kv.Batch, n int64) {
 	b.IfValue(s.HoldersKey(), kv.EncodeCounter(-n))
 }
 
-// IfHoldersRemain adds the condition that the body has at least n holders after b is applied.
+// IfHoldersRemain adds the condition that the object data has at least n holders after b is applied.
 func (s SharedBody) IfHoldersRemain(b *kv.Batch, n int64) { b.IfCounterAtMost(s.HoldersKey(), -n) }
 
 func (r *Decoder) sharedBody() SharedBody {

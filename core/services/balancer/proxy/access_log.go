@@ -37,7 +37,7 @@ type accessLog struct {
 	mu       sync.Mutex
 	settings balancer.AccessLog
 	opened   time.Time
-	body     *bytes.Buffer // of the open file; nil if there is none
+	body     *bytes.Buffer // content of the open file; nil if there is none
 	writer   io.Writer     // to body, and so without errors
 	files    []*LogFile
 }

@@ -66,7 +66,7 @@ func (c Client) call(ctx context.Context, r request) (response, error) {
 	return out, err
 }
 
-// Configure puts a Config in force, and starts a proxy if none runs. A proxy of another executable is replaced without
+// Configure puts a Config in effect, and starts a proxy if none runs. A proxy of another executable is replaced without
 // losing a connection; lastCall is called before, to collect what that proxy holds.
 func (c Client) Configure(ctx context.Context, cfg *Config, lastCall func()) error {
 	running, err := c.call(ctx, request{Op: opBuild})

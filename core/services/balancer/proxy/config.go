@@ -15,11 +15,11 @@ type Config struct {
 	Region   string
 	Balancer *balancer.Balancer
 	Nodes    []Node
-	Groups   map[string]*Group  // by ID
-	Keys     map[string]KeyPair // by the reference of the certificate
+	Groups   map[string]*Group  // keyed by ID
+	Keys     map[string]KeyPair // keyed by the reference of the certificate
 	Blocks   []netip.Prefix     // the IPv6 blocks of the VPC
 
-	TrustStores map[string]*balancer.TrustStore // by ID
+	TrustStores map[string]*balancer.TrustStore // keyed by ID
 	Seed        string                          // the opened Balancer.SealedSeed
 }
 
@@ -60,7 +60,7 @@ type Result struct {
 	Draining bool // the target is within its UnhealthySeconds
 }
 
-// Failure says why a target is unhealthy, as a reason code of ELBv2.
+// Failure explains why a target is unhealthy, as a reason code of ELBv2.
 type Failure string
 
 // The failures.
@@ -105,7 +105,7 @@ func (c *Config) DefaultGroup(l *balancer.Listener) *Group {
 }
 
 // Usable returns the members that get new connections from a node: the healthy members that the node prefers, or else
-// those of any zone. If too few are healthy, the others get connections too, as at AWS, unless the load balancer is of
+// those of any zone. If too few are healthy, the others get connections too, as in AWS, unless the load balancer is of
 // the classic type. results is by Member.Key.
 func (c *Config) Usable(g *Group, n Node, results map[string]Result) []Member {
 	all, healthy := c.preferred(g, n, results)

@@ -39,7 +39,7 @@ type exchange struct {
 	matchSteps           int         // see maxMatchSteps
 	newHost              string      // what the transforms have made, if anything
 	newURL               *url.URL    // likewise
-	identity             http.Header // of a user who has signed in
+	identity             http.Header // identity headers of a user who has signed in
 	ambiguous            bool        // neither connection may carry another request
 }
 

@@ -233,7 +233,7 @@ func (x *exchange) respond(status int, contentType, body string) {
 	_, _ = io.WriteString(x, body) // fails if the client has left
 }
 
-// WriteHeader notes the status, and adds the headers of the load balancer.
+// WriteHeader records the status, and adds the headers of the load balancer.
 func (x *exchange) WriteHeader(status int) {
 	for name, value := range x.listener.ResponseHeaders {
 		x.Header().Set(name, value)

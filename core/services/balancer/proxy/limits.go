@@ -14,9 +14,9 @@ import (
 
 // The limits of one load balancer. Those of headers, streams and connecting are AWS's.
 const (
-	maxConnections    = 20_000 // of clients
+	maxConnections    = 20_000 // client connections
 	maxRequests       = 20_000 // at a time
-	maxStreams        = 128    // of an HTTP/2 connection
+	maxStreams        = 128    // per HTTP/2 connection
 	maxRequestHeader  = 64 << 10
 	maxResponseHeader = 32 << 10
 	maxURL            = 16 << 10
@@ -45,7 +45,7 @@ type conn struct {
 	long   atomic.Bool // the connection counts for connSet.long
 
 	opened time.Time
-	port   atomic.Int32 // of the listener, if the connection has only one
+	port   atomic.Int32 // port of the listener, if the connection has only one
 	trace  string       // names the connection of a client in the connection log, if that is enabled
 	logged atomic.Bool
 
@@ -117,7 +117,7 @@ func (c *conn) Close() error {
 
 // connSet holds the connections to clients, or those to targets.
 type connSet struct {
-	conns               sync.Map // of *conn
+	conns               sync.Map // holds *conn
 	open, opened, bytes atomic.Int64
 	long                atomic.Int64 // connections with an unfinished header of more than shortHeader bytes
 }

@@ -38,8 +38,8 @@ type Proxy struct {
 
 	mu      sync.Mutex
 	sockets map[netip.AddrPort]*socket
-	targets map[string]*target // by Member.Key
-	results map[string]Result  // by Member.Key
+	targets map[string]*target // keyed by Member.Key
+	results map[string]Result  // keyed by Member.Key
 }
 
 // table is a Config in the form that requests use.
@@ -47,12 +47,12 @@ type table struct {
 	*Config
 	idle      time.Duration
 	regexes   map[balancer.Pattern]balancer.Regex
-	listeners map[int]*listener // by port
-	pools     map[string]*pool  // by the ID of the group
+	listeners map[int]*listener // keyed by port
+	pools     map[string]*pool  // keyed by the ID of the group
 
 	number         int64                     // counts the tables of the process
-	authenticating map[string]*balancer.Rule // by ID
-	keySets        map[string]*keySet        // by URL
+	authenticating map[string]*balancer.Rule // keyed by ID
+	keySets        map[string]*keySet        // keyed by URL
 	sessions       *sessionKeys              // nil without OIDC, or without the seed
 	reserved       []string                  // the beginnings of the headers that clients may not send, by plainName
 }
@@ -84,7 +84,7 @@ func (p *Proxy) notify() {
 	}
 }
 
-// Configure puts c in force, which must not be changed afterwards. If a listener fails, the others work.
+// Configure puts c in effect, which must not be changed afterwards. If a listener fails, the others work.
 func (p *Proxy) Configure(c *Config) (err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -145,7 +145,7 @@ func (p *Proxy) Configure(c *Config) (err error) {
 
 // Status is what a proxy has observed.
 type Status struct {
-	Results map[string]Result // by Member.Key
+	Results map[string]Result // keyed by Member.Key
 	HasLogs bool              // a file of a log is finished
 }
 

@@ -155,7 +155,7 @@ func normalPath(p string) string {
 	return clean
 }
 
-// location returns where a redirect leads. As at AWS, the URL always has a port.
+// location returns where a redirect leads. As in AWS, the URL always has a port.
 func (x *exchange) location(to *balancer.Redirect) string {
 	u := x.request.URL
 	fill := strings.NewReplacer("#{protocol}", scheme(x.listener.Protocol), "#{host}", x.hostname(),

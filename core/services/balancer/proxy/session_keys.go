@@ -25,7 +25,7 @@ import (
 type sessionKeys struct {
 	cookies       cipher.AEAD
 	signer        *ecdsa.PrivateKey
-	id, publicPEM string // of signer
+	id, publicPEM string // ID and public key of signer
 }
 
 // newSessionKeys returns nil without a seed.

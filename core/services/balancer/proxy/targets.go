@@ -69,7 +69,7 @@ func (p *Proxy) ensureTarget(to *target, t *table, g *Group, m Member) *target {
 	return to
 }
 
-// targetTLS returns the settings for connections to targets. As at AWS, their certificates are not verified: nobody in
+// targetTLS returns the settings for connections to targets. As in AWS, their certificates are not verified: nobody in
 // a VPC can take the address of another.
 func targetTLS() *tls.Config { return &tls.Config{InsecureSkipVerify: true} }
 
@@ -131,9 +131,10 @@ func (t *target) address(port int) string {
 // pool chooses among the targets of a group.
 type pool struct {
 	*Group
-	token  string // names the group in cookies
-	turn   atomic.Uint64
-	usable atomic.Pointer[map[netip.Addr][]*target] // by the address of the node; the zero value has those of all zones
+	token string // names the group in cookies
+	turn  atomic.Uint64
+	// keyed by the address of the node; the zero value has those of all zones
+	usable atomic.Pointer[map[netip.Addr][]*target]
 }
 
 // fill computes the usable targets of a pool. The caller holds p.mu.

@@ -43,7 +43,7 @@ type Cipher struct {
 type chunk struct {
 	Stream int64  `json:"s"`
 	Number int64  `json:"n"`
-	Name   string `json:"m,omitempty"` // of the stream
+	Name   string `json:"m,omitempty"` // name of the stream
 	First  int64  `json:"f"`
 	Last   int64  `json:"l"`
 	Plain  int    `json:"p"` // the sizes of the events

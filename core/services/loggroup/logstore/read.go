@@ -60,7 +60,7 @@ func (k chunk) span() Range {
 type Query struct {
 	Range
 	Streams  []string                  // empty for all. If it has one name, that stream must exist.
-	Prefix   string                    // of the names of streams
+	Prefix   string                    // prefix of the names of streams
 	Match    func(message string) bool // nil for all
 	Backward bool
 	Limit    int
@@ -76,7 +76,7 @@ type Page struct {
 type reader struct {
 	Query
 	Page
-	size            int // of Events
+	size            int // total size of Events
 	began, advanced time.Time
 	open            func(chunk) ([]Event, error)
 }

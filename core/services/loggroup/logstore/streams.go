@@ -74,7 +74,7 @@ func (s *Store) CreateStream(ctx context.Context, g GroupID, name string) error 
 
 // Listing selects a page of streams.
 type Listing struct {
-	Prefix           string // of the names; not with ByTime
+	Prefix           string // prefix of the names; not with ByTime
 	ByTime, Backward bool
 	After            string // what the page before has returned
 	Limit            int

@@ -140,7 +140,7 @@ func (p *parser) literal(ends string) string {
 	return p.word(ends)
 }
 
-// regex consumes a regular expression after its first percent sign. As at AWS, it may have no groups.
+// regex consumes a regular expression after its first percent sign. As in AWS, it may have no groups.
 func (p *parser) regex() func(string) bool {
 	text := p.until('%')
 	p.Regexes++
@@ -154,7 +154,7 @@ func (p *parser) regex() func(string) bool {
 	return nil
 }
 
-// terms parses terms. As at AWS, those with a question mark count only if there are no others.
+// terms parses terms. As in AWS, those with a question mark count only if there are no others.
 func (p *parser) terms() test {
 	var required, optional []test
 	for p.more() {

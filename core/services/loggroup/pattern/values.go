@@ -15,7 +15,7 @@ type Message struct {
 
 	decoded *any
 	split   []string
-	starts  []int // of split in Text
+	starts  []int // offsets in Text of the items in split
 }
 
 // document returns the JSON object that begins at the first brace, or nil.

@@ -26,7 +26,7 @@ type discard struct {
 	At time.Time
 }
 
-// discards has the spools that are to be deleted, by ID. That no queue names a spool is never taken as a reason.
+// discards holds the spools that are to be deleted, by ID. That no queue names a spool is never taken as a reason.
 var discards = table.Table[discard]{Prefix: "spool.d", NoAuthority: true}
 
 // Declaration declares the rows of this package in the control shard.

@@ -32,7 +32,7 @@ func (id ID) account() string { return id.owner()[len(Queues):] }
 // Spec describes a spool. All spools of a request must have the same service and account.
 type Spec struct {
 	ID        ID
-	ARN       string // of the queue, topic or subscription
+	ARN       string // ARN of the queue, topic or subscription
 	FIFO      bool
 	Retention time.Duration // 0 lets nothing expire
 }
@@ -51,7 +51,7 @@ type Request struct {
 // Send adds messages, all or none.
 type Send struct {
 	Messages []Outgoing
-	Limit    int64 // of the bytes of the account
+	Limit    int64 // limit of the account's bytes
 	// With FanOut, the request's own spool only numbers and deduplicates the messages, and Targets get them.
 	FanOut  bool
 	Targets []Spec
@@ -118,7 +118,7 @@ const (
 // Move turns visible messages into new messages of other spools.
 type Move struct {
 	Max int
-	To  map[string]Spec // by Message.Origin
+	To  map[string]Spec // keyed by Message.Origin
 }
 
 // Message is a stored message. The result of a Send has only ID, Number and Duplicate.
@@ -127,7 +127,7 @@ type Message struct {
 	ID                  uuid.UUID
 	Sent, FirstReceived int64 // milliseconds since 1970
 	Group               string
-	Origin              string // of a dead letter: the ARN of its former spool
+	Origin              string // for a dead letter, the ARN of its source spool
 	Body                []byte
 	Duplicate           bool
 }

@@ -29,9 +29,9 @@ type spool struct {
 	tx       *transaction
 	stored   head
 	revision kv.Index
-	earliest int64 // of the timers that the transaction has set
+	earliest int64 // earliest of the timers that the transaction has set
 	written  bool
-	sooner   bool // those who wait for a message must look again
+	sooner   bool // waiting receivers must check for messages again
 }
 
 type message struct {

@@ -34,17 +34,17 @@ type Peers interface {
 // Store holds the spools of all accounts. It is safe for concurrent use once its fields are set.
 type Store struct {
 	KV     kv.Store
-	Shards int   // of the embedded store, so that a move to a database changes the shard of no account
+	Shards int   // number of shards of the embedded store, so that a move to a database changes the shard of no account
 	Peers  Peers // may be nil
 	// OnReady, if set, learns of this node's commits after which a message may be due earlier. It must not block.
 	OnReady func(arn string)
 
 	mu      sync.Mutex
-	lanes   map[string]*lane   // by service and account
-	lounges map[string]*lounge // by ARN
+	lanes   map[string]*lane   // keyed by service and account
+	lounges map[string]*lounge // keyed by ARN
 }
 
-// lane has the requests of an account that are in progress. The caller of the first one commits for all.
+// lane holds the requests of an account that are in progress. The caller of the first one commits for all.
 type lane struct{ calls []*call }
 
 type call struct {

@@ -9,11 +9,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// recheck is how long a node of a cluster trusts that it would have been woken. The call may have been lost.
+// recheck is how long a cluster node trusts that it would have been woken. The call may have been lost.
 const recheck = 3 * time.Second
 
-// lounge has the long polls of a queue on this node. Only one poll is woken at a time, so a message causes one
-// or two receives however many polls wait.
+// lounge holds the long polls of a queue on this node. Only one poll is woken at a time, so a message causes one or two
+// receives however many polls wait.
 type lounge struct {
 	turn, woken chan struct{}
 
@@ -112,7 +112,7 @@ func (s *Store) Poll(ctx context.Context, p Poll) ([]Message, error) {
 	}
 }
 
-// noteQuiet notes how long the result of an empty receive holds, unless a wake has come since the receive began.
+// noteQuiet records how long the result of an empty receive holds, unless a wake has come since the receive began.
 func (s *Store) noteQuiet(l *lounge, wakes uint64, out *Response) time.Duration {
 	quiet := time.Minute
 	if !kv.Alone(s.KV) {

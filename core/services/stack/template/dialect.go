@@ -7,7 +7,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Dialect says how the unquoted words yes, no, on and off are read. Its values are stored.
+// Dialect describes how the unquoted words yes, no, on and off are read. Its values are stored.
 type Dialect int
 
 const (
@@ -17,7 +17,7 @@ const (
 	YAML11
 )
 
-// booleanWord returns the value of a word that is a boolean only in YAML 1.1. As at AWS, y and n are strings.
+// booleanWord returns the value of a word that is a boolean only in YAML 1.1. As in AWS, y and n are strings.
 func booleanWord(word string) (value, ok bool) {
 	switch word {
 	case "yes", "Yes", "YES", "on", "On", "ON":

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// usage has all functions, each with the message for invalid arguments.
+// usage holds all functions, each with the message for invalid arguments.
 var usage = map[string]string{
 	"Ref":        "every Ref object must have a single String value.",
 	"Fn::Base64": "every Fn::Base64 object must have a String-typed value.",
@@ -127,7 +127,7 @@ func (s *Scope) callWithList(name string, args []any) (any, error) {
 		return s.split(text[0], text[1])
 	case name == "Fn::Join" && len(args) == 2 && len(text) == 1:
 		return s.join(text[0], List(args[1]))
-	case name == "Fn::Join" && len(args) == 1 && len(text) == 1: // of AWS::NoValue
+	case name == "Fn::Join" && len(args) == 1 && len(text) == 1: // the list was AWS::NoValue
 		return "", nil
 	case name == "Fn::FindInMap" && len(args) <= 4 && len(text) == 3:
 		return s.findInMap(text, args[3:])

@@ -122,7 +122,7 @@ func (p Parameter) Check(name, text string, steps *int) error {
 	return nil
 }
 
-// brokenBound says what an item must do, or returns "" if the item is within its bounds.
+// brokenBound describes what an item must do, or returns "" if the item is within its bounds.
 func (p Parameter) brokenBound(item string) string {
 	bound := func(name string) float64 { return number(Text(p[name])) } // NaN compares as false
 	switch n, length := number(item), float64(utf8.RuneCountInString(item)); {

@@ -20,7 +20,7 @@ const (
 // which package regexp lacks. So a lookahead is parsed as a group, and gets a program of its own.
 type pattern struct {
 	program    *syntax.Prog
-	lookaheads map[uint32]lookahead // by the argument of the instruction that opens the group
+	lookaheads map[uint32]lookahead // keyed by the argument of the instruction that opens the group
 	steps      *int
 }
 

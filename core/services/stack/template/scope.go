@@ -16,7 +16,7 @@ const (
 // Scope evaluates the functions of a template. It is not safe for concurrent use.
 type Scope struct {
 	*Template
-	// Values has the parameters and the pseudo parameters.
+	// Values holds the parameters and the pseudo parameters.
 	Values Object
 	// Attribute returns an attribute of a resource, or its Ref for the attribute "". If nil, all are Unknown.
 	Attribute func(resource, attribute string) (any, error)
@@ -36,7 +36,7 @@ type Scope struct {
 	Mask   bool
 	Secret func(parameter string) bool
 
-	section    string // that is being evaluated
+	section    string // section that is being evaluated
 	conditions map[string]*bool
 	left       allowance
 	depth      int

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// MaxBytes is the maximum size of a template, as at AWS.
+	// MaxBytes is the maximum size of a template, as in AWS.
 	MaxBytes = 1 << 20
 	// maxExpanded is the maximum [Size] of a template after aliases and transforms.
 	maxExpanded = 2 * MaxBytes

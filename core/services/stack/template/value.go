@@ -26,7 +26,7 @@ import (
 // Object is a value with members.
 type Object = map[string]any
 
-// Opaque stands for a value that cannot or may not be shown. A function of an opaque value is opaque.
+// Opaque represents a value that cannot or may not be shown. A function of an opaque value is opaque.
 type Opaque string
 
 // The opaque values, as AWS spells them.
@@ -164,8 +164,8 @@ func Names[V any](all ...map[string]V) (names []string) {
 	return slices.Compact(names)
 }
 
-// mapChildren returns a copy of an object or a list with the results of f. It leaves out results that are nil, and
-// returns a scalar unchanged.
+// mapChildren returns a copy of an object or a list with the results of f. It omits results that are nil, and returns a
+// scalar unchanged.
 func mapChildren(v any, f func(any) (any, error)) (any, error) {
 	switch v := v.(type) {
 	case Object:

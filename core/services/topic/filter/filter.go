@@ -17,13 +17,13 @@ type object = map[string]any
 // Policy matches a value of JSON if all its parts do.
 type Policy struct {
 	members      map[string]*Policy
-	alternatives []*Policy // of $or
+	alternatives []*Policy // alternatives of $or
 	// A leaf has only these. One of its tests must pass, unless the value is absent.
 	tests  []test
 	absent bool
 }
 
-// Error says what is wrong with a policy, in AWS's words.
+// Error describes what is wrong with a policy, in AWS's words.
 type Error string
 
 func (e Error) Error() string { return string(e) }
@@ -124,7 +124,7 @@ func (p *Policy) complexity(level int) (leaves, combinations int) {
 	return leaves, combinations
 }
 
-// missing stands for a member that a message lacks.
+// missing represents a member that a message lacks.
 type missing struct{}
 
 // Match reports whether a decoded JSON value matches. It takes its work from steps. The

@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Shard has the rows of the ledger.
+// Shard holds the rows of the ledger.
 const Shard kv.Shard = 1
 
 const (
@@ -47,7 +47,7 @@ var Quota = quota.Define(quota.Spec{Name: "usage-bytes", Default: 1 << 30})
 type Ledger struct {
 	Store  kv.Store // with the control shard and the index shards
 	Meters []meter.Meter
-	Stocks map[string]meter.Locate // by service
+	Stocks map[string]meter.Locate // keyed by service
 	Limit  func(account string) int64
 	Logger *slog.Logger
 }

@@ -31,7 +31,7 @@ func (u *Usage) TagMap() (tags map[string]string) {
 	return tags
 }
 
-// history has the sheets of a resource in a month, by day.
+// history holds the sheets of a resource in a month, by day.
 type history struct {
 	meter.Resource
 	sheets map[int64]*sheet

@@ -5,7 +5,7 @@ package ledger
 //msgp:limit arrays:1048576 maps:4096
 //msgp:tuple line outage
 
-// Head says how far the ledger has come.
+// Head describes how far the ledger has come.
 type Head struct {
 	Began    int64 `msg:"b"`
 	Through  int64 `msg:"t"` // what has happened before this time is in the ledger
@@ -24,17 +24,17 @@ type state struct {
 	Since  int64            `msg:"s"` // the usage before this time is on sheets
 	Levels map[string]int64 `msg:"l,omitempty"`
 	Host   string           `msg:"h,omitempty"`
-	Rows   int              `msg:"r,omitempty"` // that have a reading for the resource
+	Rows   int              `msg:"r,omitempty"` // number of rows that have a reading for the resource
 	// Tags hold from the day Tagged on, and FormerTags before that day.
 	Tags       string `msg:"t,omitempty"`
 	Tagged     int64  `msg:"d,omitempty"`
 	FormerTags string `msg:"f,omitempty"`
 }
 
-// sheet has the lines of a resource that begin on one day.
+// sheet holds the lines of a resource that begin on one day.
 type sheet struct {
 	Tags  string            `msg:"t,omitempty"` // at the end of the day; they hold until the resource's next sheet
-	Lines map[string][]line `msg:"l"`           // by usage type
+	Lines map[string][]line `msg:"l"`           // keyed by usage type
 }
 
 // line is an amount in each of some hours. It lies within a day, or has whole days of one month. Lines add up.

@@ -127,12 +127,12 @@ func (p *pass) rewrite(ctx context.Context, bounds kv.ScanOptions, change func(*
 type tx struct {
 	*pass
 	now   int64
-	began time.Time // of the view
+	began time.Time // start time of the view
 	view  kv.View
 	batch kv.Batch
 	rows  map[string]controlstore.Record // to write, by key; nil deletes the row
 	used  map[string]int64               // the counters of Quota, by key
-	lost  map[string]outages             // by host
+	lost  map[string]outages             // keyed by host
 	bytes int                            // about those of rows
 	err   error
 }

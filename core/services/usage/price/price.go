@@ -19,10 +19,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/meter"
 )
 
-// List has the prices that hold from a day on, until the day of the next list.
+// List holds the prices that hold from a day on, until the day of the next list.
 type List struct {
 	From     string  `json:"from"`     // YYYY-MM-DD, in UTC
-	Currency string  `json:"currency"` // of ISO 4217
+	Currency string  `json:"currency"` // ISO 4217 code
 	Prices   []Price `json:"prices"`
 	FromLine int     `json:"-"` // the line of From in the text of Parse
 }
