@@ -158,7 +158,8 @@ func (s *Server) resourcesOf(ctx context.Context, c *Call, p *permission) ([]ec2
 	for _, kind := range p.made { // AWS checks the resources that the action creates first
 		out = append(out, ec2policy.Resource{Type: kind, ID: ec2policy.Any})
 	}
-	if remote, err := s.copiesFromPeer(ctx, c); remote || err != nil { // that region decides about the source
+	// the paired region authorizes access to the source
+	if remote, err := s.copiesFromPeer(ctx, c); remote || err != nil {
 		return out, err
 	}
 	for _, n := range p.named {

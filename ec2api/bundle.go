@@ -19,8 +19,8 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// NewBootstrap returns the service of Eucalyptus from which euca2ools gets the certificate for bundles. A certificate
-// is public, so every principal of an account may ask for the account's certificate.
+// NewBootstrap returns the Eucalyptus service from which euca2ools gets the certificate for bundles. A certificate is
+// public, so every principal of an account may ask for the account's certificate.
 func NewBootstrap(c awshttp.Config, images *image.Service) (*queryserver.Server, error) {
 	return queryserver.New(c, queryserver.Service{
 		Name: "Bootstrap", Dialect: query.EC2, Version: "eucalyptus", Actions: []string{"DescribeServiceCertificates"},

@@ -22,7 +22,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// Config holds what a Server needs.
+// Config holds the dependencies and settings of a Server.
 type Config struct {
 	awshttp.Config
 	Policy *ec2policy.Authorizer

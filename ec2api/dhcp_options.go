@@ -34,7 +34,7 @@ var dhcpFilters = filter.Set[model.DhcpOptions]{
 	Tags: func(x *model.DhcpOptions) map[string]string { return tagMap(x.Tags) },
 }
 
-// createDhcpOptions creates a set of DHCP options.
+// createDhcpOptions creates a DHCP option set.
 func (s *Server) createDhcpOptions(
 	ctx context.Context, c *Call, in *model.CreateDhcpOptionsRequest,
 ) (*model.CreateDhcpOptionsResult, error) {
@@ -59,14 +59,14 @@ func (s *Server) createDhcpOptions(
 	return &model.CreateDhcpOptionsResult{DhcpOptions: encodeDHCP(o, tagged)}, nil
 }
 
-// deleteDhcpOptions deletes a set of DHCP options that no VPC uses.
+// deleteDhcpOptions deletes a DHCP option set that no VPC uses.
 func (s *Server) deleteDhcpOptions(
 	ctx context.Context, c *Call, in *model.DeleteDhcpOptionsRequest,
 ) (*model.Done, error) {
 	return done(s.network.DeleteDHCPOptions(ctx, c.Account(), opt.Value(in.DhcpOptionsId)))
 }
 
-// describeDhcpOptions lists sets of DHCP options.
+// describeDhcpOptions lists DHCP option sets.
 func (s *Server) describeDhcpOptions(
 	ctx context.Context, c *Call, in *model.DescribeDhcpOptionsRequest,
 ) (*model.DescribeDhcpOptionsResult, error) {
@@ -79,7 +79,7 @@ func (s *Server) describeDhcpOptions(
 	return &model.DescribeDhcpOptionsResult{DhcpOptions: neverNil(page), NextToken: next}, err
 }
 
-// associateDhcpOptions associates a set of DHCP options with a VPC.
+// associateDhcpOptions associates a DHCP option set with a VPC.
 func (s *Server) associateDhcpOptions(
 	ctx context.Context, c *Call, in *model.AssociateDhcpOptionsRequest,
 ) (*model.Done, error) {

@@ -44,9 +44,9 @@
 //   - Lists: [listing.page] looks up IDs, filters, sorts and returns pages.
 //   - Tags: [tagsFor] reads and checks the TagSpecifications for a resource type, [encodeTags] returns the form of tags
 //     in responses.
-//   - Errors: core returns errs.E. Its Reason is the error code of EC2 ("InvalidVpcID.NotFound"), and its Msg the
-//     message of EC2. Handlers return these errors unchanged. They create their own with queryerr.New and the other
-//     functions of package queryerr.
+//   - Errors: core returns errs.E. Its Reason is the error code of EC2 ("InvalidVpcID.NotFound"), and its Msg the EC2
+//     message. Handlers return these errors unchanged. They create their own with queryerr.New and the other functions
+//     of package queryerr.
 //
 // docs/reference/ec2-actions.md shows which parts of which actions are implemented. It is generated from the action
 // table.

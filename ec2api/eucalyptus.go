@@ -39,7 +39,7 @@ func (s *Server) translate(ctx context.Context, c *Call) (err error) {
 		case value == "verbose" && strings.HasPrefix(c.Action, "Describe") &&
 			(idList.MatchString(name) || euca2ools && nameList.MatchString(name)):
 			name, c.verbose = "", true
-		case euca2ools && c.Action == "DescribeInstances" && strings.HasSuffix(name, ".Name"): // of a filter
+		case euca2ools && c.Action == "DescribeInstances" && strings.HasSuffix(name, ".Name"): // a filter parameter
 			if strings.HasPrefix(value, "group-") {
 				value = "instance." + value
 			} else if strings.HasPrefix(value, "association.") {

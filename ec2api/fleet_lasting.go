@@ -135,7 +135,7 @@ func (s *Server) modifyFleet(
 	ctx context.Context, c *Call, in *model.ModifyFleetRequest,
 ) (*model.ModifyFleetResult, error) {
 	err := s.modifyLastingFleet(ctx, c, ids.Fleet, *in.FleetId, func(p launch.Parameters) (fleet.Spec, error) {
-		if t := in.TargetCapacitySpecification; t != nil { // the parts that the request leaves out shrink to fit
+		if t := in.TargetCapacitySpecification; t != nil { // the parts that the request omits shrink to fit
 			rest := *t.TotalTargetCapacity - opt.Value(t.OnDemandTargetCapacity) - opt.Value(t.SpotTargetCapacity)
 			for _, name := range []string{onDemandTarget, spotTarget} {
 				if part, err := strconv.Atoi(p[name]); err == nil && c.first(name) == "" {

@@ -100,7 +100,7 @@ func (s *Server) fleet(ctx context.Context, c *Call, id string) (out model.Fleet
 	return out, alive, nil
 }
 
-// describeFleets lists fleets. As at AWS, instant fleets are shown only if the request names them.
+// describeFleets lists fleets. As in AWS, instant fleets are shown only if the request names them.
 func (s *Server) describeFleets(
 	ctx context.Context, c *Call, in *model.DescribeFleetsRequest,
 ) (*model.DescribeFleetsResult, error) {

@@ -64,8 +64,8 @@ var flowLogFilters = filter.Set[model.FlowLog]{
 	Tags: func(x *model.FlowLog) map[string]string { return tagMap(x.Tags) },
 }
 
-// createFlowLogs creates a flow log for each resource. As at AWS, a bucket that does not take the files is reported
-// for each resource in a successful response.
+// createFlowLogs creates a flow log for each resource. As in AWS, a bucket that does not take the files is reported for
+// each resource in a successful response.
 func (s *Server) createFlowLogs(
 	ctx context.Context, c *Call, in *model.CreateFlowLogsRequest,
 ) (*model.CreateFlowLogsResult, error) {
@@ -113,7 +113,7 @@ func (s *Server) deleteFlowLogs(
 	return &model.DeleteFlowLogsResult{Unsuccessful: []model.UnsuccessfulItem{}}, err
 }
 
-// describeFlowLogs lists flow logs. As at AWS, an unknown ID is no error.
+// describeFlowLogs lists flow logs. As in AWS, an unknown ID is no error.
 func (s *Server) describeFlowLogs(
 	ctx context.Context, c *Call, in *model.DescribeFlowLogsRequest,
 ) (*model.DescribeFlowLogsResult, error) {

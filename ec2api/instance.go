@@ -306,7 +306,7 @@ func (s *Server) describeInstances(
 	return out, nil
 }
 
-// reservations has the content of [model.DescribeInstancesResult], but converts each instance only when it writes it.
+// reservations holds the content of [model.DescribeInstancesResult], but converts each instance only when it writes it.
 // So only one instance at a time is in memory in the form of responses, which is much larger than the record.
 type reservations struct {
 	list      [][]*instanceView

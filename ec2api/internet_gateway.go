@@ -114,8 +114,8 @@ func (s *Server) deleteEgressOnlyInternetGateway(
 	return &model.DeleteEgressOnlyInternetGatewayResult{ReturnCode: new(true)}, err
 }
 
-// describeEgressOnlyInternetGateways lists egress-only internet gateways. Like AWS, it leaves out IDs that do not
-// exist, and Terraform relies on that.
+// describeEgressOnlyInternetGateways lists egress-only internet gateways. Like AWS, it omits IDs that do not exist, and
+// Terraform relies on that.
 func (s *Server) describeEgressOnlyInternetGateways(
 	ctx context.Context, c *Call, in *model.DescribeEgressOnlyInternetGatewaysRequest,
 ) (*model.DescribeEgressOnlyInternetGatewaysResult, error) {

@@ -99,7 +99,7 @@ func copyMembers(to, from any) error {
 	return json.Unmarshal(text, to)
 }
 
-// newTemplateVersion returns the version that a request describes. As at AWS, the resources that it names are looked up
+// newTemplateVersion returns the version that a request describes. As in AWS, the resources that it names are looked up
 // only at launch.
 func newTemplateVersion(c *Call) (launchtemplate.Version, error) {
 	data := c.params().Take("LaunchTemplateData")

@@ -22,7 +22,7 @@ type listing[T any] struct {
 	items   []T                // all items that the account can see; nil if there is a source
 	source  *source[T]         // for kinds with thousands of items
 	id      func(*T) string    // returns the ID of an item; pages are sorted by it
-	kind    ids.Kind           // of the IDs; empty if the items have names instead
+	kind    ids.Kind           // kind of the IDs; empty if the items have names instead
 	asked   []string           // IDs in the request
 	absent  func(string) error // error for a name that does not exist; nil means ids.NotFound
 	filters filter.Set[T]

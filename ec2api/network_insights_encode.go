@@ -88,7 +88,7 @@ func idOfKind(id string, kinds ...ids.Kind) string {
 	return ""
 }
 
-// encodePath adds the instances to the hops of a path. As at AWS, the two ends and the gateways have headers.
+// encodePath adds the instances to the hops of a path. As in AWS, the two ends and the gateways have headers.
 func (x *insightsCodec) encodePath(p *reachability.Path) (all []model.PathComponent) {
 	for k, hop := range p.Hops {
 		c := model.PathComponent{Component: x.component(hop.ID), Vpc: x.component(hop.VPC),

@@ -19,7 +19,7 @@ type Call struct {
 	queryserver.Request
 	common model.Common
 	srv    *Server
-	nets   *network.Account // of the caller
+	nets   *network.Account // the caller's network resources
 
 	verbose  bool  // the request had Eucalyptus's word "verbose" among its ids
 	unread   error // why a resource could not be read for its condition keys

@@ -42,7 +42,7 @@ func (c *Call) encodeTable(t *network.RouteTable, tagged tags.Set) model.RouteTa
 	return out
 }
 
-// routeTo returns an active route without a target. An invalid destination is left out.
+// routeTo returns an active route without a target. An invalid destination is omitted.
 func routeTo(d netip.Prefix) model.Route {
 	out := model.Route{Origin: new("CreateRoute"), State: new("active")}
 	if d.Addr().Is4() {
@@ -69,7 +69,7 @@ func (c *Call) encodeRoute(vpc string, r *network.Route) model.Route {
 
 // markStoppedTargets shows the routes to stopped instances as black holes.
 func (s *Server) markStoppedTargets(ctx context.Context, c *Call, tables []model.RouteTable) error {
-	states := map[string][]*string{} // by instance
+	states := map[string][]*string{} // keyed by instance
 	for _, t := range tables {
 		for _, r := range t.Routes {
 			if r.InstanceId != nil {

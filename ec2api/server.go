@@ -47,7 +47,8 @@ func New(cfg Config) (*Server, error) {
 	s.Server, err = queryserver.New(cfg.Config, queryserver.Service{
 		Tagging: awshttp.Tagging{Service: "ec2", Action: tagAction},
 		Name:    "EC2", Dialect: query.EC2, Version: defaultVersion, Actions: model.Actions(), Run: s.run,
-		Paths: []string{"/services/compute", "/services/Eucalyptus", "/services/Cloud"}, // of Eucalyptus and its tools
+		// for compatibility with Eucalyptus and its tools
+		Paths: []string{"/services/compute", "/services/Eucalyptus", "/services/Cloud"},
 	})
 	return s, err
 }

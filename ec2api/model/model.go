@@ -13,7 +13,7 @@ import (
 
 //go:generate go run ../../awshttp/gen -service ec2
 
-// Common has the parameters that have the same meaning in all actions.
+// Common holds the parameters that have the same meaning in all actions.
 type Common struct {
 	DryRun            *bool
 	ClientToken       *string

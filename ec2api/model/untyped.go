@@ -21,9 +21,9 @@ type field struct {
 	required         bool
 	kind             string // type in the model, or "filters"
 	minimum, maximum int
-	values           []string // of an enumeration
-	fields           []field  // of a structure
-	item             *field   // of a list
+	values           []string // values of an enumeration
+	fields           []field  // fields of a structure
+	item             *field   // element type of a list
 }
 
 // LookupUntyped returns the description of an action. It returns false if the action is not in the model, or if it has
