@@ -59,9 +59,9 @@ type Driver interface {
 	Resume(ctx context.Context, name string) error
 	// Pause suspends a running VM. It returns ErrState if the VM is off.
 	Pause(ctx context.Context, name string) error
-	// Stop asks the guest to shut down and returns once the VM is off. If the guest has not shut down after grace,
-	// Stop turns the VM off. It is no error if the VM is off or does not exist. If ctx ends first, the guest may
-	// still shut down.
+	// Stop asks the guest to shut down and returns once the VM is off. If the guest has not shut down after grace, Stop
+	// turns the VM off. It is no error if the VM is off or does not exist. If ctx is done first, the guest may still
+	// shut down.
 	Stop(ctx context.Context, name string, grace time.Duration) error
 	// Destroy turns a VM off without asking the guest. It is no error if the VM is off or does not exist.
 	Destroy(ctx context.Context, name string) error
@@ -127,12 +127,12 @@ type Driver interface {
 	// Thaw has the guest agent thaw the file systems that it has frozen. It returns nil once none can be frozen.
 	Thaw(ctx context.Context, name string) error
 	// MergeLayer copies a frozen layer of a VM that is on into the layer below, and removes the frozen layer from the
-	// disk. It does nothing if the disk has no such layer. If ctx ends first, the merge continues until another call
+	// disk. It does nothing if the disk has no such layer. If ctx is done first, the merge continues until another call
 	// changes the disk.
 	MergeLayer(ctx context.Context, name, serial, layer string) error
 	// PullDisk copies all data below the top layer of a VM's disk into the top layer, and removes the other files from
 	// the disk. It copies at most rate MiB/s, unless rate is 0. The copied data is durable only once the layer is
-	// frozen. progress is called periodically with the percentage. If ctx ends first, the copying continues until
+	// frozen. progress is called periodically with the percentage. If ctx is done first, the copying continues until
 	// another call changes the disk.
 	PullDisk(ctx context.Context, name, serial string, rate int, progress func(percent int)) error
 	// ForgetKey makes the hypervisor forget the key of a disk that no VM uses any more. It is no error if the
@@ -242,7 +242,7 @@ type Hardware struct {
 	Accel       Accel
 	MachineType string
 	CPUModel    string // empty if the guest sees the host's own processor
-	Queues      int    // of each network interface; 0 means 1
+	Queues      int    // queues of each network interface; 0 means 1
 }
 
 // EventKind is the kind of an event.
@@ -318,5 +318,5 @@ type DiskStats struct {
 	Serial                string
 	Reads, Writes         uint64
 	ReadBytes, WriteBytes uint64
-	ReadTime, WriteTime   time.Duration // of all requests together
+	ReadTime, WriteTime   time.Duration // total time of all requests together
 }

@@ -32,7 +32,7 @@ type Spec struct {
 	Name string
 	// UUID is the UUID that the guest reads from its firmware. [UUIDFor] derives one from a name.
 	UUID string
-	// Account says which VMs share a control group, and with it a share of the host's processors. It may be empty.
+	// Account describes which VMs share a control group, and with it a share of the host's processors. It may be empty.
 	Account string
 	// VCPUs is the number of virtual processors.
 	VCPUs int
@@ -54,11 +54,11 @@ type Spec struct {
 	Display bool
 	// GuestAgent adds the channel for qemu-guest-agent. A restored VM has the channel if the saved VM had it.
 	GuestAgent bool
-	// Boot says what the VM boots. The zero value means the first disk, by BIOS.
+	// Boot describes what the VM boots. The zero value means the first disk, by BIOS.
 	Boot Boot
 	// Disks are the disks in the order in which the guest sees them. The first is the root disk.
 	Disks []Disk
-	// LateDisks says that the files of the disks may change between Restore and Resume.
+	// LateDisks indicates that the files of the disks may change between Restore and Resume.
 	LateDisks bool
 	// NICs are the network interfaces in the order in which the guest sees them.
 	NICs []NIC
@@ -75,7 +75,7 @@ type Identity struct {
 	Asset        string // the asset tag of the board and the chassis, which is the instance id
 }
 
-// Boot says what a VM boots.
+// Boot describes what a VM boots.
 type Boot struct {
 	// Kernel, if set, is booted directly with Initrd and Cmdline, without firmware or boot loader. The paths are
 	// absolute. No other VM may use the same files, because the emulator's user becomes their owner.

@@ -41,7 +41,7 @@ const (
 // Tree holds the groups of one server. It is safe for concurrent use. A nil Tree has no groups, and its methods do
 // nothing.
 type Tree struct {
-	prefix      string   // of the names of the groups
+	prefix      string   // prefix of the names of the groups
 	hierarchies []string // the directories of all hierarchies; nil with systemd-machined
 	cpu         string   // the one with the controller cpu
 	unified     bool     // cpu is of version 2

@@ -19,7 +19,7 @@ import (
 type keeper struct {
 	mu    sync.Mutex
 	timer int32
-	pipes map[int][2]int // by process
+	pipes map[int][2]int // keyed by process
 }
 
 // Keep makes this process a keeper. socket is the standard input that a Fence has given it. Keep returns only after an

@@ -27,7 +27,7 @@ type Suite struct {
 	// pressed.
 	Spec  func(t *testing.T, name, dir string) *hypervisor.Spec
 	Ready string
-	// Guests says that VMs execute guests. If it is false, only the calls are tested.
+	// Guests indicates that VMs execute guests. If it is false, only the calls are tested.
 	Guests bool
 	// Timeout is how long a guest may take to boot or to shut down.
 	Timeout time.Duration

@@ -124,7 +124,7 @@ func MergeLayer(ctx context.Context, d *hypervisor.Disk) error {
 	if err := syncFile(bottom); err != nil {
 		return err
 	}
-	// The header is kept correct for operators who open the files by hand.
+	// The header is kept correct for operators who open the files manually.
 	part.Path, part.Layers, part.Backing = above, nil, nil
 	t = newTool(d.Key)
 	return t.qemuImg(ctx, "rebase", "-u", "-F", string(QCOW2), "-b", bottom, t.disk(&part, part.Path))
@@ -133,7 +133,7 @@ func MergeLayer(ctx context.Context, d *hypervisor.Disk) error {
 // extent is a range of a disk, as qemu-img map prints it.
 type extent struct {
 	Start, Length int64
-	Depth         int // of the file that decides its content; 0 is the top
+	Depth         int // depth of the file that decides its content; 0 is the top
 	Zero, Data    bool
 	Offset        int64 // in that file; 0 for compressed data
 }

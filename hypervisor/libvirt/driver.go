@@ -45,7 +45,7 @@ type Config struct {
 	// TranslationCache is the size of TCG's code cache in MiB. For a small guest, it is the largest part of the
 	// emulator's memory.
 	TranslationCache int
-	// Cgroups has the groups for Spec.Account. Nil leaves each VM in a group of its own.
+	// Cgroups holds the groups for Spec.Account. Nil leaves each VM in a group of its own.
 	Cgroups *cgroup.Tree
 	// Log receives what is not returned to a caller, such as lost connections.
 	Log *slog.Logger

@@ -17,7 +17,7 @@ import (
 // ErrSetting means that the host cannot give guests the hardware that Config names.
 var ErrSetting = errors.New("this host cannot give guests the hardware of the settings")
 
-// classify wraps one of the errors of package hypervisor around an error of libvirt.
+// classify wraps one of the errors of package hypervisor around a libvirt error.
 func classify(err error) error {
 	for _, known := range []error{hypervisor.ErrNotFound, hypervisor.ErrForeign, hypervisor.ErrInvalid,
 		hypervisor.ErrState, hypervisor.ErrUnavailable, hypervisor.ErrNoCapacity, hypervisor.ErrUnsupported,

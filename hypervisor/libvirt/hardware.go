@@ -93,7 +93,7 @@ func (d *Driver) sameHardware(x, saved *lx.Domain) bool {
 	return describe(x) == describe(saved)
 }
 
-// addMachines notes those boards of a list that are versions of the default one. Only they have PCI Express.
+// addMachines records those boards of a list that are versions of the default one. Only they have PCI Express.
 func (h *host) addMachines(list []lx.CapsGuestMachine) {
 	for _, m := range list {
 		if strings.HasPrefix(strings.TrimPrefix(m.Name, "pc-")+"-", h.machine+"-") {

@@ -66,7 +66,7 @@ func filesOf(x *lx.DomainDisk) (files []string) {
 	return files
 }
 
-// pathOf returns the file of a source, also if it is opened through a server, or an empty string.
+// pathOf returns the file of a source, even if it is opened through a server, or an empty string.
 func pathOf(s *lx.DomainDiskSource) string {
 	switch {
 	case s == nil:

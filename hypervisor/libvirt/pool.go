@@ -42,8 +42,8 @@ func newPool(cfg Config) *pool {
 	return p
 }
 
-// do calls fn with a connection. If ctx ends first, do returns, while fn continues in the background until the daemon
-// responds or the connection is closed.
+// do calls fn with a connection. If ctx is done first, do returns, while fn continues in the background until the
+// daemon responds or the connection is closed.
 func (p *pool) do(ctx context.Context, fn func(*lv.Libvirt) error) error {
 	if err := ctx.Err(); err != nil {
 		return err

@@ -41,7 +41,7 @@ func (d *Driver) Stats(ctx context.Context, name string) (hypervisor.Stats, erro
 			MemoryRSS: int64(numbers["balloon.rss"]) << 10}
 		for _, disk := range x.Devices.Disks {
 			at := blocks[disk.Target.Dev]
-			if _, counted := numbers[at+"rd.reqs"]; !counted { // libvirt leaves out what a busy emulator has not told
+			if _, counted := numbers[at+"rd.reqs"]; !counted { // libvirt omits what a busy emulator has not told
 				return fmt.Errorf("%w: the disk %s has no statistics now", hypervisor.ErrState, disk.Target.Dev)
 			}
 			s.Disks = append(s.Disks, hypervisor.DiskStats{

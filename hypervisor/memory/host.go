@@ -20,7 +20,7 @@ type Host struct {
 	mu       sync.Mutex
 	vms      map[string]*vm
 	watchers map[*watcher]bool
-	listed   map[string][]hypervisor.VM // by owner: the result of List, until a VM changes
+	listed   map[string][]hypervisor.VM // keyed by owner: the result of List, until a VM changes
 }
 
 // vm is the record of a VM. A record in Host.vms is never changed, only replaced.

@@ -18,7 +18,7 @@ type request struct {
 	command        uint16
 	cookie         uint64
 	offset, length int64
-	data           []byte // of a write
+	data           []byte // data of a write
 }
 
 // transmit serves requests. It returns io.EOF after the last request.
@@ -74,7 +74,7 @@ func readRequest(in io.Reader, export Export) (r request, err error) {
 	return r, err
 }
 
-// respond carries out a request and returns the reply.
+// respond executes a request and returns the reply.
 func (r request) respond(ctx context.Context, export Export) net.Buffers {
 	be := binary.BigEndian
 	var kind uint16
