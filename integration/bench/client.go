@@ -44,15 +44,15 @@ func (c *client) close() {
 	}
 }
 
-// response has the parts of an HTTP response that the load generator uses.
+// response holds the parts of an HTTP response that the load generator uses.
 type response struct {
 	status int
-	length int64 // of the body; -1 if it is chunked
+	length int64 // length of the body; -1 if it is chunked
 	etag   string
 	close  bool
 }
 
-// do signs and sends c.req and passes the body of the response to sink in pieces.
+// do signs and sends c.req and passes the response body to sink in pieces.
 func (c *client) do(sink func([]byte) error) (response, error) {
 	now := time.Now()
 	if now.Sub(c.last) > maxIdle {

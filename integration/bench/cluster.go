@@ -67,8 +67,8 @@ func (t *target) kill() {
 	}
 }
 
-// startMinIO starts a cluster of MinIO with its default settings and one drive for each node, and creates the bucket.
-// The caller must call stop, also after an error.
+// startMinIO starts a MinIO cluster with its default settings and one drive for each node, and creates the bucket. The
+// caller must call stop, also after an error.
 func startMinIO(ctx context.Context, program, ip, dir string, count int) (_ *target, stop func(), err error) {
 	var running []*exec.Cmd
 	stop = func() {

@@ -15,7 +15,7 @@ import (
 type installation struct {
 	name     string
 	database *mysqltest.Server
-	url      string // of the last cluster's database
+	url      string // URL of the last cluster's database
 	nodes    []*target
 	idle     cpuTimes // in a second
 }

@@ -4,9 +4,9 @@
 // For every scenario it prints the number of operations or megabytes per second, the latency at p50 and p99, the
 // server's CPU seconds per 1,000 requests, and its maximum memory. The values are the median of all rounds, with their
 // spread. To compare with a peer, set BENCH_PEER=http://host:port, BENCH_PEER_ACCESS_KEY and BENCH_PEER_SECRET_KEY.
-// Each round measures both servers one after the other, so their ratio is valid even if the speed of the machine varies
-// over time. Absolute values from shared machines are only rough. The process of the peer is the one that listens on
-// its port, or BENCH_PEER_PID. BENCH_PEER_NAME names it. BENCH_PEER2 and BENCH_PEER3 add more peers in the same way.
+// Each round measures both servers sequentially, so their ratio is valid even if the speed of the machine varies over
+// time. Absolute values from shared machines are only rough. The process of the peer is the one that listens on its
+// port, or BENCH_PEER_PID. BENCH_PEER_NAME names it. BENCH_PEER2 and BENCH_PEER3 add more peers in the same way.
 //
 // The load generator shares the CPU cores with the server. To use little CPU time, it writes its requests itself, over
 // persistent connections and with precomputed payload hashes. It verifies every body that it reads.

@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// measureAll runs every selected scenario. Each round measures all targets, one after the other, and every second
-// round in reverse order.
+// measureAll runs every selected scenario. Each round measures all targets, sequentially, and every second round in
+// reverse order.
 func measureAll(ctx context.Context, c config, targets []*target) (*table, error) {
 	t := &table{Duration: c.duration}
 	envs := make([]*env, len(targets))

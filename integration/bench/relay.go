@@ -86,7 +86,7 @@ func everyOtherStep(name string, off int64, buf []byte, send func() error) error
 	return err
 }
 
-// sendOddSteps stands for the other node. Each request is a line with the name of a file.
+// sendOddSteps represents the other node. Each request is a line with the name of a file.
 func sendOddSteps(raw net.Conn, config *tls.Config) (err error) {
 	conn, buf := tls.Server(raw, config), make([]byte, relayStep)
 	for names := bufio.NewScanner(conn); err == nil && names.Scan(); {

@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// table has the results of a run.
+// table holds the results of a run.
 type table struct {
-	Duration time.Duration     `json:"duration"` // of a round
+	Duration time.Duration     `json:"duration"` // duration of a round
 	Targets  []string          `json:"targets"`
 	Rows     []*row            `json:"rows"`
 	Disk     []diskMeasurement `json:"disk,omitempty"`
@@ -24,7 +24,7 @@ type diskMeasurement struct {
 	PerObject float64 `json:"bytes_per_object"`
 }
 
-// row has the results of a scenario. Samples are indexed by target and round.
+// row holds the results of a scenario. Samples are indexed by target and round.
 type row struct {
 	Name    string     `json:"name"`
 	Title   string     `json:"title"`

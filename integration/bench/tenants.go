@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	byteQuota    = 2 << 30  // of tenant A
-	importSpace  = 64 << 20 // of that quota, left free so that A's imports are not refused
+	byteQuota    = 2 << 30  // byte quota of tenant A
+	importSpace  = 64 << 20 // part of that quota, left free so that A's imports are not refused
 	floodClients = 64
 	// costClients make B's calls at once when their CPU time is measured. A single client would mostly wait, for the
 	// disk or for awshttp.DelayResponse, and the server's work for A's idle instances would count for its few calls.

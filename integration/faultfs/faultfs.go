@@ -94,7 +94,7 @@ type Disk struct {
 	fault   Fault
 	changed chan struct{} // closed by the next Set
 	reads   Reads
-	file    uint64 // of the last read
+	file    uint64 // file of the last read
 	end     uint64
 }
 

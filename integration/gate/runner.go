@@ -26,7 +26,7 @@ type runner struct {
 	source  *source
 	machine machine
 	dir     string        // absolute path of the records, logs and worktrees
-	limit   time.Duration // of one attempt
+	limit   time.Duration // timeout of one attempt
 	out     io.Writer
 }
 

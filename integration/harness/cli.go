@@ -49,7 +49,7 @@ func (s *Server) Scrub() (Scrub, error) {
 	return response.Counts, json.Unmarshal([]byte(out), &response)
 }
 
-// Ring has the fields of the output of "aureole ring --json" that tests use.
+// Ring holds the fields of the output of "aureole ring --json" that tests use.
 type Ring struct {
 	Replicas      int     `json:"replicas"`
 	Balance       float64 `json:"balance"`

@@ -103,7 +103,7 @@ func inCluster(t testing.TB, opts Options) (_ Options, others []*Server) {
 	return opts, others
 }
 
-// AwaitLeaders waits until the server leads its share of the shards, if Start has made it a node of a cluster.
+// AwaitLeaders waits until the server leads its share of the shards, if Start has made it a cluster node.
 func (s *Server) AwaitLeaders() error {
 	if len(s.others) == 0 {
 		return nil
@@ -118,7 +118,7 @@ func (s *Server) AwaitLeaders() error {
 	return err
 }
 
-// RestartAll restarts the server and, one after the other, the nodes that Start has started with it.
+// RestartAll restarts the server and, sequentially, the nodes that Start has started with it.
 func (s *Server) RestartAll(ctx context.Context) error {
 	for _, m := range append([]*Server{s}, s.others...) {
 		if err := m.Stop(ctx); err != nil {

@@ -16,8 +16,8 @@ func (s *Server) Target() wire.Target {
 	}
 }
 
-// IAM calls an action of IAM as the root of the server's first account, and returns the body of the response. params
-// are names and values.
+// IAM calls an IAM action as the root of the server's first account, and returns the response body. params are names
+// and values.
 func (s *Server) IAM(action string, params ...string) (string, error) {
 	form := url.Values{"Action": {action}, "Version": {"2010-05-08"}}
 	for p := range slices.Chunk(params, 2) {

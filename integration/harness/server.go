@@ -33,7 +33,7 @@ type Options struct {
 	Env  []string // additional environment variables, NAME=value
 	// command that executes the server, such as setpriv with options; it must keep the same process
 	Launcher  []string
-	SecretKey string        // of the root; "" means the usual secret
+	SecretKey string        // secret key of the root; "" means the usual secret
 	StartWait time.Duration // timeout for /readyz; 0 means testutil.Timeout
 }
 

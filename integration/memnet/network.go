@@ -29,7 +29,7 @@ type Network struct {
 	conns     map[*conn]bool
 	ports     int // how many free ports were handed out
 	blocked   func(from, to netip.Addr) bool
-	changed   signal // of blocked
+	changed   signal // changed of blocked
 }
 
 // New returns a network in which all hosts reach each other.

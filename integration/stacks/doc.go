@@ -1,8 +1,8 @@
 // Package stacks tests the resource types of CloudFormation on a real server with simulated instances. Tests that
 // neither kill nor measure the server run in virtual time, except for the randomized test.
 //
-// Each file testdata/*.stack is a template in short form, in three versions. A resource is "NAME TYPE: PROPERTIES",
-// and goes on in indented lines. $A is a Ref, $A.B a Fn::GetAtt, and %NAME% a value of the fixture. <1|2|3> is a value
+// Each file testdata/*.stack is a template in short form, in three versions. A resource is "NAME TYPE: PROPERTIES", and
+// continues in indented lines. $A is a Ref, $A.B a Fn::GetAtt, and %NAME% a value of the fixture. <1|2|3> is a value
 // that differs between the versions, where an empty one is absent. Version 2 must update the resource in place, and a
 // third value must replace it. After the type may come after=NAME for DependsOn, and "unobserved" if drift does not
 // show the difference between the first two versions.

@@ -62,8 +62,8 @@ func (c Call) With(headers ...string) Call {
 	return c
 }
 
-// Client makes the calls of an account one after the other, over a connection for each service. It is not safe for
-// concurrent use.
+// Client makes the calls of an account sequentially, over a connection for each service. It is not safe for concurrent
+// use.
 type Client struct {
 	Target wire.Target
 	conns  map[string]*wire.Client
@@ -90,7 +90,7 @@ func (c *Client) Send(call Call) (*wire.Reply, error) {
 	return c.conns[call.Service].Do(&call.Request)
 }
 
-// Do returns the body of the response to a call, or an error unless the call succeeded.
+// Do returns the response body to a call, or an error unless the call succeeded.
 func (c *Client) Do(call Call) (Body, error) {
 	reply, err := c.Send(call)
 	switch {

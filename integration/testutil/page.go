@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// ShellCommands returns the blocks of shell commands of a Markdown page, joined by the title of their section. It
-// leaves out a block after a line "<!-- needs: X -->", unless have names X.
+// ShellCommands returns the blocks of shell commands of a Markdown page, joined by the title of their section. It omits
+// a block after a line "<!-- needs: X -->", unless have names X.
 func ShellCommands(page string, have ...string) (map[string]string, error) {
 	text, err := os.ReadFile(page)
 	commands := map[string]string{}

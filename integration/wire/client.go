@@ -11,18 +11,18 @@ import (
 // ErrNotSent marks a request that certainly was not executed, because no connection could be opened.
 var ErrNotSent = errors.New("request not sent")
 
-// Client sends requests one after the other over a persistent connection. It never retries: after an error it is
-// unknown whether the request was executed, and tests must be able to tell such requests apart. A Client is not safe
-// for concurrent use.
+// Client sends requests sequentially over a persistent connection. It never retries: after an error it is unknown
+// whether the request was executed, and tests must be able to tell such requests apart. A Client is not safe for
+// concurrent use.
 type Client struct {
 	Target  Target
-	Timeout time.Duration // of one request; 0 is 60 s
+	Timeout time.Duration // timeout of one request; 0 is 60 s
 
 	signer *Signer
 	conn   net.Conn
 	br     *bufio.Reader
 	buf    []byte
-	sent   time.Time // of the last request
+	sent   time.Time // time of the last request
 }
 
 // maxIdle is well below the time after which the server closes an idle connection.

@@ -25,7 +25,7 @@ type Target struct {
 	CAFile   string
 	Access   string
 	Secret   string
-	Token    string // of a session
+	Token    string // session token of a session
 	Region   string
 	Service  string // "" is s3
 
@@ -155,7 +155,7 @@ func (t Target) DoLarge(r *Request) (*Reply, error) {
 	return reply, err
 }
 
-// Stream signs and sends r, which has no body, and passes the body of the response to read as a stream.
+// Stream signs and sends r, which has no body, and passes the response body to read as a stream.
 func (t Target) Stream(r *Request, read func(status int, body io.Reader) error) error {
 	conn, err := t.Dial()
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 type Signer struct {
 	Access, Secret, Region string
 	Service                string // "" is s3
-	Token                  string // of a session
+	Token                  string // session token of a session
 
 	day   string
 	key   []byte
