@@ -63,7 +63,7 @@ func share(size int, used map[string]int) int {
 // census holds what is known of one table. Only the goroutine that watches the table uses it.
 type census struct {
 	counter link.FlowCounter
-	kind    string // of the owners, for the log
+	kind    string // kind of the owners, for the log
 	taken   time.Time
 	count   int             // the size of the table at the last census
 	lowest  int             // the lowest size since
@@ -90,7 +90,7 @@ func (c *census) due(size, floor int) (bool, error) {
 	return true, nil
 }
 
-// sharing says how the entries of a table are divided.
+// sharing describes how the entries of a table are divided.
 type sharing struct {
 	owner   func(netip.Addr) string // returns an empty string for the addresses of others
 	limit   func(used map[string]int) int

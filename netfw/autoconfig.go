@@ -119,7 +119,7 @@ func (n *network) respond(s *link.GuestSocket, index int, p link.Packet) {
 func (n *network) advertise(ctx context.Context, s *link.GuestSocket) {
 	tick := time.NewTicker(advertiseInterval)
 	defer tick.Stop()
-	var told map[int]bool // by link index
+	var told map[int]bool // keyed by link index
 	for due := false; ; {
 		v, now := n.view.Load(), map[int]bool{}
 		for index, id := range v.byIndex {

@@ -43,7 +43,7 @@ type cluster struct {
 	hasRelays    bool
 	public       *link.Overlay                   // nil until the host has joined
 	tunnel       *tunnel.Tunnel                  // nil without encryption
-	keys         map[netip.Addr]tunnel.PublicKey // of the peers of the tunnel
+	keys         map[netip.Addr]tunnel.PublicKey // keys of the peers of the tunnel
 }
 
 // ApplyCluster connects the host with others, and changes only what differs. Call it before Apply for a network with a
@@ -89,7 +89,7 @@ func (h *Host) ApplyCluster(ctx context.Context, want Cluster) error {
 	return errors.Join(err, h.announce())
 }
 
-// admit lets the given hosts send to this one. The rules are in force before a VXLAN socket is opened.
+// admit lets the given hosts send to this one. The rules are in effect before a VXLAN socket is opened.
 func (h *Host) admit(ctx context.Context, want Cluster) error {
 	rules := &nft.Cluster{Self: want.Self, Port: OverlayPort, Hosts: map[netip.Addr]net.HardwareAddr{}}
 	for _, a := range want.Hosts {

@@ -5,7 +5,7 @@
 //
 //   - Each network (VPC) has a network namespace of its own, so networks with the same addresses do not affect each
 //     other. There are no bridges: every packet of a guest is routed and passes the firewall rules of both ends.
-//   - The firewall rules of an interface are in force before its first packet can pass, and are removed only after its
+//   - The firewall rules of an interface are in effect before its first packet can pass, and are removed only after its
 //     tap. Each change of the rules is one atomic transaction.
 //   - Errors fail closed. An invalid interface, group or ACL loses its former permissions, and does not prevent the
 //     permissions of others from being revoked.

@@ -58,7 +58,7 @@ type guestLimits struct {
 
 	mu      sync.Mutex
 	free    int              // sockets
-	sockets map[guestKey]int // of accounts and of instances
+	sockets map[guestKey]int // socket counts per account and per instance
 	buckets map[guestKey]bucket
 	sweep   time.Time // when unused buckets are removed next
 }

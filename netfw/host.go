@@ -21,8 +21,8 @@ type Config struct {
 	// Owner is the id of the server, which its namespaces carry. Open refuses a prefix under which the guests of
 	// another owner run.
 	Owner string
-	// HasGuests says that guests of the owner are running. Only then does the Host take over the guests in namespaces
-	// that carry no owner, as older versions made them.
+	// HasGuests indicates that guests of the owner are running. Only then does the Host take over the guests in
+	// namespaces that carry no owner, as older versions made them.
 	HasGuests bool
 	// Metadata returns the metadata of instances. Nil turns the metadata service off.
 	Metadata imds.Source
@@ -49,7 +49,8 @@ type Config struct {
 	// Barrier returns what guests must not connect to, without Services and Hosts. Verify follows its changes. It must
 	// be quick. Nil closes only the hosts.
 	Barrier func() Barrier
-	// Firewalls says what the Host does about the firewalls that other programs keep on the host. Empty means nothing.
+	// Firewalls describes what the Host does about the firewalls that other programs keep on the host. Empty means
+	// nothing.
 	Firewalls hostfw.Mode
 	// Isolated disconnects networks from the host and so from each other: they get no uplink.
 	Isolated bool
@@ -70,7 +71,7 @@ type Config struct {
 	tableFlags nft.Flags // replaces nft.Owned in tests
 }
 
-// State says how far an interface has been connected.
+// State describes how far an interface has been connected.
 type State string
 
 // The states of an interface.

@@ -52,10 +52,10 @@ type Cluster struct {
 	Self netip.Addr
 	// Hosts are the addresses of the other hosts with which this host exchanges packets.
 	Hosts []netip.Addr
-	// Keys has the public keys of Hosts. With Config.TunnelKey, no packet passes to or from a host without a key.
+	// Keys holds the public keys of Hosts. With Config.TunnelKey, no packet passes to or from a host without a key.
 	Keys map[netip.Addr][32]byte
-	// Closed has the first and the last address of ranges with further addresses of hosts, at most 1<<20 in all. Guests
-	// can reach only the same services there as on this host.
+	// Closed holds the first and the last address of ranges with further addresses of hosts, at most 1<<20 in all.
+	// Guests can reach only the same services there as on this host.
 	Closed [][2]netip.Addr
 	// Public maps the public addresses on other hosts to those hosts.
 	Public map[netip.Addr]netip.Addr
@@ -119,11 +119,12 @@ type Findings struct {
 	// Unplugged lists the ids of the interfaces for which Connected reports false. Their guests may be starting or
 	// stopping. A guest that runs needs a new tap.
 	Unplugged []string
-	// Blocked says which packets of guests a firewall of another program stops, and how to cure that. It may be empty.
+	// Blocked describes which packets of guests a firewall of another program stops, and how to cure that. It may be
+	// empty.
 	Blocked string
 }
 
-// Loss is something that was in force and that another program has removed or changed.
+// Loss is something that was in effect and that another program has removed or changed.
 type Loss struct {
 	// Network is the id of the network whose next Apply repairs the loss. It is empty for an object of the host as a
 	// whole, which Verify repairs.
@@ -138,7 +139,7 @@ type Flow = nft.Flow
 // InterfaceFlows holds the flows of an interface.
 type InterfaceFlows struct {
 	Flows []Flow
-	// Skipped says that some packets were not counted, because the network had more than 65,536 flows.
+	// Skipped indicates that some packets were not counted, because the network had more than 65,536 flows.
 	Skipped bool
 }
 
@@ -149,7 +150,7 @@ type Traffic struct {
 
 	// Only for a NAT gateway.
 	NAT         nft.NATCounters
-	Connections int // that are tracked now
+	Connections int // connections that are tracked now
 }
 
 // EndpointConfig holds the settings of an Endpoint.
@@ -165,14 +166,14 @@ type EndpointConfig struct {
 // EndpointAddr returns the address at which guests find the Endpoint.
 func EndpointAddr() netip.Addr { return constraint.EndpointAddr() }
 
-// Origin says where a connection to the Endpoint comes from. It has an Endpoint, a Public address, or both.
+// Origin describes where a connection to the Endpoint comes from. It has an Endpoint, a Public address, or both.
 type Origin struct {
 	Network, Interface string
 	Private            netip.Addr
 	// Endpoint is the id of the gateway endpoint that the guest's subnet has a route to, or else
 	// Network.InterfaceEndpoint.
 	Endpoint string
-	// Direct says that the guest has connected to one of Network.Endpoints, whose id Endpoint is instead.
+	// Direct indicates that the guest has connected to one of Network.Endpoints, whose id Endpoint is instead.
 	Direct bool
 	// Public is the guest's public address, or else that of its NAT gateway.
 	Public netip.Addr

@@ -24,8 +24,9 @@ func (l *Listener) keeps(target netip.AddrPort) bool {
 type balancing struct {
 	listeners map[netip.Addr][]Listener
 	remote    map[netip.Addr]bool
-	reached   map[netip.Addr]map[netip.Addr]bool // by target: the load balancers from which it may have connections
-	checked   bool                               // the tracked connections agree with listeners and remote
+	// keyed by target: the load balancers from which it may have connections
+	reached map[netip.Addr]map[netip.Addr]bool
+	checked bool // the tracked connections agree with listeners and remote
 	// hops holds the next hops, without their link, by an id of their own. hopOf has that id for each target on another
 	// host.
 	hops  map[string]link.NextHop

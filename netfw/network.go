@@ -29,7 +29,7 @@ type network struct {
 	ready   bool                 // the namespace is set up, and links of an earlier process have been handled
 	damaged bool                 // Verify has found a loss, so the router is to be configured again
 	router  *Network             // the settings that the router was last configured with
-	plugged map[string]Interface // by id, with the settings that their taps were last configured with
+	plugged map[string]Interface // keyed by id, with the settings that their taps were last configured with
 	desired map[string]Interface
 	order   []Interface  // the interfaces of the last Apply, if all were valid; otherwise nil
 	public  []netip.Addr // the addresses that are routed to the uplink; nil if unknown
@@ -43,13 +43,13 @@ type network struct {
 	routing        routing
 	peerings       map[string]*peering
 	peeringsPruned bool                   // the namespace has no links of other peerings
-	gateways       map[string]*natGateway // by the id of the interface
+	gateways       map[string]*natGateway // keyed by the id of the interface
 	logged         map[string]bool        // the interfaces that have had FlowLog since the last call of Flows
-	limiters       map[link.Limiter]bool  // that the namespace may have; nil if unknown
+	limiters       map[link.Limiter]bool  // limiters that the namespace may have; nil if unknown
 	census         atomic.Pointer[census] // nil until the namespace has rules
 	services
 
-	balancers map[string]*balancerGuest // by Interface.Balancer
+	balancers map[string]*balancerGuest // keyed by Interface.Balancer
 	balancing balancing
 }
 
@@ -453,7 +453,7 @@ func (h *Host) Remove(ctx context.Context, id string) error {
 	return errors.Join(ended, h.announce())
 }
 
-// removeNamespace removes a namespace. It removes the links first, while the firewall is still in force.
+// removeNamespace removes a namespace. It removes the links first, while the firewall is still in effect.
 func (h *Host) removeNamespace(name string) error {
 	if ns, err := link.OpenNamespace(name); err == nil {
 		links, err := link.Links(ns)

@@ -17,7 +17,7 @@ import (
 // A connection works without that, so a failure costs only speed.
 type offloader struct {
 	network *network
-	id      string // of the gateway's interface
+	id      string // ID of the gateway's interface
 	samples *link.PacketLog
 	// The tracked connections of the network and of the gateway.
 	outer, inner *link.FlowTable

@@ -29,7 +29,7 @@ import (
 // tableName is the name of the nftables table in a network's namespace.
 const tableName = "aureole"
 
-// Host is the network of one host. It is safe for concurrent use; calls for the same network run one after the other.
+// Host is the network of one host. It is safe for concurrent use; calls for the same network run sequentially.
 type Host struct {
 	cfg     Config
 	log     *slog.Logger
@@ -37,7 +37,7 @@ type Host struct {
 	// firewalls keeps the way open through the firewalls of other programs.
 	firewalls *hostfw.Keeper
 	guests    *guestLimits
-	lock      io.Closer // of the prefix
+	lock      io.Closer // lock of the prefix
 	// done is cancelled when the host is closed, which stops the services.
 	done context.Context
 	stop context.CancelFunc
@@ -64,14 +64,14 @@ type Host struct {
 	// network an address is routed.
 	allocate sync.Mutex
 	routed   map[netip.Addr]string
-	// holders has the public addresses of all interfaces, also of those on standby. allocate guards it.
+	// holders holds the public addresses of all interfaces, also of those on standby. allocate guards it.
 	holders map[netip.Addr]holder
 	// elsewhere is Cluster.Public. allocate guards it, and it is replaced as a whole.
 	elsewhere map[netip.Addr]netip.Addr
 	relays    map[netip.Prefix]netip.Addr // the routed part of Cluster.Relays; kept like elsewhere
-	// inherited has the routes of public addresses that Open has found, until the first Sweep. allocate guards it.
+	// inherited holds the routes of public addresses that Open has found, until the first Sweep. allocate guards it.
 	inherited map[netip.Addr]string
-	// strayFlows says that the host may track connections of free addresses, after a crash or an error.
+	// strayFlows indicates that the host may track connections of free addresses, after a crash or an error.
 	strayFlows atomic.Bool
 	hasIPv6    bool                          // false if the kernel lacks IPv6
 	topology   atomic.Pointer[link.Topology] // empty until the host is prepared

@@ -36,7 +36,7 @@ func (h *Host) prepare(ipv6 bool) error {
 	return nil
 }
 
-// ensureOutside puts the host's table in force, and then lets the interfaces forward by which packets for guests
+// ensureOutside puts the host's table in effect, and then lets the interfaces forward by which packets for guests
 // arrive. The caller holds h.mu.
 func (h *Host) ensureOutside() error {
 	topology, err := h.followTopology()

@@ -14,14 +14,14 @@ import (
 // overlay holds the applied state of a network's connection to other hosts.
 type overlay struct {
 	remote     []Remote
-	forwarders map[string]Remote // those of remote with AnySource, by id
+	forwarders map[string]Remote // the entries of remote with AnySource, by id
 	peers      []nft.Peer        // remote, converted for the firewall
 	device     *link.Overlay     // nil if there is none, or it is to be read again
-	vni        int               // of the device
+	vni        int               // VNI of the device
 	routed     bool              // the kernel has the routes to remote
 }
 
-// setRemote notes the interfaces on other hosts, and reports whether they have changed.
+// setRemote records the interfaces on other hosts, and reports whether they have changed.
 func (o *overlay) setRemote(want []Remote) bool {
 	if slices.EqualFunc(o.remote, want, Remote.equal) {
 		return false

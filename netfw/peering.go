@@ -28,7 +28,7 @@ func peeringLinks(id string) [2]string {
 	return [2]string{nft.PeeringLinks + "l" + tail(id, 11), nft.PeeringLinks + "r" + tail(id, 11)}
 }
 
-// setPeerings notes the desired peerings, and reports whether they have changed.
+// setPeerings records the desired peerings, and reports whether they have changed.
 func (n *network) setPeerings(want []Peering) (changed bool) {
 	next := make(map[string]*peering, len(want))
 	for _, w := range want {

@@ -56,9 +56,9 @@ func (t RouteTable) validate() error {
 	return nil
 }
 
-// Exits says how the subnets of a route table reach the outside by IPv4.
+// Exits describes how the subnets of a route table reach the outside by IPv4.
 type Exits struct {
-	// Internet says that a route leads to an internet gateway. Only then do public addresses have an effect.
+	// Internet indicates that a route leads to an internet gateway. Only then do public addresses have an effect.
 	Internet bool
 	// Endpoint is the id of a gateway endpoint, and Default that of the NextHop of the default route. Both may be
 	// empty.

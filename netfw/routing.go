@@ -20,15 +20,15 @@ import (
 // routing holds the applied ACLs and routes of a network, and what follows from them.
 type routing struct {
 	tables map[string]RouteTable // all of the network, since other hosts route to next hops on this one
-	policy nft.Policy            // of the subnets with interfaces on this host
-	marks  map[string]uint32     // by the id of a next hop or a peering
+	policy nft.Policy            // policy of the subnets with interfaces on this host
+	marks  map[string]uint32     // keyed by the id of a next hop or a peering
 	hops   *link.NextHops        // nil if they are to be read from the kernel
 	// origins holds, for each subnet, how its addresses reach the endpoint. It is replaced as a whole.
 	origins           map[string]Origin
 	interfaceEndpoint string // as in Network
 	// nat64 holds the ids of the subnets with a usable route for constraint.NAT64Prefix. The resolver reads it.
 	nat64 atomic.Pointer[map[string]bool]
-	// rerouted says that connections may have begun with a translation that their present route does not have.
+	// rerouted indicates that connections may have begun with a translation that their present route does not have.
 	rerouted atomic.Bool
 }
 
@@ -224,7 +224,7 @@ func (n *Network) hasIPv6() bool {
 // ErrNeedsApply means that a Delta has further effects, or that the network is not as it should be.
 var ErrNeedsApply = nft.ErrNeedsApply
 
-// Update puts a Delta in force, in one transaction, at a cost that does not depend on the number of interfaces. After
+// Update puts a Delta in effect, in one transaction, at a cost that does not depend on the number of interfaces. After
 // any error, call Apply with the whole network.
 func (h *Host) Update(ctx context.Context, networkID string, d Delta) error {
 	n, err := h.network(networkID, false)

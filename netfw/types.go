@@ -27,8 +27,8 @@ type Network struct {
 	Routes map[string]RouteTable
 	// InterfaceEndpoint is the id of any interface endpoint. With one, all subnets may connect to the Endpoint.
 	InterfaceEndpoint string
-	// Endpoints has the ids of the interface endpoints by their IPv4 addresses, at which the Endpoint responds too. It
-	// must not be changed after Apply.
+	// Endpoints holds the ids of the interface endpoints by their IPv4 addresses, at which the Endpoint responds too.
+	// It must not be changed after Apply.
 	Endpoints map[netip.Addr]string
 	// Peerings are the active peering connections.
 	Peerings []Peering
@@ -75,7 +75,7 @@ type Subnet struct {
 	CIDR netip.Prefix
 	// IPv6 is the subnet's IPv6 block, if it has one.
 	IPv6 netip.Prefix
-	// DNS64 has the resolver give IPv6 addresses to outside names that lack them, while the subnet has a route for
+	// DNS64 holds the resolver give IPv6 addresses to outside names that lack them, while the subnet has a route for
 	// constraint.NAT64Prefix that is no blackhole. Guests would otherwise prefer addresses that never respond.
 	DNS64 bool
 	// ACL and RouteTable are keys of Network.ACLs and Network.Routes. Empty means ID.
@@ -86,8 +86,8 @@ func (s Subnet) acl() string { return cmp.Or(s.ACL, s.ID) }
 
 func (s Subnet) table() string { return cmp.Or(s.RouteTable, s.ID) }
 
-// Interface is a network interface on this host. It needs no instance: its addresses, rules and names are in force from
-// Apply on, and any program may open its tap.
+// Interface is a network interface on this host. It needs no instance: its addresses, rules and names are in effect
+// from Apply on, and any program may open its tap.
 type Interface struct {
 	// ID is the resource id, such as eni-0123456789abcdef0. The name of the tap is derived from it.
 	ID string
@@ -105,8 +105,8 @@ type Interface struct {
 	// AnySource allows packets with addresses that are not the guest's own, for a NAT or VPN instance. In AWS this is
 	// sourceDestCheck=false. The source MAC is still checked.
 	AnySource bool
-	// NATGateway says that the interface has no guest. Apply gives it a namespace that forwards the connections that
-	// routes lead to it, from its IPv4 addresses. It needs AnySource, and a group that allows everything.
+	// NATGateway indicates that the interface has no guest. Apply gives it a namespace that forwards the connections
+	// that routes lead to it, from its IPv4 addresses. It needs AnySource, and a group that allows everything.
 	NATGateway bool
 	// Balancer is the id of the load balancer that the interface belongs to, which ends in a slash and hex digits.
 	// Apply gives the load balancer a namespace with the addresses of its interfaces on this host: see Host.InBalancer.
@@ -114,14 +114,14 @@ type Interface struct {
 	// Mbps is the bandwidth of the guest in each direction, in Mbit/s, up to 1,000,000. The guest's interfaces in the
 	// network share it, and must have the same value. 0 means no limit.
 	Mbps int
-	// FlowLog says that the packets of the interface are counted for Host.Flows.
+	// FlowLog indicates that the packets of the interface are counted for Host.Flows.
 	FlowLog bool
 	// Timeouts apply to the connections that begin from now on.
 	Timeouts Timeouts
 	// Hostname is the host name that DHCP gives the guest. Empty means a name made of the address, such as ip-10-0-0-5.
 	Hostname string
-	// Standby says that the guest runs, or may run, on another host. The interface has its tap and its rules here, but
-	// its addresses are neither routed to the tap nor announced. While a guest moves, its interface is also among
+	// Standby indicates that the guest runs, or may run, on another host. The interface has its tap and its rules here,
+	// but its addresses are neither routed to the tap nor announced. While a guest moves, its interface is also among
 	// Network.Remote.
 	Standby bool
 }

@@ -23,11 +23,11 @@ type PublicNames struct {
 	Hosted    Hosted // may be nil
 }
 
-// Client says who asks. Network is empty for a client outside the networks.
+// Client describes who asks. Network is empty for a client outside the networks.
 type Client struct {
 	Network string
 	Addr    netip.Addr
-	Account string // of the network
+	Account string // account of the network
 }
 
 // address returns the address of a name.

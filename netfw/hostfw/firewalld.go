@@ -32,7 +32,7 @@ func (f Firewalls) firewalldFiles() []file {
 		policy("-out", f.label(), "ANY"), policy("-in", "ANY", f.label())}
 }
 
-// openFirewalld writes the files, and reloads firewalld unless they are in force. Only a reload adds a zone.
+// openFirewalld writes the files, and reloads firewalld unless they are in effect. Only a reload adds a zone.
 func (f Firewalls) openFirewalld(ctx context.Context) (changed bool, _ error) {
 	files := f.firewalldFiles()
 	zones, _ := filepath.Glob(f.etc("firewalld", "zones", "*.xml"))

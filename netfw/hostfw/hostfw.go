@@ -31,7 +31,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
-// Mode says what a server does about the firewalls of other programs.
+// Mode describes what a server does about the firewalls of other programs.
 type Mode string
 
 // The modes. The empty mode means Off.
@@ -57,7 +57,7 @@ type Port struct {
 	Number   uint16
 }
 
-// Firewalls stands for the firewalls of the host, as the server with one prefix sees them.
+// Firewalls represents the firewalls of the host, as the server with one prefix sees them.
 type Firewalls struct {
 	// Prefix starts all of the server's interface names. In uplink names it is followed by the letter u.
 	Prefix string

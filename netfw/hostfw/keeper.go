@@ -55,7 +55,7 @@ func (k *Keeper) UseIPv6(on bool) {
 	}
 }
 
-// Problem says which packets did not pass at the last probe, and how to cure that. It is empty if all passed.
+// Problem describes which packets did not pass at the last probe, and how to cure that. It is empty if all passed.
 func (k *Keeper) Problem() string {
 	if p := k.problem.Load(); p != nil {
 		return *p

@@ -23,7 +23,7 @@ func (f Firewalls) ufwRules() []string {
 }
 
 // setUFW makes the given rules, and no others, those with the server's comment. ufw stores them. A rule that the
-// operator has added already stays the operator's, also if that rule denies.
+// operator has added already stays the operator's, even if that rule denies.
 func (f Firewalls) setUFW(ctx context.Context, want []string) (changed bool, _ error) {
 	listing, err := run(ctx, "", "ufw", "show", "added")
 	if err != nil {

@@ -23,7 +23,7 @@ var ErrNotTrusted = errors.New("the role does not trust EC2")
 // should be fast.
 type Source func(ctx context.Context, network, iface string) (*Instance, error)
 
-// Instance holds the metadata of one instance. The service leaves out empty fields.
+// Instance holds the metadata of one instance. The service omits empty fields.
 type Instance struct {
 	ID             string // i-…
 	AccountID      string

@@ -21,7 +21,7 @@ import (
 type Config struct {
 	Network string
 	Source  Source
-	// Identity signs the identity document. Nil leaves out the signatures.
+	// Identity signs the identity document. Nil omits the signatures.
 	Identity *Identity
 	// TokenKey authenticates the session tokens. It must not be empty.
 	TokenKey []byte
@@ -257,7 +257,7 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, inst *Instance, ste
 	respond(w, "text/plain", []byte(strings.Join(names, "\n")))
 }
 
-// respond writes a response; net/http leaves out the body for HEAD requests. Range requests are not supported.
+// respond writes a response; net/http omits the body for HEAD requests. Range requests are not supported.
 func respond(w http.ResponseWriter, kind string, body []byte) {
 	w.Header().Set("Content-Type", kind)
 	w.Header().Set("Accept-Ranges", "none")

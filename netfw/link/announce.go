@@ -35,7 +35,7 @@ type Announcer struct {
 	mu      sync.Mutex
 	sockets map[socketKey]announceSocket
 	held    map[netip.Addr]int       // link indexes
-	claimed map[netip.Addr]time.Time // of held addresses; see MovedFunc
+	claimed map[netip.Addr]time.Time // when each held address was claimed; see MovedFunc
 }
 
 type socketKey struct {

@@ -29,13 +29,13 @@ const (
 type Connection struct {
 	Protocol                     uint8
 	Src, Dst, ReplySrc, ReplyDst netip.AddrPort // as in Flow
-	State                        uint8          // of TCP, as the kernel numbers it
+	State                        uint8          // state of TCP, as the kernel numbers it
 	Timeout                      uint32         // seconds until it ends if it stays idle
 	Balancer                     netip.Addr     `json:",omitzero"` // as in Flow
 }
 
-// Connections returns the tracked connections of TCP and UDP that satisfy want. It leaves out those that are
-// closed, and those without a reply: Track would let their packets pass as established.
+// Connections returns the tracked connections of TCP and UDP that satisfy want. It omits those that are closed, and
+// those without a reply: Track would let their packets pass as established.
 func (n *Namespace) Connections(want func(Connection) bool) (all []Connection, _ error) {
 	t, err := OpenFlows(n)
 	if err != nil {

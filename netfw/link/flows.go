@@ -43,13 +43,13 @@ const (
 // if addresses are translated.
 type Flow struct {
 	Src, Dst, ReplySrc, ReplyDst netip.Addr
-	// Assured says that both ends have taken part. When its table is full, the kernel evicts only other flows.
+	// Assured indicates that both ends have taken part. When its table is full, the kernel evicts only other flows.
 	Assured bool
 	// Balancer is the address of the network load balancer that the flow passes, if any. In the host's namespace, it
 	// has no meaning.
 	Balancer        netip.Addr
 	Protocol        uint8
-	Port, ReplyPort uint16 // of Dst and of ReplySrc
+	Port, ReplyPort uint16 // ports of Dst and of ReplySrc
 	Closed          bool   // a TCP connection has had a FIN or a reset
 	Timeout         uint32 // seconds until the kernel forgets the flow if it stays idle
 }

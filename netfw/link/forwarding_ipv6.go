@@ -19,7 +19,7 @@ func HasIPv6() bool {
 	return err == nil
 }
 
-// IPv6Forwarding says whether the host forwards IPv6 only because guests need it.
+// IPv6Forwarding indicates whether the host forwards IPv6 only because guests need it.
 type IPv6Forwarding struct {
 	Off, Borrowed bool // neither is true on a router, or without IPv6
 	// Bridges and Forced name the links that pass packets while forwarding is off: between their ports, and because of

@@ -28,7 +28,7 @@ const (
 	KindRoute     Kind = "route"
 	KindNeighbour Kind = "neighbour"
 	KindRule      Kind = "routing rule"
-	KindQdisc     Kind = "qdisc" // of a Limiter
+	KindQdisc     Kind = "qdisc" // a Limiter's queuing discipline
 )
 
 func (o Object) String() string {

@@ -17,9 +17,8 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
-// Routing rules lead from the mark of a packet to the routing table with the same number. The kernel tries rules one
-// after the other, so they are sorted into buckets by the last bits of the mark, and a packet skips all buckets but
-// one.
+// Routing rules lead from the mark of a packet to the routing table with the same number. The kernel tries rules
+// sequentially, so they are sorted into buckets by the last bits of the mark, and a packet skips all buckets but one.
 const (
 	// MarkBase is set in the mark of every next hop, and MarkMask has the bits in which those marks differ. Read as an
 	// IPv4 address, a mark is in the reserved block 240.0.0.0/5.
@@ -30,7 +29,7 @@ const (
 	mainPriority = 32766
 )
 
-// NextHop says where the packets with a mark go.
+// NextHop describes where the packets with a mark go.
 type NextHop struct {
 	// Link is the index of a tap or of the overlay. With 0 the table gets no default route, and packets are dropped
 	// unless the caller adds routes.
@@ -38,7 +37,7 @@ type NextHop struct {
 	Addr netip.Addr // the primary address of the interface that gets the packets
 	Host netip.Addr // the host of that interface, if Link is the overlay
 	IPv6 bool       // the interface takes IPv6 too
-	MAC  [6]byte    // of the frames to Host; zero means NextHopMAC
+	MAC  [6]byte    // MAC of the frames to Host; zero means NextHopMAC
 }
 
 // NextHopMAC returns the destination MAC of the frames that other hosts send to a next hop with an IPv4 address. It is

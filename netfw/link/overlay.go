@@ -23,18 +23,18 @@ func HostMAC(host netip.Addr) net.HardwareAddr {
 	return append(net.HardwareAddr{0x0a, 0xfe}, host.AsSlice()...)
 }
 
-// Underlay says how VXLAN packets leave this host.
+// Underlay describes how VXLAN packets leave this host.
 type Underlay struct {
 	Self netip.Addr // their source address
 	Port int        // their UDP port
-	MTU  int        // of the packets inside
+	MTU  int        // MTU of the packets inside
 }
 
 // Segment identifies what an overlay carries.
 type Segment struct {
-	VNI     int    // of the packets that it receives
-	PeerVNI int    // of the packets that it sends; 0 means VNI
-	Table   uint32 // of its routes; 0 means the main table
+	VNI     int    // VNI of the packets that it receives
+	PeerVNI int    // VNI of the packets that it sends; 0 means VNI
+	Table   uint32 // routing table of its routes; 0 means the main table
 }
 
 // Overlay is a VXLAN device that neither learns nor floods: it carries only packets to the addresses that Route was
@@ -43,7 +43,7 @@ type Overlay struct {
 	Segment
 	handle *netlink.Handle
 	index  int
-	source netip.Addr // of packets that the namespace sends itself; may be zero
+	source netip.Addr // source address of packets that the namespace sends itself; may be zero
 
 	// What the kernel has.
 	hosts      map[netip.Addr]bool       // forwarding entries

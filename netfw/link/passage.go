@@ -82,11 +82,11 @@ func ProbeForwarding(ctx context.Context, uplinks, others string, ipv6 bool) (bl
 
 func isProbe(l netlink.Link) bool { return strings.Contains(l.Attrs().Name, ProbeLinks) }
 
-// probeEnd stands for the machines behind one link.
+// probeEnd represents the machines behind one link.
 type probeEnd struct {
 	file  *os.File
 	link  netlink.Link
-	addrs []netip.Addr // of IPv4, and maybe of IPv6
+	addrs []netip.Addr // addresses of IPv4, and maybe of IPv6
 }
 
 // openTUN creates a TUN device that lasts while the file is open.

@@ -13,7 +13,7 @@ import (
 // Subnet is a block of addresses that an Ethernet interface of the host reaches without a router.
 type Subnet struct {
 	netip.Prefix
-	Index     int    // of the interface
+	Index     int    // index of the interface
 	Interface string // its name
 }
 

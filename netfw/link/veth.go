@@ -42,7 +42,7 @@ func ensureVeth(in [2]*Namespace, name string, macs [2]net.HardwareAddr, mtu int
 	return ends, err
 }
 
-// ThisHost stands for the host itself in the routes of EnsureLocalPeering.
+// ThisHost represents the host itself in the routes of EnsureLocalPeering.
 func ThisHost() netip.Addr { return netip.IPv4Unspecified() }
 
 // EnsureLocalPeering connects the namespace with that of a peered network on the same host. The routes of the result go
@@ -81,7 +81,7 @@ func (n *Namespace) EnsureNATGateway(own *Namespace, g NATGateway) (netlink.Link
 	err := errors.Join(own.EnsureName(), own.EnsureRouter(), own.EnsureLocal(g.Addrs), own.Do(func() error {
 		return set([]Sysctl{
 			{"ipv6/conf/default/disable_ipv6", "1"},
-			// 350 seconds as at AWS, and 5 for which the gateway may not have seen an offloaded connection.
+			// 350 seconds as in AWS, and 5 for which the gateway may not have seen an offloaded connection.
 			{"netfilter/nf_conntrack_tcp_timeout_established", "355"},
 		})
 	}))

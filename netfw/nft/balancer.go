@@ -28,7 +28,7 @@ type Balancer struct {
 	Tap, Subnet string
 	Groups      []string
 	Listeners   []Listener
-	// Hops has the mark of the next hop for each target on another host.
+	// Hops holds the mark of the next hop for each target on another host.
 	Hops map[netip.Addr]uint32
 }
 
@@ -215,7 +215,7 @@ func (b Balancer) ingressRules() []rule {
 	return append(rules, drops("all else", one(&expr.Counter{})))
 }
 
-// throughBalancer returns a rule without a verdict, for packets that a load balancer in a group forwards. As at AWS, a
+// throughBalancer returns a rule without a verdict, for packets that a load balancer in a group forwards. As in AWS, a
 // rule that names the group admits them, although they have the client's address. While the load balancer's own groups
 // are applied, a packet has no outgoing interface yet.
 func throughBalancer(group string) rule {
@@ -241,7 +241,7 @@ func (b Balancer) hopRules() []rule {
 // compile returns the rules that choose a target. They are one chain, so the number of targets and their list change
 // together.
 func (l Listener) compile() (rules []rule) {
-	if l.Protocol == TCP { // or a connection that was ended would go on whenever it meets its former target
+	if l.Protocol == TCP { // or a connection that was ended would continue whenever it meets its former target
 		const syn = 0x02
 		rules = []rule{{text: "reset an unknown connection", exprs: join(protocol(TCP),
 			maskedEqual(load(expr.PayloadBaseTransportHeader, 13, 1), syn, 0),

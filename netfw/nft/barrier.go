@@ -68,7 +68,7 @@ func toAddresses(what string, addrs []netip.Addr, then expr.Any) (rules []rule) 
 	return rules
 }
 
-// barrierChanges adds the barrier of a network to the plan, unless it is in force.
+// barrierChanges adds the barrier of a network to the plan, unless it is in effect.
 func (t *Table) barrierChanges(p *plan, b *Barrier) {
 	if _, applied := t.mu.units[barrier]; !applied || !b.Equal(t.mu.barrier) {
 		u := desiredObjects{chains: b.compile(goTo(rejectOut))}

@@ -112,8 +112,8 @@ func slots(taps []Tap) int {
 	return n
 }
 
-// bySlot returns rules that call the chains of an interface's groups, one after the other. The group number is stored
-// in the packet's mark on the way from one map to the other. A shorter form exists, but it can crash the tool nft.
+// bySlot returns rules that call the chains of an interface's groups, sequentially. The group number is stored in the
+// packet's mark on the way from one map to the other. A shorter form exists, but it can crash the tool nft.
 func bySlot(key expr.MetaKey, chains string, slots int) []rule {
 	rules := make([]rule, slots)
 	for k := range rules {

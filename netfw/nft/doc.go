@@ -9,7 +9,7 @@
 //     would let packets pass in between.
 //   - Existing rules in the kernel are kept if they are right. Each rule has a comment that describes it, and only
 //     chains whose comments differ are filled again. In sets, only missing and superfluous elements are changed.
-//   - If the kernel refuses a change, the old rules stay in force. One invalid interface does not prevent changes for
+//   - If the kernel refuses a change, the old rules stay in effect. One invalid interface does not prevent changes for
 //     the others.
 //
 // # Dependencies

@@ -20,7 +20,7 @@ var ErrNeedsApply = errors.New("the change needs the whole network")
 
 // Firewall is the desired state of one namespace.
 type Firewall struct {
-	// Uplink says that the namespace has an interface with the name Uplink.
+	// Uplink indicates that the namespace has an interface with the name Uplink.
 	Uplink bool
 	// Barrier applies to the connections that begin by the uplink.
 	Barrier *Barrier
@@ -37,7 +37,7 @@ type Firewall struct {
 	Groups       []Group
 	Taps         []Tap
 	Policy
-	// Overlay says that the namespace has an interface with the name Overlay, by which Peers send.
+	// Overlay indicates that the namespace has an interface with the name Overlay, by which Peers send.
 	Overlay bool
 	Peers   []Peer
 	// Balancers holds the interfaces of network load balancers, by any valid name. They must not be changed after
@@ -60,7 +60,7 @@ type Tap struct {
 	AnySource bool   // do not check the source address
 	Subnet    string // one of Policy.Subnets; empty means neither an ACL nor routes
 	FlowLog   bool   // count its packets for Flows
-	// NATGateway says that the guest is a NAT gateway, whose connections may be offloaded.
+	// NATGateway indicates that the guest is a NAT gateway, whose connections may be offloaded.
 	NATGateway bool
 	Timeouts   Timeouts // for the connections that begin from now on
 }

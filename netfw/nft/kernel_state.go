@@ -9,7 +9,7 @@ import "maps"
 type kernelState struct {
 	chains map[object][]string
 	sets   map[object]map[string]string
-	// foreign says that another version of this binary made the rules.
+	// foreign indicates that another version of this binary made the rules.
 	foreign bool
 }
 

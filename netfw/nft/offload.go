@@ -176,14 +176,14 @@ func twoHopsChain() chain {
 // NATConnection is an established TCP connection over IPv4 from a guest, through a NAT gateway, to the outside.
 type NATConnection struct {
 	GuestTap, GatewayTap string
-	Mark                 uint32 // of the routes to the gateway
+	Mark                 uint32 // mark of the routes to the gateway
 	// The source of the guest's packets as they are sent, after the gateway, and on the uplink.
 	Guest, Gateway, Public netip.AddrPort
 	Remote                 netip.AddrPort
 }
 
-// Offload lets the packets of a connection skip its gateway, if the rules in force let them pass in both directions and
-// no flow log counts them. It reports whether it did so. prepare is called first in that case, and may refuse.
+// Offload lets the packets of a connection skip its gateway, if the rules in effect let them pass in both directions
+// and no flow log counts them. It reports whether it did so. prepare is called first in that case, and may refuse.
 //
 // The offload ends after five seconds, with Apply, Update and EndOffloads, and for one direction with its next SYN,
 // FIN or RST. Connection tracking does not see the packets in between.

@@ -41,8 +41,8 @@ type Outside struct {
 // Interface is an interface of the host.
 type Interface struct {
 	Name string
-	// Bridge says that packets may leave by the same interface. With br_netfilter, the frames between the ports of a
-	// bridge pass the forward hook in that way.
+	// Bridge indicates that packets may leave by the same interface. With br_netfilter, the frames between the ports of
+	// a bridge pass the forward hook in that way.
 	Bridge bool
 }
 

@@ -28,7 +28,7 @@ type Peer struct {
 	MAC net.HardwareAddr
 	// Addrs are the addresses of its guests, and so the sources that its packets may have.
 	Addrs []netip.Addr
-	// AnySource says that one of its guests may send from any address.
+	// AnySource indicates that one of its guests may send from any address.
 	AnySource bool
 }
 

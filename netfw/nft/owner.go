@@ -55,7 +55,7 @@ func (t *Table) applyOwned(u desiredObjects) error {
 	err := t.claim()
 	if errors.Is(err, unix.EOPNOTSUPP) {
 		// An older version has made the table, and the kernel adds no flags to a table. While the table is replaced, a
-		// copy that ends with its socket keeps the rules in force.
+		// copy that ends with its socket keeps the rules in effect.
 		interim := NewOfHost(t.name+"_interim", flagOwner)
 		defer interim.Close()
 		if err = interim.applyWhole(u); err == nil {

@@ -36,7 +36,7 @@ type Table struct {
 		uses          refCounts                 // number of units that want an object
 		conn          *nftables.Conn
 		socket        *netlink.Conn // the socket of conn
-		flags         Flags         // that the table is to have
+		flags         Flags         // flags that the table is to have
 		claimed       bool          // socket owns the table
 		lostResponses int           // number of transactions without a response
 		// generation is the number that the namespace's rules have unless another program has changed any since Verify
@@ -46,9 +46,9 @@ type Table struct {
 		barrier        *Barrier
 		balancers      map[string]Balancer
 		members        map[string]Group // the groups that have Remote
-		flowGeneration string           // of the sets that count flows; empty if none do
+		flowGeneration string           // flow generation of the sets that count flows; empty if none do
 		logs           bool             // a tap has FlowLog
-		gateways       []gatewayAddr    // that the base supports
+		gateways       []gatewayAddr    // gateways that the base supports
 		noOffloads     bool             // the kernel is known to have no offloaded connections
 	}
 }
@@ -71,7 +71,7 @@ func New(name string, ns int) *Table {
 }
 
 // Apply gives the firewall the state f. Groups and taps that are invalid, or that the kernel refuses, fail closed: they
-// lose their former rules and allow nothing. Apply returns their errors, joined, and puts everything else in force. If
+// lose their former rules and allow nothing. Apply returns their errors, joined, and puts everything else in effect. If
 // it returns nil, the kernel has all of f and nothing else.
 func (t *Table) Apply(f Firewall) error {
 	t.mu.Lock()
@@ -457,7 +457,7 @@ func (t *Table) transact(chunk []change) error {
 	}
 }
 
-// Has reports whether the rules of a tap are in force.
+// Has reports whether the rules of a tap are in effect.
 func (t *Table) Has(tap string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -41,7 +41,7 @@ type Group struct {
 	Egress  []Rule
 	// Remote lists members other than the taps that are in the group.
 	Remote []netip.Addr
-	// Peered says that the group belongs to a peered network. Only a peering may then send from its addresses.
+	// Peered indicates that the group belongs to a peered network. Only a peering may then send from its addresses.
 	Peered bool
 }
 
@@ -65,7 +65,7 @@ type Barrier struct {
 	Services []Service
 	// Nodes are closed, also in Pool and at a public address. Hosts are further addresses of this host and of others.
 	Nodes, Hosts []netip.Addr
-	// Pool has the public addresses of guests, which are open.
+	// Pool holds the public addresses of guests, which are open.
 	Pool []netip.Prefix
 }
 
@@ -91,7 +91,7 @@ func HostOnlyBlocks() []netip.Prefix {
 		"168.63.129.16/32",   // Azure's WireServer
 		"100.100.100.200/32", // Alibaba Cloud's metadata service
 		"192.0.0.192/32",     // Oracle Cloud's metadata service, besides the link-local address
-		"fd00:ec2::/32",      // the services of EC2
+		"fd00:ec2::/32",      // the EC2 services
 		"fd20:ce::254/128",   // Google Cloud's metadata service
 		"fd00:c1::/32",       // Oracle Cloud's
 	} {
@@ -144,6 +144,6 @@ type NATCounters struct {
 
 // Timeouts holds the seconds after which an idle connection is no longer tracked. Zeros mean the kernel's times.
 type Timeouts struct {
-	TCP            int // of an established connection
+	TCP            int // timeout of an established connection
 	UDP, UDPStream int // without and with packets in both directions; both are set, or neither
 }

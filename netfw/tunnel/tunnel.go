@@ -30,8 +30,8 @@ type PublicKey = [wgtypes.KeyLen]byte
 
 // Config holds the settings of a Tunnel.
 type Config struct {
-	Name      string // of the device
-	MTU       int    // of the device
+	Name      string // name of the device
+	MTU       int    // MTU of the device
 	Port      uint16 // UDP; the same on all hosts
 	Key       *ecdh.PrivateKey
 	InProcess bool // even if the kernel has WireGuard
