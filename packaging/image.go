@@ -86,7 +86,7 @@ func (r release) layer() (v1.Layer, error) {
 }
 
 // authorities returns Mozilla's certificate authorities, which the server needs to call webhooks and identity
-// providers. It leaves out those that are trusted only with a constraint, which PEM cannot express.
+// providers. It omits those that are trusted only with a constraint, which PEM cannot express.
 func authorities() (all []byte) {
 	for root := range bundle.Roots() {
 		if root.Constraint == nil {
