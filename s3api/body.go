@@ -255,7 +255,7 @@ func (up *upload) explain(err error) error {
 	return s3err.New(s3err.IncompleteBody).WithCause(up.wire.err)
 }
 
-// digest says how a request must prove that its document is complete.
+// digest describes how a request must prove that its document is complete.
 type digest uint8
 
 const (

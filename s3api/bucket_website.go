@@ -96,7 +96,7 @@ func putBucketWebsite(r *request) (*response, error) {
 	return r.ok(), nil
 }
 
-// websiteOf converts a website configuration. It returns the errors of S3, with the same messages.
+// websiteOf converts a website configuration. It returns the S3 errors, with the same messages.
 func websiteOf(n *s3xml.Node) (*bucketconfig.Website, error) {
 	if all := n.Child("RedirectAllRequestsTo"); all != nil {
 		if len(n.Children) > 1 {

@@ -134,7 +134,7 @@ func (r *request) newTags() []tagging.Tag {
 	return tags
 }
 
-// tlsVersion returns a version of TLS as a number, which policies compare.
+// tlsVersion returns a TLS version as a number, which policies compare.
 func tlsVersion(v uint16) string {
 	switch v {
 	case tls.VersionTLS12:

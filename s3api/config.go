@@ -20,7 +20,7 @@ type Config struct {
 	Objects *object.Service
 	IAM     *iam.Service
 
-	Region       string   // of this server; "" is us-east-1
+	Region       string   // region of this server; "" is us-east-1
 	StrictRegion bool     // refuse signatures for other regions
 	DisableV2    bool     // refuse Version 2 signatures
 	Domains      []string // parent domains of virtual-hosted buckets, besides localhost
@@ -55,9 +55,9 @@ type Limits struct {
 	// concurrent SelectObjectContent requests, of which a quarter may be anonymous; 0 is 32
 	Selects     int
 	UnknownTime time.Duration // timeout for the body of an anonymous form or document; 0 is one minute
-	// how long a copy or completion may take before the response begins with white space; 0 is 5 s
+	// how long a copy or completion may take before the response begins with whitespace; 0 is 5 s
 	KeepAliveAfter time.Duration
-	Heartbeat      time.Duration // interval of further white space; 0 is 5 s
+	Heartbeat      time.Duration // interval of further whitespace; 0 is 5 s
 }
 
 func (l Limits) withDefaults() Limits {

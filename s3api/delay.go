@@ -18,10 +18,10 @@ const (
 // delayResponse waits before a large response to a request with a body, or one of unknown size (-1). Such responses are
 // those of DeleteObjects, of SelectObjectContent, and of completions that take long.
 //
-// It avoids a race in clients with the AWS SDK for Go v2. The SDK closes the body of a request when the response
-// begins. If net/http has not read the end of the body by then, it gets an unexpected EOF, treats it as a failed write,
-// and closes the connection while the response is still being read ("use of closed network connection"). Responses from
-// Amazon arrive too late to cause this.
+// It avoids a race in clients with the AWS SDK for Go v2. The SDK closes a request body when the response begins. If
+// net/http has not read the end of the body by then, it gets an unexpected EOF, treats it as a failed write, and closes
+// the connection while the response is still being read ("use of closed network connection"). Responses from Amazon
+// arrive too late to cause this.
 func (r *request) delayResponse(size int) {
 	if r.method == http.MethodGet || r.method == http.MethodHead || size >= 0 && size <= oneRead ||
 		!awshttp.MayBeGoSDK(r.fctx.UserAgent()) {

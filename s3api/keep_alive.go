@@ -17,9 +17,9 @@ type outcome struct {
 }
 
 // withKeepAlive runs an operation that may take longer than clients and proxies wait for the first byte. If the
-// operation ends within Limits.KeepAliveAfter, the response is the usual one. Otherwise status 200 is sent,
-// and white space keeps the connection alive. The result or the error follows as a document, which is why SDKs check
-// the body of these operations for errors.
+// operation ends within Limits.KeepAliveAfter, the response is the usual one. Otherwise status 200 is sent, and
+// whitespace keeps the connection alive. The result or the error follows as a document, which is why SDKs check the
+// body of these operations for errors.
 //
 // f runs in another goroutine. It may use the strings of the request, but not fasthttp's context, and must create its
 // own response. It continues if the client disconnects.
@@ -52,7 +52,7 @@ func (r *request) withKeepAlive(f func() (*response, error)) (*response, error) 
 	return resp, nil
 }
 
-// slowBody is the body of a response that begins before its content is known.
+// slowBody is a response body that begins before its content is known.
 type slowBody struct {
 	r     *request
 	ended chan outcome

@@ -12,7 +12,7 @@ import (
 // handler executes an operation and returns its response.
 type handler func(*request) (*response, error)
 
-// authKind says where the signature of a request is.
+// authKind describes where the signature of a request is.
 type authKind uint8
 
 const (

@@ -40,7 +40,7 @@ type request struct {
 	formTags []tagging.Tag
 
 	// For the audit log.
-	settings []byte // the body of a request that configures a bucket or an object
+	settings []byte // a request body that configures a bucket or an object
 	toDelete []s3xml.DeleteObject
 
 	who      iam.Principal

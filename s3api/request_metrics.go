@@ -23,7 +23,7 @@ type requestMetrics struct {
 	log      *slog.Logger
 
 	mu   sync.Mutex
-	sums map[string]map[metricsFilter][]metric.Value // by account
+	sums map[string]map[metricsFilter][]metric.Value // keyed by account
 }
 
 type metricsFilter struct{ bucket, id string }

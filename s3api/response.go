@@ -26,7 +26,7 @@ type response struct {
 	listing *listBuffer // the memory of xml, if it is reused
 
 	body   object.Body // streamed; respond makes sure that it is closed
-	length int64       // of body; for HEAD the value of Content-Length
+	length int64       // length of body; for HEAD the value of Content-Length
 
 	slow     io.ReadCloser // body that is still being generated; sent with chunked encoding
 	slowType string        // Content-Type of slow; "" is XML
@@ -233,7 +233,7 @@ func (r *request) resourceType() string {
 type tracked struct {
 	r    *request
 	body object.Body
-	size int64 // of body
+	size int64 // size of body
 	to   clientWriter
 	slow io.ReadCloser
 	err  error

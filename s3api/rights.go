@@ -18,7 +18,7 @@ type rights struct {
 	action    string    // always needed; "" for operations that are open to everybody
 	onVersion string    // needed instead of action if the request names a version; "" if action applies to versions too
 	further   []further // needed in addition
-	headers   []string  // those with a condition key, in lower case
+	headers   []string  // the headers with a condition key, in lower case
 	params    []string  // query parameters, beside those that select the operation; a final * matches any rest
 	creates   string    // value of s3:ObjectCreationOperation; "" if the operation does not have the key
 }

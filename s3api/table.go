@@ -7,7 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 )
 
-// operations returns the operation table, which has all operations of S3. Operations without a handler return
+// operations returns the operation table, which has all S3 operations. Operations without a handler return
 // NotImplemented, and requests without a row return MethodNotAllowed.
 func operations() []operation {
 	const (

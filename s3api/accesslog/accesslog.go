@@ -45,7 +45,7 @@ type Log struct {
 	mu struct {
 		sync.Mutex
 		batches map[destination]*batch
-		bytes   map[string]int // of the batches, by account
+		bytes   map[string]int // total size of the batches, by account
 		warned  int64          // dropped records that have been logged
 		closed  bool
 	}

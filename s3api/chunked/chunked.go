@@ -26,7 +26,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/sigv4"
 )
 
-// The reasons of errors. Their values are the S3 codes.
+// The error reasons. Their values are the S3 codes.
 const (
 	IncompleteBody        errs.Reason = "IncompleteBody"
 	InvalidChunkSize      errs.Reason = "InvalidChunkSizeError"
@@ -41,7 +41,7 @@ const (
 // Limits of the aws-chunked encoding.
 const (
 	maxChunkLine = 1 << 10 // size and signature of a chunk; clients send less than 100 bytes
-	maxTrailer   = 8 << 10 // of all trailers together
+	maxTrailer   = 8 << 10 // maximum size of all trailers together
 	maxTrailers  = 16
 	bufferSize   = 4 << 10
 )

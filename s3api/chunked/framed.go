@@ -30,7 +30,7 @@ type framed struct {
 	open  bool  // the current chunk's final CRLF was not read yet
 	count int   // number of chunks so far
 	least int64 // minimum size of every chunk but the last
-	size  int64 // of the current chunk, or of the last one that was read
+	size  int64 // size of the current chunk, or of the last one that was read
 
 	buf  []byte // memory for the window
 	r, w int    // the window: buf[r:w] was read from the source, but not used yet

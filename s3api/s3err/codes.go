@@ -128,7 +128,7 @@ type row struct {
 	message string
 }
 
-// table has the status of each code, and the message for errors without one of their own.
+// table holds the status of each code, and the message for errors without one of their own.
 var table = map[Code]row{
 	AccessControlListNotSupported: {http.StatusBadRequest, "The bucket does not allow ACLs"},
 	AccessForbidden:               {http.StatusForbidden, "CORSResponse: CORS is not enabled for this bucket."},

@@ -12,14 +12,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/s3/object"
 )
 
-// byReason has the reasons of core whose S3 code has another name. All other reasons have the name of their code.
+// byReason holds the reasons of core whose S3 code has another name. All other reasons have the name of their code.
 var byReason = map[errs.Reason]Code{
 	budget.Exceeded:       QuotaExceeded,
 	object.MarkerNotFound: NoSuchKey,
 	object.PolicyOfOthers: MethodNotAllowed,
 }
 
-// byKind has the codes for errors without a reason, or with one that is no S3 code.
+// byKind holds the codes for errors without a reason, or with one that is no S3 code.
 var byKind = map[errs.Kind]Code{
 	errs.Internal:         InternalError,
 	errs.Invalid:          InvalidRequest,

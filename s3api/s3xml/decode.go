@@ -27,7 +27,7 @@ var ErrMalformed = errors.New("s3xml: malformed document")
 
 // Decode decodes a document into v by the rules of encoding/xml. root is the name of its root element. Namespaces are
 // ignored, because clients use different ones. Unlike encoding/xml, Decode returns an error for elements that v has no
-// field for, and for anything but white space and comments after the root element.
+// field for, and for anything but whitespace and comments after the root element.
 func Decode(data []byte, root string, v any) error {
 	for part := range bytes.SplitSeq(data, []byte("<")) {
 		if len(part) > maxEquals && bytes.Count(part, []byte("=")) > maxEquals {
@@ -78,7 +78,7 @@ type tokenFilter struct {
 	attributes int
 	open       []inside
 	counts     []int  // how often each child of each open element has occurred
-	text       []byte // of the current element, if it has no children
+	text       []byte // text of the current element, if it has no children
 }
 
 // Token returns the next token of the document, without its namespaces.

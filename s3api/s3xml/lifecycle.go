@@ -60,7 +60,7 @@ type RestoreRequest struct {
 	Job  *struct {
 		Tier string `xml:"Tier"`
 	} `xml:"GlacierJobParameters"`
-	Description string  `xml:"Description"` // of the job; ignored
+	Description string  `xml:"Description"` // description of the job; ignored
 	Select      *Unread `xml:"SelectParameters"`
 	Output      *Unread `xml:"OutputLocation"`
 }
