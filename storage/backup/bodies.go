@@ -21,7 +21,7 @@ const mostWaiting = 1 << 16
 
 // AddBodies adds the blobs of all devices, each once, in the order of their partitions. If a replica is damaged, the
 // replica on another device is used. Fragments are decoded, so a backup has whole blobs. A blob that cannot be read is
-// left out; see [Writer.Lost].
+// omitted; see [Writer.Lost].
 func (w *Writer) AddBodies(devices []blobpool.Device, partitions int) error {
 	b := bodies{w: w, devices: devices}
 	if w.prev != nil {

@@ -12,7 +12,7 @@ import (
 	"io/fs"
 )
 
-// keyFile has the random key of an encrypted repository, sealed with the passphrase.
+// keyFile holds the random key of an encrypted repository, sealed with the passphrase.
 const keyFile = "key"
 
 // The errors of encrypted repositories.

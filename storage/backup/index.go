@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// The index of a backup says where the bodies of its blobs are. It is a list of entries sorted by (partition, id). It
+// A backup's index records where the data of each blob is stored. It is a list of entries sorted by (partition, id). It
 // is cut into chunks after IDs that end in certain bits, so that an unchanged chunk is the same piece in the next
 // backup:
 //
@@ -20,7 +20,7 @@ import (
 //	extent  number of the piece | offset | length
 //
 // Numbers are varints. Concatenated, the extents of an entry are the blob's back reference (the owner note) followed by
-// its body.
+// its data.
 const (
 	indexMagic   = "AUBI"
 	indexVersion = 1
@@ -29,7 +29,7 @@ const (
 	maxExtents = 1 << 10
 )
 
-// location says where a part of a blob is. The hash of the piece is known once the piece is complete.
+// location describes where a part of a blob is. The hash of the piece is known once the piece is complete.
 type location struct {
 	piece          *Hash
 	offset, length int64
@@ -38,7 +38,7 @@ type location struct {
 // Entry is a blob of a backup.
 type Entry struct {
 	Ref   blobref.Ref
-	owner int // bytes of the back reference, before the body
+	owner int // bytes of the back reference, before the blob data
 	at    []location
 }
 

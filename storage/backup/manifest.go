@@ -27,7 +27,7 @@ type Manifest struct {
 	// Number orders the backups of a repository, whatever the clock has done. It is 0 in backups of older releases.
 	Number  int64  `json:"number,omitempty"`
 	Program string `json:"program,omitempty"`
-	// Scheduled says that the server has made the backup by its schedule, and may remove it by that schedule.
+	// Scheduled indicates that the server has made the backup by its schedule, and may remove it by that schedule.
 	Scheduled bool `json:"scheduled,omitempty"`
 	// Epoch is the number under which the server keeps what the backup refers to outside of its devices.
 	Epoch int64 `json:"epoch,omitempty"`
@@ -35,13 +35,13 @@ type Manifest struct {
 	Server json.RawMessage `json:"server"` // the server's identity, in a format that the caller chooses
 	// identifies the metadata store; names of files are unique only within one store
 	Source  string   `json:"source"`
-	Files   []File   `json:"files"`             // of the metadata store
+	Files   []File   `json:"files"`             // files of the metadata store
 	Index   []Hash   `json:"index"`             // chunks of the index of blobs, in order
 	Keys    Keys     `json:"keys"`              // the keys of the server
-	Missing []string `json:"missing,omitempty"` // objects whose bodies could not be read
+	Missing []string `json:"missing,omitempty"` // objects whose data could not be read
 
 	Blobs    int64 `json:"blobs"`
-	Bytes    int64 `json:"bytes"`    // of the metadata store's files and the bodies
+	Bytes    int64 `json:"bytes"`    // total size of the metadata store's files and the blobs
 	NewBytes int64 `json:"newBytes"` // the part of Bytes that no earlier backup had
 
 	id         string
@@ -60,7 +60,7 @@ type File struct {
 // ID returns the ID of the backup: its time and the beginning of its hash.
 func (m *Manifest) ID() string { return m.id }
 
-// Complete reports whether the backup has every body that its records refer to.
+// Complete reports whether the backup has every blob that its records refer to.
 func (m *Manifest) Complete() bool { return len(m.Missing) == 0 }
 
 // manifestName returns the file name for a manifest with the given content.

@@ -50,7 +50,7 @@ const (
 	manifestDir = "backups"
 	damagedDir  = "damaged" // has an empty file for each piece that Verify found damaged, named by its hash
 
-	// pieceSize is the maximum size of a piece of a file or of bodies.
+	// pieceSize is the maximum size of a piece of a file or of blobs.
 	pieceSize = 16 << 20
 	// maxPiece is the maximum size of a piece that is read. Chunks of the index may be a little larger than pieceSize.
 	maxPiece = 64 << 20

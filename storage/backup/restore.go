@@ -52,7 +52,7 @@ func (r *Repository) restoreFile(ctx context.Context, m *Manifest, f File, dir s
 type Blob struct {
 	Ref   blobref.Ref
 	Owner blobref.BackRef
-	Body  [][]byte // consecutive parts of the body; must not be modified
+	Body  [][]byte // consecutive parts of the blob data; must not be modified
 }
 
 const (

@@ -73,7 +73,7 @@ func (s *Selection) Select(ctx context.Context, refs []blobref.Ref) error {
 	return nil
 }
 
-// Open returns the body of a selected blob. It may be called concurrently.
+// Open returns the data of a selected blob. It may be called concurrently.
 func (s *Selection) Open(ctx context.Context, ref blobref.Ref) (io.Reader, error) {
 	e := s.entries[ref.ID]
 	if e == nil {

@@ -33,7 +33,7 @@ func ownerOf(ctx context.Context, sources []found) (_ blobref.BackRef, why error
 	return nil, why
 }
 
-// copy appends the body of a blob. It tries each replica and the fragments of each code, and resumes where the last
+// copy appends the data of a blob. It tries each replica and the fragments of each code, and resumes where the last
 // attempt has ended.
 func (b *bodies) copy(sources []found, to *packed) (why error) {
 	ctx, start, size := b.w.ctx, to.n, sources[0].ref.Blob().Size

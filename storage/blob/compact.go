@@ -26,7 +26,7 @@ type CompactOptions struct {
 type CompactStats struct {
 	Segments  int           // segments removed
 	Moved     int           // blobs copied
-	Copied    int64         // bytes of bodies copied
+	Copied    int64         // bytes of blobs copied
 	Reclaimed int64         // bytes of the segment files that were removed
 	Corrupt   []blobref.Ref // live blobs that could not be copied; their segments are kept
 }

@@ -38,7 +38,7 @@ type Device struct {
 	fs   vfs.FS
 	log  *slog.Logger
 
-	lock    io.Closer // of the device's directory
+	lock    io.Closer // lock of the device's directory
 	dir     vfs.File  // the directory segments/, which is synced when files are created or removed
 	handles *handles
 	bufs    buffers
@@ -86,7 +86,7 @@ type Device struct {
 	released      chan struct{}         // closed when the device has let go of its directory
 	measured      measured
 	abandoned     atomic.Bool // Open or Close has returned ErrHung
-	home          os.FileInfo // of the directory when it was opened; nil in memory
+	home          os.FileInfo // file info of the directory when it was opened; nil in memory
 
 	syncs   atomic.Uint64
 	corrupt atomic.Uint64

@@ -22,10 +22,10 @@ type Group struct {
 type Digest struct {
 	IDs   blobref.ID // exclusive or
 	Blobs int64
-	Bytes int64 // of the whole blobs, also if the device has only fragments
+	Bytes int64 // total size of the whole blobs, even if the device has only fragments
 }
 
-// Digests has the digests of the groups that are not empty.
+// Digests holds the digests of the groups that are not empty.
 type Digests map[Group]Digest
 
 // Add adds a replica or a fragment if sign is 1, and subtracts it if sign is -1.
@@ -101,8 +101,8 @@ func (x *index) loadDigests() error {
 }
 
 // Fence makes DeleteSurplus refuse older versions of the ring from now on, and waits for the calls that are running.
-// Afterwards the caller can rely on what its own version of the ring places on the device. The fence is not stored:
-// whoever opens a device must set the current version.
+// Afterwards the caller can rely on what its own ring version places on the device. The fence is not stored: whoever
+// opens a device must set the current version.
 func (d *Device) Fence(ringVersion uint64) {
 	d.fence.RLock()
 	current := d.fence.ringVersion >= ringVersion
@@ -114,8 +114,8 @@ func (d *Device) Fence(ringVersion uint64) {
 	}
 }
 
-// DeleteSurplus deletes exactly the named replicas and fragments, which a version of the ring places elsewhere. If the
-// device knows a later version, nothing is deleted, and the error is ErrFenced. Otherwise it behaves like Delete.
+// DeleteSurplus deletes exactly the named replicas and fragments, which a ring version places elsewhere. If the device
+// knows a later version, nothing is deleted, and the error is ErrFenced. Otherwise it behaves like Delete.
 func (d *Device) DeleteSurplus(ctx context.Context, ringVersion uint64, refs ...blobref.Ref) error {
 	rs := make([]removal, len(refs))
 	for i, ref := range refs {

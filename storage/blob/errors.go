@@ -25,7 +25,7 @@ var (
 	ErrFailed = errors.New("blob: device failed")
 	// ErrHung means that a call to the disk is overdue; see Options.Timeout. A change may still take effect later.
 	ErrHung = errors.New("the disk hangs")
-	// ErrFenced means that a deletion was decided with an outdated version of the ring.
+	// ErrFenced means that a deletion was decided with an outdated ring version.
 	ErrFenced = errors.New("blob: the ring has changed")
 	// ErrClosed means that the device, reader or writer was closed.
 	ErrClosed = errors.New("blob: closed")
@@ -42,7 +42,7 @@ var (
 type CorruptError struct {
 	Ref    blobref.Ref
 	Device blobref.DeviceID
-	// of the first byte of the body that cannot be read; 0 if the header is damaged, Ref.Size if the trailer is
+	// of the first byte of the blob data that cannot be read; 0 if the header is damaged, Ref.Size if the trailer is
 	Offset int64
 	Reason string
 	Err    error // error of the file system; may be nil

@@ -22,7 +22,7 @@ import (
 // Because regions begin at the start of a page, a page that was synced is never written again. So a torn write of a
 // later blob cannot damage a committed one, and no write has to wait for a page that the kernel is writing back. It
 // also makes it fast to find the next header after a damaged one. Every header has the nonce of its segment. Clients do
-// not know it, so the body of a blob cannot be mistaken for a header.
+// not know it, so the data of a blob cannot be mistaken for a header.
 const (
 	pageSize  = 4 << 10
 	blockSize = 64 << 10
@@ -78,10 +78,10 @@ func blockSeed(n name) uint32 {
 // does not match the data of another blob or block.
 func blockStart(seed uint32, i int64) uint32 { return seed ^ uint32(i)*0x9e3779b1 }
 
-// blocksOf returns the number of blocks of a body.
+// blocksOf returns the number of blocks of a blob.
 func blocksOf(size int64) int64 { return (size + blockSize - 1) / blockSize }
 
-// blocksLen returns the length of all blocks of a body with their checksums.
+// blocksLen returns the length of all blocks of a blob with their checksums.
 func blocksLen(size int64) int64 { return size + blocksOf(size)*crcSize }
 
 // regionLen returns the length of a region before it is rounded up to whole pages.
@@ -139,7 +139,7 @@ func decodeSegmentHeader(p []byte) (segmentHeader, error) {
 // header is the beginning of a region.
 type header struct {
 	kind      kind
-	nonce     uint64 // of the segment
+	nonce     uint64 // nonce of the segment
 	id        blobref.ID
 	partition blobref.Partition
 	fragment  blobref.Fragment

@@ -19,7 +19,7 @@ type handles struct {
 
 	mu     sync.Mutex
 	m      map[uint32]*handle
-	idle   list.List // of *handle, least recently used first
+	idle   list.List // holds *handle, least recently used first
 	closed bool
 }
 
@@ -31,7 +31,7 @@ type handle struct {
 	elem   *list.Element // set while the handle is idle
 
 	mu      sync.Mutex
-	readers map[extent]int // of each region
+	readers map[extent]int // open readers of each region
 }
 
 // pin adds n to the readers of a region. A region with readers keeps its space.

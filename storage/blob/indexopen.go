@@ -26,7 +26,7 @@ type nopCloser struct{}
 
 func (nopCloser) Close() error { return nil }
 
-// engineLog receives the messages of Pebble. After a fatal one it marks the index as broken instead of exiting the
+// engineLog receives the Pebble messages. After a fatal one it marks the index as broken instead of exiting the
 // process.
 type engineLog struct {
 	log *slog.Logger

@@ -13,8 +13,8 @@ type Info struct {
 	Owner   blobref.BackRef
 	Created time.Time
 	Segment uint32
-	Offset  int64 // of the region in the segment file
-	Length  int64 // of the region, rounded up to whole pages
+	Offset  int64 // offset of the region in the segment file
+	Length  int64 // length of the region, rounded up to whole pages
 
 	place place
 }
@@ -29,7 +29,7 @@ type Usage struct {
 	Blobs       int64
 	Segments    int
 	Missing     int       // segments whose file is missing
-	Syncs       uint64    // of segments, since the device was opened
+	Syncs       uint64    // syncs of segments, since the device was opened
 	Corrupt     uint64    // damaged replicas found since the device was opened
 	Verified    time.Time // end of the last complete scrub; the zero value if there was none
 	Failed      error     // see Device.Err

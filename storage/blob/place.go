@@ -75,7 +75,7 @@ func decodePageKey(prefix byte, k []byte) (segment uint32, off int64, err error)
 	return binary.BigEndian.Uint32(k[1:]), int64(binary.BigEndian.Uint32(k[5:])) * pageSize, nil
 }
 
-// place says where the region of a blob is in the segments.
+// place describes where the region of a blob is in the segments.
 type place struct {
 	segment  uint32
 	off      int64 // a multiple of pageSize

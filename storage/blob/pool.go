@@ -29,7 +29,7 @@ type buffer struct {
 	blocks [maxRun][]byte // for readers: the data in p
 }
 
-// buffers has the buffers of a device, for reuse.
+// buffers holds the buffers of a device, for reuse.
 type buffers struct {
 	one, four, run sync.Pool
 	runs           atomic.Int32 // run buffers in use

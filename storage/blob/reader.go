@@ -89,7 +89,7 @@ func (d *Device) damage(ref blobref.Ref, off int64, reason string, err error) *C
 // Info describes the blob. Its Owner is nil.
 func (r *Reader) Info() Info { return r.place.info(nameOf(r.ref)) }
 
-// Size returns the size of the body.
+// Size returns the size of the blob.
 func (r *Reader) Size() int64 { return r.place.size }
 
 // Close closes the reader. It may be called several times.
@@ -123,7 +123,7 @@ func (r *Reader) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// WriteRange writes n bytes of the body to w, beginning at off, or fewer if the body ends before. It writes only
+// WriteRange writes n bytes of the blob to w, beginning at off, or fewer if the blob ends before. It writes only
 // verified data. It returns how many bytes were written, so that the caller can continue with another replica. If the
 // replica is damaged, the error is a *CorruptError; an error of w is returned unchanged.
 func (r *Reader) WriteRange(ctx context.Context, w io.Writer, off, n int64) (int64, error) {

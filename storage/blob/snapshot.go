@@ -115,7 +115,7 @@ func OpenSnapshot(o Options) (*Device, error) {
 	d.failure.Store(&refuse)
 	d.handles = newHandles(o.OpenFiles, func(n uint32) (vfs.File, error) { return d.fs.Open(d.segmentPath(n)) })
 	var err error
-	o.Logger = slog.New(slog.DiscardHandler) // discards the messages of Pebble
+	o.Logger = slog.New(slog.DiscardHandler) // discards the Pebble messages
 	d.opaqueIndex, err = openEngine(o, d.indexDir(), true, func(op string, err error) error {
 		return fmt.Errorf("blob: snapshot: %s: %w", op, err)
 	})

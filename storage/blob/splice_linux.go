@@ -59,7 +59,7 @@ func (p *pipe) close() {
 	_ = unix.Close(p.w)
 }
 
-// pipes has the pipes of a device, for reuse.
+// pipes holds the pipes of a device, for reuse.
 type pipes struct {
 	mu     sync.Mutex
 	free   []*pipe // empty pipes
@@ -169,7 +169,7 @@ func (r *Reader) splice(ctx context.Context, w PipeWriter, off, n int64) (sent i
 	return sent, nil
 }
 
-// fill puts length bytes of the body into the empty pipe, from offset off on, and verifies them. The error is
+// fill puts length bytes of the blob data into the empty pipe, from offset off on, and verifies them. The error is
 // errNoSplice.
 func (r *Reader) fill(pipe *pipe, m *mapping, off, length int64) error {
 	defer r.d.reads.begin().end()

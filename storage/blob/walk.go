@@ -46,7 +46,7 @@ type Walk struct {
 func (w *Walk) Begun() bool { return w.End != 0 }
 
 // Walk begins or continues w: it calls fn for the committed blobs in the order of the disk, and advances w after each
-// call that returns nil. It holds no locks while fn runs. Segments that are created meanwhile are left out, so that a
+// call that returns nil. It holds no locks while fn runs. Segments that are created meanwhile are omitted, so that a
 // walk ends even if clients write faster. Owner is nil; use Inspect to read it.
 func (d *Device) Walk(ctx context.Context, w *Walk, fn func(Info) error) error {
 	if !w.Begun() {

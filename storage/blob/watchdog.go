@@ -19,7 +19,7 @@ const ticks = 10
 // watchdog notices overdue calls of one kind. A nil watchdog notices nothing.
 type watchdog struct {
 	tick   atomic.Uint32           // stands still while a call is overdue
-	calls  [ticks + 2]atomic.Int32 // that are running, by the tick at which they began
+	calls  [ticks + 2]atomic.Int32 // number of calls that are running, by the tick at which they began
 	alarm  atomic.Pointer[chan struct{}]
 	reason error
 }
@@ -33,7 +33,7 @@ func newWatchdog(what string, timeout time.Duration) *watchdog {
 // diskCall is a running call to a disk.
 type diskCall struct{ running *atomic.Int32 }
 
-// begin notes a call. The caller must call end.
+// begin records a call. The caller must call end.
 func (w *watchdog) begin() diskCall {
 	if w == nil {
 		return diskCall{}
@@ -82,7 +82,8 @@ func (w *watchdog) step() {
 	}
 }
 
-// access says which calls to the disk a piece of work may have to wait for. A frozen file system can still be read.
+// access describes which calls to the disk a piece of work may have to wait for. A frozen file system can still be
+// read.
 type access bool
 
 const (

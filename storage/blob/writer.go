@@ -36,7 +36,7 @@ type Writer struct {
 
 	seed   uint32
 	blocks int64  // number of complete blocks
-	body   int64  // bytes of the body written so far
+	body   int64  // bytes of the blob data written so far
 	fill   int    // bytes of the current block
 	crc    uint32 // checksum of the current block
 	sum    uint32 // checksum of the checksums of all complete blocks
@@ -164,7 +164,7 @@ func (d *Device) newWriter(h header) (*Writer, error) {
 	return w, nil
 }
 
-// Write appends to the body. The error is ErrSize if the body would be larger than announced.
+// Write appends to the blob. The error is ErrSize if the blob would be larger than announced.
 func (w *Writer) Write(p []byte) (int, error) {
 	if w.done {
 		return 0, cmp.Or(w.hung, ErrClosed)

@@ -9,7 +9,7 @@ import (
 type Space struct {
 	Usable      int64 `json:"usableBytes"`      // the sum of the others; without the reserve and other files
 	Used        int64 `json:"usedBytes"`        // by blobs
-	Reclaimable int64 `json:"reclaimableBytes"` // of deleted blobs, and not yet returned to the file system
+	Reclaimable int64 `json:"reclaimableBytes"` // total size of deleted blobs, and not yet returned to the file system
 	Free        int64 `json:"freeBytes"`
 }
 

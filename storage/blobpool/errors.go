@@ -28,7 +28,7 @@ var (
 	ErrHandoff = errors.New("blobpool: written to a handoff")
 )
 
-// DeleteError has the blobs that may still have a replica on a device that is down. Delete must be called again for
+// DeleteError holds the blobs that may still have a replica on a device that is down. Delete must be called again for
 // them later.
 type DeleteError struct {
 	Refs []blobref.Ref

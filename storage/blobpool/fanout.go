@@ -27,7 +27,7 @@ const (
 // errStalled means that a device accepted no data for Config.StallTimeout.
 var errStalled = errors.New("blobpool: device stalled")
 
-// chunk is a part of a body that several goroutines read. The last one of them returns it for reuse.
+// chunk is a part of blob data that several goroutines read. The last one of them returns it for reuse.
 type chunk struct {
 	users atomic.Int32
 	store *sync.Pool
@@ -62,7 +62,7 @@ type fanout struct {
 	code    blobref.Code // the zero value if all lanes get the same bytes
 	cur     []*chunk     // one for all replicas, or one for each fragment; empty after a flush
 	short   bool         // the current chunks are short
-	taken   int64        // bytes of the body that were put into chunks
+	taken   int64        // bytes of the blob data that were put into chunks
 	sent    int64        // bytes that each lane has got
 	lanes   []*lane
 	running sync.WaitGroup

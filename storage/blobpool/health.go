@@ -17,7 +17,7 @@ type device struct {
 	id     blobref.DeviceID
 	dev    Device
 	remote Remote      // dev, if the device belongs to another node
-	local  localDevice // of dev, if the device belongs to this node
+	local  localDevice // dev's local interface, if the device belongs to this node
 
 	uses    atomic.Int64 // readers, writers and others that use the device
 	retired atomic.Bool

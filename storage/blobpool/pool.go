@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// MaxBlob is the maximum size of a blob in bytes. Larger bodies must be split.
+// MaxBlob is the maximum size of a blob in bytes. Larger objects must be split.
 const MaxBlob = 64 << 20
 
 // Config configures a Pool.

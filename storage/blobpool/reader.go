@@ -17,7 +17,7 @@ type Reader struct {
 	ref    blobref.Ref
 	off, n int64 // the range that the caller has announced
 	cur    DeviceReader
-	d      *device // of cur; nil if cur decodes fragments
+	d      *device // device of cur; nil if cur decodes fragments
 	sink   sink
 	closed bool
 
@@ -52,7 +52,7 @@ func (p *Pool) OpenRange(ctx context.Context, ref blobref.Ref, off, n int64) (*R
 	return r, nil
 }
 
-// Size returns the size of the body.
+// Size returns the size of the blob.
 func (r *Reader) Size() int64 { return r.ref.Size }
 
 // sink remembers the error of a writer, to distinguish it from an error of the device.
@@ -84,7 +84,7 @@ func (s *sink) WritePipe(fd, n int) (int, error) {
 	return n, err
 }
 
-// WriteRange writes n bytes of the body to w, beginning at off, and returns how many were written. If a replica is
+// WriteRange writes n bytes of the blob to w, beginning at off, and returns how many were written. If a replica is
 // missing or damaged, or its device has an I/O error, it continues with the next one. An error of w is returned
 // unchanged.
 func (r *Reader) WriteRange(ctx context.Context, w io.Writer, off, n int64) (int64, error) {

@@ -206,7 +206,7 @@ func (w *Writer) failure(ctx context.Context, n int, errs []error) error {
 // Ref returns the reference to the blob.
 func (w *Writer) Ref() blobref.Ref { return w.ref }
 
-// Write appends to the body. It returns an error if too few replicas are left for a majority.
+// Write appends to the blob. It returns an error if too few replicas are left for a majority.
 func (w *Writer) Write(b []byte) (int, error) {
 	if w.ended {
 		return 0, ErrClosed

@@ -49,7 +49,7 @@ type Ref struct {
 	ID        ID
 	Partition Partition
 	Fragment  Fragment
-	Size      int64 // bytes of the body, or of the fragment
+	Size      int64 // bytes of the blob, or of the fragment
 }
 
 // MaxOwnerLen is the maximum length of a BackRef.

@@ -35,7 +35,7 @@ func (c Code) String() string {
 	return fmt.Sprintf("%d+%d", c.Data, c.Parity)
 }
 
-// Fragment says which fragment of a blob a device holds. The zero value means a complete replica.
+// Fragment describes which fragment of a blob a device holds. The zero value means a complete replica.
 type Fragment struct {
 	Code    Code
 	Index   uint8 // data fragments come before parity fragments

@@ -74,7 +74,7 @@ type Guard struct {
 	mu        sync.RWMutex
 	origin    time.Time // the steady time when the monotonic clock was zero
 	corrected time.Time
-	verdict   error // of the last comparison
+	verdict   error // result of the last comparison
 	confirmed bool  // by the operator, and no majority has shared the clock since
 	lagging   bool  // see kv.Time.Lagging
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/platform"
 )
 
-// Machine has the clocks of a computer.
+// Machine holds the clocks of a computer.
 type Machine interface {
 	// Clocks returns the time of day without a monotonic reading, and the monotonic clock of this process.
 	Clocks() (wall time.Time, monotonic time.Duration)

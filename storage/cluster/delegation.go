@@ -19,7 +19,7 @@ var ErrOutdated = errors.New("cluster: the row has changed since the calling nod
 type Delegation struct {
 	Row      []byte // may be nil
 	Revision kv.Index
-	Index    kv.Index // of the last commit; 0 if there was none
+	Index    kv.Index // commit index of the last commit; 0 if there was none
 }
 
 type delegationKey struct{}

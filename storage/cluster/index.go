@@ -12,7 +12,7 @@ import (
 // IndexRow is the row of the control shard with the IndexLocation as JSON. Package index writes the row.
 const IndexRow = "cluster.index"
 
-// IndexState says where the index shards of a cluster are.
+// IndexState describes where the index shards of a cluster are.
 type IndexState string
 
 // The states, in the only order in which they follow each other.
@@ -27,10 +27,10 @@ type IndexLocation struct {
 	State IndexState `json:"state"`
 	ID    string     `json:"id"` // which the database has too; empty until a move is first tried
 
-	Revision kv.Index `json:"-"` // of IndexRow
+	Revision kv.Index `json:"-"` // revision of IndexRow
 }
 
-// ReadIndexLocation returns the location of the index.
+// ReadIndexLocation returns the location of the object index.
 func ReadIndexLocation(ctx context.Context, store kv.Store) (IndexLocation, error) {
 	v, err := store.Get(ctx, kv.Control, []byte(IndexRow))
 	l := IndexLocation{State: IndexEmbedded, Revision: v.Revision}

@@ -23,7 +23,7 @@ type joinRequest struct {
 	Node   NodeInfo `json:"member"`
 	Region string   `json:"region"`
 
-	Version kv.Version `json:"version,omitempty"` // of the binary
+	Version kv.Version `json:"version,omitempty"` // version of the binary
 
 	Started bool `json:"started,omitempty"` // a restricted node asks for what Node.Activate does
 }

@@ -12,7 +12,7 @@ import (
 // (Config.Peers). The list need not say who is where: a node proves its id in the handshake. What a node has found
 // stands in for the roster's address until the roster changes, which each node sees to when it has started.
 
-// move says that a node was found at another address than the roster has.
+// move indicates that a node was found at another address than the roster has.
 type move struct{ from, to string }
 
 // addressOf returns the address at which a node is called. The caller holds n.refreshing.

@@ -27,7 +27,7 @@ type Config struct {
 	Self     NodeInfo
 	Region   string
 	Identity Identity
-	Secret   []byte            // of the cluster; nil on a restricted node
+	Secret   []byte            // secret of the cluster; nil on a restricted node
 	Files    map[string][]byte // further secrets that new nodes get, unless they are restricted
 	Listener net.Listener
 	Network  platform.Network
@@ -52,7 +52,7 @@ type Config struct {
 	Damaged func()
 	// OpenLog opens the metadata store for the logs. If empty is set, it removes an existing one first.
 	OpenLog func(empty bool) (*local.Store, error)
-	// Founded records durably that this server is a node of a cluster from now on.
+	// Founded records durably that this server is a cluster node from now on.
 	Founded func() error
 }
 
@@ -65,8 +65,8 @@ type Node struct {
 	roster atomic.Pointer[Roster]
 
 	refreshing   sync.Mutex
-	revision     kv.Index              // of roster
-	moved        map[string]move       // by id
+	revision     kv.Index              // revision of roster
+	moved        map[string]move       // keyed by id
 	hosts        map[string]hostRecord // as of hostsChanged
 	hostsChanged kv.Index              // revision of hostsChangedRow
 
@@ -220,7 +220,7 @@ func (n *Node) found() (err error) {
 		err = n.start()
 	}
 	if err != nil {
-		n.store.Fail(err) // the server may restart as a node of a cluster, so no commit may bypass the log
+		n.store.Fail(err) // the server may restart as a cluster node, so no commit may bypass the log
 		return err
 	}
 	n.cfg.Logger.Info("this server is now the first node of a cluster")

@@ -15,7 +15,7 @@ import (
 const (
 	// MaxStoringNodes is the maximum number of storage nodes, which each apply every write.
 	MaxStoringNodes = 32
-	// MaxStoringNodesExternal replaces MaxStoringNodes once the index is external.
+	// MaxStoringNodesExternal replaces MaxStoringNodes once the object index is external.
 	MaxStoringNodesExternal = 128
 	// MaxComputeOnly is the maximum number of nodes without a replica.
 	MaxComputeOnly = 10_000
@@ -53,7 +53,7 @@ type NodeInfo struct {
 
 	// Key is the node's own key, by which the other nodes recognize it.
 	Key peer.PublicKey `json:"key,omitzero"`
-	// Restricted says that the node is compute-only and has no master key.
+	// Restricted indicates that the node is compute-only and has no master key.
 	Restricted bool `json:"restricted,omitempty"`
 }
 
@@ -90,7 +90,7 @@ func (r *Roster) freeze() {
 	}
 }
 
-// Size returns the number of current nodes, including those that the roster of a compute-only node leaves out.
+// Size returns the number of current nodes, including those that the roster of a compute-only node omits.
 func (r *Roster) Size() int {
 	if r.byID != nil {
 		return len(r.byID) + r.unread
@@ -173,7 +173,7 @@ func (r *Roster) roles() (all []replicated.NodeInfo) {
 
 // put adds a node under a name that is free, or updates what a node says about itself.
 func (r *Roster) put(m NodeInfo) error {
-	// Nodes that have swapped their addresses report them one after the other.
+	// Nodes that have swapped their addresses report them sequentially.
 	if other := r.Find(m.Address); other != nil && r.Find(m.ID) == nil {
 		return fmt.Errorf("%w: node %s has the address %s; if that node is lost, first run "+
 			`"aureole cluster remove --force %[2]s" on another node`, ErrRefused, other.Name, m.Address)

@@ -18,7 +18,7 @@ import (
 // The common part of the roster is in three rows, which are written only together, and which all nodes follow.
 const (
 	rosterRow = "cluster.roster"
-	// computeRow has the compute-only nodes that are not restricted yet.
+	// computeRow holds the compute-only nodes that are not restricted yet.
 	computeRow = "cluster.compute"
 	versionRow = "cluster.version"
 )
@@ -52,12 +52,12 @@ func (i invitation) row() string {
 type stored struct {
 	view      kv.View
 	err       error
-	revisions map[string]kv.Index // of the rows that were read by get; 0 for absent ones
+	revisions map[string]kv.Index // revisions of the rows that were read by get; 0 for absent ones
 
 	common      Roster
-	hosts       map[string]hostRecord // by id
+	hosts       map[string]hostRecord // keyed by id
 	aliases     map[string]string
-	invitations map[string]invitation // by row
+	invitations map[string]invitation // keyed by row
 	hostCount   int64
 	whole       bool
 }

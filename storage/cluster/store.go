@@ -1,4 +1,4 @@
-// Package cluster makes a server a node of a cluster: it keeps the list of nodes (the roster), admits new nodes, and
+// Package cluster makes a server a cluster node: it keeps the list of nodes (the roster), admits new nodes, and
 // switches the metadata store from the local engine to the replicated engine while the server runs. A compute-only node
 // uses the replicas of the other nodes.
 //
@@ -51,7 +51,7 @@ type Store struct {
 	joint     atomic.Pointer[remote.Committer] // for Delegations
 
 	program kv.Version   // kv.ProgramVersion, except in tests
-	version atomic.Int64 // of the cluster, as far as this node knows
+	version atomic.Int64 // version of the cluster, as far as this node knows
 
 	self    atomic.Pointer[NodeInfo] // set before the server stops being alone
 	lastJob atomic.Pointer[jobCall]  // the last call of Assigned

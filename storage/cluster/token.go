@@ -26,10 +26,10 @@ const (
 
 // Token is what a new node needs to join.
 type Token struct {
-	Addresses []string // of nodes
+	Addresses []string // addresses of nodes
 	Authority []byte   // public key that identifies the cluster
 	secret    []byte
-	keys      [][]byte // of the nodes at Addresses
+	keys      [][]byte // keys of the nodes at Addresses
 }
 
 // invitation is what the cluster keeps of a token.

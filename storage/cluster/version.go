@@ -74,7 +74,7 @@ func (s *Store) UseProgramVersion(ctx context.Context) error {
 	return nil
 }
 
-// observeVersion notes a version that was read from the metadata store. Calls must not overlap.
+// observeVersion records a version that was read from the metadata store. Calls must not overlap.
 func (s *Store) observeVersion(v kv.Version) { s.version.Store(int64(max(v, s.Version()))) }
 
 // checkVersion returns ErrNewerVersion if this binary must not use the metadata store.

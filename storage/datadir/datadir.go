@@ -27,7 +27,7 @@
 // With a key command, all files with keys are encrypted; see [RunKeyCommand].
 //
 // Every directory has the manifest, the keys and the socket, and up to three have the metadata store. Directories are
-// known by their content. One that fails or hangs is left out until it works again, and no call waits for it while
+// known by their content. One that fails or hangs is omitted until it works again, and no call waits for it while
 // others work.
 //
 // Only one process at a time can use a directory. The lock belongs to the kernel, so a killed process leaves none
@@ -80,7 +80,7 @@ type Manifest struct {
 	Created time.Time `json:"created"`
 	Started bool      `json:"started"` // a server has started successfully at least once
 
-	// Initialized says that the operator has asked for a new region in this directory; see Init.
+	// Initialized indicates that the operator has asked for a new region in this directory; see Init.
 	Initialized bool `json:"initialized,omitempty"`
 
 	// KeepOrphans means that a repair has lost object records, so orphaned blobs must not be deleted.
@@ -93,10 +93,10 @@ type Manifest struct {
 	Hypervisor  string `json:"hypervisor,omitempty"`
 	InstanceDir string `json:"instanceDir,omitempty"`
 
-	// GuestsOutside says that real guests have run here by a version that keeps them out of private networks.
+	// GuestsOutside indicates that real guests have run here by a version that keeps them out of private networks.
 	GuestsOutside bool `json:"guestsOutside,omitempty"`
 
-	// InstanceDevice has the directory of instances, unless it is 0; see Devices.PrepareInstances.
+	// InstanceDevice holds the directory of instances, unless it is 0; see Devices.PrepareInstances.
 	InstanceDevice blobref.DeviceID `json:"instanceDevice,omitempty"`
 
 	// Served is how the server was last started; see Remember.
@@ -105,7 +105,7 @@ type Manifest struct {
 	// Wrapping is set if the files with keys are encrypted; see RunKeyCommand.
 	Wrapping *Wrapping `json:"wrapping,omitempty"`
 
-	// Membership is set if the server is a node of a cluster.
+	// Membership is set if the server is a cluster node.
 	Membership *Membership `json:"member,omitempty"`
 
 	// Disks are the directories of the server, if it has several.

@@ -35,7 +35,7 @@ var (
 	ErrDeviceExists = errors.New("the directory holds a device")
 )
 
-// DevicesConfig says how to open the devices of a server.
+// DevicesConfig describes how to open the devices of a server.
 type DevicesConfig struct {
 	Store      *Store
 	DataDirs   []string      // directories that must be devices; none on a compute-only node
@@ -45,7 +45,7 @@ type DevicesConfig struct {
 	Joined     bool          // the server has joined a cluster that another server founded
 	OpenFiles  int           // per device
 	MaxUploads int           // at a time; the fragments that are being written have the same limit
-	Timeout    time.Duration // of a call to a disk
+	Timeout    time.Duration // timeout of a call to a disk
 	Logger     *slog.Logger
 
 	// Remote returns the device of another node, or nil for a device of this node.
@@ -62,7 +62,7 @@ type Devices struct {
 	awaited    sync.Map   // the ids of the devices that are opened when their disks work
 	changing   lock.Mutex // serializes Add and Replace
 
-	// labeled has the paths at which the start has found devices, until the ring has these paths.
+	// labeled holds the paths at which the start has found devices, until the ring has these paths.
 	labeled map[blobref.DeviceID][]string
 }
 
@@ -419,7 +419,7 @@ func (ds *Devices) writable() (up, need int) {
 	return up, ds.Manager.Ring().Quorum()
 }
 
-// full returns a message for each device that accepts no more bodies because it is full.
+// full returns a message for each device that accepts no more blobs because it is full.
 func (ds *Devices) full() []string {
 	var full []string
 	for _, u := range ds.Manager.Pool().Usage() {

@@ -21,7 +21,7 @@ import (
 type disk struct {
 	contents              // at the start; only the path for a directory that was added later
 	full     bool         // when it was claimed
-	calls    atomic.Int32 // that are running
+	calls    atomic.Int32 // number of calls that are running
 
 	// Dir.mu guards these fields.
 	fault   error // why the directory is not used
@@ -148,8 +148,8 @@ func (d *Dir) faultAt(path string) (err error) {
 	return err
 }
 
-// Call calls f, which uses the file at path. If that file is in a directory that is left out, Call fails at once. If
-// the disk hangs and the server has others, Call returns mirrorfs.ErrHangs while f is still running.
+// Call calls f, which uses the file at path. If that file is in a directory that is omitted, Call fails at once. If the
+// disk hangs and the server has others, Call returns mirrorfs.ErrHangs while f is still running.
 func (d *Dir) Call(path string, f func() error) error {
 	disks := d.selectDisks(func(k *disk) bool { return strings.HasPrefix(path+"/", k.path+"/") })
 	if len(disks) != 1 || slices.Equal(disks, d.current()) {
@@ -342,7 +342,7 @@ func (d *Dir) admit(path string) {
 	if i := slices.IndexFunc(d.disks, func(o *disk) bool { return o.path == path }); i < 0 {
 		d.disks = append(d.disks, k)
 	} else if !d.disks[i].current {
-		go d.disks[i].close() // which may hang
+		go d.disks[i].close() // this may hang
 		d.disks[i] = k
 	}
 	d.announce()

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/cluster"
 )
 
-// identityFile has the node's own key. No other node and no backup has its content.
+// identityFile holds the node's own key. No other node and no backup has its content.
 const identityFile = "identity.key"
 
 // Identity returns the identity of this node in a cluster. It creates the identity if there is none.

@@ -20,7 +20,7 @@ import (
 	"golang.org/x/crypto/argon2"
 )
 
-// NoKeyCommand is the key command that puts the keys of a directory back in the clear.
+// NoKeyCommand is the key command that puts the keys of a directory back in plaintext.
 const NoKeyCommand = "off"
 
 // Limits of a key command and of a recovery passphrase.
@@ -45,7 +45,7 @@ func (b *limitedBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// runKeyCommand returns what a command prints, without the white space around it.
+// runKeyCommand returns what a command prints, without the whitespace around it.
 func runKeyCommand(ctx context.Context, command string) ([]byte, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, keyCommandTimeout, fmt.Errorf("no result after %v", keyCommandTimeout))
 	defer cancel()
@@ -89,7 +89,7 @@ type KeyCommand struct {
 	// Failure is the command's error if the keys were decrypted with the passphrase instead, and nil otherwise.
 	Failure error
 
-	key      wrappingKey // of the files as they are, or for a directory that has none yet
+	key      wrappingKey // key of the files as they are, or for a directory that has none yet
 	wrapping *Wrapping   // as it shall be; nil without a key command
 }
 
@@ -199,7 +199,7 @@ func (d *Dir) UseKeyCommand(k KeyCommand) error {
 	return d.update(func(m *Manifest) { m.Wrapping = nil })
 }
 
-// RotationDue reports whether the master key has been on the disk in the clear, although the directory has a key
+// RotationDue reports whether the master key has been on the disk in plaintext, although the directory has a key
 // command now.
 func (d *Dir) RotationDue() bool {
 	d.saving.Lock()

@@ -42,8 +42,8 @@ func FormatMasterKeys(keys [][]byte) (text []byte) {
 	return text
 }
 
-// parseMasterKeys is like ParseMasterKeys for a file whose lines may be encrypted. It leaves out a line of another
-// wrapping key, which a disk can bring back after an absence, and a key that the file has in both forms.
+// parseMasterKeys is like ParseMasterKeys for a file whose lines may be encrypted. It omits a line of another wrapping
+// key, which a disk can bring back after an absence, and a key that the file has in both forms.
 func (s Secrets) parseMasterKeys(text []byte) ([][]byte, error) {
 	var lines [][]byte
 	for line := range bytes.FieldsSeq(text) {

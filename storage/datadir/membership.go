@@ -22,10 +22,10 @@ type Membership struct {
 	ComputeOnly bool `json:"computeOnly,omitempty"`
 }
 
-// Membership returns nil unless the server is a node of a cluster.
+// Membership returns nil unless the server is a cluster node.
 func (d *Dir) Membership() *Membership { return d.manifest.Membership }
 
-// SetMembership records that the server is a node of a cluster or, if m is nil, that it is a single server again.
+// SetMembership records that the server is a cluster node or, if m is nil, that it is a single server again.
 func (d *Dir) SetMembership(m *Membership) error {
 	d.saving.Lock()
 	d.manifest.Membership, d.manifest.Starts = m, 0

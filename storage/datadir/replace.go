@@ -106,7 +106,7 @@ func (ds *Devices) Replace(ctx context.Context, id blobref.DeviceID, path string
 	if err := ds.Manager.Reopen(ctx, id); err != nil {
 		return err
 	}
-	// The new version of the ring makes all nodes look for what the device lacks.
+	// The new ring version makes all nodes look for what the device lacks.
 	_, err := ds.Manager.Change(ctx, func(b *ring.Builder) error { return b.Activate(id) })
 	ds.copyStore(ctx)
 	return err

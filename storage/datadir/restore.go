@@ -105,7 +105,7 @@ func (r *Restore) Finish(m Manifest) error {
 	m.Disks = nil               // a restore writes one replica of the metadata store
 	m.InstanceDevice = 0        // a backup has no volumes
 	m.Served = nil              // the addresses and the hypervisor may be those of another machine
-	m.Wrapping = nil            // a restore writes the keys in the clear
+	m.Wrapping = nil            // a restore writes the keys in plaintext
 	m.Membership = nil          // the backup of a cluster becomes a single server
 	m.Schema = current().schema // this binary has written the directories
 	d := Dir{path: r.paths[0], manifest: m}

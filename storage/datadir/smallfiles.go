@@ -82,7 +82,7 @@ func replicatedFiles() []string {
 	return slices.Concat(sharedFiles(), []string{rosterFile, "credentials", "server.json"}, checkedFiles())
 }
 
-// smallFiles has the content of those replicatedFiles that exist.
+// smallFiles holds the content of those replicatedFiles that exist.
 type smallFiles map[string][]byte
 
 func readSmallFiles(path string) (smallFiles, error) {

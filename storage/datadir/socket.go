@@ -45,7 +45,7 @@ type adminListener struct {
 	dir     *Dir
 	conns   chan net.Conn
 	closed  chan struct{}
-	sockets sync.Map // of net.Listener
+	sockets sync.Map // holds net.Listener
 }
 
 // serve passes the connections of a socket to handle, until the socket or l is closed. The caller must hold Dir.mu.

@@ -32,13 +32,13 @@ func VerifyStore(ctx context.Context, c local.Config, dir string) error {
 	return errors.Join(err, st.Close())
 }
 
-// StoreConfig says how to open the metadata store of a server.
+// StoreConfig describes how to open the metadata store of a server.
 type StoreConfig struct {
 	Engine    local.Config // OpenStore sets Dir, MustExist, Logger and FS
 	DataDirs  []string     // all data directories of the server
 	StoreDirs []string     // directories that have the metadata store instead of DataDirs
 	Replicas  int          // at most 1 or 3 copies; 0 keeps the last choice. 1 also accepts an outdated copy.
-	// OneBodyReplica says that the operator keeps one replica of each body, and so needs only one disk.
+	// OneBodyReplica indicates that the operator keeps one replica of each object, and so needs only one disk.
 	OneBodyReplica bool
 	Logger         *slog.Logger
 }
@@ -53,10 +53,10 @@ type Store struct {
 	storeOnly []string // the directories that are only for the metadata store
 
 	reconciling lock.Mutex
-	retryAt     map[string]time.Time // by data directory, when it may get a copy again
+	retryAt     map[string]time.Time // keyed by data directory, when it may get a copy again
 	placed      atomic.Pointer[placement]
 
-	log    *local.Store // of a node; see OpenLog
+	log    *local.Store // log of a node; see OpenLog
 	roster atomic.Pointer[cluster.Roster]
 }
 

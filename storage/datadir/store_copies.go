@@ -18,7 +18,7 @@ import (
 
 const (
 	logSuffix = "-log"
-	// aloneFile has the last epoch at which one of two copies of the metadata store went on without the other.
+	// aloneFile holds the last epoch at which one of two copies of the metadata store continued without the other.
 	aloneFile = "store.alone"
 	// nodeCopies is enough for a node to outlive any of its disks. The other nodes have the metadata store too.
 	nodeCopies = 2

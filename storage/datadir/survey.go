@@ -24,7 +24,7 @@ type contents struct {
 	manifest  Manifest // the zero value if there is none that can be read
 	label     Device   // the zero value if the directory is no device
 	storeOnly bool
-	epoch     uint64 // of its copy of the metadata store
+	epoch     uint64 // epoch of its copy of the metadata store
 	alone     uint64 // see aloneFile
 	hasStore  bool
 	hasGuests bool // or their volumes
@@ -145,7 +145,7 @@ func Home(paths []string) string {
 }
 
 // Open locks the directories of a server: those of paths that belong to it, in any order, and those that it remembers.
-// A directory that fails, hangs or is empty is left out. If no directory belongs to a server, paths[0] must be missing
+// A directory that fails, hangs or is empty is omitted. If no directory belongs to a server, paths[0] must be missing
 // or empty, and becomes that of a new server. An older schema is migrated. The caller must call Close.
 func Open(paths ...string) (*Dir, error) {
 	found, newest := survey(paths)

@@ -19,7 +19,7 @@ import (
 
 // With a key command, the files that hold keys are encrypted with a random wrapping key. The manifest has that key
 // twice: encrypted with the secret that the command prints, and with the recovery passphrase. Every reader also takes a
-// file in the clear, so a crash while the files are being converted loses nothing.
+// file in plaintext, so a crash while the files are being converted loses nothing.
 
 // Wrapping is how a data directory gets the key that its files with keys are encrypted with.
 type Wrapping struct {
@@ -27,7 +27,7 @@ type Wrapping struct {
 	ByCommand    []byte `json:"byCommand"`
 	Salt         []byte `json:"salt"`
 	ByPassphrase []byte `json:"byPassphrase"`
-	// RotationDue says that the master key has been on the disk in the clear, and was not rotated since.
+	// RotationDue indicates that the master key has been on the disk in plaintext, and was not rotated since.
 	RotationDue bool `json:"rotationDue,omitempty"`
 }
 
@@ -35,7 +35,7 @@ type Wrapping struct {
 const wrappedPrefix = "aureole-wrapped:"
 
 // wrappingKey encrypts lines. The nonce follows from the content, so equal lines stay equal: files can then be compared
-// and merged without the key. A nil key leaves all in the clear.
+// and merged without the key. A nil key leaves all in plaintext.
 type wrappingKey []byte
 
 func (k wrappingKey) derive(purpose string, data []byte) []byte {
@@ -91,7 +91,7 @@ func (k wrappingKey) unwrap(text []byte) ([]byte, error) {
 // key command.
 type Secrets struct{ key wrappingKey }
 
-// Read is like os.ReadFile. It also reads files that are in the clear.
+// Read is like os.ReadFile. It also reads files that are in plaintext.
 func (s Secrets) Read(name string) ([]byte, error) {
 	data, err := os.ReadFile(name)
 	if err != nil {

@@ -19,15 +19,15 @@ var ErrTooFewFragments = errors.New("erasure: too few fragments")
 // Decoder reads a blob from its fragments. It must not be used by several goroutines at once.
 type Decoder struct {
 	codec    *Codec
-	ctx      context.Context // of the sources, whose streams outlast a call
+	ctx      context.Context // context for the sources, whose streams outlive a single read
 	cancel   context.CancelFunc
-	fragment blobref.Ref // any
+	fragment blobref.Ref // any one of the blob's fragments; supplies the size and layout
 	code     blobref.Code
 	sources  []*source
 	from, to int64 // see Expect
 
 	start   int64    // offset of the current stripe in each fragment
-	cells   [][]byte // of that stripe, by index; nil if not read
+	cells   [][]byte // the current stripe's cells (one block per fragment), by fragment index; nil if not read
 	buffers []*[CellSize]byte
 }
 
@@ -48,7 +48,7 @@ func (c *Codec) NewDecoder(sources []Source) *Decoder {
 func (d *Decoder) Expect(off, n int64) { d.from, d.to = off, min(off+n, d.fragment.Blob().Size) }
 
 // WriteRange writes n bytes of the blob to w, beginning at off, or fewer if the blob ends before. It returns how many
-// bytes were written. An error of w is returned unchanged. If ctx ends during the call, all later reads fail.
+// bytes were written. An error of w is returned unchanged. If ctx is done during the call, all later reads fail.
 func (d *Decoder) WriteRange(ctx context.Context, w io.Writer, off, n int64) (done int64, err error) {
 	if off < 0 {
 		return 0, fmt.Errorf("erasure: read at %d", off)

@@ -47,7 +47,7 @@ func Locate(fragment blobref.Ref, off int64) (index int, at, n int64) {
 type Codec struct {
 	matrices sync.Map // reedsolomon.Encoder by blobref.Code
 	cells    sync.Pool
-	streams  atomic.Int32 // that are open
+	streams  atomic.Int32 // number of streams that are open
 }
 
 func (c *Codec) matrix(code blobref.Code) (reedsolomon.Encoder, error) {

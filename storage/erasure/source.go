@@ -15,7 +15,7 @@ const maxStreams = 128
 
 // Source is a place from which a fragment can be read.
 type Source struct {
-	Ref blobref.Ref // of the fragment
+	Ref blobref.Ref // identifies the fragment
 	// Read writes n verified bytes of the fragment to w, from offset off on. w returns context.Canceled when the rest
 	// is not needed. The sources of a blob are read concurrently.
 	Read func(ctx context.Context, w io.Writer, off, n int64) error
@@ -25,7 +25,7 @@ type Source struct {
 type source struct {
 	Source
 	failedAt int64 // offset of the last cell that could not be read; -1 if there is none
-	err      error // of the last call of Read
+	err      error // error of the last call of Read
 
 	// The stream: a call of Read for many cells, which is suspended in a Write while the decoder uses the data.
 	next     func() ([]byte, bool)

@@ -30,7 +30,7 @@ type Export struct {
 	cut       []kv.Index
 }
 
-// Export returns an export to a store whose index shards are empty. The index must be external.
+// Export returns an export to a store whose index shards are empty. The object index must be external.
 func (s *Store) Export(to kv.Store) *Export { return &Export{store: s, to: to} }
 
 // Copy copies all rows. It delays no commit.
@@ -137,7 +137,7 @@ func (e *Export) tryCut(ctx context.Context, checkpoint func() error) (still boo
 }
 
 // Finish applies the commits up to the cut. The target must have the saved control shard by now, in which Finish
-// records that the index is embedded. So a server that starts with the target never uses this database.
+// records that the object index is embedded. So a server that starts with the target never uses this database.
 func (e *Export) Finish(ctx context.Context) error {
 	if err := e.replay(ctx, e.cut); err != nil {
 		return err
@@ -145,7 +145,7 @@ func (e *Export) Finish(ctx context.Context) error {
 	return Forget(ctx, e.to)
 }
 
-// Forget removes what the copy of a store knows of a database. The copy must have all rows of the index.
+// Forget removes what the copy of a store knows of a database. The copy must have all rows of the object index.
 func Forget(ctx context.Context, store kv.Store) error {
 	b := new(kv.Batch)
 	b.Delete([]byte(cluster.IndexRow))

@@ -25,7 +25,7 @@ type row struct {
 	revision kv.Index
 }
 
-// page has all rows of a shard in [from, end) after the commit index.
+// page holds all rows of a shard in [from, end) after the commit index.
 type page struct {
 	rows      []row
 	from, end string

@@ -70,7 +70,7 @@ func (s *Store) countMoved(ctx context.Context) (n int, err error) {
 	return n, nil
 }
 
-// Embedded reports whether a store has all rows of the index, and no move has begun.
+// Embedded reports whether a store has all rows of the object index, and no move has begun.
 func Embedded(ctx context.Context, store *cluster.Store) (bool, error) {
 	s := &Store{Store: store}
 	moved, err := s.countMoved(ctx)

@@ -28,8 +28,8 @@ func (s *Store) Move(ctx context.Context) error {
 	return nil
 }
 
-// MoveNext moves one embedded shard to the database and deletes its embedded rows. After the last shard, the index is
-// external. MoveNext may be interrupted anywhere, and repeated on any storage node.
+// MoveNext moves one embedded shard to the database and deletes its embedded rows. After the last shard, the object
+// index is external. MoveNext may be interrupted anywhere, and repeated on any storage node.
 //
 // The error is ErrRefused if another move runs at the same time or, before the first shard, if some node does not
 // confirm that it can use the database.

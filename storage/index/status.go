@@ -14,7 +14,7 @@ import (
 )
 
 // headsRow is the row of the control shard with an index that each shard of the database has reached. With an older
-// copy of the database, newer objects would not be found, and their bodies would be collected as orphans.
+// copy of the database, newer objects would not be found, and their blobs would be collected as orphans.
 const headsRow = cluster.IndexRow + ".heads"
 
 const (
@@ -23,7 +23,7 @@ const (
 	recordInterval = 30 * time.Second
 )
 
-// Status is what a node has seen of the index. The JSON names are on the wire between nodes.
+// Status is what a node has seen of the object index. The JSON names are on the wire between nodes.
 type Status struct {
 	State cluster.IndexState `json:"state"`
 	// Once a move has begun, Moved of the Total embedded index shards are in the database.
@@ -64,7 +64,7 @@ func (s *Store) untilCheck() time.Duration {
 	return checkInterval
 }
 
-// Check examines the index now. Without a majority of the nodes, it returns the last status.
+// Check examines the object index now. Without a majority of the nodes, it returns the last status.
 func (s *Store) Check(ctx context.Context) Status {
 	limited, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
@@ -177,7 +177,7 @@ func (s *Store) recordHeads(ctx context.Context, db Database) error {
 	}
 }
 
-// AcceptLoss makes the cluster use a database that is an older or a partial copy. The bodies of the objects that the
+// AcceptLoss makes the cluster use a database that is an older or a partial copy. The blobs of the objects that the
 // copy lacks become orphans. The error is ErrRefused unless the database is such a copy.
 func (s *Store) AcceptLoss(ctx context.Context) error {
 	st := s.Check(ctx)

@@ -65,7 +65,7 @@ type unavailableError string
 func (e unavailableError) Error() string        { return string(e) }
 func (e unavailableError) Is(target error) bool { return target == kv.ErrUnavailable }
 
-// Reasons why a node cannot use the index. Each is also a kv.ErrUnavailable.
+// Reasons why a node cannot use the object index. Each is also a kv.ErrUnavailable.
 const (
 	// ErrNoDatabase means that Config.Connect is nil.
 	ErrNoDatabase = unavailableError("the node was started without --index-store")

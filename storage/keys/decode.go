@@ -7,7 +7,7 @@ import (
 	"fmt"
 )
 
-// ErrMalformed says that a key does not have the shape that the decoder was asked for.
+// ErrMalformed indicates that a key does not have the shape that the decoder was asked for.
 var ErrMalformed = errors.New("keys: malformed key")
 
 // Decoder reads a key element by element, in the order in which the elements were appended. After the first error,

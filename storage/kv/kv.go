@@ -201,9 +201,10 @@ type Event struct {
 	Index   Index
 	Puts    []KV     // in the order of the batch
 	Deletes [][]byte // deleted keys, including those of ranges; a deleted key need not have existed
-	// Counters has the new encoded values of the counters that the batch has added to. Package remote leaves it empty.
+	// Counters holds the new encoded values of the counters that the batch has added to. Package remote leaves it
+	// empty.
 	Counters []KV
-	// Revisions has the revision of each of Puts if the event stands for several commits; see Share.
+	// Revisions holds the revision of each of Puts if the event stands for several commits; see Share.
 	Revisions []Index
 }
 

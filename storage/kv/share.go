@@ -2,9 +2,9 @@ package kv
 
 import "context"
 
-// Share is the copy of those rows of the control shard that concern a node without a replica. On a store with a Share,
-// a Watcher of the control shard returns only the changes that concern the node. One Event then stands for any number
-// of commits, and a row that enters or leaves the share appears as put or deleted. Get and View still see all rows.
+// Share is the copy of those control shard rows that concern a node without a replica. On a store with a Share, a
+// Watcher of the control shard returns only the changes that concern the node. One Event then stands for any number of
+// commits, and a row that enters or leaves the share appears as put or deleted. Get and View still see all rows.
 type Share interface {
 	// Node returns the id of the node.
 	Node() string

@@ -27,7 +27,7 @@ type Subscription struct {
 	// Lost, if set, is called after an error. Commits are missed from then until the next call of List.
 	Lost func()
 
-	// Cache says that requests rely on what List and Apply keep in memory. See Shared.Track.
+	// Cache indicates that requests rely on what List and Apply keep in memory. See Shared.Track.
 	Cache bool
 	// Prefix, if set, says that Apply needs only the rows with that prefix.
 	Prefix string

@@ -6,7 +6,7 @@ import "time"
 // correct. Code that expires data or a protection must read a fresh Time for each decision, and must be listed in
 // docs/reference/deletion.md.
 type Time struct {
-	// Doubt says why the clock cannot be trusted. Unless Doubt is nil, nothing may expire.
+	// Doubt explains why the clock cannot be trusted. Unless Doubt is nil, nothing may expire.
 	Doubt error
 	// Earliest is for deciding that a period has expired. It is the zero time while the clock is untrusted.
 	Earliest time.Time

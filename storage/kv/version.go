@@ -24,8 +24,8 @@ const (
 // Reached reports whether every node that uses the store runs version v or a later one. Once true it stays true, also
 // after a restart. It does not block and costs no more than an atomic load.
 //
-// Nodes learn of a new version one after the other. So ask Reached only before writing a new field or accepting a new
-// feature, and read what other nodes have written without asking.
+// Nodes learn of a new version sequentially. So ask Reached only before writing a new field or accepting a new feature,
+// and read what other nodes have written without asking.
 func Reached(s Store, v Version) bool {
 	if shared, ok := s.(Shared); ok {
 		return shared.Version() >= v

@@ -38,7 +38,7 @@ var ErrDamaged = errors.New("damaged")
 // DamageError means that a file has lost data that was synced to it.
 type DamageError struct {
 	Path   string
-	Offset int64 // of the first byte with a wrong checksum; -1 for the whole file
+	Offset int64 // offset of the first byte with a wrong checksum; -1 for the whole file
 	Reason string
 }
 

@@ -104,7 +104,7 @@ func (g *Guard) untilSpace(name string, try func() error) error {
 	return err
 }
 
-// fileKind says what an error of a file means.
+// fileKind describes what an error of a file means.
 type fileKind uint8
 
 const (
@@ -223,7 +223,7 @@ func (g *Guard) Unwrap() vfs.FS { return g.FS }
 // Logger returns the logger that Pebble must use together with the guard.
 func (g *Guard) Logger() pebble.Logger { return guardLogger{g} }
 
-// guardLogger passes the messages of Pebble to slog.
+// guardLogger passes the Pebble messages to slog.
 type guardLogger struct{ guard *Guard }
 
 func (l guardLogger) Infof(format string, args ...any) {

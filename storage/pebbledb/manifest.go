@@ -10,7 +10,7 @@ import (
 
 // Table is a table in a manifest.
 type Table struct {
-	Number            uint64 // of its file
+	Number            uint64 // number of its file
 	Level             int
 	Size              int64
 	Smallest, Largest []byte // user keys
@@ -19,7 +19,7 @@ type Table struct {
 // Version is the state that a manifest describes.
 type Version struct {
 	MinLog uint64           // logs from this number on have data that is not in tables yet
-	Tables map[uint64]Table // by number; that of a virtual table is not the number of a file
+	Tables map[uint64]Table // keyed by number; that of a virtual table is not the number of a file
 }
 
 // The tags of the fields in a version edit of Pebble.

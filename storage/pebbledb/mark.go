@@ -28,7 +28,7 @@ const (
 type fileMark struct {
 	Number   uint64 `json:"number"`
 	Size     int64  `json:"size"`
-	Checksum uint32 `json:"checksum,omitempty"` // of the first Size bytes; only for a manifest
+	Checksum uint32 `json:"checksum,omitempty"` // checksum of the first Size bytes; only for a manifest
 }
 
 // mark is the content of a page.

@@ -27,7 +27,7 @@ const (
 	// MaxFrame is the largest payload in bytes.
 	MaxFrame = 64 << 20
 
-	recordLen = 16 << 10  // of TLS
+	recordLen = 16 << 10  // maximum TLS record size
 	corkLen   = 256 << 10 // bytes of TLS records that one system call sends
 	aheadLen  = 256 << 10 // bytes that one system call reads
 )

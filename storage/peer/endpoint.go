@@ -7,7 +7,7 @@ import (
 	"net/netip"
 )
 
-// Callers says who may call an Endpoint.
+// Callers describes who may call an Endpoint.
 type Callers uint8
 
 // The groups of callers.

@@ -28,12 +28,12 @@ const (
 
 // Rule limits the calls of a method by each restricted node.
 type Rule struct {
-	Name       string // of the method
+	Name       string // name of the method
 	MaxRequest int    // bytes
 	Rate       int    // calls in a second; every 64 KiB in either direction count as one more call
 	Parallel   int    // calls in progress; further calls wait
-	// Streams says that calls last long, and that the handler checks the caller before it reads further frames. Those
-	// frames are not limited, and calls beyond Parallel fail at once.
+	// Streams indicates that calls last long, and that the handler checks the caller before it reads further frames.
+	// Those frames are not limited, and calls beyond Parallel fail at once.
 	Streams bool
 }
 

@@ -26,11 +26,11 @@ const (
 	maxDials = 4
 )
 
-// link has the connections to one node.
+// link holds the connections to one node.
 type link struct {
 	n           *Node
 	id, address string
-	ip          atomic.Pointer[netip.Addr] // of address; if that has a host name, it is known after the first dial
+	ip          atomic.Pointer[netip.Addr] // IP of address; if that has a host name, it is known after the first dial
 	life        context.Context
 	cancel      context.CancelFunc
 	down        atomic.Bool

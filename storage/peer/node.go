@@ -51,7 +51,7 @@ const (
 	multiplex Method = 16
 )
 
-// Pings says how closely a node watches another node.
+// Pings describes how closely a node watches another node.
 type Pings uint8
 
 // The frequencies of pings.
@@ -83,9 +83,9 @@ type Handler func(ctx context.Context, c *Conn, request []byte) ([]byte, error)
 // Config configures a Node.
 type Config struct {
 	ID           string
-	Key          Key      // zero stands for a new key, which no roster lists
+	Key          Key      // zero represents a new key, which no roster lists
 	Endorsements [][]byte // see Node.Endorse
-	Secret       []byte   // of the cluster; may be nil if all nodes have keys
+	Secret       []byte   // secret of the cluster; may be nil if all nodes have keys
 	Trust        Trust    // until SetTrust is called
 
 	Listener net.Listener                                                // nil for a node that only calls
@@ -182,8 +182,8 @@ func (n *Node) HandleRestricted(m Method, r Rule, h Handler) {
 	n.Handle(m, h)
 }
 
-// SetNodes sets the addresses of the nodes by their ids, and the ids whose calls are refused. Nodes that are
-// dialed on demand are left out; call SetTrust first.
+// SetNodes sets the addresses of the nodes by their ids, and the ids whose calls are refused. Nodes that are dialed on
+// demand are omitted; call SetTrust first.
 func (n *Node) SetNodes(addresses map[string]string, removed []string) {
 	defer n.wakeWaiters()
 	n.removed.Store(&removed)
@@ -202,8 +202,8 @@ func (n *Node) SetNodes(addresses map[string]string, removed []string) {
 	}
 }
 
-// SetPings says which nodes are not pinged often. It must be called before SetNodes adds those nodes, and it retains
-// the map.
+// SetPings describes which nodes are not pinged often. It must be called before SetNodes adds those nodes, and it
+// retains the map.
 func (n *Node) SetPings(by map[string]Pings) {
 	before := n.pings.Swap(&by)
 	n.mu.RLock()

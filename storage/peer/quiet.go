@@ -125,7 +125,7 @@ func (n *Node) Calling(id string) bool {
 	return ok && n.uptime()-c.(*Conn).called.Load() < int64(2*n.cfg.Timeout)
 }
 
-// SetSilent says which of the nodes that are dialed on demand do not respond. It retains the sorted ids.
+// SetSilent describes which of the nodes that are dialed on demand do not respond. It retains the sorted ids.
 func (n *Node) SetSilent(ids []string) { n.silent.Store(&ids) }
 
 // Silent returns the argument of the last SetSilent.

@@ -14,10 +14,10 @@ import (
 // So a node that is not listed is accepted if a listed node has endorsed it, directly or through other nodes that are
 // not listed. An endorsement counts only if the endorser has the metadata store and was not removed.
 type Trust struct {
-	Nodes map[string]Trusted // by id
-	// KeysOnly says that the secret of the cluster admits no node, except a listed node without a key.
+	Nodes map[string]Trusted // keyed by id
+	// KeysOnly indicates that the secret of the cluster admits no node, except a listed node without a key.
 	KeysOnly bool
-	// Partial says that restricted nodes may be missing, also removed ones. So an endorsement admits no such node.
+	// Partial indicates that restricted nodes may be missing, also removed ones. So an endorsement admits no such node.
 	Partial bool
 
 	sources map[netip.Addr]bool // from which the nodes dial
@@ -28,12 +28,13 @@ type Trusted struct {
 	Key     PublicKey // zero if the node proves who it is with the secret of the cluster
 	Stores  bool      // it has a replica of the metadata store
 	Removed bool
-	// Restricted says that the node may call only the methods of HandleRestricted. A node without the metadata store
-	// that is known only by its endorsement is restricted too.
+	// Restricted indicates that the node may call only the methods of HandleRestricted. A node without the metadata
+	// store that is known only by its endorsement is restricted too.
 	Restricted bool
 
 	Address string // host:port; may be empty
-	// OnDemand says that the node is dialed and pinged only while there are calls to it, and otherwise costs nothing.
+	// OnDemand indicates that the node is dialed and pinged only while there are calls to it, and otherwise costs
+	// nothing.
 	OnDemand bool
 }
 
@@ -99,8 +100,8 @@ func (t *Trust) examineEndorsements(leaf *x509.Certificate, chain []*x509.Certif
 	return verdict{refusal: errForeign} // the endorsements that were cut off might have led to a listed node
 }
 
-// SetTrust says who belongs to the cluster, and retains the map. Connections that were made before are examined again:
-// a node that is refused now can begin no call, and its running calls end within Config.Timeout.
+// SetTrust describes who belongs to the cluster, and retains the map. Connections that were made before are examined
+// again: a node that is refused now can begin no call, and its running calls end within Config.Timeout.
 func (n *Node) SetTrust(t Trust) {
 	t.sources = sourcesOf(t.Nodes)
 	n.trusting.Lock()

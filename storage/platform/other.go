@@ -16,7 +16,7 @@ const Linux = false
 
 // What takes the place of the constants of Linux. The kernel refuses the number -1.
 const (
-	ClockBoottime  = unix.CLOCK_MONOTONIC // which on macOS goes on during sleep
+	ClockBoottime  = unix.CLOCK_MONOTONIC // which on macOS continues during sleep
 	TCPUserTimeout = -1
 	SetLease       = -1
 	OpenDirect     = 0

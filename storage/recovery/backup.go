@@ -41,7 +41,7 @@ type Options struct {
 // ErrOtherPassphrase means that an earlier backup, whose ID follows in the message, was sealed with another passphrase.
 var ErrOtherPassphrase = errors.New("this is not the passphrase of the earlier backup")
 
-// maxMissing is the maximum number of objects without a body that a backup lists.
+// maxMissing is the maximum number of objects without object data that a backup lists.
 const maxMissing = 1000
 
 // Backup copies a snapshot to a repository.
@@ -118,8 +118,8 @@ func checkFile(ctx context.Context, path string) error {
 	return pebbledb.CheckTable(ctx, path)
 }
 
-// missing returns the names of objects whose bodies are not in the backup. It opens the snapshot's store, which must
-// have been copied before.
+// missing returns the names of objects whose data is not in the backup. It opens the snapshot's store, which must have
+// been copied before.
 func missing(
 	ctx context.Context, dir string, devices []blobpool.Device, w *backup.Writer, o Options,
 ) (names []string, err error) {

@@ -20,13 +20,13 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// LeaveReport says what the server has after LeaveCluster.
+// LeaveReport describes what the server has after LeaveCluster.
 type LeaveReport struct {
 	Devices []string      // directories of the devices that were taken from other nodes
 	Lost    []ring.Device // devices that were given up
 	// percentage of the partitions of which the server has too few fragments, so that their large objects are lost
 	TooFewFragments float64
-	// stores and logs that may have rows which the server lacks; it then keeps bodies without a record
+	// stores and logs that may have rows which the server lacks; it then keeps blobs without a record
 	Kept    []string
 	Damaged bool // no node had an intact store, so the metadata store must be repaired before the server starts
 }

@@ -27,7 +27,7 @@ type RepairOptions struct {
 	Log        *slog.Logger
 }
 
-// RepairReport says what a repair has found.
+// RepairReport describes what a repair has found.
 type RepairReport struct {
 	Store *local.RepairReport // nil if the metadata store was not examined
 	// wraps datadir.ErrOtherStore if the metadata store is not the one that was served last

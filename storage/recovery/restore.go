@@ -40,7 +40,7 @@ type RestoreOptions struct {
 	Secrets         // if one is given, the backup must be signed with it
 	Unsigned   bool // restore even after ErrUnsigned
 	NoKeys     bool // do not restore keys; a server can start only after node.key has been added
-	Incomplete bool // restore even if bodies of objects are missing
+	Incomplete bool // restore even if some object data is missing
 	Log        *slog.Logger
 	// Prepare changes the restored store before a server can start on it. It may be nil.
 	Prepare func(context.Context, kv.Store) error

@@ -51,7 +51,7 @@ type SnapshotDevice struct {
 	Address string `json:"address,omitempty"`
 	Number  uint64 `json:"number,omitempty"`
 
-	Key peer.PublicKey `json:"key,omitzero"` // of that node, if the roster lists one
+	Key peer.PublicKey `json:"key,omitzero"` // key of that node, if the roster lists one
 }
 
 // maxSnapshots is the number of snapshots that may exist at a time. Each keeps the data that was deleted since it was

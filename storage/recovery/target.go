@@ -21,7 +21,7 @@ import (
 // ErrLocation means that the location is neither a directory nor an S3 URL.
 var ErrLocation = errors.New("want a directory or s3://BUCKET/PREFIX")
 
-// Access says how to connect to an S3 service.
+// Access describes how to connect to an S3 service.
 type Access struct {
 	Endpoint string              // URL; "" means AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, or AWS itself
 	Env      func(string) string // returns an environment variable; AWS's usual ones are read

@@ -23,7 +23,7 @@ type AuditResult struct {
 	Unreadable   int64 // devices that could not be read to their end, and replicas whose repair has met an error
 }
 
-// AuditOnce reads all replicas on all devices of this node once, and repairs damaged ones. If ctx ends, the worker
+// AuditOnce reads all replicas on all devices of this node once, and repairs damaged ones. If ctx is done, the worker
 // continues where AuditOnce has stopped.
 func (r *Repairer) AuditOnce(ctx context.Context) (AuditResult, error) {
 	r.passes.audit.Lock()

@@ -149,7 +149,7 @@ type OrphanResult struct {
 	Checked int64 // blobs that were checked
 	Removed int64
 	Unknown int64 // blobs for which the check has failed
-	Held    int64 // bodies that look like orphans, and are too many to remove without the operator
+	Held    int64 // blobs that look like orphans, and are too many to remove without the operator
 }
 
 // CollectOrphansOnce checks all blobs that are older than the grace period, and deletes those that nothing refers to.

@@ -21,7 +21,7 @@ const (
 // shortOfSpace reports whether space is more important to a device than bandwidth.
 func shortOfSpace(u blob.Usage) bool { return u.Total > 0 && u.Free < u.Disk/2 }
 
-// onEachDevice calls f for all devices of this node at once. Devices that do not work are left out.
+// onEachDevice calls f for all devices of this node at once. Devices that do not work are omitted.
 func (r *Repairer) onEachDevice(f func(blobpool.Local) error) error {
 	ids := r.pool.Local()
 	errs := make([]error, len(ids))

@@ -11,12 +11,12 @@ import (
 // the end of a run to the start of the next, and 0 disables the worker.
 type Config struct {
 	ReplicateInterval time.Duration // between passes; changes of the ring and damage start one at once
-	ReplicateRate     int64         // of the node, in bytes of whole blobs
+	ReplicateRate     int64         // rate limit of the node, in bytes of whole blobs
 	BusyShare         int           // percent of the time in which a node repairs while clients use the cluster
 	ReplicateParallel int           // blobs copied concurrently, so that they share syncs
 
 	AuditInterval time.Duration
-	AuditRate     int64 // of each device; also of the search for orphans, for which a blob counts as 64 KiB
+	AuditRate     int64 // rate limit of each device; also of the search for orphans, for which a blob counts as 64 KiB
 
 	CollectInterval time.Duration
 	CollectBatch    int // collector entries per request to the Source
@@ -28,7 +28,7 @@ type Config struct {
 	Node  string // id of this server
 
 	CompactInterval time.Duration
-	CompactRate     int64   // of each device
+	CompactRate     int64   // rate limit of each device
 	CompactDead     float64 // minimum fraction of dead bytes in a segment that is compacted
 
 	// time after which a broken device is marked as failed in the ring, until it works again; 0 leaves both to the

@@ -29,7 +29,7 @@ type Counters struct {
 	CollectPostponed atomic.Int64 // entries whose blobs are pinned or on a device that is down
 	OrphansChecked   atomic.Int64
 	OrphansRemoved   atomic.Int64
-	OrphansHeld      atomic.Int64 // bodies that wait for Repairer.ReleaseOrphans now
+	OrphansHeld      atomic.Int64 // blobs that wait for Repairer.ReleaseOrphans now
 	CompactRuns      atomic.Int64
 	CompactReclaimed atomic.Int64
 	Errors           atomic.Int64 // runs that ended with an error

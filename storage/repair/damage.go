@@ -159,7 +159,7 @@ func (r *Repairer) refill(ctx context.Context, ref blobref.Ref) (copied int, err
 	return len(done), err
 }
 
-// deferToPass notes that a blob needs the replicator. In a cluster, the coordinator sees the counter and wakes all
+// deferToPass records that a blob needs the replicator. In a cluster, the coordinator sees the counter and wakes all
 // nodes. A single server wakes itself in watch.
 func (r *Repairer) deferToPass() { r.counters.Deferred.Add(1) }
 

@@ -208,9 +208,9 @@ func (m *Manager) Reopen(ctx context.Context, id blobref.DeviceID) error {
 	return nil
 }
 
-// Converged is called when all blobs are on the devices that a version of the ring assigns to them. If the ring needs
-// further steps, it makes the next one at once. It does not have to wait for the window in which a partition is not
-// moved again.
+// Converged is called when all blobs are on the devices that a ring version assigns to them. If the ring needs further
+// steps, it makes the next one at once. It does not have to wait for the window in which a partition is not moved
+// again.
 func (m *Manager) Converged(version uint64) {
 	m.mu.Lock()
 	rg := m.mu.ring

@@ -14,8 +14,8 @@
 //     that. It is never modified. The last replica is always kept, even if it is damaged, and is reported.
 //   - Garbage collection deletes only queued blobs, and blobs that are still unreferenced after the grace period.
 //     After an error it deletes nothing. Pinned blobs are deleted later.
-//   - A change of the ring is a commit that is conditioned on the ring it is based on. A device is removed only if it
-//     is empty, unless it has failed or the removal is forced. A drain that leaves no write quorum is refused.
+//   - A ring change is a commit that is conditioned on the ring it is based on. A device is removed only if it is
+//     empty, unless it has failed or the removal is forced. A drain that leaves no write quorum is refused.
 //   - [Repairer.Stop] and [Manager.Close] end all goroutines. Every kind of work can also be run once, synchronously.
 //
 // # Requirements

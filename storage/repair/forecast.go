@@ -15,10 +15,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// Forecast says what is written until the blobs that exist now are where a ring wants them. Its sizes are estimates, in
-// bytes on the disks. The JSON names are those of the admin API.
+// Forecast describes what is written until the blobs that exist now are where a ring wants them. Its sizes are
+// estimates, in bytes on the disks. The JSON names are those of the admin API.
 type Forecast struct {
-	Bytes   int64            `json:"bytes"` // that are written, also because of earlier changes
+	Bytes   int64            `json:"bytes"` // bytes that are written, also because of earlier changes
 	Devices []DeviceForecast `json:"devices"`
 	Fits    bool             `json:"fits"`              // every device that grows has the space
 	Refusal string           `json:"refusal,omitempty"` // why the change is refused, and what to do
@@ -57,8 +57,8 @@ const (
 
 // census is what the devices hold.
 type census struct {
-	held  map[blobref.DeviceID]blob.Digests // by the devices that have responded
-	blobs blob.Digests                      // of each partition, small and large
+	held  map[blobref.DeviceID]blob.Digests // keyed by the devices that have responded
+	blobs blob.Digests                      // digests of each partition, small and large
 	codes map[blobref.Code]int64            // bytes of the large blobs in each form
 	usage []blobpool.DeviceUsage
 }

@@ -67,12 +67,12 @@ type Manager struct {
 	cancel context.CancelFunc
 	done   sync.WaitGroup
 
-	changing lock.Mutex // serializes changes of the devices of this node
+	changing lock.Mutex // serializes changes of this node's devices
 
 	mu struct {
 		sync.Mutex
 		ring     *ring.Ring
-		rested   uint64 // version of the ring that needs no further steps
+		rested   uint64 // ring version that needs no further steps
 		repairer *Repairer
 		closed   bool
 	}
@@ -242,8 +242,8 @@ func (m *Manager) create(ctx context.Context, rg *ring.Ring) error {
 	return nil
 }
 
-// Stage adds a change of the ring to a batch of the control shard, with the condition that nobody else has changed the
-// ring. It returns the next ring and the plan. The caller commits the batch, and then calls Reload.
+// Stage adds a ring change to a batch of the control shard, with the condition that nobody else has changed the ring.
+// It returns the next ring and the plan. The caller commits the batch, and then calls Reload.
 func (m *Manager) Stage(
 	ctx context.Context, batch *kv.Batch, change func(*ring.Builder) error,
 ) (*ring.Ring, *ring.Plan, error) {

@@ -22,15 +22,15 @@ import (
 // operator to review. Blobs that are known to be deleted do not count: those queued for garbage collection, and those
 // left only on a device that missed the deletion.
 const (
-	fewOrphans  = 16   // fewer bodies than this are never held
+	fewOrphans  = 16   // fewer blobs than this are never held
 	manyOrphans = 1000 // so many are always held
-	orphanShare = 10   // in between, they are held if one of so many checked blobs is such a body
+	orphanShare = 10   // in between, they are held if one of so many checked blobs is such a blob
 
 	maxCandidates = 1 << 17 // limits the memory of a search; further blobs wait for a later search
 )
 
-// HeldOrphansPrefix and Config.Node are the key of a row of the control shard that has the number of held bodies. With
-// the row, the hold outlasts a restart, and the growth of the metadata store that would make the bodies a small share.
+// HeldOrphansPrefix and Config.Node are the key of a row of the control shard that has the number of held blobs. With
+// the row, the hold outlasts a restart, and the growth of the metadata store that would make the blobs a small share.
 const HeldOrphansPrefix = "repair.held."
 
 var (
@@ -49,12 +49,12 @@ func (r *Repairer) doubt() error {
 	return nil
 }
 
-// orphanSearch has what one search for orphans has found. walk may be called concurrently, and finish at the end.
+// orphanSearch holds what one search for orphans has found. walk may be called concurrently, and finish at the end.
 type orphanSearch struct {
 	r *Repairer
 
 	mu         sync.Mutex
-	devices    int // that were searched
+	devices    int // number of devices that were searched
 	result     OrphanResult
 	candidates map[blobref.ID]candidate
 }
@@ -93,7 +93,7 @@ func (s *orphanSearch) walk(ctx context.Context, dev blobpool.Local, p *blob.Pro
 	})
 }
 
-// check notes a blob as a candidate if nothing refers to it, and reports whether something is known to do so. err is
+// check records a blob as a candidate if nothing refers to it, and reports whether something is known to do so. err is
 // the error of reading owner. If the header is damaged, another replica may still have the back reference.
 func (s *orphanSearch) check(ctx context.Context, at blobpool.Location, owner blobref.BackRef, err error) bool {
 	r, ref := s.r, at.Ref
@@ -156,7 +156,7 @@ func (s *orphanSearch) finish(ctx context.Context) error {
 		r.log.Error("many bodies have no record, and are kept; see aureole status", "bodies", bodies)
 		s.result.Held = bodies
 	} else if s.result.Unknown+bodies >= fewOrphans || s.devices < len(r.pool.Local()) {
-		s.result.Held = held // the held bodies may be among the unknown, or on a device that does not work
+		s.result.Held = held // the held blobs may be among the unknown, or on a device that does not work
 	}
 	if err := r.holdOrphans(ctx, s.result.Held); err != nil || s.result.Held > 0 {
 		return err
@@ -175,7 +175,7 @@ func (s *orphanSearch) finish(ctx context.Context) error {
 	return nil
 }
 
-// countBodies returns the number of bodies among the candidates whose deletion is not known.
+// countBodies returns the number of blobs among the candidates whose deletion is not known.
 func (s *orphanSearch) countBodies(ctx context.Context) (int64, error) {
 	if len(s.candidates) >= fewOrphans && s.r.source != nil {
 		if err := s.r.source.Queued(ctx, func(ref blobref.Ref) { delete(s.candidates, ref.ID) }); err != nil {
@@ -236,7 +236,7 @@ func (r *Repairer) LoadHeldOrphans(ctx context.Context) error {
 	return err
 }
 
-// holdOrphans records the number of held bodies. 0 ends the hold.
+// holdOrphans records the number of held blobs. 0 ends the hold.
 func (r *Repairer) holdOrphans(ctx context.Context, bodies int64) error {
 	if r.store != nil && bodies != r.counters.OrphansHeld.Load() {
 		var b kv.Batch
@@ -254,7 +254,7 @@ func (r *Repairer) holdOrphans(ctx context.Context, bodies int64) error {
 	return nil
 }
 
-// ReleaseOrphans lets the next searches remove the bodies that are held, and returns their number. A search that finds
+// ReleaseOrphans lets the next searches remove the blobs that are held, and returns their number. A search that finds
 // more holds them again, and so may a search after a restart. The error is ErrNoneHeld, ErrDoubt or one of the metadata
 // store.
 func (r *Repairer) ReleaseOrphans(ctx context.Context) (int64, error) {

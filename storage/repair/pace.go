@@ -89,7 +89,7 @@ type pacer struct {
 	r       *Repairer
 	running errgroup.Group
 	large   chan struct{} // holds a value for each running repair of a large blob
-	cost    int64         // of the current burst
+	cost    int64         // cost of the current burst
 	worked  atomic.Int64  // nanoseconds during which repairs of that burst were running
 	active  atomic.Int64  // repairs that are running
 }
@@ -128,7 +128,7 @@ func (p *pacer) start(ctx context.Context, size int64, repair func()) {
 // wait returns when no repair is running.
 func (p *pacer) wait() { _ = p.running.Wait() } // repairs return no errors
 
-// sleep returns false if ctx ends before d has passed.
+// sleep returns false if ctx is done before d has passed.
 func sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -35,13 +35,13 @@ type Repairer struct {
 	replicateLimit *limiter
 	auditWanted    atomic.Bool // see WakeAudit
 
-	locks  [256]lock.Mutex // of blobs
+	locks  [256]lock.Mutex // locks of blobs
 	passes struct {
 		replicate, collect lock.Mutex
 		audit, orphan      walkLock
 	}
 
-	releasedOrphans int64 // bodies that the operator has released; guarded by passes.orphan
+	releasedOrphans int64 // blobs that the operator has released; guarded by passes.orphan
 
 	damage    chan blobpool.Damage
 	wake      chan struct{} // requests a replicator pass
@@ -206,8 +206,7 @@ func (r *Repairer) loop(
 }
 
 // replicate makes replicator passes: soon after the start, at every interval, and after calls of Wake. If a pass has
-// not moved everything, another one follows after a pause, which grows each time. So a change of the ring is always
-// completed.
+// not moved everything, another one follows after a pause, which grows each time. So a ring change is always completed.
 func (r *Repairer) replicate(ctx context.Context) {
 	const soonest = 250 * time.Millisecond
 	pause := soonest

@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// pass is one run of the replicator, for one version of the ring.
+// pass is one run of the replicator, for one ring version.
 type pass struct {
 	r        *Repairer
 	ring     *ring.Ring

@@ -8,10 +8,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// Status is the state of the replicator of one node. The JSON names are on the wire between nodes.
+// Status is the state of one node's replicator. The JSON names are on the wire between nodes.
 type Status struct {
 	Due      bool        `json:"due,omitempty"`  // a pass was requested and has not ended yet
-	Last     *PassResult `json:"last,omitempty"` // of the last complete pass; nil before the first
+	Last     *PassResult `json:"last,omitempty"` // result of the last complete pass; nil before the first
 	Progress Progress    `json:"progress,omitzero"`
 	Busy     bool        `json:"busy,omitempty"` // this node has served clients in the last seconds
 }
@@ -43,7 +43,7 @@ func (s PartitionSet) Len() (n int) {
 // PassResult is the result of a replicator pass. It counts only what is on the devices that can be read.
 type PassResult struct {
 	Version    uint64       `json:"ring"`
-	Partitions PartitionSet `json:"partitions"` // that the pass has checked
+	Partitions PartitionSet `json:"partitions"` // partitions that the pass has checked
 	Left       int64        `json:"left"`       // replicas and fragments that are still missing or on a wrong device
 	Short      int64        `json:"short"`      // blobs that lack a replica or a fragment
 	// failure domains whose loss every blob survives; -1 if a blob cannot be read, ring.MaxReplicas if there is none
@@ -89,8 +89,8 @@ type Progress struct {
 	BytesDone int64 `json:"bytesDone"`
 	// at the speed so far, until the slowest node has finished; 0 if the speed is not known yet
 	SecondsLeft int64 `json:"secondsLeft"`
-	// Restoring says that the current blobs lack redundancy, and survive the loss of only Tolerates failure domains.
-	// Otherwise blobs are only moved or converted.
+	// Restoring indicates that the current blobs lack redundancy, and survive the loss of only Tolerates failure
+	// domains. Otherwise blobs are only moved or converted.
 	Restoring bool `json:"restoring"`
 	Tolerates int  `json:"tolerates"`
 }
@@ -108,7 +108,7 @@ func (p *Progress) Add(o Progress) {
 type progressMeter struct {
 	mu      sync.Mutex
 	now     Progress
-	started time.Time // of the first blob
+	started time.Time // start time of the first blob
 	done    int64     // sum of cost
 }
 

@@ -20,7 +20,7 @@ import (
 // partition is what the digests of all devices say about a partition.
 type partition struct {
 	number  blobref.Partition
-	devices []blobref.DeviceID // that have something of it
+	devices []blobref.DeviceID // devices that have something of it
 	// The small blobs and the large blobs. If the digests agree, all blobs of a class are in the same places, and one
 	// made-up blob stands for them.
 	classes [2]struct {
@@ -155,10 +155,10 @@ func (ps *pass) readDigests(ctx context.Context) map[blobref.Partition]*partitio
 	return partitions
 }
 
-// holders has the locations of a blob.
+// holders holds the locations of a blob.
 type holders struct {
 	have    blobpool.Locations
-	created time.Time // of the oldest
+	created time.Time // creation time of the oldest
 	stale   bool      // the listing is older than listingLife
 }
 

@@ -27,7 +27,7 @@ const (
 // whole ring takes a few KiB.
 const DefaultPower = 12
 
-// State says whether a device accepts data.
+// State indicates whether a device accepts data.
 type State uint8
 
 // The states of a device.
@@ -89,7 +89,7 @@ type Ring struct {
 	domains   domains            // derived from devices
 }
 
-// Version returns the version of the ring. The versions of a cluster's rings start at 1 and have no gaps.
+// Version returns the ring version. The versions of a cluster's rings start at 1 and have no gaps.
 func (r *Ring) Version() uint64 { return r.version }
 
 // Paused reports whether blobs that have their redundancy stay where they are. New blobs follow the ring.

@@ -258,7 +258,7 @@ func (d *Device) Digests(ctx context.Context, ringVersion uint64) (blob.Digests,
 	return all, err
 }
 
-// Verify implements blobpool.Device. The device's own node reads the body, which is not transferred.
+// Verify implements blobpool.Device. The device's own node reads the blob, which is not transferred.
 func (d *Device) Verify(ctx context.Context, ref blobref.Ref, limit func(ctx context.Context, n int) error) error {
 	_, err := d.call(ctx, d.request(opVerify, ref))
 	if err == nil && limit != nil {

@@ -21,8 +21,8 @@ const methodUsage peer.Method = 24
 // of a response begins with a status. Before that frame, opRead, opList and opDigests send frames of data and an empty
 // frame.
 //
-// A flag turns opStat into Device.Find. A version of the ring, as the size in the first reference of opDelete, turns
-// that into Device.DeleteSurplus.
+// A flag turns opStat into Device.Find. A ring version, as the size in the first reference of opDelete, turns that into
+// Device.DeleteSurplus.
 const (
 	opWrite      = 1
 	opRead       = 2

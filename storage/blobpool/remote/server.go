@@ -122,7 +122,7 @@ func (s *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 	return nil, fmt.Errorf("operation %d of devices is not known", op)
 }
 
-// write takes the body from the request or from further frames. An empty frame commits the blob.
+// write takes the blob data from the request or from further frames. An empty frame commits the blob.
 func (s *server) write(
 	ctx context.Context, c *peer.Conn, dev blobpool.Device, ref blobref.Ref, d *peer.Decoder,
 ) ([]byte, error) {

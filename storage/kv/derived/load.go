@@ -20,9 +20,9 @@ const saveEvery, JournalLen = 2048, 32 << 10
 // A Table that is computed from more than manyRows rows moves to its Disk even if it has few entries.
 const manyRows = 16 << 10
 
-// Source says what a Table is computed from.
+// Source describes what a Table is computed from.
 type Source struct {
-	// Ranges has the keys of the rows. Ranges must not overlap. A nil bound is the beginning or the end of the shard.
+	// Ranges holds the keys of the rows. Ranges must not overlap. A nil bound is the beginning or the end of the shard.
 	Ranges []kv.ScanOptions
 	// Set brings the entries for one row up to date. The revision 0 means that the row does not exist. Set may get the
 	// same state again, and must not keep its arguments. If Ranges is sorted, the rows of one Load are too.

@@ -1,4 +1,4 @@
-// Package derived holds what a node computes from the rows of the control shard, such as a secondary index.
+// Package derived holds what a node computes from the control shard rows, such as a secondary index.
 //
 // A small [Table] is only in memory, and is computed at each start. A large Table is on the node's own [Disk], with the
 // index of the last commit that it includes. After a restart, only the rows that have changed since then are read.
@@ -61,7 +61,7 @@ type Table struct {
 	disk    Disk // may be nil
 	spilled bool // disk has entries, which changes overrides
 	changes changeMap
-	bytes   int      // of changes
+	bytes   int      // total size of changes
 	index   kv.Index // the last commit that the entries include; 0 while they are incomplete
 	saved   kv.Index // the same for disk
 	failure atomic.Pointer[error]

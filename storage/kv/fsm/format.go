@@ -24,7 +24,7 @@ var (
 
 // Format describes the metadata store. It is written when the metadata store is created.
 type Format struct {
-	Version int `json:"version"` // of the format
+	Version int `json:"version"` // version of the format
 	Shards  int `json:"shards"`  // including the control shard; never changes
 }
 

@@ -41,7 +41,7 @@ const (
 	classMeta = 0
 	classUser = 1
 
-	// PrefixLen is the length of the prefix of a key in Pebble.
+	// PrefixLen is the length of a key's prefix in Pebble.
 	PrefixLen = 3
 	// RevisionLen is the length of the revision in front of the data.
 	RevisionLen = 8

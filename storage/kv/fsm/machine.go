@@ -16,7 +16,7 @@ import (
 // ErrSkipped means that a log entry was already applied. Nothing was changed.
 var ErrSkipped = errors.New("fsm: entry already applied")
 
-// Refusal says why a batch was not applied. The engine must not return this error before the data that the decision
+// Refusal explains why a batch was not applied. The engine must not return this error before the data that the decision
 // depends on is durable; see Seen.
 type Refusal struct {
 	kv.ConditionError

@@ -12,7 +12,7 @@ import (
 type Clocked struct {
 	kv.Store
 	InDoubt atomic.Bool
-	Ahead   atomic.Int64 // of time.Now, in nanoseconds
+	Ahead   atomic.Int64 // ahead of time.Now, in nanoseconds
 }
 
 // Time implements kv.TimeOf.

@@ -35,8 +35,8 @@ type linearInput struct {
 }
 
 type linearOutput struct {
-	value string // of a read; "" if the key does not exist
-	ok    bool   // of a write: its condition held
+	value string // value of a read; "" if the key does not exist
+	ok    bool   // for a write, whether its condition held
 }
 
 // register returns the sequential specification: a key has a value, or "" if it does not exist.

@@ -120,7 +120,7 @@ func journalKey(index kv.Index) []byte {
 	return binary.BigEndian.AppendUint32([]byte(journalPrefix), uint32(index%derived.JournalLen))
 }
 
-// journal notes the keys of a commit in its batch. The caller must hold the shard's lock.
+// journal records the keys of a commit in its batch. The caller must hold the shard's lock.
 func (sh *shard) journal(pb *pebble.Batch, index kv.Index, b *kv.Batch, e heldEvent) {
 	if sh.id != kv.Control || !sh.st.derived.on.Load() {
 		return

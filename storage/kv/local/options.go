@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
-// pebbleOptions returns the options for Pebble. They are for small rows next to inline bodies of some KiB, few CPU
+// pebbleOptions returns the options for Pebble. They are for small rows next to inline objects of some KiB, few CPU
 // cores and little memory. The caller must call Unref of the cache after it has opened the store. DESIGN.md, section 1,
 // has measurements.
 func pebbleOptions(

@@ -10,10 +10,10 @@ import (
 
 // The limits beyond which commits wait. Pebble has its own limits, but while it stalls a commit, it holds its commit
 // lock and ignores the context. After a failure of the store, flushes cannot end, so the commit would wait forever. So
-// the limits of Pebble are set much higher.
+// the Pebble limits are set much higher.
 const (
 	maxMemTables = 4  // full memtables, including the current one
-	maxSublevels = 24 // of level 0, each of which a read must search
+	maxSublevels = 24 // limit on L0 sublevels; a read must search each one
 	neverStall   = 16 // Pebble's own limits are higher by this factor
 )
 

@@ -40,7 +40,8 @@ func (st *pebbleStore) Verify(ctx context.Context) (tables, damaged int, err err
 				continue // removed by a compaction in the meantime
 			}
 			if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || err != nil && ctx.Err() != nil {
-				return tables, damaged, fmt.Errorf("local: verify: %w", err) // that says nothing about the table
+				// this error does not mean that the table is corrupt
+				return tables, damaged, fmt.Errorf("local: verify: %w", err)
 			}
 			tables++
 			if err != nil {

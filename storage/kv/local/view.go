@@ -104,7 +104,7 @@ type iterator struct {
 	it    *pebble.Iterator
 	shard kv.Shard
 	seek  []byte // scratch: a Pebble key
-	value []byte // of the current key, with its revision; nil until it is read
+	value []byte // value of the current key, with its revision; nil until it is read
 	err   error
 }
 

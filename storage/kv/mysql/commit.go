@@ -33,7 +33,7 @@ func (s *Store) Load(ctx context.Context, n kv.Shard, b *kv.Batch, revisions []k
 	return err
 }
 
-// batch has the arguments of Commit or Load.
+// batch holds the arguments of Commit or Load.
 type batch struct {
 	*kv.Batch
 	revisions []kv.Index

@@ -22,7 +22,7 @@ const (
 
 	// maxCounted is the size of the largest shard that is compared. Counting takes about a third of a second then.
 	maxCounted = 1_000_000
-	// uncounted stands for the number of keys of a shard that was larger when Recount saw it.
+	// uncounted represents the number of keys of a shard that was larger when Recount saw it.
 	uncounted = 1 << 62
 
 	// format ends the identity. Heads of formerFormat have no number of keys, and their shards no tail.

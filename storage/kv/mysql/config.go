@@ -30,7 +30,7 @@ const (
 	maxConnections     = 1024
 )
 
-// Config has the settings of a store.
+// Config holds the settings of a store.
 type Config struct {
 	// URL is mysql://USER@HOST[:PORT]/DATABASE[?PARAMETERS]. A valid URL has no password, so it may be logged.
 	//

@@ -16,8 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// endpoint has the connections to one address. Views have their own pool, because a caller may commit while it holds a
-// view.
+// endpoint holds the connections to one address. Views have their own pool, because a caller may commit while it holds
+// a view.
 type endpoint struct{ pool, viewPool *sql.DB }
 
 // attempt calls f with the current endpoint and classifies the error. After ErrUnreachable the store moves on to the

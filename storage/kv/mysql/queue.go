@@ -38,7 +38,7 @@ type request[In, Out any] struct {
 	done    chan struct{}
 }
 
-// do waits for the result of a request. abandoned is true if ctx has ended while the request was being served.
+// do waits for the result of a request. abandoned is true if ctx is done while the request was being served.
 func (q *queue[In, Out]) do(ctx context.Context, in In, size int) (out Out, abandoned bool, err error) {
 	r := &request[In, Out]{in: in, size: size, arrived: time.Now(), done: make(chan struct{})}
 	if !q.add(r) {

@@ -174,7 +174,7 @@ func (sh *shard) retry(ctx context.Context, try func(context.Context, endpoint) 
 			}
 			sh.failingSince.CompareAndSwap(nil, &start)
 			if limit.Err() != nil {
-				return cmp.Or(previous, err) // which says more than a timeout
+				return cmp.Or(previous, err) // this says more than a timeout
 			}
 			if since := sh.failingSince.Load(); since != nil && time.Since(*since) > sh.store.timeout {
 				return err

@@ -24,7 +24,7 @@ const (
 const (
 	statementRows  = 1024
 	statementBytes = 2 << 20  // a single row may have more
-	resultBytes    = 12 << 20 // of values
+	resultBytes    = 12 << 20 // maximum size of values
 )
 
 // selectFresh begins every query. Without the directive, vttablet may return the result of an equal, earlier query.

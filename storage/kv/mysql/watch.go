@@ -58,7 +58,7 @@ type watcher struct {
 	done   chan struct{}
 
 	next  kv.Index
-	part  uint32 // of the event next
+	part  uint32 // part of the event next
 	data  []byte // the parts before
 	ahead []row
 }

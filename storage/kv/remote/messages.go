@@ -18,7 +18,8 @@ const (
 	opCommit = 1 // kv.Reserve, batch -> index; or 0 and the condition that failed
 	opGet    = 2 // keys -> revision and data of the first; then a status and these fields for some more
 	opIndex  = 3 // -> index
-	opView   = 4 // -> index; then the call goes on with frames of opGet and opScan, without a shard, until an empty one
+	// -> index; then the call continues with frames of opGet and opScan, without a shard, until an empty one
+	opView   = 4
 	opScan   = 5 // see scan
 	opEvents = 6 // index, milliseconds to wait -> news (see appendNews), events
 

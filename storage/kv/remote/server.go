@@ -20,7 +20,7 @@ import (
 // ServerConfig configures a server.
 type ServerConfig struct {
 	Timeout    time.Duration // if a read waits longer for a majority, its caller tries another server
-	Protected  []string      // prefixes of the rows of the control shard that restricted nodes cannot write
+	Protected  []string      // prefixes of the control shard rows that restricted nodes cannot write
 	Heartbeats string        // prefix of the rows of that shard which all nodes rewrite periodically; may be empty
 	Router     *share.Router // for nodes that call Store.FollowShare; may be nil
 	Guard      Guard         // may be nil

@@ -33,7 +33,7 @@ type follower struct {
 	mu             sync.Mutex
 	floor          kv.Index           // the last commit that this node has seen
 	due, succeeded uint64             // calls of sync: the first after saw(0), and the last good one
-	listings       []listing          // that wait for their rows
+	listings       []listing          // listings that wait for their rows
 	interrupt      context.CancelFunc // ends the wait for a delta
 }
 

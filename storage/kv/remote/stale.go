@@ -15,7 +15,7 @@ import (
 // Reads under kv.AllowStale come from the copy of the share. They never go back behind what this node has seen: each
 // commit and each read from a server notes how new the copy must be before it is read again.
 
-// saw notes that this node has seen the commit index. 0 stands for any commit so far.
+// saw records that this node has seen the commit index. 0 stands for any commit so far.
 func (f *follower) saw(index kv.Index) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -43,8 +43,8 @@ func (f *follower) commit(b *kv.Batch, reserve kv.Reserve) (kv.Result, error) {
 	return result, err
 }
 
-// committed notes a commit. If the commit has changed the share, committed waits for the delta that is bound to follow,
-// which spares the next read a call.
+// committed records a commit. If the commit has changed the share, committed waits for the delta that is bound to
+// follow, which spares the next read a call.
 func (f *follower) committed(commit kv.Index, echoes bool) {
 	defer f.saw(commit)
 	for late := time.After(maxEcho); echoes; {

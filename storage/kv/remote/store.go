@@ -42,7 +42,7 @@ const retryPause = 50 * time.Millisecond
 // Config configures a Store. The caller closes Node after the store.
 type Config struct {
 	Node    *peer.Node
-	Shards  int           // of the servers
+	Shards  int           // number of shards of the servers
 	Timeout time.Duration // how long a read or a commit looks for a server that has a majority
 
 	Heartbeats string // see ServerConfig
@@ -82,7 +82,7 @@ func Open(cfg Config) *Store {
 	return st
 }
 
-// SetServers says which nodes have replicas.
+// SetServers describes which nodes have replicas.
 func (st *Store) SetServers(ids []string) { st.servers.set(ids) }
 
 // Silent reports whether a node was unreachable for the server when the server last sent events.

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// An iterator fetches few rows at first, and more as it goes on.
+// An iterator fetches few rows at first, and more as it continues.
 const firstRows, mostRows = 16, 4096
 
 // view is a snapshot on a server. It has either an id there, or a connection of its own.

@@ -161,7 +161,7 @@ func (st *Store) Watch(ctx context.Context, s kv.Shard, from kv.Index) (kv.Watch
 
 type watcher struct {
 	feed    *feed
-	at      kv.Index // of the last event that was returned
+	at      kv.Index // commit index of the last event that was returned
 	pending []kv.Event
 	life    context.Context
 	close   func()

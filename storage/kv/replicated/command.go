@@ -55,7 +55,7 @@ func AppendBatch(m peer.Message, b *kv.Batch) peer.Message {
 
 // packer compresses commands.
 type packer struct {
-	buffers sync.Pool // of *[]byte
+	buffers sync.Pool // holds *[]byte
 	plain   sync.Map  // uncompressed commands that are being committed, by the address of their compressed form
 }
 

@@ -21,7 +21,7 @@ type digest struct {
 
 // Compare makes the nodes hash their replicas of a shard at the same log entry. It returns the nodes grouped by hash,
 // so more than one map entry means that replicas differ or cannot be read. Nodes that are unreachable or far behind are
-// left out.
+// omitted.
 func (st *Store) Compare(ctx context.Context, s kv.Shard) (map[string][]string, error) {
 	g, err := st.group(ctx, s)
 	if err != nil {

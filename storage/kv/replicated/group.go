@@ -51,7 +51,7 @@ type group struct {
 
 	mu        sync.Mutex
 	proposals map[proposalID]*proposal
-	term      uint64 // of the last entry that was applied
+	term      uint64 // term of the last entry that was applied
 }
 
 func openGroup(st *Store, s kv.Shard) (*group, error) {

@@ -15,7 +15,7 @@ import (
 // regular interval, the beat.
 type heartbeats struct {
 	mu   sync.Mutex
-	next map[string]*heartbeatBatch // by node
+	next map[string]*heartbeatBatch // keyed by node
 	last map[string]*heartbeatBatch // the last completed call, by node
 }
 

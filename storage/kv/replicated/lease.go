@@ -116,8 +116,8 @@ type leadership struct {
 	mu            sync.Mutex
 	writes        int // number of writes in progress
 	written       time.Time
-	termConfirmed map[string]time.Time // by node: the last time at which it knew no later term
-	granted       map[string]time.Time // by follower: when its read lease has certainly ended
+	termConfirmed map[string]time.Time // keyed by node: the last time at which it knew no later term
+	granted       map[string]time.Time // keyed by follower: when its read lease has certainly ended
 }
 
 // leadership returns the record of a term that this node has won, or of a later one.
@@ -196,7 +196,7 @@ func (l *leadership) requestTerms(id string) {
 	l.g.exchange(ctx, id, new(heartbeatBatch))
 }
 
-// recordTerm notes that a node knew no later term at some time. If that completes a majority, the leader lease is
+// recordTerm records that a node knew no later term at some time. If that completes a majority, the leader lease is
 // extended.
 func (l *leadership) recordTerm(id string, at time.Time) {
 	voters := l.g.voters()

@@ -68,7 +68,7 @@ func (st *Store) checkStores() {
 // empty one; see Refill.
 func (st *Store) NeedsRefill() bool { return errors.As(st.Err(), new(damageError)) }
 
-// Damage says what a node has set aside.
+// Damage describes what a node has set aside.
 type Damage struct {
 	State   *local.Store // the earlier state, whose intact shards are copied; nil if it was kept or cannot be opened
 	LostLog bool         // Config.Log is new

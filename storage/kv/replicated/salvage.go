@@ -108,7 +108,7 @@ func applyEntry(ctx context.Context, state *local.Store, s kv.Shard, e *raft.Log
 }
 
 // entryAfter returns the entry after an index from the first log that can read the entry, or nil at the end. A log
-// whose term at the index differs from that of a newer log is from a deposed leader, and is left out.
+// whose term at the index differs from that of a newer log is from a deposed leader, and is omitted.
 func entryAfter(ctx context.Context, newestFirst []salvagedLog, index uint64, usable func(error) error) (
 	*raft.Log, error,
 ) {

@@ -48,7 +48,7 @@ func Found(ctx context.Context, state, log *local.Store, id string) error {
 	return state.Sync()
 }
 
-// placeholder stands for the last entry of a snapshot. Only its term is used: the placeholder is the first entry of its
+// placeholder represents the last entry of a snapshot. Only its term is used: the placeholder is the first entry of its
 // log, so it is never sent.
 func placeholder(term uint64) []byte {
 	return appendEntry(nil, &raft.Log{Term: term, Type: raft.LogNoop})

@@ -78,7 +78,7 @@ func Default() Config {
 
 // Store implements kv.Store on one node.
 type Store struct {
-	encodings sync.Pool // of *peer.Message; see encoding
+	encodings sync.Pool // holds *peer.Message; see encoding
 
 	cfg    Config
 	id     string
@@ -90,7 +90,7 @@ type Store struct {
 	marked     bool // the log has keyOutdated; guarded by recalling
 	heartbeats heartbeats
 	followers  followers
-	batches    sync.Pool // of *kv.Batch, for entries while they are applied
+	batches    sync.Pool // holds *kv.Batch, for entries while they are applied
 
 	life  context.Context // ends when the store fails or is closed
 	end   context.CancelCauseFunc

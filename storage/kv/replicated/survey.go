@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// ReplicaState says what a node's replica of a shard can do now.
+// ReplicaState describes what a node's replica of a shard can do now.
 type ReplicaState string
 
 // The states of a replica. Only a current replica can be relied on.

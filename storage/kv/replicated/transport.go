@@ -191,7 +191,7 @@ func (t transport) callJSON(id raft.ServerID, op uint64, req, resp any) error {
 	return json.Unmarshal(d.Rest, resp)
 }
 
-// progress says how far a replica has applied the log.
+// progress describes how far a replica has applied the log.
 type progress struct {
 	term, applied uint64
 	stalled       bool

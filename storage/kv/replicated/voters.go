@@ -158,7 +158,7 @@ func (st *Store) Resign(ctx context.Context) {
 type ShardStatus struct {
 	Leader   string // "" if none is known
 	Voters   []string
-	Position uint64 // of the last entry that this node has applied
+	Position uint64 // position of the last entry that this node has applied
 	Logged   uint64 // position of the last entry in its log
 	Term     uint64 // grows with each election
 	Outdated bool   // the node was started from an older copy of its disk, and has not caught up yet

@@ -61,9 +61,9 @@ type Copy struct {
 	moved    chan struct{} // closed and replaced by each change
 	events   []kv.Event    // all that have changed a row after floor
 	floor    kv.Index
-	missed   kv.Index   // of the last Delta with Missed
-	bytes    int        // of events
-	watchers []*watcher // those that have missed nothing
+	missed   kv.Index   // commit index of the last Delta with Missed
+	bytes    int        // total size of events
+	watchers []*watcher // only those that have missed nothing
 }
 
 type sortedRows = btreemap.BTreeMap[string, kv.Value]

@@ -43,7 +43,7 @@ type membership struct {
 
 func (r row) empty() bool { return len(r.summary)+len(r.declared)+len(r.in) == 0 }
 
-// kindBy says what a topic has of the row.
+// kindBy describes what a topic has of the row.
 func (r row) kindBy(m membership) Kind {
 	switch {
 	case m.held > 0:
@@ -166,7 +166,7 @@ const cachedLen, cachedOverhead = 8 << 20, 256
 // rowCache holds the rows that were used lately.
 type rowCache struct {
 	young, old map[string]row
-	bytes      int // of young
+	bytes      int // total size of young
 }
 
 func (c *rowCache) put(key string, r row, size int) {

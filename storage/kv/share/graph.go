@@ -17,10 +17,10 @@ type graph struct {
 	table    *derived.Table
 	rows     rowCache
 	leave    func(node, topic string) // see Router.OnLeave
-	topics   map[string]*topic        // those that have sessions
+	topics   map[string]*topic        // only those that have sessions
 	recent   recentValues
 	passed   passedRows
-	sessions map[string]*session // by node
+	sessions map[string]*session // keyed by node
 	routes   Routes              // scratch of set
 }
 
@@ -54,7 +54,7 @@ const recentLen = 8 << 20
 // store.
 type recentValues struct {
 	young, old map[uint64]kv.Value
-	bytes      int // of the commits in young
+	bytes      int // total size of the commits in young
 }
 
 func (c *recentValues) get(sum uint64) (kv.Value, bool) {

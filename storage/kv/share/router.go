@@ -417,7 +417,7 @@ func (r *Router) read(ctx context.Context, find func() *session) (d Delta, err e
 	return d, err
 }
 
-// Scope says what is in the share of one node. It is valid only during the call that gets it.
+// Scope describes what is in the share of one node. It is valid only during the call that gets it.
 type Scope struct {
 	graph   *graph
 	session *session

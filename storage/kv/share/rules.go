@@ -1,4 +1,4 @@
-// Package share gives each node without a replica only those rows of the control shard that concern the node.
+// Package share gives each node without a replica only those control shard rows that concern the node.
 //
 // A [Rule] lets a row put itself or other rows into topics, and link topics. The share of a node is the rows of all
 // topics that can be reached from [Everybody] and from the topic of the node. A [Router] on a node with a replica knows
@@ -48,10 +48,11 @@ type Rule struct {
 	Route func(key, value []byte, to *Routes) error
 	// Settings describes the configuration on which Route depends, if there is any.
 	Settings string
-	// Transient says that a Copy passes the values to its watchers without keeping them, as it does with summaries.
+	// Transient indicates that a Copy passes the values to its watchers without keeping them, as it does with
+	// summaries.
 	Transient bool
-	// ByNode says that the rows whose keys continue with the id of a node and a slash are all in that node's share, and
-	// in no other. Route must be nil.
+	// ByNode indicates that the rows whose keys continue with the id of a node and a slash are all in that node's
+	// share, and in no other. Route must be nil.
 	ByNode bool
 
 	passed bool
@@ -138,7 +139,7 @@ type Routes struct {
 	// empty, such a node does not get the row. The Router keeps the slice.
 	Summary []byte
 
-	key    string // of the row
+	key    string // key of the row
 	arrows []arrow
 }
 

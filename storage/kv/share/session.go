@@ -10,7 +10,7 @@ import (
 // session is what a Router knows of one node.
 type session struct {
 	node     string
-	token    uint64 // of the last Delta; while it is 0, the session collects no changes
+	token    uint64 // token of the last Delta; while it is 0, the session collects no changes
 	seen     time.Time
 	topics   map[string]bool
 	relinked bool            // topics is out of date
@@ -126,7 +126,7 @@ func (g *graph) markMembers(s *session, topic string) {
 	}
 }
 
-// kindOf says how a row is in the share of a session.
+// kindOf describes how a row is in the share of a session.
 func (s *session) kindOf(r row) Kind {
 	kind := Removed
 	for _, m := range r.in {
@@ -140,7 +140,7 @@ func (s *session) kindOf(r row) Kind {
 // markMissing marks the rows of a session's share whose sums are not among the keys of stale. For the sums that it
 // finds, it sets stale to false.
 func (g *graph) markMissing(s *session, stale map[uint64]bool) {
-	seed, whole := maphash.MakeSeed(), make(map[uint64]bool, len(stale)) // by the hash of the key
+	seed, whole := maphash.MakeSeed(), make(map[uint64]bool, len(stale)) // keyed by the hash of the key
 	for topic := range s.topics {
 		for key, value := range g.table.Scan(membersOf(topic), "") {
 			kind, sum := decodeMember(value)

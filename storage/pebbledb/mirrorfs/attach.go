@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	nextSuffix = ".next" // of a directory that is being filled
-	oldSuffix  = ".old"  // of the directory that it replaces
+	nextSuffix = ".next" // suffix of a directory that is being filled
+	oldSuffix  = ".old"  // suffix of the directory that it replaces
 
 	chunk      = 256 << 10
 	syncEvery  = 32 * chunk // so that no sync of a sound disk takes as long as Deadline
-	spareBytes = 8 << 20    // that a new replica leaves free
+	spareBytes = 8 << 20    // free space that a new replica leaves free
 )
 
 // Attach makes dir a replica, or brings its replica up to date. Writes wait only while the files that have just changed
@@ -222,7 +222,7 @@ func (f *filler) copyFile(name, to string, size int64) error {
 		if u, err := fsys.GetDiskUsage(fsys.PathDir(to)); err == nil && u.AvailBytes < uint64(size)+spareBytes {
 			return nil, syscall.ENOSPC
 		}
-		return fsys.Create(to, vfs.WriteCategoryUnspecified) // which replaces a link, and does not write through it
+		return fsys.Create(to, vfs.WriteCategoryUnspecified) // this replaces a link, and does not write through it
 	}, func(c vfs.File, p []byte, off int64) error {
 		if _, err := c.WriteAt(p, off); err != nil || (off+chunk)%syncEvery != 0 {
 			return err

@@ -16,7 +16,7 @@ type file struct {
 	m      *FS
 	name   atomic.Pointer[string] // empty after a file that is open for writing was removed
 	open   func(path string) (vfs.File, error)
-	offset int64 // of Read and Write
+	offset int64 // offset of Read and Write
 }
 
 func (m *FS) newFile(name string, open func(string) (vfs.File, error)) *file {

@@ -17,7 +17,7 @@ import (
 type record struct {
 	Epoch   uint64   `json:"epoch"`   // 0 until the replica has been complete once
 	ID      uint64   `json:"id"`      // 0 if an older release has written the record
-	Members []uint64 `json:"members"` // the IDs of all replicas, also of those that are left out
+	Members []uint64 `json:"members"` // the IDs of all replicas, also of those that are omitted
 }
 
 // recordSize is one sector, so that a record can be overwritten atomically, also on a full disk.
@@ -95,7 +95,8 @@ func readRecord(fsys vfs.FS, dir string) (r record, err error) {
 		return r, err
 	}
 	var check uint64
-	if _, err := fmt.Sscan(string(text), &r.Epoch, &check); err == nil && check == ^r.Epoch { // of an older release
+	// written by an older release
+	if _, err := fmt.Sscan(string(text), &r.Epoch, &check); err == nil && check == ^r.Epoch {
 		return r, nil
 	}
 	body, sum, _ := bytes.Cut(bytes.TrimSpace(text), []byte(" "))

@@ -10,15 +10,15 @@ import (
 	"time"
 )
 
-// replica is a directory from the time at which it is filled until it is left out.
+// replica is a directory from the time at which it is filled until it is omitted.
 type replica struct {
 	dir string
 	id  uint64
 
 	mu      sync.Mutex
-	calls   int               // that are running
+	calls   int               // number of calls that are running
 	cause   error             // why the replica has ended
-	handles map[any]io.Closer // by their owner; closed after the end, so that the disk can be unmounted
+	handles map[any]io.Closer // keyed by their owner; closed after the end, so that the disk can be unmounted
 }
 
 func newReplica(dir string, id uint64) *replica {
@@ -123,8 +123,8 @@ func (s *state) each(f func(*replica) error) []error {
 		func(i int) bool { return live[i].failure() == nil })
 }
 
-// all makes a change in every replica, and leaves out those in which the change fails. If it fails in all, as for a
-// missing file, the error goes to the caller. So does a lack of space in too many, if the change can be repeated.
+// all makes a change in every replica, and omits those in which the change fails. If it fails in all, as for a missing
+// file, the error goes to the caller. So does a lack of space in too many, if the change can be repeated.
 func (m *FS) all(repeatable bool, change func(*replica) error) error {
 	s := m.state.Load()
 	if err := m.check(s); err != nil {
@@ -156,8 +156,8 @@ func (m *FS) all(repeatable bool, change func(*replica) error) error {
 	return cmp.Or(m.leaveOut(failed, false), result)
 }
 
-// first returns the result of the first replica that has no error, and leaves out those that have failed before. read
-// may still run after first has returned, unless alone is true.
+// first returns the result of the first replica that has no error, and omits those that have failed before. read may
+// still run after first has returned, unless alone is true.
 func first[T any](m *FS, read func(r *replica, alone bool) (T, error)) (v T, err error) {
 	for {
 		s := m.state.Load()

@@ -23,7 +23,7 @@ type Network struct {
 	listeners map[string]*listener
 	cut       func(from, to string) bool
 	changed   chan struct{}
-	dials     map[string]int // by the id of either end
+	dials     map[string]int // keyed by the id of either end
 
 	writes atomic.Int64
 }
