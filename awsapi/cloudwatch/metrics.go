@@ -93,8 +93,7 @@ func decodeSamples(at string, d *model.MetricDatum) (all metric.Distribution, _ 
 	return all, nil
 }
 
-// rangeOf returns a range in seconds since 1970. As in AWS, its start is rounded down to the minute, or to a shorter
-// period.
+// rangeOf returns a range in Unix seconds. As in AWS, its start is rounded down to the minute, or to a shorter period.
 func rangeOf(code errs.Reason, from, to *awsjson.Time, period int) (start, end int64, _ error) {
 	if !from.Before(to.Time) {
 		return 0, 0, invalid(code, "The parameter StartTime must be less than the parameter EndTime.")

@@ -82,7 +82,7 @@ func findAll(c *call, kind balancer.Kind, arns []string) ([]balancer.Resource, e
 	return elbserver.Try(arns, func(arn string) (balancer.Resource, error) { return c.Find(kind, arn) })
 }
 
-// checkSelection returns an error if a request has more than one of some members, or fewer than least.
+// checkSelection returns an error if a request has more than one of the given members, or fewer than least.
 func checkSelection(c *call, least int, members ...string) error {
 	given := slices.DeleteFunc(c.Input().Names(), func(name string) bool { return !slices.Contains(members, name) })
 	switch {

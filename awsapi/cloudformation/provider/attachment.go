@@ -7,7 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
-// attachment declares a type that is no resource of its own, but puts values in places of other resources, such as a
+// attachment declares a type that is not a resource of its own, but puts values in places of other resources, such as a
 // policy on several roles. What each place held before is committed first, so that a rollback can put it back.
 type attachment struct {
 	// places returns the values by their places. A place is an object, in JSON.

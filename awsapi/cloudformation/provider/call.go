@@ -89,8 +89,8 @@ func (j *job) wait(what string) {
 	j.err = cmp.Or(j.err, stack.ErrPending)
 }
 
-// try calls f, and reports whether it has failed with a code that contains one of some words. That error is dropped.
-// The word NotFound stands for all such codes.
+// try calls f, and reports whether it has failed with a code that contains one of the given words. That error is
+// dropped. The word NotFound stands for all such codes.
 func (j *job) try(codes string, f func()) bool {
 	if j.err != nil {
 		return false
@@ -104,7 +104,7 @@ func (j *job) try(codes string, f func()) bool {
 	return failed
 }
 
-// retry calls f. If f fails with one of some codes within a time, the step becomes pending.
+// retry calls f. If f fails with one of the given codes within a time, the step becomes pending.
 func (j *job) retry(codes string, within time.Duration, f func()) {
 	if j.Elapsed > within {
 		codes = ""
@@ -182,7 +182,7 @@ func (j *job) variable(name string, scope object) any {
 	return scope[name]
 }
 
-// changed reports whether the step changes one of some properties.
+// changed reports whether the step changes one of the given properties.
 func (j *job) changed(names ...string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return !template.Equal(j.old[name], j.given[name]) })
 }

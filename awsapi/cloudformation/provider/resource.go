@@ -66,7 +66,7 @@ type resource struct {
 	// What calls cannot express. Each function may be nil.
 	derive   func(*job, object) // changes a copy of the properties to the form that the calls need; makes no call
 	prepare  func(*job)         // before the id is chosen
-	updating func(*job)         // before an update that is no rollback
+	updating func(*job)         // before an update that is not a rollback
 	created  func(*job)         // after create, with its result
 	apply    func(*job)         // after update
 	settle   func(*job)         // waits until the resource works

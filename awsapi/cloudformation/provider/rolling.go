@@ -31,7 +31,7 @@ type rollout struct {
 	Judged int      // new instances
 	Failed int      // how many of them sent no success signal
 
-	// of the present batch
+	// of the current batch
 	Grow    int           // the desired capacity to set
 	Batch   []string      // instances to terminate
 	Awaited []string      // new instances, once they are in service
@@ -53,7 +53,7 @@ type remnants struct {
 type roller struct {
 	*job
 	rollout
-	policy any // AutoScalingRollingUpdate; in a rollback that of the former template, as in AWS
+	policy any // AutoScalingRollingUpdate; in a rollback that of the previous template, as in AWS
 }
 
 // updateGroup applies the UpdatePolicy. settle updates the group itself, and reports whether that is done.
@@ -195,7 +195,7 @@ func outdated(member, group any) bool {
 func (r *roller) batchSize() int { return max(1, number(get(r.policy, "MaxBatchSize"))) }
 func (r *roller) desired() int   { return number(r.now()["DesiredCapacity"]) }
 
-// roll makes the changes of the present batch, waits for its instances, and plans the next batch.
+// roll makes the changes of the current batch, waits for its instances, and plans the next batch.
 func (r *roller) roll() {
 	r.Since = min(r.Since, r.Elapsed) // after a restart
 	r.changeMembers()

@@ -75,7 +75,7 @@ func errNoRecipient() error {
 	return errs.New(errs.Denied, "AccessDenied", "Nothing waits for a signal at this URL.")
 }
 
-// accept returns the physical resource if the secret is that of a handle, or of a custom resource's present step.
+// accept returns the physical resource if the secret is that of a handle, or of a custom resource's current step.
 func (to recipient) accept(r *stack.Resource) (*stack.Physical, error) {
 	var secret string
 	switch {

@@ -61,7 +61,7 @@ func (c *Call) pageSize() int {
 	return cmp.Or(size, 400)
 }
 
-// Page is like List, for items in memory. It returns them in the order of their keys, each once.
+// Page is like List, for items in memory. It returns them, sorted by key, each once.
 func Page[T any](c *Call, all []T, key func(T) string) ([]T, *string, error) {
 	return awshttp.Page(all, key, c.Input().Get("Marker"), c.pageSize(), invalidMarker())
 }
