@@ -28,8 +28,8 @@ func (s Struct) Members() map[string]any {
 const Hidden = "HIDDEN_DUE_TO_SECURITY_REASONS"
 
 // Plain converts a structure of an API model to maps, lists and scalars. Members have the names of their fields, and
-// times are seconds since 1970. Absent members are nil. A field with the tag in:"body" holds data and is omitted. A
-// field with the constraint "secret" is Hidden.
+// times are Unix seconds. Absent members are nil. A field with the tag in:"body" holds data and is omitted. A field
+// with the constraint "secret" is Hidden.
 func Plain(structure any) any {
 	if structure == nil {
 		return nil

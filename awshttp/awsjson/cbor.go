@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// epochTag marks a number as seconds since 1970.
+// epochTag marks a number as Unix seconds.
 const epochTag = 1
 
 // MarshalCBOR implements cbor.Marshaler.

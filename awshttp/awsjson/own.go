@@ -21,7 +21,7 @@ type Message struct {
 // Untyped makes an Action of a function that decodes the request itself. The function returns what it has decoded, for
 // the audit log. A nil output gives the status 204.
 //
-// What the function commits does not count for the budget of the caller's account. Its context is cancelled when the
+// What the function commits does not count toward the budget of the caller's account. Its context is cancelled when the
 // server stops.
 func Untyped(f func(context.Context, *Request, Message) (out any, in awshttp.Input, err error)) Action {
 	return func(_ context.Context, r *Request) (out any, err error) {

@@ -114,7 +114,7 @@ func (r *Request) Authorize(ctx context.Context, q iam.Request) error {
 	return err
 }
 
-// Time is a time in the protocol: seconds since 1970, with a fraction.
+// Time is a time in the protocol: Unix seconds, with a fraction.
 type Time struct{ time.Time }
 
 // MarshalJSON implements json.Marshaler.

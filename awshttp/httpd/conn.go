@@ -18,7 +18,7 @@ import (
 // conn is a connection whose deadlines are extended as long as the client makes progress.
 //
 // readLimit is the time when the client has run out of time. The deadline of the socket, readArmed, is the same or
-// earlier. If it expires too early, it is set again. So a busy connection sets a timer only now and then, not several
+// earlier. If it expires too early, it is set again. So a busy connection sets a timer only occasionally, not several
 // times per request.
 //
 // One goroutine reads and writes. Close may be called from another.

@@ -8,8 +8,8 @@
 //   - a client can read the response even if the server closes the connection without reading the whole request,
 //     because some of the input is read and dropped first;
 //   - no address can use all connections, or all of the memory for requests of unauthenticated callers;
-//   - a request that [Admit] has admitted counts for the limits of its account until the response has been sent or the
-//     connection is closed, and holds no concurrency slot while it waits for the network;
+//   - a request that [Admit] has admitted counts toward the limits of its account until the response has been sent or
+//     the connection is closed, and holds no concurrency slot while it waits for the network;
 //   - the address and the scheme of a request ([OriginOf]) come from its socket, and from its headers only if the peer
 //     is a trusted proxy;
 //   - requests that cannot be parsed and connections that exceed a limit get a response in the protocol of the front

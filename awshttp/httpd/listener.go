@@ -17,7 +17,7 @@ const (
 )
 
 // listener accepts connections as conns and refuses those that exceed a limit. If Accept fails temporarily, for example
-// with too many open files, it tries again; fasthttp would stop serving the listener.
+// with too many open files, it retries; fasthttp would stop serving the listener.
 type listener struct {
 	net.Listener
 	limits  *Limits

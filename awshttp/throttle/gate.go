@@ -215,7 +215,7 @@ func (g *Gate) nextTurns(now int64, waited bool) int64 {
 	case turns == 0, now-g.pressed > memory:
 		return 0
 	case waited:
-		// Grant only as many slots as capacity allows. Trying more would delay the other accounts again and again.
+		// Grant only as many slots as capacity allows. Trying more would delay the other accounts repeatedly.
 		return int64(float64(turns) / max(load, 0.5))
 	}
 	return turns
