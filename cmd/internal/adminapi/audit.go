@@ -54,7 +54,7 @@ func (c *call) Members() map[string]any {
 	return members
 }
 
-// membersOf returns the members of a value's JSON form. A value that is no object becomes the member "value".
+// membersOf returns the members of a value's JSON form. A value that is not an object becomes the member "value".
 func membersOf(v any) map[string]any {
 	text, _ := json.Marshal(v) // a value that cannot be encoded has no members
 	d := json.NewDecoder(bytes.NewReader(text))

@@ -50,7 +50,7 @@ func (h *handler) routes() http.Handler {
 // isStatus reports whether a path is for the state of the server, which is needed most when there is no majority.
 func isStatus(path string) bool { return path == prefix+"cluster" || path == prefix+"status" }
 
-// perform calls the function of a route that is no stream.
+// perform calls the function of a route that is not a stream.
 func (h *handler) perform(c *call) (any, error) {
 	if err := c.route.checkQuery(c.request.URL.Query()); err != nil {
 		return nil, err

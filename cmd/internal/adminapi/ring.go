@@ -21,7 +21,7 @@ type Ring struct {
 	Version    uint64  `json:"version"`
 	Partitions int     `json:"partitions"`
 	Replicas   int     `json:"replicas"` // the configured number
-	Width      int     `json:"width"`    // replicas per partition that the present devices allow
+	Width      int     `json:"width"`    // replicas per partition that the current devices allow
 	Quorum     int     `json:"quorum"`
 	Balance    float64 `json:"balance"` // largest deviation of a device from its share, in percent
 	// partitions whose replicas are not spread as widely as possible, in percent

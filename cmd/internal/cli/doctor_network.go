@@ -28,7 +28,7 @@ func checkAddresses(cfg config.Config) []finding {
 func judgePool(cfg config.Config, t *link.Topology) finding {
 	c := netfw.Config{Masquerade: !cfg.PublicRouted}
 	for _, text := range cfg.PublicAddresses {
-		p := netip.MustParsePrefix(text) // Validate has checked it
+		p := netip.MustParsePrefix(text) // already validated by Validate
 		for _, a := range t.Taken() {
 			if p.Contains(a) {
 				return finding{"network", warning,

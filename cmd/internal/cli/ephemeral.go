@@ -165,7 +165,7 @@ func ephemeralDir(parent string) (dir string, remove func() error, err error) {
 			continue
 		}
 		if remove, err := lockDir(filepath.Join(parent, e.Name())); err == nil {
-			_ = remove() // the next start tries again
+			_ = remove() // the next start retries
 		}
 	}
 	if dir, err = os.MkdirTemp(parent, ephemeralPrefix); err != nil {

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// hostName matches a DNS name in lower case whose last label begins with a letter, so that it is no address.
+// hostName matches a DNS name in lower case whose last label begins with a letter, so that it is not an address.
 var hostName = regexp.MustCompile(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
 // maxDomain leaves space in a name of 253 bytes for the label ec2-255-255-255-255.

@@ -17,7 +17,7 @@ type Disks struct {
 	Left    int64 `json:"leftBytes"` // until the first device is full
 }
 
-// DisksOf returns the present space of a pool.
+// DisksOf returns the current space of a pool.
 func DisksOf(pool *blobpool.Pool) Disks {
 	rg, usage := pool.Ring(), pool.Usage()
 	c := blobpool.CapacityOf(rg, usage)
@@ -52,7 +52,7 @@ const (
 	horizonDays  = 5 * 365
 )
 
-// Predict returns the forecast for the present disks.
+// Predict returns the forecast for the current disks.
 func Predict(ctx context.Context, store *metric.Store, now Disks) (Forecast, error) {
 	end := time.Now().Add(-metric.Delay).Truncate(time.Minute).Unix()
 	var series [3][]metric.Point // they are recorded together, so they have the same times
@@ -65,7 +65,7 @@ func Predict(ctx context.Context, store *metric.Store, now Disks) (Forecast, err
 	f, count, used, free := Forecast{Disks: now}, series[0], series[1], series[2]
 	var grown, shrunk float64
 	for i := 1; i < min(len(count), len(used), len(free)); i++ {
-		// A disk that comes or goes changes the sums, but that is no growth.
+		// A disk that comes or goes changes the sums, but that is not a growth.
 		if a, b := count[i-1].Data, count[i].Data; min(a.Min, b.Min) == max(a.Max, b.Max) {
 			f.Hours += (count[i].Time - count[i-1].Time) / hour
 			grown += average(used[i]) - average(used[i-1])

@@ -47,7 +47,7 @@ type IdentitySource interface {
 
 // Errors that sources wrap. Any other error skips a version at once.
 var (
-	ErrTransient = errors.New("the source has failed") // the version is tried again
+	ErrTransient = errors.New("the source has failed") // the version is retried
 	ErrChanged   = errors.New("changed or deleted during the run; run the migration again")
 )
 

@@ -83,7 +83,7 @@ func (s *Symptoms) Observe(e *awshttp.Event) {
 	}
 }
 
-// List returns the present symptoms. It does no I/O.
+// List returns the current symptoms. It does no I/O.
 func (s *Symptoms) List() []health.Symptom {
 	all := s.failures()
 	if st := s.Stalls(); st.Count > 0 || !st.Ended.IsZero() && time.Since(st.Ended) <= remembered {

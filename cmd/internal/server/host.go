@@ -204,7 +204,7 @@ func (s *Server) hostServices() []netfw.Service {
 		}
 	}
 	for _, text := range s.cfg.HostServices {
-		h, _ := config.ParseHostService(text) // Validate has checked it
+		h, _ := config.ParseHostService(text) // already validated by Validate
 		service := netfw.Service{Protocol: netfw.TCP, Addr: h.At.Addr(), Port: h.At.Port()}
 		if h.UDP {
 			service.Protocol = netfw.UDP

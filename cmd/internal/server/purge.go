@@ -23,7 +23,7 @@ func (s *Server) Footprint() Footprint {
 	return Footprint{s.dir.ID(), s.instanceDir(), s.cfg.LibvirtSocket, s.cfg.HostPrefix}
 }
 
-// Purge removes the guests and the network of a server that has stopped or died. It may be repeated.
+// Purge removes the guests and the network of a server that has stopped or died. It is idempotent.
 func (f Footprint) Purge(ctx context.Context) error {
 	driver, err := libvirt.Open(ctx, libvirt.Config{Socket: f.LibvirtSocket, Owner: f.Owner})
 	if err != nil {

@@ -229,8 +229,8 @@ func (s *Server) serveAll() error {
 	return errors.Join(err, <-ended)
 }
 
-// drain waits for running requests. After the shutdown timeout it closes their connections, which is no error. If force
-// is closed, it closes them at once and returns ErrForced.
+// drain waits for running requests. After the shutdown timeout it closes their connections, which is not an error. If
+// force is closed, it closes them at once and returns ErrForced.
 func (s *Server) drain(force <-chan struct{}) error {
 	// The cause says why the wait ended.
 	ctx, cancel := context.WithCancelCause(context.Background())

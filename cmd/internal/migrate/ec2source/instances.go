@@ -140,7 +140,7 @@ func (m *migration) copyInterfaceSettings(ctx context.Context, old, have *node) 
 	return nil
 }
 
-// attachVolumes replaces the placeholder and outdated copies by the present copies of the original's volumes.
+// attachVolumes replaces the placeholder and outdated copies by the current copies of the original's volumes.
 func (m *migration) attachVolumes(ctx context.Context, old *node, id string) (*node, error) {
 	have, err := instance.get(ctx, m.to, id)
 	if err != nil {

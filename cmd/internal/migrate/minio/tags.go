@@ -85,7 +85,7 @@ func (s *statement) withoutTags() (_ statement, applies bool) {
 			case !strings.HasPrefix(key, existingTag):
 				others[key], t.Condition[operator] = values, others
 			case operator == "Null" && len(values) == 1:
-				absent, _ := strconv.ParseBool(values[0]) // MinIO has checked it
+				absent, _ := strconv.ParseBool(values[0]) // already validated by MinIO
 				applies = applies && absent
 			case strings.HasPrefix(operator, "String") && !strings.HasSuffix(operator, "IfExists"):
 				applies = applies && strings.HasPrefix(operator, "StringNot")

@@ -202,7 +202,7 @@ func parseItems(r io.Reader) (all []item, err error) {
 	return all, nil
 }
 
-// list visits the containers of the account, or the objects or versions of a container, in the order of their names.
+// list visits the containers of the account, or the objects or versions of a container, sorted by name.
 func (c *client) list(ctx context.Context, container, prefix string, versions bool, visit func(item) error) error {
 	// Larger pages gain nothing, because each entry takes requests of its own.
 	query := url.Values{"format": {"json"}, "limit": {"100"}, "prefix": {prefix}}
