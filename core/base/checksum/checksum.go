@@ -90,7 +90,7 @@ var specs = [count]spec{
 	XXHASH128: {"XXHASH128", "x-amz-checksum-xxhash128", 16, true, false},
 }
 
-// Algorithms lists every algorithm, in the order of their numbers.
+// Algorithms lists every algorithm, sorted by number.
 func Algorithms() []Algorithm {
 	all := make([]Algorithm, 0, count-1)
 	for a := CRC32; a < count; a++ {

@@ -17,8 +17,8 @@ const (
 	crashLimit = 3
 	// A quarantine lasts for firstQuarantine, and eight times as long after each further crash.
 	firstQuarantine, longestQuarantine = time.Minute, 24 * time.Hour
-	// observation is for how long after a crash all running items are recorded. An item's crashes are forgotten once
-	// the process has run that long with the item admitted.
+	// observation is how long after a crash all running items are recorded. An item's crashes are forgotten once the
+	// process has run that long with the item admitted.
 	observation = 30 * time.Minute
 	// quarantinePoll is how soon an item notices its release.
 	quarantinePoll = 2 * time.Second

@@ -20,7 +20,7 @@ const (
 	longestJob = 6 * time.Hour
 )
 
-// Trouble is background work that keeps failing by the server's fault, or whose queue does not move. It names no key,
+// Trouble is background work that keeps failing with an internal error, or whose queue does not move. It names no key,
 // because tenants choose many keys.
 type Trouble struct {
 	Name  string        // name of the controller or the loop
@@ -29,7 +29,7 @@ type Trouble struct {
 	Err   error         // the last error of that key; nil for work that waits
 }
 
-// streak is a series of failures. nil means that the last attempt has not failed by the server's fault.
+// streak is a series of failures. nil means that the last attempt has not failed with an internal error.
 type streak struct {
 	since    time.Time
 	repeated bool
@@ -117,7 +117,7 @@ func (m *Metrics) change(f func()) {
 	f()
 }
 
-// NoteRound takes the result of one round of a loop that is no controller. m may be nil.
+// NoteRound takes the result of one round of a loop that is not a controller. m may be nil.
 func (m *Metrics) NoteRound(name string, err error) {
 	m.change(func() { m.loops[name] = m.loops[name].after(err) })
 }

@@ -129,7 +129,7 @@ const (
 	KindBackup      Kind = "backup"       // a scheduled backup has failed, is overdue or is damaged
 	KindClock       Kind = "clock"        // the clock is untrusted, so expiration is paused
 	KindIndex       Kind = "index"        // a node cannot use the external index
-	KindRequests    Kind = "requests"     // requests fail or hang by the server's fault
+	KindRequests    Kind = "requests"     // requests fail or hang with an internal error
 	KindJob         Kind = "job"          // background work keeps failing
 	KindQueue       Kind = "queue"        // the oldest entry of a queue ages
 	KindInstance    Kind = "instance"     // an instance is harmed by its host or its volumes

@@ -189,7 +189,7 @@ func (a *assessment) unsoundStores() int {
 }
 
 // shards returns the number of further nodes without which every shard keeps a majority. Votes move by themselves, so
-// the number must hold for the present voters and for the wanted voters.
+// the number must hold for the current voters and for the wanted voters.
 func (a *assessment) shards() (spare int) {
 	spare = math.MaxInt
 	electing := 0

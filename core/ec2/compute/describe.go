@@ -14,10 +14,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Each calls f with the instances of an account and their tags, in the order of their ids, beginning after the id
-// after, until f returns false. Terminated instances are included as long as they are visible. All instances come from
-// one snapshot, and Each reads no more rows than f is called for. When f gets an instance, reads of the network include
-// the instance's last change. f must not change the instance or the tags: they are shared.
+// Each calls f with the instances of an account and their tags, sorted by id, beginning after the id after, until f
+// returns false. Terminated instances are included as long as they are visible. All instances come from one snapshot,
+// and Each reads no more rows than f is called for. When f gets an instance, reads of the network include the
+// instance's last change. f must not change the instance or the tags: they are shared.
 func (s *Service) Each(ctx context.Context, account, after string, f func(*records.Instance, tags.Set) bool) error {
 	err := s.store.View(ctx, func(v kv.View) (err error) {
 		tagged := tags.NewCursor(v, account)

@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// SetProfile replaces the instance profile of an instance, if association is the id of its present one. An empty
+// SetProfile replaces the instance profile of an instance, if association is the id of its current one. An empty
 // association means that it must have none, and a nil profile removes it. SetProfile returns the instance before and
 // after.
 func (s *Service) SetProfile(

@@ -44,8 +44,8 @@ type VolumeDescription struct {
 	Tags  tags.Set
 }
 
-// EachVolume calls f with the selected volumes of an account and their tags, in the order of their ids, until f returns
-// false. All volumes come from one snapshot. f must not change the disks: they are shared.
+// EachVolume calls f with the selected volumes of an account and their tags, sorted by id, until f returns false. All
+// volumes come from one snapshot. f must not change the disks: they are shared.
 func (s *Service) EachVolume(
 	ctx context.Context, sel records.Selection, f func(*VolumeDescription, tags.Set) bool,
 ) error {

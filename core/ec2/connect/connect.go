@@ -50,7 +50,7 @@ type Guest struct {
 	Boot                    uint32
 }
 
-// GuestOf returns the present run of an instance, or an error if the instance is not running.
+// GuestOf returns the current run of an instance, or an error if the instance is not running.
 func GuestOf(i *records.Instance) (Guest, error) {
 	if i.State != records.Running {
 		e := errs.New(errs.Conflict, NotRunning, "The instance '%s' is %s, not running.", i.ID, i.State)

@@ -35,7 +35,7 @@ type Request struct {
 	Guest    Guest
 	Port     uint16 // or SerialConsole
 	Duration time.Duration
-	// Authorize is called again and again during the session. An error of kind Denied ends the session.
+	// Authorize is called repeatedly during the session. An error of kind Denied ends the session.
 	Authorize func(context.Context) error
 }
 
@@ -94,7 +94,7 @@ func (s *Session) Relay(ctx context.Context, client Client) Summary {
 		}
 	})
 	reason := s.watch(ctx, ended)
-	client.End(reason) // first, so that a client that is slow to end still counts for the limits
+	client.End(reason) // first, so that a client that is slow to end still counts toward the limits
 	_ = s.guest.Close()
 	copying.Wait()
 	return Summary{reason, s.toGuest.Load(), s.fromGuest.Load()}

@@ -70,7 +70,7 @@ func changedKeys(commit kv.Event, add func(string)) {
 	}
 }
 
-// reconcile makes at most one commit for a fleet. That commit causes the next call.
+// reconcile makes at most one commit for a fleet. That commit triggers the next call.
 func (s *Service) reconcile(ctx context.Context, key string) (controller.Result, error) {
 	account, id := key[:records.AccountIDLength], key[records.AccountIDLength:]
 	var f *Fleet

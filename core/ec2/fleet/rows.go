@@ -58,7 +58,7 @@ type stored struct {
 	Sealed []byte // the configuration; its context is the key of the row
 }
 
-// get returns a fleet with its tags, or an error of the kind errs.NotFound.
+// get returns a fleet with its tags, or an error of kind errs.NotFound.
 func (s *Service) get(v kv.View, account, id string) (*Fleet, error) {
 	r, revision, err := fleets.Read(v, account, id)
 	if err != nil {

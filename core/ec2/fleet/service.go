@@ -33,7 +33,7 @@ type Config struct {
 	Launch  *launch.Service
 }
 
-// Service keeps the fleets of all accounts. It is safe for concurrent use.
+// Service manages the fleets of all accounts. It is safe for concurrent use.
 type Service struct{ cfg Config }
 
 // NewService returns a Service. Its fleets launch instances only while [Service.Run] runs.
@@ -154,7 +154,7 @@ func (s *Service) Cancel(ctx context.Context, caller ec2policy.Caller, terminate
 	})
 }
 
-// Get returns a fleet, or an error of the kind errs.NotFound. id must be well-formed.
+// Get returns a fleet, or an error of kind errs.NotFound. id must be well-formed.
 func (s *Service) Get(ctx context.Context, account, id string) (f *Fleet, _ error) {
 	err := controlstore.View(ctx, s.cfg.Store, "fleet.Get", func(v kv.View) (err error) {
 		f, err = s.get(v, account, id)
@@ -163,8 +163,8 @@ func (s *Service) Get(ctx context.Context, account, id string) (f *Fleet, _ erro
 	return f, err
 }
 
-// Each calls yield with an account's fleets of one kind in the order of their IDs, beginning after the ID after, until
-// yield returns false or an error.
+// Each calls yield with an account's fleets of one kind, sorted by ID, beginning after the ID after, until yield
+// returns false or an error.
 func (s *Service) Each(
 	ctx context.Context, account string, kind ids.Kind, after string, yield func(*Fleet) (bool, error),
 ) error {

@@ -163,7 +163,7 @@ func (s *sample) skipAll() {
 	}
 }
 
-// read ends the present sample of a VPC. It returns nil if the VPC is not watched.
+// read ends the current sample of a VPC. It returns nil if the VPC is not watched.
 func (c *Collector) read(ctx context.Context, vpc string) *sample {
 	c.mu.Lock()
 	w := c.mu.vpcs[vpc]

@@ -29,7 +29,7 @@ const (
 	maxText = 700
 )
 
-// BadDestination is the reason of the error for a bucket that does not exist or does not take the files.
+// BadDestination is the error reason for a bucket that does not exist or does not take the files.
 const BadDestination errs.Reason = "BadLogDestination"
 
 // Service creates flow logs and stores their files. It needs a node with the master key, and is safe for concurrent

@@ -22,7 +22,7 @@ const (
 	ED25519 = "ed25519"
 )
 
-// Reasons of errors: EC2's error codes.
+// Error reasons: EC2's error codes.
 const (
 	NotFound      errs.Reason = "InvalidKeyPair.NotFound"
 	Duplicate     errs.Reason = "InvalidKeyPair.Duplicate"

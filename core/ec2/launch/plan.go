@@ -61,7 +61,7 @@ func (l *Launch) Again() FleetTemplate {
 	return t
 }
 
-// Pin sets the ID of a template that has only a name. Unless checked is zero, Pin returns an error of the kind
+// Pin sets the ID of a template that has only a name. Unless checked is zero, Pin returns an error of kind
 // errs.NotFound if the template with that name was created after checked.
 func (s *Service) Pin(ctx context.Context, account string, t *FleetTemplate, checked time.Time) error {
 	if t.ID != "" || t.Name() == "" {
@@ -198,7 +198,7 @@ func (s *Service) withOverrides(c Choice, p Parameters) (_ Choice, err error) {
 }
 
 // Next returns the choice to try next, and for how many instances. choices are those that have not failed, and must not
-// be empty; Next sorts them. inPool is the present capacity by Choice.Pool, and wanted is the capacity that is missing.
+// be empty; Next sorts them. inPool is the current capacity by Choice.Pool, and wanted is the capacity that is missing.
 func (t Target) Next(choices []Choice, inPool map[int]float64, wanted float64) (_ Choice, count int) {
 	slices.SortFunc(choices, func(a, b Choice) int {
 		if !t.SmallestFirst {
@@ -234,7 +234,7 @@ func (c Choice) RemoveFrom(list []Choice) []Choice {
 	return slices.DeleteFunc(list, func(other Choice) bool { return other.Pool == c.Pool })
 }
 
-// Request returns the launch of some instances in one market, whichever market the template names.
+// Request returns the launch of the given instances in one market, whichever market the template names.
 func (c Choice) Request(caller ec2policy.Caller, spot bool, minCount, maxCount int) Request {
 	p, market := Parameters{}, Parameters{}
 	maps.Copy(p, c.Overrides)

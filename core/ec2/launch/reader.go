@@ -129,7 +129,7 @@ func (r *reader) address(name, shownName string) netip.Addr {
 	return a
 }
 
-// list returns the items of a list in the order of their numbers.
+// list returns the items of a list, sorted by number.
 func (r *reader) list(name string) (items []*reader) {
 	members := r.member(name).members
 	numbers := map[string]int{}

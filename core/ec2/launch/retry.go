@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 )
 
-// The wait after a failure doubles from minBackoff to maxBackoff, and begins again after backoffMemory without one.
+// The wait after a failure doubles from minBackoff to maxBackoff, and restarts after backoffMemory without one.
 const (
 	minBackoff    = time.Second
 	maxBackoff    = 2 * time.Minute

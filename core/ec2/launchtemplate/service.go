@@ -79,7 +79,7 @@ type Version struct {
 // Ref names a template of an account by its id, or by its name if ID is empty.
 type Ref struct{ Account, ID, Name string }
 
-// Service keeps the templates. It is safe for concurrent use.
+// Service manages the templates. It is safe for concurrent use.
 type Service struct {
 	store  table.Store
 	sealer *iam.Sealer
@@ -152,8 +152,8 @@ func (s *Service) Find(ctx context.Context, r Ref) (t Template, err error) {
 	return t, err
 }
 
-// Each calls f with the templates of an account and their tags, in the order of their ids, beginning with the id from,
-// until f returns false.
+// Each calls f with the templates of an account and their tags, sorted by id, beginning with the id from, until f
+// returns false.
 func (s *Service) Each(ctx context.Context, account, from string, f func(Template) bool) error {
 	return s.store.View(ctx, func(v kv.View) error {
 		return eachTemplate(v, account, from, func(t Template) (bool, error) { return f(t), nil })

@@ -13,7 +13,8 @@ import (
 )
 
 // A host learns of a change some time after the commit, and it may be unreachable or fail to apply the change. Until
-// then its kernel delivers a released public address to the former owner. So the address must not get a new owner yet.
+// then its kernel delivers a released public address to the previous owner. So the address must not get a new owner
+// yet.
 //
 // Invariant: while a host may have a public address in its kernel, the row of the address names that host (a claim),
 // and an address whose row exists is not given out.
@@ -97,7 +98,8 @@ func (s *Service) desiredFor(
 	return d, unclaimed
 }
 
-// interfacesOn returns the interfaces of some endpoints, and those of the NAT gateways and load balancers of a host.
+// interfacesOn returns the interfaces of the given endpoints, and those of the NAT gateways and load balancers of a
+// host.
 func (st *state) interfacesOn(host string, endpoints iter.Seq[string]) []slot {
 	all := make([]slot, 0, 256)
 	add := func(endpoint string) bool {

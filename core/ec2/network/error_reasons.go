@@ -2,8 +2,7 @@ package network
 
 import "github.com/aureole-cloud/aureole/core/base/errs"
 
-// Reasons of errors: EC2's error codes. The codes for ids, such as InvalidVpcID.NotFound, are made by notFound and
-// checkID.
+// Error reasons: EC2's error codes. The codes for ids, such as InvalidVpcID.NotFound, are made by notFound and checkID.
 const (
 	DependencyViolation errs.Reason = "DependencyViolation" // the resource is in use
 	// it is a default group, a main route table or a default ACL

@@ -49,7 +49,7 @@ func (st *state) interfaceAtPublic(address string) string {
 	return holder
 }
 
-// InterfacesAt returns the ids of the interfaces that have a private IPv4 address in one of some subnets.
+// InterfacesAt returns the ids of the interfaces that have a private IPv4 address in one of the given subnets.
 func InterfacesAt(v kv.View, subnets []*Subnet, a netip.Addr) (all []string, _ error) {
 	for _, sub := range subnets {
 		if !sub.CIDR.Contains(a) {

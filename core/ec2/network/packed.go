@@ -72,7 +72,7 @@ func parseMAC(text string) (mac [6]byte, reversible bool) {
 type packed struct {
 	id, instance, attachment Key
 	rev                      kv.Index
-	created, attached        int64 // in nanoseconds since 1970
+	created, attached        int64 // in Unix nanoseconds
 	private, public          [4]byte
 	mac                      [6]byte
 	hasPublic                bool

@@ -63,7 +63,7 @@ func (r Records[T]) get(v kv.View, account, id string) (*T, error) {
 	return record, err
 }
 
-// Get returns a record of an account, or an error of the kind errs.NotFound.
+// Get returns a record of an account, or an error of kind errs.NotFound.
 func (r Records[T]) Get(ctx context.Context, account, id string) (out *T, _ error) {
 	err := r.store.View(ctx, func(v kv.View) (err error) {
 		out, err = r.get(v, account, id)

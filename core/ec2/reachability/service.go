@@ -63,7 +63,7 @@ type Outcome struct {
 	Warning string
 }
 
-// ServiceConfig holds what a Service needs.
+// ServiceConfig holds the dependencies and settings of a Service.
 type ServiceConfig struct {
 	Store        kv.Store
 	Quotas       *quota.Service
@@ -73,7 +73,7 @@ type ServiceConfig struct {
 	Barrier      func() netfw.Barrier // likewise; may be nil
 }
 
-// Service keeps the queries and analyses of all accounts. It is safe for concurrent use.
+// Service manages the queries and analyses of all accounts. It is safe for concurrent use.
 type Service struct {
 	Queries  Records[Query]
 	Analyses Records[Analysis]

@@ -16,7 +16,7 @@ import (
 // DefaultLease is the length of a host's lease.
 const DefaultLease = 20 * time.Second
 
-// leaseRetry is the interval at which a host without a lease checks whether it needs one, or tries again to renew it.
+// leaseRetry is the interval at which a host without a lease checks whether it needs one, or retries to renew it.
 const leaseRetry = 500 * time.Millisecond
 
 // hostLease holds the host lease, and keeps the host's state in the metadata store up to date. A node that is not in a

@@ -198,7 +198,7 @@ func (c *call) foreignVolume(data []byte) (controlstore.Record, error) {
 			return nil, err
 		}
 	}
-	// A former host must see that the volume is encrypted, to remove the key from its hypervisor.
+	// A previous host must see that the volume is encrypted, to remove the key from its hypervisor.
 	return &records.Volume{ID: d.ID, Account: d.Account, Host: d.Host, Key: records.SealedKey{ID: d.Key.ID}}, nil
 }
 

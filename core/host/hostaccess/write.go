@@ -101,7 +101,7 @@ func (w *write) lease(op kv.Op, host string) bool {
 	if l.Millis <= w.cfg.MaxLease.Milliseconds() {
 		return true
 	}
-	// After a restart with a shorter lease, a host renews its former lease once.
+	// After a restart with a shorter lease, a host renews its previous lease once.
 	if w.load(op.Key, &last) && l.Millis == last.Millis {
 		return true
 	}

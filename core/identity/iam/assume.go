@@ -221,7 +221,7 @@ func (si *SessionIssuer) SessionToken(ctx context.Context, who Principal, second
 	return si.issueForUser(ctx, &who, "GetSessionToken", session{MFA: at}, seconds)
 }
 
-// timeOfCode uses up the code of a call of STS, and returns the present time. Without a code, it returns the time of
+// timeOfCode uses up the code of a call of STS, and returns the current time. Without a code, it returns the time of
 // the principal's session.
 func (si *SessionIssuer) timeOfCode(ctx context.Context, who *Principal, code Code) (int64, error) {
 	if code == (Code{}) {
@@ -230,8 +230,7 @@ func (si *SessionIssuer) timeOfCode(ctx context.Context, who *Principal, code Co
 	return time.Now().Unix(), si.iam.MFA.Verify(ctx, who, code)
 }
 
-// FederationToken returns credentials of a federated user, who may do what both the user and the session policies
-// allow.
+// FederationToken returns credentials of a federated user, authorization both the user and the session policies allow.
 func (si *SessionIssuer) FederationToken(
 	ctx context.Context, who Principal, name string, seconds int, o SessionOptions, given map[string][]string,
 ) (Credential, error) {

@@ -21,7 +21,7 @@ const (
 	decisionsPerCheck = 64
 )
 
-// SlowDown is the reason of the error for a costly unsigned request that the limits of the policy's owner refuse.
+// SlowDown is the error reason for a costly unsigned request that the limits of the policy's owner refuse.
 const SlowDown errs.Reason = "SlowDown"
 
 // Budget limits the CPU cost of one request. A tenant controls both the policies and the number of items in the
@@ -56,7 +56,7 @@ func (b *Budget) Spend(steps int) bool {
 }
 
 // check returns an error if the request is throttled, or if its client has left. Unless now is set, it looks for the
-// client only now and then.
+// client only occasionally.
 func (b *Budget) check(now bool) error {
 	if b == nil || b.Client == nil {
 		return nil

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Reasons of errors about service-linked roles.
+// Error reasons about service-linked roles.
 const (
 	UnmodifiableEntity  errs.Reason = "UnmodifiableEntity"
 	PolicyNotAttachable errs.Reason = "PolicyNotAttachable"

@@ -35,7 +35,7 @@ func (s *Service) Follow(ctx context.Context, p Principal) (*Live, error) {
 	return new(s.Live(&c)), nil
 }
 
-// Principal returns the principal with its present data. The error is of kind Denied if a new request with the
+// Principal returns the principal with its current data. The error is of kind Denied if a new request with the
 // credentials would be refused, except that the connection outlasts the expiry of a session, as in AWS. The connection
 // does not outlast a sign-in. [ErrUnreadable] means that there is no decision.
 func (l *Live) Principal(ctx context.Context) (Principal, error) {

@@ -10,8 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// InvalidMessage is the reason of the error for a message that this node did not seal. STS returns it as the error
-// code.
+// InvalidMessage is the error reason for a message that this node did not seal. STS returns it as the error code.
 const InvalidMessage errs.Reason = "InvalidAuthorizationMessageException"
 
 const (

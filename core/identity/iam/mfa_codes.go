@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// InvalidAuthenticationCode is the reason of the error for a code that is wrong or has been used.
+// InvalidAuthenticationCode is the error reason for a code that is wrong or has been used.
 const InvalidAuthenticationCode errs.Reason = "InvalidAuthenticationCode"
 
 const (

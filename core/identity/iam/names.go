@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// Reasons of errors.
+// Error reasons.
 const (
 	ValidationError     errs.Reason = "ValidationError"
 	EntityAlreadyExists errs.Reason = "EntityAlreadyExists"

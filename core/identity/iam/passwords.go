@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/controlstore"
 )
 
-// PasswordPolicyViolation is the reason of the error for a password that the account's rules do not allow.
+// PasswordPolicyViolation is the error reason for a password that the account's rules do not allow.
 const PasswordPolicyViolation errs.Reason = "PasswordPolicyViolation"
 
 // maxRemembered is the number of a user's passwords whose hashes are kept.
@@ -32,7 +32,7 @@ type LoginProfile struct {
 // Login is a change of a login profile.
 type Login struct {
 	Create        bool   // the user must have no profile yet; otherwise it must have one
-	Old           Secret // if set, it must be the present password
+	Old           Secret // if set, it must be the current password
 	Password      Secret // if empty, it is unchanged
 	ResetRequired *bool  // if nil, it is unchanged
 }

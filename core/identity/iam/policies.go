@@ -32,7 +32,7 @@ func (k Kind) InlineQuota() int { return [...]int{KindUser: 2048, KindGroup: 512
 // InlineName returns how explanations name an inline policy.
 func InlineName(h Holder, name string) string { return h.Kind.String() + "_" + h.Name + "_" + name }
 
-// MalformedPolicyDocument is the reason of the error for an invalid policy document.
+// MalformedPolicyDocument is the error reason for an invalid policy document.
 const MalformedPolicyDocument errs.Reason = "MalformedPolicyDocument"
 
 func checkPolicyName(s string) error {

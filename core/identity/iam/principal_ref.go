@@ -32,7 +32,7 @@ func (p *Principal) Ref() PrincipalRef {
 	return ref
 }
 
-// Principal returns the principal that a reference refers to, with its present data. If the principal was deleted, the
+// Principal returns the principal that a reference refers to, with its current data. If the principal was deleted, the
 // error is of kind Denied.
 func (s *Service) Principal(_ context.Context, ref PrincipalRef) (Principal, error) {
 	if id, name, ok := strings.Cut(ref.UserID, ":"); ok && ref.Session == "" { // older references have only the role

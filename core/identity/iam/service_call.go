@@ -54,7 +54,7 @@ func BeginServiceCall(ctx context.Context, who *Principal, action string) *Servi
 	return c
 }
 
-// End records the call, unless it was interrupted, or has failed by the server's fault without an effect.
+// End records the call, unless it was interrupted, or has failed with an internal error without an effect.
 func (c *ServiceCall) End(input, output map[string]any, err error) {
 	_, classified := errors.AsType[*errs.E](err)
 	if c == nil || err != nil && !errors.Is(err, kv.ErrUnknownOutcome) &&

@@ -31,7 +31,7 @@ var (
 	ErrExpired = errors.New("iam: the session has ended")
 )
 
-// PackedPolicyTooLarge is the reason of the error for policies and tags that do not fit into a session token.
+// PackedPolicyTooLarge is the error reason for policies and tags that do not fit into a session token.
 const PackedPolicyTooLarge errs.Reason = "PackedPolicyTooLarge"
 
 const (

@@ -186,7 +186,7 @@ func (si *SignIns) sessionOfKey(who *Principal) (session, error) {
 	return session{Parent: who.entity.ID, SignIn: in}, err
 }
 
-// secondFactor uses up the code of a sign-in, and returns the present time. It returns 0 for a user without a device.
+// secondFactor uses up the code of a sign-in, and returns the current time. It returns 0 for a user without a device.
 func (si *SignIns) secondFactor(ctx context.Context, account, userID string, code Secret) (int64, error) {
 	hasDevice := false
 	if err := si.iam.cache.read(account, func(d *directory) {

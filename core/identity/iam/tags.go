@@ -18,7 +18,7 @@ const (
 	MaxTagValue = 256
 )
 
-// InvalidInput is the reason of the error for a value that has the right form and cannot be used.
+// InvalidInput is the error reason for a value that has the right form and cannot be used.
 const InvalidInput errs.Reason = "InvalidInput"
 
 var tagText = regexp.MustCompile(`^[\p{L}\p{Z}\p{N}_.:/=+\-@]*$`)

@@ -153,7 +153,7 @@ func (s *Service) Maintain(ctx context.Context, now time.Time) error {
 	})
 }
 
-// due returns when a key is to be deleted or rotated, in seconds since 1970, or 0 for never.
+// due returns when a key is to be deleted or rotated, in Unix seconds, or 0 for never.
 func (k *keyRecord) due() int64 {
 	if k.Deletion != 0 || k.Disabled {
 		return k.Deletion
@@ -161,8 +161,8 @@ func (k *keyRecord) due() int64 {
 	return k.NextRotation
 }
 
-// eachDue calls f with the keys that are due by now, in seconds since 1970. It continues after a key that fails, and
-// returns the first such error.
+// eachDue calls f with the keys that are due by now, in Unix seconds. It continues after a key that fails, and returns
+// the first such error.
 func (s *Service) eachDue(ctx context.Context, now int64, f func(*key) error) error {
 	until := sortable(now)
 	var failed error

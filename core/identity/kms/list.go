@@ -37,7 +37,7 @@ func indexKey(id string, value []byte) ([]controlstore.Entry, error) {
 	return entries, nil
 }
 
-// sortable returns seconds since 1970 as text of a fixed length.
+// sortable returns Unix seconds as text of a fixed length.
 func sortable(seconds int64) string { return fmt.Sprintf("%016x", seconds) }
 
 // KeyIDs returns the sorted ids of an account's keys, without reading the keys.

@@ -48,7 +48,7 @@ func parsePolicy(text string) (*policy.Document, error) {
 	return policy.ParseLeniently([]byte(text), policy.Resource, policy.Lenience{NoResource: true, SameSids: true})
 }
 
-// Apply returns q with p in place of the key's present policy.
+// Apply returns q with p in place of the key's current policy.
 func (p Policy) Apply(q iam.Request) iam.Request {
 	q.Policy, q.Named, q.PolicyRequired = p.doc, p.named, true
 	return q

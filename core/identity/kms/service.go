@@ -77,7 +77,7 @@ type Config struct {
 	RSATurns    *controller.Turns   // for generating RSA keys; nil means a quarter of the processors
 }
 
-// Service keeps the keys. It is safe for concurrent use. Close it before its store.
+// Service manages the keys. It is safe for concurrent use. Close it before its store.
 type Service struct {
 	pauses *controller.Pauses
 	store  kv.Store

@@ -26,8 +26,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// Exceeded is the reason of the error for a change that does not fit in the budget. Its kind is errs.Limit. Front ends
-// replace the reason by the code that their service has for a quota.
+// Exceeded is the error reason for a change that does not fit in the budget. Its kind is errs.Limit. Front ends replace
+// the reason by the code that their service has for a quota.
 const Exceeded errs.Reason = "RecordQuotaExceeded"
 
 // FollowUp is how many bytes a call may add beyond the limit once one of its commits has fitted, so that the call can

@@ -75,7 +75,7 @@ func (l *Ledger) forget() {
 }
 
 // count makes the sum of an account exact, and returns the sum. Commits continue meanwhile. Counts are queued fairly
-// between accounts, because an account with more rows than the Ledger remembers can have them counted again and again.
+// between accounts, because an account with more rows than the Ledger remembers can have them counted repeatedly.
 func (l *Ledger) count(ctx context.Context, id string) (used int64, err error) {
 	err = l.counting.Do(controller.ForAccount(ctx, id), func() (err error) {
 		used, err = l.countInTurn(ctx, id)

@@ -7,9 +7,9 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// Family describes which account the rows with a prefix belong to. They count for its budget (see package budget), and
-// are deleted with it. Of several families, the one with the longest prefix applies. A package need not declare rows
-// that only the metadata store holds and whose keys have the usual form that [AccountInKey] reads.
+// Family describes which account the rows with a prefix belong to. They count toward its budget (see package budget),
+// and are deleted with it. Of several families, the one with the longest prefix applies. A package need not declare
+// rows that only the metadata store holds and whose keys have the usual form that [AccountInKey] reads.
 type Family struct {
 	Prefix string
 	// Weight is about how many bytes of memory the server keeps for each stored byte. 0 means 1.

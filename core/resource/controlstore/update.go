@@ -17,7 +17,7 @@ const MaxAttempts = 64
 // requests, and the second attempt succeeds.
 const attemptsWithoutBackoff = 8
 
-// TooManyConflicts is the reason of the error that [Update] returns after [MaxAttempts] conflicts. Its kind is
+// TooManyConflicts is the error reason that [Update] returns after [MaxAttempts] conflicts. Its kind is
 // errs.Unavailable, so that the SDKs back off and retry.
 const TooManyConflicts errs.Reason = "RequestLimitExceeded"
 

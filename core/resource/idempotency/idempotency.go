@@ -38,7 +38,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ParameterMismatch is the reason of the error for a token that is reused with other parameters.
+// ParameterMismatch is the error reason for a token that is reused with other parameters.
 const ParameterMismatch errs.Reason = "IdempotentParameterMismatch"
 
 // Retention is how long a token is remembered at least.

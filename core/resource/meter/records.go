@@ -41,12 +41,12 @@ type Amount struct {
 	Resource Resource
 	Type     string
 	N        int64
-	At       int64 // seconds since 1970
+	At       int64 // Unix seconds
 }
 
 // Record is a row of the inbox. It has at most MaxEntries changes, deltas or counts.
 type Record struct {
-	At      int64    `msg:"t"` // seconds since 1970
+	At      int64    `msg:"t"` // Unix seconds
 	Changes []Change `msg:"c,omitempty" json:"-"`
 	Deltas  []Amount `msg:"d,omitempty" json:"-"`
 	Counts  []Amount `msg:"n,omitempty"`

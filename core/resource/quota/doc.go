@@ -11,7 +11,7 @@
 //
 //   - Charge is exact, among all nodes and after a crash. Reserve is exact on one node; a node sees what other nodes
 //     have admitted within two seconds.
-//   - Only growth is refused. A lower quota removes nothing, and never stands in the way of a deletion.
+//   - Only growth is refused. A lower quota removes nothing, and never blocks a deletion.
 //   - A counter of a quota from [Common] is enforced only after [Service.Recount] has corrected it.
 //   - Limit takes no lock, allocates nothing and does not read the metadata store, while at most Config.Cached accounts
 //     have limits of their own. A start reads no more than those. Beyond that number, the limits of an account are read

@@ -120,7 +120,7 @@ func (n Name) CounterPrefix() string {
 // Limits holds limits by quota. A limit is not negative, and may be [Unlimited].
 type Limits map[Name]int64
 
-// Validate returns an error of the kind errs.Invalid for a limit that is out of range.
+// Validate returns an error of kind errs.Invalid for a limit that is out of range.
 func (l Limits) Validate() error {
 	for name, limit := range l {
 		switch {

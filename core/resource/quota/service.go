@@ -199,7 +199,7 @@ type Status struct {
 	Used  int64
 }
 
-// Status returns some quotas of an account.
+// Status returns the given quotas of an account.
 func (s *Service) Status(ctx context.Context, account string, names Names) (all []Status, err error) {
 	own, err := s.limitsOf(account)
 	if err != nil {

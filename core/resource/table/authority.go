@@ -56,7 +56,7 @@ func NoAuthority(prefixes ...string) (all []AuthorityRows) {
 	return all
 }
 
-// AuthorityOf declares the authority in rows that are no [Table]. read gets the key after the prefix.
+// AuthorityOf declares the authority in rows that are not [Table]. read gets the key after the prefix.
 func AuthorityOf[T any, P interface {
 	*T
 	msgp.Unmarshaler

@@ -83,7 +83,7 @@ func Quotas(names ...quota.Name) Declaration {
 func Common() Declaration {
 	return Declaration{
 		Prefixes: []string{quota.RowPrefix, quota.LimitsPrefix, idempotency.RowPrefix, tags.RowPrefix},
-		// Only the operator causes rows of quotas that are no counters.
+		// Only the operator causes rows of quotas that are not counters.
 		Families: slices.Concat(controlstore.Unowned(quota.RowPrefix), controlstore.Uncounted(quota.DefinedPrefix),
 			[]controlstore.Family{
 				{Prefix: quota.CounterPrefix, Unowned: true, Owner: controlstore.AccountAtEnd},

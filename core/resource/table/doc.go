@@ -3,7 +3,7 @@
 // # The problem
 //
 // A row concerns more than its service. Compute-only hosts must not get it, unless they need it. A rotation of the
-// master key must find its secrets. It counts for a quota, and the tagging API must list it. If each of these kept a
+// master key must find its secrets. It counts toward a quota, and the tagging API must list it. If each of these kept a
 // list of all services, a forgotten entry would compile, and would show as a leak or a lost secret a year later.
 //
 // # Example
@@ -32,5 +32,5 @@
 //
 // # Out of scope
 //
-// Any service, and who may do what.
+// Any service, and authorization.
 package table

@@ -217,7 +217,7 @@ type Row[T any] struct {
 	Size     int // size of the stored value, in bytes
 }
 
-// List returns records of an account in the order of their names. An error ends the sequence.
+// List returns records of an account, sorted by name. An error ends the sequence.
 func (t *Table[T]) List(v kv.View, account string, r Range) iter.Seq2[Row[T], error] {
 	from := max(r.Prefix, r.From)
 	if r.After != "" {

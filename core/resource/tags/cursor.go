@@ -7,8 +7,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Cursor reads the tags of many resources in the order of their ids, for listings in that order. It reads hardly more
-// rows than those of the resources that are asked for. Close it before the view.
+// Cursor reads the tags of many resources, sorted by id, for listings in that order. It reads hardly more rows than
+// those of the resources that are asked for. Close it before the view.
 type Cursor struct {
 	it    kv.Iterator
 	row   []byte // row key of the resource that is looked for

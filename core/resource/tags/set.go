@@ -15,7 +15,7 @@ const (
 	MaxValueLen = 256
 )
 
-// Reasons of errors: EC2's error codes.
+// Error reasons: EC2's error codes.
 const (
 	InvalidParameterValue errs.Reason = "InvalidParameterValue"
 	TagLimitExceeded      errs.Reason = "TagLimitExceeded"

@@ -22,7 +22,7 @@ func (r *Replicator) StatReplica(ctx context.Context, v replication.RemoteVersio
 	switch status := minio.ToErrorResponse(err).StatusCode; {
 	case info.IsDeleteMarker:
 		return &replication.RemoteState{Marker: true}, nil
-	case status == http.StatusNotFound, status == http.StatusBadRequest && v.ID != "": // an ID of a former server
+	case status == http.StatusNotFound, status == http.StatusBadRequest && v.ID != "": // an ID of a previous server
 		return nil, nil
 	case err != nil:
 		return nil, refusal(err)

@@ -52,8 +52,8 @@ func (s *ConfigService) AccountPublicAccess(
 	return parseJSON[bucketconfig.PublicAccessBlock](v.Data)
 }
 
-// PutAccountPublicAccess replaces the public access block of an account. With a nil p it deletes the block; it is no
-// error if there is none.
+// PutAccountPublicAccess replaces the public access block of an account. With a nil p it deletes the block; it is not
+// an error if there is none.
 func (s *ConfigService) PutAccountPublicAccess(
 	ctx context.Context, who iam.Principal, account string, p *bucketconfig.PublicAccessBlock,
 ) error {

@@ -60,7 +60,7 @@ func ownPolicy(who *iam.Principal, b *bucket, k BucketConfig) error {
 }
 
 // putPolicy stores a policy. It must be well-formed, must be about b, and must not be public if public policies are
-// blocked. With ifUnchanged, it fails with errPolicyChanged unless the present policy is the one in b.
+// blocked. With ifUnchanged, it fails with errPolicyChanged unless the current policy is the one in b.
 func (s *ConfigService) putPolicy(ctx context.Context, b *bucket, data []byte, ifUnchanged bool) error {
 	d := s.dialect
 	doc, err := policy.ParseLeniently(data, policy.Resource,

@@ -68,7 +68,7 @@ const (
 	actUntagResource    = "s3:UntagResource"
 )
 
-// ResourceTags returns the tags of a bucket as S3 Control does: it is no error if there are none.
+// ResourceTags returns the tags of a bucket as S3 Control does: it is not an error if there are none.
 func (s *BucketService) ResourceTags(ctx context.Context, who iam.Principal, bucket string) ([]tagging.Tag, error) {
 	b, err := s.access.authorizeBucket(ctx, &who, actListResourceTags, bucket, "")
 	if err == nil {

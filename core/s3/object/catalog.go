@@ -323,7 +323,7 @@ func (ct *catalog) accountAccess(ctx context.Context, account string) (bucketcon
 }
 
 // commitToBucket calls build and commits its batch to a shard of b, on the condition that the bucket state has not
-// changed. After a conflict it tries again with the current state, so build may run several times.
+// changed. After a conflict it retries with the current state, so build may run several times.
 func (ct *catalog) commitToBucket(
 	ctx context.Context, b *bucket, shard kv.Shard, build func(b *bucket, batch *kv.Batch) error,
 ) error {

@@ -16,7 +16,7 @@ import (
 // errMoved means that a row or blob of a version is missing because the version was replaced between two reads.
 var errMoved = errors.New("object: the version changed while it was read")
 
-// maxMoves is how often a read is tried again after the object was replaced while it was read.
+// maxMoves is how often a read is retried after the object was replaced while it was read.
 const maxMoves = 100
 
 // Get opens an object. The caller must always close the Body of the result. The data is kept until then, even if the

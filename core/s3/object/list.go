@@ -19,8 +19,8 @@ import (
 
 // To skip the keys with a common prefix, an iterator can step over them or seek. Steps are faster for a few keys, a
 // seek for many. Common prefixes are often of similar size, so the method that worked for one is used for the next, and
-// steps are tried again from time to time. Consecutive seeks are much cheaper than single ones, because each continues
-// from the position of the last one.
+// steps are retried from time to time. Consecutive seeks are much cheaper than single ones, because each continues from
+// the position of the last one.
 const (
 	skipSteps = 6
 	skipProbe = 16

@@ -221,8 +221,8 @@ func (s *QuotaService) Space(ctx context.Context, bucket string) (used, availabl
 	return u.Used.Bytes, max(available, 0), nil
 }
 
-// EachUsage calls found for up to limit buckets of all tenants, in the order of their names, beginning at the name
-// from. next is the name to resume from, also after an error, or empty at the end. It does not authorize.
+// EachUsage calls found for up to limit buckets of all tenants, sorted by name, beginning at the name from. next is the
+// name to resume from, also after an error, or empty at the end. It does not authorize.
 func (s *QuotaService) EachUsage(
 	ctx context.Context, from string, limit int, found func(*Bucket, Usage),
 ) (next string, _ error) {
@@ -249,7 +249,7 @@ func (s *QuotaService) EachUsage(
 	return "", nil
 }
 
-// usage returns the sum of what some buckets hold. All of them must have their counters in the given shard.
+// usage returns the sum of what the given buckets hold. All of them must have their counters in the given shard.
 func (s *QuotaService) usage(ctx context.Context, home kv.Shard, buckets ...rows.BucketID) (Usage, error) {
 	sums := make(map[byte]int64)
 	err := kv.Read(ctx, s.kv, home, func(view kv.View) (err error) {

@@ -40,7 +40,7 @@ func checkOffer(o *replication.Offer) error {
 		r.Is(rows.FlagNull) && in.ID != r.ID.String(), r.Is(rows.FlagMultipart) && (in.Marker || r.Parts == 0):
 		return invalidArgument("The description of the version is not valid.")
 	case max(created, d.TagsChanged, d.ACLChanged, d.HoldChanged) > latest.UnixNano(), r.Modified > latest.UnixMilli():
-		// Later writes would be ordered after that time. The source tries again.
+		// Later writes would be ordered after that time. The source retries.
 		return errs.New(errs.Conflict, "", "The version is from the future: the clocks of the regions differ.")
 	}
 	switch o.Step {

@@ -86,7 +86,7 @@ func (in *CopyInput) keepsChecksums(sums []checksum.Value) bool {
 }
 
 // keepsEncryption reports whether the copy is encrypted like its source, and by the same version of the same key. So a
-// copy after a rotation gets a data key that the former version never sealed.
+// copy after a rotation gets a data key that the previous version never sealed.
 func (in *CopyInput) keepsEncryption(source *rows.Detail, env *envelope) bool {
 	switch {
 	case EncryptionMethod(source.Enc) != env.method:

@@ -28,7 +28,7 @@ import (
 const (
 	// maxPending is how many actions of an alarm can wait. Beyond that the oldest fail.
 	maxPending = 25
-	// retryFor is how long after a change of state an action is attempted again.
+	// retryFor is how long after a change of state an action is retried.
 	retryFor = time.Hour
 )
 
@@ -41,7 +41,7 @@ type Targets interface {
 // Instances acts on the instances of an author's account. An action is StopInstances, TerminateInstances,
 // RebootInstances or RecoverInstances.
 type Instances interface {
-	// Authorize returns an error of the kind errs.Denied unless the author has the right now.
+	// Authorize returns an error of kind errs.Denied unless the author has the right now.
 	Authorize(ctx context.Context, by iam.Author, action, instance string) error
 	// Perform authorizes an action, and performs it.
 	Perform(ctx context.Context, by iam.Author, action, instance string) error

@@ -45,14 +45,14 @@ const (
 	Insufficient State = "INSUFFICIENT_DATA"
 )
 
-// NotFound is the reason of the error for an alarm that does not exist.
+// NotFound is the error reason for an alarm that does not exist.
 const NotFound errs.Reason = "ResourceNotFound"
 
 // Definition is what the owner of an alarm configures.
 type Definition struct {
 	Name        string
 	Description string `json:",omitempty"`
-	// Composite, unless nil, takes the place of the fields from Queries to LowSamples.
+	// Composite, unless nil, replaces the fields from Queries to LowSamples.
 	Composite *Composite `json:",omitempty"`
 	// Queries has exactly one query that is not hidden. All have the same period: 10, 20, 30 or a multiple of 60.
 	Queries []metric.Query

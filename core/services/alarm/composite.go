@@ -145,7 +145,7 @@ func checkCycle(tx table.Tx, name string, children []string) error {
 	return nil
 }
 
-// reconcileComposite makes at most one change to a composite alarm. That commit causes the next call.
+// reconcileComposite makes at most one change to a composite alarm. That commit triggers the next call.
 func (s *Service) reconcileComposite(ctx context.Context, key id) (result controller.Result, err error) {
 	err = s.Tables().Update(ctx, key.account(), func(tx table.Tx) error {
 		a, err := Load(tx, key.name())

@@ -109,8 +109,8 @@ func (a *Alarm) schedule() (interval, delay time.Duration) {
 type evaluator struct {
 	*Service
 	log *slog.Logger
-	// evaluated has for each id the end of the last range that was evaluated, in seconds since 1970. Writing an alarm
-	// thus causes no evaluation, and a state that was set manually lasts until the next regular one.
+	// evaluated has for each id the end of the last range that was evaluated, in Unix seconds. Writing an alarm thus
+	// causes no evaluation, and a state that was set manually lasts until the next regular one.
 	evaluated sync.Map
 }
 

@@ -44,7 +44,7 @@ func historyAt(account string, t time.Time) []byte {
 func (a *Alarm) log(b *kv.Batch, kind, summary string, data object) {
 	data["version"] = "1.0"
 	e := Event{a.Name, time.Now(), kind, summary, toJSON(data), a.Type()}
-	value, _ := events.Encode(&e) // strings and the present time cannot fail
+	value, _ := events.Encode(&e) // strings and the current time cannot fail
 	b.Put(append(keys.AppendUint32(historyAt(a.Account, e.Time), rand.Uint32()), a.Name...), value)
 }
 

@@ -144,7 +144,7 @@ func (a *Alarm) SetState(tx table.Tx, to Status) error {
 	return planTransition(tx, a, to)
 }
 
-// Tag sets some tags of an alarm and removes others.
+// Tag sets the given tags of an alarm and removes others.
 func (a *Alarm) Tag(tx table.Tx, set []tags.Tag, remove []string) (err error) {
 	if a.Tags, err = tagRules.Add(a.Tags, set); err != nil {
 		return err
@@ -155,8 +155,8 @@ func (a *Alarm) Tag(tx table.Tx, set []tags.Tag, remove []string) (err error) {
 	return alarms.Put(tx, a.Name, a)
 }
 
-// Each calls f with the selected alarms of an account, in the order of their names, until f returns false. v is a view
-// of the control shard.
+// Each calls f with the selected alarms of an account, sorted by name, until f returns false. v is a view of the
+// control shard.
 func Each(v kv.View, account string, selected table.Range, f func(*Alarm) bool) error {
 	for row, err := range alarms.List(v, account, selected) {
 		if err != nil || !f(row.Record) {

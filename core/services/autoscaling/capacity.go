@@ -106,8 +106,8 @@ func (r *review) rebalance() {
 }
 
 // choose returns up to n of the candidates, in the order in which they are to be terminated: those that do not serve,
-// those that a refresh would replace, those of former zones, those of the market that has more than its share,
-// those of the fullest zone, and by termination policy.
+// those that a refresh would replace, those of previous zones, those of the market that has more than its share, those
+// of the fullest zone, and by termination policy.
 func (r *review) choose(candidates []*Member, n int) (chosen []*Member) {
 	zones, counts, serving := r.Zones(), r.perZone(), map[*Member]bool{}
 	policies := append(slices.Clone(r.TerminationPolicies), "Default")

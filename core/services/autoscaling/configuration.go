@@ -140,7 +140,7 @@ func (s *Service) EachConfiguration(ctx context.Context, sel Selection, f func(*
 	})
 }
 
-// Configuration returns a launch configuration, or an error of the kind errs.NotFound.
+// Configuration returns a launch configuration, or an error of kind errs.NotFound.
 func (s *Service) Configuration(ctx context.Context, account, name string) (found *LaunchConfiguration, err error) {
 	err = s.EachConfiguration(ctx, Selection{account, []string{name}, name}, func(c *LaunchConfiguration) bool {
 		found = c

@@ -132,7 +132,7 @@ func addGroupsWith(v kv.View, template []byte, add func(string)) error {
 	return it.Close()
 }
 
-// reconcile makes at most one commit to the row of a group. That commit causes the next call.
+// reconcile makes at most one commit to the row of a group. That commit triggers the next call.
 func (s *Service) reconcile(ctx context.Context, key string) (controller.Result, error) {
 	g, err := s.Group(ctx, Ref{Account: key[:records.AccountIDLength], Name: key[records.AccountIDLength:]})
 	if errs.KindOf(err) == errs.NotFound {

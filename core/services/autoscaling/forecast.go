@@ -28,7 +28,7 @@ type Prediction struct {
 	Headroom                *int            // if set, the group's maximum rises to this percentage above the forecast
 	Description             json.RawMessage // for the front end
 
-	Floor int       // the present forecast, below which no policy scales in
+	Floor int       // the current forecast, below which no policy scales in
 	Until time.Time // when Floor is computed again
 }
 
@@ -73,7 +73,7 @@ const forecastTimeout = 20 * time.Second
 
 var errSlowForecast = errors.New("autoscaling: the forecast has taken too long")
 
-// Forecasts returns a forecast for each of some hours, or nil for an hour without data.
+// Forecasts returns a forecast for each of the given hours, or nil for an hour without data.
 func (s *Service) Forecasts(
 	ctx context.Context, account string, p *Prediction, hours []time.Time,
 ) ([]*Forecast, error) {
@@ -140,7 +140,7 @@ func (s *Service) predict(ctx context.Context, g *Group) error {
 	all, failure := s.Forecasts(ctx, g.Account, p, slices.Compact([]time.Time{present, coming}))
 	if failure != nil && errs.KindOf(failure) != errs.Invalid {
 		return failure
-	} else if failure != nil { // the group must not wait for its forecast again and again
+	} else if failure != nil { // the group must not wait for its forecast repeatedly
 		floor = p.Floor
 	}
 	for _, f := range all {

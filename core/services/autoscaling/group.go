@@ -154,7 +154,7 @@ type memberFields struct {
 	Spot     bool   `json:",omitempty"`
 	Warm     string `json:",omitempty"` // if it belongs to the warm pool, the WarmPool.State that it gets
 	Reused   bool   `json:",omitempty"` // it enters the warm pool instead of being terminated
-	FromPool bool   `json:",omitempty"` // its present activity takes it out of the warm pool
+	FromPool bool   `json:",omitempty"` // its current activity takes it out of the warm pool
 	Starting bool   `json:",omitempty"` // it has left the warm pool, and its instance may still be stopped
 }
 
@@ -163,7 +163,7 @@ func (m *Member) terminating() bool { return strings.HasPrefix(string(m.State), 
 func (m *Member) standby() bool     { return m.State == Standby || m.State == EnteringStandby }
 func (m *Member) inService() bool   { return m.State == InService }
 
-// active reports whether the member counts for the desired capacity.
+// active reports whether the member counts toward the desired capacity.
 func (m *Member) active() bool { return m.inService() || m.pending() && m.Warm == "" }
 
 func (m *Member) capacity() int { return max(m.Weight, 1) }

@@ -103,7 +103,7 @@ func (c choice) matches(m *Member) bool {
 	return m.Source == c.Source && cmp.Or(c.kind, m.Type) == m.Type && cmp.Or(c.image, m.Image) == m.Image
 }
 
-// choices returns each override of a launcher in each of its markets, for the present versions of the templates.
+// choices returns each override of a launcher in each of its markets, for the current versions of the templates.
 func (s *Service) choices(ctx context.Context, account string, l *Launcher) (all []choice, _ error) {
 	pinned, err := s.pin(ctx, account, l.Source)
 	base := choice{Source: pinned, from: l}

@@ -27,7 +27,7 @@ const (
 	testEvent      = "autoscaling:TEST_NOTIFICATION"
 
 	maxTopics = 10
-	// noticeLife is how long a message is attempted again.
+	// noticeLife is how long a message is retried.
 	noticeLife = 2 * time.Hour
 	timeLayout = "2006-01-02T15:04:05.000Z"
 )
@@ -67,7 +67,7 @@ func (g *Group) newNotice(target, role, what string, message map[string]any) *no
 }
 
 func (e *edit) post(n *notice) {
-	value, _ := noticeTable.Encode(n) // it has only texts and numbers
+	value, _ := noticeTable.Encode(n) // cannot fail: only strings and numbers
 	e.tx.Batch.Put(noticeTable.Key(e.Account, uuid.NewString()), value)
 }
 
@@ -81,7 +81,7 @@ func (s *Service) send(ctx context.Context, n *notice) error {
 	if n.Message["Event"] != nil {
 		n.Message["AutoScalingGroupARN"] = group
 	}
-	body, _ := json.Marshal(n.Message) // it has only texts and numbers
+	body, _ := json.Marshal(n.Message) // cannot fail: only strings and numbers
 	return s.cfg.Notify(ctx, who, n.Target, n.Subject, string(body))
 }
 
@@ -180,7 +180,7 @@ func (e *edit) announceActivities() error {
 	return nil
 }
 
-// actionToken returns the token of a member's present wait for a hook.
+// actionToken returns the token of a member's current wait for a hook.
 func (e *edit) actionToken(m *Member, hook string) string {
 	return uuid.NewSHA1(uuid.Nil, fmt.Appendln(nil, e.ID, m.ID, hook, m.Since.UnixMilli())).String()
 }

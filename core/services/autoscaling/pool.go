@@ -86,7 +86,7 @@ func (s *Service) DeletePool(ctx context.Context, ref Ref, force bool) error {
 // IsWarm reports whether the member is listed with the warm pool instead of the group.
 func (m *Member) IsWarm() bool { return m.Warm != "" }
 
-// pooled reports whether the member counts for the size of the warm pool.
+// pooled reports whether the member counts toward the size of the warm pool.
 func (m *Member) pooled() bool { return m.IsWarm() && (!m.terminating() || m.Reused) }
 
 // LifecycleState returns the state as the API names it.

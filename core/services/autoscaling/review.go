@@ -220,8 +220,8 @@ func (r *review) checkHealth(m *Member, i *records.Instance) (string, error) {
 	return r.checkBalancers(m, i), nil
 }
 
-// afterGrace reports whether the grace period of a member has ended. It begins again when the server starts the
-// instance again, as after the reopening of its account. With a nil instance, that is omitted.
+// afterGrace reports whether the grace period of a member has ended. It restarts when the server starts the instance
+// again, as after the reopening of its account. With a nil instance, that is omitted.
 func (r *review) afterGrace(m *Member, i *records.Instance) bool {
 	since := m.Since
 	if i != nil && records.Time(i.Launched).After(since) {
@@ -248,7 +248,7 @@ func (r *review) serving(m *Member) bool {
 		r.traffic.err == nil && !r.traffic.has(m, balancer.Initial, balancer.Unhealthy, balancer.Unavailable))
 }
 
-// ready reports whether a member can take the place of another, given a warmup in seconds.
+// ready reports whether a member can replace another, given a warmup in seconds.
 func (r *review) ready(m *Member, warmup int) bool {
 	if !m.inService() || !r.due(m.Since.Add(seconds(warmup))) {
 		return false

@@ -55,7 +55,7 @@ func Declaration() table.Declaration {
 		table.Declaration{Prefixes: []string{membership.RowPrefix}, Authority: table.NoAuthority(membership.RowPrefix)})
 }
 
-// readGroup returns a group with its members, or an error of the kind errs.NotFound.
+// readGroup returns a group with its members, or an error of kind errs.NotFound.
 func (s *Service) readGroup(v kv.View, ref Ref) (*Group, error) {
 	g, revision, err := groupTable.Read(v, ref.Account, ref.Name)
 	if err != nil {
@@ -68,7 +68,7 @@ func (s *Service) readGroup(v kv.View, ref Ref) (*Group, error) {
 	return g, s.members.load(v, g)
 }
 
-// Selection selects records of an account, in the order of their names.
+// Selection selects records of an account, sorted by name.
 type Selection struct {
 	Account string
 	Names   []string // none means all

@@ -122,7 +122,7 @@ func (r *review) runSchedules() {
 		}
 		run := *a
 		a.Next = time.Time{}
-		if after, err := a.recurrence(); err == nil { // PutSchedule has checked it
+		if after, err := a.recurrence(); err == nil { // already validated by PutSchedule
 			a.Next = after(r.now.Add(-min(r.now.Sub(run.Next), catchUp)))
 			for ; !a.Next.IsZero() && r.due(a.Next); a.Next = after(a.Next) {
 				run.Next = a.Next

@@ -50,8 +50,8 @@ type Config struct {
 	Notify func(ctx context.Context, who iam.Principal, arn, subject, body string) error
 }
 
-// Service keeps the groups and launch configurations of all accounts. It is safe for concurrent use. Its errors have
-// the Auto Scaling codes as their reasons. A group that does not exist is an error of the kind errs.NotFound.
+// Service manages the groups and launch configurations of all accounts. It is safe for concurrent use. Its errors have
+// the Auto Scaling codes as their reasons. A group that does not exist is an error of kind errs.NotFound.
 type Service struct {
 	cfg       Config
 	gauges    gauges

@@ -92,7 +92,7 @@ func (tx *Tx) Certificate(arn string) (c *Certificate, err error) {
 	return c, err
 }
 
-// Certificates is like [Tx.Balancers], for imported certificates in the order of their IDs.
+// Certificates is like [Tx.Balancers], for imported certificates, sorted by ID.
 func (tx *Tx) Certificates(after string, limit int) (page []*Certificate, next string, err error) {
 	return list(tx, &certificateTable, "", after, limit)
 }

@@ -23,7 +23,7 @@ const (
 // Invalid returns an error with the reason ValidationError. Arguments that are strings are shortened.
 func Invalid(format string, args ...any) error { return Refuse(ValidationError, format, args...) }
 
-// Refuse returns an error of the kind errs.Invalid. Arguments that are strings are shortened.
+// Refuse returns an error of kind errs.Invalid. Arguments that are strings are shortened.
 func Refuse(reason errs.Reason, format string, args ...any) error {
 	return errs.New(errs.Invalid, reason, format, clipped(args)...)
 }

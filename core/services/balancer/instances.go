@@ -32,7 +32,7 @@ func (s *Service) Lookup(ctx context.Context, account, ref string) (found *Targe
 }
 
 // RegisterInstances registers instances on the port of a group. It omits instances that are not in the group's VPC,
-// such as terminated ones. It may be repeated.
+// such as terminated ones. It is idempotent.
 func (s *Service) RegisterInstances(ctx context.Context, account, ref string, instances []string) error {
 	return s.Update(ctx, account, onGroup(ref, func(tx *Tx, g *TargetGroup) error {
 		var targets []TargetID
@@ -47,7 +47,7 @@ func (s *Service) RegisterInstances(ctx context.Context, account, ref string, in
 	}))
 }
 
-// DeregisterInstances begins the draining of instances on the port of a group. It may be repeated.
+// DeregisterInstances begins the draining of instances on the port of a group. It is idempotent.
 func (s *Service) DeregisterInstances(ctx context.Context, account, ref string, instances []string) error {
 	return s.Update(ctx, account, onGroup(ref, func(tx *Tx, g *TargetGroup) error {
 		var targets []TargetID

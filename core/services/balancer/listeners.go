@@ -36,7 +36,7 @@ func (l *Listener) creationSettings() []any {
 	return []any{l.Protocol, l.Port, l.Certificate, l.TLS, l.ALPN, l.Mutual, l.DefaultRule().Action}
 }
 
-// RemoveListeners removes the listeners on some ports, if there are any.
+// RemoveListeners removes the listeners on the given ports, if there are any.
 func (b *Balancer) RemoveListeners(ports ...int) {
 	b.Listeners = slices.DeleteFunc(b.Listeners, func(l *Listener) bool { return slices.Contains(ports, l.Port) })
 }

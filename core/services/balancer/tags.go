@@ -20,5 +20,5 @@ var tagRules = tags.Rules{
 	TooMany: tags.Refusal{Reason: "TooManyTags", Message: "The maximum number of tags of a resource is 50"},
 }
 
-// Sorted returns the tags in the order of their keys.
+// Sorted returns the tags, sorted by key.
 func (t Tags) Sorted() tags.Set { return tags.FromMap(t) }

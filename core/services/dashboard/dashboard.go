@@ -22,7 +22,7 @@ type Dashboard struct {
 	Tags       map[string]string `json:",omitempty"`
 }
 
-// InvalidBody is the reason of the error for a body that is no dashboard.
+// InvalidBody is the error reason for a body that is not a dashboard.
 const InvalidBody errs.Reason = "InvalidParameterInput"
 
 const (
@@ -103,7 +103,7 @@ func checkBody(body string) error {
 	return nil
 }
 
-// Tag sets some tags of a dashboard and removes others.
+// Tag sets the given tags of a dashboard and removes others.
 func (d *Dashboard) Tag(tx table.Tx, set []tags.Tag, remove []string) (err error) {
 	if d.Tags, err = tagRules.Add(d.Tags, set); err != nil {
 		return err
@@ -117,7 +117,7 @@ func (d *Dashboard) Tag(tx table.Tx, set []tags.Tag, remove []string) (err error
 // Delete deletes a dashboard that was loaded.
 func (d *Dashboard) Delete(tx table.Tx) error { return dashboards.Delete(tx, d.Name) }
 
-// Each calls f with the selected dashboards in the order of their names, until f returns false.
+// Each calls f with the selected dashboards, sorted by name, until f returns false.
 func Each(tx table.Tx, selected table.Range, f func(*Dashboard) bool) error {
 	for row, err := range dashboards.List(tx.View, tx.Account, selected) {
 		if err != nil || !f(row.Record) {

@@ -127,7 +127,7 @@ func (s *Service) PutCheck(tx table.Tx, c *Check) error {
 	return Checks.Put(tx, c.ID, c)
 }
 
-// Delete deletes a health check that is no child. Records that still name the check count as healthy.
+// Delete deletes a health check that is not a child. Records that still name the check count as healthy.
 func (c *Check) Delete(tx table.Tx) error {
 	all, err := All(&Checks, tx.View, tx.Account, "")
 	if err != nil {

@@ -12,7 +12,7 @@
 //
 // # Out of scope
 //
-// The protocol of the API, who may call an action, and sockets of DNS.
+// The protocol of the API, authorization, and sockets of DNS.
 package hostedzone
 
 import (

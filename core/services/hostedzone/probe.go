@@ -74,7 +74,7 @@ func (c *Check) probe(ctx context.Context, guard egress.Guard) (o outcome) {
 		Host: strings.TrimSuffix(net.JoinHostPort(cmp.Or(c.Host, c.Address), port), usualPort), Close: true,
 		Header: http.Header{"User-Agent": {"Amazon-Route53-Health-Check-Service (ref " + c.ID + ")"}},
 	}
-	req.URL, _ = c.target() // PutCheck has checked it
+	req.URL, _ = c.target() // already validated by PutCheck
 	_ = req.Write(conn)     // after an error there is no response either
 	res, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, maxResponse)), req)
 	if err != nil {

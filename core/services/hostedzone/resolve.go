@@ -185,7 +185,7 @@ func shuffled[T any](all []T) []T {
 	return all
 }
 
-// values returns the values of a set that is no alias within the zone.
+// values returns the values of a set that is not an alias within the zone.
 func (l *lookup) values(r *RecordSet) (all []string) {
 	if r.Alias == nil {
 		return r.Values

@@ -33,7 +33,7 @@ const (
 type part struct {
 	id      string
 	image   bool
-	volume  string // volume of a snapshot that is no copy
+	volume  string // volume of a snapshot that is not a copy
 	tags    tags.Set
 	created time.Time
 	pending bool
@@ -211,7 +211,8 @@ func (p *Plan) instanceTarget(v kv.View, i *records.Instance) (*target, error) {
 	return t, nil
 }
 
-// ownersTags returns the tags of some lists that a request may give, as many as fit. The first tag with a key wins.
+// ownersTags returns the tags of the given lists that a request may give, as many as fit. The first tag with a key
+// wins.
 func ownersTags(lists ...[]tags.Tag) (all []tags.Tag) {
 	for _, t := range slices.Concat(lists...) {
 		taken := slices.ContainsFunc(all, func(other tags.Tag) bool { return other.Key == t.Key })

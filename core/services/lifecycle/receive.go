@@ -106,7 +106,7 @@ func (r *receiver) follow(ctx context.Context, o *order) (string, error) {
 	case slices.ContainsFunc(parts, (*part).complete) && time.Since(parts[0].created) < time.Hour:
 		// Each attempt at such an image leaves locked snapshots, so attempts are rare.
 		return "", errs.New(errs.Internal, "", "%s", parts[0].failure)
-	default: // the next request begins again
+	default: // the next request restarts
 		if err := r.remove(ctx, slices.DeleteFunc(slices.Clone(parts), (*part).complete)); err != nil {
 			return "", err
 		}

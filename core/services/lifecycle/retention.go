@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// copyWait is for how long a backup is kept beyond its retention because its copy has not begun.
+// copyWait is how long a backup is kept beyond its retention because its copy has not begun.
 const copyWait = 7 * day
 
 func (b *backup) timeIsUp(now kv.Time) bool { return !b.expires.IsZero() && now.Passed(b.expires) }

@@ -95,7 +95,7 @@ func (s *Service) DeleteStream(ctx context.Context, g *Group, name string) error
 	return err
 }
 
-// AccountHooks returns what deletes the events of an account.
+// AccountHooks returns the hooks that delete the events of an account.
 func (s *Service) AccountHooks() closure.Hooks {
 	return closure.Hooks{Name: "log events", Remove: s.Events.DeleteAccount}
 }

@@ -84,7 +84,7 @@ func (f *Filter) compile() (*matcher, error) {
 	return m, nil
 }
 
-// series returns the dimensions with some values, and whether CloudWatch can have that series.
+// series returns the dimensions with the given values, and whether CloudWatch can have that series.
 func (m *matcher) series(values [maxDimensions]string) ([]metric.Dimension, bool) {
 	q := metric.Stat{Namespace: m.Namespace, Name: m.Metric, Statistic: "Sum", Period: 60}
 	for i, name := range m.names {

@@ -9,7 +9,7 @@
 //
 // # Out of scope
 //
-// Any protocol, and who may call an action: the front end asks IAM about that.
+// Wire protocols and authorization, which the API front end handles.
 package loggroup
 
 import (
@@ -66,7 +66,7 @@ func Declaration() table.Declaration {
 		discards.Declaration(), table.Quotas(logstore.Bytes))
 }
 
-// Group is a log group without its streams. All times in this package are milliseconds since 1970.
+// Group is a log group without its streams. All times in this package are Unix milliseconds.
 type Group struct {
 	logstore.GroupID
 	Name, Class string
@@ -91,7 +91,7 @@ type Config struct {
 	Metrics  *controller.Metrics
 }
 
-// Service keeps the log groups of all accounts. It is safe for concurrent use.
+// Service manages the log groups of all accounts. It is safe for concurrent use.
 type Service struct {
 	Config
 	Events *logstore.Store
@@ -125,7 +125,7 @@ func Load(tx table.Tx, name string) (*Group, error) {
 // Exists reports whether the group is stored.
 func (g *Group) Exists() bool { return g.Created != 0 }
 
-// List returns groups in the order of their names.
+// List returns groups, sorted by name.
 func List(tx table.Tx, names table.Range) iter.Seq2[table.Row[Group], error] {
 	return groups.List(tx.View, tx.Account, names)
 }
@@ -151,7 +151,7 @@ var tagRules = tags.Rules{
 	TooMany:  tags.Refusal{Reason: "TooManyTagsException", Message: "A resource can have no more than 50 tags."},
 }
 
-// Tag sets some tags, removes others, and saves the group.
+// Tag sets the given tags, removes others, and saves the group.
 func (g *Group) Tag(tx table.Tx, set map[string]string, remove []string) (err error) {
 	for key, value := range set {
 		if key == "" || utf8.RuneCountInString(key) > 128 || utf8.RuneCountInString(value) > 256 {

@@ -24,7 +24,7 @@ func (h hash) lane() uint8 { return h[0] % lanes }
 
 // Block holds what a node has recorded for one minute about the sources of one lane.
 type Block struct {
-	Minute int64 // seconds since 1970
+	Minute int64 // Unix seconds
 	Lane   uint8
 	ID     uint64 // random, so that a block which is delivered twice is stored once
 	// Data holds the number of columns, the name and the unit of each, and then the entries. An entry has its length,
@@ -99,7 +99,7 @@ func searchBlock(data []byte, source hash, name string, found func(unit string, 
 	return r.err
 }
 
-// Accept stores the report of a node. It may be repeated. It drops what a node with a wrong clock has dated too far
+// Accept stores the report of a node. It is idempotent. It drops what a node with a wrong clock has dated too far
 // ahead, because such rows would not expire.
 func (s *Store) Accept(ctx context.Context, node string, r *Report) error {
 	byShard := map[kv.Shard]map[string]Listing{}
@@ -133,7 +133,7 @@ func (s *Store) Accept(ctx context.Context, node string, r *Report) error {
 	return controlstore.Failed("metric.Accept", err)
 }
 
-// planListings keeps the names that are listed already, because some metrics are recorded only now and then.
+// planListings keeps the names that are listed already, because some metrics are recorded only occasionally.
 func planListings(v kv.View, b *kv.Batch, listings map[string]Listing) error {
 	for key, l := range listings {
 		row, err := get(v, []byte(key))

@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// AccountHooks returns what deletes the custom metrics of an account, and the listings of the server's metrics about
-// its resources. The data of the latter shares blocks with that of other accounts, and expires with those blocks.
+// AccountHooks returns the hooks that delete the custom metrics of an account, and the listings of the server's metrics
+// about its resources. The data of the latter shares blocks with that of other accounts, and expires with those blocks.
 func (s *Store) AccountHooks() closure.Hooks {
 	return closure.Hooks{Name: "metrics", Remove: s.removeAccount}
 }

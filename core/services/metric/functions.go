@@ -243,7 +243,7 @@ func (p *parser) fill(o, filler operand) operand {
 	})
 }
 
-// PeriodOf returns the longest period of some queries in seconds, or 0 if none has a period.
+// PeriodOf returns the longest period of the given queries in seconds, or 0 if none has a period.
 func PeriodOf(queries []Query) (seconds int) {
 	for _, q := range queries {
 		seconds = max(seconds, q.Period)
@@ -273,7 +273,7 @@ func choose(args []operand) operand {
 	})
 }
 
-// metrics returns the queries that are no expressions and whose IDs contain a text.
+// metrics returns the queries that are not expressions and whose IDs contain a text.
 func (p *parser) metrics(text string) operand {
 	all := operand{kind: array}
 	for i := range p.queries {

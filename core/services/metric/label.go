@@ -19,7 +19,7 @@ func clipLabel(label string) string {
 	return strings.ToValidUTF8(label[:min(len(label), maxLabel)], "")
 }
 
-// defaultLabels returns a function that labels one of some metrics by what differs between them. With named, or if
+// defaultLabels returns a function that labels one of the given metrics by what differs between them. With named, or if
 // nothing differs, the label includes the name of the metric.
 func defaultLabels(all []*Stat, named bool) func(*Stat) string {
 	const name = "MetricName"

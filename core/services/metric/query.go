@@ -36,7 +36,7 @@ type Query struct {
 type Series struct {
 	ID, Label string
 	Period    int               // seconds
-	Values    map[int64]float64 // keyed by the start of the period, in seconds since 1970; all are finite
+	Values    map[int64]float64 // keyed by the start of the period, in Unix seconds; all are finite
 
 	stat *Stat   // nil unless the series stems from one metric
 	rank float64 // for SORT
@@ -56,7 +56,7 @@ type evaluation struct {
 	steps       int
 }
 
-// Evaluate returns the series of the queries that are not hidden, from start to before end in seconds since 1970. An
+// Evaluate returns the series of the queries that are not hidden, from start to before end in Unix seconds. An
 // expression can have several series. Errors in the queries have the kind errs.Invalid.
 func (s *Store) Evaluate(ctx context.Context, account string, queries []Query, start, end int64) ([]Series, error) {
 	all, _, err := s.evaluate(ctx, account, queries, start, end)

@@ -22,7 +22,7 @@ type Stat struct {
 	Period          int         // seconds: 1, 5, 10, 20, 30 or a multiple of 60
 }
 
-// Check returns an error of the kind errs.Invalid if a field is not valid.
+// Check returns an error of kind errs.Invalid if a field is not valid.
 func (q *Stat) Check() error {
 	if _, ok := (&Distribution{Count: 1}).Statistic(q.Statistic); !ok && !IsExtended(q.Statistic) {
 		return invalid(InvalidValue, "The statistic %s is not supported. This server has SampleCount, Sum, Average, "+
@@ -40,16 +40,16 @@ func checkPeriod(seconds int) error {
 
 // Point is the data of one period and one unit.
 type Point struct {
-	Time int64 // the start of the period, in seconds since 1970
+	Time int64 // the start of the period, in Unix seconds
 	Unit string
 	Data Distribution
 }
 
-// visitor receives data with its time in seconds since 1970.
+// visitor receives data with its time in Unix seconds.
 type visitor func(at int64, unit string, d Distribution)
 
-// Read returns the data from start to before end, both in seconds since 1970, sorted by time. The first period begins
-// at start. Periods without data are omitted. The points have percentiles only if the statistic of q is extended.
+// Read returns the data from start to before end, both in Unix seconds, sorted by time. The first period begins at
+// start. Periods without data are omitted. The points have percentiles only if the statistic of q is extended.
 func (s *Store) Read(ctx context.Context, account string, q *Stat, start, end int64) ([]Point, error) {
 	return (&reader{Store: s}).read(ctx, account, q, start, end)
 }

@@ -32,7 +32,7 @@ const (
 	reportListings, reportBytes = 500, 512 << 10
 )
 
-// RecorderConfig holds what a Recorder needs.
+// RecorderConfig holds the dependencies and settings of a Recorder.
 type RecorderConfig struct {
 	Node    string
 	Store   kv.Store // only for the time, and to know whether the server is a cluster node

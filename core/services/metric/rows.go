@@ -36,7 +36,7 @@ func (f family) span() int64 {
 	return int64(day / time.Second)
 }
 
-// oldest returns the earliest time that can be read, in seconds since 1970.
+// oldest returns the earliest time that can be read, in Unix seconds.
 func (f family) oldest() int64 { return f.oldestAt(time.Now()) }
 
 func (f family) oldestAt(now time.Time) int64 {
@@ -89,7 +89,7 @@ func below(prefix []byte) kv.ScanOptions {
 type Listing struct {
 	Source
 	Names []string
-	Until int64 // seconds since 1970; the metrics have no later data
+	Until int64 // Unix seconds; the metrics have no later data
 }
 
 // encode puts Until first, because most readers need nothing else.

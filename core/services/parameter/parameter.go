@@ -8,8 +8,8 @@
 //
 // # Out of scope
 //
-// Any protocol, and who may call an action: the front end asks IAM about that. The public parameters that name images
-// are not stored here.
+// Wire protocols and authorization, which the API front end handles. The public parameters that name images are not
+// stored here.
 package parameter
 
 import (
@@ -87,7 +87,7 @@ func List(tx table.Tx, paths table.Range) iter.Seq2[table.Row[Parameter], error]
 	return parameters.List(tx.View, tx.Account, paths)
 }
 
-// VersionNotFound is the reason of the error for a version or a label that a parameter does not have.
+// VersionNotFound is the error reason for a version or a label that a parameter does not have.
 const VersionNotFound errs.Reason = "ParameterVersionNotFound"
 
 // Number returns the number of the version that a selector names: a number, a label, or "" for the latest version.
@@ -132,7 +132,7 @@ var tagRules = tags.Rules{
 	TooMany:   tags.Refusal{Reason: "TooManyTagsError", Message: "A parameter can have at most 50 tags."},
 }
 
-// Tag sets some tags and removes others.
+// Tag sets the given tags and removes others.
 func (p *Parameter) Tag(tx table.Tx, set []tags.Tag, remove []string) (err error) {
 	if p.Tags, err = tagRules.Add(p.Tags, set); err != nil {
 		return err

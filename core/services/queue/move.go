@@ -29,7 +29,7 @@ const Running = "RUNNING"
 // Move is a task that moves messages out of a dead-letter queue.
 type Move struct {
 	ID              string
-	Destination     string // an ARN; if empty, each message goes back to its former queue
+	Destination     string // an ARN; if empty, each message goes back to its previous queue
 	Rate            *int   // messages per second
 	Author          iam.Author
 	Started         time.Time
@@ -133,7 +133,7 @@ func (q *Queue) CancelMove(tx table.Tx, id string) (*Move, error) {
 	return m, err
 }
 
-// move takes a step of the running task of a queue. Its commit causes the next call.
+// move takes a step of the running task of a queue. Its commit triggers the next call.
 func (s *Service) move(ctx context.Context, key string) (result controller.Result, err error) {
 	var q *Queue
 	var all []Move
@@ -173,7 +173,7 @@ func (s *Service) move(ctx context.Context, key string) (result controller.Resul
 	})
 }
 
-// IsTemporary reports whether work in the background should be tried again after an error.
+// IsTemporary reports whether work in the background should be retried after an error.
 func IsTemporary(err error) bool {
 	return errs.OfServer(err) ||
 		slices.Contains([]errs.Kind{errs.Unavailable, errs.Canceled, errs.Limit}, errs.KindOf(err))

@@ -9,7 +9,7 @@
 //
 // # Out of scope
 //
-// Any protocol, and who may call an action: the front end asks IAM about that.
+// Wire protocols and authorization, which the API front end handles.
 package queue
 
 import (
@@ -57,7 +57,7 @@ func Declaration() table.Declaration {
 		queues.Declaration(), moves.Declaration(), table.Quotas(bytesQuota), spool.Declaration())
 }
 
-// Reasons of errors, which are the names of the exceptions of SQS.
+// Error reasons, which are the names of the exceptions of SQS.
 const (
 	NotFound     errs.Reason = "QueueDoesNotExist"
 	InvalidValue errs.Reason = "InvalidParameterValue"
@@ -85,7 +85,7 @@ type Ref struct{ Account, Name string }
 type Queue struct {
 	Ref
 	Spool             spool.ID // a purge replaces it
-	Created, Modified int64    // seconds since 1970
+	Created, Modified int64    // Unix seconds
 	Purged            int64    `json:",omitempty"`
 
 	Settings map[string]string `json:",omitempty"` // the attributes that differ from their defaults
@@ -108,7 +108,7 @@ type Config struct {
 	Metrics  *controller.Metrics
 }
 
-// Service keeps the queues of all accounts. It is safe for concurrent use.
+// Service manages the queues of all accounts. It is safe for concurrent use.
 type Service struct {
 	Config
 	cipher Cipher
@@ -158,7 +158,7 @@ func (s *Service) Find(ctx context.Context, text string) (*Queue, error) {
 // Load is like [Service.Get] in a transaction.
 func Load(tx table.Tx, name string) (*Queue, error) { return queues.Load(tx, name) }
 
-// List returns queues in the order of their names.
+// List returns queues, sorted by name.
 func List(tx table.Tx, names table.Range) iter.Seq2[table.Row[Queue], error] {
 	return queues.List(tx.View, tx.Account, names)
 }
@@ -245,7 +245,7 @@ var tagRules = tags.Rules{
 	TooMany:  tags.Refusal{Reason: InvalidValue, Message: "Too many tags added for queue."},
 }
 
-// Tag sets some tags and removes others.
+// Tag sets the given tags and removes others.
 func (q *Queue) Tag(tx table.Tx, set tags.Set, remove []string) (err error) {
 	for _, t := range set {
 		if t.Key == "" || utf8.RuneCountInString(t.Key) > 128 || utf8.RuneCountInString(t.Value) > 256 {

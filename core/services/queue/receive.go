@@ -97,13 +97,13 @@ func (s *Service) receiveOnce(ctx context.Context, who iam.Principal, q *Queue, 
 		}
 		if target != nil && target.takesDeadLetters(spec.ARN) {
 			want.DeadLetters = new(s.spec(target))
-			want.MaxReceives, _ = redrive.MaxReceives.Int64() // apply has checked it
+			want.MaxReceives, _ = redrive.MaxReceives.Int64() // already validated by apply
 		}
 	}
 	return s.Spools.Do(ctx, &spool.Request{Spec: spec, Receive: want})
 }
 
-// open decrypts messages, which may have a former key of the queue. One that cannot be read is omitted, with the rest
+// open decrypts messages, which may have a previous key of the queue. One that cannot be read is omitted, with the rest
 // of its FIFO group. That is an error only if no message remains.
 func (s *Service) open(
 	ctx context.Context, who iam.Principal, q *Queue, messages []spool.Message,

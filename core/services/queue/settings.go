@@ -40,7 +40,7 @@ const (
 // MaxMessage is the most bytes that a message or a batch can have.
 const MaxMessage = 1 << 20
 
-// setting describes an attribute that can be set: a number within bounds, one of some values, or else a text.
+// setting describes an attribute that can be set: a number within bounds, one of the given values, or else a text.
 type setting struct {
 	byDefault   string
 	least, most int
@@ -76,7 +76,7 @@ func (q *Queue) Setting(name string) string {
 
 // Number returns a numeric attribute.
 func (q *Queue) Number(name string) int {
-	n, _ := strconv.Atoi(q.Setting(name)) // apply has checked it
+	n, _ := strconv.Atoi(q.Setting(name)) // already validated by apply
 	return n
 }
 
@@ -147,7 +147,7 @@ func (q *Queue) normalize(name, value string) (string, error) {
 	return value, nil
 }
 
-// Attributes returns the attributes with some names, of which one may be All.
+// Attributes returns the attributes with the given names, of which one may be All.
 func (s *Service) Attributes(ctx context.Context, q *Queue, names []string) (map[string]string, error) {
 	const count = "ApproximateNumberOfMessages"
 	var depth spool.Depth
@@ -191,7 +191,7 @@ type Redrive struct {
 // Redrive returns where the dead letters of a queue go. The target is empty if the queue keeps them.
 func (q *Queue) Redrive() (r Redrive) {
 	if text := q.Settings[redrivePolicy]; text != "" {
-		_ = json.Unmarshal([]byte(text), &r) // apply has checked it
+		_ = json.Unmarshal([]byte(text), &r) // already validated by apply
 	}
 	return r
 }

@@ -9,7 +9,7 @@
 //
 // # Out of scope
 //
-// Any protocol, and who may call an action: the front end asks IAM about that.
+// Wire protocols and authorization, which the API front end handles.
 package secret
 
 import (
@@ -148,7 +148,7 @@ func (svc *Service) Find(tx table.Tx, name string) (*Secret, error) {
 	return s, err
 }
 
-// List returns the secrets of an account in the order of their names.
+// List returns the secrets of an account, sorted by name.
 func List(tx table.Tx) iter.Seq2[table.Row[Secret], error] {
 	return secrets.List(tx.View, tx.Account, table.Range{})
 }
@@ -168,7 +168,7 @@ var tagRules = tags.Rules{
 	TooMany:   tags.Refusal{Reason: InvalidParameter, Message: "A secret can have at most 50 tags."},
 }
 
-// Tag sets some tags, removes others, and saves the secret.
+// Tag sets the given tags, removes others, and saves the secret.
 func (s *Secret) Tag(tx table.Tx, set []tags.Tag, remove []string) (err error) {
 	if len(set) > 0 {
 		if s.Tags, err = tagRules.Add(s.Tags, set); err != nil {

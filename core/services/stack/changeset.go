@@ -24,7 +24,7 @@ const (
 	maxChangeSetBytes = 4 << 20
 )
 
-// Executed takes the place of the name in Stack.ChangeSets for the change set of the last operation.
+// Executed replaces the name in Stack.ChangeSets for the change set of the last operation.
 const Executed = ""
 
 // ChangeSet is a version that waits for its execution, with what it would change.

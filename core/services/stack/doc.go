@@ -20,7 +20,7 @@
 // The commits of all calls depend on the controller still owning the stack, so a deposed leader cannot make the VPC
 // after its successor has looked.
 //
-// An update keeps the former state of each resource that it touches. A rollback takes the same steps towards that
+// An update keeps the previous state of each resource that it touches. A rollback takes the same steps towards that
 // state. Replaced and removed resources are deleted only in the cleanup, when no rollback can follow.
 //
 // # Guarantees
@@ -30,7 +30,7 @@
 //   - Templates, parameters and properties are sealed with the master key. Secrets of dynamic references are not
 //     stored. Events, change sets and drifts show neither these nor values with NoEcho.
 //   - A resource that waits holds no goroutine, and a stack without an operation costs no CPU. Timeouts go by the
-//     monotonic clock, and begin again after a restart.
+//     monotonic clock, and restart after a restart.
 //
 // The package knows no resource type and no other service. It gets both from a [Cloud].
 package stack

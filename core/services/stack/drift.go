@@ -43,8 +43,8 @@ func (s *Service) Drifts(ctx context.Context, st *Stack, after string, yield fun
 	return each(ctx, s, &drifts, st.Account, st.row(""), after, yield)
 }
 
-// DetectDrift reads some resources as who, or all if none are named, and stores the results. It omits the types that
-// cannot be read.
+// DetectDrift reads the given resources as who, or all if none are named, and stores the results. It omits the types
+// that cannot be read.
 func (s *Service) DetectDrift(ctx context.Context, who iam.Principal, known *Stack, only []string) ([]*Drift, error) {
 	if known.CheckUpdatable() != nil && known.Status != UpdateRollbackFailed {
 		return nil, template.Invalid("Drift detection is not supported for a stack in the state %s", known.Status)

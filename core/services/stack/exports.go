@@ -145,7 +145,7 @@ func (s *Service) stackOutput(ctx context.Context, who iam.Principal, name, key,
 	return "", cmp.Or(err, template.Invalid("There is no stack %s with the output %s.", st.Name, errs.Clip(key)))
 }
 
-// Outputs returns the outputs of a stack. Until an update has made new outputs, these are the former ones.
+// Outputs returns the outputs of a stack. Until an update has made new outputs, these are the previous ones.
 func (s *Service) Outputs(ctx context.Context, st *Stack) ([]Output, error) {
 	return read(ctx, s, func(v kv.View) ([]Output, error) {
 		now, err := stacks.Get(v, st.Account, st.ID)

@@ -100,7 +100,7 @@ func (r *run) planReturn(ctx context.Context, t *task) error {
 	return r.planTowards(ctx, t, &t.Former.Spec)
 }
 
-// restore makes the former resource current again, if it has been replaced and still exists.
+// restore makes the previous resource current again, if it has been replaced and still exists.
 func (t *task) restore() {
 	if i := slices.IndexFunc(t.Obsolete, func(p *Physical) bool { return p.Token == t.Former.Token }); i >= 0 {
 		t.Current, t.Obsolete[i] = t.Obsolete[i], t.Current

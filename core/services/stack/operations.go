@@ -27,7 +27,7 @@ func (s *Service) NewStack(account, name string) *Stack {
 	}
 }
 
-// change commits what apply does to the present record of a stack. It stores a stack from [Service.NewStack].
+// change commits what apply does to the current record of a stack. It stores a stack from [Service.NewStack].
 func (s *Service) change(ctx context.Context, known *Stack, apply func(table.Tx, *Stack) error) error {
 	return s.Tables.Update(ctx, known.Account, func(tx table.Tx) error {
 		st, err := stacks.Load(tx, known.ID)
@@ -195,7 +195,7 @@ func (s *Service) checkSkipped(tx table.Tx, st *Stack, skipped []string, status 
 	return nil
 }
 
-// RollBack begins or continues a rollback, if the stack has one of some statuses.
+// RollBack begins or continues a rollback, if the stack has one of the given statuses.
 func (s *Service) RollBack(ctx context.Context, known *Stack, op Operation, from ...string) error {
 	return s.change(ctx, known, func(tx table.Tx, st *Stack) error {
 		if st.Repeats(&op) {

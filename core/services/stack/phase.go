@@ -25,7 +25,7 @@ type task struct {
 
 	dirty, dropped bool      // the row must be written, or deleted
 	unmade         bool      // Create has certainly made nothing
-	retrying       bool      // planning has failed by the server's fault
+	retrying       bool      // planning has failed with an internal error
 	began, due     time.Time // start time and due time of the step
 	faults         int       // consecutive internal errors
 

@@ -15,7 +15,7 @@ import (
 // Principal is the name of the service in trust policies and in aws:CalledVia.
 const Principal = "cloudformation.amazonaws.com"
 
-// Cloud is what stacks need from other services. Calls are made as who. An error of the server, or of the kind
+// Cloud is what stacks need from other services. Calls are made as who. An error of the server, or of kind
 // errs.Unavailable, may pass; the message of any other error is shown to the tenant.
 type Cloud interface {
 	// Type returns a resource type, or nil if the server lacks the type.
@@ -54,8 +54,8 @@ type Type struct {
 	// Prepare runs before the intent to create is committed, and changes nothing but the request. It fails with the
 	// kind errs.Exists if Find could later take an existing resource for the new one.
 	Prepare Step
-	// Create makes the resource by one call, and sets the ID. If it fails without an ID, and not by the server's
-	// fault, it has made nothing.
+	// Create makes the resource by one call, and sets the ID. If it fails without an ID, and not with an internal
+	// error, it has made nothing.
 	Create Step
 	// Find sets the ID if Create has made the resource.
 	Find Step

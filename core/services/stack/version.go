@@ -61,7 +61,7 @@ type Output struct {
 	Secret              bool   `json:",omitempty"` // shown, as in AWS, but hidden where a parent stack uses it
 }
 
-// Version returns a version of a stack or a change set, without its Body. The id "" names the present version, and then
+// Version returns a version of a stack or a change set, without its Body. The id "" names the current version, and then
 // st is read again, so that both agree. A stack under review has an empty version.
 func (s *Service) Version(ctx context.Context, st *Stack, id string) (*Version, error) {
 	return read(ctx, s, func(v kv.View) (*Version, error) { return s.version(v, st, id, false) })

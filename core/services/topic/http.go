@@ -20,7 +20,7 @@ import (
 // maxResponse limits the headers of a subscriber's response, and again what is read of its body.
 const maxResponse = 64 << 10
 
-// badStatus is the reason of the error for a response whose status is not 2xx.
+// badStatus is the error reason for a response whose status is not 2xx.
 const badStatus errs.Reason = "BadStatus"
 
 // newClients returns a client for each account with egress rules of its own, and one under "" for all other accounts.

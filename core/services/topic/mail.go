@@ -91,7 +91,7 @@ func (d *delivery) sendMail(ctx context.Context, n *notification) error {
 
 // send sends one mail. Only a refusal of the recipient or the text is not the operator's concern.
 func (m Mail) send(ctx context.Context, to string, text []byte) error {
-	u, _ := url.Parse(m.URL) // Validate has checked it
+	u, _ := url.Parse(m.URL) // already validated by Validate
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", u.Host)
 	if err != nil {
 		return fmt.Errorf("smtp-url: %w", err)

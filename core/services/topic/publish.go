@@ -30,7 +30,7 @@ const filterSteps = 32 << 20
 
 // MaxSize returns the most bytes that a message or a batch can have.
 func (t *Topic) MaxSize() int {
-	n, _ := strconv.Atoi(t.setting(maxSize)) // Set has checked it
+	n, _ := strconv.Atoi(t.setting(maxSize)) // already validated by Set
 	return n
 }
 

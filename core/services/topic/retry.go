@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/queue"
 )
 
-// retryPolicy describes when a delivery is attempted again (SNS Developer Guide, "Message delivery retries").
+// retryPolicy describes when a delivery is retried (SNS Developer Guide, "Message delivery retries").
 type retryPolicy struct {
 	MinDelay  *int   `json:"minDelayTarget,omitempty"` // seconds
 	MaxDelay  *int   `json:"maxDelayTarget,omitempty"`

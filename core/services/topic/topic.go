@@ -10,7 +10,7 @@
 //
 // # Out of scope
 //
-// The protocol of the API, and who may call an action: the front end asks IAM about that.
+// Wire protocols and authorization, which the API front end handles.
 package topic
 
 import (
@@ -100,7 +100,7 @@ type Config struct {
 	Mail   Mail
 }
 
-// Service keeps the topics of all accounts. It is safe for concurrent use.
+// Service manages the topics of all accounts. It is safe for concurrent use.
 type Service struct {
 	queue.Config
 	own        Config

@@ -30,7 +30,7 @@ type Charge struct {
 // Cost returns the quantity times the price.
 func (c *Charge) Cost() decimal.Decimal { return c.Quantity.Mul(c.Price) }
 
-// Period is a range of whole hours, in seconds since 1970. End is not part of it.
+// Period is a range of whole hours, in Unix seconds. End is not part of it.
 type Period struct{ Start, End int64 }
 
 // Month is the step of [Period.Cuts] for calendar months.
@@ -49,7 +49,7 @@ func (p Period) Cuts(step int64) (cuts []int64) {
 	return append(cuts, p.End)
 }
 
-// visibleFrom returns the time from which usage is that of the present account, and not of a deleted one with its id.
+// visibleFrom returns the time from which usage is that of the current account, and not of a deleted one with its id.
 func (s *Service) visibleFrom(ctx context.Context, account string) (int64, error) {
 	var deleted deletedAccount
 	err := s.get(ctx, deletedPrefix+account, &deleted)

@@ -50,7 +50,7 @@ func (m *hostMonitor) spread(f *network.Frontend, load map[string]int) []string 
 }
 
 // chooseNodeHost returns the host for nodes[k], or "". It prefers the node's zone to the other zones of the load
-// balancer, then hosts with few other nodes of the load balancer, and then the present host. The caller holds m.mu.
+// balancer, then hosts with few other nodes of the load balancer, and then the current host. The caller holds m.mu.
 func (m *hostMonitor) chooseNodeHost(
 	f *network.Frontend, nodes []network.FrontendNode, k int, load map[string]int,
 ) (best string) {

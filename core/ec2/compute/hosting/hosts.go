@@ -121,7 +121,7 @@ func (s *Service) HostRecord(ctx context.Context, id string) (h records.Host, er
 	return h, err
 }
 
-// Hosts returns all hosts, also removed ones, in the order of their ids.
+// Hosts returns all hosts, also removed ones, sorted by id.
 func (s *Service) Hosts(ctx context.Context) (all []records.HostUsage, err error) {
 	err = s.store.View(ctx, func(v kv.View) error {
 		all, err = s.store.Hosts(v)

@@ -146,7 +146,7 @@ func (m *hostMonitor) put(key, value []byte, revision kv.Index) {
 func (m *hostMonitor) reconcile(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
 	ended, next := m.tick(time.Now())
 	for id, revision := range ended {
-		if err := m.endLease(ctx, id, revision); err != nil { // the next tick tries again
+		if err := m.endLease(ctx, id, revision); err != nil { // the next tick retries
 			m.log.Debug("the lease of a host is not ended", "host", id, "err", err)
 		}
 	}

@@ -96,7 +96,7 @@ func (s *Service) FinishMove(ctx context.Context, observed *records.Instance) er
 	})
 }
 
-// FailMove records that an instance cannot move in its present state. A running instance is stopped, moved and started,
+// FailMove records that an instance cannot move in its current state. A running instance is stopped, moved and started,
 // and keeps its addresses. Any other instance stays where it is until its host is drained again.
 func (s *Service) FailMove(ctx context.Context, observed *records.Instance, why string) error {
 	if err := s.store.Network().CatchUp(ctx); err != nil {

@@ -13,7 +13,7 @@ import (
 )
 
 // PlaceVolume decides which host is to have a copy of a volume, and returns the volume. Its host must have seen that it
-// has the files: a former copy is removed.
+// has the files: a previous copy is removed.
 func (s *Service) PlaceVolume(ctx context.Context, observed *records.Volume) (*records.Volume, error) {
 	ctx = withReserve(ctx)
 	return s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {

@@ -66,7 +66,7 @@ func (s *Service) VolumesOn(ctx context.Context, host string) (map[string]*recor
 	return all, err
 }
 
-// VolumeCounts returns for each of some hosts how many volumes have their files or copies there.
+// VolumeCounts returns for each of the given hosts how many volumes have their files or copies there.
 func (s *Service) VolumeCounts(ctx context.Context, hosts ...string) (map[string]int, error) {
 	counts := map[string]int{}
 	return counts, s.store.View(ctx, func(v kv.View) error {
@@ -130,7 +130,7 @@ func (s *Service) reportVolume(
 }
 
 // VolumeCreated records that a volume has its files, or, with a problem, that it has none and will get none.
-// observed.Filling says whether a new volume has yet to be filled. A mirror takes the place of files that are lost.
+// observed.Filling says whether a new volume has yet to be filled. A mirror replaces files that are lost.
 func (s *Service) VolumeCreated(ctx context.Context, observed *records.Volume, problem string) error {
 	return s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
 		if problem != "" && d.Protected() && d.PlacementEpoch == observed.PlacementEpoch {

@@ -94,7 +94,7 @@ func (s *Service) readManifest(ctx context.Context, who iam.Principal, bucket, k
 	return m, badBundle(err)
 }
 
-// SourceTag is the key of the tag that holds the id which a migrated resource had in its former cloud.
+// SourceTag is the key of the tag that holds the id which a migrated resource had in its previous cloud.
 const SourceTag = "aureole:source-id"
 
 // IsEucalyptusID reports whether a string begins like Eucalyptus's id of a machine image, a kernel or a RAM disk.

@@ -198,7 +198,7 @@ func (s *Service) reconcileExport(ctx context.Context, key string) (controller.R
 		func(ctx context.Context) error { return s.runExport(ctx, t) })
 }
 
-// runExport runs one export and records its result. It returns an error only if the export can be tried again.
+// runExport runs one export and records its result. It returns an error only if the export can be retried.
 func (s *Service) runExport(ctx context.Context, t *records.Export) error {
 	failure := s.scratch.Use(ctx, t.Account, func(ctx context.Context, files *diskfile.Workspace) error {
 		return s.writeExport(ctx, t, files.Path("export"))

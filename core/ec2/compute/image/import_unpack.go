@@ -22,7 +22,7 @@ const (
 	maxUnpacked = 1 << 40
 	// maxBootFile is that of a kernel or an initrd in an archive.
 	maxBootFile = 1 << 30
-	// maxEntries is how many files an archive may have.
+	// maxEntries is the maximum number of files per archive.
 	maxEntries = 64
 )
 

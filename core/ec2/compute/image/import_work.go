@@ -39,7 +39,7 @@ func (s *Service) reconcileImport(ctx context.Context, key string) (controller.R
 }
 
 // runImport runs one import. It returns an error only if the failure is not the import's own fault, so that it can be
-// tried again.
+// retried.
 func (s *Service) runImport(ctx context.Context, t *records.Import) error {
 	var img *records.Image
 	var format string

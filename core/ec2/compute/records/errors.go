@@ -7,7 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/chunk"
 )
 
-// Reasons of errors. They are EC2's error codes, which the front end returns unchanged.
+// Error reasons. They are EC2's error codes, which the front end returns unchanged.
 const (
 	InstanceNotFound      errs.Reason = "InvalidInstanceID.NotFound"
 	VolumeNotFound        errs.Reason = "InvalidVolume.NotFound"
@@ -37,7 +37,7 @@ const (
 	RequestLimit          errs.Reason = "ResourceCountExceeded" // a limit for one request, not for the account
 )
 
-// Reasons of errors about volumes and snapshots.
+// Error reasons about volumes and snapshots.
 const (
 	WrongState            errs.Reason = "IncorrectState"
 	IncorrectModification errs.Reason = "IncorrectModificationState"
@@ -91,7 +91,7 @@ const NoHibernation errs.Reason = "UnsupportedHibernationConfiguration"
 // NoReservedCapacity refuses an instance that needs a capacity reservation and finds no free slot.
 const NoReservedCapacity errs.Reason = "ReservationCapacityExceeded"
 
-// Reasons of errors about placement groups.
+// Error reasons about placement groups.
 const (
 	GroupUnknown   errs.Reason = "InvalidPlacementGroup.Unknown"
 	GroupDuplicate errs.Reason = "InvalidPlacementGroup.Duplicate"
@@ -99,7 +99,7 @@ const (
 	GroupLimit     errs.Reason = "PlacementGroupLimitExceeded"
 )
 
-// Reasons of errors about rules. They are the exceptions of the Recycle Bin's API.
+// Error reasons about rules. They are the exceptions of the Recycle Bin's API.
 const (
 	RuleInvalid  errs.Reason = "ValidationException"
 	RuleNotFound errs.Reason = "ResourceNotFoundException"

@@ -41,7 +41,7 @@ func GetHost(r Reader, id string) (h *HostUsage, err error) {
 	return h, errors.Join(IgnoreNotFound(err), verr, merr)
 }
 
-// Hosts is like GetHost for all hosts, in the order of their ids. Their lists are shared and must not be changed.
+// Hosts is like GetHost for all hosts, sorted by id. Their lists are shared and must not be changed.
 func (s *Store) Hosts(v kv.View) (all []HostUsage, _ error) {
 	scan := func(prefix string, each func(rest []byte, it kv.Iterator) error) (err error) {
 		it := v.Scan(PrefixRange(prefix))

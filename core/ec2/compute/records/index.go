@@ -160,8 +160,8 @@ func (s *Store) list(ctx context.Context, op, account string, read func(kv.View,
 	})
 }
 
-// EachImage calls f with the selected images and the tags that the account gave them, in the order of their ids, until
-// f returns false. An image that is selected by its id is also found for its owner if it has been deregistered.
+// EachImage calls f with the selected images and the tags that the account gave them, sorted by id, until f returns
+// false. An image that is selected by its id is also found for its owner if it has been deregistered.
 func (s *Store) EachImage(ctx context.Context, sel Selection, f func(*Image, tags.Set) bool) error {
 	return s.list(ctx, "compute.EachImage", sel.Account, func(v kv.View, tagged *tags.Cursor) error {
 		return s.each(v, visibleImages, sel, func(id string) (bool, error) {
@@ -184,8 +184,8 @@ func (s *Store) EachImage(ctx context.Context, sel Selection, f func(*Image, tag
 	})
 }
 
-// EachSnapshot calls f with the selected snapshots and the tags that the account gave them, in the order of their ids,
-// until f returns false.
+// EachSnapshot calls f with the selected snapshots and the tags that the account gave them, sorted by id, until f
+// returns false.
 func (s *Store) EachSnapshot(ctx context.Context, sel Selection, f func(*Snapshot, tags.Set) bool) error {
 	return s.list(ctx, "compute.EachSnapshot", sel.Account, func(v kv.View, tagged *tags.Cursor) error {
 		return s.each(v, visibleSnapshots, sel, func(id string) (bool, error) {
@@ -252,8 +252,8 @@ func (s *Store) WarmImages(v kv.View, account string) (ids []string, err error) 
 	return ids, err
 }
 
-// EachVolume calls f with the selected volumes that are not in the Recycle Bin, and their tags, in the order of their
-// ids, until f returns false or an error. v is the snapshot of the metadata store that the volumes come from.
+// EachVolume calls f with the selected volumes that are not in the Recycle Bin, and their tags, sorted by id, until f
+// returns false or an error. v is the snapshot of the metadata store that the volumes come from.
 func (s *Store) EachVolume(
 	ctx context.Context, sel Selection, f func(v kv.View, d *Volume, tagged tags.Set) (bool, error),
 ) error {

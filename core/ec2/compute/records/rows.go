@@ -293,12 +293,12 @@ func VolumeWorkOn(host string, row []byte) (volume string, ok bool) {
 	return cutPrefix(row, VolumeWorkPrefix, host, "/")
 }
 
-// ObsoleteVolumeRow is the key of the row that tells a former host of a volume to remove the files.
+// ObsoleteVolumeRow is the key of the row that tells a previous host of a volume to remove the files.
 func ObsoleteVolumeRow(host, volume string) []byte {
 	return []byte(ObsoleteVolumePrefix + host + "/" + volume)
 }
 
-// cutPrefix returns what follows some parts in a key. It allocates nothing for a key that begins otherwise.
+// cutPrefix returns what follows the given parts in a key. It allocates nothing for a key that begins otherwise.
 func cutPrefix(row []byte, parts ...string) (rest string, found bool) {
 	for _, part := range parts {
 		if row, found = bytes.CutPrefix(row, []byte(part)); !found {

@@ -77,7 +77,7 @@ func eachKey(v kv.View, prefix string, f func(rest string) bool) error {
 	return it.Close()
 }
 
-// Users returns the accounts that may use one of some hosts, images or snapshots, sorted.
+// Users returns the accounts that may use one of the given hosts, images or snapshots, sorted.
 func Users(v kv.View, things ...string) (accounts []string, err error) {
 	for _, thing := range things {
 		err = errors.Join(err, eachKey(v, string(UseRow(thing, "")), func(account string) bool {
@@ -182,7 +182,7 @@ func (s *Store) IndexOnce(ctx context.Context) error {
 	last.IfAbsent([]byte(indexedRow)) // only one node may correct the counters
 	last.Put([]byte(indexedRow), nil)
 	err := s.Commit(ctx, &last)
-	if errors.Is(err, kv.ErrConditionFailed) || errors.Is(err, kv.ErrNoSpace) { // the next start tries again
+	if errors.Is(err, kv.ErrConditionFailed) || errors.Is(err, kv.ErrNoSpace) { // the next start retries
 		return nil
 	}
 	return err

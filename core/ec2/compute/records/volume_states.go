@@ -50,8 +50,8 @@ func (m *Mirror) DiscardMirror() {
 	m.PlacementEpoch++
 }
 
-// PromoteMirror makes the host of the mirror the host of the volume. A mirrored volume keeps its former host as the
-// mirror. lost says that the files on the former host can no longer be relied on.
+// PromoteMirror makes the host of the mirror the host of the volume. A mirrored volume keeps its previous host as the
+// mirror. lost says that the files on the previous host can no longer be relied on.
 func (d *Volume) PromoteMirror(lost bool) {
 	d.Host, d.MirrorHost, d.InSync, d.Moving = d.MirrorHost, d.Host, !lost, false
 	d.Diverged, d.FailedOver = d.Diverged && !lost, false

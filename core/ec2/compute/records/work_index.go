@@ -170,8 +170,8 @@ func (img *Image) traits() []string {
 	return all
 }
 
-// ImagesWith returns the images of all accounts, also those in the Recycle Bin, that have one of some traits. A trait
-// is the SHA-256 of a file, the id of a snapshot, the id of the image that brought the kernel or the initrd, or
+// ImagesWith returns the images of all accounts, also those in the Recycle Bin, that have one of the given traits. A
+// trait is the SHA-256 of a file, the id of a snapshot, the id of the image that brought the kernel or the initrd, or
 // FastLaunchTrait. A node with a share finds only the images of that share, and needs a view from [Store.ShareView].
 //
 // An image that was deregistered after v is still found by its kernel and its initrd. An instance that v lacks may
@@ -206,7 +206,7 @@ func (s *Store) NextWithUnusedImages(v kv.View, from string) (account string, fo
 	return account, found, err
 }
 
-// UnusedImages returns the first n deregistered images of an account after an id, in the order of their ids.
+// UnusedImages returns the first n deregistered images of an account after an id, sorted by id.
 func (s *Store) UnusedImages(v kv.View, account, after string, n int) (page []*Image, err error) {
 	err = s.index.Each(v, []string{activeTasks + UnusedImagePrefix}, account+"."+after, func(key string) (bool, error) {
 		id, own := strings.CutPrefix(key, account+".")

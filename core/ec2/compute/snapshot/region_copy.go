@@ -39,8 +39,8 @@ func MalformedError() error {
 	return records.InvalidValuef("The source region has sent invalid data.")
 }
 
-// SourceError returns what to tell the owner of a copy about a failed call to the source region. The error is of the
-// kind errs.Invalid unless another attempt may help.
+// SourceError returns what to tell the owner of a copy about a failed call to the source region. The error is of kind
+// errs.Invalid unless another attempt may help.
 func SourceError(err error) error {
 	if e, ok := errors.AsType[*errs.E](err); ok && e.Msg != "" {
 		switch e.Kind {

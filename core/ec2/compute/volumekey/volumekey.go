@@ -114,7 +114,7 @@ func keyError(err error) error {
 	return err
 }
 
-// Open returns a data key in plaintext. Its error is of the kind errs.Invalid if the key that sealed it is disabled or
+// Open returns a data key in plaintext. Its error is of kind errs.Invalid if the key that sealed it is disabled or
 // gone.
 func (s *Service) Open(ctx context.Context, k *records.SealedKey) (kms.DataKey, error) {
 	data, err := s.kms.Open(ctx, k.ID, k.Sealed, []byte(k.For))

@@ -42,7 +42,7 @@ func (s *served) mayUse(key []byte) bool {
 	return rows == nil || (*rows)[string(key)]
 }
 
-// load reads the records of a load balancer if they have changed. After an error, the former records stay.
+// load reads the records of a load balancer if they have changed. After an error, the previous records stay.
 func (c *Controller) load(ctx context.Context, s *served) error {
 	if !s.stale.Swap(false) {
 		return nil
@@ -203,8 +203,8 @@ func (c *Controller) locate(g *balancer.TargetGroup, id string) (a netip.Addr, z
 	return a, zone, nic
 }
 
-// simulate takes the place of health checks on a host without guests: a target is healthy if an instance has its
-// address. core/services/balancer reports the instances that do not run as unused.
+// simulate replaces health checks on a host without guests: a target is healthy if an instance has its address.
+// core/services/balancer reports the instances that do not run as unused.
 func (c *Controller) simulate(s *state) {
 	for _, g := range s.Groups {
 		for _, m := range g.Members {
@@ -237,7 +237,8 @@ func (s *state) listeners() (all []netfw.Listener) {
 		}
 		for _, n := range s.Nodes {
 			out, closes := s.listenerAt(l, n)
-			// A flow of UDP has no end of its own, and would stay with a former target for as long as the client sends.
+			// A flow of UDP has no end of its own, and would stay with a previous target for as long as the client
+			// sends.
 			out.Protocol = netfw.UDP
 			if l.Protocol != balancer.TCP {
 				all = append(all, out)

@@ -50,7 +50,7 @@ func (c *cache) file(ctx context.Context, b records.Blob) (string, error) {
 	return path, err
 }
 
-// made returns the path of a file with a name that is no hash. If it is missing, write makes it at the path it is
+// made returns the path of a file with a name that is not a hash. If it is missing, write makes it at the path it is
 // given.
 func (c *cache) made(ctx context.Context, name string, write func(path string) error) (string, error) {
 	path := filepath.Join(c.dir, name)
@@ -114,7 +114,7 @@ func (c *cache) fetch(ctx context.Context, b records.Blob, path string) (err err
 // removePartial removes incomplete downloads that a crash left. It must not run during a download.
 func (c *cache) removePartial() error { return hostfs.RemovePartial(c.dir) }
 
-// prune removes those of some files whose hashes are not in needed.
+// prune removes those of the given files whose hashes are not in needed.
 func (c *cache) prune(files []string, needed map[string]bool) (removed []string, err error) {
 	for _, file := range files {
 		name := strings.TrimSuffix(file, hostfs.Partial)

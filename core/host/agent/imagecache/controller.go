@@ -78,7 +78,7 @@ type Controller struct {
 }
 
 // failure is why a request for a warm image has failed on this host. The report of a compute-only host counts only
-// while that host serves the image's owner, and the host must not boot the image again and again until then.
+// while that host serves the image's owner, and the host must not boot the image repeatedly until then.
 type failure struct {
 	requestedAt int64
 	problem     string

@@ -26,7 +26,7 @@ type Objects interface {
 	Get(ctx context.Context, key string) (body io.ReadCloser, size int64, err error)
 }
 
-// StoreConfig holds what a Store needs.
+// StoreConfig holds the dependencies and settings of a Store.
 type StoreConfig struct {
 	Dir        hostfs.Dir
 	Disk       diskspace.Disk

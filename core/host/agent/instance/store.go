@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// StoreConfig holds what a Store needs.
+// StoreConfig holds the dependencies and settings of a Store.
 type StoreConfig struct {
 	Host        string
 	Dir         hostfs.Dir

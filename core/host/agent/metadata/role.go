@@ -68,7 +68,7 @@ type Delegate interface {
 	IssueCredentials(context.Context, RoleRequest) (imds.Credentials, error)
 }
 
-// credentialsOf returns the present credentials of an instance, or new ones if they are due.
+// credentialsOf returns the current credentials of an instance, or new ones if they are due.
 func (src *Source) credentialsOf(
 	ctx context.Context, i *records.Instance, r *iam.Role, withToken bool,
 ) (c imds.Credentials, err error) {

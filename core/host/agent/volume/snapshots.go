@@ -104,7 +104,7 @@ func (c *Controller) mergeAndStore(ctx context.Context, v *records.Volume) error
 	s, err := c.merge(ctx, v)
 	problem := records.Problem(err)
 	switch {
-	case errors.Is(err, context.Canceled): // the merge has yielded, which is no failure
+	case errors.Is(err, context.Canceled): // the merge has yielded, which is not a failure
 		controller.Sleep(ctx, yieldPause)
 		c.snapshots.Add(ID(v.ID))
 		return nil

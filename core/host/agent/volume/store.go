@@ -22,7 +22,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/volumemirror"
 )
 
-// StoreConfig holds what a Store needs.
+// StoreConfig holds the dependencies and settings of a Store.
 type StoreConfig struct {
 	Host       string
 	Dir        hostfs.Dir
@@ -53,7 +53,7 @@ type Store struct {
 	socket   string // at which snapshots and mirrored layers are exported; empty if they are not
 
 	// A volume's lock in roles is held while its mirror is received or removed, and while its set is made. So a host
-	// that takes over a volume has ended the connection from the former host.
+	// that takes over a volume has ended the connection from the previous host.
 	roles     keylock.Locks
 	transfers *controller.Turns // limits how many volumes are compared with another host at a time
 

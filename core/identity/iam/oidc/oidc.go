@@ -87,7 +87,7 @@ func (v *Verifier) Verify(
 			t.Claims(k.Key) == nil
 	})
 	audiences := c.Audience
-	if c.Party != "" { // as in AWS, the authorized party takes the place of the audience
+	if c.Party != "" { // as in AWS, the authorized party replaces the audience
 		audiences = []string{c.Party}
 	}
 	i := slices.IndexFunc(audiences, func(a string) bool { return slices.Contains(p.ClientIDs, a) })

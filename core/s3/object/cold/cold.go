@@ -81,7 +81,7 @@ type Version struct {
 	Recall func(context.Context) error
 }
 
-// ErrChanged means that a version or a mapping has changed, so that the work for the version must begin again.
+// ErrChanged means that a version or a mapping has changed, so that the work for the version must restart.
 var ErrChanged = errors.New("cold: the version has changed")
 
 // Objects is the part of the object store that the workers need.

@@ -25,7 +25,7 @@ func renewalKey(due int64, work []byte) []byte {
 	return rowKey(tagRenewal, keys.AppendUint64(nil, uint64(max(due, 0))), work)
 }
 
-// planLock returns the lock for a tiered copy whose present lock is have, and schedules its renewal if it needs one.
+// planLock returns the lock for a tiered copy whose current lock is have, and schedules its renewal if it needs one.
 func (m *move) planLock(ctx context.Context, have Lock) (Lock, error) {
 	next, now := m.version.Lock, kv.TimeOf(m.cfg.Store).Latest.Unix()
 	if !next.Compliance || next.Until <= now+lockStep {

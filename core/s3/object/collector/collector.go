@@ -52,8 +52,8 @@ func New(store kv.Store, shards *rows.ShardMap, leases *bloblease.Table, grace t
 }
 
 // Due returns at most max collector entries that are due at now and that no request is reading, from the shards that
-// are assigned to this node. The entries of a shard are returned oldest first. now must derive from time.Now: only
-// its distance from the present counts.
+// are assigned to this node. The entries of a shard are returned oldest first. now must derive from time.Now: only its
+// distance from the current counts.
 func (c *Collector) Due(ctx context.Context, now time.Time, max int) ([]repair.Entry, error) {
 	clock := kv.TimeOf(c.store)
 	if time.Since(clock.Corrected) < c.grace { // the step may have ended grace periods and leases early

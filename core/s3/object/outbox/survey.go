@@ -17,7 +17,7 @@ func (q Queue) FailureKey(key string, id rows.VersionID) []byte {
 	return keys.AppendBytesFixed(keys.AppendString(q.prefix(rows.FamFailure), key), id[:])
 }
 
-// Survey reads the queues of replicas in some shards.
+// Survey reads the queues of replicas in the given shards.
 type Survey struct {
 	Shards  []kv.Shard
 	Bucket  *rows.BucketID // nil for all buckets

@@ -67,7 +67,7 @@ func (p *Proxy) setResult(t *target, group string, r Result) {
 }
 
 // changes reports whether a result that has come several times in a row replaces the known one. A new reason for a
-// failure does so only now and then, because each change is a commit.
+// failure does so only occasionally, because each change is a commit.
 func (c checker) changes(known, r Result, inARow int) bool {
 	switch {
 	case r == known:

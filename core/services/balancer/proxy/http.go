@@ -26,7 +26,7 @@ const forwardedFor, traceID = "X-Forwarded-For", "X-Amzn-Trace-Id"
 func (s *socket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	t, l := s.current()
 	if l == nil || !l.Protocol.IsHTTP() || l.Protocol.IsSecure() != (r.TLS != nil) {
-		panic(http.ErrAbortHandler) // the connection was made to a former listener
+		panic(http.ErrAbortHandler) // the connection was made to a previous listener
 	}
 	x, p := s.begin(t, l, r.RemoteAddr), s.proxy
 	x.ResponseWriter, x.request, x.tls = w, r, r.TLS

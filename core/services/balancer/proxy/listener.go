@@ -126,7 +126,7 @@ func (p *Proxy) listen(at netip.AddrPort) error {
 	return nil
 }
 
-// current returns the present table, and the socket's listener unless it has just been deleted.
+// current returns the current table, and the socket's listener unless it has just been deleted.
 func (s *socket) current() (*table, *listener) {
 	t := s.proxy.table.Load()
 	return t, t.listeners[int(s.at.Port())]

@@ -149,7 +149,7 @@ type Status struct {
 	HasLogs bool              // a file of a log is finished
 }
 
-// Status returns the present status.
+// Status returns the current status.
 func (p *Proxy) Status() Status {
 	p.mu.Lock()
 	defer p.mu.Unlock()

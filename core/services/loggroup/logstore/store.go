@@ -25,7 +25,7 @@
 //
 // # Out of scope
 //
-// The names and settings of groups, any protocol, and who may do what.
+// The names and settings of groups, any protocol, and authorization.
 package logstore
 
 import (
@@ -154,7 +154,7 @@ func (s *Store) charge(c *change) error {
 	return err
 }
 
-// UsageType is what bills call the bytes that count for the quota. They belong to the account as a whole.
+// UsageType is what bills call the bytes that count toward the quota. They belong to the account as a whole.
 const UsageType = "TimedStorage-ByteHrs"
 
 func (s *Store) meter(c *change, n int64) {
@@ -206,7 +206,7 @@ func scan(v kv.View, bounds kv.ScanOptions, backward bool, row func(kv.Iterator)
 }
 
 func encode(record any) []byte {
-	value, _ := json.Marshal(record) // it has only texts and numbers
+	value, _ := json.Marshal(record) // cannot fail: only strings and numbers
 	return value
 }
 

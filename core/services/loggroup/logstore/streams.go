@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Stream is a log stream. All times in this package are milliseconds since 1970.
+// Stream is a log stream. All times in this package are Unix milliseconds.
 type Stream struct {
 	Name                  string
 	Number                int64 // random, so that a later stream with the same name does not get these events

@@ -97,7 +97,7 @@ func (p *parser) expect(token string) {
 	}
 }
 
-// word consumes the text before a space or one of some characters.
+// word consumes the text before a space or one of the given characters.
 func (p *parser) word(ends string) (text string) {
 	p.more()
 	n := strings.IndexAny(p.rest+" ", spaces+ends)

@@ -106,7 +106,7 @@ func (s *Store) erase(ctx context.Context, account, prefix string) error {
 	})
 }
 
-// AccountHooks returns what deletes the messages of an account.
+// AccountHooks returns the hooks that delete the messages of an account.
 func (s *Store) AccountHooks() closure.Hooks {
 	return closure.Hooks{Name: "messages", Remove: func(ctx context.Context, account string) (bool, error) {
 		for _, prefix := range []string{headPrefix, rowPrefix, usedPrefix} {

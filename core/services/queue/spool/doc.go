@@ -36,5 +36,5 @@
 //
 // # Out of scope
 //
-// What a body means, any protocol, and who may do what.
+// What a body means, any protocol, and authorization.
 package spool

@@ -130,7 +130,7 @@ func (s *spool) retire(m *message, r *Receive) bool {
 	s.remove(m)
 	dead := *m
 	dead.origin = s.ARN
-	if s.FIFO { // as in AWS, only there the retention begins again
+	if s.FIFO { // as in AWS, only there the retention restarts
 		dead.Sent = 0
 	}
 	s.tx.open(*r.DeadLetters).add(dead, body, 0)

@@ -73,7 +73,7 @@ const (
 	MaxSendBytes = 26 << 20
 )
 
-// Bytes returns what the messages and their copies count for the quota.
+// Bytes returns what the messages and their copies count toward the quota.
 func (s *Send) Bytes() (n int64) {
 	for _, m := range s.Messages {
 		n += int64((len(m.Body) + overhead) * max(len(m.To), 1))
@@ -125,7 +125,7 @@ type Move struct {
 type Message struct {
 	Receipt
 	ID                  uuid.UUID
-	Sent, FirstReceived int64 // milliseconds since 1970
+	Sent, FirstReceived int64 // Unix milliseconds
 	Group               string
 	Origin              string // for a dead letter, the ARN of its source spool
 	Body                []byte

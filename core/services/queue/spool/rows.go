@@ -50,7 +50,7 @@ func below(prefix string) kv.ScanOptions {
 // span is the positions from First up to, but not including, End.
 type span struct{ First, End int64 }
 
-// head is stored with the ARN of its spool. All times in rows are milliseconds since 1970.
+// head is stored with the ARN of its spool. All times in rows are Unix milliseconds.
 type head struct {
 	Depth
 	Numbers, Line, Memos span

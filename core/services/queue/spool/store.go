@@ -62,7 +62,7 @@ func (s *Store) shardOf(account string) kv.Shard {
 // ErrDropped means that the spool has been discarded meanwhile.
 var ErrDropped = errs.New(errs.Unavailable, "ServiceUnavailable", "The queue has just been purged or deleted.")
 
-// Do performs a request. After an error of the kind errs.Unavailable, the request may have had its effect.
+// Do performs a request. After an error of kind errs.Unavailable, the request may have had its effect.
 func (s *Store) Do(ctx context.Context, r *Request) (out *Response, err error) {
 	if err = ctx.Err(); err == nil && s.Peers != nil {
 		out, err = s.Peers.Forward(ctx, s.shardOf(r.ID.account()), r)

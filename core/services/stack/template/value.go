@@ -155,7 +155,7 @@ func escapedLength(text string) int {
 	return n
 }
 
-// Names returns the sorted keys of some maps, each once.
+// Names returns the sorted keys of the given maps, each once.
 func Names[V any](all ...map[string]V) (names []string) {
 	for _, m := range all {
 		names = slices.AppendSeq(names, maps.Keys(m))

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Accept puts the counts of a node into the inbox. It may be repeated.
+// Accept puts the counts of a node into the inbox. It is idempotent.
 func (l *Ledger) Accept(ctx context.Context, node string, records []meter.Record) error {
 	var b kv.Batch
 	for _, r := range records {

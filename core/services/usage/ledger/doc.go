@@ -20,7 +20,7 @@
 //
 // # Rows
 //
-// All rows are in one index shard. Times are seconds since 1970, and days and months are those of UTC.
+// All rows are in one index shard. Times are Unix seconds, and days and months are those of UTC.
 //
 //	uh                                 the Head
 //	ur <key>                           the last reading of a row of the control shard

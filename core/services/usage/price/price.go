@@ -35,9 +35,9 @@ type Price struct {
 	Unit      string          `json:"unit"`
 }
 
-// Start returns the time from which the list holds, in seconds since 1970.
+// Start returns the time from which the list holds, in Unix seconds.
 func (l *List) Start() int64 {
-	day, _ := time.Parse(time.DateOnly, l.From) // Parse has checked it
+	day, _ := time.Parse(time.DateOnly, l.From) // already validated by Parse
 	return day.Unix()
 }
 

@@ -69,7 +69,7 @@ func (c *Creator) Create(ctx context.Context, d *hypervisor.Disk, sizeGiB int, f
 }
 
 // writeInFull runs write, which makes a file without holes. Lack of space is final here: further tries would fill the
-// disk again and again.
+// disk repeatedly.
 func (c *Creator) writeInFull(ctx context.Context, size int64, write func(context.Context) error) error {
 	err := c.restores.Do(ctx, func() error {
 		if err := c.disk.Check(diskspace.Shared, size); err != nil {
