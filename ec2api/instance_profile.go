@@ -81,7 +81,7 @@ func (s *Server) associatedInstance(ctx context.Context, c *Call, association st
 	return *found[0].InstanceId, nil
 }
 
-// setProfile changes the profile of an instance, which is given by its id or by its present association.
+// setProfile changes the profile of an instance, which is given by its id or by its current association.
 func (s *Server) setProfile(
 	ctx context.Context, c *Call, id, association string, spec *model.IamInstanceProfileSpecification,
 ) (_ *model.IamInstanceProfileAssociation, err error) {

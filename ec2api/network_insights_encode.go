@@ -80,7 +80,7 @@ func (x *insightsCodec) component(id string) *model.AnalysisComponent {
 	return &model.AnalysisComponent{Id: &id, Arn: new(x.arn(id))}
 }
 
-// idOfKind returns an ID if it is of one of some kinds, and otherwise an empty string.
+// idOfKind returns an ID if it is of one of the given kinds, and otherwise an empty string.
 func idOfKind(id string, kinds ...ids.Kind) string {
 	if kind, _ := ids.KindOf(id); slices.Contains(kinds, kind) {
 		return id
