@@ -11,7 +11,7 @@
 //     host, and returns [ErrForeign] for their names.
 //   - [Driver.Start] starts a VM paused. It executes no instruction and sends no packet before [Driver.Resume]. In
 //     between, the agent moves its network interfaces behind the firewall.
-//   - VMs keep running when the process that started them ends. A new driver lists them with their present state.
+//   - VMs keep running when the process that started them ends. A new driver lists them with their current state.
 //   - Watchers receive every change of a VM's state, whatever caused it. If events may have been lost, because the
 //     connection to the daemon broke or the watcher was too slow, they receive one [EventResync], which tells them to
 //     list the VMs again.

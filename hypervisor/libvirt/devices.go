@@ -17,7 +17,7 @@ import (
 // further checks.
 const unplugPoll = 250 * time.Millisecond
 
-// views holds the two descriptions of a VM in libvirt: next for its next start, and now for the present run, which is
+// views holds the two descriptions of a VM in libvirt: next for its next start, and now for the current run, which is
 // nil if the VM is off.
 type views struct {
 	next, now *lx.Domain

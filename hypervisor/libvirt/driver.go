@@ -324,7 +324,7 @@ func (d *Driver) Get(ctx context.Context, name string) (hypervisor.VM, error) {
 	return m, nil
 }
 
-// inactive returns the description for the next start of a VM, and live that of the present run.
+// inactive returns the description for the next start of a VM, and live that of the current run.
 func inactive(l *lv.Libvirt, dom lv.Domain) (*libvirtxml.Domain, error) {
 	return readXML(l, dom, lv.DomainXMLInactive|lv.DomainXMLSecure)
 }
