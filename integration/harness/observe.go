@@ -124,7 +124,7 @@ func (s *Server) Goroutines() (int, error) {
 type Usage struct {
 	CPU       time.Duration // user and system time of all threads and finished child processes
 	RSS       int64         // current resident memory in bytes
-	Anonymous int64         // the part of RSS that is no page of a file, such as the binary
+	Anonymous int64         // the part of RSS that is not a page of a file, such as the binary
 	PeakRSS   int64         // the maximum of RSS, VmHWM
 	Threads   int
 }
