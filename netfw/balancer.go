@@ -23,7 +23,7 @@ type balancerGuest struct {
 	blocks []netip.Prefix
 }
 
-// balancerNamespace takes the place of a resource id in the name of a load balancer's namespace.
+// balancerNamespace replaces a resource id in the name of a load balancer's namespace.
 func balancerNamespace(id string) string { return "lb" + path.Base(id) }
 
 // ensureBalancers creates, changes and removes the namespaces of load balancers.

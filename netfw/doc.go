@@ -7,7 +7,7 @@
 //     other. There are no bridges: every packet of a guest is routed and passes the firewall rules of both ends.
 //   - The firewall rules of an interface are in effect before its first packet can pass, and are removed only after its
 //     tap. Each change of the rules is one atomic transaction.
-//   - Errors fail closed. An invalid interface, group or ACL loses its former permissions, and does not prevent the
+//   - Errors fail closed. An invalid interface, group or ACL loses its previous permissions, and does not prevent the
 //     permissions of others from being revoked.
 //   - A guest can only use the addresses of its interface: the source MAC, the source IP address and ARP messages are
 //     checked. Packets that fail the check are dropped and counted.

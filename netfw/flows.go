@@ -54,7 +54,7 @@ func byAddress[V any](m map[netip.Addr]V, a netip.Addr) V {
 // endFlows deletes the tracked connections of addresses that now belong to another tap or are translated differently.
 // previous lists the taps before the change. For a network of an earlier process they are unknown, and that process may
 // have been killed before it deleted connections, so endFlows then deletes the connections that could not begin under
-// the present rules. An interface that moves to another host keeps its connections with the guests that stay.
+// the current rules. An interface that moves to another host keeps its connections with the guests that stay.
 func (n *network) endFlows(want *Network, previous []nft.Tap, adopts, remoteChanged bool) error {
 	if !adopts && !remoteChanged && !n.staleFlows && len(previous) == len(n.taps) &&
 		(len(previous) == 0 || &previous[0] == &n.taps[0]) {
@@ -86,7 +86,7 @@ func (n *network) endFlows(want *Network, previous []nft.Tap, adopts, remoteChan
 	for _, r := range n.overlay.remote {
 		plugged[TapName(n.host.cfg.Prefix, r.ID)] = true
 	}
-	// An address without a plugged guest has no valid connections: its former guest is gone.
+	// An address without a plugged guest has no valid connections: its previous guest is gone.
 	unassigned := func(a netip.Addr) bool {
 		return !plugged[byAddress(now, a).tap] && want.contains(a) && !slices.Contains(local, a)
 	}

@@ -81,7 +81,7 @@ const (
 	Plugged  State = "plugged"  // the tap is in the network's namespace, behind its firewall
 )
 
-// Status is the present state of an interface.
+// Status is the current state of an interface.
 type Status struct {
 	ID    string
 	Tap   string

@@ -64,7 +64,7 @@ func (h *Host) restoreOutside() {
 
 // Purge removes all that servers with a prefix have left on the host: namespaces, links, tables, routes, routing rules,
 // proxy ARP, borrowed forwarding, and the ways through the firewalls of other programs. It fails as Open does if the
-// prefix is in use by another server than owner. It may be repeated.
+// prefix is in use by another server than owner. It is idempotent.
 func Purge(ctx context.Context, prefix, owner string) error {
 	h, err := Open(ctx, Config{Prefix: prefix, Owner: owner})
 	if err != nil {

@@ -60,7 +60,7 @@ func newNetwork(h *Host, id string) *network {
 }
 
 // Apply gives a network the state that want describes, and changes only what differs. If a part is invalid or fails,
-// Apply continues with the others and returns all errors, joined. An invalid part fails closed: it loses its former
+// Apply continues with the others and returns all errors, joined. An invalid part fails closed: it loses its previous
 // permissions.
 func (h *Host) Apply(ctx context.Context, want Network) error {
 	if !validID.MatchString(want.ID) {

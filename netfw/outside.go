@@ -95,7 +95,7 @@ func (h *Host) ensureOutside() error {
 	return beginCensus(&h.census, nil, "account")
 }
 
-// followBarrier returns the present barrier, and keeps it for the networks. The caller holds h.mu.
+// followBarrier returns the current barrier, and keeps it for the networks. The caller holds h.mu.
 func (h *Host) followBarrier(t *link.Topology) *Barrier {
 	if h.cfg.Barrier == nil {
 		return nil

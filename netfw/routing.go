@@ -28,7 +28,7 @@ type routing struct {
 	interfaceEndpoint string // as in Network
 	// nat64 holds the ids of the subnets with a usable route for constraint.NAT64Prefix. The resolver reads it.
 	nat64 atomic.Pointer[map[string]bool]
-	// rerouted indicates that connections may have begun with a translation that their present route does not have.
+	// rerouted indicates that connections may have begun with a translation that their current route does not have.
 	rerouted atomic.Bool
 }
 

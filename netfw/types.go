@@ -76,7 +76,7 @@ type Subnet struct {
 	// IPv6 is the subnet's IPv6 block, if it has one.
 	IPv6 netip.Prefix
 	// DNS64 holds the resolver give IPv6 addresses to outside names that lack them, while the subnet has a route for
-	// constraint.NAT64Prefix that is no blackhole. Guests would otherwise prefer addresses that never respond.
+	// constraint.NAT64Prefix that is not a blackhole. Guests would otherwise prefer addresses that never respond.
 	DNS64 bool
 	// ACL and RouteTable are keys of Network.ACLs and Network.Routes. Empty means ID.
 	ACL, RouteTable string

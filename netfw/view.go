@@ -92,7 +92,7 @@ func (n *network) published(want *Network) bool {
 		})
 }
 
-// publishPlugged replaces the view with a copy that has the present list of plugged taps.
+// publishPlugged replaces the view with a copy that has the current list of plugged taps.
 func (n *network) publishPlugged() {
 	v := *n.view.Load()
 	v.byIndex = n.indexes()

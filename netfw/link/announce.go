@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
-// A new address is announced several times: a message may be lost, and the former host may still reply for a moment.
+// A new address is announced several times: a message may be lost, and the previous host may still reply for a moment.
 const (
 	announcements    = 5
 	announceInterval = 250 * time.Millisecond

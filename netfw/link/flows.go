@@ -363,7 +363,7 @@ func CountFlows(n *Namespace) (c FlowCounter, err error) {
 	return c, err
 }
 
-// Value returns the present number.
+// Value returns the current number.
 func (c FlowCounter) Value() (int, error) {
 	var text [24]byte
 	n, err := c.ReadAt(text[:], 0)

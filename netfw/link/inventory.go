@@ -118,7 +118,7 @@ func TakeInventory(n *Namespace) (Inventory, error) {
 	return inv, nil
 }
 
-// Lacks returns the first of some objects that the namespace does not have.
+// Lacks returns the first of the given objects that the namespace does not have.
 func (inv Inventory) Lacks(want []Object) (Object, bool) {
 	for _, o := range want {
 		if !inv.objects[o] {

@@ -135,8 +135,8 @@ func rulesOf(hops map[uint32]NextHop, ipv6 bool) map[ruleKey]bool {
 	return all
 }
 
-// AddRules adds the routing rules of some marks. Call it before packets get the marks, which would otherwise take the
-// main table.
+// AddRules adds the routing rules of the given marks. Call it before packets get the marks, which would otherwise take
+// the main table.
 func (x *NextHops) AddRules(want map[uint32]NextHop, ipv6 bool) error {
 	for k := range rulesOf(want, ipv6) {
 		if x.rules[k] {

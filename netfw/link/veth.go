@@ -76,7 +76,7 @@ type NATGateway struct {
 }
 
 // EnsureNATGateway makes a namespace, which must have its rules, a guest of the network's namespace n. It returns the
-// link that takes the place of the guest's tap.
+// link that replaces the guest's tap.
 func (n *Namespace) EnsureNATGateway(own *Namespace, g NATGateway) (netlink.Link, error) {
 	err := errors.Join(own.EnsureName(), own.EnsureRouter(), own.EnsureLocal(g.Addrs), own.Do(func() error {
 		return set([]Sysctl{

@@ -26,7 +26,7 @@ func fromMAC(set string) match {
 }
 
 // lookUpSource looks up the interface, MAC and source address of a packet together. With byPrefix, the key of the
-// address's prefix takes the place of the address.
+// address's prefix replaces the address.
 func lookUpSource(v4, byPrefix, invert bool) match {
 	set, offset, length := bound, uint32(12), uint32(4)
 	if !v4 {

@@ -174,7 +174,7 @@ func (t *Table) Flows() (flows []Flow, skipped []string, _ error) {
 	return flows, skipped, err
 }
 
-// take returns the elements of some sets, and empties the sets.
+// take returns the elements of the given sets, and empties the sets.
 func (t *Table) take(sets []object) (all []nftables.SetElement, _ error) {
 	conn, err := t.dial()
 	if err != nil {

@@ -71,8 +71,8 @@ func New(name string, ns int) *Table {
 }
 
 // Apply gives the firewall the state f. Groups and taps that are invalid, or that the kernel refuses, fail closed: they
-// lose their former rules and allow nothing. Apply returns their errors, joined, and puts everything else in effect. If
-// it returns nil, the kernel has all of f and nothing else.
+// lose their previous rules and allow nothing. Apply returns their errors, joined, and puts everything else in effect.
+// If it returns nil, the kernel has all of f and nothing else.
 func (t *Table) Apply(f Firewall) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -417,7 +417,7 @@ func (t *Table) oneByOne(p *plan, chunk []change) []error {
 }
 
 // transact sends some changes in one transaction. If the kernel's response is lost, it reads the state from the kernel
-// and tries again.
+// and retries.
 func (t *Table) transact(chunk []change) error {
 	const attempts = 4
 	for attempt := 1; ; attempt++ {
