@@ -18,7 +18,7 @@ func listObjects(r *request) (*response, error) {
 	for _, c := range [...]struct{ name, called string }{
 		{"continuation-token", "continuation-token"}, {"start-after", "startAfter"},
 	} {
-		if r.query.has(c.name) { // the client would get the first page again and again
+		if r.query.has(c.name) { // the client would get the first page repeatedly
 			return nil, s3err.Newf(s3err.InvalidArgument, "%s only supported in REST.GET.BUCKET with list-type=2",
 				c.called).With("ArgumentName", c.name)
 		}
