@@ -111,7 +111,7 @@ func (d *Device) SaveProgress(t Task, p Progress) error {
 func (d *Device) loadProgress() error {
 	return indexOf(d).scan(indexOf(d).db, []byte{keyProgress}, []byte{keyProgress + 1}, func(key, value []byte) error {
 		var p Progress
-		if json.Unmarshal(value, &p) == nil { // otherwise the task begins again
+		if json.Unmarshal(value, &p) == nil { // otherwise the task restarts
 			d.progress.Store(Task(key[1:]), p)
 		}
 		return nil

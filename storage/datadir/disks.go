@@ -307,7 +307,7 @@ func (d *Dir) setDisks(paths []string) error {
 	}
 	if was := d.manifest.Disks; !slices.Equal(listed, was) {
 		if err := d.update(func(m *Manifest) { m.Disks = listed }); err != nil {
-			_ = d.update(func(m *Manifest) { m.Disks = was }) // so that the next call tries again
+			_ = d.update(func(m *Manifest) { m.Disks = was }) // so that the next call retries
 			return err
 		}
 	}

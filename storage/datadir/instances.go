@@ -40,7 +40,7 @@ func (ds *Devices) PrepareInstances(dir string) (err error) {
 	}
 	if was := d.instanceDevice(); was != home.ID {
 		if err := d.update(func(m *Manifest) { m.InstanceDevice = home.ID }); err != nil {
-			_ = d.update(func(m *Manifest) { m.InstanceDevice = was }) // so that the next call tries again
+			_ = d.update(func(m *Manifest) { m.InstanceDevice = was }) // so that the next call retries
 			return err
 		}
 	}

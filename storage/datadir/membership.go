@@ -18,7 +18,7 @@ type Membership struct {
 	// addresses of the nodes when this node joined; none for the first node
 	Seeds map[string]string `json:"seeds,omitempty"`
 
-	// its directory has no replica of the metadata store, and is no device
+	// its directory has no replica of the metadata store, and is not a device
 	ComputeOnly bool `json:"computeOnly,omitempty"`
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
 )
 
-// storeLabel is the file that marks a directory for a copy of the metadata store, which is no device.
+// storeLabel is the file that marks a directory for a copy of the metadata store, which is not a device.
 const storeLabel = "aureole-store"
 
 // contents is what a directory holds. Disks are known by that, and not by their paths or their order.

@@ -94,7 +94,7 @@ func (s *Store) commitEmbedded(ctx context.Context, shard kv.Shard, b *kv.Batch)
 	return res, err
 }
 
-// awaitCutover returns when a commit to a shard with a marker should be tried again.
+// awaitCutover returns when a commit to a shard with a marker should be retried.
 func (s *Store) awaitCutover(ctx context.Context, shard kv.Shard) error {
 	for start := time.Now(); ; {
 		switch m, err := s.readMarker(ctx, shard); {

@@ -66,7 +66,7 @@ var (
 	// little. See also [Reserve].
 	ErrNoSpace = errors.New("kv: no space left on device")
 	// ErrInvalid means that the batch is invalid, e.g. it has two operations on one key, or an addition to a value that
-	// is no counter. Nothing was changed. It is a bug of the caller.
+	// is not a counter. Nothing was changed. It is a bug of the caller.
 	ErrInvalid = errors.New("kv: invalid batch")
 	// ErrFailed means that the device has failed and the store refuses all commits. Nothing was changed. Durable data
 	// can still be read, except for keys of commits with an unknown outcome. The process must be restarted.

@@ -15,7 +15,7 @@ const resubscribeAfter = 200 * time.Millisecond
 // A List that takes longer than slowList has up to maxBacklog bytes of events kept for it.
 const slowList, maxBacklog = 500 * time.Millisecond, 256 << 20
 
-// Subscription lists and watches the control shard, and begins again after any error. It calls one function at a time.
+// Subscription lists and watches the control shard, and restarts after any error. It calls one function at a time.
 type Subscription struct {
 	Store  Store
 	Logger *slog.Logger

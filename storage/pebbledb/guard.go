@@ -18,8 +18,8 @@ import (
 // Guard is the file system that Pebble uses. Pebble panics if it cannot write its log, and calls Fatalf if it cannot
 // write its manifest. Both would exit the process, even if only the disk is full. The guard prevents that:
 //
-//   - If the device is full, a write to the log or the manifest waits and is tried again. This is safe, because the
-//     result of a refused write is known.
+//   - If the device is full, a write to the log or the manifest waits and is retried. This is safe, because the result
+//     of a refused write is known.
 //   - After any other error of the log or the manifest, or a call of Fatalf, the guard fails permanently. From then on
 //     it does not create, change, rename or remove files, so the next start finds the files as they were at that
 //     moment. Writes to the log seem to succeed, so that Pebble does not panic. The database calls Err after every

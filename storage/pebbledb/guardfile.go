@@ -49,8 +49,8 @@ func (f *guardFile) SyncTo(length int64) (full bool, err error) {
 	return full, err
 }
 
-// sync never tries again: after an error the kernel may have dropped the pages, and the next sync would succeed
-// although the data is lost.
+// sync never retries: after an error the kernel may have dropped the pages, and the next sync would succeed although
+// the data is lost.
 func (f *guardFile) sync(call func() error) error {
 	if err := f.g.Err(); err != nil {
 		_, err = f.report(0, err)

@@ -14,7 +14,7 @@ import (
 // Linux is false: the binary runs only ephemeral servers and clients.
 const Linux = false
 
-// What takes the place of the constants of Linux. The kernel refuses the number -1.
+// What replaces the constants of Linux. The kernel refuses the number -1.
 const (
 	ClockBoottime  = unix.CLOCK_MONOTONIC // which on macOS continues during sleep
 	TCPUserTimeout = -1

@@ -32,7 +32,7 @@ var (
 // Secrets are what the operator has to open and to authenticate a backup.
 type Secrets struct {
 	Passphrase string // for sealed keys
-	NodeKey    []byte // content of node.key; it takes the place of the passphrase
+	NodeKey    []byte // content of node.key; it replaces the passphrase
 }
 
 // Given reports whether there is a secret. Without a secret, no backup can be authenticated.
@@ -92,7 +92,7 @@ func checkSignature(m *backup.Manifest, name string, secret []byte, wasSigned bo
 
 // keyOfBackup returns the key in the content of a node.key that was the newest when the backup was made.
 func keyOfBackup(m *backup.Manifest, file []byte) ([]byte, error) {
-	all, _ := datadir.ParseMasterKeys(file) // a file that is no node.key has no key
+	all, _ := datadir.ParseMasterKeys(file) // a file that is not a node.key has no key
 	at := slices.IndexFunc(all, func(key []byte) bool { return checkOf(key) == m.Keys.Check })
 	if at < 0 {
 		return nil, ErrOtherKey

@@ -281,7 +281,7 @@ func drains(old, next *ring.Ring) bool {
 }
 
 // Change changes the ring. change may be called several times, each time with the current ring, and must always do the
-// same. If the error is kv.ErrUnknownOutcome, the caller must check the ring before it tries again.
+// same. If the error is kv.ErrUnknownOutcome, the caller must check the ring before it retries.
 func (m *Manager) Change(ctx context.Context, change func(*ring.Builder) error) (*ring.Plan, error) {
 	return m.changeIf(ctx, change, func(*ring.Plan) error { return nil })
 }

@@ -56,8 +56,8 @@ type plan struct {
 
 func (p plan) idle() bool { return len(p.write)+len(p.surplus) == 0 }
 
-// replacements returns the locations of have that must be verified before the surplus is deleted: those that take the
-// place of a fragment, or of another form of the blob. They may have been on a failed device for a long time.
+// replacements returns the locations of have that must be verified before the surplus is deleted: those that replace a
+// fragment, or of another form of the blob. They may have been on a failed device for a long time.
 func (p plan) replacements(have blobpool.Locations) blobpool.Locations {
 	return have.Filter(func(l blobpool.Location) bool {
 		return !slices.Contains(p.surplus, l) && slices.ContainsFunc(p.surplus, func(s blobpool.Location) bool {

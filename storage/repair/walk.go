@@ -71,7 +71,7 @@ func (r *Repairer) due(p blob.Progress, interval time.Duration) bool {
 	return p.Walk.Begun() || settled && time.Since(p.Completed).Abs() >= interval // the clock may have been wrong
 }
 
-// walk continues p.Walk to the end of a device, at the scrub rate and yielding to clients. It saves p now and then, and
+// walk continues p.Walk to the end of a device, at the scrub rate and yielding to clients. It saves p occasionally, and
 // when it returns. visit returns the cost of its reads.
 func (r *Repairer) walk(
 	ctx context.Context, dev blobpool.Local, task blob.Task, p *blob.Progress, visit func(blob.Info) (int64, error),

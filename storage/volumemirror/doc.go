@@ -2,8 +2,8 @@
 //
 // # Guarantees
 //
-// The caller keeps a record that says whether the mirror is in sync. Only a mirror that is in sync may take the place
-// of the files.
+// The caller keeps a record that says whether the mirror is in sync. Only a mirror that is in sync may replace the
+// files.
 //
 //   - While the record may say "in sync", a change succeeds only if the mirror has it, and a flush succeeds only if the
 //     data is durable on the mirror.

@@ -27,7 +27,7 @@ func (s *Set) Track(ctx context.Context, path string, epoch uint32, inSync bool)
 			_, err = s.localSizes()
 		}
 		if err != nil {
-			s.logPath = "" // so that the next call tries again
+			s.logPath = "" // so that the next call retries
 		}
 		return s.noteLocal(err)
 	})

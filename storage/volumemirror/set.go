@@ -33,7 +33,7 @@ type Set struct {
 	equal    bool       // the mirror at link was compared in full
 	trusted  bool       // the record may say "in sync"
 	refused  error      // why the record could not be changed
-	retry    time.Time  // when changing the record is tried again
+	retry    time.Time  // when changing the record is retried
 	frame    peer.Message
 	unsynced int  // bytes that Sync has sent since its last flush
 	diverged bool // the last Sync has left differences that no change explains

@@ -42,7 +42,7 @@ func (s Source) overlaps(key, end []byte) bool {
 	})
 }
 
-// Follow runs a subscription whose List calls Load. A second after a failed read, the subscription begins again.
+// Follow runs a subscription whose List calls Load. A second after a failed read, the subscription restarts.
 func (t *Table) Follow(ctx context.Context, sub *kv.Subscription) {
 	for {
 		run, stop := context.WithCancel(ctx)

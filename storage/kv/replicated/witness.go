@@ -205,6 +205,6 @@ func (st *Store) record(id string, applied positions) {
 	if len(applied) > 0 && !slices.Equal(applied, before) {
 		b := new(kv.Batch)
 		b.Put([]byte(keyWitness+id), applied.append(nil))
-		_, _ = st.cfg.Log.Commit(st.life, kv.Control, b) // the next round tries again
+		_, _ = st.cfg.Log.Commit(st.life, kv.Control, b) // the next round retries
 	}
 }

@@ -65,7 +65,7 @@ func (c *recentValues) get(sum uint64) (kv.Value, bool) {
 	return v, ok
 }
 
-// maxPassed is the number of keys at which passedRows begins again, and the number of commits that it looks back.
+// maxPassed is the number of keys at which passedRows restarts, and the number of commits that it looks back.
 const maxPassed = 4096
 
 // passedRows holds the keys of the broadcast rows that have changed after the commit floor.
