@@ -46,7 +46,7 @@ func text(p *string, byDefault string) field {
 	}
 }
 
-// number is a field in which 0 stands for the default.
+// number is a field in which 0 means the default.
 func number(p *int, byDefault int) field {
 	return field{
 		get: func() string { return strconv.Itoa(cmp.Or(*p, byDefault)) },

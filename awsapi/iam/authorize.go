@@ -92,7 +92,7 @@ func (c *call) creates() bool {
 }
 
 // resolve sets the entity of a call and the ARN that policies see. The ARN has the stored path and spelling of the
-// entity, whatever the request has. The error says that there is no such entity.
+// entity, whatever the request has. The error indicates that there is no such entity.
 func (on resource) resolve(ctx context.Context, c *call) (err error) {
 	k := on.kind()
 	name := c.Input().Get(k.Title() + "Name")

@@ -155,7 +155,7 @@ func on[In, Out any](
 	}, perform)
 }
 
-// checkToken refuses a request for a new version that lacks the ID of that version.
+// checkToken rejects a request for a new version that lacks the ID of that version.
 func checkToken(in any) error {
 	var needed bool
 	switch in := in.(type) {

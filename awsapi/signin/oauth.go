@@ -45,7 +45,7 @@ func (s *service) askForConsent(_ context.Context, r *awsjson.Request, in *autho
 	return reply, err
 }
 
-// checkNotEndpoint refuses a redirect URI with the port of the endpoint. On the server's machine or through a tunnel,
+// checkNotEndpoint rejects a redirect URI with the port of the endpoint. On the server's machine or through a tunnel,
 // the code would go to the object "callback" of the bucket "oauth", which any tenant can create.
 func checkNotEndpoint(r *awsjson.Request, a iam.Authorization) error {
 	if a.ClientID == iam.CrossDeviceClient { // names the endpoint, but the console shows the code and redirects nowhere

@@ -59,7 +59,7 @@ func (s *service) putParameter(
 	return &model.PutParameterResult{Version: &v.Number, Tier: &v.Tier}, nil
 }
 
-// checkImage refuses at once what AWS accepts and then drops without an error.
+// checkImage rejects at once what AWS accepts and then drops without an error.
 func (s *service) checkImage(ctx context.Context, account, id string) error {
 	if ids.Check(ids.Image, id) == nil {
 		if _, err := s.images.Image(ctx, account, id); errs.KindOf(err) != errs.NotFound || err == nil {

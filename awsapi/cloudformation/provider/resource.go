@@ -55,7 +55,8 @@ type resource struct {
 
 	// replaceIf decides about the conditionally create-only properties, and can spare create-only ones.
 	replaceIf conditions
-	// irreversible holds the error codes by which update says that a change cannot be undone. A rollback ignores them.
+	// irreversible holds the error codes by which update indicates that a change cannot be undone. A rollback ignores
+	// them.
 	irreversible string
 
 	// These are set by [typed.resource].
