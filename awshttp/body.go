@@ -19,8 +19,8 @@ var errBusy = errors.New("awshttp: too many requests are being read")
 // bodyTimeout limits the time for receiving a body, because the caller cannot be authenticated before its end.
 const bodyTimeout = time.Minute
 
-// readBody reads a request body in the Query or JSON protocol. tooLarge says that the body is larger than maxBody, and
-// was not read to its end. The error may be errBusy.
+// readBody reads a request body in the Query or JSON protocol. tooLarge indicates that the body is larger than maxBody,
+// and was not read to its end. The error may be errBusy.
 func readBody(ctx *fasthttp.RequestCtx, maxBody int) (body []byte, tooLarge bool, err error) {
 	length := ctx.Request.Header.ContentLength()
 	switch {

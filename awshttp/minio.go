@@ -26,7 +26,8 @@ func isMinIOHealthCheck(h *fasthttp.RequestHeader) bool {
 }
 
 // RefuseMinIOAdmin returns a handler that responds to MinIO's admin client with 501 and an error in MinIO's format that
-// names MinIOPage. The handler passes all other requests to next, also those of S3 clients for a bucket named minio.
+// names MinIOPage. The handler passes all other requests to next, including those of S3 clients for a bucket named
+// minio.
 func RefuseMinIOAdmin(next fiber.Handler) fiber.Handler {
 	return func(c *fiber.Ctx) error {
 		fctx := c.Context()

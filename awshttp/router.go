@@ -190,7 +190,7 @@ func (r *Router) serve(fctx *fasthttp.RequestCtx, s Service, byForm bool) {
 	r.pass(fctx, s, body, incomplete)
 }
 
-// find returns the service of a request, or nil for S3. byForm says that the version in the body may name another
+// find returns the service of a request, or nil for S3. byForm indicates that the version in the body may name another
 // service.
 func (r *Router) find(fctx *fasthttp.RequestCtx) (s Service, byForm bool) {
 	name := scope(fctx)

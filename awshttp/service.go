@@ -53,8 +53,8 @@ const Any = "*"
 // Service is the front end of an AWS service other than S3. Packages queryserver and awsjson implement Service.
 type Service interface {
 	Route() Route
-	// Handle writes the response to a request whose body has been read. incomplete says that the body is not whole,
-	// because the body was too large or could not be read.
+	// Handle writes the response to a request whose body has been read. incomplete indicates that the body is not
+	// whole, because the body was too large or could not be read.
 	Handle(fctx *fasthttp.RequestCtx, body []byte, incomplete bool)
 	// Throttle writes the service's throttling error, for a request that the server has no memory to read now.
 	Throttle(fctx *fasthttp.RequestCtx)

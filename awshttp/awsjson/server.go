@@ -9,7 +9,7 @@
 // A request is parsed only once, so what is logged is what ran: the action and the audit log get the decoded input, and
 // neither can reach the raw request.
 //
-// The package must not know a service.
+// The package must not depend on a service.
 package awsjson
 
 import (

@@ -16,5 +16,5 @@
 //     end;
 //   - Shutdown lets running requests finish, and closes their connections when its context is done.
 //
-// The package knows nothing of S3 and EC2: Config provides all responses. One Server can serve several listeners.
+// The package is independent of S3 and EC2: Config provides all responses. One Server can serve several listeners.
 package httpd

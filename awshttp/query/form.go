@@ -11,7 +11,7 @@
 //   - Authorization and the action cannot interpret a request differently. Only a [Decoder] can read the parameters of
 //     a [Form]. Code that needs them by name, as authorization and the audit log do, gets the decoder's [Input].
 //
-// The package knows nothing of actions. All errors are of type *queryerr.Error.
+// The package is independent of actions. All errors are of type *queryerr.Error.
 package query
 
 import (

@@ -1,5 +1,5 @@
 // Package queryserver is the request path of all Query services. It parses a request, verifies its signature, calls the
-// service, writes the result or the error in the service's dialect, and calls the observer, also after a panic. It
+// service, writes the result or the error in the service's dialect, and calls the observer, even after a panic. It
 // knows no action and decides no permission.
 package queryserver
 

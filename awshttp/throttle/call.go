@@ -49,7 +49,7 @@ const (
 	bufferedOfRoot             // the same, for the root user of the account
 )
 
-// BufferedFor returns the kind of a buffered call. root says that the caller is the root of its account.
+// BufferedFor returns the kind of a buffered call. root indicates that the caller is the root of its account.
 func BufferedFor(root bool) Kind {
 	if root {
 		return bufferedOfRoot
@@ -57,7 +57,7 @@ func BufferedFor(root bool) Kind {
 	return Buffered
 }
 
-// Call is the current call of one connection. The zero value stands for no call, and is used again for each call of the
+// Call is the current call of one connection. The zero value means no call, and is used again for each call of the
 // connection. It is safe for concurrent use.
 type Call struct {
 	mu      lock.Mutex
@@ -209,7 +209,7 @@ func (c *Call) Reserve(size int, encoded bool) bool {
 	return true
 }
 
-// Complete says that a response of size bytes is complete and only has to be sent, which needs no slot.
+// Complete indicates that a response of size bytes is complete and only has to be sent, which needs no slot.
 func (c *Call) Complete(size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

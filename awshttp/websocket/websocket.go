@@ -4,7 +4,7 @@
 // keep proxies from closing a quiet connection. It does not check the header Origin, so the caller must not accept
 // credentials that a browser sends by itself, such as cookies.
 //
-// The package adapts a library for net/http to package httpd. It must not know what the bytes mean.
+// The package adapts a library for net/http to package httpd. It must not depend on what the bytes mean.
 package websocket
 
 import (
@@ -77,7 +77,7 @@ func (c *Conn) Start(requestID string) {
 	c.pinging.Go(func() { c.ping(ctx) })
 }
 
-// ping sends pings until ctx is done. A missing pong is no error, because nobody reads it while the receiver of the
+// ping sends pings until ctx is done. A missing pong is not an error, because nobody reads it while the receiver of the
 // client's bytes is slow. TCP notices a client that has vanished.
 func (c *Conn) ping(ctx context.Context) {
 	for tick := time.Tick(pingEvery); ; {
