@@ -143,7 +143,7 @@ func (c *Client) Images(ctx context.Context) (all []Image, err error) {
 	return all, c.call(ctx, http.MethodGet, "images", nil, &all)
 }
 
-// checkNoPublisher refuses the id of a new account if searches for images trust that id. The images of the account
+// checkNoPublisher rejects the id of a new account if searches for images trust that id. The images of the account
 // would pass for the publisher's.
 func (h *handler) checkNoPublisher(ctx context.Context, id string) error {
 	if id == "" {

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// checkHost refuses requests whose Host header has an unknown name. This protects from DNS rebinding: a web page lets
+// checkHost rejects requests whose Host header has an unknown name. This protects from DNS rebinding: a web page lets
 // its own host name resolve to an address that only the user's browser can reach, and then reads the responses. The
 // Host header still has the name of the page. IP addresses in the header are always allowed, so health checks by
 // address need no setting. /healthz is not checked, because it reveals nothing.

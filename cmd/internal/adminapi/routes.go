@@ -187,7 +187,7 @@ func (rt *Route) wildcards() map[int]string {
 	return names
 }
 
-// checkQuery refuses parameters that would have no effect, so that the audit log cannot show what the action has not
+// checkQuery rejects parameters that would have no effect, so that the audit log cannot show what the action has not
 // used.
 func (rt *Route) checkQuery(query url.Values) error {
 	for name, values := range query {

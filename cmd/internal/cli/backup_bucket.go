@@ -89,7 +89,7 @@ anything that it deletes or overwrites can be restored for --days days. The secr
 	return c
 }
 
-// create makes the key last, so that no backup can reach a bucket without its lock. After a failure, create removes
+// create creates the key last, so that no backup can reach a bucket without its lock. After a failure, create removes
 // what it has made.
 func (b *backupBucket) create(ctx context.Context, r *remote.Client) (_ credentials, err error) {
 	s3 := func(method, query, body string, header queryclient.Params) func() error {

@@ -20,7 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/server"
 )
 
-// ephemeralPrefix begins the names of the temporary directories of ephemeral servers.
+// ephemeralPrefix is the prefix of the names of the temporary directories of ephemeral servers.
 const ephemeralPrefix = "aureole-ephemeral-"
 
 func (p *program) exec() *cobra.Command {

@@ -87,7 +87,7 @@ func (p *program) hasDataDir(c *cobra.Command) bool {
 }
 
 // endpoint returns the endpoint that a command must call, or nil for the socket. A data directory wins over AWS's
-// variables, because "aureole env" sets those, and only the socket serves all actions, also without a majority.
+// variables, because "aureole env" sets those, and only the socket serves all actions, even without a majority.
 func (p *program) endpoint(c *cobra.Command) (*remote.Client, error) {
 	o, ok := namedEndpoint(c)
 	named := o.Endpoint+o.Profile != ""

@@ -44,7 +44,7 @@ func (c *Config) NameServers() []string {
 // AddressesOfWebsites returns the addresses at which clients reach the listener of websites, if they are known.
 func (c *Config) AddressesOfWebsites() (all []netip.Addr) {
 	for _, text := range c.WebsiteAddresses {
-		a, _ := netip.ParseAddr(text) // Validate refuses the zero address
+		a, _ := netip.ParseAddr(text) // Validate rejects the zero address
 		all = append(all, a.Unmap().WithZone(""))
 	}
 	if at, err := netip.ParseAddrPort(c.WebsiteListen); all == nil && err == nil && !at.Addr().IsUnspecified() {

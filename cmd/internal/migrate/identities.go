@@ -233,7 +233,7 @@ func (c *identityCopy) putUser(ctx context.Context, u User, have *entity) error 
 	return err
 }
 
-// inlinePrefix begins the names of the inline policies that a migration manages.
+// inlinePrefix is the prefix of the names of the inline policies that a migration manages.
 const inlinePrefix = "migrated-"
 
 func (c *identityCopy) putRights(ctx context.Context, u User, have *entity) error {

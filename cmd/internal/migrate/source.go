@@ -61,7 +61,7 @@ type Bucket struct {
 type Settings struct {
 	// Documents holds the bodies of S3's PUT requests by subresource: versioning, object-lock, encryption,
 	// ownershipControls, publicAccessBlock, policy, cors, lifecycle, tagging and website. Any other name is reported as
-	// skipped. A nil document is a setting that could not be read, which stays as it is in the target. Before List
+	// skipped. A nil document is a setting that could not be read, which is left unchanged in the target. Before List
 	// returns, List may still change the document lifecycle.
 	Documents    map[string][]byte
 	QuotaBytes   int64 // 0 is no limit
@@ -82,7 +82,7 @@ type Version struct {
 	Modified time.Time
 	Marker   bool
 	Size     int64 // for the progress; Object.Size counts
-	// Open reads the version, with Object.Body only if body is true. Open may be called several times, also after List
+	// Open reads the version, with Object.Body only if body is true. Open may be called several times, even after List
 	// has returned, but never for a delete marker.
 	Open func(ctx context.Context, body bool) (*Object, error)
 }

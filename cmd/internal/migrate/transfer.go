@@ -110,7 +110,7 @@ func (c *bucketCopy) attempt(ctx context.Context, t *task, read *atomic.Int64) (
 	return nil, nil
 }
 
-// open returns the change that puts a version. The caller closes the body, also after an error.
+// open returns the change that puts a version. The caller closes the body, even after an error.
 func (c *bucketCopy) open(ctx context.Context, t *task, body bool) (_ *change, _ io.ReadCloser, err error) {
 	o := &Object{}
 	if !t.version.Marker {

@@ -102,8 +102,8 @@ func (e *events) apply(_ context.Context, commit kv.Event) error {
 	return nil
 }
 
-// put logs the state in a row if it is new. A row that cannot be decoded is reported by those who need it.
-// mayBeOld says that the row need not have changed since the log began.
+// put logs the state in a row if it is new. A row that cannot be decoded is reported by those who need it. mayBeOld
+// indicates that the row need not have changed since the log began.
 func (e *events) put(row, value []byte, mayBeOld bool) {
 	isNews := func(state string, changed int64) bool {
 		before, known := e.states[string(row)]

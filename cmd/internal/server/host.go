@@ -57,7 +57,7 @@ func (s *Server) Dir() *datadir.Dir { return s.dir }
 // when the instances are opened.
 func (s *Server) scratchDir() string { return filepath.Join(s.dir.Path(), "scratch") }
 
-// checkHypervisor refuses settings that would abandon the instances of the data directory.
+// checkHypervisor rejects settings that would abandon the instances of the data directory.
 func (s *Server) checkHypervisor(context.Context) error {
 	if err := s.announceBarrier(); err != nil {
 		return err

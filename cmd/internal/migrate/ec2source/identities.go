@@ -356,7 +356,7 @@ func (m *migration) copyRole(ctx context.Context, old *node) error {
 	return err
 }
 
-// checkTrust refuses a trust policy with other principals than services and those of an account. In the target, such a
+// checkTrust rejects a trust policy with other principals than services and those of an account. In the target, such a
 // policy would admit unrelated principals. The check goes by tokens, so that a repeated member cannot hide a principal.
 func checkTrust(policy, account string) error {
 	d := json.NewDecoder(strings.NewReader(policy))

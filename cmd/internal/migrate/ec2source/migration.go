@@ -5,7 +5,7 @@
 //   - The package keeps no state. Each copy is created together with tags that name its original, and each run compares
 //     both sides. So a run may be killed anywhere.
 //   - The source is only read, except for the snapshots of [Config.AllowSnapshots].
-//   - Resources of the target that are not from this source stay as they are. No copied disk is deleted or booted.
+//   - Resources of the target that are not from this source are left unchanged. No copied disk is deleted or booted.
 //   - What cannot be copied is reported, and does not stop the rest. Only a failed connection interrupts a run.
 //
 // The package uses only the public APIs of the target.

@@ -37,7 +37,7 @@ func (l *list) UnmarshalJSON(data []byte) error {
 	err := json.Unmarshal(data, &values)
 	for _, v := range values {
 		text := string(v)
-		_ = json.Unmarshal(v, &text) // a number or a boolean stays as it is written
+		_ = json.Unmarshal(v, &text) // a number or a boolean is left unchanged written
 		if string(v) != "null" {
 			*l = append(*l, text)
 		}

@@ -63,7 +63,7 @@ func (s *Source) page(ctx context.Context, bucket string, query url.Values, out 
 	return err
 }
 
-// unsupported reports whether an error says that a store lacks an operation.
+// unsupported reports whether an error indicates that a store lacks an operation.
 func unsupported(err error) bool {
 	e, ok := errors.AsType[*s3client.Error](err)
 	return ok && (e.Status == http.StatusNotImplemented || e.Status == http.StatusMethodNotAllowed ||

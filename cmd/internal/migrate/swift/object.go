@@ -94,7 +94,7 @@ func (c *container) open(ctx context.Context, at resource, body bool) (*migrate.
 	return o, nil
 }
 
-// checkOrigin refuses a symlink or a dynamic large object of a public container unless its content is as public. Swift
+// checkOrigin rejects a symlink or a dynamic large object of a public container unless its content is as public. Swift
 // asks the ACL of the content at each read, so any writer of the container may point at what only the owner can read.
 func (c *container) checkOrigin(ctx context.Context, h http.Header) error {
 	check := func(name string) error {
