@@ -3,7 +3,7 @@
 //
 // The console has an origin of its own, because the endpoint serves the HTML of tenants. The package guarantees that
 // the console's pages reach no other origin than the endpoint, and run no script but the console's own files. It must
-// not know any service or credential: the browser signs ordinary requests. README.md describes the browser's side.
+// not depend on any service or credential: the browser signs ordinary requests. README.md describes the browser's side.
 package console
 
 import (
