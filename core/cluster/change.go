@@ -125,7 +125,7 @@ func (s *Service) checkRemaining(r *membership.Roster, m membership.NodeInfo, to
 	return nil
 }
 
-// checkChange refuses a change that could lose data or the majority.
+// checkChange rejects a change that could lose data or the majority.
 func (s *Service) checkChange(ctx context.Context, m membership.NodeInfo, to membership.State, c Change) error {
 	refuse := func(why string) error { return errs.New(errs.Conflict, "", "node %s %s", m.Name, why) }
 	up := s.node.Peer().Up(m.ID)

@@ -11,7 +11,7 @@ import (
 )
 
 // Resume gives the node its store, and opens the master key. On a cluster node, it switches the metadata store to the
-// replicated engine and waits for a majority. The caller must call Disconnect before it closes the metadata store, also
+// replicated engine and waits for a majority. The caller must call Disconnect before it closes the metadata store, even
 // after an error.
 func (n *Node) Resume(ctx context.Context, store *datadir.Store) (err error) {
 	if err := n.openKeyring(store); err != nil {

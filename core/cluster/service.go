@@ -29,7 +29,7 @@ type Hosts interface {
 	RemoveHost(ctx context.Context, id string) error
 }
 
-// Repairer is what the package needs of the repair of blobs.
+// Repairer is the interface to the repair of blobs that the package needs.
 type Repairer interface {
 	Counters() *repair.Counters
 	Status() repair.Status
@@ -47,8 +47,8 @@ type Config struct {
 	Index    *index.Store // may be nil
 	// RevokeBlobLeases ends the blob leases of a node that was removed.
 	RevokeBlobLeases func(ctx context.Context, node string) error
-	// SaveAudit is called before a storage node is removed. lost says that the node does not respond. An
-	// error refuses the removal. SaveAudit may be nil.
+	// SaveAudit is called before a storage node is removed. lost indicates that the node does not respond. An error
+	// refuses the removal. SaveAudit may be nil.
 	SaveAudit func(ctx context.Context, node string, lost bool) error
 
 	Version     string // version of the binary, for the status

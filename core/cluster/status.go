@@ -56,7 +56,7 @@ func (s *Service) status(ctx context.Context, withTenants bool) (c Status, err e
 }
 
 // forwardStatus returns the status of a storage node, with what is wrong with this compute-only node. If no such node
-// responds, it returns own. unasked says that the other node has no report of this node.
+// responds, it returns own. unasked indicates that the other node has no report of this node.
 func (s *Service) forwardStatus(ctx context.Context, own Status, unasked bool) Status {
 	c, err := s.askStatus(ctx)
 	if err != nil {

@@ -10,7 +10,7 @@
 //   - The full-object CRC of a multipart object is computed from the CRCs and lengths of its parts alone;
 //     no part is read again.
 //
-// The package knows nothing of requests or storage. The front end and core/s3/object decide which header takes
+// The package is independent of requests or storage. The front end and core/s3/object decide which header takes
 // precedence and how to respond to a mismatch.
 package checksum
 

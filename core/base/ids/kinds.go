@@ -9,7 +9,7 @@ import (
 // Names has EC2's names for a kind. They differ in spelling, and clients compare error codes exactly.
 type Names struct {
 	Type      string      // in ARNs, tag specifications and filters; empty if resources of this kind cannot have tags
-	Malformed errs.Reason // error code for malformed IDs; empty if EC2 says that they do not exist
+	Malformed errs.Reason // error code for malformed IDs; empty if EC2 indicates that they do not exist
 	Absent    errs.Reason // error code for IDs that do not exist
 	Noun      string      // in messages: "The vpc ID 'vpc-1' does not exist"
 }

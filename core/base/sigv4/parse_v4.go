@@ -251,7 +251,7 @@ func isDate(s string) bool {
 	return true
 }
 
-// checkPayloadHash refuses values of x-amz-content-sha256 that S3 does not accept.
+// checkPayloadHash rejects values of x-amz-content-sha256 that S3 does not accept.
 func checkPayloadHash(s string) *Error {
 	switch s {
 	case UnsignedPayload, StreamingUnsignedTrailer, StreamingSigned, StreamingSignedTrailer:

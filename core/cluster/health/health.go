@@ -147,9 +147,10 @@ func Kinds() []Kind {
 
 // Problem is something that is wrong.
 type Problem struct {
-	Kind    Kind   `json:"kind"`
-	What    string `json:"what"`
-	Fix     string `json:"fix,omitempty"`     // what to do; empty if What says that, or if the process only needs time
+	Kind Kind   `json:"kind"`
+	What string `json:"what"`
+	// what to do; empty if What indicates that, or if the process only needs time
+	Fix     string `json:"fix,omitempty"`
 	Unready bool   `json:"unready,omitempty"` // a load balancer must not use the server that has observed it
 }
 

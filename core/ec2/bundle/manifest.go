@@ -26,7 +26,7 @@ import (
 	"unicode/utf8"
 )
 
-// Suffix ends the name of a manifest.
+// Suffix is the file name suffix of a manifest.
 const Suffix = ".manifest.xml"
 
 // The types of images.
@@ -51,7 +51,7 @@ type Error string
 // Error returns the text.
 func (e Error) Error() string { return string(e) }
 
-// ErrContent means that the parts are those of the manifest, but do not decrypt to its image.
+// ErrContent means that the parts match the manifest, but do not decrypt to its image.
 const ErrContent Error = "the bundle was made for another certificate, or its content is damaged"
 
 func faultf(format string, args ...any) error { return Error(fmt.Sprintf(format, args...)) }
@@ -98,7 +98,7 @@ var (
 	bootID   = regexp.MustCompile(`^([ae][kr]i-[0-9a-fA-F]{8,17})?$`)
 )
 
-// Parse reads a manifest. The error is an [Error], or that of r.
+// Parse reads a manifest. The error is an [Error], or a read error from r.
 func Parse(r io.Reader) (*Manifest, error) {
 	m := new(Manifest)
 	if err := decode(r, maxManifest, m); err != nil {

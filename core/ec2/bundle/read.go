@@ -20,8 +20,8 @@ import (
 // maxOverhead is how many bytes of headers and padding an archive may have.
 const maxOverhead = 1 << 20
 
-// Open returns the image of a bundle. open returns the file of a part. The reader's errors are of type [Error], or
-// those of the files. What was read before an error must be discarded without being interpreted.
+// Open returns the image of a bundle. open returns the file of a part. The reader's errors are of type [Error], or come
+// from reading the parts. Data read before an error must be discarded without being interpreted.
 func (m *Manifest) Open(s Secret, open func(name string) (io.ReadCloser, error)) io.ReadCloser {
 	block, _ := aes.NewCipher(s.key[:]) // the size is right
 	joined := &parts{list: m.Parts.List, left: m.BundledSize, open: open, sum: sha1.New()}
@@ -69,7 +69,8 @@ func (r *reader) begin() bool {
 		(entry.Typeflag == tar.TypeReg || entry.Typeflag == tar.TypeGNUSparse)
 }
 
-// end reads the remaining parts. Their faults come first, so that the error does not tell how far decryption got.
+// end reads the remaining parts. Their errors take precedence, so that the error does not reveal how far decryption
+// got.
 func (r *reader) end(intact bool) {
 	_, err := io.Copy(io.Discard, r.parts)
 	r.err = cmp.Or[error](err, ErrContent)
@@ -156,7 +157,7 @@ func (d *decrypter) Read(p []byte) (int, error) {
 const Cmdline = "root=/dev/vda1 ro console=ttyS0 no_timer_check"
 
 // AsDisk returns the disk for the image of a machine, which has size bytes. An image that is a bare file system (ext2
-// to ext4, XFS or Btrfs) becomes the first partition of a disk, as at Eucalyptus. Other images stay as they are.
+// to ext4, XFS or Btrfs) becomes the first partition of a disk, as at Eucalyptus. Other images are left unchanged.
 func AsDisk(image io.Reader, size int64) io.Reader {
 	const sector, start, btrfsMagic = 512, 1 << 20, 0x10040
 	r := bufio.NewReaderSize(image, btrfsMagic+8)

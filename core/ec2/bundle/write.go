@@ -19,8 +19,8 @@ import (
 
 const partSize = 10 << 20
 
-// Write makes a bundle of an image for the cloud that has the key. m gives the name, the type, the size and the
-// machine's configuration. put stores a file, and must not keep data. The manifest is the last file.
+// Write bundles an image for the cloud that has the key. m supplies the name, the type, the size and the machine's
+// configuration. put stores a file, and must not retain data. The manifest is the last file.
 func Write(m Manifest, image io.Reader, key *rsa.PublicKey, put func(name string, data []byte) error) error {
 	var s Secret
 	rand.Read(s.key[:]) // never fails

@@ -12,7 +12,7 @@ import (
 // Size is the size of a block in bytes, as the EBS direct APIs count.
 const Size = 512 << 10
 
-// Hash identifies the content of a block under a Key. The zero value stands for a block of zeros.
+// Hash identifies the content of a block under a Key. The zero value means a block of zeros.
 type Hash [sha256.Size]byte
 
 // Key describes which maps share chunks, and whether these are encrypted. Keys can be compared.

@@ -30,5 +30,5 @@
 //
 // # Out of scope
 //
-// It knows nothing of accounts, volumes, and the formats of disk files.
+// It is independent of accounts, volumes, and the formats of disk files.
 package chunk

@@ -85,7 +85,7 @@ type Change struct {
 }
 
 // Diff yields the blocks in which two sealed maps of the same key differ, in ascending order, starting at an index. An
-// empty id stands for a map of zeros. The sequence ends after an error.
+// empty id means a map of zeros. The sequence ends after an error.
 func (s *Store) Diff(ctx context.Context, first, second string, from int64) iter.Seq2[Change, error] {
 	return func(yield func(Change, error) bool) {
 		for n := from / pageBlocks; n != math.MaxInt64; {

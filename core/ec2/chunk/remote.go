@@ -18,8 +18,8 @@ type Remote interface {
 	Damaged(ctx context.Context, id string) ([]int64, error)
 }
 
-// UseRemote makes Upload, Export and all Readers use another node. No other method works afterwards. Call
-// it before any other method.
+// UseRemote redirects Upload, Export and all Readers to another node. No other method works afterwards. Call it before
+// any other method.
 func (s *Store) UseRemote(r Remote) { s.remote = r }
 
 // Stored returns the hash of a block of a sealed map, and its chunk as it is stored. The chunk is not verified. A block

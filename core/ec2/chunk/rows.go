@@ -25,7 +25,7 @@ const (
 	rowPageRefs = "chunk.r"
 )
 
-// RowPrefix begins the keys of all rows of this package.
+// RowPrefix is the prefix of the keys of all rows of this package.
 const RowPrefix = "chunk."
 
 // Declaration declares the rows of this package.
@@ -154,7 +154,7 @@ const noMap = "/"
 // hash.
 const entrySize = 1 + len(Hash{})
 
-// page reads a page. An empty id stands for a page of zeros.
+// page reads a page. An empty id means a page of zeros.
 func (t *tx) page(id string) *page {
 	p := new(page)
 	if id == "" {

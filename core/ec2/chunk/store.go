@@ -19,7 +19,7 @@ var (
 	ErrNoMap = errors.New("chunk: no such map")
 	// ErrSealed means that the map to be created already exists and is sealed.
 	ErrSealed = errors.New("chunk: the map is sealed")
-	// ErrDamaged means that a chunk or a page is missing or is not what was stored.
+	// ErrDamaged means that a chunk or a page is missing or corrupt.
 	ErrDamaged = errors.New("chunk: damaged")
 )
 
@@ -29,7 +29,7 @@ type Objects interface {
 	Put(ctx context.Context, key string, body io.Reader, size int64) error
 	// Get opens an object. Its errors have the kinds of package errs.
 	Get(ctx context.Context, key string) (body io.ReadCloser, size int64, err error)
-	// Delete removes an object. It is no error if there is none.
+	// Delete removes an object. It is not an error if there is none.
 	Delete(ctx context.Context, key string) error
 }
 
@@ -37,7 +37,7 @@ const (
 	objectPrefix = "chunks/"
 	// parallel is how many objects one call reads, writes or deletes at a time.
 	parallel = 4
-	// rowsAtOnce is how many small rows, and pagesAtOnce how many pages, one transaction processes.
+	// rowsAtOnce and pagesAtOnce limit the small rows and the pages that one transaction processes.
 	rowsAtOnce  = 1024
 	pagesAtOnce = 16
 )
@@ -109,7 +109,7 @@ func (s *Store) Create(ctx context.Context, id, parent string) error {
 	}
 }
 
-// Seal ends the writing of a map, so that it can be read. It returns the total size of the non-zero blocks in bytes.
+// Seal finalizes a map, so that it can be read. It returns the total size of the non-zero blocks in bytes.
 func (s *Store) Seal(ctx context.Context, id string) (size int64, err error) {
 	err = s.update(ctx, func(t *tx) {
 		if t.get(rowHead+id) != sealed {
@@ -129,7 +129,7 @@ func (s *Store) Seal(ctx context.Context, id string) (size int64, err error) {
 	return size, nil
 }
 
-// Delete removes a map. It is no error if there is none. Collect removes the objects.
+// Delete removes a map. It is not an error if there is none. Collect removes the objects.
 func (s *Store) Delete(ctx context.Context, id string) error {
 	for first, gone := true, false; !gone; first = false {
 		err := s.update(kv.WithReserve(ctx, kv.ReserveAll), func(t *tx) {
@@ -174,7 +174,7 @@ func (s *Store) Maps(ctx context.Context, after string, limit int) (all []string
 	return all, err
 }
 
-// Collect deletes the objects that no map needs, and those of interrupted writes to maps that are no longer open.
+// Collect deletes unreferenced objects, including leftovers of interrupted writes to maps that are no longer open.
 func (s *Store) Collect(ctx context.Context) error {
 	if _, err := s.knownDamage(ctx); err != nil {
 		return err

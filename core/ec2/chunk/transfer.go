@@ -27,8 +27,8 @@ func byPage(indexes []int64) iter.Seq2[int64, []int64] {
 	}
 }
 
-// Inherit gives an open map some blocks of a sealed map with the same key, without moving data. It omits the blocks
-// that are known to be damaged. The indexes must ascend.
+// Inherit makes an open map reference the given blocks of a sealed map with the same key, without moving data. It omits
+// the blocks that are known to be damaged. The indexes must ascend.
 func (s *Store) Inherit(ctx context.Context, id, from string, indexes []int64) error {
 	damaged, err := s.knownDamage(ctx)
 	if err != nil {
@@ -59,7 +59,7 @@ func (s *Store) Inherit(ctx context.Context, id, from string, indexes []int64) e
 	return nil
 }
 
-// Unwritten returns those of some ascending indexes at which an open map has zeros.
+// Unwritten filters a sorted list of block indexes down to those that are still zero in an open map.
 func (s *Store) Unwritten(ctx context.Context, id string, indexes []int64) (missing []int64, err error) {
 	err = s.view(ctx, func(t *tx) {
 		t.require(id, open)

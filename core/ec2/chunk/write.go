@@ -27,7 +27,7 @@ const writeAtOnce = 32
 // errReleased means that a chunk or an object was deleted between its lookup and the commit.
 var errReleased = errors.New("chunk: released during a write")
 
-// maxUploads is how often Write uploads its blocks if their chunks are released meanwhile.
+// maxUploads limits how many times Write uploads its blocks if their chunks are released meanwhile.
 const maxUploads = 64
 
 // Write sets blocks of an open map atomically. It uploads the blocks whose content is not stored yet or is damaged,

@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// InstanceChange describes which attributes ModifyInstanceAttribute or a similar action changes. Nil fields stay as
-// they are.
+// InstanceChange describes which attributes ModifyInstanceAttribute or a similar action changes. Nil fields are left
+// unchanged.
 type InstanceChange struct {
 	Type              *string
 	UserData          *[]byte
@@ -19,7 +19,7 @@ type InstanceChange struct {
 	NoStop            *bool
 	EBSOptimized      *bool
 	CPUCredits        *string
-	Metadata          *records.MetadataOptions // empty fields stay as they are
+	Metadata          *records.MetadataOptions // empty fields are left unchanged
 	Disks             map[string]bool          // keyed by device name: whether the volume is deleted with the instance
 	CPU               CPUChange
 	NoRecovery        *bool
@@ -190,7 +190,7 @@ func setIf[T comparable](to *T, v T) {
 	}
 }
 
-// checkMetadataOptions refuses invalid metadata options. Empty fields are valid and mean defaults.
+// checkMetadataOptions rejects invalid metadata options. Empty fields are valid and mean defaults.
 func checkMetadataOptions(m records.MetadataOptions) error {
 	for _, f := range []struct {
 		name, value string

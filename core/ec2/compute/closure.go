@@ -17,7 +17,7 @@ const (
 	closeBatch = 50
 )
 
-// AccountHooks returns what stops, starts and removes the instances and volumes of a closed account.
+// AccountHooks returns the hooks that stop, start and remove the instances and volumes of a closed account.
 func (s *Service) AccountHooks() closure.Hooks {
 	return closure.Hooks{Name: "instances and volumes", Suspend: s.suspend, Resume: s.resume, Remove: s.removeAccount}
 }
@@ -37,7 +37,7 @@ func (s *Service) instancesWhere(
 	return ids, err
 }
 
-// changeWhere applies move to the instances that match, in commits of size instances. done says that none matches.
+// changeWhere applies move to the instances that match, in commits of size instances. done indicates that none matches.
 func (s *Service) changeWhere(
 	ctx context.Context, account string, size int, match func(*records.Instance) bool,
 	move func(*records.Tx, *records.Instance) (changed bool, err error),
@@ -69,7 +69,7 @@ func (s *Service) resume(ctx context.Context, account string) (bool, error) {
 	})
 }
 
-// removeAccount has the hosts remove the instances and volumes, whatever protects them.
+// removeAccount tells the hosts to remove an account's instances and volumes, regardless of their protection.
 func (s *Service) removeAccount(ctx context.Context, account string) (done bool, _ error) {
 	done, err := s.changeWhere(ctx, account, closeBatch, func(i *records.Instance) bool {
 		return i.State != records.Terminated
@@ -114,7 +114,8 @@ func (s *Service) forgetInstances(ctx context.Context, account string) error {
 	return nil
 }
 
-// deleteVolumes marks all volumes for deletion, also those in the Recycle Bin. done says that the hosts have left none.
+// deleteVolumes marks all volumes for deletion, including those in the Recycle Bin. done reports that the hosts have
+// removed all of them.
 func (s *Service) deleteVolumes(ctx context.Context, account string) (done bool, _ error) {
 	var ids []string
 	done = true

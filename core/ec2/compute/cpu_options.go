@@ -6,14 +6,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 )
 
-// defaultCPU returns the processors of the type, which are also the most that its instances can have.
+// defaultCPU returns the type's default CPU options, which are also its maximum.
 func (t *InstanceType) defaultCPU() records.CPUOptions {
 	threads := max(t.ThreadsPerCore, 1)
 	return records.CPUOptions{Cores: t.VCPUs / threads, ThreadsPerCore: threads}
 }
 
-// CPUOf returns the cores and threads that an instance gets. If its type is no longer in the catalogue, they are those
-// that the type had by default.
+// CPUOf returns the cores and threads that an instance gets. If its type is no longer in the catalogue, the type's
+// original defaults apply.
 func (s *Service) CPUOf(i *records.Instance) records.CPUOptions {
 	if !i.CPU.IsZero() {
 		return i.CPU
@@ -28,7 +28,7 @@ func (s *Service) CPUOf(i *records.Instance) records.CPUOptions {
 	return t.defaultCPU()
 }
 
-// checkCPU returns an error if an instance of the type cannot have these processors.
+// checkCPU returns an error if the instance type does not support these CPU options.
 func (t *InstanceType) checkCPU(c records.CPUOptions) error {
 	const invalid = "Value (%d) for parameter %s is invalid. It must be between 1 and %d for the instance type %s."
 	switch most := t.defaultCPU(); {
@@ -46,7 +46,7 @@ type CPUChange struct {
 	Nested                *bool // nil changes nothing
 }
 
-// setCPU gives an instance of a type the requested processors. It does nothing if the request names none.
+// setCPU applies the requested CPU options to an instance, if the request has any.
 func (s *Service) setCPU(i *records.Instance, t InstanceType, c CPUChange) error {
 	set(&i.Nested, c.Nested)
 	switch {

@@ -86,7 +86,7 @@ func (s *Service) listed(ctx context.Context, key, value []byte, rev kv.Index) (
 	return s.store.DecodeInstance(key, value, rev)
 }
 
-// Instances returns all instances of an account. Like those of Each, they are shared and must not be changed.
+// Instances returns all instances of an account. As with Each, they are shared and must not be changed.
 func (s *Service) Instances(ctx context.Context, account string) ([]*records.Instance, error) {
 	var all []*records.Instance
 	err := s.Each(ctx, account, "", func(i *records.Instance, _ tags.Set) bool {
@@ -109,7 +109,7 @@ func (s *Service) Instance(ctx context.Context, account, id string) (*records.In
 	return i, controlstore.Failed("compute.Instance", err)
 }
 
-// Console is what an instance wrote to its serial console.
+// Console is an instance's serial console output.
 type Console struct {
 	Output []byte
 	Time   time.Time // time of the last output

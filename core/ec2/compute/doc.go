@@ -33,6 +33,6 @@
 //
 // # Out of scope
 //
-// This package knows nothing of hypervisors, packets, disk files and protocols: package agent runs the instances, and
+// This package is independent of hypervisors, packets, disk files and protocols: package agent runs the instances, and
 // front ends speak EC2.
 package compute

@@ -82,7 +82,8 @@ func (s *Service) DetachInterface(ctx context.Context, account, attachment strin
 			"The network interface at device index 0 and networkCard index 0 cannot be detached.").On(nic.ID)
 	}
 	return s.changeInterfaces(ctx, account, nic.Attachment.Instance, func(tx *records.Tx, i *records.Instance) error {
-		if _, err := s.store.Network().InterfaceOfAttachment(account, attachment); err != nil { // it has just ended
+		// the attachment was just removed
+		if _, err := s.store.Network().InterfaceOfAttachment(account, attachment); err != nil {
 			return err
 		}
 		change := records.InterfaceChange{Interface: nic.ID, Attachment: attachment, MAC: nic.MAC,

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Start starts stopped instances of who's account, if who may use the keys of their volumes.
+// Start starts stopped instances in the caller's account. The caller must be allowed to use their volumes' KMS keys.
 func (s *Service) Start(ctx context.Context, who iam.Principal, ids []string) ([]StateChange, error) {
 	account := who.AccountID
 	if err := s.store.AdmitStarts(ctx, account, len(ids)); err != nil {
@@ -37,7 +37,7 @@ func (s *Service) Start(ctx context.Context, who iam.Principal, ids []string) ([
 	})
 }
 
-// provide gives an instance that starts a host, its public addresses and its bandwidth.
+// provide assigns a host, public addresses and bandwidth to a starting instance.
 func (s *Service) provide(tx *records.Tx, i *records.Instance) error {
 	if err := placement.PlaceStart(tx, i); err != nil {
 		return err

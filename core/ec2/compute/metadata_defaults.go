@@ -13,8 +13,8 @@ const (
 	noPreferredHopLimit = -1
 )
 
-// ChangeMetadataDefaults changes the metadata options that later launches of an account get unless they name their
-// own. Empty fields stay as they are, and "no-preference" or a hop limit of -1 removes a default.
+// ChangeMetadataDefaults changes the metadata options that later launches of an account get unless they name their own.
+// Empty fields are left unchanged, and "no-preference" or a hop limit of -1 removes a default.
 func (s *Service) ChangeMetadataDefaults(ctx context.Context, account string, c records.MetadataDefaults) error {
 	if c.HopLimit != noPreferredHopLimit {
 		if err := checkMetadataOptions(records.MetadataOptions{HopLimit: c.HopLimit}); err != nil {
@@ -49,7 +49,7 @@ func (s *Service) WithMetadataDefaults(
 	return m, err
 }
 
-// checkTokens refuses optional tokens if the account enforces tokens. what says what the caller has tried.
+// checkTokens rejects optional metadata tokens if the account enforces IMDSv2. what describes the attempted operation.
 func checkTokens(tx *records.Tx, tokens, what string) error {
 	all, err := tx.Settings()
 	if err == nil && tokens == "optional" && all.Metadata.Enforced == "enabled" {

@@ -18,7 +18,7 @@ import (
 // EC2's limits: groups of an account, and partitions of a group.
 const maxGroups, maxPartitions = 500, 7
 
-// CreatePlacementGroup makes a group with the name, strategy and partitions of g.
+// CreatePlacementGroup creates a group with the name, strategy and partitions of g.
 func (s *Service) CreatePlacementGroup(
 	ctx context.Context, account string, g records.PlacementGroup, tagged tags.Set,
 ) (*records.PlacementGroup, error) {

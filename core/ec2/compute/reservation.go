@@ -194,8 +194,8 @@ func (s *Service) ModifyCapacityChoice(ctx context.Context, account, id string, 
 	})
 }
 
-// SettleReservations ends and removes the capacity reservations that are due, and moves free slots away from hosts
-// that are not open. It fails while a slot finds no other host.
+// SettleReservations expires and removes the capacity reservations that are due, and moves free slots away from hosts
+// that do not accept instances. It fails as long as no other host can take a slot.
 func (s *Service) SettleReservations(ctx context.Context) error {
 	var accounts map[string]string
 	failures := s.store.View(ctx, func(v kv.View) (err error) {

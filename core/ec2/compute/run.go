@@ -51,8 +51,8 @@ type RunInput struct {
 
 	InstanceTags, VolumeTags, InterfaceTags tags.Set
 
-	// AllowZone may refuse a zone whose default subnet the launch is about to use. Hosts and placement groups have a
-	// say in the zone, so the caller cannot know it before. Nil allows all.
+	// AllowZone may refuse a zone whose default subnet the launch is about to use. Hosts and placement groups influence
+	// the zone, so the caller cannot know it in advance. Nil allows all.
 	AllowZone func(zone string) error
 
 	Spot  *Spot  // nil launches On-Demand Instances
@@ -94,9 +94,9 @@ type Reservation struct {
 	Instances []*records.Instance
 }
 
-// Run makes instances. One commit writes all of them, with their interfaces, addresses, tags and the capacity of their
-// hosts. It makes as many as there is capacity for, up to in.Max, and fails if that is less than in.Min. A repeated
-// call with the same client token returns the instances of the first call.
+// Run launches instances. One commit writes all of them, with their interfaces, addresses, tags and the capacity of
+// their hosts. It launches as many as there is capacity for, up to in.Max, and fails if that is less than in.Min. A
+// repeated call with the same client token returns the instances of the first call.
 func (s *Service) Run(ctx context.Context, who iam.Principal, in *RunInput) (*Reservation, error) {
 	if err := s.store.CheckHypervisor(); err != nil {
 		return nil, err

@@ -21,7 +21,7 @@ type Config struct {
 	Sealer     *iam.Sealer // for user data
 	// Types returns the instance type of that name.
 	Types func(name string) (InstanceType, bool)
-	// Nested lets owners ask for nested virtualization.
+	// Nested allows users to request nested virtualization.
 	Nested bool
 	// Keys finds a key pair of an account in the view of the transaction. Its error is returned to the client.
 	Keys func(v kv.View, account, name string) (KeyPair, error)

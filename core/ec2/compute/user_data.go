@@ -9,7 +9,8 @@ import (
 // UserData returns the user data of an instance in plaintext.
 func (s *Service) UserData(i *records.Instance) ([]byte, error) { return i.OpenUserData(s.cfg.Sealer) }
 
-// setUserData gives user data to an instance that has its id. User data often has secrets, so it is sealed.
+// setUserData sets an instance's user data. The instance ID must already be set. User data often contains secrets, so
+// it is encrypted.
 func (s *Service) setUserData(i *records.Instance, data []byte) {
 	i.SealedUserData = nil
 	if len(data) > 0 {

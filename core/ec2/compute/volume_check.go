@@ -79,7 +79,7 @@ var ephemeral = regexp.MustCompile(`^ephemeral([0-9]|1[0-9]|2[0-3])$`)
 // shortName returns a device name without /dev/, as EC2 compares and shows it.
 func shortName(device string) string { return strings.TrimPrefix(device, "/dev/") }
 
-// MergeDisks returns the mappings have, of which the first is that of the root device, as the requests change them.
+// MergeDisks applies the requested changes to the existing block device mappings. The first mapping is the root device.
 func MergeDisks(rootName string, have []records.Mapping, requested []DiskRequest) ([]DiskRequest, error) {
 	all := RequestsOf(have)
 	seen := map[string]bool{}
@@ -122,7 +122,8 @@ func MergeDisks(rootName string, have []records.Mapping, requested []DiskRequest
 	return all, nil
 }
 
-// override takes what another request names. IOPS and throughput are kept only if the new type can have them.
+// override copies the fields that another request sets. IOPS and throughput are kept only if the new type can have
+// them.
 func (r *DiskRequest) override(by *DiskRequest) {
 	t, _ := typeOfVolume(by.Type)
 	if by.Type != "" && by.Type != r.Type {
@@ -190,7 +191,7 @@ func MappingOf(d *records.Volume) records.Mapping {
 	if d.LimitBytes {
 		m.Throughput = d.Throughput
 	}
-	// Older rows do not say what was asked for.
+	// Older rows do not record the requested values.
 	if t, _ := typeOfVolume(d.Type); t.maxIOPS > 0 && d.IOPS != t.baseline(d.Type) {
 		m.IOPS = d.IOPS
 	}

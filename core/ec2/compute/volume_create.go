@@ -25,7 +25,7 @@ type VolumeInput struct {
 	MultiAttach bool
 }
 
-// CreateVolume makes a volume. It is Creating until its host has made its file.
+// CreateVolume creates a volume. It is Creating until its host has made its file.
 func (s *Service) CreateVolume(ctx context.Context, who iam.Principal, in *VolumeInput) (d *records.Volume, err error) {
 	if err := s.store.CheckHypervisor(); err != nil {
 		return nil, err
@@ -182,7 +182,7 @@ func (s *Service) addDisks(
 	return nil
 }
 
-// ModifyVolume changes the size, the type, the IOPS and the throughput of a volume, as far as r names them.
+// ModifyVolume changes the size, the type, the IOPS and the throughput of a volume, where r specifies them.
 func (s *Service) ModifyVolume(
 	ctx context.Context, account, id string, r DiskRequest, multiAttach *bool,
 ) (*records.Volume, error) {
@@ -234,8 +234,8 @@ func (s *Service) SetAutoEnableIO(ctx context.Context, account, id string, on bo
 	return err
 }
 
-// useFastRestore lays a new volume on its host's copy of its snapshot, if there is one. A volume that is to be
-// encrypted gets blocks of its own.
+// useFastRestore uses the host's cached copy of the snapshot as a new volume's backing file, if there is one. A volume
+// that is to be encrypted gets blocks of its own.
 func useFastRestore(tx *records.Tx, d *records.Volume) error {
 	if d.From.Snapshot == "" || d.MultiAttach || d.FillRate != 0 || d.Key.Encrypted() {
 		return nil

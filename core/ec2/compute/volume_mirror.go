@@ -34,8 +34,8 @@ func chooseMirrored(tx *records.Tx, d *records.Volume, tagged tags.Set) error {
 	return nil
 }
 
-// ApplyMirrorTag gives the volumes among resources a mirror if the tags ask for it, and refuses tags that would say
-// what is not so. With dry it only checks.
+// ApplyMirrorTag enables mirroring for the volumes among resources if the tags request it. It rejects tags that
+// contradict a volume's actual state. If dry is set, it only validates.
 func (s *Service) ApplyMirrorTag(
 	ctx context.Context, account string, resources []string, list []tags.Tag, dry bool,
 ) error {

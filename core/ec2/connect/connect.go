@@ -76,7 +76,7 @@ type Hosts interface {
 	// Connect opens a port or the SerialConsole. ctx must last as long as the stream, whose Close interrupts Read and
 	// Write.
 	Connect(ctx context.Context, g Guest, port uint16) (io.ReadWriteCloser, error)
-	// AddKey has the metadata service offer a key for a short time.
+	// AddKey publishes an SSH public key to a guest through the instance metadata service for a short time.
 	AddKey(ctx context.Context, g Guest, k Key) error
 }
 
@@ -97,7 +97,7 @@ func (s *Service) Instance(ctx context.Context, account, id string) (*records.In
 	return s.instances.Instance(ctx, account, id)
 }
 
-// SendKey has the metadata service of a running instance offer a key for a short time.
+// SendKey publishes an SSH public key through a running instance's metadata service for a short time.
 func (s *Service) SendKey(ctx context.Context, i *records.Instance, k Key) error {
 	g, err := GuestOf(i)
 	if err != nil {

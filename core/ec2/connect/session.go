@@ -77,7 +77,7 @@ func (s *Session) Relay(ctx context.Context, client Client) Summary {
 	ended := make(chan Reason, 2)
 	var copying sync.WaitGroup
 	copying.Go(func() {
-		// If the guest takes no more, the other direction still delivers what the guest has sent, and ends the session.
+		// If the guest stops reading, the other direction still delivers what the guest has sent, and ends the session.
 		if transfer(s.guest, client, &s.toGuest) {
 			_, _ = io.Copy(io.Discard, client)
 		}

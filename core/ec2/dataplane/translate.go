@@ -1,7 +1,7 @@
 // Package dataplane converts the records of a VPC to the rules and routes that netfw gives to the kernel.
 //
-// It guarantees that hosts, and whoever explains what hosts do, work from the same rules. It needs the desired state
-// from core/ec2/network. It may not know the metadata store or the kernel.
+// It guarantees that hosts and reachability analysis work from the same rules. It needs the desired state from
+// core/ec2/network. It must not depend on the metadata store or the kernel.
 package dataplane
 
 import (
@@ -212,8 +212,8 @@ func (p *Plan) findGroup(id string) (int, bool) {
 	})
 }
 
-// addNamedGroups adds the groups that some rules name and that the plan lacks, and returns them. Such a group has no
-// member on this host.
+// addNamedGroups adds the groups that the given rules refer to and that the plan lacks, and returns them. Such a group
+// has no member on this host.
 func (p *Plan) addNamedGroups(d *network.Delta, rules []network.Rule) (added []netfw.Group) {
 	for _, r := range rules {
 		k, found := p.findGroup(r.Group)
@@ -230,7 +230,7 @@ func (p *Plan) addNamedGroups(d *network.Delta, rules []network.Rule) (added []n
 	return added
 }
 
-// Update takes the parts of a Delta that the plan uses into the plan, and returns them for netfw.
+// Update applies the relevant parts of a Delta to the plan, and returns them for netfw.
 func (p *Plan) Update(d *network.Delta) netfw.Delta {
 	out := netfw.Delta{ACLs: map[string]netfw.ACL{}, Routes: map[string]netfw.RouteTable{}}
 	var rules []network.Rule

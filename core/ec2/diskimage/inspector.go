@@ -1,7 +1,7 @@
 // Package diskimage checks, converts and reads the disk images that users import and export. It connects the compute
 // service, which knows no file formats, with package hypervisor/image, which knows no accounts.
 //
-// An error that a user may see says what is wrong with the image, and never names a file of the server.
+// User-facing errors describe the problem with the image, and never contain server paths.
 //
 // The package needs qemu's tools, except to read raw disks.
 package diskimage

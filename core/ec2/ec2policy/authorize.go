@@ -44,7 +44,7 @@ type Config struct {
 	Snapshots *snapshot.Service
 }
 
-// Authorizer decides actions on EC2's resources. It is safe for concurrent use.
+// Authorizer authorizes actions on EC2 resources. It is safe for concurrent use.
 type Authorizer struct{ cfg Config }
 
 // New returns an Authorizer.
@@ -178,8 +178,8 @@ func (a *Authorizer) AuthorizeTagging(ctx context.Context, c Caller, action stri
 	return nil
 }
 
-// AuthorizeBlocks returns a [Denial] unless the caller may read the blocks of an image's snapshots through the direct
-// APIs of EBS. With onlyExplicit, the lack of an Allow is no reason to refuse.
+// AuthorizeBlocks returns a [Denial] unless the caller may read the blocks of an image's snapshots through the EBS
+// direct APIs. With onlyExplicit, only an explicit Deny fails the check.
 func (a *Authorizer) AuthorizeBlocks(ctx context.Context, c Caller, imageID string, onlyExplicit bool) error {
 	img, err := a.cfg.Images.Image(ctx, c.AccountID, imageID)
 	if err != nil {

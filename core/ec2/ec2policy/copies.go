@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// AuthorizeCopy decides a copy that the paired region makes, for the snapshot or the image of this region. It is a
+// AuthorizeCopy authorizes the paired region's request to copy a snapshot or an image from this region. It is a
 // [snapshot.CopyAuthorizer].
 func (a *Authorizer) AuthorizeCopy(ctx context.Context, account string, claim *snapshot.Claim) (iam.Principal, error) {
 	action, kind, source := "CopySnapshot", ids.Snapshot, []Resource{{Type: "snapshot", ID: claim.Snapshot}}

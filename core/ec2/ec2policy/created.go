@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 )
 
-// The functions of this file return the condition keys of resources that an action is about to create. The keys hold
-// what the resource will be, defaults included: leaving a parameter out must not get a request past a policy.
+// The functions of this file return the condition keys of resources that an action is about to create. The keys
+// describe the final resource, defaults included: leaving a parameter out must not get a request past a policy.
 
 // Instance holds the settings of an instance that policies can test.
 type Instance struct {
@@ -51,8 +51,8 @@ func (i Instance) addKeys(k Keys) {
 	k.Set("metadatahttpputresponsehoplimit", strconv.Itoa(i.Metadata.HopLimit))
 }
 
-// VolumeKeys returns the keys of a new volume. What the request omits comes from the image's mapping m, from the
-// snapshot, and from the settings of the account.
+// VolumeKeys returns the condition keys of a new volume. Values that the request omits come from the image's mapping m,
+// from the snapshot, and from the settings of the account.
 func (a *Authorizer) VolumeKeys(
 	ctx context.Context, account, zone string, m records.Mapping, r compute.DiskRequest,
 ) (Keys, error) {

@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// NoVolume is what EC2 shows as the volume of a snapshot that was not taken of a volume.
+// NoVolume is the placeholder volume ID that EC2 shows for a snapshot without a source volume.
 const NoVolume = "vol-ffffffff"
 
 // StoreFailure returns err if it means that a resource could not be read, and nil if the resource is only absent or

@@ -27,7 +27,7 @@ const (
 	healthInterval = 30 * time.Second
 )
 
-// Run keeps the fleets at their targets until ctx is done. One node of a cluster does the work for all.
+// Run keeps the fleets at their targets until ctx is done. In a cluster, only one node does this work.
 func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
 	// A key is an account followed by the ID of a fleet.
 	kv.Coordinate(ctx, s.cfg.Store, controller.New(controller.Config[string]{
@@ -59,7 +59,7 @@ func changedKeys(commit kv.Event, add func(string)) {
 			continue
 		}
 		var i records.Instance
-		if records.Schema.Decode(put.Value, &i) != nil { // whoever reads the instance reports that
+		if records.Schema.Decode(put.Value, &i) != nil { // a corrupt instance record is reported by its readers
 			continue
 		}
 		for _, id := range []string{i.Fleet, i.SpotRequest} {
@@ -187,7 +187,8 @@ func (f *Fleet) observe(tx *records.Tx) error {
 		f.dirty = true
 		if !f.Maintain {
 			f.Former = append(f.Former, m)
-		} else if !m.Failed && f.NotBefore.After(tx.Now) { // its replacement may have lacked what is free now
+		} else if !m.Failed && f.NotBefore.After(tx.Now) {
+			// its replacement may have failed for lack of the resources that are now free
 			f.NotBefore = tx.Now
 		}
 	}

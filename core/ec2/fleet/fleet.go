@@ -18,7 +18,7 @@ const (
 	maxEvents = 200
 )
 
-// Spec is what the owner of a fleet has asked for.
+// Spec is the requested configuration of a fleet.
 type Spec struct {
 	launch.Plan
 	Maintain              bool      // instances that are terminated are replaced
@@ -26,7 +26,7 @@ type Spec struct {
 	KeepExcess            bool      // instances beyond the target are not terminated
 	ValidFrom, ValidUntil time.Time // zero means no bound
 	TerminateOnExpiry     bool
-	// Description is the request for the front end to show. For a Spot request it has the names of
+	// Description is the request for the front end to show. For a Spot request it uses the parameter names of
 	// RequestSpotInstances.
 	Description launch.Parameters
 }
@@ -75,7 +75,7 @@ type Member struct {
 	Pool           int    `json:",omitempty"` // see launch.Choice
 	Weight         float64
 	Leaving        bool `json:",omitempty"` // it is shutting down
-	Failed         bool `json:",omitempty"` // it never ran, or ended by itself soon after its launch
+	Failed         bool `json:",omitempty"` // it never ran, or stopped unexpectedly soon after its launch
 	Stopped        bool `json:",omitempty"`
 	Unhealthy      bool `json:",omitempty"` // observed only with ReplaceUnhealthy
 }

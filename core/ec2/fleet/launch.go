@@ -27,7 +27,7 @@ const maxTries = 16
 // errChanged means that a fleet was written after its launch was decided.
 var errChanged = errors.New("fleet: changed since it was read")
 
-// grow makes one launch for a fleet that lacks capacity, or records why no launch succeeds.
+// grow performs one launch for a fleet that lacks capacity, or records why no launch succeeds.
 func (s *Service) grow(ctx context.Context, f *Fleet) error {
 	failure := s.tryChoices(budget.For(ctx, "RunInstances"), f)
 	if failure == nil || errors.Is(failure, errChanged) {
@@ -88,7 +88,7 @@ func (s *Service) tryChoices(ctx context.Context, f *Fleet) (failure error) {
 	return failure
 }
 
-// request returns a launch that makes its instances members of a fleet, and fails if the fleet has changed.
+// request returns a launch that adds its instances to a fleet, and fails if the fleet has changed.
 func (s *Service) request(f *Fleet, caller ec2policy.Caller, c launch.Choice, spot bool, count int) launch.Request {
 	r := c.Request(caller, spot, 1, count)
 	r.Owner = f.ID

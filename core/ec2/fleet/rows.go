@@ -18,14 +18,14 @@ import (
 
 const (
 	rowPrefix = "fleet.f"
-	// maxConfiguration limits the configurations that one request stores, in bytes of JSON: those of one fleet, and
-	// maxCreated those of all its fleets.
+	// maxConfiguration limits the JSON size of one fleet's configurations. maxCreated limits the total for all fleets
+	// of one request.
 	maxConfiguration = 256 << 10
 	maxCreated       = 4 << 20
 )
 
 var (
-	// The kind of its id says which quota a fleet counts for.
+	// A fleet's ID prefix determines which quota it counts toward.
 	fleets = table.Table[stored]{
 		Prefix: rowPrefix, EC2Tags: func(r *stored) *tags.Set { return &r.Tags },
 		Secrets:   func(r *stored) []*[]byte { return []*[]byte{&r.Sealed} },

@@ -41,7 +41,7 @@ func NewService(cfg Config) *Service {
 	return &Service{cfg}
 }
 
-// Request asks for new fleets.
+// Request is a request to create fleets.
 type Request struct {
 	Spec
 	Caller ec2policy.Caller
@@ -91,7 +91,7 @@ func (spec *Spec) checkPeriod() error {
 	return nil
 }
 
-// check makes a dry run of each launch that a fleet may try.
+// check performs a dry run of each launch that a fleet may try.
 func (s *Service) check(ctx context.Context, caller ec2policy.Caller, spec *Spec) error {
 	if spec.ReplaceUnhealthy && !spec.Maintain {
 		return records.InvalidCombinationf("ReplaceUnhealthyInstances needs a fleet of the type maintain.")
@@ -133,8 +133,8 @@ func (s *Service) Modify(
 	})
 }
 
-// Cancel ends fleets, all or none. With terminate, the same commit terminates their instances, which the caller must be
-// allowed to do. A fleet that has ended can be cancelled again.
+// Cancel cancels fleets atomically. With terminate, the same commit terminates their instances, which the caller must
+// be allowed to do. A fleet that has ended can be cancelled again.
 func (s *Service) Cancel(ctx context.Context, caller ec2policy.Caller, terminate bool, list ...string) error {
 	list = slices.Compact(slices.Sorted(slices.Values(list)))
 	return s.change(ctx, caller.AccountID, list, func(tx *records.Tx, f *Fleet) error {

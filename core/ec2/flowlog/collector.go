@@ -22,7 +22,7 @@ const (
 	busyFlows = 1000
 	// maxDrained limits the flows of VPCs that have left the host and that wait to be written.
 	maxDrained = 1 << 18
-	// deliveryTime limits the deliveries of one round, and shutdownTime those of the last.
+	// deliveryTime limits the deliveries of one round, and shutdownTime limits the final round.
 	deliveryTime = 30 * time.Second
 	shutdownTime = 5 * time.Second
 )
@@ -57,7 +57,7 @@ type Collector struct {
 	}
 }
 
-// scope describes what the counts of a VPC mean. Its slices and maps are replaced, and never changed.
+// scope describes how to interpret a VPC's flow counters. Its slices and maps are replaced, and never changed.
 type scope struct {
 	network    netfw.Network // only blocks, subnets and routes
 	logs       []*network.FlowLog
@@ -163,7 +163,7 @@ func (s *sample) skipAll() {
 	}
 }
 
-// read ends the current sample of a VPC. It returns nil if the VPC is not watched.
+// read closes the current sample of a VPC. It returns nil if the VPC is not watched.
 func (c *Collector) read(ctx context.Context, vpc string) *sample {
 	c.mu.Lock()
 	w := c.mu.vpcs[vpc]
@@ -204,7 +204,7 @@ func (c *Collector) Run(ctx context.Context) {
 	}
 }
 
-// reconcile makes a round at every tick, for as long as the host has flow logs or their records.
+// reconcile collects and delivers records at every tick, for as long as the host has flow logs or their records.
 func (c *Collector) reconcile(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
 	began := time.Now()
 	err := c.round(ctx, false)

@@ -1,7 +1,7 @@
-// Package flowlog writes what the firewall of a host has counted to buckets and log groups, as AWS's VPC flow logs.
+// Package flowlog writes the host firewall's flow counters to buckets and log groups, as AWS's VPC flow logs.
 //
 // It guarantees that its memory is bounded, and that a gap is marked by SKIPDATA. It needs the counts from netfw, and a
-// way to put objects. It may not know the kernel, or how objects are stored.
+// way to put objects. It must not depend on the kernel, or how objects are stored.
 package flowlog
 
 import (

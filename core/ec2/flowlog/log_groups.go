@@ -48,7 +48,7 @@ func (s *Service) resolveGroup(account string, c *network.FlowLogSettings) error
 	return nil
 }
 
-// linePrefix returns what precedes a record in a file for a log group: its stream and its time.
+// linePrefix returns the prefix of a record in a file for a log group: its stream and its time.
 func linePrefix(c *network.FlowLogSettings, r *Record) string {
 	if c.Group == "" {
 		return ""
@@ -56,7 +56,7 @@ func linePrefix(c *network.FlowLogSettings, r *Record) string {
 	return fmt.Sprintf("%s-%s %d ", r.Interface.ID, strings.ToLower(c.Traffic), r.Start.Unix())
 }
 
-// deliverToGroup does not trust the file, which may come from a compute-only host.
+// deliverToGroup delivers a file to a log group. It does not trust the file, which may come from a compute-only host.
 func (s *Service) deliverToGroup(ctx context.Context, f *File) error {
 	malformed := invalid("The file of the flow log is malformed.")
 	z, err := gzip.NewReader(bytes.NewReader(f.Body))
@@ -64,7 +64,7 @@ func (s *Service) deliverToGroup(ctx context.Context, f *File) error {
 		return malformed
 	}
 	streams, lines := map[string][]Line{}, bufio.NewScanner(io.LimitReader(z, 2*maxFile))
-	lines.Scan() // the names of the fields
+	lines.Scan() // skip the header line
 	for lines.Scan() {
 		text := lines.Text()
 		m := validPrefix.FindStringSubmatch(text)

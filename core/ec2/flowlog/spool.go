@@ -168,7 +168,7 @@ func (p *spool) finish(s *stream) {
 }
 
 // deliver finishes the files whose interval is over or whose flow log is not active, and delivers all finished files.
-// The random order of the streams gives each its turn when time is short.
+// Streams are processed in random order, so that none starves when time is short.
 func (p *spool) deliver(ctx context.Context, active map[string]bool) (err error) {
 	for id, s := range p.streams {
 		interval := time.Duration(s.log.Settings.Interval) * time.Second

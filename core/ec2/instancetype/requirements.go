@@ -55,7 +55,7 @@ func (r *Requirements) allowsSize(t *Type) bool {
 var amdFamily = regexp.MustCompile(`^[a-z]+\d+a`)
 
 func (r *Requirements) allowsKind(t *Type) bool {
-	manufacturer, generation := "intel", "current" // as the name of the type means at AWS
+	manufacturer, generation := "intel", "current" // as implied by the type's name in AWS
 	if t.Supports("arm64") {
 		manufacturer = "amazon-web-services"
 	} else if amdFamily.MatchString(t.Name) {

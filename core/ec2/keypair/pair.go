@@ -37,7 +37,7 @@ var Quota = quota.Define(quota.Spec{
 	Message: "The maximum number of key pairs (%d) has been reached.",
 })
 
-// Declaration declares the rows of this package. They are no table, because their records are not JSON.
+// Declaration declares the rows of this package. They do not use table.Table, because their records are not JSON.
 func Declaration() table.Declaration {
 	grant := table.AuthorityRows{Prefix: rowName, Read: func(key, _ []byte) ([]table.Authority, error) {
 		name := string(key[len(rowName)+len(controlstore.AccountInKey(key)):])

@@ -52,7 +52,8 @@ func (s *Service) Authorize(ctx context.Context, caller ec2policy.Caller, l *Lau
 	return s.cfg.Policy.AuthorizeTagging(ctx, caller, action, l.tags.ByType())
 }
 
-// fleetResourceTypes returns the resources of a launch on which AWS also authorizes the action that asks for it.
+// fleetResourceTypes returns the resources of a launch on which AWS also authorizes the action that requests the
+// launch.
 func fleetResourceTypes(action string) []string {
 	switch action {
 	case "CreateFleet":

@@ -14,7 +14,7 @@
 //
 //   - Policies see the same parsed values that compute receives. So a template or a fleet allows nothing that a plain
 //     request would not, and leaving a parameter out does not get a launch past a policy.
-//   - A caller who may not launch is told so before any other error, and so does not learn what exists.
+//   - Authorization errors take precedence, so an unauthorized caller cannot learn which resources exist.
 //   - No parameter is ignored: an option that this server lacks is an error.
 //
 // # Dependencies

@@ -16,12 +16,12 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// FleetRequest asks for an instant fleet: some capacity, by whichever of several launches succeed.
+// FleetRequest is a request for an instant fleet, which reaches a target capacity by trying several launch options.
 type FleetRequest struct {
 	Plan
 	Caller ec2policy.Caller
 	Token  idempotency.Token
-	// RequestID gives the fleet its ID if there is no client token.
+	// RequestID determines the fleet ID if there is no client token.
 	RequestID string
 	Time      time.Time
 	Record    Recorder

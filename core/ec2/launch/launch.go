@@ -40,10 +40,10 @@ type Service struct{ cfg Config }
 // NewService returns a Service.
 func NewService(cfg Config) *Service { return &Service{cfg} }
 
-// Request asks for one launch.
+// Request describes one instance launch.
 type Request struct {
 	Caller ec2policy.Caller
-	// Parameters override those of the template that their member LaunchTemplate names, if any.
+	// Parameters override the launch template that their LaunchTemplate field refers to, if any.
 	Parameters Parameters
 	// Token must identify the request as it was sent, so that a retry matches even if $Latest has changed since.
 	Token idempotency.Token
@@ -64,13 +64,13 @@ type Recorder func(tx *records.Tx, l *Launch, made []*records.Instance) error
 type Launch struct {
 	// Parameters are the request's parameters merged with the template's.
 	Parameters Parameters
-	// Input is what compute runs. Its Profile is set only once the caller may pass Profile.
+	// Input is passed to package compute. Its Profile is set only after the PassRole check for Profile.
 	Input   compute.RunInput
 	Profile ec2policy.ProfileRef
 	Spot    SpotOptions // if Input.Spot is set
 	Request Request     // request that was resolved
 
-	templates       []string   // the ID of the template; after a failed lookup, what the request calls it
+	templates       []string   // the ID of the template; after a failed lookup, the identifier from the request
 	fromTemplate    Parameters // nil without a template
 	tags            tags.Specifications
 	describesEBS    []bool // for each of Input.Disks
@@ -190,7 +190,7 @@ func (p Parameters) TemplateRef(account string) (launchtemplate.Ref, error) {
 	return r, requireOptionalID(ids.LaunchTemplate, r.ID)
 }
 
-// TemplateVersion returns the ID of the template that a specification names, and the version that its Version names.
+// TemplateVersion resolves a launch template specification to a template ID and a version.
 func (s *Service) TemplateVersion(
 	ctx context.Context, account string, spec Parameters,
 ) (string, *launchtemplate.Version, error) {
@@ -237,7 +237,7 @@ func (s *Service) applyTemplate(ctx context.Context, account string, l *Launch) 
 		primary := "NetworkInterface." + number
 		base[primary+".DeviceIndex"] = "0"
 		if p.members()["NetworkInterface"] == nil {
-			// what the request says about the instance applies to this interface
+			// the request's instance-level settings apply to this interface
 			p[primary+".DeviceIndex"] = "0"
 			for _, name := range []string{"SubnetId", "SecurityGroupId", "PrivateIpAddress", "Ipv6AddressCount"} {
 				p.Put(primary+"."+name, p.Take(name))

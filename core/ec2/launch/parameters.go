@@ -12,7 +12,7 @@ import (
 // "BlockDeviceMapping.1.Ebs.VolumeSize". The versions of launch templates are stored in this form.
 type Parameters map[string]string
 
-// members returns the parameters by the first part of their names, without that part. The value of a member itself
+// members groups the parameters by the first component of their names, and strips that component. A field's own value
 // has the name "".
 func (p Parameters) members() map[string]Parameters {
 	all := map[string]Parameters{}

@@ -201,7 +201,7 @@ func readMetadataOptions(r *reader) records.MetadataOptions {
 	return m
 }
 
-// CheckHopLimit refuses a requested hop limit below 1, because compute takes 0 for the default.
+// CheckHopLimit rejects a requested hop limit below 1, because compute treats 0 as the default.
 func CheckHopLimit(hops int) error {
 	if hops < 1 {
 		return invalidValue(

@@ -17,7 +17,7 @@ func (p Parameters) Disks() ([]compute.DiskRequest, error) {
 	return disks, *r.err
 }
 
-// readDisks also reports for each mapping whether it describes an EBS volume.
+// readDisks parses the block device mappings, and reports for each mapping whether it describes an EBS volume.
 func readDisks(r *reader) (disks []compute.DiskRequest, describesEBS []bool) {
 	for _, m := range r.list("BlockDeviceMapping") {
 		m.has("NoDevice") // its value is empty

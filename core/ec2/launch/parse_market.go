@@ -56,7 +56,7 @@ func CheckPrices(prices ...string) error {
 	return nil
 }
 
-// CheckInterruption refuses the behaviours stop and hibernate for a request that would not start the instance again.
+// CheckInterruption rejects the behaviours stop and hibernate for a request that would not start the instance again.
 func CheckInterruption(behavior string, persistent bool) error {
 	if cmp.Or(behavior, "terminate") != "terminate" && !persistent {
 		return invalidCombination("The instanceInterruptionBehavior '%s' needs a persistent request or a fleet of the "+

@@ -160,7 +160,7 @@ func (s *Service) Choices(ctx context.Context, who iam.Principal, plan Plan) (al
 	return all, nil
 }
 
-// countReserved gives the free slots of each open reservation to the first choice of its type whose overrides name no
+// countReserved assigns the free slots of each open reservation to the first choice of its type whose overrides name no
 // other zone.
 func (s *Service) countReserved(ctx context.Context, account string, choices []Choice) error {
 	nets, err := s.cfg.Network.Account(account)

@@ -65,7 +65,7 @@ func (s *Service) MatchingTypes(
 	return s.cfg.Types.Matching(r, found.Architecture), nil
 }
 
-// CheckRequirements refuses the InstanceRequirements by which no type can be chosen here.
+// CheckRequirements rejects InstanceRequirements that cannot be used to select a type on this server.
 func (p Parameters) CheckRequirements() error {
 	r := newReader(p).member("InstanceRequirements")
 	if r.has("BaselinePerformanceFactors") || r.bool("RequireEncryptionInTransit") {

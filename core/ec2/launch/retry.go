@@ -39,8 +39,8 @@ func (r *Retry) BackOff() {
 	r.NotBefore = time.Now().Add(r.Backoff)
 }
 
-// Check makes a dry run of a launch that a controller will make later. A lack of capacity, addresses or quota is no
-// error, because such a lack may end.
+// Check performs a dry run of a launch that a controller will make later. A lack of capacity, addresses or quota is not
+// an error, because it may be temporary.
 func (s *Service) Check(ctx context.Context, r Request) error {
 	ctx = iam.WithService(ctx, "", nil) // the audit log has no record of a check
 	_, err := s.Run(controlstore.WithDryRun(ctx), r)
@@ -66,8 +66,8 @@ func (s *Service) CheckSettings(ctx context.Context, tx *records.Tx, r Request) 
 	return err
 }
 
-// Explain returns what an account may know about the error of a controller's launch. who begins a sentence
-// about the principal of the launch.
+// Explain returns the user-facing message for a failed background launch. who describes the launch's principal, as the
+// subject of a sentence.
 func Explain(err error, who string) (code, message string) {
 	const denied = "UnauthorizedOperation"
 	if d, ok := errors.AsType[*ec2policy.Denial](err); ok {

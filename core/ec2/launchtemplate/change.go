@@ -33,7 +33,7 @@ func (s *Service) change(ctx context.Context, r Ref, f func(table.Tx, *Template)
 	return t, err
 }
 
-// add gives a version the next number and stores it.
+// add assigns the next version number and stores the version.
 func (s *Service) add(tx table.Tx, t *Template, v *Version) error {
 	t.Last++
 	v.Number, t.Versions, t.LatestBy = t.Last, append(t.Versions, t.Last), nil

@@ -43,8 +43,8 @@ var (
 	}
 )
 
-// RowPrefix begins the key of a template's row, which every change of the template or its versions writes. The account
-// follows.
+// RowPrefix is the prefix of the key of a template's row, which every change of the template or its versions writes.
+// The account follows.
 const RowPrefix = "launch.t"
 
 // Declaration declares the rows of this package.
@@ -62,7 +62,8 @@ type Template struct {
 	Last      int64    // the highest number ever given
 	Tags      tags.Set `json:"-"`
 
-	// Who has last chosen another default, and who has last made an older version the latest. Both may be nil.
+	// The principals who last changed the default version, and who last made an older version the latest. Both may be
+	// nil.
 	DefaultBy, LatestBy *iam.Author `json:",omitempty"`
 }
 

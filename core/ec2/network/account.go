@@ -30,7 +30,7 @@ func (s *Service) Account(id string) (*Account, error) {
 	return a, nil
 }
 
-// Release lets the Service drop the account. Call it once.
+// Release allows the account to be evicted from the cache. Call it once.
 func (a *Account) Release() {
 	if a.pinned != nil {
 		a.pinned.Unpin()
@@ -183,7 +183,7 @@ func (a *Account) Peerings() []*Peering {
 	return append(recordsOf(st.peerings, a.id), pick(st.peerings, st.offeredTo.ids(a.id))...)
 }
 
-// PrefixLists returns the account's prefix lists, and then that of S3.
+// PrefixLists returns the account's prefix lists, and then the managed S3 prefix list.
 func (a *Account) PrefixLists() []*PrefixList {
 	st := a.rlock()
 	defer a.runlock()

@@ -14,8 +14,8 @@ import (
 // maxWeight is the most that an account counts for in Config.CachedRecords. The quota record-bytes limits the excess.
 const maxWeight = 8192
 
-// accountCache decides which accounts have their rows in a state. Once loaded, an account has all its rows there, as of
-// the same commit as the rest of the state. A peering is a row of both sides. Service.mu guards the cache.
+// accountCache tracks which accounts' rows are loaded into a state. Once loaded, an account has all its rows there, as
+// of the same commit as the rest of the state. A peering belongs to both sides. Service.mu guards the cache.
 type accountCache struct {
 	accountcache.Cache
 	st     *state
@@ -69,7 +69,7 @@ func newAccountCache(s *Service, st *state) *accountCache {
 		st.byTag[tag] = cachedKind{c, tag}
 	}
 	st.frontends.owner, st.oldLists.owner = func(f *Frontend) string { return f.Account }, st.prefixLists.owner
-	// The rows of names and rules have no account. The names follow from the groups, and no call reads the rules.
+	// The rows of names and rules have no account. The names are derived from the groups, and no call reads the rules.
 	delete(st.byTag, tagName)
 	delete(st.byTag, tagRule)
 	st.groups.link = func(g *Group, id string) {
@@ -160,7 +160,8 @@ func (c *accountCache) idsOf(tag byte, account string) []string {
 	}
 }
 
-// lacks reports whether an account has yet to be loaded, and otherwise notes the use. A lock for reading is enough.
+// lacks reports whether an account has yet to be loaded, and otherwise marks it as recently used. A read lock is
+// sufficient.
 func (c *accountCache) lacks(account string) bool {
 	a := c.Get(account)
 	a.Touch()

@@ -22,7 +22,7 @@ func (tx *Tx) SetAttachmentState(eni, attachment, state string) error {
 	})
 }
 
-// Detach ends an attachment. It does nothing if the interface no longer has that attachment.
+// Detach removes an attachment. It does nothing if the interface no longer has that attachment.
 func (tx *Tx) Detach(eni, attachment string) error {
 	return tx.withAttachment(eni, attachment, tx.detach)
 }

@@ -1,6 +1,6 @@
 package network
 
-// Baseline describes what a host has derived before. The zero value means nothing.
+// Baseline describes the desired state that a host last computed. The zero value means that there is none.
 type Baseline struct {
 	Version uint64 // the [Service.Version] from before that derivation
 	Moved   []Key  // the endpoints that have since come to any host, or left one

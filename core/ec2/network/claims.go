@@ -196,7 +196,7 @@ func (tx *Tx) putPublic(a netip.Addr, h *holderRecord) {
 	update(tx, tx.state().public, a.String(), h)
 }
 
-// releasePublic takes a public address from its owner. The address is free once no host claims it.
+// releasePublic removes a public address from its owner. The address is free once no host claims it.
 func (tx *Tx) releasePublic(account string, a netip.Addr) {
 	tx.count(quotaOf(account, quotaPublic), -1)
 	if h := read(tx, tx.state().public, a.String()); h != nil {

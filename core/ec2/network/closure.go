@@ -13,8 +13,8 @@ import (
 // recordsPerCommit is the number of records that one commit for a closed account changes.
 const recordsPerCommit = 50
 
-// AccountHooks returns what the network does for a closed account. Its load balancers leave their hosts. NAT gateways
-// stay, because only the account's own guests can send through them. The instances must be removed first.
+// AccountHooks returns the network's account closure hooks. The account's load balancers are removed from their hosts.
+// NAT gateways stay, because only the account's own guests can send through them. The instances must be removed first.
 func (s *Service) AccountHooks() closure.Hooks {
 	suspend := func(on bool) closure.Step {
 		return func(ctx context.Context, account string) (bool, error) {

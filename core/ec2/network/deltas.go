@@ -58,7 +58,7 @@ type Delta struct {
 	mu *memory
 }
 
-// NamedGroup returns a group that a rule of the Delta names, with the members that v has of it. It returns false if
+// NamedGroup returns a group that a rule of the Delta refers to, with its members as seen in v. It returns false if
 // there is no such group.
 func (d *Delta) NamedGroup(v *DesiredVPC, id string) (DesiredGroup, bool) {
 	d.mu.RLock()

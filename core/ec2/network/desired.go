@@ -44,7 +44,7 @@ type DesiredPeering struct {
 	// VNI identifies the packets to this side between hosts, and PeerVNI those to the other. Both are 0 without
 	// [HostView.AddRemote].
 	VNI, PeerVNI int
-	// Interfaces are those of Peer that are on any host. Host is the zero value for those on this one.
+	// Interfaces lists Peer's interfaces that are placed on a host. Host is zero for interfaces on this host.
 	Interfaces []Remote
 }
 
@@ -53,12 +53,12 @@ func (p DesiredPeering) Same(o DesiredPeering) bool {
 	return p.Peering == o.Peering && p.Peer == o.Peer && p.VNI == o.VNI && slices.Equal(p.Interfaces, o.Interfaces)
 }
 
-// DesiredSubnet is a subnet and what applies to it. A DesiredVPC has all subnets of the VPC, because every host needs
-// their ranges and routers.
+// DesiredSubnet is a subnet with its effective settings. A DesiredVPC has all subnets of the VPC, because every host
+// needs their ranges and routers.
 type DesiredSubnet struct {
 	Subnet *Subnet
 	Table  string // the id of its route table
-	// Routes are those of the subnet's route table, without the local ones. Without a route to an internet gateway, the
+	// Routes come from the subnet's route table, without the local ones. Without a route to an internet gateway, the
 	// interfaces may have public addresses, but those cannot be reached.
 	Routes []DesiredRoute
 	ACL    *ACL
@@ -89,7 +89,8 @@ const (
 // DesiredGroup is a security group of an interface on this host, or one that a rule of such a group refers to.
 type DesiredGroup struct {
 	Group *Group
-	// Rules are those of the group, with a rule for each entry of a prefix list. A group of another VPC has none.
+	// Rules holds the security group's rules, with a rule for each entry of a prefix list. A group of another VPC has
+	// none.
 	Rules   []Rule
 	Members []netip.Addr // the keys of all its interfaces, also of those on other hosts; sorted
 }
@@ -296,7 +297,7 @@ func (st *state) desiredGroup(v *DesiredVPC, g *Group) DesiredGroup {
 }
 
 // peeredMembers returns the members of another VPC's group, if that VPC is among the peers. It omits the addresses that
-// a further peer could have too, and so pass for a member.
+// another peered VPC could also use to impersonate a member.
 func (st *state) peeredMembers(peerings []DesiredPeering, g *Group) []netip.Addr {
 	if !slices.ContainsFunc(peerings, func(p DesiredPeering) bool { return p.Peer.ID == g.VPC }) {
 		return nil
@@ -328,8 +329,8 @@ func (st *state) desiredRules(g *Group) (rules []Rule) {
 	return rules
 }
 
-// AppendKeys appends the private addresses by which hosts know the interface: those of Addresses, those of IPv6, each
-// address of a delegated IPv4 prefix, and the constraint.PrefixKey of a delegated IPv6 prefix.
+// AppendKeys appends the private addresses by which hosts identify the interface: Addresses, IPv6, each address of a
+// delegated IPv4 prefix, and the constraint.PrefixKey of a delegated IPv6 prefix.
 func (n *Interface) AppendKeys(all []netip.Addr) []netip.Addr {
 	for _, a := range n.Addresses {
 		all = append(all, a.Private)

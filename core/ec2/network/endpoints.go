@@ -21,7 +21,7 @@ func parseEndpointPolicy(text string) (*policy.Document, error) {
 	return policy.Parse([]byte(text), policy.Resource)
 }
 
-// S3ServiceName returns the name of S3 for endpoints, which is also that of its prefix list.
+// S3ServiceName returns the S3 service name for VPC endpoints, which is also the name of its prefix list.
 func (s *Service) S3ServiceName() string { return s.EndpointServiceName("s3") }
 
 // EndpointServiceName returns the full name for an Endpoint.Service.

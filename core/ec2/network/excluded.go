@@ -11,7 +11,7 @@ type Exclusions struct {
 	first atomic.Pointer[map[netip.Addr]bool] // IPv4 addresses, and the first addresses of IPv6 blocks
 }
 
-// Set replaces the addresses. What was given out before stays with its owner.
+// Set replaces the addresses. Addresses that are already allocated stay with their owners.
 func (x *Exclusions) Set(addresses []netip.Addr) {
 	first := make(map[netip.Addr]bool, len(addresses))
 	for _, a := range addresses {

@@ -15,7 +15,7 @@ import (
 
 const quotaFlowLogs = "flow-logs"
 
-// FlowLogSpec asks for a flow log for each of some resources.
+// FlowLogSpec requests one flow log for each of the given resources.
 type FlowLogSpec struct {
 	FlowLogSettings
 	Kind      ids.Kind // ids.VPC, ids.Subnet or ids.NetworkInterface

@@ -94,8 +94,8 @@ func (f *Frontend) withHosts(hosts []string) *Frontend {
 	return f.WithNodes(nodes)
 }
 
-// PlaceFrontend gives each node of a frontend to a host, or to none. It does nothing if the frontend has changed since
-// it was observed.
+// PlaceFrontend assigns each node of a frontend to a host, or to none. It does nothing if the frontend has changed
+// since it was observed.
 func (s *Service) PlaceFrontend(ctx context.Context, observed *Frontend, hosts ...string) error {
 	return s.replaceFrontend(ctx, "network.PlaceFrontend", observed, observed.withHosts(hosts))
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// FrontendRowPrefix begins the keys of the rows of frontends. The ID of the load balancer follows.
+// FrontendRowPrefix is the key prefix of frontend rows. The ID of the load balancer follows.
 const FrontendRowPrefix = RowPrefix + string(tagFrontend)
 
 // BalancerRequester is the requester of the interfaces of load balancers.
@@ -31,7 +31,7 @@ type FrontendSpec struct {
 	ZoneAffinity int
 }
 
-// FrontendSubnet asks for an interface. Address and Allocation have no effect on an interface that exists.
+// FrontendSubnet requests an interface in a subnet. Address and Allocation have no effect on an interface that exists.
 type FrontendSubnet struct {
 	ID         string
 	Address    netip.Addr // the private address; invalid means any free one
@@ -121,7 +121,7 @@ func (tx *Tx) createFrontendInterface(f *Frontend, s FrontendSubnet, description
 	return nic, tx.takeAutoPublic(nic)
 }
 
-// setFrontendIPv6 gives an interface its IPv6 address, or takes the address away.
+// setFrontendIPv6 assigns or removes an interface's IPv6 address.
 func (tx *Tx) setFrontendIPv6(nic *Interface, spec FrontendSpec) error {
 	if spec.Dualstack == (len(nic.IPv6) > 0) {
 		return nil
@@ -220,7 +220,7 @@ func (s *Service) ResolveFrontend(ctx context.Context, name, zone string) (all [
 }
 
 // published returns the interfaces for a DNS response to a client in a zone: those that are served and not withdrawn,
-// as far as there are any.
+// if there are any.
 func (f *Frontend) published(zone string) []string {
 	var served, healthy []string
 	for k, n := range f.Nodes() {

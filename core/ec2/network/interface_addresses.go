@@ -20,10 +20,10 @@ import (
 // delegatedIPv4Bits is the length of an IPv4 prefix that is delegated to an interface.
 const delegatedIPv4Bits = 28
 
-// ExtraAddresses asks for IPv6 addresses and for delegated prefixes: of each kind, either named ones or a number.
+// ExtraAddresses requests IPv6 addresses and for delegated prefixes, each either explicitly or by count.
 type ExtraAddresses struct {
 	IPv6                             []netip.Addr
-	IPv6Count                        *int           // for a new interface, nil means that the subnet decides
+	IPv6Count                        *int           // nil on a new interface means the subnet's default
 	IPv4Prefixes, IPv6Prefixes       []netip.Prefix // /28 and /80
 	IPv4PrefixCount, IPv6PrefixCount int
 }

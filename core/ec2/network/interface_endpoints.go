@@ -12,7 +12,7 @@ import (
 // Hosts therefore let all guests connect, there and at the addresses of the endpoints' interfaces. The node that serves
 // a request applies the groups and ACLs of those interfaces.
 
-// EndpointDomain follows the id in the DNS name of an interface endpoint.
+// EndpointDomain is the domain after the ID in an interface endpoint's DNS name.
 const EndpointDomain = ".vpce.internal"
 
 // EndpointRequester is the requester of the interfaces of endpoints.
@@ -24,7 +24,7 @@ const endpointPort = 443
 // EndpointServices returns the signing names of the services that can have interface endpoints.
 func EndpointServices() []string {
 	return []string{
-		"ec2messages", "ssmmessages", // lead nowhere, but modules create them beside that of ssm
+		"ec2messages", "ssmmessages", // not implemented, but modules create them together with the ssm endpoint
 
 		"acm", "autoscaling", "cloudformation", "cloudtrail", "dlm", "ebs", "ec2", "elasticloadbalancing", "iam", "kms",
 		"logs", "monitoring", "organizations", "rbin", "route53", "s3", "secretsmanager", "sns", "sqs", "ssm", "sts",
@@ -32,7 +32,7 @@ func EndpointServices() []string {
 	}
 }
 
-// checkOnlyEndpoint refuses an interface endpoint with private DNS whose VPC has another for the same service.
+// checkOnlyEndpoint rejects an interface endpoint with private DNS whose VPC has another for the same service.
 func (tx *Tx) checkOnlyEndpoint(e *Endpoint) error {
 	if e.NoPrivateDNS {
 		return nil

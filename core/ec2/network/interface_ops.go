@@ -60,7 +60,7 @@ func (s *Service) DeleteInterface(ctx context.Context, account, id string) error
 	})
 }
 
-// InterfaceChange describes which attributes of an interface to change. Nil fields stay as they are.
+// InterfaceChange describes which attributes of an interface to change. Nil fields are left unchanged.
 type InterfaceChange struct {
 	Groups              []string // security group ids
 	Description         *string

@@ -280,7 +280,7 @@ func (s *interfaceSet) record(k slot) *Interface {
 }
 
 // pin is like record, but keeps the result, so that all reads return the same pointer until the interface changes. A
-// host pins its own interfaces. A lock for reading is enough.
+// host pins its own interfaces. A read lock is sufficient.
 func (s *interfaceSet) pin(k slot) *Interface {
 	s.pinned[k-1].CompareAndSwap(nil, s.record(k))
 	return s.record(k)

@@ -220,8 +220,8 @@ func (tx *Tx) attach(nic *Interface, a Attach) (*Interface, error) {
 	return nic, nil
 }
 
-// SetHostname changes what [Attach] has set for the names of an instance's primary interface. Nil values stay as they
-// are. renamed reports whether the host name has changed.
+// SetHostname changes the host name settings from [Attach] on an instance's primary interface. Nil values are left
+// unchanged. renamed reports whether the host name has changed.
 func (tx *Tx) SetHostname(eni string, hostnameType *string, recordA, recordAAAA *bool) (renamed bool, err error) {
 	err = tx.locked(func() error {
 		nic, err := tx.ownInterface(eni)

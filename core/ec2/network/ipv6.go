@@ -120,8 +120,9 @@ func newIPv6Egress() Rule {
 	return r
 }
 
-// extendDefaultsToIPv6 does what AWS does for the first IPv6 block of a VPC. Groups whose only outbound rule is the
-// default rule get the same for ::/0, and so does each direction of the default ACL that has only its default entry.
+// extendDefaultsToIPv6 updates the default rules when a VPC gets its first IPv6 block, as AWS does. Groups whose only
+// outbound rule is the default rule get the same for ::/0, and so does each direction of the default ACL that has only
+// its default entry.
 func (tx *Tx) extendDefaultsToIPv6(v *VPC) {
 	st, initial := tx.state(), newEgress()
 	// The index lacks the default group of a new VPC.

@@ -29,7 +29,7 @@ type NATSpec struct {
 	Tags       tags.Set
 }
 
-// NATAddresses asks for secondary addresses. A public gateway takes Allocations, and optionally as many Private
+// NATAddresses requests secondary addresses. A public gateway takes Allocations, and optionally as many Private
 // addresses. A private gateway takes Private or Count.
 type NATAddresses struct {
 	Allocations []string
@@ -246,7 +246,7 @@ func (tx *Tx) endNATGateway(g NATGateway, failure string) {
 	update(tx, st.nats, g.ID, &g)
 }
 
-// NATRowPrefix begins the keys of the rows of NAT gateways, for controllers that watch them.
+// NATRowPrefix is the prefix of the keys of the rows of NAT gateways, for controllers that watch them.
 const NATRowPrefix = RowPrefix + string(tagNAT)
 
 // NATGatewaysOn returns the gateways that have not ended and whose Host or ServedBy is a host, sorted by id.
@@ -261,7 +261,7 @@ func (s *Service) NATGatewaysOn(ctx context.Context, host string) ([]*NATGateway
 
 func (g *NATGateway) hasEnded() bool { return !g.Ended.IsZero() }
 
-// PlaceNATGateway gives a gateway to a host, or to none. It does nothing if the gateway has changed since it was
+// PlaceNATGateway assigns a gateway to a host, or to none. It does nothing if the gateway has changed since it was
 // observed.
 func (s *Service) PlaceNATGateway(ctx context.Context, observed *NATGateway, host string) error {
 	ctx = kv.WithReserve(ctx, kv.ReserveAll) // failover must work on a full disk

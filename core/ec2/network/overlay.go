@@ -101,9 +101,9 @@ func (st *state) peeringVNI(p *Peering, vpc string) (own, peer int) {
 	return vnis[1], vnis[0]
 }
 
-// AddRemote adds to d what a host of a cluster needs. elsewhere returns the address of the other host that has an
-// endpoint (see [Service.DesiredFor]), and hosts the address of another host by its id. Both return the zero value if
-// there is no such host, and must not call the Service.
+// AddRemote adds information about other hosts to d. elsewhere returns the address of the other host that has an
+// endpoint (see [Service.DesiredFor]), and hosts returns the address of another host by its id. Both return the zero
+// value if there is no such host, and must not call the Service.
 func (h HostView) AddRemote(d *Desired, elsewhere func(Key) netip.Addr, hosts func(id string) netip.Addr) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()

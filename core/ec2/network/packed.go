@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// What precedes the 16 random digits of an id.
+// ID prefixes, which precede the 16 random digits.
 const (
 	interfacePrefix  = string(ids.NetworkInterface) + "-0"
 	instancePrefix   = string(ids.Instance) + "-0"

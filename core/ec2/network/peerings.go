@@ -241,7 +241,7 @@ func (tx *Tx) checkTransition(p *Peering, to string, from ...string) error {
 	return nil
 }
 
-// offeredPeering is like visiblePeering, for what only the accepter may do.
+// offeredPeering is like visiblePeering, for actions that only the accepter may perform.
 func (tx *Tx) offeredPeering(id, verb string) (*Peering, error) {
 	p, err := tx.visiblePeering(id)
 	if err == nil && p.PeerAccount != tx.account {

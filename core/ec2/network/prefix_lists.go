@@ -20,7 +20,7 @@ const (
 	maxListVersions = 1000
 )
 
-// load is what the rules of a group or the routes of a table count against their quotas.
+// load is the quota usage of a security group's rules or a route table's routes.
 type load map[loadKey]int
 
 type loadKey struct{ egress, ipv6 bool }
@@ -167,7 +167,7 @@ func (s *Service) CreatePrefixList(
 	return s.PrefixList(account, id, nil)
 }
 
-// PrefixListChange describes what to change in a prefix list. Nil fields stay as they are.
+// PrefixListChange describes what to change in a prefix list. Nil fields are left unchanged.
 type PrefixListChange struct {
 	Name       *string
 	MaxEntries *int // not together with a change of the entries

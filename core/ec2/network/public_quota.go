@@ -26,7 +26,7 @@ func (st *state) publicOf(account string) int {
 	return st.elasticIPs.byAccount.count(account) + st.nics.ofAccount.of(account).automatic
 }
 
-// chargePublic counts one more public address of an account.
+// chargePublic charges one public address to an account's quota.
 func (tx *Tx) chargePublic(account string) error {
 	limit := tx.s.conf.Quotas.Limit(account, PublicQuota)
 	return tx.quota(account, quotaPublic, tx.state().publicOf(account), int(limit), LimitAddresses, fmt.Sprintf(

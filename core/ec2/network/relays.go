@@ -54,7 +54,8 @@ func appendBlocks(all []netip.Prefix, r netip.Prefix, bits int) []netip.Prefix {
 	return appendBlocks(all, netip.PrefixFrom(upper, r.Bits()+1), bits)
 }
 
-// balancersTopic holds what resolves the names of all load balancers. All hosts get it unless the region has relays.
+// balancersTopic holds the rows needed to resolve the names of all load balancers. All hosts get it unless the region
+// has relays.
 const balancersTopic = "balancers"
 
 // familyTopic has the relays of an address family, and the blocks without a relay. No host gets the topic until an

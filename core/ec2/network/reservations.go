@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// reservations are those of one subnet. They do not overlap.
+// reservations holds one subnet's CIDR reservations. They do not overlap.
 type reservations []*Reservation
 
 func (st *state) reservationsOf(subnet string) reservations {

@@ -126,9 +126,9 @@ func (tx *Tx) destinationsOf(r *Route) (all []netip.Prefix) {
 	return all
 }
 
-// checkDestinations refuses the addresses of the VPC's services, and ranges inside the VPC unless the route sends a
-// whole subnet through a middlebox. Unlike at AWS, an interface can also get a range that no subnet uses: templates
-// for Eucalyptus have such routes.
+// checkDestinations rejects the addresses of the VPC's services, and ranges inside the VPC unless the route sends a
+// whole subnet through a middlebox. Unlike in AWS, an interface can also get a range that no subnet uses: templates for
+// Eucalyptus have such routes.
 func (tx *Tx) checkDestinations(vpc string, r *Route) error {
 	st := tx.state()
 	v := read(tx, st.vpcs, vpc)
@@ -174,7 +174,7 @@ func (tx *Tx) hasRouteInto(vpc string, blocks ...netip.Prefix) bool {
 	return false
 }
 
-// checkRoutesAvoid refuses a new block of a VPC that contains the destination of a route.
+// checkRoutesAvoid rejects a new block of a VPC that contains the destination of a route.
 func (tx *Tx) checkRoutesAvoid(vpc string, block netip.Prefix) error {
 	if tx.hasRouteInto(vpc, block) {
 		return fail("CidrConflict", "The CIDR '%s' contains the destination of a route of the vpc '%s'.", block, vpc)

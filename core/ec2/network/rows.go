@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// RowPrefix begins the keys of all rows of this package.
+// RowPrefix is the prefix of the keys of all rows of this package.
 const RowPrefix = "net."
 
 // The prefixes of the rows that compute-only hosts may write.
@@ -55,7 +55,7 @@ func rowKey(tag byte, id string) []byte {
 	return append(append(append(make([]byte, 0, len(RowPrefix)+1+len(id)), RowPrefix...), tag), id...)
 }
 
-// families says whose budget the rows of this package count for.
+// families declares which account's metadata budget each of this package's rows is charged to.
 func families() []controlstore.Family {
 	prefix := func(tag byte) string { return string(rowKey(tag, "")) }
 	heldBy := func(tag, holder byte) controlstore.Family {

@@ -135,7 +135,7 @@ type Service struct {
 	mu *memory
 }
 
-// memory is what a Service has in memory, with its lock.
+// memory is a Service's in-memory state and its lock.
 type memory struct {
 	sync.RWMutex
 	state   *state

@@ -13,7 +13,7 @@ import (
 // MemberTopic returns the topic (see package share) of the hosts that have an interface in a VPC.
 func MemberTopic(vpc string) string { return share.Topic("member", vpc) }
 
-// vpcTopic has what the hosts of a VPC and the hosts of its peers need.
+// vpcTopic carries the rows that the hosts of a VPC and the hosts of its peers need.
 func vpcTopic(vpc string) string { return share.Topic("vpc", vpc) }
 
 // NeighborTopic returns the topic of the hosts that exchange packets with the hosts of a VPC.

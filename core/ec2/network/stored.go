@@ -11,7 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// This file has what a Service with an accountCache reads from its replica without loading an account.
+// This file holds the lookups that a Service with an accountCache makes in its local replica without loading an
+// account.
 
 // rowName is the key of a row without RowPrefix: the tag and the id.
 func rowName(tag byte, id string) string { return string(tag) + id }
@@ -68,7 +69,7 @@ func indexEntries(tag byte, id string, data []byte) (all []controlstore.Entry) {
 	return append(all, controlstore.Entry{ID: name, Terms: terms})
 }
 
-// listed returns what the index has under a term, as of the state's commit or later. The caller must not hold s.mu.
+// listed returns the index entries under a term, as of the state's commit or later. The caller must not hold s.mu.
 func listed(ctx context.Context, s *Service, term string) ([]string, error) {
 	s.mu.RLock()
 	applied := s.mu.applied
@@ -133,7 +134,7 @@ type storedRow struct {
 	kv.Value
 }
 
-// appendRows appends those of the named rows that exist.
+// appendRows appends the named rows, skipping any that do not exist.
 func appendRows(rows []storedRow, v kv.View, names []string) ([]storedRow, error) {
 	for _, name := range names {
 		if value, err := v.Get(rowKey(name[0], name[1:])); err == nil {

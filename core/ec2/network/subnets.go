@@ -166,7 +166,7 @@ func (s *Service) DeleteSubnet(ctx context.Context, account, id string) error {
 	})
 }
 
-// SubnetChange describes which attributes of a subnet to change. Nil fields stay as they are.
+// SubnetChange describes which attributes of a subnet to change. Nil fields are left unchanged.
 type SubnetChange struct {
 	MapPublicIP      *bool
 	ResourceNameA    *bool

@@ -12,14 +12,14 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// endedVisible is how long a NAT gateway or a peering is listed after its end.
+// endedVisible is how long a NAT gateway or a peering is listed after it reaches a final state.
 const endedVisible = time.Hour
 
 // sweepBatch bounds the number of rows in one commit of Sweep.
 const sweepBatch = 200
 
-// Sweep ends the requests for peerings that have expired or whose VPC is gone, and deletes the records of NAT gateways
-// and peerings that ended more than an hour before now.
+// Sweep closes peering requests that have expired or whose VPC is gone, and deletes the records of NAT gateways and
+// peerings that ended more than an hour before now.
 func (s *Service) Sweep(ctx context.Context, now time.Time) error {
 	if s.index == nil {
 		return sweepRows(ctx, s, now, nil)

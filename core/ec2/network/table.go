@@ -132,7 +132,7 @@ func (t tableRows[T]) remove(id string) {
 	}
 }
 
-// weight returns what a record counts against Config.CachedRecords, or 0 if there is no such record.
+// weight returns a record's cost against Config.CachedRecords, or 0 if there is no such record.
 func (t tableRows[T]) weight(id string) int {
 	if v := t.get(id); v != nil {
 		return 1 + any(v).(msgp.Sizer).Msgsize()/128

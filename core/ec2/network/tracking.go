@@ -22,12 +22,12 @@ func NewTracking(tcp, udp, udpStream *int) (t Tracking, err error) {
 	return t, err
 }
 
-// Or returns t with the times of another Tracking in place of its zeros.
+// Or returns t with its unset timeouts taken from another Tracking.
 func (t Tracking) Or(o Tracking) Tracking {
 	return Tracking{cmp.Or(t.TCP, o.TCP), cmp.Or(t.UDP, o.UDP), cmp.Or(t.UDPStream, o.UDPStream)}
 }
 
-// InForce returns t with AWS's defaults in place of its zeros, unless no time was ever set.
+// InForce returns t with AWS's defaults for its unset timeouts, unless no timeout was ever set.
 func (t Tracking) InForce() Tracking {
 	if t.IsZero() {
 		return t

@@ -87,7 +87,7 @@ func (tx *Tx) state() *state {
 	return tx.s.mu.state
 }
 
-// row returns what the transaction does with a row. The caller may change it.
+// row returns the transaction's pending change to a row. The caller may change it.
 func (tx *Tx) row(tag byte, id string) *txRow {
 	key := string(rowKey(tag, id))
 	r := tx.rows[key]
@@ -236,7 +236,7 @@ const (
 	quotaGroups     = "groups"
 	quotaInterfaces = "interfaces"
 	quotaElasticIPs = "addresses"
-	quotaPublic     = "public" // lacks the addresses that older versions gave out, so the memory decides too
+	quotaPublic     = "public" // omits addresses allocated by older releases, so the in-memory count is checked too
 	quotaGateways   = "gateways"
 	quotaTables     = "tables"
 	quotaACLs       = "acls"
@@ -250,9 +250,9 @@ const (
 // quotasOfVPC returns the quotas that are counted for each VPC.
 func quotasOfVPC() []string { return []string{quotaSubnets, quotaGroups, quotaTables, quotaACLs} }
 
-// quota counts one more resource of an owner. It returns an error if the owner has as many as it may have. have is the
-// number in memory, which is enough for a good error message; the counter makes the commit fail if concurrent requests
-// exceed the quota.
+// quota charges one resource to an owner's quota. It returns an error if the quota is exhausted. have is the number in
+// memory, which is enough for a good error message; the counter makes the commit fail if concurrent requests exceed the
+// quota.
 func (tx *Tx) quota(owner, what string, have, limit int, r errs.Reason, msg string) error {
 	name := quotaOf(owner, what)
 	if c := tx.counters[name]; c != nil {

@@ -11,7 +11,7 @@ import (
 //msgp:shim netip.Addr as:string using:addrText/textAddr mode:convert
 //msgp:shim netip.Prefix as:string using:prefixText/textPrefix mode:convert
 
-// The types below are what reads return and also what rows contain: MessagePack maps with short keys. Older releases
+// The types below are both returned by reads and stored in rows, as MessagePack maps with short keys. Older releases
 // skip fields that were added later. A change that they must not skip needs a higher schema byte in front of the
 // record.
 
@@ -48,7 +48,7 @@ type Subnet struct {
 	CIDR           netip.Prefix     `msg:"c"`
 	DefaultForZone bool             `msg:"d,omitempty"`
 	MapPublicIP    bool             `msg:"p,omitempty"`
-	HostnameType   string           `msg:"h,omitempty"`  // resource-name, or ip-name, which is also what empty means
+	HostnameType   string           `msg:"h,omitempty"`  // resource-name, or ip-name (the default)
 	ResourceNameA  bool             `msg:"ha,omitempty"` // the resolver resolves names that contain instance ids
 	ACL            string           `msg:"l"`            // id of the network ACL
 	ACLAssociation string           `msg:"la"`
@@ -267,7 +267,7 @@ type PrefixList struct {
 
 	Name       string `msg:"n"`
 	IPv6       bool   `msg:"6,omitempty"`
-	MaxEntries int    `msg:"m"` // what a reference to the list counts against the quotas of rules and routes
+	MaxEntries int    `msg:"m"` // how much a reference to the list counts toward the rule and route quotas
 	Version    int64  `msg:"v"` // from 1; grows with each change of the entries
 	State      string `msg:"s"` // EC2's name for the last change, such as modify-complete
 }

@@ -99,7 +99,7 @@ func getOwned[T any](tx *Tx, t *table[T], id string, get func(*Tx, *table[T], st
 	return v, nil
 }
 
-// DeleteVPC deletes a VPC and what was created with it. It fails if the VPC contains anything else.
+// DeleteVPC deletes a VPC and the default resources created with it. It fails if the VPC contains anything else.
 func (s *Service) DeleteVPC(ctx context.Context, account, id string) error {
 	return s.change(ctx, "network.DeleteVPC", account, func(tx *Tx) error {
 		st := tx.state()
@@ -154,7 +154,7 @@ func (st *state) hasConnections(v *VPC) bool {
 		slices.ContainsFunc(recordsOf(st.endpoints, v.Account), func(e *Endpoint) bool { return e.VPC == v.ID })
 }
 
-// VPCChange describes which attributes of a VPC to change. Nil fields stay as they are.
+// VPCChange describes which attributes of a VPC to change. Nil fields are left unchanged.
 type VPCChange struct{ DNSSupport, DNSHostnames, AddressUsage *bool }
 
 // ModifyVPC changes attributes of a VPC.

@@ -35,7 +35,7 @@ func (h *Header) match(r netfw.Rule, ports Ports) (matched, others Ports) {
 	return ports, nil
 }
 
-// narrow takes the denied ports from the header, and passes a hop.
+// narrow removes the denied ports from the packet header, and passes a hop.
 func (w *walk) narrow(hop Hop, denied []PortRange) bool {
 	w.header.DstPorts, w.path.Partial = w.header.DstPorts.without(denied), w.path.Partial || len(denied) > 0
 	w.pass(hop)

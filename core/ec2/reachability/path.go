@@ -1,5 +1,5 @@
-// Package reachability follows a packet through VPCs, and says where the packet ends and why. It also keeps the
-// paths and analyses of Reachability Analyzer.
+// Package reachability traces a packet through VPCs, and reports where it ends up and why. It also stores the paths and
+// analyses of Reachability Analyzer.
 //
 // It guarantees to decide by the rules and routes that core/ec2/dataplane gives to the hosts. It needs the network's
 // records. It sends no packet, and may not know the kernel or on which hosts the instances run.
@@ -29,7 +29,7 @@ type Packet struct {
 // End describes where a packet ends.
 type End uint8
 
-// The ends of packets.
+// The possible outcomes for a packet.
 const (
 	Dropped End = iota
 	AtInterface
@@ -51,7 +51,7 @@ type Path struct {
 	Partial bool
 }
 
-// Result is the fate of a packet and of the reply to it.
+// Result is the outcome for a packet and its reply.
 type Result struct {
 	// Return is the zero value if the packet was dropped, or has ended at a guest that it was not addressed to.
 	Forward, Return Path
@@ -69,7 +69,7 @@ type Hop struct {
 	// Interface is the interface for which the component was applied, and Owner its instance or NAT gateway.
 	Interface, Owner string `json:",omitempty"`
 	Egress           bool   `json:",omitempty"`
-	// Header is that of the packets after the hop.
+	// Header is the packet header after the hop.
 	Header Header
 	// Groups are the security groups of which none allows the packet.
 	Groups []string `json:",omitempty"`

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The names of the fields of records, also of those in a Hop, are stored.
+// Field names are part of the stored format, including those of Hop.
 var (
 	queries = table.Table[Query]{
 		Prefix: rowPrefix, EC2Tags: func(q *Query) *tags.Set { return &q.Tags },
@@ -84,7 +84,7 @@ func (r Records[T]) Walk(ctx context.Context, account, after string, yield func(
 	})
 }
 
-// create gives a new record its id, calls build, and stores the record. For a repeated client token, it returns the
+// create assigns a new record an ID, calls build, and stores the record. For a repeated client token, it returns the
 // earlier record.
 func (r Records[T]) create(
 	ctx context.Context, account string, tok idempotency.Token, record *T, common *Resource, build func(table.Tx) error,

@@ -154,7 +154,7 @@ func (s *search) run(ctx context.Context) (Outcome, error) {
 
 func (r *Result) hops() int { return len(r.Forward.Hops) + len(r.Return.Hops) }
 
-// attempt follows the packets between two addresses.
+// attempt traces the packets between two addresses.
 func (s *search) attempt(p Packet) Outcome {
 	r := s.follow(p)
 	if r.Forward.Partial && r.Forward.End != Dropped { // so that each hop names the rule for a port that gets through
@@ -198,7 +198,7 @@ func (s *search) passesFilters(p *Path) bool {
 		!slices.ContainsFunc(s.through, func(id string) bool { return !has(id) })
 }
 
-// warning names what a result takes for granted.
+// warning describes an assumption that a result depends on.
 func (s *search) warning(r *Result) string {
 	var all []string
 	for k, hop := range r.Forward.Hops {

@@ -27,8 +27,8 @@ type Resource struct {
 	Tags    tags.Set `json:"-"`
 }
 
-// Query is what AWS calls a network insights path: the connections that an analysis looks for. As in AWS, they are of
-// IPv4.
+// Query is what AWS calls a network insights path: the connections that an analysis looks for. As in AWS, only IPv4 is
+// supported.
 type Query struct {
 	Resource
 	// Source and Destination are ids of instances, interfaces, internet gateways or peerings. Destination may also be

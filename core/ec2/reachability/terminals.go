@@ -163,8 +163,8 @@ func (v *vpc) peerBlocks(peering string) (all []netip.Prefix) {
 	return all
 }
 
-// addressesBehind returns an address of each range behind a gateway or a peering that the VPC's rules and routes treat
-// alike. The members of another account's groups are not among them.
+// addressesBehind returns one representative address for each range behind a gateway or a peering that the VPC's rules
+// and routes treat alike. The members of another account's groups are not among them.
 func (s *search) addressesBehind(t *terminal) (all []netip.Addr) {
 	n, behind := &s.home.Network, s.home.peerBlocks(t.id)
 	excluded := slices.Clone(n.CIDRs)

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
-// Guest describes what a guest does with the packets for other addresses that a route leads to it.
+// Guest describes how a guest handles packets that are routed to it but addressed elsewhere.
 type Guest uint8
 
 // The kinds of guests. Both kinds that forward do so by the interface that has received the packet.
@@ -30,14 +30,14 @@ type Config struct {
 	Guest func(iface string) Guest
 	// EndpointPort is the TCP port at netfw.EndpointAddr. 0 means that guests have no endpoint.
 	EndpointPort int
-	// Barrier is that of the hosts. Its Services are omitted. nil closes nothing.
+	// Barrier is the hosts' barrier configuration, without its Services. nil blocks nothing.
 	Barrier *netfw.Barrier
 	// Account, unless empty, keeps the VPCs of all other accounts from being read. A packet for such a VPC ends
 	// AtPeering or AtInternet, and the reply begins there.
 	Account string
 }
 
-// Tracer follows packets. It reads each VPC once, when the first packet gets there. It is not safe for concurrent use.
+// Tracer traces packets. It reads each VPC once, when the first packet gets there. It is not safe for concurrent use.
 type Tracer struct {
 	cfg  Config
 	vpcs map[string]*vpc
@@ -190,7 +190,7 @@ func (n *nic) first(like netip.Addr) netip.Addr {
 	return n.address(func(a netfw.Address) bool { return a.IP.Is4() == like.Is4() }).IP
 }
 
-// internetGateway returns the id of the gateway that gives effect to the interface's public IPv4 addresses, if any.
+// internetGateway returns the id of the gateway that translates the interface's public IPv4 addresses, if any.
 func (n *nic) internetGateway() string {
 	for _, r := range n.routes() {
 		if r.Target.Kind == netfw.InternetGateway && r.Destination.Addr().Is4() {

@@ -11,7 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
-// maxForwards is how often guests and NAT gateways can forward a packet. Each time takes two from a TTL of 64.
+// maxForwards is how many times guests and NAT gateways can forward a packet. Each forward reduces the initial TTL of
+// 64 by two.
 const maxForwards = 31
 
 // walk is the state of one connection. Each of its steps calls the next, or ends the path.
@@ -32,7 +33,7 @@ type sighting struct {
 	src, dst netip.Addr
 }
 
-// Trace follows a packet, and the reply that its receiver would send. A NAT gateway with several addresses is taken to
+// Trace traces a packet, and the reply that its receiver would send. A NAT gateway with several addresses is taken to
 // choose the first. The services of the VPC's router other than the endpoint, such as DNS, are not covered.
 func (t *Tracer) Trace(p Packet) Result {
 	if p.From == "" {
@@ -47,7 +48,7 @@ func (t *Tracer) Trace(p Packet) Result {
 	})
 }
 
-// trace follows a packet from its first step. The reply must end at the origin, and at the component id if given.
+// trace traces a packet from its first step. The reply must end at the origin, and at the component id if given.
 func (t *Tracer) trace(h Header, origin End, id string, first func(*walk)) (r Result) {
 	if !h.hasPorts() {
 		h.SrcPorts, h.DstPorts = Port(0), Port(0)
@@ -107,7 +108,7 @@ func (w *walk) reversed(n *nic) sighting { return sighting{n, w.header.Dst, w.he
 
 func (w *walk) isReplyAt(n *nic) bool { return w.reply && w.tracked[w.reversed(n)] }
 
-// send follows a packet from the guest behind an interface.
+// send traces a packet from the guest behind an interface.
 func (w *walk) send(n *nic) {
 	hop, foreign := n.hop(n.ID, true), !n.owns(w.header.Src)
 	switch {
@@ -320,8 +321,8 @@ func (w *walk) fromInternet() {
 	}
 }
 
-// toEndpoint follows a packet to the API's address. The router receives such a packet itself, if the subnet has a way
-// by which the packet could reach S3 at AWS.
+// toEndpoint traces a packet to the API's address. The router receives such a packet itself, if the subnet has a way by
+// which the packet could reach S3 at AWS.
 func (w *walk) toEndpoint(n *nic, table Hop) {
 	exits, h := n.routes().Exits(), &w.header
 	by := Hop{ID: exits.Endpoint, VPC: table.VPC, Egress: true}

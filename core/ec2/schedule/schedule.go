@@ -27,7 +27,7 @@ type Host struct {
 	Disk         Disk
 }
 
-// Disk is the space for volumes on a host. The zero value stands for a host that has reported none, and holds all.
+// Disk is the space for volumes on a host. The zero value means a host that has reported none, and holds all.
 type Disk struct {
 	SizeMiB, FreeMiB int64
 	Full             bool // the host can make no further volume

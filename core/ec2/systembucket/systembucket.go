@@ -46,7 +46,7 @@ type Uploads interface {
 	ListUploads(context.Context, iam.Principal, *object.ListUploadsInput) (*object.ListUploadsPage, error)
 }
 
-// Config holds what the package needs of the object service.
+// Config holds the package's dependencies on the object service.
 type Config struct {
 	Now kv.Time // decides which uploads of other nodes are abandoned
 
@@ -141,7 +141,7 @@ func (s *Bucket) MayUpload(ctx context.Context, who iam.Principal, bucket, key s
 	return err
 }
 
-// Upload writes an object in parts to any bucket, with the permissions of who.
+// Upload writes an object in parts to any bucket, with the caller's permissions.
 func (s *Bucket) Upload(
 	ctx context.Context, who iam.Principal, to records.Location, body io.Reader, tagged []records.Tag,
 ) (err error) {
@@ -227,7 +227,7 @@ func (s *Bucket) Delete(ctx context.Context, key string) error {
 	return err
 }
 
-// beginCall is [iam.BeginServiceCall], except that the server's use of its own bucket is no call.
+// beginCall is [iam.BeginServiceCall], except that the server's use of its own bucket is not recorded.
 func beginCall(ctx context.Context, who *iam.Principal, action string) *iam.ServiceCall {
 	if who.AccountID == systemAccount {
 		return nil

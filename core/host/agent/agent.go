@@ -63,7 +63,7 @@ type Agent struct {
 	work    sync.WaitGroup
 	serving lock.RWMutex // held for reading during calls from other hosts
 
-	endStarts func() // ends the controllers that start VMs, and waits for them
+	endStarts func() // stops the controllers that start VMs, and waits for them
 }
 
 // Open registers the host, puts the network of the running VMs in effect, and starts the agent.
@@ -131,7 +131,7 @@ func (a *Agent) openNetworkDriver(ctx context.Context) (hostnet.Driver, error) {
 	}).Instance, slices.ContainsFunc(vms, func(m hypervisor.VM) bool { return m.State.On() }))
 }
 
-// parts are what differs between a host with guests and a host without.
+// parts holds the components that differ between hosts with and without guests.
 type parts struct {
 	images    imagecache.Files
 	instances instance.Files
@@ -237,7 +237,7 @@ func (a *Agent) openFiles(ctx context.Context, dirs instance.Directories) (parts
 	return parts{images, a.instanceStore, a.newFence(kernelFence{fence.New(dir.Fence(), cfg.Keeper...), cfg})}, nil
 }
 
-// start takes the host lease, adopts what runs on the host, and starts the controllers.
+// start acquires the host lease, adopts the VMs already running on the host, and starts the controllers.
 func (a *Agent) start(ctx context.Context) error {
 	if err := a.lease.acquire(ctx); err != nil {
 		return fmt.Errorf("host lease: %w", err)
@@ -295,7 +295,7 @@ func (a *Agent) ShutDownGuests(ctx context.Context) error {
 	return nil
 }
 
-// Close cancels the work that is under way and waits until it has ended. The VMs and their network stay as they are.
+// Close cancels the work that is under way and waits until it has ended. The VMs and their network are left unchanged.
 func (a *Agent) Close() error {
 	a.stop()
 	a.serving.Lock()

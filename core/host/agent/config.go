@@ -27,7 +27,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// Hosting reads the records of a host, and takes its reports. *hosting.Service implements it.
+// Hosting reads the records of a host, and accepts its reports. *hosting.Service implements it.
 type Hosting interface {
 	instance.Hosting
 	volume.Hosting
@@ -41,7 +41,7 @@ type Hosting interface {
 	SetHostState(ctx context.Context, seen *records.HostUsage, problem string) error
 }
 
-// Snapshots reads snapshots, and takes the reports about them. *snapshot.Service implements it.
+// Snapshots reads snapshots, and accepts the reports about them. *snapshot.Service implements it.
 type Snapshots interface {
 	volume.Snapshots
 	diskfile.Snapshots
@@ -51,7 +51,7 @@ type Snapshots interface {
 // Config holds the dependencies and settings of an Agent.
 type Config struct {
 	IAM          *iam.Service      // for roles and user data
-	RoleRotation time.Duration     // after which an instance gets new credentials
+	RoleRotation time.Duration     // interval after which an instance gets new credentials
 	Roles        metadata.Delegate // issues these credentials if the host has no master key
 	FlowLogs     flowlog.Deliver   // stores the files of flow logs
 	// GroupProxy moves the proxy of a load balancer into the control group of its account. It may be nil.
@@ -74,7 +74,7 @@ type Config struct {
 	Images    imagecache.Images
 	// TunnelKey is published as records.Host.TunnelKey.
 	TunnelKey string
-	// Net opens the host's network. It is nil if VMs have no network, as test instances. hasGuests says that a VM
+	// Net opens the host's network. It is nil if VMs have no network, as test instances. hasGuests indicates that a VM
 	// of this host is on.
 	Net func(metadata imds.Source, hasGuests bool) (hostnet.Driver, error)
 	// NoGuests indicates that the hypervisor runs no guests, as with test instances. The agent then keeps no disks,
@@ -93,7 +93,7 @@ type Config struct {
 	// Overcommit, and its memory less a reserve.
 	VCPUs, MemoryMiB int64
 	Overcommit       float64
-	// Parallel is how many instances are started at a time, and also how many are processed otherwise at a time.
+	// Parallel limits concurrent instance starts, and separately all other concurrent instance work.
 	Parallel int
 	// ShutdownTimeout is how long a guest may take to shut down for a stop, a reboot or a termination.
 	ShutdownTimeout time.Duration
@@ -108,7 +108,8 @@ type Config struct {
 
 	// Address returns the IP address by which other hosts reach this host, or "" while the node is not in a cluster.
 	Address func() string
-	// Lease is how long fenced guests run on without the cluster, and Keeper the command that calls fence.Keep.
+	// Lease is how long fenced guests keep running without contact with the cluster. Keeper is the command that calls
+	// fence.Keep.
 	Lease  time.Duration
 	Keeper []string
 	// Fence simulates the fence of a host with NoGuests. If it is nil, such a host fences nothing.

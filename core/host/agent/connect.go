@@ -43,7 +43,7 @@ func (a *Agent) openGuest(ctx context.Context, g connect.Guest, port uint16) (io
 	return conn, nil
 }
 
-// AddKey has the metadata service offer a key to a guest for a short time.
+// AddKey publishes an SSH public key to a guest through the instance metadata service for a short time.
 func (a *Agent) AddKey(ctx context.Context, g connect.Guest, k connect.Key) error {
 	if err := a.checkGuest(ctx, g); err != nil {
 		return err

@@ -28,5 +28,5 @@
 //
 // # Out of scope
 //
-// This package knows nothing of protocols, permissions and quotas. It never changes the desired state.
+// This package is independent of protocols, permissions and quotas. It never changes the desired state.
 package agent

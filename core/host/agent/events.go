@@ -120,7 +120,7 @@ func (a *Agent) enqueueAll(ctx context.Context, urgent bool) error {
 	return errors.Join(err, a.images.EnqueueAll(ctx, urgent))
 }
 
-// enqueueVM enqueues what a VM is named after: an image that is being warmed, or an instance.
+// enqueueVM enqueues the resource that a VM belongs to: an image that is being warmed, or an instance.
 func (a *Agent) enqueueVM(name string, urgent bool) {
 	if hostfs.IsImageID(name) {
 		a.images.Enqueue(imagecache.ImageID(name), urgent)

@@ -23,7 +23,7 @@ import (
 // without the cluster. docs/reference/hosts.md has the argument why no instance runs twice.
 type guestFence interface {
 	instance.Fence
-	// extend moves the end of the lease to deadline, on the clock of fence.Now.
+	// extend extends the lease until deadline, on the clock of fence.Now.
 	extend(ctx context.Context, deadline time.Duration) error
 	// thaw continues or ends the guests that the fence has stopped.
 	thaw(ctx context.Context) error
@@ -46,7 +46,7 @@ type Fence interface {
 	Guard(ctx context.Context, vm string, check func() error) error
 	// Stopped returns the VMs whose guests the fence has stopped. The result is valid even with an error.
 	Stopped() ([]string, error)
-	// Kill ends a stopped guest before it executes anything.
+	// Kill terminates a stopped guest before it executes anything.
 	Kill(vm string)
 }
 

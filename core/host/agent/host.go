@@ -61,7 +61,7 @@ func bootID() string {
 	return strings.TrimSpace(string(b))
 }
 
-// storeAddresses brings the addresses in the record of this host up to date.
+// storeAddresses updates the addresses in the record of this host.
 func storeAddresses(ctx context.Context, cfg *Config, h records.Host) error {
 	stored := h
 	setAddresses(cfg, &h)

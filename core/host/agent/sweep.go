@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// adopt restores the network of the running VMs where necessary, and removes what no instance needs.
+// adopt restores the network of the running VMs where necessary, and removes resources that no instance needs.
 func (a *Agent) adopt(ctx context.Context) error {
 	if err := a.listRecords(ctx); err != nil {
 		return err

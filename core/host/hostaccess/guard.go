@@ -20,7 +20,7 @@
 //
 // # Dependencies
 //
-// The package knows the keys and records of all rows that hosts use. It may not know how nodes call each other.
+// The package knows the keys and records of all rows that hosts use. It must not depend on how nodes call each other.
 package hostaccess
 
 import (

@@ -114,7 +114,7 @@ func conflict(b *kv.Batch, n int) error {
 	return &kv.ConditionError{Cond: n, Kind: b.Conds[n].Kind, Key: b.Conds[n].Key}
 }
 
-// holds returns ok unless there is an error, which it keeps. A missing row is no error.
+// holds returns ok unless there is an error, which it keeps. A missing row is not an error.
 func (w *write) holds(ok bool, err error) bool {
 	w.err = cmp.Or(w.err, records.IgnoreNotFound(err))
 	return ok && err == nil

@@ -208,7 +208,7 @@ func plausible(h *records.Host) bool {
 		min(h.VCPUs, h.MemoryMiB) >= 0 && max(h.VCPUs, h.MemoryMiB) <= maxCapacity
 }
 
-// checkTunnel refuses a key for the address of another host, and the key of another host. The host would otherwise get
+// checkTunnel rejects a key for the address of another host, and the key of another host. The host would otherwise get
 // or disturb the packets for that host.
 func checkTunnel(ctx context.Context, store *records.Store, h *records.Host) error {
 	address, _ := netip.ParseAddr(h.Address)

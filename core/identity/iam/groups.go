@@ -43,12 +43,12 @@ func (s *Service) ListGroups(ctx context.Context, account string) ([]Group, erro
 	})
 }
 
-// AddToGroup adds a user to a group of the same account. It is no error if the user is a member already.
+// AddToGroup adds a user to a group of the same account. It is not an error if the user is a member already.
 func (s *Service) AddToGroup(ctx context.Context, account, name, user string) error {
 	return s.setMember(ctx, account, name, user, true)
 }
 
-// RemoveFromGroup removes a user from a group. It is no error if the user is no member.
+// RemoveFromGroup removes a user from a group. It is not an error if the user is no member.
 func (s *Service) RemoveFromGroup(ctx context.Context, account, name, user string) error {
 	return s.setMember(ctx, account, name, user, false)
 }

@@ -120,7 +120,7 @@ func (l *LinkedRoles) Delete(ctx context.Context, h Holder) (task string, err er
 
 const taskContext = "iam.deletion "
 
-// RoleOfTask returns the ARN of the role that the ID of a deletion task names. The error says that Delete has not
+// RoleOfTask returns the ARN of the role that the ID of a deletion task names. The error indicates that Delete has not
 // returned that ID to the account.
 func (l *LinkedRoles) RoleOfTask(account, task string) (arn string, err error) {
 	end := max(strings.LastIndexByte(task, '/'), 0)

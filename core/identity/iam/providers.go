@@ -63,7 +63,7 @@ func provider(_ *directory, r *providerRecord) Provider {
 	}
 }
 
-// SetClientID adds an audience to a provider or removes it. It is no error if that changes nothing.
+// SetClientID adds an audience to a provider or removes it. It is not an error if that changes nothing.
 func (s *Service) SetClientID(ctx context.Context, h Holder, id string, accepted bool) error {
 	return update(ctx, s, h, func(_ *directory, r *providerRecord) error {
 		if !accepted {

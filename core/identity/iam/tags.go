@@ -96,7 +96,7 @@ func (s *Service) Tag(ctx context.Context, h Holder, tags []Tag) error {
 	})
 }
 
-// Untag removes tags from an entity. It is no error if it does not have them.
+// Untag removes tags from an entity. It is not an error if it does not have them.
 func (s *Service) Untag(ctx context.Context, h Holder, keys []string) error {
 	exact := tagsHaveCase(h.Kind)
 	return describe(ctx, s, h, func(r record) error {

@@ -13,6 +13,6 @@
 // change returns, it is durable and every later call on this node sees it; other nodes see it once their watch has
 // caught up. A disabled key neither seals nor opens.
 //
-// The package needs a store and the node's sealer. It knows nothing of the data that is encrypted and does not check
+// The package needs a store and the node's sealer. It is independent of the data that is encrypted and does not check
 // permissions: callers pass what [Key.Request] returns, with the key's policy and grants, to package iam.
 package kms

@@ -37,7 +37,7 @@ type Cache struct {
 	// Read reads a snapshot of an account without the lock, and returns once the service has applied all commits that
 	// the snapshot includes.
 	Read func(ctx context.Context, account string) (Merge, error)
-	// Drop removes the rows of an account from the service's state, also after a load that has failed.
+	// Drop removes the rows of an account from the service's state, even after a load that has failed.
 	Drop func(*Account)
 	// Keep, if not nil, reports whether an account must stay.
 	Keep func(account string) bool
@@ -56,13 +56,13 @@ type Merge func(a *Account, missed []kv.Event) (weight int, err error)
 // Account is an account that is loaded or being loaded.
 type Account struct {
 	ID    string
-	Value any // what the service keeps with the account
+	Value any // the service's cached data for the account
 
 	loaded bool
 	weight int
 	done   chan struct{} // closed when the load has ended
 	err    error         // error of the load; valid once done is closed
-	used   atomic.Bool   // since the last visit of Trim
+	used   atomic.Bool   // accessed since Trim last visited it
 	pins   atomic.Int32
 }
 
@@ -73,7 +73,7 @@ func (a *Account) Touch() {
 	}
 }
 
-// Pin keeps the account until Unpin. A lock for reading is enough.
+// Pin prevents the account's eviction until Unpin. A read lock is sufficient.
 func (a *Account) Pin() { a.pins.Add(1) }
 
 // Unpin undoes Pin or Load. It needs no lock.
@@ -82,7 +82,7 @@ func (a *Account) Unpin() { a.pins.Add(-1) }
 // Weight returns the weight of the account without regard to Cache.MaxWeight.
 func (a *Account) Weight() int { return a.weight }
 
-// Get returns an account if it is loaded, or nil. A lock for reading is enough.
+// Get returns an account if it is loaded, or nil. A read lock is sufficient.
 func (c *Cache) Get(account string) *Account {
 	if a := c.accounts[account]; a != nil && a.loaded {
 		return a
@@ -90,13 +90,13 @@ func (c *Cache) Get(account string) *Account {
 	return nil
 }
 
-// Follows reports whether an account is loaded or being loaded. A lock for reading is enough.
+// Follows reports whether an account is loaded or being loaded. A read lock is sufficient.
 func (c *Cache) Follows(account string) bool { return c.accounts[account] != nil }
 
-// Len returns the number of accounts that are loaded or being loaded. A lock for reading is enough.
+// Len returns the number of accounts that are loaded or being loaded. A read lock is sufficient.
 func (c *Cache) Len() int { return len(c.accounts) }
 
-// Weight returns what the accounts count for together. A lock for reading is enough.
+// Weight returns the total weight of the cached accounts. A read lock is sufficient.
 func (c *Cache) Weight() int { return c.weight }
 
 // Admit returns an account, which counts as loaded from now on. It is for a service that reads the rows by itself.

@@ -17,10 +17,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/derived"
 )
 
-// RowOverhead is what each row counts for besides its key and its value: about its entries in maps and indexes.
+// RowOverhead is charged per row in addition to its key and value. It approximates the row's map and index entries.
 const RowOverhead = 256
 
-// termOverhead is what each member of the Lists of a controlstore.Family counts for besides its stored bytes.
+// termOverhead is charged per element of a controlstore.Family's Lists, in addition to the stored bytes.
 const termOverhead = 128
 
 // Config holds the dependencies and settings of a Ledger.
@@ -34,7 +34,8 @@ type Config struct {
 	Remembered int // how many of the numerous rows the Ledger remembers; 0 means 200,000
 }
 
-// Ledger knows how many bytes each account's rows count for. It is safe for concurrent use. Close it before its store.
+// Ledger tracks the bytes that are charged to each account for its rows. It is safe for concurrent use. Close it before
+// its store.
 type Ledger struct {
 	cfg      Config
 	families [256][]family     // by the first byte; the longest prefixes first
@@ -53,7 +54,7 @@ type book struct {
 	table    *derived.Table // see rowEntry
 	accounts map[string]*account
 
-	numerous map[uint64]charge // those numerous rows that are remembered, by the hash of the key
+	numerous map[uint64]charge // cached charges of Numerous rows, by key hash
 	spared   int               // how many of them the last call of forget has kept
 	initial  accuracy          // initial accuracy of the accounts that are not in the book
 	changes  map[uint64]charge // the numerous rows that have changed during a count; nil at other times
@@ -315,7 +316,7 @@ func (l *Ledger) Admit(ctx context.Context, b *kv.Batch, commit func() (kv.Resul
 		return commit()
 	}
 	growth, err := l.reserve(ctx, b, nil)
-	if errs.ReasonOf(err) == Exceeded { // the book may lack a deletion that has made room
+	if errs.ReasonOf(err) == Exceeded { // the ledger may not yet reflect a deletion that freed space
 		if err = l.follower.CatchUp(ctx); err == nil {
 			growth, err = l.reserve(ctx, b, c)
 		}

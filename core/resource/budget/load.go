@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/derived"
 )
 
-// load brings the table up to date, and reads as many numerous rows as the Ledger remembers.
+// load updates the table, and reads as many [Numerous] rows as the Ledger can cache.
 func (l *Ledger) load(ctx context.Context, v kv.View) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -48,7 +48,7 @@ func (l *Ledger) load(ctx context.Context, v kv.View) error {
 	return b.table.Err()
 }
 
-// ranges returns the sorted ranges of the rows with an owner that are numerous, or of those that are not.
+// ranges returns the sorted key ranges of account-owned rows: either the [Numerous] ones or all others.
 func (l *Ledger) ranges(numerous bool) (all []kv.ScanOptions) {
 	bounds := [][]byte{nil}
 	for _, f := range slices.Concat(l.families[:]...) {

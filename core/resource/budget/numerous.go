@@ -13,13 +13,13 @@ import (
 // defaultRemembered is the default of Config.Remembered. So many charges take about 12 MB.
 const defaultRemembered = 200_000
 
-// Numerous describes rows of which a region may have millions. The Ledger remembers only some of them. It takes a row
-// that it has forgotten for a new one, so its sum for an account may be too high, but never too low. Before the Ledger
-// refuses a call, it counts the rows of that account again. Such rows cannot have or be a Parent.
+// Numerous describes rows of which a region may have millions. The Ledger caches only some of them. It treats an
+// evicted row as new, so its total for an account may be too high, but never too low. Before the Ledger refuses a call,
+// it counts the rows of that account again. Such rows cannot have or be a Parent.
 type Numerous struct {
 	Prefix string
-	// IDs returns what follows Prefix in the keys of an account's rows, as of the call or later. It is nil if the
-	// account follows Prefix.
+	// IDs returns the key suffixes (after Prefix) of an account's rows, as of the call or later. It is nil if the key
+	// has the account ID directly after Prefix.
 	IDs func(ctx context.Context, account string) ([]string, error)
 }
 
@@ -45,7 +45,7 @@ func (n Numerous) each(ctx context.Context, v kv.View, account string, f func(ke
 	return err
 }
 
-// accuracy describes how the sum of an account relates to its rows.
+// accuracy describes how closely an account's cached total matches its rows.
 type accuracy uint8
 
 const (
@@ -74,8 +74,8 @@ func (l *Ledger) forget() {
 	l.book.numerous, l.book.spared = kept, len(kept)
 }
 
-// count makes the sum of an account exact, and returns the sum. Commits continue meanwhile. Counts are queued fairly
-// between accounts, because an account with more rows than the Ledger remembers can have them counted repeatedly.
+// count recounts an account's rows and returns the exact total. Commits continue meanwhile. Counts are queued fairly
+// between accounts, because an account with more rows than the Ledger caches can have them counted repeatedly.
 func (l *Ledger) count(ctx context.Context, id string) (used int64, err error) {
 	err = l.counting.Do(controller.ForAccount(ctx, id), func() (err error) {
 		used, err = l.countInTurn(ctx, id)
@@ -110,7 +110,7 @@ func (l *Ledger) countInTurn(ctx context.Context, id string) (int64, error) {
 	return l.book.account(id).used, nil
 }
 
-// readNumerous returns the charges for the numerous rows of an account, as of a commit that the book includes.
+// readNumerous returns the charges for the numerous rows of an account, as of a commit that the ledger has applied.
 func (l *Ledger) readNumerous(ctx context.Context, a *account) (map[uint64]charge, error) {
 	rows, own := map[uint64]charge{}, &book{accounts: map[string]*account{a.id: a}}
 	return rows, kv.Read(ctx, l.cfg.Store, kv.Control, func(v kv.View) (err error) {

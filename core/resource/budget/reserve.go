@@ -43,7 +43,7 @@ func reserveFor(action string) kv.Reserve {
 		"UpdateAssumeRolePolicy", "UpdateOpenIDConnectProviderThumbprint", "UpdateSAMLProvider",
 		// This applies the revocations of the paired region.
 		"ImportAccount",
-		// This ends the sessions that a leaked master key could forge.
+		// This revokes the sessions that a leaked master key could forge.
 		"RotateMasterKey":
 		return kv.ReserveHalf
 	case // These revoke access by changing a state or a credential.

@@ -19,8 +19,9 @@ var ErrLocked = errors.New("closure: locked resources are left")
 // The range of the waiting period for shared keys, as in KMS's ScheduleKeyDeletion.
 const minKeyDays, maxKeyDays = 7, 30
 
-// Delete begins the deletion of a closed account, or repeats that of a retained one. keyDays is the operator's consent
-// to delete the account's shared keys after so many days, or 0. It does not change a waiting period that has begun.
+// Delete begins the deletion of a closed account, or retries the deletion of a retained account. keyDays is the
+// operator's consent to delete the account's shared keys after that many days, or 0. It does not change a waiting
+// period that has begun.
 //
 // The error has the kind errs.Conflict if the account is not closed, or if that consent is needed and missing.
 func (s *Service) Delete(ctx context.Context, account string, keyDays int) error {

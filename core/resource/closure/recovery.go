@@ -32,7 +32,7 @@ func suspendedWork(key []byte) (controller.Work, bool) {
 	return controller.Work{Account: account, Resource: string(key[len(suspendedPrefix)+len(account):])}, true
 }
 
-// applySuspensions follows a commit.
+// applySuspensions updates the suspensions after a commit.
 func (s *Set) applySuspensions(ev kv.Event) {
 	changes := map[controller.Work]bool{}
 	for _, put := range ev.Puts {

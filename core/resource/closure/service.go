@@ -22,18 +22,18 @@ type Step func(ctx context.Context, account string) (done bool, err error)
 // required.
 type Hooks struct {
 	Name string // name of the resources, for messages: "instances"
-	// Suspend ends what runs without a request or a controller, and deletes nothing. Resume undoes that.
+	// Suspend stops activity that runs without a request or a controller, and deletes nothing. Resume undoes that.
 	Suspend, Resume Step
 	// Survey adds the resources that no quota counts, the locks, and the shared keys.
 	Survey func(ctx context.Context, account string, to *Inventory) error
-	// Remove deletes what is not in the control shard, and the rows that others count or depend on. If locks
-	// protect something, Remove deletes the rest and returns [ErrLocked].
+	// Remove deletes data outside the control shard, and the rows that others count or depend on. If locks protect
+	// something, Remove deletes the rest and returns [ErrLocked].
 	Remove Step
 	// Final indicates that Remove must not run while the account is to be retained.
 	Final bool
 }
 
-// Inventory is what an account has.
+// Inventory summarizes an account's resources.
 type Inventory struct {
 	Resources map[string]int64 `json:"resources"`       // keyed by the name of a quota, or of another kind of resource
 	Records   map[string]int64 `json:"records"`         // control shard rows, by the first part of their keys
@@ -52,7 +52,7 @@ func (i *Inventory) Add(kind string, n int64) {
 	}
 }
 
-// AddLock records something that a deletion must keep, and reports whether the inventory takes further locks.
+// AddLock records a locked resource that a deletion must keep, and reports whether the inventory accepts more locks.
 func (i *Inventory) AddLock(format string, args ...any) (more bool) {
 	if len(i.Locks) < maxLocks {
 		i.Locks = append(i.Locks, fmt.Sprintf(format, args...))
@@ -72,7 +72,7 @@ type Service struct {
 	Logger  *slog.Logger
 }
 
-// Survey returns what an account has.
+// Survey returns the inventory of an account's resources.
 func (s *Service) Survey(ctx context.Context, account string) (*Inventory, error) {
 	all := &Inventory{Resources: map[string]int64{}, Records: map[string]int64{}}
 	rows, err := s.rowsOf(ctx, account)
@@ -109,7 +109,7 @@ func (s *Service) rowsOf(ctx context.Context, account string) (rows []string, er
 	return rows, err
 }
 
-// Run executes the states until ctx is done. One node of a cluster does the work for all.
+// Run executes the states until ctx is done. In a cluster, only one node does this work.
 func (s *Service) Run(ctx context.Context, metrics *controller.Metrics) {
 	kv.Coordinate(ctx, s.Store, controller.New(controller.Config[string]{
 		Name: "closed-accounts", Reconcile: s.reconcile, Workers: 4, MaxBackoff: maxPoll, Logger: s.Logger,
@@ -124,7 +124,7 @@ const (
 	// maxRecheck is the longest time between two suspensions. A request that was in progress when its account was
 	// closed may still start something.
 	maxRecheck = time.Hour
-	// resumeTimeout is how long the background work of a reopened account waits for what cannot be resumed.
+	// resumeTimeout is how long the background work of a reopened account waits for resources that cannot be resumed.
 	resumeTimeout = 5 * time.Minute
 	// retryRetained is the time between two deletions of a retained account. Each reads all of its locked versions.
 	retryRetained = 24 * time.Hour

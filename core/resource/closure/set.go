@@ -18,7 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// State describes what the services are to do with an account.
+// State describes how services must treat an account.
 type State string
 
 // The states. An open account has no row.

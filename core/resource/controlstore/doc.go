@@ -13,6 +13,6 @@
 //   - An [Index] lists every row of a snapshot under its terms, unless a later commit has taken a term away.
 //   - [Invalidate] reports every changed row, or that it does not know which rows have changed.
 //
-// It knows nothing of its users' data: rows are bytes with a prefix, and records are anything that MessagePack can
+// It is independent of its users' data: rows are bytes with a prefix, and records are anything that MessagePack can
 // encode.
 package controlstore

@@ -14,11 +14,11 @@ type Family struct {
 	Prefix string
 	// Weight is about how many bytes of memory the server keeps for each stored byte. 0 means 1.
 	Weight int
-	// Lists names the fields of the record that are lists with a term in an [Index] for each member. A term takes
-	// more memory than any weight would allow for a short member.
+	// Lists names the record's list fields that add one [Index] term per element. A term takes more memory than any
+	// weight would allow for a short element.
 	Lists []string
-	// Unowned rows count for no budget, so something else must limit their number and size. They are deleted with an
-	// account only if Owner or Parent is set.
+	// Unowned rows are not charged to any budget, so something else must limit their number and size. They are deleted
+	// with an account only if Owner or Parent is set.
 	Unowned bool
 	// Owner returns the account of a row. If nil, [AccountInKey] applies.
 	Owner func(key, value []byte) string
@@ -33,7 +33,7 @@ const (
 	Parsed  = 8 // the server keeps the record and the parsed policies in it
 )
 
-// Unowned returns the families of rows that count for no account.
+// Unowned returns the families of rows that are not charged to any account.
 func Unowned(prefixes ...string) (all []Family) {
 	for _, prefix := range prefixes {
 		all = append(all, Family{Prefix: prefix, Unowned: true})
@@ -78,7 +78,7 @@ func Field(name string) func(key, value []byte) string {
 	}
 }
 
-// Terms returns how many members the Lists of a record have.
+// Terms returns the total number of elements in a record's Lists.
 func (f *Family) Terms(value []byte) (n int) {
 	for _, name := range f.Lists {
 		members, _, _ := msgp.ReadArrayHeaderBytes(seekField(value, name)) // 0 for another type

@@ -75,7 +75,7 @@ func Follow(ctx context.Context, store kv.Store, log *slog.Logger, mem Memory) (
 	return f, nil
 }
 
-// Close stops watching the metadata store. The copy stays as it is.
+// Close stops watching the metadata store. The copy is left unchanged.
 func (f *Follower) Close() {
 	f.cancel()
 	<-f.stopped

@@ -29,7 +29,7 @@ type Indexer func(rest string, value []byte) ([]Entry, error)
 
 // Index finds rows by something other than their keys, such as their account, so that a call need not read the rows of
 // all accounts. An Index is a derived.Table that watches the metadata store. It therefore covers the rows of older
-// releases, also while they still write. It is safe for concurrent use. Close it before its store.
+// releases, even while they still write. It is safe for concurrent use. Close it before its store.
 type Index struct {
 	indexers map[string]Indexer
 	prefixes []string // the keys of indexers, sorted
@@ -184,11 +184,11 @@ func (x *Index) next(term, id string) (posting, bool) { return x.first(term+"\x0
 const indexTimeout = 30 * time.Second
 
 // Each calls f with the ids that are listed under one of the paths or below them, until f returns false or an error.
-// The ids come once each, in ascending order, beginning after the id after. The work depends only on what is listed
-// there.
+// Each id is visited once, in ascending order, beginning after the id after. The cost depends only on the number of
+// entries under those paths.
 //
-// The index includes all that v does, and perhaps later commits. So f must read the row from v, and skip the row if it
-// is absent or not what the term says. A row of v is missed only if a later commit has taken its term away.
+// The index is at least as recent as v. So f must read the row from v, and skip the row if it is absent or does not
+// match the term. A row of v is missed only if a later commit has removed its term.
 func (x *Index) Each(v kv.View, paths []string, after string, f func(id string) (bool, error)) error {
 	if err := x.await(context.Background(), v.Index()); err != nil {
 		return err

@@ -17,7 +17,7 @@
 //
 // The zero Token stands for a call without one: Lookup finds nothing and Record adds nothing.
 //
-// The package knows nothing of actions or resources: ids are plain strings.
+// The package is independent of actions or resources: ids are plain strings.
 //
 // # Control shard rows
 //
@@ -41,10 +41,10 @@ import (
 // ParameterMismatch is the error reason for a token that is reused with other parameters.
 const ParameterMismatch errs.Reason = "IdempotentParameterMismatch"
 
-// Retention is how long a token is remembered at least.
+// Retention is the minimum time for which a client token is stored.
 const Retention = 48 * time.Hour
 
-// RowPrefix begins the keys of all rows of this package.
+// RowPrefix is the prefix of the keys of all rows of this package.
 const RowPrefix = "idem.t"
 
 const (
@@ -72,7 +72,7 @@ func (t *Token) key() []byte {
 	return keys.AppendString(keys.AppendString(k, t.Action), t.Token)
 }
 
-// Getter is what Lookup reads from: a kv.View.
+// Getter is the subset of kv.View that Lookup needs.
 type Getter interface {
 	Get(key []byte) (kv.Value, error)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// DeltaPrefix begins the keys of the counters of deltas. The second follows as a uint64.
+// DeltaPrefix is the prefix of the keys of the counters of deltas. The second follows as a uint64.
 const DeltaPrefix = "meter.d"
 
 // AppendKey appends the resource to a key. Keys are sorted by account.
@@ -18,7 +18,7 @@ func (r Resource) AppendKey(key []byte) []byte {
 	return keys.AppendString(keys.AppendString(keys.AppendString(key, r.Account), r.Service), r.ID)
 }
 
-// ReadResource reads what AppendKey has appended.
+// ReadResource decodes a key that was encoded by AppendKey.
 func ReadResource(d *keys.Decoder) Resource {
 	return Resource{Account: d.String(), Service: d.String(), ID: d.String()}
 }

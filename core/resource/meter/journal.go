@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// InboxPrefix begins the keys of records.
+	// InboxPrefix is the prefix of the keys of records.
 	InboxPrefix = "meter.i"
-	// Schema is that of records and readings.
+	// Schema encodes records and readings.
 	Schema controlstore.Schema = 1
-	// MaxEntries is how many entries a Record has at most, so that the ledger can take it in one commit.
+	// MaxEntries limits the entries per Record, so that the ledger can apply a Record in one commit.
 	MaxEntries = 100
 	// maxTagBytes limits the tags that are kept with the usage of a resource.
 	maxTagBytes = 8 << 10

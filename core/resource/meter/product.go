@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// Unit is what quantities and prices of a usage type are in. The ledger itself has counts, and levels times seconds.
+// Unit is the billing unit of a usage type's quantities and prices. The ledger itself stores raw counts, and levels
+// multiplied by seconds.
 type Unit struct {
 	Name    string // in Cost Explorer
 	FOCUS   string // in the export
@@ -73,7 +74,7 @@ func (p *Product) Unit(usageType string) (Unit, bool) {
 	return unit, ok
 }
 
-// Products are those of all services.
+// Products lists the products of all services.
 type Products []Product
 
 // Find returns the product that has a usage type of a service's resources, or nil.

@@ -5,7 +5,7 @@ package meter
 //msgp:limit arrays:65536 maps:4096
 //msgp:tuple Resource Level Amount Change
 
-// Resource is what usage belongs to.
+// Resource identifies the resource that usage is attributed to.
 type Resource struct {
 	Account string
 	Service string // as in ARNs
@@ -20,13 +20,13 @@ type Level struct {
 	N    int64
 }
 
-// Reading is what a row of the control shard says about usage. The zero value says nothing.
+// Reading is the usage derived from one control shard row. The zero value means no usage.
 type Reading struct {
 	Resource Resource `msg:"r"`
 	Levels   []Level  `msg:"l,omitempty"`
 	Tags     string   `msg:"t,omitempty"` // from EncodeTags; empty if the resource has its tags in another row
 	// Host is the host that the resource runs on. No level counts while that host is lost. A reading with a Host and
-	// without a Resource says that the host is lost.
+	// without a Resource indicates that the host is lost.
 	Host string `msg:"h,omitempty"`
 }
 

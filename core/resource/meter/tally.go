@@ -32,7 +32,7 @@ type Tally struct {
 	counts map[Resource]*[]Amount
 }
 
-// Add counts for a usage type of a resource. It does no I/O, and retains no string of r.
+// Add increments a resource's counter for a usage type. It does no I/O, and retains no string of r.
 func (t *Tally) Add(r Resource, usageType string, n int64) {
 	if t == nil || n <= 0 || r.Account == "" || r.Account == quota.SystemAccount {
 		return

@@ -11,7 +11,7 @@ import (
 // Values are the presets of one call.
 type Values struct {
 	Tags map[string]string // with reserved keys
-	// ID replaces a random id, for resources with neither names nor reserved tags. Secret is that of an access key.
+	// ID replaces a random id, for resources with neither names nor reserved tags. Secret is the secret access key.
 	ID, Secret string
 }
 

@@ -23,7 +23,7 @@ type ownLimits struct {
 	byAccount map[string]storedLimits
 }
 
-// replace makes all the limits of all accounts, or begins an empty cache if all is nil or too large.
+// replace replaces the cached limits of every account with all. If all is nil or too large, the cache starts empty.
 func (s *Service) replace(all map[string]storedLimits) {
 	if all == nil || len(all) > s.cached {
 		s.set.Store(&ownLimits{partial: true, byAccount: map[string]storedLimits{}})

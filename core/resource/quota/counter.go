@@ -78,8 +78,8 @@ func (s *Service) Recounted(ctx context.Context, names []Name) (bool, error) {
 // maxCorrections is how many counters one commit of Recount changes.
 const maxCorrections = 4096
 
-// Recount makes the counters of some quotas agree with the rows, for all accounts. count calls add for all that the
-// view holds, with the amounts that were passed to [Service.Charge]. Requests continue meanwhile: the corrections are
+// Recount makes the counters of some quotas agree with the rows, for all accounts. count calls add for every resource
+// in the view, with the amounts that were passed to [Service.Charge]. Requests continue meanwhile: the corrections are
 // additions, which commute with the charges of later commits.
 func (s *Service) Recount(
 	ctx context.Context, names []Name, count func(v kv.View, add func(account string, name Name, n int64)) error,
@@ -100,7 +100,8 @@ func (s *Service) Recount(
 	return done && err == nil, err
 }
 
-// planCorrections adds to b what the counters lack of the sums in want, and reports whether b corrects all of them.
+// planCorrections adds to b the differences between the counters and the totals in want, and reports whether b corrects
+// all of them.
 func planCorrections(v kv.View, b *kv.Batch, names []Name, want map[string]int64) (complete bool, err error) {
 	for _, name := range names {
 		prefix := []byte(countersOf(name))

@@ -111,7 +111,7 @@ func (n Name) Unit() string {
 	return UnitCount
 }
 
-// CounterPrefix returns what begins the keys of the counters of a quota from [Define].
+// CounterPrefix returns the key prefix of the counters for a quota created by [Define].
 func (n Name) CounterPrefix() string {
 	prefix, _, _ := strings.Cut(n.spec.Counter, "*")
 	return prefix

@@ -46,8 +46,8 @@ type usageKey struct {
 	name    Name
 }
 
-// reservations is what this node knows of the usage of one quota by one account. It is never less than the real usage,
-// as far as this node has admitted that.
+// reservations is this node's estimate of one account's usage of one quota. It never undercounts usage that this node
+// has admitted.
 type reservations struct {
 	callers atomic.Int32 // the calls of Reserve that use the reservations now
 
@@ -121,7 +121,7 @@ func (s *Service) reservationsOf(key usageKey) *reservations {
 	return r
 }
 
-// idle reports whether a new sum would know all that r does. The caller holds Service.mu.
+// idle reports whether r can be dropped, because recomputing the total would lose nothing. The caller holds Service.mu.
 func (r *reservations) idle() bool {
 	if r.callers.Load() > 0 {
 		return false

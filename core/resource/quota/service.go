@@ -109,7 +109,7 @@ type operatorDefaults struct {
 	limits  Limits
 }
 
-// SetOperatorDefaults gives the operator's account other defaults for some quotas.
+// SetOperatorDefaults overrides some quota defaults for the operator's account.
 func (s *Service) SetOperatorDefaults(account string, limits Limits) {
 	s.operator.Store(&operatorDefaults{account, limits})
 }
@@ -143,7 +143,7 @@ func (s *Service) CheckRetention(account string, now, until time.Time) error {
 	return nil
 }
 
-// Set gives an account limits of its own, and the defaults again for the quotas in reset. It is for operators and does
+// Set overrides an account's limits, and restores the defaults for the quotas in reset. It is for operators and does
 // not authorize.
 func (s *Service) Set(ctx context.Context, account string, limits Limits, reset ...Name) error {
 	row := []byte(LimitsPrefix + account)

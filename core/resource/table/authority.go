@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Authority is something in a row that outlasts the credentials of whoever stored it. Revoking an intruder's
-// credentials does not end it, so the recovery from a compromise must find it.
+// Authority is stored access or scheduled work that outlasts the credentials of the principal who stored it. Revoking
+// an intruder's credentials does not revoke it, so the recovery from a compromise must find it.
 type Authority struct {
 	// Resource is unique within the account, and has the form SERVICE:TYPE/NAME.
 	Resource string `json:"resource"`
@@ -56,7 +56,8 @@ func NoAuthority(prefixes ...string) (all []AuthorityRows) {
 	return all
 }
 
-// AuthorityOf declares the authority in rows that are not [Table]. read gets the key after the prefix.
+// AuthorityOf declares the [Authority] stored in rows that do not belong to a [Table]. read receives the key without
+// the prefix.
 func AuthorityOf[T any, P interface {
 	*T
 	msgp.Unmarshaler

@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/share"
 )
 
-// Declaration is what the rest of the server must know about some control shard rows.
+// Declaration describes a package's control shard rows to the rest of the server.
 type Declaration struct {
 	Prefixes []string // the key of each row begins with one of them
 	// Families describes which account the rows belong to, if the account does not follow the prefix in their keys.
@@ -24,7 +24,7 @@ type Declaration struct {
 	Quotas   quota.Names
 	Tagged   []Tagged
 	Meters   []meter.Meter
-	Products meter.Products // with the usage types of the meters, and of what the service counts
+	Products meter.Products // the usage types of the service's meters and counters
 
 	// Authority has an entry for each of the Prefixes, or for those rows below it that store authority.
 	Authority []AuthorityRows
@@ -83,7 +83,7 @@ func Quotas(names ...quota.Name) Declaration {
 func Common() Declaration {
 	return Declaration{
 		Prefixes: []string{quota.RowPrefix, quota.LimitsPrefix, idempotency.RowPrefix, tags.RowPrefix},
-		// Only the operator causes rows of quotas that are not counters.
+		// Apart from counters, quota rows are created only by the operator.
 		Families: slices.Concat(controlstore.Unowned(quota.RowPrefix), controlstore.Uncounted(quota.DefinedPrefix),
 			[]controlstore.Family{
 				{Prefix: quota.CounterPrefix, Unowned: true, Owner: controlstore.AccountAtEnd},

@@ -35,7 +35,7 @@ func (t *Table[T]) readUsage(name string, value []byte) (r meter.Reading, _ erro
 	return r, nil
 }
 
-// readEC2Tags reads the tags of those resources of EC2 that have usage.
+// readEC2Tags reads the tags of metered EC2 resources.
 func readEC2Tags(name string, value []byte) (meter.Reading, error) {
 	account, id := name[:accountLength], name[accountLength:]
 	kind, _, _ := strings.Cut(id, "-")

@@ -25,7 +25,7 @@ const schema controlstore.Schema = 1
 type Table[T any] struct {
 	Prefix string     // prefix of the form "package.x"
 	Quota  quota.Name // counts the records of each account
-	Hosts  bool       // the hosts that run something for an account get its rows
+	Hosts  bool       // replicate an account's rows to the hosts that run its resources
 	// Secrets returns the fields that are sealed with the master key. Their context must be the row's [Table.Key].
 	Secrets func(*T) []*[]byte
 	// EC2Tags returns the field for tags that package tags stores under the record's name. The field must not be
@@ -36,7 +36,8 @@ type Table[T any] struct {
 	Resources func(record *T, found func(resource string, tags tags.Set))
 	// Usage returns the levels of the first of the record's Resources, for the bill. [Billed] declares their types.
 	Usage func(*T) []meter.Level
-	// Authority returns what a record does later or lets others do. NoAuthority declares that no record does either.
+	// Authority returns the work that a record schedules or the access that it grants. NoAuthority declares that no
+	// record does either.
 	Authority   func(name string, record *T) []Authority
 	NoAuthority bool
 }
@@ -206,7 +207,7 @@ func supersede(b *kv.Batch, n int) {
 type Range struct {
 	Prefix string
 	From   string // the least name
-	After  string // if not empty, only greater names
+	After  string // if set, list only names that sort after it
 }
 
 // Row is a record in a listing.

@@ -17,7 +17,7 @@ type Tx struct {
 	Quotas  *quota.Service
 }
 
-// Charge adds delta to what the account uses of a quota. The zero name counts nothing.
+// Charge adds delta to the account's quota usage. It does nothing for the zero name.
 func (tx Tx) Charge(name quota.Name, delta int64) error {
 	if name.IsZero() {
 		return nil

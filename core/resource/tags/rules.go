@@ -16,7 +16,7 @@ type Rules struct {
 	TooMany   Refusal // a resource would have more than MaxTags
 }
 
-// Refusal is an error of a service. {key} in the message stands for the key of the tag.
+// Refusal is a service-specific tag validation error. {key} in the message is replaced by the tag key.
 type Refusal struct {
 	Reason  errs.Reason
 	Message string

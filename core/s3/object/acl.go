@@ -284,7 +284,7 @@ func (az *authorizer) grants(ctx context.Context, in *ACLInput, owner, bucketOwn
 	return l, nil
 }
 
-// checkGrants refuses grants that no ACL can have, and an owner that does not exist. Amazon does this before it checks
+// checkGrants rejects grants that no ACL can have, and an owner that does not exist. Amazon does this before it checks
 // whether access control lists are enabled.
 func (az *authorizer) checkGrants(ctx context.Context, in *ACLInput) error {
 	if len(in.Grants) > MaxGrants {

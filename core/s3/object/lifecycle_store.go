@@ -156,7 +156,7 @@ func (s *lifecycleStore) applyTogether(
 
 var errNotReplicated = errors.New("object: a destination of replication lacks the version")
 
-// mustStay reports whether an error of applyLifecycle says that replication or Object Lock protects the version.
+// mustStay reports whether an error of applyLifecycle indicates that replication or Object Lock protects the version.
 func mustStay(err error) bool {
 	return errors.Is(err, errNotReplicated) || errs.ReasonOf(err) == AccessDenied
 }

@@ -222,7 +222,7 @@ func (s *QuotaService) Space(ctx context.Context, bucket string) (used, availabl
 }
 
 // EachUsage calls found for up to limit buckets of all tenants, sorted by name, beginning at the name from. next is the
-// name to resume from, also after an error, or empty at the end. It does not authorize.
+// name to resume from, even after an error, or empty at the end. It does not authorize.
 func (s *QuotaService) EachUsage(
 	ctx context.Context, from string, limit int, found func(*Bucket, Usage),
 ) (next string, _ error) {

@@ -154,7 +154,8 @@ func (tx *keyTx) enqueueReplica(r *record, d *rows.Detail, rule *bucketconfig.Re
 	}
 }
 
-// endReplication updates a status after one of its entries has ended. failed says that some destination has refused.
+// endReplication updates a status after one of its entries has ended. failed indicates that some destination has
+// refused.
 func endReplication(d *rows.Detail, failed bool) {
 	if d.ReplicationLeft > 0 {
 		d.ReplicationLeft--

@@ -47,7 +47,7 @@ type Instances interface {
 	Perform(ctx context.Context, by iam.Author, action, instance string) error
 }
 
-// Trigger asks for the execution of a scaling policy.
+// Trigger is a request to execute a scaling policy.
 type Trigger struct {
 	Account, Alarm string
 	Action         string // the ARN of the policy, which names Account
@@ -152,7 +152,7 @@ func planTransition(tx table.Tx, a *Alarm, to Status) error {
 	return planActions(tx, a, from.State)
 }
 
-// planActions makes the actions of an alarm's state due.
+// planActions queues the actions for an alarm's current state.
 func planActions(tx table.Tx, a *Alarm, from State) error {
 	if len(a.actionsIn(a.State)) == 0 {
 		return nil
@@ -300,7 +300,7 @@ func (s *Service) executePolicy(ctx context.Context, a *Alarm, policy string, st
 	return (*execute)(ctx, t)
 }
 
-// timeLayout is that of times in notifications and in the data of a state.
+// timeLayout is the timestamp format in notifications and state data.
 const timeLayout = "2006-01-02T15:04:05.000-0700"
 
 // notification returns the message that CloudWatch publishes to an SNS topic.

@@ -4,7 +4,7 @@
 //
 //   - A change of state, its entry in the history and the actions that are due are one commit. Each action is then
 //     attempted at least once, whichever node dies.
-//   - An evaluation that changes nothing writes nothing. If metrics cannot be read, the state stays as it is.
+//   - An evaluation that changes nothing writes nothing. If metrics cannot be read, the state is left unchanged.
 //   - An action on an instance is authorized as the principal who last configured the alarm, both then and when the
 //     action is performed. No action reaches another account.
 //
@@ -18,7 +18,7 @@
 //
 // # Out of scope
 //
-// The package knows no protocol, and not what a scaling policy does.
+// The package is independent of wire protocols and of how scaling policies work.
 package alarm
 
 import (
@@ -48,7 +48,7 @@ const (
 // NotFound is the error reason for an alarm that does not exist.
 const NotFound errs.Reason = "ResourceNotFound"
 
-// Definition is what the owner of an alarm configures.
+// Definition is the user-supplied configuration of an alarm.
 type Definition struct {
 	Name        string
 	Description string `json:",omitempty"`
@@ -78,7 +78,7 @@ type Alarm struct {
 	Account    string
 	Tags       map[string]string `json:",omitempty"`
 	Configured time.Time
-	// Author has last configured the alarm. It is nil unless the alarm has an action on an instance.
+	// Author is the principal who last configured the alarm. It is nil unless the alarm has an action on an instance.
 	Author *iam.Author `json:",omitempty"`
 	Status
 	Changed     time.Time   // when the alarm got its state

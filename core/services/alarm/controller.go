@@ -17,13 +17,14 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// evaluationTimeout is for reading the metrics of an alarm and acting on the result.
+// evaluationTimeout limits reading the metrics of an alarm and acting on the result.
 const evaluationTimeout = 30 * time.Second
 
-// evaluationMemory is for the most datapoints that package metric lets one evaluation read and compute.
+// evaluationMemory is the memory needed for the maximum number of datapoints that package metric lets one evaluation
+// read and compute.
 const evaluationMemory = 64 << 20
 
-// leastStateAge is how long a state lasts at least, so that whoever has set the state can see it.
+// leastStateAge is the minimum duration of a state, so that a client who set the state can observe it.
 const leastStateAge = 5 * time.Second
 
 // Run evaluates the alarms, performs their actions and trims their history, on the coordinator, until ctx is done.
@@ -109,7 +110,7 @@ func (a *Alarm) schedule() (interval, delay time.Duration) {
 type evaluator struct {
 	*Service
 	log *slog.Logger
-	// evaluated has for each id the end of the last range that was evaluated, in Unix seconds. Writing an alarm thus
+	// evaluated maps each id to the end of the last range that was evaluated, in Unix seconds. Writing an alarm thus
 	// causes no evaluation, and a state that was set manually lasts until the next regular one.
 	evaluated sync.Map
 }

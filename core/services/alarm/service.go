@@ -133,7 +133,7 @@ func (a *Alarm) EnableActions(tx table.Tx, on bool) error {
 	return alarms.Put(tx, a.Name, a)
 }
 
-// SetState gives an alarm a state until its next evaluation. If the state changes, its actions are performed.
+// SetState overrides an alarm's state until its next evaluation. If the state changes, its actions are performed.
 func (a *Alarm) SetState(tx table.Tx, to Status) error {
 	switch {
 	case to.ReasonData != "" && !json.Valid([]byte(to.ReasonData)):

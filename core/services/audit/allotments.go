@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	// refusedWeight is how much more the bytes of refused calls count, when the largest allotment is chosen.
+	// refusedWeight is the factor applied to the bytes of rejected calls when choosing the largest allotment (a
+	// caller's share of the log).
 	refusedWeight = 4
 	// The largest records, in bytes, of the first two classes of sizes.
 	smallRecord, mediumRecord = 4 << 10, 32 << 10

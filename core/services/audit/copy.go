@@ -18,12 +18,12 @@ type Cluster interface {
 	AuditHolders() []string
 	// Membership reports whether another node is a member of the cluster, and whether it responds.
 	Membership(node string) (member, up bool)
-	// ServeAuditCopies makes serve respond to the calls of CallAudit on other nodes.
+	// ServeAuditCopies registers serve as the handler for CallAudit requests from other nodes.
 	ServeAuditCopies(serve func(ctx context.Context, request []byte) ([]byte, error))
 	CallAudit(ctx context.Context, node string, request []byte) ([]byte, error)
 }
 
-// operation is what a message asks for. The values are on the wire.
+// operation is the message type. The values are part of the wire format.
 type operation string
 
 const (
@@ -152,7 +152,7 @@ func (t *Trail) copyTo(ctx context.Context, holder string, began time.Time) erro
 	return err
 }
 
-// send tells a holder which files the log has, and sends the bytes that the holder lacks, in batches.
+// send lists the log's files to the node that holds its copy, and sends the bytes that are missing there, in batches.
 func (l *Log) send(call func(operation, []fileState) (message, error)) error {
 	var files []*file
 	var states []fileState

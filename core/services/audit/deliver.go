@@ -120,7 +120,7 @@ func (l *Log) deliverFiles(ctx context.Context, files []*file) error {
 	return l.writeCursor(files[0].allotment.account.name)
 }
 
-// writeCursor records what is delivered of an account. The caller holds the lock l.delivering.
+// writeCursor records an account's delivery progress. The caller holds the lock l.delivering.
 func (l *Log) writeCursor(name string) error {
 	done := cursor{Bytes: map[int64]int64{}}
 	l.mu.Lock()

@@ -220,7 +220,7 @@ func (c *copies) giveTo(ctx context.Context, node string, own map[string]*Log) e
 	return c.drop(node)
 }
 
-// adopt moves the files of a copy into the log. They keep their allotments, and what is delivered of them.
+// adopt moves the files of a copy into the log. They keep their allotments and delivery progress.
 func (l *Log) adopt(ctx context.Context, from *Log) error {
 	unlock, err := acquire(ctx, l.delivering)
 	if err != nil {

@@ -28,8 +28,8 @@ const (
 	maxKeptLine = 256 << 10 // size of the largest buffer that is reused
 )
 
-// Log has a directory for each account, of files with one record per line. The name of a file is its number and its
-// allotment. A Log is safe for concurrent use.
+// Log stores audit records in one directory per account, with one record per line. The name of a file is its number and
+// its allotment. A Log is safe for concurrent use.
 type Log struct {
 	disks Disks
 	dir   string // in each of the disks
@@ -127,7 +127,7 @@ func (l *Log) load(root, account string) error {
 	return nil
 }
 
-// Append gives a record its ID and adds the record. If the log is full of records that must be delivered first, Append
+// Append assigns a record an ID and adds the record. If the log is full of records that must be delivered first, Append
 // delivers some of them itself, which slows down a caller who floods the log.
 func (l *Log) Append(ctx context.Context, r *Record) error {
 	overdue, err := l.append(r)
@@ -233,7 +233,7 @@ func (l *Log) writeTo(f *file, data []byte) error {
 	return err
 }
 
-// include widens the times of a file to those of a record.
+// include extends a file's time range to cover a record.
 func (f *file) include(millis int64) {
 	if f.last == 0 || millis < f.first {
 		f.first = millis

@@ -17,7 +17,7 @@ const (
 	maxScanned   = 32 << 20 // bytes of files after which a search returns what it has found so far
 )
 
-// Query asks for records of an account, newest first. Nodes send queries to each other as JSON.
+// Query selects an account's records, newest first. Nodes send queries to each other as JSON.
 type Query struct {
 	Account    string
 	Before     string    // Next of the previous page; empty for the first page
@@ -53,8 +53,8 @@ func millisOf(key string) int64 {
 	return millis
 }
 
-// keyOf returns the key of a line without decoding the line. The caller of a recorded call chooses names only between
-// the members eventTime and eventID, and quotes in values are escaped.
+// keyOf returns the key of a line without decoding the line. Client-controlled names appear only between the fields
+// eventTime and eventID, and quotes in values are escaped.
 func keyOf(line []byte) string {
 	const idMember, timeMember = `"eventID":"`, `"eventTime":"`
 	var id []byte
@@ -94,7 +94,7 @@ func (p *Page) merge(other Page, limit int) {
 	}
 }
 
-// endAt leaves the records before a key to the next page.
+// endAt truncates the page at a key. Earlier records go on the next page.
 func (p *Page) endAt(key string) {
 	p.Next = max(p.Next, key)
 	for len(p.Entries) > 0 && p.Entries[len(p.Entries)-1].Key < p.Next {

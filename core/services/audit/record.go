@@ -24,7 +24,7 @@ import (
 	"time"
 )
 
-// Record is a call. The fields are those of the CloudTrail User Guide, "Record contents".
+// Record is the audit record of one API call. The fields are those of the CloudTrail User Guide, "Record contents".
 type Record struct {
 	Version      string     `json:"eventVersion"`
 	Identity     Identity   `json:"userIdentity"`
@@ -51,7 +51,7 @@ type Record struct {
 	// VPCEndpoint is the gateway endpoint that the call came through. SourceIP is then a private address.
 	VPCEndpoint string `json:"vpcEndpointId,omitempty"`
 
-	// Caller names whose allotment of the account's log the record uses. It is not stored.
+	// Caller identifies the caller whose share of the account's log this record uses. It is not stored.
 	Caller string `json:"-"`
 }
 

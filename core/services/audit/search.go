@@ -8,7 +8,7 @@ import (
 
 // Nodes reaches the logs of the other nodes of a cluster.
 type Nodes interface {
-	// ServeAudit makes serve respond to the requests of other nodes.
+	// ServeAudit registers serve as the handler for other nodes' requests.
 	ServeAudit(serve func(ctx context.Context, request []byte) ([]byte, error))
 	// AskAudits sends a request to all other nodes, and calls accept with one response at a time. It returns how many
 	// nodes have not responded, or have sent a response that accept refused.
@@ -20,7 +20,7 @@ type Source interface {
 	Lookup(context.Context, Query) (Page, error)
 }
 
-// Search makes the logs of all nodes one log.
+// Search queries the logs of all nodes as if they were one.
 type Search struct {
 	local Source
 	nodes Nodes

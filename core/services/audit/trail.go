@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/diskspace"
 )
 
-// closeTimeout bounds the last delivery, and the last copy. What is left follows after the next start.
+// closeTimeout bounds the last delivery, and the last copy. Remaining records are sent after the next start.
 const closeTimeout = 3 * time.Second
 
 // The names of the two logs, and of their directories.
@@ -29,7 +29,7 @@ type TrailConfig struct {
 	Interval time.Duration  // between syncs, deliveries and copies
 	Deliver  Put            // nil keeps the records only in Dir
 	Disk     diskspace.Disk // holds Dir
-	Cluster  Cluster        // nil makes and holds no copies
+	Cluster  Cluster        // nil disables replication between nodes
 
 	// Delivered gets the result of the deliveries of each interval. It may be nil.
 	Delivered func(error)

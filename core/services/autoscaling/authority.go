@@ -2,7 +2,8 @@ package autoscaling
 
 import "github.com/aureole-cloud/aureole/core/resource/table"
 
-// workName names the group in a recovery. Its deletion has another name, so that a suspended group can be deleted.
+// workName identifies the group's background work during compromise recovery. Its deletion has another name, so that a
+// suspended group can be deleted.
 func (g *Group) workName() string {
 	if g.Deleting {
 		return "autoscaling:group-deletion/" + g.Name + "/" + g.ID

@@ -29,10 +29,10 @@ type Attachment struct {
 	TargetGroup string
 }
 
-// IsClassic reports whether the attachment is that of a classic load balancer.
+// IsClassic reports whether the attachment is to a classic load balancer.
 func (a Attachment) IsClassic() bool { return !strings.HasPrefix(a.Name, "arn:") }
 
-// IsLeaving reports whether the attachment ends when the members have drained.
+// IsLeaving reports whether the attachment will be removed once the members have drained.
 func (a Attachment) IsLeaving() bool { return a.State == removing }
 
 // Attach makes a group register its members with target groups or classic load balancers.
@@ -94,7 +94,7 @@ func (s *Service) AttachmentState(ctx context.Context, g *Group, a Attachment) (
 	return added, ec2policy.StoreFailure(err)
 }
 
-// traffic is what the load balancers of a group have said after its members were registered and deregistered.
+// traffic holds the target states that a group's load balancers reported after registration and deregistration.
 type traffic struct {
 	// keyed by attachment and instance; an instance without a state is not registered
 	states  map[string]map[string]string
@@ -170,7 +170,7 @@ func (s *Service) syncAttachment(ctx context.Context, g *Group, a Attachment, t 
 	return ec2policy.StoreFailure(err)
 }
 
-// settleAttachments ends the changes of attachments that syncTargets has completed.
+// settleAttachments finalizes the attachment changes that syncTargets has completed.
 func (r *review) settleAttachments() {
 	if r.traffic.err != nil {
 		return

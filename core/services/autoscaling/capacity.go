@@ -21,7 +21,7 @@ func TerminationPolicies() []string {
 		"OldestLaunchConfiguration", "OldestLaunchTemplate"}
 }
 
-// scale terminates the members that the group has too many, or decides on a launch.
+// scale terminates excess members, or plans a launch if there are too few.
 func (r *review) scale() {
 	const difference = "an instance was %s in response to a difference between desired and actual capacity, %s the " +
 		"capacity from %d to %d"
@@ -48,7 +48,7 @@ func (r *review) scale() {
 	r.scalePool()
 }
 
-// shrink takes at most some capacity out of service.
+// shrink removes up to the given capacity from service.
 func (r *review) shrink(excess int, cause string) {
 	vacant := r.poolSize() - r.count((*Member).pooled)
 	for _, m := range r.choose(r.members((*Member).expendable), excess) {
@@ -89,7 +89,7 @@ func (r *review) awaitExtra() (n int) {
 	return n
 }
 
-// rebalance decides on a launch in the emptiest zone, if the next termination would then improve the balance.
+// rebalance plans a launch in the emptiest zone, if the next termination would then improve the balance.
 func (r *review) rebalance() {
 	if !r.runs(processRebalance, processLaunch, processTerminate) || r.capacity(r.serving) != r.Desired {
 		return
@@ -105,9 +105,9 @@ func (r *review) rebalance() {
 	}
 }
 
-// choose returns up to n of the candidates, in the order in which they are to be terminated: those that do not serve,
-// those that a refresh would replace, those of previous zones, those of the market that has more than its share, those
-// of the fullest zone, and by termination policy.
+// choose returns up to n of the candidates, in the order in which they are to be terminated: members that are not
+// serving, are due for a refresh, are in removed zones, use the overrepresented market (Spot or On-Demand), or are in
+// the fullest zone. The termination policy breaks ties.
 func (r *review) choose(candidates []*Member, n int) (chosen []*Member) {
 	zones, counts, serving := r.Zones(), r.perZone(), map[*Member]bool{}
 	policies := append(slices.Clone(r.TerminationPolicies), "Default")

@@ -18,7 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Run keeps the groups at their desired capacities until ctx is done. One node of a cluster does the work for all.
+// Run keeps the groups at their desired capacities until ctx is done. In a cluster, only one node does this work.
 func (s *Service) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
 	// A key is an account followed by the name of a group.
 	accountOf := func(_ context.Context, key string) (string, error) { return key[:records.AccountIDLength], nil }
@@ -98,7 +98,7 @@ func (s *Service) addGroupOf(instance []byte, add func(string)) {
 	}
 	var i records.Instance
 	if records.Schema.Decode(instance, &i) != nil {
-		return // whoever reads a damaged instance reports that
+		return // a corrupt instance record is reported by its readers
 	}
 	if name, ok := membership.Group(i.Fleet); ok {
 		s.health.note(i.Account+name, i.ID)

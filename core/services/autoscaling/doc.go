@@ -28,5 +28,5 @@
 //
 // # Out of scope
 //
-// HTTP, XML, the generated model, and authorization: the front end asks IAM about that.
+// HTTP, XML, the generated model, and authorization, which the API front end handles.
 package autoscaling

@@ -119,7 +119,8 @@ func (e *edit) warm(p *Policy, atLeast int) (capacity int, warming bool) {
 	return min(n, e.Desired), n < e.capacity((*Member).active)
 }
 
-// scaleByStep counts a scale-out from the warm members, so that an alarm which repeats adds no capacity twice.
+// scaleByStep applies step scaling. A scale-out is relative to the members that have finished warmup, so a repeated
+// alarm does not add capacity twice.
 func (e *edit) scaleByStep(p *Policy, breach float64, what string) error {
 	var step *Step
 	for _, s := range p.Steps {

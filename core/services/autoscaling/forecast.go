@@ -19,7 +19,8 @@ import (
 // CapacityMetric is recorded for every group with a predictive policy.
 const CapacityMetric = "GroupInServiceCapacity"
 
-// Prediction gives a group, ahead of each hour, the capacity that the same hour has needed on earlier days.
+// Prediction configures predictive scaling: before each hour, the group scales to the capacity that this hour needed on
+// earlier days.
 type Prediction struct {
 	Target                  float64         // target value of the scaling metric
 	Load, Scaling, Capacity []metric.Query  // each has one result; Load is only shown
@@ -65,7 +66,7 @@ func (g *Group) prediction() *Prediction {
 	return nil
 }
 
-// Forecast is what is expected in an hour.
+// Forecast holds the predicted values for one hour.
 type Forecast struct{ Load, Capacity float64 }
 
 // forecastTimeout limits a call of Forecasts, whose many queries wait for a concurrency slot.

@@ -72,7 +72,7 @@ type Settings struct {
 	ProtectNew          bool   // new members are protected from scale-in
 	DeletionProtection  string // none, prevent-force-deletion or prevent-all-deletion
 
-	CapacityType string       `json:",omitempty"` // what sizes count: units, vcpu or memory-mib
+	CapacityType string       `json:",omitempty"` // unit of the group's sizes: units, vcpu or memory-mib
 	MaxLifetime  int          `json:",omitempty"` // 0 means none
 	Maintenance  *Maintenance `json:",omitempty"`
 	BalancedOnly bool         `json:",omitempty"` // no zone takes the launches that another refuses
@@ -88,7 +88,7 @@ type Source struct {
 	TemplateID, TemplateName, Version string `json:",omitempty"`
 }
 
-// Launcher describes what is launched, and who has configured that.
+// Launcher holds a group's launch settings and the principal who configured them.
 type Launcher struct {
 	Source
 	iam.Author
@@ -144,7 +144,7 @@ type memberFields struct {
 	Since                 time.Time // when State was entered
 
 	Protected bool   `json:",omitempty"`
-	Unhealthy string `json:",omitempty"` // what has found the member unhealthy
+	Unhealthy string `json:",omitempty"` // the health check that marked the member unhealthy
 	Outdated  bool   `json:",omitempty"` // a refresh or maintenance has to replace the member
 	Extra     bool   `json:",omitempty"` // the member balances the zones, and replaces another when it is ready
 	Ending    bool   `json:",omitempty"` // the instance is shutting down
@@ -168,7 +168,7 @@ func (m *Member) active() bool { return m.inService() || m.pending() && m.Warm =
 
 func (m *Member) capacity() int { return max(m.Weight, 1) }
 
-// draining reports whether the member waits for load balancers to let go of it.
+// draining reports whether the member waits for load balancers to deregister it.
 func (m *Member) draining() bool {
 	return m.State == Terminating && !m.Ending || m.State == EnteringStandby || m.State == Detaching
 }
@@ -263,7 +263,7 @@ func checkCount(what string, have, most int) error {
 	return nil
 }
 
-// checkName keeps the separator of ARNs and keys out of names.
+// checkName rejects names that contain the separator used in ARNs and keys.
 func checkName(parameter, name string) error {
 	if strings.TrimSpace(name) == "" || strings.ContainsAny(name, ":\r\n\t") {
 		return Invalid("%s may not be blank, or contain a colon or a control character.", parameter)
@@ -281,7 +281,8 @@ func checkAmong(what string, valid []string, given ...string) error {
 	return nil
 }
 
-// asInvalid turns the refusal of another service into bad input. Failures and denials stay as they are.
+// asInvalid converts another service's rejection to a validation error. Internal errors and access denials are
+// unchanged.
 func asInvalid(prefix string, err error) error {
 	e, ok := errors.AsType[*errs.E](err)
 	if !ok || ec2policy.StoreFailure(err) != nil || e.Reason == iam.AccessDenied {

@@ -104,10 +104,10 @@ func (s *Service) DeleteHook(ctx context.Context, ref Ref, name string) error {
 	})
 }
 
-// Action names a member's wait for a hook, by the instance, by the token of its message, or by both.
+// Action identifies a pending lifecycle action, by the instance, by the token of its message, or by both.
 type Action struct{ Hook, Instance, Token string }
 
-// CompleteAction ends a member's wait for a hook with the result CONTINUE or ABANDON.
+// CompleteAction completes a lifecycle action with the result CONTINUE or ABANDON.
 func (s *Service) CompleteAction(ctx context.Context, ref Ref, a Action, result string) error {
 	if err := checkAmong("LifecycleActionResult", []string{resultContinue, resultAbandon}, result); err != nil {
 		return err

@@ -26,8 +26,8 @@ const (
 	maxLaunch = 100
 	// rebalancePause is how long a group stays out of balance after a zone has refused a launch.
 	rebalancePause = 10 * time.Minute
-	// startupTime is how long a new coordinator does not report that no host is up. Clients give up on a group that
-	// has a failed activity.
+	// startupTime is how long a new coordinator waits before reporting that no host is up. Clients give up on a group
+	// that has a failed activity.
 	startupTime = 30 * time.Second
 
 	groupTag    = "aws:autoscaling:groupName"
@@ -38,7 +38,7 @@ const (
 // errChanged means that a group was written after the controller had read it. That commit causes another review.
 var errChanged = errors.New("autoscaling: the group has changed since it was read")
 
-// pin returns a source with both names of its template, and the number that its version stands for now.
+// pin resolves a source to its launch template's ID and name, and to a concrete version number.
 func (s *Service) pin(ctx context.Context, account string, src Source) (Source, error) {
 	if src.Configuration != "" {
 		return src, nil
@@ -221,7 +221,7 @@ func countForZone(subnets []Subnet, counts map[string]int, wanted int) int {
 	return after[subnets[0].Zone] - counts[subnets[0].Zone]
 }
 
-// recorder makes the instances of a launch members of a group, in the commit of that launch.
+// recorder adds launched instances to a group, in the commit of that launch.
 func (s *Service) recorder(g *Group, src Source, want growth, afterRefusal bool) launch.Recorder {
 	return func(tx *records.Tx, l *launch.Launch, made []*records.Instance) error {
 		return s.editUnchanged(tx, g, func(e *edit) error {

@@ -17,9 +17,9 @@ import (
 // cachedVersions is the size of a memberCache.
 const cachedVersions = 2048
 
-// memberCache spares a group the reading of all its members after the change of one member. An entry never changes,
-// and its key is the random Group.MembersVersion, so an entry cannot be wrong: that of a failed commit is never found.
-// Entries of one group share the members that are equal.
+// memberCache avoids rereading all of a group's members when one changes. An entry never changes, and its key is the
+// random Group.MembersVersion, so an entry cannot be stale: the entry of a failed commit is never found. Entries of one
+// group share the members that are equal.
 type memberCache struct {
 	versions *lru.Cache[string, cachedMembers]
 }
@@ -34,7 +34,7 @@ func newMemberCache() *memberCache {
 	return &memberCache{versions}
 }
 
-// load gives a group that was read from a view its members, which the caller may change.
+// load populates the members of a group that was read from a view. The caller may modify them.
 func (c *memberCache) load(v kv.View, g *Group) error {
 	if g.MembersVersion == "" { // an older release has kept the members in the row of the group
 		for n, m := range g.Members {
@@ -126,7 +126,7 @@ func (e *edit) deleteMember(m *Member) {
 	e.tx.Batch.Delete(membership.Row(e.Account, m.ID))
 }
 
-// targetState returns what the group intends for a member, as the instance metadata say it.
+// targetState returns a member's target lifecycle state, as shown in instance metadata.
 func (m *Member) targetState() string {
 	switch {
 	case m.pooled() && !m.draining():

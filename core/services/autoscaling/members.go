@@ -156,7 +156,7 @@ func (g *Group) requireLaunch() error {
 	return nil
 }
 
-// AttachInstances makes running instances members, and raises the desired capacity. The caller must be allowed to
+// AttachInstances adds running instances to a group, and raises the desired capacity. The caller must be allowed to
 // terminate the instances, because the group will.
 func (s *Service) AttachInstances(ctx context.Context, caller ec2policy.Caller, ref Ref, instances []string) error {
 	nets, err := s.cfg.Records.Network().Account(ref.Account)

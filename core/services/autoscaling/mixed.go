@@ -16,7 +16,7 @@ import (
 
 const (
 	maxOverrides, maxRequirements, maxWeight = 40, 4, 999 // as in AWS
-	// maxCandidates is how many of the types that meet some requirements get a dry run.
+	// maxCandidates limits how many instance types that match the requirements are tested with a dry run.
 	maxCandidates = 25
 	// maxDryRuns limits the choices of a group times its subnets.
 	maxDryRuns = 500
@@ -92,8 +92,8 @@ func (l *Launcher) templates() []*Launcher {
 type choice struct {
 	Source                        // pinned
 	from        *Launcher         // one of Launcher.templates
-	kind, image string            // the instance type and the image, unless they are those of the source
-	market      launch.Parameters // nil for that of the source
+	kind, image string            // instance type and image, if they override the source's
+	market      launch.Parameters // nil to use the source's market options
 	reservation launch.Parameters // likewise
 }
 

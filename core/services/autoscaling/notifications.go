@@ -180,12 +180,12 @@ func (e *edit) announceActivities() error {
 	return nil
 }
 
-// actionToken returns the token of a member's current wait for a hook.
+// actionToken returns the token of a member's pending lifecycle action.
 func (e *edit) actionToken(m *Member, hook string) string {
 	return uuid.NewSHA1(uuid.Nil, fmt.Appendln(nil, e.ID, m.ID, hook, m.Since.UnixMilli())).String()
 }
 
-// announceAction tells the target of a hook that a member has begun to wait.
+// announceAction notifies a lifecycle hook's target of a new pending action.
 func (e *edit) announceAction(m *Member, h Hook) {
 	inside, outside := "AutoScalingGroup", "EC2"
 	if m.Reused || m.FromPool && h.Transition == OnLaunch {

@@ -70,7 +70,7 @@ func (s Step) bounds() (lower, upper float64) {
 	return *cmp.Or(s.Lower, new(math.Inf(-1))), *cmp.Or(s.Upper, new(math.Inf(1)))
 }
 
-// Tracking keeps a metric near a target.
+// Tracking configures a target tracking policy.
 type Tracking struct {
 	Target      float64
 	NoScaleIn   bool

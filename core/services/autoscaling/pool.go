@@ -17,7 +17,7 @@ import (
 // The states of the instances in a warm pool.
 const poolRunning, poolStopped, poolHibernated = "Running", "Stopped", "Hibernated"
 
-// WarmPool keeps instances that have booted once, for the next scale-out.
+// WarmPool configures a pool of pre-initialized instances for faster scale-out.
 type WarmPool struct {
 	Min         int
 	MaxPrepared *int   // the size of the pool and the desired capacity together; nil or -1 means the group's maximum
@@ -177,7 +177,7 @@ func (r *review) advanceWarm(m *Member, i *records.Instance) (err error) {
 	case m.Warm == poolRunning || i.State == records.Stopped:
 		r.enter(m, InPool)
 		r.report(m, successful, "")
-	case i.NoStop: // it protects only from calls of EC2
+	case i.NoStop: // stop protection applies only to EC2 API calls
 		return r.tx.UpdateInstance(m.ID, func(i *records.Instance) error {
 			i.NoStop = false
 			return nil

@@ -25,7 +25,7 @@ const (
 	rollingBack = "RollbackInProgress"
 )
 
-// Preferences say how a refresh replaces the members. Times are seconds.
+// Preferences configures an instance refresh. Times are in seconds.
 type Preferences struct {
 	MinHealthy, MaxHealthy int // percent of the desired capacity
 	Warmup                 *int
@@ -42,14 +42,14 @@ type Preferences struct {
 // Progress is how far a refresh has come.
 type Progress struct{ Percent, Remaining int }
 
-// Refresh replaces the members of a group.
+// Refresh is an instance refresh, which replaces a group's members.
 type Refresh struct {
 	Preferences
 	Progress
 	ID             string
 	Status, Reason string
 	Start, End     time.Time // End is zero while the refresh is active
-	Desired        *Launcher // becomes that of the group on success; nil if the group's own is used
+	Desired        *Launcher // becomes the group's launcher on success; nil if the group's own is used
 	Rollback       *Rollback
 
 	Total      int       // the members that were outdated at the start
@@ -73,7 +73,7 @@ func (g *Group) refresh() *Refresh {
 	return nil
 }
 
-// launcher returns what the group launches now.
+// launcher returns the launch settings currently in effect.
 func (g *Group) launcher() *Launcher {
 	if f := g.refresh(); f != nil && f.Desired != nil && f.Rollback == nil && f.Status != cancelling {
 		return f.Desired

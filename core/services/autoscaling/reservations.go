@@ -24,8 +24,8 @@ func (r Reservations) check() error {
 		asInvalid("", ids.Require(ids.CapacityReservation, r.IDs...)))
 }
 
-// attempts returns the CapacityReservationSpecification of each way to launch, the preferred first. nil is that of the
-// template.
+// attempts returns the CapacityReservationSpecification of each way to launch, the preferred first. nil means the
+// template's setting.
 func (r Reservations) attempts() (all []launch.Parameters) {
 	const preference = "CapacityReservationPreference"
 	switch {

@@ -25,7 +25,7 @@ const (
 type review struct {
 	*edit
 	traffic  *traffic
-	current  Source // what the group's own source stands for; zero if that template is deleted
+	current  Source // the group's source, resolved to a version; zero if that template is deleted
 	alarm    string // an alarm of the active refresh that is in the state ALARM
 	hosts    map[string]*records.Host
 	healthy  map[string]bool // see healthMemo
@@ -221,7 +221,7 @@ func (r *review) checkHealth(m *Member, i *records.Instance) (string, error) {
 }
 
 // afterGrace reports whether the grace period of a member has ended. It restarts when the server starts the instance
-// again, as after the reopening of its account. With a nil instance, that is omitted.
+// again, as after the reopening of its account. With a nil instance, restarts are ignored.
 func (r *review) afterGrace(m *Member, i *records.Instance) bool {
 	since := m.Since
 	if i != nil && records.Time(i.Launched).After(since) {

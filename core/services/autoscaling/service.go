@@ -69,7 +69,7 @@ func NewService(cfg Config) *Service {
 	return s
 }
 
-// ARN returns the ARN of a resource of a kind such as "autoScalingGroup". An empty id stands for a future resource.
+// ARN returns the ARN of a resource of a kind such as "autoScalingGroup". An empty id means a future resource.
 func (s *Service) ARN(account, kind, id, path string) string {
 	return arn.Format("autoscaling", s.cfg.Region, account, kind+":"+cmp.Or(id, "*")+":"+path)
 }
@@ -131,7 +131,7 @@ type Creation struct {
 	Configuration *LaunchConfiguration
 }
 
-// Create creates a group, if the caller may launch what the group will.
+// Create creates a group, if the caller is authorized to launch its instances.
 func (s *Service) Create(ctx context.Context, caller ec2policy.Caller, c Creation) error {
 	if c.Launch == nil {
 		return Invalid("Valid requests must contain either LaunchTemplate, LaunchConfigurationName, InstanceId " +
@@ -217,7 +217,7 @@ func (s *Service) apply(ctx context.Context, e *edit, caller ec2policy.Caller, u
 	return cmp.Or(e.checkCombination(&e.Launcher), e.checkCombination(e.launcher()))
 }
 
-// applyLaunch changes what and where a group launches.
+// applyLaunch updates a group's launch settings and placement.
 func (s *Service) applyLaunch(ctx context.Context, e *edit, caller ec2policy.Caller, u Update) (err error) {
 	if r := e.refresh(); r != nil && r.Desired != nil {
 		return Invalid("An active instance refresh with a desired configuration exists. What and where the group " +
@@ -418,8 +418,8 @@ func (s *Service) Untag(ctx context.Context, caller ec2policy.Caller, given map[
 	})
 }
 
-// changeTags calls f for each group. The tags that propagate are part of a launch, and the group launches by its role.
-// So whoever changes those tags must be allowed the launch with them.
+// changeTags calls f for each group. The tags that propagate are part of a launch, and the group launches with its
+// role. So a caller who changes those tags must be authorized to launch with them.
 func (s *Service) changeTags(
 	ctx context.Context, caller ec2policy.Caller, given map[Ref][]Tag, f func(*edit) error,
 ) error {

@@ -17,14 +17,14 @@ type OIDC struct {
 	SessionSeconds          int64
 	Parameters              map[string]string `json:",omitempty"` // further ones for AuthorizationURL
 	Unauthenticated         string            // what happens without a session: authenticate, allow or deny
-	Order                   int               // as the owner gave it
+	Order                   int               // as specified by the user
 }
 
 // JWT admits the requests whose bearer token an issuer has signed.
 type JWT struct {
 	Issuer, KeysURL string
 	Claims          []Claim
-	Order           int // as the owner gave it
+	Order           int // as specified by the user
 }
 
 // Claim is a claim of a token that must have all of some values.

@@ -25,7 +25,7 @@ func checkName(what, name string) error {
 	return nil
 }
 
-// Prefix returns what the IDs of the type's load balancers begin with: app/, net/ or classic/.
+// Prefix returns the ID prefix for this load balancer type: app/, net/ or classic/.
 func (t Type) Prefix() string {
 	if t == Classic {
 		return "classic/"
@@ -152,7 +152,7 @@ func (tx *Tx) DeleteBalancer(b *Balancer) error {
 	return nil
 }
 
-// State returns what [network.Frontend.State] does.
+// State returns the load balancer's state. See [network.Frontend.State].
 func (tx *Tx) State(b *Balancer) (code, reason string) {
 	if f := tx.nets.Frontend(b.ID); f != nil {
 		return f.State(tx.now)
@@ -166,7 +166,7 @@ func (tx *Tx) DNSName(b *Balancer) string { return tx.nets.DNSName(b.ID) }
 // hostsOf returns the hosts that are to serve a load balancer.
 func (tx *Tx) hostsOf(id string) []string { return tx.nets.Frontend(id).Hosts() }
 
-// planBalancer checks the change of a load balancer, and changes what the load balancer uses. old or b may be nil.
+// planBalancer validates a load balancer change and updates the resources that it uses. old or b may be nil.
 func (tx *Tx) planBalancer(ctx context.Context, old, b *Balancer) error {
 	before, after := cmp.Or(old, new(Balancer)), cmp.Or(b, new(Balancer))
 	if b != nil {

@@ -28,7 +28,7 @@ const (
 type Certificate struct {
 	ID                string // a UUID
 	Body, Chain       string // PEM; the chain may be empty
-	SealedKey         []byte // its context is the key of the row
+	SealedKey         []byte // the row key is its encryption context
 	Created, Imported time.Time
 	Tags              Tags `json:",omitempty"`
 }
@@ -97,7 +97,7 @@ func (tx *Tx) Certificates(after string, limit int) (page []*Certificate, next s
 	return list(tx, &certificateTable, "", after, limit)
 }
 
-// Import gives c a body, a chain and a private key in PEM, and stores c. A c without an ID is a new certificate.
+// Import sets c's certificate, chain and private key from PEM, and stores c. A c without an ID is a new certificate.
 // Balancers that use the certificate get the new one.
 func (tx *Tx) Import(c *Certificate, body, chain string, key iam.Secret) error {
 	c.Body, c.Chain, c.Imported = body, chain, tx.now

@@ -62,7 +62,7 @@ func (tx *Tx) NewGroup(name, vpc string, protocol Protocol, port int) (*TargetGr
 	return g, nil
 }
 
-// SetCheckProtocol sets the protocol of the health check, and gives the path and the codes values that suit it.
+// SetCheckProtocol sets the protocol of the health check, and adjusts the path and success codes to match.
 func (g *TargetGroup) SetCheckProtocol(p Protocol) {
 	c := &g.Check
 	c.Protocol = p

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ObservedRowPrefix begins the keys of the rows with the results of health checks. A group has one such row, which one
-// host of its load balancer writes when a result changes.
+// ObservedRowPrefix is the prefix of the keys of the rows with the results of health checks. A group has one such row,
+// which one host of its load balancer writes when a result changes.
 const ObservedRowPrefix = "elb.h"
 
 // ObservedRow returns the key of the row with the results of a group's health checks.
@@ -31,7 +31,7 @@ func ReadObserved(v kv.View, account, group string) ([]Observation, error) {
 	return opt.Value(all), err
 }
 
-// maxObservationBytes is about twice what the result for an IP address or an instance takes in a row.
+// maxObservationBytes is about twice the stored size of one IP or instance target's result.
 const maxObservationBytes = 512
 
 // ValidObserved reports whether a row with results is readable, and no larger than a full group needs.

@@ -64,7 +64,8 @@ type Balancer struct {
 // Name returns the name that the owner chose.
 func (b *Balancer) Name() string { return nameIn(b.ID) }
 
-// Dimension returns what names the load balancer in its ARN, in metrics and in the description of its interfaces.
+// Dimension returns the load balancer's identifier, as used in its ARN, in metrics and in the description of its
+// interfaces.
 func (b *Balancer) Dimension() string {
 	if b.Type == Classic {
 		return b.Name()
@@ -182,14 +183,14 @@ type Listener struct {
 	Tags    Tags     `json:",omitempty"`
 }
 
-// TLSPolicy describes what a listener negotiates, in the numbers of crypto/tls.
+// TLSPolicy holds a listener's TLS negotiation settings, as crypto/tls constants.
 type TLSPolicy struct {
 	Name                   string
 	MinVersion, MaxVersion uint16
 	CipherSuites           []uint16 // for versions below 1.3
 }
 
-// Backend holds what a classic listener decides in place of its target group.
+// Backend holds the target group settings that a classic listener overrides.
 type Backend struct {
 	Protocol      Protocol // HTTP or HTTPS if the listener has one of these, else TCP or TLS
 	Port          int
@@ -246,13 +247,13 @@ type Action struct {
 	StickySeconds int             `json:",omitempty"` // how long a cookie keeps a client with one of the groups
 	Redirect      *Redirect       `json:",omitempty"`
 	Response      *FixedResponse  `json:",omitempty"`
-	Order         int             `json:",omitempty"` // as the owner gave it
+	Order         int             `json:",omitempty"` // as specified by the user
 
 	// A request must first pass at most one of these.
 	OIDC *OIDC `json:",omitempty"`
 	JWT  *JWT  `json:",omitempty"`
 
-	UnusedStickySeconds int `json:",omitempty"` // what the owner gave with stickiness turned off
+	UnusedStickySeconds int `json:",omitempty"` // the configured duration while stickiness is disabled
 }
 
 // WeightedGroup is a target group with its share of the requests.
@@ -285,8 +286,8 @@ type TargetGroup struct {
 
 	Protocol Protocol // empty for a classic load balancer: see Backend. Certificates of targets are not verified
 	Port     int      // the default for new targets
-	HTTP2    bool     // requests and health checks use HTTP/2, also without TLS
-	GRPC     bool     `json:",omitempty"` // needs HTTP2; health checks are calls, and their codes those of gRPC
+	HTTP2    bool     // requests and health checks use HTTP/2, even without TLS
+	GRPC     bool     `json:",omitempty"` // requires HTTP2; health checks use gRPC calls and status codes
 	ByIP     bool     // the targets are addresses instead of instances
 	IPv6     bool     `json:",omitempty"` // the targets are reached by IPv6, and so through the proxy
 	Check    HealthCheck
@@ -299,16 +300,17 @@ type TargetGroup struct {
 	CloseAfterDrain  bool // network type: the flows to a target end with its draining
 	ProxyProtocol    bool // version 2, for TCP and TLS
 	HideClient       bool // for TCP and TLS: the targets see the address of the load balancer
-	LeastOutstanding bool // the target with the fewest open requests is chosen, instead of each in turn
+	LeastOutstanding bool // the target with the fewest open requests is chosen, instead of round robin
 	Stickiness       Stickiness
 	Tags             Tags `json:",omitempty"`
 
-	Random           bool      `json:",omitempty"` // targets are chosen at random, instead of each in turn
-	AvoidAnomalies   bool      `json:",omitempty"` // with Random: a target gets fewer requests the more of them fail
-	SlowStartSeconds int       `json:",omitempty"` // for how long the share of a target grows once it is healthy
-	CrossZone        string    `json:",omitempty"` // true or false; empty means as the load balancer says
-	FailOpen         Threshold `json:",omitzero"`  // below which unhealthy targets get traffic too
-	DNSFailover      Threshold `json:",omitzero"`  // below which the address of a zone leaves DNS
+	Random           bool   `json:",omitempty"` // targets are chosen at random, instead of round robin
+	AvoidAnomalies   bool   `json:",omitempty"` // with Random: a target gets fewer requests the more of them fail
+	SlowStartSeconds int    `json:",omitempty"` // for how long the share of a target grows once it is healthy
+	CrossZone        string `json:",omitempty"` // true or false; empty means as the load balancer says
+	// healthy-target threshold below which unhealthy targets get traffic too
+	FailOpen    Threshold `json:",omitzero"`
+	DNSFailover Threshold `json:",omitzero"` // below which the address of a zone leaves DNS
 	// KeepUnhealthy keeps a Network Load Balancer's connections open when their target becomes unhealthy: for
 	// UnhealthySeconds, or indefinitely if that is 0.
 	KeepUnhealthy    bool `json:",omitempty"`
@@ -325,7 +327,7 @@ const (
 	SourceIP       = "source_ip"  // for the network type
 )
 
-// Stickiness keeps a client with one target.
+// Stickiness configures sticky sessions, which bind a client to one target.
 type Stickiness struct {
 	Enabled    bool
 	Type       string

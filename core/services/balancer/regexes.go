@@ -65,7 +65,7 @@ func (l *Listener) patterns() (all []Pattern) {
 }
 
 func (p Pattern) compile(maxSize int) (r Regex, err error) {
-	// AWS has no classes of Unicode either. They would take long to parse.
+	// AWS does not support Unicode classes either. They would take long to parse.
 	if slices.ContainsFunc([]string{`\p`, `\P`, `\x{`}, func(s string) bool { return strings.Contains(p.Text, s) }) {
 		return r, Invalid("The regular expression '%s' cannot name Unicode characters", p.Text)
 	}

@@ -48,7 +48,7 @@ type Service struct{ cfg Config }
 // NewService returns a Service. It starts no work.
 func NewService(c Config) *Service { return &Service{c} }
 
-// View calls f with a snapshot of an account's resources. What f changes is dropped.
+// View calls f with a snapshot of an account's resources. Changes made by f are discarded.
 func (s *Service) View(ctx context.Context, account string, f func(*Tx) error) error {
 	nets, err := s.cfg.Network.Account(account)
 	if err != nil {

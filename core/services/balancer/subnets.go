@@ -166,7 +166,7 @@ func (tx *Tx) ElasticIP(s Subnet) string {
 	return ""
 }
 
-// fromNetwork gives an error of package network, which has a code of EC2, the code of Elastic Load Balancing.
+// fromNetwork translates an EC2 error code from package network to the Elastic Load Balancing code.
 func fromNetwork(err error) error {
 	e, ok := errors.AsType[*errs.E](err)
 	if !ok || e.Reason == "" {

@@ -15,8 +15,8 @@ func (b *Balancer) networkListeners(group string) (n int) {
 	return n
 }
 
-// countedTargets returns what a group, which may be nil, counts for in the quota of targets. An address needs no
-// instance to be a target, yet costs its host health checks, and rules in the kernel for each listener.
+// countedTargets returns a target group's usage of the target quota. The group may be nil. An address needs no instance
+// to be a target, yet costs its host health checks, and rules in the kernel for each listener.
 func (g *TargetGroup) countedTargets() int64 {
 	if g == nil {
 		return 0

@@ -21,7 +21,7 @@ const (
 	maxAuthorities, maxRevocationLists, maxTrustFile = 25, 30, 1 << 20
 )
 
-// MutualTLS describes what an HTTPS listener does about the certificates of clients.
+// MutualTLS describes how an HTTPS listener handles client certificates.
 type MutualTLS struct {
 	Mode string // verify, passthrough, or empty for nothing
 
@@ -59,7 +59,7 @@ func (s *TrustStore) Revokes(c *x509.Certificate) bool {
 	})
 }
 
-// SetAuthorities replaces the authorities by those of a bundle in PEM.
+// SetAuthorities replaces the CA certificates with a PEM bundle.
 func (s *TrustStore) SetAuthorities(bundle []byte) error {
 	all, err := parsePEM("bundle", string(bundle), maxAuthorities)
 	if err != nil || len(all) == 0 {
@@ -94,7 +94,7 @@ func (s *TrustStore) AddRevocations(text []byte) error {
 // File is an object in S3. Version may be empty.
 type File struct{ Bucket, Key, Version string }
 
-// ReadFile reads a file for a trust store with the permissions of who. missing is the reason if that is not possible.
+// ReadFile reads a file for a trust store with the caller's permissions. missing is the reason if that is not possible.
 func (s *Service) ReadFile(ctx context.Context, who iam.Principal, f File, missing errs.Reason) ([]byte, error) {
 	body, size, err := s.cfg.OpenObject(ctx, who, f.Bucket, f.Key, f.Version)
 	if err != nil && errs.OfServer(err) {

@@ -20,7 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// checker performs health checks. The keys of its controllers are those of their rows.
+// checker performs health checks. Its controllers are keyed by row key.
 //
 // Only probes wait for the rate limit. Meanwhile a check keeps its status and keeps reporting its metrics, so that the
 // delay causes neither a DNS failover nor an alarm on missing data.

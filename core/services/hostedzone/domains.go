@@ -20,7 +20,7 @@ type Domain struct {
 	Account string `json:"account"`
 }
 
-// Assign gives a domain to an account. The empty account takes the domain back.
+// Assign assigns a domain to an account. An empty account removes the assignment.
 func (s *Service) Assign(ctx context.Context, text, account string) error {
 	name, ok := ParseName(text)
 	if !ok || strings.Contains(string(name), wildcard) {

@@ -12,7 +12,7 @@
 //
 // # Out of scope
 //
-// The protocol of the API, authorization, and sockets of DNS.
+// The API protocol, authorization, and DNS sockets.
 package hostedzone
 
 import (
@@ -128,7 +128,7 @@ type Service struct {
 	Closed func(account string) bool
 
 	mu      sync.Mutex
-	queries map[[2]string]int // since the last call of CollectQueries, by account and public zone
+	queries map[[2]string]int // query counts since the last call of CollectQueries, by account and public zone
 }
 
 // InvalidInput is the reason of most errors for bad input.

@@ -73,7 +73,7 @@ func (s *Service) Resolve(ctx context.Context, q Query) (_ *dns.Msg, err error) 
 	return m, l.err
 }
 
-// respond follows RFC 1034, section 4.3.2, and RFC 4592 for wildcards.
+// respond builds the response according to RFC 1034, section 4.3.2, and RFC 4592 for wildcards.
 func (l *lookup) respond(name Name) *dns.Msg {
 	if m := l.referral(name); m != nil {
 		return m
@@ -119,7 +119,7 @@ func (l *lookup) referral(name Name) *dns.Msg {
 	return m
 }
 
-// spend counts work, and reports whether the lookup may continue.
+// spend charges the lookup's work limit, and reports whether the lookup may continue.
 func (l *lookup) spend(work int, err error) bool {
 	if l.work += work; l.work > maxWork {
 		err = errTooComplex
@@ -128,7 +128,7 @@ func (l *lookup) spend(work int, err error) bool {
 	return l.err == nil
 }
 
-// Get is that of the view, and counts the work.
+// Get reads from the view and charges the work limit.
 func (l *lookup) Get(key []byte) (kv.Value, error) {
 	v, err := l.View.Get(key)
 	l.spend(workOfSeek+len(v.Data), nil)

@@ -46,7 +46,8 @@ const (
 
 func bindingPrefix(vpc string, name Name) string { return vpc + " " + string(name) + " " }
 
-// bindingName lets a VPC have one zone of a name, and sorts public zones of the same name by their age.
+// bindingName returns a binding's row name. It allows one zone per name in a VPC, and sorts public zones with the same
+// name by age.
 func (z *Zone) bindingName(vpc string) string {
 	if vpc != public {
 		return bindingPrefix(vpc, z.Name)
@@ -95,7 +96,7 @@ func (s *Service) Create(tx table.Tx, z *Zone, vpc string) error {
 	return z.bind(tx, public)
 }
 
-// Associate lets a VPC of the account see a zone.
+// Associate associates a zone with one of the account's VPCs.
 func (s *Service) Associate(tx table.Tx, z *Zone, vpc string) error {
 	found, err := s.Network.AnyVPC(vpc)
 	if err != nil {
@@ -116,7 +117,7 @@ func (s *Service) Associate(tx table.Tx, z *Zone, vpc string) error {
 	return z.bind(tx, vpc)
 }
 
-// Disassociate takes a zone from a VPC, which may have been deleted.
+// Disassociate removes a zone's association with a VPC, which may have been deleted.
 func (z *Zone) Disassociate(tx table.Tx, vpc string) error {
 	i := slices.Index(z.VPCs, vpc)
 	if i < 0 {

@@ -2,7 +2,7 @@ package lifecycle
 
 import "github.com/aureole-cloud/aureole/core/resource/table"
 
-// The names of a policy's work in a recovery are these prefixes, followed by the policy's ID.
+// Compromise recovery identifies a policy's background work by these prefixes, followed by the policy ID.
 const policyWork, expiryWork = "dlm:policy/", "dlm:expiration/"
 
 func policyAuthority(id string, p *Policy) []table.Authority {

@@ -48,7 +48,7 @@ func (p *part) tag(key string) string {
 
 func (p *part) complete() bool { return !p.pending && p.failure == "" }
 
-// backup is what one run has made of one target: snapshots of the same instant, or an image and its snapshots.
+// backup is the output of one run for one target: snapshots of the same instant, or an image and its snapshots.
 type backup struct {
 	series
 	run     int64
@@ -76,7 +76,7 @@ func (b *backup) complete() bool { return b.whole && !b.pending() && b.failure()
 // partsTag describes how many snapshots of an instance belong together.
 const partsTag = "aws:dlm:snapshot-count"
 
-// inventory holds what an account has of one policy.
+// inventory holds an account's existing backups for one policy.
 type inventory struct {
 	backups []*backup // the newest first
 	// keyed by volume and instance, the time of the last backup that the policy has not made

@@ -49,7 +49,7 @@ type Policy struct {
 	Enabled           bool
 	Created, Modified time.Time
 	Tags              map[string]string
-	Details           json.RawMessage // as the API shows them; Plan is what they mean
+	Details           json.RawMessage // the API representation; Plan is the parsed form
 	Plan
 }
 
@@ -57,7 +57,7 @@ type Policy struct {
 type Plan struct {
 	Images    bool // the backups are images, and not snapshots
 	Instances bool // the targets are instances, and not volumes
-	// Default makes a target of everything that is not excluded and has no recent backup.
+	// Default targets every resource that is not excluded and has no recent backup.
 	Default     bool
 	TargetTags  []tags.Tag // a target has one of them
 	ExcludeBoot bool
@@ -88,7 +88,7 @@ const (
 	TimeVariable     = "$(timestamp)"
 )
 
-// CopyRule has each backup of a schedule copied to the paired region.
+// CopyRule copies each of a schedule's backups to the paired region.
 type CopyRule struct {
 	Region    string
 	Encrypted bool
@@ -97,7 +97,7 @@ type CopyRule struct {
 	Retention Period // the zero value keeps the copies, and does not lock them
 }
 
-// Status is what a policy has done, and has yet to do.
+// Status tracks a policy's completed and pending work.
 type Status struct {
 	Runs      int64                // how many have begun, of all schedules
 	Schedules map[string]*progress // keyed by name
@@ -107,7 +107,7 @@ type Status struct {
 
 // progress is the state of a schedule.
 type progress struct {
-	Timing  Timing    // from which Next follows
+	Timing  Timing    // the timing from which Next was computed
 	Anchor  time.Time // from which intervals count
 	Next    time.Time
 	Run     int64 // the number of the last run
@@ -115,7 +115,8 @@ type progress struct {
 	Waiting []string // the targets of that run that have no complete backup yet
 }
 
-// expiry has backups deleted whose policy is not in this region: it is in the paired region, or was deleted.
+// expiry schedules the deletion of backups whose policy is not in this region: it is in the paired region, or was
+// deleted.
 type expiry struct {
 	Role   string
 	Source string // the region of the policy
@@ -163,7 +164,7 @@ func (p *Plan) defaultName() string {
 	return "volumes"
 }
 
-// Create gives a policy its id, and stores it.
+// Create assigns a policy an ID, and stores it.
 func Create(tx table.Tx, p *Policy) error {
 	p.ID = cmp.Or(p.ID, ids.New(policyKind))
 	if p.Default {

@@ -91,7 +91,7 @@ func (s *Service) receive(
 	})
 }
 
-// follow takes the next step of an order, and returns its state.
+// follow advances a copy order by one step, and returns its state.
 func (r *receiver) follow(ctx context.Context, o *order) (string, error) {
 	if o.Rule.Region != r.cfg.Region {
 		return "", Invalidf("The paired region is %s, not %s.", r.cfg.Region, errs.Clip(o.Rule.Region))

@@ -167,7 +167,7 @@ func (r *pass) beginRuns() {
 	}
 }
 
-// continueRun makes the backups that the last run of a schedule lacks.
+// continueRun creates the backups that are still missing from a schedule's last run.
 func (r *pass) continueRun(ctx context.Context, s *Schedule) {
 	p, attempts := r.status.Schedules[s.Name], map[string][]*backup{}
 	for _, b := range r.backups {

@@ -87,7 +87,7 @@ func (s *Service) watch(prefix string) controller.Source[string] {
 	})
 }
 
-// actor makes the calls of a policy.
+// actor makes API calls on behalf of a policy.
 type actor struct {
 	*Service
 	account, role string
@@ -105,10 +105,10 @@ func (a *actor) assumeRole(ctx context.Context) (iam.Principal, error) {
 	return session.Principal, err
 }
 
-// parameters are those of an EC2 action.
+// parameters holds the request parameters of an EC2 action.
 type parameters map[string]string
 
-// tag gives tags to the new resources of some types.
+// tag adds tags for new resources of the given types.
 func (p parameters) tag(list []tags.Tag, resourceTypes ...string) {
 	for n, resourceType := range resourceTypes {
 		for m, t := range list {

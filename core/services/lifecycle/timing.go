@@ -84,8 +84,8 @@ var (
 	weekdayNumber  = regexp.MustCompile(`/?\d+`)
 )
 
-// parseCron translates an expression of AWS to a standard schedule, which is nil if the expression is invalid. onDay
-// stands for L and #, which the standard lacks.
+// parseCron translates an AWS cron expression to a standard schedule, which is nil if the expression is invalid. onDay
+// implements L and #, which the standard lacks.
 func parseCron(text string) (_ cron.Schedule, onDay func(time.Time) bool) {
 	fields := cronFields.FindStringSubmatch(text)
 	if fields == nil || (fields[3] == "?") == (fields[5] == "?") {

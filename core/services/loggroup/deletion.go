@@ -20,7 +20,7 @@ import (
 // discardGrace is the time after which a deleted group is erased once more, for the requests that were in progress.
 const discardGrace = 10 * time.Minute
 
-// discard asks for the deletion of a stream, or without one of a whole group.
+// discard is a pending deletion of a log stream, or of the whole log group if no stream is set.
 type discard struct {
 	Group  logstore.GroupID
 	Stream string `json:",omitempty"`
@@ -100,14 +100,14 @@ func (s *Service) AccountHooks() closure.Hooks {
 	return closure.Hooks{Name: "log events", Remove: s.Events.DeleteAccount}
 }
 
-// Run erases what has expired or was deleted, until ctx is done. One node of a cluster does the work for all.
+// Run erases what has expired or was deleted, until ctx is done. In a cluster, only one node does this work.
 func (s *Service) Run(ctx context.Context) {
 	retention := s.job("log-retention", expiring.Prefix, s.expire)
 	deletion := s.job("deleted-logs", discards.Prefix, s.erase)
 	kv.Coordinate(ctx, s.Tables.KV, func(ctx context.Context) { controller.RunTogether(ctx, retention, deletion) })
 }
 
-// job returns a controller that calls step with the name of each row of a table. step says when to come back.
+// job returns a controller that calls step with the name of each row of a table. step returns when it should run next.
 func (s *Service) job(
 	name, prefix string, step func(context.Context, table.Tx, string) (time.Duration, error),
 ) controller.Starter {

@@ -27,7 +27,7 @@ func (s *Service) CreateStream(ctx context.Context, g *Group, name string) error
 	return s.Events.CreateStream(ctx, g.GroupID, name)
 }
 
-// Receipt describes which events of a batch were stored: those from the greater of TooOld and Expired to before TooNew.
+// Receipt describes which events of a batch were stored: the index range [max(TooOld, Expired), TooNew).
 type Receipt struct {
 	TooOld, Expired, TooNew int
 	Sequence                int64 // grows with the events of the stream

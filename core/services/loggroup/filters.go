@@ -145,7 +145,7 @@ type point struct {
 
 type points map[point]metric.Distribution
 
-// add adds what a filter finds in an event.
+// add accumulates the values that a filter extracts from an event.
 func (all points) add(m *matcher, at int64, message *pattern.Message) {
 	p := point{filter: m, minute: at / 60_000}
 	x, ok := opt.Value(m.Default), m.Default != nil

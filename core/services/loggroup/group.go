@@ -3,7 +3,7 @@
 //
 // # Guarantees
 //
-//   - Those of package logstore. All events are encrypted in the metadata store.
+//   - The guarantees of package logstore apply. All events are encrypted in the metadata store.
 //   - No event expires while clock skew is suspected. Otherwise, only a stored request deletes events.
 //   - A flow log needs the permissions that a request of its role would need.
 //

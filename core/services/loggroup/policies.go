@@ -26,7 +26,7 @@ const createStream, putEvents = "logs:CreateLogStream", "logs:PutLogEvents"
 // AWS's limits for the policies of an account.
 const maxPolicies, maxPolicyLength = 10, 5120
 
-// policies has a row for each group with a policy. The row with the empty name has those for the whole account.
+// policies has a row for each group with a policy. The row with the empty name holds the account-wide policies.
 var policies = table.Table[[]Policy]{Prefix: "logs.p", Authority: policyAuthority}
 
 // Policy is a resource policy.

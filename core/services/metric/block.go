@@ -22,7 +22,7 @@ const (
 
 func (h hash) lane() uint8 { return h[0] % lanes }
 
-// Block holds what a node has recorded for one minute about the sources of one lane.
+// Block holds one minute of a node's datapoints for the sources of one lane.
 type Block struct {
 	Minute int64 // Unix seconds
 	Lane   uint8
@@ -36,7 +36,7 @@ type Block struct {
 type Report struct {
 	Listings []Listing `json:",omitempty"`
 	Blocks   []Block   `json:",omitempty"`
-	// Usage has counts for the bill, which take the same way. A report with Usage has nothing else.
+	// Usage holds billing counts, which are delivered the same way as metrics. A report with Usage has nothing else.
 	Usage []meter.Record `json:",omitempty"`
 }
 
@@ -73,7 +73,7 @@ func (b *blockBuilder) encode() []byte {
 	return append(data, b.entries...)
 }
 
-// searchBlock calls found with what the data of a block has for one metric of a source.
+// searchBlock calls found with a block's data for one metric of a source.
 func searchBlock(data []byte, source hash, name string, found func(unit string, d Distribution)) error {
 	r, units := decoder{rest: data}, map[uint64]string{}
 	for n := range r.uint(uint64(len(data))) {

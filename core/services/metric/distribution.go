@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// maxBins is how many different values a Distribution keeps apart.
+// maxBins limits the distinct values in a Distribution.
 const maxBins = 512
 
 // Bin describes how often a value has occurred.

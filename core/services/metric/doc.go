@@ -28,5 +28,5 @@
 //
 // # Out of scope
 //
-// The package knows no protocol, no permission, and nothing about what is measured.
+// The package is independent of wire protocols, authorization, and the meaning of individual metrics.
 package metric

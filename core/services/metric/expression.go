@@ -80,7 +80,7 @@ func (p *parser) fail(message string, args ...any) operand {
 	return scalarOf(0)
 }
 
-// charge counts the work on some operands, and reports whether the evaluation may continue.
+// charge charges the operands to the work limit, and reports whether the evaluation may continue.
 func (p *parser) charge(operands ...operand) bool {
 	for _, o := range operands {
 		for _, s := range o.series {

@@ -99,7 +99,7 @@ func partOfTime(function string, t time.Time) int {
 	return int(t.Unix())
 }
 
-// pick evaluates the functions that select among the members of an array. It may change all.
+// pick evaluates the functions that select among the elements of an array. It may modify the slice all.
 func (p *parser) pick(function string, all []Series, args []operand) operand {
 	index := func(arg int) int { // a missing argument means the end
 		if arg >= len(args) || !(args[arg].number < float64(len(all))) {

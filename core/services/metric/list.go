@@ -47,7 +47,7 @@ func (f *Filter) matches(source *Source) bool {
 
 // position is the content of a token: the first metric of the next page.
 type position struct {
-	Source []byte // what the keys of the source's listings begin with
+	Source []byte // key prefix of the source's listings
 	Name   string
 }
 

@@ -32,7 +32,7 @@ const (
 // Dimension is a name and a value that are part of the identity of a metric.
 type Dimension struct{ Name, Value string }
 
-// Source is what metrics are about, such as an instance. The order of the dimensions does not matter.
+// Source is the resource that metrics describe, such as an instance. The order of the dimensions does not matter.
 type Source struct {
 	Account    string
 	Namespace  string // "AWS/EC2"

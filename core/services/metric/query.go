@@ -147,7 +147,7 @@ func (e *evaluation) find(id string) *Query {
 	return nil
 }
 
-// stepsOf returns what it costs to go through a series. Even an empty series takes memory.
+// stepsOf returns the cost of iterating over a series. Even an empty series takes memory.
 func stepsOf(s Series) int { return 20 + len(s.Values) }
 
 func (e *evaluation) spend(steps int) error {

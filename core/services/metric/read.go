@@ -110,7 +110,7 @@ func (s *reader) read(ctx context.Context, account string, q *Stat, start, end i
 	return points, err
 }
 
-// readSeconds reads the data of high resolution, and the data of those minutes that have none.
+// readSeconds reads high-resolution data, and falls back to per-minute data where there is none.
 func (s *reader) readSeconds(ctx context.Context, source *Source, q *Stat, start, end int64, visit visitor) error {
 	var minutes []Point // read first, so that the seconds of a concurrent Put are known if its minute is
 	err := s.readCustom(ctx, minuteRows, source, q.Name, start, end, func(at int64, unit string, d Distribution) {
@@ -169,7 +169,7 @@ func (s *reader) readRecorded(ctx context.Context, source *Source, name string, 
 	return err
 }
 
-// scan reads the rows of a series or a lane from the shard of its owner. suffix is what a key has after the time.
+// scan reads the rows of a series or a lane from the shard of its owner. suffix is the part of the key after the time.
 func (s *reader) scan(
 	ctx context.Context, owner string, f family, stream []byte, start, end int64,
 	row func(at int64, suffix, data []byte) error,

@@ -24,7 +24,7 @@ const (
 	Delay = 15 * time.Second
 	// spread is the time over which the nodes of a cluster spread their deliveries.
 	spread = 10 * time.Second
-	// stepTimeout is for all collectors of a minute, and again for the delivery.
+	// stepTimeout limits each minute's collection, and separately its delivery.
 	stepTimeout = 25 * time.Second
 	// maxWaitingBytes limits the blocks that wait for a store that cannot be reached. The oldest are dropped.
 	maxWaitingBytes = 32 << 20
@@ -45,7 +45,7 @@ type RecorderConfig struct {
 // Record and Collect do nothing on a nil *Recorder.
 type Recorder struct {
 	cfg RecorderConfig
-	// phase shifts the periodic work of this node against that of other nodes.
+	// phase staggers this node's periodic work relative to other nodes.
 	phase time.Duration
 	usage meter.Tally
 

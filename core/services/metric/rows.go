@@ -46,7 +46,7 @@ func (f family) oldestAt(now time.Time) int64 {
 	return now.Add(-Retention).Unix()
 }
 
-// prefix returns what the keys of a series or a lane have in common during the span that includes a time.
+// prefix returns the key prefix of a series or lane for the span that contains the given time.
 func (f family) prefix(stream []byte, at int64) []byte {
 	return append(keys.AppendUint32([]byte(f), uint32(at/f.span())), stream...)
 }

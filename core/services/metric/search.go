@@ -73,7 +73,7 @@ func (s *searchParser) accept(token string) bool {
 	return found
 }
 
-// require ends the parsing unless ok.
+// require aborts parsing if ok is false.
 func (s *searchParser) require(ok bool) bool {
 	if !ok {
 		s.invalid, s.tokens = true, nil

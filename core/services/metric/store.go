@@ -19,8 +19,8 @@ import (
 // Config holds the dependencies and settings of a Store.
 type Config struct {
 	Store kv.Store
-	// Shards is the number of shards to use, including the control shard. It must never change, so it is that of the
-	// embedded store even if the index is external.
+	// Shards is the number of shards to use, including the control shard. It must never change, so it is the embedded
+	// store's shard count even if the object index is external.
 	Shards int
 	Quotas *quota.Service
 }
@@ -95,7 +95,7 @@ type Datum struct {
 	HighResolution bool      // keep the second of Time too
 }
 
-// How far the time of data may be from the present.
+// Limits on how far a datapoint's timestamp may be from now.
 const (
 	maxAge   = 14 * day
 	maxAhead = 2 * time.Hour

@@ -19,7 +19,7 @@ const (
 	ImageType = "aws:ec2:image"
 )
 
-// Limits. Those of values count bytes.
+// Limits. Value sizes are in bytes.
 const (
 	maxStandard = 4096
 	maxAdvanced = 8192

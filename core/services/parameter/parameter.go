@@ -74,7 +74,7 @@ func Path(name string) string { return "/" + strings.TrimPrefix(name, "/") }
 
 func resource(name string) string { return "parameter" + Path(name) }
 
-// versionName ends the name with a colon, which no name contains.
+// versionName returns a version's row name. The separator is a colon, which names cannot contain.
 func versionName(name string, number int64) string {
 	return fmt.Sprintf("%s:%019d", Path(name), number)
 }

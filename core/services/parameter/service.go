@@ -52,7 +52,7 @@ func (s *Service) Permission(account, action, name string, p *Parameter, keys ta
 	return q
 }
 
-// Change describes a new version. Empty or nil settings are those of the version before, except KeyID.
+// Change describes a new version. Empty or nil settings are inherited from the previous version, except KeyID.
 type Change struct {
 	Name, Value                 string
 	Type, DataType, Tier, KeyID string
@@ -119,7 +119,7 @@ func (p *Parameter) dropOldest(tx table.Tx) error {
 	return versions.Delete(tx, versionName(p.Name, p.Oldest-1))
 }
 
-// Value returns the value of a version. Without decrypt, that of a SecureString is its ciphertext in base64.
+// Value returns the value of a version. Without decrypt, a SecureString yields its ciphertext in base64.
 func (s *Service) Value(
 	ctx context.Context, who iam.Principal, p *Parameter, v *Version, decrypt bool,
 ) (string, error) {
@@ -172,7 +172,7 @@ func (s *Service) use(who *iam.Principal, action, name string) kms.Use {
 	return kms.Use{Principal: who, Action: action, Via: "ssm", Context: bound}
 }
 
-// keyError gives a refusal of KMS the code that it has in Systems Manager.
+// keyError translates a KMS error to the Systems Manager error code.
 func keyError(use kms.Use, key string, err error) error {
 	e, ok := errors.AsType[*errs.E](err)
 	switch {

@@ -22,7 +22,7 @@ func refOf(key string) Ref { return Ref{key[:12], key[12:]} }
 
 func accountOf(_ context.Context, key string) (string, error) { return refOf(key).Account, nil }
 
-// Run lets messages expire, moves them, and records the depths of the queues, until ctx is done.
+// Run expires messages, runs message move tasks, and records the depths of the queues, until ctx is done.
 func (s *Service) Run(ctx context.Context) {
 	// The first sweep gives a new or purged queue a head, so that its depth is recorded before it has a message.
 	none := func(context.Context, func(string)) error { return nil }
@@ -58,7 +58,7 @@ func (s *Service) sweep(ctx context.Context, key string) (result controller.Resu
 	return result, err
 }
 
-// survey records the depths of the queues in this node's shards, and has those swept that are not empty.
+// survey records the depths of the queues in this node's shards, and sweeps expired messages from the non-empty ones.
 func (s *Service) survey(ctx context.Context, minute time.Time, sweep func(key string)) error {
 	var calls errgroup.Group
 	calls.SetLimit(32)

@@ -26,7 +26,7 @@ func (a Attribute) Kind() string {
 type Content struct {
 	Body       string
 	Attributes map[string]Attribute
-	System     map[string]string // what the service adds, by AWS's names
+	System     map[string]string // system attributes, by their AWS names
 }
 
 // Size returns the bytes of a message as AWS counts them.
@@ -116,7 +116,7 @@ func (c Cipher) Seal(ctx context.Context, account, key string, content *Content)
 	return cipherOf(data).Seal(keys.AppendBytes(keys.AppendString(nil, key), sealed), nil, content.encode(), nil), nil
 }
 
-// Open decrypts a message, and returns its key too. It authorizes nobody.
+// Open decrypts a message, and returns its key too. It does no authorization.
 func (c Cipher) Open(ctx context.Context, account string, stored []byte) (content Content, key string, _ error) {
 	d := keys.Decode(stored)
 	key = d.String()

@@ -133,7 +133,7 @@ func (q *Queue) CancelMove(tx table.Tx, id string) (*Move, error) {
 	return m, err
 }
 
-// move takes a step of the running task of a queue. Its commit triggers the next call.
+// move advances a queue's running message move task. Its commit triggers the next call.
 func (s *Service) move(ctx context.Context, key string) (result controller.Result, err error) {
 	var q *Queue
 	var all []Move

@@ -78,7 +78,7 @@ func ServicePrincipal(account, source string) iam.Principal {
 
 type object = map[string]any
 
-// split returns the members of the document, and its statements apart.
+// split returns the document's top-level fields and, separately, its statements.
 func (p Policy) split() (document object, statements []object) {
 	d := json.NewDecoder(strings.NewReader(p.Text))
 	d.UseNumber()

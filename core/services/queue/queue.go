@@ -3,7 +3,7 @@
 //
 // # Guarantees
 //
-//   - Those of package spool, for each call with messages.
+//   - The guarantees of package spool apply to every message operation.
 //   - The body and the attributes of every message are encrypted in the metadata store.
 //   - Work in the background, and a message from another service, needs the permissions that a request would need.
 //

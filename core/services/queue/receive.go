@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/queue/spool"
 )
 
-// Receive asks for messages. Nil members have the queue's defaults.
+// Receive is a request to receive messages. Nil fields use the queue's defaults.
 type Receive struct {
 	Max, Visibility, Wait *int
 	Attempt               *string
@@ -163,7 +163,7 @@ func (q *Queue) parseChange(c Change) (spool.Change, error) {
 	return parsed, CheckRange(visibility, c.Visibility, settings[visibility].most)
 }
 
-// Change makes changes in one commit, and returns the refusal or nil for each.
+// Change applies changes in one commit, and returns an error or nil for each.
 func (s *Service) Change(ctx context.Context, q *Queue, changes ...Change) (refusals []error, _ error) {
 	r := &spool.Request{Spec: s.spec(q)}
 	var valid []int

@@ -93,7 +93,7 @@ func isText(s string) bool {
 	})
 }
 
-// Check returns an error unless a queue takes a message. No error shows a part of the content, except for a name.
+// Check validates a message for a queue. Errors never include message content, except for names.
 func (q *Queue) Check(m *Outgoing) error {
 	const otherType = "The request include parameter that is not valid for this queue type."
 	switch {

@@ -48,7 +48,7 @@ func (svc *Service) useKey(
 	return key, use, cmp.Or(key.CheckSealsDataKeys(), svc.KMS.CheckUse(key, use))
 }
 
-// keyError gives a refusal of KMS the code that it has in Secrets Manager.
+// keyError translates a KMS error to the Secrets Manager error code.
 func keyError(reason errs.Reason, err error) error {
 	e, ok := errors.AsType[*errs.E](err)
 	switch {

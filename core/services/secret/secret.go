@@ -90,7 +90,7 @@ type Service struct {
 	KMS    *kms.Service
 }
 
-// noSuffix ends the ARN that policies see for a secret that does not exist.
+// noSuffix is the suffix of the ARN that policies see for a secret that does not exist.
 const noSuffix = "-XXXXXX"
 
 // NewSuffix returns the Suffix for a new secret.

@@ -35,7 +35,7 @@ type Version struct {
 	Accessed time.Time `json:",omitzero"` // a day
 }
 
-// valueName ends the name with a colon, which no name contains.
+// valueName returns a version's row name. The separator is a colon, which names cannot contain.
 func (s *Secret) valueName(id string) string { return s.Name + ":" + id }
 
 // Version returns the version with an ID, or nil.
@@ -91,7 +91,7 @@ func (s *Secret) attach(id string, stages ...string) error {
 	return nil
 }
 
-// MoveStage takes a stage from a version and gives it to another. One of the IDs may be empty.
+// MoveStage moves a staging label from one version to another. One of the IDs may be empty.
 func (s *Secret) MoveStage(stage, from, to string) error {
 	switch holder := s.Stages[stage]; {
 	case from == "" && to == "":

@@ -6,7 +6,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/table"
 )
 
-// workName names the operation of a stack in a recovery. A new operation has a new name, and so is not suspended.
+// workName identifies a stack operation during compromise recovery. A new operation has a new name, and so is not
+// suspended.
 func (st *Stack) workName() string { return "cloudformation:stack/" + st.Name + "/" + st.Operation.ID }
 
 func stackAuthority(_ string, st *Stack) []table.Authority {

@@ -27,7 +27,7 @@ const (
 // Executed replaces the name in Stack.ChangeSets for the change set of the last operation.
 const Executed = ""
 
-// ChangeSet is a version that waits for its execution, with what it would change.
+// ChangeSet is a proposed stack version that has not been executed, with its planned changes.
 type ChangeSet struct {
 	ID, Name, ARN string // the ID is also that of the version
 	Stack         string // ARN
@@ -42,7 +42,7 @@ type ChangeSet struct {
 
 	Phase   int    // phase of the stack that the changes are for
 	Failure string `json:",omitempty"` // why the change set cannot be executed
-	// Changes has no values. Precise has values, and omits what they show to be unchanged.
+	// Changes omits property values. Precise includes them, and omits changes whose values turn out to be equal.
 	Changes, Precise []*Change
 }
 

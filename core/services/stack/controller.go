@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// key names a stack to the controller.
+// key identifies a stack in the controller's queue.
 type key struct{ account, id string }
 
 const accountLength = 12
@@ -175,7 +175,7 @@ func endWork(tx table.Tx, id string) error {
 	return working.Delete(tx, id)
 }
 
-// extendTimeouts keeps a wait for the account's rate limit from failing the operation.
+// extendTimeouts extends timeouts so that time spent throttled by the account's rate limit does not fail the operation.
 func (r *run) extendTimeouts(by time.Duration) {
 	r.began = r.began.Add(by)
 	for _, t := range r.order {
@@ -206,7 +206,7 @@ func (r *run) round(ctx context.Context) (time.Duration, error) {
 			return 0, err
 		}
 	}
-	if err := ctx.Err(); err != nil { // what the steps have returned may not be their result
+	if err := ctx.Err(); err != nil { // after cancellation, the steps' results are unreliable
 		return 0, err
 	}
 	if err := r.commit(ctx, end); err != nil {

@@ -28,7 +28,7 @@ const (
 	policySnapshot             = "Snapshot"
 )
 
-// finder looks each thing up once, so that all resources get the same value.
+// finder caches lookups, so that all resources get the same value.
 type finder struct {
 	*Service
 	importer *Stack // if not nil, it becomes a user of the exports that are found
@@ -98,8 +98,8 @@ func (s *Service) newEvaluator(st *Stack, v *Version) *evaluator {
 
 func (e *evaluator) reset() { e.uses, e.imports, e.secret = map[use]bool{}, map[string]bool{}, false }
 
-// connect lets functions see the world. physical returns the resource that has an attribute, or nil if the attribute is
-// not yet known.
+// connect gives intrinsic functions access to state outside the template. physical returns the resource that has an
+// attribute, or nil if the attribute is not yet known.
 func (e *evaluator) connect(ctx context.Context, who iam.Principal, physical func(use) *Physical) {
 	e.Lookup = func(function string, args ...string) (any, error) {
 		if function == "Fn::ImportValue" {
@@ -196,7 +196,7 @@ func (e *evaluator) spec(name string) (*Spec, error) {
 
 func (e *evaluator) typeOf(name string) *Type { return e.find.Cloud.Type(e.TypeOf(name)) }
 
-// enabled returns the names of the members of a section whose conditions hold.
+// enabled returns the names of the entries in a template section whose conditions hold.
 func (e *evaluator) enabled(section string) (list []string, _ error) {
 	for _, name := range template.Names(e.Section(section)) {
 		if ok, err := e.Enabled(e.Section(section)[name]); err != nil {

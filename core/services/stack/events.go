@@ -159,7 +159,7 @@ func (s *Service) Signals(ctx context.Context, st *Stack, token string) ([]Signa
 	return opt.Value(all), err
 }
 
-// wake makes the controller look at a stack, and call its pending steps at once.
+// wake triggers a reconcile of a stack, which retries its pending steps immediately.
 func wake(tx table.Tx, id string) error {
 	count, err := wakeups.Load(tx, id)
 	if err != nil {

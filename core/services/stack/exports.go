@@ -63,7 +63,7 @@ func (s *Service) importValue(ctx context.Context, account, name string, importe
 	return value, err
 }
 
-// releaseImports ends the stack's use of all exports but some. The caller must put the stack.
+// releaseImports releases the stack's imports, except the given ones. The caller must put the stack.
 func (st *Stack) releaseImports(tx table.Tx, used []string) error {
 	before := st.Imports
 	st.Imports = nil
@@ -82,8 +82,8 @@ func (st *Stack) releaseImports(tx table.Tx, used []string) error {
 	return nil
 }
 
-// setExports gives the stack the exports of some outputs. If another stack is in the way, setExports changes nothing
-// and returns the reason. The caller must put the stack.
+// setExports replaces the stack's exports with those in the given outputs. If another stack conflicts, setExports
+// changes nothing and returns the reason. The caller must put the stack.
 func (st *Stack) setExports(tx table.Tx, outputs []Output) (refusal string, _ error) {
 	wanted, changes := map[string]*Export{}, map[string]*Export{}
 	for _, o := range outputs {

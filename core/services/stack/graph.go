@@ -49,7 +49,7 @@ func (e *evaluator) graph() (*graph, error) {
 	return g, g.sort()
 }
 
-// check returns what the server does not support in the declaration of a resource.
+// check returns the unsupported parts of a resource declaration.
 func (e *evaluator) check(name string, spec *Spec) (problems []template.Problem) {
 	kind := e.typeOf(name)
 	if kind.Check != nil {

@@ -9,7 +9,8 @@ import (
 
 // These limits fail an operation. They never hold up a rollback or a deletion, which make room.
 const (
-	// maxAttributeBytes is what one operation may add. The outputs of nested stacks are attributes too.
+	// maxAttributeBytes limits the attribute data that one operation may add. The outputs of nested stacks are
+	// attributes too.
 	maxAttributeBytes = 2 << 20
 	// Updates that fail without a rollback pile up former states. These must still fit in a row and in a commit.
 	maxStoredResource, maxStoredStack = 3 << 20, 8 << 20

@@ -73,7 +73,7 @@ func (all accountRuns) mayStart(id string, budget int) bool {
 	return true
 }
 
-// get returns the run of a stack, or nil. waiting says that the given phase still waits for memory.
+// get returns the run of a stack, or nil. waiting indicates that the given phase still waits for memory.
 func (c *runCache) get(k key, phase int) (r *run, waiting bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

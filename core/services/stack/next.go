@@ -23,7 +23,7 @@ const (
 	stepDiscard stepKind = "discard" // the first of Obsolete
 )
 
-// planStep gives a task its next step, or makes the task done. It calls nothing that changes a resource.
+// planStep chooses a task's next step, or marks the task done. It calls nothing that changes a resource.
 func (r *run) planStep(ctx context.Context, t *task) error {
 	switch st := r.stack; {
 	case r.removing():
@@ -76,7 +76,7 @@ func (r *run) planStep(ctx context.Context, t *task) error {
 	return r.planTowards(ctx, t, spec)
 }
 
-// planReturn plans the way back to the state before an update. The cleanup deletes what the update has added.
+// planReturn plans the rollback to the state before an update. The cleanup deletes what the update has added.
 func (r *run) planReturn(ctx context.Context, t *task) error {
 	if t.Former == nil {
 		t.Done = true
@@ -109,7 +109,7 @@ func (t *task) restore() {
 	}
 }
 
-// remember keeps the state to which a rollback returns.
+// remember saves the state that a rollback restores.
 func (r *run) remember(t *task) {
 	if t.Former == nil && t.Current != nil && !r.added(t) {
 		t.Former, t.dirty = new(*t.Current), true

@@ -27,7 +27,7 @@ func (s *Service) NewStack(account, name string) *Stack {
 	}
 }
 
-// change commits what apply does to the current record of a stack. It stores a stack from [Service.NewStack].
+// change calls apply on the stack's current record and commits the result. It stores a stack from [Service.NewStack].
 func (s *Service) change(ctx context.Context, known *Stack, apply func(table.Tx, *Stack) error) error {
 	return s.Tables.Update(ctx, known.Account, func(tx table.Tx) error {
 		st, err := stacks.Load(tx, known.ID)
@@ -180,7 +180,7 @@ func (s *Service) Delete(ctx context.Context, known *Stack, op Operation) error 
 }
 
 // checkSkipped returns an error unless all resources exist, and have a status if that is not empty. A name with a dot
-// is that of a resource of a nested stack.
+// refers to a resource in a nested stack.
 func (s *Service) checkSkipped(tx table.Tx, st *Stack, skipped []string, status string) error {
 	for _, name := range skipped {
 		r, err := resources.get(s, tx.View, st.Account, st.row(name))

@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
-// maxPlanned is for how many resources a round plans a step.
+// maxPlanned limits the resources that are planned per round.
 const maxPlanned = 32
 
 // task is a resource in a run.
@@ -24,7 +24,7 @@ type task struct {
 	after []*task // must be done first
 
 	dirty, dropped bool      // the row must be written, or deleted
-	unmade         bool      // Create has certainly made nothing
+	unmade         bool      // Create is known to have created nothing
 	retrying       bool      // planning has failed with an internal error
 	began, due     time.Time // start time and due time of the step
 	faults         int       // consecutive internal errors
@@ -315,7 +315,7 @@ func (st *Stack) endRemoval(tx table.Tx, reason string) error {
 	return st.setStatus(tx, ended(st.Status, "COMPLETE"), reason)
 }
 
-// settle makes a version the one to which later rollbacks return.
+// settle makes a version the target of future rollbacks.
 func (r *run) settle(tx table.Tx, st *Stack, id string, v *Version, status, reason string) error {
 	used := slices.Clone(v.Imports)
 	for _, t := range r.order {

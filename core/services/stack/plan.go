@@ -32,7 +32,7 @@ type Detail struct {
 	Before, After         *string `json:",omitempty"`
 }
 
-// planner compares a version with what a stack has. It changes nothing.
+// planner compares a version with the stack's current resources. It changes nothing.
 type planner struct {
 	*Service
 	who       iam.Principal
@@ -112,7 +112,7 @@ func (p *planner) mayChange(u use, precise bool) bool {
 		u.attribute != "" && (!precise || p.changed[u] || slices.Contains(volatile, "*"))
 }
 
-// changeOf returns nil for a resource that stays as it is.
+// changeOf returns nil for a resource that is left unchanged.
 func (p *planner) changeOf(name string, spec *Spec, precise bool) *Change {
 	c := &Change{Action: "Add", LogicalID: name, Type: p.eval.TypeOf(name), After: contextOf(spec)}
 	if p.have[name] == nil || p.have[name].Current == nil {

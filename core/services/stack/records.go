@@ -169,7 +169,7 @@ type work struct {
 // MaxStacks is the quota of an account's stacks.
 var MaxStacks = quota.Define(quota.Spec{Name: "stacks", Default: 2000, Reason: "LimitExceededException"})
 
-// The names of rows are in the comments. STACK is the id of a stack.
+// The comments give each table's row name format. STACK is the stack ID.
 var (
 	stacks = table.Table[Stack]{ // STACK
 		Prefix: "stack.s", Service: "cloudformation", Authority: stackAuthority,

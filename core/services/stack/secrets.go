@@ -31,7 +31,7 @@ func newRequest(who iam.Principal, st *Stack, r *Resource, p *Physical) *Request
 	return q
 }
 
-// addMasked takes the scalars of a value for secrets where its masked form differs.
+// addMasked registers as secrets the scalars that differ between a value and its masked form.
 func (r *Request) addMasked(v, masked any) {
 	switch v := v.(type) {
 	case template.Object:
@@ -96,7 +96,7 @@ func (r *Request) Redact(text string) string {
 	return out.String()
 }
 
-// Message returns what a tenant may read of an error.
+// Message returns the error message that is safe to show to a tenant.
 func Message(err error) string {
 	if e, ok := errors.AsType[*errs.E](err); ok && e.Msg != "" {
 		return e.Msg

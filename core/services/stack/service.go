@@ -18,7 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Service manages the stacks of all accounts. It decides no permission of CloudFormation's own API.
+// Service manages the stacks of all accounts. It does not authorize calls to CloudFormation's own API.
 type Service struct {
 	Region string
 	Tables table.Store

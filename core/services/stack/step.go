@@ -16,7 +16,7 @@ const (
 	parallelSteps = 16
 	// A pending step is called again after a fifth of the time that it has taken so far, within these bounds.
 	shortestPoll, longestPoll = 10 * time.Millisecond, 5 * time.Second
-	// maxFaults is how often in a row the server may fail at a step. The pauses add up to about ten minutes.
+	// maxFaults limits consecutive internal errors in one step. The pauses add up to about ten minutes.
 	maxFaults = 28
 )
 
@@ -90,7 +90,7 @@ func (r *run) forget(t *task) {
 	}
 }
 
-// fail ends a task, with its step if it has one. As in AWS, a cleanup leaves behind what it cannot delete.
+// fail marks a task and its current step, if any, as failed. As in AWS, a cleanup leaves behind what it cannot delete.
 func (r *run) fail(t *task, reason string) {
 	r.report(t, ended(r.progress(t), "FAILED"), reason)
 	switch {
@@ -213,7 +213,7 @@ func (r *run) perform(ctx context.Context, t *task, q *Request) error {
 	return t.kind.Apply.call(ctx, q)
 }
 
-// record takes the result of perform.
+// record applies the result of perform.
 func (r *run) record(t *task, q *Request, err error) {
 	p, status := t.Subject(), r.progress(t)
 	if !r.admitAttributes(p, q) {

@@ -15,8 +15,8 @@ import (
 // Principal is the name of the service in trust policies and in aws:CalledVia.
 const Principal = "cloudformation.amazonaws.com"
 
-// Cloud is what stacks need from other services. Calls are made as who. An error of the server, or of kind
-// errs.Unavailable, may pass; the message of any other error is shown to the tenant.
+// Cloud is the interface from stacks to other services. Calls are made as the given principal. An internal error, or
+// one of kind errs.Unavailable, may be transient; the message of any other error is shown to the tenant.
 type Cloud interface {
 	// Type returns a resource type, or nil if the server lacks the type.
 	Type(name string) *Type
@@ -38,13 +38,13 @@ type Cloud interface {
 // are those of a [Cloud].
 type Step func(context.Context, *Request) error
 
-// ErrPending means that a [Step] waits for something. The step must fail by itself when Request.Elapsed gets too long.
+// ErrPending means that a [Step] is still in progress. The step must fail by itself when Request.Elapsed gets too long.
 var ErrPending = errors.New("the resource is not ready")
 
 // Type is a resource type. A function that is nil does nothing.
 type Type struct {
-	// Check returns what the server does not support in the declaration of a resource. Values may be opaque. The paths
-	// are relative to the declaration.
+	// Check returns the unsupported parts of a resource declaration. Values may be opaque. The paths are relative to
+	// the declaration.
 	Check func(t *template.Template, logicalID string, spec *Spec) []template.Problem
 	// HasAttribute reports whether Fn::GetAtt can ask for an attribute.
 	HasAttribute func(name string) bool
@@ -79,7 +79,7 @@ type Type struct {
 	// Read has neither drift nor import.
 	Read func(context.Context, *Request) (template.Object, error)
 
-	// Identifier names the properties by which an import names a resource. Identify sets the ID from their values.
+	// Identifier lists the properties that identify a resource to import. Identify sets the ID from their values.
 	Identifier []string
 	Identify   func(ctx context.Context, r *Request, identifier map[string]string) error
 
@@ -118,7 +118,7 @@ func (s *Spec) Shown() template.Object {
 	return s.Properties
 }
 
-// State is what steps keep about a physical resource.
+// State is the data that steps persist about a physical resource.
 type State struct {
 	ID         string          // the physical id
 	Attributes template.Object `json:",omitempty"` // the attribute "" replaces the ID as the Ref

@@ -22,7 +22,7 @@ const (
 	CapabilityAutoExpand = "CAPABILITY_AUTO_EXPAND"
 )
 
-// Version is what a creation, an update or a change set asks for.
+// Version is the desired stack definition from a create, an update or a change set.
 type Version struct {
 	Settings
 	Parameters map[string]Argument `json:",omitempty"`
@@ -154,10 +154,10 @@ func (st *Stack) setVersions(tx table.Tx, version, stable string) error {
 	return nil
 }
 
-// Input asks for a version.
+// Input holds the request parameters for a new stack version.
 type Input struct {
 	Settings        // without Description
-	Body       Body // with Processed only if it is that of an earlier version
+	Body       Body // Processed is set only when reusing an earlier version's template
 	Parameters map[string]string
 	Types      []string // patterns of the allowed resource types; nil allows all
 	Secret     []string // parameters that count as having NoEcho
@@ -334,7 +334,7 @@ func requireCapability(given []string, needed string) error {
 	return errs.New(errs.Invalid, "InsufficientCapabilitiesException", "Requires capabilities : [%s]", needed)
 }
 
-// checkTypes refuses the types that no pattern allows. Policies can demand the patterns, so a nested stack, whose
+// checkTypes rejects the types that no pattern allows. Policies can demand the patterns, so a nested stack, whose
 // template could have any type, must be allowed like every other type.
 func checkTypes(t *template.Template, patterns []string) error {
 	for _, name := range template.Names(t.Section("Resources")) {

@@ -44,7 +44,7 @@ func (s *Service) newController() *controller.Controller[string] {
 	})
 }
 
-// OnReady is for spool.Store.OnReady.
+// OnReady is the callback for spool.Store.OnReady.
 func (s *Service) OnReady(name string) {
 	if strings.HasPrefix(name, "arn:aws:sns:") {
 		s.deliveries.Add(name)

@@ -69,7 +69,7 @@ func (d *delivery) sendMail(ctx context.Context, n *notification) error {
 	d.mailRate().Reserve()
 	from := mail.Address{Name: d.topic.Settings["DisplayName"], Address: d.own.Mail.From}
 	subject, text := cmp.Or(n.Subject, "Notification"), n.Message+"\n\n--\nTo unsubscribe, visit "+n.UnsubscribeURL
-	if n.Token != "" { // who has not agreed yet gets no text of the tenant
+	if n.Token != "" { // unconfirmed recipients must not receive tenant-controlled text
 		from.Name, subject, text = "", "Confirm your subscription", n.Message+"\n\nSubscribeURL: "+n.SubscribeURL
 	}
 	if d.to.Protocol == "email-json" {

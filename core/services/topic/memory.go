@@ -42,7 +42,7 @@ func (d *delivery) reserve(ctx context.Context) (*reservation, error) {
 	return r, nil
 }
 
-// shrink keeps only the memory for messages of a total size.
+// shrink reduces the memory reservation to fit messages of the given total size.
 func (r *reservation) shrink(ctx context.Context, size int) {
 	bytes := min(r.bytes, expansion*size)
 	if r.external != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/topic/filter"
 )
 
-// The members of queue.Content.System that a message of a topic can have, besides its deduplication ID.
+// The keys of queue.Content.System that a message of a topic can have, besides its deduplication ID.
 const (
 	Subject   = "Subject"
 	Structure = "MessageStructure" // "json" if the body has a text for each protocol
@@ -199,8 +199,8 @@ func (s *Service) fanOut(
 	return out.Messages, nil
 }
 
-// AskToConfirm sends the token of a pending subscription to its endpoint, at most once in five minutes. ended says
-// that somebody has just ended the subscription by its link.
+// AskToConfirm sends the token of a pending subscription to its endpoint, at most once in five minutes. ended means
+// that the unsubscribe link was just used.
 func (s *Service) AskToConfirm(ctx context.Context, t *Topic, sub *Subscription, ended bool) error {
 	token, _, err := s.secretsOf(sub)
 	if err != nil {

@@ -22,7 +22,7 @@ type retryPolicy struct {
 	Backoff   string `json:"backoffFunction,omitempty"`
 }
 
-// complete returns a policy, which may be nil, with the defaults of its missing members.
+// complete fills in defaults for a policy's missing fields. The policy may be nil.
 func (p *retryPolicy) complete() *retryPolicy {
 	r := opt.Value(p)
 	return &retryPolicy{new(opt.Or(r.MinDelay, 20)), new(opt.Or(r.MaxDelay, 20)), new(opt.Or(r.Retries, 3)),

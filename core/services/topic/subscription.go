@@ -54,7 +54,7 @@ type Subscription struct {
 	Topic            queue.Ref
 	ID               string
 	Spool            spool.ID
-	Owner, Principal string // the account and the ARN of who has subscribed
+	Owner, Principal string // the subscriber's account and ARN
 	Protocol         string
 	Endpoint         string // without a password
 	Sealed           []byte // the token that confirms the subscription, followed by the whole endpoint

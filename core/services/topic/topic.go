@@ -73,7 +73,7 @@ func Invalid(format string, args ...any) error {
 	return errs.New(errs.Invalid, invalidParameter, "Invalid parameter: "+format, args...)
 }
 
-// inAttributes gives the refusal of an attribute the form that it has in a request with several.
+// inAttributes converts an attribute error to the form used for requests with multiple attributes.
 func inAttributes(err error) error {
 	if e, ok := errors.AsType[*errs.E](err); ok && e.Reason == invalidParameter {
 		return Invalid("Attributes Reason: %s", strings.TrimPrefix(e.Msg, "Invalid parameter: "))
@@ -84,7 +84,7 @@ func inAttributes(err error) error {
 // ErrNotFound is the error for a topic that does not exist.
 var ErrNotFound = errs.New(errs.NotFound, "NotFound", "Topic does not exist")
 
-// Topic is a topic without its subscriptions. Each change of those writes its row too.
+// Topic is a topic without its subscriptions. Every subscription change writes its row too.
 type Topic struct {
 	queue.Ref
 	Spool    spool.ID          // numbers and deduplicates the messages

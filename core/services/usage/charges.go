@@ -49,7 +49,8 @@ func (p Period) Cuts(step int64) (cuts []int64) {
 	return append(cuts, p.End)
 }
 
-// visibleFrom returns the time from which usage is that of the current account, and not of a deleted one with its id.
+// visibleFrom returns the time from which usage belongs to the current account, rather than to a deleted account with
+// the same ID.
 func (s *Service) visibleFrom(ctx context.Context, account string) (int64, error) {
 	var deleted deletedAccount
 	err := s.get(ctx, deletedPrefix+account, &deleted)

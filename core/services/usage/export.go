@@ -46,7 +46,8 @@ func (s *Service) Configure(ctx context.Context, settings Settings) error {
 	return s.put(ctx, settingsRow, settings)
 }
 
-// destination refuses the bucket of a tenant, who could have taken the name after the operator's bucket was deleted.
+// destination returns the export destination. It rejects a bucket owned by a tenant, who could have taken the name
+// after the operator's bucket was deleted.
 func (s *Service) destination(ctx context.Context, url string) (bucket, prefix string, _ error) {
 	rest, ok := strings.CutPrefix(url, "s3://")
 	bucket, prefix, _ = strings.Cut(rest, "/")
@@ -71,7 +72,8 @@ type exported struct {
 // exportIfDue exports after the ledger's daily work.
 func (s *Service) exportIfDue(ctx context.Context, _ time.Time) error {
 	if _, err := s.export(ctx, false); err != nil {
-		return &errs.E{Op: "usage.Export", Kind: errs.Internal, Err: err} // so that the status names a refusal too
+		// so that the status also shows rejected exports
+		return &errs.E{Op: "usage.Export", Kind: errs.Internal, Err: err}
 	}
 	return nil
 }

@@ -19,7 +19,8 @@ import (
 // maxLists limits the price lists that hold now, in the future, or for a month that is kept.
 const maxLists = 200
 
-// Book holds what all parts of a report must agree on: the price lists, and the time up to which usage counts.
+// Book holds the inputs that must be consistent across a report: the price lists, and the time up to which usage
+// counts.
 type Book struct {
 	ledger.Head
 	Lists []*price.List // the oldest first

@@ -9,7 +9,7 @@
 //
 // # Rows
 //
-// They are beside those of the ledger, so that a commit can depend on which months are closed.
+// They are stored with the ledger's rows, so that a commit can depend on which months are closed.
 //
 //	up <date>      a price.List
 //	uc             the Settings
@@ -18,7 +18,7 @@
 //
 // # Out of scope
 //
-// Any protocol, and who may see what.
+// Wire protocols and authorization.
 package usage
 
 import (
@@ -114,7 +114,7 @@ func (s *Service) Run(ctx context.Context) {
 	kv.Coordinate(ctx, s.Ledger.Store, func(ctx context.Context) { controller.RunAll(ctx, jobs...) })
 }
 
-// Maintain brings the ledger up to date, and does its daily work if that is due. now must be trusted.
+// Maintain updates the ledger, and does its daily work if that is due. now must be trusted.
 func (s *Service) Maintain(ctx context.Context, now time.Time) error {
 	settings, err := s.Settings(ctx)
 	if err != nil {

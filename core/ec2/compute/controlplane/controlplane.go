@@ -34,7 +34,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Config holds what the services need. The packages that use the fields describe them.
+// Config holds the services' dependencies. The packages that use the fields describe them.
 type Config struct {
 	Store   kv.Store
 	Network *network.Service
@@ -67,7 +67,7 @@ type Config struct {
 
 	Logger      *slog.Logger        // nil discards the log
 	Pauses      *controller.Pauses  // the accounts whose background work rests; may be nil
-	Controllers *controller.Metrics // nil counts nothing
+	Controllers *controller.Metrics // nil disables metrics
 }
 
 // Services are the parts of the control plane of EC2. Close them before their store.
@@ -142,7 +142,7 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 	return s, nil
 }
 
-// AccountHooks returns what the services do for a closed account, in the order of removal.
+// AccountHooks returns the services' account closure hooks, in the order of removal.
 func (s *Services) AccountHooks() []closure.Hooks {
 	// Snapshots come first, because a host keeps a volume until its pending snapshots have ended.
 	return []closure.Hooks{s.Snapshots.AccountHooks(), s.Instances.AccountHooks(), s.Images.AccountHooks()}

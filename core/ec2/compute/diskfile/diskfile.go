@@ -10,16 +10,15 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// Objects gives access to S3: to a bucket of the system, which holds the images, and to the buckets of users, for
-// imports.
+// Objects accesses S3: the system bucket, which holds images, and user buckets, for imports.
 type Objects interface {
 	// Put stores an object of the system's bucket, durably.
 	Put(ctx context.Context, key string, body io.Reader, size int64) error
 	// Get opens an object of the system's bucket.
 	Get(ctx context.Context, key string) (body io.ReadCloser, size int64, err error)
-	// Delete removes an object of the system's bucket. It is no error if there is none.
+	// Delete removes an object of the system's bucket. It is not an error if there is none.
 	Delete(ctx context.Context, key string) error
-	// Open opens an object of a user's bucket with the permissions of who.
+	// Open opens an object of a user's bucket with the caller's permissions.
 	Open(ctx context.Context, who iam.Principal, bucket, key string) (body io.ReadCloser, size int64, err error)
 }
 
@@ -38,7 +37,7 @@ type Inspector interface {
 	Pack(ctx context.Context, from, have, to, want string) error
 }
 
-// Remove removes a file. A file that does not exist is no error.
+// Remove removes a file. A file that does not exist is not an error.
 func Remove(path string) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err

@@ -3,6 +3,6 @@
 //
 // Temporary files count against their account's quota, and stay out of the disk's reserve (package diskspace).
 //
-// A temporary file has holes where its content is zeros. The text of a [DiskError] names no file of the node, so the
-// owner of the disk image may read it. The package knows no format of disk images and no record.
+// A temporary file is sparse. The text of a [DiskError] contains no local paths, so the owner of the disk image may
+// read it. The package does not depend on disk image formats or EC2 records.
 package diskfile

@@ -6,8 +6,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// DiskError describes what is wrong with a disk image. Text is for the owner of the image and names no file of the
-// node; Err is for the log.
+// DiskError describes what is wrong with a disk image. Text is for the owner of the image and contains no local paths;
+// Err is for the log.
 type DiskError struct {
 	Text string
 	Err  error

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/network"
 )
 
-// placeBalancers gives each interface of a load balancer a host, and moves those of hosts that are draining, lost or
-// removed.
+// placeBalancers assigns each load balancer interface to a host, and moves interfaces off draining, lost or removed
+// hosts.
 func (m *hostMonitor) placeBalancers(ctx context.Context) (err error) {
 	nets := m.store.Network()
 	if err := nets.CatchUp(ctx); err != nil {

@@ -12,5 +12,5 @@
 //
 // # Out of scope
 //
-// The package knows nothing of hypervisors, packets and disk files: package agent acts on the records.
+// The package is independent of hypervisors, packets and disk files: package agent acts on the records.
 package hosting

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// HostAddresses is what a host knows of the addresses of hosts, including its own. It must not be modified.
+// HostAddresses is a host's view of all host addresses, including its own. It must not be modified.
 type HostAddresses struct {
 	// ByID holds the cluster addresses of at least the hosts with which this host exchanges packets. It has only IPv4
 	// addresses, and none of the loopback network, because nodes there share one host.
@@ -119,7 +119,8 @@ func (l *Locations) addressesChanged() {
 	l.notify()
 }
 
-// putHosts takes the hosts among some rows, and reports whether an address has changed. The caller holds the lock.
+// putHosts applies the host records among the given rows, and reports whether an address has changed. The caller holds
+// the lock.
 func (l *Locations) putHosts(rows []kv.KV) (changed bool) {
 	for _, row := range rows {
 		id, ok := bytes.CutPrefix(row.Key, []byte(records.HostPrefix))
@@ -131,7 +132,7 @@ func (l *Locations) putHosts(rows []kv.KV) (changed bool) {
 			l.log.Error("the location in a row is unreadable", "id", string(id), "err", err)
 		}
 		now, was := addressesOf(&h), l.hosts.known[string(id)]
-		if h.ID == "" && h.Address != "" && len(l.hosts.ranges) == 0 { // a summary, which lacks them
+		if h.ID == "" && h.Address != "" && len(l.hosts.ranges) == 0 { // a summary record, which has no addresses
 			now.others = was.others
 		}
 		l.hosts.known[string(id)] = now
@@ -178,8 +179,8 @@ func (l *Locations) hostMemory() controlstore.Memory {
 		}}
 }
 
-// afterHosts makes a Memory take the hosts of a commit first, if hostMemory is behind. So no instance is known before
-// the address of its host.
+// afterHosts wraps a Memory so that a commit's host records are applied first, if hostMemory is behind. So no instance
+// is known before the address of its host.
 func (l *Locations) afterHosts(m controlstore.Memory) controlstore.Memory {
 	apply := m.Apply
 	m.Apply = func(ev kv.Event) {

@@ -91,7 +91,7 @@ func (s *Service) CordonHost(ctx context.Context, id string, closed bool) error 
 	return s.changeHost(ctx, id, func(h *records.Host) { h.Cordoned, h.Draining = closed, false })
 }
 
-// DrainHost makes the instances of a host leave it. With again, moves that have failed are tried once more.
+// DrainHost moves all instances off a host. If again is set, failed moves are retried.
 func (s *Service) DrainHost(ctx context.Context, id string, again bool) error {
 	return s.changeHost(ctx, id, func(h *records.Host) {
 		if again || !h.Draining {

@@ -14,7 +14,7 @@ import (
 // host first, without synchronized clocks. A host that never had a lease, such as a single node, is never declared
 // lost.
 
-// hostTick is how often the coordinator looks at the hosts, and idleTick how often while none has a lease.
+// hostTick is how often the coordinator checks the hosts, and idleTick is the interval while no host has a lease.
 const hostTick, idleTick = 500 * time.Millisecond, 5 * time.Second
 
 // RenewLease promises that no instance is taken from a host for length, counted from the call. Unless shorten is set, a

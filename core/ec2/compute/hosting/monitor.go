@@ -43,7 +43,7 @@ type hostMonitor struct {
 	changed  bool      // the record of a host was written since the last tick
 }
 
-// watchedHost is what the monitor has observed of a host.
+// watchedHost is the monitor's view of a host.
 type watchedHost struct {
 	lease         records.HostLease
 	revision      kv.Index      // revision of the lease
@@ -96,7 +96,7 @@ func (m *hostMonitor) host(id []byte) *watchedHost {
 	return h
 }
 
-// put takes note of a row. Whoever lists the hosts reports a row that cannot be decoded.
+// put applies a changed row. Decoding errors are ignored here, because listing the hosts reports them.
 func (m *hostMonitor) put(key, value []byte, revision kv.Index) {
 	split := min(len(key), len(records.HostPrefix))
 	rest := key[split:]
@@ -118,7 +118,7 @@ func (m *hostMonitor) put(key, value []byte, revision kv.Index) {
 			return
 		}
 		h := m.host(rest)
-		if revision > h.recordRevision { // the watch may repeat what the list has seen
+		if revision > h.recordRevision { // the watch may replay changes that the initial list included
 			h.record, h.recordRevision = &now, revision
 		}
 		if h.lost || now.State == records.HostLost || now.Draining {

@@ -80,8 +80,8 @@ func (s *Service) drain(ctx context.Context, h *records.HostUsage) error {
 	}))
 }
 
-// FinishMove gives an instance to the host that it moves to. It does nothing if the move was cancelled since the
-// instance was seen, and cancels it if the instance has other volumes by now.
+// FinishMove assigns an instance to its destination host. It does nothing if the move was cancelled since the instance
+// was seen, and cancels it if the instance has other volumes by now.
 func (s *Service) FinishMove(ctx context.Context, observed *records.Instance) error {
 	return s.updateInstance(ctx, observed, func(tx *records.Tx, i *records.Instance) (bool, error) {
 		if i.MoveTo == "" {
@@ -131,7 +131,7 @@ func (s *Service) FailMove(ctx context.Context, observed *records.Instance, why 
 // drainBatch is the approximate maximum number of rows that one call of drainVolumes writes.
 const drainBatch = 300
 
-// RetryMove makes sure that no FinishMove for observed takes effect from now on.
+// RetryMove invalidates the observed move attempt, so that a late FinishMove for it has no effect.
 func (s *Service) RetryMove(ctx context.Context, observed *records.Instance) error {
 	return s.updateInstance(ctx, observed, func(_ *records.Tx, i *records.Instance) (bool, error) {
 		i.MoveNumber++

@@ -16,8 +16,8 @@ import (
 // its host.
 const natHostTimeout, natReportTimeout = 15 * time.Second, 5 * time.Minute
 
-// placeNATGateways gives each NAT gateway a host of its zone, and moves the gateways of hosts that are draining, lost
-// or removed. A gateway that was never in effect fails after a timeout; any other gateway waits for a host.
+// placeNATGateways assigns each NAT gateway to a host in its zone, and moves the gateways of hosts that are draining,
+// lost or removed. A gateway that was never in effect fails after a timeout; any other gateway waits for a host.
 func (m *hostMonitor) placeNATGateways(ctx context.Context, now time.Time) (result controller.Result, err error) {
 	nets := m.store.Network()
 	if err := nets.CatchUp(ctx); err != nil {

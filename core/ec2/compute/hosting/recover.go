@@ -22,8 +22,8 @@ const (
 	restPerRecord = 50 * time.Millisecond
 )
 
-// ReconcileHost does for a lost or draining host what that host cannot do itself. The progress depends on many
-// instances, volumes and other hosts, so the result has the longest time after which to look again.
+// ReconcileHost acts on behalf of a lost or draining host. The progress depends on many instances, volumes and other
+// hosts, so the result includes the maximum delay before the next check.
 func (s *Service) ReconcileHost(ctx context.Context, id string) (controller.Result, error) {
 	h, err := s.Host(ctx, id)
 	switch {
@@ -106,7 +106,7 @@ func (s *Service) reconcileLostHost(ctx context.Context, h *records.HostUsage, a
 	return err
 }
 
-// recoverInstance decides about an instance whose guest is known not to run.
+// recoverInstance handles an instance whose guest is known to have stopped.
 func recoverInstance(tx *records.Tx, i *records.Instance, h *records.HostUsage) (changed bool, err error) {
 	switch {
 	case i.Desired == records.Terminated:

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// relayCandidates collects what the choice of relays (see network.Pool) needs to know of all hosts.
+// relayCandidates collects the host data needed to choose relays (see network.Pool).
 type relayCandidates struct {
 	count      int      // number of the hosts that can relay, in any state
 	ipv4, ipv6 []string // the hosts that can relay now
@@ -98,7 +98,7 @@ func (s *Service) placeRelays(v kv.View, b *kv.Batch, hosts *relayCandidates) er
 	return records.IgnoreNotFound(err)
 }
 
-// putRelays takes the relays among some rows, and reports whether there are any.
+// putRelays applies the relay records among the given rows, and reports whether there are any.
 func putRelays(relays map[netip.Prefix]string, rows []kv.KV) (found bool) {
 	for _, row := range rows {
 		if block, ok := records.RelayedBlock(row.Key); ok {

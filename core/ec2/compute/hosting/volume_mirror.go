@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// PlaceVolume decides which host is to have a copy of a volume, and returns the volume. Its host must have seen that it
-// has the files: a previous copy is removed.
+// PlaceVolume decides which host should hold a copy of a volume, and returns the volume. Its host must have verified
+// that it has the files, because a previous copy is removed.
 func (s *Service) PlaceVolume(ctx context.Context, observed *records.Volume) (*records.Volume, error) {
 	ctx = withReserve(ctx)
 	return s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
@@ -51,8 +51,8 @@ func (s *Service) MarkMirrorInSync(ctx context.Context, observed *records.Volume
 	return err
 }
 
-// ResolveMirror keeps one copy of a mirrored volume, and has the other overwritten with it. A stale mirror is kept only
-// with acceptDataLoss.
+// ResolveMirror keeps one copy of a mirrored volume, and schedules the other to be overwritten. A stale mirror is kept
+// only with acceptDataLoss.
 func (s *Service) ResolveMirror(ctx context.Context, account, id string, keepMirror, acceptDataLoss bool) error {
 	observed, err := s.store.Volume(ctx, account, id)
 	if err != nil {
@@ -173,7 +173,7 @@ func (s *Service) rescueVolumes(ctx context.Context, host string) (count int, wa
 	return count, waiting, failed
 }
 
-// abandonVolume does for a volume what its host will never do.
+// abandonVolume updates a volume's record on behalf of a host that will never return.
 func (s *Service) abandonVolume(ctx context.Context, observed *records.Volume) error {
 	const problem = "The host of the volume was lost for good"
 	for _, f := range observed.PendingSnapshots {

@@ -30,7 +30,7 @@ func (s *Service) VolumesWithWork(ctx context.Context, host string) ([]string, e
 // VolumeWithWork returns a volume by its id alone, or nil if its host has nothing to do for it.
 func (s *Service) VolumeWithWork(ctx context.Context, host, id string) (d *records.Volume, err error) {
 	d, _, err = volumeWithWork(s.store.Latest(ctx), host, id)
-	if err != nil || d.Host != host { // it may have left between the two reads
+	if err != nil || d.Host != host { // it may have moved to another host between the two reads
 		return nil, records.IgnoreNotFound(err)
 	}
 	return d, nil
@@ -110,7 +110,7 @@ func (s *Service) reportVolumes(
 	})
 }
 
-// errLeft ends a report without a commit.
+// errLeft aborts a report without a commit.
 var errLeft = errors.New("hosting: the volume has left the host")
 
 // reportVolume changes a volume, unless it is gone or has left the host that has seen it.
@@ -150,7 +150,7 @@ func (s *Service) VolumeCreated(ctx context.Context, observed *records.Volume, p
 	})
 }
 
-// VolumeFilling records how many percent of a volume are filled, or why the rest cannot be.
+// VolumeFilling records a volume's initialization progress in percent, or why it cannot continue.
 func (s *Service) VolumeFilling(ctx context.Context, observed *records.Volume, percent int, problem string) error {
 	if d, err := s.store.Volume(ctx, observed.Account, observed.ID); err != nil || percent <= d.FilledPercent &&
 		(problem == "" || problem == d.FillError) {
@@ -218,8 +218,8 @@ func (s *Service) FreezeGroup(ctx context.Context, observed *records.Volume) (al
 	return all, err
 }
 
-// VolumesFrozen records that volumes of a host are written in the given layers from now on. quiesced says that their
-// file systems were frozen.
+// VolumesFrozen records that volumes of a host are written in the given layers from now on. quiesced indicates that
+// their file systems were frozen.
 func (s *Service) VolumesFrozen(
 	ctx context.Context, host, account string, layers map[string]uint32, quiesced bool,
 ) error {

@@ -43,7 +43,7 @@ type Spec struct {
 }
 
 const (
-	maxCmdline  = 2048 // what hosts accept
+	maxCmdline  = 2048 // the limit that hosts accept
 	maxRootName = 255
 )
 

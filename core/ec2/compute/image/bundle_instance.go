@@ -19,8 +19,9 @@ import (
 
 var bundlePrefix = regexp.MustCompile(`^([ -~]*/)?[\w+=,.@ -]{1,128}$`)
 
-// BundleInstance starts a task that writes the root volume of an instance to a bucket as a bundle, with the permissions
-// of who. A running guest is rebooted. While the task is active, the account has an image with the task's id as name.
+// BundleInstance starts a task that writes the root volume of an instance to a bucket as a bundle, with the caller's
+// permissions. A running guest is rebooted. While the task is active, the account has an image with the task's id as
+// name.
 func (s *Service) BundleInstance(
 	ctx context.Context, who iam.Principal, instance, bucket, prefix string,
 ) (*records.Export, error) {

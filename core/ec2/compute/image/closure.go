@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// AccountHooks returns what removes the images of an account. Its instances and snapshots must be removed first, so
-// that only other accounts can still need the objects of an image.
+// AccountHooks returns the hooks that remove the images of an account. Its instances and snapshots must be removed
+// first, so that only other accounts can still need the objects of an image.
 func (s *Service) AccountHooks() closure.Hooks {
 	return closure.Hooks{Name: "images", Remove: s.removeAccount}
 }
@@ -50,8 +50,8 @@ func (s *Service) removeAccount(ctx context.Context, account string) (done bool,
 	return true, err
 }
 
-// disownUnused gives some deregistered images of an account to the system, which keeps their objects for as long as
-// other accounts need them. done says that the account had no such image.
+// disownUnused transfers a batch of deregistered images of an account to the system, which keeps their objects for as
+// long as other accounts need them. done indicates that the account had no such image.
 func (s *Service) disownUnused(ctx context.Context, account string) (done bool, err error) {
 	const perCommit = 50
 	err = s.store.Update(ctx, "compute.RemoveAccount", func(v kv.View, b *kv.Batch) error {

@@ -54,7 +54,7 @@ func mapAll(tx *records.Tx, requests []compute.DiskRequest) (all []records.Mappi
 	return all, err
 }
 
-// setKernel gives a new image the kernel, with its command line, and the RAM disk of images that the account may
+// setKernel sets a new image's kernel, command line and RAM disk. They must come from images that the account may
 // launch.
 func (s *Service) setKernel(tx *records.Tx, img *records.Image, kernel, ramDisk string) error {
 	switch {
@@ -92,7 +92,7 @@ func (s *Service) setKernel(tx *records.Tx, img *records.Image, kernel, ramDisk 
 	return err
 }
 
-// RegisterSnapshots makes an image of snapshots of the account. It is available at once.
+// RegisterSnapshots registers an image from the account's snapshots. It is available immediately.
 func (s *Service) RegisterSnapshots(
 	ctx context.Context, account string, sp Spec, disks []compute.DiskRequest,
 ) (img *records.Image, err error) {
@@ -135,8 +135,8 @@ type CreateImageInput struct {
 	task *records.Export // set for BundleInstance, which needs only the root volume
 }
 
-// CreateImage makes an image of an instance, from snapshots of its volumes at one instant. A running guest is shut down
-// for that instant, unless NoReboot is set. The image is pending until the snapshots are completed.
+// CreateImage creates an image of an instance, from snapshots of its volumes at one instant. A running guest is shut
+// down for that instant, unless NoReboot is set. The image is pending until the snapshots are completed.
 func (s *Service) CreateImage(
 	ctx context.Context, who iam.Principal, in *CreateImageInput,
 ) (img *records.Image, err error) {
@@ -185,7 +185,7 @@ func (s *Service) CreateImage(
 	return img, err
 }
 
-// snapshotDisks gives a new image its mappings, and returns the snapshots that it has added to the commit.
+// snapshotDisks sets a new image's block device mappings, and returns the snapshots that it has added to the commit.
 func (s *Service) snapshotDisks(
 	ctx context.Context, tx *records.Tx, who iam.Principal, i *records.Instance, img *records.Image,
 	in *CreateImageInput, whenOff bool,

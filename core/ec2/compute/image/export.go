@@ -26,8 +26,8 @@ const (
 	exportPacked                            = 70  // the progress in percent once the file is ready for the upload
 )
 
-// Export starts a task that writes an image to a bucket with the permissions of who. It fills in the fields of t that
-// say what becomes of the task.
+// Export starts a task that writes an image to a bucket with the caller's permissions. It fills in the status fields of
+// t.
 func (s *Service) Export(
 	ctx context.Context, who iam.Principal, t *records.Export, token idempotency.Token, tagged tags.Set,
 ) error {
@@ -74,7 +74,7 @@ func (s *Service) Export(
 	})
 }
 
-// exportable returns the image of a task and its snapshots, if who may have their content.
+// exportable returns the image of a task and its snapshots, if the caller may read their content.
 func (s *Service) exportable(
 	ctx context.Context, v kv.View, who iam.Principal, t *records.Export,
 ) (img *records.Image, disks []*records.Snapshot, err error) {
@@ -104,7 +104,8 @@ func (s *Service) exportable(
 	return img, disks, err
 }
 
-// Exports returns the tasks of an account whose ids are of one kind, and their tags. Both empty stand for all tasks.
+// Exports returns the tasks of an account whose ids are of one kind, and their tags. If account and kind are both
+// empty, it returns all tasks.
 func (s *Service) Exports(
 	ctx context.Context, account string, kind ids.Kind,
 ) (all []*records.Export, tagged map[string]tags.Set, err error) {

@@ -20,7 +20,7 @@ const (
 	maxWarmMiB    = 16 << 10 // the VM that warms an image is not counted against the capacity of its host
 )
 
-// EnableFastLaunch asks hosts to keep an image warm, for instances with the processors and the memory of a type.
+// EnableFastLaunch asks hosts to keep an image warm, for instances with a given type's vCPUs and memory.
 func (s *Service) EnableFastLaunch(
 	ctx context.Context, account, id, instanceType string,
 ) (out *records.Image, err error) {

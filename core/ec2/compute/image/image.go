@@ -132,15 +132,14 @@ func (s *Service) dropImports(v kv.View, b *kv.Batch, img *records.Image) error 
 	})
 }
 
-// Change describes what ModifyImageAttribute changes. Nil fields stay as they are.
+// Change describes what ModifyImageAttribute changes. Nil fields are left unchanged.
 type Change struct {
 	Description *string
 	IMDS        *string
 	Public      *bool
 	Share       []string // accounts that get launch permission
 	Unshare     []string
-	// Organization gives launch permission to all present and future members of the server's organization, or takes
-	// that permission away.
+	// Organization grants or revokes launch permission for all current and future members of the server's organization.
 	Organization *bool
 }
 
@@ -384,7 +383,7 @@ func (s *Service) deleteBlobs(
 // need indicates that an account needs an object, or the objects of an image.
 type need struct{ account, keyOrImage string }
 
-// anybody represents the account in a need that says only that the object must stay.
+// anybody is a placeholder account for a reference that only keeps the object from being deleted.
 const anybody = ""
 
 // neededBlobs returns the objects that instances, images and pending copies need, and the images that back volumes.
@@ -448,7 +447,7 @@ func (s *Service) ImagesWith(ctx context.Context, traits ...string) (all []*reco
 	return all, controlstore.Failed("compute.ImagesWith", err)
 }
 
-// readableSize returns the size of an object, or an error if who may not read it.
+// readableSize returns the size of an object, or an error if the caller may not read it.
 func (s *Service) readableSize(ctx context.Context, who iam.Principal, bucket, key string) (int64, error) {
 	body, size, err := s.objects.Open(ctx, who, bucket, key)
 	if err != nil {

@@ -25,7 +25,7 @@ const (
 	ImportConverted = 70
 )
 
-// Register makes an image of an object in S3, which is a disk image or the manifest of a bundle. The image is pending
+// Register creates an image of an object in S3, which is a disk image or the manifest of a bundle. The image is pending
 // until its content has been copied.
 func (s *Service) Register(ctx context.Context, who iam.Principal, sp Spec, location string) (*records.Image, error) {
 	isBundle := strings.HasSuffix(location, bundle.Suffix)
@@ -86,7 +86,7 @@ type ImportInput struct {
 	Encryption     volumekey.Encryption
 }
 
-// Import makes an image of an object in S3. It returns the task that shows the progress.
+// Import creates an image of an object in S3. It returns the task that shows the progress.
 func (s *Service) Import(ctx context.Context, who iam.Principal, in ImportInput) (*records.Import, error) {
 	task := &records.Import{
 		ID: ids.New(ids.ImportImageTask), Account: who.AccountID, Description: in.Description, Platform: in.Platform,

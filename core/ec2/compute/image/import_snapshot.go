@@ -17,8 +17,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ImportSnapshot makes a snapshot of a disk image in S3, which is read with the permissions of who. It returns the task
-// that shows the progress. It does not look at the fields of in that describe an image.
+// ImportSnapshot creates a snapshot of a disk image in S3, which is read with the caller's permissions. It returns the
+// task that shows the progress. It ignores the fields of in that describe an image.
 func (s *Service) ImportSnapshot(
 	ctx context.Context, who iam.Principal, in ImportInput,
 ) (task *records.Import, err error) {

@@ -20,7 +20,7 @@ import (
 const (
 	// maxUnpacked is the size in bytes up to which a packed disk image is unpacked.
 	maxUnpacked = 1 << 40
-	// maxBootFile is that of a kernel or an initrd in an archive.
+	// maxBootFile is the maximum size of a kernel or an initrd in an archive.
 	maxBootFile = 1 << 30
 	// maxEntries is the maximum number of files per archive.
 	maxEntries = 64
@@ -40,7 +40,7 @@ type unpacked struct {
 	pending bool   // the image has a record already
 	most    int    // disks
 	disks   []string
-	boot    map[string]*records.Blob // the files beside disks that are yet to come, and where to record them
+	boot    map[string]*records.Blob // the non-disk files that are still expected, and where to record them
 }
 
 func (s *Service) unpackDisk(ctx context.Context, u *unpacked, body io.Reader) error {
@@ -127,7 +127,7 @@ func hasMagic(r *bufio.Reader, at int, magic string) (bool, error) {
 	return err == nil && string(head[at:]) == magic, err
 }
 
-// gunzip returns what r holds, unpacked if it is gzip'd.
+// gunzip returns r's content, decompressed if it is gzipped.
 func gunzip(r io.Reader) (*bufio.Reader, error) {
 	buffered := bufio.NewReader(r)
 	if packed, err := hasMagic(buffered, 0, "\x1f\x8b\x08"); !packed {

@@ -26,7 +26,7 @@ import (
 const UploadTimeout = 7 * 24 * time.Hour
 
 // ImportVolume starts a task that creates a volume from a disk image which the client is yet to upload. The URL of the
-// manifest is never fetched: its path names an object of this server, which is read with the permissions of who.
+// manifest is never fetched: its path names an object of this server, which is read with the caller's permissions.
 func (s *Service) ImportVolume(
 	ctx context.Context, who iam.Principal, description string, to records.VolumeImport,
 ) (*records.Import, error) {
@@ -92,8 +92,8 @@ func (s *Service) copyPart(
 	return err
 }
 
-// uploadDelay returns when to look again for the objects of a task, or 0 if the task can run or fail now. The delay
-// grows with the age of the task and with the cost of looking, so that waiting tasks take little of the server's time.
+// uploadDelay returns when to poll again for the objects of a task, or 0 if the task can run or fail now. The delay
+// grows with the age of the task and with the cost of polling, so that waiting tasks take little of the server's time.
 func (s *Service) uploadDelay(ctx context.Context, t *records.Import) time.Duration {
 	start := time.Now()
 	ctx = iam.WithService(ctx, "", nil) // the audit log records the import's reads, but not its polling
@@ -108,8 +108,8 @@ func (s *Service) uploadDelay(ctx context.Context, t *records.Import) time.Durat
 	return min(max(200*time.Millisecond, age/10, 50*time.Since(start)), 5*time.Minute)
 }
 
-// fetchVolume creates the volume of a task by way of a snapshot, which goes when the task ends. It sets the id of the
-// volume in t, and returns the format of the disk image.
+// fetchVolume creates the volume of a task from a temporary snapshot, which is deleted when the task ends. It sets the
+// id of the volume in t, and returns the format of the disk image.
 func (s *Service) fetchVolume(ctx context.Context, who iam.Principal, t *records.Import, u *unpacked) (string, error) {
 	parts, err := s.uploadedParts(ctx, who, t)
 	if err != nil {

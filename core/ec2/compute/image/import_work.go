@@ -131,7 +131,7 @@ func (s *Service) failImport(v kv.View, b *kv.Batch, t *records.Import, failure 
 func (s *Service) fetchImport(
 	ctx context.Context, t *records.Import, files *diskfile.Workspace,
 ) (img *records.Image, format string, err error) {
-	// The permissions are those that the principal has now, not those at the time of the request.
+	// Use the principal's current permissions, which may have changed since the request.
 	who, err := s.iam.LastingPrincipal(ctx, t.Principal)
 	if err != nil {
 		return nil, "", err

@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// cooldown is how long an image stays protected after its protection with a cooldown has ended.
+// cooldown is how long an image stays protected after deregistration protection with cooldown is disabled.
 const cooldown = 24 * time.Hour
 
 // SetProtection sets the deregistration protection of an image to a value of [records.Image.Protection], and returns

@@ -50,7 +50,7 @@ type Service struct {
 	log       *slog.Logger
 
 	nextAccount atomic.Value // a string: DeleteUnused continues with the accounts from this id on
-	lastUnused  sync.Map     // by account, the id of the last image of a turn that has not reached the end
+	lastUnused  sync.Map     // by account, the image ID after which an unfinished scan resumes
 }
 
 // New returns a Service.
@@ -71,7 +71,7 @@ func New(c Config) *Service {
 	}
 }
 
-// Uploader writes objects to users' buckets with the permissions of who.
+// Uploader writes objects to users' buckets with the caller's permissions.
 type Uploader interface {
 	// MayUpload returns an error unless the bucket exists and who may write the key.
 	MayUpload(ctx context.Context, who iam.Principal, bucket, key string) error

@@ -38,8 +38,8 @@ type storedImage struct {
 	Disks                                                    []records.Mapping // the root device comes first
 }
 
-// dropForeignBootFiles takes from img the boot files that an image of another account has brought. Launch permission
-// lets an account boot those files, but not read them. The command line and the initrd go with the kernel.
+// dropForeignBootFiles removes from img the boot files inherited from another account's image. Launch permission lets
+// an account boot those files, but not read them. The command line and the initrd go with the kernel.
 func dropForeignBootFiles(v kv.View, img *records.Image) error {
 	src := &img.Source
 	for _, file := range src.BootFiles() {
@@ -106,8 +106,8 @@ func (s *Service) packImage(
 	return err
 }
 
-// RestoreImage makes an image of a stored one. It is pending until the object has been read. An empty name means the
-// one that it had.
+// RestoreImage restores an image that was stored in S3. It is pending until the object has been read. An empty name
+// means the original name.
 func (s *Service) RestoreImage(
 	ctx context.Context, who iam.Principal, from records.Location, name string, tagged tags.Set,
 ) (img *records.Image, err error) {

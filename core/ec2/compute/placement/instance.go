@@ -136,7 +136,7 @@ func PlaceStart(tx *records.Tx, i *records.Instance) error {
 	return Reserve(tx, i, i.Host, r.Avoid)
 }
 
-// JoinGroup gives an instance the placement that a request asks for, by the id or the name of a group.
+// JoinGroup adds an instance to the requested placement group, identified by ID or name.
 func JoinGroup(tx *records.Tx, i *records.Instance, p records.Placement) (err error) {
 	g := new(records.GroupInTx)
 	if p.Group != "" || p.Name != "" {

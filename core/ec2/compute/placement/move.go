@@ -44,8 +44,8 @@ func failoverHost(volumes []*records.Volume, i *records.Instance) string {
 	return ""
 }
 
-// leaveFailedDisk gives a starting instance to the host of its mirrors if its own host's disk has failed. It reports
-// false if the instance stays, and then waits for its volumes to be copied back.
+// leaveFailedDisk reassigns a starting instance to the host of its mirrors if its own host's disk has failed. It
+// reports false if the instance stays, and then waits for its volumes to be copied back.
 func leaveFailedDisk(tx *records.Tx, i *records.Instance) (bool, error) {
 	all, err := tx.VolumesOf(i)
 	diverged := slices.ContainsFunc(all, func(d *records.Volume) bool { return d.Diverged })
@@ -71,7 +71,8 @@ func immovable(tx *records.Tx, i *records.Instance) (string, error) {
 	return "", err
 }
 
-// MoveVolumes gives the volumes of an instance to another host. lost says that the first host does not respond.
+// MoveVolumes reassigns the volumes of an instance to another host. lost indicates that the first host does not
+// respond.
 func MoveVolumes(tx *records.Tx, i *records.Instance, from, to string, lost bool) error {
 	for _, disk := range i.Disks {
 		d, rev, err := records.GetVolume(tx.View, i.Account, disk.Volume)
@@ -144,8 +145,8 @@ func CancelMove(tx *records.Tx, i *records.Instance) error {
 	return tx.Network().StopInstance(i.ID)
 }
 
-// TakeOver gives an instance of a lost host to the host that mirrors its volumes, if there is one. Neither a cordon nor
-// a placement group prevents that, since there is no other choice.
+// TakeOver reassigns an instance of a lost host to the host that mirrors its volumes, if there is one. Neither a cordon
+// nor a placement group prevents that, since there is no other choice.
 func TakeOver(tx *records.Tx, i *records.Instance) (ok bool, err error) {
 	to, err := RecoveryHost(tx, i)
 	if err != nil || to == "" {

@@ -15,7 +15,7 @@ import (
 // HostsByID holds the records of some hosts.
 type HostsByID map[string]records.Host
 
-// ReadHosts reads the records of those hosts with the given ids that exist.
+// ReadHosts reads the records of the given hosts, skipping any that do not exist.
 func ReadHosts(v kv.View, ids ...string) (HostsByID, error) {
 	all := HostsByID{}
 	for _, id := range ids {
@@ -128,7 +128,7 @@ func preferredHost(tx *records.Tx, i *records.Instance) (string, error) {
 	return "", nil
 }
 
-// MoveVolumeToInstance has a volume that is being attached moved to the host of the instance.
+// MoveVolumeToInstance schedules the move of an attaching volume to the instance's host.
 func MoveVolumeToInstance(tx *records.Tx, d *records.Volume, i *records.Instance) error {
 	if d.Host == i.Host && d.MirrorHost == "" {
 		return nil
@@ -148,7 +148,7 @@ func MoveVolumeToInstance(tx *records.Tx, d *records.Volume, i *records.Instance
 		return records.Unsupportedf("The hosts of the volume '%s' and of the instance '%s' have different hypervisors.",
 			d.ID, i.ID)
 	}
-	if d.Mirrored { // its host gives the mirror up, once it has seen its own files
+	if d.Mirrored { // its host releases the mirror after verifying its own files
 		d.Moving = d.MirrorHost == i.Host
 		return nil
 	}
@@ -157,7 +157,7 @@ func MoveVolumeToInstance(tx *records.Tx, d *records.Volume, i *records.Instance
 }
 
 // VolumeHost returns the host for a new volume of a zone. It prefers hosts that are not cordoned, and then those whose
-// disk holds all of the volume. inFull says that the volume takes all of its size at once.
+// disk has space for the whole volume. inFull means that the volume is fully allocated up front.
 func VolumeHost(tx *records.Tx, zone string, sizeGiB int, inFull bool) (string, error) {
 	serves := func(h *schedule.Host) bool {
 		return h.Up && !h.Unresponsive && !h.Draining && slices.Contains(h.Zones, zone)

@@ -8,13 +8,13 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/table"
 )
 
-// TaskWork names an import or an export in a recovery. key is the account, followed by the task's ID.
+// TaskWork identifies an import or an export during compromise recovery. key is the account, followed by the task's ID.
 func TaskWork(key string) string { return "ec2:task/" + key[AccountIDLength:] }
 
-// CopyWork names the pending copy of a snapshot in a recovery.
+// CopyWork identifies the pending copy of a snapshot during compromise recovery.
 func CopyWork(snapshot string) string { return "ec2:snapshot-copy/" + snapshot }
 
-// RoleWork names the role credentials of the instance in a recovery.
+// RoleWork identifies the role credentials of the instance during compromise recovery.
 func (i *Instance) RoleWork() string { return "ec2:instance-role/" + i.ID }
 
 func authority() []table.AuthorityRows {

@@ -20,7 +20,7 @@ const (
 	// backlogAge is the time after which a pending instance no longer counts: it is stuck, and not queued.
 	backlogAge = time.Minute
 
-	backlogTick = 100 * time.Millisecond // how long a sum of the backlog is used
+	backlogTick = 100 * time.Millisecond // how long the backlog total is cached
 	// backlogWait is how long a call waits before it is refused. A refused client may call again at once.
 	backlogWait = 2 * time.Second
 )
@@ -49,7 +49,7 @@ func (b *backlog) put(name, value []byte) {
 	}
 }
 
-// Progress holds the fields of an instance that those need who look at every commit.
+// Progress is the subset of an instance's fields needed by watchers that decode every commit.
 type Progress struct {
 	State   State
 	Host    []byte // part of the row

@@ -70,7 +70,7 @@ func (x *capacityIndex) load(it kv.Iterator, _ kv.Index) error {
 	return nil
 }
 
-// apply ignores deletions, because the rows of hosts stay.
+// apply applies a changed row. It ignores deletions, because host rows are never deleted.
 func (x *capacityIndex) apply(commit kv.Event) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -89,7 +89,7 @@ func (x *capacityIndex) put(key, value []byte) {
 		x.backlog.put(rest, value)
 	case HostPrefix:
 		var h Host
-		if Schema.Decode(value, &h) != nil { // it gets no instances, and whoever lists the hosts reports the error
+		if Schema.Decode(value, &h) != nil { // the host gets no instances; listing the hosts reports the error
 			h = Host{ID: string(rest)}
 		}
 		at, ok := x.find(h.ID)
@@ -161,7 +161,7 @@ func (x *capacityIndex) isLarge() bool {
 	return len(x.hosts) > fewHosts
 }
 
-// addAll adds all hosts of the index to Hosts, for a choice among those with drawbacks or for the reasons of a refusal.
+// addAll adds all hosts of the index to Hosts, to choose among less suitable hosts or to explain why none fits.
 func (tx *Tx) addAll(x *capacityIndex) {
 	tx.Hosts, tx.allHosts = slices.Grow(tx.Hosts, len(x.hosts)), true
 	for n := range x.hosts {
@@ -249,5 +249,5 @@ func (tx *Tx) LoadHome(good func(*schedule.Host) bool) error {
 	})
 }
 
-// placeOf returns a place among the ids of hosts, which are random.
+// placeOf returns a position in the host ID space. Host IDs are random.
 func placeOf(seed string) string { return fmt.Sprintf("%.4x", sha256.Sum256([]byte(seed))) }

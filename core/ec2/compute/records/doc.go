@@ -3,9 +3,8 @@
 //
 // # Guarantees
 //
-//   - A [Tx] fills one batch of the control shard. Writing a record through it also writes what follows from the
-//     change: the counters of quotas and of hosts, the counts of placement groups, and the rows that tell hosts about
-//     their work.
+//   - A [Tx] fills one batch of the control shard. Writing a record through it also writes the derived data: the
+//     counters of quotas and of hosts, the counts of placement groups, and the rows that tell hosts about their work.
 //   - The commit fails if a record that was written has changed since it was read, or if a quota or the capacity of a
 //     host would be exceeded. [Store.Update] then plans the change again.
 //   - [Store.Update] charges the sizes of volumes, snapshots, images and saved memory, and the numbers of images and
@@ -16,5 +15,5 @@
 //
 // # Out of scope
 //
-// The package knows no request of EC2's API and chooses no host. The packages beside it decide what to change.
+// The package neither handles EC2 requests nor chooses hosts. Its sibling packages decide what to change.
 package records

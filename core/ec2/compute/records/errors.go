@@ -57,7 +57,7 @@ const (
 	KeyState              errs.Reason = "InvalidKMSKey.InvalidState"
 	KeyDenied             errs.Reason = "CustomerKeyHasBeenRevoked"
 
-	// Those of the EBS direct APIs.
+	// Error reasons of the EBS direct APIs.
 	InvalidSize        errs.Reason = "INVALID_VOLUME_SIZE"
 	InvalidBlock       errs.Reason = "INVALID_BLOCK"
 	UnrelatedSnapshots errs.Reason = "UNRELATED_SNAPSHOTS"
@@ -152,8 +152,8 @@ func HostsChangedError(d *Volume) error {
 	return errs.New(errs.Conflict, WrongState, "The hosts of the volume '%s' have changed.", d.ID).On(d.ID)
 }
 
-// Problem returns what to tell the owner about an error with a volume or a snapshot that another try would not resolve.
-// It returns an empty string for other errors.
+// Problem returns the user-facing message for a permanent volume or snapshot error. It returns an empty string for
+// other errors.
 func Problem(err error) string {
 	var e *errs.E
 	switch {

@@ -85,7 +85,7 @@ func (h *HostUsage) RequireUnchanged(b *kv.Batch) {
 	b.IfRevision(LeaseRow(h.ID), h.LeaseRevision)
 }
 
-// Host returns a host and its free capacity: that of the view, less what this change reserves. It returns nil if there
+// Host returns a host and its free capacity in the view, minus this transaction's reservations. It returns nil if there
 // is no such host. The result points into Hosts, and is valid until further hosts are loaded.
 func (tx *Tx) Host(id string) (*schedule.Host, error) {
 	if at, ok := tx.hostAt[id]; ok {

@@ -37,7 +37,7 @@ func RelayedBlock(key []byte) (netip.Prefix, bool) {
 	return block, err == nil
 }
 
-// placingTopic is for the hosts that may be waiting for any host to take a volume or a mirror.
+// placingTopic is subscribed to by the hosts that may be waiting for any host to take a volume or a mirror.
 const placingTopic = "placing"
 
 // hostTopic has the record of a host, for that host and for the hosts whose volumes it mirrors.

@@ -29,7 +29,7 @@ const (
 	ImageDisabled  = "disabled"
 )
 
-// The states of deregistration protection, besides that of a cooldown.
+// Deregistration protection states, other than the cooldown state.
 const (
 	Unprotected              = "disabled"
 	ProtectedWithCooldown    = "enabled-with-cooldown"
@@ -121,7 +121,8 @@ func (img *Image) SharedWith(names ...string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return slices.Contains(img.Shared, name) })
 }
 
-// namesOf returns the ids under which something can be shared with an account: its own, and that of its organization.
+// namesOf returns the ids under which a resource can be shared with an account: the account ID and its organization's
+// ID.
 func (s *Store) namesOf(account string) []string {
 	if s.cfg.Organization != nil {
 		if id := s.cfg.Organization(account); id != "" {
@@ -131,7 +132,7 @@ func (s *Store) namesOf(account string) []string {
 	return []string{account}
 }
 
-// Mappings returns the block device mappings of an image, that of the root device first.
+// Mappings returns the block device mappings of an image, with the root device first.
 func (img *Image) Mappings() []Mapping {
 	if len(img.Disks) > 0 || !img.IsMachine() {
 		return img.Disks

@@ -19,7 +19,7 @@ import (
 const (
 	visibleImages    = "i" // /<viewer>/<owner or its alias>
 	visibleSnapshots = "s" // /<viewer>/<owner>
-	everybody        = "*" // the viewer of what is public
+	everybody        = "*" // public resources are indexed under this viewer
 
 	imagesUsing = "u/" // <snapshot, kernel or RAM disk>
 	warmImages  = "w/" // <owner>: images with fast launch

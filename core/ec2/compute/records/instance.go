@@ -78,7 +78,7 @@ func (i *Instance) Delay(boot uint32, text string) (changed bool) {
 	return true
 }
 
-// dropMemory makes an ordinary stop of a hibernation.
+// dropMemory turns a hibernation into an ordinary stop.
 func (i *Instance) dropMemory() {
 	i.Hibernated, i.Reason = false, NewReason(ReasonUserShutdown, "User initiated shutdown")
 }
@@ -176,8 +176,8 @@ func (i *Instance) HasRoot() bool {
 // Leaving reports whether the volume is being detached.
 func (d *Disk) Leaving() bool { return d.State == Detaching || d.State == Busy }
 
-// updateHosts writes what follows for hosts from a change of an instance: their counters, with the condition that they
-// have capacity, and their assignments.
+// updateHosts writes the host rows derived from an instance change: their counters, with the condition that they have
+// capacity, and their assignments.
 func (tx *Tx) updateHosts(before, after *Instance) error {
 	for _, id := range without(after.reservedHosts(), before.reservedHosts()) {
 		h, err := tx.Host(id)

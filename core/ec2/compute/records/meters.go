@@ -8,7 +8,7 @@ import (
 // TrafficOut is the usage type of the bytes that an instance sends.
 const TrafficOut = "DataTransfer-Out-Bytes"
 
-// The usage types of AWS. An instance type follows those that end in a colon.
+// AWS usage types. If one ends in a colon, the instance type is appended.
 const (
 	boxUsage, spotUsage, unusedBox = "BoxUsage:", "SpotUsage:", "UnusedBox:"
 	volumeUsage, volumeIOPS        = "EBS:VolumeUsage", "EBS:VolumeP-IOPS"
@@ -16,10 +16,10 @@ const (
 	snapshotUsage, archiveUsage    = "EBS:SnapshotUsage", "EBS:SnapshotArchiveStorage"
 )
 
-// What the price of a gp3 volume's size includes.
+// The baseline performance included in the gp3 storage price.
 const includedIOPS, includedMiBps = 3000, 125
 
-// volumeSuffix returns the end of the usage types of a volume type.
+// volumeSuffix returns the usage type suffix for a volume type.
 func volumeSuffix(volumeType string) string {
 	switch volumeType {
 	case "standard", "":

@@ -57,7 +57,7 @@ func (tx *Tx) FindGroup(p Placement) (*GroupInTx, error) {
 	return tx.Group(string(id.Data))
 }
 
-// updateGroups keeps the counts of groups.
+// updateGroups updates the instance counts of placement groups.
 func (tx *Tx) updateGroups(before, after *Instance) error {
 	if before != nil && before.Placement == after.Placement && after.State != Terminated &&
 		slices.Equal(before.reservedHosts(), after.reservedHosts()) {

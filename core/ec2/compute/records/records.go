@@ -34,7 +34,7 @@ type Instance struct {
 	Interface    string `msg:"ni,omitempty"` // the primary network interface
 	PrivateIP    string `msg:"ip,omitempty"` // its private address, kept for host names after the interface is gone
 
-	// Quotas and hosts count VCPUs, which are those of the type, even if the guest gets fewer.
+	// VCPUs is the instance type's vCPU count. Quotas and host capacity use it even if the guest gets fewer.
 	CPU CPUOptions `msg:"cp,omitzero"`
 
 	Nested bool `msg:"nv,omitempty"` // CpuOptions.NestedVirtualization is enabled
@@ -116,7 +116,7 @@ type CapacityChoice struct {
 	Target     string `msg:"t,omitempty"` // the id of the only reservation
 }
 
-// InterfaceChange asks a host to add the interface of a network interface to a VM, or to remove it.
+// InterfaceChange asks a host to hot-plug or unplug a VM's network interface.
 type InterfaceChange struct {
 	Interface  string `msg:"i"`
 	Attachment string `msg:"a"`
@@ -125,7 +125,7 @@ type InterfaceChange struct {
 	Force      bool   `msg:"f,omitempty"` // the guest is not asked to release the interface
 }
 
-// CPUOptions are the processors that the owner has chosen for a guest. The zero value means those of the type.
+// CPUOptions holds the user's choice of cores and threads. The zero value means the type's defaults.
 type CPUOptions struct {
 	Cores          int `msg:"c"`
 	ThreadsPerCore int `msg:"t"`
@@ -162,7 +162,7 @@ type Placement struct {
 // IsZero reports whether there is no group.
 func (p Placement) IsZero() bool { return p == Placement{} }
 
-// PlacementGroup keeps instances together or apart. What is a rack in EC2 is a host here.
+// PlacementGroup keeps instances together or apart. A host here corresponds to a rack in EC2.
 type PlacementGroup struct {
 	ID         string       `msg:"id"`
 	Name       string       `msg:"na"`
@@ -190,7 +190,7 @@ type Disk struct {
 	Delete   bool   `msg:"x,omitempty"` // DeleteOnTermination
 	Attached int64  `msg:"a,omitempty"` // unix milliseconds
 	State    string `msg:"e,omitempty"` // Attaching, Detaching or Busy; empty if it is attached
-	Force    bool   `msg:"f,omitempty"` // it is taken from a guest that does not let go
+	Force    bool   `msg:"f,omitempty"` // detach even if the guest does not release it
 	Plugged  uint32 `msg:"p,omitempty"` // the start of the instance during which it was attached, if any
 }
 
@@ -286,7 +286,7 @@ type Source struct {
 	Variables []byte `msg:"v,omitempty"`
 }
 
-// MaxVariables is the limit of Source.Variables in bytes. A usual store takes a twentieth of it.
+// MaxVariables is the limit of Source.Variables in bytes. A usual variable store uses a twentieth of it.
 const MaxVariables = 32 << 10
 
 // Blob is an object of the system's bucket.
@@ -374,9 +374,9 @@ type Host struct {
 	NoIPv6   bool     `msg:"n6,omitempty"`
 	LANs     []string `msg:"ln,omitempty"` // its subnets that overlap the pool, at most MaxLANs
 
-	// What the cluster says of the host. Times are unix milliseconds, and grow with every change.
+	// Host state maintained by the cluster. Times are unix milliseconds, and grow with every change.
 	Cordoned  bool  `msg:"co,omitempty"` // it gets no further instances
-	Draining  bool  `msg:"dg,omitempty"` // and its instances leave
+	Draining  bool  `msg:"dg,omitempty"` // its instances are being moved to other hosts
 	Removed   bool  `msg:"rm,omitempty"` // it never comes back
 	DrainedAt int64 `msg:"dt,omitempty"` // when the last drain was asked for
 	LostAt    int64 `msg:"lt,omitempty"` // when its lease last ended

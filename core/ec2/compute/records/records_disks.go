@@ -30,7 +30,7 @@ type Volume struct {
 	Origin `msg:",flatten"`
 	Fill   `msg:",flatten"`
 
-	// What the host has to do, and has done. State sums these up.
+	// The host's pending and completed work. State summarizes these fields.
 	Creating bool `msg:"cg,omitempty"`
 	// The volume has had files, and must not start empty if they are missing.
 	HasFiles     bool         `msg:"md,omitempty"`
@@ -118,7 +118,7 @@ type SealedKey struct {
 	Sealed []byte `msg:"s,omitempty"`
 }
 
-// Content is what is needed to read a snapshot from the chunk store, also after its row is gone.
+// Content holds the information needed to read a snapshot from the chunk store, even after its row is gone.
 type Content struct {
 	Snapshot string    `msg:"m,omitempty"`
 	Account  string    `msg:"a,omitempty"`
@@ -201,7 +201,7 @@ type Mapping struct {
 	Snapshot   string `msg:"n,omitempty"`
 	SizeGiB    int    `msg:"s,omitempty"`
 	Type       string `msg:"t,omitempty"`
-	IOPS       int    `msg:"i,omitempty"` // 0 means that of the type
+	IOPS       int    `msg:"i,omitempty"` // 0 means the volume type's default
 	Throughput int    `msg:"h,omitempty"`
 	Delete     bool   `msg:"x,omitempty"`
 	Encrypted  bool   `msg:"e,omitempty"`

@@ -112,7 +112,7 @@ func (tx *Tx) writeReservations() (err error) {
 	return err
 }
 
-// AddSlot gives a reservation a free slot on one of tx.Hosts.
+// AddSlot adds a free slot to a reservation, on one of tx.Hosts.
 func (tx *Tx) AddSlot(r *CapacityReservation, h *schedule.Host) {
 	h.Take(schedule.Request{VCPUs: r.VCPUs, MemoryMiB: r.MemoryMiB})
 	tx.limits[string(usedVCPUsRow(h.ID))], tx.limits[string(usedMemoryRow(h.ID))] = h.VCPUs, h.MemoryMiB

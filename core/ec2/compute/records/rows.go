@@ -55,7 +55,7 @@ const (
 	UsePrefix         = "compute.U" // <host, image or snapshot>/<account>: the account may use it
 )
 
-// families says whose budget the rows of this package count for.
+// families declares which account's metadata budget each of this package's rows is charged to.
 func families() []controlstore.Family {
 	// The unowned rows belong to hosts, or are small and come with an owned row or with stored bytes.
 	all := controlstore.Unowned(AssignmentPrefix, HostPrefix, BlockSumPrefix, LeasePrefix, TerminatedPrefix, CopyPrefix,
@@ -110,7 +110,7 @@ func VolumeWorkRow(host, volume string) []byte {
 // SnapshotRow is the key of a snapshot.
 func SnapshotRow(id string) []byte { return []byte(SnapshotPrefix + id) }
 
-// CopyRow is the key of the row that asks for the blocks of a pending copy of a snapshot.
+// CopyRow is the key of the row that requests the block transfer for a pending snapshot copy.
 func CopyRow(id string) []byte { return []byte(CopyPrefix + id) }
 
 // SettingsRow is the key of an account's settings.
@@ -298,7 +298,7 @@ func ObsoleteVolumeRow(host, volume string) []byte {
 	return []byte(ObsoleteVolumePrefix + host + "/" + volume)
 }
 
-// cutPrefix returns what follows the given parts in a key. It allocates nothing for a key that begins otherwise.
+// cutPrefix returns the rest of a key after the given parts. It does not allocate if the key has another prefix.
 func cutPrefix(row []byte, parts ...string) (rest string, found bool) {
 	for _, part := range parts {
 		if row, found = bytes.CutPrefix(row, []byte(part)); !found {
@@ -308,7 +308,7 @@ func cutPrefix(row []byte, parts ...string) (rest string, found bool) {
 	return string(row), true
 }
 
-// Declaration declares the rows of this package. The packages that seal secrets in them declare those.
+// Declaration declares the rows of this package. Encrypted fields are declared by the packages that encrypt them.
 func Declaration() table.Declaration {
 	return table.Join(table.Quotas(reservations.Quota), meters(), table.Declaration{
 		Prefixes: []string{Prefix}, Families: families(), Hosts: shares(), Authority: authority(),

@@ -41,7 +41,7 @@ func (s *Store) FindSnapshot(v kv.View, account, id string) (*Snapshot, kv.Index
 // Encrypted reports whether there is a key.
 func (k *SealedKey) Encrypted() bool { return k.ID != "" }
 
-// Content returns what is needed to read the snapshot's blocks.
+// Content returns the information needed to read the snapshot's blocks.
 func (p *Snapshot) Content() *Content {
 	return &Content{Snapshot: p.ID, Account: p.Account, SizeGiB: p.SizeGiB, Key: p.Key}
 }

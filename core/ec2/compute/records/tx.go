@@ -22,7 +22,7 @@ type Tx struct {
 	View    kv.View
 	Batch   *kv.Batch
 	Now     time.Time
-	Clock   kv.Time // instead of Now, for periods at whose end something is deleted or no longer protected
+	Clock   kv.Time // use instead of Now for deadlines that delete data or lift a protection
 	Account string
 	// Hosts holds the hosts that have been loaded, with their free capacity less what the transaction has reserved.
 	Hosts []schedule.Host
@@ -69,7 +69,7 @@ func (s *Store) UpdateTx(ctx context.Context, op, account string, plan func(*Tx)
 	return nil
 }
 
-// AfterCommit has [Store.UpdateTx] call f once the transaction is committed.
+// AfterCommit registers f to be called by [Store.UpdateTx] after the commit.
 func (tx *Tx) AfterCommit(f func(context.Context)) { tx.committed = append(tx.committed, f) }
 
 // Network returns the part of the commit that changes the network.

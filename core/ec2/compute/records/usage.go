@@ -27,7 +27,7 @@ func countedQuotas() []quota.Name {
 	}
 }
 
-// useFunc receives what a record uses of one quota.
+// useFunc receives a record's usage of one quota.
 type useFunc = func(account string, name quota.Name, n int64)
 
 // counted is a record that uses quotas.
@@ -94,7 +94,7 @@ func (img *Image) usesObjects(use useFunc, objects ...*Blob) {
 	}
 }
 
-// OwnBlobs returns the objects that were stored for the image. A kernel may be that of another image.
+// OwnBlobs returns the objects that were stored for the image. A kernel may belong to another image.
 func (img *Image) OwnBlobs() []*Blob {
 	return slices.DeleteFunc([]*Blob{&img.Source.Disk, &img.Source.Kernel, &img.Source.Initrd},
 		func(b *Blob) bool { return b.Image() != img.ID })
@@ -125,7 +125,7 @@ func (i *Instance) savedMemory() int64 {
 	return int64(i.MemoryMiB) << 20
 }
 
-// usesOfRow decodes a counted row and reports what it uses. It returns the record if that is a volume.
+// usesOfRow decodes a counted row and reports its quota usage. It returns the record if that is a volume.
 func usesOfRow(row, value []byte, use useFunc) (*Volume, error) {
 	r := newCounted(row)
 	if err := Schema.Decode(value, r); err != nil {
@@ -189,7 +189,7 @@ func usageChanges(v kv.View, b *kv.Batch) (deltas map[usageKey]int64, err error)
 }
 
 // charge adds the changes of usage that follow from a batch to that batch, or returns the error of a quota. It returns
-// functions that the caller must call with the outcome of the commit, also after an error.
+// functions that the caller must call with the outcome of the commit, even after an error.
 func (s *Store) charge(ctx context.Context, v kv.View, b *kv.Batch) (reserved []func(committed bool), err error) {
 	deltas, err := usageChanges(v, b)
 	if err != nil || len(deltas) == 0 {

@@ -21,10 +21,10 @@ import (
 // indexedRow exists once IndexOnce has completed.
 const indexedRow = UsePrefix
 
-// UseRow is the key of the row that says that an account may use a host, an image or a snapshot.
+// UseRow is the key of the row that indicates that an account may use a host, an image or a snapshot.
 func UseRow(thing, account string) []byte { return []byte(UsePrefix + thing + "/" + account) }
 
-// useSet holds the thing and the account of each row that is to be written.
+// useSet holds the referenced resource and the account of each row that is to be written.
 type useSet map[[2]string]bool
 
 // add adds the things that are in now and not in before.
@@ -52,7 +52,7 @@ func (all useSet) write(b *kv.Batch) {
 	}
 }
 
-// things returns what a volume, which may be nil, uses.
+// things returns the resources that a volume references. The volume may be nil.
 func (d *Volume) things() []string {
 	if d == nil {
 		return nil
@@ -60,7 +60,7 @@ func (d *Volume) things() []string {
 	return []string{d.Host, d.MirrorHost, d.Image, d.From.Snapshot}
 }
 
-// things returns what an instance, which may be nil, uses.
+// things returns the resources that an instance references. The instance may be nil.
 func (i *Instance) things() []string {
 	if i == nil {
 		return nil
@@ -68,7 +68,7 @@ func (i *Instance) things() []string {
 	return []string{i.Source.Disk.Image(), i.Source.Kernel.Image(), i.Source.Initrd.Image()}
 }
 
-// eachKey calls f with what follows prefix in each key that begins with it, until f returns false.
+// eachKey calls f with the suffix of each key that begins with prefix, until f returns false.
 func eachKey(v kv.View, prefix string, f func(rest string) bool) error {
 	it := v.Scan(PrefixRange(prefix))
 	for ok := it.First(); ok && f(string(it.Key()[len(prefix):])); {
@@ -89,7 +89,7 @@ func Users(v kv.View, things ...string) (accounts []string, err error) {
 	return slices.Compact(accounts), err
 }
 
-// ForgetUsers adds to b the deletion of the rows that say who may use a thing that is gone.
+// ForgetUsers adds to b the deletion of the rows that list the possible users of a deleted resource.
 func ForgetUsers(b *kv.Batch, thing string) {
 	rows := PrefixRange(string(UseRow(thing, "")))
 	b.DeleteRange(rows.Lower, rows.Upper)

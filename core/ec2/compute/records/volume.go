@@ -165,14 +165,14 @@ func (tx *Tx) ReleaseVolumes(i *Instance) error {
 	return nil
 }
 
-// NotifyHost makes the host of an instance, which may be nil, look at it.
+// NotifyHost triggers a reconcile of an instance on its host. The instance may be nil.
 func (tx *Tx) NotifyHost(i *Instance) {
 	if i != nil {
 		tx.Batch.Put(AssignmentRow(i.Host, i.ID), Schema.Encode(&Assignment{Account: i.Account, Boot: i.Boot}))
 	}
 }
 
-// updateFormerHosts writes the rows that follow from a change of a volume's hosts to those in now.
+// updateFormerHosts writes the derived rows when a volume's set of hosts changes to now.
 func (tx *Tx) updateFormerHosts(d *Volume, now ...string) {
 	if d.PlacementEpoch == 0 { // it never had another host
 		return

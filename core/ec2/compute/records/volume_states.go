@@ -34,8 +34,8 @@ func (m *Mirror) MirrorState() MirrorState {
 // Protected reports whether the volume would outlive its host.
 func (m *Mirror) Protected() bool { return m.Mirrored && m.MirrorState() == MirrorInSync }
 
-// SetMirrorHost chooses the host of the mirror, or none. moving says that the volume is to move there once the mirror
-// is in sync.
+// SetMirrorHost chooses the host of the mirror, or none. moving indicates that the volume is to move there once the
+// mirror is in sync.
 func (m *Mirror) SetMirrorHost(host string, moving bool) {
 	m.Moving = moving && host != ""
 	if m.MirrorHost != host {
@@ -44,14 +44,14 @@ func (m *Mirror) SetMirrorHost(host string, moving bool) {
 	}
 }
 
-// DiscardMirror has the mirror overwritten with the primary copy.
+// DiscardMirror schedules the mirror to be overwritten with the primary copy.
 func (m *Mirror) DiscardMirror() {
 	m.InSync, m.Diverged, m.FailedOver = false, false, false
 	m.PlacementEpoch++
 }
 
 // PromoteMirror makes the host of the mirror the host of the volume. A mirrored volume keeps its previous host as the
-// mirror. lost says that the files on the previous host can no longer be relied on.
+// mirror. lost indicates that the files on the previous host can no longer be relied on.
 func (d *Volume) PromoteMirror(lost bool) {
 	d.Host, d.MirrorHost, d.InSync, d.Moving = d.MirrorHost, d.Host, !lost, false
 	d.Diverged, d.FailedOver = d.Diverged && !lost, false
@@ -156,7 +156,7 @@ func (l *Layers) EndSnapshot(id string, completed bool) bool {
 	return true
 }
 
-// HasWork reports whether the host has something to do for the volume, or has to look after its mirror.
+// HasWork reports whether the host has something to do for the volume, or has to maintain its mirror.
 func (d *Volume) HasWork() bool {
 	return d.Creating || d.Deleting || d.Modifying() ||
 		d.MirrorState() != MirrorNone || d.FillState() != FillNone || d.LayerState() != LayersIdle

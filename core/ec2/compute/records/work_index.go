@@ -26,7 +26,7 @@ const FastLaunchTrait = "fast-launch"
 // ExportVisible is how long after its creation an export task is kept, if it has ended.
 const ExportVisible = 31 * 24 * time.Hour
 
-// indexers returns what the index has on this node. A node with a share runs none of the region's controllers.
+// indexers returns the indexers for this node. A compute-only node runs none of the region's controllers.
 func (s *Store) indexers() map[string]controlstore.Indexer {
 	if s.HasShare() {
 		return map[string]controlstore.Indexer{
@@ -170,8 +170,8 @@ func (img *Image) traits() []string {
 	return all
 }
 
-// ImagesWith returns the images of all accounts, also those in the Recycle Bin, that have one of the given traits. A
-// trait is the SHA-256 of a file, the id of a snapshot, the id of the image that brought the kernel or the initrd, or
+// ImagesWith returns the images of all accounts, including those in the Recycle Bin, that have one of the given traits.
+// A trait is the SHA-256 of a file, the id of a snapshot, the id of the image that brought the kernel or the initrd, or
 // FastLaunchTrait. A node with a share finds only the images of that share, and needs a view from [Store.ShareView].
 //
 // An image that was deregistered after v is still found by its kernel and its initrd. An instance that v lacks may

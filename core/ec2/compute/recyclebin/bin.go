@@ -48,7 +48,7 @@ func (s *Service) List(ctx context.Context, account string, kind ids.Kind) (all 
 	return all, controlstore.Failed("compute.RecycleBin", err)
 }
 
-// leaveBin ends the stay of a resource in the Recycle Bin; f restores or removes it.
+// leaveBin takes a resource out of the Recycle Bin; f restores or removes it.
 func (s *Service) leaveBin(
 	ctx context.Context, account, id string, f func(*records.Tx, *Item) error,
 ) (x Item, err error) {

@@ -7,6 +7,6 @@
 //     package shows such a resource to clients.
 //   - A resource is either restored or deleted, in one commit, even if both are attempted at once.
 //
-// The commit that deletes a resource enters it into the Recycle Bin: see [records.Tx.Recycle]. This package knows
-// nothing of hosts and files.
+// The commit that deletes a resource enters it into the Recycle Bin: see [records.Tx.Recycle]. This package is
+// independent of hosts and files.
 package recyclebin

@@ -64,7 +64,7 @@ func (s *Service) Rules(ctx context.Context, account string) (all []*records.Rul
 	return all, controlstore.Failed("compute.Rules", err)
 }
 
-// withRule commits what f decides from a rule.
+// withRule calls f with a retention rule and commits f's changes.
 func (s *Service) withRule(
 	ctx context.Context, account, id string, f func(*kv.Batch, *records.Rule) error,
 ) (r *records.Rule, err error) {
@@ -88,7 +88,7 @@ func (s *Service) Rule(ctx context.Context, account, id string) (*records.Rule, 
 	return s.withRule(ctx, account, id, func(*kv.Batch, *records.Rule) error { return nil })
 }
 
-// ChangeRule changes a rule. What it has retained stays as long as it was to.
+// ChangeRule updates a retention rule. Resources already in the Recycle Bin keep their original retention period.
 func (s *Service) ChangeRule(
 	ctx context.Context, account, id string, change func(*records.Rule) error,
 ) (*records.Rule, error) {

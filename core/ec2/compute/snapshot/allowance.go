@@ -16,7 +16,7 @@ import (
 // them. The allowance is raised in steps, so that few blocks need a change of the snapshot's row. Completing the
 // snapshot replaces the allowance with the size of its blocks.
 
-// maxStep is how far an allowance may be ahead of the blocks.
+// maxStep limits how far a quota allowance may run ahead of the blocks actually stored.
 const maxStep = 64 << 20
 
 // Allow raises the allowance of a pending snapshot to need bytes or more, or returns the error of a quota.

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Sharing is a change of who may use a snapshot.
+// Sharing is a change to a snapshot's permissions.
 type Sharing struct {
 	Reset          bool // nobody but the owner
 	Public         *bool

@@ -41,8 +41,8 @@ type StartInput struct {
 	Tags        tags.Set
 }
 
-// StartSnapshot makes a pending snapshot that takes blocks. It begins with those of its parent. If they have to be
-// copied, the call counts as a copy and waits for a concurrency slot.
+// StartSnapshot creates a pending snapshot to which blocks can be written. It starts with its parent's blocks. If they
+// have to be copied, the call counts as a copy and waits for a concurrency slot.
 func (s *Service) StartSnapshot(
 	ctx context.Context, who iam.Principal, in *StartInput,
 ) (p *records.Snapshot, err error) {
@@ -162,7 +162,7 @@ func (s *Service) startSnapshot(
 	return p, tx.AddSnapshot(p, in.Tags)
 }
 
-// blockError gives an error of the chunk store a kind.
+// blockError maps a chunk store error to an errs kind.
 func blockError(id string, err error) error {
 	switch {
 	case errors.Is(err, chunk.ErrNoMap), errors.Is(err, ErrEnded):
@@ -197,7 +197,7 @@ func (s *Service) readable(ctx context.Context, account, id string) (*records.Sn
 	return p, cmp.Or(checkNamed(p, account), p.CheckReadable(time.Now()))
 }
 
-// checkNamed refuses a snapshot that an account sees only because it is public, as the direct APIs of EBS do.
+// checkNamed rejects a snapshot that an account sees only because it is public, as the EBS direct APIs do.
 func checkNamed(p *records.Snapshot, account string) error {
 	if p.Account == account || slices.Contains(p.Shared, account) {
 		return nil
@@ -294,7 +294,7 @@ func (s *Service) CompleteSnapshot(ctx context.Context, account, id string, coun
 }
 
 // ListBlocks returns the snapshot second and at most limit of its blocks, from an index on, that differ from those of
-// the snapshot first. An empty first stands for zeros.
+// the snapshot first. An empty first means zeros.
 func (s *Service) ListBlocks(
 	ctx context.Context, account, first, second string, from int64, limit int,
 ) (*records.Snapshot, []chunk.Change, error) {

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// AccountHooks returns what removes the snapshots of an account. The chunks that volumes or copies of other accounts
-// still need are freed later.
+// AccountHooks returns the hooks that remove the snapshots of an account. The chunks that volumes or copies of other
+// accounts still need are freed later.
 func (s *Service) AccountHooks() closure.Hooks {
 	return closure.Hooks{Name: "snapshots", Survey: s.findLocks, Remove: s.removeAccount}
 }

@@ -33,7 +33,7 @@ type CreateInput struct {
 	Tags        tags.Set
 }
 
-// CreateSnapshots makes snapshots of volumes. They hold what the volumes held at one instant during the call, and are
+// CreateSnapshots creates snapshots of volumes. They capture all volumes at the same instant during the call, and are
 // pending until their blocks are stored.
 func (s *Service) CreateSnapshots(
 	ctx context.Context, who iam.Principal, in *CreateInput,
@@ -92,7 +92,7 @@ func (in *CreateInput) volumes(tx *records.Tx) (group []string, err error) {
 	return group, nil
 }
 
-// AddFreeze adds the snapshot p of the volume p.Volume to the commit, if who may use the volume's key.
+// AddFreeze adds the snapshot p of the volume p.Volume to the commit, if the caller may use the volume's key.
 func (s *Service) AddFreeze(
 	ctx context.Context, tx *records.Tx, who iam.Principal, p *records.Snapshot, f records.Freeze, tagged tags.Set,
 ) error {
@@ -145,9 +145,9 @@ func (s *Service) AddFreeze(
 	return tx.AddSnapshot(p, ManagedTags(ctx, tagged))
 }
 
-// CommitAndFreeze commits a change that makes snapshots of volumes, and waits until the host has frozen those that
-// decide returns. Callers thaw their file systems when the call returns, so a snapshot that is not frozen by then
-// fails.
+// CommitAndFreeze commits a change that makes snapshots of volumes, and waits until the host has frozen the volumes
+// that the callback decide returns. Callers thaw their file systems when the call returns, so a snapshot that is not
+// frozen by then fails.
 func (s *Service) CommitAndFreeze(
 	ctx context.Context, op, account string, decide func(*records.Tx) ([]*records.Snapshot, error),
 ) (err error) {
@@ -203,7 +203,7 @@ type CopyInput struct {
 	Tags        tags.Set
 }
 
-// CopySnapshot makes a snapshot with the content of another. It is pending until it has been copied.
+// CopySnapshot creates a snapshot with the content of another. It is pending until it has been copied.
 func (s *Service) CopySnapshot(ctx context.Context, who iam.Principal, in *CopyInput) (p *records.Snapshot, err error) {
 	err = s.store.Update(ctx, "compute.CopySnapshot", func(v kv.View, b *kv.Batch) (err error) {
 		tx := s.store.Begin(v, b, who.AccountID)

@@ -14,5 +14,5 @@
 //
 // # Out of scope
 //
-// The package knows nothing of the layers and files of a volume on its host.
+// The package is independent of the layers and files of a volume on its host.
 package snapshot

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// maxFastRestores is for how many snapshots an account may have fast restore, as on EC2.
+// maxFastRestores limits the snapshots with fast restore per account, as on EC2.
 const maxFastRestores = 5
 
 // SetFastRestore enables or disables fast restore of a snapshot in a zone.
@@ -68,7 +68,8 @@ func (s *Service) DisableFastRestore(ctx context.Context, f *records.FastRestore
 	return err
 }
 
-// FastRestores returns those of an account, or of all if account is empty. A compute-only host gets only its own.
+// FastRestores returns the fast restores of an account, or of all accounts if account is empty. A compute-only host
+// gets only its own.
 func (s *Service) FastRestores(ctx context.Context, account string) (all []*records.FastRestore, err error) {
 	err = s.store.ShareView(ctx, func(v kv.View) error {
 		return records.Scan(v, records.FastRestorePrefix+account, func(_ []byte, f *records.FastRestore) error {

@@ -89,7 +89,7 @@ func (s *Service) FinishUpload(ctx context.Context, id string, err error) error 
 	return err
 }
 
-// UploadProblem returns what to tell the owner about an error of an upload, or "" if another attempt may help.
+// UploadProblem returns the user-facing message for an upload error, or "" if another attempt may help.
 func UploadProblem(err error) string {
 	if e, ok := errors.AsType[*errs.E](err); ok && e.Kind == errs.Limit {
 		return e.Msg
@@ -184,7 +184,7 @@ func (s *Service) reconcileCopy(ctx context.Context, id string) (controller.Resu
 	})
 }
 
-// copyBlocks gives a pending snapshot the blocks of its source. If that moves data, it waits for the account's turn.
+// copyBlocks copies the source's blocks into a pending snapshot. If that moves data, it waits for a concurrency slot.
 func (s *Service) copyBlocks(ctx context.Context, p *records.Snapshot, key chunk.Key) error {
 	if p.Remote != nil {
 		return s.fetch(ctx, p, key)
@@ -194,7 +194,7 @@ func (s *Service) copyBlocks(ctx context.Context, p *records.Snapshot, key chunk
 	}
 	return s.copying.Do(controller.ForAccount(ctx, p.Account), func() error {
 		now, _, err := records.GetSnapshot(s.store.Latest(ctx), p.ID)
-		if err != nil || now.State != records.SnapshotPending { // it has ended during the wait
+		if err != nil || now.State != records.SnapshotPending { // it completed or failed during the wait
 			return cmp.Or(records.IgnoreNotFound(err), ErrEnded)
 		}
 		return s.copyNow(ctx, p, key)
@@ -236,8 +236,8 @@ func (s *Service) ImportFile(ctx context.Context, id string, key chunk.Key, path
 	})
 }
 
-// updateImageState makes the image of a snapshot that has ended fail with it, or makes it available if it waits for no
-// other.
+// updateImageState updates the image that a finished snapshot belongs to. The image fails if the snapshot failed, and
+// becomes available once no other snapshot is pending.
 func updateImageState(tx *records.Tx, p *records.Snapshot) error {
 	img, rev, err := records.GetImage(tx.View, p.Image)
 	if err != nil || img.State != records.ImagePending {

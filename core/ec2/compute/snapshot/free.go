@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	// mapsPerPass is how many maps one call of FreeChunks checks in turn, besides the queued ones.
+	// mapsPerPass is how many maps one call of FreeChunks checks round-robin, besides the queued ones.
 	mapsPerPass = 500
 	// maxQueued limits Service.queued. A map that does not fit waits for its turn.
 	maxQueued = 1024
 )
 
-// queue has the next call of FreeChunks check a map.
+// queue queues a block map for the next call of FreeChunks.
 func (s *Service) queue(id string) {
 	select {
 	case s.queued <- id:
@@ -54,7 +54,7 @@ func (s *Service) watchReleases(ctx context.Context, c *controller.Controller[co
 	})
 }
 
-// nextMaps returns the ids of the queued maps, and of those whose turn has come.
+// nextMaps returns the ids of the queued maps, and of the next ones in round-robin order.
 func (s *Service) nextMaps(ctx context.Context) ([]string, error) {
 	all, err := s.chunks.Maps(ctx, *s.checked.Load(), mapsPerPass)
 	if err != nil {
@@ -78,8 +78,8 @@ func (s *Service) nextMaps(ctx context.Context) ([]string, error) {
 }
 
 // FreeChunks deletes maps that no snapshot, copy or volume needs, and their chunks. It checks the maps of the snapshots
-// that have lately failed or been deleted, and 500 others in turn. It also ends the snapshots of StartSnapshot whose
-// time is up.
+// that have lately failed or been deleted, and 500 others round-robin. It also expires StartSnapshot snapshots that
+// have timed out.
 func (s *Service) FreeChunks(ctx context.Context) error {
 	some, err := s.nextMaps(ctx) // first: a map is made after the row of its snapshot
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// Management is what a lifecycle policy adds to the snapshots and images that it creates, in the commit that creates
-// them. No request can ask for these things, so they travel in the context of the policy's calls.
+// Management holds the settings that a lifecycle policy adds to the snapshots and images that it creates, in the commit
+// that creates them. API requests cannot set them, so they are passed in the context of the policy's calls.
 type Management struct {
 	Tags     []tags.Tag // may have reserved keys
 	LockDays int        // for how long a copy from the paired region is locked once it is complete

@@ -39,8 +39,8 @@ func MalformedError() error {
 	return records.InvalidValuef("The source region has sent invalid data.")
 }
 
-// SourceError returns what to tell the owner of a copy about a failed call to the source region. The error is of kind
-// errs.Invalid unless another attempt may help.
+// SourceError returns the user-facing error for a failed call to the source region. The error is of kind errs.Invalid
+// unless another attempt may help.
 func SourceError(err error) error {
 	if e, ok := errors.AsType[*errs.E](err); ok && e.Msg != "" {
 		switch e.Kind {
@@ -132,7 +132,7 @@ func (s *Service) newestRelative(
 	return newest, err
 }
 
-// lockCopy gives a copy that is being completed the lock that its policy has asked for, unless it has a longer one.
+// lockCopy applies the policy's snapshot lock to a copy that is completing, unless it has a longer one.
 func lockCopy(p *records.Snapshot, now kv.Time) {
 	if p.Remote == nil || p.Remote.LockDays == 0 {
 		return

@@ -18,7 +18,7 @@ import (
 // This file has the calls by which the paired region reads a snapshot in order to copy it. They change nothing, and
 // each is authorized by itself.
 
-// Claim names what a copy reads, and on whose behalf.
+// Claim identifies the source of a cross-region copy, and the principal who requested it.
 type Claim struct {
 	Author   iam.Author
 	Snapshot string
@@ -35,7 +35,7 @@ type Offer struct {
 	Disk      *File `json:",omitempty"` // set for the disk of an imported image, which has no blocks
 }
 
-// File describes a file of an image. The zero value stands for no file.
+// File describes a file of an image. The zero value means no file.
 type File struct {
 	Size   int64
 	SHA256 string

@@ -28,10 +28,11 @@ import (
 // second map: its manifest. The next copy of the volume inherits each block whose hash at the source is still the same,
 // and fetches the others. The source need not keep the older snapshot for that.
 //
-// The source's hashes never name a chunk here. Every block that arrives is hashed again, so a hostile source decides
-// only what its own copies contain.
+// The source's hashes never identify a local chunk. Every block that arrives is hashed again, so a hostile source can
+// affect only the content of its own copies.
 
-// manifestSuffix follows the id of a copy in the id of its manifest. Block n of a manifest has the hashes of segment n.
+// manifestSuffix is appended to a copy's ID to form its manifest's ID. Block n of a manifest has the hashes of segment
+// n.
 const manifestSuffix = ".manifest"
 
 const (
@@ -52,7 +53,7 @@ type transfer struct {
 	progress func(percent int) error
 }
 
-// fetch gives a pending copy the content of its source in the paired region.
+// fetch downloads a pending copy's content from the paired region.
 func (s *Service) fetch(ctx context.Context, p *records.Snapshot, key chunk.Key) error {
 	if _, err := controller.AcquireSlow(ctx); err != nil { // copies within the region do not wait for the link
 		return err

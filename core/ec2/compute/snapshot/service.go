@@ -40,9 +40,10 @@ type Service struct {
 	regions   *region.Service
 	log       *slog.Logger
 	raising   singleflight.Group // by snapshot; see chargeBlock
-	copying   *controller.Turns  // for copies that move data, whether a call or a controller makes them
+	// concurrency slots for copies that move data, whether a call or a controller makes them
+	copying *controller.Turns
 
-	queued  chan string            // the maps that the next call of FreeChunks checks out of turn
+	queued  chan string            // the maps that the next call of FreeChunks checks with priority
 	checked atomic.Pointer[string] // the last map whose turn it was
 }
 
@@ -60,7 +61,7 @@ func New(c Config) *Service {
 		copying:   controller.NewTurns(1, controller.SpareSlots),
 		queued:    make(chan string, maxQueued),
 	}
-	s.checked.Store(new(ids.New(ids.Snapshot))) // at random, so that frequent restarts leave no map out
+	s.checked.Store(new(ids.New(ids.Snapshot))) // start at a random ID, so that frequent restarts do not starve any map
 	return s
 }
 

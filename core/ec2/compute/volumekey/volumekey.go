@@ -16,10 +16,10 @@ import (
 // DefaultKey is the key that encrypts volumes unless the request or the account's settings name another.
 const DefaultKey = kms.VolumeAlias
 
-// Encryption is what a request says about the encryption of a new volume or snapshot.
+// Encryption holds the requested encryption settings for a new volume or snapshot.
 type Encryption struct {
 	On  bool
-	Key string // id, alias or ARN; empty means that of the source, or the account's default
+	Key string // id, alias or ARN; empty means the source's key, or the account's default
 }
 
 // NewKey returns a data key for the volume or snapshot id, or none if neither the request, the source nor the account's
@@ -60,7 +60,7 @@ func (s *Service) NewKeyWithSettings(
 	return records.SealedKey{ID: key.ID, ARN: key.ARN, For: id, Sealed: sealed}, keyError(err)
 }
 
-// MayDecrypt returns an error unless who may have what a key encrypts.
+// MayDecrypt returns an error unless the caller may decrypt data under a key.
 func (s *Service) MayDecrypt(ctx context.Context, who iam.Principal, k *records.SealedKey) error {
 	if !k.Encrypted() {
 		return nil
@@ -85,7 +85,7 @@ func (s *Service) MayUse(ctx context.Context, who iam.Principal, k *records.Seal
 	return err
 }
 
-// useKey returns a key if who may use it for an action on the volume or snapshot id.
+// useKey returns a key if the caller may use it for an action on the volume or snapshot id.
 func (s *Service) useKey(ctx context.Context, who iam.Principal, name, action, id string) (kms.Key, error) {
 	key, err := s.kms.Resolve(ctx, who.AccountID, name)
 	if err == nil {
@@ -99,7 +99,7 @@ func (s *Service) useKey(ctx context.Context, who iam.Principal, name, action, i
 	return key, keyError(err)
 }
 
-// keyError gives a refusal of KMS EC2's code.
+// keyError translates a KMS error to the EC2 error code.
 func keyError(err error) error {
 	var e *errs.E
 	switch {
@@ -130,7 +130,7 @@ func (s *Service) ChunkKey(ctx context.Context, c *records.Content) (chunk.Key, 
 	return chunk.Encrypted(data), err
 }
 
-// CheckShareable refuses a snapshot whose key no other account can be allowed to use.
+// CheckShareable rejects a snapshot whose key no other account can be allowed to use.
 func (s *Service) CheckShareable(ctx context.Context, p *records.Snapshot) error {
 	if !p.Key.Encrypted() {
 		return nil
@@ -164,8 +164,8 @@ func (s *Service) ResolveARN(ctx context.Context, who iam.Principal, name string
 	return key.ARN, nil
 }
 
-// PolicyName returns what policies see of the KMS key with an id, alias or ARN: its ARN. It returns name itself if
-// there is no such key, and for an alias of another account, whose target the caller may not learn.
+// PolicyName resolves a KMS key ID, alias or ARN to the key ARN that policies are evaluated against. It returns name
+// itself if there is no such key, and for an alias of another account, whose target the caller may not learn.
 func (s *Service) PolicyName(ctx context.Context, account, name string) (string, error) {
 	switch key, err := s.kms.Resolve(ctx, account, name); {
 	case errs.ReasonOf(err) == kms.NotFound:

@@ -19,15 +19,15 @@ import (
 
 const deliveryTimeout = time.Minute
 
-// accessLog holds what the delivery of a load balancer's access log needs. A file has the same key at each attempt, so
-// no line is stored twice.
+// accessLog holds the state for delivering a load balancer's access log. A file has the same key at each attempt, so no
+// line is stored twice.
 type accessLog struct {
 	logged  [balancer.LogKinds]atomic.Pointer[balancer.Balancer] // the last record that had the log enabled, if any had
 	node    atomic.Pointer[netip.Addr]                           // an address of the load balancer, for the keys
 	rescued sync.Map                                             // holds *proxy.LogFile, from proxies that have ended
 }
 
-// lastCall takes the metrics and the access log of a proxy that is about to end.
+// lastCall collects the metrics and the access log of a proxy that is about to exit.
 func (c *Controller) lastCall(ctx context.Context, s *served) {
 	if now := s.inForce.Load(); now != nil {
 		c.recordTraffic(ctx, s, now, time.Now(), netfw.Balanced{})
@@ -82,7 +82,7 @@ func (c *Controller) deliver(ctx context.Context, s *served, f *proxy.LogFile) e
 	return err
 }
 
-// logFile gives a file the key that it would have at AWS.
+// logFile assigns a log file the object key that AWS would use.
 func logFile(region string, b *balancer.Balancer, node netip.Addr, f *proxy.LogFile) *flowlog.File {
 	to, end, address := b.Attributes.Logs()[f.Kind], f.End.UTC(), "_"+node.String()
 	if b.Type == balancer.Network {

@@ -3,8 +3,8 @@
 //
 // It guarantees that a restart interrupts no traffic, that listeners react to target health while the metadata store is
 // unreachable, and that nothing is committed unless a state has changed. It keeps only the records of its own load
-// balancers. It needs the host's network; without one, load balancers are simulated like the instances. It may not know
-// the APIs, or how load balancers are placed.
+// balancers. It needs the host's network; without one, load balancers are simulated like the instances. It must not
+// depend on the APIs, or how load balancers are placed.
 package balancing
 
 import (
@@ -117,8 +117,8 @@ func New(life context.Context, cfg Config) *Controller {
 	return c
 }
 
-// Adopt gives the host's network the listeners that the metadata store describes. Call it before the network is first
-// applied, which would otherwise end their connections.
+// Adopt configures the stored listeners in the host's network. Call it before the network is first applied, which would
+// otherwise drop their connections.
 func (c *Controller) Adopt(ctx context.Context) error {
 	for _, f := range c.cfg.Network.Hosts.FrontendsOn(c.cfg.Host) {
 		s := c.ensure(f)
@@ -143,7 +143,7 @@ func (c *Controller) Run(ctx context.Context) {
 	}
 }
 
-// Changed takes a commit of the control shard.
+// Changed handles a control shard commit.
 func (c *Controller) Changed(ev kv.Event) {
 	row := func(key []byte) {
 		if !bytes.HasPrefix(key, []byte("elb.")) {
@@ -164,7 +164,7 @@ func (c *Controller) Changed(ev kv.Event) {
 	}
 }
 
-// EnqueueAll has all load balancers compared with their proxies. With missed, their records are read again.
+// EnqueueAll schedules a reconcile of every load balancer. If missed is set, their records are read again.
 func (c *Controller) EnqueueAll(missed bool) {
 	for _, s := range c.all() {
 		s.stale.CompareAndSwap(false, missed)
@@ -289,7 +289,7 @@ func (c *Controller) reconcile(ctx context.Context, id string) (result controlle
 	return result, errors.Join(loadErr, err)
 }
 
-// serve puts a state in effect, and replaces its results with those of the proxy.
+// serve applies a state, and replaces its health check results with the proxy's.
 func (c *Controller) serve(ctx context.Context, s *served, f *network.Frontend, want *state) (err error) {
 	if c.cfg.Driver == nil {
 		c.simulate(want)
@@ -349,7 +349,7 @@ func (c *Controller) watchProxy(s *served) {
 	c.balancers.Add(s.id)
 }
 
-// Leaving collects what the proxies hold whose load balancers are about to be removed from the host's network.
+// Leaving collects pending data from the proxies whose load balancers are about to be removed from the host's network.
 func (c *Controller) Leaving(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

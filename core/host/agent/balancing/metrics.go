@@ -99,7 +99,7 @@ var counterNames = [...][2]string{
 	proxy.RejectedConnections: {"RejectedConnectionCount", "SpilloverCount"},
 }
 
-// recordTraffic records what the proxy has counted since the last call, and what the kernel has.
+// recordTraffic records the proxy's and the kernel's traffic counters since the last call.
 func (c *Controller) recordTraffic(ctx context.Context, s *served, now *state, at time.Time, kernel netfw.Balanced) {
 	byGroup, err := s.proxy.Collect(ctx)
 	if err != nil || byGroup[""] == nil {

@@ -170,7 +170,7 @@ func (c *Controller) resolve(
 	return s, unusable
 }
 
-// places returns the targets of a group with their IDs. A load balancer comes with each of its addresses instead.
+// places returns the targets of a group with their IDs. A load balancer target is expanded to its addresses.
 func (c *Controller) places(g *balancer.TargetGroup) iter.Seq2[balancer.Target, string] {
 	return func(yield func(balancer.Target, string) bool) {
 		for _, t := range g.Targets {
@@ -189,7 +189,7 @@ func (c *Controller) places(g *balancer.TargetGroup) iter.Seq2[balancer.Target, 
 	}
 }
 
-// locate returns the address of a place. The zone is empty if the target is not in the group's VPC.
+// locate returns the address of a target. The zone is empty if the target is not in the group's VPC.
 func (c *Controller) locate(g *balancer.TargetGroup, id string) (a netip.Addr, zone string, nic *network.Interface) {
 	if g.ByIP || g.ToBalancer {
 		a, _ = netip.ParseAddr(id) // an invalid address is in no zone
@@ -252,7 +252,8 @@ func (s *state) listeners() (all []netfw.Listener) {
 	return all
 }
 
-// listenerAt returns a listener without its protocol, and whether the connections to former targets are to end.
+// listenerAt returns a listener without its protocol, and whether the connections to deregistered targets should be
+// closed.
 func (s *state) listenerAt(l *balancer.Listener, n proxy.Node) (out netfw.Listener, closes bool) {
 	at := func(m proxy.Member) netip.AddrPort { return netip.AddrPortFrom(m.Addr, uint16(m.Port)) }
 	out = netfw.Listener{Interface: n.Interface, Port: l.Port, Keep: map[netip.AddrPort]bool{},

@@ -6,5 +6,5 @@
 // another program removes from the kernel is logged and restored.
 //
 // It needs the desired state from core/ec2/network, the locations of instances from core/ec2/compute, and a Driver that
-// configures the kernel. It may not know why an instance joins or leaves the network, or anything about disks.
+// configures the kernel. It must not depend on why an instance joins or leaves the network, or anything about disks.
 package hostnet

@@ -51,7 +51,7 @@ func (h *Network) ChangeInterface(
 		err := removeInterface(ctx, id, change.MAC, change.Force, vms)
 		if errors.Is(err, hypervisor.ErrUnsupported) {
 			h.log.Warn("a guest keeps the dead interface of a detached interface", "instance", id, "err", err)
-			return applied // which has disconnected the tap
+			return applied // applying the network has disconnected the tap
 		}
 		return err
 	}
@@ -66,8 +66,8 @@ func (h *Network) ChangeInterface(
 	return nil
 }
 
-// removeInterface asks the guest to release an interface, unless force is set, and takes the interface from a guest
-// that keeps it.
+// removeInterface asks the guest to release an interface, unless force is set, and removes it forcibly if the guest
+// does not.
 func removeInterface(ctx context.Context, id, mac string, force bool, vms Interfaces) error {
 	within := func(remove func(ctx context.Context, name, mac string) error) error {
 		ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
@@ -82,8 +82,7 @@ func removeInterface(ctx context.Context, id, mac string, force bool, vms Interf
 	return within(vms.EjectNIC)
 }
 
-// replaceInterface gives a VM an interface with a new tap for an interface, instead of the interface that the VM may
-// have.
+// replaceInterface plugs a network interface into a VM with a new tap, replacing the VM's existing device, if any.
 func (h *Network) replaceInterface(ctx context.Context, id string, e *network.Interface, vms Interfaces) error {
 	if err := removeInterface(ctx, id, e.MAC, false, vms); err != nil {
 		return err

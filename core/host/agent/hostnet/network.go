@@ -122,7 +122,7 @@ func (h *Network) FollowLocations(ctx context.Context, store kv.Store) (err erro
 func (h *Network) LeaseRenewed() { h.reached.Store(new(time.Now())) }
 
 // Close waits for the batch in progress and closes the driver. The context given to New must be done. The kernel's
-// configuration stays as it is.
+// configuration is left unchanged.
 func (h *Network) Close() error {
 	h.batches.Wait()
 	if h.locations != nil {
@@ -229,7 +229,7 @@ func (h *Network) applyDeltas(ctx context.Context) bool {
 	return version != 0
 }
 
-// watchChanges asks for an application at once, and after each change of the cloud's network or of an instance's host.
+// watchChanges schedules an apply immediately, and after each change of the cloud's network or of an instance's host.
 func (h *Network) watchChanges(ctx context.Context, c *controller.Controller[controller.Singleton]) {
 	var relocated <-chan struct{}
 	if h.locations != nil {
@@ -365,7 +365,7 @@ func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
 			continue
 		}
 		delete(h.applied, id)
-		if len(h.applied) == 0 { // remove what all networks share along with the last one
+		if len(h.applied) == 0 { // remove the shared setup along with the last one
 			if _, err := h.sweep(ctx); err != nil {
 				failed[""] = err
 			}

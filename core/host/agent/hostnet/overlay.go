@@ -22,7 +22,7 @@ func (h *Network) hostAddresses() *hosting.HostAddresses {
 	return nil
 }
 
-// versions returns numbers that grow with every change of the cloud's network, and of the places of instances.
+// versions returns numbers that grow with every change of the cloud's network, and of instance placement.
 func (h *Network) versions() (ofNetwork, ofLocations uint64) {
 	if h.locations != nil {
 		ofLocations = h.locations.Version()
@@ -30,8 +30,8 @@ func (h *Network) versions() (ofNetwork, ofLocations uint64) {
 	return h.cfg.Network.Version(), ofLocations
 }
 
-// takeBaseline returns what the last batch has derived. flipped are the endpoints that have joined or left since then.
-// hosts may be nil. The caller holds h.mu.
+// takeBaseline returns the state that the last batch computed. flipped are the endpoints that have joined or left since
+// then. hosts may be nil. The caller holds h.mu.
 func (h *Network) takeBaseline(flipped []network.Key, hosts *hosting.HostAddresses) network.Baseline {
 	var addresses map[string]netip.Addr
 	if hosts != nil {
@@ -108,9 +108,9 @@ func (h *Network) applyCluster(ctx context.Context, d *network.Desired, hosts *h
 	return h.driver.ApplyCluster(ctx, c)
 }
 
-// awaitLocations lets the locations catch up with what the caller has read of an instance. Otherwise a guest that has
-// migrated would seem gone for a moment, and its connections with guests of this host would end. A host without a
-// quorum continues with what it knows.
+// awaitLocations waits until the instance locations are as recent as the caller's instance record. Otherwise a guest
+// that has migrated would seem gone for a moment, and its connections with guests of this host would be dropped. A host
+// without a quorum continues with its cached locations.
 func (h *Network) awaitLocations(ctx context.Context) {
 	if h.hostAddresses() == nil {
 		return

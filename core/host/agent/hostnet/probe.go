@@ -13,8 +13,8 @@ import (
 // probeTimeout is how long a guest may take to reply to a probe.
 const probeTimeout = time.Second
 
-// Probe asks the guests of instances by ARP, on their primary interfaces, and returns for each whether it replied. The
-// result lacks the instances of VPCs that could not be probed.
+// Probe sends ARP requests to guests on their primary interfaces, and returns for each whether it replied. The result
+// lacks the instances of VPCs that could not be probed.
 func (h *Network) Probe(ctx context.Context, instances []string) (map[string]bool, error) {
 	if h.driver == nil {
 		return nil, fmt.Errorf("%w: the host has none", ErrFailed)

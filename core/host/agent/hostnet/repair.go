@@ -7,10 +7,11 @@ import (
 	"time"
 )
 
-// repairInterval is the time between two comparisons of the kernel with what was applied.
+// repairInterval is how often the kernel state is compared with the applied configuration.
 const repairInterval = 10 * time.Second
 
-// repair restores and logs what another program has removed from the kernel, and reports the instances without a tap.
+// repair restores and logs configuration that another program has removed from the kernel, and reports the instances
+// without a tap.
 func (h *Network) repair(ctx context.Context) error {
 	h.sweeping.Lock()
 	found, err := h.driver.Verify(ctx)

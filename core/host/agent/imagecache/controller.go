@@ -32,7 +32,7 @@ type Files interface {
 	removeWarm(ctx context.Context, id string) error
 	// list returns the names of the cached files.
 	list() ([]string, error)
-	// prune removes those of some cached files that are not in needed, and returns the names of the removed files.
+	// prune removes the given cached files that are not in needed, and returns the names of the removed files.
 	prune(files []string, needed map[string]bool) ([]string, error)
 }
 
@@ -56,7 +56,7 @@ type Config struct {
 	Images       Images
 	FastRestores FastRestores
 	Files        Files
-	// UserMessage returns what the owner of an image may be told about an error.
+	// UserMessage returns the error message that is safe to show to an image's owner.
 	UserMessage func(error) string
 	Logger      *slog.Logger
 	Metrics     *controller.Metrics
@@ -109,11 +109,11 @@ func (c *Controller) Run(ctx context.Context) {
 	controller.RunTogether(ctx, c.warmImages, c.fastRestores, c.copies)
 }
 
-// Enqueue has the warm image of an image checked. An urgent call ends a backoff.
+// Enqueue schedules a check of an image's warm (pre-booted) copy. An urgent call resets the backoff.
 func (c *Controller) Enqueue(id ImageID, urgent bool) { c.warmImages.Enqueue(id, urgent) }
 
-// Changed takes note of the new record of an image. An account brings all its images to the share of a host, and most
-// need no work.
+// Changed handles a changed image record. A host receives all images of the accounts that it serves, and most need no
+// work.
 func (c *Controller) Changed(id ImageID, record []byte) {
 	var img records.Image
 	if _, warming := c.warming.Load(id); warming || records.Schema.Decode(record, &img) != nil {
@@ -127,7 +127,7 @@ func (c *Controller) Changed(id ImageID, record []byte) {
 // FastRestoresChanged schedules a check of the local copies of snapshots with fast restore.
 func (c *Controller) FastRestoresChanged() { c.fastRestores.AddNow(controller.Singleton{}) }
 
-// RecordDeleted says that an image or a fast restore was deleted.
+// RecordDeleted indicates that an image or a fast restore was deleted.
 func (c *Controller) RecordDeleted() { c.deleted.Store(true) }
 
 // EnqueueAll enqueues the fast restores, and the images that are warm or are to be warmed. Only an urgent call, which
@@ -157,7 +157,7 @@ func (c *Controller) EnqueueAll(ctx context.Context, urgent bool) error {
 	return err
 }
 
-// reconcileWarm warms an image, or removes what was kept of it. Instances that run keep their mapping of a removed
+// reconcileWarm warms an image, or removes its cached warm files. Instances that run keep their mapping of a removed
 // file.
 func (c *Controller) reconcileWarm(ctx context.Context, id string) error {
 	img, root, err := c.cfg.Images.WarmImage(ctx, id)
@@ -205,7 +205,7 @@ func (c *Controller) listFastRestores(ctx context.Context) error {
 	return err
 }
 
-// reconcileFastRestores makes the copies of an account's snapshots with fast restore.
+// reconcileFastRestores caches local copies of an account's snapshots with fast restore.
 func (c *Controller) reconcileFastRestores(ctx context.Context, account string) (controller.Result, error) {
 	all, failed := c.cfg.FastRestores.FastRestores(ctx, account)
 	for _, f := range all {

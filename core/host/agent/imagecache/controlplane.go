@@ -6,7 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 )
 
-// Images reads the records of images, and takes the reports about warm images. *image.Service implements it.
+// Images reads the records of images, and accepts the reports about warm images. *image.Service implements it.
 type Images interface {
 	ImagesWith(ctx context.Context, traits ...string) ([]*records.Image, error)
 	ImageWarmed(ctx context.Context, seen *records.Image, problem string) error

@@ -6,5 +6,5 @@
 // its checksums.
 //
 // It needs the system bucket, the records of images and fast restores, and a hypervisor to boot the images that it
-// warms. It may not know the layers of volumes or the life cycle of instances.
+// warms. It must not depend on the layers of volumes or the life cycle of instances.
 package imagecache

@@ -155,7 +155,7 @@ func (s *Store) Backing(ctx context.Context, v *records.Volume) (*hypervisor.Bac
 		if err != nil {
 			return nil, err
 		}
-		info, err := image.Inspect(path) // the same look that let the image in; no guest writes to it
+		info, err := image.Inspect(path) // the same inspection as at import; no guest writes to this file
 		if image.Fault(err) != "" {
 			err = fmt.Errorf("%w: %w", ErrUnusable, err)
 		}

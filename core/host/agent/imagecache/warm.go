@@ -27,7 +27,7 @@ const (
 	warmState  = "state"
 )
 
-// What host and guest agree on; see docs/reference/ec2-launch.md.
+// The protocol between host and guest; see docs/reference/ec2-launch.md.
 const (
 	warmAsset = "aureole-warm"
 	warmLine  = "aureole-warm: waiting"
@@ -141,7 +141,7 @@ func (s *Store) makeWarmFiles(ctx context.Context, img *records.Image, root *rec
 	return spec, os.Truncate(spec.MemoryFile, spec.Memory)
 }
 
-// awaitWarm waits until the guest says that it may be saved.
+// awaitWarm waits until the guest indicates that it may be saved.
 func (s *Store) awaitWarm(ctx context.Context, img *records.Image, console string) error {
 	for end := time.Now().Add(warmLimit); time.Now().Before(end) && controller.Sleep(ctx, pollEvery); {
 		output, err := hypervisor.TailConsole(console, compute.MaxConsole)
@@ -166,7 +166,7 @@ func (s *Store) CopyWarmDisk(
 		s.cfg.CPUOf(i) != s.cfg.CPUOf(warmInstance(img)) {
 		return "", err
 	}
-	// Copies have the same layout of memory, so the owner of one would know the addresses in the kernels of all.
+	// Clones share a memory layout, so the owner of one would know the kernel addresses of all others.
 	if img.Account != i.Account && !s.cfg.ShareWarm {
 		return "", nil
 	}
@@ -213,7 +213,7 @@ func (s *Store) RestoreWarm(ctx context.Context, spec hypervisor.Spec, dir strin
 	return err
 }
 
-// warmAgain gives up a warm image that is damaged, or that a new emulator cannot load.
+// warmAgain discards a warm image that is damaged, or that a new emulator cannot load.
 func (s *Store) warmAgain(id, dir string) error {
 	defer s.cfg.Discarded(ImageID(id))
 	return hostfs.Remove(filepath.Join(dir, warmState))

@@ -64,8 +64,8 @@ func (s *Store) verifyWarm(ctx context.Context, id, dir string) error {
 }
 
 // warmStamp returns a text that changes when memory or disk are written. Only the owner of a file can set its time
-// back, so warmStamp takes the files from the emulator that made them. The time of the last change of attributes would
-// not do, because each launch changes the access control list of the memory.
+// back, so warmStamp takes ownership of the files from the emulator that made them. ctime would not work, because each
+// launch changes the access control list of the memory.
 func warmStamp(dir string) (stamp string, _ error) {
 	for _, name := range []string{warmMemory, warmDisk} {
 		path := filepath.Join(dir, name)

@@ -18,8 +18,7 @@ func volumesOf(i *records.Instance) (all []string) {
 	return all
 }
 
-// changeInterface makes the first change of an instance's network interfaces. Its report causes a call for the next
-// one.
+// changeInterface applies an instance's first pending network interface change. Reporting it triggers the next one.
 func (c *Controller) changeInterface(ctx context.Context, i *records.Instance, running bool) error {
 	change := i.InterfaceChanges[0]
 	if !running { // the next start defines the VM again

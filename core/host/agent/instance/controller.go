@@ -37,7 +37,8 @@ type Network interface {
 	ImportFlows(ctx context.Context, instance string, flows []byte) error
 }
 
-// Volumes is what instances need of the host's volumes. *volume.Controller implements it and documents the methods.
+// Volumes is the interface to the host's volumes that instances need. *volume.Controller implements it and documents
+// the methods.
 type Volumes interface {
 	Enqueue(id volume.ID, urgent bool)
 	Lock(ctx context.Context, volumes ...string) (release func(), err error)
@@ -72,7 +73,7 @@ type Config struct {
 	// MayGrow returns an error for volumes whose guests have to stay paused, because the disk is short of space.
 	MayGrow func(volumes ...string) error
 
-	// BootID identifies this boot of the host. Rebooted says that the instances were last started in another boot.
+	// BootID identifies this boot of the host. Rebooted indicates that the instances were last started in another boot.
 	BootID   string
 	Rebooted bool
 	// GoingDown reports whether the host is shutting down.

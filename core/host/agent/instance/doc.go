@@ -6,6 +6,6 @@
 // delay no instance that is to be stopped or terminated. reconcile.go and migration.go explain how.
 //
 // It needs the records of core/ec2/compute, a hypervisor, the host's network and volumes, and a [Files]: a [Store] on a
-// real host, or [NoFiles] where instances have no guests. It may not know protocols, permissions or quotas, how volumes
-// are laid out in files, or how the host lease is held.
+// real host, or [NoFiles] where instances have no guests. It must not depend on protocols, permissions or quotas, how
+// volumes are laid out in files, or how the host lease is held.
 package instance

@@ -183,8 +183,8 @@ func (c *Controller) replug(ctx context.Context, i *records.Instance) error {
 }
 
 // reportStopped reports that a VM that should run does not, or starts it again after a reboot of the host. What is left
-// of the VM is removed by a later call of reconcile, once the metadata store says that the instance is to be stopped or
-// terminated.
+// of the VM is removed by a later call of reconcile, once the metadata store indicates that the instance is to be
+// stopped or terminated.
 func (c *Controller) reportStopped(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
 	if c.cfg.GoingDown(ctx) { // the host's shutdown may have ended the VM, so the instance is to run after the boot
 		return nil

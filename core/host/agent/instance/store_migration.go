@@ -76,7 +76,7 @@ func (st *Store) sendVM(ctx context.Context, i *records.Instance, unmirrored []*
 	return err
 }
 
-// migratedPath returns the path of a file that says that the VM of an instance is an end of a migration. The other
+// migratedPath returns the path of a file that indicates that the VM of an instance is an end of a migration. The other
 // end may have written since. So its memory must not be used for a new start, when the instance is pending.
 func (st *Store) migratedPath(id string) string {
 	return filepath.Join(st.cfg.Dir.Instance(id), "arrived")
@@ -133,7 +133,7 @@ func (st *Store) ServeDirectory(ctx context.Context, cancel func(), c *peer.Conn
 // receiver handles a call from the source of a migration.
 type receiver func(context.Context, *peer.Conn, *records.Instance, hypervisor.Hardware) error
 
-// serveSource responds to callTarget with f, if the metadata store says that the instance migrates here.
+// serveSource responds to callTarget with f, if the metadata store indicates that the instance migrates here.
 func (st *Store) serveSource(ctx context.Context, cancel func(), c *peer.Conn, request []byte, f receiver) error {
 	d := peer.Decoder{Rest: request}
 	id, number, theirs := string(d.Bytes()), d.Uint(), string(d.Bytes())

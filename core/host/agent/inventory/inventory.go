@@ -2,8 +2,8 @@
 // this work reads and decodes no records.
 //
 // It guarantees that a [Snapshot] includes all commits that were applied before, and that a row is decoded at most once
-// for each change. It needs the commits of the control shard, and a listing whenever some may have been missed. It
-// knows nothing of VMs or files.
+// for each change. It needs the commits of the control shard, and a listing whenever some may have been missed. It is
+// independent of VMs or files.
 package inventory
 
 import (

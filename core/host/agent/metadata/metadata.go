@@ -1,8 +1,8 @@
 // Package metadata collects what the instance metadata service tells a guest about its instance.
 //
 // It guarantees that a request is served only for the instance that the network interface is attached to, and only
-// while that instance is on this host. It needs the records of compute, network and IAM. It may not know HTTP, or the
-// paths and tokens of the service, which are in netfw/imds.
+// while that instance is on this host. It needs the records of compute, network and IAM. It must not depend on HTTP, or
+// the paths and tokens of the service, which are in netfw/imds.
 package metadata
 
 import (

@@ -10,6 +10,6 @@
 // and no guest sees a failed write. What is held is kept only in memory: after a restart of the agent a guest runs
 // until its volume grows again.
 //
-// The package needs the names of a volume's files to begin with its id and a dot. It may not know their formats, or the
-// life cycle of instances.
+// The package needs the names of a volume's files to begin with its id and a dot. It must not depend on their formats,
+// or the life cycle of instances.
 package space

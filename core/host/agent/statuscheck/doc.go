@@ -14,5 +14,5 @@
 //
 // # Out of scope
 //
-// The package knows nothing of packets and of EC2's protocol, and it does not act on a failure.
+// The package is independent of packets and of EC2's protocol, and it does not act on a failure.
 package statuscheck

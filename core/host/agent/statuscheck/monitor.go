@@ -118,7 +118,7 @@ func (m *Monitor) reconcile(ctx context.Context, _ controller.Singleton) (_ cont
 	return controller.Result{AgainAfter: max(wait-time.Since(now), 1)}, err
 }
 
-// load brings the list of running instances up to date.
+// load updates the list of running instances.
 func (m *Monitor) load() error {
 	now, err := m.cfg.Inventory()
 	if err != nil || now == m.records {

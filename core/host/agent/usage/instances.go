@@ -56,7 +56,7 @@ func (r *round) due(i *inventory.Instance) bool {
 	return i.Monitoring || end.Truncate(basicPeriod).Equal(end)
 }
 
-// load brings the list of running instances up to date.
+// load updates the list of running instances.
 func (s *Sampler) load() error {
 	now, err := s.cfg.Snapshot()
 	if err != nil || now == s.records {

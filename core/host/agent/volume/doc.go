@@ -6,5 +6,5 @@
 // again empty. layers.go explains how the files of a volume are laid out and changed.
 //
 // It needs the records of core/ec2/compute and a [Files]: a [Store] on a real host, or [NoFiles] where instances have
-// no guests. It may not know the life cycle of instances, or the network.
+// no guests. It must not depend on the life cycle of instances, or the network.
 package volume

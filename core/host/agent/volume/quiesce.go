@@ -58,7 +58,7 @@ func (c *Controller) quiesce(ctx context.Context, g guest, disks []hypervisor.Di
 // guest with an agent that another process or another host has run before.
 func (c *Controller) EnsureThawed(account, instance string) { c.thaws.Add(guest{account, instance}) }
 
-// thaw is repeated until the agent says that the guest is thawed, or the VM is off. It yields to a snapshot.
+// thaw is repeated until the agent indicates that the guest is thawed, or the VM is off. It yields to a snapshot.
 func (c *Controller) thaw(ctx context.Context, g guest) (controller.Result, error) {
 	thawing, yield := context.WithCancel(ctx)
 	defer yield()

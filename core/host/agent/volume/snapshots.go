@@ -11,7 +11,7 @@ import (
 )
 
 // freeze fixes the point in time of a volume's unfrozen snapshot, together with the other snapshots of its group. off
-// says that the guest was shut down for the snapshot.
+// indicates that the guest was shut down for the snapshot.
 func (c *Controller) freeze(ctx context.Context, v *records.Volume, off bool) error {
 	f := v.Unfrozen()
 	if f == nil || f.WhenOff && !off && v.Instance != "" {

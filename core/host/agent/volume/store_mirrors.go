@@ -217,7 +217,7 @@ func (st *Store) EndMirror(ctx context.Context, id string) error {
 	return err
 }
 
-// expectedMirror returns a volume if the metadata store says that a host is to send it here.
+// expectedMirror returns a volume if the metadata store indicates that a host is to send it here.
 func (st *Store) expectedMirror(ctx context.Context, from, account, id string, epoch uint64) (*records.Volume, error) {
 	v, err := st.cfg.Compute.Hosting.Volume(ctx, account, id)
 	if err == nil && (v.Host != from || v.MirrorHost != st.cfg.Host || uint64(v.PlacementEpoch) != epoch) {

@@ -82,8 +82,8 @@ func (s *Statement) EucalyptusRestriction() string {
 	return ""
 }
 
-// restricts reports whether a value takes permissions away when it matches. negated says that the value is in a Not
-// element or belongs to a negated operator.
+// restricts reports whether a value takes permissions away when it matches. negated indicates that the value is in a
+// Not element or belongs to a negated operator.
 func (s *Statement) restricts(negated bool) bool { return (s.Effect == Deny) != negated }
 
 // arnPattern is a pattern of ARNs. Fields that a final wildcard stands for are "*".

@@ -160,14 +160,14 @@ func decodeStatements(raw json.RawMessage) ([]wireStatement, error) {
 	return one, strict(raw, &one[0])
 }
 
-// checkShape refuses deeply nested JSON before a decoder recurses into it. Valid policies have little nesting. It also
+// checkShape rejects deeply nested JSON before a decoder recurses into it. Valid policies have little nesting. It also
 // refuses objects that have a member twice, because a decoder would ignore the first: a condition or a Deny, for
 // example. It returns where the statements begin and end.
 func checkShape(data []byte, repeats bool) (braces []Position, err error) {
 	at, read := Position{1, 0}, 0
 	dec := json.NewDecoder(bytes.NewReader(data))
 	var open []map[string]bool // the member names of each enclosing object; nil for a list
-	for name := false; ; {     // name says that a name or the end of an object comes next
+	for name := false; ; {     // name indicates that a name or the end of an object comes next
 		t, err := dec.Token()
 		if errors.Is(err, io.EOF) {
 			return braces, nil
@@ -407,7 +407,7 @@ func parseOperator(name string) (Operator, test, error) {
 	return op, t, nil
 }
 
-// checkVariables refuses a policy variable without a closing brace.
+// checkVariables rejects a policy variable without a closing brace.
 func checkVariables(s string) error {
 	for {
 		i := strings.Index(s, "${")

@@ -26,8 +26,8 @@
 // The grace period alone would be simpler, but it would have to be longer than the slowest download and upload, and
 // clients set that limit. A row for each lease would cost every large read two commits.
 //
-// It needs the control shard, and steady times (see kv.Time) that differ by less than the grace period. It may not know
-// records, blobs or requests.
+// It needs the control shard, and steady times (see kv.Time) that differ by less than the grace period. It must not
+// depend on records, blobs or requests.
 package bloblease
 
 import (

@@ -5,8 +5,8 @@
 // pass needs memory for one chunk only, that it continues after a restart, and that it leaves two thirds of the time to
 // requests.
 //
-// It needs the metadata store, and an implementation of Objects that evaluates the rules again in the transaction
-// that changes a version, so that overwrites, new tags and new locks are respected. It must not know how a version is
+// It needs the metadata store, and an implementation of Objects that evaluates the rules again in the transaction that
+// changes a version, so that overwrites, new tags and new locks are respected. It must not depend on how a version is
 // deleted, and it writes no row but its own progress.
 package lifecycle
 
@@ -26,7 +26,7 @@ type Objects interface {
 	// Apply reads the version of each item again and does what Item.Action then says. All items are in one shard. The
 	// result counts what was committed, even if there is an error.
 	Apply(ctx context.Context, b *Bucket, items []Item) (Result, error)
-	// AbortUpload aborts the upload of an item. It is no error if the upload has ended.
+	// AbortUpload aborts the upload of an item. It is not an error if the upload has ended.
 	AbortUpload(ctx context.Context, b *Bucket, item Item) (Result, error)
 }
 

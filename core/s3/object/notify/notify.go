@@ -3,8 +3,8 @@
 // It guarantees that a message has Amazon's format, that it goes to the target that the bucket has when the message is
 // sent, and that it is discarded only if it is a day old and its target keeps failing.
 //
-// It needs the notification configurations of buckets and a [Publisher]. It may not know how objects are stored, or by
-// which protocol a target is reached.
+// It needs the notification configurations of buckets and a [Publisher]. It must not depend on how objects are stored,
+// or by which protocol a target is reached.
 package notify
 
 import (

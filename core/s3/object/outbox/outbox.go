@@ -5,7 +5,7 @@
 // their queue; replicas in the order of each key, with keys in parallel. A receiver that does not respond delays no
 // other queue.
 //
-// It needs the index shards, and a [Handler] for each kind of queue. It may not know what an entry means.
+// It needs the index shards, and a [Handler] for each kind of queue. It must not depend on what an entry means.
 package outbox
 
 import (

@@ -7,8 +7,8 @@
 // goes to a bucket that has changed its owner since the rule was put, and that every entry of the outbox ends with a
 // recorded result, unless its version is gone.
 //
-// It needs [Objects], IAM and, for remote destinations, a [Replicator] and a [Peer]. It must not know how objects are
-// stored or encrypted, or by which protocol a destination is reached.
+// It needs [Objects], IAM and, for remote destinations, a [Replicator] and a [Peer]. It must not depend on how objects
+// are stored or encrypted, or by which protocol a destination is reached.
 package replication
 
 import (

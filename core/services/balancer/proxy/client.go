@@ -35,7 +35,7 @@ type Client struct {
 	Started func(ctx context.Context, pid int)
 }
 
-// open makes a call and leaves its connection open, if there is no error.
+// open makes a call and leaves its connection open, if there is not an error.
 func (c Client) open(ctx context.Context, r request) (conn net.Conn, out response, err error) {
 	if err = c.Enter(func() error {
 		conn, err = new(net.Dialer).DialContext(ctx, "unix", controlSocket)
@@ -147,7 +147,7 @@ func (c Client) Lookup(ctx context.Context) (*Lookup, error) {
 	return out.Lookup, err
 }
 
-// Reply gives the proxy the reply to a lookup.
+// Reply delivers the result of a lookup to the proxy.
 func (c Client) Reply(ctx context.Context, a Reply) error {
 	_, err := c.call(ctx, request{Op: opReply, Reply: a})
 	return err

@@ -28,7 +28,7 @@ func (x *exchange) mitigateDesync() bool {
 	for _, values := range r.Header {
 		refused = refused || slices.ContainsFunc(values, foreign)
 	}
-	x.ambiguous = refused || r.TransferEncoding != nil // which may have hidden a Content-Length
+	x.ambiguous = refused || r.TransferEncoding != nil // Transfer-Encoding may have hidden a Content-Length
 	return !refused
 }
 

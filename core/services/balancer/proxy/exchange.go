@@ -37,7 +37,7 @@ type exchange struct {
 	trace                string
 	status, targetStatus int
 	matchSteps           int         // see maxMatchSteps
-	newHost              string      // what the transforms have made, if anything
+	newHost              string      // the host as rewritten by transforms, if any
 	newURL               *url.URL    // likewise
 	identity             http.Header // identity headers of a user who has signed in
 	ambiguous            bool        // neither connection may carry another request

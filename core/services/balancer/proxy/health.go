@@ -51,7 +51,7 @@ func (p *Proxy) checkHealth(ctx context.Context, t *target, c checker) {
 	}
 }
 
-// setResult makes the traffic follow a new result. The caller holds p.mu.
+// setResult updates routing for a new health check result. The caller holds p.mu.
 func (p *Proxy) setResult(t *target, group string, r Result) {
 	p.results[t.key] = r
 	if r.Healthy {

@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/balancer"
 )
 
-// The statuses that AWS has added to those of HTTP.
+// Nonstandard HTTP status codes that AWS uses.
 const statusClientLeft, statusTooManyHops, statusWrongVersion, statusProviderRefused = 460, 463, 464, 561
 
 const forwardedFor, traceID = "X-Forwarded-For", "X-Amzn-Trace-Id"
@@ -165,7 +165,7 @@ func (x *exchange) rewrite(r *httputil.ProxyRequest) {
 	}
 }
 
-// setTLSHeaders describes the TLS of the client, in place of what the client claims.
+// setTLSHeaders sets the headers that describe the client's TLS connection, overwriting client-supplied values.
 func (x *exchange) setTLSHeaders(h http.Header) {
 	var values [2]string
 	if x.tls != nil {

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// The limits of one load balancer. Those of headers, streams and connecting are AWS's.
+// Per-load-balancer limits. The header, stream and connect limits match AWS.
 const (
 	maxConnections    = 20_000 // client connections
 	maxRequests       = 20_000 // at a time
@@ -105,7 +105,7 @@ func (c *conn) moved(n int, err error) (int, error) {
 	return n, err
 }
 
-// CloseWrite ends the direction to the peer.
+// CloseWrite half-closes the connection.
 func (c *conn) CloseWrite() error { return c.Conn.(*net.TCPConn).CloseWrite() }
 
 func (c *conn) Close() error {

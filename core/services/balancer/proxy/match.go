@@ -64,7 +64,7 @@ func begins(text string, piece []int16, fold bool) bool {
 }
 
 // find returns the end of the first place in text that matches a piece without stars, or -1. It is the algorithm
-// shift-and: bit i of the state says that the text so far ends with piece[:i+1]. The state has a bit for each of
+// shift-and: bit i of the state indicates that the text so far ends with piece[:i+1]. The state has a bit for each of
 // the 128 bytes that a value may have.
 func find(text string, piece []int16, fold bool) int {
 	if len(piece) == 0 {

@@ -34,7 +34,7 @@ const (
 	counters
 )
 
-// Metrics holds what has happened since the last collection.
+// Metrics holds the measurements since the last collection.
 type Metrics struct {
 	Counts [counters]int64
 	// Latency holds the times until targets have sent their headers, in buckets that are 2 % wide.
@@ -51,10 +51,10 @@ func (f *Metrics) Add(other *Metrics) {
 	}
 }
 
-// Bucket counts similar durations.
+// Bucket is a latency histogram bucket.
 type Bucket struct{ Count, Seconds float64 }
 
-// meter holds the metrics by the ID of the group. The empty ID has those that belong to no group.
+// meter holds the metrics by target group ID. The empty ID holds the metrics that belong to no target group.
 type meter struct {
 	mu      sync.Mutex
 	byGroup map[string]*Metrics
@@ -107,7 +107,8 @@ func (m *meter) count(x *exchange) {
 	}
 }
 
-// Collect returns the metrics since the last call, by the ID of the group. The empty ID has those of no group.
+// Collect returns the metrics since the last call, by target group ID. The empty ID holds the metrics that belong to no
+// target group.
 func (p *Proxy) Collect() map[string]*Metrics {
 	p.meter.mu.Lock()
 	defer p.meter.mu.Unlock()

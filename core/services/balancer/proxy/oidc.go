@@ -41,7 +41,7 @@ type session struct {
 	Began, Renew             int64 // Unix times; Renew is 0 if the access token cannot be renewed
 }
 
-// purpose keeps the session of one provider, client or scope from passing for another.
+// purpose binds a session to its provider, client and scope, so that it cannot be used with others.
 func purpose(o *balancer.OIDC) string {
 	return token(fmt.Sprintf("%q", []any{
 		o.Issuer, o.AuthorizationURL, o.TokenURL, o.UserInfoURL, o.ClientID, o.Scope, o.Cookie, o.Parameters,
@@ -149,7 +149,7 @@ func (x *exchange) finishSignIn() int {
 	return http.StatusFound
 }
 
-// keepSession puts what the provider has said into a session and its cookies. It returns 0, or the status of a failure.
+// keepSession stores the provider's response in a session and its cookies. It returns 0, or the status of a failure.
 func (x *exchange) keepSession(o *balancer.OIDC, s *session, a Reply) int {
 	var claims map[string]any
 	_ = json.Unmarshal(a.Document, &claims) // a malformed document has no subject
@@ -177,7 +177,7 @@ func (x *exchange) keepSession(o *balancer.OIDC, s *session, a Reply) int {
 }
 
 // identifies reports whether an ID token is for a user of this client. The token has come from the provider by TLS,
-// which stands for its signature (OpenID Connect Core 1.0, 3.1.3.7).
+// which replaces signature verification (OpenID Connect Core 1.0, 3.1.3.7).
 func identifies(idToken string, o *balancer.OIDC, subject string) bool {
 	_, rest, _ := strings.Cut(idToken, ".")
 	encoded, _, _ := strings.Cut(rest, ".")
@@ -187,8 +187,8 @@ func identifies(idToken string, o *balancer.OIDC, subject string) bool {
 		claims.Validate(jwt.Expected{Issuer: o.Issuer, Subject: subject, AnyAudience: []string{o.ClientID}}) == nil
 }
 
-// setIdentity tells the target who the client is, in place of what the client claims. All listeners of the load
-// balancer remove such claims, since they may share targets.
+// setIdentity sets the user identity headers for the target, overwriting client-supplied values. All listeners of the
+// load balancer remove such claims, since they may share targets.
 func (x *exchange) setIdentity(h http.Header) {
 	for _, prefix := range x.table.reserved {
 		maps.DeleteFunc(h, func(name string, _ []string) bool { return strings.HasPrefix(plainName(name), prefix) })

@@ -16,12 +16,13 @@ import (
 
 const (
 	providerTimeout = 10 * time.Second // for all calls of one Lookup
-	lookupWait      = 3 * time.Second  // after which the server asks again, so that it finds a proxy's successor
+	// long-poll timeout, after which the server asks again, so that it finds a proxy's successor
+	lookupWait      = 3 * time.Second
 	maxProviderBody = 150 << 10
 )
 
-// Lookup is what a proxy needs from the identity provider of a rule: the keys of a JWT, or a user of an OIDC. It
-// names no address, so a proxy that was taken over cannot choose what the server calls.
+// Lookup is a proxy's request to a rule's identity provider, for JWT signing keys or an OIDC user. It names no address,
+// so a compromised proxy cannot choose what the server calls.
 type Lookup struct {
 	ID   uint64
 	Rule string
@@ -72,7 +73,7 @@ func (p *Proxy) takeReply(a Reply) {
 // Providers calls identity providers, in the server's process. It follows no redirects.
 type Providers struct{ transport *http.Transport }
 
-// NewProviders returns a Providers that connects only to what a guard allows.
+// NewProviders returns a Providers that connects only to addresses that the egress guard allows.
 func NewProviders(guard egress.Guard) Providers {
 	return Providers{&http.Transport{
 		DialContext: guard.DialContext, DisableKeepAlives: true, MaxResponseHeaderBytes: maxResponseHeader,

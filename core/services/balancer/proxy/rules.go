@@ -88,7 +88,7 @@ func (x *exchange) findRule(path string) *balancer.Rule {
 	return rules[len(rules)-1]
 }
 
-// afford counts the comparison of a text with a value, and reports whether the request may continue.
+// afford charges a comparison to the request's work limit, and reports whether the request may continue.
 func (x *exchange) afford(text string) bool {
 	x.matchSteps += 256 + len(text)
 	return x.matchSteps <= maxMatchSteps

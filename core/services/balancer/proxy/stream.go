@@ -67,7 +67,7 @@ func proxyHeader(from, to netip.AddrPort) []byte {
 	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(h, from.Port()), to.Port())
 }
 
-// pipe copies one direction of a connection, and passes on its end. An error ends both directions.
+// pipe copies one direction of a connection, and propagates EOF. An error closes both directions.
 func pipe(to, from net.Conn) int64 {
 	n, err := io.CopyBuffer(to, from, make([]byte, 16<<10))
 	if err != nil || to.(interface{ CloseWrite() error }).CloseWrite() != nil {

@@ -103,7 +103,7 @@ func (p *Proxy) connect(ctx context.Context, to *target, address string) (net.Co
 
 func (t *target) dial(ctx context.Context, address string) (net.Conn, error) {
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: t.from.Load().AsSlice()}, KeepAlive: -1,
-		// Each target has all source ports, and none of them blocks a new listener.
+		// Each target can use the full source port range, and those ports never block a new listener.
 		Control: enable(append(platform.LatePortOptions(), [2]int{unix.SOL_SOCKET, unix.SO_REUSEADDR})...)}
 	return d.DialContext(ctx, "tcp", address)
 }

@@ -30,7 +30,7 @@ func (c *change) deleteStream(s *Stream) {
 	c.grown -= s.size()
 }
 
-// step commits what plan does for the first rows within the bounds, and reports whether these were all.
+// step applies plan to the first batch of rows within the bounds, commits, and reports whether no rows remain.
 func (s *Store) step(
 	ctx context.Context, g GroupID, bounds kv.ScanOptions, plan func(*change, kv.Iterator) error,
 ) (done bool, _ error) {

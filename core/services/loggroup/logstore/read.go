@@ -39,7 +39,7 @@ func (p Position) Next() Position { return Position{p.Time, p.Stream, p.Number +
 // Range is the positions from From to before To. Their times are from 0 to [EndOfTime].
 type Range struct{ From, To Position }
 
-// Intersect returns what two ranges share.
+// Intersect returns the overlap of two ranges.
 func (r Range) Intersect(o Range) Range {
 	if o.From.Compare(r.From) > 0 {
 		r.From = o.From
@@ -72,7 +72,7 @@ type Page struct {
 	Rest   *Position // the next value of From, or backward of To; nil on the last page
 }
 
-// reader narrows the range of its query to what fits in a page.
+// reader builds one page of results. It shrinks the query's range as the page fills.
 type reader struct {
 	Query
 	Page
@@ -107,7 +107,7 @@ func (s *Store) Read(ctx context.Context, g GroupID, cipher Cipher, q Query) (Pa
 	return r.Page, err
 }
 
-// walk reads one hour after the other, until the page has ended. key returns the place of a time in an index.
+// walk reads chunks hour by hour until the page is complete. key returns the index key for a timestamp.
 func (r *reader) walk(v kv.View, key func(int64) []byte) error {
 	var chunks []chunk
 	current := int64(-1)
@@ -154,7 +154,7 @@ func (r *reader) start(of Range) Position {
 	return of.From
 }
 
-// endBefore ends the page before a range.
+// endBefore truncates the page just before a range, where the next page will start.
 func (r *reader) endBefore(next Range) {
 	r.Rest = new(r.start(next))
 	if r.Backward {

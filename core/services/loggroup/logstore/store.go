@@ -154,7 +154,7 @@ func (s *Store) charge(c *change) error {
 	return err
 }
 
-// UsageType is what bills call the bytes that count toward the quota. They belong to the account as a whole.
+// UsageType is the billing usage type for the bytes that count toward the quota. They belong to the account as a whole.
 const UsageType = "TimedStorage-ByteHrs"
 
 func (s *Store) meter(c *change, n int64) {

@@ -25,7 +25,7 @@ type Stream struct {
 	revision kv.Index
 }
 
-// rowBytes is what a stream or a chunk counts for its keys and its description, besides the stream's name.
+// rowBytes is the metadata overhead charged per stream or chunk, in addition to the stream name.
 const rowBytes = 256
 
 func (s *Stream) size() int64 { return int64(rowBytes + 3*len(s.Name)) }
@@ -76,7 +76,7 @@ func (s *Store) CreateStream(ctx context.Context, g GroupID, name string) error 
 type Listing struct {
 	Prefix           string // prefix of the names; not with ByTime
 	ByTime, Backward bool
-	After            string // what the page before has returned
+	After            string // pagination token from the previous page
 	Limit            int
 }
 

@@ -2,7 +2,7 @@
 // or on space-delimited fields (https://docs.aws.amazon.com/AmazonCloudWatch/latest/logs/FilterAndPatternSyntax.html).
 //
 // It guarantees that a match takes linear time in the length of the message. The caller must limit the length of a
-// pattern. It may not know where messages come from.
+// pattern. It must not depend on where messages come from.
 package pattern
 
 import (
@@ -38,7 +38,7 @@ func anyOf(tests []test) test {
 // Match reports whether a message matches.
 func (p *Pattern) Match(m *Message) bool { return p.test(m) }
 
-// parser keeps its first error, and has no text left from then on.
+// parser records the first error, and then behaves as if the input had ended.
 type parser struct {
 	*Pattern
 	rest      string
@@ -82,7 +82,7 @@ func (p *parser) more() bool {
 	return p.rest != ""
 }
 
-// take consumes a token, in any case, if it comes next.
+// take consumes a token, case-insensitively, if it comes next.
 func (p *parser) take(token string) bool {
 	found := p.more() && len(p.rest) >= len(token) && strings.EqualFold(p.rest[:len(token)], token)
 	if found {

@@ -19,7 +19,7 @@ import (
 // bucketsPerMinute is how many buckets one call of Collect reads.
 const bucketsPerMinute = 2000
 
-// Survey needs all of its exported fields.
+// Survey collects metrics by periodically scanning resources. All exported fields are required.
 type Survey struct {
 	Store    kv.Store
 	Buckets  *object.QuotaService

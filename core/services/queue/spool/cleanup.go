@@ -32,12 +32,12 @@ var discards = table.Table[discard]{Prefix: "spool.d", NoAuthority: true}
 // Declaration declares the rows of this package in the control shard.
 func Declaration() table.Declaration { return discards.Declaration() }
 
-// Discard has a spool deleted in the background after the commit.
+// Discard schedules a spool for background deletion after the commit.
 func Discard(tx table.Tx, spec Spec) error {
 	return discards.Put(tx, string(spec.ID), &discard{spec, time.Now()})
 }
 
-// Run deletes discarded spools until ctx is done. One node of a cluster does the work for all.
+// Run deletes discarded spools until ctx is done. In a cluster, only one node does this work.
 func (s *Store) Run(ctx context.Context, log *slog.Logger, metrics *controller.Metrics) {
 	kv.Coordinate(ctx, s.KV, controller.New(controller.Config[string]{
 		Name: "discarded-messages", Logger: log, Metrics: metrics, Workers: 2, Reconcile: s.drop,

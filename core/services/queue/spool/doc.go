@@ -36,5 +36,5 @@
 //
 // # Out of scope
 //
-// What a body means, any protocol, and authorization.
+// Message contents, wire protocols, and authorization.
 package spool

@@ -95,7 +95,7 @@ func (s *spool) receive(r *Receive, out *Response) {
 		return
 	}
 	s.reveal()
-	// What joins the line from now on is left to the next request, which matters if Hide is 0.
+	// Messages that become visible from now on are left to the next request, which matters if Hide is 0.
 	end, may, size := s.Line.End, s.step(), 0
 	wanted := func() bool { return len(out.Messages) < r.Max && size < receiveBytes }
 	for wanted() && s.Line.First < end && may() {

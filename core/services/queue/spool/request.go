@@ -34,7 +34,7 @@ type Spec struct {
 	ID        ID
 	ARN       string // ARN of the queue, topic or subscription
 	FIFO      bool
-	Retention time.Duration // 0 lets nothing expire
+	Retention time.Duration // 0 disables expiration
 }
 
 // Request is an operation on a spool. It has one of the fields after Spec.
@@ -67,13 +67,13 @@ type Outgoing struct {
 }
 
 const (
-	// overhead is what the rows of a message count besides its body.
+	// overhead is the size charged per message in addition to its body.
 	overhead = 512
 	// MaxSendBytes limits [Send.Bytes], so that a commit can hold them.
 	MaxSendBytes = 26 << 20
 )
 
-// Bytes returns what the messages and their copies count toward the quota.
+// Bytes returns the quota usage of the messages and their copies.
 func (s *Send) Bytes() (n int64) {
 	for _, m := range s.Messages {
 		n += int64((len(m.Body) + overhead) * max(len(m.To), 1))
@@ -91,7 +91,7 @@ type Receive struct {
 	MaxReceives int64
 }
 
-// Receipt names one receive of a message.
+// Receipt is a receipt handle: it identifies one delivery of a message.
 type Receipt struct{ Number, Nonce, Receives int64 }
 
 // Change deletes a received message, or hides it for another time from now on.
@@ -101,7 +101,7 @@ type Change struct {
 	Hide   time.Duration
 }
 
-// MaxHidden is how long a message can be hidden after a receive.
+// MaxHidden is the maximum visibility timeout.
 const MaxHidden = 12 * time.Hour
 
 // Outcome is the result of a Change.

@@ -125,7 +125,7 @@ func (tx *transaction) get(key string) kv.Value {
 	return value
 }
 
-// rowCost makes a limit of transaction.size also limit the number of rows.
+// rowCost is added to transaction.size per row, so that the size limit also bounds the row count.
 const rowCost = 256
 
 // read decodes a row, and reports whether the row exists.

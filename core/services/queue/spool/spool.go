@@ -175,7 +175,7 @@ func (s *spool) front() *message {
 
 func (s *spool) timersDue() bool { return s.hasTimers() && s.Due <= s.tx.now }
 
-// reveal makes messages visible whose time has come.
+// reveal makes messages visible once their delay or visibility timeout has expired.
 func (s *spool) reveal() {
 	if !s.timersDue() {
 		return
@@ -200,7 +200,7 @@ func (s *spool) expired(m *message) bool {
 	return s.Retention > 0 && s.tx.clock.Passed(time.UnixMilli(m.Sent).Add(s.Retention))
 }
 
-// recall returns what remember has got for a key within memoTime, or nil.
+// recall returns the value that remember stored for a key within memoTime, or nil.
 func (s *spool) recall(key string) []byte {
 	var until int64
 	var value string

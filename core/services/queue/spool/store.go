@@ -25,9 +25,9 @@ const (
 
 // Peers are the other nodes of a cluster.
 type Peers interface {
-	// Forward has the node that serves a shard call [Store.Apply]. It returns nil and nil if this node is to do that.
+	// Forward calls [Store.Apply] on the node that serves a shard. It returns nil, nil if that is this node.
 	Forward(context.Context, kv.Shard, *Request) (*Response, error)
-	// Wake has the other nodes call [Store.Wake] soon, if they can be reached. It does not block.
+	// Wake asks the other nodes to call [Store.Wake] soon, if they can be reached. It does not block.
 	Wake(arns []string)
 }
 

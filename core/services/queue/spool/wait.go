@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// recheck is how long a cluster node trusts that it would have been woken. The call may have been lost.
+// recheck is the fallback polling interval in a cluster, where a wake-up call may be lost.
 const recheck = 3 * time.Second
 
 // lounge holds the long polls of a queue on this node. Only one poll is woken at a time, so a message causes one or two
@@ -23,7 +23,7 @@ type lounge struct {
 	quietUntil time.Time // a receive would find nothing before
 }
 
-// Wake makes the long polls of some queues look again.
+// Wake wakes the long polls on the given queues, so that they check for messages.
 func (s *Store) Wake(arns []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

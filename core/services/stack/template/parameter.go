@@ -43,7 +43,7 @@ func (p Parameter) NoEcho() bool {
 	return value
 }
 
-// noEcho accepts the words of YAML 1.1 in both dialects, because hiding a value changes no resource.
+// noEcho parses NoEcho. It accepts YAML 1.1 booleans in both dialects, because hiding a value changes no resource.
 func (p Parameter) noEcho() (value, valid bool) {
 	text := strings.ToLower(Text(p["NoEcho"]))
 	if text == "" || text == "true" || text == "false" {
@@ -52,7 +52,7 @@ func (p Parameter) noEcho() (value, valid bool) {
 	return booleanWord(text)
 }
 
-// Value returns what Ref gives for the text of a value: a string, or a list of strings.
+// Value returns the result of Ref for a raw parameter value: a string, or a list of strings.
 func (p Parameter) Value(text string) any {
 	if !p.Type().List {
 		return text
@@ -122,7 +122,7 @@ func (p Parameter) Check(name, text string, steps *int) error {
 	return nil
 }
 
-// brokenBound describes what an item must do, or returns "" if the item is within its bounds.
+// brokenBound describes the constraint that an item violates, or returns "" if the item is within its bounds.
 func (p Parameter) brokenBound(item string) string {
 	bound := func(name string) float64 { return number(Text(p[name])) } // NaN compares as false
 	switch n, length := number(item), float64(utf8.RuneCountInString(item)); {

@@ -16,8 +16,8 @@ const (
 	instructionSteps, propertySteps, wideClassSteps = 64, 10_000, 100_000
 )
 
-// pattern is an AllowedPattern. AWS has Java's expressions, and rules for passwords and names often have lookaheads,
-// which package regexp lacks. So a lookahead is parsed as a group, and gets a program of its own.
+// pattern is an AllowedPattern. AWS uses Java regular expressions, and rules for passwords and names often have
+// lookaheads, which package regexp lacks. So a lookahead is parsed as a group, and is compiled separately.
 type pattern struct {
 	program    *syntax.Prog
 	lookaheads map[uint32]lookahead // keyed by the argument of the instruction that opens the group
@@ -102,7 +102,7 @@ func (p *pattern) takeLookaheads(e *syntax.Regexp) error {
 
 func (p *pattern) exhausted() bool { return *p.steps > maxPatternSteps }
 
-// matches has no meaning once the pattern is exhausted.
+// matches reports whether the pattern matches. The result is undefined once the work limit is exhausted.
 func (p *pattern) matches(value string) bool {
 	return p.run(p.program, append(append([]rune{-1}, []rune(value)...), -1), 1)
 }

@@ -50,7 +50,7 @@ func NewScope(t *Template, values Object) *Scope {
 }
 
 // Evaluate returns a value of a section with its functions applied, and its dynamic references to plain parameters
-// resolved. References to secrets stay as they are; see [Resolve].
+// resolved. References to secrets are left unchanged; see [Resolve].
 func (s *Scope) Evaluate(section string, v any) (any, error) {
 	s.section = section
 	v, err := s.eval(v)
@@ -137,7 +137,7 @@ func (s *Scope) CheckRules() error {
 	return nil
 }
 
-// callOf returns the name and the argument of a function, or "" if v is no call of a function.
+// callOf returns the name and the argument of a function, or "" if v is not an intrinsic function call.
 func callOf(v any) (name string, argument any) {
 	if o, _ := v.(Object); len(o) == 1 {
 		for name, argument := range o {

@@ -75,7 +75,7 @@ func (r *jsonReader) node() *yaml.Node {
 	return n
 }
 
-// allowance is how many more bytes of values may be made.
+// allowance is the remaining byte budget for generated values.
 type allowance int
 
 func (a *allowance) spend(size, depth int) error {

@@ -16,7 +16,7 @@ import (
 // AWS's limits.
 const (
 	MaxResources = 500
-	MaxOutputs   = 200 // also of parameters and of mappings
+	MaxOutputs   = 200 // also limits parameters and mappings
 )
 
 // Template is a parsed template. Its values must not be changed.
@@ -142,7 +142,7 @@ func (t *Template) checkResource(name string, r Object) error {
 	return nil
 }
 
-// isShortScalar is for the members that are read again at each use of their declaration. It accepts nil.
+// isShortScalar checks the fields that are read again at each use of their declaration. It accepts nil.
 func isShortScalar(v any) bool {
 	text, ok := Scalar(v)
 	return v == nil || ok && len(text) <= 255

@@ -90,7 +90,7 @@ func parseObject(document object, onBody bool, depth int) (_ *Policy, err error)
 	return p, nil
 }
 
-// nest turns the members of the form "a.b" into a member b of a, because SNS does not tell the two apart.
+// nest turns the keys of the form "a.b" into a key b nested in a, because SNS does not tell the two apart.
 func nest(document object) {
 	for name, value := range document {
 		outer, inner, dotted := strings.Cut(name, ".")

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// test decides about a string, a float64, a bool or nil. It takes any work beyond a comparison from steps.
+// test matches a string, a float64, a bool or nil. Work beyond a simple comparison is deducted from steps.
 type test func(value any, steps *int) bool
 
 var operators = []string{

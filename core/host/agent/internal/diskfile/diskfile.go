@@ -2,7 +2,7 @@
 //
 // It guarantees that volumes and the image cache together restore at most MaxTransfers snapshots at a time, apart from
 // the spare slots of the per-account fair queue, and that no file is made in the disk's reserve. It needs the qemu
-// tools. It may not know what a file is used for.
+// tools. It must not depend on what a file is used for.
 package diskfile
 
 import (

@@ -1,8 +1,8 @@
 // Package hostfs names the files that the agent keeps on a host, and replaces files durably.
 //
 // It guarantees that a file renamed by RenameDurably is complete or absent after a power failure. It needs callers to
-// check a name from outside with IsInstanceID, IsVolumeID or IsImageID before the name becomes part of a path. It may
-// not know what the files contain.
+// check a name from outside with IsInstanceID, IsVolumeID or IsImageID before the name becomes part of a path. It must
+// not depend on what the files contain.
 package hostfs
 
 import (
@@ -79,7 +79,7 @@ func Exists(path string) bool {
 	return err == nil
 }
 
-// Remove removes a file. It is no error if the file does not exist.
+// Remove removes a file. It is not an error if the file does not exist.
 func Remove(path string) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

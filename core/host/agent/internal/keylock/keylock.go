@@ -1,7 +1,7 @@
 // Package keylock has locks that are named by strings, and whose holder can be asked to give way.
 //
 // It guarantees that one call takes all of its locks at once, so that callers cannot deadlock by the order of the
-// names. It needs nothing. It may not know what the names stand for.
+// names. It needs nothing. It must not depend on what the names stand for.
 package keylock
 
 import (

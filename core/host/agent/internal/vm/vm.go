@@ -1,8 +1,8 @@
 // Package vm has the operations on a VM that instances and warm images share.
 //
 // It guarantees that both describe the same virtual hardware and use the same format for saved state, so that an
-// instance can start from the state of a warm image. It needs a hypervisor driver. It may not know where files are
-// kept.
+// instance can start from the state of a warm image. It needs a hypervisor driver. It must not depend on where files
+// are kept.
 package vm
 
 import (
@@ -38,7 +38,7 @@ func NewSpec(i *records.Instance, cpuOf CPUOf) *hypervisor.Spec {
 // DiskSerial returns the serial number under which a guest sees a volume.
 func DiskSerial(volume string) string { return strings.ReplaceAll(volume, "-", "") }
 
-// Remove turns a VM off and undefines it. It is no error if there is no such VM.
+// Remove turns a VM off and undefines it. It is not an error if there is no such VM.
 func Remove(ctx context.Context, hv hypervisor.Driver, name string) error {
 	return errors.Join(hv.Destroy(ctx, name), hv.Undefine(ctx, name))
 }
