@@ -113,7 +113,7 @@ func (s *Server) deleteFlowLogs(
 	return &model.DeleteFlowLogsResult{Unsuccessful: []model.UnsuccessfulItem{}}, err
 }
 
-// describeFlowLogs lists flow logs. As in AWS, an unknown ID is no error.
+// describeFlowLogs lists flow logs. As in AWS, an unknown ID is not an error.
 func (s *Server) describeFlowLogs(
 	ctx context.Context, c *Call, in *model.DescribeFlowLogsRequest,
 ) (*model.DescribeFlowLogsResult, error) {

@@ -26,7 +26,7 @@ type listing[T any] struct {
 	asked   []string           // IDs in the request
 	absent  func(string) error // error for a name that does not exist; nil means ids.NotFound
 	filters filter.Set[T]
-	// reports items that exist but are omitted; nil means none. A request for their IDs is no error.
+	// reports items that exist but are omitted; nil means none. A request for their IDs is not an error.
 	hidden func(*T) bool
 
 	// exclusive is the name of the parameter with the IDs in error messages, if EC2 does not allow it together with

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// maxInsightsPage is the size of a page of paths or analyses, also without MaxResults.
+	// maxInsightsPage is the size of a page of paths or analyses, even without MaxResults.
 	maxInsightsPage = 100
 	// maxFilterARNs limits FilterInArns and FilterOutArns.
 	maxFilterARNs = 20

@@ -302,7 +302,7 @@ func timeOrNil(ms int64) *time.Time {
 	return new(records.Time(ms))
 }
 
-// modifyVolume grows a volume or changes its type or limits, also while it is in use.
+// modifyVolume grows a volume or changes its type or limits, even while it is in use.
 func (s *Server) modifyVolume(
 	ctx context.Context, c *Call, in *model.ModifyVolumeRequest,
 ) (*model.ModifyVolumeResult, error) {
