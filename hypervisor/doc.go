@@ -18,7 +18,7 @@
 //
 // # Out of scope
 //
-// This package knows nothing of accounts, subnets, images, volumes and the control plane. A disk is a file or an NBD
+// This package is independent of accounts, subnets, images, volumes and the control plane. A disk is a file or an NBD
 // export, and a network interface is the name of a tap device, whatever made them.
 //
 // Package libvirt implements the interface with libvirt and QEMU, and package memory with VMs that run no guests.

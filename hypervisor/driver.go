@@ -48,7 +48,7 @@ type Driver interface {
 	// Define defines a VM without starting it. If the name is defined already, the new description replaces the old
 	// one; a running VM uses it from its next start on. It returns ErrInvalid if the UUID is not the same as before.
 	Define(ctx context.Context, s *Spec) error
-	// Undefine removes the definition of a VM. It is no error if there is none. It returns ErrState if the VM is
+	// Undefine removes the definition of a VM. It is not an error if there is none. It returns ErrState if the VM is
 	// on.
 	Undefine(ctx context.Context, name string) error
 
@@ -60,17 +60,17 @@ type Driver interface {
 	// Pause suspends a running VM. It returns ErrState if the VM is off.
 	Pause(ctx context.Context, name string) error
 	// Stop asks the guest to shut down and returns once the VM is off. If the guest has not shut down after grace, Stop
-	// turns the VM off. It is no error if the VM is off or does not exist. If ctx is done first, the guest may still
-	// shut down.
+	// turns the VM off. It is not an error if the VM is off or does not exist. If ctx is done first, the guest may
+	// still shut down.
 	Stop(ctx context.Context, name string, grace time.Duration) error
-	// Destroy turns a VM off without asking the guest. It is no error if the VM is off or does not exist.
+	// Destroy turns a VM off without asking the guest. It is not an error if the VM is off or does not exist.
 	Destroy(ctx context.Context, name string) error
 	// Reboot asks the guest to reboot. If the guest has not done so after grace, Reboot resets the VM. Disks,
 	// interfaces and the VM's identity stay the same. It returns ErrState if the VM is off.
 	Reboot(ctx context.Context, name string, grace time.Duration) (reset bool, err error)
 
-	// Save pauses a VM, syncs its disks, and writes its memory and the state of its devices to w. The VM stays
-	// paused, also after an error.
+	// Save pauses a VM, syncs its disks, and writes its memory and the state of its devices to w. The VM stays paused,
+	// even after an error.
 	Save(ctx context.Context, name string, w io.Writer) error
 	// Restore defines a VM that is off and starts it, paused, from the state that Save wrote. The VM's first disk
 	// replaces the saved first disk; the other disks must have the saved serials. All disks must have the same content
@@ -95,7 +95,8 @@ type Driver interface {
 	// AttachDisk attaches a disk, also for later starts. It does nothing if the VM has a disk with the same serial
 	// and source. It returns ErrInvalid if the disk with that serial has another source.
 	AttachDisk(ctx context.Context, name string, d *Disk) error
-	// DetachDisk detaches a disk, and returns once the guest has released it. It is no error if there is no such disk.
+	// DetachDisk detaches a disk, and returns once the guest has released it. It is not an error if there is no such
+	// disk.
 	DetachDisk(ctx context.Context, name, serial string) error
 	// EjectDisk completes a DetachDisk to which the guest has not responded. The guest loses the disk and any data that
 	// it has not written yet. If the call is interrupted, the VM may stay paused.
@@ -104,7 +105,7 @@ type Driver interface {
 	// that.
 	EjectNIC(ctx context.Context, name, mac string) error
 	// CloseTap lets a running VM close the tap of a network interface, whose link then stays down. The caller must
-	// detach the interface afterwards. It is no error if there is no such interface.
+	// detach the interface afterwards. It is not an error if there is no such interface.
 	CloseTap(ctx context.Context, name, mac string) error
 	// ResizeDisk grows a disk of a running VM to size bytes, and its file if necessary. It returns ErrState if the
 	// VM is off; the caller can then grow the file itself.
@@ -135,14 +136,14 @@ type Driver interface {
 	// frozen. progress is called periodically with the percentage. If ctx is done first, the copying continues until
 	// another call changes the disk.
 	PullDisk(ctx context.Context, name, serial string, rate int, progress func(percent int)) error
-	// ForgetKey makes the hypervisor forget the key of a disk that no VM uses any more. It is no error if the
+	// ForgetKey makes the hypervisor forget the key of a disk that no VM uses any more. It is not an error if the
 	// hypervisor has no such key.
 	ForgetKey(ctx context.Context, serial string) error
 	// AttachNIC attaches a network interface, also for later starts. It does nothing if the VM has an interface with
 	// the same MAC and tap.
 	AttachNIC(ctx context.Context, name string, n *NIC) error
-	// DetachNIC detaches a network interface, and returns once the guest has released it. It is no error if there is no
-	// such interface.
+	// DetachNIC detaches a network interface, and returns once the guest has released it. It is not an error if there
+	// is no such interface.
 	DetachNIC(ctx context.Context, name, mac string) error
 
 	// Get returns a VM, or ErrNotFound.

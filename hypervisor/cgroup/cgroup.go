@@ -5,7 +5,7 @@
 // systemd makes when it is needed. Otherwise it is a directory below /sys/fs/cgroup/machine that must exist, and this
 // package makes and removes it. Both versions of cgroups work.
 //
-// It needs root. It may not know what the processes do.
+// It needs root. It must not depend on what the processes do.
 package cgroup
 
 import (
