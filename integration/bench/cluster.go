@@ -40,7 +40,7 @@ func (t *target) join(opts harness.Options) (err error) {
 	return err
 }
 
-// startCluster starts the nodes of an empty target, and creates the bucket. The caller must call kill, also after an
+// startCluster starts the nodes of an empty target, and creates the bucket. The caller must call kill, even after an
 // error.
 func (t *target) startCluster(nodes int, opts harness.Options) error {
 	for range nodes {
@@ -68,7 +68,7 @@ func (t *target) kill() {
 }
 
 // startMinIO starts a MinIO cluster with its default settings and one drive for each node, and creates the bucket. The
-// caller must call stop, also after an error.
+// caller must call stop, even after an error.
 func startMinIO(ctx context.Context, program, ip, dir string, count int) (_ *target, stop func(), err error) {
 	var running []*exec.Cmd
 	stop = func() {

@@ -37,7 +37,7 @@ func runGrowth(ctx context.Context, c config, opts harness.Options) (err error) 
 	return err
 }
 
-// addCluster starts a cluster with the buckets "bench0", "bench1" and so on. The caller must call stop, also after an
+// addCluster starts a cluster with the buckets "bench0", "bench1" and so on. The caller must call stop, even after an
 // error.
 func (in *installation) addCluster(nodes, buckets int, opts harness.Options) (err error) {
 	if in.database == nil {

@@ -127,7 +127,8 @@ func (in *installation) withDatabase(use func(*sql.DB) error) error {
 	return errors.Join(use(db), db.Close())
 }
 
-// bulkLoad copies the row of the object growthKey(0) until there are n objects. The bucket's counters stay as they are.
+// bulkLoad copies the row of the object growthKey(0) until there are n objects. The bucket's counters are left
+// unchanged.
 func bulkLoad(ctx context.Context, db *sql.DB, n int) error {
 	const step = 50_000
 	var shard, revision int

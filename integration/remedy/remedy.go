@@ -1,5 +1,5 @@
 // Package remedy tells tests which actions of the API models free space or revoke access, and so must work on a full
-// disk. It may not know what the server declares, because tests compare the two.
+// disk. It must not depend on what the server declares, because tests compare the two.
 package remedy
 
 import (
