@@ -36,7 +36,7 @@ func (h *Host) Connections(ctx context.Context, networkID, iface string) ([]Conn
 }
 
 // ownHalf returns a connection through a network load balancer as the interface's host tracks it if the load balancer
-// is on another host. Other connections stay as they are.
+// is on another host. Other connections are left unchanged.
 func (i *Interface) ownHalf(c Connection) Connection {
 	switch {
 	case !c.Balancer.IsValid():

@@ -8,7 +8,7 @@ import (
 	"slices"
 )
 
-// Flows returns what the firewall has counted since the last call, also while no process ran. The result has the id of
+// Flows returns what the firewall has counted since the last call, even while no process ran. The result has the id of
 // each interface that has had FlowLog since then, even without flows. Remove discards the counts.
 func (h *Host) Flows(ctx context.Context, networkID string) (map[string]InterfaceFlows, error) {
 	n, err := h.network(networkID, false)

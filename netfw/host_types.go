@@ -84,7 +84,7 @@ type Peering struct {
 
 // Delta holds new rules and routes for groups, ACLs and route tables that an applied network has.
 type Delta struct {
-	Groups []Group // their members stay as they are; a new group has only Remote members
+	Groups []Group // their members are left unchanged; a new group has only Remote members
 	ACLs   map[string]ACL
 	Routes map[string]RouteTable
 }

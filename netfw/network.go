@@ -307,7 +307,7 @@ func (n *network) ensureRouter(want *Network) error {
 	return nil
 }
 
-// ensurePublic routes the public addresses of the network to its uplink. same says that the interfaces have not
+// ensurePublic routes the public addresses of the network to its uplink. same indicates that the interfaces have not
 // changed, and so neither have the addresses.
 func (n *network) ensurePublic(desired map[string]Interface, same bool) error {
 	if n.host.cfg.Isolated ||
@@ -409,7 +409,7 @@ func (n *network) close() {
 	}
 }
 
-// Remove removes a network and everything in it. It is no error if there is no such network.
+// Remove removes a network and everything in it. It is not an error if there is no such network.
 func (h *Host) Remove(ctx context.Context, id string) error {
 	if !validID.MatchString(id) {
 		return fmt.Errorf("%w: network id %q", ErrInvalid, id)

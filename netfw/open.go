@@ -176,7 +176,7 @@ func privileged() error {
 	return nil
 }
 
-// Close stops the services. The state in the kernel stays as it is.
+// Close stops the services. The state in the kernel is left unchanged.
 func (h *Host) Close() error {
 	h.mu.Lock()
 	if h.mu.closed {

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
-// prepare configures the host's own namespace, unless that is done already. ipv6 says that guests have IPv6.
+// prepare configures the host's own namespace, unless that is done already. ipv6 indicates that guests have IPv6.
 func (h *Host) prepare(ipv6 bool) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

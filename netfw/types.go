@@ -54,8 +54,8 @@ type Network struct {
 	Listeners []Listener
 }
 
-// DHCPOptions are the options of a network. Among the DNS servers, the zero value stands for the network's resolver.
-// Without DNS servers, guests get 169.254.169.253, and without NTP servers 169.254.169.123.
+// DHCPOptions are the options of a network. Among the DNS servers, the zero value means the network's resolver. Without
+// DNS servers, guests get 169.254.169.253, and without NTP servers 169.254.169.123.
 type DHCPOptions = dhcp.Options
 
 // Remote is the network interface of a guest on another host. The other fields are those of Interface.

@@ -7,8 +7,9 @@ import (
 	"github.com/miekg/dns"
 )
 
-// synthesize returns m, the response to q, unless m says that a name has no IPv6 address. Then it returns a response
-// with addresses that it derives from those of IPv4 (RFC 6147). A client that validates signatures itself gets m.
+// synthesize returns m, the response to q, unless m indicates that a name has no IPv6 address. Then it returns a
+// response with addresses that it derives from those of IPv4 (RFC 6147). A client that validates signatures itself gets
+// m.
 func (s *Server) synthesize(q, m *dns.Msg, w dns.ResponseWriter) *dns.Msg {
 	isAAAA := func(r dns.RR) bool { return r.Header().Rrtype == dns.TypeAAAA }
 	validates := q.CheckingDisabled && q.IsEdns0() != nil && q.IsEdns0().Do()

@@ -15,7 +15,7 @@
 //
 // # Out of scope
 //
-// This package knows nothing of networks and guests. The host's own table decides what guests may reach.
+// This package is independent of networks and guests. The host's own table decides what guests may reach.
 package hostfw
 
 import (

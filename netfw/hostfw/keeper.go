@@ -40,7 +40,7 @@ func NewKeeper(f Firewalls, mode Mode, log *slog.Logger) *Keeper {
 		failures: map[string]string{}}
 }
 
-// Changed says that rules of the host have changed. It does not block.
+// Changed indicates that rules of the host have changed. It does not block.
 func (k *Keeper) Changed() {
 	select {
 	case k.changed <- struct{}{}:

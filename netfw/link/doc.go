@@ -14,5 +14,5 @@
 //
 // # Out of scope
 //
-// This package knows nothing of firewalls and services. It does not decide what is routed where.
+// This package is independent of firewalls and services. It does not decide what is routed where.
 package link

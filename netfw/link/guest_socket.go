@@ -29,7 +29,7 @@ func ListenToGuests(group uint8) (*GuestSocket, error) {
 	return &GuestSocket{in, out}, nil
 }
 
-// Serve calls handle with each packet and the link index of its tap. It always returns an error, also after Close.
+// Serve calls handle with each packet and the link index of its tap. It always returns an error, even after Close.
 func (s *GuestSocket) Serve(handle func(index int, p Packet)) error {
 	return s.in.serve(func(index int, packet []byte) {
 		if p, ok := parsePacket(packet); ok {

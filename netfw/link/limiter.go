@@ -110,7 +110,7 @@ func hooksOf(tap netlink.Link) netlink.Qdisc {
 	}}
 }
 
-// Unlimit takes a tap from its limiter. It is no error if the tap has none.
+// Unlimit takes a tap from its limiter. It is not an error if the tap has none.
 func (n *Namespace) Unlimit(tap netlink.Link) error {
 	err := n.Handle.QdiscDel(hooksOf(tap))
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EOPNOTSUPP) {

@@ -225,8 +225,8 @@ func onThread(f func() error) error {
 	return <-done
 }
 
-// RemoveNamespace unmounts a namespace and removes its name. It is no error if there is none. The kernel deletes the
-// namespace once no process or socket uses it. If the namespace has a second mount that no path leads to, its name
+// RemoveNamespace unmounts a namespace and removes its name. It is not an error if there is none. The kernel deletes
+// the namespace once no process or socket uses it. If the namespace has a second mount that no path leads to, its name
 // stays as an empty file, which Namespaces ignores and EnsureNamespace uses again.
 func RemoveNamespace(name string) error {
 	if err := unix.Unmount(path(name), unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) &&

@@ -110,7 +110,7 @@ func endPersistence(name string) error {
 	return errors.Join(err, unix.Close(queue))
 }
 
-// DeleteLink deletes a link. It is no error if there is none. A nil namespace means that of the process.
+// DeleteLink deletes a link. It is not an error if there is none. A nil namespace means that of the process.
 func DeleteLink(n *Namespace, name string) error {
 	h := handle(n)
 	l, err := h.LinkByName(name)

@@ -19,5 +19,5 @@
 //
 // # Out of scope
 //
-// This package knows nothing of links and routes, and does not decide on rules: package netfw does.
+// This package is independent of links and routes, and does not decide on rules: package netfw does.
 package nft

@@ -216,7 +216,7 @@ func toThisHost() match {
 	return match{&expr.Fib{Register: reg, FlagDADDR: true, ResultADDRTYPE: true}, differs(native32(unix.RTN_UNICAST))}
 }
 
-// Remove deletes the table. It is no error if there is none.
+// Remove deletes the table. It is not an error if there is none.
 func (t *Table) Remove() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

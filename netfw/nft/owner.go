@@ -92,7 +92,7 @@ func (t *Table) creation() (all []netlink.Message) {
 	return all
 }
 
-// deletion adds each table before deleting it, so that a missing table is no error.
+// deletion adds each table before deleting it, so that a missing table is not an error.
 func (t *Table) deletion() (all []netlink.Message) {
 	for _, family := range []nftables.TableFamily{inet, arp} {
 		all = append(all, tableMessage(unix.NFT_MSG_NEWTABLE, family, t.name, 0),

@@ -5,7 +5,7 @@
 // A packet that comes out of the device was sent by the holder of the key of its source address. The device outlives
 // the process. The kernel's device keeps working then; the other kind drops all packets.
 //
-// The package needs CAP_NET_ADMIN, and wireguard or tun in the kernel. It knows nothing of networks and guests.
+// The package needs CAP_NET_ADMIN, and wireguard or tun in the kernel. It is independent of networks and guests.
 package tunnel
 
 import (
