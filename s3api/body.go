@@ -94,7 +94,7 @@ func tooLarge(size, limit int64) error {
 		With("MaxSizeAllowed", strconv.FormatInt(limit, 10))
 }
 
-// checkContentLength refuses a PUT with a Content-Length that no operation accepts. It is called before a client that
+// checkContentLength rejects a PUT with a Content-Length that no operation accepts. It is called before a client that
 // waits for "100 Continue" sends the body. For an aws-chunked body the decoded length is checked later.
 func (r *request) checkContentLength() error {
 	if r.method != http.MethodPut || r.hasHeader("x-amz-decoded-content-length") {
@@ -106,7 +106,7 @@ func (r *request) checkContentLength() error {
 	return nil
 }
 
-// checkWriter refuses a principal that may not write. It is called before a client that waits for "100 Continue" sends
+// checkWriter rejects a principal that may not write. It is called before a client that waits for "100 Continue" sends
 // the body.
 func (r *request) checkWriter() error {
 	switch r.op.name {
@@ -159,7 +159,7 @@ func (r *request) openBody(maxSize int64) (*upload, error) {
 	return up, err
 }
 
-// checkFraming refuses a body whose Content-Encoding has aws-chunked, while its x-amz-content-sha256 does not. Only the
+// checkFraming rejects a body whose Content-Encoding has aws-chunked, while its x-amz-content-sha256 does not. Only the
 // latter determines how the body is decoded, so the chunk headers would be stored as data. The messages are those of
 // Amazon (benbjohnson/litestream#889, usememos/memos#4511).
 func (r *request) checkFraming(hash string) error {

@@ -4,7 +4,7 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 )
 
-// Some configurations cannot be set yet, but can be read: the response says that the bucket has none, or has the
+// Some configurations cannot be set yet, but can be read: the response indicates that the bucket has none, or has the
 // default. Clients such as Terraform read many of them on every refresh, and stop if one is not implemented.
 
 // noConfiguration returns a handler that responds with an error: the bucket has no such configuration.
