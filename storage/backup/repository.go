@@ -19,7 +19,7 @@ type Target interface {
 	Get(ctx context.Context, name string) ([]byte, error)
 	// List calls fn for all files below the directory dir.
 	List(ctx context.Context, dir string, fn func(name string, size int64) error) error
-	// Delete removes a file. It is no error if the file does not exist.
+	// Delete removes a file. It is not an error if the file does not exist.
 	Delete(ctx context.Context, name string) error
 	// Lock keeps other processes from writing until unlock is called. If the target is locked already, the error is
 	// ErrInUse. The lock is released when the process ends. The returned context is canceled when the lock is lost.

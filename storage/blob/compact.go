@@ -105,8 +105,9 @@ func (d *Device) candidates(minDead float64) []*segment {
 	return out
 }
 
-// compactable returns the fraction of dead bytes in a segment, or 0 if the segment may not be compacted. sparse says
-// that nearly all of the segment is holes or dead. Such segments are merged, so that their number stays bounded.
+// compactable returns the fraction of dead bytes in a segment, or 0 if the segment may not be compacted. sparse
+// indicates that nearly all of the segment is holes or dead. Such segments are merged, so that their number stays
+// bounded.
 func (x *index) compactable(s *segment) (dead float64, sparse bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

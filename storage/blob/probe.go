@@ -15,7 +15,7 @@ import (
 // index, and a store on the same disk, can still record deletions.
 const ballastSize = 16 << 20
 
-// probe finds out whether the disk works, also while no request uses it.
+// probe finds out whether the disk works, even while no request uses it.
 func (d *Device) probe() {
 	if d.enter() != nil {
 		return
@@ -72,7 +72,8 @@ func (d *Device) adjustBallast() {
 	}
 }
 
-// freesBallast reports whether err says that the file system is full, and the removal of the ballast has made space.
+// freesBallast reports whether err indicates that the file system is full, and the removal of the ballast has made
+// space.
 func (d *Device) freesBallast(err error) bool {
 	return isNoSpace(err) && d.fs.Remove(d.ballastPath()) == nil
 }

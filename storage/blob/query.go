@@ -183,8 +183,8 @@ func (d *Device) Verify(ctx context.Context, ref blobref.Ref, limit func(ctx con
 	return err
 }
 
-// Delete deletes the replicas and all fragments of blobs. The deletion is durable when it returns. It is no error if a
-// blob does not exist, and ref.Size is not compared. If the index is lost and rebuilt before the space is
+// Delete deletes the replicas and all fragments of blobs. The deletion is durable when it returns. It is not an error
+// if a blob does not exist, and ref.Size is not compared. If the index is lost and rebuilt before the space is
 // reclaimed, a deleted blob may exist again; it is then an orphan.
 func (d *Device) Delete(ctx context.Context, refs ...blobref.Ref) error {
 	refs = slices.Clone(refs) // delete may outlast the call

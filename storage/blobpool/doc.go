@@ -7,7 +7,7 @@
 //     completed in the background. If one of them fails, it is reported as damage.
 //   - If the ring has an erasure code, a large blob is encoded while it arrives. Commit then needs one fragment more
 //     than a read does, each in another failure domain. Where devices are missing for that, the blob gets replicas.
-//   - A read finds a blob in whichever form the devices have it, also while the blob is moved or converted.
+//   - A read finds a blob in whichever form the devices have it, even while the blob is moved or converted.
 //   - If the devices of several nodes accept data, that majority is on at least two nodes.
 //   - If a device fails during a write, the write continues as long as a majority is possible. Devices that are known
 //     to be failed, suspect or full when the write begins are replaced by handoffs.

@@ -68,7 +68,7 @@ func (ls Locations) WithCode(c blobref.Code) Locations {
 	return ls.Filter(func(l Location) bool { return l.Ref.Fragment.Code == c })
 }
 
-// Codes returns the different codes; the zero value stands for replicas.
+// Codes returns the different codes; the zero value means replicas.
 func (ls Locations) Codes() (codes []blobref.Code) {
 	for _, l := range ls {
 		if !slices.Contains(codes, l.Ref.Fragment.Code) {

@@ -16,7 +16,7 @@
 //
 // # Dependencies
 //
-// The package knows nothing about directories, devices or AWS protocols.
+// The package is independent of directories, devices or AWS protocols.
 package cluster
 
 import (

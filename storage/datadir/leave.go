@@ -27,7 +27,7 @@ func (d *Dir) WithdrawLog() (string, error) {
 	return path, Rename(d.Log(), path)
 }
 
-// ReplayedLog returns the directory whose existence says that DiscardLog was called.
+// ReplayedLog returns the directory whose existence indicates that DiscardLog was called.
 func (d *Dir) ReplayedLog() string { return d.Log() + ".replayed" }
 
 // DiscardLog records that the metadata store has all that it will get from logs and other stores, and removes the

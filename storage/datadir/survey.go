@@ -181,7 +181,7 @@ func Open(paths ...string) (*Dir, error) {
 	return d, nil
 }
 
-// checkFound refuses directories before any of them is written to.
+// checkFound rejects directories before any of them is written to.
 func checkFound(found []contents, newest contents) error {
 	var minio []string
 	for _, c := range found {

@@ -17,7 +17,7 @@
 //
 // # Dependencies
 //
-// The package knows nothing about devices, nodes or the ring.
+// The package is independent of devices, nodes or the ring.
 package erasure
 
 import (

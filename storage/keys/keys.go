@@ -21,7 +21,7 @@
 //
 // # Out of scope
 //
-// The package knows nothing about records: the owner of a key space decides what its tuples mean.
+// The package is independent of records: the owner of a key space decides what its tuples mean.
 package keys
 
 import (

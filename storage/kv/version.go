@@ -21,7 +21,7 @@ const (
 	ProgramVersion Version = 9
 )
 
-// Reached reports whether every node that uses the store runs version v or a later one. Once true it stays true, also
+// Reached reports whether every node that uses the store runs version v or a later one. Once true it stays true, even
 // after a restart. It does not block and costs no more than an atomic load.
 //
 // Nodes learn of a new version sequentially. So ask Reached only before writing a new field or accepting a new feature,

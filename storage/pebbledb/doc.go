@@ -24,7 +24,7 @@
 //   - After each sync of a log, its size is written to the mark without another sync. This survives if the process is
 //     killed, and after a power failure the mark may have an older size. A commit waits only for that additional write.
 //
-// The package may not know what is stored.
+// The package must not depend on what is stored.
 package pebbledb
 
 import (

@@ -52,7 +52,7 @@ func newIdentity(cfg *Config) (*identity, error) {
 	return i, err
 }
 
-// certify returns a certificate in DER, by which issuer says that the node id has a key.
+// certify returns a certificate in DER, by which issuer indicates that the node id has a key.
 func certify(id string, key PublicKey, mayEndorse bool, issuer string, signer ed25519.PrivateKey) ([]byte, error) {
 	c := &x509.Certificate{
 		Subject: pkix.Name{CommonName: id}, NotAfter: time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC),

@@ -79,7 +79,7 @@ func openKeys(ctx context.Context, repo *backup.Repository, m *backup.Manifest, 
 	return keys, checkSignature(m, byPassphrase, keys[signingKey], keys[signingKey] != nil)
 }
 
-// checkSignature checks one signature. wasSigned says that the backup is known to have had that signature.
+// checkSignature checks one signature. wasSigned indicates that the backup is known to have had that signature.
 func checkSignature(m *backup.Manifest, name string, secret []byte, wasSigned bool) error {
 	switch {
 	case m.SignedBy(name, secret):

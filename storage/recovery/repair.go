@@ -70,7 +70,7 @@ func Repair(ctx context.Context, dir *datadir.Dir, o RepairOptions) (r RepairRep
 	return r, nil
 }
 
-// checkReplicas refuses the repair of a store that has a better replica.
+// checkReplicas rejects the repair of a store that has a better replica.
 func checkReplicas(ctx context.Context, dir *datadir.Dir) error {
 	newest, c := datadir.NewestReplicas(dir), local.Default("")
 	if !slices.Contains(newest, dir.Store()) {

@@ -209,7 +209,7 @@ func checkpoint(ctx context.Context, store *cluster.Store, dir string) error {
 }
 
 // openDevices opens the devices of a snapshot. It calls other nodes in the name of the server of o.DataDir, whose id is
-// self. The caller must call closeAll, also after an error.
+// self. The caller must call closeAll, even after an error.
 func openDevices(s *Snapshot, self string, o Options) (devices []blobpool.Device, closeAll func() error, err error) {
 	var node *peer.Node
 	closeAll = func() (err error) {

@@ -13,9 +13,9 @@ import (
 // Garbage collection does not wait for a failed device, so a device that returns has blobs of deleted objects. To the
 // replicator they look like blobs that have lost their other replicas. Only their owner can tell the two apart.
 
-// dropObsolete examines a blob that lacks replicas or fragments. unused says that nothing refers to the blob now; it is
-// false if that is unknown. keep is false if the blob is obsolete, and must not be copied. Such a blob is deleted as
-// soon as its owner permits that, and counted as obsolete until then.
+// dropObsolete examines a blob that lacks replicas or fragments. unused indicates that nothing refers to the blob now;
+// it is false if that is unknown. keep is false if the blob is obsolete, and must not be copied. Such a blob is deleted
+// as soon as its owner permits that, and counted as obsolete until then.
 func (ps *pass) dropObsolete(ctx context.Context, h holders, counts *PassResult) (unused, keep bool) {
 	r, ref := ps.r, h.have[0].Ref.Blob()
 	// A blob that a device has kept through its absence is at least as old as that absence.

@@ -44,7 +44,7 @@ func (l *walkLock) Lock() {
 
 func (l *walkLock) Unlock() { l.running.Unlock() }
 
-// background makes the worker's run, unless the operator's is under way. An interruption is no error.
+// background makes the worker's run, unless the operator's is under way. An interruption is not an error.
 func (l *walkLock) background(ctx context.Context, run func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -69,7 +69,7 @@ func (s *Set) Put(ctx context.Context, name string, data []byte) error {
 	return s.change(ctx, request{op: opPut, name: name, data: data})
 }
 
-// Remove removes a file, durably. It is no error if there is none.
+// Remove removes a file, durably. It is not an error if there is none.
 func (s *Set) Remove(ctx context.Context, name string) error {
 	return s.change(ctx, request{op: opRemove, name: name})
 }
@@ -89,7 +89,7 @@ func (s *Set) InSync() bool {
 	return s.equal
 }
 
-// Close waits for the change that is under way, and makes all others fail. The record stays as it is.
+// Close waits for the change that is under way, and makes all others fail. The record is left unchanged.
 func (s *Set) Close() {
 	s.closed.Store(true)
 	s.mu.Lock()

@@ -17,8 +17,8 @@ const flushEvery = 16 << 20
 
 var errDisconnected = errors.New("volumemirror: the mirror was disconnected")
 
-// Recorder records that the mirror has every change. diverged says that the copies differ nevertheless, because one of
-// them is corrupt.
+// Recorder records that the mirror has every change. diverged indicates that the copies differ nevertheless, because
+// one of them is corrupt.
 type Recorder func(ctx context.Context, diverged bool) error
 
 // Sync makes the mirror at the other end of c, which calls [Files.Serve], equal to the files and durable, while changes

@@ -30,7 +30,7 @@ const (
 // selectFresh begins every query. Without the directive, vttablet may return the result of an equal, earlier query.
 const selectFresh = "SELECT /*vt+ CONSOLIDATOR=disabled */ "
 
-// row is a row of the table. A revision of 0 stands for a key that does not exist.
+// row is a row of the table. A revision of 0 means a key that does not exist.
 type row struct {
 	key string // with its class
 	kv.Value

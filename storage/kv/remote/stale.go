@@ -15,7 +15,7 @@ import (
 // Reads under kv.AllowStale come from the copy of the share. They never go back behind what this node has seen: each
 // commit and each read from a server notes how new the copy must be before it is read again.
 
-// saw records that this node has seen the commit index. 0 stands for any commit so far.
+// saw records that this node has seen the commit index. 0 means any commit so far.
 func (f *follower) saw(index kv.Index) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -62,7 +62,7 @@ func (f *follower) committed(commit kv.Index, echoes bool) {
 }
 
 // Committed makes later reads include a commit to the control shard that a server has made for this node. The index 0
-// stands for any commit so far. inShare says that the commit has changed a row of this node's share.
+// means any commit so far. inShare indicates that the commit has changed a row of this node's share.
 func (st *Store) Committed(index kv.Index, inShare bool) {
 	if f := st.share.Load(); f != nil {
 		f.committed(index, inShare)

@@ -11,7 +11,7 @@
 //   - Concurrent Gets share calls. A Get may wait up to 250 ms for the call of another Get.
 //   - Watchers share the events that they fetch. While commits follow each other closely, those of other nodes arrive
 //     up to 50 ms late.
-//   - Concurrent batches for the control shard, also those of several nodes, may share a commit and its index.
+//   - Concurrent batches for the control shard, including those of several nodes, may share a commit and its index.
 //
 // # Dependencies
 //

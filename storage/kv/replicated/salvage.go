@@ -92,7 +92,7 @@ func replayNewest(
 	}
 }
 
-// applyEntry applies an entry to the state of a stopped node, without a sync. A batch that is refused is no error.
+// applyEntry applies an entry to the state of a stopped node, without a sync. A batch that is refused is not an error.
 func applyEntry(ctx context.Context, state *local.Store, s kv.Shard, e *raft.Log) (err error) {
 	var c command
 	if e.Type == raft.LogCommand {

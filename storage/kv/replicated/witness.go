@@ -80,7 +80,7 @@ func (st *Store) loadOutdated() error {
 	return errors.Join(err, st.Err())
 }
 
-// markOutdated makes this node outdated in all shards, also after a restart.
+// markOutdated makes this node outdated in all shards, even after a restart.
 func (st *Store) markOutdated() {
 	for _, g := range st.groups {
 		g.outdated.Store(true)

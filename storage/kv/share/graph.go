@@ -101,8 +101,8 @@ func (g *graph) apply(ev kv.Event) {
 	g.table.Advance(ev.Index)
 }
 
-// set takes note of a row that was put, or deleted if the revision is 0. It returns the sum of the row, or 0 if the
-// graph does not need the value.
+// set records a row that was put, or deleted if the revision is 0. It returns the sum of the row, or 0 if the graph
+// does not need the value.
 func (g *graph) set(key []byte, v kv.Value) (sum uint64) {
 	rule := find(g.rules, key)
 	if rule == nil || !rule.routed() {
@@ -165,7 +165,7 @@ func (g *graph) count(declarer *row, arrows []arrow, n int) {
 	}
 }
 
-// updateTopics tells the topics and sessions for which a row has changed. written says that its value has.
+// updateTopics tells the topics and sessions for which a row has changed. written indicates that its value has.
 func (g *graph) updateTopics(key string, before, after row, written bool) {
 	newSummary := !bytes.Equal(before.summary, after.summary)
 	for in := range eachOfEither(before.in, after.in) {
