@@ -47,7 +47,7 @@ func encodeQuery(q metric.Query) model.MetricDataQuery {
 	return out
 }
 
-// datapoint names one value of the results. A token has the first datapoint of its page.
+// datapoint identifies one value of the results. A token has the first datapoint of its page.
 type datapoint struct {
 	time   int64
 	series int

@@ -18,7 +18,7 @@ type taskHandle struct {
 }
 
 func (c call) handleOf(id string) *string {
-	text, _ := json.Marshal(taskHandle{id, c.queues.ARN(c.ref)}) // strings cannot fail
+	text, _ := json.Marshal(taskHandle{id, c.queues.ARN(c.ref)}) // encoding strings cannot fail
 	return new(base64.StdEncoding.EncodeToString(text))
 }
 
