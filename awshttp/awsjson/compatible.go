@@ -121,7 +121,7 @@ func (s *Server) writeCompatible(fctx *fasthttp.RequestCtx, id string, x *except
 		marshal = cbor.Marshal
 	}
 	fctx.Response.Header.Set("x-amzn-query-error", x.code+";"+fault)
-	body, _ := marshal(map[string]string{ // strings cannot fail
+	body, _ := marshal(map[string]string{ // encoding strings cannot fail
 		"__type":  "com.amazonaws." + s.api.Compatible.Name + "#" + shape,
 		"message": strings.ToValidUTF8(x.message, "?"),
 	})

@@ -44,7 +44,7 @@ func (s *Server) write(fctx *fasthttp.RequestCtx, id string, x *exception) []byt
 	}
 	members := map[string]string{code: x.code, cmp.Or(s.api.Message, "message"): x.message}
 	maps.Copy(members, x.detail)
-	body, _ := json.Marshal(members) // strings cannot fail
+	body, _ := json.Marshal(members) // encoding strings cannot fail
 	return body
 }
 
