@@ -11,7 +11,7 @@
 // are simulated as with "--hypervisor test". Files are real. Time advances only while all goroutines wait, so a busy
 // machine cannot make a timeout fire, and tests can keep the default settings.
 //
-// All nodes share one clock and one process. Tests of kill -9, power cuts, clock skew, guests and external programs
+// All nodes share one clock and one process. Tests of kill -9, power failures, clock skew, guests and external programs
 // therefore use integration/harness. Inside Run, the rules of synctest apply: no t.Run, no t.Parallel, and no real
 // sockets. Call t.Parallel before Run.
 package cloudtest

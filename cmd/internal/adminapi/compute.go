@@ -112,8 +112,8 @@ func (h *handler) describeCompute(ctx context.Context) (Compute, error) {
 	return c, err
 }
 
-// problemOf returns what is wrong with an instance, or "". host may be nil. A guest that does not respond, and a
-// start for which there was no capacity, are the tenant's concern.
+// problemOf returns the problem with an instance, or "". host may be nil. A guest that does not respond, and a start
+// for which there was no capacity, are the tenant's concern.
 func problemOf(i *records.Instance, host *records.Host) string {
 	if code := i.Reason.Code; strings.HasPrefix(code, "Server.") && code != records.ReasonNoCapacity &&
 		code != records.ReasonAccountClosed {

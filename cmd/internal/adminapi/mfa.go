@@ -7,7 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// MFAUser names a user or a root. Without an account, the name must be that of one user in all accounts.
+// MFAUser identifies a user or a root. Without an account, the name must be that of one user in all accounts.
 type MFAUser struct {
 	Name      string `json:"name"`
 	AccountID string `json:"account,omitempty"`

@@ -12,7 +12,7 @@ import (
 // maxMissing limits the response of a scrub to what the client accepts, whatever the length of the keys.
 const maxMissing = 5000
 
-// MissingBody names a version, an annotation or an upload whose data cannot be read.
+// MissingBody identifies a version, an annotation or an upload whose data cannot be read.
 type MissingBody struct {
 	Bucket     string `json:"bucket"`
 	Key        string `json:"key"`

@@ -39,7 +39,7 @@ func (h *handler) backlogs(r *http.Request) (_ any, err error) {
 	return h.Objects.Replication.Backlogs(r.Context(), scope)
 }
 
-// SyncRequest asks for one page of replication.Worker.Sync.
+// SyncRequest is a request for one page of replication.Worker.Sync.
 type SyncRequest struct {
 	Bucket string               `json:"bucket"`
 	From   replication.Position `json:"from"`

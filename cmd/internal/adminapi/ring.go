@@ -168,7 +168,8 @@ func (h *handler) addDevice(r *http.Request) (any, error) {
 	return d, err
 }
 
-// Replacement names a lost disk by its device or, if ID is 0, by its path. With both, Path is that of the new disk.
+// Replacement identifies a lost disk by its device or, if ID is 0, by its path. With both, Path is that of the new
+// disk.
 type Replacement struct {
 	ID   uint16 `json:"id,omitempty"`
 	Path string `json:"path,omitempty"`

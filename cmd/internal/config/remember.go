@@ -58,7 +58,7 @@ func (m *Memory) recall(c *Config, origin map[string]string) error {
 		return err
 	}
 	var last map[string][]string
-	// Opening the directory reports what is wrong with it.
+	// Opening the directory reports the problem with it.
 	if d, err := datadir.ReadManifest(datadir.Home(c.Data)); err == nil && d.Served != nil &&
 		slices.ContainsFunc(c.Data, func(p string) bool { return p == d.Served.Path || slices.Contains(d.Disks, p) }) {
 		last = d.Served.Settings

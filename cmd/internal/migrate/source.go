@@ -51,7 +51,7 @@ var (
 	ErrChanged   = errors.New("changed or deleted during the run; run the migration again")
 )
 
-// Bucket names a bucket.
+// Bucket identifies a bucket.
 type Bucket struct {
 	Name       string // in the target
 	SourceName string // in the source, if that name differs; the report then says so

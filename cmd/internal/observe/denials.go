@@ -165,7 +165,7 @@ func (d *Denials) Why(ctx context.Context, account, requestID string) ([]byte, e
 	q := denialQuery{account, errs.Clip(requestID)}
 	text, missing := d.find(q), 0
 	if text == nil && d.nodes != nil && requestID != lastDenial {
-		request, _ := json.Marshal(q) // strings cannot fail
+		request, _ := json.Marshal(q) // encoding strings cannot fail
 		missing = d.nodes.AskDenials(ctx, request, func(response []byte) error {
 			if len(response) > 0 {
 				text = slices.Clone(response)

@@ -151,7 +151,7 @@ func (u untilDone) RoundTrip(r *http.Request) (*http.Response, error) {
 	return http.DefaultTransport.RoundTrip(r.WithContext(ctx))
 }
 
-// secretCache is a DirCache whose files survive a power cut, and are encrypted if there is a key command.
+// secretCache is a DirCache whose files survive a power failure, and are encrypted if there is a key command.
 type secretCache struct {
 	autocert.DirCache
 	secrets datadir.Secrets

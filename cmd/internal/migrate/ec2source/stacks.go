@@ -61,7 +61,7 @@ func (m *migration) parametersOf(st *node) []byte {
 		}
 		all = append(all, p)
 	}
-	text, _ := json.MarshalIndent(all, "", "  ") // strings can always be encoded
+	text, _ := json.MarshalIndent(all, "", "  ") // encoding strings cannot fail
 	return append(text, '\n')
 }
 

@@ -18,7 +18,7 @@ import (
 // md5ETag matches an ETag that may be computed as in S3.
 var md5ETag = regexp.MustCompile(`^[0-9a-fA-F]{32}(-[1-9][0-9]{0,4})?$`)
 
-// version names a version. An empty id is not sent.
+// version identifies a version. An empty id is not sent.
 type version struct{ bucket, key, id string }
 
 func (v version) request(method string, subresource ...string) s3client.Request {

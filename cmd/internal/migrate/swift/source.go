@@ -45,7 +45,7 @@ func Open(ctx context.Context, address string, getenv func(string) string) (*Sou
 	transport := &http.Transport{
 		Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 64, IdleConnTimeout: timeout / 2,
 		MaxResponseHeaderBytes: 64 << 10,
-		DisableCompression:     true, // or an object with Content-Encoding would be unpacked
+		DisableCompression:     true, // otherwise an object with Content-Encoding would be unpacked
 	}
 	if name := getenv("OS_CACERT"); name != "" {
 		pem, err := os.ReadFile(name)
