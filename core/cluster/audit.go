@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	auditTimeout = 20 * time.Second // for the responses of all nodes
-	auditCalls   = 16               // at a time, which bounds the memory of the responses
+	auditTimeout = 20 * time.Second // timeout for the responses of all nodes
+	auditCalls   = 16               // concurrent calls, which bounds the memory of the responses
 )
 
 // ServeAudit implements audit.Nodes.
@@ -42,8 +42,8 @@ func (n *Node) AskAudits(ctx context.Context, request []byte, accept func(respon
 	return n.askAll(ctx, methodAudit, request, accept)
 }
 
-// askAll calls a method of all other storage nodes. A compute-only node serves no calls of accounts, so it must neither
-// learn what is searched for nor add to the results.
+// askAll calls a method of all other storage nodes. A compute-only node serves no API calls, so it must neither learn
+// the query nor add to the results.
 func (n *Node) askAll(
 	ctx context.Context, method peer.Method, request []byte, accept func(response []byte) error,
 ) (missing int) {

@@ -42,8 +42,8 @@ func (n *Node) ServeBalancerNames(resolve func(ctx context.Context, name, zone s
 	})
 }
 
-// ResolveBalancer returns the addresses of the load balancer with a DNS name, or none. Unless a response of the last
-// five seconds is known, it asks a storage node. For an unknown name, mayAsk must allow that. If it cannot ask,
+// ResolveBalancer returns the addresses of the load balancer with a DNS name, or none. Unless it has a result cached
+// within the last five seconds, it asks a storage node. For an unknown name, mayAsk must allow that. If it cannot ask,
 // it returns the last known addresses, or else an error.
 func (n *Node) ResolveBalancer(ctx context.Context, name, zone string, mayAsk func() bool) ([]netip.Addr, error) {
 	key := zone + " " + name
@@ -68,8 +68,9 @@ type cachedName struct {
 func (c *nameCache) resolve(name string, mayAsk func() bool, ask func() ([]netip.Addr, error)) ([]netip.Addr, error) {
 	c.mu.Lock()
 	last, known := c.names[name]
-	due := time.Since(last.asked) >= nameLifetime && (known || mayAsk()) // invented names freeze no other
-	if due && known {                                                    // other callers do not wait for the response
+	// lookups of made-up names must not block refreshing known ones
+	due := time.Since(last.asked) >= nameLifetime && (known || mayAsk())
+	if due && known { // other callers do not wait for the response
 		c.names[name] = cachedName{last.addrs, time.Now()}
 	}
 	c.mu.Unlock()

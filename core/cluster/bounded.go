@@ -10,7 +10,7 @@ import (
 // ErrOverdue means that a call of [Within] has not ended in time.
 var ErrOverdue = errors.New("no response in time")
 
-// ReadTimeout is how long a status waits for one of its parts.
+// ReadTimeout limits how long a status request waits for each component.
 const ReadTimeout = 4 * time.Second
 
 // Overdue counts the calls of [Within] that still run after their timeout. The zero value is ready for use.

@@ -94,7 +94,7 @@ func (s *Service) saveAudit(ctx context.Context, m membership.NodeInfo, lost boo
 	return nil
 }
 
-// checkRemaining refuses to give up a node while the cluster depends on it because of other failures or changes. r is
+// checkRemaining refuses to remove a node while the cluster depends on it because of other failures or changes. r is
 // the roster after the change.
 func (s *Service) checkRemaining(r *membership.Roster, m membership.NodeInfo, to membership.State) error {
 	switch {
@@ -209,7 +209,7 @@ func (s *Service) planJoin(ctx context.Context, c Change) (p Plan, err error) {
 	return p, err
 }
 
-// planChange adds the ring change to b, and returns what it moves.
+// planChange adds the ring change to b, and returns the resulting data movement.
 func (s *Service) planChange(
 	ctx context.Context, before, after *membership.Roster, b *kv.Batch, change func(*ring.Builder) error,
 ) (p Plan, err error) {

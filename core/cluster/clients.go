@@ -29,7 +29,7 @@ const (
 	// handshakeTimeout bounds the TLS handshake of a client, and the wait for a request that will be refused. Otherwise
 	// the timeouts of the serving node apply.
 	handshakeTimeout = 10 * time.Second
-	// writeTimeout is how long a client may refuse to read a response.
+	// writeTimeout is how long a client may stall without reading a response.
 	writeTimeout = time.Minute
 	// lingerTime is how long a client may keep sending after the last response, so that it gets no reset.
 	lingerTime = 2 * time.Second

@@ -160,8 +160,8 @@ func (h HostCalls) serveConnect(ctx context.Context, c *peer.Conn, request []byt
 	return nil, net.ErrClosed
 }
 
-// stallTimeout is how long a guest may refuse to read. Until the write ends, the host cannot see that the caller has
-// ended the session.
+// stallTimeout is how long a guest may stall without reading. Until the write ends, the host cannot see that the caller
+// has ended the session.
 const stallTimeout = time.Minute
 
 // stallWriter calls stalled if a write takes longer than stallTimeout.

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// pollInterval is how often the coordinator looks at the roster and asks the nodes for their reports.
+	// pollInterval is how often the coordinator checks the roster and polls the nodes for their reports.
 	pollInterval = time.Second
 	// computeOnlyRounds is the number of polls after which the coordinator asks the compute-only nodes too,
 	// except the restricted ones, which write no blobs.

@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// denialTimeout is for the responses of all nodes, which look only into their memory.
+// denialTimeout limits the wait for all nodes' responses. They only read from memory.
 const denialTimeout = 5 * time.Second
 
-// ServeDenials makes serve respond to the requests of AskDenials.
+// ServeDenials registers serve as the handler for AskDenials requests.
 func (n *Node) ServeDenials(serve func(ctx context.Context, request []byte) ([]byte, error)) {
 	n.serveAudit(methodDenial, serve)
 }
 
 // AskDenials asks the other nodes why they have denied a request, and calls accept with one response at a time. It
-// returns how many nodes have not responded. It asks no node before the cluster has its fifth version.
+// returns how many nodes have not responded. It does nothing below cluster version 5.
 func (n *Node) AskDenials(ctx context.Context, request []byte, accept func(response []byte) error) (missing int) {
 	ctx, cancel := context.WithTimeout(ctx, denialTimeout)
 	defer cancel()

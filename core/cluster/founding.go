@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// ErrNotInitialized means that an empty data directory may be that of a node which has lost its disk.
+// ErrNotInitialized means that an empty data directory may belong to a node which has lost its disk.
 var ErrNotInitialized = errors.New("the data directory is empty")
 
 // checkFounding keeps a node that has lost its directory from starting as a second, empty region under the address and
@@ -52,7 +52,7 @@ func (n *Node) awaitCaller(ctx context.Context) net.Addr {
 	}
 	l, err := n.cfg.Network.Listen(ctx, "tcp", net.JoinHostPort(n.cfg.EndpointIP.String(), defaultPort))
 	if err != nil {
-		return nil // another program has the port, so no node can have had it
+		return nil // another process uses the port, so no node can have been listening there
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*n.cfg.ElectionTimeout)
 	defer cancel()

@@ -16,7 +16,7 @@ func (n *Node) HostAPI() *hostapi.Client {
 	return &hostapi.Client{Host: n.ID(), Store: n.store.KV, Call: p.CallStoring, Bulk: p.CallStoringBulk}
 }
 
-// CertificateRequest asks for a certificate of the endpoint.
+// CertificateRequest is a request for a TLS certificate for the API endpoint.
 type CertificateRequest struct {
 	Key   []byte // the public key, as PKIX in DER
 	Names []string
@@ -30,8 +30,8 @@ func certificateCall() peer.Endpoint[CertificateRequest, Certificate] {
 		Rule: peer.Rule{Name: "certificate", MaxRequest: 64 << 10, Rate: 2, Parallel: 1}}
 }
 
-// ServeCertificates gives compute-only nodes the certificates that issue makes. issue gets the address from which the
-// node calls, or the zero value if that is not known or is also the address of a storage node.
+// ServeCertificates serves compute-only nodes' certificate requests by calling issue. issue receives the address from
+// which the node calls, or the zero value if that is not known or is also the address of a storage node.
 func (n *Node) ServeCertificates(issue func(from netip.Addr, r *CertificateRequest) (Certificate, error)) {
 	n.OnConnect(func(p *membership.Node) {
 		certificateCall().Serve(p.Node, func(

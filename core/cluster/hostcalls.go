@@ -28,7 +28,7 @@ func (h HostCalls) Serve() {
 		p.Handle(methodScreenshot, h.serveScreenshot)
 		p.Handle(methodConnect, h.serveConnect)
 		p.Handle(methodAddKey, h.serveAddKey)
-		rule := func(name string) peer.Rule { // the agent takes only what the records say that the caller sends
+		rule := func(name string) peer.Rule { // the agent accepts only transfers that the records assign to the caller
 			return peer.Rule{Name: name, MaxRequest: 1 << 20, Rate: 200, Parallel: 1024, Streams: true}
 		}
 		p.HandleRestricted(agent.MethodMirror, rule("mirror"), h.toAgent(supervisor.Agent.ServeMirror))

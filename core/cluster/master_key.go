@@ -23,7 +23,8 @@ func (n *Node) Resume(ctx context.Context, store *datadir.Store) (err error) {
 	return n.keyring.Start(ctx)
 }
 
-// openKeyring also removes the secrets that a compute-only node may have from an older release.
+// openKeyring opens the master keyring, and removes the secrets that a compute-only node may have from an older
+// release.
 func (n *Node) openKeyring(store *datadir.Store) (err error) {
 	c := masterkey.Config{
 		Store: store.KV, Local: store.KV.Store, Files: store, Node: n.ID(),

@@ -18,15 +18,15 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// methodMetrics has a metric.Report as JSON, and an empty response.
+// methodMetrics takes a JSON-encoded metric.Report and returns an empty response.
 const methodMetrics peer.Method = 70
 
 // All hosts report within seconds, and their heartbeats must not wait for that. So a node stores maxReports at a time.
 // A report that has waited for reportWait is refused, and its host sends it again after a minute.
 const maxReports, reportWait = 16, 15 * time.Second
 
-// A listing, which a host sends for each new source of metrics, costs about 80 µs. So a node takes listingRate of them
-// a second for each core, which is a fifth of its time. A report with at most fewListings does not wait for that.
+// A listing, which a host sends for each new source of metrics, costs about 80 µs. So a node accepts listingRate
+// listings per second per core, which is a fifth of its time. A report with at most fewListings is not throttled.
 const listingRate, fewListings = 2500, 16
 
 // paceListings waits until the listings of a report may be stored, or fails at once if that would be after the

@@ -14,9 +14,9 @@ import (
 type Monitor struct {
 	// Process returns the state of the server. It must be set before the first call of a method.
 	Process func() health.Process
-	// Symptoms returns those of this server without any I/O. It may be nil.
+	// Symptoms returns this server's symptoms without any I/O. It may be nil.
 	Symptoms func() []health.Symptom
-	// Instances returns what is wrong with instances. It may be nil, and is called only while the server serves.
+	// Instances returns instance problems. It may be nil, and is called only while the server is serving requests.
 	Instances func(context.Context) ([]string, error)
 	// Backups is like Instances, for the scheduled backups.
 	Backups func(context.Context) ([]string, error)
@@ -46,7 +46,7 @@ func (m *Monitor) Survey(ctx context.Context) health.Verdict {
 	return health.Assess(o)
 }
 
-// briefly is how long Explain waits for what does not decide the readiness. Probes often have a timeout of a second.
+// briefly is how long Explain waits for checks that do not affect readiness. Probes often have a timeout of a second.
 const briefly = 150 * time.Millisecond
 
 // Explain returns the reasons of Readiness. limits has the other problems, with those that the other nodes report
@@ -91,7 +91,8 @@ func (m *Monitor) symptoms() []health.Symptom {
 	return m.Symptoms()
 }
 
-// observe also returns the reports, which have more than package health needs.
+// observe collects a health observation. It also returns the full node reports, which hold more than package health
+// needs.
 func (m *Monitor) observe(ctx context.Context, survey bool) (health.Observation, map[string]report) {
 	overdue, timeout := &m.overdue.readiness, ReadTimeout
 	if n := m.node.Load(); survey && n != nil {

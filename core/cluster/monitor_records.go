@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/cluster/health"
 )
 
-// recordsCache shares the search for instances with problems among all who ask for a verdict.
+// recordsCache caches the search for instances with problems, so that health requests share it.
 type recordsCache struct {
 	overdue Overdue
 

@@ -56,7 +56,7 @@ type NodeConfig struct {
 	ElectionTimeout    time.Duration
 	Logger             *slog.Logger
 
-	Shares share.Rules // which rows each compute-only node follows
+	Shares share.Rules // which rows each compute-only node replicates
 
 	// NewGuard limits what compute-only nodes read and write. It may be nil.
 	NewGuard membership.NewGuard
@@ -154,7 +154,7 @@ func (n *Node) listen(ctx context.Context, address, toward string) error {
 	if err != nil {
 		return fmt.Errorf("cluster-address: %w", err)
 	}
-	host, _, _ := net.SplitHostPort(address) // Listen has accepted it
+	host, _, _ := net.SplitHostPort(address) // already validated by Listen
 	n.listener, n.address = l, net.JoinHostPort(host, fmt.Sprint(l.Addr().(*net.TCPAddr).Port))
 	return nil
 }
@@ -290,7 +290,7 @@ func (n *Node) Check(ctx context.Context) error {
 	return n.Peer().Check(ctx)
 }
 
-// RequireStore refuses an action on a compute-only node.
+// RequireStore returns an error on a compute-only node, which has no metadata store replica.
 func (n *Node) RequireStore(action string) error {
 	if n.computeOnly {
 		return errs.New(errs.Conflict, "",
@@ -394,7 +394,7 @@ func (n *Node) connect() (*membership.Node, error) {
 	return p, err
 }
 
-// markOriginal only warns about an error, because a node must start on a full disk.
+// markOriginal logs errors instead of returning them, because a node must start on a full disk.
 func (n *Node) markOriginal() {
 	if err := n.cfg.Dir.MarkOriginal(); err != nil {
 		n.cfg.Logger.Warn("a copy of this data directory may be mistaken for the original", "err", err)

@@ -15,8 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// Every node repairs its own partitions. The coordinator tells the nodes when to look and when to yield, adds up their
-// results, and lets the ring take its next step.
+// Every node repairs its own partitions. The coordinator tells the nodes when to scan and when to yield, adds up their
+// results, and lets the ring advance to its next rebalancing step.
 
 // repairOrder is the body of the coordinator's request for a report.
 type repairOrder struct {
@@ -34,7 +34,7 @@ func (s *Service) follow(o repairOrder) {
 	}
 }
 
-// counts is the sum of the passes of all nodes. Only the coordinator reports it.
+// counts totals the repair passes of all nodes. Only the coordinator reports it.
 type counts struct {
 	Ring    uint64 `json:"ring,omitempty"`    // the version to which the counts apply
 	Pending int64  `json:"pending,omitempty"` // see health.Blobs
@@ -122,7 +122,7 @@ func progressIn(reports map[string]report) (sum repair.Progress) {
 	return sum
 }
 
-// Redundancy describes how well the data is protected now, and what the nodes do about that.
+// Redundancy describes how well the data is protected now, and the progress of repairs.
 type Redundancy struct {
 	Code   string `json:"code,omitempty"` // erasure code of large objects, such as "4+2"; missing if they have replicas
 	Coding string `json:"coding"`         // the operator's choice: auto, off, or a code
@@ -169,7 +169,7 @@ func (s *Service) redundancyIn(reports map[string]report, rg *ring.Ring) Redunda
 			r.Bodies, r.Short = new(b.Tolerates(placed)), b.Short
 		}
 	}
-	for _, node := range reports { // the replicator counts what exists, and does not know what is damaged
+	for _, node := range reports { // the replicator counts existing replicas, including corrupt ones
 		if node.Unrepairable > 0 || node.LostBodies > 0 {
 			r.Bodies = new(-1)
 		}

@@ -83,8 +83,8 @@ func (s *Service) report() report {
 // NoteAuditDelivery records the result of this node's last audit log delivery, for its health report.
 func (s *Service) NoteAuditDelivery(err error) { s.auditDelivery.Store(&err) }
 
-// askable returns the nodes that one request may ask for their reports. In a large cluster, those are not the
-// restricted nodes.
+// askable returns the nodes that one request may ask for their reports. In a large cluster, restricted nodes are
+// skipped.
 func askable(r *membership.Roster) []membership.NodeInfo {
 	small := !r.Large()
 	return r.Excerpt(func(string) bool { return small }).Current()
@@ -122,7 +122,7 @@ func (s *Service) reports(ctx context.Context, nodes []membership.NodeInfo, orde
 		asking.Go(func() {
 			var r report
 			if text, err := n.Call(ctx, m.ID, methodReport, request); err == nil && json.Unmarshal(text, &r) == nil {
-				if m.Restricted { // it has no say about the safety of data
+				if m.Restricted { // a restricted node is not trusted to report on data safety
 					r.counts, r.Repair, r.Copies, r.Unreachable = counts{}, repair.Status{}, health.Copies{}, nil
 					r.Unrepairable, r.LostBodies, r.DifferingShards, r.Index = 0, 0, 0, index.Status{}
 				}

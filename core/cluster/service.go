@@ -45,7 +45,7 @@ type Config struct {
 	Hosts    Hosts
 	Monitor  *Monitor     // sees the service from Start on
 	Index    *index.Store // may be nil
-	// RevokeBlobLeases ends the blob leases of a node that was removed.
+	// RevokeBlobLeases revokes the blob leases of a node that was removed.
 	RevokeBlobLeases func(ctx context.Context, node string) error
 	// SaveAudit is called before a storage node is removed. lost indicates that the node does not respond. An error
 	// refuses the removal. SaveAudit may be nil.
@@ -70,7 +70,7 @@ type Service struct {
 	// counted is set on the coordinator while no node needs another pass of the replicator.
 	counted         atomic.Pointer[counts]
 	round           atomic.Int64          // round number of the last repairOrder
-	differingShards atomic.Int64          // at the last comparison of their replicas
+	differingShards atomic.Int64          // shards whose replicas differed at the last comparison
 	lostBodies      atomic.Int64          // at the last scrub
 	auditDelivery   atomic.Pointer[error] // the result of the last one
 

@@ -55,8 +55,8 @@ func (s *Service) status(ctx context.Context, withTenants bool) (c Status, err e
 	return c, nil
 }
 
-// forwardStatus returns the status of a storage node, with what is wrong with this compute-only node. If no such node
-// responds, it returns own. unasked indicates that the other node has no report of this node.
+// forwardStatus returns the status of a storage node, plus this compute-only node's problems. If no such node responds,
+// it returns own. unasked indicates that the other node has no report of this node.
 func (s *Service) forwardStatus(ctx context.Context, own Status, unasked bool) Status {
 	c, err := s.askStatus(ctx)
 	if err != nil {

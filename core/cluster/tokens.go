@@ -21,7 +21,7 @@ func (n *Node) Tokens(ctx context.Context) ([]membership.TokenInfo, error) {
 	return r.Tokens(), nil
 }
 
-// RevokeTokens makes the token with an id, or AllTokens, useless, and returns what it has revoked. Nodes that have
+// RevokeTokens revokes the join token with the given ID, or AllTokens, and returns the revoked tokens. Nodes that have
 // joined with these tokens stay in the cluster.
 func (n *Node) RevokeTokens(ctx context.Context, id string) (revoked []membership.TokenInfo, err error) {
 	err = membership.ChangeRoster(ctx, n.store.KV, func(r *membership.Roster) error {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// traceTimeout is for the responses of all nodes. The other nodes fill their buffers while one hangs.
+// traceTimeout limits the wait for the responses of all nodes. The other nodes fill their buffers while one hangs.
 const traceTimeout = 2 * time.Second
 
 // Name returns the name of this node in its cluster, or "" for a single server.
@@ -18,7 +18,7 @@ func (n *Node) Name() string {
 	return ""
 }
 
-// ServeTraces makes serve respond to the requests of AskTraces.
+// ServeTraces registers serve as the handler for AskTraces requests.
 func (n *Node) ServeTraces(serve func(ctx context.Context, request []byte) ([]byte, error)) {
 	n.serveAudit(methodTrace, serve)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
-// Invitation asks for a token, and returns it.
+// Invitation is both the request and the response for creating a join token.
 type Invitation struct {
 	Valid   time.Duration `json:"valid"`             // in nanoseconds
 	Address string        `json:"address,omitempty"` // where this server listens for nodes
@@ -28,7 +28,7 @@ type Status struct {
 	PendingReplicas int64      `json:"pendingCopies"`
 	Redundancy      Redundancy `json:"redundancy,omitzero"` // missing if an older release responds
 
-	// Problems and Summary are those of health.Verdict. They are missing if an older release responds.
+	// Problems and Summary are copied from health.Verdict. They are missing if an older release responds.
 	Problems []health.Problem `json:"problems,omitempty"`
 	Summary  string           `json:"summary,omitempty"`
 
@@ -101,7 +101,7 @@ type Change struct {
 
 	// For a join.
 	Zone   string  `json:"zone,omitempty"`
-	Weight float64 `json:"weight,omitempty"` // size of its disk in GiB; 0 is that of the largest device
+	Weight float64 `json:"weight,omitempty"` // size of its disk in GiB; 0 means the size of the largest device
 }
 
 // HostOnly reports whether the change leaves the votes and the blobs of the node unchanged.
@@ -109,7 +109,7 @@ func (c Change) HostOnly() bool {
 	return c.Verb == "cordon" || c.Verb == "drain" && c.InstancesOnly
 }
 
-// Plan describes what a change moves, and the state afterwards.
+// Plan describes the data movement that a change causes, and the resulting state.
 type Plan struct {
 	Shards   int   `json:"shards"` // number of shards whose voters change
 	Moves    int   `json:"moves"`  // replicas of partitions

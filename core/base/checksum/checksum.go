@@ -1,6 +1,6 @@
-// Package checksum knows the checksums that S3 clients may attach to objects and parts: their names,
-// headers, sizes and encodings, which kinds of object value each one allows, and how the value of a
-// multipart object follows from the values of its parts.
+// Package checksum implements the checksums that S3 clients may attach to objects and parts: their names, headers,
+// sizes and encodings, which checksum types each one allows, and how the checksum of a multipart object is derived from
+// its parts.
 //
 // # Guarantees
 //
@@ -10,7 +10,7 @@
 //   - The full-object CRC of a multipart object is computed from the CRCs and lengths of its parts alone;
 //     no part is read again.
 //
-// The package is independent of requests or storage. The front end and core/s3/object decide which header takes
+// The package is independent of requests and storage. The front end and core/s3/object decide which header takes
 // precedence and how to respond to a mismatch.
 package checksum
 
@@ -42,7 +42,7 @@ var (
 	ErrType = errors.New("checksum: type not allowed for this algorithm")
 )
 
-// Algorithm names a checksum. The numbers are stored in records: never renumber them.
+// Algorithm identifies a checksum. The numbers are stored in records: never renumber them.
 type Algorithm uint8
 
 // The algorithms. None is the zero value: no checksum.
@@ -182,7 +182,7 @@ func (a Algorithm) New() hash.Hash {
 	panic(fmt.Sprintf("checksum: New of %v", a))
 }
 
-// xxh128 makes the 128-bit digest of XXH3 the one that Sum returns.
+// xxh128 adapts XXH3 so that Sum returns the 128-bit digest.
 type xxh128 struct{ *xxh3.Hasher }
 
 func (h xxh128) Size() int { return 16 }

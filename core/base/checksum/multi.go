@@ -78,8 +78,8 @@ func (m *MultiHasher) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Start is like Write, but leaves the MD5 of p in q, to be computed together with those of other streams. The caller
-// must not change p before it has called Wait or written more.
+// Start is like Write, but queues the MD5 work for p in q, to be batched with other streams. The caller must not change
+// p before it has called Wait or written more.
 func (m *MultiHasher) Start(q *md5batch.Queue, p []byte) {
 	m.n += int64(len(p))
 	for _, h := range m.hs {

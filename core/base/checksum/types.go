@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Type describes what the value of an object covers. The numbers are stored in records: never renumber them.
+// Type is the S3 checksum type: full-object or composite. The numbers are stored in records: never renumber them.
 type Type uint8
 
 // The types.

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// Result describes what a successful call of Reconcile wants next. With the zero value, the key is not reconciled until
-// it is added again.
+// Result tells the controller whether and when to requeue a key after a successful Reconcile. With the zero value, the
+// key is not reconciled until it is added again.
 type Result struct {
 	// AgainAfter, if positive, asks for another call after this time. Adding the key ends the wait early.
 	AgainAfter time.Duration
@@ -43,7 +43,7 @@ type Config[Key comparable] struct {
 	// The defaults are 200 ms and 30 s.
 	MinBackoff, MaxBackoff time.Duration
 	Logger                 *slog.Logger // nil discards the log
-	Metrics                *Metrics     // nil counts nothing
+	Metrics                *Metrics     // nil disables metrics
 }
 
 // Controller calls a Reconcile function for the keys that were added to it. It is safe for concurrent use.
@@ -190,7 +190,7 @@ func (c *engine) repeat(ctx context.Context, period time.Duration, f func()) {
 	c.timers = append(c.timers, timer)
 }
 
-// enter adds the goroutine of a timer to those that Run waits for, unless ctx is done.
+// enter registers a timer's goroutine so that Run waits for it, unless ctx is done.
 func (c *engine) enter(ctx context.Context) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -201,11 +201,12 @@ func (c *engine) enter(ctx context.Context) bool {
 	return true
 }
 
-// Add asks for a call for key. If the key is backing off after a failure, the call waits for the end of the backoff.
-// Keys that are added while the controller is not running wait for Run.
+// Add queues key for reconciliation. If the key is backing off after a failure, the call waits for the end of the
+// backoff. Keys that are added while the controller is not running wait for Run.
 func (c *Controller[Key]) Add(key Key) { c.engine.enqueue(key, false) }
 
-// AddNow is like Add, but also ends a backoff. Use it when something has changed that may let a failed call succeed.
+// AddNow is like Add, but also cancels the backoff. Use it when something has changed that may let a failed call
+// succeed.
 func (c *Controller[Key]) AddNow(key Key) { c.engine.enqueue(key, true) }
 
 // Enqueue is AddNow if urgent is set, and Add otherwise.
@@ -249,8 +250,8 @@ func (c *engine) serve(ctx context.Context, key any, e *entry) {
 	}
 }
 
-// growStack gives a new goroutine the stack that a typical call of Reconcile needs. The runtime would copy the stack
-// three times during that call, with ever more frames. use must be false.
+// growStack grows a new goroutine's stack in one step to the size that a typical Reconcile needs. The runtime would
+// otherwise copy the stack three times during that call, with ever more frames. use must be false.
 //
 //go:noinline
 func growStack(use bool) {
@@ -342,7 +343,7 @@ func (c *engine) contain(ctx context.Context, key any) (_ Result, err error) {
 			case nil:
 			case runtime.Error:
 				err = fmt.Errorf("panic: %w\n%s", p, debug.Stack())
-			default: // such as that of a store that must not continue
+			default: // for example, a store that must not continue
 				panic(p)
 			}
 		}()
@@ -357,7 +358,7 @@ func (c *engine) findAccount(ctx context.Context, key any, e *entry) error {
 	}
 	return c.lookups.Do(ctx, func() (err error) {
 		c.mu.Lock()
-		e.urgent = false // or a lookup that fails would never back off
+		e.urgent = false // otherwise a lookup that fails would never back off
 		c.mu.Unlock()
 		e.account, err = c.cfg.Account(ctx, key)
 		return err

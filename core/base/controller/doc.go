@@ -14,5 +14,5 @@
 // It needs Reconcile functions that are idempotent and that read their state afresh, because a key does not say what
 // has changed, and because the queue is kept only in memory.
 //
-// It must not depend on what the keys name, or how metrics are exported.
+// It must not depend on what the keys identify, or how metrics are exported.
 package controller

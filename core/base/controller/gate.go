@@ -2,8 +2,8 @@ package controller
 
 import "context"
 
-// Gate is the entry point of the work that the server does later on behalf of tenants. It is to that work what the
-// listener is to requests. Each call of a controller with Config.Account passes these checks, in this order:
+// Gate is the entry point of background work on behalf of tenants. It admits that work, as the listener admits
+// requests. Each call of a controller with Config.Account passes these checks, in this order:
 //
 //  1. The call waits for its account's rate limit, without a worker slot.
 //  2. The call is omitted while its account is paused, and is cancelled when the account is paused or recovered.

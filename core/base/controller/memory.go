@@ -61,7 +61,8 @@ func (m *Memory) update(account string, change func(*memoryUse)) {
 }
 
 // Retain adds to the bytes that a job keeps between its rounds. A negative number releases bytes. Retain never waits:
-// only the job knows which of its items depend on each other, so the job decides by [Memory.Unreserved] what may start.
+// only the job knows which of its items depend on each other, so the job checks [Memory.Unreserved] before it starts
+// one.
 func (m *Memory) Retain(account string, bytes int) {
 	m.update(account, func(u *memoryUse) { u.retained += bytes })
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/opt"
 )
 
-// Pauses names the accounts whose background work is paused, and the single resources whose work is suspended. It is
-// safe for concurrent use. The zero value and nil pause nothing.
+// Pauses tracks the accounts whose background work is paused, and the individual resources whose work is suspended. It
+// is safe for concurrent use. The zero value and nil pause nothing.
 type Pauses struct {
 	paused    atomic.Pointer[map[string]bool] // a change replaces the map
 	suspended atomic.Pointer[map[Work]bool]   // likewise
@@ -22,7 +22,7 @@ type Pauses struct {
 	held    map[string]map[any]func()      // keyed by account: what adds each key again that was left out
 }
 
-// Work names stored work of an account, as table.Authority does.
+// Work identifies an account's stored background work, by the same name as table.Authority.
 type Work struct{ Account, Resource string }
 
 // SuspendedPoll is how soon suspended work should check whether it has been released.

@@ -20,7 +20,7 @@ const (
 	// observation is how long after a crash all running items are recorded. An item's crashes are forgotten once the
 	// process has run that long with the item admitted.
 	observation = 30 * time.Minute
-	// quarantinePoll is how soon an item notices its release.
+	// quarantinePoll is how often a quarantined item checks whether it was released.
 	quarantinePoll = 2 * time.Second
 )
 
@@ -68,9 +68,9 @@ func (i *Item) duration() time.Duration {
 	return min(firstQuarantine<<(3*min(i.Crashes-crashLimit, 4)), longestQuarantine)
 }
 
-// OpenQuarantine returns the Quarantine of a process. stored begins with what save was last given. save must store its
-// argument so that it survives the process, but need not sync it: a power cut is no item's fault. For the same reason,
-// an unreadable journal counts as empty.
+// OpenQuarantine returns the Quarantine of a process. stored begins with the data last passed to save. save must store
+// its argument so that it survives the process, but need not sync it: a power failure is not caused by any item. For
+// the same reason, an unreadable journal counts as empty.
 func OpenQuarantine(stored []byte, save func([]byte)) *Quarantine {
 	var old crashJournal
 	if err := json.NewDecoder(bytes.NewReader(stored)).Decode(&old); err != nil {
@@ -170,7 +170,8 @@ func (q *Quarantine) suspectRuns() bool {
 	return false
 }
 
-// leave ends a round of an item. A round that only succeeds proves little, because a later one may be the harmful one.
+// leave finishes a round of an item. A round that only succeeds proves little, because a later one may be the harmful
+// one.
 func (q *Quarantine) leave(item *Item, finished bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -35,8 +35,8 @@ type bucket struct {
 // limitPoll is how soon a waiting round notices that the operator has changed the limit.
 const limitPoll = time.Second
 
-// spend takes tokens from an account's bucket. It returns the bucket, which is nil without a limit, and how long to
-// sleep before asking again, or 0 if a token is left.
+// spend takes tokens from an account's token bucket. It returns the bucket, which is nil without a limit, and how long
+// to sleep before asking again, or 0 if a token is left.
 func (r *Rates) spend(account string, tokens float64) (*bucket, time.Duration) {
 	if r == nil || account == "" {
 		return nil, 0
@@ -86,8 +86,8 @@ func (r *Rates) admit(ctx context.Context, account string) error {
 	}
 }
 
-// CountCall counts an API call or an outgoing request for the rate limit of the calling Reconcile's account. It never
-// waits, and any goroutine may call it. It does nothing unless the controller has Config.RateLimited.
+// CountCall counts an API call or an outgoing request against the rate limit of the calling Reconcile's account. It
+// never waits, and any goroutine may call it. It does nothing unless the controller has Config.RateLimited.
 func CountCall(ctx context.Context) {
 	if w, ok := ctx.Value(workerKey{}).(*worker); ok && w.calls.Add(1) > 1 {
 		w.rates.spend(w.account, 1)

@@ -45,8 +45,8 @@ func Watch[Key comparable](store kv.Store, list Lister[Key], changed func(commit
 	}
 }
 
-// Rows returns a source that adds each row of the control shard with a prefix, at the start and whenever the row is
-// written. The key is what follows the prefix, and must be text.
+// Rows returns a source that enqueues each control shard row with a prefix, at the start and whenever the row is
+// written. The key is the part after the prefix, and must be text.
 func Rows(store kv.Store, prefix string) Source[string] {
 	list := func(ctx context.Context, add func(string)) error {
 		return kv.Read(ctx, store, kv.Control, func(v kv.View) error {

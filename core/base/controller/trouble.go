@@ -25,7 +25,7 @@ const (
 type Trouble struct {
 	Name  string        // name of the controller or the loop
 	Count int           // number of keys or queues
-	Age   time.Duration // since the oldest of them has begun to fail or to wait
+	Age   time.Duration // how long the oldest one has been failing or waiting
 	Err   error         // the last error of that key; nil for work that waits
 }
 
@@ -47,7 +47,7 @@ func (s *streak) after(err error) *streak {
 	return &streak{s.since, true, err}
 }
 
-// troubles sums up keys by the name of their work, with those that fail apart from those that wait.
+// troubles aggregates keys by job name, counting failing and waiting keys separately.
 type troubles []Trouble
 
 func (all *troubles) add(name string, age time.Duration, err error) {
@@ -94,7 +94,8 @@ func (c *engine) examine(all *troubles) {
 	}
 }
 
-// NoteListing takes the result of a source's search for keys, and returns err. [Resync] and [Watch] call it themselves.
+// NoteListing records the result of a source's search for keys, and returns err. [Resync] and [Watch] call it
+// themselves.
 func (c *Controller[Key]) NoteListing(err error) error { return c.engine.noteListing(err) }
 
 func (c *engine) noteListing(err error) error {
@@ -117,7 +118,7 @@ func (m *Metrics) change(f func()) {
 	f()
 }
 
-// NoteRound takes the result of one round of a loop that is not a controller. m may be nil.
+// NoteRound records the result of one round of a loop that is not a controller. m may be nil.
 func (m *Metrics) NoteRound(name string, err error) {
 	m.change(func() { m.loops[name] = m.loops[name].after(err) })
 }
@@ -128,9 +129,9 @@ type queue struct {
 	id   any
 }
 
-// NoteQueue takes the time since which the oldest entry of a stored queue has waited, or the zero time if no entry
-// waits. id must be comparable. The time counts only from the first such call on, and by the monotonic clock, so a
-// jump of the time of day ages no queue. m may be nil.
+// NoteQueue records the time since which the oldest entry of a stored queue has waited, or the zero time if no entry
+// waits. id must be comparable. The time counts only from the first such call on, and by the monotonic clock, so a wall
+// clock jump does not make a queue look overdue. m may be nil.
 func (m *Metrics) NoteQueue(name string, id any, oldest time.Time) {
 	m.change(func() {
 		q, now := queue{name, id}, time.Now()
@@ -142,7 +143,7 @@ func (m *Metrics) NoteQueue(name string, id any, oldest time.Time) {
 	})
 }
 
-// Troubles returns what is wrong now, ordered by name. It does no I/O.
+// Troubles returns the current problems, ordered by name. It does no I/O.
 func (m *Metrics) Troubles() []Trouble {
 	var all troubles
 	var running []*engine

@@ -37,8 +37,8 @@ func NewTurns(slots, spare int) *Turns {
 
 type accountKey struct{}
 
-// ForAccount returns a context whose work counts as that of an account. A controller with Config.Account does this for
-// each call of Reconcile. All work without an account counts as that of one further account.
+// ForAccount returns a context whose work is attributed to an account. A controller with Config.Account does this for
+// each call of Reconcile. All unattributed work shares one pseudo-account.
 func ForAccount(ctx context.Context, account string) context.Context {
 	return context.WithValue(ctx, accountKey{}, account)
 }
@@ -66,7 +66,7 @@ func (t *Turns) acquire(ctx context.Context, account string) (waited bool, err e
 		s = &holding{account: account}
 		t.accounts[account] = s
 	}
-	if t.used < t.slots { // so nobody waits
+	if t.used < t.slots { // a slot is free, so there are no waiters
 		s.held++
 		t.used++
 		t.mu.Unlock()

@@ -1,9 +1,8 @@
 // Package diskspace keeps tenant workloads from using a file system's reserved space, which the metadata store and the
 // storage devices need to keep accepting writes.
 //
-// Above the reserve lie three margins. Each kind of writer stops at a [Level] of its own, so the writers that take the
-// most stop first, and leave space for the others. A margin is 1% of the file system, at least 64 MiB and at most
-// 1 GiB.
+// There are three margins above the reserve. Each kind of writer stops at a [Level] of its own, so the heaviest writers
+// stop first, and leave space for the others. A margin is 1% of the file system, at least 64 MiB and at most 1 GiB.
 //
 // Programs such as qemu-img cannot be asked before each write. [Disk.Guard] measures the free space while they run and
 // stops them, so they overshoot their level by what they write between two measurements. The margins absorb that.
@@ -34,7 +33,7 @@ const (
 	Last Level = iota
 	// Floor stops every guest and every mirror that takes more space.
 	Floor
-	// Bulk stops what the server writes for tenants: scratch files, cached images, new volumes, saved memory.
+	// Bulk stops bulk writes for tenants: scratch files, cached images, new volumes, saved memory.
 	Bulk
 	// Shared stops the guests of the accounts that hold the most, and refuses volumes that are written in full.
 	Shared

@@ -43,7 +43,7 @@ func (g Guard) Accounts() (all []string) {
 	return all
 }
 
-// DialContext is like that of [net.Dialer], but connects only to addresses that pass [Guard.Check].
+// DialContext is like [net.Dialer.DialContext], but connects only to addresses that pass [Guard.Check].
 func (g Guard) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	if g.Network.Virtual != nil { // it has no host names, so the address is already resolved
 		if err := g.checkResolved(address); err != nil {

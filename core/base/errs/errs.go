@@ -41,7 +41,7 @@ var kindNames = [...]string{"internal", "invalid", "not found", "exists", "confl
 	"not modified", "denied", "unauthenticated", "too large", "limit exceeded", "range not satisfiable", "unavailable",
 	"no space", "not implemented", "corrupt", "canceled"}
 
-// String names the kind.
+// String returns the name of the kind.
 func (k Kind) String() string {
 	if int(k) < len(kindNames) {
 		return kindNames[k]
@@ -49,8 +49,8 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind(%d)", k)
 }
 
-// Reason names the rule that failed, finer than Kind. Domains define constants of it ("NoSuchUpload");
-// the empty reason leaves the choice of code to the kind.
+// Reason identifies the rule that failed, and is more specific than Kind. Each service defines its own constants
+// ("NoSuchUpload"); if it is empty, the error code is derived from the kind.
 type Reason string
 
 // E is an error of core.

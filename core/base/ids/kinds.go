@@ -6,7 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// Names has EC2's names for a kind. They differ in spelling, and clients compare error codes exactly.
+// Names holds EC2's names for a resource kind. They differ in spelling, and clients compare error codes exactly.
 type Names struct {
 	Type      string      // in ARNs, tag specifications and filters; empty if resources of this kind cannot have tags
 	Malformed errs.Reason // error code for malformed IDs; empty if EC2 indicates that they do not exist

@@ -1,13 +1,13 @@
 // Package opt converts the optional members and the lists of AWS's API models. An absent member is a nil pointer.
 package opt
 
-// Value returns the value of an optional member, or the zero value.
+// Value returns the value of an optional field, or the zero value.
 func Value[T any](member *T) T {
 	var zero T
 	return Or(member, zero)
 }
 
-// Or returns the value of an optional member, or its default.
+// Or returns the value of an optional field, or its default.
 func Or[T any](member *T, byDefault T) T {
 	if member == nil {
 		return byDefault

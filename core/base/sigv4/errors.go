@@ -121,8 +121,8 @@ func severalMechanisms() *Error {
 		"Signature query string parameter or the Authorization header should be specified")
 }
 
-// mismatch returns the error for a wrong signature. The error contains what the server signed, so that the author of a
-// client can compare it. All of that text came from the request.
+// mismatch returns the error for a wrong signature. The error contains the string that the server signed, so that the
+// author of a client can compare it. All of that text came from the request.
 func mismatch(a *Auth, canonical, toSign string) *Error {
 	e := refuse(SignatureDoesNotMatch,
 		"The request signature we calculated does not match the signature you provided. "+

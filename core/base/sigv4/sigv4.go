@@ -64,7 +64,8 @@ const (
 // Field is one header field as it was sent. A repeated header is several fields.
 type Field struct{ Name, Value string }
 
-// Request is what a signature covers. Its strings may alias a buffer that is reused after the call.
+// Request holds the parts of a request that a signature covers. Its strings may alias a buffer that is reused after the
+// call.
 type Request struct {
 	Method  string
 	RawPath string  // as sent: undecoded, uncleaned, without the query
@@ -124,7 +125,7 @@ var schemeNames = [...]string{
 	"anonymous", "v4-header", "v4-presigned", "v4-post", "v2-header", "v2-presigned", "v2-post", "v2-query",
 }
 
-// String names the scheme, for logs and metrics.
+// String returns the name of the scheme, for logs and metrics.
 func (s Scheme) String() string {
 	if int(s) < len(schemeNames) {
 		return schemeNames[s]
@@ -181,8 +182,8 @@ func New(cfg Config) (*Verifier, error) {
 	return v, nil
 }
 
-// Auth is what a request claims about its signature, checked for form and time but not yet verified.
-// Its strings alias the Request.
+// Auth is a request's parsed signature information, checked for form and time but not yet verified. Its strings alias
+// the Request.
 type Auth struct {
 	Scheme        Scheme
 	AccessKeyID   string
@@ -196,7 +197,7 @@ type Auth struct {
 	expires       time.Time // when a presigned request expires
 	signedHeaders string    // host;x-amz-date
 	signature     string    // as sent
-	payloadHash   string    // what the canonical request contains
+	payloadHash   string    // as it appears in the canonical request
 	bodyHash      string    // how the body is to be read; see Verified.PayloadHash
 	policy        string    // the base64 policy of a POST
 	hash          hashName  // hash of a V2Query signature

@@ -50,7 +50,7 @@ type Config struct {
 	Controllers *controller.Metrics // may be nil
 }
 
-// Service makes and describes the backups of a server. It is safe for concurrent use.
+// Service creates and lists the backups of a server. It is safe for concurrent use.
 type Service struct {
 	cfg       Config
 	restoring lock.Mutex

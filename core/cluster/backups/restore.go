@@ -18,7 +18,7 @@ import (
 // RestoreInput is the input of RestoreBucket.
 type RestoreInput struct {
 	object.RecoverInput
-	From Place  `json:"from,omitzero"` // without a location, that of the schedule
+	From Place  `json:"from,omitzero"` // if it has no location, the schedule's destination is used
 	ID   string `json:"id,omitempty"`  // ID of the backup; "" is the newest
 }
 

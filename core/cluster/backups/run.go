@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 
-// Run makes the scheduled backups, on one node of a cluster, until ctx is done.
+// Run takes the scheduled backups, on one node of a cluster, until ctx is done.
 func (s *Service) Run(ctx context.Context) {
 	kv.Coordinate(ctx, s.cfg.Store, controller.New(controller.Config[controller.Singleton]{
 		Name: "backups", Logger: s.cfg.Logger, Metrics: s.cfg.Controllers, Reconcile: s.reconcile,

@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// Status is what a server knows about its backups.
+// Status is the backup status of a server.
 type Status struct {
 	Last     *Backup   `json:"last"`     // the last complete backup, scheduled or not; nil if there is none
 	Schedule *Schedule `json:"schedule"` // nil if there is none
@@ -43,8 +43,8 @@ func (s *Service) Record(ctx context.Context, b Backup) error {
 	return update(ctx, s.cfg.Store, func(st *state) { st.Last = &b })
 }
 
-// Problems returns what is wrong with the scheduled backups or is left to do after a restore, each with its remedy.
-// Having no schedule is no problem.
+// Problems returns problems with scheduled backups and outstanding steps after a restore, each with its remedy. Having
+// no schedule is not a problem.
 func (s *Service) Problems(ctx context.Context) ([]string, error) {
 	status, err := s.Status(ctx)
 	if err != nil {

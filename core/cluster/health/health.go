@@ -21,7 +21,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// Observation is what one server has just seen.
+// Observation is one server's current view of the cluster.
 type Observation struct {
 	Self string // id of the server
 	Process
@@ -44,9 +44,9 @@ type Observation struct {
 	Blobs  *Blobs // nil unless the replicas of blobs were counted since the last change or failure
 }
 
-// Records is what the metadata store says about the instances of all accounts, and about backups.
+// Records holds the instance and backup problems recorded in the metadata store.
 type Records struct {
-	Instances  []string // what is wrong with the first instances that have a problem
+	Instances  []string // problems of the first few affected instances
 	Unreadable string   // why that is not known
 	Backups    []string // what is wrong with the scheduled backups, each with its remedy
 }
@@ -58,7 +58,7 @@ type Process struct {
 	Warnings []string // warnings from this server's local components, each with its remedy
 }
 
-// Report is what a node says about itself. The JSON names are on the wire between nodes of different versions.
+// Report is a node's own health report. The JSON names are part of the wire format between nodes of different versions.
 type Report struct {
 	Failure      string   `json:"failure,omitempty"`      // failure of its store
 	Full         bool     `json:"full,omitempty"`         // its store refuses writes for lack of space
@@ -81,7 +81,7 @@ type Report struct {
 	// HeldOrphans is the number of orphaned blobs that the node keeps until the operator decides about them.
 	HeldOrphans int64 `json:"heldOrphans,omitempty"`
 
-	// What its last scrub has found.
+	// Results of the node's last scrub.
 	DifferingShards int64 `json:"differingShards,omitempty"`
 	LostBodies      int64 `json:"lostBodies,omitempty"`
 	Unrepairable    int64 `json:"unrepairable,omitempty"` // damaged replicas without a good one
@@ -147,10 +147,9 @@ func Kinds() []Kind {
 
 // Problem is something that is wrong.
 type Problem struct {
-	Kind Kind   `json:"kind"`
-	What string `json:"what"`
-	// what to do; empty if What indicates that, or if the process only needs time
-	Fix     string `json:"fix,omitempty"`
+	Kind    Kind   `json:"kind"`
+	What    string `json:"what"`
+	Fix     string `json:"fix,omitempty"`     // the remedy; empty if What already states it, or if waiting is enough
 	Unready bool   `json:"unready,omitempty"` // a load balancer must not use the server that has observed it
 }
 
@@ -236,7 +235,7 @@ func (a *assessment) add(kind Kind, fix, format string, args ...any) {
 	a.Problems = append(a.Problems, Problem{Kind: kind, What: fmt.Sprintf(format, args...), Fix: fix})
 }
 
-// unready makes the last problem a reason why the server is not ready, if is is true.
+// unready marks the last problem as blocking readiness, if its argument is true.
 func (a *assessment) unready(is bool) { a.Problems[len(a.Problems)-1].Unready = is }
 
 func (a *assessment) has(kinds ...Kind) bool {
@@ -250,7 +249,7 @@ func (a *assessment) name(id string) string {
 	return id
 }
 
-// process judges what concerns only the server that observes.
+// process checks for problems that are local to the observing server.
 func (a *assessment) process() {
 	for _, state := range []struct {
 		is   bool

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Sign is the way in which something goes wrong.
+// Sign is the kind of a symptom.
 type Sign string
 
 // The signs.
@@ -29,8 +29,9 @@ const (
 	Suspended    Sign = "suspended"
 )
 
-// Symptom is something that a node has seen go wrong, whether or not a check knows why. No text of a symptom comes from
-// a client. A symptom makes no node unready: the other nodes would often show the same, and most requests may succeed.
+// Symptom is a failure that a node has observed, whether or not a check knows why. No text of a symptom comes from a
+// client. A symptom never makes a node unready: the other nodes would often show the same, and most requests may
+// succeed.
 type Symptom struct {
 	Sign    Sign   `json:"sign"`
 	Subject string `json:"subject,omitempty"` // names of operations, or the name of a job
@@ -43,8 +44,8 @@ type Symptom struct {
 	Item    string        `json:"item,omitempty"`    // ID of the quarantined item; Count has its crashes
 }
 
-// Cause names a class of errors; "" if the class is not known. The text of an error may quote a tenant, and so stays in
-// the log.
+// Cause identifies a class of errors; "" if the class is not known. The text of an error may quote a tenant, and so
+// stays in the log.
 type Cause string
 
 // diagnosis describes a Cause.

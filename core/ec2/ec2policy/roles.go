@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam"
 )
 
-// ProfileRef names an instance profile by its name or its ARN. If both are given, they must name the same profile.
+// ProfileRef identifies an instance profile by its name or its ARN. If both are given, they must name the same profile.
 type ProfileRef struct{ Name, ARN string }
 
 func (a *Authorizer) findProfile(ctx context.Context, account string, ref ProfileRef) (iam.InstanceProfile, error) {

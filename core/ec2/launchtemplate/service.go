@@ -77,7 +77,7 @@ type Version struct {
 	Author      *iam.Author       `json:",omitempty"` // nil if an older release has stored the version
 }
 
-// Ref names a template of an account by its id, or by its name if ID is empty.
+// Ref identifies a template of an account by its id, or by its name if ID is empty.
 type Ref struct{ Account, ID, Name string }
 
 // Service manages the templates. It is safe for concurrent use.

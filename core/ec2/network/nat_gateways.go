@@ -246,7 +246,7 @@ func (tx *Tx) endNATGateway(g NATGateway, failure string) {
 	update(tx, st.nats, g.ID, &g)
 }
 
-// NATRowPrefix is the prefix of the keys of the rows of NAT gateways, for controllers that watch them.
+// NATRowPrefix is the key prefix of NAT gateway rows, for controllers that watch them.
 const NATRowPrefix = RowPrefix + string(tagNAT)
 
 // NATGatewaysOn returns the gateways that have not ended and whose Host or ServedBy is a host, sorted by id.

@@ -19,7 +19,7 @@ type service struct{ host, account string }
 // NoteServed records that a host serves an account now.
 func (g *Guard) NoteServed(host, account string) { g.served.Add(service{host, account}, time.Now()) }
 
-// NoteLeft is for [share.Router.OnLeave].
+// NoteLeft is the callback for [share.Router.OnLeave].
 func (g *Guard) NoteLeft(host, topic string) {
 	if account, ok := controlstore.AccountOfTopic(topic); ok {
 		g.NoteServed(host, account)

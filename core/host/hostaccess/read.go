@@ -39,7 +39,7 @@ type family struct {
 	reach  reach
 }
 
-// families lists what a host may read of the control shard besides its share. Keep SECURITY.md true.
+// families lists the control shard rows that a host may read besides its share. Keep SECURITY.md in sync with it.
 func families() (all []family) {
 	add := func(r reach, prefixes ...string) {
 		for _, prefix := range prefixes {
@@ -129,7 +129,7 @@ func (c *call) checkScan(o kv.ScanOptions) error {
 	return err
 }
 
-// filter returns what the host gets for the result of reading a row.
+// filter returns the part of a row read that the host is allowed to see.
 func (c *call) filter(key []byte, v kv.Value, result error) (kv.Value, error) {
 	if result != nil && !errors.Is(result, kv.ErrNotFound) {
 		return kv.Value{}, result
@@ -202,7 +202,7 @@ func (c *call) foreignVolume(data []byte) (controlstore.Record, error) {
 	return &records.Volume{ID: d.ID, Account: d.Account, Host: d.Host, Key: records.SealedKey{ID: d.Key.ID}}, nil
 }
 
-// snapshotOutline returns what a host needs of a snapshot to warm an image.
+// snapshotOutline returns the snapshot fields that a host needs to warm an image.
 func snapshotOutline(data []byte) (controlstore.Record, error) {
 	var p records.Snapshot
 	err := records.Schema.Decode(data, &p)

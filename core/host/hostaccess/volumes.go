@@ -19,7 +19,7 @@ func anyVolume(v kv.View, host, account string, match func(*records.Volume) (boo
 			return records.IgnoreNotFound(visit(a.Account, string(key[len(prefix):])))
 		})
 	}
-	// A host can keep these rows of what has left it, so the records decide.
+	// A host may still have these rows for resources that have left it, so the records are authoritative.
 	err = each(records.VolumeWorkPrefix+host+"/", func(account, id string) error {
 		d, _, err := records.GetVolume(v, account, id)
 		if err == nil && d.Host == host {

@@ -15,14 +15,14 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Limits far above what hosts need. Many nodes keep or receive what a host writes.
+// These limits are far above what hosts need. They exist because a host's writes are replicated to many nodes.
 const (
 	maxBatch   = 4096     // operations and conditions
 	maxText    = 64 << 10 // bytes of an error in a record
 	maxPadding = 512      // bytes that a record may have besides the fields that this binary would encode
 )
 
-// writeRule decides about the operations on the rows with a prefix. rest is the key without the prefix.
+// writeRule authorizes operations on the rows with a prefix. rest is the key without the prefix.
 type writeRule struct {
 	prefix string
 	allows func(w *write, op kv.Op, rest string) bool

@@ -40,7 +40,7 @@ const (
 	maxText         = 4 << 10 // bytes of a message that a host reports
 )
 
-// Report is what a host reports about the resource ID of Account.
+// Report is a host's report about the resource identified by Account and ID.
 type Report struct {
 	Kind        string
 	Account, ID string   `json:",omitempty"`

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/snapshot"
 )
 
-// The kinds of transfers. Those of reads and those of uploads are separate calls.
+// Transfer kinds. Reads and uploads use separate calls.
 const (
 	readFile   = "file"
 	readStored = "stored"
@@ -37,8 +37,8 @@ func TransferKinds() []string {
 	}
 }
 
-// To find why a host may read something takes longer than to read a block. So a node remembers up to maxGrants reasons
-// for grantLife.
+// Authorizing a host's read takes longer than reading a block. So a node caches up to maxGrants decisions for
+// grantLife.
 const maxGrants, grantLife = 1 << 14, time.Minute
 
 // content is a file or a snapshot that a host reads.
@@ -101,7 +101,7 @@ func (s *Server) mayRead(ctx context.Context, c content) (records.Content, error
 	return records.Content{}, errNotOwn
 }
 
-// origin is what something on a host begins with.
+// origin is the source of a resource's initial content on a host.
 type origin struct {
 	files []string
 	from  records.Content

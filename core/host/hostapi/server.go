@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// maxReporting is how many reports of all hosts a node works on at a time, so that leases do not wait for many.
+	// maxReporting limits the host reports that a node processes concurrently, so that lease renewals do not queue
+	// behind them.
 	maxReporting = 256
 	// Denying a call may cost a scan of many rows. To throttle such calls, a denied call holds its concurrency slot for
 	// refusalFactor times as long as it took.
@@ -28,7 +29,7 @@ const (
 	reportTimeout, transferTimeout = 30 * time.Second, 10 * time.Minute
 )
 
-// Shares knows the shares of hosts. *hostaccess.Guard implements it.
+// Shares looks up which rows each host may see. *hostaccess.Guard implements it.
 type Shares interface {
 	HasRow(ctx context.Context, host string, key []byte) (bool, error)
 	Serves(ctx context.Context, host, account string) (bool, error)
@@ -62,7 +63,7 @@ func NewServer(c Config) *Server {
 		grants: grants}
 }
 
-// Serve makes a node serve the calls.
+// Serve registers the call handlers on a node.
 func (s *Server) Serve(n *peer.Node) {
 	reportCall().Serve(n, handler(reportTimeout, s.report))
 	readCall().Serve(n, handler(transferTimeout, s.read))
@@ -108,7 +109,7 @@ func (s *Server) report(ctx context.Context, host string, r *Report) (out Outcom
 	return out, err
 }
 
-// subject is what a kind of report is about.
+// subject is the type of resource that a report refers to.
 type subject int
 
 const (
@@ -158,8 +159,8 @@ func (s *Server) checkSubject(ctx context.Context, host string, of subject, r *R
 	return nil
 }
 
-// checkImage lets a host report that it has warmed an image of its share. Only a host of the image's owner may report
-// a failure, which ends fast launch on all hosts.
+// checkImage lets a host report that it has warmed an image of its share. Only a host of the image's owner may report a
+// failure, which disables fast launch on all hosts.
 func (s *Server) checkImage(ctx context.Context, host string, r *Report) error {
 	ok, err := s.cfg.Shares().HasRow(ctx, host, records.ImageRow(r.ID))
 	if ok && r.Text != "" {

@@ -90,7 +90,7 @@ type Server struct {
 	CatchUp func(context.Context) error
 }
 
-// Serve makes a node serve the calls.
+// Serve registers the call handlers on a node.
 func (s Server) Serve(n *peer.Node) {
 	secretCall().Serve(n, s.handler(s.perform))
 	signCall().Serve(n, s.handler(s.sign))
@@ -120,7 +120,7 @@ func denied() error {
 	return errs.New(errs.Denied, "", "A compute-only node does not get this secret.")
 }
 
-// sign makes the document from the instance's record, so a host cannot choose what is signed.
+// sign builds and signs the document from the instance's record, so a host cannot choose what is signed.
 func (s Server) sign(ctx context.Context, host string, r *request) (response, error) {
 	i, err := s.Instances.InstanceOn(ctx, host, r.Instance)
 	if i == nil {
@@ -177,7 +177,7 @@ func (s Server) perform(ctx context.Context, host string, r *request) (out respo
 	return out, denied()
 }
 
-// Client asks for secrets. It is safe for concurrent use.
+// Client requests secrets from a storage node. It is safe for concurrent use.
 type Client struct {
 	// Call calls the nodes that have the metadata store until one responds. It gives up in bounded time.
 	Call peer.Transport

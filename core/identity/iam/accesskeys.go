@@ -123,7 +123,7 @@ func (s *Service) SetAccessKey(ctx context.Context, id string, on bool) error {
 			return errs.New(errs.Conflict, DeleteConflict,
 				"The key of the root of this cloud cannot be turned off.").On(id)
 		}
-		if k.Off = !on; k.Off { // activating the key again must not revive what a thief has begun with it
+		if k.Off = !on; k.Off { // reactivating the key must not revive sessions that an attacker started with it
 			for other, r := range s.cache.dir.signIns[k.Account] {
 				if r.Key == id {
 					b.Delete(signInRow(k.Account, other))

@@ -22,7 +22,7 @@ type SessionIssuer struct {
 	verifier *oidc.Verifier
 }
 
-// AssumeRole asks for a session of a role.
+// AssumeRole is a request for a role session.
 type AssumeRole struct {
 	Principal Principal
 	Role      string // ARN
@@ -158,7 +158,7 @@ func trustError(d *Denial, outsider *policy.Principal) error {
 	return e
 }
 
-// ServiceRole asks for a session of a role for a service.
+// ServiceRole is a service's request for a role session.
 type ServiceRole struct {
 	Service string // "ec2.amazonaws.com"
 	Account string // the account for which the service acts; it must own the role
@@ -221,8 +221,8 @@ func (si *SessionIssuer) SessionToken(ctx context.Context, who Principal, second
 	return si.issueForUser(ctx, &who, "GetSessionToken", session{MFA: at}, seconds)
 }
 
-// timeOfCode uses up the code of a call of STS, and returns the current time. Without a code, it returns the time of
-// the principal's session.
+// timeOfCode consumes the MFA code of an STS call, and returns the current time. Without a code, it returns the MFA
+// time of the principal's session.
 func (si *SessionIssuer) timeOfCode(ctx context.Context, who *Principal, code Code) (int64, error) {
 	if code == (Code{}) {
 		return who.mfa, nil

@@ -49,7 +49,7 @@ func (s *Service) DetachPolicy(ctx context.Context, h Holder, arn string) error 
 	})
 }
 
-// AttachedPolicies returns the ARNs of the managed policies of a holder, sorted.
+// AttachedPolicies returns the ARNs of the managed policies of a user, group or role, sorted.
 func (s *Service) AttachedPolicies(_ context.Context, h Holder) ([]string, error) {
 	return get(s, h, func(d *directory, r record) []string { return d.attached(r.common().holder()) })
 }

@@ -6,7 +6,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/table"
 )
 
-// authority declares the ways to become a principal. Groups and policies only matter to whoever has done that.
+// authority declares the ways to become a principal. Groups and policies matter only after authentication, so they are
+// not listed.
 func authority() []table.AuthorityRows {
 	return []table.AuthorityRows{
 		table.AuthorityOf(kinds[KindUser].row, schema, func(_ string, u *userRecord) []table.Authority {

@@ -61,7 +61,7 @@ func (s *Service) Authorize(_ context.Context, r Request) error {
 }
 
 // decide evaluates the policies within the budget of the request. outsider, if not nil, is the service or the identity
-// provider that asks in place of a principal.
+// provider that makes the request instead of a principal.
 func (s *Service) decide(r *Request, outsider *policy.Principal) error {
 	var refusal error
 	err := s.withinBudget(r, func(limit int) int {
@@ -85,7 +85,7 @@ type evaluation struct {
 	query policy.Request
 	docs  policy.Documents
 	facts map[string][]string // cached result of Principal.Facts
-	seen  map[string][]string // if not nil, collects the keys that statements ask for
+	seen  map[string][]string // if not nil, collects the condition keys that statements reference
 	err   error               // error of Existing or of the metadata store; no decision is valid then
 	picks []pick              // in the order in which statements asked for their keys
 
@@ -192,7 +192,8 @@ func (e *evaluation) Values(key string) (values []string) {
 	return values
 }
 
-// rootPath follows the id of the organization in the path of every account. There are no organizational units.
+// rootPath is the part of every account's organization path after the organization ID. There are no organizational
+// units.
 const rootPath = "/r-root/"
 
 // globalKey returns the value of a key that follows from the principal, the resource or the time. An empty value means

@@ -23,7 +23,7 @@ const awsAccount = "aws"
 // MaxAddedPolicies is the maximum number of AWS's policies that the operator may add.
 const MaxAddedPolicies = 500
 
-// awsPoliciesText has a line for each policy. Its head describes the columns.
+// awsPoliciesText has a line for each policy. Its header describes the columns.
 //
 //go:embed awspolicies.tsv
 var awsPoliciesText string
@@ -80,7 +80,7 @@ func (r *managedRecord) document() *policy.Document {
 type AddedPolicies struct{ iam *Service }
 
 // Put gives every account a managed policy with an AWS ARN. name is the ARN, or what follows "policy/" in it. The
-// policy replaces one of the same name, also one that is built in, for all its holders.
+// policy replaces one of the same name, even a built-in one, wherever it is attached.
 func (a *AddedPolicies) Put(ctx context.Context, name, description string, document []byte) error {
 	s := a.iam
 	if err := cmp.Or(checkDescription(description), s.checkDocument(ctx, document, true)); err != nil {
@@ -143,7 +143,7 @@ func (a *AddedPolicies) List(context.Context) (all []ManagedPolicy) {
 func (d *directory) putAWSPolicy(name string, value []byte) error {
 	d.removeAWSPolicy(name)
 	err := d.putEntity(Holder{KindPolicy, awsAccount, name}, value)
-	// A later release may bring a policy of the same name with another path, whose holders must keep it.
+	// A later release may add a policy of the same name with another path, and existing attachments must be preserved.
 	if original := awsPolicies()[name]; err == nil && original != nil && d.byARN[original.arn] == nil {
 		d.byARN[original.arn] = original
 	}

@@ -12,10 +12,10 @@ import (
 
 // The limits of a [Budget], in steps of a few nanoseconds.
 const (
-	// RequestSteps is what the decoding of a request and its costly decisions may take together.
+	// RequestSteps is the work budget for decoding one request and making its expensive authorization decisions.
 	RequestSteps = 8 << 20
-	// freeSteps is what each decision may take besides. Usual policies need far fewer, so a request with a thousand
-	// items is limited only by the number of its items.
+	// freeSteps is the work that each decision may do without using the budget. Usual policies need far fewer, so a
+	// request with a thousand items is limited only by the number of its items.
 	freeSteps = 64 << 10
 	// decisionsPerCheck is after how many decisions a request looks whether its client is still there.
 	decisionsPerCheck = 64
@@ -42,12 +42,12 @@ type Budget struct {
 type Client interface {
 	// HasLeft reports whether the client has closed its connection.
 	HasLeft() bool
-	// Charge makes the rest of an unsigned request count as a call of an account. It returns false if the account's
-	// limits refuse that.
+	// Charge attributes the rest of an unsigned request to an account. It returns false if the account's limits refuse
+	// that.
 	Charge(account string) bool
 }
 
-// Spend counts steps, and reports whether the budget had them. A nil Budget is that of a new request.
+// Spend deducts steps, and reports whether the budget was sufficient. A nil Budget acts like a fresh one.
 func (b *Budget) Spend(steps int) bool {
 	if b == nil {
 		return steps <= RequestSteps

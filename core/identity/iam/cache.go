@@ -140,7 +140,7 @@ func (c *cache) readAccount(ctx context.Context, d *directory, account string) (
 // drop removes an account from a directory. The caller holds the lock.
 func (c *cache) drop(d *directory, r *resident) {
 	d.drop(r)
-	c.generation.Add(1) // so that sessions let go of what was dropped
+	c.generation.Add(1) // so that sessions release the evicted entries
 	if len(d.unsaved) >= maxUnsaved/2 {
 		select {
 		case c.saveSoon <- struct{}{}:

@@ -51,8 +51,8 @@ func (s *Service) refuseClosed(r *Request) error {
 		Msg: "Access Denied"}
 }
 
-// AccountHooks returns what IAM does when an account is deleted. It must come after the other services. A retained
-// account keeps its users and roles, because the policies of its buckets and keys may admit nobody else.
+// AccountHooks returns IAM's account deletion hooks. It must come after the other services. A retained account keeps
+// its users and roles, because the policies of its buckets and keys may admit nobody else.
 func (s *Service) AccountHooks() closure.Hooks {
 	return closure.Hooks{Name: "users and roles", Survey: s.survey, Remove: s.removeEntities, Final: true}
 }

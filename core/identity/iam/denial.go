@@ -39,9 +39,9 @@ func DenialOf(err error) *Denial {
 	return d
 }
 
-// ForCaller returns what the account of the principal may know. If another account refuses the request, that is nothing
-// but the refusal. Even the effect of the principal's own policies is omitted, because their conditions can test
-// whether the resource exists, and can guess its tags letter by letter.
+// ForCaller returns the part of the explanation that the principal's account may see. If another account refuses the
+// request, that is only the fact of the denial. Even the effect of the principal's own policies is omitted, because
+// their conditions can test whether the resource exists, and can guess its tags letter by letter.
 func (d *Denial) ForCaller() *Denial {
 	if !d.Foreign {
 		return d

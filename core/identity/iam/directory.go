@@ -402,7 +402,7 @@ func (d *directory) refresh(ids ...string) error {
 	return nil
 }
 
-// principal returns the principal of a user, or what all sessions of a role have in common.
+// principal returns the principal of a user, or the template for all sessions of a role.
 func (d *directory) principal(r record) Principal {
 	e := r.common()
 	a := d.accounts[e.Account]

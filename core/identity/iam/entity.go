@@ -104,8 +104,8 @@ func inUse(what string) error {
 	return errs.New(errs.Conflict, DeleteConflict, "Cannot delete entity, %s.", what)
 }
 
-// Holder names an entity, which holds policies or tags. Name is its name in any case, or its ARN. If Account is empty,
-// the name must be that of exactly one entity of the kind in all accounts.
+// Holder identifies an IAM entity that has policies or tags. Name is its case-insensitive name, or its ARN. If Account
+// is empty, the name must match exactly one entity of the kind in all accounts.
 type Holder struct {
 	Kind    Kind
 	Account string
@@ -212,7 +212,7 @@ func get[R record, V any](s *Service, h Holder, view func(*directory, R) V) (v V
 }
 
 // list returns the entities of a kind, converted with view and sorted by account and name. An empty account means all
-// accounts; those that are not in the cache stay out of it, and view then gets only the account and the entities.
+// accounts; uncached accounts are not added to the cache, and view then gets only the account and the entities.
 func list[R record, V any](s *Service, k Kind, account string, view func(*directory, R) V) (all []V, err error) {
 	collect := func(d *directory) {
 		byName := d.entities[scope{k, account}]

@@ -18,8 +18,8 @@ import (
 // MaxExport is the maximum size of the result of ExportAccount in bytes. Its rows must fit in one commit.
 const MaxExport = 24 << 20
 
-// identities holds the records of an account that follow from its home region, by the keys of their rows. Their fields
-// named Sealed have the secrets in plaintext, and the fields that each region keeps for itself are zero.
+// identities holds the records of an account that are replicated from its home region, by row key. Their fields named
+// Sealed have the secrets in plaintext, and the fields that each region keeps for itself are zero.
 type identities map[string]controlstore.Record
 
 // Version returns a number that changes with every change of any account.

@@ -48,7 +48,7 @@ func (s *Service) AddToGroup(ctx context.Context, account, name, user string) er
 	return s.setMember(ctx, account, name, user, true)
 }
 
-// RemoveFromGroup removes a user from a group. It is not an error if the user is no member.
+// RemoveFromGroup removes a user from a group. It is not an error if the user is not a member.
 func (s *Service) RemoveFromGroup(ctx context.Context, account, name, user string) error {
 	return s.setMember(ctx, account, name, user, false)
 }

@@ -123,7 +123,7 @@ func (s *Service) avoidTakenNames(ctx context.Context, account string, all ident
 	return nil
 }
 
-// renameRoot gives an imported root the name that it has here, or a name that is free. A root with the name of an
+// renameRoot renames an imported root user to its local name, or to an unused name. A root with the name of an
 // account's id would join the organization.
 func (s *Service) renameRoot(ctx context.Context, all identities, root *userRecord) error {
 	names := []string{root.Name, "root-" + root.ID}
@@ -193,8 +193,7 @@ func (d *directory) planImport(b *kv.Batch, account string, next identities) err
 	return nil
 }
 
-// dependentRows returns the keys of the rows that exist only beside the records: those that keep names unique, and the
-// times of last use.
+// dependentRows returns the keys of the auxiliary rows: name uniqueness rows and last-used times.
 func (all identities) dependentRows() map[string]bool {
 	rows := map[string]bool{}
 	for _, r := range all {
@@ -213,7 +212,7 @@ func (all identities) dependentRows() map[string]bool {
 	return rows
 }
 
-// planEndSignIns ends the sign-ins that deactivating a key, or resetting MFA, would have ended in the home region.
+// planEndSignIns revokes the sign-ins that deactivating a key, or resetting MFA, would have revoked in the home region.
 func (d *directory) planEndSignIns(b *kv.Batch, account string, next identities) {
 	ended := map[string]bool{} // ids of keys and users
 	for _, r := range next {

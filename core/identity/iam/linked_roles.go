@@ -142,7 +142,7 @@ func checkNotLinked(r record) error {
 	return nil
 }
 
-// checkRolePath keeps other roles from the ARNs of service-linked roles, which policies name.
+// checkRolePath prevents ordinary roles from using the ARNs of service-linked roles, which policies may refer to.
 func checkRolePath(path string) error {
 	if strings.HasPrefix(path, linkedPath) {
 		return invalidInput("Path prefix '%s' can only be used for AWS Service linked Roles", linkedPath)

@@ -88,7 +88,7 @@ func (s *Service) ManagedPolicy(
 	return p, versions, err
 }
 
-// ListManagedPolicies returns the managed policies of an account, then those of AWS.
+// ListManagedPolicies returns an account's customer managed policies, followed by the AWS managed policies.
 func (s *Service) ListManagedPolicies(_ context.Context, account string) ([]ManagedPolicy, error) {
 	d, err := s.cache.lock(account)
 	if err != nil {
@@ -150,7 +150,8 @@ func (s *Service) CreatePolicyVersion(
 	return made, err
 }
 
-// SetDefaultPolicyVersion makes a version of a managed policy the default, which applies to all holders of the policy.
+// SetDefaultPolicyVersion makes a version of a managed policy the default, which applies wherever the policy is
+// attached.
 func (s *Service) SetDefaultPolicyVersion(ctx context.Context, account, arn, version string) error {
 	return s.changeManaged(ctx, account, arn, func(p *managedRecord) error {
 		i := p.find(version)

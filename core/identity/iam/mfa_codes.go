@@ -26,7 +26,7 @@ const (
 	maxBlock    = time.Hour
 )
 
-// Code is what a request has from an MFA device.
+// Code is the MFA code supplied with a request.
 type Code struct {
 	Serial string
 	Token  Secret // six digits
@@ -35,7 +35,7 @@ type Code struct {
 // MFAPresent returns the value of the condition key aws:MultiFactorAuthPresent, or false without that key.
 func (p *Principal) MFAPresent() bool { return p.mfa != 0 }
 
-// Verify uses up a code of a device of the principal. Every refusal has the reason AccessDenied.
+// Verify checks and consumes a code from one of the principal's MFA devices. Every refusal has the reason AccessDenied.
 func (m *MFADevices) Verify(ctx context.Context, who *Principal, code Code) error {
 	refuse := func(message string) error { return errs.New(errs.Denied, AccessDenied, "%s", message) }
 	switch {
@@ -58,9 +58,9 @@ func (m *MFADevices) Verify(ctx context.Context, who *Principal, code Code) erro
 const notUsersDevice = "MultiFactorAuthentication failed, unable to validate MFA code. " +
 	"Please verify your MFA serial number is valid and associated with this user."
 
-// use uses up a code of a user's device, or counts a wrong code. Without a serial number, any of the devices will do.
+// use consumes a code of a user's device, or counts a wrong code. Without a serial number, any of the devices will do.
 func (m *MFADevices) use(_ context.Context, account, userID string, code Code) error {
-	// The context is not that of the request, so that neither the account's quota nor a client that leaves can keep a
+	// Do not use the request's context, so that neither the account's quota nor a client that disconnects can keep a
 	// wrong code from being counted.
 	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
@@ -121,8 +121,8 @@ func (m *MFADevices) accept(devices []*deviceRecord, code Secret, now time.Time)
 	return nil, nil
 }
 
-// synchronize uses up two consecutive codes, and notes how far the clock of the device is off. Two codes cannot be
-// guessed, so failures are not counted.
+// synchronize consumes two consecutive codes, and records the device's clock drift. Two codes cannot be guessed, so
+// failures are not counted.
 func (m *MFADevices) synchronize(r *deviceRecord, first, second Secret) error {
 	shows, err := m.codesOf(r)
 	if err != nil {

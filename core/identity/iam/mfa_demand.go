@@ -20,7 +20,7 @@ const (
 // demandForMFA represents the type of policy in a denial.
 const demandForMFA policy.Type = "setting of the server that demands a sign-in with MFA"
 
-// confinement is what a Demand leaves to a principal.
+// confinement is the restriction on a principal that does not meet the MFA [Demand].
 type confinement uint8
 
 const (
@@ -45,8 +45,8 @@ func (m Demand) confinement(d *directory, ses *session, parent record) confineme
 // MustEnrol reports whether the principal can do nothing but enrol an MFA device.
 func (p *Principal) MustEnrol() bool { return p.confined == enrolling }
 
-// admitEnrolment reports whether policies may decide the request of a confined principal. It grants what the user needs
-// for a device with the user's name, unless a policy denies it.
+// admitEnrolment reports whether policies may decide the request of a confined principal. It grants the actions needed
+// to enroll an MFA device with the user's name, unless a policy denies it.
 func (e *evaluation) admitEnrolment() bool {
 	p := &e.Principal
 	if !p.MustEnrol() {

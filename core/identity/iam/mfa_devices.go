@@ -38,7 +38,7 @@ type MFADevice struct {
 	Enabled time.Time
 }
 
-// NewMFADevice is a device with what an authenticator app needs.
+// NewMFADevice is a device with the setup data that an authenticator app needs.
 type NewMFADevice struct {
 	Entity
 	Seed   Secret // in base32
@@ -149,7 +149,7 @@ func (m *MFADevices) Resync(ctx context.Context, user Holder, serial string, fir
 	})
 }
 
-// Deactivate takes a device from a user. As in AWS, the sessions that were begun with the device continue.
+// Deactivate removes a device from a user. As in AWS, the sessions that were begun with the device continue.
 func (m *MFADevices) Deactivate(ctx context.Context, user Holder, serial string) error {
 	return m.changeDevice(ctx, user, serial, func(u *userRecord, r *deviceRecord) error {
 		if r.User != u.ID {
@@ -161,8 +161,8 @@ func (m *MFADevices) Deactivate(ctx context.Context, user Holder, serial string)
 	})
 }
 
-// Reset is the operator's help for a user or a root whose device is lost. It deletes the devices and forgets the wrong
-// codes. Because somebody else may have a device, it also ends the user's sign-ins, links and session tokens. It
+// Reset lets the operator recover a user or a root whose device is lost. It deletes the devices and clears the failure
+// count. Because somebody else may have a device, it also revokes the user's sign-ins, links and session tokens. It
 // returns the user and the serial numbers of the devices.
 func (m *MFADevices) Reset(ctx context.Context, user Holder) (of Entity, serials []string, err error) {
 	err = change(ctx, m.iam, user, func(d *directory, b *kv.Batch, u *userRecord) error {

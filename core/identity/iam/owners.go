@@ -11,8 +11,8 @@ import (
 // Owners collects the other accounts whose resources a request has used or tried to use, so that these accounts get an
 // audit record too. Every decision adds to the Owners of its principal. It is safe for concurrent use.
 type Owners struct {
-	// Service is the prefix of the request's own actions, such as "s3". What the service does with another service for
-	// the caller is collected apart, as Uses: the owner of a key must not learn the parameters of a launch.
+	// Service is the prefix of the request's own actions, such as "s3". Calls that the service makes to other services
+	// for the caller are collected separately, as Uses: the owner of a key must not learn the parameters of a launch.
 	Service string
 
 	mu       sync.Mutex
@@ -36,13 +36,13 @@ func (o *Owners) Uses() []ServiceUse {
 	return slices.Clone(o.uses)
 }
 
-// noteUse adds a decision to the Uses of the principal, if it is one of those.
+// noteUse adds a decision to the Uses of the principal, if it is about another service.
 func (r *Request) noteUse(refusal error) {
 	o := r.Principal.Owners
 	if o == nil || r.ResourceAccount == r.Principal.AccountID {
 		return
 	}
-	// S3 asks for further permissions only to choose what a response shows.
+	// S3 checks additional permissions only to choose what a response shows.
 	service, _, _ := strings.Cut(r.Action, ":")
 	if service == o.Service || service != "kms" && r.Action != "s3:GetObject" && r.Action != "s3:PutObject" {
 		return

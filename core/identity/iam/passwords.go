@@ -48,13 +48,14 @@ func (s *Service) SetLogin(ctx context.Context, user Holder, l Login) error {
 	return err
 }
 
-// setLogin also returns the profile as it was committed.
+// setLogin stores a login profile and returns it as committed.
 func (s *Service) setLogin(ctx context.Context, user Holder, l Login) (r *loginRecord, err error) {
 	e, err := s.Entity(ctx, user)
 	if err != nil {
 		return nil, err
 	}
-	done, err := s.hashers.take(ctx, user.Account) // or the sign-ins of others would wait for all its calls
+	// queue per account, so that one account cannot delay the sign-ins of others
+	done, err := s.hashers.take(ctx, user.Account)
 	if err != nil {
 		return nil, controlstore.Failed("iam.SetLogin", err)
 	}

@@ -103,7 +103,7 @@ func (s *Service) PutPolicy(ctx context.Context, h Holder, name string, document
 	return s.PutPolicyWithin(ctx, h, name, document, MaxPolicyBytes)
 }
 
-// PutPolicyWithin is like PutPolicy, with a quota of bytes for all inline policies of the holder.
+// PutPolicyWithin is like PutPolicy, with a quota of bytes for all inline policies of the user, group or role.
 func (s *Service) PutPolicyWithin(ctx context.Context, h Holder, name string, document []byte, quota int) error {
 	tooLarge := errs.New(errs.Limit, LimitExceeded, "Maximum policy size of %d bytes exceeded for %s %s", quota, h.Kind,
 		h.Name)
@@ -168,7 +168,7 @@ func (s *Service) Policy(_ context.Context, h Holder, name string) (Policy, erro
 	return p.public(), nil
 }
 
-// ListPolicies returns the inline policies of a holder, sorted by name.
+// ListPolicies returns the inline policies of a user, group or role, sorted by name.
 func (s *Service) ListPolicies(_ context.Context, h Holder) ([]Policy, error) {
 	return get(s, h, func(d *directory, r record) (all []Policy) {
 		for name, p := range d.policies[r.common().holder()] {

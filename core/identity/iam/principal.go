@@ -14,7 +14,7 @@ const AnonymousCanonicalID = "65a011a29cdf8ec533ec3d1ccaae921c"
 
 // Principal is the caller of a request. The zero value has no permissions.
 type Principal struct {
-	AccountID   string // 12 digits; the principal's own resources are those of this account
+	AccountID   string // 12 digits; the account that the principal belongs to
 	CanonicalID string // 64 hex digits: the id of the account in S3's owners and grants
 	DisplayName string // display name of the account, for S3's owners
 	UserName    string // for the root, the name of the account's owner; empty for a role or a federated user

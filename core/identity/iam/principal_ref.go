@@ -66,10 +66,11 @@ type RequestKeys map[string][]string
 // Conditions implements Facts.
 func (k RequestKeys) Conditions() map[string][]string { return k }
 
-// Author is a stored caller: whoever has configured something that the server does later.
+// Author is the stored identity of the caller who configured background work.
 type Author struct {
 	Principal PrincipalRef
-	Keys      RequestKeys // so that the later work gets past no policy that the request would not have got past
+	// the request's condition keys, so that background work is subject to the same policy conditions
+	Keys RequestKeys
 }
 
 // Author returns the principal with the condition keys of its request.
@@ -96,7 +97,7 @@ func (s *Service) Lasting(p *Principal) string {
 	if p.Facts == nil {
 		return name
 	}
-	keys, _ := json.Marshal(p.Facts.Conditions()) // strings can always be encoded
+	keys, _ := json.Marshal(p.Facts.Conditions()) // encoding strings cannot fail
 	return name + "\n" + string(keys)
 }
 

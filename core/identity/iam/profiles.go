@@ -36,7 +36,7 @@ func (s *Service) ListInstanceProfiles(_ context.Context, account string) ([]Ins
 	return all, err
 }
 
-// AddRoleToProfile gives an instance profile its only role, by name or ARN.
+// AddRoleToProfile sets an instance profile's only role, by name or ARN.
 func (s *Service) AddRoleToProfile(ctx context.Context, profile Holder, role string) error {
 	return update(ctx, s, profile, func(d *directory, p *profileRecord) error {
 		r, err := find[*roleRecord](d, Holder{KindRole, p.Account, role})

@@ -83,7 +83,7 @@ func (s *Service) SetThumbprints(ctx context.Context, h Holder, thumbprints []st
 	})
 }
 
-// WebIdentity is the holder of a verified token.
+// WebIdentity is the subject of a verified web identity token.
 type WebIdentity struct {
 	Provider          string // ARN
 	Subject, Audience string

@@ -48,7 +48,7 @@ type entityRecord struct {
 // userRecord is the row of a user.
 type userRecord struct {
 	entityRecord `msg:",flatten"`
-	Owner        bool         `msg:"o,omitempty"` // it is the root of its account
+	Owner        bool         `msg:"o,omitempty"` // it is the account's root user
 	Keys         []string     `msg:"k,omitempty"` // access key ids
 	Groups       []string     `msg:"g,omitempty"` // names of groups of the same account
 	OldTags      []Tag        `msg:"l,omitempty"` // where schema 1 has the tags
@@ -96,7 +96,7 @@ type PasswordPolicy struct {
 	Numbers        bool `msg:"d"`
 	Uppercase      bool `msg:"u"`
 	Lowercase      bool `msg:"l"`
-	UsersMayChange bool `msg:"c"` // without a policy that allows it
+	UsersMayChange bool `msg:"c"` // users may change their password even without a policy that allows it
 	MaxAge         int  `msg:"a"` // days; 0 means no limit
 	Remembered     int  `msg:"r"` // number of passwords that cannot be used again
 	HardExpiry     bool `msg:"h"`

@@ -15,8 +15,8 @@ const maxUnsaved = 16384
 
 // residency describes which accounts a directory has.
 type residency struct {
-	partial  bool     // there may be other accounts than the residents
-	detached bool     // the directory is that of an account which is being loaded
+	partial  bool     // some accounts may not be resident (cached in memory)
+	detached bool     // this is a temporary directory for an account that is being loaded
 	since    kv.Index // the commit at which the rows were read
 
 	residents accountcache.Cache // without a limit, the directory has all accounts and keeps no residents
@@ -29,7 +29,7 @@ type resident = accountcache.Account
 // rowSizes holds the results of rowSize for the rows of an account, by key.
 type rowSizes map[string]int
 
-// rowSize returns what a row counts for in Config.CacheBytes.
+// rowSize returns a row's cost against Config.CacheBytes.
 func rowSize(row, value []byte) int { return len(row) + len(value) + 256 }
 
 // covers reports whether the directory has all rows of an account, which need not exist.
@@ -43,7 +43,7 @@ func sizesOf(r *resident) rowSizes {
 	return sizes
 }
 
-// admit makes an account a resident.
+// admit adds an account to the set of resident (cached) accounts.
 func (d *directory) admit(account string) *resident {
 	r := d.residents.Admit(account)
 	if r.Value == nil {
@@ -127,7 +127,7 @@ func (d *directory) apply(ev kv.Event) (err error) {
 	return err
 }
 
-// merge takes over a detached directory of one account, which shows the same commit.
+// merge merges in one account's detached directory, which must reflect the same commit.
 func (d *directory) merge(part *directory) {
 	for id := range part.keys {
 		d.restoreUsage(part, id)

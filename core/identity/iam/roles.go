@@ -136,8 +136,8 @@ func (d *directory) role(r *roleRecord) Role {
 	return Role{r.entity(), r.Description, string(r.Trust), r.MaxSession, r.Named}
 }
 
-// updateNames gives the trust policy the current names of its principals. They may be in other accounts, so the cache
-// must not be locked. r may be nil.
+// updateNames updates the trust policy with the current names of its principals. They may be in other accounts, so the
+// cache must not be locked. r may be nil.
 func (r *Role) updateNames(s *Service) (err error) {
 	if r != nil {
 		r.Trust, err = s.WithPresentNames(r.Trust, r.named)

@@ -46,9 +46,9 @@ func signInRow(account, id string) []byte { return []byte(rowSignIn + account + 
 // accountLen is the length of an account id.
 const accountLen = 12
 
-// policyRow puts a NUL after the holder's name, since names contain none. The name is that of an inline policy or the
-// ARN of an attached one; only the latter has colons. A program that does not know attached policies cannot parse the
-// row and does not start, instead of ignoring what the policy denies.
+// policyRow returns a policy's row key. It puts a NUL after the holder's name, since names contain none. The name is
+// that of an inline policy or the ARN of an attached one; only the latter has colons. A release that does not support
+// attached policies cannot parse the row and does not start, instead of ignoring what the policy denies.
 func policyRow(h Holder, name string) []byte {
 	return []byte(rowPolicy + h.Account + string(rune('0'+h.Kind)) + h.Name + "\x00" + name)
 }
@@ -56,7 +56,7 @@ func policyRow(h Holder, name string) []byte {
 // schema is the version of every record of this package. Version 2 has paths and permissions boundaries.
 const schema controlstore.Schema = 2
 
-// families says whose budget the rows of this package count for.
+// families declares which account's metadata budget each of this package's rows is charged to.
 func families() []controlstore.Family {
 	// A user or a key has at most one row of each of the unowned kinds. MaxAddedPolicies limits the operator's.
 	inValue := func(_, value []byte) string { return string(value) }

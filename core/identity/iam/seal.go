@@ -130,7 +130,7 @@ func (s *Sealer) Open(context string, sealed []byte) (Secret, error) {
 	return secret, err
 }
 
-// open is Open for what clients send, which must not cause a Reload.
+// open is like Open, for client-supplied data, which must not trigger a Reload.
 func (s *Sealer) open(context string, sealed []byte) (Secret, error) {
 	if len(sealed) < sealHead || sealed[0] != sealFormat {
 		return Secret{}, fmt.Errorf("%w: unknown format", ErrSealed)

@@ -31,7 +31,7 @@ func nameTerm(h Holder, owner bool) string {
 	return term(h.Kind.String(), strings.ToLower(h.Name))
 }
 
-// indexers returns what the index has. Its ids are those of accounts, except for the terms of ownTerms.
+// indexers returns the index definitions. Entries are account IDs, except under the terms in ownTerms.
 func indexers() map[string]controlstore.Indexer {
 	ofAWS := KindPolicy.ARN(awsAccount, "/", "")
 	all := map[string]controlstore.Indexer{

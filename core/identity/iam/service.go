@@ -27,7 +27,7 @@ type Config struct {
 	Root   RootOptions
 	Random io.Reader // source of ids and secrets; nil means crypto/rand
 
-	// Closures follows the closed accounts. If nil, others can use what a closed account has shared.
+	// Closures tracks the closed accounts. If nil, others can use what a closed account has shared.
 	Closures *closure.Set
 	// Sharing describes what a paired region has to do with an account. It must not block. If nil, no account is
 	// shared.

@@ -19,7 +19,7 @@ type ServiceCall struct {
 	Action    string // as policies name it: "ec2:RunInstances"
 	Start     time.Time
 
-	// Input and Output have the members of the API; see awshttp.Input. They must have no secrets.
+	// Input and Output hold the API parameters; see awshttp.Input. They must have no secrets.
 	Input, Output map[string]any
 	Err           error
 
@@ -39,8 +39,8 @@ func WithService(ctx context.Context, name string, observe func(context.Context,
 	return context.WithValue(ctx, serviceKey{}, actingService{name, observe})
 }
 
-// BeginServiceCall begins a call, and lets who collect the other accounts that the call reaches. It returns nil unless
-// ctx comes from [WithService]: what is done during a request is part of the record of that request.
+// BeginServiceCall begins a call, and records in the principal the other accounts that the call reaches. It returns nil
+// unless ctx comes from [WithService]: work done during a request belongs to that request's audit record.
 func BeginServiceCall(ctx context.Context, who *Principal, action string) *ServiceCall {
 	by, _ := ctx.Value(serviceKey{}).(actingService)
 	if by.observe == nil {

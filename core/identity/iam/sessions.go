@@ -81,7 +81,7 @@ type resolvedSession struct {
 	docs       policy.Documents
 }
 
-// SessionOptions holds what the caller may put into a session.
+// SessionOptions holds the caller-supplied settings of a session.
 type SessionOptions struct {
 	Policy         string   `json:",omitempty"` // inline session policy
 	PolicyARNs     []string `json:",omitempty"` // managed session policies
@@ -139,7 +139,7 @@ func (s *Service) Credential(_ context.Context, accessKeyID, token string, now t
 	return r.credential, nil
 }
 
-// resolved returns what an earlier request of a session has looked up, or nil if the directory has changed since. ses
+// resolved returns the lookups cached by a session's earlier request, or nil if the directory has changed since. ses
 // may be nil.
 func (s *Service) resolved(ses *session) *resolvedSession {
 	if ses == nil || ses.resolved == nil {
@@ -185,8 +185,8 @@ func (s *Service) openToken(token string) (*session, error) {
 	return ses, nil
 }
 
-// parseSession returns nil if the text is not a session, or if the session's parent was deleted. account is that of
-// the parent, or "" if the caller does not know it.
+// parseSession decodes a session. It returns nil if the text is not a session, or if the session's parent was deleted.
+// account is the parent's account, or "" if the caller does not know it.
 func (s *Service) parseSession(text []byte, account string) (*session, error) {
 	ses := &session{resolved: new(atomic.Pointer[resolvedSession])}
 	if json.Unmarshal(text, ses) != nil {
@@ -361,7 +361,7 @@ func (si *SessionIssuer) issue(
 func (ses *session) encode() string {
 	text, err := json.Marshal(ses)
 	if err != nil {
-		panic(err) // it has only strings and numbers
+		panic(err) // cannot fail: only strings and numbers
 	}
 	return string(text)
 }

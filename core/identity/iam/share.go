@@ -5,8 +5,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/share"
 )
 
-// shares describes which rows a compute-only host follows: the instance profiles and roles of the accounts that it runs
-// something for, and who the root is. It gets no policies, so it cannot authorize a request.
+// shares describes which rows a compute-only host replicates: the instance profiles and roles of the accounts whose
+// resources it runs, and the root user's identity. It gets no policies, so it cannot authorize a request.
 func shares() share.Rules {
 	return share.Rules{{Prefix: rowPrefix, Route: func(key, value []byte, to *share.Routes) error {
 		switch prefix, _, h := splitRow(key); {

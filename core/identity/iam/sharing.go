@@ -32,7 +32,7 @@ func (r *Request) weakens() bool {
 	return r.Weakens
 }
 
-// origins returns the account of a principal, and those from which its chain of sessions has come.
+// origins returns the account of a principal, and the accounts that its role chain has passed through.
 func (p *Principal) origins() []string {
 	if p.session == nil {
 		return []string{p.AccountID}
@@ -62,7 +62,7 @@ func (s *Service) checkGuard(r *Request) error {
 	}
 }
 
-// checkEntersOperator keeps whoever has the keys of a paired region out of the operator's account.
+// checkEntersOperator keeps holders of the keys of a paired region out of the operator's account.
 func (s *Service) checkEntersOperator(who *Principal, role *roleRecord) error {
 	exposed := func(account string) bool { return s.sharing(account).Exposed }
 	if _, root := s.Root(); role.Account != root.Principal.AccountID || !slices.ContainsFunc(who.origins(), exposed) {

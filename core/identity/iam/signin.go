@@ -31,7 +31,7 @@ const (
 	LinkLifetime   = 15 * time.Minute
 )
 
-// Limits of the rows of sign-ins and grants. Beyond them the oldest row of the holder who has the most is removed.
+// Limits on sign-in and grant rows. When one is exceeded, the oldest row of the holder with the most rows is evicted.
 const (
 	maxSignInsPerHolder  = 100
 	maxSignInsPerAccount = MaxUsers
@@ -41,7 +41,7 @@ const (
 //
 //   - while that row exists, which signing out removes;
 //   - while the access key, the password or the identity provider that it began with exists unchanged;
-//   - until its end, which nothing moves.
+//   - until it expires, which cannot be postponed.
 //
 // Every session that is made with a session of a sign-in belongs to the same sign-in.
 type SignIns struct {
@@ -49,7 +49,7 @@ type SignIns struct {
 	passwords, codes *attempts.Limiter
 }
 
-// signIn is what a session knows about its sign-in.
+// signIn is a session's reference to its sign-in.
 type signIn struct {
 	Account, ID string // account and ID of the row
 	Key         string `json:",omitempty"` // the access key that the sign-in began with
@@ -58,7 +58,8 @@ type signIn struct {
 	Ends        int64  // unix seconds
 }
 
-// proofOf returns a hash of what a sign-in began with as it is now, or nil if that cannot be used any more.
+// proofOf returns a hash of the current state of the credential that started a sign-in, or nil if that credential is no
+// longer usable.
 func (d *directory) proofOf(in *signIn) []byte {
 	var state string
 	switch r := d.byID[in.Entity].(type) {
@@ -186,7 +187,7 @@ func (si *SignIns) sessionOfKey(who *Principal) (session, error) {
 	return session{Parent: who.entity.ID, SignIn: in}, err
 }
 
-// secondFactor uses up the code of a sign-in, and returns the current time. It returns 0 for a user without a device.
+// secondFactor consumes the code of a sign-in, and returns the current time. It returns 0 for a user without a device.
 func (si *SignIns) secondFactor(ctx context.Context, account, userID string, code Secret) (int64, error) {
 	hasDevice := false
 	if err := si.iam.cache.read(account, func(d *directory) {
@@ -214,7 +215,7 @@ func (si *SignIns) WithKey(ctx context.Context, who Principal, code Secret) (Cre
 	return si.begin(ctx, ses, ses.Parent, SignInLifetime, nil)
 }
 
-// CreateLink returns a token that does what WithKey does, once and within LinkLifetime.
+// CreateLink returns a single-use token that signs in like WithKey. It is valid for LinkLifetime.
 func (si *SignIns) CreateLink(ctx context.Context, who Principal) (Secret, error) {
 	ses, err := si.sessionOfKey(&who)
 	if err := cmp.Or(si.ready(), err); err != nil {
@@ -237,7 +238,7 @@ func (si *SignIns) WithLink(ctx context.Context, token, code Secret) (Credential
 	return si.begin(ctx, ses, ses.Parent, SignInLifetime, use)
 }
 
-// SignOut ends the sign-in of a principal, with all its sessions.
+// SignOut revokes the sign-in of a principal, with all its sessions.
 func (si *SignIns) SignOut(ctx context.Context, who Principal) error {
 	if !who.SignedIn() {
 		return invalid("The credentials are not those of a sign-in.")
@@ -253,7 +254,7 @@ func (si *SignIns) SignOut(ctx context.Context, who Principal) error {
 // the row and the key that seals its content are hashes of the token, so the metadata store alone gives nothing away.
 type grantKind string
 
-// grantsOf begins the holder of a grant. The access key, the user or the provider of the sign-in follows.
+// grantsOf is the prefix of a grant's holder name. The access key, the user or the provider of the sign-in follows.
 const grantsOf = "grants of "
 
 const (
@@ -307,11 +308,11 @@ func (si *SignIns) openGrant(
 }
 
 func sealJSON(s *Sealer, place string, content any) []byte {
-	text, _ := json.Marshal(content) // it has only strings and numbers
+	text, _ := json.Marshal(content) // cannot fail: only strings and numbers
 	return s.Seal(place, NewSecret(string(text)))
 }
 
-// openJSON decodes what sealJSON has returned, unless the sessions of its version of the key have ended.
+// openJSON decodes the output of sealJSON, unless sessions of that master key version have been revoked.
 func openJSON(s *Sealer, place string, sealed []byte, content any) bool {
 	text, err := s.open(place, sealed)
 	return err == nil && !s.retired(keyCheck(sealed[1:]), time.Now()) &&

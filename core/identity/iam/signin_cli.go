@@ -37,7 +37,7 @@ var (
 	codeChallenge = regexp.MustCompile(`^[\w-]{43}$`)
 )
 
-// Authorization is the request of a tool for the permissions of the person who is signed in (RFC 6749, with PKCE).
+// Authorization is a tool's OAuth request to act as the signed-in user (RFC 6749, with PKCE).
 type Authorization struct {
 	ClientID, RedirectURI, Challenge string
 }
@@ -62,7 +62,7 @@ type delegation struct {
 	DPoPKey []byte  `json:",omitempty"` // D po P key of a refresh token
 }
 
-// TokenRequest asks for session keys, with either an authorization code or a refresh token.
+// TokenRequest is a request for session keys, with either an authorization code or a refresh token.
 type TokenRequest struct {
 	ClientID, RedirectURI string
 	Code, Verifier        Secret
@@ -72,7 +72,7 @@ type TokenRequest struct {
 	Facts                 Facts
 }
 
-// mayDelegate asks the policies as AWS does.
+// mayDelegate checks that policies allow the delegation, as AWS does.
 func (si *SignIns) mayDelegate(ctx context.Context, who Principal, action, region, client string) error {
 	kind := "localhost"
 	if client == CrossDeviceClient {
@@ -140,7 +140,7 @@ func (si *SignIns) Token(ctx context.Context, r TokenRequest) (c Credential, ref
 	return c, refresh, nil
 }
 
-// redeem uses up an authorization code.
+// redeem consumes an authorization code.
 func (si *SignIns) redeem(ctx context.Context, r *TokenRequest) (d delegation, err error) {
 	refused := errs.New(errs.Denied, CodeExpired,
 		"The authorization code has been used, has expired, or is for another request.")

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// PasswordSignIn asks to sign in a user by a password.
+// PasswordSignIn is a request to sign in with a password.
 type PasswordSignIn struct {
 	Account     string // id or alias
 	User        string

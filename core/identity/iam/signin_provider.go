@@ -38,7 +38,7 @@ type ProviderRedirect struct {
 	Token Secret // for RolesOfCode
 }
 
-// ProviderResponse is what a browser has brought back from an identity provider.
+// ProviderResponse is the identity provider's response, as relayed by the browser.
 type ProviderResponse struct {
 	Token       Secret // token of the ProviderRedirect
 	RedirectURI string // at which the browser has arrived

@@ -86,8 +86,8 @@ func (s *Service) Simulator(_ context.Context, in Simulation) (sim *Simulator, e
 	return sim, err
 }
 
-// Decide decides one request. The context of the simulation replaces the keys that follow from the principal and the
-// time. The errors are those of a [Budget].
+// Decide evaluates one request. The context of the simulation replaces the keys that are derived from the principal and
+// the time. Errors come from a [Budget].
 func (s *Simulator) Decide(action, resource string) (out Simulated, err error) {
 	if err := s.Budget.check(false); err != nil {
 		return out, err

@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// turns is a lock for each account. Only a lock that is held or awaited takes memory.
+// turns holds one lock per account. Only a lock that is held or awaited takes memory.
 type turns struct {
 	mu        sync.Mutex
 	byAccount map[string]*turn

@@ -14,7 +14,7 @@ import (
 // User is a user of an account.
 type User struct {
 	Entity
-	Owner      bool // it is the root of its account
+	Owner      bool // it is the account's root user
 	Account    Account
 	AccessKeys []string      // access key ids
 	Groups     []string      // group names
@@ -145,7 +145,7 @@ func (s *Service) DeleteRoot(ctx context.Context, account string) error {
 		})
 }
 
-// User returns a user. If account is empty, the name must be that of exactly one user in all accounts.
+// User returns a user. If account is empty, the name must match exactly one user in all accounts.
 func (s *Service) User(_ context.Context, account, name string) (User, error) {
 	return get(s, Holder{KindUser, account, name}, (*directory).user)
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/iam/policy"
 )
 
-// VPCClient is the remote address of a guest. Only the listener inside the guest's VPC makes such an address, so
-// nothing that a client sends can stand for one. For a connection, Endpoint is that of netfw.Origin. The router gives
-// each request a copy with the endpoint that leads to the request's service, if any, and with Policy.
+// VPCClient is the remote address of a guest. Only the listener inside the guest's VPC creates such an address, so a
+// client cannot forge one. For a connection, Endpoint comes from netfw.Origin. The router gives each request a copy
+// with the endpoint that leads to the request's service, if any, and with Policy.
 type VPCClient struct {
 	*net.TCPAddr // tells clients apart; it is the guest's public address if HasPublic is set
 
@@ -33,7 +33,7 @@ type EndpointPolicy struct {
 func (p *Principal) Unrestricted() bool { return p.Root && p.EndpointPolicy == nil }
 
 // limitByEndpoint applies the policy of the request's VPC endpoint to a decision. That policy grants nothing, and does
-// not apply to what one service asks of other services for the caller.
+// not apply to calls that one service makes to other services for the caller.
 func (e *evaluation) limitByEndpoint(decision policy.Decision, by policy.Type) (policy.Decision, policy.Type) {
 	p := e.Principal.EndpointPolicy
 	if p == nil || decision == policy.ExplicitDeny || !strings.HasPrefix(e.Action, p.Service) {

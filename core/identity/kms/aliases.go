@@ -51,8 +51,8 @@ func CheckAlias(name string) error {
 	return nil
 }
 
-// CheckReplaces returns an error unless an alias may move from the key old to k. The clients of an alias rely on what
-// its key can do.
+// CheckReplaces returns an error unless an alias may move from the key old to k. The clients of an alias rely on its
+// key's capabilities.
 func (k *Key) CheckReplaces(old Key) error {
 	if k.Usage != old.Usage || k.IsSymmetric() != old.IsSymmetric() {
 		return invalid("The current key and the new key of an alias must have the same key usage, and must be both " +

@@ -82,7 +82,7 @@ func (s *Service) KeyOf(ctx context.Context, ciphertext []byte) (Key, error) {
 	return s.describe(k), nil
 }
 
-// Decrypt decrypts what Encrypt returned.
+// Decrypt decrypts the output of Encrypt.
 func (s *Service) Decrypt(k Key, u Use, ciphertext []byte) ([]byte, error) {
 	if err := s.CheckUse(k, u); err != nil {
 		return nil, err

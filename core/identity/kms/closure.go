@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/closure"
 )
 
-// AccountHooks returns what names the shared keys of an account before its deletion.
+// AccountHooks returns the hooks that list the shared keys of an account before its deletion.
 func (s *Service) AccountHooks() closure.Hooks {
 	return closure.Hooks{Name: "KMS keys", Survey: s.survey}
 }
@@ -24,8 +24,8 @@ func (s *Service) survey(ctx context.Context, account string, to *closure.Invent
 	return err
 }
 
-// admitsOtherAccounts goes by permissions, because a ciphertext can be stored anywhere. A disabled key counts too,
-// since it can be enabled again.
+// admitsOtherAccounts reports whether other accounts may use a key. It checks permissions rather than actual use,
+// because a ciphertext can be stored anywhere. A disabled key counts too, since it can be enabled again.
 func (k *key) admitsOtherAccounts() bool {
 	return k.Shared || k.policy.AdmitsOthers(k.Account) || slices.ContainsFunc(k.Grants, func(g Grant) bool {
 		account, _ := iam.SplitARN(g.Grantee.ARN)

@@ -43,7 +43,7 @@ func SealUnder(master *[KeySize]byte, k *DataKey, context []byte) []byte {
 	return masterCipher(master[:]).Seal(nil, nil, k[:], context)
 }
 
-// OpenUnder decrypts what SealUnder returned. It returns ErrDataKey if that fails.
+// OpenUnder decrypts the output of SealUnder. It returns ErrDataKey if that fails.
 func OpenUnder(master *[KeySize]byte, sealed, context []byte) (DataKey, error) {
 	return openData(masterCipher(master[:]), sealed, context)
 }

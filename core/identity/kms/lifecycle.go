@@ -35,7 +35,7 @@ func (k *Key) Rotations() []Rotation {
 	return all
 }
 
-// RotateKey gives a key new material. Data keys that the old material sealed can still be opened.
+// RotateKey generates new key material. Data keys that the old material sealed can still be opened.
 func (s *Service) RotateKey(ctx context.Context, account, name string) (Key, error) {
 	return s.change(ctx, account, name, func(k *key) error { return s.rotate(k, false) })
 }

@@ -24,8 +24,8 @@ import (
 // rsaTimeout is how long a call waits for a concurrency slot to generate an RSA key.
 const rsaTimeout = 10 * time.Second
 
-// newRSATurns gives the generation of RSA keys, which can take seconds for each key, a quarter of the processors. The
-// spare slot lets a second account begin at once.
+// newRSATurns limits RSA key generation, which can take seconds per key, to a quarter of the CPUs. The spare slot lets
+// a second account begin at once.
 func newRSATurns() *controller.Turns { return controller.NewTurns(max(1, runtime.GOMAXPROCS(0)/4), 1) }
 
 // generate returns new material for an account: a secret key, or a private key in PKCS #8.

@@ -9,7 +9,7 @@ import (
 // The usage types of AWS.
 const keyUsage, callUsage = "KMS-Keys", "KMS-Requests"
 
-// meterKey counts neither the keys that services have created nor those that are to be deleted, as AWS does.
+// meterKey meters a key for billing. As in AWS, service-managed keys and keys pending deletion are not counted.
 func meterKey(id string, value []byte) (meter.Reading, error) {
 	var k keyRecord
 	if err := schema.Decode(value, &k); err != nil || k.Managed || k.Deletion != 0 {

@@ -99,8 +99,8 @@ func (k *keyRecord) policyText(region string) string {
 
 func viaService(service, region string) string { return service + "." + region + ".amazonaws.com" }
 
-// AuthorizeService decides a use of the key through a service. The managed keys of the principal's account, and a
-// shared key until it is given a policy, need no statement that allows the use. A statement that denies it counts for
+// AuthorizeService authorizes a use of the key through a service. The managed keys of the principal's account, and a
+// shared key until it is given a policy, need no statement that allows the use. A statement that denies it applies to
 // all keys.
 func (k *Key) AuthorizeService(ctx context.Context, authorize func(context.Context, iam.Request) error, u Use) error {
 	open := k.Managed && k.Account == u.Principal.AccountID || k.Shared && k.key.Policy == ""
@@ -125,7 +125,7 @@ type Use struct {
 	Via       string              // the service that acts for the principal, "s3" or "ec2"; empty for a direct request
 	Algorithm string              // algorithm of a cryptographic operation; empty means Symmetric
 	Context   map[string]string   // encryption context
-	Grant     *Grant              // what kms:CreateGrant is to create
+	Grant     *Grant              // the grant that kms:CreateGrant would create
 	Facts     map[string][]string // further condition keys, in lower case
 }
 

@@ -48,7 +48,7 @@ type Grant struct {
 	Issuer     string            `msg:"a"`           // account
 	Operations []string          `msg:"o"`           // "Decrypt"
 	Subset     map[string]string `msg:"s,omitempty"` // pairs that the encryption context must contain
-	Equals     map[string]string `msg:"e,omitempty"` // what the encryption context must be
+	Equals     map[string]string `msg:"e,omitempty"` // the exact encryption context that is required
 	Created    int64             `msg:"t"`           // unix seconds
 }
 

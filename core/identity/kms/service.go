@@ -38,7 +38,7 @@ func aliasRow(account, name string) []byte { return []byte(rowAlias + account + 
 func countRow(account string) []byte       { return []byte(rowCount + account) }
 func sharedRow(name string) []byte         { return []byte(rowShared + name) }
 
-// families says whose budget the rows of this package count for.
+// families declares which account's metadata budget each of this package's rows is charged to.
 func families() []controlstore.Family {
 	return []controlstore.Family{
 		{Prefix: rowKey, Weight: controlstore.Parsed, Owner: controlstore.Field("a")},
@@ -50,7 +50,7 @@ func families() []controlstore.Family {
 // sealContext returns the context that a version of the material is encrypted with.
 func sealContext(id string, version int) string { return fmt.Sprintf("%s%s#%d", rowKey, id, version) }
 
-// The schemas mark what an older release must not ignore.
+// A higher schema version marks records with fields that older releases must not ignore.
 const (
 	symmetricSchema controlstore.Schema = 2 // has key policies
 	schema          controlstore.Schema = 3 // has keys of other types
@@ -71,7 +71,7 @@ type Config struct {
 	Region string       // for ARNs; "" means us-east-1
 	Logger *slog.Logger // nil discards the log
 
-	Controllers *controller.Metrics // nil counts nothing
+	Controllers *controller.Metrics // nil disables metrics
 	Pauses      *controller.Pauses  // the accounts whose keys are neither deleted nor rotated; may be nil
 	Delegate    Delegate            // needed and used only if Sealer is keyless
 	RSATurns    *controller.Turns   // for generating RSA keys; nil means a quarter of the processors
@@ -92,7 +92,7 @@ type Service struct {
 
 	gen    atomic.Uint64 // incremented when the cache is cleared; values that were read before must not be cached
 	cached sync.Map      // row -> *key, or string for an alias
-	added  atomic.Uint64 // counts what was put into cached
+	added  atomic.Uint64 // counts insertions into cached
 
 	cancel context.CancelFunc
 	done   sync.WaitGroup

@@ -49,7 +49,7 @@ func (s *Service) PublicKey(k Key) ([]byte, error) {
 	return x509.MarshalPKIXPublicKey(private.Public())
 }
 
-// signing is what a signature is made from.
+// signing holds the inputs of a signature.
 type signing struct {
 	private crypto.Signer
 	input   []byte // the digest, or the message for pure Ed25519

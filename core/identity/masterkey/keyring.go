@@ -52,7 +52,8 @@ type record struct {
 	Earlier  []byte            `json:"earlier"`           // the other keys sequentially, sealed with the newest
 	Rotated  time.Time         `json:"rotated"`
 	Resealed bool              `json:"resealed,omitempty"` // a pass has found no secret that an older key has sealed
-	Settled  bool              `json:"settled,omitempty"`  // so has a pass that began settleTime after the rotation
+	// the same, for a pass that began settleTime after the rotation
+	Settled bool `json:"settled,omitempty"`
 
 	revision kv.Index
 }

@@ -43,7 +43,7 @@ type Status struct {
 	Rotated time.Time `json:"rotated,omitzero"` // when that version was created
 	// Pending is the number of rows that still have a secret which an older version has sealed.
 	Pending int `json:"pending"`
-	// SessionsUntil is when the last sessions of older versions end. It is missing if they have ended.
+	// SessionsUntil is when the last sessions of older versions expire. It is missing if they have expired.
 	SessionsUntil time.Time `json:"sessionsUntil,omitzero"`
 	// Nodes names the nodes that have the key or will get it. A single server has no list.
 	Nodes []string `json:"nodes,omitempty"`
@@ -153,7 +153,7 @@ func (k *Keyring) planRotation(ctx context.Context, b *kv.Batch, key []byte, kee
 			return fmt.Errorf("the key of node %s: %w", m.Name, err)
 		}
 	}
-	if len(r.Wrapped) == 0 { // so node.key is the only place of the key
+	if len(r.Wrapped) == 0 { // node.key holds the only copy of the key
 		k.learn(key)
 		if err := k.save(); err != nil {
 			return err

@@ -88,7 +88,7 @@ func (s *Service) Follow(ctx context.Context, id string, replace bool) error {
 	return s.pull(ctx, id, now)
 }
 
-// Unshare ends the sharing of an account, and its guard. Each region keeps the account as it is.
+// Unshare stops sharing an account and lifts its guard. Each region keeps the account as it is.
 func (s *Service) Unshare(ctx context.Context, id string) error {
 	if _, ok := s.now().accounts[id]; !ok {
 		return notShared(id)
@@ -109,8 +109,9 @@ func (s *Service) changeAccount(ctx context.Context, id string, change func(*acc
 	})
 }
 
-// MakeHome makes this region the home of an account, after taking the latest changes if the peer responds. The peer
-// becomes the replica as soon as it learns of this, and loses any IAM changes that it has made in the meantime.
+// MakeHome makes this region the home (primary) region of an account, after fetching the latest changes if the peer
+// responds. The peer becomes the replica as soon as it learns of this, and loses any IAM changes that it has made in
+// the meantime.
 func (s *Service) MakeHome(ctx context.Context, id string) error {
 	brief, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()

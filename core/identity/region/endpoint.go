@@ -34,7 +34,8 @@ const (
 // shares the account. The call may have had its effect.
 var ErrUnavailable = errors.New("the paired region is unavailable")
 
-// unavailable does not wrap the cause, which a caller could take for the end of its own context or stream.
+// unavailable returns an unavailability error. It does not wrap the cause, which a caller could mistake for its own
+// cancellation or EOF.
 func unavailable(cause error) error {
 	return &errs.E{Kind: errs.Unavailable, Err: fmt.Errorf("%w: %s", ErrUnavailable, cause.Error())}
 }
@@ -52,7 +53,7 @@ func explain(err error) string {
 // Endpoint is a kind of call between the regions. Request and Response are sent as JSON of at most 4 MiB.
 type Endpoint[Request, Response any] struct {
 	Name    string
-	MaxBody int64 // bytes of the stream that may follow the request, and of that after the response
+	MaxBody int64 // size limit for the stream after the request, and for the stream after the response
 
 	control bool // the call is for no account
 }

@@ -32,7 +32,7 @@ type accountRequest struct {
 	Identities bool // send the result of iam.Service.ExportAccount as the stream
 }
 
-// claim is what a region says about a shared account.
+// claim is one region's view of a shared account's ownership.
 type claim struct {
 	Home   bool
 	Epoch  uint32
@@ -58,7 +58,7 @@ func (s *Service) serveAccount(
 	if err := s.exports.Acquire(ctx, 1); err != nil {
 		return nil, nil, unavailable(err)
 	}
-	// The place is free once both the export and the call have ended.
+	// The slot is free once both the export and the call have ended.
 	defer func() { context.AfterFunc(ctx, func() { s.exports.Release(1) }) }()
 	own, identities, err := s.ownClaim(ctx, in.ID)
 	if err != nil || !in.Identities {
@@ -154,7 +154,8 @@ func (s *Service) watch(ctx context.Context, seen *[3]kv.Index, add func(string)
 	return controller.Result{AgainAfter: heartbeatInterval}, nil
 }
 
-// reconcile takes the identities of an account from the peer if the peer is its home, or has the better claim to be.
+// reconcile pulls the identities of an account from the peer if the peer is its home region, or has the better claim to
+// be.
 func (s *Service) reconcile(ctx context.Context, id string) error {
 	now := s.now()
 	if !now.shares(id) {

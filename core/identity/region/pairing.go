@@ -27,14 +27,14 @@ const (
 	maxAddresses  = 16
 )
 
-// token is what one operator gives to the other.
+// token is the pairing token that one region's operator passes to the other.
 type token struct {
 	Site
 	Secret   string   `json:"secret"`
 	Accounts []string `json:"accounts"`
 }
 
-// invitation is what a region remembers of its token.
+// invitation is the stored record of a pairing token that this region issued.
 type invitation struct {
 	Hash     []byte // hash of the secret
 	Expires  time.Time
@@ -48,7 +48,7 @@ func hashOf(secret string) []byte {
 	return sum[:]
 }
 
-// pairCall brings the secret of a token back, with the site of the caller.
+// pairCall presents a pairing token's secret to its issuer, with the caller's address.
 var pairCall = Endpoint[token, struct{}]{Name: "pair", control: true}
 
 // Reach describes how others reach this region. The defaults are the addresses of this node's listeners.
@@ -184,7 +184,7 @@ func (s *Service) Pair(ctx context.Context, text string, r Reach) error {
 	return nil
 }
 
-// redeem makes each region the peer of the other.
+// redeem redeems a pairing token, which makes the two regions peers.
 func (s *Service) redeem(ctx context.Context, t *token, r Reach) error {
 	own := token{Secret: t.Secret}
 	err := s.update(ctx, func(_ table.Tx, p *pairRecord) (err error) {

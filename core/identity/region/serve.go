@@ -125,7 +125,7 @@ func (s *Service) perform(w http.ResponseWriter, r *http.Request, h handler, acc
 	}
 	if _, err := io.Copy(w, t.pace(body, s.link.sent)); err != nil {
 		s.cfg.Logger.Warn("a response to the paired region broke off", "call", r.URL.Path, "err", err)
-		panic(http.ErrAbortHandler) // so that the peer does not take the stream for whole
+		panic(http.ErrAbortHandler) // so that the peer does not mistake a truncated stream for a complete one
 	}
 }
 

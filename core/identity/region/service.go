@@ -76,7 +76,7 @@ func (s *Service) PeerOf(_ context.Context, account string) (string, error) {
 	return "", nil
 }
 
-// Guarded reports whether nobody may weaken the locks of an account.
+// Guarded reports whether an account's locks are protected from being weakened.
 func (s *Service) Guarded(_ context.Context, account string) (bool, error) {
 	return s != nil && s.cfg.State.Sharing(account).Guarded, nil
 }

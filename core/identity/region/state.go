@@ -39,9 +39,9 @@ type pairRecord struct {
 type accountRecord struct {
 	Follows     bool      // the peer is the home
 	Cut         bool      // only the guard is left
-	Epoch       int64     // counts the changes of the home; the higher claim wins
+	Epoch       int64     // incremented when the home region changes; the higher epoch wins
 	Digest      string    // digest of the identities that were last taken from the home
-	LiftedUntil time.Time // the end of a pause of the guard
+	LiftedUntil time.Time // the guard is suspended until this time
 
 	revision kv.Index
 }
@@ -163,7 +163,7 @@ func (s *snapshot) shares(account string) bool {
 
 func (s *snapshot) isPeer(key ed25519.PublicKey) bool { return s.Peer != nil && s.Peer.Key.Equal(key) }
 
-// Sharing is for iam.Config.
+// Sharing is the callback for iam.Config.
 func (s *State) Sharing(account string) iam.Sharing {
 	now := s.now()
 	a, ok := now.accounts[account]

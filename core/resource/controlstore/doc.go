@@ -5,7 +5,7 @@
 // # Guarantees
 //
 //   - [Update] commits a change at most once, and plans it at most [MaxAttempts] times.
-//   - [Schema.Decode] reads what [Schema.Encode] wrote. It refuses a record from a newer release with [ErrSchema]
+//   - [Schema.Decode] reads the output of [Schema.Encode]. It refuses a record from a newer release with [ErrSchema]
 //     instead of reading part of it, and malformed bytes with [ErrMalformed].
 //   - A [Follower] applies every commit, in order and without gaps. If it loses the watch, it lists all rows again;
 //     until then the old copy stays readable. On a node with a kv.Share it has only the rows of that share.

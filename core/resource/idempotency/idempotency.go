@@ -17,7 +17,7 @@
 //
 // The zero Token stands for a call without one: Lookup finds nothing and Record adds nothing.
 //
-// The package is independent of actions or resources: ids are plain strings.
+// The package is independent of actions and resources: ids are plain strings.
 //
 // # Control shard rows
 //

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// DeltaPrefix is the prefix of the keys of the counters of deltas. The second follows as a uint64.
+// DeltaPrefix is the key prefix of delta counters. It is followed by the time in seconds, as a uint64.
 const DeltaPrefix = "meter.d"
 
 // AppendKey appends the resource to a key. Keys are sorted by account.

@@ -48,7 +48,7 @@ func EncodeTags(set tags.Set) string {
 	var members [][]byte
 	size := 0
 	for _, t := range set {
-		key, _ := json.Marshal(t.Key) // strings cannot fail
+		key, _ := json.Marshal(t.Key) // encoding strings cannot fail
 		value, _ := json.Marshal(t.Value)
 		members, size = append(members, slices.Concat(key, []byte(":"), value)), size+len(key)+len(value)
 	}

@@ -69,7 +69,8 @@ func (s *Service) apply(ev kv.Event) {
 	}
 }
 
-// change edits a copy of the limits. A cache restarts instead, so that no read from before the change gets into it.
+// change edits a copy of the limits. A partial cache is cleared instead, so that no read from before the change gets
+// into it.
 func (s *Service) change(edit func(map[string]storedLimits)) {
 	var all map[string]storedLimits
 	if set := s.set.Load(); !set.partial {

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// minBandwidth keeps parallel uploads from pausing for so long that a target ends them.
+	// minBandwidth keeps parallel uploads from pausing for so long that a target times them out.
 	minBandwidth = 1 << 20
 	burstBytes   = 32 << 10
 )

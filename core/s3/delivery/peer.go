@@ -30,7 +30,7 @@ func (p Peer) Send(
 	return r, err
 }
 
-// DeliverTo passes the offers of the paired region to w.
+// DeliverTo passes replication offers from the paired region to w.
 func (p Peer) DeliverTo(w *replication.Worker) {
 	offers().Handle(p.Service, func(
 		ctx context.Context, account string, o *replication.Offer, body io.Reader,

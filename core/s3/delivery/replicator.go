@@ -109,7 +109,7 @@ const partSize = 64 << 20
 // abortTime is the timeout for aborting a failed multipart upload.
 const abortTime = 30 * time.Second
 
-// maxVersionID limits what the original stores of a target's response.
+// maxVersionID limits the length of a target's version ID that is stored in the source object.
 const maxVersionID = 1024
 
 // PutReplica uploads an object with its metadata, its tags and its lock.

@@ -40,7 +40,7 @@ type Target struct {
 	AccessKey string     // SQS, S3; NATS: user
 	Secret    iam.Secret // SQS, S3: secret key; NATS: password, or token if there is no user; webhook: bearer token
 	Accounts  []string   // ids of the accounts that may use it, or only AllAccounts
-	Bandwidth int64      // S3: bytes of replicas that each node sends in a second; 0 is no limit
+	Bandwidth int64      // S3: replication bytes per second per node; 0 is unlimited
 	Created   time.Time
 
 	plain string // account whose replicas have the keys of the originals; see keyOf

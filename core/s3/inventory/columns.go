@@ -98,7 +98,7 @@ func encodeACL(e *entry) any {
 			grants[i].Type = "Group"
 		}
 	}
-	list, _ := json.Marshal(grants) // strings cannot fail
+	list, _ := json.Marshal(grants) // encoding strings cannot fail
 	text := `{"version":"2022-11-10","status":"AVAILABLE","grants":` + string(list) + "}"
 	return base64.StdEncoding.EncodeToString([]byte(text))
 }

@@ -85,7 +85,7 @@ func parquetFormat(columns []column) format {
 		case time.Time:
 			node, declaration = parquet.Timestamp(parquet.Millisecond), "int64 %s (TIMESTAMP(MILLIS,true));"
 		}
-		node, repetition := parquet.Encoded(node, &parquet.Plain), "  required " // which every reader knows
+		node, repetition := parquet.Encoded(node, &parquet.Plain), "  required " // every reader supports plain encoding
 		if i >= keyColumns {
 			node, repetition = parquet.Optional(node), "  optional "
 		}

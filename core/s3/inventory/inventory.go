@@ -124,7 +124,7 @@ func due(frequency string, last, now time.Time) time.Time {
 	return last.UTC().Truncate(day).AddDate(0, 0, days)
 }
 
-// explain returns what the owner of the bucket may learn about a failure.
+// explain returns the failure message that is safe to show to the bucket owner.
 func explain(err error) string {
 	switch e, ok := errors.AsType[*errs.E](err); {
 	case !ok || errs.OfServer(err) || e.Msg == "":

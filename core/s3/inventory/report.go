@@ -27,7 +27,7 @@ const (
 	pagesPerFile = 1000    // ends a step that finds mostly delete markers
 	maxFiles     = 100_000 // per report; a manifest must fit into memory
 
-	// dataMemory is for a data file of 32 MiB, the buffers of its format, and a page of entries.
+	// dataMemory covers a data file of 32 MiB, the buffers of its format, and a page of entries.
 	dataMemory = 128 << 20
 	// A file takes manifestEntry bytes in the manifests besides its directory, and there are about manifestCopies.
 	manifestEntry, manifestCopies = 200, 8
@@ -58,7 +58,7 @@ type dataFile struct {
 	MD5  string `json:"MD5checksum"`
 }
 
-// advance takes a step. It changes the state, and after a success also the batch.
+// advance performs the next step of a report. It changes the state, and after a success also the batch.
 func (r *report) advance(ctx context.Context, batch *kv.Batch) error {
 	if err := Check(r.config.Inventory); err != nil { // earlier versions stored any configuration
 		return err
@@ -76,7 +76,7 @@ func (r *report) writeData(ctx context.Context, batch *kv.Batch) error {
 	columns := columnsOf(r.config.Inventory)
 	f := formatOf(r.config.Destination.Format, columns)
 	key := r.key("data/" + uuid.NewString() + f.extension)
-	if err := r.mayPut(ctx, key); err != nil { // before the work of a scan
+	if err := r.mayPut(ctx, key); err != nil { // check before the expensive scan
 		return err
 	}
 	if err := controller.Reserve(ctx, dataMemory); err != nil {
@@ -130,7 +130,7 @@ func (r *report) writeManifests(ctx context.Context, batch *kv.Batch) error {
 	if err != nil {
 		return err
 	}
-	// If the state has changed, the files may be those of another report, or none.
+	// If the state has changed, the files may belong to another report, or not exist.
 	if now, err := r.readState(ctx, r.name); err != nil || now.revision != r.revision {
 		return err
 	}
@@ -155,7 +155,7 @@ func (r *report) destination() string { return strings.TrimPrefix(r.config.Desti
 
 func (r *report) url(key string) string { return "s3://" + r.destination() + "/" + key }
 
-// key returns the key of an object of the report. As at Amazon, a slash follows even a prefix that ends with one.
+// key returns the key of an object of the report. As in Amazon S3, a slash follows even a prefix that ends with one.
 func (r *report) key(name string) string {
 	key := r.name.Bucket + "/" + r.name.ID + "/" + name
 	if prefix := r.config.Destination.Prefix; prefix != "" {

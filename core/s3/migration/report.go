@@ -1,5 +1,5 @@
-// Package migration keeps what a server knows about migrations from other systems: their reports, and which buckets
-// they have made.
+// Package migration stores the state of migrations from other systems: their reports, and which buckets they have
+// created.
 //
 // The rows are in the control shard, so every node shows the same. The package does not know sources, and does not
 // authorize: only the operator may reach a [Store].
@@ -34,7 +34,7 @@ type Report struct {
 	// Counts holds what is in the target, by a plural noun such as "buckets". Names that begin with "bytes" count
 	// bytes.
 	Counts map[string]int64 `json:"counts"`
-	// Work holds what this run has done, such as "versions copied".
+	// Work counts this run's completed work, such as "versions copied".
 	Work map[string]int64 `json:"work"`
 
 	Skipped  int64     `json:"skipped"` // the number of findings that are Skipped

@@ -98,7 +98,7 @@ func reports(v kv.View) (_ []Report, err error) {
 	return all, errors.Join(err, it.Close())
 }
 
-// Claim asks that a migration may write to a bucket.
+// Claim requests write access to a bucket for a migration.
 type Claim struct {
 	Migration string `json:"migration"` // Report.ID
 	Bucket    string `json:"bucket"`

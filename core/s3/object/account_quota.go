@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// meterAccounts shows what the buckets of accounts hold as the usage of their quotas.
+// meterAccounts reports each account's bucket usage to the quota service.
 func (s *QuotaService) meterAccounts() {
 	s.accounts.AddMeter(quota.Objects, func(ctx context.Context, account string) (int64, error) {
 		sum, err := s.AccountUsage(ctx, account)
@@ -42,7 +42,7 @@ func (s *QuotaService) reserveInAccount(ctx context.Context, account string, g g
 	return func(ok bool) { bytesDone(ok); objectsDone(ok) }, nil
 }
 
-// AccountUsage returns the sum of what the buckets of an account hold. It does not authorize.
+// AccountUsage returns the total usage of an account's buckets. It does not authorize.
 func (s *QuotaService) AccountUsage(ctx context.Context, account string) (Usage, error) {
 	byShard := make(map[kv.Shard][]rows.BucketID)
 	err := s.catalog.scanControl(ctx, rows.AccountPrefix(account), func(_ string, value []byte) error {

@@ -106,7 +106,7 @@ type ACLInput struct {
 	Grants []Grant
 	Given  bool   // the request has a list of grants, which may be empty
 	Owner  string // canonical ID of the owner in the document; "" if it names none
-	// the grants came in headers, whose errors name the parts of a grantee differently than those of documents
+	// the grants came from headers, whose error messages name grantee fields differently than XML documents
 	ByName bool
 }
 
@@ -120,8 +120,8 @@ const awsExec = "6aa5a366c34c1cbe25dc49211496e913e0351eb0e8c37aa3477e40942ec6b97
 // cloudFrontLogs is the canonical ID by which CloudFront delivers logs. Nobody here has it, so a grant opens nothing.
 const cloudFrontLogs = "c4c1ede66af53448b93c283ce9448c4ba468c9432aa01d700d3878632f77d2d0"
 
-// grantList is the grants of an access control list, in the order they were given. Nil stands for the default list,
-// which gives the owner full control and nobody else anything. Most objects have that list, so it is not stored.
+// grantList is the grants of an access control list, in the order they were given. Nil stands for the default ACL,
+// which gives the owner full control and nobody else anything. Most objects have that ACL, so it is not stored.
 type grantList []Grant
 
 // encode returns the stored form of the ACL: the number of grants, then for each its permission, its group and, if it
@@ -142,7 +142,7 @@ func (l grantList) encode() []byte {
 	return b
 }
 
-// decodeGrants decodes what encode returned. Empty data is the nil list.
+// decodeGrants decodes the output of encode. Empty data is the nil list.
 func decodeGrants(data []byte) (grantList, error) {
 	if len(data) == 0 {
 		return nil, nil
@@ -236,8 +236,8 @@ func (l grantList) onlyOwner(owner Owner) bool {
 	return true
 }
 
-// allows reports whether the ACL gives a principal the permission on something that the account owner owns. A grant to
-// an account is for its root user only. Users of the owning account get their permissions from policies.
+// allows reports whether the ACL gives a principal the permission on a resource that the given account owns. A grant to
+// an account applies to its root user only. Users of the owning account get their permissions from policies.
 func (l grantList) allows(who *iam.Principal, want Permission, owner string, ignorePublic bool) bool {
 	for i := range l {
 		g := &l[i]

@@ -44,8 +44,8 @@ func (a *annotation) toAnnotation(name string) Annotation {
 		Replication: ReplicationStatus(a.Detail.Replication)}
 }
 
-// ingestAnnotation reads and checks a payload, encrypts it with the data key of its object, and sets the fields of a
-// that follow from it.
+// ingestAnnotation reads and checks a payload, encrypts it with the data key of its object, and sets the derived fields
+// of a.
 func (bs *bodyStore) ingestAnnotation(
 	ctx context.Context, b *bucket, key string, set rows.VersionID, a *annotation, src *bodySource,
 	method EncryptionMethod, data *kms.DataKey,

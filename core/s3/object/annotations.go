@@ -31,7 +31,7 @@ const (
 	MaxAnnotationName = 512     // bytes
 )
 
-// AnnotationOverhead is how many bytes an annotation counts for besides its payload. It covers the row, whose key holds
+// AnnotationOverhead is the quota charge per annotation in addition to its payload. It covers the row, whose key holds
 // the name and the key of the object. Otherwise one object could hold megabytes of rows that no quota counts.
 const AnnotationOverhead = 2 << 10
 
@@ -45,7 +45,7 @@ type Annotation struct {
 	Replication  ReplicationStatus
 }
 
-// AnnotationInput names an annotation. For PutAnnotation it also has the payload.
+// AnnotationInput identifies an annotation. For PutAnnotation it also has the payload.
 type AnnotationInput struct {
 	Bucket, Key, VersionID string
 	Name                   string

@@ -13,7 +13,7 @@ const (
 	replicationWork  = "s3:replication/"
 )
 
-// Work names the inventory in a recovery.
+// Work identifies the inventory's background work during compromise recovery.
 func (n InventoryName) Work() string { return "s3:inventory/" + n.Bucket + "/" + n.ID }
 
 // Declaration declares S3's rows in the control shard, including which bucket configurations grant access or start

@@ -100,7 +100,7 @@ type accessRequest struct {
 	action, key   string
 	version       string              // version of the key; "" if the request is not about a specific version
 	owner         string              // account that owns the object, if it is known and is not the bucket's
-	replacedOwner string              // account that owns what the action would replace or delete, if known
+	replacedOwner string              // owner of the object that the action would replace or delete, if known
 	context       map[string][]string // condition keys that only the operation knows
 	weakens       bool                // see iam.Request.Weakens
 
@@ -137,7 +137,7 @@ func (az *authorizer) allow(ctx context.Context, who *iam.Principal, action stri
 	return az.allowed(ctx, who, b, accessRequest{action: action, key: key})
 }
 
-// allowed returns nil if the principal may do what q asks. By default access control lists are disabled: then
+// allowed returns nil if the principal may perform the request q. By default access control lists are disabled: then
 // everything in a bucket belongs to its owner, and only policies decide.
 func (az *authorizer) allowed(ctx context.Context, who *iam.Principal, b *bucket, q accessRequest) error {
 	return az.evaluateAccess(ctx, who, b, &q)
@@ -178,7 +178,7 @@ func (az *authorizer) allowNew(ctx context.Context, who *iam.Principal, action s
 	return az.allowed(ctx, who, b, accessRequest{action: action, key: key, owner: b.ownerOfNew(who)})
 }
 
-// ownerOfNew returns the account that owns what a principal writes, or "" if that is the bucket's owner.
+// ownerOfNew returns the account that owns a new object that a principal writes, or "" if that is the bucket's owner.
 func (b *bucket) ownerOfNew(who *iam.Principal) string {
 	if b.settings.ownership.aclsEnabled() {
 		return accountOf(who)
@@ -186,8 +186,8 @@ func (b *bucket) ownerOfNew(who *iam.Principal) string {
 	return ""
 }
 
-// decide asks the Authority. A principal that may list an object but not read it gets a not-found error if the object
-// does not exist.
+// decide evaluates the request with the Authority. A principal that may list an object but not read it gets a not-found
+// error if the object does not exist.
 func (az *authorizer) decide(
 	ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest, r *iam.Request,
 ) error {

@@ -36,10 +36,10 @@ func (b *bucket) counter(which byte) []byte {
 // every write is conditioned on the revision of the bucket state that is cached here. So a stale entry can make a write
 // run again, but never lets it succeed on outdated state.
 type bucketCache struct {
-	gen atomic.Uint64 // incremented by every invalidation: what was loaded before one must not be cached after it
+	gen atomic.Uint64 // incremented by every invalidation: data loaded before one must not be cached after it
 	m   sync.Map      // name -> *bucket
 
-	added atomic.Uint64 // counts what was put into m
+	added atomic.Uint64 // counts insertions into m
 }
 
 // maxCachedBuckets is after how many new entries the cache is emptied.

@@ -118,7 +118,7 @@ type bucketConfigs struct {
 	public    bool              // the policy grants something to everyone
 	tags      bool              // the policy has conditions on tags of existing objects
 	cors      []bucketconfig.CORSRule
-	access    bucketconfig.PublicAccessBlock // combined with that of the account
+	access    bucketconfig.PublicAccessBlock // combined with the account-level setting
 	acl       grantList
 	ownership Ownership
 

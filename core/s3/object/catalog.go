@@ -23,10 +23,10 @@ type catalog struct {
 	region   string // region of buckets that were created without one
 	cache    bucketCache
 	closures *closure.Set
-	views    sync.Map // by account: a channel with an element for each open View of its buckets in a database
+	views    sync.Map // per-account semaphore that limits open Views of an external database
 
-	// filters holds the parsed metrics configurations. A bucket may have a thousand, and anybody can make cache drop
-	// it.
+	// filters holds the parsed metrics configurations. A bucket may have a thousand, and anybody can evict the bucket
+	// from the main cache.
 	filters sync.Map // name -> *parsedFilters
 }
 
@@ -261,7 +261,7 @@ func (ct *catalog) clearCaches() {
 	ct.filters.Clear()
 }
 
-// rowChanged removes from the cache what depends on a row of the control shard.
+// rowChanged invalidates the cache entries that depend on a control shard row.
 func (ct *catalog) rowChanged(row []byte) {
 	if bytes.HasPrefix(row, []byte(rows.CtlAccess)) {
 		ct.cache.clear() // which buckets the account owns is not known here, and this changes rarely

@@ -38,7 +38,7 @@ func (ct *catalog) paused(ctx context.Context, q outbox.Queue) bool {
 	return b != nil && (pauses.Paused(b.Owner.AccountID) || pauses.Suspended(b.Owner.AccountID, work+b.Name))
 }
 
-// AccountHooks returns what S3 does when an account is deleted.
+// AccountHooks returns S3's account deletion hooks.
 func (s *Service) AccountHooks() closure.Hooks {
 	return closure.Hooks{Name: "buckets", Survey: s.survey, Remove: s.removeBuckets}
 }

@@ -163,7 +163,7 @@ func (m *bodyMove) replaceBody(ctx context.Context, set func(*keyTx, *record)) e
 	})
 }
 
-// releaseBlobs gives up the stored bytes of a version that stays. The version keeps its list of blobs.
+// releaseBlobs frees a version's locally stored data without deleting the version. The version keeps its list of blobs.
 func (tx *keyTx) releaseBlobs(r *record, refs []blobref.Ref) {
 	// A deletion of the version in this millisecond must not overwrite the entry.
 	entry := rows.GarbageKey(tx.now.Steady.Add(tx.writer.grace-time.Millisecond), r.ID)

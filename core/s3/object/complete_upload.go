@@ -108,7 +108,7 @@ func inOrder(parts []CompletePart) []CompletePart {
 	return kept
 }
 
-// validate checks what does not depend on the upload.
+// validate checks the parameters that do not depend on the upload.
 func (in *CompleteInput) validate() error {
 	if err := in.Conditions.validate(); err != nil {
 		return err

@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ConfigList is a kind of configuration of which a bucket may have many, each with an ID. Those of analytics and
-// tiering are only stored and returned.
+// ConfigList is a kind of configuration of which a bucket may have many, each with an ID. Analytics and tiering
+// configurations are only stored and returned.
 type ConfigList uint8
 
 // The kinds. Their numbers are stored.

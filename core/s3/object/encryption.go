@@ -76,7 +76,7 @@ type EncryptionInfo struct {
 	CustomerMD5 string // MD5 of the customer's key in the request
 }
 
-// envelope is the encryption of an object that is being written: its data key, and what is stored about it.
+// envelope is the encryption of an object that is being written: its data key, and the stored encryption metadata.
 type envelope struct {
 	method    EncryptionMethod
 	keyID     string
@@ -286,7 +286,7 @@ func (n objectName) encryptionContext(client string, bucketKey bool) map[string]
 	const name = "aws:s3:arn"
 	var given map[string]string
 	if text, err := base64.StdEncoding.DecodeString(client); err == nil && client != "" {
-		_ = json.Unmarshal(text, &given) // checkContext has accepted it
+		_ = json.Unmarshal(text, &given) // already validated by checkContext
 	}
 	pairs := map[string]string{name: arnPrefix + n.bucket}
 	if !bucketKey {

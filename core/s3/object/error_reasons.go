@@ -33,7 +33,7 @@ const (
 	ConditionalConflict errs.Reason = "ConditionalRequestConflict"
 	OperationAborted    errs.Reason = "OperationAborted"
 	MethodNotAllowed    errs.Reason = "MethodNotAllowed" // the request names a delete marker by its version ID
-	// only the owner of a bucket may use its policy, whatever that allows
+	// only the owner of a bucket may use its policy, regardless of what the policy allows
 	PolicyOfOthers      errs.Reason = "PolicyOfOthers"
 	NotImplemented      errs.Reason = "NotImplemented"
 	IdempotencyMismatch errs.Reason = "IdempotencyParameterMismatch"

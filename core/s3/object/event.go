@@ -19,7 +19,7 @@ type Origin interface {
 	Origin() (address, request, host string)
 }
 
-// emit enqueues the notifications and replications for what the transaction does to r.
+// emit enqueues the notifications and replications for the transaction's change to r.
 func (tx *keyTx) emit(c eventCause, r *record) {
 	if tx.b.settings.logging != nil {
 		tx.recordLifecycle(c.event, r)

@@ -14,8 +14,8 @@ import (
 // access control policies".
 var withoutExistingTags = [...]string{actPutObject, actDeleteObject, actDeleteObjectVersion}
 
-// ReliesOnAbsentTags reports whether a statement decides writes or deletes by the tags of the existing object, which
-// those requests do not have.
+// ReliesOnAbsentTags reports whether a statement makes writes or deletes conditional on the tags of the existing
+// object, which those requests do not have.
 func ReliesOnAbsentTags(s policy.Statement) bool {
 	alone := policy.Document{Statements: []policy.Statement{s}}
 	return alone.LooksAt(existingTag) && slices.ContainsFunc(withoutExistingTags[:], func(action string) bool {

@@ -16,7 +16,7 @@ import (
 // errMoved means that a row or blob of a version is missing because the version was replaced between two reads.
 var errMoved = errors.New("object: the version changed while it was read")
 
-// maxMoves is how often a read is retried after the object was replaced while it was read.
+// maxMoves is how many times a read is retried after the object was replaced while it was read.
 const maxMoves = 100
 
 // Get opens an object. The caller must always close the Body of the result. The data is kept until then, even if the
@@ -118,8 +118,8 @@ func (r *record) slice(d *compat.Dialect, in *GetInput, m *rows.Manifest, res *G
 	return nil
 }
 
-// setRangeChecksums gives a range that is exactly one part the checksums of that part, and any other range none.
-// Transfer managers download large objects in such ranges, and have no other way to verify them.
+// setRangeChecksums sets a part's checksums on a range that covers exactly that part. Other ranges get none. Transfer
+// managers download large objects in such ranges, and have no other way to verify them.
 func (r *record) setRangeChecksums(m *rows.Manifest, res *GetResult) error {
 	res.Checksums = nil
 	if m == nil || !r.Is(rows.FlagMultipart) || len(r.Sums) == 0 {

@@ -30,7 +30,7 @@ const (
 	maxClockSkew       = 15 * time.Minute
 )
 
-// ImportAction describes what Import does with a version. Each action can be repeated.
+// ImportAction describes what Import does with a version. Each action is idempotent.
 type ImportAction string
 
 // The actions.
@@ -40,7 +40,7 @@ const (
 	ImportDelete ImportAction = "delete"
 )
 
-// VersionName names a version in a bucket.
+// VersionName identifies a version in a bucket.
 type VersionName struct {
 	Key string `json:"key"`
 	ID  string `json:"id"` // "null" for the null version

@@ -49,8 +49,8 @@ func (s *ConfigService) LoggingConfig(ctx context.Context, who iam.Principal, bu
 	return b.settings.logging, nil
 }
 
-// PutLoggingConfig sets the logging configuration of a bucket; nil disables logging. As at Amazon, permission to write
-// to the target is checked only when logs are delivered.
+// PutLoggingConfig sets the logging configuration of a bucket; nil disables logging. As in Amazon S3, permission to
+// write to the target is checked only when logs are delivered.
 func (s *ConfigService) PutLoggingConfig(ctx context.Context, who iam.Principal, bucket string, l *Logging) error {
 	return failed("object.PutLoggingConfig", bucket, s.putLoggingConfig(ctx, who, bucket, l))
 }

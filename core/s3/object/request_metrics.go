@@ -19,7 +19,7 @@ func hasMetricsFilters(view kv.View, name string) (bool, error) {
 }
 
 // MatchMetricsFilters returns the owner of a bucket, and the IDs of its configurations of request metrics that select a
-// request. It does not authorize. As at Amazon the metrics are best effort: what cannot be read selects nothing.
+// request. It does not authorize. As in Amazon S3 the metrics are best effort: what cannot be read selects nothing.
 func (s *ConfigService) MatchMetricsFilters(
 	ctx context.Context, bucket, key, version string,
 ) (account string, ids []string) {

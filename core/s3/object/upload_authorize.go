@@ -14,7 +14,7 @@ import (
 
 // Only the request that creates an upload says how the object is stored, but every later request that writes to the
 // upload needs s3:PutObject too. So the upload keeps the condition keys that describe the object, and those requests
-// are decided with them. As at Amazon, tags and grants are not among them.
+// are decided with them. As in Amazon S3, tags and grants are not among them.
 var uploadKeys = [...]string{
 	"s3:x-amz-acl", "s3:x-amz-storage-class", "s3:x-amz-website-redirect-location",
 	"s3:x-amz-server-side-encryption", "s3:x-amz-server-side-encryption-aws-kms-key-id",

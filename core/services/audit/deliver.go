@@ -106,7 +106,7 @@ func (l *Log) deliverFiles(ctx context.Context, files []*file) error {
 			return err
 		}
 		if len(data) > 0 {
-			lines = append(append(lines, data...), '\n') // a power cut may have torn the last line
+			lines = append(append(lines, data...), '\n') // a power failure may have torn the last line
 		}
 	}
 	if err := deliver(ctx, lines, l.put); err != nil {

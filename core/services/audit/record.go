@@ -3,8 +3,8 @@
 //
 // Guarantees:
 //
-//   - A record that was appended survives a process crash. It survives a power cut once [Log.Sync] has returned.
-//     A damaged line loses only its own record.
+//   - A record that was appended survives a process crash. It survives a power failure once [Log.Sync] has returned. A
+//     damaged line loses only its own record.
 //   - When the log is full, a caller can evict only its own records or those of callers who have more, so a flood
 //     cannot erase a quieter caller's history. Rejected, read-only and mutating calls have separate space allotments,
 //     as do small, medium and large records. Rejected calls get the smallest allotment.

@@ -17,7 +17,7 @@ import (
 // MaxCapacity limits the size of a group.
 const MaxCapacity = 5000
 
-// Ref names a group. With an ID, Ref does not match a later group of the same name.
+// Ref identifies a group. With an ID, Ref does not match a later group of the same name.
 type Ref struct{ Account, Name, ID string }
 
 // Group is an Auto Scaling group.

@@ -69,7 +69,7 @@ func (p Pattern) compile(maxSize int) (r Regex, err error) {
 	if slices.ContainsFunc([]string{`\p`, `\P`, `\x{`}, func(s string) bool { return strings.Contains(p.Text, s) }) {
 		return r, Invalid("The regular expression '%s' cannot name Unicode characters", p.Text)
 	}
-	source := "(?s)" + p.Text // or an escaped line break in a path would lead past .*
+	source := "(?s)" + p.Text // otherwise an escaped line break in a path would lead past .*
 	if p.Fold {
 		source = "(?i)" + source
 	}

@@ -70,7 +70,7 @@ func LoadCheck(tx table.Tx, id string) (*Check, error) {
 
 var hostName = regexp.MustCompile(`^[\w.-]*$`)
 
-// problem describes what is wrong with the settings, or returns "".
+// problem describes the problem with the settings, or returns "".
 func (c *CheckConfig) problem() string {
 	_, badPath := c.target()
 	switch {

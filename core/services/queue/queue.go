@@ -78,7 +78,7 @@ func InvalidParameter(name string, value any, reason string) error {
 	return Invalid("Value %s for parameter %s is invalid. Reason: %s", errs.Clip(fmt.Sprint(value)), name, reason)
 }
 
-// Ref names a queue or a topic, which need not exist.
+// Ref identifies a queue or a topic, which need not exist.
 type Ref struct{ Account, Name string }
 
 // Queue is a queue without its messages.

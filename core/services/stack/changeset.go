@@ -46,7 +46,7 @@ type ChangeSet struct {
 	Changes, Precise []*Change
 }
 
-// Import names an existing resource that a stack is to take over.
+// Import identifies an existing resource that a stack is to take over.
 type Import struct {
 	LogicalID, Type string
 	Identifier      map[string]string

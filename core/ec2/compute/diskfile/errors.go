@@ -6,7 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/base/errs"
 )
 
-// DiskError describes what is wrong with a disk image. Text is for the owner of the image and contains no local paths;
+// DiskError describes the problem with a disk image. Text is for the owner of the image and contains no local paths;
 // Err is for the log.
 type DiskError struct {
 	Text string

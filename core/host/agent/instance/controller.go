@@ -142,7 +142,7 @@ func (c *Controller) finishBoot(ctx context.Context, _ controller.Singleton) (co
 	return controller.Result{}, nil
 }
 
-// Enqueue has an instance checked. An urgent call ends a backoff.
+// Enqueue schedules a reconcile of an instance. An urgent call cancels the backoff.
 func (c *Controller) Enqueue(id ID, urgent bool) { c.queue.Enqueue(id, urgent) }
 
 // list returns the instances that are bound to this host, and the states of the host's VMs by name.
@@ -185,8 +185,8 @@ func (c *Controller) Adopt(ctx context.Context) error {
 	return nil
 }
 
-// Sweep has the directories removed that belong to no instance, and removes the saved consoles of instances that are no
-// longer visible. It also saves the UEFI variables of running guests, in case the host is lost.
+// Sweep schedules the removal of directories that belong to no instance, and removes the saved consoles of instances
+// that are no longer visible. It also saves the UEFI variables of running guests, in case the host is lost.
 func (c *Controller) Sweep(ctx context.Context) error {
 	// The files are listed before the records, so that the file of a new instance is not taken for an unused one.
 	directories, consoles, err := c.cfg.Directories.list()
@@ -197,7 +197,7 @@ func (c *Controller) Sweep(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// after Bound, so that a terminating instance is in one of the two
+	// read after Bound, so that a terminating instance is in one of the two
 	visible, err := c.cfg.Hosting.VisibleTerminated(ctx, c.cfg.Host)
 	if err != nil {
 		return err

@@ -6,7 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ec2/compute/records"
 )
 
-// Hosting reads the records of instances, and takes the reports of their host. *hosting.Service implements it.
+// Hosting reads the records of instances, and accepts the reports of their host. *hosting.Service implements it.
 type Hosting interface {
 	Assigned(ctx context.Context, host, id string) (*records.Instance, error)
 	Delay(ctx context.Context, account, id string, boot uint32, text string) error

@@ -14,8 +14,8 @@ type Files interface {
 	// hasImage reports whether the files of an image are cached, and fetchImage downloads those that are not.
 	hasImage(src *records.Source) bool
 	fetchImage(ctx context.Context, src *records.Source) error
-	// prepare makes the directory and the disks of an instance, and adds them to spec. It returns the directory of the
-	// warm image to start from, or "". The caller holds the locks of the volumes.
+	// prepare creates the directory and the disks of an instance, and adds them to spec. It returns the directory of
+	// the warm image to start from, or "". The caller holds the locks of the volumes.
 	prepare(ctx context.Context, i *records.Instance, spec *hypervisor.Spec) (warm string, err error)
 
 	// plugDisk attaches a volume to a running VM, and unplugDisk detaches one. The caller of unplugDisk holds the
@@ -26,7 +26,7 @@ type Files interface {
 	// moves the volume out of there.
 	holdsVolume(instance, volume string) bool
 	keepVolume(instance, volume string) error
-	// forgetKeys makes the hypervisor forget the keys of volumes that no VM has open.
+	// forgetKeys removes from the hypervisor the keys of volumes that no VM has open.
 	forgetKeys(ctx context.Context, account string, volumes ...string) error
 	// releaseVolumes deletes or keeps the files of a terminating instance's volumes. The VM must be off.
 	releaseVolumes(ctx context.Context, i *records.Instance) error
@@ -48,7 +48,7 @@ type Files interface {
 	// sendVM and sendDirectory transfer a running VM and an instance's directory to the target of a migration.
 	sendVM(ctx context.Context, i *records.Instance, unmirrored []*records.Volume) error
 	sendDirectory(ctx context.Context, i *records.Instance) error
-	// dropMigrated removes a VM that was an end of a migration, and reports whether there was one.
+	// dropMigrated removes a VM that was the source or target of a migration, and reports whether there was one.
 	dropMigrated(ctx context.Context, id string) (bool, error)
 }
 

@@ -57,7 +57,7 @@ const (
 	migrationRetryPause = 2 * time.Second
 )
 
-// migrate brings an instance of this host to i.MoveTo.
+// migrate moves an instance from this host to i.MoveTo.
 func (c *Controller) migrate(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
 	for _, id := range volumesOf(i) {
 		defer c.cfg.Volumes.Enqueue(volume.ID(id), false) // their mirrors may no longer be needed
@@ -112,7 +112,8 @@ func pause(ctx context.Context, d time.Duration) error {
 	})
 }
 
-// takeBack ends the current attempt. It returns nil if the instance has left. Only otherwise does it resume the guest.
+// takeBack aborts the current migration attempt and resumes the guest. If the instance has already moved, it returns
+// nil without resuming.
 func (c *Controller) takeBack(ctx context.Context, seen *records.Instance) (*records.Instance, error) {
 	if err := c.cfg.Hosting.RetryMove(ctx, seen); err != nil {
 		return nil, err
@@ -162,7 +163,7 @@ func (c *Controller) tryMigration(ctx context.Context, i *records.Instance) erro
 	return c.cfg.Hosting.FinishMove(ctx, i)
 }
 
-// prepareVolume makes the target of a migration the mirror host of a volume, and brings its mirror there.
+// prepareVolume makes the target of a migration the mirror host of a volume, and syncs the mirror.
 func (c *Controller) prepareVolume(ctx context.Context, i *records.Instance, id string) (*records.Volume, error) {
 	if i.State != records.Running {
 		if err := c.cfg.Files.keepVolume(i.ID, id); err != nil {

@@ -80,7 +80,7 @@ func (c *Controller) reconcile(ctx context.Context, id string) error {
 			return err
 		}
 	}
-	// The VM of a pending instance may be what a failed migration has left.
+	// The VM of a pending instance may be left over from a failed migration.
 	if i != nil && i.Host == c.cfg.Host && i.State != records.Pending && i.Desired != records.Terminated &&
 		m != nil && !on(m) {
 		if err := c.saveVariables(ctx, i, true); err != nil {
@@ -172,7 +172,7 @@ func (c *Controller) checkRunning(ctx context.Context, i *records.Instance, m *h
 	return errors.Join(c.cfg.Fence.EnsureFenced(ctx, i), c.changeDevices(ctx, i, true), c.replug(ctx, i))
 }
 
-// replug gives a running guest new interfaces for those whose taps are lost.
+// replug replaces a running guest's network interfaces whose tap devices were lost.
 func (c *Controller) replug(ctx context.Context, i *records.Instance) error {
 	if !c.cfg.Network.NeedsReplug(i.ID) {
 		return nil
@@ -224,7 +224,7 @@ func (c *Controller) reportStopped(ctx context.Context, i *records.Instance, m *
 		if restart {
 			return c.startAfterBoot(ctx, i, m)
 		}
-		if m != nil { // it ended while the agent did not watch, so nothing shows that it was destroyed on purpose
+		if m != nil { // it exited while the agent was not watching, so nothing shows that it was destroyed on purpose
 			s.Kind, s.Text = records.ObservedCrashed, "The host lost the virtual machine"
 		}
 	}

@@ -133,7 +133,7 @@ func (s *steps) done(what string) {
 	s.last = now
 }
 
-// createVM makes the disks, the taps and the VM, and starts the VM paused.
+// createVM creates the disks, the taps and the VM, and starts the VM paused.
 func (c *Controller) createVM(ctx context.Context, i *records.Instance, took *steps) error {
 	spec := vm.NewSpec(i, c.cfg.CPUOf)
 	if err := c.cfg.Volumes.FreezeWhileOff(ctx, i); err != nil {

@@ -69,7 +69,8 @@ func (c *Controller) stopGently(ctx context.Context, i *records.Instance) error 
 	return err
 }
 
-// reportPowerCut only logs a failed report: repeating the step would reset a guest once more.
+// reportPowerCut reports a forced power-off. A failure is only logged, because repeating the step would reset a guest
+// once more.
 func (c *Controller) reportPowerCut(ctx context.Context, i *records.Instance) {
 	c.log.Info("a guest did not shut down in time and was powered off", "instance", i.ID)
 	if err := c.report(ctx, i, records.Observation{Kind: records.ObservedPowerCut}); err != nil {
@@ -150,7 +151,7 @@ func (c *Controller) clear(ctx context.Context, id string, m *hypervisor.VM) err
 	if err := c.cfg.Network.Unplug(ctx, id); err != nil {
 		return err
 	}
-	// also without a VM: a power cut may have left a part of one
+	// even without a VM: a power failure may have left a partial one
 	if err := c.cfg.Hypervisor.Undefine(ctx, id); err != nil {
 		return err
 	}

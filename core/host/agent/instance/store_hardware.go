@@ -45,7 +45,8 @@ func (st *Store) savedHardware(id string) (h hypervisor.Hardware, _ error) {
 	return h, err
 }
 
-// hardwareOf returns what the guest of an instance has to find on another host. It is zero if the guest boots there.
+// hardwareOf returns the virtual hardware that a guest requires to resume on another host. It is zero if the guest
+// boots there.
 func (st *Store) hardwareOf(ctx context.Context, i *records.Instance) (hypervisor.Hardware, error) {
 	switch {
 	case i.State == records.Running:
@@ -56,7 +57,7 @@ func (st *Store) hardwareOf(ctx context.Context, i *records.Instance) (hyperviso
 	return hypervisor.Hardware{}, nil
 }
 
-// checkHardware returns an error if a guest cannot continue here. processor describes that of the guest's host.
+// checkHardware returns an error if a guest cannot continue here. processor describes the CPU of the source host.
 func (st *Store) checkHardware(ctx context.Context, h hypervisor.Hardware, processor string) error {
 	mine, err := st.processor(ctx)
 	if err == nil && h.CPUModel == "" && mine != processor {

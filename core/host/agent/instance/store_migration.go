@@ -30,7 +30,7 @@ const (
 	MethodMigrate peer.Method = 11
 )
 
-// migrationTimeout is how long the transfer of the memory may take, and migrationPerGiB what is added for its size.
+// migrationTimeout limits the memory transfer. migrationPerGiB is added for each GiB of memory.
 const migrationTimeout, migrationPerGiB = 5 * time.Minute, time.Minute
 
 func (*Store) migratesLive() bool { return true }
@@ -76,13 +76,15 @@ func (st *Store) sendVM(ctx context.Context, i *records.Instance, unmirrored []*
 	return err
 }
 
-// migratedPath returns the path of a file that indicates that the VM of an instance is an end of a migration. The other
-// end may have written since. So its memory must not be used for a new start, when the instance is pending.
+// migratedPath returns the path of a file that indicates that the VM of an instance is the source or target of a
+// migration. The other end may have written since. So its memory must not be used for a new start, when the instance is
+// pending.
 func (st *Store) migratedPath(id string) string {
 	return filepath.Join(st.cfg.Dir.Instance(id), "arrived")
 }
 
-// dropMigrated ends a migration to this host, and removes a VM that was part of one. It reports whether there was one.
+// dropMigrated aborts a migration to this host, and removes a VM that was part of one. It reports whether there was
+// one.
 func (st *Store) dropMigrated(ctx context.Context, id string) (bool, error) {
 	release, err := st.arrivals.Acquire(ctx, nil, id)
 	if err != nil {
@@ -175,7 +177,8 @@ func (st *Store) receiveVM(ctx context.Context, c *peer.Conn, i *records.Instanc
 	if err := c.Send(nil); err != nil {
 		return err
 	}
-	// Not ctx: a VM that came up after this call had ended would not be removed. The end of c ends it.
+	// Do not use ctx: a VM that started after this call returned would never be removed. Closing c cancels the
+	// operation.
 	if err := st.cfg.Hypervisor.Restore(st.life, spec, &frames{c: c}); err != nil {
 		return err
 	}
@@ -260,7 +263,7 @@ func (st *Store) receiveDirectory(_ context.Context, c *peer.Conn, i *records.In
 	return st.memoryFiles(i.ID).Serve(c)
 }
 
-// frames is a stream of bytes in the frames of a call, up to an empty one.
+// frames is a byte stream carried in a call's frames. An empty frame marks EOF.
 type frames struct {
 	c           *peer.Conn
 	frame, rest []byte

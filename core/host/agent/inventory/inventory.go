@@ -1,9 +1,9 @@
-// Package inventory keeps what the periodic work of a host needs to know of the host's instances and volumes, so that
-// this work reads and decodes no records.
+// Package inventory caches a summary of a host's instances and volumes for its periodic work, so that this work reads
+// and decodes no records.
 //
 // It guarantees that a [Snapshot] includes all commits that were applied before, and that a row is decoded at most once
 // for each change. It needs the commits of the control shard, and a listing whenever some may have been missed. It is
-// independent of VMs or files.
+// independent of VMs and files.
 package inventory
 
 import (
@@ -79,7 +79,7 @@ type Snapshot struct {
 	Unfenced []string
 }
 
-// Inventory follows the records of one host. It is safe for concurrent use.
+// Inventory watches the records of one host. It is safe for concurrent use.
 type Inventory struct {
 	host string
 

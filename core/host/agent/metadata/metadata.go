@@ -1,4 +1,4 @@
-// Package metadata collects what the instance metadata service tells a guest about its instance.
+// Package metadata collects the data that the instance metadata service (IMDS) serves to a guest about its instance.
 //
 // It guarantees that a request is served only for the instance that the network interface is attached to, and only
 // while that instance is on this host. It needs the records of compute, network and IAM. It must not depend on HTTP, or
@@ -34,7 +34,7 @@ type Config struct {
 	Instances    Instances
 	Network      *network.Service
 	IAM          *iam.Service  // for roles and user data
-	RoleRotation time.Duration // after which an instance gets new credentials
+	RoleRotation time.Duration // interval after which an instance gets new credentials
 	Delegate     Delegate      // needed and used only if the sealer of IAM is keyless
 
 	Keys *TemporaryKeys // may be nil

@@ -14,18 +14,18 @@ import (
 )
 
 // credentialsOverlap is how long credentials stay valid after newer ones have replaced them. SDKs ask for new ones at
-// most an hour before the end.
+// most an hour before expiry.
 const credentialsOverlap = 5 * time.Hour
 
 // roleCredentials holds the credentials that instances were given. Scripts read the key, the secret and the token by
 // three requests, so these must get the same.
 type roleCredentials struct {
 	sync.Mutex
-	byAssociation map[string]imds.Credentials // and by the id of the role and the version of the metadata service
+	byAssociation map[string]imds.Credentials // also keyed by role ID and IMDS version
 }
 
-// maxDelegated is how long the credentials are valid at most that another host asks for. A host may set up to six
-// hours as its Config.RoleRotation.
+// maxDelegated is the maximum lifetime of credentials issued for another host. A host may set up to six hours as its
+// Config.RoleRotation.
 const maxDelegated = 6*time.Hour + credentialsOverlap
 
 // profile returns the profile of an instance if that profile has a role now, or nil. A later profile of the same name
@@ -55,7 +55,7 @@ func (src *Source) role(ctx context.Context, i *records.Instance) *imds.Role {
 	}
 }
 
-// RoleRequest asks for the credentials of an instance.
+// RoleRequest is a request for the credentials of an instance.
 type RoleRequest struct {
 	Instance  string           `json:"instance"`
 	WithToken bool             `json:"withToken"` // the guest has used version 2 of the metadata service
@@ -121,7 +121,8 @@ func (src *Source) IssueCredentials(ctx context.Context, r RoleRequest) (imds.Cr
 	return imds.Credentials{}, errs.New(errs.Denied, "", "The instance is not on this host, or has no role.")
 }
 
-// issue returns the credentials of the request, or new ones if those have ended, as after a rotation of the master key.
+// issue returns the credentials of the request, or new ones if those are no longer valid, as after a rotation of the
+// master key.
 func (src *Source) issue(
 	ctx context.Context, i *records.Instance, r *iam.Role, request RoleRequest,
 ) (imds.Credentials, error) {

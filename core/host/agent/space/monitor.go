@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// Records reads the records of volumes, and takes the reports of their host. *hosting.Service implements it.
+// Records reads the records of volumes, and accepts the reports of their host. *hosting.Service implements it.
 type Records interface {
 	ReportDisk(ctx context.Context, host string, disk records.HostDisk) error
 	Volume(ctx context.Context, account, id string) (*records.Volume, error)
@@ -131,12 +131,13 @@ func (m *Monitor) watch(ctx context.Context) {
 			lastProblem = err.Error()
 			m.cfg.Logger.Warn("volumes cannot be kept from filling the disk", "err", err)
 		}
-		// A host with many files spends at most half of a processor on listing them.
+		// A host with many files spends at most half a CPU core on listing them.
 		pause = max(s.NextLook(diskspace.Shared), minInterval, min(time.Since(began), callTimeout))
 	}
 }
 
-// look holds the volumes that have grown although they may not, and releases those that may grow again.
+// look checks disk usage. It puts volumes on hold that grew while space was short, and releases those that may grow
+// again.
 func (m *Monitor) look(ctx context.Context, s diskspace.Space) (err error) {
 	if s.Above(diskspace.Shared) >= hysteresis {
 		m.volumes, m.sizes, m.byAccount, m.listedAt = nil, nil, nil, time.Time{}

@@ -49,7 +49,7 @@ func newInstanceChecks(i *inventory.Instance) instanceChecks {
 	return c
 }
 
-// observe records what one round has found of the guest and of the volumes.
+// observe records one round's probe results for the guest and its volumes.
 func (c *instanceChecks) observe(now time.Time, guest, volumes records.CheckStatus) {
 	delay := confirmAfter
 	if volumes == records.CheckFailed ||

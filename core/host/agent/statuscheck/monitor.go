@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// bootProbeInterval is the time between two probes of a guest that has not replied yet, and probeInterval that of
-	// other guests.
+	// bootProbeInterval is the time between two probes of a guest that has not replied yet, and probeInterval is the
+	// interval for other guests.
 	bootProbeInterval, probeInterval = time.Second, 5 * time.Second
 	// listTimeout bounds the wait for the hypervisor, whose calls hang while an emulator is stopped.
 	listTimeout = 5 * time.Second
@@ -70,8 +70,8 @@ func New(cfg Config) *Monitor {
 	return m
 }
 
-// RecordsChanged tells the Monitor that the inventory may have changed. It may be called at any time. The changes of a
-// second share a round.
+// RecordsChanged tells the Monitor that the inventory may have changed. It may be called at any time. Changes within
+// one second are handled in one round.
 func (m *Monitor) RecordsChanged() {
 	if !m.announced.Swap(true) {
 		time.AfterFunc(bootProbeInterval, func() {

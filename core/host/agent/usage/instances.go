@@ -131,7 +131,7 @@ func (r *round) read(ctx context.Context, readings []reading) {
 	calls.Wait()
 }
 
-// record records values of an instance, and adds them to those of its group.
+// record records an instance's metric values, and adds them to its group's aggregate.
 func (r *round) record(i *inventory.Instance, at time.Time, values ...metric.Value) {
 	r.cfg.Record(metric.SourceOf(i.Account, "AWS/EC2", "InstanceId", i.ID), at, values...)
 	name, member := membership.Group(i.Fleet)
@@ -168,7 +168,7 @@ func (r *round) recordStatus(s *instanceState) {
 	}
 }
 
-// recordUsage records what an instance has done since the readings in s, and replaces those.
+// recordUsage records an instance's usage since the counter readings in s, and updates them.
 func (r *round) recordUsage(ctx context.Context, s *instanceState, now reading) {
 	values := r.appendTraffic(ctx, r.values[:0], now.ID, s)
 	last, at := *s, r.minute
@@ -183,7 +183,7 @@ func (r *round) recordUsage(ctx context.Context, s *instanceState, now reading) 
 	}
 	elapsed := r.minute.Add(time.Minute).Sub(at)
 	if !last.at.IsZero() {
-		// The emulator's own threads can take a guest beyond its processors.
+		// The emulator's own threads can push CPU usage above the guest's vCPU count.
 		capacity := float64(now.at.Sub(last.at)) * float64(now.VCPUs)
 		percent := min(100, 100*growth(last.stats.CPUTime, now.stats.CPUTime)/capacity)
 		values = append(values, metric.One("CPUUtilization", "Percent", percent))
@@ -219,7 +219,7 @@ func volumeValues(a, b hypervisor.DiskStats, elapsed time.Duration) []metric.Val
 	}
 }
 
-// countTraffic counts for the bill what an instance has sent since the last minute. An interface counts from its first
+// countTraffic meters the bytes that an instance has sent since the last minute. An interface counts from its first
 // reading on, because an earlier process may have counted the bytes before.
 func (r *round) countTraffic(ctx context.Context, s *instanceState) {
 	if r.cfg.Counters == nil || r.cfg.Tally == nil {
@@ -240,7 +240,7 @@ func (r *round) countTraffic(ctx context.Context, s *instanceState) {
 	s.sent = sent
 }
 
-// appendTraffic adds the traffic of an instance since the readings in s, and replaces those.
+// appendTraffic adds the traffic of an instance since the readings in s, and updates the readings.
 func (r *round) appendTraffic(ctx context.Context, values []metric.Value, id string, s *instanceState) []metric.Value {
 	if r.cfg.Counters == nil {
 		return values

@@ -1,10 +1,9 @@
-// Package usage records what the instances, the volumes and the NAT gateways of one host do, under the names that
-// CloudWatch has for these metrics.
+// Package usage records CloudWatch metrics for the instances, volumes and NAT gateways of one host.
 //
 // # Guarantees
 //
-//   - A value is the difference of two readings of a counter. What cannot be read gives no datapoint, and is part of
-//     the next one.
+//   - A value is the difference of two readings of a counter. A failed reading produces no datapoint; its usage is
+//     included in the next one.
 //   - An instance and its volumes are read and recorded every five minutes, or every minute with detailed monitoring.
 //     A status check that fails is recorded every minute.
 //
@@ -64,7 +63,7 @@ type round struct {
 	minute  time.Time
 	traffic map[string]map[string]netfw.Traffic // keyed by VPC and interface
 	groups  map[group][]metric.Value
-	values  [9]metric.Value // room for those of one instance
+	values  [9]metric.Value // scratch buffer for one instance's values
 	problem error
 }
 

@@ -107,7 +107,7 @@ func (c *Controller) Run(ctx context.Context) {
 	controller.RunTogether(ctx, c.volumes, c.snapshots, c.mirrors, c.placement, c.departures, c.thaws)
 }
 
-// Enqueue has a volume, its snapshots and its mirror checked. An urgent call ends a backoff.
+// Enqueue schedules a reconcile of a volume, its snapshots and its mirror. An urgent call cancels the backoff.
 func (c *Controller) Enqueue(id ID, urgent bool) {
 	c.volumes.Enqueue(id, urgent)
 	c.snapshots.Enqueue(id, urgent)
@@ -124,10 +124,10 @@ func (c *Controller) EnqueueAll(ctx context.Context, urgent bool) error {
 	return err
 }
 
-// HostsChanged has the placement of all mirrors checked.
+// HostsChanged schedules a placement check for all mirrors.
 func (c *Controller) HostsChanged() { c.placement.AddNow(controller.Singleton{}) }
 
-// VolumeDeparted has the files removed of the volumes and mirrors that have left this host.
+// VolumeDeparted schedules the removal of the files of the volumes and mirrors that have left this host.
 func (c *Controller) VolumeDeparted() { c.departures.AddNow(controller.Singleton{}) }
 
 // Lock waits until the caller alone may change the files of the volumes, or which VM has them open. A merge, a fill or
@@ -164,7 +164,8 @@ func (c *Controller) reconcileVolume(ctx context.Context, id string) error {
 	return nil
 }
 
-// createUnlessDeleted makes the files of a volume, which may take hours, and stops if the volume is deleted meanwhile.
+// createUnlessDeleted creates the files of a volume, which may take hours, and stops if the volume is deleted
+// meanwhile.
 func (c *Controller) createUnlessDeleted(ctx context.Context, v *records.Volume) error {
 	wanted := func(ctx context.Context) (bool, error) {
 		now, err := c.cfg.Compute.Hosting.VolumeWithWork(ctx, c.cfg.Host, v.ID)
@@ -173,12 +174,12 @@ func (c *Controller) createUnlessDeleted(ctx context.Context, v *records.Volume)
 	return controller.While(ctx, wanted, func(ctx context.Context) error { return c.Create(ctx, v.Account, v.ID) })
 }
 
-// Create makes the files of a volume, unless the volume has had files before.
+// Create creates the files of a volume, unless the volume has had files before.
 func (c *Controller) Create(ctx context.Context, account, id string) error {
 	return c.withVolume(ctx, account, id, func(*stack) error { return nil })
 }
 
-// withVolume makes the files of a volume if it has none yet, and calls f under the volume's lock.
+// withVolume creates the files of a volume if it has none yet, and calls f under the volume's lock.
 func (c *Controller) withVolume(ctx context.Context, account, id string, f func(*stack) error) error {
 	release, err := c.locks.Acquire(ctx, nil, id)
 	if err != nil {
@@ -192,7 +193,7 @@ func (c *Controller) withVolume(ctx context.Context, account, id string, f func(
 	return f(s)
 }
 
-// modify gives a volume its new size and limits.
+// modify applies a volume's new size and I/O limits.
 func (c *Controller) modify(ctx context.Context, s *stack) error {
 	if s.LayerState() == records.LayersFreezing { // the freeze comes first
 		return nil

@@ -17,7 +17,7 @@ type Services struct {
 	VolumeKeys Keys
 }
 
-// Hosting reads the records of volumes, and takes the reports of their host. *hosting.Service implements it.
+// Hosting reads the records of volumes, and accepts the reports of their host. *hosting.Service implements it.
 type Hosting interface {
 	FreezeGroup(ctx context.Context, seen *records.Volume) (all []*records.Volume, err error)
 	InstanceOn(ctx context.Context, host, id string) (*records.Instance, error)
@@ -43,7 +43,7 @@ type Hosting interface {
 	VolumesWithWork(ctx context.Context, host string) ([]string, error)
 }
 
-// Snapshots opens snapshots, and takes the reports of uploads. *snapshot.Service implements it.
+// Snapshots opens snapshots, and accepts the reports of uploads. *snapshot.Service implements it.
 type Snapshots interface {
 	BeginUpload(ctx context.Context, id string) (key chunk.Key, pending bool, err error)
 	Charged(ctx context.Context, id string, from chunk.Source) chunk.Source

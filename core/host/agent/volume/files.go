@@ -13,12 +13,12 @@ import (
 type Files interface {
 	// The caller of the following methods holds the volume's lock.
 
-	// open reads a volume, makes its first layer if it never had one, and reports what has changed.
+	// open reads a volume, creates its first layer if it never had one, and reports what has changed.
 	open(ctx context.Context, account, id string) (*stack, error)
 	// resize applies the size and the limits in the volume's record.
 	resize(ctx context.Context, s *stack) error
-	// prepareFreeze makes the layer for the unfrozen snapshot of a volume. It returns the disk if a VM has to switch to
-	// it.
+	// prepareFreeze creates the layer for the unfrozen snapshot of a volume. It returns the disk if a VM has to switch
+	// to it.
 	prepareFreeze(ctx context.Context, v *records.Volume) (*hypervisor.Disk, error)
 	// mergeStep merges one frozen layer that no pending snapshot needs. If done is false, the caller must open the
 	// volume again and repeat the call.

@@ -100,7 +100,7 @@ type stack struct {
 	backing *hypervisor.Backing
 	key     hypervisor.Key
 
-	// Of a mirrored volume: the socket through which its files are opened, and what changes them.
+	// For a mirrored volume: the socket through which its files are opened, and the handle for modifying them.
 	through string
 	mirror  *volumemirror.Set
 }
@@ -163,7 +163,7 @@ func (st *Store) stackOf(ctx context.Context, v *records.Volume) (*stack, error)
 	return s, err
 }
 
-// backingOf returns what lies below the layers of a volume, or nil.
+// backingOf returns the backing file below the layers of a volume, or nil.
 func (st *Store) backingOf(ctx context.Context, v *records.Volume) (*hypervisor.Backing, error) {
 	if v.Filling {
 		return &hypervisor.Backing{Path: st.socket, Format: hypervisor.Raw, Export: v.ID}, nil

@@ -25,7 +25,7 @@ func (c *Controller) listStaleMirrors(_ context.Context, add func(ID)) error {
 	return nil
 }
 
-// enqueueMirrors has the placement of all mirrors checked, after the state of a host has changed.
+// enqueueMirrors schedules a placement check for all mirrors, after the state of a host has changed.
 func (c *Controller) enqueueMirrors(ctx context.Context) error {
 	all, err := c.cfg.Compute.Hosting.VolumesWithWork(kv.AllowStale(ctx, true), c.cfg.Host)
 	for _, id := range all {
@@ -76,8 +76,8 @@ func (c *Controller) SyncMirror(ctx context.Context, v *records.Volume) error {
 	return c.cfg.Files.syncMirror(ctx, v)
 }
 
-// handOver gives a volume that no VM has open to its mirror host. It yields to any caller that needs the volume, and is
-// then retried.
+// handOver transfers a volume that no VM has open to its mirror host. It yields to any caller that needs the volume,
+// and is then retried.
 func (c *Controller) handOver(ctx context.Context, v *records.Volume) error {
 	if open, err := openFiles(ctx, c.cfg.Hypervisor, v.Instance, v.ID); err != nil || len(open) > 0 {
 		return cmp.Or(err, fmt.Errorf("%s is still in use", v.ID))
@@ -106,7 +106,7 @@ func (c *Controller) CheckIdle(ctx context.Context, account, id string) error {
 	return err
 }
 
-// PrepareMigration makes sure that a volume has its files, and has its mirror host chosen again. For the volume of a
+// PrepareMigration makes sure that a volume has its files, and selects its mirror host again. For the volume of a
 // migrating instance the choice is the target, if the volume can go there. The caller holds the volume's lock.
 func (c *Controller) PrepareMigration(ctx context.Context, account, id string) (*records.Volume, error) {
 	v, err := c.reporter.own(ctx, account, id)

@@ -14,7 +14,7 @@ import (
 // timeout, concurrent calls are limited, and a snapshot proceeds without the agent if necessary.
 
 const (
-	// quiesceSlots is how many guests are frozen at a time, and quiesceWait how long a snapshot waits for its turn.
+	// quiesceSlots is how many guests are frozen at a time, and quiesceWait how long a snapshot waits for a slot.
 	quiesceSlots = 2
 	quiesceWait  = 5 * time.Second
 	// thawPause is the time between two attempts to thaw a guest.

@@ -209,7 +209,7 @@ func (st *Store) removeUnless(ctx context.Context, id string, needed func() (boo
 	return st.cfg.Hypervisor.ForgetKey(ctx, vm.DiskSerial(id))
 }
 
-// ForgetKeys makes the hypervisor forget the keys of volumes that no VM has open.
+// ForgetKeys removes from the hypervisor the keys of volumes that no VM has open.
 func (st *Store) ForgetKeys(ctx context.Context, account string, volumes ...string) error {
 	for _, id := range volumes {
 		v, err := st.cfg.Compute.Hosting.Volume(ctx, account, id)

@@ -63,14 +63,15 @@ func (st *Store) copyMissingBlocks(ctx context.Context, v *records.Volume) error
 	return st.cfg.Compute.Hosting.VolumeFilled(context.WithoutCancel(ctx), v, s.numbers[0], s.Bottom)
 }
 
-// pull lets the VM fill a volume, and freezes the layer that has it all: nothing else makes qemu sync it.
+// pull has the VM copy in a volume's data, and then freezes the filled layer, which is the only way to make qemu sync
+// it.
 func (st *Store) pull(ctx context.Context, s *stack, progress func(percent int)) error {
 	if filled, err := st.reportPulled(ctx, s); filled || err != nil {
 		return err
 	}
 	err := st.cfg.Hypervisor.PullDisk(ctx, s.Instance, vm.DiskSerial(s.ID), s.FillRate, func(percent int) {
-		// What the guest reads is copied too. Where that needs a new table, qemu syncs the layer, and the guest would
-		// wait for all that was pulled until then.
+		// Blocks that the guest reads are copied too. Where that needs a new table, qemu syncs the layer, and the guest
+		// would wait for all that was pulled until then.
 		if err := hostfs.Sync(s.paths[0]); err != nil {
 			st.log.Warn("a volume that is being filled was not synced", "volume", s.ID, "err", err)
 		}

@@ -51,7 +51,7 @@ func (st *Store) mirrorOf(ctx context.Context, v *records.Volume) (*volumemirror
 	if set := st.openSet(v.ID); set != nil {
 		return set, nil
 	}
-	// so that a late call does not end the connection of its host
+	// a delayed call must not close the current host's connection
 	if _, err := st.reporter.own(ctx, v.Account, v.ID); err != nil {
 		return nil, err
 	}
@@ -172,8 +172,8 @@ func (st *Store) staleMirrors() (volumes []string) {
 	return volumes
 }
 
-// ServeMirror handles MethodMirror: it keeps the files that the host of a volume sends. It calls cancel, which must end
-// the call, when this host needs the files for something else.
+// ServeMirror handles MethodMirror: it stores the files that the host of a volume sends. It calls cancel, which must
+// abort the call, when this host needs the files for something else.
 func (st *Store) ServeMirror(ctx context.Context, cancel func(), c *peer.Conn, request []byte) error {
 	d := peer.Decoder{Rest: request}
 	account, id, epoch := string(d.Bytes()), string(d.Bytes()), d.Uint()
@@ -182,7 +182,7 @@ func (st *Store) ServeMirror(ctx context.Context, cancel func(), c *peer.Conn, r
 	}
 	var fetch sync.WaitGroup
 	defer fetch.Wait()
-	// so that a late call ends no other
+	// a delayed call must not abort another one
 	if _, err := st.expectedMirror(ctx, c.NodeID(), account, id, epoch); err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func (st *Store) ServeMirror(ctx context.Context, cancel func(), c *peer.Conn, r
 	return st.mirrorFiles(id).Serve(c)
 }
 
-// EndMirror ends the call by which another host sends a volume here, if there is one.
+// EndMirror aborts the call by which another host sends a volume here, if there is one.
 func (st *Store) EndMirror(ctx context.Context, id string) error {
 	release, err := st.roles.Acquire(ctx, nil, id)
 	if err == nil {

@@ -32,7 +32,7 @@ func (st *Store) prepareFreeze(ctx context.Context, v *records.Volume) (*hypervi
 	if used, err := st.inUse(ctx, s, 1); err != nil || !used {
 		return nil, err
 	}
-	return s.disk(0), s.syncLayer(ctx, s.paths[1]) // or the guest would wait for all of that during the freeze
+	return s.disk(0), s.syncLayer(ctx, s.paths[1]) // otherwise the guest would wait for this sync during the freeze
 }
 
 // storeSnapshot stores the layers below a freeze. It needs no lock: only Controller.reconcileSnapshots changes frozen
@@ -108,7 +108,7 @@ func (st *Store) mergeStep(ctx context.Context, s *stack) (done bool, err error)
 	return false, nil
 }
 
-// putLayer gives a new layer its name, durably.
+// putLayer durably renames a new layer to its final name.
 func (s *stack) putLayer(ctx context.Context, from, to string) error {
 	if s.mirror == nil {
 		return hostfs.RenameDurably(from, to)

@@ -63,7 +63,7 @@ func (st *Store) SendFrozen(ctx context.Context, v *records.Volume) (frozen []st
 	return frozen, nil
 }
 
-// freezeForMigration lets a VM write a volume in a new layer. That also ends a merge, which would change the lower
+// freezeForMigration redirects a VM's writes to a new layer. That also stops a merge, which would change the lower
 // ones.
 func (st *Store) freezeForMigration(ctx context.Context, v *records.Volume) (*stack, error) {
 	s, err := st.open(ctx, v.Account, v.ID)

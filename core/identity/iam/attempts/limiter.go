@@ -72,7 +72,7 @@ func (l *Limiter) bucket(name string, source netip.Addr, r rate) bucket {
 	return bucket{maphash.String(l.seed, source.String()+" "+name), r}
 }
 
-// Begin begins an attempt, and returns the function that must end it. If the attempt is refused, end is nil and wait
+// Begin begins an attempt, and returns the function that must finish it. If the attempt is refused, end is nil and wait
 // says when to try again.
 func (l *Limiter) Begin(account, name string, source netip.Addr) (end func(succeeded bool), wait time.Duration) {
 	name = account + " " + name
@@ -123,7 +123,7 @@ func (l *Limiter) addSlots(account string, n int) {
 	}
 }
 
-// end ends an attempt. The first bucket is that of the pair. The caller holds l.mu.
+// end finishes an attempt. The first bucket belongs to the pair. The caller holds l.mu.
 func (l *Limiter) end(source netip.Addr, buckets []bucket, succeeded bool) {
 	if l.running[source]--; l.running[source] == 0 {
 		delete(l.running, source)
@@ -131,7 +131,7 @@ func (l *Limiter) end(source netip.Addr, buckets []bucket, succeeded bool) {
 	if !succeeded {
 		return
 	}
-	// Earlier failures stay, because they may be those of an attacker behind the same gateway.
+	// Earlier failures stay, because they may come from an attacker behind the same gateway.
 	for _, b := range buckets {
 		l.full[b.key] = l.full[b.key].Add(-b.interval)
 	}

@@ -201,8 +201,8 @@ func (p *Provider) call(ctx context.Context, address string, form url.Values, in
 
 var errThumbprint = errors.New("the certificate is not trusted")
 
-// verifyChain accepts a chain for the host that leads to a certificate with one of the thumbprints, or to a root of the
-// system.
+// verifyChain accepts a chain for the host that leads to a certificate with one of the thumbprints, or to a system root
+// CA.
 func (p *Provider) verifyChain(host string, chain []*x509.Certificate) error {
 	o := x509.VerifyOptions{DNSName: host, Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool()}
 	for _, c := range chain {

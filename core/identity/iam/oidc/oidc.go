@@ -37,7 +37,7 @@ type Provider struct {
 // Identity is the content of a verified token.
 type Identity struct {
 	Subject, Audience string
-	// scalars and lists of them, by the names of their condition keys in lower case
+	// scalar and list claims, by lower-case condition key name
 	Claims         map[string][]string
 	Tags           map[string]string
 	Transitive     []string

@@ -28,7 +28,7 @@ func (d *Document) CheckARNs() error {
 	return nil
 }
 
-// arnFault returns what is wrong with a pattern of ARNs, or "" if the pattern can match an ARN.
+// arnFault returns the problem with an ARN pattern, or "" if the pattern can match an ARN.
 func arnFault(arn string) string {
 	const partition, service, region, account, resource = 1, 2, 3, 4, 5
 	if !strings.HasPrefix(arn, "arn:") {

@@ -25,7 +25,7 @@ func (d *Document) encode() string {
 	}
 	m := members{"Version": d.Version, "Statement": statements}
 	m.set("Id", false, d.ID)
-	text, _ := json.Marshal(m) // strings can always be encoded
+	text, _ := json.Marshal(m) // encoding strings cannot fail
 	return string(text)
 }
 

@@ -86,7 +86,7 @@ func (s *Statement) EucalyptusRestriction() string {
 // Not element or belongs to a negated operator.
 func (s *Statement) restricts(negated bool) bool { return (s.Effect == Deny) != negated }
 
-// arnPattern is a pattern of ARNs. Fields that a final wildcard stands for are "*".
+// arnPattern is a parsed ARN pattern. Fields that a final wildcard covers are "*".
 type arnPattern struct{ partition, service, region, account, resource string }
 
 func splitARN(pattern string) (a arnPattern, ok bool) {

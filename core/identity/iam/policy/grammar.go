@@ -143,7 +143,7 @@ func (g *grammar) onlyMembers(object map[string]any, names ...string) {
 	}
 }
 
-// text returns a member that is a string, or "" if the object lacks the member.
+// text returns a string field of a JSON object, or "" if it is absent.
 func (g *grammar) text(object map[string]any, name string) string {
 	text, ok := object[name].(string)
 	g.need(ok || object[name] == nil, stageSyntax, syntaxFault)
@@ -178,7 +178,7 @@ func asList(value any) []any {
 
 var validVendor = regexp.MustCompile(`^(\*|[A-Za-z0-9.-]+)$`)
 
-// actionFault returns what is wrong with a pattern of actions, or "". IAM does not check the name after the vendor.
+// actionFault returns the problem with an action pattern, or "". IAM does not check the name after the vendor.
 func actionFault(action string) string {
 	switch vendor, name, ok := strings.Cut(action, ":"); {
 	case action == "*":

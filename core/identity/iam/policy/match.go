@@ -34,7 +34,7 @@ func appendWild(p pattern, r rune) pattern {
 	return append(p, r)
 }
 
-// match reports whether p matches s. Each piece between two stars takes the first place where it fits, so no part of s
+// match reports whether p matches s. Each segment between two stars matches at its earliest position, so no part of s
 // is searched twice.
 func (p pattern) match(s string) bool {
 	text, star := []rune(s), slices.Index(p, wildMany)
@@ -59,8 +59,8 @@ func (p pattern) begins(text []rune) bool {
 		slices.EqualFunc(p, text[:len(p)], func(want, have rune) bool { return want == have || want == wildOne })
 }
 
-// find returns the end of the first place in text that matches p, which has no star, or -1. It is the algorithm
-// shift-and: bit i of the state indicates that the text so far ends with p[:i+1]. A character takes one step for every
+// find returns the end of the first substring in text that matches p, which has no star, or -1. It is the shift-and
+// algorithm: bit i of the state indicates that the text so far ends with p[:i+1]. A character takes one step for every
 // 64 of p.
 func (p pattern) find(text []rune) int {
 	if len(p) <= 16 || len(p) > len(text) { // not worth the masks

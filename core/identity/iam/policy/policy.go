@@ -107,7 +107,7 @@ type Principal struct {
 	Service     string // a service that acts on its own, such as "logging.s3.amazonaws.com"
 	Provider    string // ARN of the identity provider of a caller who has no account
 	Bounded     bool   // it has a permissions boundary
-	ByName      bool   // only statements that name the service or provider allow it anything, not those for everybody
+	ByName      bool   // only statements that name the service or provider can allow it; wildcard principals do not
 	Itself      bool   // only statements for the principal itself or for everybody match it, not those for its account
 }
 
@@ -124,7 +124,7 @@ type Request struct {
 	// decision is an explicit deny.
 	Limit int
 
-	steps, end int // so far, and at which the current decision ends
+	steps, end int // steps used so far, and the limit for the current decision
 }
 
 // Keys provides the values of condition keys when a statement needs them.

@@ -81,8 +81,8 @@ func narrow(v string) bool {
 	return p.Bits() >= 32
 }
 
-// AdmitsOthers reports whether a resource policy may allow something to principals outside an account. In doubt it
-// reports true: it ignores Deny statements, and all conditions but an exact match of the caller's account.
+// AdmitsOthers reports whether a resource policy may grant access to principals outside an account. It errs toward
+// true: it ignores Deny statements, and all conditions but an exact match of the caller's account.
 func (d *Document) AdmitsOthers(account string) bool {
 	foreign := func(principal string) bool {
 		fields := strings.Split(principal, ":")

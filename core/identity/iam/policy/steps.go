@@ -29,7 +29,7 @@ func (r *Request) begin() {
 	}
 }
 
-// afford counts steps, and reports whether the decision may continue.
+// afford charges steps to the work budget, and reports whether the decision may continue.
 func (r *Request) afford(steps int) bool {
 	if r.steps <= r.end {
 		r.steps += steps

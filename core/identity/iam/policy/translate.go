@@ -26,7 +26,7 @@ const globalRegion = "us-east-1"
 type Translation struct {
 	SourceRegion string            // may be empty
 	Region       string            // region of this server
-	Zones        map[string]string // this server's Availability Zones, by those of the source; may be nil
+	Zones        map[string]string // maps the source's Availability Zones to this server's; may be nil
 	// Lost, if not nil, is called with each ARN that has granted something and no longer does.
 	Lost func(arn string)
 }

@@ -1,9 +1,9 @@
-// Package policycheck finds statements in stored policies that do not do what they say.
+// Package policycheck finds statements in stored policies that do not have their apparent effect.
 //
 // It guarantees to name every condition key that this server never supplies, also a misspelled one, because it goes by
 // the list of supplied keys. A test in integration/actions compares that list with the keys that real requests have.
 //
-// It needs only the documents, and may not know where they are stored.
+// It needs only the documents, and must not depend on where they are stored.
 package policycheck
 
 import (
@@ -21,7 +21,7 @@ var suppliedKeys string
 // Source calls found for each policy that an account has stored in one service. name says where the policy is.
 type Source func(ctx context.Context, account string, found func(name string, d *policy.Document)) error
 
-// Problems returns what is wrong with a document, as sorted phrases that can follow its name.
+// Problems returns the problems with a document, as sorted phrases that can follow its name.
 func Problems(d *policy.Document) (all []string) {
 	for _, s := range d.Statements {
 		for _, key := range s.ConditionKeys() {

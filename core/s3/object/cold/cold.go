@@ -33,7 +33,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Object names a version of an object in a remote tier. Version is empty without versioning.
+// Object identifies a version of an object in a remote tier. Version is empty without versioning.
 type Object struct{ Key, Version string }
 
 // Lock is a version's Object Lock state. The zero value means unlocked.

@@ -77,7 +77,7 @@ type shardQueue struct {
 	shard kv.Shard
 }
 
-// String names the queue in logs and in the quarantine.
+// String returns the name of the queue in logs and in the quarantine.
 func (q shardQueue) String() string {
 	return fmt.Sprintf("receiver %s of bucket %d in shard %d", q.Receiver, q.Bucket, q.shard)
 }

@@ -18,7 +18,7 @@ import (
 
 const replicationService = "s3.amazonaws.com"
 
-// passRole checks that a principal may pass the role of a new configuration. As at Amazon, the role may be created
+// passRole checks that a principal may pass the role of a new configuration. As in Amazon S3, the role may be created
 // later.
 func (w *Worker) passRole(ctx context.Context, who iam.Principal, b *Bucket, arn string) error {
 	if account, _ := iam.SplitARN(arn); account == b.Owner.AccountID { // no other role is ever assumed
@@ -150,7 +150,8 @@ func (o *Offer) action() string {
 	return actReplicateObject
 }
 
-// keepTagsIf takes the decision on a permission for tags. As at Amazon, a denial replicates the version without tags.
+// keepTagsIf takes the decision on a permission for tags. As in Amazon S3, a denial replicates the version without
+// tags.
 func (o *Offer) keepTagsIf(decision error) error {
 	if errs.KindOf(decision) != errs.Denied {
 		return decision

@@ -61,7 +61,7 @@ type Encryption struct {
 	KeyID     string // key ID of the key for the replica
 }
 
-// RemoteVersion names a version in another store.
+// RemoteVersion identifies a version in another store.
 type RemoteVersion struct {
 	RemoteBucket
 	Key string

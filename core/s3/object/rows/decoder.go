@@ -36,7 +36,7 @@ func badSchema(data []byte) error {
 // Encode encodes a generated record, with the schema byte in front.
 func Encode(r controlstore.Record) []byte { return controlstore.Schema(Schema).Encode(r) }
 
-// Decode decodes what Encode returned.
+// Decode decodes the output of Encode.
 func Decode(data []byte, r msgp.Unmarshaler) error {
 	return controlstore.Schema(Schema).Decode(data, r)
 }

@@ -219,7 +219,7 @@ func appendSums(b []byte, sums []checksum.Value) []byte {
 	return b
 }
 
-// sums decodes what appendSums encoded, and appends it to dst.
+// sums decodes the output of appendSums, and appends it to dst.
 func (r *Decoder) sums(dst []checksum.Value) []checksum.Value {
 	for n := r.Byte(); n > 0 && r.Err == nil; n-- {
 		s := checksum.Value{Algorithm: checksum.Algorithm(r.Byte()), Type: checksum.Type(r.Byte())}

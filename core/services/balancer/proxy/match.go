@@ -9,8 +9,8 @@ import (
 const anyBytes, anyByte = -1, -2
 
 // match reports whether text matches a pattern in which * stands for any bytes and ? for any byte, unless a backslash
-// precedes them. With fold, the case of ASCII letters is ignored. Each piece between two stars takes the first place
-// where it fits, so no part of text is searched twice.
+// precedes them. With fold, the case of ASCII letters is ignored. Each segment between two stars matches at its
+// earliest position, so no part of text is searched twice.
 func match(pattern, text string, fold bool) bool {
 	p := make([]int16, 0, 128)
 	for i := 0; i < len(pattern); i++ {
@@ -63,8 +63,8 @@ func begins(text string, piece []int16, fold bool) bool {
 	return true
 }
 
-// find returns the end of the first place in text that matches a piece without stars, or -1. It is the algorithm
-// shift-and: bit i of the state indicates that the text so far ends with piece[:i+1]. The state has a bit for each of
+// find returns the end of the first substring in text that matches a piece without stars, or -1. It is the shift-and
+// algorithm: bit i of the state indicates that the text so far ends with piece[:i+1]. The state has a bit for each of
 // the 128 bytes that a value may have.
 func find(text string, piece []int16, fold bool) int {
 	if len(piece) == 0 {

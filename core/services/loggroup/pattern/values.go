@@ -45,7 +45,7 @@ func (m *Message) words() []string {
 				m.split, rest = append(m.split, rest[1:n+1]), rest[n+2:]
 				continue
 			}
-			delete(ends, rest[0]) // or each further search would read to the end
+			delete(ends, rest[0]) // otherwise each further search would read to the end
 		}
 		n := strings.IndexAny(rest, spaces)
 		if n < 0 {

@@ -23,7 +23,7 @@ type Policy struct {
 	absent bool
 }
 
-// Error describes what is wrong with a policy, in AWS's words.
+// Error describes the problem with a policy, in AWS's words.
 type Error string
 
 func (e Error) Error() string { return string(e) }

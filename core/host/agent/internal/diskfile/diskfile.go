@@ -45,8 +45,8 @@ func NewCreator(snapshots Snapshots, disk diskspace.Disk, parallel int) *Creator
 	return &Creator{snapshots, disk, controller.NewTurns(parallel, controller.SpareSlots), NewTransfers()}
 }
 
-// Create makes a disk file, with the content of a snapshot unless from is nil. It returns diskspace.ErrFull if the disk
-// has no space for the file now.
+// Create creates a disk file, with the content of a snapshot unless from is nil. It returns diskspace.ErrFull if the
+// disk has no space for the file now.
 func (c *Creator) Create(ctx context.Context, d *hypervisor.Disk, sizeGiB int, from *records.Content) error {
 	size := int64(sizeGiB) << 30
 	write := func(ctx context.Context) error {

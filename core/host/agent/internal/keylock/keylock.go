@@ -1,7 +1,7 @@
-// Package keylock has locks that are named by strings, and whose holder can be asked to give way.
+// Package keylock provides locks keyed by string, whose holder can be asked to release them early.
 //
-// It guarantees that one call takes all of its locks at once, so that callers cannot deadlock by the order of the
-// names. It needs nothing. It must not depend on what the names stand for.
+// It guarantees that one call acquires all of its locks at once, so that callers cannot deadlock through lock ordering.
+// It has no dependencies. It must not depend on what the names mean.
 package keylock
 
 import (

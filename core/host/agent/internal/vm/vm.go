@@ -20,7 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// CPUOf returns the cores and threads of an instance, which are those of its type unless the owner has chosen others.
+// CPUOf returns the cores and threads of an instance, which are the type's defaults unless the owner has chosen others.
 type CPUOf func(*records.Instance) records.CPUOptions
 
 // NewSpec returns the VM of an instance, without its files and interfaces.
