@@ -76,7 +76,7 @@ func (p Profiles) change(uuid string, keep bool, paths []string) error {
 // read returns the profile of a VM, or what libvirt would make of its template.
 func (p Profiles) read(uuid string) (string, error) {
 	text, err := os.ReadFile(p.file(name(uuid)))
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(text) == 0 { // a power cut can leave it empty
+	if errors.Is(err, fs.ErrNotExist) || err == nil && len(text) == 0 { // a power failure can leave it empty
 		text, err = os.ReadFile(p.file("TEMPLATE.qemu"))
 		if end := bytes.LastIndex(text, []byte("\n}")); end >= 0 {
 			text = slices.Insert(text, end, []byte("\n  #include if exists <libvirt/"+name(uuid)+".files>")...)

@@ -304,8 +304,8 @@ func (d *Driver) Undefine(ctx context.Context, name string) error {
 	if err != nil && !errors.Is(err, hypervisor.ErrNotFound) {
 		return err
 	}
-	// libvirt writes a definition under this name and renames it without a sync, so a power cut can leave it. No call
-	// removes it, and it does no harm if this fails.
+	// libvirt writes a definition under this name and renames it without a sync, so a power failure can leave it. No
+	// call removes it, and it does no harm if this fails.
 	_ = os.Remove(filepath.Join("/etc/libvirt/qemu", filepath.Base(name)+".xml.new"))
 	return nil
 }
