@@ -64,7 +64,7 @@ func (f Firewalls) openFirewalld(ctx context.Context) (changed bool, _ error) {
 	return err == nil, err
 }
 
-// write replaces the file in one step, so that no power cut leaves firewalld a part of it.
+// write replaces the file in one step, so that no power failure leaves firewalld a part of it.
 func (w file) write() error {
 	if err := os.MkdirAll(filepath.Dir(w.path), 0o750); err != nil {
 		return err

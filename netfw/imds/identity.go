@@ -61,7 +61,7 @@ func (i *Identity) PEM() ([]byte, error) {
 		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: i.Certificate.Raw})...), nil
 }
 
-// ParseIdentity parses what PEM returned.
+// ParseIdentity parses the output of PEM.
 func ParseIdentity(b []byte) (*Identity, error) {
 	var id Identity
 	for {

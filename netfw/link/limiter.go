@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Limiter names a pair of token buckets, one for each direction, which the taps of a guest share. Each bucket is a tbf
-// qdisc on an ifb device. A tap redirects its packets to the device, and gets them back when their turn has come. The
-// name has at most 12 characters.
+// Limiter identifies a pair of token buckets, one for each direction, which the taps of a guest share. Each bucket is a
+// tbf qdisc on an ifb device. A tap redirects its packets to the device, and gets them back when their turn has come.
+// The name has at most 12 characters.
 type Limiter string
 
 // The prefixes of a limiter's devices, for what the guest sends and for what the guest receives.

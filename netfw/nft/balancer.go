@@ -241,7 +241,7 @@ func (b Balancer) hopRules() []rule {
 // compile returns the rules that choose a target. They are one chain, so the number of targets and their list change
 // together.
 func (l Listener) compile() (rules []rule) {
-	if l.Protocol == TCP { // or a connection that was ended would continue whenever it meets its previous target
+	if l.Protocol == TCP { // otherwise a connection that was ended would continue whenever it meets its previous target
 		const syn = 0x02
 		rules = []rule{{text: "reset an unknown connection", exprs: join(protocol(TCP),
 			maskedEqual(load(expr.PayloadBaseTransportHeader, 13, 1), syn, 0),
