@@ -138,7 +138,7 @@ func (r *request) accessRecord(to *object.Logging, operation, key string) []byte
 	return r.endRecord(b, version)
 }
 
-// logBatch adds a record for each key of a DeleteObjects request. As at Amazon, these records have no request URI,
+// logBatch adds a record for each key of a DeleteObjects request. As in Amazon S3, these records have no request URI,
 // times and client.
 func (r *request) logBatch(keys []s3xml.DeleteObject, outcomes []deletion) {
 	to := r.srv.objects.Configs.LoggingOf(r.ctx, r.bucket)
@@ -172,8 +172,8 @@ type copiedFrom struct {
 }
 
 // logSource adds a record of the read by a copy to the log of the source's bucket (LogFormat, "Additional logging for
-// copy operations"). As at Amazon, the record has no request URI, times and client. There is none for a copy that was
-// refused.
+// copy operations"). As in Amazon S3, the record has no request URI, times and client. There is none for a copy that
+// was refused.
 func (r *request) logSource() {
 	src := r.source.Load()
 	if src == nil {

@@ -120,7 +120,7 @@ func (r *request) checkSigned(scheme sigv4.Scheme) error {
 	return nil
 }
 
-// verifyMFA uses up the code in the header x-amz-mfa, if the request has that header.
+// verifyMFA consumes the code in the header x-amz-mfa, if the request has that header.
 func (r *request) verifyMFA() error {
 	if !r.hasHeader("x-amz-mfa") {
 		return nil

@@ -3,8 +3,8 @@
 //
 // Add never blocks, and memory is limited. Accounts share the memory, so a flood of requests to the buckets of one
 // account loses only records of that account. The records for a destination are delivered in the order in which they
-// were added. Close delivers the remaining ones. As at Amazon, delivery is best effort: records are lost if the process
-// crashes or the destination refuses them. Refusals are logged.
+// were added. Close delivers the remaining ones. As in Amazon S3, delivery is best effort: records are lost if the
+// process crashes or the destination refuses them. Refusals are logged.
 //
 // The package does not depend on HTTP. The caller determines the format of the records.
 package accesslog

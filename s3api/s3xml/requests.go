@@ -54,7 +54,7 @@ type Delete struct {
 	Objects []DeleteObject `xml:"Object"`
 }
 
-// DeleteObject names one object of a Delete, and its conditions.
+// DeleteObject identifies one object of a Delete, and its conditions.
 type DeleteObject struct {
 	Key              string `xml:"Key"`
 	VersionID        string `xml:"VersionId"`
