@@ -76,7 +76,7 @@ func (d *Device) reclaimSegment(s *segment) (freed int64, err error) {
 	if len(dead) == 0 {
 		return 0, nil
 	}
-	// No power cut may bring back a blob, or a watermark, that the holes contradict.
+	// No power failure may bring back a blob, or a watermark, that the holes contradict.
 	if err := indexOf(d).sync(); err != nil {
 		return 0, err
 	}

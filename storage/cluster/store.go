@@ -16,7 +16,7 @@
 //
 // # Dependencies
 //
-// The package is independent of directories, devices or AWS protocols.
+// The package is independent of directories, devices and AWS protocols.
 package cluster
 
 import (

@@ -50,7 +50,7 @@ func (i invitation) expired() bool { return time.Now().After(i.Expires) }
 // ID returns the id by which the token is listed and revoked. The id does not reveal the token.
 func (t Token) ID() string { return invitation{Hash: hashOf(t.secret)}.id() }
 
-// ParseToken parses what Invite returns.
+// ParseToken parses the output of Invite.
 func ParseToken(text string) (Token, error) {
 	rest, ok := strings.CutPrefix(strings.TrimSpace(text), tokenPrefix)
 	data, err := base64.RawURLEncoding.DecodeString(rest)

@@ -14,8 +14,8 @@ func (d *Dir) CrashJournal() []byte {
 	return data
 }
 
-// SaveCrashJournal stores data so that it survives the process, but not necessarily a power cut. It overwrites the file
-// in place, which needs no sync and usually no free space. After a crash, older bytes may follow the data.
+// SaveCrashJournal stores data so that it survives the process, but not necessarily a power failure. It overwrites the
+// file in place, which needs no sync and usually no free space. After a crash, older bytes may follow the data.
 func (d *Dir) SaveCrashJournal(data []byte) error {
 	path := filepath.Join(d.Path(), crashJournalFile)
 	return d.Call(path, func() error {

@@ -108,7 +108,7 @@ type KeySettings struct {
 // the command that the directories name fails, and in place of a lost secret, so that another command can take over.
 func RunKeyCommand(ctx context.Context, paths []string, s KeySettings) (k KeyCommand, err error) {
 	home := Home(paths)
-	m, _ := ReadManifest(home) // Open reports what is wrong with a directory
+	m, _ := ReadManifest(home) // Open reports the problem with a directory
 	old, off := m.Wrapping, s.Command == NoKeyCommand
 	if old == nil && (s.Command == "" || off) {
 		return k, nil

@@ -17,7 +17,7 @@
 //
 // # Dependencies
 //
-// The package is independent of devices, nodes or the ring.
+// The package is independent of devices, nodes and the ring.
 package erasure
 
 import (

@@ -50,7 +50,7 @@ func (d *Decoder) Byte() byte {
 	return 0
 }
 
-// Uint16 reads what AppendUint16 wrote.
+// Uint16 reads the output of AppendUint16.
 func (d *Decoder) Uint16() uint16 {
 	if b := d.take(2); b != nil {
 		return binary.BigEndian.Uint16(b)
@@ -58,7 +58,7 @@ func (d *Decoder) Uint16() uint16 {
 	return 0
 }
 
-// Uint32 reads what AppendUint32 wrote.
+// Uint32 reads the output of AppendUint32.
 func (d *Decoder) Uint32() uint32 {
 	if b := d.take(4); b != nil {
 		return binary.BigEndian.Uint32(b)
@@ -66,7 +66,7 @@ func (d *Decoder) Uint32() uint32 {
 	return 0
 }
 
-// Uint64 reads what AppendUint64 wrote.
+// Uint64 reads the output of AppendUint64.
 func (d *Decoder) Uint64() uint64 {
 	if b := d.take(8); b != nil {
 		return binary.BigEndian.Uint64(b)
@@ -74,7 +74,7 @@ func (d *Decoder) Uint64() uint64 {
 	return 0
 }
 
-// Uint64Desc reads what AppendUint64Desc wrote.
+// Uint64Desc reads the output of AppendUint64Desc.
 func (d *Decoder) Uint64Desc() uint64 {
 	if b := d.take(8); b != nil {
 		return ^binary.BigEndian.Uint64(b)
@@ -85,7 +85,7 @@ func (d *Decoder) Uint64Desc() uint64 {
 // BytesFixed reads n bytes. The result is part of the key: copy what you keep.
 func (d *Decoder) BytesFixed(n int) []byte { return d.take(n) }
 
-// String reads what AppendString wrote.
+// String reads the output of AppendString.
 func (d *Decoder) String() string { return string(d.Bytes()) }
 
 // Bytes reads what AppendString or AppendBytes wrote. The result is part of the key where nothing was

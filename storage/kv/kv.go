@@ -15,7 +15,7 @@
 //
 // # Dependencies
 //
-// The package is independent of buckets, objects or EC2 instances: keys and values are bytes. The package that owns a
+// The package is independent of buckets, objects and EC2 instances: keys and values are bytes. The package that owns a
 // kind of row defines its keys with package keys.
 //
 // Package local implements Store with one Pebble. Package replicated implements it with a Raft group per shard.

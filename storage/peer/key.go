@@ -47,7 +47,7 @@ func (k Key) Public() (p PublicKey) {
 	return p
 }
 
-// Unwrap decrypts what Wrap has returned for the public half of k and the same purpose.
+// Unwrap decrypts the output of Wrap for the public half of k and the same purpose.
 func (k Key) Unwrap(purpose string, wrapped []byte) ([]byte, error) {
 	private, err := hpke.NewDHKEMPrivateKey(k.receiving())
 	if err != nil {

@@ -49,7 +49,7 @@ func (d *Decoder) Uint() uint64 {
 	return v
 }
 
-// Bool reads what Message.Bool has appended.
+// Bool reads the output of Message.Bool.
 func (d *Decoder) Bool() bool { return d.Uint() != 0 }
 
 // Len reads the number of the elements that follow. It is never more than the number of bytes that are left.

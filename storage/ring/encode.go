@@ -335,7 +335,7 @@ func (w *bitWriter) flush() []byte {
 	return w.b
 }
 
-// bitReader reads what bitWriter wrote. The caller has checked the length.
+// bitReader reads the output of bitWriter. The caller has checked the length.
 type bitReader struct {
 	b   []byte
 	acc uint64

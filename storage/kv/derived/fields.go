@@ -10,7 +10,7 @@ func AppendField[T string | []byte](value []byte, field T) []byte {
 // Fields is the unread part of a value. Pebble's checksums protect values, so Fields reports no errors.
 type Fields []byte
 
-// Uint reads what binary.AppendUvarint has appended. It returns 0 at the end.
+// Uint reads the output of binary.AppendUvarint. It returns 0 at the end.
 func (f *Fields) Uint() uint64 {
 	number, n := binary.Uvarint(*f)
 	if n <= 0 {
@@ -20,7 +20,7 @@ func (f *Fields) Uint() uint64 {
 	return number
 }
 
-// Next reads what [AppendField] has appended. It returns no bytes at the end.
+// Next reads the output of [AppendField]. It returns no bytes at the end.
 func (f *Fields) Next() (field []byte) {
 	n := f.Uint()
 	n = min(n, uint64(len(*f)))

@@ -53,7 +53,7 @@ func (p *packer) append(m peer.Message, s kv.Shard, e kv.Event) peer.Message {
 	return m[:at].Uint(0).Bytes(packed)
 }
 
-// decodePacked reads what packer.append has appended.
+// decodePacked reads the output of packer.append.
 func decodePacked(d *peer.Decoder) kv.Event {
 	if d.Rest[0] != 0 {
 		return decodeEvent(d)

@@ -90,7 +90,7 @@ func (st *Store) Silent(id string) bool {
 	return slices.Contains(strings.Fields(string(st.silent.Load().ids)), id)
 }
 
-// readNews reads what appendNews has appended.
+// readNews reads the output of appendNews.
 func (st *Store) readNews(d *peer.Decoder) {
 	st.servers.prefer(string(d.Bytes()))
 	if ids := d.Bytes(); string(ids) != sameNews {
