@@ -33,7 +33,7 @@ type Service struct {
 	Hooks func(Environment) closure.Hooks
 }
 
-// Environment is what the server offers to a service.
+// Environment holds the server's shared dependencies that a service can use.
 type Environment struct {
 	awshttp.Config
 	Tables  table.Store
@@ -44,7 +44,7 @@ type Environment struct {
 	Egress  egress.Guard    // for every connection to an address that a tenant chooses
 	Router  *awshttp.Router // for calls of other services, which exist once requests are served
 	Tagged  []table.Tagged  // tagged resource types of all services
-	// Domains and WebsiteDomains are those under which buckets and their websites have host names.
+	// Domains and WebsiteDomains are the domains under which buckets and their websites have host names.
 	Domains, WebsiteDomains []string
 	// PublicURL is the endpoint for clients, and GuestURL that for guests.
 	PublicURL, GuestURL string

@@ -66,7 +66,7 @@ func do[In, Out any](transact transactor, find func(*call, *In) error, f func(*c
 	}
 }
 
-// exception gives an error of core/services/balancer the name that it has in ACM.
+// exception translates an error from core/services/balancer to the ACM exception.
 func exception(err error) error {
 	e, ok := errors.AsType[*errs.E](err)
 	if !ok {

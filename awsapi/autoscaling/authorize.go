@@ -31,7 +31,7 @@ func (c *call) configurationARN(id, name string) string {
 	return c.Groups.ARN(c.Account(), "launchConfiguration", id, "launchConfigurationName/"+name)
 }
 
-// onAccount is for the actions that only read, for which policies have no resource.
+// onAccount builds a read-only action that has no resource-level permissions.
 func onAccount[In any](_ context.Context, c *call, _ In) (*call, error) {
 	c.Require(iam.Request{})
 	return c, nil
@@ -66,7 +66,7 @@ func onGroup[In any](ctx context.Context, c *call, in In) (_ *call, err error) {
 	return c, autoscaling.Invalid("The request must name an Auto Scaling group.")
 }
 
-// onNewConfiguration lets policies see what a launch configuration inherits from an instance.
+// onNewConfiguration exposes to policies the settings that a launch configuration inherits from an instance.
 func onNewConfiguration(ctx context.Context, c *call, in *model.CreateLaunchConfigurationType) (*call, error) {
 	var refusal error
 	if in.InstanceId != nil {

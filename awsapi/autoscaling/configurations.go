@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
 
-// launchParameters returns the parameters of RunInstances for those of CreateLaunchConfiguration.
+// launchParameters converts CreateLaunchConfiguration parameters to RunInstances parameters.
 func launchParameters(given launch.Parameters) launch.Parameters {
 	p := launch.Parameters{"Monitoring.Enabled": "true"}
 	profile := "IamInstanceProfile.Name"
@@ -57,7 +57,7 @@ func decodeConfiguration(
 	return l, err
 }
 
-// inherit fills what a request omits from an instance, and returns that as parameters too.
+// inherit fills in the fields that a request omits from an instance, and also returns them as launch parameters.
 func inherit(in *model.CreateLaunchConfigurationType, from autoscaling.Original) launch.Parameters {
 	p := launch.Parameters{}
 	in.InstanceMonitoring = cmp.Or(in.InstanceMonitoring, &model.InstanceMonitoring{})

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
 
-// decodeLauncher returns what a request makes of a group's launcher. As in AWS, the parts of a mixed instances policy
-// that the request omits keep their values.
+// decodeLauncher applies a request to a group's launch settings. As in AWS, the parts of a mixed instances policy that
+// the request omits keep their values.
 func decodeLauncher(
 	old autoscaling.Launcher, configuration *string, t *model.LaunchTemplateSpecification,
 	policy *model.MixedInstancesPolicy,

@@ -20,7 +20,7 @@ const (
 // page collects the items of a response.
 type page[T any] struct{ *awshttp.Pager[T] }
 
-// paged returns the page that a request asks for, with the token of the next page. list offers the items.
+// paged returns the page that a request asks for, with the token of the next page. list yields the items.
 func paged[T any](c *call, token *string, limit *int, list func(*page[T]) error) ([]T, *string, error) {
 	size := opt.Or(limit, defaultRecords)
 	if size < 1 || size > maxRecords {

@@ -27,7 +27,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/autoscaling"
 )
 
-// Config holds what the front end needs.
+// Config holds the front end's dependencies.
 type Config struct {
 	awshttp.Config
 	Groups  *autoscaling.Service

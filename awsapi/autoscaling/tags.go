@@ -111,7 +111,7 @@ func describeTags(ctx context.Context, c *call, in *model.DescribeTagsType) (*mo
 	return &model.TagsType{Tags: items, NextToken: next}, err
 }
 
-// tagAction gives a group tags that its instances do not get.
+// tagAction tags a group without propagating the tags to its instances.
 func tagAction(change awshttp.TagChange) (string, any) {
 	_, name, ok := strings.Cut(change.Resource.Resource, ":autoScalingGroupName/")
 	if !ok || !strings.HasPrefix(change.Resource.Resource, "autoScalingGroup:") {

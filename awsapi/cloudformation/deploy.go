@@ -26,7 +26,7 @@ var tagRules = tags.Rules{
 	TooMany: tags.Refusal{Reason: "ValidationError", Message: "A stack may have 50 tags."},
 }
 
-// document returns the text of the member NAMEBody, or that of the object at NAMEURL, which is read as the caller.
+// document returns the text of the parameter NAMEBody, or of the object at NAMEURL, which is read as the caller.
 func (c *call) document(ctx context.Context, name string) (string, error) {
 	body, location := c.Input().Get(name+"Body"), c.Input().Get(name+"URL")
 	if location == "" {
@@ -54,8 +54,8 @@ func (c *call) stackPolicy(ctx context.Context, name string) (string, error) {
 	return text, stack.CheckPolicy(text)
 }
 
-// deployment holds the structured members that CreateStack, UpdateStack and CreateChangeSet share. A list that is
-// omitted keeps what the stack has.
+// deployment holds the structured parameters that CreateStack, UpdateStack and CreateChangeSet share. A list that is
+// omitted keeps the stack's current value.
 type deployment struct {
 	parameters []model.Parameter
 	tags       []model.Tag

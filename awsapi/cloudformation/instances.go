@@ -28,7 +28,7 @@ func (s *service) identifyInstance(ctx context.Context, from httpd.Origin, actio
 		return iam.Principal{}, denied("An identity document is valid only for SignalResource and DescribeStackResource.")
 	}
 	first, second, _ := strings.Cut(text, ":")
-	document, _ := base64.StdEncoding.DecodeString(first) // what is malformed fails the verification
+	document, _ := base64.StdEncoding.DecodeString(first) // malformed input fails verification later
 	signature, _ := base64.StdEncoding.DecodeString(second)
 	account, id, err := s.env.IdentifyGuest(ctx, from.Addr, document, signature)
 	if err != nil {

@@ -9,12 +9,12 @@ import (
 	"unicode/utf8"
 )
 
-// ellipsis represents what fit has left out, and ellipsisSize is its size in JSON.
+// ellipsis marks the content that fit omitted, and ellipsisSize is its size in JSON.
 const ellipsis, ellipsisSize = "...", len(`"..."`)
 
-// fit shortens a value to at most limit bytes of JSON. limit is at least ellipsisSize. The members of a structure and
-// the items of a list get equal parts of the limit, and what one does not need goes to the others. So padding shortens
-// itself, and no neighbour that is smaller than its part.
+// fit shortens a value to at most limit bytes of JSON. limit is at least ellipsisSize. The fields of a structure and
+// the items of a list get equal parts of the limit, and what one does not need goes to the others. So an oversized
+// value is truncated without affecting smaller siblings.
 func fit(value any, limit int) any {
 	if encodedSize(value) <= limit {
 		return value
@@ -96,7 +96,7 @@ func encodedSize(value any) (size int) {
 	return len(text)
 }
 
-// punctuation returns the bytes of the brackets and commas for n members or items.
+// punctuation returns the bytes of the brackets and commas for n fields or items.
 func punctuation(n int) int { return 1 + max(n, 1) }
 
 func textSize(text string) int {

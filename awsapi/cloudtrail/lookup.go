@@ -1,5 +1,6 @@
-// Package cloudtrail makes CloudTrail's records of the events of all front ends, without their secrets, and has the
-// action LookupEvents. An account finds the calls of its own principals, and those that reached its resources.
+// Package cloudtrail turns the events of all API front ends into CloudTrail records, with secrets redacted, and
+// implements LookupEvents. An account can look up the calls of its own principals, and those that reached its
+// resources.
 package cloudtrail
 
 import (
@@ -31,7 +32,7 @@ func New(c awshttp.Config, search *audit.Search) (awshttp.Service, error) {
 var token = regexp.MustCompile(`^(whole|partial)-([0-9a-f-]{1,64})$`)
 
 // lookupEvents returns the records of all nodes that respond. If a node does not respond, the list ends with an error
-// instead of a last page, so that nobody takes it for complete.
+// instead of a last page, so that it is not mistaken for complete.
 func (s *service) lookupEvents(
 	ctx context.Context, r *awsjson.Request, in *model.LookupEventsRequest,
 ) (*model.LookupEventsResponse, error) {

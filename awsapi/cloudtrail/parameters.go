@@ -23,7 +23,7 @@ const (
 	shortValue    = 256       // short value of a value of a refused call
 
 	// The record of a refused call is small, because anybody can make such calls. Beyond refusedItems its lists keep
-	// only their first item, and beyond refusedMembers it gets no further members.
+	// only their first item, and beyond refusedMembers it gets no further fields.
 	refusedItems      = 2 << 10
 	refusedMembers    = 6 << 10
 	refusedParameters = 8 << 10 // in JSON
@@ -36,8 +36,8 @@ const (
 	hidden = awshttp.Hidden
 )
 
-// secret reports whether a member holds a secret. It goes by words, so that it also holds for actions that are added
-// later.
+// secret reports whether a field holds a secret. It matches substrings of the name, so that it also covers actions that
+// are added later.
 func secret(name string) bool {
 	switch name = strings.ToLower(name); name {
 	case "clienttoken", "nexttoken", "httptokens", "subjectfromwebidentitytoken", "publickeymaterial",
@@ -50,13 +50,13 @@ func secret(name string) bool {
 	}, func(word string) bool { return strings.Contains(name, word) })
 }
 
-// signInSecrets are the members that hold secrets only in calls for signing in.
+// signInSecrets are the fields that hold secrets only in calls for signing in.
 var signInSecrets = []string{"code", "codeverifier", "dpop"}
 
 // topicSecrets are the same for SNS. The URL of an endpoint may contain a password or a token.
 var topicSecrets = []string{"Message", "Subject", "MessageAttributes", "Endpoint"}
 
-// mayBeURL matches the names of the members of requests that take URLs. Other members are never redacted for their
+// mayBeURL matches the names of the fields of requests that take URLs. Other fields are never redacted for their
 // content, because a caller could then hide a name or a policy.
 var mayBeURL = regexp.MustCompile(`(?i)url|location`)
 
@@ -70,20 +70,20 @@ func redactURL(text string) string {
 	return text
 }
 
-// cleaner gives members the form that they have in a record.
+// cleaner redacts, truncates and renames request and response fields for an audit record.
 type cleaner struct {
-	record  *audit.Record    // gets the resources that the members name
+	record  *audit.Record    // collects the resources that the fields refer to
 	secrets awshttp.Redactor // may be nil
 	refused bool
 	hid     bool // there was a secret
 	echoes  bool // the request had one of secrets, which the response may repeat in any encoding
 	longest int  // bytes of a value
-	spent   int  // about the bytes of the members so far
+	spent   int  // approximate output size so far, in bytes
 	types   map[ids.Kind]string
 }
 
-// document returns the members of a request or a response as a record has them, or nil if there are none. The result
-// has at most maxParameters bytes in JSON.
+// document returns the fields of a request or a response as a record has them, or nil if there are none. The result has
+// at most maxParameters bytes in JSON.
 func (c *cleaner) document(members map[string]any) map[string]any {
 	if attribute, _ := members["Attribute"].(string); strings.EqualFold(attribute, "userData") &&
 		members["Value"] != nil {
@@ -111,8 +111,8 @@ func clipValue(text string, most int) string {
 	return fmt.Sprintf("%s... (%d bytes)", strings.ToValidUTF8(text[:most], ""), size)
 }
 
-// neverSecret matches the members that say what a call has reached, and who has got access. The author of a template
-// chooses what counts as a secret, and must not hide these.
+// neverSecret matches the fields that identify the affected resources and who was granted access. The author of a
+// template chooses what counts as a secret, and must not hide these.
 var neverSecret = regexp.MustCompile(`(Name|Arn|ARN|Id)s?$|Policy$|PolicyDocument$|Boundary$|Cidr|^IpProtocol$`)
 
 // redact hides the secrets of a service that calls for a principal.
@@ -127,8 +127,8 @@ func (c *cleaner) redact(text string) string {
 	return redacted
 }
 
-// clean returns the value of a member without secrets, and with names that begin in lower case. It returns nil for a
-// value that is absent or has no members.
+// clean returns the value of a field without secrets, and with names that begin in lower case. It returns nil for a
+// value that is absent or has no fields.
 func (c *cleaner) clean(name string, value any) any {
 	if list, ok := value.([]any); value == nil || ok && len(list) == 0 {
 		return nil
@@ -198,7 +198,7 @@ func (c *cleaner) structure(name string, members map[string]any) any {
 	return out
 }
 
-// addResource adds the resource that a member names, if any.
+// addResource adds the resource that a field names, if any.
 func (c *cleaner) addResource(name, value string) {
 	r := c.record
 	if len(r.Resources) >= maxResources || c.refused && len(r.Resources) >= refusedResources {

@@ -71,7 +71,7 @@ func (c *Recorder) ObserveServiceCall(call *iam.ServiceCall) {
 func (c *Recorder) observe(e *awshttp.Event, invokedBy string) {
 	log, data, name := c.Management, aboutObjects(e) && invokedBy == "", e.Operation[strings.IndexByte(e.Operation,
 		':')+1:]
-	// Callers who are not known cannot fill the management log, except by changes that a policy allows them.
+	// Unauthenticated callers cannot fill the management log, except by changes that a policy allows them.
 	if data || e.Account == "" && (e.Code != "" || readOnly(name)) || name == "Unknown" || operatorReads(e) {
 		log = c.Data
 	}
@@ -274,7 +274,7 @@ func addObject(r *audit.Record, request map[string]any, bucket, key string) map[
 	return request
 }
 
-// addWebIdentity gives the record of AssumeRoleWithWebIdentity, which nobody signs, to the account of the role.
+// addWebIdentity attributes the record of an unsigned AssumeRoleWithWebIdentity call to the account of the role.
 func addWebIdentity(r *audit.Record) {
 	var response struct {
 		AssumedRoleUser             struct{ Arn string }
@@ -288,7 +288,7 @@ func addWebIdentity(r *audit.Record) {
 	r.Identity = audit.Identity{Type: "WebIdentityUser", UserName: response.SubjectFromWebIdentityToken}
 }
 
-// addLoginResult gives a record what alarms about AWS's console look for.
+// addLoginResult adds the fields that alarms for AWS console sign-ins match on.
 func addLoginResult(r *audit.Record) {
 	response := map[string]any{"ConsoleLogin": "Failure"}
 	if members, ok := r.Response.(map[string]any); ok {
@@ -326,7 +326,7 @@ func identity(p *iam.Principal) audit.Identity {
 		}
 	case strings.Contains(p.ARN, ":federated-user/"):
 		id.Type = "FederatedUser"
-	case p.ARN == "" && p.UserName == "": // somebody whom an identity provider of the account has vouched for
+	case p.ARN == "" && p.UserName == "": // a user federated through one of the account's identity providers
 		id.Type = "WebIdentityUser"
 	case p.Root:
 		id.Type = "Root"

@@ -58,7 +58,7 @@ type translator struct {
 	seen    []*member // in this response
 }
 
-// member is what a translator has found out about a name at one place of a document.
+// member caches the translation of an element name at one position in a document.
 type member struct {
 	name   string
 	secret bool
@@ -103,7 +103,8 @@ func (t *translator) child(parent, guess *member, name []byte) *member {
 	return m
 }
 
-// items returns the member that stands for the elements of a list. It is no child, because their tag is not its name.
+// items returns the member that represents the elements of a list. It is not a child, because their tag is not its
+// name.
 func (t *translator) items(list *member, name string) *member {
 	if list.item == nil || list.item.name != name {
 		list.item = &member{name: name}

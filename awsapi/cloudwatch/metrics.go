@@ -53,7 +53,7 @@ func allData(in *model.PutMetricDataInput) ([]model.MetricDatum, error) {
 	return all, nil
 }
 
-// decodeSamples returns the samples of a datum. at precedes the names of its members in messages.
+// decodeSamples returns the samples of a datum. at is the field name prefix for error messages.
 func decodeSamples(at string, d *model.MetricDatum) (all metric.Distribution, _ error) {
 	exclusive := func(a, b string) error {
 		return invalid(metric.InvalidCombination,

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/dashboard"
 )
 
-// onTables makes an action that runs in a transaction. So policies see the tags that resources have at the commit.
+// onTables builds an action that runs in a transaction. So policies see the tags that resources have at the commit.
 func onTables[In, Found, Out any](
 	s *service, find func(context.Context, *request, In) (Found, error),
 	perform func(context.Context, Found, In) (Out, error),
@@ -24,7 +24,7 @@ func onTables[In, Found, Out any](
 	return awsjson.InTransaction(s.alarms.Tables(), awsjson.Do(find, perform))
 }
 
-// call is a request with those of its alarms or dashboards that exist, sorted by name.
+// call is a request with the existing alarms or dashboards that it names, sorted by name.
 type call struct {
 	*request
 	alarms     []*alarm.Alarm

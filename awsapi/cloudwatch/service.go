@@ -85,7 +85,7 @@ func New(c awshttp.Config, metrics *metric.Store, alarms *alarm.Service) (awshtt
 // readTimeout is how long a call may read metrics.
 const readTimeout = 30 * time.Second
 
-// reading makes an action that reads metrics, for which policies have no resource. Calls are queued fairly between
+// reading builds an action that reads metrics, without resource-level permissions. Calls are queued fairly between
 // accounts, because a small request can take a CPU core and tens of megabytes.
 func reading[In, Out any](
 	readers *controller.Turns, read func(ctx context.Context, account string, in *In) (*Out, error),

@@ -28,7 +28,7 @@ const (
 	noUnit                 = "N/A"
 )
 
-// sum is a group of charges in a period.
+// sum is the total of one group's charges in one period.
 type sum struct {
 	period         int
 	keys           []string
@@ -36,7 +36,7 @@ type sum struct {
 	unit           string
 }
 
-// parseMetrics takes the names of the API reference, and those of the model's enumeration. Without discounts and
+// parseMetrics accepts metric names as spelled in the API reference or in the model's enum. Without discounts and
 // reservations, all costs are equal.
 func parseMetrics(names []string) (metrics []string, _ error) {
 	all := []string{
@@ -164,7 +164,7 @@ func (s *service) sumUp(ctx context.Context, q *query, cuts []int64, by []attrib
 	return err
 }
 
-// result has a total only if it has no groups, as in AWS.
+// result builds the result for one period. As in AWS, Total is set only if there are no groups.
 func (q *query) result(start, end int64, sums []*sum, metrics []string) model.ResultByTime {
 	format := func(at int64) *string { return new(time.Unix(at, 0).UTC().Format(layoutOf(q.step))) }
 	out := model.ResultByTime{

@@ -94,7 +94,7 @@ func compile(e *model.Expression, count *int) (predicate, error) {
 		}
 		operands = append(operands, p)
 	}
-	deciding := e.Or != nil // the result of an operand that is also that of the whole
+	deciding := e.Or != nil // the operand value that short-circuits the expression
 	return func(i *item) bool {
 		return slices.ContainsFunc(operands, func(p predicate) bool { return p(i) == deciding }) == deciding
 	}, nil

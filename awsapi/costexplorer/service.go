@@ -46,7 +46,7 @@ const (
 	queryTimeout = time.Minute
 )
 
-// query is what all actions have in common.
+// query holds the parameters common to all actions.
 type query struct {
 	account string
 	usage.Period

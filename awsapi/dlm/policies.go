@@ -56,7 +56,7 @@ func (s *service) checkPolicy(ctx context.Context, r *awsjson.Request, p *lifecy
 	return nil
 }
 
-// setDetails gives a policy a document and its plan.
+// setDetails sets a policy's details document and its parsed plan.
 func (s *service) setDetails(ctx context.Context, c call, d *model.PolicyDetails) error {
 	peer, err := s.env.Regions.PeerOf(ctx, c.Who.AccountID)
 	if err != nil {
@@ -69,7 +69,7 @@ func (s *service) setDetails(ctx context.Context, c call, d *model.PolicyDetails
 	return err
 }
 
-// overlay returns a copy of the first document, with the members that the later ones have. Any of them may be nil.
+// overlay returns a copy of the first document, with the fields that the later ones have. Any of them may be nil.
 func overlay(documents ...*model.PolicyDetails) *model.PolicyDetails {
 	out := new(model.PolicyDetails)
 	for _, d := range documents {

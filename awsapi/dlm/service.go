@@ -93,7 +93,7 @@ func (s *service) find(r *awsjson.Request, name string, given []tags.Tag) (call,
 	return call{r, p}, err
 }
 
-// onPolicy makes an action on the policy that the member PolicyId names.
+// onPolicy builds an action that operates on the policy named by the PolicyId parameter.
 func onPolicy[In, Out any](s *service, perform func(context.Context, call, In) (Out, error)) awsjson.Action {
 	return awsjson.Do(func(_ context.Context, r *awsjson.Request, in In) (call, error) {
 		return s.find(r, awshttp.Text(in, "PolicyId"), nil)

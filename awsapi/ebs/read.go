@@ -25,7 +25,7 @@ func token(snapshot string, index int64) string {
 	return base64.StdEncoding.EncodeToString(fmt.Appendf(nil, "%s/%d", snapshot, index))
 }
 
-// pageRequest holds the members that say which page of a list a request asks for.
+// pageRequest holds a request's pagination parameters.
 type pageRequest struct {
 	size, startingIndex *int
 	token               string
@@ -81,7 +81,8 @@ func (s *service) findBoth(
 	return r, s.require(ctx, r, in.FirstSnapshotId)
 }
 
-// listChangedBlocks gives a second token also for a block that has become zeros, so that a backup tool overwrites it.
+// listChangedBlocks returns a second block token even for a block that has become zeros, so that a backup tool
+// overwrites it.
 func (s *service) listChangedBlocks(
 	ctx context.Context, r *awsjson.Request, in *model.ListChangedBlocksRequest,
 ) (*model.ListChangedBlocksResponse, error) {

@@ -71,7 +71,7 @@ func exception(name errs.Reason, reason, format string, args ...any) error {
 // exceptionOf converts an error of package compute.
 func exceptionOf(err error) error {
 	e, ok := errors.AsType[*errs.E](err)
-	if ok && e.Reason == validation && e.Detail == nil { // from the constraints of the model
+	if ok && e.Reason == validation && e.Detail == nil { // a violation of the model's constraints
 		return exception(validation, badValue, "%s", e.Msg)
 	}
 	if !ok || strings.HasSuffix(string(e.Reason), "Exception") {
@@ -107,7 +107,7 @@ func exceptionOf(err error) error {
 
 func (s *service) arn(id string) string { return arn.Format("ec2", s.region, "", "snapshot/"+id) }
 
-// onSnapshot makes an action on the snapshot that the member SnapshotId names.
+// onSnapshot builds an action that operates on the snapshot named by the SnapshotId parameter.
 func onSnapshot[In, Out any](
 	s *service, perform func(context.Context, *awsjson.Request, In) (Out, error),
 ) awsjson.Action {

@@ -41,7 +41,7 @@ func findListenerPolicies(c *call, in *model.SetLoadBalancerPoliciesOfListenerIn
 	return err
 }
 
-// findTagged is for RemoveTags, whose tags have only keys.
+// findTagged finds the resources for RemoveTags, whose tags have only keys.
 func findTagged(c *call, in *model.RemoveTagsInput) error {
 	named, err := c.FindNamed()
 	removed := opt.Map(in.Tags, func(t model.TagKeyOnly) string { return opt.Value(t.Key) })

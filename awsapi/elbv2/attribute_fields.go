@@ -54,7 +54,7 @@ func number(p *int, byDefault int) field {
 	}
 }
 
-// orOff gives one value of a number the name "off".
+// orOff represents one value of a numeric field as "off".
 func (f field) orOff(off int) field {
 	rename := func(value, from, to string) string {
 		if value == from {

@@ -39,7 +39,7 @@ func applyListener(c *call, l *balancer.Listener, in *model.ModifyListenerInput)
 		l.Certificate, l.SNICertificates, l.TLS, policy = "", nil, balancer.TLSPolicy{}, ""
 	}
 	if len(in.AlpnPolicy) > 0 || l.Protocol != balancer.TLS {
-		l.ALPN = strings.Join(in.AlpnPolicy, ",") // several names are no valid name
+		l.ALPN = strings.Join(in.AlpnPolicy, ",") // multiple names join into an invalid one, which is rejected
 	}
 	if policy = opt.Or(in.SslPolicy, policy); policy != "" {
 		if l.TLS, err = balancer.TLSPolicyNamed(policy); err != nil {

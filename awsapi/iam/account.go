@@ -52,7 +52,7 @@ func (c *call) uses(ctx context.Context, id string) []iam.Use {
 	return all
 }
 
-// getAccountSummary counts what the account has, and returns its quotas.
+// getAccountSummary counts the account's IAM entities, and returns its quotas.
 func (s *server) getAccountSummary(
 	ctx context.Context, c *call, _ *model.GetAccountSummaryRequest,
 ) (*model.GetAccountSummaryResponse, error) {

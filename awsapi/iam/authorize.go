@@ -12,9 +12,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/resource/tags"
 )
 
-// resource says on what policies must allow an action. It is "*" or a type of resource, as in ARNs; with a slash at its
-// end it means a list of them. "source" is the entity in the parameter PolicySourceArn or Arn, "key" the user of an
-// access key, "linked" a new service-linked role, and "task" the role of a deletion task.
+// resource is the resource that an action is authorized against. It is "*" or a type of resource, as in ARNs; with a
+// slash at its end it means a list of them. "source" is the entity in the parameter PolicySourceArn or Arn, "key" the
+// user of an access key, "linked" a new service-linked role, and "task" the role of a deletion task.
 type resource string
 
 var entityARN = regexp.MustCompile(`^arn:aws:iam::(?:\d{12}|aws):([a-z-]+)/[\x21-\x7E]+$`)

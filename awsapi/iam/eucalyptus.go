@@ -88,8 +88,8 @@ func (c *call) requireServerRoot(what string) error {
 	return c.Origin.RefuseIfExposed(what)
 }
 
-// delegate makes the call one of the root user of the account that DelegateAccount names by its id or its alias. The
-// audits of both accounts name the real caller.
+// delegate runs the call as the root user of the account that DelegateAccount names by its id or its alias. The audit
+// logs of both accounts name the real caller.
 func (c *call) delegate(ctx context.Context) error {
 	name := c.Input().Get("DelegateAccount")
 	if name == "" {

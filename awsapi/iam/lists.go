@@ -19,8 +19,8 @@ import (
 
 const defaultItems = 100
 
-// page returns the part of a list that a request asks for, sorted by key. The marker is the last key of the part
-// before, so it stays valid if members are added or deleted.
+// page returns the page of a list that a request asks for, sorted by key. The marker is the last key of the previous
+// page, so it stays valid if items are added or deleted.
 func page[T, M any](
 	c *call, all []T, key func(T) string, encode func(T) M,
 ) (members []M, truncated *bool, marker *string) {

@@ -116,7 +116,8 @@ var serviceNames = map[string]string{
 	"cloudtrail": "AWS CloudTrail",
 }
 
-// generateServiceLastAccessedDetails returns the id of a job, which is that of the entity and the time.
+// generateServiceLastAccessedDetails returns a job ID that encodes the entity ID and the time, so no job has to be
+// stored.
 func (s *server) generateServiceLastAccessedDetails(
 	_ context.Context, c *call, _ *model.GenerateServiceLastAccessedDetailsRequest,
 ) (*model.GenerateServiceLastAccessedDetailsResponse, error) {

@@ -68,14 +68,14 @@ func (s *server) roleLastUsed(ctx context.Context, c *call, id string) *model.Ro
 	return new(model.RoleLastUsed)
 }
 
-// encodeNewRole omits what AWS omits when it has created a role.
+// encodeNewRole encodes a role without the fields that AWS omits from CreateRole responses.
 func encodeNewRole(r iam.Role) *model.Role {
 	out := encodeWholeRole(r)
 	out.Description, out.MaxSessionDuration = nil, nil
 	return out
 }
 
-// encodeWholeRole adds what lists of roles do not have.
+// encodeWholeRole encodes a role, including the fields that role listings omit.
 func encodeWholeRole(r iam.Role) *model.Role {
 	out := encodeRole(r)
 	out.Tags, out.PermissionsBoundary = encodeTags(r.Tags), encodeBoundary(r.Boundary)

@@ -58,7 +58,7 @@ type call struct {
 	iam    *iam.Service
 	on     iam.Holder  // the entity that the action is about
 	entity iam.Entity  // the same, as it was when the request was authorized
-	ask    iam.Request // what was authorized
+	ask    iam.Request // the request that was authorized
 	unread error       // see note
 
 	region      string
@@ -81,8 +81,8 @@ func handle[In query.Decodable, Out queryserver.Result](
 		})
 }
 
-// note is for the error of a lookup whose entity may be absent. If the metadata store could not be read, the call fails
-// whatever its handler returns.
+// note records the error of a lookup whose entity may be absent. If the metadata store could not be read, the call
+// fails whatever its handler returns.
 func (c *call) note(err error) {
 	if errors.Is(err, iam.ErrUnreadable) {
 		c.unread = err

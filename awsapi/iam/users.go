@@ -53,7 +53,7 @@ func encodeUser(u iam.User) model.User {
 	}
 }
 
-// encodeWholeUser adds what lists of users do not have.
+// encodeWholeUser encodes a user, including the fields that user listings omit.
 func encodeWholeUser(u iam.User) *model.User {
 	out := encodeUser(u)
 	out.Tags, out.PermissionsBoundary = encodeTags(u.Tags), encodeBoundary(u.Boundary)

@@ -2,8 +2,8 @@
 // (https://docs.aws.amazon.com/ec2-instance-connect/latest/APIReference/), and WebSockets to the SSH port and the
 // serial console of an instance. docs/reference/instance-connect.md has the protocol.
 //
-// Every action asks for permission on the instance before it says anything about the instance. The package translates,
-// and knows nothing of how a guest is reached.
+// Every action checks permission on the instance before it reveals anything about the instance. The package only
+// translates requests, and does not depend on how a guest is reached.
 package instanceconnect
 
 import (
@@ -26,7 +26,7 @@ import (
 
 const invalidArgs errs.Reason = "InvalidArgsException"
 
-// Resources knows the ARNs and the condition keys of EC2's resources. *ec2policy.Authorizer implements it.
+// Resources provides the ARNs and the condition keys of EC2's resources. *ec2policy.Authorizer implements it.
 type Resources interface {
 	ARN(account, resourceType, id string) string
 	Describe(ctx context.Context, account string, resources []ec2policy.Resource) error
@@ -83,7 +83,7 @@ func exceptionOf(err error) error {
 	return &x
 }
 
-// permission is what a request needs.
+// permission describes the permission that a request requires.
 type permission struct {
 	action, instance string
 	keys             ec2policy.Keys // condition keys of the request

@@ -30,7 +30,7 @@ func (s *service) findDeletedAlias(
 	return s.findMove(ctx, r, in.AliasName, true, "")
 }
 
-// move gives an alias that a key or none has to another key or none.
+// move moves an alias between keys. Either key may be absent, to create or delete the alias.
 type move struct {
 	keys           *kms.Service
 	account, alias string
@@ -105,7 +105,7 @@ func (s *service) listAliases(
 	return out, nil
 }
 
-// aliasEntry describes an alias. id is that of its key, or empty if the key has not been made yet.
+// aliasEntry describes an alias. id is the target key's ID, or empty if the key has not been created yet.
 func (s *service) aliasEntry(ctx context.Context, account, name, id string) (model.AliasListEntry, error) {
 	entry := model.AliasListEntry{AliasName: &name, AliasArn: new(s.keys.AliasARN(account, name))}
 	if id == "" {

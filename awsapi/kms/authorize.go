@@ -51,7 +51,7 @@ type call struct {
 	use kms.Use
 }
 
-// key finds the key with a name, and requires a use of that key. The action of u is by default that of the request.
+// key looks up a key by name, and requires permission for the use u. Its action defaults to the request's.
 func (s *service) key(ctx context.Context, r *awsjson.Request, name string, u kms.Use) (call, error) {
 	k, err := s.find(ctx, r, name)
 	if err != nil {
@@ -66,7 +66,7 @@ func (s *service) key(ctx context.Context, r *awsjson.Request, name string, u km
 	return call{r, k, u}, require(r, k, name, u)
 }
 
-// onKey makes an action on the key that the member KeyId names, without condition keys of its own.
+// onKey builds an action that operates on the key named by the KeyId parameter, without condition keys of its own.
 func onKey[In, Out any](s *service, perform func(context.Context, call, In) (Out, error)) awsjson.Action {
 	return awsjson.Do(func(ctx context.Context, r *awsjson.Request, in In) (call, error) {
 		return s.key(ctx, r, awshttp.Text(in, "KeyId"), kms.Use{})
@@ -86,7 +86,7 @@ func (s *service) find(ctx context.Context, r *awsjson.Request, name string) (km
 	return k, err
 }
 
-// require requires a use of a key. name is what the request calls the key.
+// require requires permission for a use of a key. name is the key identifier from the request.
 func require(r *awsjson.Request, k kms.Key, name string, u kms.Use) error {
 	u.Principal, u.Action = &r.Who, cmp.Or(u.Action, r.Action)
 	foreign := k.Account != r.Who.AccountID

@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/identity/kms"
 )
 
-// encryptionUse returns what the caller needs permission for to encrypt or decrypt.
+// encryptionUse returns the permission needed to encrypt or decrypt.
 func encryptionUse(action, algorithm string, context map[string]string) kms.Use {
 	return kms.Use{Action: action, Algorithm: cmp.Or(algorithm, kms.Symmetric), Context: context}
 }

@@ -19,7 +19,7 @@ import (
 // maxConstraint is the length of a key or a value in the constraints of a grant.
 const maxConstraint = 384
 
-// grantUse returns what the caller needs permission for to create a grant.
+// grantUse returns the permission needed to create a grant.
 func grantUse(in *model.CreateGrantRequest, issuer string) (kms.Use, error) {
 	constraints := opt.Value(in.Constraints)
 	g := &kms.Grant{
@@ -75,7 +75,7 @@ func (s *service) createGrant(
 	}
 	id, err := s.keys.CreateGrant(ctx, k, *u.Grant)
 	// The token only names the grant, and allows nothing. A grant is in effect as soon as it is created, so all actions
-	// ignore their member GrantTokens.
+	// ignore their field GrantTokens.
 	token := base64.RawURLEncoding.EncodeToString([]byte(k.ARN + " " + id))
 	return &model.CreateGrantResponse{GrantId: &id, GrantToken: &token}, err
 }

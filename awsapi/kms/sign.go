@@ -20,7 +20,7 @@ func (s *service) getPublicKey(
 	}, err
 }
 
-// signingUse returns what the caller of Sign or Verify needs permission for.
+// signingUse returns the permission needed for Sign or Verify.
 func signingUse(algorithm, messageType string) kms.Use {
 	return kms.Use{Algorithm: algorithm, Facts: facts{"kms:messagetype": {cmp.Or(messageType, kms.RawMessage)}}}
 }

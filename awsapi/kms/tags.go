@@ -39,7 +39,7 @@ func (s *service) findTagged(
 func (s *service) tagResource(
 	ctx context.Context, c call, in *model.TagResourceRequest,
 ) (awsjson.None, error) {
-	all, _, _ := readTags(in.Tags) // findTagged has checked them
+	all, _, _ := readTags(in.Tags) // already validated by findTagged
 	return awsjson.None{}, s.keys.Tag(ctx, c.key, all)
 }
 

@@ -124,7 +124,8 @@ func newQuery(start, end int64, fromHead bool, token string, limit *int) (logsto
 	return q, nil
 }
 
-// getLogEvents returns the request's token at the end of the stream. That token later finds the events after it.
+// getLogEvents returns a page of events. At the end of the stream it echoes the request's token. That token later finds
+// the events after it.
 func getLogEvents(ctx context.Context, c call, in *model.GetLogEventsRequest) (*model.GetLogEventsResponse, error) {
 	end := cmp.Or(opt.Value(in.EndTime), logstore.EndOfTime)
 	q, err := newQuery(opt.Value(in.StartTime), end, opt.Value(in.StartFromHead), in.NextToken, in.Limit)

@@ -98,7 +98,7 @@ func existing(g *loggroup.Group) error {
 	return optional(g)
 }
 
-// on makes an action on the group that the request names, which must pass check.
+// on builds an action on the group that the request names, which must pass check.
 func on[In, Out any](
 	s *loggroup.Service, check func(*loggroup.Group) error, perform func(context.Context, call, In) (Out, error),
 ) awsjson.Action {

@@ -1,6 +1,6 @@
-// Package organizations has the actions of AWS Organizations that create, list and close accounts. A server has one
-// organization: the account of its root manages the accounts that were created here. Those learn nothing about each
-// other, and the accounts that the operator creates for tenants are not members.
+// Package organizations implements the AWS Organizations actions that create, list and close accounts. A server has one
+// organization: the account of its root manages the accounts that were created here. Member accounts learn nothing
+// about each other, and the accounts that the operator creates for tenants are not members.
 package organizations
 
 import (
@@ -58,7 +58,7 @@ func (s *service) require(r *awsjson.Request, resource string) error {
 	return nil
 }
 
-// onOrganization makes an action of the management account for which policies have no resource.
+// onOrganization builds an action of the management account without resource-level permissions.
 func onOrganization[In, Out any](
 	s *service, perform func(context.Context, *awsjson.Request, In) (Out, error),
 ) awsjson.Action {
@@ -67,14 +67,14 @@ func onOrganization[In, Out any](
 	}, perform)
 }
 
-// onMember makes an action on the account that the member AccountId names.
+// onMember builds an action that operates on the account named by the AccountId parameter.
 func onMember[In, Out any](s *service, perform func(context.Context, iam.Account, In) (Out, error)) awsjson.Action {
 	return awsjson.Do(func(ctx context.Context, r *awsjson.Request, in In) (iam.Account, error) {
 		return s.account(ctx, r, awshttp.Text(in, "AccountId"))
 	}, perform)
 }
 
-// member returns an account of the organization. For another account the error is absent.
+// member returns an account of the organization. For another account it returns the error passed as absent.
 func (s *service) member(ctx context.Context, id string, absent error) (iam.Account, error) {
 	if is, err := s.iam.InOrganization(ctx, id); !is {
 		return iam.Account{}, cmp.Or(err, absent)
@@ -88,7 +88,7 @@ func (s *service) arn(kind string) string {
 
 func (s *service) accountARN(id string) string { return s.arn("account") + "/" + id }
 
-// refusal returns an exception that has the member Reason.
+// refusal returns an exception that has the field Reason.
 func refusal(exception errs.Reason, reason, message string) error {
 	return &errs.E{Kind: errs.Invalid, Reason: exception, Msg: message, Detail: map[string]string{"Reason": reason}}
 }
@@ -112,7 +112,7 @@ func (s *service) describeOrganization(
 // A request to create an account is complete before its response is sent, so the request need not be stored: its id
 // encodes the outcome.
 const (
-	requestPrefix = "car-" // then the id of the account
+	requestPrefix = "car-" // followed by the account ID
 	emailExists   = requestPrefix + "emailalreadyexists"
 )
 

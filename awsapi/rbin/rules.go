@@ -52,7 +52,7 @@ func selectResources(rule *records.Rule, include, exclude []model.ResourceTag) {
 	}
 }
 
-// encodeRule returns the response of GetRule, which has all members of the responses of the actions that change a rule.
+// encodeRule returns the response of GetRule, which has all fields of the responses of the actions that change a rule.
 func (s *service) encodeRule(r *awsjson.Request, rule *records.Rule) *model.GetRuleResponse {
 	now := s.recycleBin.Time()
 	out := &model.GetRuleResponse{

@@ -1,8 +1,8 @@
 // Package rbin serves the retention rules of the Recycle Bin
 // (https://docs.aws.amazon.com/recyclebin/latest/APIReference/).
 //
-// A rule is in effect when the call that made it returns. Every action asks for permission on its rule. The package
-// translates; what the rules retain is listed and restored by actions of EC2.
+// A rule is in effect when the call that made it returns. Every action checks permission on its rule. The package only
+// translates requests; retained resources are listed and restored by actions of EC2.
 package rbin
 
 import (
@@ -75,7 +75,7 @@ func (s *service) find(ctx context.Context, r *awsjson.Request, id string, given
 	return call{r, rule}, err
 }
 
-// onRule makes an action on the rule that the member Identifier names.
+// onRule builds an action that operates on the rule named by the Identifier parameter.
 func onRule[In, Out any](s *service, perform func(context.Context, call, In) (Out, error)) awsjson.Action {
 	return awsjson.Do(func(ctx context.Context, r *awsjson.Request, in In) (call, error) {
 		return s.find(ctx, r, awshttp.Text(in, "Identifier"), nil)

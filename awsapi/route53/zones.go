@@ -139,7 +139,7 @@ func deleteHostedZone(
 	return &model.DeleteHostedZoneResponse{ChangeInfo: c.change(nil)}, c.Delete(c.tx)
 }
 
-// getDNSSEC is for Terraform, which asks before it empties a zone.
+// getDNSSEC exists for Terraform, which calls it before it empties a zone.
 func getDNSSEC(context.Context, zoneCall, *model.GetDNSSECRequest) (*model.GetDNSSECResponse, error) {
 	return &model.GetDNSSECResponse{
 		Status: &model.DNSSECStatus{ServeSignature: new("NOT_SIGNING")}, KeySigningKeys: []model.KeySigningKey{},

@@ -82,7 +82,7 @@ func decodeFilters(given []model.Filter) (all []filter, _ error) {
 	return all, nil
 }
 
-// terms returns what the filter compares: whole texts, or their words in lower case.
+// terms returns the terms that the filter compares: whole strings, or their words in lower case.
 func (f filter) terms(texts ...string) []string {
 	if f.key != "all" && f.key != "description" {
 		return texts

@@ -142,7 +142,7 @@ func namesManagedKey(id string) bool {
 	return strings.HasPrefix(strings.TrimPrefix(resource, "key/"), "alias/aws/")
 }
 
-// on makes an action on the secret that the member SecretId names, which must pass check.
+// on builds an action that operates on the secret named by the SecretId parameter, which must pass check.
 func on[In, Out any](
 	s *service, check func(*secret.Secret) error, perform func(context.Context, call, In) (Out, error),
 ) awsjson.Action {

@@ -51,7 +51,7 @@ func (s *service) createSecret(
 	return out, c.Tag(c.tx, decodeTags(in.Tags), nil)
 }
 
-// change applies those of the arguments that a request has.
+// change applies the optional arguments that the request has set.
 func (s *service) change(ctx context.Context, c call, description, key *string, v secret.Value) error {
 	c.Description = opt.Or(description, c.Description)
 	if err := s.secrets.SetKey(ctx, c.tx, c.who, c.Secret, opt.Or(key, c.KeyID)); err != nil || v.Empty() {

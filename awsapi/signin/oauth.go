@@ -129,7 +129,7 @@ func invalidRequest(message string) error {
 	}
 }
 
-// oauthError gives a refusal the member "error", by which AWS's clients tell their user what to do.
+// oauthError adds the OAuth "error" field to a rejection. AWS clients use it to tell their user what to do.
 func oauthError(err error) error {
 	e, ok := errors.AsType[*errs.E](err)
 	if !ok || e.Kind != errs.Denied {

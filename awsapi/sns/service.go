@@ -34,7 +34,7 @@ type call struct {
 	ref    queue.Ref
 	t      *topic.Topic // nil if it does not exist
 	sub    *topic.Subscription
-	// ask indicates that sub is to get its token after the commit.
+	// ask means that sub's confirmation token must be sent after the commit.
 	ask bool
 }
 
@@ -116,7 +116,7 @@ func open(env awsapi.Environment) (awshttp.Service, error) {
 	})
 }
 
-// translate gives the errors of quotas and of KMS the statuses and the codes that they have in SNS.
+// translate maps quota and KMS errors to SNS statuses and codes.
 func translate(err error) error {
 	e, ok := errors.AsType[*errs.E](err)
 	if !ok {

@@ -86,7 +86,8 @@ func onSubscription[In any](_ context.Context, c *call, in In) (*call, error) {
 
 var errNoSubscription = errs.New(errs.NotFound, "NotFound", "Subscription does not exist")
 
-// unsubscribe only makes a subscription pending if it comes by the link, which a scanner of mail may have followed.
+// unsubscribe removes a subscription. A request through the email link only makes it pending, because a mail scanner
+// may have followed the link.
 func unsubscribe(_ context.Context, c *call, _ *model.UnsubscribeInput) (*none, error) {
 	switch {
 	case c.byLink() && (c.sub == nil || c.sub.Pending): // a success would let anybody fill the audit log

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/queue"
 )
 
-// taskHandle is the content of the member TaskHandle, which is JSON in base64, as in AWS.
+// taskHandle is the content of the field TaskHandle, which is JSON in base64, as in AWS.
 type taskHandle struct {
 	ID     string `json:"taskId"`
 	Source string `json:"sourceArn"`

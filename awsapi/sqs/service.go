@@ -184,7 +184,7 @@ func (c call) urlOf(ref queue.Ref) string {
 	return cmp.Or(c.Endpoint(), c.endpoint) + "/" + ref.Account + "/" + ref.Name
 }
 
-// onQueue makes an action on the queue that the member QueueUrl names, which must exist.
+// onQueue builds an action that operates on the queue named by the QueueUrl parameter, which must exist.
 func onQueue[In, Out any](s *service, perform func(context.Context, call, In) (Out, error)) awsjson.Action {
 	return awsjson.Do(func(ctx context.Context, r *awsjson.Request, in In) (call, error) {
 		return existing(s.find(ctx, r, parseURL(r, awshttp.Text(in, "QueueUrl")), nil))

@@ -17,7 +17,7 @@ const tagKey = "tag:"
 // filters are checked, and have their default options.
 type filters []model.ParameterStringFilter
 
-// fromOlderFilter converts an item of the member Filters, where a name is a prefix.
+// fromOlderFilter converts an item of the field Filters, where a name is a prefix.
 func fromOlderFilter(f model.ParametersFilter) model.ParameterStringFilter {
 	out := model.ParameterStringFilter{Key: f.Key, Values: f.Values}
 	if f.Key == "Name" {
@@ -62,7 +62,7 @@ func decodeFilters(given []model.ParameterStringFilter, valid ...string) (all fi
 	return all, nil
 }
 
-// prefix returns what the paths of all matching parameters begin with, so that the lookup of one name reads little.
+// prefix returns the common path prefix of all matching parameters, so that the lookup of one name reads little.
 func (all filters) prefix() string {
 	for _, f := range all {
 		if len(f.Values) == 1 && (f.Key == "Name" && f.Option != "Contains" || f.Key == "Path") {
@@ -106,7 +106,7 @@ func (all filters) match(p *parameter.Parameter) bool {
 	return true
 }
 
-// field returns what the key of a filter stands for in a parameter.
+// field returns the parameter attribute that a filter key refers to.
 func field(p *parameter.Parameter, key string) (value string, exists bool) {
 	switch key {
 	case "Name", "Path", "Label":

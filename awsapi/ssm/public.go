@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/parameter"
 )
 
-// isPublic reports whether a name is that of a public parameter. No account can store such a name.
+// isPublic reports whether a name belongs to a public parameter. No account can store such a name.
 func isPublic(name string) bool { return strings.HasPrefix(name, "/aws/") }
 
 // owner returns the account in the ARN of a parameter or a path, which is empty for a public one.

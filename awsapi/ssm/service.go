@@ -93,7 +93,7 @@ func (c call) notFound() error {
 	return errs.New(errs.NotFound, "ParameterNotFound", "Parameter %s not found.", errs.Clip(c.given))
 }
 
-// onParameter makes an action on the parameter that the member Name names, which must exist.
+// onParameter builds an action that operates on the parameter named by the Name parameter, which must exist.
 func onParameter[In, Out any](s *service, perform func(context.Context, call, In) (Out, error)) awsjson.Action {
 	return awsjson.Do(func(_ context.Context, r *awsjson.Request, in In) (call, error) {
 		c, err := s.find(r, awshttp.Text(in, "Name"), nil)

@@ -14,7 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/parameter"
 )
 
-// hasPolicies reports whether the member Policies has any. Clients remove policies with an empty list or object.
+// hasPolicies reports whether the Policies field contains any policy. Clients remove policies with an empty list or
+// object.
 func hasPolicies(text string) bool { return strings.Trim(text, "[]{} \t\r\n") != "" }
 
 func (s *service) findPut(_ context.Context, r *awsjson.Request, in *model.PutParameterRequest) (call, error) {
@@ -59,7 +60,7 @@ func (s *service) putParameter(
 	return &model.PutParameterResult{Version: &v.Number, Tier: &v.Tier}, nil
 }
 
-// checkImage rejects at once what AWS accepts and then drops without an error.
+// checkImage rejects immediately an image value that AWS accepts and then drops without an error.
 func (s *service) checkImage(ctx context.Context, account, id string) error {
 	if ids.Check(ids.Image, id) == nil {
 		if _, err := s.images.Image(ctx, account, id); errs.KindOf(err) != errs.NotFound || err == nil {

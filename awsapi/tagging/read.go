@@ -18,7 +18,7 @@ import (
 // pageSize is the most items of a page.
 const pageSize = 100
 
-// each calls found with the resources of an account that have tags. It asks wanted before it reads those of a service.
+// each calls found with the resources of an account that have tags. It skips services for which wanted returns false.
 // Services come in the order of their ARNs.
 func (s *service) each(
 	ctx context.Context, account string, wanted func(service string) bool, found func(arn.ARN, tags.Set),

@@ -7,16 +7,17 @@ import (
 	"github.com/aureole-cloud/aureole/core/services/stack/template"
 )
 
-// attachment declares a type that is not a resource of its own, but puts values in places of other resources, such as a
-// policy on several roles. What each place held before is committed first, so that a rollback can put it back.
+// attachment declares a type that is not a resource of its own, but sets values on other resources, such as a policy on
+// several roles. Each location that it writes is called a place. The previous value of each place is committed first,
+// so that a rollback can put it back.
 type attachment struct {
-	// places returns the values by their places. A place is an object, in JSON.
+	// places returns the values to set, keyed by place. A place is encoded as a JSON object.
 	places func(*job) object
 	get    func(j *job, place object) any
 	put    func(j *job, place object, value any) // nil empties the place
 }
 
-// maxFormerBytes limits what an attachment keeps for a rollback.
+// maxFormerBytes limits the previous values that an attachment keeps for a rollback.
 const maxFormerBytes = 256 << 10
 
 func (a attachment) resource(service, properties string) *resource {
@@ -54,7 +55,7 @@ func (a attachment) apply(j *job) {
 	}
 }
 
-// release gives up all places but some.
+// release releases all places except the given ones.
 func (a attachment) release(j *job, keep object) {
 	for _, name := range template.Names(j.Memo) {
 		if !strings.HasPrefix(name, "{") || keep[name] != nil {

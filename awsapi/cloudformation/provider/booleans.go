@@ -14,7 +14,8 @@ import (
 func isBoolean(v any) bool { return assignScalar(new(bool), text(v)) }
 func isTrue(v any) bool    { return strings.EqualFold(text(v), "true") }
 
-// canonicalBoolean also knows the spellings of YAML 1.1, so that correcting one replaces nothing.
+// canonicalBoolean normalizes a boolean, including YAML 1.1 spellings, so that correcting one does not replace the
+// resource.
 func canonicalBoolean(s string) string {
 	switch strings.ToLower(s) {
 	case "true", "yes", "on":

@@ -33,7 +33,7 @@ func bucketTypes() resources {
 		details: calls{"GetBucketTagging Bucket={id} as=Tags ignore=NoSuchTagSet > Document.Tagging.TagSet.Tag"},
 		remove:  calls{"DeleteBucket Bucket={id}"},
 	}
-	// setting adds a property that is one document. reset is an action, or the members of the default document.
+	// setting adds a property that is one document. reset is an action, or the fields of the default document.
 	setting := func(property, noun, root, reset string, options ...string) {
 		put := "Put" + noun + " Bucket={id} "
 		if !strings.HasPrefix(reset, "Delete") {
@@ -85,7 +85,7 @@ func bucketTypes() resources {
 }
 
 // describeBucket needs no permission: anybody can learn whether a bucket exists, and a bucket's policy may deny all
-// reads to the stack. The names are those of this server if buckets have names here.
+// reads to the stack. The domain names point to this server if it has bucket host names.
 func describeBucket(j *job) any {
 	env, name := j.provider.env, text(j.value("{id}"))
 	owner, err := env.Buckets.Owner(j.ctx, name)
@@ -163,7 +163,7 @@ func tagBucket(j *job) {
 
 var innerCapital = regexp.MustCompile(`\B[A-Z]`)
 
-// deriveBucket gives the properties the form of S3's documents.
+// deriveBucket converts the properties to the form of S3's XML documents.
 func deriveBucket(j *job, p object) {
 	if isEmpty(j.Properties["BucketName"]) {
 		p["BucketName"] = strings.ToLower(text(p["BucketName"]))
@@ -210,7 +210,7 @@ func deriveBucket(j *job, p object) {
 	}
 }
 
-// bucketForms has paths in the properties of a bucket, and how the members there are renamed, in this order.
+// bucketForms lists bucket property paths and the field renames to apply there, in order.
 var bucketForms = [][2]string{
 	{"AccelerateConfiguration", "AccelerationStatus=Status"},
 	{"AnalyticsConfigurations.StorageClassAnalysis.DataExport.Destination", "BucketArn=Bucket"},
@@ -260,7 +260,7 @@ func takeFilter(rule object) any {
 	return conditions
 }
 
-// appendElements appends the members of an object as XML. A list repeats its element.
+// appendElements appends the fields of an object as XML. A list repeats its element.
 func appendElements(b []byte, members object) []byte {
 	for _, name := range template.Names(members) {
 		for _, item := range list(members[name]) {

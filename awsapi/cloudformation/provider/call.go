@@ -73,11 +73,11 @@ func (j *job) fail(format string, args ...any) {
 }
 
 const (
-	// readyTime is how long a resource may take to become ready, or to go.
+	// readyTime is how long a resource may take to become ready, or to be deleted.
 	readyTime = time.Hour
-	// inUseTime is how long a deletion waits for the users of a resource to go.
+	// inUseTime is how long a deletion waits for the users of a resource to release it.
 	inUseTime = 5 * time.Minute
-	// retryTime is how long a call waits for a resource on which the template has forgotten to depend.
+	// retryTime is how long a call waits for a resource when the template is missing a dependency on it.
 	retryTime = 10 * time.Second
 )
 
@@ -195,7 +195,7 @@ func (j *job) do(lines ...string) any {
 	return j.result
 }
 
-// with makes a call with a value as {item}. Values must never be made part of the call's text.
+// with performs a call with a value bound to {item}. Values must never be interpolated into the call's text.
 func (j *job) with(item any, line string) any {
 	j.items = item
 	return j.do(line)
@@ -247,7 +247,7 @@ func (j *job) itemsOf(c call) (items []any) {
 	return items
 }
 
-// members returns the members of a call's request.
+// members returns the request parameters of a call.
 func (j *job) members(c call) object {
 	m, in := j.provider.models()[c.service], object{}
 	for _, member := range c.members {

@@ -115,7 +115,7 @@ func (j *job) asFunction(f func(*job)) {
 
 // asRole calls f with a role that trusts Lambda. The stack's principal must be allowed to pass the role each time,
 // because whoever changes the properties chooses what the role does. As in AWS, the principal also needs an action on
-// the function: many may pass any role, for the sake of instances.
+// the function: many principals may pass any role in order to launch instances.
 func (j *job) asRole(action, function string, role any, f func(*job)) {
 	env, caller := j.provider.env, j.Who
 	if j.err = env.IAM.PassRole(j.ctx, caller, text(role), lambdaPrincipal, nil); j.err != nil {
@@ -159,7 +159,8 @@ func emptyBucket(j *job) {
 		batch := mapItems(versions, func(o object) any {
 			key, _ := url.QueryUnescape(text(o["Key"]))
 			version := object{"Key": key, "VersionId": o["VersionId"]}
-			if strings.ContainsFunc(key, func(r rune) bool { return !unicode.IsPrint(r) }) { // XML cannot have all keys
+			// XML cannot represent every key
+			if strings.ContainsFunc(key, func(r rune) bool { return !unicode.IsPrint(r) }) {
 				j.with(version, "s3:DeleteObject Bucket={id} Key={item.Key} Query.versionId={item.VersionId}")
 				return nil
 			}
@@ -176,7 +177,8 @@ func emptyBucket(j *job) {
 	j.wait("the bucket to become empty")
 }
 
-// putNotifications sets the notifications of a bucket. Unless the bucket is Managed, those of others stay.
+// putNotifications sets the notifications of a bucket. Unless the bucket is Managed, notifications configured by others
+// are kept.
 func putNotifications(j *job, wanted any) {
 	var present any
 	if !isSet(either(j.given["Managed"], true)) {

@@ -61,7 +61,7 @@ func classicTypes() resources {
 	}}
 }
 
-// deriveClassic makes AllPolicies of the three kinds of policies, and Bindings of their uses at ports.
+// deriveClassic builds AllPolicies from the three kinds of policies, and Bindings from their port assignments.
 func deriveClassic(j *job, p object) {
 	if j.Previous != nil && p["HealthCheck"] == nil { // the default of a new load balancer
 		p["CheckedPort"] = get(p, "Listeners.0.InstancePort")
@@ -94,7 +94,7 @@ func deriveClassic(j *job, p object) {
 	p["Bindings"] = pairs(compact(bindings))
 }
 
-// applyPolicies makes a policy again if it has changed. No port may use the policy meanwhile.
+// applyPolicies recreates a policy if it has changed. No port may use the policy meanwhile.
 func applyPolicies(j *job) {
 	bind := func(binding, names any, options string) {
 		in, action := copyOf(document(get(binding, "Key"))), "SetLoadBalancerPoliciesOfListener"

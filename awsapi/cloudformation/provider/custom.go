@@ -26,7 +26,7 @@ func isCustom(kind string) bool { return kind == customType || customName.MatchS
 
 // customResource returns the type whose work a subscriber of a topic does. A request is published at least once.
 func (p *Provider) customResource() *stack.Type {
-	// The id stands in until the provider names one. A request may have gone out, so Find always finds it.
+	// The id is a placeholder until the provider returns one. A request may have gone out, so Find always finds it.
 	name := func(j *job) { j.ID = generatedName(j.Request, 128) }
 	return &stack.Type{
 		Check: checkCustom, HasAttribute: func(string) bool { return true }, Volatile: []string{"", "*"},

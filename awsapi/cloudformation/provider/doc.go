@@ -41,7 +41,7 @@
 //	ignore=E,F   errors whose codes contain E or F count as success; with retry=E,F the step waits for a moment
 //
 // An expression is a path, and perhaps a bar and a default. A path goes through all items of lists. Its part A=B keeps
-// the items whose member A is B, and its part 0 keeps the first. A path begins with a property or with a variable:
+// the items whose field A is B, and its part 0 keeps the first. A path begins with a property or with a variable:
 //
 //	id, 1, 2, 3, 4   the physical id, and its parts between bars
 //	basename         the end of the id, after all colons and slashes

@@ -140,7 +140,7 @@ func (j *job) secret(reference string) any {
 
 var amazonBucket = regexp.MustCompile(`^(.+)\.s3(\.dualstack)?([.-][a-z0-9-]+)?\.amazonaws\.com(\.cn)?$`)
 
-// objectAt returns the object of this server that a URL names. A host that names no bucket is not looked at, because
+// objectAt returns the object of this server that a URL names. The host is ignored unless it names a bucket, because
 // the server does not know all names of its endpoint.
 func objectAt(u *url.URL, domains []string) (bucket, key string) {
 	host, path := strings.ToLower(u.Hostname()), strings.TrimPrefix(u.Path, "/")

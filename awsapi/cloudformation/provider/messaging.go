@@ -23,7 +23,7 @@ func allAttributes(attributes string) (line string) {
 	return line
 }
 
-// deriveFIFO gives a generated name the ending that a FIFO queue or topic needs.
+// deriveFIFO appends the .fifo suffix to the generated name of a FIFO queue or topic.
 func deriveFIFO(flag string) func(*job, object) {
 	return func(j *job, p object) {
 		if !isSet(p[flag]) {

@@ -66,7 +66,7 @@ func (m *model) request(action string) reflect.Type {
 	return reflect.TypeOf(m.requests[action]).Elem()
 }
 
-// otherNames holds the names that some requests have for the members of properties.
+// otherNames maps property names to the different field names that some requests use.
 var otherNames = map[string]string{"GroupSet": "Groups", "Icmp": "IcmpTypeCode"}
 
 // field returns the member of a structure for a property. If the service lacks the member, the field has no type, and
@@ -116,8 +116,8 @@ func (m *model) encode(in reflect.Value) any {
 	return form
 }
 
-// assign converts a value to the type of a member. A single value may stand for a list, a scalar for a structure with
-// one member, and a list of keys and values for a map.
+// assign converts a value to the type of a field. A single value may stand for a list, a scalar for a structure with
+// one field, and a list of keys and values for a map.
 func (m *model) assign(to reflect.Value, name string, v any) error {
 	switch t := to.Type(); {
 	case v == nil:
@@ -192,7 +192,7 @@ func assignScalar(to any, s string) bool {
 	return err == nil
 }
 
-// flatten adds a member of a request to a form of the Query protocol. The name begins with a dot.
+// flatten adds a field of a request to a form of the Query protocol. The name begins with a dot.
 func (m *model) flatten(form map[string]string, name string, v reflect.Value) {
 	v = reflect.Indirect(v)
 	switch s, isScalar := scalarOf(v); {
@@ -220,7 +220,7 @@ func (m *model) flatten(form map[string]string, name string, v reflect.Value) {
 	}
 }
 
-// scalarOf returns a scalar or an absent member of an API model as the value of a template.
+// scalarOf returns a scalar or an absent field of an API model as the value of a template.
 func scalarOf(v reflect.Value) (_ any, ok bool) {
 	if !v.IsValid() || (v.Kind() == reflect.Slice || v.Kind() == reflect.Map) && v.IsNil() {
 		return nil, true
@@ -240,7 +240,7 @@ func scalarOf(v reflect.Value) (_ any, ok bool) {
 	return nil, false
 }
 
-// valueOf returns a response as the value of a template. Absent members are there, as nil.
+// valueOf returns a response as the value of a template. Absent fields are there, as nil.
 func valueOf(v reflect.Value) any {
 	for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
 		v = v.Elem()

@@ -23,7 +23,8 @@ const (
 	memoSettled = "settled"
 )
 
-// step is for the steps that are code and no declaration. j.given has the properties as they are written.
+// step wraps a step that is written in Go rather than declared. j.given holds the properties as written in the
+// template.
 func (p *Provider) step(kind *resource, f func(*job)) stack.Step {
 	return func(ctx context.Context, r *stack.Request) error {
 		j := p.newJob(ctx, r)

@@ -125,7 +125,7 @@ func ownTags(v any) any {
 	})
 }
 
-// pruned returns a value without its absent members.
+// pruned returns a value without its absent fields.
 func pruned(v any) any {
 	switch v := v.(type) {
 	case object:

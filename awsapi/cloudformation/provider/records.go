@@ -114,7 +114,7 @@ func reserveRecords(j *job, keys []string) {
 	j.wait("the commit")
 }
 
-// applyRecords gives the resource exactly the wanted records, which are indexed by their keys. previous lists the
+// applyRecords makes the resource's records match the desired ones, which are indexed by their keys. previous lists the
 // records of the previous template.
 func applyRecords(j *job, wanted object, previous any) {
 	keys, unchanged := template.Names(wanted), texts(previous)

@@ -56,7 +56,7 @@ func (kind *resource) needsReplacement(property string, before, after *stack.Spe
 }
 
 // canonical returns a copy of properties in which equal meanings have equal spellings. It omits defaults, empty values,
-// and the unsupported members that are accepted because they have no effect.
+// and the unsupported fields that are accepted because they have no effect.
 func (c *coverage) canonical(properties object) object {
 	return copyOf(c.canonicalValue("", properties))
 }

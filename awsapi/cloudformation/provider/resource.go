@@ -38,7 +38,7 @@ type resource struct {
 	// property that create does not. It must be safe to repeat.
 	update  calls
 	remove  calls
-	read    calls  // the first result is the description, whose members are the attributes and the observed properties
+	read    calls  // the first result is the description, whose fields are the attributes and the observed properties
 	details calls  // like read, but only for drift, and only if the template has the property after as=
 	view    string // members of the description, as in a call; expressions begin in the description; Ref is the Ref
 	state   string // the path of the state in the description
@@ -53,7 +53,8 @@ type resource struct {
 	hints      string // properties that are accepted without an effect
 	refused    string // paths, each perhaps with = and the value that is allowed; also attributes
 
-	// replaceIf decides about the conditionally create-only properties, and can spare create-only ones.
+	// replaceIf decides whether changing a conditionally create-only property requires replacement. It can also exempt
+	// create-only ones.
 	replaceIf conditions
 	// irreversible holds the error codes by which update indicates that a change cannot be undone. A rollback ignores
 	// them.
@@ -64,7 +65,7 @@ type resource struct {
 	construct  func(*job) string                 // in place of create; returns the id
 	search     func(*job, []ec2.Filter) []string // returns the ids of the resources that match
 
-	// What calls cannot express. Each function may be nil.
+	// Hooks for logic that declared calls cannot express. Each function may be nil.
 	derive   func(*job, object) // changes a copy of the properties to the form that the calls need; makes no call
 	prepare  func(*job)         // before the id is chosen
 	updating func(*job)         // before an update that is not a rollback
@@ -72,7 +73,7 @@ type resource struct {
 	apply    func(*job)         // after update
 	settle   func(*job)         // waits until the resource works
 	deleting func(*job)         // before remove
-	describe func(*job) any     // in place of the first of read
+	describe func(*job) any     // replaces the first call in read
 	observe  func(*job, object) // completes the description for drift
 	adjust   func(*stack.Type)
 
@@ -186,7 +187,7 @@ func stackTags(spec *stack.Spec) (all []any) {
 	return all
 }
 
-// reset gives their defaults to the properties that an update has removed. Each word of defaults is PATH=VALUE. It is
+// reset restores the defaults of the properties that an update has removed. Each word of defaults is PATH=VALUE. It is
 // for defaults that a request must not have in other cases.
 func (j *job) reset(p object, defaults string) {
 	for _, word := range words(defaults) {

@@ -40,7 +40,7 @@ type rollout struct {
 	Begun, Simulated bool
 }
 
-// remnants are what a rollback needs of the update before it.
+// remnants holds the state that a rollback needs from the preceding update.
 type remnants struct {
 	Launch    string   // the hash of the launch properties before the update
 	Former    []string // the instances before the update
@@ -338,7 +338,7 @@ func (r *roller) planBatch(old []any) {
 	r.Since = r.Elapsed
 }
 
-// finish takes back what the update has changed for its own sake.
+// finish reverts the temporary changes that the update made.
 func (r *roller) finish() {
 	if r.Desired != nil {
 		r.setCapacity(r.usualCapacity())

@@ -42,7 +42,7 @@ func propertyOf(path string) string {
 	return name
 }
 
-// coverage describes what becomes of each property. It follows from the schema, the calls and the API models.
+// coverage describes how each property is handled. It is derived from the schema, the calls and the API models.
 type coverage struct {
 	schema         schema
 	supported      map[string]bool     // paths
@@ -160,7 +160,8 @@ func (m *model) typeAt(t reflect.Type, path string) reflect.Type {
 	return t
 }
 
-// support marks a path, and the paths below it for which a type has members. Any type but a structure takes all.
+// support marks a path, and the paths below it for which a type has fields. Any type but a structure accepts all
+// subpaths.
 func (c *coverage) support(path string, m *model, t reflect.Type) {
 	for i, letter := range path + "." {
 		if letter == '.' {

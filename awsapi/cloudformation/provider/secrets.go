@@ -87,8 +87,8 @@ func secretVersion(j *job, stage string) string {
 	return ""
 }
 
-// generateSecret makes a version with a random password. The version's id begins with the hash of the options, so that
-// a rollback finds the password that it had, instead of making a third one.
+// generateSecret creates a version with a random password. The version's id begins with the hash of the options, so
+// that a rollback finds the password that it had, instead of generating a third one.
 func generateSecret(j *job) {
 	options := j.given["GenerateSecretString"]
 	stable := j.stableState()

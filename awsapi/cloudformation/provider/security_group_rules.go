@@ -10,7 +10,7 @@ import (
 	ec2 "github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// ruleProperties are those of an inline rule, and of a rule that is a resource of its own.
+// ruleProperties holds the properties of an inline or standalone security group rule.
 type ruleProperties struct {
 	GroupID, GroupName                                                         string
 	IPProtocol, CidrIP, CidrIPv6, Description                                  string

@@ -65,7 +65,7 @@ func (j *job) signalURL(endpoint, secret string) string {
 	return endpoint + signalPath + strings.Join([]string{j.Stack.Account, j.Stack.ID, j.LogicalID, secret}, "/")
 }
 
-// recipient is what the URL of a signal names.
+// recipient is the resource that a signal URL identifies.
 type recipient struct {
 	stack             *stack.Stack
 	logicalID, secret string
@@ -75,7 +75,7 @@ func errNoRecipient() error {
 	return errs.New(errs.Denied, "AccessDenied", "Nothing waits for a signal at this URL.")
 }
 
-// accept returns the physical resource if the secret is that of a handle, or of a custom resource's current step.
+// accept returns the physical resource if the secret belongs to a wait handle, or to a custom resource's current step.
 func (to recipient) accept(r *stack.Resource) (*stack.Physical, error) {
 	var secret string
 	switch {
@@ -108,7 +108,7 @@ func (p *Provider) recipientAt(ctx context.Context, url string) (to recipient, r
 	return to, r, err
 }
 
-// PutSignal takes a PUT to the URL of a wait handle, or to the ResponseURL of a custom resource.
+// PutSignal handles a PUT to the URL of a wait handle, or to the ResponseURL of a custom resource.
 func (p *Provider) PutSignal(ctx context.Context, path, body string) error {
 	to, r, err := p.recipientAt(ctx, path)
 	if err != nil {
@@ -136,7 +136,7 @@ func (p *Provider) PutSignal(ctx context.Context, path, body string) error {
 	return err
 }
 
-// signals returns the signals of a physical resource, and makes events of those that are new to the step.
+// signals returns the signals of a physical resource, and emits events for those that are new to the step.
 func (j *job) signals(st *stack.Stack, token string) (all []stack.Signal) {
 	if j.err != nil {
 		return nil
@@ -157,7 +157,7 @@ func (j *job) note(format string, args ...any) {
 	j.Notes = append(j.Notes, fmt.Sprintf(format, args...))
 }
 
-// pend makes the step pending without a limit of time.
+// pend makes the step pending without a timeout.
 func (j *job) pend() { j.err = cmp.Or(j.err, stack.ErrPending) }
 
 // simulated reports whether an instance runs on a host without guests, and so counts as a signal.
@@ -193,8 +193,8 @@ func (j *job) awaitCreationSignals() {
 	j.judgeSignals(all, instances, count, duration(get(policy, "Timeout"), signalTime))
 }
 
-// judgeSignals lets the step pass when count signals have come or the time is over, and enough of them are successes.
-// It returns the signals, with one for each simulated instance that was needed.
+// judgeSignals completes the step when count signals have arrived or the timeout has expired, and enough of them are
+// successes. It returns the signals, with one for each simulated instance that was needed.
 func (j *job) judgeSignals(got []stack.Signal, simulated []string, count int, timeout time.Duration) []stack.Signal {
 	all := slices.Clone(got)
 	for _, id := range simulated {

@@ -101,7 +101,7 @@ func (j *job) find() (id string) {
 	return id
 }
 
-// absentCodes are the errors of a search for something that does not exist, or whose name cannot exist.
+// absentCodes are the error codes for a resource that does not exist or whose name is invalid.
 const absentCodes = "NotFound,Malformed,Validation,InvalidParameter"
 
 // withTags returns the ids of the EC2 resources that have the reserved tags of the job.

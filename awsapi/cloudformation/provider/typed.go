@@ -16,7 +16,7 @@ import (
 // description of a resource. After an error of the job, calls do nothing and return empty results.
 type typed[P, D any] struct {
 	create func(j *job, want *P) (id string)
-	// complete sets what the creation could not. It may be nil.
+	// complete sets the properties that cannot be set at creation. It may be nil.
 	complete func(j *job, want *P)
 	// update must be safe to repeat. In a rollback, old may have been applied only in part, or not at all.
 	update func(j *job, old, want *P)
@@ -68,7 +68,7 @@ func (kind *resource) bindFields(m *model) (names []string) {
 
 // decode converts as many properties as it can, and returns the first error.
 func decode[P any](j *job, properties object) (p *P, err error) {
-	// checkBooleans lets an invalid value pass only if an earlier version has applied it, and that was as true.
+	// checkBooleans accepts an invalid boolean only if an earlier version already applied it, as true.
 	properties = j.kind.mapInvalidBooleans(properties, func(string, any) any { return true })
 	p, m := new(P), j.provider.models()[j.kind.service]
 	for _, name := range template.Names(properties) {

@@ -57,7 +57,7 @@ func mapItems(v any, f func(object) any) any {
 	return either(out)
 }
 
-// compact removes the empty members of an object.
+// compact removes the empty fields of an object.
 func compact(o object) object {
 	maps.DeleteFunc(o, func(_ string, v any) bool { return isEmpty(v) })
 	return o
@@ -101,7 +101,7 @@ func set(o object, path string, v any) {
 	}
 }
 
-// rename moves members of an object. Each word of moves is MEMBER=PATH. An empty path drops the member.
+// rename moves fields of an object. Each word of moves is MEMBER=PATH. An empty path drops the field.
 func rename(o object, moves string) object {
 	for _, move := range words(moves) {
 		from, to, _ := strings.Cut(move, "=")
@@ -114,7 +114,7 @@ func rename(o object, moves string) object {
 	return o
 }
 
-// without returns the items of a list that another list lacks. If key is not empty, only that member is compared.
+// without returns the items of a list that another list lacks. If key is not empty, only that field is compared.
 func without(items, others any, key string) []any {
 	identity := func(v any) string {
 		if key != "" {

@@ -36,8 +36,8 @@ type API struct {
 type Call struct {
 	*queryserver.Request
 	*balancer.Tx
-	// Resource is what the parameter LoadBalancerArn, ListenerArn, RuleArn, TargetGroupArn or LoadBalancerName names.
-	// It is the zero value if the request has none of them, and for CreateLoadBalancer.
+	// Resource is the resource that the parameter LoadBalancerArn, ListenerArn, RuleArn, TargetGroupArn or
+	// LoadBalancerName names. It is the zero value if the request has none of them, and for CreateLoadBalancer.
 	Resource balancer.Resource
 	Preset   preset.Values
 	// AfterCommit, if the action sets it, completes the result.
@@ -72,7 +72,7 @@ func New(cfg awshttp.Config, balancers *balancer.Service, api API) (*queryserver
 	})
 }
 
-// dropEmpty removes the request's own members if they are empty. Terraform sends some in place of absent ones.
+// dropEmpty removes empty top-level parameters. Terraform sends some instead of omitting them.
 func dropEmpty(name, value string) (string, string) {
 	if value == "" && !strings.Contains(name, ".") && name != "PolicyNames" {
 		return "", ""

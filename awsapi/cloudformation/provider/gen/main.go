@@ -93,7 +93,7 @@ func line(name string, values []string) string {
 	return dotted.Replace("  " + name + " " + strings.Join(values, " ") + "\n")
 }
 
-// members returns the members of an object, or of the objects in a list.
+// members returns the fields of an object, or of the objects in a list.
 func (s *schema) members(n *node) map[string]*node {
 	switch {
 	case n == nil:
@@ -132,7 +132,7 @@ func (s *schema) defaults() string {
 	return "  defaults" + text + "\n"
 }
 
-// tree returns the lines for the writable members at and below a path.
+// tree returns the lines for the writable fields at and below a path.
 func (s *schema) tree(at string, n *node) string {
 	members := s.members(n)
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(members)), func(name string) bool {
